@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Endpoints are the host:port pairs at which a daemon is reached, the best first.
+// Endpoints returns the daemon's host:port addresses in order of preference.
 func (d Daemon) Endpoints() []string {
 	var out []string
 	for _, host := range d.Addresses {
@@ -16,21 +16,21 @@ func (d Daemon) Endpoints() []string {
 	return out
 }
 
-// checkHosts refuses the first value of a key that is neither a host name nor an IP address.
+// checkHosts reports the first of hosts that is neither a host name nor an IP address.
 func (b *builder) checkHosts(path, key string, hosts ...string) {
 	const digits = "0123456789."
-	const inNames = digits + "-_abcdefghijklmnopqrstuvwxyz"
+	const nameChars = digits + "-_abcdefghijklmnopqrstuvwxyz"
 	for _, host := range hosts {
 		_, err := netip.ParseAddr(host)
-		isName := strings.Trim(strings.ToLower(host), inNames) == "" && strings.Trim(host, digits) != ""
+		isName := strings.Trim(strings.ToLower(host), nameChars) == "" && strings.Trim(host, digits) != ""
 		if err != nil && !isName {
-			b.fail(path+"."+key, "%s: %s: want a host name or an IP address without port and brackets, such as c1, 10.0.0.1 or fd00::1", key, kindOf(host))
+			b.fail(path+"."+key, "%s: %s: want a host name or an IP address without port and brackets, such as c1, 10.0.0.1 or fd00::1", key, describe(host))
 			return
 		}
 	}
 }
 
-// checkBind checks the address that a daemon listens on; "" is all.
+// checkBind validates a listen address. An empty address means all interfaces.
 func (b *builder) checkBind(path, bind string) {
 	if bind != "" {
 		b.checkHosts(path, "bind", bind)

@@ -1,9 +1,13 @@
-// Package conf reads cluster.toml, the one file that describes a cluster: its
-// controllers, nodes and partitions, its limits and its policy.
+// Package conf parses and validates cluster.toml, the single file that describes a cluster's
+// controllers, nodes, partitions, limits and policy.
 //
-// It is strict: a key that it does not know, a value of the wrong kind or a
-// partition of unknown nodes is an error that names file and line. Nothing is
-// guessed and nothing is passed over.
+// Load and Parse return a File. Parsing is strict: an unknown key, a value of the wrong type or a
+// reference to an undefined node is an error that names the file and line. Diff compares two Files
+// and Init writes a starter file.
+//
+// The keys are declared as struct tags in schema.go. A decoder fills the schema from TOML, and a
+// builder validates it and produces the File. Defaults and Reference render the same tags as
+// documentation.
 package conf
 
 import (
@@ -18,37 +22,36 @@ import (
 	"muster/partition"
 )
 
-// File is what a cluster file says.
+// File is a parsed and validated cluster.toml.
 type File struct {
 	Cluster     partition.Cluster
-	User        string   // that controllers become; "": they stay who started them
-	Controllers []Daemon // in the order of the file; an odd number of them vote
-	Nodes       []Daemon // one for each of Cluster.Nodes, in the same order
-	// Warnings are keys that the file sets and nothing acts on yet. Whoever
-	// reads a file for somebody shows them.
+	User        string   // user that controllers switch to; "" means no switch
+	Controllers []Daemon // in file order; the number of voters is odd
+	Nodes       []Daemon // parallel to Cluster.Nodes
+	// Warnings lists keys that are set but have no effect yet. Callers should show them to the
+	// user.
 	Warnings []Problem
-	schema   *schema // what Diff compares
+	schema   *schema // decoded values, for Diff
 }
 
-// Daemon says where a controller or a node daemon is found, and what it needs
-// to start on its host.
+// Daemon holds the addresses and host-local settings of a controller or noded.
 type Daemon struct {
 	Name      string
 	Addresses []string // host names or IP addresses, tried in this order
-	Bind      string   // address to listen on; "" is all
+	Bind      string   // address to listen on; "" means all
 	Port      uint16
 	DataDir   string
-	Real      bool // node: bind jobs to the host's own CPUs
-	Votes     bool // controller: it counts in majorities
+	Real      bool // nodes only: bind jobs to the host's real CPUs
+	Votes     bool // controllers only: counts toward the quorum
 }
 
-// Node finds the daemon of a node by its name.
-func (f *File) Node(name string) (Daemon, bool) { return byName(f.Nodes, name) }
+// Node returns the daemon settings of the named node.
+func (f *File) Node(name string) (Daemon, bool) { return findDaemon(f.Nodes, name) }
 
-// Controller finds a controller by its name.
-func (f *File) Controller(name string) (Daemon, bool) { return byName(f.Controllers, name) }
+// Controller returns the daemon settings of the named controller.
+func (f *File) Controller(name string) (Daemon, bool) { return findDaemon(f.Controllers, name) }
 
-func byName(list []Daemon, name string) (Daemon, bool) {
+func findDaemon(list []Daemon, name string) (Daemon, bool) {
 	i := slices.IndexFunc(list, func(d Daemon) bool { return d.Name == name })
 	if i < 0 {
 		return Daemon{}, false
@@ -56,19 +59,19 @@ func byName(list []Daemon, name string) (Daemon, bool) {
 	return list[i], true
 }
 
-// Problem is one thing that is wrong with a file.
+// Problem is a single error or warning in a cluster file.
 type Problem struct {
-	Line int // from 1; 0 if it is of the file as a whole
+	Line int // 1-based; 0 if the problem concerns the whole file
 	Text string
 }
 
-// Error lists all that is wrong with a file, in the order of its lines.
+// Error lists all problems in a cluster file, in line order.
 type Error struct {
-	Name     string // of the file
+	Name     string // file name
 	Problems []Problem
 }
 
-// Error writes one line for each problem: file:line: what is wrong.
+// Error formats each problem on its own line, as "file:line: message".
 func (e *Error) Error() string {
 	lines := make([]string, len(e.Problems))
 	for i, p := range e.Problems {
@@ -80,8 +83,7 @@ func (e *Error) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// WarningLines are the warnings about a file as lines for people:
-// file:line: warning: text.
+// WarningLines formats each warning as "name:line: warning: message".
 func (f *File) WarningLines(name string) []string {
 	lines := make([]string, len(f.Warnings))
 	for i, w := range f.Warnings {
@@ -90,21 +92,22 @@ func (f *File) WarningLines(name string) []string {
 	return lines
 }
 
-// Load reads a cluster file. Its error is one of reading, or an *Error.
+// Load reads and parses the cluster file at path. It returns either an I/O error or an *Error.
 func Load(path string) (*File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("cluster file: %w", err)
+		return nil, fmt.Errorf("read cluster file: %w", err)
 	}
 	return Parse(path, text)
 }
 
-// Parse reads the text of a cluster file; name stands in its errors, which are
-// of type *Error.
+// Parse parses and validates the text of a cluster file. Errors are of type *Error and use name as
+// the file name.
 func Parse(name string, text []byte) (*File, error) { return parseText(name, text, true) }
 
-// ParseAccepted reads a file that a cluster has already taken, and fails only if it is no TOML. An
-// earlier version may have checked less, and its file must still be compared with the next.
+// ParseAccepted parses a file that the cluster has already accepted, and fails only on invalid
+// TOML. An earlier version may have validated less strictly, and its file must still be comparable
+// with a new one.
 func ParseAccepted(name string, text []byte) (*File, error) { return parseText(name, text, false) }
 
 func parseText(name string, text []byte, strict bool) (*File, error) {
@@ -114,7 +117,7 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	}
 	d := &decoder{lines: scanLines(string(text))}
 	var s schema
-	d.table("", raw, &s)
+	d.decodeTable("", raw, &s)
 	b := &builder{decoder: d, schema: &s}
 	file := b.build()
 	if strict && len(d.problems) > 0 {
@@ -127,7 +130,7 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	return file, nil
 }
 
-// syntaxError turns an error of the TOML reader into one of ours.
+// syntaxError converts an error from the TOML parser into an *Error.
 func syntaxError(name string, err error) error {
 	var p toml.ParseError
 	if errors.As(err, &p) {

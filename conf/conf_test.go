@@ -14,7 +14,7 @@ import (
 	"muster/partition"
 )
 
-const small = "[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n"
+const minimalConfig = "[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n"
 
 func parse(t *testing.T, text string) *File {
 	t.Helper()
@@ -25,10 +25,10 @@ func parse(t *testing.T, text string) *File {
 	return f
 }
 
-func TestFourLinesAreACluster(t *testing.T) {
-	f := parse(t, small)
+func TestParse_MinimalFile(t *testing.T) {
+	f := parse(t, minimalConfig)
 	c := f.Cluster
-	if c.Name != "cluster" || c.TimeZone != "UTC" || c.Source != small || len(c.Nodes) != 4 {
+	if c.Name != "cluster" || c.TimeZone != "UTC" || c.Source != minimalConfig || len(c.Nodes) != 4 {
 		t.Errorf("got name %q, zone %q, %d nodes", c.Name, c.TimeZone, len(c.Nodes))
 	}
 	want := partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 16384}
@@ -50,7 +50,7 @@ func TestFourLinesAreACluster(t *testing.T) {
 	}
 }
 
-func TestWholeFile(t *testing.T) {
+func TestLoad_FullFile(t *testing.T) {
 	f, err := Load(filepath.Join("testdata", "whole.toml"))
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestWholeFile(t *testing.T) {
 		t.Errorf("policy: %+v", pol)
 	}
 	if len(f.Controllers) != 3 || f.Controllers[2].Addresses[1] != "fd00::13" || c.Licenses[0] != (partition.License{Name: "foo", Total: 4}) {
-		t.Errorf("controllers %+v, licences %+v", f.Controllers, c.Licenses)
+		t.Errorf("controllers %+v, licenses %+v", f.Controllers, c.Licenses)
 	}
 	if c.Timers.KillWait != 5 || c.Timers.Heartbeat != 250 || c.Timers.Silent != 20 || c.TimeZone != "Europe/Berlin" {
 		t.Errorf("timers: %+v, zone %s", c.Timers, c.TimeZone)
@@ -115,7 +115,7 @@ func TestOrder(t *testing.T) {
 		{"order_classes = [\"soon\"]", "", "want times such as", nil},
 		{"order_classes = [" + manyTimes + "]", "", "101 times, want 100 at most", nil},
 	} {
-		f, err := Parse("cluster.toml", []byte(small+"[policy]\n"+c.text+"\n"))
+		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
 		case c.problem != "":
 			if err == nil || !strings.Contains(err.Error(), c.problem) {
@@ -129,7 +129,7 @@ func TestOrder(t *testing.T) {
 
 func TestTooManyPartitions(t *testing.T) {
 	text := strings.Builder{}
-	text.WriteString(small)
+	text.WriteString(minimalConfig)
 	for i := range partition.MaxPartitions + 1 {
 		fmt.Fprintf(&text, "[[partition]]\nname = \"p%d\"\n", i)
 	}
@@ -139,11 +139,11 @@ func TestTooManyPartitions(t *testing.T) {
 }
 
 func TestScratch(t *testing.T) {
-	f := parse(t, small+"scratch = \"none\"\n[[node]]\nnames = \"m[1-2]\"\ncpus = 1\nmemory = 1\n[[node]]\nnames = \"big\"\ncpus = 1\nmemory = 1\nscratch = \"/nvme\"\n"+
+	f := parse(t, minimalConfig+"scratch = \"none\"\n[[node]]\nnames = \"m[1-2]\"\ncpus = 1\nmemory = 1\n[[node]]\nnames = \"big\"\ncpus = 1\nmemory = 1\nscratch = \"/nvme\"\n"+
 		"[scratch]\nbase = \"/local\"\nprivate = [\"/tmp\", \"/dev/shm\"]\n")
 	for _, n := range f.Cluster.Nodes {
 		if want := map[string]string{"m1": "/local", "m2": "/local", "big": "/nvme"}[n.Name]; n.Scratch != want {
-			t.Errorf("node %s has its jobs' directories in %q, want %q", n.Name, n.Scratch, want)
+			t.Errorf("node %s: scratch = %q, want %q", n.Name, n.Scratch, want)
 		}
 	}
 	if p := f.Cluster.Scratch.Private; !reflect.DeepEqual(p, []string{"/tmp", "/dev/shm"}) {
@@ -159,91 +159,91 @@ func TestFence(t *testing.T) {
 		{"", partition.FenceTimeout}, {"fence = \"node_timeout\"\n", partition.FenceTimeout}, {"fence = \"proof\"\n", partition.FenceProof},
 		{"fence = \"lease\"\n", partition.FenceLease},
 	} {
-		f, err := Parse("cluster.toml", []byte(small+"[[partition]]\nname = \"p\"\n"+c.text))
+		f, err := Parse("cluster.toml", []byte(minimalConfig+"[[partition]]\nname = \"p\"\n"+c.text))
 		if err != nil || f.Cluster.Partitions[0].Fence != c.want {
 			t.Errorf("%q: %+v, %v", c.text, f, err)
 		}
 	}
-	if _, err := Parse("cluster.toml", []byte(small+"[[partition]]\nname = \"p\"\nfence = \"hope\"\n")); err == nil {
-		t.Error("a fence that is not there is accepted")
+	if _, err := Parse("cluster.toml", []byte(minimalConfig+"[[partition]]\nname = \"p\"\nfence = \"hope\"\n")); err == nil {
+		t.Error("unknown fence value was accepted")
 	}
 }
 
-// Every problem names its line; line 0 is the file as a whole.
-func TestProblems(t *testing.T) {
+// Every problem must be reported with its line number, unless it concerns the whole file.
+func TestParse_ReportsProblems(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{small + "kill_wait = 2\n", "unknown key kill_wait in [[node]]; it belongs in [timers]"},
-		{small + "time_zone = 'UTC'\n", "it belongs above the first table"},
-		{small + "name = 'n'\n", "did you mean names?"},
-		{small + "addresses = '10.0.0.[253-256]'\n", `cluster.toml:5: addresses: "10.0.0.256": want a host name`},
-		{small + "bind = '[::]'\n", "without port and brackets"},
-		{small + "[[controller]]\nname = 'c'\naddresses = 'c:6817'\n", "without port and brackets"},
-		{small + "gres = 'gpu:-1'\n", "want name:count"},
-		{small + "gres = 'gpu:2K'\n", "at most 1024 GPUs"},
-		{small + "gres = 'gpu:99999999999'\n", "at most 1024 GPUs"},
-		{small + "gres = 'fpga:4G'\ndevices = {fpga = '/dev/f'}\n", "at most 1024 devices"},
-		{small + "wieght = 2\n", "cluster.toml:5: unknown key wieght in [[node]]; did you mean weight?"},
-		{small + "[[node]]\nnames = \"m1\"\ncpus = 1\nmemory = 1\nweihgt = 1\n", "cluster.toml:9: unknown key weihgt"},
-		{small + "[timers]\nlease = \"1s\"\n", "lease: 1 s; want at least 2 s and three heartbeats"},
-		{small + "[timers]\nlease = \"5s\"\nheartbeat = \"2s\"\n", "lease: 5 s; want at least"},
-		{small + "[timer]\nkill_wait = 5\n", "cluster.toml:5: unknown key timer; did you mean timers?"},
-		{small + "[timers]\nkillwait = 5\n", "cluster.toml:6: unknown key killwait in [timers]; did you mean kill_wait?"},
-		{"time_zone = \"Mars/Base\"\n" + small, `cluster.toml:1: time_zone: "Mars/Base" is no time zone`},
-		{"time_zone = \"Local\"\n" + small, "is no time zone"},
-		{small + "port = 65536\n", "cluster.toml:5: port: 65536 is no port"},
-		{small + "port = \"[1-3]\"\n", "cluster.toml:5: port: 3 ports for 4 nodes"},
-		{small + "[[node]]\nnames = \"n4\"\ncpus = 1\nmemory = 1\n", "cluster.toml:6: node n4 is there twice; the first is in line 2"},
-		{"[[node]]\nnames = \"n1\"\nmemory = 1\n\n\n# x\n[[node]]\nnames = \"n2\"\ncpus = 0\nmemory = 1", "cluster.toml:9: cpus: want a number from 1, got 0"},
+		{minimalConfig + "kill_wait = 2\n", "unknown key kill_wait in [[node]]; it belongs in [timers]"},
+		{minimalConfig + "time_zone = 'UTC'\n", "it belongs above the first table"},
+		{minimalConfig + "name = 'n'\n", "did you mean names?"},
+		{minimalConfig + "addresses = '10.0.0.[253-256]'\n", `cluster.toml:5: addresses: "10.0.0.256": want a host name`},
+		{minimalConfig + "bind = '[::]'\n", "without port and brackets"},
+		{minimalConfig + "[[controller]]\nname = 'c'\naddresses = 'c:6817'\n", "without port and brackets"},
+		{minimalConfig + "gres = 'gpu:-1'\n", "want name:count"},
+		{minimalConfig + "gres = 'gpu:2K'\n", "at most 1024 GPUs"},
+		{minimalConfig + "gres = 'gpu:99999999999'\n", "at most 1024 GPUs"},
+		{minimalConfig + "gres = 'fpga:4G'\ndevices = {fpga = '/dev/f'}\n", "at most 1024 devices"},
+		{minimalConfig + "wieght = 2\n", "cluster.toml:5: unknown key wieght in [[node]]; did you mean weight?"},
+		{minimalConfig + "[[node]]\nnames = \"m1\"\ncpus = 1\nmemory = 1\nweihgt = 1\n", "cluster.toml:9: unknown key weihgt"},
+		{minimalConfig + "[timers]\nlease = \"1s\"\n", "lease: 1 s; want at least 2 s and three heartbeats"},
+		{minimalConfig + "[timers]\nlease = \"5s\"\nheartbeat = \"2s\"\n", "lease: 5 s; want at least"},
+		{minimalConfig + "[timer]\nkill_wait = 5\n", "cluster.toml:5: unknown key timer; did you mean timers?"},
+		{minimalConfig + "[timers]\nkillwait = 5\n", "cluster.toml:6: unknown key killwait in [timers]; did you mean kill_wait?"},
+		{"time_zone = \"Mars/Base\"\n" + minimalConfig, `cluster.toml:1: time_zone: "Mars/Base" is not a time zone`},
+		{"time_zone = \"Local\"\n" + minimalConfig, "is not a time zone"},
+		{minimalConfig + "port = 65536\n", "cluster.toml:5: port: invalid port 65536"},
+		{minimalConfig + "port = \"[1-3]\"\n", "cluster.toml:5: port: 3 ports for 4 nodes"},
+		{minimalConfig + "[[node]]\nnames = \"n4\"\ncpus = 1\nmemory = 1\n", "cluster.toml:6: duplicate node n4; first defined on line 2"},
+		{"[[node]]\nnames = \"n1\"\nmemory = 1\n\n\n# x\n[[node]]\nnames = \"n2\"\ncpus = 0\nmemory = 1", "cluster.toml:9: cpus: want a positive number, got 0"},
 		{"[[node]]\nnames = \"n1\"\ncpus = 4\n", "cluster.toml:1: [[node]] n1 needs memory"},
 		{"[[node]]\nnames = \"n1\"\nmemory = 4\n", "cluster.toml:1: [[node]] n1 needs cpus"},
 		{"[[node]]\ncpus = 4\nmemory = 4\n", "cluster.toml:1: [[node]] without names"},
-		{small + "sockets = 3\n", "cluster.toml:3: cpus: 8 do not divide among 3 sockets"},
-		{small + "sockets = 2\ncores = 2\n", "cluster.toml:3: cpus: 8, but 2 sockets of 2 cores"},
-		{small + "core_spec = 8\n", "core_spec: 8 of 8 cores leaves none"},
-		{small + "addresses = \"10.0.0.[1-3]\"\n", "gives 3 addresses for 4 nodes"},
-		{small + "[gres]\nnic_variables = [\"LD_PRELOAD\"]\n", `cluster.toml:6: "LD_PRELOAD": want the name of an environment variable`},
-		{small + "[gres]\nvisible = { gpu = \"A,B C\" }\n", `cluster.toml:6: "B C": want the name`},
-		{small + "gres = [\"gpu:a100:x:1\"]\n", `cluster.toml:5: gres: "gpu:a100:x:1": want name:count`},
-		{small + "gres = [\"gpu:2\"]\ndevices = { gpu = \"/dev/x[0-2]\" }\n", "cluster.toml:6: devices: 3 files of gpu, but gres has 2"},
-		{small + "gres = 4\n", "gres: want a list of strings, got 4"},
-		{small + "features = [\"a b\"]\n", `feature name "a b"`},
-		{small + "[[partition]]\nname = \"p\"\nnodes = \"n[1-5]\"\n", "cluster.toml:7: partition p: no [[node]] has n5"},
-		{small + "[[partition]]\nname = \"p\"\nnodes = \"n[1-\"\n", "cluster.toml:7: nodes: host list"},
-		{small + "[[partition]]\nnodes = \"n1\"\n", "cluster.toml:5: the partition has no name"},
-		{small + "[[partition]]\nname = \"p\"\n[[partition]]\nname = \"p\"\n", "cluster.toml:7: partition p is there twice"},
-		{small + "[[partition]]\nname = \"p\"\nstate = \"OFF\"\n", `cluster.toml:7: state: "OFF" is not known`},
-		{small + "[[partition]]\nname = \"p\"\nmax_time = \"1:x\"\n", "cluster.toml:7: max_time: want minutes"},
-		{small + "[[partition]]\nname = \"p\"\nmax_time = 5\ndefault_time = 6\n", "default_time is more than max_time"},
-		{small + "[[partition]]\nname = \"p\"\nalternate = \"q\"\n", "there is no partition q"},
-		{small + "[[partition]]\nname = \"p\"\ndefault = true\n[[partition]]\nname = \"q\"\ndefault = true\n", "cluster.toml:10: partition q: another one is the default"},
-		{small + "[scratch]\nprivate = [\"tmp\"]\n", `cluster.toml:6: private: "tmp": want a directory of the nodes`},
-		{small + "[scratch]\nprivate = [\"/tmp\", \"/tmp/x\"]\n", "private: /tmp and /tmp/x lie in one another"},
-		{small + "[scratch]\nbase = \"/tmp\"\nprivate = [\"/tmp\"]\n", "base: /tmp is also a private directory"},
-		{small + "scratch = \"local\"\n", `cluster.toml:5: scratch: "local": want a directory`},
-		{small + "[programs]\nprolog = \"/p\"\ntime = 0\n", "cluster.toml:7: time: want at least 1s for prolog and epilog"},
-		{small + "[programs]\nreboot = \"/r\"\n[timers]\nreboot = 0\n", "cluster.toml:8: reboot: want the time that a node needs"},
-		{small + "[programs]\nepilog = \"e\"\n", "epilog: \"e\": want an absolute path, or nothing"},
-		{small + "[policy]\ndef_mem_per_cpu = 1\ndef_mem_per_node = 2\n", "cluster.toml:7: def_mem_per_cpu and def_mem_per_node are both set"},
-		{small + "[policy]\nenforce = [\"limit\"]\n", `cluster.toml:6: enforce: "limit" is not known; did you mean limits?`},
-		{small + "[policy]\nrequeue = 1\n", "requeue: want true or false, got 1"},
-		{small + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
-		{small + "[timers]\nkill_wait = \"5 s\"\n", "cluster.toml:6: kill_wait: want a time such as"},
-		{small + "[timers]\nkill_wait = -1\n", "kill_wait: want a time such as"},
-		{small + "[timers]\nsilent = 1\n", "less than two heartbeats"},
-		{small + "[limits]\nmax_script = \"1G\"\n", "max_script: want 1M to 64M"},
-		{small + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},
-		{small + "[[option]]\nname = \"Big_Pages\"\nhelp = \"x\"\n", "cluster.toml:5: option Big_Pages: want small letters, digits and -"},
-		{small + "[[option]]\nname = \"image\"\n", "cluster.toml:5: option image: help has to say in one line what it is for"},
-		{small + "[[license]]\nname = \"foo\"\n", "cluster.toml:5: license foo has no total"},
-		{small + "[[controller]]\nname = \"a\"\n[[controller]]\nname = \"b\"\n", "cluster.toml:7: 2 controllers survive the loss"},
-		{small + "timers = 4\n", "unknown key timers in [[node]]"},
-		{"timers = 4\n" + small, "cluster.toml:1: timers is a table"},
+		{minimalConfig + "sockets = 3\n", "cluster.toml:3: cpus: 8 CPUs cannot be divided among 3 sockets"},
+		{minimalConfig + "sockets = 2\ncores = 2\n", "cluster.toml:3: cpus: 8, but 2 sockets of 2 cores"},
+		{minimalConfig + "core_spec = 8\n", "core_spec: 8 of 8 cores leaves none"},
+		{minimalConfig + "addresses = \"10.0.0.[1-3]\"\n", "gives 3 addresses for 4 nodes"},
+		{minimalConfig + "[gres]\nnic_variables = [\"LD_PRELOAD\"]\n", `cluster.toml:6: "LD_PRELOAD": want the name of an environment variable`},
+		{minimalConfig + "[gres]\nvisible = { gpu = \"A,B C\" }\n", `cluster.toml:6: "B C": want the name`},
+		{minimalConfig + "gres = [\"gpu:a100:x:1\"]\n", `cluster.toml:5: gres: "gpu:a100:x:1": want name:count`},
+		{minimalConfig + "gres = [\"gpu:2\"]\ndevices = { gpu = \"/dev/x[0-2]\" }\n", "cluster.toml:6: devices: 3 files for gpu, but gres declares 2"},
+		{minimalConfig + "gres = 4\n", "gres: want a list of strings, got 4"},
+		{minimalConfig + "features = [\"a b\"]\n", `feature name "a b"`},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nnodes = \"n[1-5]\"\n", "cluster.toml:7: partition p: node n5 is not defined"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nnodes = \"n[1-\"\n", "cluster.toml:7: nodes: host list"},
+		{minimalConfig + "[[partition]]\nnodes = \"n1\"\n", "cluster.toml:5: the partition has no name"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\n[[partition]]\nname = \"p\"\n", "cluster.toml:7: duplicate partition p"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nstate = \"OFF\"\n", `cluster.toml:7: state: unknown value "OFF"`},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nmax_time = \"1:x\"\n", "cluster.toml:7: max_time: want minutes"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nmax_time = 5\ndefault_time = 6\n", "default_time is more than max_time"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nalternate = \"q\"\n", "alternate partition q does not exist"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\ndefault = true\n[[partition]]\nname = \"q\"\ndefault = true\n", "cluster.toml:10: partition q: another partition is already the default"},
+		{minimalConfig + "[scratch]\nprivate = [\"tmp\"]\n", `cluster.toml:6: private: "tmp": want an absolute directory on the nodes`},
+		{minimalConfig + "[scratch]\nprivate = [\"/tmp\", \"/tmp/x\"]\n", "private: /tmp and /tmp/x are nested"},
+		{minimalConfig + "[scratch]\nbase = \"/tmp\"\nprivate = [\"/tmp\"]\n", "base: /tmp is also a private directory"},
+		{minimalConfig + "scratch = \"local\"\n", `cluster.toml:5: scratch: "local": want a directory`},
+		{minimalConfig + "[programs]\nprolog = \"/p\"\nprolog_epilog_timeout = 0\n", "cluster.toml:7: prolog_epilog_timeout: want at least 1s"},
+		{minimalConfig + "[programs]\nreboot = \"/r\"\n[timers]\nreboot_timeout = 0\n", "cluster.toml:8: reboot_timeout: want the time that a node needs"},
+		{minimalConfig + "[programs]\nepilog = \"e\"\n", "epilog: \"e\": want an absolute path or an empty string"},
+		{minimalConfig + "[policy]\ndef_mem_per_cpu = 1\ndef_mem_per_node = 2\n", "cluster.toml:7: def_mem_per_cpu and def_mem_per_node are both set"},
+		{minimalConfig + "[policy]\nenforce = [\"limit\"]\n", `cluster.toml:6: enforce: unknown value "limit"; did you mean limits?`},
+		{minimalConfig + "[policy]\nrequeue = 1\n", "requeue: want true or false, got 1"},
+		{minimalConfig + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
+		{minimalConfig + "[timers]\nkill_wait = \"5 s\"\n", "cluster.toml:6: kill_wait: want a time such as"},
+		{minimalConfig + "[timers]\nkill_wait = -1\n", "kill_wait: want a time such as"},
+		{minimalConfig + "[timers]\nunresponsive_timeout = 1\n", "less than two heartbeats"},
+		{minimalConfig + "[limits]\nmax_script = \"1G\"\n", "max_script: want 1M to 64M"},
+		{minimalConfig + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},
+		{minimalConfig + "[[option]]\nname = \"Big_Pages\"\nhelp = \"x\"\n", "cluster.toml:5: option Big_Pages: the name may contain only lowercase letters, digits and -"},
+		{minimalConfig + "[[option]]\nname = \"image\"\n", "cluster.toml:5: option image: help must be a one-line description"},
+		{minimalConfig + "[[license]]\nname = \"foo\"\n", "cluster.toml:5: license foo has no total"},
+		{minimalConfig + "[[controller]]\nname = \"a\"\n[[controller]]\nname = \"b\"\n", "cluster.toml:7: 2 voting controllers tolerate no more failures"},
+		{minimalConfig + "timers = 4\n", "unknown key timers in [[node]]"},
+		{"timers = 4\n" + minimalConfig, "cluster.toml:1: timers is a table"},
 		{"node = 4\n", "cluster.toml:1: node is a list of tables"},
-		{"name = \"a b\"\n" + small, "cluster name"},
+		{"name = \"a b\"\n" + minimalConfig, "cluster name"},
 		{"name = \"x\"\nname = \"y\"\n", "cluster.toml:2: "},
 		{"name = \n", "cluster.toml:1: "},
-		{small + "[priority]\ntres = [\"energy=1\"]\n", "want cpu, mem, node, gres/NAME or license/NAME"},
-		{small + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
+		{minimalConfig + "[priority]\ntres = [\"energy=1\"]\n", "want cpu, mem, node, gres/NAME or license/NAME"},
+		{minimalConfig + "[priority]\ntres = [\"cpu=1.2345\"]\n", "at most three decimals"},
 		{"", "cluster.toml: no [[node]]"},
 	} {
 		_, err := Parse("cluster.toml", []byte(c.text))
@@ -254,28 +254,28 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-func TestAllProblemsAtOnce(t *testing.T) {
-	_, err := Parse("c", []byte("colour = 1\n"+small+"port = 0\n[polcy]\nx = 1\n"))
+func TestParse_ReportsAllProblems(t *testing.T) {
+	_, err := Parse("c", []byte("colour = 1\n"+minimalConfig+"port = 0\n[polcy]\nx = 1\n"))
 	var e *Error
 	if !errors.As(err, &e) || len(e.Problems) != 3 || e.Problems[0].Line != 1 || e.Problems[1].Line != 6 || e.Problems[2].Line != 7 {
 		t.Errorf("got %v", err)
 	}
 }
 
-// A key that nothing acts on yet is never passed over in silence.
+// Setting a key that has no effect yet must produce a warning.
 func TestWarnings(t *testing.T) {
-	f := parse(t, small+"[policy]\nsched_interval = \"2s\"\n[timers]\nbatch_start = \"5s\"\n")
-	if len(f.Warnings) != 2 || f.Warnings[0].Line != 6 || f.Warnings[1].Line != 8 || !strings.Contains(f.Warnings[0].Text, "sched_interval in [policy] is kept and shown") {
+	f := parse(t, minimalConfig+"[policy]\nsched_interval = \"2s\"\n[timers]\nbatch_start_timeout = \"5s\"\n")
+	if len(f.Warnings) != 2 || f.Warnings[0].Line != 6 || f.Warnings[1].Line != 8 || !strings.Contains(f.Warnings[0].Text, "sched_interval in [policy] has no effect yet") {
 		t.Errorf("got %+v", f.Warnings)
 	}
-	if f := parse(t, small); len(f.Warnings) != 0 {
-		t.Errorf("a file that sets no such key: %+v", f.Warnings)
+	if f := parse(t, minimalConfig); len(f.Warnings) != 0 {
+		t.Errorf("got warnings %+v, want none", f.Warnings)
 	}
 }
 
-// Weights are kept for each one, and for each MB.
+// Billing weights are stored per unit, and per MB for memory.
 func TestBillingWeights(t *testing.T) {
-	f := parse(t, small+"[[partition]]\nname = \"p\"\ntres_billing_weights = [\"CPU=1.5\", \"mem=0.25G\", \"mem=2\", \"mem=1k\", \"mem=1T\", \"gres/gpu=3\"]\n[priority]\nbilling = \"MAX_TRES\"\nusage_reset = \"WEEKLY\"\nfair_share_rule = \"classic\"\n")
+	f := parse(t, minimalConfig+"[[partition]]\nname = \"p\"\ntres_billing_weights = [\"CPU=1.5\", \"mem=0.25G\", \"mem=2\", \"mem=1k\", \"mem=1T\", \"gres/gpu=3\"]\n[priority]\nbilling = \"MAX_TRES\"\nusage_reset = \"WEEKLY\"\nfair_share_rule = \"classic\"\n")
 	const unit = partition.BillingUnit
 	want := []partition.TRESWeight{{TRES: "cpu", Weight: unit * 3 / 2}, {TRES: "mem", Weight: unit / 4096}, {TRES: "mem", Weight: 2 * unit}, {TRES: "mem", Weight: 1024 * unit}, {TRES: "mem", Weight: 1000}, {TRES: "gres/gpu", Weight: 3 * unit}}
 	if got := f.Cluster.Partitions[0].Billing; !reflect.DeepEqual(got, want) {
@@ -288,19 +288,19 @@ func TestBillingWeights(t *testing.T) {
 }
 
 func TestPrices(t *testing.T) {
-	f := parse(t, small+"[policy]\nprices = [\"CPU=0.0125\", \"gres/gpu:a100=2\"]\ncurrency = \"EUR\"\n")
+	f := parse(t, minimalConfig+"[policy]\nprices = [\"CPU=0.0125\", \"gres/gpu:a100=2\"]\ncurrency = \"EUR\"\n")
 	want := []partition.Price{{TRES: "cpu", Millionths: 12_500}, {TRES: "gres/gpu:a100", Millionths: 2_000_000}}
 	if got := f.Cluster.Policy.Prices; !reflect.DeepEqual(got, want) || f.Cluster.Policy.Currency != "EUR" {
 		t.Errorf("got %v", got)
 	}
 	for _, bad := range []string{"cpu", "cpu=", "=1", "cpu=-1", "cpu=0.1234567", "cpu=free", "cpu=1\", \"cpu=2"} {
-		if _, err := Parse("cluster.toml", []byte(small+"[policy]\nprices = [\""+bad+"\"]\n")); err == nil || !strings.Contains(err.Error(), "prices") {
+		if _, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\nprices = [\""+bad+"\"]\n")); err == nil || !strings.Contains(err.Error(), "prices") {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}
 }
 
-func TestLinesWithLongValues(t *testing.T) {
+func TestScanLines_MultilineValues(t *testing.T) {
 	text := "name = \"a\" # [x]\n[[node]]\nnames = \"\"\"n[1-2]\"\"\"\nfeatures = [\n  \"a#b\", # ]\n  'c',\n]\ncpus = 1\nmemory = 1\n\"bad key\" = 1\n"
 	index := scanLines(text)
 	for path, line := range map[string]int{"name": 1, "node#0": 2, "node#0.features": 4, "node#0.cpus": 8, "node#0.badkey": 10} {
@@ -345,7 +345,7 @@ func TestValues(t *testing.T) {
 		{new(megabytes), "4k"}, {new(megabytes), "-1"}, {new(megabytes), "99999999P"}, {new(megabytes), int64(-1)}, {new(count), int64(0)}, {new(ports), int64(0)}, {new(ports), "[1-x]"},
 	} {
 		if err := c.into.set(c.raw); err == nil {
-			t.Errorf("%T took %v", c.into, c.raw)
+			t.Errorf("%T accepted invalid value %v", c.into, c.raw)
 		}
 	}
 }
@@ -382,17 +382,17 @@ func TestInit(t *testing.T) {
 		t.Errorf("%s", b.String())
 	}
 	if err := Init(&b, Starter{}); err == nil {
-		t.Error("a file without nodes was written")
+		t.Error("Init accepted a Starter without nodes")
 	}
 	if z := HostZone(); !zoneExists(z) {
-		t.Errorf("HostZone gives %q", z)
+		t.Errorf("HostZone() = %q, which is not a valid zone", z)
 	}
 }
 
-// The defaults as printed are what a file gets that sets nothing.
+// The printed defaults must match the values of a file that sets nothing.
 func TestDefaults(t *testing.T) {
-	got := parse(t, Defaults()+"\n"+small).Cluster
-	want := parse(t, small).Cluster
+	got := parse(t, Defaults()+"\n"+minimalConfig).Cluster
+	want := parse(t, minimalConfig).Cluster
 	got.Source, want.Source = "", ""
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -408,19 +408,19 @@ func TestReference(t *testing.T) {
 	}
 	text, err := os.ReadFile(page)
 	if err != nil || string(text) != Reference() {
-		t.Errorf("%s is not what the schema says (%v); run make generate", page, err)
+		t.Errorf("%s is out of date (%v); run make generate", page, err)
 	}
-	for _, table := range tables() {
+	for _, table := range tableDocs() {
 		for _, f := range table.fields {
 			if f.Tag.Get("toml") == "" || f.Tag.Get("doc") == "" {
-				t.Errorf("%s in %s lacks its key or its text", f.Name, table.header())
+				t.Errorf("%s in %s has no toml or doc tag", f.Name, table.header())
 			}
 		}
 	}
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(small)
+	f.Add(minimalConfig)
 	f.Add("[[node]]\nnames = 'n[1-'\n")
 	f.Add("node = [ { names = \"a\", cpus = 1, memory = 1 } ]\n[timers]\nx = \"\"\"\n\"\"\"\n")
 	f.Add("x = \"\\")
@@ -432,9 +432,9 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestAFileThatWasAcceptedCanBeCorrected(t *testing.T) {
-	before, err := ParseAccepted("in force", []byte(small+"bind = '[::]'\n"))
-	if err != nil || len(Diff(before, parse(t, small))) == 0 {
+func TestParseAccepted_ToleratesInvalidValues(t *testing.T) {
+	before, err := ParseAccepted("in force", []byte(minimalConfig+"bind = '[::]'\n"))
+	if err != nil || len(Diff(before, parse(t, minimalConfig))) == 0 {
 		t.Errorf("no difference: %v", err)
 	}
 }

@@ -8,38 +8,36 @@ import (
 	"strconv"
 )
 
-// decoder puts the values of a TOML text into the schema and gathers what is
-// wrong with them.
+// decoder stores parsed TOML values in the schema and collects problems with them.
 type decoder struct {
 	lines    lineIndex
 	problems []Problem
 	warnings []Problem
 }
 
-// fail notes a problem at a path such as node#0.names.
+// fail records a problem at a key path such as "node#0.names".
 func (d *decoder) fail(path, format string, args ...any) {
-	d.problems = append(d.problems, Problem{d.lines.of(path), fmt.Sprintf(format, args...)})
+	d.problems = append(d.problems, Problem{d.lines.lookup(path), fmt.Sprintf(format, args...)})
 }
 
-// setter is a value with rules of its own.
+// setter is implemented by schema types that parse and validate their own values.
 type setter interface {
-	// set takes a string or an integer of the file; its error says what would
-	// have been right.
+	// set parses a TOML value. Its error describes the accepted forms.
 	set(v any) error
 }
 
-// table fills the struct that into points to: the defaults first, then what the
-// file says.
-func (d *decoder) table(path string, raw map[string]any, into any) {
+// decodeTable fills the struct that into points to, first with its defaults and then with the
+// values in raw.
+func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
 	v := reflect.ValueOf(into).Elem()
 	known := map[string]reflect.Value{}
-	later := map[string]string{}
+	unimplemented := map[string]string{}
 	var names []string
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		name := f.Tag.Get("toml")
 		known[name] = v.Field(i)
-		later[name] = f.Tag.Get("later")
+		unimplemented[name] = f.Tag.Get("unimplemented")
 		names = append(names, name)
 		if text, ok := f.Tag.Lookup("default"); ok {
 			if err := assign(v.Field(i), defaultValue(v.Field(i), text)); err != nil {
@@ -47,81 +45,81 @@ func (d *decoder) table(path string, raw map[string]any, into any) {
 			}
 		}
 		if f.Type.Kind() == reflect.Struct && raw[name] == nil {
-			d.table(name, nil, v.Field(i).Addr().Interface())
+			d.decodeTable(name, nil, v.Field(i).Addr().Interface())
 		}
 	}
-	for _, key := range d.inOrder(path, raw) {
-		at := join(path, key)
+	for _, key := range d.keysInFileOrder(path, raw) {
+		at := joinPath(path, key)
 		field, ok := known[key]
 		if !ok {
-			d.fail(at, "unknown key %s%s%s", key, inTable(path), suggestKey(key, names))
+			d.fail(at, "unknown key %s%s%s", key, inTableSuffix(path), suggestKey(key, names))
 			continue
 		}
-		if later[key] != "" {
-			d.warnings = append(d.warnings, Problem{d.lines.of(at), key + inTable(path) + " is kept and shown, but nothing acts on it yet: that comes with " + later[key]})
+		if unimplemented[key] != "" {
+			d.warnings = append(d.warnings, Problem{d.lines.lookup(at), key + inTableSuffix(path) + " has no effect yet; it requires " + unimplemented[key]})
 		}
-		d.value(at, key, raw[key], field)
+		d.decodeValue(at, key, raw[key], field)
 	}
 }
 
-// inOrder lists the keys of a table as the file has them.
-func (d *decoder) inOrder(path string, raw map[string]any) []string {
+// keysInFileOrder returns the keys of a table in the order they appear in the file.
+func (d *decoder) keysInFileOrder(path string, raw map[string]any) []string {
 	keys := make([]string, 0, len(raw))
 	for k := range raw {
 		keys = append(keys, k)
 	}
 	slices.SortFunc(keys, func(a, b string) int {
-		return cmp.Or(d.lines.of(join(path, a))-d.lines.of(join(path, b)), cmp.Compare(a, b))
+		return cmp.Or(d.lines.lookup(joinPath(path, a))-d.lines.lookup(joinPath(path, b)), cmp.Compare(a, b))
 	})
 	return keys
 }
 
-func (d *decoder) value(path, key string, raw any, field reflect.Value) {
+func (d *decoder) decodeValue(path, key string, raw any, field reflect.Value) {
 	switch field.Kind() {
 	case reflect.Struct:
 		if table, ok := raw.(map[string]any); ok {
-			d.table(path, table, field.Addr().Interface())
+			d.decodeTable(path, table, field.Addr().Interface())
 			return
 		}
 		d.fail(path, "%s is a table: write [%s] and its keys below it", key, key)
 	case reflect.Slice:
 		if _, ok := field.Addr().Interface().(setter); ok {
-			d.plain(path, key, raw, field)
+			d.decodeScalar(path, key, raw, field)
 			return
 		}
 		if field.Type().Elem().Kind() == reflect.Struct {
-			d.tables(path, key, raw, field)
+			d.decodeTableArray(path, key, raw, field)
 			return
 		}
-		d.list(path, key, raw, field)
+		d.decodeStringList(path, key, raw, field)
 	case reflect.Map:
-		d.texts(path, key, raw, field)
-	case reflect.Pointer: // a value that may be left out
+		d.decodeStringMap(path, key, raw, field)
+	case reflect.Pointer: // optional value
 		field.Set(reflect.New(field.Type().Elem()))
-		d.value(path, key, raw, field.Elem())
+		d.decodeValue(path, key, raw, field.Elem())
 	default:
-		d.plain(path, key, raw, field)
+		d.decodeScalar(path, key, raw, field)
 	}
 }
 
-func (d *decoder) plain(path, key string, raw any, field reflect.Value) {
+func (d *decoder) decodeScalar(path, key string, raw any, field reflect.Value) {
 	if err := assign(field, raw); err != nil {
 		d.fail(path, "%s: %v", key, err)
 	}
 }
 
-// texts fills a map of strings.
-func (d *decoder) texts(path, key string, raw any, field reflect.Value) {
+// decodeStringMap fills a map[string]string field from a TOML table.
+func (d *decoder) decodeStringMap(path, key string, raw any, field reflect.Value) {
 	table, ok := raw.(map[string]any)
 	if !ok {
-		d.fail(path, "%s: want a table of strings, got %s", key, kindOf(raw))
+		d.fail(path, "%s: want a table of strings, got %s", key, describe(raw))
 		return
 	}
 	out := map[string]string{}
-	for _, k := range d.inOrder(path, table) {
+	for _, k := range d.keysInFileOrder(path, table) {
 		text, ok := table[k].(string)
 		if !ok {
-			d.fail(join(path, k), "%s: want a string, got %s", k, kindOf(table[k]))
+			d.fail(joinPath(path, k), "%s: want a string, got %s", k, describe(table[k]))
 			continue
 		}
 		out[k] = text
@@ -129,8 +127,8 @@ func (d *decoder) texts(path, key string, raw any, field reflect.Value) {
 	field.Set(reflect.ValueOf(out))
 }
 
-// tables fills a slice from an array of tables.
-func (d *decoder) tables(path, key string, raw any, field reflect.Value) {
+// decodeTableArray fills a slice of structs from a TOML array of tables.
+func (d *decoder) decodeTableArray(path, key string, raw any, field reflect.Value) {
 	list, ok := raw.([]map[string]any)
 	if !ok {
 		d.fail(path, "%s is a list of tables: write [[%s]] and its keys below it", key, key)
@@ -138,13 +136,13 @@ func (d *decoder) tables(path, key string, raw any, field reflect.Value) {
 	}
 	for i, table := range list {
 		elem := reflect.New(field.Type().Elem())
-		d.table(fmt.Sprintf("%s#%d", path, i), table, elem.Interface())
+		d.decodeTable(fmt.Sprintf("%s#%d", path, i), table, elem.Interface())
 		field.Set(reflect.Append(field, elem.Elem()))
 	}
 }
 
-// list fills a slice of strings; one string stands for a list of one.
-func (d *decoder) list(path, key string, raw any, field reflect.Value) {
+// decodeStringList fills a []string field. A single string is treated as a list of one.
+func (d *decoder) decodeStringList(path, key string, raw any, field reflect.Value) {
 	items, ok := raw.([]any)
 	if !ok {
 		items = []any{raw}
@@ -153,7 +151,7 @@ func (d *decoder) list(path, key string, raw any, field reflect.Value) {
 	for _, item := range items {
 		text, ok := item.(string)
 		if !ok {
-			d.fail(path, "%s: want a list of strings, got %s", key, kindOf(item))
+			d.fail(path, "%s: want a list of strings, got %s", key, describe(item))
 			return
 		}
 		texts = append(texts, text)
@@ -161,7 +159,7 @@ func (d *decoder) list(path, key string, raw any, field reflect.Value) {
 	field.Set(reflect.ValueOf(texts))
 }
 
-// assign puts one value into a field that is no table and no list.
+// assign stores a scalar TOML value in field.
 func assign(field reflect.Value, raw any) error {
 	if s, ok := field.Addr().Interface().(setter); ok {
 		return s.set(raw)
@@ -172,18 +170,18 @@ func assign(field reflect.Value, raw any) error {
 			field.SetString(s)
 			return nil
 		}
-		return fmt.Errorf("want a string, got %s", kindOf(raw))
+		return fmt.Errorf("want a string, got %s", describe(raw))
 	case reflect.Bool:
 		if b, ok := raw.(bool); ok {
 			field.SetBool(b)
 			return nil
 		}
-		return fmt.Errorf("want true or false, got %s", kindOf(raw))
+		return fmt.Errorf("want true or false, got %s", describe(raw))
 	case reflect.Uint16, reflect.Uint32:
-		most := uint64(1)<<field.Type().Bits() - 1
+		limit := uint64(1)<<field.Type().Bits() - 1
 		n, ok := raw.(int64)
-		if !ok || n < 0 || uint64(n) > most {
-			return fmt.Errorf("want a number from 0 to %d, got %s", most, kindOf(raw))
+		if !ok || n < 0 || uint64(n) > limit {
+			return fmt.Errorf("want a number from 0 to %d, got %s", limit, describe(raw))
 		}
 		field.SetUint(uint64(n))
 		return nil
@@ -191,10 +189,11 @@ func assign(field reflect.Value, raw any) error {
 		field.Set(reflect.ValueOf([]string{raw.(string)}))
 		return nil
 	}
-	return fmt.Errorf("the schema has a field of kind %s, which is not read", field.Kind())
+	return fmt.Errorf("unsupported schema field kind %s", field.Kind())
 }
 
-// defaultValue reads the text of a default tag as the file would have it.
+// defaultValue converts the text of a default tag to the value that the TOML parser would produce
+// for field.
 func defaultValue(field reflect.Value, text string) any {
 	if field.Kind() == reflect.Bool {
 		return text == "true"
@@ -205,8 +204,8 @@ func defaultValue(field reflect.Value, text string) any {
 	return text
 }
 
-// kindOf describes a value for people.
-func kindOf(raw any) string {
+// describe formats a TOML value for an error message.
+func describe(raw any) string {
 	switch v := raw.(type) {
 	case string:
 		return strconv.Quote(v)
@@ -219,7 +218,7 @@ func kindOf(raw any) string {
 	}
 }
 
-func inTable(path string) string {
+func inTableSuffix(path string) string {
 	if path == "" {
 		return ""
 	}

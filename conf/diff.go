@@ -12,14 +12,14 @@ import (
 
 // Change is one difference between two cluster files.
 type Change struct {
-	Table string // as in the file: "node", "partition", "timers"; "" for the top
-	Names string // of what is in a list of tables: a partition's name, a host list of nodes; else ""
-	Key   string // "" if the whole is new or gone
-	Old   string // "" if it was not there
-	New   string // "" if it is gone
+	Table string // TOML table, such as "node" or "timers"; "" for top-level keys
+	Names string // entry in an array of tables (a name or hostlist), else ""
+	Key   string // "" if the whole entry was added or removed
+	Old   string // "" if added
+	New   string // "" if removed
 }
 
-// String is a line for people: + what is new, - what is gone, ~ what is other.
+// String formats the change as one line starting with + (added), - (removed) or ~ (modified).
 func (c Change) String() string {
 	where := strings.TrimSpace(c.Table + " " + c.Names)
 	switch {
@@ -33,9 +33,9 @@ func (c Change) String() string {
 	return "- " + where
 }
 
-// Diff lists what a cluster file says otherwise than the one before: top first, then
-// controllers, nodes, partitions, licences and the single tables. Comments, the order
-// of keys and what is only written in another way make no difference.
+// Diff returns the differences between two cluster files in schema order: top-level keys, then
+// arrays of tables, then single tables. Comments, key order and equivalent spellings of a value
+// are ignored.
 func Diff(before, after *File) []Change {
 	var out []Change
 	a := reflect.ValueOf(before.schema).Elem()
@@ -46,41 +46,41 @@ func Diff(before, after *File) []Change {
 		case key == "node":
 			out = append(out, diffNodes(before, after)...)
 		case x.Kind() == reflect.Slice:
-			out = append(out, diffList(key, tablesOf(x), tablesOf(y))...)
+			out = append(out, diffList(key, namedTables(x), namedTables(y))...)
 		case x.Kind() == reflect.Struct:
-			out = append(out, diffSettings(key, "", settingsOf(x), settingsOf(y))...)
-		case show(x) != show(y):
-			out = append(out, Change{Key: key, Old: show(x), New: show(y)})
+			out = append(out, diffSettings(key, "", tableSettings(x), tableSettings(y))...)
+		case formatValue(x) != formatValue(y):
+			out = append(out, Change{Key: key, Old: formatValue(x), New: formatValue(y)})
 		}
 	}
 	return out
 }
 
-// setting is one key with its value as text.
+// setting is a key and its formatted value.
 type setting struct{ key, value string }
 
-// named is one table of a list.
-type named struct {
+// namedTable is one entry of an array of tables.
+type namedTable struct {
 	name     string
 	settings []setting
 }
 
-// settingsOf lists the keys of a table.
-func settingsOf(table reflect.Value) []setting {
+// tableSettings returns the keys and values of a table struct.
+func tableSettings(table reflect.Value) []setting {
 	var out []setting
 	for i := range table.NumField() {
-		out = append(out, setting{table.Type().Field(i).Tag.Get("toml"), show(table.Field(i))})
+		out = append(out, setting{table.Type().Field(i).Tag.Get("toml"), formatValue(table.Field(i))})
 	}
 	return out
 }
 
-// tablesOf are the tables of a list, which all begin with a name. Switches and blocks
-// have theirs from their topology alone.
-func tablesOf(list reflect.Value) []named {
-	var out []named
+// namedTables returns the entries of an array of tables, whose first field must be the name.
+// Switch and block names are unique only within a topology, so theirs include it.
+func namedTables(list reflect.Value) []namedTable {
+	var out []namedTable
 	for i := range list.Len() {
 		table := list.Index(i)
-		all := settingsOf(table)
+		all := tableSettings(table)
 		name := all[0].value
 		switch t := table.Interface().(type) {
 		case switchTable:
@@ -88,43 +88,43 @@ func tablesOf(list reflect.Value) []named {
 		case blockTable:
 			name += " of topology " + t.Topology
 		}
-		out = append(out, named{name, all[1:]})
+		out = append(out, namedTable{name, all[1:]})
 	}
 	return out
 }
 
-// nodesOf are the nodes of a file, each with the keys of its table.
-func nodesOf(f *File) []named {
-	var out []named
+// nodeTables returns one entry per node, with the settings of its [[node]] table.
+func nodeTables(f *File) []namedTable {
+	var out []namedTable
 	for i := range f.schema.Nodes {
 		table := &f.schema.Nodes[i]
-		names, _ := hostlist.Expand(table.Names) // it was read before
-		all := settingsOf(reflect.ValueOf(table).Elem())
+		names, _ := hostlist.Expand(table.Names) // validated during parsing
+		all := tableSettings(reflect.ValueOf(table).Elem())
 		for _, name := range names {
 			d, _ := f.Node(name)
-			mine := slices.Clone(all[1:])
-			for k := range mine {
-				switch mine[k].key {
+			settings := slices.Clone(all[1:])
+			for k := range settings {
+				switch settings[k].key {
 				case "addresses":
-					mine[k].value = show(reflect.ValueOf(d.Addresses))
+					settings[k].value = formatValue(reflect.ValueOf(d.Addresses))
 					if slices.Equal(d.Addresses, []string{name}) {
-						mine[k].value = none
+						settings[k].value = none
 					}
 				case "port":
-					mine[k].value = show(reflect.ValueOf(d.Port))
+					settings[k].value = formatValue(reflect.ValueOf(d.Port))
 				}
 			}
-			out = append(out, named{name, mine})
+			out = append(out, namedTable{name, settings})
 		}
 	}
 	return out
 }
 
-// diffNodes says the same difference of many nodes once.
+// diffNodes compares the nodes, merging identical changes into one with a hostlist.
 func diffNodes(before, after *File) []Change {
 	var out []Change
 	group := map[Change][]string{}
-	for _, c := range diffList("node", nodesOf(before), nodesOf(after)) {
+	for _, c := range diffList("node", nodeTables(before), nodeTables(after)) {
 		name := c.Names
 		c.Names = ""
 		if group[c] == nil {
@@ -138,24 +138,24 @@ func diffNodes(before, after *File) []Change {
 	return out
 }
 
-func diffList(table string, before, after []named) []Change {
+func diffList(table string, before, after []namedTable) []Change {
 	var out []Change
-	at := make(map[string]*named, len(before))
+	byName := make(map[string]*namedTable, len(before))
 	for i := range before {
-		at[before[i].name] = &before[i]
+		byName[before[i].name] = &before[i]
 	}
 	for _, n := range after {
-		old := at[n.name]
+		old := byName[n.name]
 		if old == nil {
-			out = append(out, Change{Table: table, Names: n.name, New: given(n.settings)})
+			out = append(out, Change{Table: table, Names: n.name, New: formatSettings(n.settings)})
 			continue
 		}
-		delete(at, n.name)
+		delete(byName, n.name)
 		out = append(out, diffSettings(table, n.name, old.settings, n.settings)...)
 	}
 	for _, n := range before {
-		if at[n.name] != nil {
-			out = append(out, Change{Table: table, Names: n.name, Old: given(n.settings)})
+		if byName[n.name] != nil {
+			out = append(out, Change{Table: table, Names: n.name, Old: formatSettings(n.settings)})
 		}
 	}
 	return out
@@ -171,28 +171,28 @@ func diffSettings(table, name string, before, after []setting) []Change {
 	return out
 }
 
-// given writes the keys that say something.
-func given(list []setting) string {
-	var words []string
+// formatSettings formats the settings that have non-zero values.
+func formatSettings(list []setting) string {
+	var parts []string
 	for _, s := range list {
 		if s.value != none && s.value != "0" && s.value != "false" {
-			words = append(words, s.key+" = "+s.value)
+			parts = append(parts, s.key+" = "+s.value)
 		}
 	}
-	return strings.Join(words, ", ")
+	return strings.Join(parts, ", ")
 }
 
-// none is shown where there is no value.
+// none is displayed for an unset value.
 const none = "(none)"
 
-// show writes a value as people read it.
-func show(v reflect.Value) string {
+// formatValue formats a schema value for display.
+func formatValue(v reflect.Value) string {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if v.IsNil() {
 			return none
 		}
-		return show(v.Elem())
+		return formatValue(v.Elem())
 	case reflect.String:
 		if v.Len() == 0 {
 			return none

@@ -22,29 +22,29 @@ name = "long"
 max_time = "2-00:00:00"
 nodes = "n[1-2]"
 [timers]
-silent = "15s"
+unresponsive_timeout = "15s"
 `
 
-func TestDiffSaysWhatIsOther(t *testing.T) {
+func TestDiff(t *testing.T) {
 	for name, c := range map[string]struct {
-		replace []string // old, new, …
+		replace []string // old, new pairs
 		want    []string
 	}{
-		"nothing":            {nil, nil},
-		"a comment":          {[]string{"[timers]", "# times\n[timers]"}, nil},
-		"another way":        {[]string{`"15s"`, "15", `"4G"`, "4096", `"2-00:00:00"`, "2880"}, nil},
-		"split alike":        {[]string{"n[1-4]", "n[1-2]\"\ncpus = 8\nmemory = \"4G\"\n[[node]]\nnames = \"n[3-4]"}, nil},
-		"the top":            {[]string{`name = "c"`, "name = \"c\"\ntime_zone = \"Europe/Berlin\""}, []string{"~ time_zone: UTC -> Europe/Berlin"}},
-		"a timer":            {[]string{"15s", "20s"}, []string{"~ timers: silent: 15 -> 20"}},
-		"nodes added":        {[]string{"n[1-4]", "n[1-6]"}, []string{"+ node n[5-6]: port = 6818"}},
-		"a node removed":     {[]string{"n[1-4]", "n[1-3]"}, []string{"- node n4"}},
-		"other nodes":        {[]string{"4G", "8G"}, []string{"~ node n[1-4]: memory: 4096 -> 8192"}},
-		"partition gone":     {[]string{"[[partition]]\nname = \"main\"", ""}, []string{"- partition main"}},
-		"partition new":      {[]string{"[timers]", "[[partition]]\nname = \"p\"\n[timers]"}, []string{"+ partition p: nodes = ALL, state = UP, max_time = UNLIMITED"}},
-		"partition other":    {[]string{`max_time = "2-00:00:00"`, "hidden = true"}, []string{"~ partition long: max_time: 2880 -> UNLIMITED", "~ partition long: hidden: false -> true"}},
-		"controllers other":  {[]string{`name = "c1"`, "name = \"c1\"\nport = 7000"}, []string{"~ controller c1: port: [6817] -> [7000]"}},
-		"switches":           {[]string{"[timers]", "[[switch]]\nname = \"s\"\nnodes = \"n[1-4]\"\n[timers]"}, []string{"+ switch s of topology default: topology = default, nodes = n[1-4]"}},
-		"several of a table": {[]string{"15s\"", "15s\"\nheartbeat = \"3s\"\nkill_wait = \"5s\""}, []string{"~ timers: kill_wait: 30 -> 5", "~ timers: heartbeat: 1000 -> 3000"}},
+		"nothing":             {nil, nil},
+		"a comment":           {[]string{"[timers]", "# times\n[timers]"}, nil},
+		"equivalent values":   {[]string{`"15s"`, "15", `"4G"`, "4096", `"2-00:00:00"`, "2880"}, nil},
+		"node table split":    {[]string{"n[1-4]", "n[1-2]\"\ncpus = 8\nmemory = \"4G\"\n[[node]]\nnames = \"n[3-4]"}, nil},
+		"top-level key":       {[]string{`name = "c"`, "name = \"c\"\ntime_zone = \"Europe/Berlin\""}, []string{"~ time_zone: UTC -> Europe/Berlin"}},
+		"a timer":             {[]string{"15s", "20s"}, []string{"~ timers: unresponsive_timeout: 15 -> 20"}},
+		"nodes added":         {[]string{"n[1-4]", "n[1-6]"}, []string{"+ node n[5-6]: port = 6818"}},
+		"a node removed":      {[]string{"n[1-4]", "n[1-3]"}, []string{"- node n4"}},
+		"nodes modified":      {[]string{"4G", "8G"}, []string{"~ node n[1-4]: memory: 4096 -> 8192"}},
+		"partition removed":   {[]string{"[[partition]]\nname = \"main\"", ""}, []string{"- partition main"}},
+		"partition added":     {[]string{"[timers]", "[[partition]]\nname = \"p\"\n[timers]"}, []string{"+ partition p: nodes = ALL, state = UP, max_time = UNLIMITED"}},
+		"partition modified":  {[]string{`max_time = "2-00:00:00"`, "hidden = true"}, []string{"~ partition long: max_time: 2880 -> UNLIMITED", "~ partition long: hidden: false -> true"}},
+		"controller modified": {[]string{`name = "c1"`, "name = \"c1\"\nport = 7000"}, []string{"~ controller c1: port: [6817] -> [7000]"}},
+		"switches":            {[]string{"[timers]", "[[switch]]\nname = \"s\"\nnodes = \"n[1-4]\"\n[timers]"}, []string{"+ switch s of topology default: topology = default, nodes = n[1-4]"}},
+		"several keys":        {[]string{"15s\"", "15s\"\nheartbeat = \"3s\"\nkill_wait = \"5s\""}, []string{"~ timers: kill_wait: 30 -> 5", "~ timers: heartbeat: 1000 -> 3000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, err := Parse("a", []byte(diffBase))
@@ -67,17 +67,17 @@ func TestDiffSaysWhatIsOther(t *testing.T) {
 				t.Errorf("got %q\nwant %q", got, c.want)
 			}
 			if back := Diff(after, before); len(back) != len(got) {
-				t.Errorf("the other way round: %q", back)
+				t.Errorf("reverse diff has a different length: %q", back)
 			}
 		})
 	}
 	if !slices.Equal(Diff(&File{schema: &schema{}}, &File{schema: &schema{}}), nil) {
-		t.Error("two files that say nothing differ")
+		t.Error("two empty files differ")
 	}
 }
 
-// A list of tables is compared by the name that each table begins with.
-func TestTablesOfListsBeginWithAName(t *testing.T) {
+// Diff identifies the entries of an array of tables by their first field.
+func TestSchema_TableArraysStartWithName(t *testing.T) {
 	s := reflect.TypeFor[schema]()
 	for i := range s.NumField() {
 		f := s.Field(i)

@@ -4,20 +4,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"muster/gres"
 	"muster/partition"
 )
 
 type gresTable struct {
-	Constrain    bool              `toml:"constrain" default:"true" doc:"A job can open only the devices that it was given, and numbers such as CUDA_VISIBLE_DEVICES start at 0 in each job. With false all are open and the numbers are the node's (ConstrainDevices)."`
-	OneType      bool              `toml:"one_type" default:"true" doc:"GPUs of one job are of one type, also when it names none. With false they may be mixed, as in Slurm."`
-	NICVariables []string          `toml:"nic_variables" doc:"Variables that are set, in jobs with GPUs, to the network cards for RDMA nearest to them: NCCL_IB_HCA, UCX_NET_DEVICES. MUSTER_JOB_NICS always is."`
-	Visible      map[string]string `toml:"visible" doc:"Variables that tell programs which devices of a kind they may use, separated by commas: { tpu = \"TPU_VISIBLE_CHIPS\" }. Those of GPUs, npu, mlu and dcu are known."`
+	Constrain    bool              `toml:"constrain" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
+	OneType      bool              `toml:"one_type" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
+	NICVariables []string          `toml:"nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`
+	Visible      map[string]string `toml:"visible" doc:"For each GRES name, the comma-separated environment variables that list the devices a job may use: { tpu = \"TPU_VISIBLE_CHIPS\" }. The variables for gpu, npu, mlu and dcu are built in."`
 }
 
-// devices checks the table of generic resources.
-func (b *builder) devices() partition.DevicePolicy {
+// gresPolicy validates and converts the [gres] table.
+func (b *builder) gresPolicy() partition.DevicePolicy {
 	g := &b.schema.Gres
 	for _, name := range g.NICVariables {
 		b.checkVariable("gres.nic_variables", name)
@@ -31,34 +32,32 @@ func (b *builder) devices() partition.DevicePolicy {
 	return partition.DevicePolicy{Open: !g.Constrain, MixTypes: !g.OneType, NICVariables: g.NICVariables}
 }
 
-// checkVariable refuses what is no name of a variable, and those that change how
-// programs are started.
+// checkVariable rejects invalid environment variable names, and variables that affect how programs
+// are loaded.
 func (b *builder) checkVariable(path, name string) {
-	ok := name != "" && len(name) <= 64 && (name[0] < '0' || name[0] > '9') && !strings.HasPrefix(name, "LD_") && name != "PATH"
-	for _, c := range []byte(name) {
-		ok = ok && (c >= '0' && c <= '9' || c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z' || c == '_')
-	}
-	if !ok {
-		b.fail(path, "%s: want the name of an environment variable, such as CUDA_VISIBLE_DEVICES", kindOf(name))
+	valid := name != "" && len(name) <= 64 && hasOnly(name, alphanumerics+"_")
+	affectsLoading := strings.HasPrefix(name, "LD_") || name == "PATH"
+	if !valid || unicode.IsDigit(rune(name[0])) || affectsLoading {
+		b.fail(path, "%s: want the name of an environment variable, such as CUDA_VISIBLE_DEVICES", describe(name))
 	}
 }
 
-// nicRoles reads the network cards of a [[node]], which are host-list expressions by role.
+// nicRoles converts the nics key of a [[node]], which maps roles to hostlist expressions.
 func (b *builder) nicRoles(path string, byRole map[string]string) []gres.NIC {
 	var out []gres.NIC
-	for _, word := range slices.Sorted(maps.Keys(byRole)) {
-		role := gres.ParseRole(word)
+	for _, roleName := range slices.Sorted(maps.Keys(byRole)) {
+		role := gres.ParseRole(roleName)
 		if role == gres.NoRole {
-			b.fail(path, "nics: %s is no role; want fabric, storage or control", kindOf(word))
+			b.fail(path, "nics: unknown role %s; want fabric, storage or control", describe(roleName))
 		}
-		names := b.expand(path, word, byRole[word])
+		names := b.expand(path, roleName, byRole[roleName])
 		if len(names) == 0 || len(names) > maxDevices {
-			b.fail(path, "nics: name 1 to %d cards for %s, or leave it out", maxDevices, word)
+			b.fail(path, "nics: list 1 to %d NICs for %s, or omit the role", maxDevices, roleName)
 			continue
 		}
 		for _, name := range names {
 			if slices.ContainsFunc(out, func(c gres.NIC) bool { return c.Name == name }) {
-				b.fail(path, "nics: %s is named twice; a card has one role", kindOf(name))
+				b.fail(path, "nics: %s is listed twice; a NIC can have only one role", describe(name))
 			}
 			out = append(out, gres.NIC{Name: name, Role: role})
 		}

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// lineIndex knows the line of every table and key of a TOML text. Tables of an
-// array carry their number: node#0, node#0.names.
+// lineIndex maps the path of every table and key in a TOML text to its line number. Paths in an
+// array of tables include the index: "node#0", "node#0.names".
 type lineIndex map[string]int
 
-// of is the line of a path, or of the nearest thing around it that has one.
-func (x lineIndex) of(path string) int {
+// lookup returns the line of path or of its nearest indexed parent, or 0 if there is none.
+func (x lineIndex) lookup(path string) int {
 	for path != "" {
 		if line, ok := x[path]; ok {
 			return line
@@ -20,7 +20,7 @@ func (x lineIndex) of(path string) int {
 	return 0
 }
 
-// lineScanner walks through a text that is known to be valid TOML.
+// lineScanner builds a lineIndex. The text must be valid TOML.
 type lineScanner struct {
 	text  string
 	pos   int
@@ -28,8 +28,8 @@ type lineScanner struct {
 	index lineIndex
 }
 
-// scanLines finds where everything is. The TOML reader does not tell the lines
-// of the keys of a table that occurs more than once.
+// scanLines indexes all tables and keys in text. It is needed because the TOML parser does not
+// report line numbers for keys in arrays of tables.
 func scanLines(text string) lineIndex {
 	s := &lineScanner{text: text, line: 1, index: lineIndex{}}
 	table := ""
@@ -37,44 +37,44 @@ func scanLines(text string) lineIndex {
 	for s.skipBlank(); s.pos < len(s.text); s.skipBlank() {
 		line := s.line
 		if s.text[s.pos] != '[' {
-			key := s.until("=")
+			key := s.scanUntil("=")
 			s.pos++
 			s.skipValue()
-			s.note(join(table, key), line)
+			s.record(joinPath(table, key), line)
 			continue
 		}
-		header := s.until("\n")
-		name := plainKey(header[:strings.IndexByte(header+"]", ']')])
+		header := s.scanUntil("\n")
+		name := bareKey(header[:strings.IndexByte(header+"]", ']')])
 		table = name
 		if strings.HasPrefix(header, "[[") {
 			table = fmt.Sprintf("%s#%d", name, count[name])
 			count[name]++
-			s.note(name, line)
+			s.record(name, line)
 		}
-		s.note(table, line)
+		s.record(table, line)
 	}
 	return s.index
 }
 
-func (s *lineScanner) note(path string, line int) {
+func (s *lineScanner) record(path string, line int) {
 	if _, ok := s.index[path]; !ok {
 		s.index[path] = line
 	}
 }
 
-func join(table, key string) string {
+func joinPath(table, key string) string {
 	if table == "" {
-		return plainKey(key)
+		return bareKey(key)
 	}
-	return table + "." + plainKey(key)
+	return table + "." + bareKey(key)
 }
 
-// plainKey takes brackets, blanks and quotes off a key.
-func plainKey(key string) string {
+// bareKey strips opening brackets, whitespace and quotes from a key.
+func bareKey(key string) string {
 	return strings.NewReplacer("[", "", " ", "", "\t", "", `"`, "", "'", "").Replace(key)
 }
 
-// skipBlank goes to the next statement.
+// skipBlank advances past whitespace and comments.
 func (s *lineScanner) skipBlank() {
 	for s.pos < len(s.text) {
 		switch s.text[s.pos] {
@@ -84,15 +84,15 @@ func (s *lineScanner) skipBlank() {
 		case ' ', '\t', '\r':
 			s.pos++
 		case '#':
-			s.until("\n")
+			s.scanUntil("\n")
 		default:
 			return
 		}
 	}
 }
 
-// until returns the text up to one of the stop bytes and stands on it.
-func (s *lineScanner) until(stop string) string {
+// scanUntil advances to the next byte in stop and returns the text before it.
+func (s *lineScanner) scanUntil(stop string) string {
 	start := s.pos
 	if n := strings.IndexAny(s.text[s.pos:], stop); n >= 0 {
 		s.pos += n
@@ -102,8 +102,8 @@ func (s *lineScanner) until(stop string) string {
 	return s.text[start:s.pos]
 }
 
-// skipValue goes to the end of a value: the first line end outside brackets
-// and strings.
+// skipValue advances to the end of a value, which is the first newline outside brackets and
+// strings.
 func (s *lineScanner) skipValue() {
 	for depth := 0; s.pos < len(s.text); {
 		switch s.text[s.pos] {
@@ -112,7 +112,7 @@ func (s *lineScanner) skipValue() {
 		case ']', '}':
 			depth--
 		case '#':
-			s.until("\n")
+			s.scanUntil("\n")
 			continue
 		case '"', '\'':
 			s.skipString()
@@ -127,7 +127,7 @@ func (s *lineScanner) skipValue() {
 	}
 }
 
-// skipString goes behind a string of any of the four kinds.
+// skipString advances past a basic or literal string, single-line or multi-line.
 func (s *lineScanner) skipString() {
 	quote := s.text[s.pos : s.pos+1]
 	if long := strings.Repeat(quote, 3); strings.HasPrefix(s.text[s.pos:], long) {

@@ -11,23 +11,23 @@ import (
 	"muster/partition"
 )
 
-// maxDevices bounds the devices of one kind on one node.
+// maxDevices is the maximum number of devices per GRES name on one node.
 const maxDevices = 1024
 
-func tableAt(name string, i int) string { return fmt.Sprintf("%s#%d", name, i) }
+func tablePath(name string, i int) string { return fmt.Sprintf("%s#%d", name, i) }
 
-// nodeTable adds the nodes of one [[node]].
-func (b *builder) nodeTable(path string, n *nodeTable) {
+// addNodes adds the nodes of one [[node]] table.
+func (b *builder) addNodes(path string, n *nodeTable) {
 	names := b.expand(path, "names", n.Names)
 	if n.Names == "" {
-		b.fail(path, `[[node]] without names; write, for instance, names = "n[1-4]"`)
+		b.fail(path, `[[node]] without names; add, for example, names = "n[1-4]"`)
 	}
-	shape := b.shape(path, n)
+	shape := b.nodeShape(path, n)
 	inventory := b.inventory(path, n)
-	addresses := b.addresses(path, n, names)
+	addresses := b.nodeAddresses(path, n, names)
 	b.checkBind(path, n.Bind)
 	if len(n.Port) > 1 && len(n.Port) != len(names) {
-		b.fail(path+".port", "port: %d ports for %d nodes; write one port or one for each", len(n.Port), len(names))
+		b.fail(path+".port", "port: %d ports for %d nodes; give a single port or one per node", len(n.Port), len(names))
 	}
 	scratch := n.Scratch
 	switch scratch {
@@ -36,35 +36,35 @@ func (b *builder) nodeTable(path string, n *nodeTable) {
 	case "none":
 		scratch = ""
 	default:
-		b.scratchBase(path, "scratch", scratch)
+		b.checkScratchBase(path, "scratch", scratch)
 	}
 	for _, f := range n.Features {
 		b.checkName(path+".features", "feature", f)
 	}
 	for i, name := range names {
-		if !b.checkName(path+".names", "node", name) || !b.first(path+".names", "node", name) {
+		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
 			continue
 		}
 		b.nodes = append(b.nodes, name)
 		b.file.Cluster.Nodes = append(b.file.Cluster.Nodes, partition.Node{
 			Name: name, Declared: shape, Gres: inventory, Features: n.Features, Active: n.Features,
-			Weight: n.Weight, Address: addresses[i], Port: portOf(n.Port, i), HostName: name,
+			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
 			Scratch: scratch,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{
-			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portOf(n.Port, i), DataDir: n.DataDir, Real: n.Real,
+			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portAt(n.Port, i), DataDir: n.DataDir, Real: n.Real,
 		})
 	}
 }
 
-// addresses gives each node its list.
-func (b *builder) addresses(path string, n *nodeTable, names []string) [][]string {
+// nodeAddresses returns the address list of each node. It defaults to the node's name.
+func (b *builder) nodeAddresses(path string, n *nodeTable, names []string) [][]string {
 	all := make([][]string, len(names))
 	for _, expr := range n.Addresses {
 		list := b.expand(path, "addresses", expr)
 		b.checkHosts(path, "addresses", list...)
 		if len(list) != len(names) {
-			b.fail(path+".addresses", "addresses: %s gives %d addresses for %d nodes", kindOf(expr), len(list), len(names))
+			b.fail(path+".addresses", "addresses: %s gives %d addresses for %d nodes", describe(expr), len(list), len(names))
 			continue
 		}
 		for i := range names {
@@ -79,17 +79,17 @@ func (b *builder) addresses(path string, n *nodeTable, names []string) [][]strin
 	return all
 }
 
-// shape works out the size of a node from what is given of it.
-func (b *builder) shape(path string, n *nodeTable) partition.Shape {
+// nodeShape validates a node's CPU, memory and disk settings and derives the omitted counts.
+func (b *builder) nodeShape(path string, n *nodeTable) partition.Shape {
 	cpus := uint64(n.CPUs)
 	cores := uint64(n.Cores)
 	perCore := uint64(n.Sockets) * uint64(n.Threads)
 	switch {
 	case cpus == 0 && cores == 0:
-		b.fail(path, "[[node]] %s needs cpus (nproc says how many) or sockets, cores and threads", n.Names)
+		b.fail(path, "[[node]] %s needs cpus (see nproc), or sockets, cores and threads", n.Names)
 		return partition.Shape{}
 	case cores == 0 && cpus%perCore != 0:
-		b.fail(path+".cpus", "cpus: %d do not divide among %d sockets of %d threads a core", cpus, n.Sockets, n.Threads)
+		b.fail(path+".cpus", "cpus: %d CPUs cannot be divided among %d sockets with %d threads per core", cpus, n.Sockets, n.Threads)
 		return partition.Shape{}
 	case cores == 0:
 		cores = cpus / perCore
@@ -98,12 +98,12 @@ func (b *builder) shape(path string, n *nodeTable) partition.Shape {
 	case cpus != cores*perCore && cpus != cores*uint64(n.Sockets):
 		b.fail(path+".cpus", "cpus: %d, but %d sockets of %d cores of %d threads make %d", cpus, n.Sockets, cores, n.Threads, cores*perCore)
 	}
-	const most = 65535
-	if cpus > most || cores > most || n.Sockets > most || n.Threads > most || n.Boards > most {
-		b.fail(path, "[[node]] %s: a node has at most %d CPUs", n.Names, most)
+	const maxCPUs = 65535
+	if max(cpus, cores, uint64(n.Sockets), uint64(n.Threads), uint64(n.Boards)) > maxCPUs {
+		b.fail(path, "[[node]] %s: a node has at most %d CPUs", n.Names, maxCPUs)
 	}
 	if n.Memory == 0 {
-		b.fail(path, "[[node]] %s needs memory, in MB or as \"64G\" (free -m says how much there is)", n.Names)
+		b.fail(path, "[[node]] %s needs memory, in MB or as a size such as \"64G\" (see free -m)", n.Names)
 	}
 	if n.MemSpec >= n.Memory && n.Memory > 0 {
 		b.fail(path+".mem_spec", "mem_spec: %d MB of %d MB leaves nothing for jobs", n.MemSpec, n.Memory)
@@ -118,8 +118,8 @@ func (b *builder) shape(path string, n *nodeTable) partition.Shape {
 	}
 }
 
-// inventory makes devices with numbers of accelerators and of every kind whose files
-// are named; the other kinds are only counted.
+// inventory builds a node's GRES inventory. Accelerators and GRES with device files become indexed
+// devices; other GRES are only counted.
 func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	inv := gres.Inventory{Roles: b.nicRoles(path+".nics", n.NICs)}
 	files := map[string][]string{}
@@ -128,17 +128,17 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	}
 	used := map[string]int{}
 	for _, text := range n.Gres {
-		item, err := gresItem(text)
+		item, err := parseGresItem(text)
 		if err != nil {
 			b.fail(path+".gres", "gres: %v", err)
 			continue
 		}
-		if !b.toldToPrograms(item) && files[item.Name] == nil || item.Name == gres.Shard {
+		if !b.hasVisibilityVariable(item) && files[item.Name] == nil || item.Name == gres.Shard {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
 		if item.Count > maxDevices {
-			b.fail(path+".gres", "gres: %s: a node has at most %d devices with files of a kind", kindOf(text), maxDevices)
+			b.fail(path+".gres", "gres: %s: a node has at most %d devices with files per GRES name", describe(text), maxDevices)
 			continue
 		}
 		for range item.Count {
@@ -152,22 +152,23 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	}
 	for kind, list := range files {
 		if len(list) != used[kind] {
-			b.fail(path+".devices", "devices: %d files of %s, but gres has %d of it", len(list), kind, used[kind])
+			b.fail(path+".devices", "devices: %d files for %s, but gres declares %d", len(list), kind, used[kind])
 		}
 	}
 	slices.SortFunc(inv.Devices, func(x, y gres.Device) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Index, y.Index))
 	})
 	b.markLinked(inv.Devices)
-	b.shards(path, &inv)
+	b.checkShards(path, &inv)
 	return inv
 }
 
-// markLinked gives a node's links to its accelerators, if these have one name and that is not gpu.
+// markLinked marks the accelerators that the node's interconnect topology describes. It does so
+// only if all accelerators have the same GRES name and that name is not gpu.
 func (b *builder) markLinked(devices []gres.Device) {
 	name := ""
 	for i := range devices {
-		if d := &devices[i]; b.toldToPrograms(gres.Item{Name: d.Name}) {
+		if d := &devices[i]; b.hasVisibilityVariable(gres.Item{Name: d.Name}) {
 			if d.Name == "gpu" || name != "" && name != d.Name {
 				return
 			}
@@ -179,25 +180,28 @@ func (b *builder) markLinked(devices []gres.Device) {
 	}
 }
 
-// toldToPrograms tells whether a variable names devices of this kind to programs, for which they need numbers.
-func (b *builder) toldToPrograms(item gres.Item) bool {
+// hasVisibilityVariable reports whether an environment variable lists this GRES's devices to jobs,
+// in which case they need indexes.
+func (b *builder) hasVisibilityVariable(item gres.Item) bool {
 	known := slices.Contains([]string{"npu", "mlu", "dcu"}, item.Name) || b.schema.Gres.Visible[item.Name] != ""
 	return item.Name == "gpu" || known && item.Count <= maxDevices
 }
 
-// shards checks that all GPUs of a node have the same number of shards.
-func (b *builder) shards(path string, inv *gres.Inventory) {
+// checkShards verifies that a node's shards are untyped and divide evenly among its GPUs.
+func (b *builder) checkShards(path string, inv *gres.Inventory) {
 	s := inv.Shards()
 	for _, c := range inv.Counts {
-		if c.Name == gres.Shard && (c.Type != "" || s.Per == 0 || int(c.Count) != s.Per*len(s.GPUs)) {
-			b.fail(path+".gres", "gres: %s: shards have no type, and are a multiple of the node's %d GPUs", kindOf(c.String()), len(s.GPUs))
+		isEven := s.Per != 0 && int(c.Count) == s.Per*len(s.GPUs)
+		if c.Name == gres.Shard && (c.Type != "" || !isEven) {
+			b.fail(path+".gres", "gres: %s: shards must have no type and be a multiple of the node's %d GPUs", describe(c.String()), len(s.GPUs))
 		}
 	}
 }
 
-// gresCount reads a count, which K, M, G or T multiply by powers of 1024 (slurm.conf(5), Gres). ok is
-// false for a word, which is a type; n is 0 for a number that is no count.
-func gresCount(text string) (n uint64, ok bool) {
+// parseGresCount parses a count with an optional K, M, G or T suffix for powers of 1024
+// (slurm.conf(5), Gres). ok is false if text is not numeric, meaning that it is a type name. n is
+// 0 if text is numeric but not a valid count.
+func parseGresCount(text string) (n uint64, ok bool) {
 	shift := 0
 	if last := len(text) - 1; last > 0 {
 		if unit := strings.IndexByte("KMGT", text[last]); unit >= 0 {
@@ -205,7 +209,7 @@ func gresCount(text string) (n uint64, ok bool) {
 			shift = 10 * (unit + 1)
 		}
 	}
-	const bits = 44 // so that the sum over a million nodes is a number, too
+	const bits = 44 // keeps the sum over a million nodes within 64 bits
 	n, err := strconv.ParseUint(text, 10, bits-shift)
 	if err != nil {
 		return 0, strings.Trim(text, "+-.0123456789") == ""
@@ -213,38 +217,39 @@ func gresCount(text string) (n uint64, ok bool) {
 	return n << shift, true
 }
 
-// gresItem reads name, name:count, name:type or name:type:count.
-func gresItem(text string) (gres.Item, error) {
+// parseGresItem parses name, name:count, name:type or name:type:count.
+func parseGresItem(text string) (gres.Item, error) {
 	fields := strings.Split(text, ":")
 	item := gres.Item{Name: fields[0], Count: 1}
-	if n, ok := gresCount(fields[len(fields)-1]); ok && len(fields) > 1 {
+	if n, ok := parseGresCount(fields[len(fields)-1]); ok && len(fields) > 1 {
 		item.Count = n
 		fields = fields[:len(fields)-1]
 	}
 	if len(fields) == 2 {
 		item.Type = fields[1]
 	}
-	if len(fields) > 2 || item.Name == "" || item.Count == 0 || strings.ContainsAny(text, " ,()=") {
-		return item, fmt.Errorf("%s: want name:count or name:type:count, such as gpu:a100:8", kindOf(text))
+	malformed := len(fields) > 2 || item.Name == "" || strings.ContainsAny(text, " ,()=")
+	if malformed || item.Count == 0 {
+		return item, fmt.Errorf("%s: want name:count or name:type:count, such as gpu:a100:8", describe(text))
 	}
 	if _, ok := gres.PageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {
-		return item, fmt.Errorf("%s: the type of huge pages is their size, as in hugepages:2MB:512", kindOf(text))
+		return item, fmt.Errorf("%s: the type of huge pages is their size, as in hugepages:2MB:512", describe(text))
 	}
 	if item.Name == "gpu" && item.Count > maxDevices {
-		return item, fmt.Errorf("%s: a node has at most %d GPUs", kindOf(text), maxDevices)
+		return item, fmt.Errorf("%s: a node has at most %d GPUs", describe(text), maxDevices)
 	}
 	return item, nil
 }
 
-// partitionNodes checks the nodes of a partition and returns the expression
-// that stands for them.
+// partitionNodes verifies that a partition's nodes exist and returns its hostlist expression, or
+// "ALL".
 func (b *builder) partitionNodes(path string, p *partitionTable) string {
 	if strings.EqualFold(p.Nodes, "ALL") {
 		return "ALL"
 	}
 	for _, name := range b.expand(path, "nodes", p.Nodes) {
-		if _, ok := b.where["node "+name]; !ok {
-			b.fail(path+".nodes", "partition %s: no [[node]] has %s%s", p.Name, name, suggest(name, b.nodes))
+		if _, ok := b.definedAt["node "+name]; !ok {
+			b.fail(path+".nodes", "partition %s: node %s is not defined in any [[node]]%s", p.Name, name, suggest(name, b.nodes))
 			return p.Nodes
 		}
 	}

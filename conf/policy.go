@@ -11,43 +11,43 @@ import (
 	"muster/partition"
 )
 
-// rlimits are the resource limits that can be carried from the submitting
-// shell to a job (slurm.conf(5), PropagateResourceLimits).
-func rlimits() []string {
+// rlimitNames returns the resource limits that can be propagated from the submitting shell to a
+// job (slurm.conf(5), PropagateResourceLimits).
+func rlimitNames() []string {
 	return []string{"ALL", "NONE", "AS", "CORE", "CPU", "DATA", "FSIZE", "MEMLOCK", "NOFILE", "NPROC", "RSS", "STACK"}
 }
 
-func (b *builder) policy() {
+func (b *builder) buildPolicy() {
 	p := b.schema.Policy
 	b.file.Cluster.Policy = partition.Policy{
 		EnforcePartLimits: b.oneOf("policy", "enforce_part_limits", p.PartLimits, "NO", "ANY", "ALL"),
 		Requeue:           p.Requeue,
 		AllocCores:        p.AllocCores,
 		TrackMemory:       p.TrackMemory,
-		Enforce:           b.words("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),
-		PropagateExcept:   b.words("policy", "propagate_except", p.Propagate, rlimits()...),
+		Enforce:           b.eachOneOf("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),
+		PropagateExcept:   b.eachOneOf("policy", "propagate_except", p.Propagate, rlimitNames()...),
 		Administrators:    p.Admins,
-		PrivateData: b.words("policy", "private_data", p.PrivateData,
+		PrivateData: b.eachOneOf("policy", "private_data", p.PrivateData,
 			"accounts", "events", "jobs", "nodes", "partitions", "reservations", "usage", "users"),
 		Priority:          b.priority(),
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
 		OrderClasses:      b.orderClasses(p.OrderClasses),
 		SchedInterval:     uint32(p.SchedInterval),
-		DefMemory:         b.memory("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
-		MaxMemory:         b.memory("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
-		Devices:           b.devices(),
-		CompletionFile:    b.program("policy", "completion_file", p.Completion),
-		CompletionProgram: b.program("policy", "completion_program", p.CompletionRun),
+		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
+		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
+		Devices:           b.gresPolicy(),
+		CompletionFile:    b.absolutePath("policy", "completion_file", p.Completion),
+		CompletionProgram: b.absolutePath("policy", "completion_program", p.CompletionRun),
 		Prices:            b.prices(p.Prices),
 		Currency:          p.Currency,
-		MailProg:          b.program("policy", "mail_prog", p.MailProg),
+		MailProg:          b.absolutePath("policy", "mail_prog", p.MailProg),
 		MailDomain:        b.mailDomain(p.MailDomain),
 		ConfigOverrides:   p.Overrides,
 	}
 }
 
-// prices reads what hours of resources cost.
+// prices parses the hourly TRES prices, such as "cpu=0.0125".
 func (b *builder) prices(list []string) []partition.Price {
 	var out []partition.Price
 	for _, text := range list {
@@ -55,9 +55,10 @@ func (b *builder) prices(list []string) []partition.Price {
 		name = strings.ToLower(name)
 		whole, part, _ := strings.Cut(amount, ".")
 		n, err := strconv.ParseUint(whole+(part + "000000")[:6], 10, 40)
-		twice := slices.ContainsFunc(out, func(p partition.Price) bool { return p.TRES == name })
-		if err != nil || len(part) > 6 || name == "" || whole == "" || twice {
-			b.fail("policy.prices", "prices: %s: want a resource, each once, and its price with at most six decimals, such as cpu=0.0125", kindOf(text))
+		duplicate := slices.ContainsFunc(out, func(p partition.Price) bool { return p.TRES == name })
+		validAmount := err == nil && whole != "" && len(part) <= 6
+		if !validAmount || name == "" || duplicate {
+			b.fail("policy.prices", "prices: %s: want each TRES once, with a price of at most six decimals, such as cpu=0.0125", describe(text))
 			continue
 		}
 		out = append(out, partition.Price{TRES: name, Millionths: n})
@@ -65,15 +66,15 @@ func (b *builder) prices(list []string) []partition.Price {
 	return out
 }
 
-// preemption reads what makes room for what.
+// preemption converts the preempt keys of [policy].
 func (b *builder) preemption() partition.Preemption {
 	p := b.schema.Policy
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
-	word, within, byPriority := partition.SplitPreempt(p.PreemptMode)
-	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", word, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
+	modeName, within, byPriority := partition.SplitPreempt(p.PreemptMode)
+	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
 	out := partition.Preemption{Type: kind, Mode: mode, Exempt: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority}
 	if within && kind == partition.PreemptByTier {
-		b.fail("policy.preempt_mode", "preempt_mode: WITHIN is about QOS: leave it out with preempt = %q", kind)
+		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}
 	if kind == "none" {
 		out.Type = ""
@@ -81,39 +82,39 @@ func (b *builder) preemption() partition.Preemption {
 	return out
 }
 
-// program checks the path of a program or file; it may be empty.
-func (b *builder) program(path, key, name string) string {
+// absolutePath verifies that name is empty or an absolute path, and returns it.
+func (b *builder) absolutePath(path, key, name string) string {
 	if name != "" && !filepath.IsAbs(name) {
-		b.fail(path+"."+key, "%s: %s: want an absolute path, or nothing", key, kindOf(name))
+		b.fail(path+"."+key, "%s: %s: want an absolute path or an empty string", key, describe(name))
 	}
 	return name
 }
 
-// sharing is who may be on the cores of a partition's jobs, in full.
-func (b *builder) sharing(path, word string) string {
-	full, ok := partition.ParseSharing(word)
+// overSubscribe validates a partition's oversubscribe value and returns its canonical form.
+func (b *builder) overSubscribe(path, value string) string {
+	canonical, ok := partition.ParseSharing(value)
 	if !ok {
-		b.fail(path+".oversubscribe", "oversubscribe: %s is not known: it is NO, YES:4, FORCE:4, EXCLUSIVE or USER", kindOf(word))
+		b.fail(path+".oversubscribe", "oversubscribe: unknown value %s; want NO, YES:4, FORCE:4, EXCLUSIVE or USER", describe(value))
 	}
-	return full
+	return canonical
 }
 
-// preemptMode is the mode of a partition, "" if it has none of its own.
-func (b *builder) preemptMode(path, word string) string {
-	if word == "" {
+// preemptMode validates a partition's preempt_mode. It returns "" if the key is unset.
+func (b *builder) preemptMode(path, value string) string {
+	if value == "" {
 		return ""
 	}
-	return b.oneOf(path, "preempt_mode", word, "OFF", "CANCEL", "REQUEUE", "SUSPEND")
+	return b.oneOf(path, "preempt_mode", value, "OFF", "CANCEL", "REQUEUE", "SUSPEND")
 }
 
 func (b *builder) mailDomain(name string) string {
 	if strings.ContainsAny(name, " \t\n@") {
-		b.fail("policy.mail_domain", "mail_domain: %s: want a name such as example.org", kindOf(name))
+		b.fail("policy.mail_domain", "mail_domain: %s: want a name such as example.org", describe(name))
 	}
 	return name
 }
 
-// orderClasses reads the bounds of the balanced order, in seconds.
+// orderClasses parses the class bounds of the balanced order, in seconds.
 func (b *builder) orderClasses(list []string) []uint32 {
 	var out []uint32
 	for _, text := range list {
@@ -130,9 +131,10 @@ func (b *builder) orderClasses(list []string) []uint32 {
 	return out
 }
 
-func (b *builder) words(path, key string, words []string, known ...string) []string {
+// eachOneOf applies oneOf to every value.
+func (b *builder) eachOneOf(path, key string, values []string, known ...string) []string {
 	var out []string
-	for _, w := range words {
+	for _, w := range values {
 		out = append(out, b.oneOf(path, key, w, known...))
 	}
 	return out
@@ -147,26 +149,27 @@ func (b *builder) priority() partition.Priority {
 	}
 	out.Classic = b.oneOf("priority", "fair_share_rule", p.Rule, "fair_tree", "classic") == "classic"
 	out.Damp = max(1, p.Damping)
-	out.Reset = partition.UsageReset(b.place("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
-	out.Billing = partition.BillingRule(b.place("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
+	out.Reset = partition.UsageReset(b.enumIndex("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
+	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {
 		name, weight, _ := strings.Cut(text, "=")
-		n, ok := milliths(weight)
+		n, ok := parseThousandths(weight)
 		name = strings.ToLower(name)
 		family, kind, named := strings.Cut(name, "/")
-		known := slices.Contains([]string{"cpu", "mem", "node"}, name) || named && kind != "" && (family == "gres" || family == "license")
+		isNamedTRES := named && kind != "" && (family == "gres" || family == "license")
+		known := isNamedTRES || slices.Contains([]string{"cpu", "mem", "node"}, name)
 		if ok && name != "" && !known {
-			b.fail("priority.tres", "tres: %s: want cpu, mem, node, gres/NAME or license/NAME", kindOf(text))
+			b.fail("priority.tres", "tres: %s: want cpu, mem, node, gres/NAME or license/NAME", describe(text))
 			continue
 		}
 		if !ok || name == "" {
-			b.fail("priority.tres", "tres: %s: want a name and a weight of at most three decimals, such as gres/gpu=2.5", kindOf(text))
+			b.fail("priority.tres", "tres: %s: want a name and a weight of at most three decimals, such as gres/gpu=2.5", describe(text))
 			continue
 		}
 		out.TRES = append(out.TRES, partition.TRESWeight{TRES: name, Weight: n})
 	}
 	slices.SortFunc(out.TRES, func(a, b partition.TRESWeight) int {
-		return cmp.Or(placeOfTRES(a.TRES)-placeOfTRES(b.TRES), strings.Compare(a.TRES, b.TRES))
+		return cmp.Or(tresRank(a.TRES)-tresRank(b.TRES), strings.Compare(a.TRES, b.TRES))
 	})
 	if p.CalcPeriod == 0 || p.MaxAge == 0 {
 		b.fail("priority", "calc_period and max_age must be at least 1s")
@@ -174,26 +177,27 @@ func (b *builder) priority() partition.Priority {
 	return out
 }
 
-// placeOfTRES orders resources as Slurm's lists of them do.
-func placeOfTRES(name string) int {
+// tresRank returns the sort position of a TRES in Slurm's listings.
+func tresRank(name string) int {
 	if at := slices.Index([]string{"cpu", "mem", "node"}, name); at >= 0 {
 		return at
 	}
 	return 3
 }
 
-// place is where a word stands among those that are known.
-func (b *builder) place(path, key, word string, known ...string) int {
-	return max(0, slices.Index(known, b.oneOf(path, key, word, known...)))
+// enumIndex returns the index of value in known. For an unknown value it records a problem and
+// returns 0.
+func (b *builder) enumIndex(path, key, value string, known ...string) int {
+	return max(0, slices.Index(known, b.oneOf(path, key, value, known...)))
 }
 
-// billingWeights reads TRESBillingWeights.
+// billingWeights parses a partition's TRESBillingWeights.
 func (b *builder) billingWeights(path string, list []string) []partition.TRESWeight {
 	var out []partition.TRESWeight
 	for _, text := range list {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			b.fail(path+".tres_billing_weights", "tres_billing_weights: %s: want a name and a weight of at most three decimals, such as mem=0.25G", kindOf(text))
+			b.fail(path+".tres_billing_weights", "tres_billing_weights: %s: want a name and a weight of at most three decimals, such as mem=0.25G", describe(text))
 			continue
 		}
 		out = append(out, w)
@@ -201,42 +205,42 @@ func (b *builder) billingWeights(path string, list []string) []partition.TRESWei
 	return out
 }
 
-// partitions takes the partitions, or makes the one of a file without any.
-func (b *builder) partitions() {
+// buildPartitions adds the partitions. A file without any gets one named "main".
+func (b *builder) buildPartitions() {
 	tables := b.schema.Partitions
 	if len(tables) == 0 {
 		var p partitionTable
-		b.table("partition", nil, &p)
+		b.decodeTable("partition", nil, &p)
 		p.Name = "main"
 		tables = []partitionTable{p}
 	}
 	if len(tables) > partition.MaxPartitions {
-		b.fail(tableAt("partition", partition.MaxPartitions), "%d partitions, want %d at most", len(tables), partition.MaxPartitions)
+		b.fail(tablePath("partition", partition.MaxPartitions), "%d partitions, want %d at most", len(tables), partition.MaxPartitions)
 	}
-	chosen := false
+	hasDefault := false
 	for i := range tables {
 		p := &tables[i]
-		path := tableAt("partition", i)
-		if !b.checkName(path, "partition", p.Name) || !b.first(path, "partition", p.Name) {
+		path := tablePath("partition", i)
+		if !b.checkName(path, "partition", p.Name) || !b.define(path, "partition", p.Name) {
 			continue
 		}
-		if p.Default && chosen {
-			b.fail(path+".default", "partition %s: another one is the default already", p.Name)
+		if p.Default && hasDefault {
+			b.fail(path+".default", "partition %s: another partition is already the default", p.Name)
 		}
-		chosen = chosen || p.Default
-		b.file.Cluster.Partitions = append(b.file.Cluster.Partitions, b.partition(path, p))
+		hasDefault = hasDefault || p.Default
+		b.file.Cluster.Partitions = append(b.file.Cluster.Partitions, b.buildPartition(path, p))
 	}
-	if made := b.file.Cluster.Partitions; !chosen && len(made) > 0 {
-		made[0].Default = true
+	if built := b.file.Cluster.Partitions; !hasDefault && len(built) > 0 {
+		built[0].Default = true
 	}
 	for i, p := range tables {
-		if _, ok := b.where["partition "+p.Alternate]; p.Alternate != "" && !ok {
-			b.fail(tableAt("partition", i)+".alternate", "partition %s: there is no partition %s to be its alternate", p.Name, p.Alternate)
+		if _, ok := b.definedAt["partition "+p.Alternate]; p.Alternate != "" && !ok {
+			b.fail(tablePath("partition", i)+".alternate", "partition %s: alternate partition %s does not exist", p.Name, p.Alternate)
 		}
 	}
 }
 
-func (b *builder) partition(path string, p *partitionTable) partition.Partition {
+func (b *builder) buildPartition(path string, p *partitionTable) partition.Partition {
 	states := map[string]partition.PartitionState{
 		"UP": partition.PartitionUp, "DOWN": partition.PartitionDown,
 		"DRAIN": partition.PartitionDrain, "INACTIVE": partition.PartitionInactive,
@@ -264,10 +268,10 @@ func (b *builder) partition(path string, p *partitionTable) partition.Partition 
 		MinNodes:      p.MinNodes,
 		PriorityTier:  p.PriorityTier,
 		JobFactor:     p.JobFactor,
-		DefMemory:     b.memory(path, "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
-		MaxMemory:     b.memory(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
+		DefMemory:     b.memoryLimit(path, "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
+		MaxMemory:     b.memoryLimit(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
 		MaxCPUsNode:   p.MaxCPUsNode,
-		OverSubscribe: b.sharing(path, p.OverSubscribe),
+		OverSubscribe: b.overSubscribe(path, p.OverSubscribe),
 		AllowAccounts: p.AllowAccounts,
 		DenyAccounts:  p.DenyAccounts,
 		AllowGroups:   p.AllowGroups,
@@ -277,7 +281,7 @@ func (b *builder) partition(path string, p *partitionTable) partition.Partition 
 		RootOnly:      p.RootOnly,
 		DisableRoot:   p.DisableRoot,
 		LLN:           p.LLN,
-		Topology:      b.topologyOf(path, p.Topology),
+		Topology:      b.partitionTopology(path, p.Topology),
 		PreemptMode:   b.preemptMode(path, p.PreemptMode),
 		GraceTime:     uint32(p.GraceTime),
 		Alternate:     p.Alternate,

@@ -9,15 +9,31 @@ import (
 	"time"
 )
 
-// Defaults is a cluster file of all keys with their defaults; the ones without
-// a default are there as comments.
+// Defaults returns a cluster file that lists every key with its default. Keys without a default
+// are commented out.
+const referenceIntro = "# cluster.toml reference\n\n" +
+	"<!-- Generated from conf/schema.go by `make generate`. Do not edit. -->\n\n" +
+	"`cluster.toml` configures the whole cluster. This page lists every key; any other key is an error.\n" +
+	"Slurm's name for a setting is given in parentheses. The smallest valid file is:\n\n" +
+	"```toml\n[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n```\n\n" +
+	"Run `muster conf init` to generate a starter file, `muster conf check` to validate a file, and\n" +
+	"`muster conf show --defaults` to print all defaults.\n\n" +
+	"## Value types\n\n" +
+	"| Type | Format |\n|---|---|\n" +
+	"| size | MB (2^20 bytes), or a string with a unit: `4000M`, `64G`, `1T` |\n" +
+	"| time | seconds, or a string with a unit: `30s`, `5m`, `2h`, `7d` |\n" +
+	"| time (ms) | milliseconds, or a string with a unit: `250ms`, `1s` |\n" +
+	"| time limit | minutes, or a string in one of Slurm's formats: `1:30:00`, `1-00:00:00`, `UNLIMITED` |\n" +
+	"| list | an array; a single string is accepted as a list of one |\n\n" +
+	"Node lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n"
+
 func Defaults() string {
 	var b strings.Builder
-	b.WriteString("# Every key of cluster.toml with its default. Keys without one are comments.\n")
-	for _, t := range tables() {
+	b.WriteString("# All cluster.toml keys and their defaults. Keys without a default are commented out.\n")
+	for _, t := range tableDocs() {
 		if t.name != "" {
-			// A [[node]] is not there by default: its keys show what one would have.
-			b.WriteString("\n" + comment(t.array) + t.header() + "\n")
+			// Arrays of tables have no entries by default, so they are commented out.
+			b.WriteString("\n" + commentPrefix(t.array) + t.header() + "\n")
 		}
 		for _, f := range t.fields {
 			text, set := f.Tag.Lookup("default")
@@ -25,34 +41,25 @@ func Defaults() string {
 				fmt.Fprintf(&b, "# %s =\n", f.Tag.Get("toml"))
 				continue
 			}
-			fmt.Fprintf(&b, "%s%s = %s\n", comment(t.array), f.Tag.Get("toml"), defaultText(f, text))
+			fmt.Fprintf(&b, "%s%s = %s\n", commentPrefix(t.array), f.Tag.Get("toml"), defaultText(f, text))
 		}
 	}
 	return b.String()
 }
 
-func comment(on bool) string {
+func commentPrefix(on bool) string {
 	if on {
 		return "# "
 	}
 	return ""
 }
 
-// Reference is the page docs/cluster-toml.md.
+// Reference returns the cluster.toml reference page in Markdown.
 func Reference() string {
 	var b strings.Builder
-	b.WriteString("# cluster.toml\n\n" +
-		"This page is made from the schema in `conf/schema.go` (`make generate`); change it there.\n\n" +
-		"One file describes the cluster. A key that is not on this page is an error. Four lines are a cluster:\n\n" +
-		"```toml\n[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n```\n\n" +
-		"`muster conf init` writes a file to start from, `muster conf check` reads one, and\n" +
-		"`muster conf show --defaults` prints every default.\n\n" +
-		"Sizes are in MB of 2^20 bytes, or carry a unit: `4000M`, `64G`, `1T`. Times are in seconds (those of\n" +
-		"milliseconds say so), or carry a unit: `250ms`, `30s`, `5m`, `2h`, `7d`. Time limits are in minutes, or in Slurm's\n" +
-		"forms: `1:30:00`, `1-00:00:00`, `UNLIMITED`. Node lists are host-list expressions: `n[1-4,7]`,\n" +
-		"`row[0-1]_n[01-16]`. In place of a list of one string the string will do.\n")
-	for _, t := range tables() {
-		title := "At the top"
+	b.WriteString(referenceIntro)
+	for _, t := range tableDocs() {
+		title := "Top-level keys"
 		if t.name != "" {
 			title = "`" + t.header() + "`"
 		}
@@ -60,33 +67,33 @@ func Reference() string {
 		if t.doc != "" {
 			b.WriteString(t.doc + "\n\n")
 		}
-		b.WriteString("| key | value | default | |\n|---|---|---|---|\n")
+		b.WriteString("| Key | Type | Default | Description |\n|---|---|---|---|\n")
 		for _, f := range t.fields {
 			text, set := f.Tag.Lookup("default")
 			shown := ""
 			if set {
 				shown = "`" + defaultText(f, text) + "`"
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Tag.Get("toml"), valueName(f.Type), shown, f.Tag.Get("doc")+laterText(f))
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Tag.Get("toml"), typeName(f.Type), shown, f.Tag.Get("doc")+unimplementedNote(f))
 		}
 	}
 	return b.String()
 }
 
-// laterText says of a key that nothing acts on it yet.
-func laterText(f reflect.StructField) string {
-	if later := f.Tag.Get("later"); later != "" {
-		return " **Kept and shown only**: acting on it comes with " + later + "."
+// unimplementedNote returns the reference page's note for a key that has no effect yet, or "".
+func unimplementedNote(f reflect.StructField) string {
+	if feature := f.Tag.Get("unimplemented"); feature != "" {
+		return " **No effect yet**: requires " + feature + "."
 	}
 	return ""
 }
 
-// tableDoc is one table of the file as the reference shows it.
+// tableDoc describes one TOML table for the reference page.
 type tableDoc struct {
-	name   string // "" is the top
+	name   string // "" for the top level
 	array  bool
 	doc    string
-	fields []reflect.StructField // plain values only
+	fields []reflect.StructField // keys only, without nested tables
 }
 
 func (t tableDoc) header() string {
@@ -96,8 +103,8 @@ func (t tableDoc) header() string {
 	return "[" + t.name + "]"
 }
 
-// tables lists the tables of the schema in its order, the top first.
-func tables() []tableDoc {
+// tableDocs returns the schema's tables in order, starting with the top level.
+func tableDocs() []tableDoc {
 	out := []tableDoc{{}}
 	top := reflect.TypeFor[schema]()
 	for i := range top.NumField() {
@@ -120,7 +127,7 @@ func tables() []tableDoc {
 	return out
 }
 
-// defaultText is a default as the file would have it.
+// defaultText formats a field's default as a TOML value.
 func defaultText(f reflect.StructField, text string) string {
 	if f.Type.Kind() == reflect.Bool {
 		return text
@@ -131,8 +138,8 @@ func defaultText(f reflect.StructField, text string) string {
 	return text
 }
 
-// valueName is the kind of a value for people.
-func valueName(t reflect.Type) string {
+// typeName returns the name of a schema type on the reference page.
+func typeName(t reflect.Type) string {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -148,7 +155,7 @@ func valueName(t reflect.Type) string {
 	case reflect.TypeFor[ports]():
 		return "port"
 	case reflect.TypeFor[count]():
-		return "number from 1"
+		return "positive number"
 	}
 	switch t.Kind() {
 	case reflect.Slice:

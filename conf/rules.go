@@ -9,25 +9,26 @@ import (
 	"muster/partition"
 )
 
-// rules takes the rules for submits; the partitions that they name must be there.
-func (b *builder) rules() {
+// buildRules adds the submit rules. It must run after buildPartitions, because rules refer to
+// partitions.
+func (b *builder) buildRules() {
 	for i := range b.schema.Rules {
 		r := &b.schema.Rules[i]
-		path := tableAt("rule", i)
-		if !b.checkName(path, "rule", r.Name) || !b.first(path, "rule", r.Name) {
+		path := tablePath("rule", i)
+		if !b.checkName(path, "rule", r.Name) || !b.define(path, "rule", r.Name) {
 			continue
 		}
 		sets := len(r.SetPartitions) > 0 || r.SetAccount != "" || r.SetQOS != ""
 		switch {
 		case r.Refuse == "" && !sets:
-			b.fail(path, "rule %s does nothing; write refuse, set_partitions, set_account or set_qos", r.Name)
+			b.fail(path, "rule %s has no action; add refuse, set_partitions, set_account or set_qos", r.Name)
 		case r.Refuse != "" && sets:
-			b.fail(path, "rule %s refuses and sets; keep one", r.Name)
+			b.fail(path, "rule %s both refuses the job and sets fields; keep one", r.Name)
 		case strings.ContainsAny(r.Refuse, "\n\r\x00\x1b"):
 			b.fail(path+".refuse", "refuse: want one line of plain text")
 		}
-		b.partitionsOf(path+".partitions", r.Partitions)
-		b.partitionsOf(path+".set_partitions", r.SetPartitions)
+		b.checkPartitionsExist(path+".partitions", r.Partitions)
+		b.checkPartitionsExist(path+".set_partitions", r.SetPartitions)
 		b.file.Cluster.Rules = append(b.file.Cluster.Rules, partition.SubmitRule{
 			Name: r.Name, Users: r.Users, Groups: r.Groups, Accounts: r.Accounts, Partitions: r.Partitions, QOS: r.QOS,
 			Device: r.Device, NodesOver: uint32(r.NodesOver), TimeOver: job.Minutes(r.TimeOver),
@@ -36,24 +37,24 @@ func (b *builder) rules() {
 	}
 }
 
-// partitionsOf checks the partitions that a rule names.
-func (b *builder) partitionsOf(path string, names []string) {
+// checkPartitionsExist records a problem for each name that is not a partition.
+func (b *builder) checkPartitionsExist(path string, names []string) {
 	for _, name := range names {
 		if !slices.ContainsFunc(b.file.Cluster.Partitions, func(p partition.Partition) bool { return p.Name == name }) {
-			b.fail(path, "there is no partition %s", kindOf(name))
+			b.fail(path, "partition %s does not exist", describe(name))
 		}
 	}
 }
 
-// submitProgram reads the site's program once, so that its mistakes are told now and not
-// to the first user.
-func (b *builder) submitProgram() {
+// buildSubmitScript compiles the job submit script, so that errors are reported to the
+// administrator now rather than to the first user who submits a job.
+func (b *builder) buildSubmitScript() {
 	t := &b.schema.Submit
 	if t.OnFailure != "refuse" && t.OnFailure != "admit" {
-		b.fail("submit.on_failure", "on_failure: %s: want refuse or admit", kindOf(t.OnFailure))
+		b.fail("submit.on_failure", "on_failure: %s: want refuse or admit", describe(t.OnFailure))
 	}
 	if t.Steps == 0 {
-		b.fail("submit.steps", "steps: want at least 1")
+		b.fail("submit.max_steps", "max_steps: want at least 1")
 	}
 	if t.Program == "" {
 		return

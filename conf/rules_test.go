@@ -8,7 +8,7 @@ import (
 	"muster/partition"
 )
 
-const withPartitions = small + "[[partition]]\nname = \"main\"\n[[partition]]\nname = \"gpu\"\n"
+const withPartitions = minimalConfig + "[[partition]]\nname = \"main\"\n[[partition]]\nname = \"gpu\"\n"
 
 func TestRules(t *testing.T) {
 	f := parse(t, withPartitions+`
@@ -39,15 +39,15 @@ refuse = "Closed until Monday"
 	}
 }
 
-func TestRulesThatAreWrong(t *testing.T) {
+func TestRules_Invalid(t *testing.T) {
 	for _, test := range []struct{ rule, want string }{
 		{`refuse = "no"`, "the rule has no name"},
-		{`name = "r"`, "rule r does nothing; write refuse, set_partitions, set_account or set_qos"},
-		{"name = \"r\"\nrefuse = \"no\"\nset_qos = \"q\"", "rule r refuses and sets; keep one"},
+		{`name = "r"`, "rule r has no action; add refuse, set_partitions, set_account or set_qos"},
+		{"name = \"r\"\nrefuse = \"no\"\nset_qos = \"q\"", "rule r both refuses the job and sets fields; keep one"},
 		{"name = \"r\"\nrefuse = \"a\\nb\"", "refuse: want one line of plain text"},
-		{"name = \"r\"\nrefuse = \"a\"\npartitions = [\"gpus\"]", "there is no partition"},
-		{"name = \"r\"\nset_partitions = [\"gpus\"]", "there is no partition"},
-		{"name = \"r\"\nrefuse = \"a\"\n[[rule]]\nname = \"r\"\nrefuse = \"b\"", "rule r is there twice"},
+		{"name = \"r\"\nrefuse = \"a\"\npartitions = [\"gpus\"]", `partition "gpus" does not exist`},
+		{"name = \"r\"\nset_partitions = [\"gpus\"]", `partition "gpus" does not exist`},
+		{"name = \"r\"\nrefuse = \"a\"\n[[rule]]\nname = \"r\"\nrefuse = \"b\"", "duplicate rule r"},
 		{"name = \"r\"\nrefuse = \"a\"\nuser = \"x\"", "unknown key user"},
 	} {
 		_, err := Parse("cluster.toml", []byte(withPartitions+"[[rule]]\n"+test.rule+"\n"))
@@ -57,8 +57,8 @@ func TestRulesThatAreWrong(t *testing.T) {
 	}
 }
 
-// TestRulesThatChange: a change of a rule is a line of what muster conf diff shows.
-func TestRulesThatChange(t *testing.T) {
+// A modified rule must appear in muster conf diff.
+func TestDiff_Rules(t *testing.T) {
 	before := parse(t, withPartitions+"[[rule]]\nname = \"r\"\nrefuse = \"a\"\n")
 	after := parse(t, withPartitions+"[[rule]]\nname = \"r\"\nrefuse = \"b\"\n")
 	if c := Diff(before, after); len(c) != 1 || c[0].Table != "rule" || c[0].Names != "r" || c[0].Key != "refuse" {

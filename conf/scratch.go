@@ -7,42 +7,47 @@ import (
 	"muster/partition"
 )
 
-// scratch reads what directories jobs have for themselves.
-func (b *builder) scratch() {
+// buildScratch validates and converts the [scratch] table.
+func (b *builder) buildScratch() {
 	s := b.schema.Scratch
 	for i, dir := range s.Private {
-		if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || dir == "/" || below(dir, "/proc") {
-			b.fail("scratch.private", "private: %s: want a directory of the nodes, such as /tmp", kindOf(dir))
+		if !isCleanSubdir(dir) || isWithin(dir, "/proc") {
+			b.fail("scratch.private", "private: %s: want an absolute directory on the nodes, such as /tmp", describe(dir))
 		}
 		for _, other := range s.Private[:i] {
-			if below(dir, other) || below(other, dir) {
-				b.fail("scratch.private", "private: %s and %s lie in one another; name one of them", other, dir)
+			if isWithin(dir, other) || isWithin(other, dir) {
+				b.fail("scratch.private", "private: %s and %s are nested; list only one of them", other, dir)
 			}
 		}
 	}
 	if len(s.Copy) > 0 && !filepath.IsAbs(s.Copy[0]) {
-		b.fail("scratch.copy", "copy: %s: want the absolute path of a program", kindOf(s.Copy[0]))
+		b.fail("scratch.copy", "copy: %s: want the absolute path of a program", describe(s.Copy[0]))
 	}
 	if len(s.Copy) > 0 && s.CopyTime == 0 {
-		b.fail("scratch.copy_time", "copy_time: want at least 1s")
+		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
 	}
 	b.file.Cluster.Scratch = partition.Scratch{Private: s.Private, Copy: s.Copy, CopyTime: uint32(s.CopyTime)}
 	if s.Base != "" {
-		b.scratchBase("scratch", "base", s.Base)
+		b.checkScratchBase("scratch", "base", s.Base)
 	}
 }
 
-// scratchBase checks where nodes make the directories of jobs.
-func (b *builder) scratchBase(path, key, dir string) {
-	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || dir == "/" {
-		b.fail(path+"."+key, "%s: %s: want a directory on a local disk of the nodes", key, kindOf(dir))
+// checkScratchBase validates the directory in which nodes create job scratch directories.
+func (b *builder) checkScratchBase(path, key, dir string) {
+	if !isCleanSubdir(dir) {
+		b.fail(path+"."+key, "%s: %s: want a directory on a local disk of the nodes", key, describe(dir))
 	}
 	for _, p := range b.schema.Scratch.Private {
 		if dir == p {
-			b.fail(path+"."+key, "%s: %s is also a private directory of jobs; make one in it", key, dir)
+			b.fail(path+"."+key, "%s: %s is also a private directory of jobs; use a subdirectory of it", key, dir)
 		}
 	}
 }
 
-// below tells whether a directory is another one or lies in it.
-func below(dir, other string) bool { return strings.HasPrefix(dir+"/", other+"/") }
+// isCleanSubdir reports whether dir is a clean absolute path other than the root.
+func isCleanSubdir(dir string) bool {
+	return filepath.IsAbs(dir) && filepath.Clean(dir) == dir && dir != "/"
+}
+
+// isWithin reports whether dir is other or one of its descendants.
+func isWithin(dir, other string) bool { return strings.HasPrefix(dir+"/", other+"/") }

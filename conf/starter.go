@@ -10,28 +10,28 @@ import (
 	"muster/internal/hostlist"
 )
 
-// Starter is what a new cluster file is made from.
+// Starter holds the settings from which Init generates a cluster file.
 type Starter struct {
-	Name        string // of the cluster; "" is "cluster"
-	TimeZone    string // IANA name; "" is UTC
+	Name        string // cluster name; "" means "cluster"
+	TimeZone    string // IANA name; "" means UTC
 	Controllers []Daemon
 	Nodes       []StarterNodes // at least one
-	Order       string         // of the queue, as in the file; "": that of a file that does not say
-	// Administrators are users, beside root.
+	Order       string         // value of [policy] order; "" omits the key
+	// Administrators lists the users with administrator rights besides root.
 	Administrators []string
 }
 
-// StarterNodes are nodes of one shape.
+// StarterNodes describes a group of identical nodes for Init.
 type StarterNodes struct {
-	Names                   string // host-list expression
-	Sockets, Cores, Threads uint32 // cores of a socket, threads of a core; 0 is 1
+	Names                   string // hostlist expression
+	Sockets, Cores, Threads uint32 // Cores is per socket, Threads per core; 0 means 1
 	MemoryMB                uint64
-	Gres                    []string // as in the file: gpu:a100:8
+	Gres                    []string // in cluster.toml syntax, such as gpu:a100:8
 	Devices                 map[string]string
 	Features                []string
-	Addresses               []string // host-list expressions; none: the names
+	Addresses               []string // hostlist expressions; empty means the node names
 	Bind                    string
-	Ports                   []uint16 // none: the default; one; or one for each node
+	Ports                   []uint16 // empty for the default, one for all nodes, or one per node
 	DataDir                 string
 }
 
@@ -39,24 +39,23 @@ func (n StarterNodes) cpus() uint64 {
 	return uint64(max(n.Sockets, 1)) * uint64(max(n.Cores, 1)) * uint64(max(n.Threads, 1))
 }
 
-// Init writes a commented cluster file to start from. The file gives a job that
-// asks for no memory its share of the node, and does not carry the limit on
-// locked memory from the submitting shell; both say why. What it writes passes
-// Parse, or Init fails.
+// Init writes a commented starter cluster file to w. The file sets a default memory per CPU and
+// does not propagate the MEMLOCK limit; its comments explain why. Init returns an error, and
+// writes nothing, if the result does not pass Parse.
 func Init(w io.Writer, s Starter) error {
 	var b strings.Builder
-	b.WriteString("# A cluster of Muster. docs/cluster-toml.md describes every key;\n" +
-		"# muster conf check reads this file, muster conf show --defaults prints what is not set.\n")
-	setText(&b, "name", s.Name)
-	setText(&b, "time_zone", s.TimeZone)
+	b.WriteString("# Muster cluster configuration. See docs/reference/cluster-toml.md for all keys.\n" +
+		"# Validate this file with muster conf check; list the defaults with muster conf show --defaults.\n")
+	writeString(&b, "name", s.Name)
+	writeString(&b, "time_zone", s.TimeZone)
 	for _, c := range s.Controllers {
-		starterController(&b, c)
+		writeController(&b, c)
 	}
 	for _, n := range s.Nodes {
-		starterNodes(&b, n)
+		writeNodes(&b, n)
 	}
 	b.WriteString("\n[[partition]]\nname = \"main\"\nnodes = \"ALL\"\ndefault = true\n")
-	starterPolicy(&b, s.Nodes, s.Order, s.Administrators)
+	writePolicy(&b, s.Nodes, s.Order, s.Administrators)
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
 	}
@@ -64,43 +63,43 @@ func Init(w io.Writer, s Starter) error {
 	return err
 }
 
-func starterController(b *strings.Builder, c Daemon) {
+func writeController(b *strings.Builder, c Daemon) {
 	b.WriteString("\n[[controller]]\n")
-	setText(b, "name", c.Name)
-	setList(b, "addresses", c.Addresses)
-	setText(b, "bind", c.Bind)
+	writeString(b, "name", c.Name)
+	writeList(b, "addresses", c.Addresses)
+	writeString(b, "bind", c.Bind)
 	if c.Port != 0 {
 		fmt.Fprintf(b, "port = %d\n", c.Port)
 	}
-	setText(b, "data_dir", c.DataDir)
+	writeString(b, "data_dir", c.DataDir)
 }
 
-func starterNodes(b *strings.Builder, n StarterNodes) {
+func writeNodes(b *strings.Builder, n StarterNodes) {
 	b.WriteString("\n[[node]]\n")
-	setText(b, "names", n.Names)
-	fmt.Fprintf(b, "sockets = %d\ncores = %d # of a socket\nthreads = %d # of a core\nmemory = \"%dM\"\n",
+	writeString(b, "names", n.Names)
+	fmt.Fprintf(b, "sockets = %d\ncores = %d # per socket\nthreads = %d # per core\nmemory = \"%dM\"\n",
 		max(n.Sockets, 1), max(n.Cores, 1), max(n.Threads, 1), n.MemoryMB)
-	setList(b, "gres", n.Gres)
-	setList(b, "features", n.Features)
-	setList(b, "addresses", n.Addresses)
-	setText(b, "bind", n.Bind)
-	switch texts := portTexts(n.Ports); len(texts) {
+	writeList(b, "gres", n.Gres)
+	writeList(b, "features", n.Features)
+	writeList(b, "addresses", n.Addresses)
+	writeString(b, "bind", n.Bind)
+	switch texts := formatPorts(n.Ports); len(texts) {
 	case 0:
 	case 1:
 		b.WriteString("port = " + texts[0] + "\n")
 	default:
-		setText(b, "port", hostlist.Compress(texts))
+		writeString(b, "port", hostlist.Compress(texts))
 	}
-	setText(b, "data_dir", n.DataDir)
+	writeString(b, "data_dir", n.DataDir)
 	for i, kind := range sortedKeys(n.Devices) {
 		if i == 0 {
 			b.WriteString("[node.devices]\n")
 		}
-		setText(b, kind, n.Devices[kind])
+		writeString(b, kind, n.Devices[kind])
 	}
 }
 
-func starterPolicy(b *strings.Builder, nodes []StarterNodes, order string, admins []string) {
+func writePolicy(b *strings.Builder, nodes []StarterNodes, order string, admins []string) {
 	share := uint64(0)
 	for _, n := range nodes {
 		if s := n.MemoryMB / n.cpus(); share == 0 || s < share {
@@ -109,26 +108,26 @@ func starterPolicy(b *strings.Builder, nodes []StarterNodes, order string, admin
 	}
 	fmt.Fprintf(b, `
 [policy]
-# The memory of a job that asks for none, for each of its CPUs: a CPU's share of
-# the node (of the node with least). Without it such a job gets all memory of
-# the node, and nothing else runs beside it.
+# Default memory per CPU for jobs that request none, set to the lowest ratio of
+# memory to CPUs among the nodes. Without it, such a job gets all of a node's
+# memory and no other job can share the node.
 def_mem_per_cpu = "%dM"
-# The limit on locked memory is not carried from the submitting shell to jobs:
-# a login shell's is low, and InfiniBand and GPU libraries lock more.
+# Do not propagate the submitting shell's locked-memory limit to jobs: it is
+# usually too low for InfiniBand and GPU libraries.
 propagate_except = ["MEMLOCK"]
 `, max(share, 1))
 	if len(admins) > 0 {
-		b.WriteString("# Who may change accounts and the configuration, beside root.\n")
-		setList(b, "administrators", admins)
+		b.WriteString("# Users besides root who may change accounts and the configuration.\n")
+		writeList(b, "administrators", admins)
 	}
 	if order != "" {
-		b.WriteString("# Of jobs of equal priority, short ones start first; the others are kept from\n" +
-			"# starving. slurm orders them by time of submission.\n")
-		setText(b, "order", order)
+		b.WriteString("# Among jobs of equal priority, start short ones first without starving long\n" +
+			"# ones. Use \"slurm\" to order them by submit time.\n")
+		writeString(b, "order", order)
 	}
 }
 
-func portTexts(ports []uint16) []string {
+func formatPorts(ports []uint16) []string {
 	var texts []string
 	for _, p := range ports {
 		texts = append(texts, strconv.Itoa(int(p)))
@@ -136,14 +135,14 @@ func portTexts(ports []uint16) []string {
 	return texts
 }
 
-// setText writes a key, or nothing if the value is empty.
-func setText(b *strings.Builder, key, value string) {
+// writeString writes a key with a string value, unless the value is empty.
+func writeString(b *strings.Builder, key, value string) {
 	if value != "" {
 		fmt.Fprintf(b, "%s = %s\n", key, quote(value))
 	}
 }
 
-func setList(b *strings.Builder, key string, values []string) {
+func writeList(b *strings.Builder, key string, values []string) {
 	var quoted []string
 	for _, v := range values {
 		quoted = append(quoted, quote(v))
@@ -153,7 +152,7 @@ func setList(b *strings.Builder, key string, values []string) {
 	}
 }
 
-// quote writes a TOML basic string.
+// quote returns s as a TOML basic string.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
@@ -172,8 +171,8 @@ func quote(s string) string {
 	return b.String()
 }
 
-// HostZone is the IANA name of this host's time zone, "UTC" if it can't be told:
-// TZ, /etc/timezone, or what /etc/localtime points to.
+// HostZone returns the IANA name of this host's time zone, taken from TZ, /etc/timezone or the
+// target of /etc/localtime. It falls back to "UTC".
 func HostZone() string {
 	if tz := strings.TrimPrefix(os.Getenv("TZ"), ":"); zoneExists(tz) {
 		return tz

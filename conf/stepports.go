@@ -7,16 +7,17 @@ import (
 	"muster/job"
 )
 
-// stepPorts reads the range of ports that steps reserve from.
+// stepPorts parses the port range for srun --resv-ports, such as "12000-12999".
 func (b *builder) stepPorts(text string) job.Ports {
 	if text == "" {
 		return job.Ports{}
 	}
 	from, to, _ := strings.Cut(text, "-")
-	first, err := strconv.ParseUint(from, 10, 16)
-	last, err2 := strconv.ParseUint(to, 10, 16)
-	if err != nil || err2 != nil || first < 1024 || last < first {
-		b.fail("programs.ports", "ports: %s is no range within 1024-65535; write one such as 12000-12999", kindOf(text))
+	first, firstErr := strconv.ParseUint(from, 10, 16)
+	last, lastErr := strconv.ParseUint(to, 10, 16)
+	parsed := firstErr == nil && lastErr == nil
+	if !parsed || first < 1024 || last < first {
+		b.fail("programs.ports", "ports: %s: want a range within 1024-65535, such as 12000-12999", describe(text))
 		return job.Ports{}
 	}
 	return job.Ports{First: uint16(first), Count: uint16(last - first + 1)}

@@ -6,18 +6,18 @@ import (
 	"muster/partition"
 )
 
-// topologies makes a topology of all switches, or all blocks, that name it.
-func (b *builder) topologies() {
+// buildTopologies groups the switches and blocks into topologies and validates them.
+func (b *builder) buildTopologies() {
 	for i, t := range b.schema.Blocks {
-		path := tableAt("block", i)
-		if b.checkName(path, "block", t.Name) && b.first(path, "block of topology "+t.Topology, t.Name) {
+		path := tablePath("block", i)
+		if b.checkName(path, "block", t.Name) && b.define(path, "block of topology "+t.Topology, t.Name) {
 			b.addLeaf(path, t.Topology, true, partition.Leaf{Name: t.Name, Nodes: b.expand(path, "nodes", t.Nodes)})
 		}
 	}
-	above := map[[2]string]string{} // of a topology and a switch: the switch above it
+	parents := map[[2]string]string{} // {topology, switch} to parent switch
 	for i, t := range b.schema.Switches {
-		path := tableAt("switch", i)
-		if !b.checkName(path, "switch", t.Name) || !b.first(path, "switch of topology "+t.Topology, t.Name) {
+		path := tablePath("switch", i)
+		if !b.checkName(path, "switch", t.Name) || !b.define(path, "switch of topology "+t.Topology, t.Name) {
 			continue
 		}
 		switch {
@@ -26,34 +26,34 @@ func (b *builder) topologies() {
 		case t.Nodes != "":
 			b.addLeaf(path, t.Topology, false, partition.Leaf{Name: t.Name, Nodes: b.expand(path, "nodes", t.Nodes)})
 		default:
-			for _, below := range b.expand(path, "switches", t.Switches) {
-				key := [2]string{t.Topology, below}
-				if other := above[key]; other != "" {
-					b.fail(path+".switches", "switch %s is below %s already", below, other)
+			for _, child := range b.expand(path, "switches", t.Switches) {
+				key := [2]string{t.Topology, child}
+				if other := parents[key]; other != "" {
+					b.fail(path+".switches", "switch %s is already a child of switch %s", child, other)
 				}
-				above[key] = t.Name
+				parents[key] = t.Name
 			}
 		}
 	}
-	b.blockSizes()
+	b.applyBlockSizes()
 	for _, t := range b.file.Cluster.Topologies {
-		b.climb(t, above)
+		b.recordAncestors(t, parents)
 		if err := t.Check(); err != nil {
 			b.fail("", "%v", err)
 		}
 	}
 }
 
-// blockSizes gives topologies the sizes that are enforced.
-func (b *builder) blockSizes() {
+// applyBlockSizes sets the enforced block sizes from the [[topology]] tables.
+func (b *builder) applyBlockSizes() {
 	for i, table := range b.schema.Topologies {
-		path := tableAt("topology", i)
-		if !b.checkName(path, "topology", table.Name) || !b.first(path, "topology", table.Name) {
+		path := tablePath("topology", i)
+		if !b.checkName(path, "topology", table.Name) || !b.define(path, "topology", table.Name) {
 			continue
 		}
 		at := slices.IndexFunc(b.file.Cluster.Topologies, func(t *partition.Topology) bool { return t.Name == table.Name })
 		if at < 0 {
-			b.fail(path, "topology %s has no switch and no block", table.Name)
+			b.fail(path, "topology %s has no switches or blocks", table.Name)
 			continue
 		}
 		for _, n := range table.BlockSizes {
@@ -62,7 +62,8 @@ func (b *builder) blockSizes() {
 	}
 }
 
-// addLeaf puts a leaf into its topology, which has either switches or blocks.
+// addLeaf adds a leaf switch or block to the named topology, creating the topology if needed. A
+// topology cannot mix switches and blocks.
 func (b *builder) addLeaf(path, name string, block bool, leaf partition.Leaf) {
 	list := &b.file.Cluster.Topologies
 	i := slices.IndexFunc(*list, func(t *partition.Topology) bool { return t.Name == name })
@@ -71,18 +72,18 @@ func (b *builder) addLeaf(path, name string, block bool, leaf partition.Leaf) {
 		*list = append(*list, &partition.Topology{Name: name, Block: block})
 	}
 	if (*list)[i].Block != block {
-		b.fail(path, "topology %s has switches and blocks; give one kind another topology", name)
+		b.fail(path, "topology %s has both switches and blocks; move one kind to another topology", name)
 	}
 	(*list)[i].Leaves = append((*list)[i].Leaves, leaf)
 }
 
-// climb notes for each leaf the switches above it.
-func (b *builder) climb(t *partition.Topology, above map[[2]string]string) {
+// recordAncestors lists the ancestor switches of each leaf, nearest first, and detects cycles.
+func (b *builder) recordAncestors(t *partition.Topology, parents map[[2]string]string) {
 	for i := range t.Leaves {
 		l := &t.Leaves[i]
-		for at := above[[2]string{t.Name, l.Name}]; at != ""; at = above[[2]string{t.Name, at}] {
+		for at := parents[[2]string{t.Name, l.Name}]; at != ""; at = parents[[2]string{t.Name, at}] {
 			if slices.Contains(l.Above, at) {
-				b.fail("", "topology %s: switch %s is above itself", t.Name, at)
+				b.fail("", "topology %s: switch %s is its own ancestor", t.Name, at)
 				return
 			}
 			l.Above = append(l.Above, at)
@@ -90,14 +91,14 @@ func (b *builder) climb(t *partition.Topology, above map[[2]string]string) {
 	}
 }
 
-// topologyOf checks the topology that a partition names.
-func (b *builder) topologyOf(path, name string) string {
+// partitionTopology verifies that a partition's topology exists and returns its name.
+func (b *builder) partitionTopology(path, name string) string {
 	known := []string{}
 	for _, t := range b.file.Cluster.Topologies {
 		known = append(known, t.Name)
 	}
 	if name != "" && !slices.Contains(known, name) {
-		b.fail(path+".topology", "topology: there is no switch or block of a topology %q%s", name, suggest(name, known))
+		b.fail(path+".topology", "topology: no switch or block belongs to topology %q%s", name, suggest(name, known))
 	}
 	return name
 }

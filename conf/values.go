@@ -9,51 +9,52 @@ import (
 	"muster/job"
 )
 
-// count is a number of which there must be at least one. 0 is not given.
+// count is a positive number. The zero value means unset.
 type count uint32
 
 func (c *count) set(v any) error {
 	n, ok := v.(int64)
 	if !ok || n < 1 || n > 1<<31 {
-		return fmt.Errorf("want a number from 1, got %s", kindOf(v))
+		return fmt.Errorf("want a positive number, got %s", describe(v))
 	}
 	*c = count(n)
 	return nil
 }
 
-// seconds is a time of whole seconds: 30, "30s", "5m", "2h", "7d".
+// seconds is a duration in whole seconds, written as 30, "30s", "5m", "2h" or "7d".
 type seconds uint32
 
 func (s *seconds) set(v any) error {
-	ms, err := milli(v, 1000)
+	ms, err := parseMillis(v, 1000)
 	if err != nil {
 		return err
 	}
 	if ms%1000 != 0 || ms/1000 >= 1<<32-1 {
-		return fmt.Errorf("want whole seconds below 2^32, got %s", kindOf(v))
+		return fmt.Errorf("want whole seconds below 2^32, got %s", describe(v))
 	}
 	*s = seconds(ms / 1000)
 	return nil
 }
 
-// millis is a short time: "250ms", "1s"; a bare number is milliseconds.
+// millis is a duration in milliseconds, written as 250, "250ms" or "1s".
 type millis uint32
 
 func (m *millis) set(v any) error {
-	ms, err := milli(v, 1)
+	ms, err := parseMillis(v, 1)
 	if err != nil {
 		return err
 	}
 	if ms < 1 || ms >= 1<<32 {
-		return fmt.Errorf("want 1 millisecond to 49 days, got %s", kindOf(v))
+		return fmt.Errorf("want 1 millisecond to 49 days, got %s", describe(v))
 	}
 	*m = millis(ms)
 	return nil
 }
 
-// milli reads a time in milliseconds; unit is what a bare number counts.
-func milli(v any, unit int64) (int64, error) {
-	const most = int64(1) << 42 // well over a century, far from overflow
+// parseMillis parses a duration into milliseconds. unit is the number of milliseconds that a bare
+// integer stands for.
+func parseMillis(v any, unit int64) (int64, error) {
+	const maxMillis = int64(1) << 42 // well over a century, far from overflow
 	text, isText := v.(string)
 	n, ok := v.(int64)
 	if isText {
@@ -64,14 +65,15 @@ func milli(v any, unit int64) (int64, error) {
 		unit = units[text[len(digits):]]
 		ok = err == nil
 	}
-	if !ok || unit == 0 || n < 0 || n > most/unit {
-		return 0, fmt.Errorf(`want a time such as "30s", "5m", "2h" or "7d", got %s`, kindOf(v))
+	inRange := unit != 0 && n >= 0 && n <= maxMillis/unit
+	if !ok || !inRange {
+		return 0, fmt.Errorf(`want a time such as "30s", "5m", "2h" or "7d", got %s`, describe(v))
 	}
 	return n * unit, nil
 }
 
-// timeLimit is a limit of jobs in Slurm's forms: 30 (minutes), "5:00",
-// "1:30:00", "2-12", "1-00:00:00", "UNLIMITED". Seconds are rounded up.
+// timeLimit is a job time limit in one of Slurm's formats: 30 (minutes), "5:00", "1:30:00",
+// "2-12", "1-00:00:00" or "UNLIMITED". Seconds are rounded up to minutes.
 type timeLimit job.Minutes
 
 func (l *timeLimit) set(v any) error {
@@ -86,25 +88,24 @@ func (l *timeLimit) set(v any) error {
 			*l = timeLimit(job.Unlimited)
 			return nil
 		}
-		if s, ok := limitSeconds(v); ok && s > 0 && s < 1<<36 {
+		if s, ok := parseTimeLimit(v); ok && s > 0 && s < 1<<36 {
 			*l = timeLimit((s + 59) / 60)
 			return nil
 		}
 	}
-	return fmt.Errorf(`want minutes, or a time such as "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, kindOf(v))
+	return fmt.Errorf(`want minutes, or a time such as "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, describe(v))
 }
 
-// limitSeconds reads the forms of timeLimit that are no word.
-func limitSeconds(text string) (int64, bool) {
+// parseTimeLimit parses the numeric formats of timeLimit into seconds.
+func parseTimeLimit(text string) (int64, bool) {
 	days, clock, hasDays := strings.Cut(text, "-")
 	if !hasDays {
 		days = "0"
 		clock = text
 	}
-	total, ok := whole(days)
+	total, ok := parseUint31(days)
 	fields := strings.Split(clock, ":")
-	// What the first field counts: hours behind days, else minutes, or hours
-	// when there are three.
+	// The first field is hours if there are days or three fields, and minutes otherwise.
 	units := []int64{60, 1}
 	if hasDays || len(fields) == 3 {
 		units = []int64{3600, 60, 1}
@@ -114,7 +115,7 @@ func limitSeconds(text string) (int64, bool) {
 	}
 	total *= 86400
 	for i, f := range fields {
-		n, ok := whole(f)
+		n, ok := parseUint31(f)
 		if !ok {
 			return 0, false
 		}
@@ -123,7 +124,7 @@ func limitSeconds(text string) (int64, bool) {
 	return total, true
 }
 
-func whole(s string) (int64, bool) {
+func parseUint31(s string) (int64, bool) {
 	n, err := strconv.ParseUint(s, 10, 31)
 	return int64(n), err == nil
 }
@@ -133,10 +134,10 @@ func whole(s string) (int64, bool) {
 type megabytes uint64
 
 func (m *megabytes) set(v any) error {
-	const most = 1 << 43 // 2^63 bytes
+	const maxMB = 1 << 43 // 2^63 bytes
 	switch v := v.(type) {
 	case int64:
-		if v >= 0 && v < most {
+		if v >= 0 && v < maxMB {
 			*m = megabytes(v)
 			return nil
 		}
@@ -144,16 +145,15 @@ func (m *megabytes) set(v any) error {
 		digits := strings.TrimRight(v, "MGTP")
 		n, err := strconv.ParseUint(digits, 10, 43)
 		shift, ok := map[string]uint{"": 0, "M": 0, "G": 10, "T": 20, "P": 30}[v[len(digits):]]
-		if err == nil && ok && n < most>>shift {
+		if err == nil && ok && n < maxMB>>shift {
 			*m = megabytes(n << shift)
 			return nil
 		}
 	}
-	return fmt.Errorf(`want MB, or a size such as "4000M" or "64G", got %s`, kindOf(v))
+	return fmt.Errorf(`want MB, or a size such as "4000M" or "64G", got %s`, describe(v))
 }
 
-// ports are one port for all, or one for each of several daemons: 6818,
-// "[7001-7004]".
+// ports is a single port for a group of daemons (6818) or one port per daemon ("[7001-7004]").
 type ports []uint16
 
 func (p *ports) set(v any) error {
@@ -171,23 +171,23 @@ func (p *ports) set(v any) error {
 	for _, name := range names {
 		n, err := strconv.ParseUint(name, 10, 16)
 		if err != nil || n == 0 {
-			return fmt.Errorf("%s is no port; want 1 to 65535", name)
+			return fmt.Errorf("invalid port %s; want 1 to 65535", name)
 		}
 		*p = append(*p, uint16(n))
 	}
 	if len(*p) == 0 {
-		return fmt.Errorf(`want a port from 1 to 65535 or a list such as "[7001-7004]", got %s`, kindOf(v))
+		return fmt.Errorf(`want a port from 1 to 65535 or a list such as "[7001-7004]", got %s`, describe(v))
 	}
 	return nil
 }
 
-// counts are several numbers from 1.
+// counts is a list of positive numbers.
 type counts []count
 
 func (c *counts) set(v any) error {
 	list, ok := v.([]any)
 	if !ok {
-		return fmt.Errorf("want a list of numbers, got %s", kindOf(v))
+		return fmt.Errorf("want a list of numbers, got %s", describe(v))
 	}
 	*c = make(counts, len(list))
 	for i := range list {
@@ -198,8 +198,8 @@ func (c *counts) set(v any) error {
 	return nil
 }
 
-// milliths is a weight with up to three decimals in thousandths: "2.5" is 2500.
-func milliths(text string) (uint64, bool) {
+// parseThousandths parses a number with up to three decimals into thousandths: "2.5" yields 2500.
+func parseThousandths(text string) (uint64, bool) {
 	before, after, _ := strings.Cut(text, ".")
 	if len(after) > 3 {
 		return 0, false

@@ -71,7 +71,7 @@ func newControllers(t testing.TB, n int) *controllers {
 		fmt.Fprintf(&text, "[[controller]]\nname = %q\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n", name, port)
 	}
 	fmt.Fprintln(&text, "[[node]]\nnames = \"n[1-2]\"\ncpus = 8\nmemory = \"1000M\"\n[[partition]]\nname = \"debug\"\nnodes = \"n[1-2]\"\ndefault = true")
-	fmt.Fprintln(&text, "[timers]\nsilent = \"1h\"\nnode_timeout = \"1h\"") // the nodes of these tests send no heartbeats
+	fmt.Fprintln(&text, "[timers]\nunresponsive_timeout = \"1h\"\nnode_timeout = \"1h\"") // the nodes of these tests send no heartbeats
 	cs.file = filepath.Join(cs.dir, "cluster.toml")
 	if err := os.WriteFile(cs.file, []byte(text.String()), 0o600); err != nil {
 		t.Fatal(err)

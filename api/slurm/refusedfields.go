@@ -32,7 +32,7 @@ func RefusedFields(e Entity) []RefusedField {
 		return []RefusedField{
 			{"AllocNodes", "the certificates of hosts say from where jobs are submitted"}, {"CpuBind", binding}, {"ExclusiveTopo", "no job has a part of the network for itself"},
 			{"JobDefaults", "jobs get defaults by the site's program (submit.program in the cluster file)"}, {"MaxCPUsPerSocket", "MaxCPUsPerNode limits the CPUs of a node"},
-			{"OverTimeLimit", "timers.over_time in the cluster file counts for all partitions"}, {"PowerDownOnIdle", cloud}, {"Topology", "set topology of the partition in the cluster file"},
+			{"OverTimeLimit", "timers.over_time_limit in the cluster file counts for all partitions"}, {"PowerDownOnIdle", cloud}, {"Topology", "set topology of the partition in the cluster file"},
 		}
 	case UpdateReservation:
 		return []RefusedField{

@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,23 +13,23 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/urfave/cli/v2"
+
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/heapfloor"
 	"muster/internal/logbuf"
 	"muster/noded"
 	"muster/noded/agent"
 )
 
-// version of this build; the linker sets it.
-var version = "dev"
+// maxNodeProcs caps noded's GOMAXPROCS. A compute node's CPUs belong to its jobs, and the garbage
+// collector uses a quarter of GOMAXPROCS.
+const maxNodeProcs = 4
 
-// nodeProcessors is how many processors of a compute node its daemon uses at once at
-// most: they are the jobs', and a collection of garbage takes a quarter of those it may use.
-const nodeProcessors = 4
-
-// nodeFlags are the flags of musterd noded.
-type nodeFlags struct {
+// nodedOptions holds the parsed flags of musterd noded.
+type nodedOptions struct {
 	node        noded.Config
 	certs       string
 	controllers string
@@ -39,76 +37,121 @@ type nodeFlags struct {
 	steps       string
 }
 
-func (n *nodeFlags) parse(args []string) error {
-	f := flag.NewFlagSet("musterd noded", flag.ContinueOnError)
-	host, _ := os.Hostname()            // the default only: the name must be that of the certificate
-	host, _, _ = strings.Cut(host, ".") // as muster join has it
-	f.StringVar(&n.node.Name, "name", host, "name of this host in the cluster")
-	f.StringVar(&n.node.DataDir, "data", "/var/lib/muster/noded", "data directory; belongs to this node alone")
-	f.StringVar(&n.certs, "certs", "", "directory of ca.pem, cert.pem and key.pem")
-	f.StringVar(&n.controllers, "controllers", "", "addresses of the controllers, host:port, separated by commas")
-	f.StringVar(&n.node.Socket, "socket", "/run/muster/agent.sock", "socket for the commands of this host's users")
-	f.StringVar(&n.node.Declare, "declare", "", "file that says what the node has, instead of looking at the machine")
-	f.StringVar(&n.node.HostName, "hostname", "", "host name that jobs see (as root; default: the host's own, or the declared one)")
-	f.StringVar(&n.node.BootID, "boot-id", "", "boot that jobs are bound to (default: the kernel's)")
-	f.StringVar(&n.steps, "steps", ":0", "host:port on which srun's steps are served (port 0: any free one)")
-	f.BoolVar(&n.login, "login", false, "pass on calls only, run no jobs: for login hosts, and with a controller's certificate for its host")
-	n.node.Level = new(slog.LevelVar)
-	f.TextVar(n.node.Level, "log", new(slog.LevelVar), "least level of log lines: debug, info, warn or error")
-	if err := parse(f, args, "certs", "controllers"); err != nil {
+func nodedCommand() *cli.Command {
+	var opts nodedOptions
+	host, _ := os.Hostname()            // only a default; the name must match the certificate
+	host, _, _ = strings.Cut(host, ".") // short name, as muster join uses
+	return &cli.Command{
+		Name:            "noded",
+		Usage:           "run the daemon of a compute node or login host",
+		HideHelpCommand: true,
+		Flags: []cli.Flag{
+			&cli.StringFlag{
+				Name: "name", Value: host, Destination: &opts.node.Name,
+				Usage: "`NAME` of this host in the cluster; must match its certificate",
+			},
+			&cli.StringFlag{
+				Name: "data", Value: "/var/lib/muster/noded", Destination: &opts.node.DataDir,
+				Usage: "data directory `DIR`; must not be shared with another node",
+			},
+			&cli.StringFlag{Name: "certs", Destination: &opts.certs, Usage: certsUsage},
+			&cli.StringFlag{
+				Name: "controllers", Destination: &opts.controllers,
+				Usage: "comma-separated `HOST:PORT` addresses of the controllers (required)",
+			},
+			&cli.StringFlag{
+				Name: "socket", Value: "/run/muster/agent.sock", Destination: &opts.node.Socket,
+				Usage: "`PATH` of the socket that commands on this host connect to",
+			},
+			&cli.StringFlag{
+				Name: "declare", Destination: &opts.node.Declare,
+				Usage: "read the node's hardware from a JSON `FILE` instead of detecting it",
+			},
+			&cli.StringFlag{
+				Name: "hostname", Destination: &opts.node.HostName,
+				Usage: "host `NAME` that jobs see; requires root", DefaultText: "the declared or actual host name",
+			},
+			&cli.StringFlag{
+				Name: "boot-id", Destination: &opts.node.BootID,
+				Usage: "boot `ID` to report; jobs do not survive a change of it", DefaultText: "the kernel's",
+			},
+			&cli.StringFlag{
+				Name: "steps", Value: ":0", Destination: &opts.steps,
+				Usage: "`HOST:PORT` on which to accept steps from srun; port 0 picks a free port",
+			},
+			&cli.BoolFlag{
+				Name: "login", Destination: &opts.login,
+				Usage: "only forward commands and run no jobs; for login hosts, or a controller's host with its certificate",
+			},
+			logLevelFlag(),
+		},
+		Action: func(c *cli.Context) error {
+			if err := opts.complete(c); err != nil {
+				return err
+			}
+			heapfloor.Set(heapFloor, heapFloor)
+			return runNoded(c.Context, &opts)
+		},
+	}
+}
+
+// complete validates the flags and derives the rest of the configuration from them.
+func (opts *nodedOptions) complete(c *cli.Context) error {
+	if err := checkUsage(c, "certs", "controllers"); err != nil {
 		return err
 	}
-	n.node.Controllers = strings.Split(n.controllers, ",")
-	for _, c := range n.node.Controllers {
-		if _, _, err := net.SplitHostPort(c); err != nil {
-			return fmt.Errorf("--controllers: %q: want HOST:PORT, such as c1:6817", c)
+	level, err := parseLogLevel(c)
+	if err != nil {
+		return err
+	}
+	opts.node.Level = level
+	opts.node.Controllers = strings.Split(opts.controllers, ",")
+	for _, addr := range opts.node.Controllers {
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			return fmt.Errorf("--controllers: %q: want HOST:PORT, such as c1:6817", addr)
 		}
 	}
-	n.node.Lines = logbuf.New(os.Stderr)
-	n.node.Log = n.node.Lines.Logger(n.node.Level).With("node", n.node.Name)
+	opts.node.Lines = logbuf.New(os.Stderr)
+	opts.node.Log = opts.node.Lines.Logger(opts.node.Level).With("node", opts.node.Name)
 	return nil
 }
 
-// runNoded runs a node's daemon with its agent, or with --login the agent alone.
-func runNoded(ctx context.Context, args []string) error {
-	var n nodeFlags
-	if err := n.parse(args); err != nil {
-		return err
-	}
-	id, err := identity.Load(n.certs)
+// runNoded runs noded and its agent until ctx is canceled. With --login it runs only the agent.
+func runNoded(ctx context.Context, opts *nodedOptions) error {
+	id, err := identity.Load(opts.certs)
 	if err != nil {
 		return err
 	}
 	want := identity.Compute
-	if n.login {
+	if opts.login {
 		want = identity.Login
 	}
-	if n.login && (id.Role == identity.Controller || id.Role == identity.Remote) {
-		want = id.Role // a controller's host, where administrators act as root, or one outside of the cluster
+	if opts.login && (id.Role == identity.Controller || id.Role == identity.Remote) {
+		want = id.Role // a controller's host, where admins act as root, or a remote host
 	}
-	if id.Role != want || id.Name != n.node.Name {
-		return fmt.Errorf("the certificate in %s is that of %s, want that of %s %q", n.certs, id, want, n.node.Name)
+	if id.Role != want || id.Name != opts.node.Name {
+		return fmt.Errorf("the certificate in %s belongs to %s, want one for %s %q", opts.certs, id, want, opts.node.Name)
 	}
-	cfg := agent.Config{Socket: n.node.Socket, Host: n.node.Name, Identity: id, Controllers: n.node.Controllers, Log: n.node.Log}
-	if !n.login {
-		n.node.Logins = make(noded.Logins)
-		cfg.Adopt = n.node.Logins.Adopt
+	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log}
+	if !opts.login {
+		opts.node.Logins = make(noded.Logins)
+		cfg.Adopt = opts.node.Logins.Adopt
 	}
 	a, err := agent.Listen(cfg)
 	if err != nil {
 		return err
 	}
-	if n.login {
+	if opts.login {
 		return a.Serve(ctx)
 	}
-	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), nodeProcessors))
-	return runBoth(ctx, a, &n, id)
+	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxNodeProcs))
+	return runAgentAndNode(ctx, a, opts, id)
 }
 
-// runBoth runs agent and node; when one of them ends, so does the other.
-func runBoth(ctx context.Context, a *agent.Agent, n *nodeFlags, id *identity.Identity) error {
-	cfg := n.node
-	port, err := serveSteps(&cfg, n.steps, id)
+// runAgentAndNode runs the agent and noded. When either one stops, the other is stopped too.
+func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id *identity.Identity) error {
+	cfg := opts.node
+	port, err := serveSteps(&cfg, opts.steps, id)
 	if err != nil {
 		return err
 	}
@@ -122,7 +165,7 @@ func runBoth(ctx context.Context, a *agent.Agent, n *nodeFlags, id *identity.Ide
 	}
 	cfg.Learned = func(addrs []string) {
 		if err := a.SetControllers(addrs); err != nil {
-			cfg.Log.Warn("the controllers' addresses could not be taken over", "err", err)
+			cfg.Log.Warn("failed to update controller addresses", "err", err)
 		}
 	}
 	cfg.Revoked = a.Refuse
@@ -131,23 +174,23 @@ func runBoth(ctx context.Context, a *agent.Agent, n *nodeFlags, id *identity.Ide
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var errs [2]error
-	var both sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, f := range []func() error{func() error { return a.Serve(ctx) }, func() error { return noded.Run(ctx, cfg) }} {
-		both.Go(func() {
+		wg.Go(func() {
 			defer cancel()
 			errs[i] = f()
 		})
 	}
-	both.Wait()
+	wg.Wait()
 	return errors.Join(errs[:]...)
 }
 
-// serveSteps opens the port of a node and says where it is reached: by the way
-// on which the node itself reaches its controllers.
+// serveSteps opens the step listener and records its addresses in cfg. If addr names no host, it
+// advertises the local address used to reach the controllers.
 func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Listener, error) {
 	port, err := listenSteps(cfg, addr, id)
 	if err != nil {
-		return nil, fmt.Errorf("port for steps: %w", err)
+		return nil, fmt.Errorf("listen for steps: %w", err)
 	}
 	cfg.Steps = port.GRPC()
 	cfg.Verify = func(message, signature, certificate []byte) error {
@@ -156,17 +199,19 @@ func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Lis
 	cfg.Port = uint32(port.Addr().(*net.TCPAddr).Port)
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() {
-		if host, err = outward(cfg.Controllers); err != nil {
-			return nil, errors.Join(fmt.Errorf("own address towards the controllers: %w; or give it with the port, as --steps HOST:PORT", err), port.Close())
+		host, err = outboundAddress(cfg.Controllers)
+		if err != nil {
+			err = fmt.Errorf("find the local address that reaches the controllers: %w; set it with --steps HOST:PORT", err)
+			return nil, errors.Join(err, port.Close())
 		}
 	}
-	// The name stands for the addresses of the cluster file, which agents try first.
+	// The node name stands for its addresses in cluster.toml, which agents try first.
 	cfg.Addresses = []string{cfg.Name, host}
 	return port, nil
 }
 
-// listenSteps opens the port. Where any will do it is that of the daemon before: those
-// who run steps come back to it.
+// listenSteps listens on addr. With port 0 it first tries the port of the previous run, so that
+// the clients of running steps can reconnect.
 func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Listener, error) {
 	file := filepath.Join(cfg.DataDir, "steps.port")
 	host, port, err := net.SplitHostPort(addr)
@@ -174,29 +219,29 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 		if l, err := rpc.ListenNode(net.JoinHostPort(host, strings.TrimSpace(string(before))), id, cfg.Log); err == nil {
 			return l, nil
 		}
-		cfg.Log.Warn("the port on which steps were served is taken: running ones are lost", "port", string(before))
+		cfg.Log.Warn("previous step port is in use; running steps lose their connection", "port", string(before))
 	}
 	l, err := rpc.ListenNode(addr, id, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(os.MkdirAll(cfg.DataDir, 0o711), os.WriteFile(file, []byte(strconv.Itoa(l.Addr().(*net.TCPAddr).Port)), 0o600)); err != nil {
-		cfg.Log.Warn("the port for steps is not noted: running ones are lost when this daemon is started again", "err", err)
+		cfg.Log.Warn("failed to save the step port; running steps will lose their connection when noded restarts", "err", err)
 	}
 	return l, nil
 }
 
-// outward is the address that this host has towards a controller. Nothing is sent.
-func outward(controllers []string) (string, error) {
-	var all error
+// outboundAddress returns the local IP address used to reach a controller. It sends no packets.
+func outboundAddress(controllers []string) (string, error) {
+	var errs error
 	for _, c := range controllers {
 		conn, err := net.Dial("udp", c)
 		if err != nil {
-			all = errors.Join(all, err)
+			errs = errors.Join(errs, err)
 			continue
 		}
 		defer conn.Close()
 		return conn.LocalAddr().(*net.UDPAddr).IP.String(), nil
 	}
-	return "", all
+	return "", errs
 }

@@ -13,29 +13,28 @@ import (
 	"time"
 )
 
-// profileTime is how long a daemon notes what uses the processor and what waits.
-const profileTime = 10 * time.Second
+// profileDuration is how long the CPU, block and mutex profiles are collected.
+const profileDuration = 10 * time.Second
 
-// Of what waits, a wait of so many nanoseconds is noted, of shorter ones a share; and so
-// many fights for a lock make one that is.
+// Sampling rates for runtime.SetBlockProfileRate, in nanoseconds, and
+// runtime.SetMutexProfileFraction.
 const (
 	blockRate     = 10_000
 	mutexFraction = 10
 )
 
-// profile writes what the daemon's time and memory go to into a directory whenever the
-// process gets SIGUSR2, until ctx ends: cpu.pprof, of the ten seconds after the signal,
-// block.pprof and mutex.pprof, of what waited in them, heap.pprof and goroutine.pprof, all
-// for `go tool pprof`.
-func profile(ctx context.Context, dir string, log *slog.Logger) {
-	asked := make(chan os.Signal, 1)
-	signal.Notify(asked, syscall.SIGUSR2)
-	defer signal.Stop(asked)
+// profileOnSignal writes profiles for `go tool pprof` to dir each time the process receives
+// SIGUSR2, until ctx is canceled. cpu.pprof, block.pprof and mutex.pprof cover the ten seconds
+// after the signal; heap.pprof and goroutine.pprof are taken at the end.
+func profileOnSignal(ctx context.Context, dir string, log *slog.Logger) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGUSR2)
+	defer signal.Stop(signals)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-asked:
+		case <-signals:
 		}
 		err := writeProfile(filepath.Join(dir, "cpu.pprof"), func(f *os.File) error {
 			if err := pprof.StartCPUProfile(f); err != nil {
@@ -47,20 +46,20 @@ func profile(ctx context.Context, dir string, log *slog.Logger) {
 			defer runtime.SetMutexProfileFraction(runtime.SetMutexProfileFraction(mutexFraction))
 			select {
 			case <-ctx.Done():
-			case <-time.After(profileTime):
+			case <-time.After(profileDuration):
 			}
 			return nil
 		})
-		for _, what := range []string{"block", "mutex", "heap", "goroutine"} {
-			err = errors.Join(err, writeProfile(filepath.Join(dir, what+".pprof"), func(f *os.File) error {
-				return pprof.Lookup(what).WriteTo(f, 0)
+		for _, name := range []string{"block", "mutex", "heap", "goroutine"} {
+			err = errors.Join(err, writeProfile(filepath.Join(dir, name+".pprof"), func(f *os.File) error {
+				return pprof.Lookup(name).WriteTo(f, 0)
 			}))
 		}
 		if err != nil {
-			log.Warn("profile not written", "err", err)
+			log.Warn("failed to write profiles", "err", err)
 			continue
 		}
-		log.Info("profiles written, for go tool pprof", "dir", dir)
+		log.Info("wrote pprof profiles", "dir", dir)
 	}
 }
 

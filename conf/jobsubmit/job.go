@@ -7,69 +7,70 @@ import (
 	"go.starlark.net/starlark"
 )
 
-// Job is what a program sees of a job. It may set what stands before Update.
+// Job is the script's view of a job. The script may modify the fields before Update; the rest are
+// read-only.
 type Job struct {
 	Account     string
 	QOS         string
 	Partitions  []string
-	TimeLimit   int64 // minutes; the longest that it could get if it names none
+	TimeLimit   int64 // minutes; if none was requested, the longest the job could get
 	Comment     string
 	Constraint  string
 	Reservation string
 
-	Update  bool // a waiting job is being changed; else it is submitted
+	Update  bool // true for an update of a pending job, false for a submission
 	User    string
 	UID     uint32
 	Groups  []string
 	Name    string
-	Nodes   uint32 // the most that it names
+	Nodes   uint32 // maximum node count requested
 	Tasks   uint32
-	CPUs    uint32 // of a task
-	Memory  uint64 // MB, by node, CPU or GPU as it was given; 0: none named
-	Devices []string
-	Script  string // "" where there is none: of salloc and srun, and in changes
+	CPUs    uint32   // per task
+	Memory  uint64   // MB per node, CPU or GPU, as requested; 0 if not requested
+	Devices []string // names of the requested GRES
+	Script  string   // batch script; "" for salloc, srun and updates
 }
 
-// value is a Job in the program: its fields are attributes.
-type value struct{ job *Job }
+// jobValue exposes a Job to Starlark, with its fields as attributes.
+type jobValue struct{ job *Job }
 
-var _ starlark.HasSetField = (*value)(nil)
+var _ starlark.HasSetField = (*jobValue)(nil)
 
 // String implements starlark.Value.
-func (v *value) String() string { return "job of " + v.job.User }
+func (v *jobValue) String() string { return "job of " + v.job.User }
 
 // Type implements starlark.Value.
-func (v *value) Type() string { return "job" }
+func (v *jobValue) Type() string { return "job" }
 
-// Freeze implements starlark.Value: a run ends with its job.
-func (v *value) Freeze() {}
+// Freeze implements starlark.Value. It does nothing, because the value does not outlive its run.
+func (v *jobValue) Freeze() {}
 
 // Truth implements starlark.Value.
-func (v *value) Truth() starlark.Bool { return true }
+func (v *jobValue) Truth() starlark.Bool { return true }
 
 // Hash implements starlark.Value.
-func (v *value) Hash() (uint32, error) { return 0, fmt.Errorf("a job is no key") }
+func (v *jobValue) Hash() (uint32, error) { return 0, fmt.Errorf("unhashable type: job") }
 
-// texts are the fields that hold a text and may be set.
-func (j *Job) texts() map[string]*string {
+// stringFields returns the writable string fields by attribute name.
+func (j *Job) stringFields() map[string]*string {
 	return map[string]*string{"account": &j.Account, "qos": &j.QOS, "comment": &j.Comment, "constraint": &j.Constraint, "reservation": &j.Reservation}
 }
 
 // AttrNames implements starlark.HasAttrs.
-func (v *value) AttrNames() []string {
+func (v *jobValue) AttrNames() []string {
 	return []string{"account", "comment", "constraint", "cpus_per_task", "devices", "groups", "memory_mb", "name", "nodes", "partitions", "qos",
 		"reservation", "script", "tasks", "time_limit", "uid", "update", "user"}
 }
 
 // Attr implements starlark.HasAttrs.
-func (v *value) Attr(name string) (starlark.Value, error) {
+func (v *jobValue) Attr(name string) (starlark.Value, error) {
 	j := v.job
-	if text := j.texts()[name]; text != nil {
+	if text := j.stringFields()[name]; text != nil {
 		return starlark.String(*text), nil
 	}
 	switch name {
 	case "partitions":
-		return list(j.Partitions), nil
+		return frozenList(j.Partitions), nil
 	case "time_limit":
 		return starlark.MakeInt64(j.TimeLimit), nil
 	case "update":
@@ -79,7 +80,7 @@ func (v *value) Attr(name string) (starlark.Value, error) {
 	case "uid":
 		return starlark.MakeUint64(uint64(j.UID)), nil
 	case "groups":
-		return list(j.Groups), nil
+		return frozenList(j.Groups), nil
 	case "name":
 		return starlark.String(j.Name), nil
 	case "nodes":
@@ -91,27 +92,27 @@ func (v *value) Attr(name string) (starlark.Value, error) {
 	case "memory_mb":
 		return starlark.MakeUint64(j.Memory), nil
 	case "devices":
-		return list(j.Devices), nil
+		return frozenList(j.Devices), nil
 	case "script":
 		return starlark.String(j.Script), nil
 	}
-	return nil, nil // the interpreter says that there is no such field
+	return nil, nil // the interpreter reports the missing attribute
 }
 
 // SetField implements starlark.HasSetField.
-func (v *value) SetField(name string, to starlark.Value) error {
+func (v *jobValue) SetField(name string, to starlark.Value) error {
 	j := v.job
-	if text := j.texts()[name]; text != nil {
+	if text := j.stringFields()[name]; text != nil {
 		s, ok := starlark.AsString(to)
-		if !ok || len(s) > longest || plain(s) != s {
-			return fmt.Errorf("%s: want a text of one line, at most %d bytes", name, longest)
+		if !ok || len(s) > maxStringLen || sanitize(s) != s {
+			return fmt.Errorf("%s: want a single-line string of at most %d bytes", name, maxStringLen)
 		}
 		*text = s
 		return nil
 	}
 	switch name {
 	case "partitions":
-		names, err := texts(to)
+		names, err := toNames(to)
 		if err != nil {
 			return fmt.Errorf("partitions: %w", err)
 		}
@@ -119,30 +120,30 @@ func (v *value) SetField(name string, to starlark.Value) error {
 	case "time_limit":
 		var minutes int64
 		if err := starlark.AsInt(to, &minutes); err != nil || minutes < 1 || minutes > Unlimited {
-			return fmt.Errorf("time_limit: want minutes, from 1 on, or UNLIMITED")
+			return fmt.Errorf("time_limit: want minutes (at least 1) or UNLIMITED")
 		}
 		j.TimeLimit = minutes
 	default:
 		if slices.Contains(v.AttrNames(), name) {
-			return fmt.Errorf("%s can't be set", name)
+			return fmt.Errorf("%s is read-only", name)
 		}
 		return starlark.NoSuchAttrError("a job has no field " + name)
 	}
 	return nil
 }
 
-func list(of []string) *starlark.List {
-	out := make([]starlark.Value, len(of))
-	for i, s := range of {
+func frozenList(items []string) *starlark.List {
+	out := make([]starlark.Value, len(items))
+	for i, s := range items {
 		out[i] = starlark.String(s)
 	}
 	l := starlark.NewList(out)
-	l.Freeze() // a change of it would be lost: partitions are set as a whole
+	l.Freeze() // in-place changes would be lost; scripts must assign a new list
 	return l
 }
 
-// texts reads a list of names.
-func texts(v starlark.Value) ([]string, error) {
+// toNames converts a Starlark iterable into 1 to 64 non-empty strings.
+func toNames(v starlark.Value) ([]string, error) {
 	it, ok := v.(starlark.Iterable)
 	if !ok {
 		return nil, fmt.Errorf("want a list of names, not %s", v.Type())

@@ -1,7 +1,9 @@
-// Package jobsubmit runs a site's own program over jobs that are submitted or changed, for
-// what rules in the cluster file can't say. It is written in Starlark
-// (github.com/bazelbuild/starlark, spec.md): it can read neither files nor clocks nor the
-// network, keeps nothing from one job to the next, and has so many steps and so much memory for each.
+// Package jobsubmit runs the site's job submit script, which can modify or reject jobs at
+// submission and update when the rules in cluster.toml are not expressive enough.
+//
+// Scripts are written in Starlark (github.com/bazelbuild/starlark, spec.md). They cannot access
+// files, clocks or the network, keep no state between jobs, and run with a step and memory limit.
+// Parse compiles a script into a Program, and Program.Run applies it to a Job.
 package jobsubmit
 
 import (
@@ -14,162 +16,163 @@ import (
 	"go.starlark.net/syntax"
 )
 
-// entry is the function of a program that is called with each job.
-const entry = "job"
+// entryPoint is the name of the script function that is called for each job.
+const entryPoint = "job"
 
-// Unlimited is the time limit of a job that has none, in minutes. The program knows it by
-// this name in capital letters.
+// Unlimited is the value of Job.TimeLimit for a job without a time limit. Scripts see it as
+// UNLIMITED.
 const Unlimited = 1<<32 - 1
 
-// Program is a program that was read. It may run for several jobs at once.
+// Program is a compiled job submit script. It is safe for concurrent use.
 type Program struct {
-	judge starlark.Callable
-	steps uint64
-	// Rest, if set before the first run, is called after each 10,000 steps of a run that goes on, so that
-	// what loops does not take the processor from others.
+	fn       starlark.Callable
+	maxSteps uint64
+	// Yield, if set, is called every 10,000 steps of a run, so that a looping script does not
+	// monopolize the CPU. It must be set before the first run.
 	Rest func()
 }
 
-// stretch is how many steps a run takes without a rest: far more than programs need that do
-// not loop.
-const stretch = 10_000
+// yieldInterval is the number of steps between calls to Program.Yield. Scripts without loops need
+// far fewer.
+const yieldInterval = 10_000
 
-// Parse reads a program. steps is how many steps it may take to be read, and then for
-// each job. Errors name the line.
-func Parse(text string, steps uint64) (*Program, error) {
-	t := thread(steps, nil)
+// Parse compiles a script and executes its top level. maxSteps limits that execution and each
+// later run. Errors include the line number.
+func Parse(text string, maxSteps uint64) (*Program, error) {
+	t := newThread(maxSteps, nil)
 	globals, err := starlark.ExecFileOptions(&syntax.FileOptions{Set: true, While: true, TopLevelControl: true}, t, "program", text, starlark.StringDict{
 		"UNLIMITED": starlark.MakeInt64(Unlimited),
 		"refuse":    starlark.NewBuiltin("refuse", refuse),
 		"note":      starlark.NewBuiltin("note", note),
 	})
 	if err != nil {
-		return nil, explained(err)
+		return nil, withLineNumber(err)
 	}
 	globals.Freeze()
-	judge, ok := globals[entry].(*starlark.Function)
-	if !ok || judge.NumParams() != 1 {
-		return nil, fmt.Errorf("the program defines no function %s with one parameter: write def %s(j):", entry, entry)
+	fn, ok := globals[entryPoint].(*starlark.Function)
+	if !ok || fn.NumParams() != 1 {
+		return nil, fmt.Errorf("the script defines no function %s with one parameter; add def %s(j):", entryPoint, entryPoint)
 	}
-	return &Program{judge: judge, steps: steps}, nil
+	return &Program{fn: fn, maxSteps: maxSteps}, nil
 }
 
-// Verdict is what a program says of a job, besides what it has changed.
+// Result is the script's decision about a job, apart from the changes it made to the Job.
 type Verdict struct {
-	Refusal string   // "": the job is taken
-	Notes   []string // for the user's terminal
+	Refusal string   // reason for rejecting the job; "" if it is accepted
+	Notes   []string // messages to show to the user
 }
 
-// Run has the program judge a job and change it. After an error, which is the program's
-// own or says that it took too many steps, the job may be changed in part.
+// Run calls the script with j, which it may modify. It returns an error if the script fails or
+// exceeds its limits; j may then be partly modified.
 func (p *Program) Run(j *Job) (Verdict, error) {
 	v := &Verdict{}
-	t := thread(p.steps, v)
-	w := &watch{program: p, meter: newMeter(), rest: stretch}
-	t.OnMaxSteps = w.look
-	w.goOn(t)
-	_, err := starlark.Call(t, p.judge, starlark.Tuple{&value{job: j}}, nil)
-	var no refusal
-	if errors.As(err, &no) {
-		v.Refusal = string(no)
+	t := newThread(p.maxSteps, v)
+	l := &limiter{program: p, meter: newMemoryMeter(), nextYield: yieldInterval}
+	t.OnMaxSteps = l.check
+	l.grantSteps(t)
+	_, err := starlark.Call(t, p.fn, starlark.Tuple{&jobValue{job: j}}, nil)
+	var refused refusal
+	if errors.As(err, &refused) {
+		v.Refusal = string(refused)
 		err = nil
 	}
-	return *v, explained(err)
+	return *v, withLineNumber(err)
 }
 
-// watch bounds one run.
-type watch struct {
-	program *Program
-	meter   *meter
-	rest    uint64 // steps after which the run rests next
+// limiter enforces the step and memory limits of one run.
+type limiter struct {
+	program   *Program
+	meter     *memoryMeter
+	nextYield uint64 // step count at which to yield next
 }
 
-// look ends a run that has taken too many steps or holds too much, and lets it rest if it has
-// gone on for long.
-func (w *watch) look(t *starlark.Thread) {
+// check cancels the run if it has exceeded a limit. Otherwise it yields if that is due, and lets
+// the run continue.
+func (l *limiter) check(t *starlark.Thread) {
 	switch {
-	case t.Steps >= w.program.steps:
+	case t.Steps >= l.program.maxSteps:
 		t.Cancel("too many steps")
 		return
-	case w.meter.full(t):
+	case l.meter.exceeded(t):
 		t.Cancel("too much memory")
 		return
-	case t.Steps >= w.rest && w.program.Rest != nil:
-		w.program.Rest()
-		w.rest = t.Steps + stretch
+	case t.Steps >= l.nextYield && l.program.Rest != nil:
+		l.program.Rest()
+		l.nextYield = t.Steps + yieldInterval
 	}
-	w.goOn(t)
+	l.grantSteps(t)
 }
 
-// goOn gives a run its next steps.
-func (w *watch) goOn(t *starlark.Thread) {
-	t.SetMaxExecutionSteps(min(w.program.steps, t.Steps+lookEvery))
+// grantSteps lets the run continue until the next check.
+func (l *limiter) grantSteps(t *starlark.Thread) {
+	t.SetMaxExecutionSteps(min(l.program.maxSteps, t.Steps+checkInterval))
 }
 
-// verdictKey is where builtins find the Verdict of their thread.
-const verdictKey = "verdict"
+// resultKey is the thread-local key under which builtins find the run's Result.
+const resultKey = "verdict"
 
-func thread(steps uint64, v *Verdict) *starlark.Thread {
-	t := &starlark.Thread{Name: entry, Print: func(t *starlark.Thread, text string) { say(t, text) }}
-	t.SetMaxExecutionSteps(steps)
-	t.SetLocal(verdictKey, v)
+func newThread(maxSteps uint64, v *Verdict) *starlark.Thread {
+	t := &starlark.Thread{Name: entryPoint, Print: func(t *starlark.Thread, text string) { addNote(t, text) }}
+	t.SetMaxExecutionSteps(maxSteps)
+	t.SetLocal(resultKey, v)
 	return t
 }
 
-// refusal ends a run with a text for the user.
+// refusal is the error with which the refuse builtin ends a run. It holds the message for the
+// user.
 type refusal string
 
 // Error implements error.
 func (r refusal) Error() string { return string(r) }
 
-func refuse(_ *starlark.Thread, b *starlark.Builtin, args starlark.Tuple, named []starlark.Tuple) (starlark.Value, error) {
+func refuse(_ *starlark.Thread, b *starlark.Builtin, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value, error) {
 	var text string
-	if err := starlark.UnpackArgs(b.Name(), args, named, "text", &text); err != nil {
+	if err := starlark.UnpackArgs(b.Name(), args, kwargs, "text", &text); err != nil {
 		return nil, err
 	}
-	text = plain(text)
+	text = sanitize(text)
 	if text == "" {
-		text = "The site's policy refuses this job"
+		text = "Job rejected by site policy"
 	}
 	return nil, refusal(text)
 }
 
-func note(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple, named []starlark.Tuple) (starlark.Value, error) {
+func note(t *starlark.Thread, b *starlark.Builtin, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value, error) {
 	var text string
-	if err := starlark.UnpackArgs(b.Name(), args, named, "text", &text); err != nil {
+	if err := starlark.UnpackArgs(b.Name(), args, kwargs, "text", &text); err != nil {
 		return nil, err
 	}
-	say(t, text)
+	addNote(t, text)
 	return starlark.None, nil
 }
 
-// Bounds of what a program says.
+// Limits on the number of notes, and on the bytes in any string that a script produces.
 const (
-	mostNotes = 16
-	longest   = 1024
+	maxNotes     = 16
+	maxStringLen = 1024
 )
 
-// say keeps a line for the user. What is printed while a program is read goes nowhere:
-// nobody has submitted anything.
-func say(t *starlark.Thread, text string) {
-	if v, _ := t.Local(verdictKey).(*Verdict); v != nil && len(v.Notes) < mostNotes {
-		v.Notes = append(v.Notes, plain(text))
+// addNote records a message for the user. Output printed during Parse is discarded, because there
+// is no job yet.
+func addNote(t *starlark.Thread, text string) {
+	if v, _ := t.Local(resultKey).(*Verdict); v != nil && len(v.Notes) < maxNotes {
+		v.Notes = append(v.Notes, sanitize(text))
 	}
 }
 
-// plain makes one line of a text that is safe on a terminal.
-func plain(text string) string {
+// sanitize turns text into a single line of limited length that is safe to print on a terminal.
+func sanitize(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
 			return ' '
 		}
 		return r
 	}, strings.ToValidUTF8(text, "?"))
-	return strings.TrimSpace(text[:min(len(text), longest)])
+	return strings.TrimSpace(text[:min(len(text), maxStringLen)])
 }
 
-// explained adds the lines at which an error happened.
-func explained(err error) error {
+// withLineNumber prefixes a Starlark evaluation error with the script line where it occurred.
+func withLineNumber(err error) error {
 	var e *starlark.EvalError
 	if !errors.As(err, &e) {
 		return err

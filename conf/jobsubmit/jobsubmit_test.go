@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func parsed(t *testing.T, text string) *Program {
+func mustParse(t *testing.T, text string) *Program {
 	t.Helper()
 	p, err := Parse(text, 10_000)
 	if err != nil {
@@ -15,8 +15,8 @@ func parsed(t *testing.T, text string) *Program {
 	return p
 }
 
-func TestAProgramRoutesNotesAndRefuses(t *testing.T) {
-	p := parsed(t, `
+func TestRun_ModifiesAndRefuses(t *testing.T) {
+	p := mustParse(t, `
 DAY = 24 * 60
 def long(j):
     return j.time_limit > DAY
@@ -33,40 +33,40 @@ def job(j):
 	j := &Job{User: "alice", Account: "phys", QOS: "normal", Partitions: []string{"main"}, TimeLimit: Unlimited}
 	v, err := p.Run(j)
 	if err != nil || v.Refusal != "" || !reflect.DeepEqual(v.Notes, []string{"sent to the partition long"}) {
-		t.Errorf("verdict %+v, %v", v, err)
+		t.Errorf("result %+v, %v", v, err)
 	}
 	if want := (&Job{User: "alice", Account: "phys", QOS: "slow", Partitions: []string{"long"}, TimeLimit: 7 * 24 * 60}); !reflect.DeepEqual(j, want) {
 		t.Errorf("job %+v, want %+v", j, want)
 	}
 	v, err = p.Run(&Job{Account: "phys", Devices: []string{"gpu"}})
 	if err != nil || v.Refusal != "GPUs are for the account ml, not phys" {
-		t.Errorf("verdict %+v, %v", v, err)
+		t.Errorf("result %+v, %v", v, err)
 	}
 }
 
-// What a program does wrong is an error with its line, and ends that run alone.
-func TestFaultsOfPrograms(t *testing.T) {
+// A script error must include its line and affect only that run.
+func TestRun_ScriptErrors(t *testing.T) {
 	for body, want := range map[string]string{
 		"while True: pass":          "too many steps",
-		"j.user = 'root'":           "line 2: user can't be set",
+		"j.user = 'root'":           "line 2: user is read-only",
 		"j.colour = 'red'":          "no field colour",
 		"j.time_limit = 0":          "time_limit: want minutes",
 		"j.partitions = []":         "at least one name",
 		"j.partitions.append('x')":  "frozen",
-		"j.comment = 'a\\nb'":       "one line",
+		"j.comment = 'a\\nb'":       "single-line",
 		"return 1 // (j.nodes - 1)": "line 2: floored division by zero",
 	} {
-		p := parsed(t, "def job(j):\n    "+body+"\n")
+		p := mustParse(t, "def job(j):\n    "+body+"\n")
 		if v, err := p.Run(&Job{Nodes: 1}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %+v, %v, want an error that says %q", body, v, err, want)
+			t.Errorf("%s: got %+v, %v, want an error containing %q", body, v, err, want)
 		}
-		if _, err := parsed(t, "def job(j): pass").Run(&Job{}); err != nil {
+		if _, err := mustParse(t, "def job(j): pass").Run(&Job{}); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func TestProgramsThatCannotBeRead(t *testing.T) {
+func TestParse_Errors(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                   "no function job",
 		"def job(): pass":                    "one parameter",
@@ -81,16 +81,16 @@ func TestProgramsThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// What is said reaches a terminal.
-func TestTextsAreSafe(t *testing.T) {
-	v, err := parsed(t, `def job(j): refuse("a\x1b[2Jb\nc" + "x" * 5000)`).Run(&Job{})
-	if err != nil || !strings.HasPrefix(v.Refusal, "a [2Jb cxxx") || len(v.Refusal) > longest {
+// Messages are printed on the user's terminal, so they must be sanitized.
+func TestRun_SanitizesMessages(t *testing.T) {
+	v, err := mustParse(t, `def job(j): refuse("a\x1b[2Jb\nc" + "x" * 5000)`).Run(&Job{})
+	if err != nil || !strings.HasPrefix(v.Refusal, "a [2Jb cxxx") || len(v.Refusal) > maxStringLen {
 		t.Errorf("%d bytes: %q, %v", len(v.Refusal), v.Refusal[:20], err)
 	}
 }
 
-// What doubles what it holds ends long before the controllers' memory does, and what has
-// much to look at does not.
+// A script that keeps doubling its data must be stopped early, while one that only processes a lot
+// of data must not.
 func TestMemoryIsBounded(t *testing.T) {
 	for body, fails := range map[string]bool{
 		"x = [0]\n    for i in range(100): x = x + x":                           true,
@@ -124,19 +124,18 @@ func BenchmarkRun(b *testing.B) {
 	}
 }
 
-// A run that loops rests on the way and ends after the same number of steps; a short one
-// does not rest.
-func TestLongRunsRest(t *testing.T) {
+// A looping run yields periodically and still stops at the step limit. A short run never yields.
+func TestRun_YieldsWhenLooping(t *testing.T) {
 	p, err := Parse("def job(j):\n    n = 0\n    while j.name == 'long' and n >= 0: n += 1\n", 50_000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rests := 0
-	p.Rest = func() { rests++ }
-	if _, err := p.Run(&Job{Name: "short"}); err != nil || rests != 0 {
-		t.Errorf("a short run: %d rests, %v", rests, err)
+	yields := 0
+	p.Rest = func() { yields++ }
+	if _, err := p.Run(&Job{Name: "short"}); err != nil || yields != 0 {
+		t.Errorf("short run: %d yields, %v", yields, err)
 	}
-	if _, err := p.Run(&Job{Name: "long"}); err == nil || !strings.Contains(err.Error(), "too many steps") || rests != 4 {
-		t.Errorf("a run that loops: %d rests, %v", rests, err)
+	if _, err := p.Run(&Job{Name: "long"}); err == nil || !strings.Contains(err.Error(), "too many steps") || yields != 4 {
+		t.Errorf("looping run: %d yields, %v", yields, err)
 	}
 }

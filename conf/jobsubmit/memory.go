@@ -6,42 +6,43 @@ import (
 	"go.starlark.net/starlark"
 )
 
-// A few steps can double what a program holds again and again, so steps alone do not bound it,
-// and the controllers would be out of memory one after the other. So there is a look each few
-// steps whether much was allocated, by whomever, and only then at what the program holds.
+// A script can double its memory in a few steps, so a step limit alone would let it exhaust the
+// memory of one controller after another. Every few steps the run therefore checks how much the
+// whole process has allocated, which is cheap, and measures the script's own values only if that
+// is significant.
 const (
-	lookEvery = 10       // steps: one round of a loop
-	lookAfter = 1 << 20  // bytes that this process has allocated since
-	mostHeld  = 32 << 20 // bytes
-	mostInt   = 64 << 10 // bytes of one number: to multiply larger ones takes too long
+	checkInterval    = 10       // steps, about one loop iteration
+	measureThreshold = 1 << 20  // bytes allocated by the process since the last measurement
+	maxMemory        = 32 << 20 // bytes
+	maxIntBytes      = 64 << 10 // bytes in one integer; multiplying larger ones takes too long
 )
 
-// meter watches what one run holds.
-type meter struct {
+// memoryMeter tracks the memory held by one run.
+type memoryMeter struct {
 	sample    [1]metrics.Sample
-	allocated uint64 // at the last look at its values
+	allocated uint64 // process allocation total at the last measurement
 }
 
-func newMeter() *meter {
-	m := &meter{}
+func newMemoryMeter() *memoryMeter {
+	m := &memoryMeter{}
 	m.sample[0].Name = "/gc/heap/allocs:bytes"
 	m.allocated = m.read()
 	return m
 }
 
-func (m *meter) read() uint64 {
+func (m *memoryMeter) read() uint64 {
 	metrics.Read(m.sample[:])
 	return m.sample[0].Value.Uint64()
 }
 
-// full tells whether a run holds too much.
-func (m *meter) full(t *starlark.Thread) bool {
+// exceeded reports whether the run's local variables hold more than maxMemory.
+func (m *memoryMeter) exceeded(t *starlark.Thread) bool {
 	now := m.read()
-	if now-m.allocated < lookAfter {
+	if now-m.allocated < measureThreshold {
 		return false
 	}
 	m.allocated = now
-	s := size{seen: map[starlark.Value]bool{}}
+	s := sizer{seen: map[starlark.Value]bool{}}
 	for depth := range t.CallStackDepth() {
 		frame := t.DebugFrame(depth)
 		for i := range frame.NumLocals() {
@@ -49,19 +50,19 @@ func (m *meter) full(t *starlark.Thread) bool {
 			s.add(v)
 		}
 	}
-	return s.bytes > mostHeld
+	return s.bytes > maxMemory
 }
 
-// size adds up values, those that several hold once.
-type size struct {
+// sizer sums the sizes of Starlark values, counting shared containers once.
+type sizer struct {
 	bytes int
-	seen  map[starlark.Value]bool // lists, dictionaries and sets
+	seen  map[starlark.Value]bool // lists, dicts and sets already counted
 }
 
-func (s *size) add(v starlark.Value) {
-	const each = 16 // of a value in another
-	s.bytes += each
-	if s.bytes > mostHeld {
+func (s *sizer) add(v starlark.Value) {
+	const refSize = 16 // bytes per reference to a value
+	s.bytes += refSize
+	if s.bytes > maxMemory {
 		return
 	}
 	switch v := v.(type) {
@@ -70,8 +71,8 @@ func (s *size) add(v starlark.Value) {
 	case starlark.Bytes:
 		s.bytes += len(v)
 	case starlark.Int:
-		if n := v.BigInt().BitLen() / 8; n > mostInt {
-			s.bytes += mostHeld
+		if n := v.BigInt().BitLen() / 8; n > maxIntBytes {
+			s.bytes += maxMemory
 		}
 	case starlark.Tuple:
 		for _, e := range v {
@@ -85,8 +86,8 @@ func (s *size) add(v starlark.Value) {
 		for e := range starlark.Elements(v.(starlark.Iterable)) {
 			s.add(e)
 			if d, ok := v.(*starlark.Dict); ok {
-				of, _, _ := d.Get(e)
-				s.add(of)
+				value, _, _ := d.Get(e)
+				s.add(value)
 			}
 		}
 	}

@@ -6,73 +6,74 @@ import (
 	"strings"
 )
 
-// companions reads the smaller files beside slurm.conf.
-func (m *migration) companions() error {
-	return errors.Join(m.cgroups(), m.scratch(), m.purges())
+// importCompanionFiles converts the small configuration files next to slurm.conf.
+func (m *migration) importCompanionFiles() error {
+	return errors.Join(m.importCgroupConf(), m.importJobContainer(), m.importPurgeTimes())
 }
 
-func (m *migration) cgroups() error {
-	lines, err := m.beside("cgroup.conf")
-	constrained := "false" // what Slurm does if it is not told otherwise
+func (m *migration) importCgroupConf() error {
+	lines, err := m.readOptional("cgroup.conf")
+	constrained := "false" // Slurm's default
 	for _, line := range lines {
 		for i := range line {
 			switch p := &line[i]; {
 			case p.is("ConstrainDevices"):
 				constrained = strconv.FormatBool(isYes(p.value))
 			case (p.is("ConstrainCores") || p.is("ConstrainRAMSpace")) && !isYes(p.value):
-				m.lose(p, "jobs are always held to their cores and their memory")
+				m.noteLost(p, "jobs are always constrained to their cores and memory")
 			case strings.HasPrefix(strings.ToLower(p.name), "allowed") || strings.HasPrefix(strings.ToLower(p.name), "max"):
-				m.lose(p, "a job may use the memory that it asked for, and no more")
+				m.noteLost(p, "jobs are limited to exactly the memory they request")
 			default:
-				m.skip(p, "there is one way here, which needs no setting")
+				m.noteUnneeded(p, "not configurable in Muster; no setting needed")
 			}
 		}
 	}
 	if len(m.hosts.devices) > 0 {
-		m.part("gres").set("constrain", constrained)
+		m.section("gres").set("constrain", constrained)
 	}
 	return err
 }
 
-// scratch reads job_container.conf, the directories that a job has for itself.
-func (m *migration) scratch() error {
-	lines, err := m.beside("job_container.conf")
+// importJobContainer converts job_container.conf into the [scratch] table.
+func (m *migration) importJobContainer() error {
+	lines, err := m.readOptional("job_container.conf")
 	for _, line := range lines {
 		for i := range line {
 			switch p := &line[i]; {
 			case p.is("BasePath"):
-				m.part("scratch").text("base", p.value)
+				m.section("scratch").setString("base", p.value)
 			case p.is("Dirs"):
-				m.part("scratch").list("private", splitWords(p.value))
+				m.section("scratch").setList("private", splitList(p.value))
 			default:
-				m.lose(p, "has no counterpart; base has to be there on the nodes")
+				m.noteLost(p, "not supported; the base directory must already exist on the nodes")
 			}
 		}
 	}
 	return err
 }
 
-// purges reads slurmdbd.conf: for how long records are kept.
-func (m *migration) purges() error {
-	lines, err := m.beside("slurmdbd.conf")
+// importPurgeTimes converts the retention periods in slurmdbd.conf.
+func (m *migration) importPurgeTimes() error {
+	lines, err := m.readOptional("slurmdbd.conf")
 	keys := map[string]string{"purgejobafter": "keep_jobs", "purgestepafter": "keep_steps", "purgeeventafter": "keep_events", "purgeusageafter": "keep_usage"}
 	for _, line := range lines {
 		for i := range line {
 			p := &line[i]
 			if key := keys[strings.ToLower(p.name)]; key == "" {
-				m.skip(p, "accounting is in the controllers, which have no such setting")
-			} else if n, ok := months(p.value); ok {
-				m.part("limits").number(key, n)
+				m.noteUnneeded(p, "not needed: accounting is built into the controllers")
+			} else if n, ok := parseMonths(p.value); ok {
+				m.section("limits").setInt(key, n)
 			} else {
-				m.lose(p, "is no time")
+				m.noteLost(p, "invalid duration")
 			}
 		}
 	}
 	return err
 }
 
-// months reads 12, 12months, 90days or 2000hours, rounded up.
-func months(s string) (int64, bool) {
+// parseMonths parses a purge time such as 12, 12months, 90days or 2000hours into months, rounding
+// up.
+func parseMonths(s string) (int64, bool) {
 	digits := strings.TrimRight(strings.ToLower(s), "abcdefghijklmnopqrstuvwxyz")
 	n, err := strconv.ParseInt(digits, 10, 32)
 	switch unit := strings.ToLower(s)[len(digits):]; {

@@ -1,6 +1,11 @@
-// Package migrate makes a cluster file out of the configuration of a Slurm cluster, and names
-// each parameter that it does not take over, with the reason (slurm.conf(5), gres.conf(5),
-// topology.conf(5), topology.yaml(5), cgroup.conf(5), job_container.conf(5), slurmdbd.conf(5)).
+// Package migrate converts a Slurm configuration into a cluster.toml.
+//
+// FromSlurm returns the new file together with a Note for every parameter that was not carried
+// over, explaining why. The conversion is table-driven: converters lists the slurm.conf parameters
+// that have an equivalent, and skipReasons lists those that do not.
+//
+// The input formats are described in slurm.conf(5), gres.conf(5), topology.conf(5),
+// topology.yaml(5), cgroup.conf(5), job_container.conf(5) and slurmdbd.conf(5).
 package migrate
 
 import (
@@ -14,60 +19,61 @@ import (
 	"muster/conf"
 )
 
-// Note says what became of a parameter that has no counterpart with the same meaning.
+// Note explains why a Slurm parameter has no exact equivalent in the generated file.
 type Note struct {
 	File string
 	Line int
 	What string // NAME=VALUE as written
 	Why  string
-	Lost bool // something works otherwise than before; false: nothing is needed
+	Lost bool // behavior changes; false if the parameter is merely unnecessary
 }
 
-// String is the note as a line.
+// String formats the note as "file:line: parameter: reason".
 func (n *Note) String() string {
 	return fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.What, n.Why)
 }
 
-// Result is a cluster file with what to know about it.
+// Result is a generated cluster.toml and the notes about its conversion.
 type Result struct {
 	File  []byte
-	Notes []Note // in the order of the files
+	Notes []Note // ordered by file and line
 }
 
-// migration is the work on one cluster.
+// migration holds the state of one conversion.
 type migration struct {
-	dir    string   // of slurm.conf
-	files  []string // that were read
-	notes  []Note
-	top    table
-	parts  map[string]*table // of which there is one: timers, policy, …
-	tables []*table          // of which there are several, in order
-	ctl    controllers
-	hosts  hosts
-	topo   string // name of the topology of partitions that name none; "" if their network is flat
-	linear bool   // whole nodes are given
-	lln    bool   // least loaded nodes first
-	noRoot bool   // root runs no jobs
+	dir             string   // directory of slurm.conf
+	files           []string // files read so far
+	notes           []Note
+	top             table             // top-level keys
+	sections        map[string]*table // single tables by name, such as timers and policy
+	tables          []*table          // entries of arrays of tables, in order
+	ctl             controllerParams
+	hosts           nodeParams
+	defaultTopology string // default topology of partitions; "" for a flat network
+	linear          bool   // SelectType=select/linear: jobs get whole nodes
+	lln             bool   // CR_LLN: least loaded nodes first
+	disableRootJobs bool   // DisableRootJobs
 
-	networks map[string]bool // the topologies of topology.yaml; false: flat
+	yamlTopologies map[string]bool // topologies in topology.yaml; false for a flat one
 
-	preempts       bool // some jobs make room for others
-	preemptMode    string
-	preemptWhich   []string // WITHIN, PRIORITY
-	preemptsByTier bool
+	preempts         bool // preemption is enabled
+	preemptMode      string
+	preemptModifiers []string // WITHIN, PRIORITY
+	preemptsByTier   bool
 }
 
-// FromSlurm reads slurm.conf and the files beside it. The zone is that of the cluster, by its
-// IANA name, which no file of Slurm says. A Result whose file has a fault comes with an error.
+// FromSlurm converts the slurm.conf at path and the files next to it. zone is the cluster's IANA
+// time zone, which Slurm's files do not record. If the generated file fails validation, FromSlurm
+// returns both the Result and the error.
 func FromSlurm(path, zone string) (*Result, error) {
-	m := &migration{dir: filepath.Dir(path), parts: map[string]*table{}}
-	lines, err := m.read(path)
+	m := &migration{dir: filepath.Dir(path), sections: map[string]*table{}}
+	lines, err := m.readFile(path)
 	if err != nil {
 		return nil, err
 	}
-	m.top.text("time_zone", zone)
-	var partitions [][]pair
-	var settings []pair
+	m.top.setString("time_zone", zone)
+	var partitions [][]param
+	var settings []param
 	for _, line := range lines {
 		switch first := &line[0]; {
 		case first.is("NodeName"):
@@ -77,16 +83,23 @@ func FromSlurm(path, zone string) (*Result, error) {
 		case first.is("NodeSet"):
 			m.hosts.sets = append(m.hosts.sets, line)
 		case first.is("DownNodes"):
-			m.lose(first, "the state of nodes is not in the file: scontrol update NodeName=… State=DRAIN Reason=…")
+			m.noteLost(first, "node states are not part of cluster.toml; use scontrol update NodeName=… State=DRAIN Reason=…")
 		default:
 			settings = append(settings, line...)
 		}
 	}
-	m.settings(settings)
+	m.importSettings(settings)
 	if m.preempts {
-		m.part("policy").text("preempt_mode", m.preemptRule())
+		m.section("policy").setString("preempt_mode", m.clusterPreemptMode())
 	}
-	for _, step := range []func() error{m.controllers, m.nodes, m.topology, func() error { return m.partitions(partitions) }, m.companions} {
+	steps := []func() error{
+		m.importControllers,
+		m.importNodes,
+		m.importTopology,
+		func() error { return m.importPartitions(partitions) },
+		m.importCompanionFiles,
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -94,39 +107,39 @@ func FromSlurm(path, zone string) (*Result, error) {
 	slices.SortStableFunc(m.notes, func(a, b Note) int {
 		return cmp.Or(cmp.Compare(slices.Index(m.files, a.File), slices.Index(m.files, b.File)), cmp.Compare(a.Line, b.Line))
 	})
-	r := &Result{File: m.write(), Notes: m.notes}
+	r := &Result{File: m.render(), Notes: m.notes}
 	_, err = conf.Parse("new cluster file", r.File)
 	return r, err
 }
 
-// lose notes something that works otherwise from now on.
-func (m *migration) lose(p *pair, why string) { m.note(p, why, true) }
+// noteLost records a parameter whose behavior is not preserved.
+func (m *migration) noteLost(p *param, reason string) { m.note(p, reason, true) }
 
-// skip notes something that needs no counterpart.
-func (m *migration) skip(p *pair, why string) { m.note(p, why, false) }
+// noteUnneeded records a parameter that needs no equivalent.
+func (m *migration) noteUnneeded(p *param, reason string) { m.note(p, reason, false) }
 
-func (m *migration) note(p *pair, why string, lost bool) {
-	what := p.name
+func (m *migration) note(p *param, reason string, lost bool) {
+	parameter := p.name
 	if p.value != "" {
-		what += "=" + p.value
+		parameter += "=" + p.value
 	}
-	// A line named DEFAULT speaks for many.
-	if n := (Note{File: p.file, Line: p.line, What: what, Why: why, Lost: lost}); !slices.Contains(m.notes, n) {
+	// A parameter of a DEFAULT line is seen once per node or partition; report it only once.
+	if n := (Note{File: p.file, Line: p.line, What: parameter, Why: reason, Lost: lost}); !slices.Contains(m.notes, n) {
 		m.notes = append(m.notes, n)
 	}
 }
 
-// table is one of the cluster file.
+// table accumulates the text of one TOML table.
 type table struct {
-	head string
-	body strings.Builder
+	header string
+	body   strings.Builder
 }
 
-func (t *table) set(key, literal string)    { fmt.Fprintf(&t.body, "%s = %s\n", key, literal) }
-func (t *table) text(key, value string)     { t.set(key, strconv.Quote(value)) }
-func (t *table) number(key string, n int64) { t.set(key, strconv.FormatInt(n, 10)) }
+func (t *table) set(key, literal string)     { fmt.Fprintf(&t.body, "%s = %s\n", key, literal) }
+func (t *table) setString(key, value string) { t.set(key, strconv.Quote(value)) }
+func (t *table) setInt(key string, n int64)  { t.set(key, strconv.FormatInt(n, 10)) }
 
-func (t *table) list(key string, values []string) {
+func (t *table) setList(key string, values []string) {
 	quoted := make([]string, len(values))
 	for i, v := range values {
 		quoted[i] = strconv.Quote(v)
@@ -134,35 +147,35 @@ func (t *table) list(key string, values []string) {
 	t.set(key, "["+strings.Join(quoted, ", ")+"]")
 }
 
-// part is a table of which there is one.
-func (m *migration) part(name string) *table {
-	if m.parts[name] == nil {
-		m.parts[name] = &table{head: "[" + name + "]"}
+// section returns the single table with the given name, creating it if needed.
+func (m *migration) section(name string) *table {
+	if m.sections[name] == nil {
+		m.sections[name] = &table{header: "[" + name + "]"}
 	}
-	return m.parts[name]
+	return m.sections[name]
 }
 
-// add begins one more table of a kind.
-func (m *migration) add(kind string) *table {
-	t := &table{head: "[[" + kind + "]]"}
+// addTable appends an entry to the named array of tables.
+func (m *migration) addTable(kind string) *table {
+	t := &table{header: "[[" + kind + "]]"}
 	m.tables = append(m.tables, t)
 	return t
 }
 
-// write puts the file together: what there is of the cluster, then its settings.
-func (m *migration) write() []byte {
+// render returns the cluster file: first the arrays of tables, then the single tables.
+func (m *migration) render() []byte {
 	var b strings.Builder
-	b.WriteString("# Made from the configuration of a Slurm cluster by muster conf import.\n" + m.top.body.String())
+	b.WriteString("# Generated from a Slurm configuration by muster conf import.\n" + m.top.body.String())
 	order := []string{"[[controller]]", "[[node]]", "[[partition]]", "[[switch]]", "[[block]]", "[[topology]]", "[[license]]"}
 	slices.SortStableFunc(m.tables, func(a, b *table) int {
-		return cmp.Compare(slices.Index(order, a.head), slices.Index(order, b.head))
+		return cmp.Compare(slices.Index(order, a.header), slices.Index(order, b.header))
 	})
 	for _, t := range m.tables {
-		b.WriteString("\n" + t.head + "\n" + t.body.String())
+		b.WriteString("\n" + t.header + "\n" + t.body.String())
 	}
 	for _, name := range []string{"timers", "programs", "scratch", "limits", "policy", "gres", "priority"} {
-		if t := m.parts[name]; t != nil {
-			b.WriteString("\n" + t.head + "\n" + t.body.String())
+		if t := m.sections[name]; t != nil {
+			b.WriteString("\n" + t.header + "\n" + t.body.String())
 		}
 	}
 	return []byte(b.String())

@@ -13,7 +13,8 @@ import (
 	"muster/partition"
 )
 
-// TestSite: a site's configuration keeps its meaning, and what does not is told with its line.
+// TestSite checks that a realistic configuration keeps its meaning, and that every loss is
+// reported with its line.
 func TestSite(t *testing.T) {
 	r, err := FromSlurm("testdata/site/slurm.conf", "UTC")
 	if err != nil {
@@ -28,22 +29,22 @@ func TestSite(t *testing.T) {
 	old := &c.Partitions[1]
 	g1 := &c.Nodes[slices.IndexFunc(c.Nodes, func(n partition.Node) bool { return n.Name == "g1" })]
 	for what, pair := range map[string][2]any{
-		"name":            {c.Name, "site"},
-		"controllers":     {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Votes, f.Controllers[1].Votes), "[10.0.0.1] 6820 true false"},
-		"kill wait":       {c.Timers.KillWait, uint32(30)},
-		"nodes":           {len(c.Nodes), 9},
-		"CPUs of a line":  {g1.Declared.CPUs, uint32(8)},
-		"memory":          {g1.Declared.MemoryMB, uint64(48000)},
-		"device files":    {g1.Gres.Devices[1].File, "/dev/nvidia1"},
-		"nodes of a set":  {nodesOf(t, batch.NodeList), "c[3-6],g1"},
-		"an old priority": {[2]uint32{uint32(old.PriorityTier), uint32(old.JobFactor)}, [2]uint32{50, 50}},
-		"default":         {batch.Default, true},
-		"leaves":          {len(c.Topologies[0].Leaves), 2},
-		"licences":        {len(c.Licenses), 2},
-		"kept months":     {c.Limits.Keep.Jobs, uint32(3)},
-		"limits":          {c.Policy.EnforcePartLimits, "ANY"},
-		"memory is given": {c.Policy.TrackMemory, false},
-		"minutes of age":  {c.Policy.Priority.MaxAge, uint32(420)},
+		"name":               {c.Name, "site"},
+		"controllers":        {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Votes, f.Controllers[1].Votes), "[10.0.0.1] 6820 true false"},
+		"kill wait":          {c.Timers.KillWait, uint32(30)},
+		"nodes":              {len(c.Nodes), 9},
+		"inherited CPUs":     {g1.Declared.CPUs, uint32(8)},
+		"memory":             {g1.Declared.MemoryMB, uint64(48000)},
+		"device files":       {g1.Gres.Devices[1].File, "/dev/nvidia1"},
+		"node set":           {normalizeHostlist(t, batch.NodeList), "c[3-6],g1"},
+		"obsolete Priority":  {[2]uint32{uint32(old.PriorityTier), uint32(old.JobFactor)}, [2]uint32{50, 50}},
+		"default":            {batch.Default, true},
+		"leaves":             {len(c.Topologies[0].Leaves), 2},
+		"licenses":           {len(c.Licenses), 2},
+		"retention months":   {c.Limits.Keep.Jobs, uint32(3)},
+		"limits":             {c.Policy.EnforcePartLimits, "ANY"},
+		"track memory":       {c.Policy.TrackMemory, false},
+		"max age in minutes": {c.Policy.Priority.MaxAge, uint32(420)},
 	} {
 		if fmt.Sprint(pair[0]) != fmt.Sprint(pair[1]) {
 			t.Errorf("%s: %v, want %v", what, pair[0], pair[1])
@@ -62,11 +63,11 @@ func TestSite(t *testing.T) {
 		t.Errorf("lost:\n%s\nwant\n%s", strings.Join(lost, "\n"), strings.Join(want, "\n"))
 	}
 	if again, err := FromSlurm("testdata/site/slurm.conf", "UTC"); err != nil || string(again.File) != string(r.File) {
-		t.Errorf("the second time gives another file: %v", err)
+		t.Errorf("second import produced a different file: %v", err)
 	}
 }
 
-func nodesOf(t *testing.T, expr string) string {
+func normalizeHostlist(t *testing.T, expr string) string {
 	t.Helper()
 	names, err := hostlist.Expand(expr)
 	if err != nil {
@@ -75,13 +76,13 @@ func nodesOf(t *testing.T, expr string) string {
 	return hostlist.Compress(names)
 }
 
-// TestEveryParameterIsKnown: a parameter is taken over or has a reason, not both.
+// Every parameter must have either a converter or a skip reason, but not both.
 func TestEveryParameterIsKnown(t *testing.T) {
-	known := actions()
-	why := reasons()
+	known := converters()
+	reason := skipReasons()
 	for name := range known {
-		if _, both := why[name]; both {
-			t.Errorf("%s is taken over, and has a reason why not", name)
+		if _, both := reason[name]; both {
+			t.Errorf("%s has both a converter and a skip reason", name)
 		}
 	}
 	text, err := os.ReadFile("testdata/parameters.txt")
@@ -89,13 +90,13 @@ func TestEveryParameterIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name := range strings.FieldsSeq(strings.ToLower(string(text))) {
-		if _, told := why[name]; !told && known[name] == nil {
-			t.Errorf("nothing is said of %s", name)
+		if _, hasReason := reason[name]; !hasReason && known[name] == nil {
+			t.Errorf("%s has neither a converter nor a skip reason", name)
 		}
 	}
 }
 
-// TestBlockSizes: what Slurm enforces is enforced, be it written or not.
+// TestBlockSizes checks that both explicit and default block sizes are carried over.
 func TestBlockSizes(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"", "[2, 4, 8, 16, 32]"},
@@ -120,13 +121,14 @@ func TestBlockSizes(t *testing.T) {
 	}
 }
 
-// TestTopologyYAML: partitions keep the topologies that they name, or that of the cluster.
+// TestTopologyYAML checks that each partition keeps its own topology or inherits the cluster
+// default.
 func TestTopologyYAML(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"slurm.conf": "ClusterName=c\nSlurmctldHost=h\nNodeName=n[1-8] CPUs=2 RealMemory=1000\nPartitionName=a Nodes=ALL Default=YES\nPartitionName=b Nodes=ALL Topology=racks\n" +
 			"PartitionName=f Nodes=ALL Topology=plain\nPartitionName=r Nodes=ALL Topology=round\nPartitionName=x Nodes=ALL Topology=none-such\n",
-		"topology.conf": "SwitchName=old Nodes=n[1-8]\n", // Slurm does not read it beside the other
+		"topology.conf": "SwitchName=old Nodes=n[1-8]\n", // ignored when topology.yaml exists
 		"topology.yaml": `---
 - topology: racks
   block:
@@ -182,7 +184,7 @@ func TestTopologyYAML(t *testing.T) {
 	}
 }
 
-// TestPreemptMode: what becomes of displaced jobs is taken over, and whose jobs may be.
+// TestPreemptMode checks that the preemption mode and its modifiers are carried over.
 func TestPreemptMode(t *testing.T) {
 	for _, c := range []struct{ kind, mode, want string }{
 		{"qos", "REQUEUE,WITHIN", "REQUEUE,WITHIN"}, {"qos", "PRIORITY,CANCEL", "CANCEL,PRIORITY"}, {"qos", "within,priority,requeue", "REQUEUE,WITHIN,PRIORITY"},
@@ -203,7 +205,7 @@ func TestPreemptMode(t *testing.T) {
 	}
 }
 
-// FuzzSlurmConf: no text stops the reader.
+// FuzzSlurmConf checks that no input makes the parser panic or hang.
 func FuzzSlurmConf(f *testing.F) {
 	f.Add("NodeName=a[1-2] Gres=gpu:(\nPartitionName=x Nodes=a1 \\\n")
 	f.Add("include slurm.conf\ninclude slurm.conf")
@@ -217,7 +219,7 @@ func FuzzSlurmConf(f *testing.F) {
 	})
 }
 
-// TestSlurmdParameters: of these the one is taken over that decides which nodes get jobs.
+// TestSlurmdParameters checks that config_overrides is converted and other values are reported.
 func TestSlurmdParameters(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "slurm.conf")
 	text := "ClusterName=c\nSlurmctldHost=h\nSlurmdParameters=l3cache_as_socket,config_overrides\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
@@ -229,14 +231,14 @@ func TestSlurmdParameters(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(r.File), "\nconfig_overrides = true\n") {
-		t.Errorf("config_overrides is not taken over:\n%s", r.File)
+		t.Errorf("config_overrides was not converted:\n%s", r.File)
 	}
 	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.What == "SlurmdParameters=l3cache_as_socket" }) {
-		t.Errorf("nothing is said of l3cache_as_socket: %v", r.Notes)
+		t.Errorf("no note about l3cache_as_socket: %v", r.Notes)
 	}
 }
 
-func TestPreemptionForLicencesIsNamedAsLost(t *testing.T) {
+func TestReclaimLicenses_ReportedAsLost(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "slurm.conf")
 	const text = "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=reclaim_licenses\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -246,12 +248,12 @@ func TestPreemptionForLicencesIsNamedAsLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Why, "licences") }) {
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Why, "licenses") }) {
 		t.Errorf("notes: %+v", r.Notes)
 	}
 }
 
-func TestHowAPartitionSharesItsNodes(t *testing.T) {
+func TestOverSubscribe(t *testing.T) {
 	for line, want := range map[string]string{
 		"Exclusive=NODE": "EXCLUSIVE", "Exclusive=USER": "USER", "OverSubscribe=NO ExclusiveUser=YES": "USER",
 		"Shared=FORCE:2 ExclusiveUser=NO Exclusive=NO": "FORCE:2", "OverSubscribe=EXCLUSIVE": "EXCLUSIVE",

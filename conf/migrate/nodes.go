@@ -9,57 +9,58 @@ import (
 	"muster/internal/hostlist"
 )
 
-// hosts is what is said of nodes.
-type hosts struct {
-	port    string // of all daemons
-	lines   [][]pair
-	sets    [][]pair // of NodeSet
-	devices []deviceLine
+// nodeParams collects the parameters that describe nodes.
+type nodeParams struct {
+	port    string    // SlurmdPort
+	lines   [][]param // NodeName lines
+	sets    [][]param // NodeSet lines
+	devices []gresLine
 	groups  []nodeGroup
-	future  []string // names that are not nodes yet
+	future  []string // nodes with State=FUTURE
 }
 
-// nodeGroup is a line of NodeName.
+// nodeGroup holds the nodes and features of one NodeName line.
 type nodeGroup struct {
 	names    []string
 	features []string
 }
 
-// deviceLine is a line of gres.conf.
-type deviceLine struct {
-	nodes             map[string]bool // nil: all
+// gresLine is one line of gres.conf.
+type gresLine struct {
+	nodes             map[string]bool // nil means all nodes
 	kind, model, file string
 }
 
-// values are the parameters of a line by their names in small letters, with those that an
-// earlier line named DEFAULT has set.
-type values map[string]pair
+// paramSet holds the parameters of one line by lowercase name, including those inherited from an
+// earlier DEFAULT line.
+type paramSet map[string]param
 
-// with adds a line; of a parameter with several names the first of same stands for it.
-func (v values) with(line []pair, same map[string]string) values {
-	out := values{}
+// with returns a copy of v extended by line. aliases maps alternative parameter names to their
+// canonical name.
+func (v paramSet) with(line []param, aliases map[string]string) paramSet {
+	out := paramSet{}
 	for name, p := range v {
 		out[name] = p
 	}
 	for _, p := range line {
 		name := strings.ToLower(p.name)
-		if first, ok := same[name]; ok {
-			name = first
+		if canonical, ok := aliases[name]; ok {
+			name = canonical
 		}
 		out[name] = p
 	}
 	return out
 }
 
-// nodes writes a table for each line of NodeName.
-func (m *migration) nodes() error {
-	if err := m.deviceLines(); err != nil {
+// importNodes writes a [[node]] for each NodeName line.
+func (m *migration) importNodes() error {
+	if err := m.readGresConf(); err != nil {
 		return err
 	}
-	same := map[string]string{"procs": "cpus", "features": "feature", "socketsperboard": "sockets"}
-	defaults := values{}
+	aliases := map[string]string{"procs": "cpus", "features": "feature", "socketsperboard": "sockets"}
+	defaults := paramSet{}
 	for _, line := range m.hosts.lines {
-		v := defaults.with(line, same)
+		v := defaults.with(line, aliases)
 		if strings.EqualFold(line[0].value, "DEFAULT") {
 			defaults = v
 			continue
@@ -69,65 +70,65 @@ func (m *migration) nodes() error {
 			return fmt.Errorf("%s:%d: %w", line[0].file, line[0].line, err)
 		}
 		if state := v["state"]; strings.EqualFold(state.value, "FUTURE") {
-			m.lose(&line[0], "nodes that may come are added then: scontrol create NodeName=…")
+			m.noteLost(&line[0], "FUTURE nodes are omitted; add them when they arrive with scontrol create NodeName=…")
 			m.hosts.future = append(m.hosts.future, names...)
 			continue
 		}
-		m.hosts.groups = append(m.hosts.groups, nodeGroup{names, splitWords(v["feature"].value)})
-		m.node(v, names)
+		m.hosts.groups = append(m.hosts.groups, nodeGroup{names, splitList(v["feature"].value)})
+		m.writeNode(v, names)
 	}
 	return nil
 }
 
-// node writes nodes of one shape.
-func (m *migration) node(v values, names []string) {
-	t := m.add("node")
+// writeNode writes the [[node]] table for one NodeName line.
+func (m *migration) writeNode(v paramSet, names []string) {
+	t := m.addTable("node")
 	first := v["nodename"]
-	t.text("names", first.value)
-	m.size(t, v, &first)
-	for _, p := range sorted(v) {
+	t.setString("names", first.value)
+	m.writeNodeSize(t, v, &first)
+	for _, p := range sortedParams(v) {
 		switch name := strings.ToLower(p.name); name {
 		case "nodename", "cpus", "procs", "boards", "sockets", "socketsperboard", "corespersocket", "threadspercore", "realmemory":
 		case "feature", "features":
-			t.list("features", splitWords(p.value))
+			t.setList("features", splitList(p.value))
 		case "weight", "tmpdisk", "memspeclimit", "corespeccount":
 			t.set(map[string]string{"weight": "weight", "tmpdisk": "tmp_disk", "memspeclimit": "mem_spec", "corespeccount": "core_spec"}[name], p.value)
 		case "nodeaddr":
-			t.list("addresses", []string{p.value})
+			t.setList("addresses", []string{p.value})
 		case "gres":
-			m.gres(t, &p, names)
+			m.writeGres(t, &p, names)
 		case "state":
-			m.nodeState(&p)
+			m.noteNodeState(&p)
 		case "reason", "port":
 		case "nodehostname":
-			m.skip(&p, "a node's name here is that of its certificate, and its host may have another")
+			m.noteUnneeded(&p, "not needed: nodes are identified by their certificate, whatever their host name")
 		default:
-			m.lose(&p, "has no counterpart")
+			m.noteLost(&p, "not supported")
 		}
 	}
 	port := m.hosts.port
-	if p, own := v["port"]; own {
+	if p, ok := v["port"]; ok {
 		port = p.value
 	}
 	if strings.ContainsAny(port, "[-") {
-		t.text("port", port)
+		t.setString("port", port)
 	} else if port != "" {
 		t.set("port", port)
 	}
 }
 
-// sorted gives the parameters by name.
-func sorted(v values) []pair {
-	var out []pair
+// sortedParams returns the parameters ordered by name.
+func sortedParams(v paramSet) []param {
+	var out []param
 	for _, p := range v {
 		out = append(out, p)
 	}
-	slices.SortFunc(out, func(a, b pair) int { return strings.Compare(strings.ToLower(a.name), strings.ToLower(b.name)) })
+	slices.SortFunc(out, func(a, b param) int { return strings.Compare(strings.ToLower(a.name), strings.ToLower(b.name)) })
 	return out
 }
 
-// size writes CPUs and memory.
-func (m *migration) size(t *table, v values, first *pair) {
+// writeNodeSize writes a node's CPU layout and memory.
+func (m *migration) writeNodeSize(t *table, v paramSet, first *param) {
 	parts := 0
 	for _, k := range [][2]string{{"sockets", "sockets"}, {"corespersocket", "cores"}, {"threadspercore", "threads"}, {"boards", "boards"}} {
 		if p, ok := v[k[0]]; ok {
@@ -142,7 +143,7 @@ func (m *migration) size(t *table, v values, first *pair) {
 	case counted:
 		t.set("cpus", cpus.value)
 		if parts == 0 {
-			m.skip(first, "CPUs alone are taken as the cores of one socket")
+			m.noteUnneeded(first, "no CPU layout given; the CPUs are imported as cores of one socket")
 		}
 	case v["corespersocket"].value == "":
 		t.set("cores", "1")
@@ -150,32 +151,32 @@ func (m *migration) size(t *table, v values, first *pair) {
 	memory := v["realmemory"].value
 	if memory == "" {
 		memory = "1"
-		m.lose(first, "its memory is not known: correct memory = 1 (free -m says how much there is)")
+		m.noteLost(first, "RealMemory is not set; replace memory = 1 with the real size (see free -m)")
 	}
 	t.set("memory", memory)
 }
 
-func (m *migration) nodeState(p *pair) {
+func (m *migration) noteNodeState(p *param) {
 	switch strings.ToUpper(p.value) {
 	case "UNKNOWN", "UP", "IDLE":
 	case "CLOUD":
-		m.lose(p, "these nodes count as down until their daemons register; what starts them is yours")
+		m.noteLost(p, "cloud nodes count as down until their noded registers; Muster does not start them")
 	default:
-		m.lose(p, "the state of nodes is not in the file: scontrol update NodeName=… State="+strings.ToUpper(p.value)+" Reason=…")
+		m.noteLost(p, "node states are not part of cluster.toml; use scontrol update NodeName=… State="+strings.ToUpper(p.value)+" Reason=…")
 	}
 }
 
-// gres writes the devices of nodes, with their files where gres.conf names one for each.
-func (m *migration) gres(t *table, p *pair, names []string) {
+// writeGres writes a node's GRES, with their device files if gres.conf lists one per device.
+func (m *migration) writeGres(t *table, p *param, names []string) {
 	var items []string
 	files := map[string][]string{}
 	total := map[string]int{}
-	for _, word := range splitWords(p.value) {
-		item, _, _ := strings.Cut(word, "(")
+	for _, entry := range splitList(p.value) {
+		item, _, _ := strings.Cut(entry, "(")
 		fields := strings.Split(strings.TrimSuffix(item, ":no_consume"), ":")
 		kind := fields[0]
 		count := 1
-		if n, ok := amount(fields[len(fields)-1]); ok && len(fields) > 1 {
+		if n, ok := parseAmount(fields[len(fields)-1]); ok && len(fields) > 1 {
 			count = n
 			fields = fields[:len(fields)-1]
 		}
@@ -185,24 +186,25 @@ func (m *migration) gres(t *table, p *pair, names []string) {
 		}
 		switch {
 		case strings.HasSuffix(item, ":no_consume"):
-			m.lose(&pair{p.place, p.name, word}, "is given to one job at a time")
+			m.noteLost(p.withValue(entry), "no_consume is not supported; the GRES is allocated to one job at a time")
 		case kind == "shard":
-			model = "" // they are of the node's GPUs
+			model = "" // shards take their type from the node's GPUs
 		case kind == "mps":
-			m.lose(&pair{p.place, p.name, word}, "is counted, but belongs to no GPU: shard does")
+			m.noteLost(p.withValue(entry), "imported as a plain count that is not tied to any GPU; use shard instead")
 		}
 		items = append(items, fmt.Sprintf("%s%s:%d", kind, model, count))
-		own := m.deviceFiles(names[0], kind, strings.TrimPrefix(model, ":"))
-		if i := slices.IndexFunc(names, func(n string) bool {
-			return !slices.Equal(own, m.deviceFiles(n, kind, strings.TrimPrefix(model, ":")))
-		}); i > 0 {
-			m.lose(&pair{p.place, p.name, word}, "gres.conf has other files for "+names[i]+" than for "+names[0]+": write devices in a [[node]] for each")
-			own = nil
+		devFiles := m.deviceFiles(names[0], kind, strings.TrimPrefix(model, ":"))
+		differs := func(node string) bool {
+			return !slices.Equal(devFiles, m.deviceFiles(node, kind, strings.TrimPrefix(model, ":")))
 		}
-		files[kind] = append(files[kind], own...)
+		if i := slices.IndexFunc(names, differs); i > 0 {
+			m.noteLost(p.withValue(entry), "gres.conf lists different files for "+names[i]+" and "+names[0]+"; set devices in a separate [[node]] for each")
+			devFiles = nil
+		}
+		files[kind] = append(files[kind], devFiles...)
 		total[kind] += count
 	}
-	t.list("gres", items)
+	t.setList("gres", items)
 	var named []string
 	for _, kind := range sortedKinds(files) {
 		if len(files[kind]) == total[kind] {
@@ -223,53 +225,55 @@ func sortedKinds(files map[string][]string) []string {
 	return out
 }
 
-// amount reads 8, 400G or 2k, in units of 1024.
-func amount(s string) (int, bool) {
+// parseAmount parses a count such as 8, 2k or 400G, where suffixes are powers of 1024.
+func parseAmount(s string) (int, bool) {
 	digits := strings.TrimRight(s, "kKmMgGtT")
 	n, err := strconv.Atoi(digits)
 	shift, ok := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(s[len(digits):])]
 	return n << shift, err == nil && ok && digits != ""
 }
 
-// deviceLines reads gres.conf.
-func (m *migration) deviceLines() error {
-	lines, err := m.beside("gres.conf")
+// readGresConf reads gres.conf.
+func (m *migration) readGresConf() error {
+	lines, err := m.readOptional("gres.conf")
 	for _, line := range lines {
 		for i := range line {
 			switch p := &line[i]; strings.ToLower(p.name) {
 			case "nodename", "name", "type", "file", "count":
 			case "cores", "cpus", "links", "autodetect", "multiplefiles":
-				m.skip(p, "nodes find out which cores, links and slices their devices have")
+				m.noteUnneeded(p, "not needed: nodes detect the cores, links and slices of their devices")
 			case "flags":
-				if !strings.EqualFold(p.value, "CountOnly") { // as all devices without files are
-					m.lose(p, "has no counterpart")
+				if !strings.EqualFold(p.value, "CountOnly") { // CountOnly is implied for all GRES without files
+					m.noteLost(p, "not supported")
 				}
 			default:
-				m.lose(p, "has no counterpart")
+				m.noteLost(p, "not supported")
 			}
 		}
-		v := values{}.with(line, nil)
-		one := deviceLine{kind: v["name"].value, model: v["type"].value, file: v["file"].value}
+		v := paramSet{}.with(line, nil)
+		entry := gresLine{kind: v["name"].value, model: v["type"].value, file: v["file"].value}
 		if p, named := v["nodename"]; named {
 			names, err := hostlist.Expand(p.value)
 			if err != nil {
 				return fmt.Errorf("%s:%d: %w", p.file, p.line, err)
 			}
-			one.nodes = map[string]bool{}
+			entry.nodes = map[string]bool{}
 			for _, n := range names {
-				one.nodes[n] = true
+				entry.nodes[n] = true
 			}
 		}
-		m.hosts.devices = append(m.hosts.devices, one)
+		m.hosts.devices = append(m.hosts.devices, entry)
 	}
 	return err
 }
 
-// deviceFiles are the files that gres.conf has for devices of a node.
+// deviceFiles returns the files that gres.conf lists for a node's GRES of the given name and type.
 func (m *migration) deviceFiles(node, kind, model string) []string {
 	var out []string
 	for _, d := range m.hosts.devices {
-		if d.kind != kind || d.file == "" || model != "" && d.model != "" && d.model != model || d.nodes != nil && !d.nodes[node] {
+		otherModel := model != "" && d.model != "" && d.model != model
+		otherNode := d.nodes != nil && !d.nodes[node]
+		if d.kind != kind || d.file == "" || otherModel || otherNode {
 			continue
 		}
 		if list, err := hostlist.Expand(d.file); err == nil {

@@ -8,29 +8,30 @@ import (
 	"muster/internal/hostlist"
 )
 
-// partitions writes a table for each line of PartitionName.
-func (m *migration) partitions(lines [][]pair) error {
-	same := map[string]string{"shared": "oversubscribe"}
-	defaults := values{}
-	named := false
+// importPartitions writes a [[partition]] for each PartitionName line.
+func (m *migration) importPartitions(lines [][]param) error {
+	aliases := map[string]string{"shared": "oversubscribe"}
+	defaults := paramSet{}
+	hasDefault := false
 	for _, line := range lines {
-		v := defaults.with(line, same)
+		v := defaults.with(line, aliases)
 		if strings.EqualFold(line[0].value, "DEFAULT") {
 			defaults = v
 			continue
 		}
-		named = named || isYes(v["default"].value)
-		if err := m.partition(v); err != nil {
+		hasDefault = hasDefault || isYes(v["default"].value)
+		if err := m.writePartition(v); err != nil {
 			return err
 		}
 	}
-	if !named && len(lines) > 0 {
-		m.lose(&lines[0][0], "no partition is the default one: here the first is then; a [[rule]] can refuse what names none")
+	if !hasDefault && len(lines) > 0 {
+		m.noteLost(&lines[0][0], "no default partition is set, so the first one becomes the default; a [[rule]] can reject jobs that name none")
 	}
 	return nil
 }
 
-// partitionKeys are the keys for parameters whose values stay as they are.
+// partitionKeys maps the partition parameters whose values carry over unchanged to their
+// cluster.toml keys.
 func partitionKeys() map[string]string {
 	return map[string]string{
 		"state": "state", "maxtime": "max_time", "defaulttime": "default_time", "maxnodes": "max_nodes", "minnodes": "min_nodes",
@@ -41,118 +42,121 @@ func partitionKeys() map[string]string {
 	}
 }
 
-func (m *migration) partition(v values) error {
-	t := m.add("partition")
-	t.text("name", v["partitionname"].value)
+func (m *migration) writePartition(v paramSet) error {
+	t := m.addTable("partition")
+	t.setString("name", v["partitionname"].value)
 	nodes, err := m.partitionNodes(v["nodes"])
 	if err != nil {
 		return err
 	}
-	t.text("nodes", nodes)
-	for _, p := range sorted(v) {
+	t.setString("nodes", nodes)
+	for _, p := range sortedParams(v) {
 		name := strings.ToLower(p.name)
 		key := partitionKeys()[name]
 		switch {
 		case name == "partitionname" || name == "nodes":
-		case slices.Contains([]string{"INFINITE", "UNLIMITED", "NONE", "ALL"}, strings.ToUpper(p.value)): // as if it were not there
+		case slices.Contains([]string{"INFINITE", "UNLIMITED", "NONE", "ALL"}, strings.ToUpper(p.value)): // same as unset
 		case key == "":
-			m.partitionWord(t, name, &p)
+			m.convertPartitionParam(t, name, &p)
 		case slices.Contains([]string{"default", "hidden", "rootonly", "disablerootjobs", "lln"}, name):
 			t.set(key, fmt.Sprint(isYes(p.value)))
 		case strings.HasPrefix(name, "allow") || strings.HasPrefix(name, "deny"):
-			t.list(key, splitWords(p.value))
+			t.setList(key, splitList(p.value))
 		case name == "state":
-			t.text(key, strings.ToUpper(p.value))
-		case name == "maxtime" || name == "defaulttime" || name == "qos" || name == "alternate":
-			t.text(key, p.value)
+			t.setString(key, strings.ToUpper(p.value))
+		case slices.Contains([]string{"maxtime", "defaulttime", "qos", "alternate"}, name):
+			t.setString(key, p.value)
 		default:
 			t.set(key, p.value)
 		}
 	}
-	m.partitionOwn(t, v)
+	m.applyClusterDefaults(t, v)
 	return nil
 }
 
-// partitionOwn writes what the whole cluster's settings say of each partition.
-func (m *migration) partitionOwn(t *table, v values) {
-	if _, said := v["disablerootjobs"]; m.noRoot && !said {
+// applyClusterDefaults writes the partition keys that depend on cluster-wide Slurm settings.
+func (m *migration) applyClusterDefaults(t *table, v paramSet) {
+	if _, isSet := v["disablerootjobs"]; m.disableRootJobs && !isSet {
 		t.set("disable_root_jobs", "true")
 	}
-	if _, said := v["lln"]; m.lln && !said {
+	if _, isSet := v["lln"]; m.lln && !isSet {
 		t.set("lln", "true")
 	}
-	if word := m.sharing(v); word != "" {
-		t.text("oversubscribe", word)
+	if value := m.overSubscribe(v); value != "" {
+		t.setString("oversubscribe", value)
 	}
-	if _, said := v["topology"]; m.topo != "" && !said {
-		t.text("topology", m.topo)
+	if _, isSet := v["topology"]; m.defaultTopology != "" && !isSet {
+		t.setString("topology", m.defaultTopology)
 	}
 }
 
-// sharing is the one word that stands here for OverSubscribe, Exclusive and ExclusiveUser; "" for none.
-func (m *migration) sharing(v values) string {
-	shared, said := v["oversubscribe"]
-	word := strings.Replace(strings.ToUpper(shared.value), "EXCLUSIVE:", "EXCLUSIVE", 1)
+// overSubscribe merges OverSubscribe, Exclusive and ExclusiveUser into the value of the
+// oversubscribe key. It returns "" if the key is not needed.
+func (m *migration) overSubscribe(v paramSet) string {
+	shared, isSet := v["oversubscribe"]
+	value := strings.Replace(strings.ToUpper(shared.value), "EXCLUSIVE:", "EXCLUSIVE", 1)
 	exclusive := strings.ToUpper(v["exclusive"].value)
+	linearDefault := m.linear && !isSet
 	switch {
-	case exclusive == "NODE" || word == "EXCLUSIVE" || m.linear && !said:
+	case exclusive == "NODE" || value == "EXCLUSIVE" || linearDefault:
 		return "EXCLUSIVE"
 	case exclusive == "USER" || isYes(v["exclusiveuser"].value):
-		if !isNone(word) {
-			m.lose(&shared, "jobs do not share cores where nodes are for one user")
+		if !isNone(value) {
+			m.noteLost(&shared, "cores cannot be oversubscribed on nodes that are exclusive to one user")
 		}
 		return "USER"
-	case word == "NONE":
+	case value == "NONE":
 		return ""
 	}
-	return word
+	return value
 }
 
-// partitionWord takes what changes its form.
-func (m *migration) partitionWord(t *table, name string, p *pair) {
-	word := strings.ToUpper(p.value)
+// convertPartitionParam converts a partition parameter that is not in partitionKeys.
+func (m *migration) convertPartitionParam(t *table, name string, p *param) {
+	value := strings.ToUpper(p.value)
 	switch name {
-	case "priority": // an old name of both
+	case "priority": // obsolete name that sets both
 		t.set("priority_tier", p.value)
 		t.set("priority_job_factor", p.value)
-	case "oversubscribe", "shared", "exclusiveuser": // see sharing
+	case "oversubscribe", "shared", "exclusiveuser": // handled by overSubscribe
 	case "gracetime":
-		t.text("grace_time", p.value+"s")
+		t.setString("grace_time", p.value+"s")
 	case "preemptmode":
-		mode, which := m.preemptWord(p)
+		mode, modifiers := m.parsePreemptMode(p)
 		if mode != "" && m.preempts {
-			t.text("preempt_mode", mode)
+			t.setString("preempt_mode", mode)
 		}
-		for _, w := range which {
-			m.lose(&pair{p.place, p.name, w}, "preempt_mode of [policy] says so for all partitions")
+		for _, w := range modifiers {
+			m.noteLost(p.withValue(w), "can only be set for all partitions, in [policy] preempt_mode")
 		}
 	case "topology":
-		if near, known := m.networks[p.value]; near {
-			t.text("topology", p.value)
+		if hasStructure, known := m.yamlTopologies[p.value]; hasStructure {
+			t.setString("topology", p.value)
 		} else if !known {
-			m.lose(p, "topology.yaml has none of that name")
+			m.noteLost(p, "no such topology in topology.yaml")
 		}
 	case "tresbillingweights":
-		t.list("tres_billing_weights", weights(p.value))
+		t.setList("tres_billing_weights", tresWeights(p.value))
 	case "allocnodes":
-		m.lose(p, "jobs may be submitted from every host of the cluster")
+		m.noteLost(p, "jobs can be submitted from any host of the cluster")
 	case "exclusive":
-		if word != "NODE" && word != "USER" && !isNone(p.value) {
-			m.lose(p, "jobs have to ask for it (--exclusive=topo)")
+		if value != "NODE" && value != "USER" && !isNone(p.value) {
+			m.noteLost(p, "jobs must request it themselves (--exclusive=topo)")
 		}
 	case "exclusivetopo", "defcpupergpu", "defmempergpu":
 		if !isNone(p.value) {
-			m.lose(p, "jobs have to ask for it (--exclusive=topo, --cpus-per-gpu, --mem-per-gpu)")
+			m.noteLost(p, "jobs must request it themselves (--exclusive=topo, --cpus-per-gpu, --mem-per-gpu)")
 		}
 	default:
 		if !isNone(p.value) {
-			m.lose(p, "has no counterpart")
+			m.noteLost(p, "not supported")
 		}
 	}
 }
 
-// partitionNodes is the list of nodes: ALL, or names of nodes and of node sets.
-func (m *migration) partitionNodes(p pair) (string, error) {
+// partitionNodes converts a partition's Nodes value to "ALL" or a hostlist, expanding node sets
+// and dropping FUTURE nodes.
+func (m *migration) partitionNodes(p param) (string, error) {
 	if strings.EqualFold(p.value, "ALL") {
 		return "ALL", nil
 	}
@@ -172,11 +176,11 @@ func (m *migration) partitionNodes(p pair) (string, error) {
 	return hostlist.Compress(slices.Compact(out)), nil
 }
 
-// nodeSet are the nodes of a set: those with a feature, and those that it names.
+// nodeSet returns the members of the named NodeSet: the nodes it lists and those with its feature.
 func (m *migration) nodeSet(name string) []string {
 	var out []string
 	for _, line := range m.hosts.sets {
-		v := values{}.with(line, nil)
+		v := paramSet{}.with(line, nil)
 		if v["nodeset"].value != name {
 			continue
 		}

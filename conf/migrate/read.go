@@ -10,64 +10,67 @@ import (
 	"strings"
 )
 
-// place is a line of a file.
-type place struct {
+// position identifies a line in a file.
+type position struct {
 	file string
 	line int
 }
 
-// pair is a parameter with its value, as written.
-type pair struct {
-	place
+// param is a Slurm parameter and its value, as written.
+type param struct {
+	position
 	name, value string
 }
 
-// is compares the name as Slurm does, which takes any case of letters.
-func (p *pair) is(name string) bool { return strings.EqualFold(p.name, name) }
+// is reports whether the parameter has the given name. As in Slurm, case is ignored.
+func (p *param) is(name string) bool { return strings.EqualFold(p.name, name) }
 
-// maxFiles bounds files that include each other.
+// withValue returns a copy of p with another value, to report on one item of a list.
+func (p *param) withValue(value string) *param { return &param{p.position, p.name, value} }
+
+// maxFiles limits the number of files read, to stop include cycles.
 const maxFiles = 1000
 
 var (
-	// A value is in quotes or has no blanks; blanks round the sign do not count.
-	assignment = regexp.MustCompile(`^\s*([A-Za-z0-9_.]+)\s*[-+*/]?=+[ \t]*("[^"]*"|\S+)`)
-	inclusion  = regexp.MustCompile(`(?i)^\s*include\s+(\S+)\s*$`)
+	// A value is either quoted or free of whitespace. Whitespace around the operator is ignored.
+	assignmentRE = regexp.MustCompile(`^\s*([A-Za-z0-9_.]+)\s*[-+*/]?=+[ \t]*("[^"]*"|\S+)`)
+	includeRE    = regexp.MustCompile(`(?i)^\s*include\s+(\S+)\s*$`)
 )
 
-// read gives the parameters of a file and of those that it includes, by lines.
-func (m *migration) read(path string) ([][]pair, error) {
+// readFile returns the parameters of a file and its includes, grouped by line.
+func (m *migration) readFile(path string) ([][]param, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	m.files = append(m.files, path)
 	if len(m.files) > maxFiles {
-		return nil, fmt.Errorf("%d files are included: is one of them included by itself?", maxFiles)
+		return nil, fmt.Errorf("more than %d included files; check for an include cycle", maxFiles)
 	}
-	var out [][]pair
+	var out [][]param
 	raw := strings.Split(string(text), "\n")
 	for i := 0; i < len(raw); i++ {
-		at := place{path, i + 1}
-		line := uncommented(raw[i])
+		at := position{path, i + 1}
+		line := stripComment(raw[i])
 		for strings.HasSuffix(line, `\`) && i+1 < len(raw) {
 			i++
-			line = strings.TrimSuffix(line, `\`) + " " + uncommented(raw[i])
+			line = strings.TrimSuffix(line, `\`) + " " + stripComment(raw[i])
 		}
-		if name := inclusion.FindStringSubmatch(line); name != nil {
-			more, err := m.read(m.included(name[1]))
+		if name := includeRE.FindStringSubmatch(line); name != nil {
+			more, err := m.readFile(m.resolveInclude(name[1]))
 			if err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", at.file, at.line, err)
 			}
 			out = append(out, more...)
-		} else if pairs := m.pairs(at, line); len(pairs) > 0 {
+		} else if pairs := m.parseLine(at, line); len(pairs) > 0 {
 			out = append(out, pairs)
 		}
 	}
 	return out, nil
 }
 
-// uncommented is a line without its comment, and without blanks at its end.
-func uncommented(line string) string {
+// stripComment removes a line's comment and trailing whitespace.
+func stripComment(line string) string {
 	for i := range len(line) {
 		if line[i] == '#' && (i == 0 || line[i-1] != '\\') {
 			line = line[:i]
@@ -77,24 +80,25 @@ func uncommented(line string) string {
 	return strings.TrimRight(strings.ReplaceAll(line, `\#`, "#"), " \t\r")
 }
 
-// pairs reads a line. What can't be read is told.
-func (m *migration) pairs(at place, line string) []pair {
-	var out []pair
+// parseLine returns the parameters on a line. Text that cannot be parsed is recorded as a note.
+func (m *migration) parseLine(at position, line string) []param {
+	var out []param
 	for strings.TrimSpace(line) != "" {
-		found := assignment.FindStringSubmatch(line)
+		found := assignmentRE.FindStringSubmatch(line)
 		if found == nil {
-			m.lose(&pair{place: at, name: strings.TrimSpace(line)}, "can't be read")
+			m.noteLost(&param{position: at, name: strings.TrimSpace(line)}, "syntax error")
 			break
 		}
-		out = append(out, pair{at, found[1], strings.Trim(found[2], `"`)})
+		out = append(out, param{at, found[1], strings.Trim(found[2], `"`)})
 		line = line[len(found[0]):]
 	}
 	return out
 }
 
-// included finds a file that is included. Relative names begin at the main file; of a copy
-// of /etc/slurm elsewhere, so do names that began there.
-func (m *migration) included(name string) string {
+// resolveInclude returns the path of an included file. Relative names are resolved against the
+// directory of slurm.conf. So are missing files under /etc/slurm, which allows importing a copy of
+// that directory.
+func (m *migration) resolveInclude(name string) string {
 	if !filepath.IsAbs(name) {
 		return filepath.Join(m.dir, name)
 	}
@@ -106,15 +110,16 @@ func (m *migration) included(name string) string {
 	return name
 }
 
-// beside reads a file that lies beside the main one, if it is there.
-func (m *migration) beside(name string) ([][]pair, error) {
+// readOptional reads the named file in the directory of slurm.conf. A missing file yields no
+// lines.
+func (m *migration) readOptional(name string) ([][]param, error) {
 	path := filepath.Join(m.dir, name)
-	lines, err := m.read(path)
+	lines, err := m.readFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	case errors.Is(err, fs.ErrPermission): // slurmdbd.conf has a password
-		m.lose(&pair{place: place{path, 1}, name: name}, "can't be read by this user: try as root")
+	case errors.Is(err, fs.ErrPermission): // slurmdbd.conf contains a password
+		m.noteLost(&param{position: position{path, 1}, name: name}, "permission denied; run the import as root to include this file")
 		return nil, nil
 	}
 	return lines, err

@@ -9,61 +9,62 @@ import (
 	"muster/api/slurm"
 )
 
-// action takes over one parameter.
-type action func(m *migration, p *pair)
+// converter translates one slurm.conf parameter into cluster.toml keys.
+type converter func(m *migration, p *param)
 
-// Values that only change their form. The names are those of a table and a key.
+// The following constructors return converters that reformat a value and store it under the given
+// section and key.
 
-func text(part, key string) action {
-	return func(m *migration, p *pair) { m.part(part).text(key, p.value) }
+func asString(section, key string) converter {
+	return func(m *migration, p *param) { m.section(section).setString(key, p.value) }
 }
 
-func upper(part, key string) action {
-	return func(m *migration, p *pair) { m.part(part).text(key, strings.ToUpper(p.value)) }
+func asUpper(section, key string) converter {
+	return func(m *migration, p *param) { m.section(section).setString(key, strings.ToUpper(p.value)) }
 }
 
-func number(part, key string) action {
-	return func(m *migration, p *pair) {
-		if n, ok := m.whole(p); ok {
-			m.part(part).number(key, n)
+func asInt(section, key string) converter {
+	return func(m *migration, p *param) {
+		if n, ok := m.parseInt(p); ok {
+			m.section(section).setInt(key, n)
 		}
 	}
 }
 
-func seconds(part, key string) action {
-	return func(m *migration, p *pair) {
-		if n, ok := m.whole(p); ok {
-			m.part(part).text(key, strconv.FormatInt(n, 10)+"s")
+func asSeconds(section, key string) converter {
+	return func(m *migration, p *param) {
+		if n, ok := m.parseInt(p); ok {
+			m.section(section).setString(key, strconv.FormatInt(n, 10)+"s")
 		}
 	}
 }
 
-// span is a time in the forms of time limits, of which a bare number is minutes.
-func span(part, key string) action {
-	return func(m *migration, p *pair) {
+// asDuration converts a value in time limit format, where a bare number means minutes.
+func asDuration(section, key string) converter {
+	return func(m *migration, p *param) {
 		n, err := slurm.ParseSeconds(p.value)
 		switch {
 		case err != nil:
-			m.lose(p, "is no time")
-		case n > 1<<31 && (key == "half_life" || key == "preempt_exempt_time"): // never decays, and is not there
-			m.part(part).text(key, "0s")
+			m.noteLost(p, "invalid duration")
+		case n > 1<<31 && (key == "half_life" || key == "preempt_exempt_time"): // infinite maps to 0, which disables these two settings
+			m.section(section).setString(key, "0s")
 		case n > 1<<31:
-			m.lose(p, "has to have an end")
+			m.noteLost(p, "an infinite duration is not supported")
 		default:
-			m.part(part).text(key, fmt.Sprintf("%ds", n))
+			m.section(section).setString(key, fmt.Sprintf("%ds", n))
 		}
 	}
 }
 
-func yes(part, key string) action {
-	return func(m *migration, p *pair) { m.part(part).set(key, strconv.FormatBool(isYes(p.value))) }
+func asBool(section, key string) converter {
+	return func(m *migration, p *param) { m.section(section).set(key, strconv.FormatBool(isYes(p.value))) }
 }
 
 func isYes(v string) bool {
 	return slices.Contains([]string{"yes", "y", "true", "up", "1"}, strings.ToLower(v))
 }
 
-// isNone tells whether a value says that there is nothing: 0, none, jobcomp/none.
+// isNone reports whether a value disables a feature, as 0, none and jobcomp/none do.
 func isNone(v string) bool {
 	_, kind, plugin := strings.Cut(strings.ToLower(v), "/")
 	if !plugin {
@@ -72,117 +73,158 @@ func isNone(v string) bool {
 	return slices.Contains([]string{"0", "no", "none", "infinite", "unlimited", ""}, kind)
 }
 
-// whole reads a number, which may begin with zeros. There is none where nothing is bounded.
-func (m *migration) whole(p *pair) (int64, bool) {
+// parseInt parses a decimal value, allowing leading zeros. It returns false for an invalid value,
+// which it records as a note, and for values such as UNLIMITED.
+func (m *migration) parseInt(p *param) (int64, bool) {
 	n, err := strconv.ParseInt(p.value, 10, 64)
 	if err != nil && !isNone(p.value) {
-		m.lose(p, "is no number")
+		m.noteLost(p, "invalid number")
 	}
 	return n, err == nil
 }
 
-func splitWords(v string) []string {
+func splitList(v string) []string {
 	return strings.FieldsFunc(v, func(r rune) bool { return r == ',' })
 }
 
-// program takes one program; a pattern may stand for several.
-func program(key string) action {
-	return func(m *migration, p *pair) {
+// asProgram converts a program path into a [programs] key. Glob patterns and relative paths are
+// not supported.
+func asProgram(key string) converter {
+	return func(m *migration, p *param) {
 		if strings.ContainsAny(p.value, "*?[") || !strings.HasPrefix(p.value, "/") {
-			m.lose(p, "one program is run, by its whole path: write one that runs these, as "+key+" in [programs]")
+			m.noteLost(p, "only a single program with an absolute path is supported; write a wrapper and set it as "+key+" in [programs]")
 			return
 		}
-		m.part("programs").text(key, p.value)
+		m.section("programs").setString(key, p.value)
 	}
 }
 
-// actions are the parameters that have a counterpart, in small letters.
-func actions() map[string]action {
-	return map[string]action{
-		"clustername": func(m *migration, p *pair) { m.top.text("name", p.value) },
-		"slurmuser": func(m *migration, p *pair) {
+// converters returns the converter for each parameter that has an equivalent, by lowercase name.
+func converters() map[string]converter {
+	return map[string]converter{
+		"clustername": func(m *migration, p *param) { m.top.setString("name", p.value) },
+		"slurmuser": func(m *migration, p *param) {
 			if p.value != "root" {
-				m.top.text("user", p.value)
+				m.top.setString("user", p.value)
 			}
 		},
-		"slurmctldhost": takeController, "controlmachine": takeController, "backupcontroller": takeController,
-		"controladdr": takeAddress, "backupaddr": takeAddress, "slurmctldport": takePort,
-		"slurmdport": func(m *migration, p *pair) { m.hosts.port = p.value },
+		"slurmctldhost":    collectController,
+		"controlmachine":   collectController,
+		"backupcontroller": collectController,
+		"controladdr":      collectControllerAddress,
+		"backupaddr":       collectControllerAddress,
+		"slurmctldport":    convertPort,
+		"slurmdport":       func(m *migration, p *param) { m.hosts.port = p.value },
 
-		"killwait": seconds("timers", "kill_wait"), "minjobage": seconds("timers", "min_job_age"), "resumetimeout": seconds("timers", "reboot"),
-		"batchstarttimeout": seconds("timers", "batch_start"), "overtimelimit": number("timers", "over_time"),
-		"slurmdtimeout": takeNodeTimeout, "jobacctgatherfrequency": takeSampling,
+		"killwait":               asSeconds("timers", "kill_wait"),
+		"minjobage":              asSeconds("timers", "min_job_age"),
+		"resumetimeout":          asSeconds("timers", "reboot_timeout"),
+		"batchstarttimeout":      asSeconds("timers", "batch_start_timeout"),
+		"overtimelimit":          asInt("timers", "over_time_limit"),
+		"slurmdtimeout":          convertNodeTimeout,
+		"jobacctgatherfrequency": convertGatherFrequency,
 
-		"prolog": program("prolog"), "epilog": program("epilog"), "taskprolog": program("task_prolog"), "taskepilog": program("task_epilog"),
-		"srunprolog": program("srun_prolog"), "srunepilog": program("srun_epilog"), "rebootprogram": program("reboot"),
-		"prologepilogtimeout": seconds("programs", "time"), "mpidefault": takeMPI, "mpiparams": takePorts,
+		"prolog":              asProgram("prolog"),
+		"epilog":              asProgram("epilog"),
+		"taskprolog":          asProgram("task_prolog"),
+		"taskepilog":          asProgram("task_epilog"),
+		"srunprolog":          asProgram("srun_prolog"),
+		"srunepilog":          asProgram("srun_epilog"),
+		"rebootprogram":       asProgram("reboot"),
+		"prologepilogtimeout": asSeconds("programs", "prolog_epilog_timeout"),
+		"mpidefault":          convertMPIDefault,
+		"mpiparams":           convertMPIParams,
 
-		"maxarraysize": number("limits", "max_array_size"), "maxjobcount": number("limits", "max_jobs"),
-		"defmempercpu": number("policy", "def_mem_per_cpu"), "defmempernode": number("policy", "def_mem_per_node"),
-		"maxmempercpu": number("policy", "max_mem_per_cpu"), "maxmempernode": number("policy", "max_mem_per_node"),
-		"enforcepartlimits": takeEnforceLimits, "jobrequeue": yes("policy", "requeue"),
-		"accountingstorageenforce": takeEnforce, "privatedata": takePrivate, "licenses": takeLicenses,
-		"propagateresourcelimits": takePropagated, "mailprog": text("policy", "mail_prog"), "maildomain": text("policy", "mail_domain"),
-		"propagateresourcelimitsexcept": func(m *migration, p *pair) { m.part("policy").list("propagate_except", splitWords(p.value)) },
-		"prologflags":                   takePrologFlags, "returntoservice": takeReturn,
-		"preempttype": takePreemptType, "preemptmode": takePreemptMode, "preemptexempttime": span("policy", "preempt_exempt_time"),
-		"selecttype":           func(m *migration, p *pair) { m.linear = p.value == "select/linear" },
-		"selecttypeparameters": takeSelect, "slurmdparameters": takeSlurmdParameters, "disablerootjobs": func(m *migration, p *pair) { m.noRoot = isYes(p.value) },
-		"topologyplugin": takeTopology,
-
-		"prioritytype": func(m *migration, p *pair) {
-			m.part("priority").set("multifactor", strconv.FormatBool(p.value != "priority/basic"))
+		"maxarraysize":             asInt("limits", "max_array_size"),
+		"maxjobcount":              asInt("limits", "max_jobs"),
+		"defmempercpu":             asInt("policy", "def_mem_per_cpu"),
+		"defmempernode":            asInt("policy", "def_mem_per_node"),
+		"maxmempercpu":             asInt("policy", "max_mem_per_cpu"),
+		"maxmempernode":            asInt("policy", "max_mem_per_node"),
+		"enforcepartlimits":        convertEnforcePartLimits,
+		"jobrequeue":               asBool("policy", "requeue"),
+		"accountingstorageenforce": convertEnforce,
+		"privatedata":              convertPrivateData,
+		"licenses":                 convertLicenses,
+		"propagateresourcelimits":  convertPropagateLimits,
+		"propagateresourcelimitsexcept": func(m *migration, p *param) {
+			m.section("policy").setList("propagate_except", splitList(p.value))
 		},
-		"priorityweightage": number("priority", "age"), "priorityweightassoc": number("priority", "association"), "priorityweightfairshare": number("priority", "fair_share"),
-		"priorityweightjobsize": number("priority", "job_size"), "priorityweightpartition": number("priority", "partition"), "priorityweightqos": number("priority", "qos"),
-		"priorityweighttres": func(m *migration, p *pair) { m.part("priority").list("tres", weights(p.value)) },
-		"prioritymaxage":     span("priority", "max_age"), "prioritydecayhalflife": span("priority", "half_life"), "prioritycalcperiod": span("priority", "calc_period"),
-		"priorityfavorsmall": yes("priority", "favor_small"), "priorityusageresetperiod": upper("priority", "usage_reset"),
-		"fairsharedampeningfactor": number("priority", "fair_share_damping"), "priorityflags": takePriorityFlags,
+		"mailprog":             asString("policy", "mail_prog"),
+		"maildomain":           asString("policy", "mail_domain"),
+		"prologflags":          convertPrologFlags,
+		"returntoservice":      convertReturnToService,
+		"preempttype":          convertPreemptType,
+		"preemptmode":          convertPreemptMode,
+		"preemptexempttime":    asDuration("policy", "preempt_exempt_time"),
+		"selecttype":           func(m *migration, p *param) { m.linear = p.value == "select/linear" },
+		"selecttypeparameters": convertSelectParameters,
+		"slurmdparameters":     convertSlurmdParameters,
+		"disablerootjobs":      func(m *migration, p *param) { m.disableRootJobs = isYes(p.value) },
+		"topologyplugin":       convertTopologyPlugin,
+
+		"prioritytype": func(m *migration, p *param) {
+			m.section("priority").set("multifactor", strconv.FormatBool(p.value != "priority/basic"))
+		},
+		"priorityweightage":        asInt("priority", "age"),
+		"priorityweightassoc":      asInt("priority", "association"),
+		"priorityweightfairshare":  asInt("priority", "fair_share"),
+		"priorityweightjobsize":    asInt("priority", "job_size"),
+		"priorityweightpartition":  asInt("priority", "partition"),
+		"priorityweightqos":        asInt("priority", "qos"),
+		"priorityweighttres":       func(m *migration, p *param) { m.section("priority").setList("tres", tresWeights(p.value)) },
+		"prioritymaxage":           asDuration("priority", "max_age"),
+		"prioritydecayhalflife":    asDuration("priority", "half_life"),
+		"prioritycalcperiod":       asDuration("priority", "calc_period"),
+		"priorityfavorsmall":       asBool("priority", "favor_small"),
+		"priorityusageresetperiod": asUpper("priority", "usage_reset"),
+		"fairsharedampeningfactor": asInt("priority", "fair_share_damping"),
+		"priorityflags":            convertPriorityFlags,
 	}
 }
 
-// weights are those of resources: their names in small letters, types as they are.
-func weights(v string) []string {
-	out := splitWords(v)
+// tresWeights splits a list of TRES weights. It lowercases the TRES names but preserves the case
+// of GRES types.
+func tresWeights(v string) []string {
+	out := splitList(v)
 	for i, w := range out {
 		name, weight, _ := strings.Cut(w, "=")
-		kind, of, typed := strings.Cut(name, ":")
+		kind, gresType, typed := strings.Cut(name, ":")
 		if typed {
-			of = ":" + of
+			gresType = ":" + gresType
 		}
 		if strings.HasPrefix(weight, ".") {
 			weight = "0" + weight
 		}
-		out[i] = strings.ToLower(kind) + of + "=" + weight
+		out[i] = strings.ToLower(kind) + gresType + "=" + weight
 	}
 	return out
 }
 
-// settings takes over what is there once, or says why not. Of a parameter that is given
-// several times the last counts, but for controllers.
-func (m *migration) settings(list []pair) {
+// importSettings converts the cluster-wide parameters, recording a note for each one it skips. If
+// a parameter is repeated, the last value wins, except for SlurmctldHost.
+func (m *migration) importSettings(list []param) {
 	last := map[string]int{}
 	for i := range list {
 		last[strings.ToLower(list[i].name)] = i
 	}
-	known := actions()
-	why := reasons()
+	known := converters()
+	reason := skipReasons()
 	for i := range list {
 		p := &list[i]
 		name := strings.ToLower(p.name)
-		r, told := why[name]
-		switch act := known[name]; {
+		r, hasReason := reason[name]
+		switch convert := known[name]; {
 		case last[name] != i && name != "slurmctldhost":
-			m.skip(p, "is given again further on, which counts")
-		case act != nil:
-			act(m, p)
-		case !told:
-			m.lose(p, "is no parameter of Slurm 26.05")
+			m.noteUnneeded(p, "overridden by a later line")
+		case convert != nil:
+			convert(m, p)
+		case !hasReason:
+			m.noteLost(p, "not a parameter of Slurm 26.05")
 		case r.lost && !isNone(p.value):
-			m.lose(p, r.why)
+			m.noteLost(p, r.text)
 		default:
-			m.skip(p, r.why)
+			m.noteUnneeded(p, r.text)
 		}
 	}
 }

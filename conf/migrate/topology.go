@@ -8,60 +8,61 @@ import (
 	"muster/internal/hostlist"
 )
 
-// topology writes the switches or blocks of topology.yaml or, if there is none, of topology.conf.
-func (m *migration) topology() error {
-	if there, err := m.topologyYAML(); there || err != nil {
+// importTopology writes the switches and blocks from topology.yaml or, if that does not exist,
+// from topology.conf.
+func (m *migration) importTopology() error {
+	if found, err := m.importTopologyYAML(); found || err != nil {
 		return err
 	}
-	lines, err := m.beside("topology.conf")
+	lines, err := m.readOptional("topology.conf")
 	if err != nil || len(lines) == 0 {
-		m.topo = ""
+		m.defaultTopology = ""
 		return err
 	}
-	var sizes []string // of blocks
+	var sizes []string // block sizes
 	for _, line := range lines {
-		if line[0].is("BlockSizes") && m.topo != "" {
+		if line[0].is("BlockSizes") && m.defaultTopology != "" {
 			sizes = strings.Split(line[0].value, ",")
 			if slices.ContainsFunc(sizes, notANumber) {
-				m.lose(&line[0], "is no list of numbers")
+				m.noteLost(&line[0], "not a list of numbers")
 				sizes = nil
 			}
 			continue
 		}
 		kind := map[string]string{"switchname": "switch", "blockname": "block"}[strings.ToLower(line[0].name)]
 		if kind == "" {
-			m.lose(&line[0], "has no counterpart")
+			m.noteLost(&line[0], "not supported")
 			continue
 		}
-		if m.topo == "" {
-			m.skip(&line[0], "TopologyPlugin does not say that the network is used")
+		if m.defaultTopology == "" {
+			m.noteUnneeded(&line[0], "unused, because TopologyPlugin does not enable a topology")
 			continue
 		}
-		t := m.add(kind)
-		t.text("name", line[0].value)
+		t := m.addTable(kind)
+		t.setString("name", line[0].value)
 		for i := range line[1:] {
 			switch p := &line[i+1]; {
 			case p.is("Nodes"), p.is("Switches"):
-				t.text(strings.ToLower(p.name), p.value)
+				t.setString(strings.ToLower(p.name), p.value)
 				if kind == "block" && sizes == nil {
-					sizes = usualSizes(p.value)
+					sizes = defaultBlockSizes(p.value)
 				}
 			default:
-				m.lose(p, "all links count the same")
+				m.noteLost(p, "not supported; all links are treated as equal")
 			}
 		}
 	}
-	m.enforcedSizes(m.topo, sizes)
+	m.writeBlockSizes(m.defaultTopology, sizes)
 	return nil
 }
 
-// enforcedSizes writes the block sizes of a topology, if it has any.
-func (m *migration) enforcedSizes(topology string, sizes []string) {
+// writeBlockSizes writes a [[topology]] with the given block sizes, if there are any.
+func (m *migration) writeBlockSizes(topology string, sizes []string) {
 	if len(sizes) == 0 {
 		return
 	}
-	t := m.add("topology")
-	t.text("name", topology)
+	t := m.addTable("topology")
+	t.setString("name", topology)
 	t.set("block_sizes", "["+strings.Join(sizes, ", ")+"]")
 }
 
@@ -70,12 +71,12 @@ func notANumber(text string) bool {
 	return err != nil
 }
 
-// usualSizes are the block sizes that Slurm enforces where BlockSizes is not given: those of
-// one to sixteen blocks with as many nodes as the first has.
-func usualSizes(first string) []string {
+// defaultBlockSizes returns the sizes that Slurm enforces without BlockSizes: 1, 2, 4, 8 and 16
+// times the size of the first block.
+func defaultBlockSizes(first string) []string {
 	names, err := hostlist.Expand(first)
 	if err != nil {
-		return nil // the cluster file will say so
+		return nil // reported when the generated file is validated
 	}
 	var out []string
 	for blocks := 1; blocks <= 16; blocks *= 2 {

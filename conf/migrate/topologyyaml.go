@@ -10,8 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// network is one topology of topology.yaml(5). Of its kinds one is given.
-type network struct {
+// yamlTopology is one entry of topology.yaml(5). Exactly one of Tree, Block, Flat, Ring and Torus
+// is set.
+type yamlTopology struct {
 	Name    string `yaml:"topology"`
 	Default bool   `yaml:"cluster_default"`
 	Tree    struct {
@@ -28,14 +29,14 @@ type network struct {
 			Nodes string `yaml:"nodes"`
 		} `yaml:"blocks"`
 	} `yaml:"block"`
-	Flat  yaml.Node `yaml:"flat"` // true, or options
+	Flat  yaml.Node `yaml:"flat"` // true, or a mapping of options
 	Ring  yaml.Node `yaml:"ring"`
 	Torus yaml.Node `yaml:"torus3d"`
 }
 
-// topologyYAML writes the topologies of topology.yaml; false if there is no such file. Where there
-// is one, Slurm goes by it alone, whatever TopologyPlugin and topology.conf say.
-func (m *migration) topologyYAML() (bool, error) {
+// importTopologyYAML writes the topologies in topology.yaml and reports whether the file exists.
+// If it does, Slurm ignores TopologyPlugin and topology.conf.
+func (m *migration) importTopologyYAML() (bool, error) {
 	path := filepath.Join(m.dir, "topology.yaml")
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -45,63 +46,63 @@ func (m *migration) topologyYAML() (bool, error) {
 		return true, err
 	}
 	m.files = append(m.files, path)
-	var all []network
+	var all []yamlTopology
 	if err := yaml.Unmarshal(text, &all); err != nil {
 		return true, fmt.Errorf("%s: %w", path, err)
 	}
-	m.networks = map[string]bool{}
-	m.topo = ""
+	m.yamlTopologies = map[string]bool{}
+	m.defaultTopology = ""
 	chosen := false
 	for i := range all {
 		n := &all[i]
-		m.networks[n.Name] = m.network(path, n)
+		m.yamlTopologies[n.Name] = m.writeYAMLTopology(path, n)
 		if i == 0 || n.Default && !chosen {
 			chosen = n.Default
-			m.topo = n.Name
+			m.defaultTopology = n.Name
 		}
 	}
-	if !m.networks[m.topo] {
-		m.topo = ""
+	if !m.yamlTopologies[m.defaultTopology] {
+		m.defaultTopology = ""
 	}
 	return true, nil
 }
 
-// network writes one topology; false if it says nothing of where nodes are.
-func (m *migration) network(path string, n *network) bool {
+// writeYAMLTopology writes one topology and reports whether it has any switches or blocks.
+func (m *migration) writeYAMLTopology(path string, n *yamlTopology) bool {
 	for _, at := range []*yaml.Node{&n.Ring, &n.Torus} {
 		if !at.IsZero() {
-			m.lose(&pair{place: place{path, at.Line}, name: "topology", value: n.Name}, "there are switches and blocks, no rings and toruses: its nodes are chosen as in a flat network")
+			m.noteLost(&param{position: position{path, at.Line}, name: "topology", value: n.Name}, "ring and torus topologies are not supported; the network is treated as flat")
 		}
 	}
 	if n.Flat.Kind == yaml.MappingNode {
-		m.lose(&pair{place: place{path, n.Flat.Line}, name: "topology", value: n.Name}, "flat networks have no options")
+		m.noteLost(&param{position: position{path, n.Flat.Line}, name: "topology", value: n.Name}, "options of flat topologies are not supported")
 	}
 	for _, s := range n.Tree.Switches {
-		t := m.placed("switch", s.Name, n.Name)
+		t := m.addTopologyTable("switch", s.Name, n.Name)
 		if s.Children != "" {
-			t.text("switches", s.Children)
+			t.setString("switches", s.Children)
 		}
 		if s.Nodes != "" {
-			t.text("nodes", s.Nodes)
+			t.setString("nodes", s.Nodes)
 		}
 	}
 	for _, b := range n.Block.Blocks {
-		m.placed("block", b.Name, n.Name).text("nodes", b.Nodes)
+		m.addTopologyTable("block", b.Name, n.Name).setString("nodes", b.Nodes)
 	}
 	if len(n.Block.Blocks) > 0 {
 		sizes := n.Block.Sizes
 		if len(sizes) == 0 {
-			sizes = usualSizes(n.Block.Blocks[0].Nodes)
+			sizes = defaultBlockSizes(n.Block.Blocks[0].Nodes)
 		}
-		m.enforcedSizes(n.Name, sizes)
+		m.writeBlockSizes(n.Name, sizes)
 	}
 	return len(n.Tree.Switches)+len(n.Block.Blocks) > 0
 }
 
-// placed begins a switch or block of a topology.
-func (m *migration) placed(kind, name, topology string) *table {
-	t := m.add(kind)
-	t.text("name", name)
-	t.text("topology", topology)
+// addTopologyTable starts a [[switch]] or [[block]] in the named topology.
+func (m *migration) addTopologyTable(kind, name, topology string) *table {
+	t := m.addTable(kind)
+	t.setString("name", name)
+	t.setString("topology", topology)
 	return t
 }

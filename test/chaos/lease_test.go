@@ -51,7 +51,7 @@ func newFenced(t *testing.T, seed uint64) *fenced {
 	text, err := os.ReadFile(filepath.Join(f.c.Dir, "cluster.toml"))
 	must(t, err)
 	changed := strings.Replace(string(text), "default = true", "default = true\nfence = \"lease\"", 1) +
-		"\n[timers]\nlease = \"2s\"\nheartbeat = \"250ms\"\nsilent = \"1s\"\n"
+		"\n[timers]\nlease = \"2s\"\nheartbeat = \"250ms\"\nunresponsive_timeout = \"1s\"\n"
 	file := filepath.Join(dir, "leases.toml")
 	must(t, os.WriteFile(file, []byte(changed), 0o644))
 	f.c.Good(dir, "muster", "conf", "apply", file)

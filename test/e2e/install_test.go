@@ -242,7 +242,7 @@ func TestServices(t *testing.T) {
 			t.Fatalf("musterd %s --help: %v\n%s", words[0], err, help)
 		}
 		for _, w := range words {
-			if option, ok := strings.CutPrefix(w, "--"); ok && !strings.Contains(string(help), "\n  -"+option) {
+			if option, ok := strings.CutPrefix(w, "--"); ok && !strings.Contains(string(help), "\n   --"+option) {
 				t.Errorf("%s: musterd %s has no --%s", file, words[0], option)
 			}
 		}

@@ -39,7 +39,7 @@ nodes = "n1"
 default = true
 
 [timers]
-sampling = 1
+job_acct_gather_frequency = 1
 
 [policy]
 def_mem_per_cpu = 100

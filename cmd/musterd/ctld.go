@@ -1,0 +1,123 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/conf"
+	"muster/ctld"
+	"muster/internal/heapfloor"
+	"muster/internal/logbuf"
+)
+
+func ctldCommand() *cli.Command {
+	var cfg ctld.Config
+	return &cli.Command{
+		Name:            "ctld",
+		Usage:           "run a controller",
+		HideHelpCommand: true,
+		Flags: []cli.Flag{
+			&cli.StringFlag{
+				Name: "name", Destination: &cfg.Name,
+				Usage: "`NAME` of this controller in cluster.toml (required)",
+			},
+			&cli.StringFlag{
+				Name: "data", Destination: &cfg.Data, DefaultText: "from cluster.toml",
+				Usage: "data directory `DIR`; must not be shared with another controller",
+			},
+			&cli.StringFlag{
+				Name: "listen", Destination: &cfg.Listen, DefaultText: "from cluster.toml",
+				Usage: "`HOST:PORT` to listen on",
+			},
+			&cli.StringFlag{Name: "certs", Destination: &cfg.Certs, Usage: certsUsage},
+			&cli.StringFlag{
+				Name: "config", Destination: &cfg.File, Value: "/etc/muster/cluster.toml",
+				Usage: "cluster configuration `FILE`",
+			},
+			&cli.StringFlag{
+				Name: "web", Destination: &cfg.Web, DefaultText: "disabled",
+				Usage: "serve the status page, /livez, /readyz and /metrics on `HOST:PORT`, without authentication",
+			},
+			&cli.BoolFlag{
+				Name: "join", Destination: &cfg.Join,
+				Usage: "with an empty data directory, wait for muster controllers add instead of starting a new cluster",
+			},
+			&cli.StringFlag{
+				Name: "record-cycles", Destination: &cfg.Cycles, DefaultText: "disabled",
+				Usage: "record recent scheduling cycles in `DIR` for muster sim replay; each costs a snapshot of the state",
+			},
+			&cli.IntFlag{
+				Name: "keep-cycles", Destination: &cfg.KeepCycles, Value: 1000,
+				Usage: "keep the last `N` recorded cycles",
+			},
+			&cli.BoolFlag{
+				Name: "allow-root", Destination: &cfg.RootFromAnywhere,
+				Usage: "trust root on login and compute hosts; for development clusters only",
+			},
+			&cli.DurationFlag{
+				Name: "heartbeat", Destination: &cfg.Timing.Heartbeat, DefaultText: "400ms",
+				Usage: "Raft heartbeat `TIMEOUT`; an election starts after 1 to 2 times this",
+			},
+			&cli.DurationFlag{
+				Name: "election", Destination: &cfg.Timing.Election, DefaultText: "400ms",
+				Usage: "Raft election `TIMEOUT`: how long a candidate waits for votes",
+			},
+			&cli.DurationFlag{
+				Name: "lease", Destination: &cfg.Timing.Lease, DefaultText: "400ms",
+				Usage: "Raft leader lease `TIMEOUT`; a leader without a quorum for this long steps down",
+			},
+			&cli.Uint64Flag{
+				Name: "snapshot-commands", Destination: &cfg.Timing.SnapshotCommands, DefaultText: "200000",
+				Usage: "take a Raft snapshot every `N` commands",
+			},
+			logLevelFlag(),
+		},
+		Action: func(c *cli.Context) error {
+			if err := checkUsage(c, "name", "certs"); err != nil {
+				return err
+			}
+			level, err := parseLogLevel(c)
+			if err != nil {
+				return err
+			}
+			cfg.Level = level
+			return runCtld(c.Context, cfg)
+		},
+	}
+}
+
+// runCtld completes cfg from cluster.toml, drops privileges and runs the controller until ctx is
+// canceled.
+func runCtld(ctx context.Context, cfg ctld.Config) error {
+	heapfloor.UseHugePages(busyFloor)
+	heap := heapfloor.Set(heapFloor, busyFloor)
+	cfg.Restoring = func() (done func()) { return heap.Raise(restoreFloor) }
+	cfg.Lines = logbuf.New(os.Stderr)
+	cfg.Log = cfg.Lines.Logger(cfg.Level)
+
+	file, err := conf.Load(cfg.File)
+	if err != nil {
+		return err
+	}
+	self, ok := file.Controller(cfg.Name)
+	if !ok {
+		return fmt.Errorf("%s has no controller %q; set --name to one of its [[controller]] names", cfg.File, cfg.Name)
+	}
+	cfg.Data = cmp.Or(cfg.Data, self.DataDir)
+	dirs := []string{cfg.Data, cfg.Certs}
+	if cfg.Cycles != "" {
+		dirs = append(dirs, cfg.Cycles)
+	}
+	if err := dropPrivileges(file.User, dirs...); err != nil {
+		return err
+	}
+
+	// These goroutines run until the process exits.
+	go profileOnSignal(ctx, cfg.Data, cfg.Log)
+	go adjustMaxProcs(ctx)
+	return ctld.Run(ctx, cfg)
+}

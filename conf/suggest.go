@@ -1,0 +1,88 @@
+package conf
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// suggest returns an error message suffix that proposes the entry of known closest to wrong. If
+// none is close, it lists the valid entries.
+func suggest(wrong string, known []string) string {
+	best := ""
+	bestDistance := 1 + max(2, len(wrong)/3)
+	for _, k := range known {
+		if n := editDistance(wrong, k); n < bestDistance {
+			best = k
+			bestDistance = n
+		}
+	}
+	if best != "" {
+		return fmt.Sprintf("; did you mean %s?", best)
+	}
+	const maxListed = 12
+	if len(known) > maxListed {
+		return fmt.Sprintf("; see docs/reference/cluster-toml.md for the %d valid names", len(known))
+	}
+	return "; valid names are " + strings.Join(known, ", ")
+}
+
+// suggestKey is like suggest, for an unknown key. If the key is valid in other tables it names
+// them, because a line appended to a file often lands in the wrong table.
+func suggestKey(wrong string, known []string) string {
+	var locations []string
+	for top := range reflect.TypeFor[schema]().Fields() {
+		name := top.Tag.Get("toml")
+		table := top.Type
+		if table.Kind() == reflect.Slice {
+			name = tablePath(name, 0)
+			table = table.Elem()
+		}
+		if table.Kind() != reflect.Struct {
+			if name == wrong {
+				locations = append(locations, "above the first table")
+			}
+			continue
+		}
+		for f := range table.Fields() {
+			if f.Tag.Get("toml") == wrong {
+				locations = append(locations, "in "+tableName(name))
+			}
+		}
+	}
+	if len(locations) == 0 || slices.ContainsFunc(known, func(k string) bool { return editDistance(wrong, k) == 1 }) {
+		return suggest(wrong, known)
+	}
+	return "; it belongs " + strings.Join(locations, " or ")
+}
+
+// editDistance returns the Levenshtein distance between a and b, in bytes.
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			change := diagonal
+			if a[i] != b[j] {
+				change++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(change, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
+
+// tableName converts a path to its TOML header: "node#0" becomes "[[node]]".
+func tableName(path string) string {
+	name, _, array := strings.Cut(path, "#")
+	if array {
+		return "[[" + name + "]]"
+	}
+	return "[" + name + "]"
+}
