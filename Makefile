@@ -15,7 +15,7 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 CONFORMANCE_DIR ?= ../shared/conformance
-# Real workloads, for make test-full (sched/sim/published/table_test.go).
+# Real workloads, for make test-full (test/baselines/table_test.go).
 TRACES ?= $(wildcard $(abspath ../shared/traces))
 
 # Programs and tests are compiled alike, with cgo or without: the tests use the resolver that the

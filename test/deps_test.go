@@ -104,7 +104,7 @@ func outsiders() map[string]string {
 		"go.etcd.io/bbolt":                    "ctld/store accounting/ledger",
 		"github.com/BurntSushi/toml":          "conf",
 		"go.yaml.in/yaml":                     "conf/migrate",
-		"github.com/urfave/cli":               "cmd/muster/... cmd/musterd",
+		"github.com/urfave/cli":               "cmd/muster/... cmd/musterd test/baselines",
 		"github.com/golang-jwt/jwt":           "api/identity",
 		"github.com/NVIDIA/go-nvml":           "cmd/muster-nvml",
 		"golang.org/x/sys":                    "noded/... internal/... cmd/muster/... cmd/musterd ctld/leader/schedule test/vm/init",

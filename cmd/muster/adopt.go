@@ -22,21 +22,21 @@ import (
 func adoptCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "adopt",
-		Usage:     "put a login by ssh into its user's job on this node, or refuse it",
+		Usage:     "move an SSH login into the user's job on this node, or deny it (like pam_slurm_adopt)",
 		UsageText: "muster adopt [--job JOB]",
-		Description: "PAM calls it as root for each login (docs/installing.md): the process that asks is put into the\n" +
-			"user's newest job here, and ends with it. As a forced command of ssh, which runs as the user, it runs the\n" +
-			"login's shell or command as a step of that job.",
+		Description: "When run by PAM as root (see docs/admin/installation.md), it moves the login process into the\n" +
+			"user's newest job on this node, so that the login ends with the job. When run as the user through\n" +
+			"sshd's ForceCommand, it starts the login shell or command as a step of that job.",
 		Flags: []cli.Flag{
-			&cli.UintFlag{Name: "job", Usage: "not the newest job, but this one"},
-			&cli.StringFlag{Name: "socket", Usage: "socket of this node's agent, for PAM where it is not " + api.DefaultSocket + "; for users " + api.SocketVariable + " names it, too"},
+			&cli.UintFlag{Name: "job", Usage: "adopt into job `ID` instead of the newest job"},
+			&cli.StringFlag{Name: "socket", DefaultText: api.DefaultSocket, Usage: "`PATH` of this node's agent socket; outside PAM, " + api.SocketVariable + " also sets it"},
 		},
 		Action: adopt,
 	}
 }
 
 func adopt(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	environ, err := os.ReadFile("/proc/self/environ")
@@ -45,12 +45,12 @@ func adopt(c *cli.Context) error {
 	}
 	q := &api.AdoptRequest{UID: uint32(os.Getuid()), Job: job.ID(c.Uint("job"))}
 	socket := c.String("socket")
-	name, byPAM := lastValue(environ, "PAM_USER")
+	name, byPAM := lastEnvValue(environ, "PAM_USER")
 	if byPAM {
-		if kind, _ := lastValue(environ, "PAM_TYPE"); kind == "close_session" || name == "root" {
-			return nil // root comes to look after the node
+		if kind, _ := lastEnvValue(environ, "PAM_TYPE"); kind == "close_session" || name == "root" {
+			return nil // root must always be able to log in for maintenance
 		}
-		distrust()
+		resetEnvironment()
 		user, err := nss.ByName(c.Context, name)
 		if err != nil {
 			return err
@@ -62,7 +62,7 @@ func adopt(c *cli.Context) error {
 		q.PID = uint32(os.Getppid())
 	} else {
 		if q.UID == 0 {
-			return errors.New("root's logins are in no job; PAM calls this program, with the user in PAM_USER")
+			return errors.New("root logins are not adopted into jobs; run this from PAM with the user in PAM_USER")
 		}
 		socket = cmp.Or(socket, os.Getenv(api.SocketVariable))
 	}
@@ -75,13 +75,13 @@ func adopt(c *cli.Context) error {
 	if byPAM {
 		return nil
 	}
-	return loginStep(&reply)
+	return execLoginStep(&reply)
 }
 
-// lastValue is the last value of a variable in the environment that the kernel gave a
-// process. PAM puts its own variables behind those of the user, who may have one of the same
-// name (pam_env(8), user_readenv), and Go keeps the first.
-func lastValue(environ []byte, name string) (value string, ok bool) {
+// lastEnvValue returns the last value of a variable in a NUL-separated environment block. PAM
+// appends its variables after the user's, who may define the same names (pam_env(8),
+// user_readenv), and os.Getenv would return the first.
+func lastEnvValue(environ []byte, name string) (value string, ok bool) {
 	for _, e := range slices.Backward(strings.Split(string(environ), "\x00")) {
 		value, ok = strings.CutPrefix(e, name+"=")
 		if ok {
@@ -91,22 +91,24 @@ func lastValue(environ []byte, name string) (value string, ok bool) {
 	return "", false
 }
 
-// distrust drops an environment that the user may have made, before root runs a program.
-func distrust() {
+// resetEnvironment discards the environment, which the user may control, before root runs any
+// program.
+func resetEnvironment() {
 	os.Clearenv()
 	os.Setenv("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
 }
 
-// loginStep becomes an srun that runs what the user logged in for as a step of a job. It
-// shares what the job's other steps have.
-func loginStep(r *api.AdoptReply) error {
+// execLoginStep replaces this process with an srun that runs the login shell or command as a step
+// of the job. The step overlaps the job's other steps.
+func execLoginStep(r *api.AdoptReply) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	srun := filepath.Join(filepath.Dir(self), "srun")
 	if _, err := os.Stat(srun); err != nil {
-		if srun, err = exec.LookPath("srun"); err != nil {
+		srun, err = exec.LookPath("srun")
+		if err != nil {
 			return err
 		}
 	}

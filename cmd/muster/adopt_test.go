@@ -10,7 +10,7 @@ import (
 	"muster/internal/nss"
 )
 
-// TestMain lets a test run this program itself.
+// TestMain runs the muster program instead of the tests if MUSTER_TEST_MAIN is set.
 func TestMain(m *testing.M) {
 	if os.Getenv("MUSTER_TEST_MAIN") != "" {
 		main()
@@ -19,10 +19,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestAdoptDistrustsTheUser: PAM runs this program as root with what the user may have put
-// into the environment, before its own variables: nothing of that is run, and nobody gets in
-// by the name of another.
-func TestAdoptDistrustsTheUser(t *testing.T) {
+// PAM runs muster adopt as root with the user's variables ahead of its own. The user must not be
+// able to run programs through PATH or to impersonate another user.
+func TestAdopt_IgnoresUserEnvironment(t *testing.T) {
 	user, err := nss.ByName(t.Context(), "nobody")
 	if err != nil {
 		t.Skip("needs the user nobody: ", err)
@@ -47,9 +46,9 @@ func TestAdoptDistrustsTheUser(t *testing.T) {
 	p, _ := os.FindProcess(pid)
 	state, err := p.Wait()
 	if err != nil || state.Success() {
-		t.Errorf("a user is let in who takes himself for root: %v, %v", state, err)
+		t.Errorf("a user who set PAM_USER=root was admitted: %v, %v", state, err)
 	}
 	if _, err := os.Stat(ran); err == nil {
-		t.Error("a program of the user was run")
+		t.Error("a program from the user's PATH was run")
 	}
 }

@@ -18,22 +18,22 @@ import (
 func auditCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "audit",
-		Usage:     "list who changed what, from where and when, with the values before and after",
+		Usage:     "show the audit log: who changed what, when and from where, with old and new values",
 		UsageText: "muster audit [--since TIME] [--until TIME] [--user NAME] [--job ID] [--node NAME] [--json]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "since", Usage: "changes from this `TIME` on, as sacct -S takes it: 2026-10-31T14:00, 14:00, today, now-2hours; in this host's zone"},
-			&cli.StringFlag{Name: "until", Usage: "changes before this `TIME`"},
-			&cli.StringFlag{Name: "user", Usage: "changes that a user asked for, by `NAME` or uid"},
-			&cli.StringFlag{Name: "job", Usage: "changes of a job, all tasks of an array (`ID`), or one task (ID_INDEX)"},
-			&cli.StringFlag{Name: "node", Usage: "changes of a node, by `NAME`"},
-			&cli.BoolFlag{Name: "json", Usage: "one JSON object a line"},
+			&cli.StringFlag{Name: "since", Usage: "show changes from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours"},
+			&cli.StringFlag{Name: "until", Usage: "show changes before `TIME`"},
+			&cli.StringFlag{Name: "user", Usage: "show changes made by this user `NAME` or uid"},
+			&cli.StringFlag{Name: "job", Usage: "show changes to job or array `ID`, or to one array task (ID_INDEX)"},
+			&cli.StringFlag{Name: "node", Usage: "show changes to node `NAME`"},
+			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per line"},
 		},
 		Action: audit,
 	}
 }
 
 func audit(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none: what is wanted is said by options"); err != nil {
+	if err := checkArgs(c, 0, 0, "none; filter with flags"); err != nil {
 		return err
 	}
 	q := &api.AuditQuery{User: c.String("user"), Job: c.String("job"), Node: c.String("node")}
@@ -60,7 +60,7 @@ func audit(c *cli.Context) error {
 	for _, b := range chunks {
 		var list api.AuditList
 		if err := wire.Decode(b, &list); err != nil {
-			return fmt.Errorf("answer to %s: %w", api.MethodAudit, err)
+			return fmt.Errorf("decode %s response: %w", api.MethodAudit, err)
 		}
 		found += len(list.Records)
 		if err := writeAudits(c.App.Writer, &list, c.Bool("json")); err != nil {
@@ -68,7 +68,7 @@ func audit(c *cli.Context) error {
 		}
 	}
 	if found == 0 {
-		fmt.Fprintln(c.App.ErrWriter, "muster audit: nobody changed anything of that kind")
+		fmt.Fprintln(c.App.ErrWriter, "muster audit: no matching changes")
 	}
 	return nil
 }
@@ -91,43 +91,42 @@ func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
 	return nil
 }
 
-// writeAudit writes a record for people: a line with who asked for what, and one for
-// each value that was changed. What came from a client is quoted where it could move
-// the cursor.
+// writeAudit prints a record as text: one line for the request and one per changed value.
+// Client-supplied strings are quoted if they contain control characters.
 func writeAudit(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
-	p := &lines{out: out}
-	p.add("%s %s(%d)@%s: %s", a.At.Std().In(zone).Format("2006-01-02T15:04:05"), plain(a.User), a.UID, plain(a.Host), plain(a.Asked))
+	p := &linePrinter{out: out}
+	p.printf("%s %s(%d)@%s: %s", a.At.Std().In(zone).Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Asked))
 	for i := range a.Parts {
 		part := &a.Parts[i]
-		name := part.Kind + " " + plain(part.Objects)
+		name := part.Kind + " " + printable(part.Objects)
 		if part.Cut {
-			name += ",... (" + strconv.FormatUint(uint64(part.Count), 10) + " in all)"
+			name += ",... (" + strconv.FormatUint(uint64(part.Count), 10) + " in total)"
 		}
 		if len(part.Changes) == 0 && part.Left == 0 {
-			p.add("  %s", name)
+			p.printf("  %s", name)
 		}
 		for _, v := range part.Changes {
-			p.add("  %s: %s: %s -> %s", name, plain(v.Field), shown(v.Before), shown(v.After))
+			p.printf("  %s: %s: %s -> %s", name, printable(v.Field), printableOrNone(v.Before), printableOrNone(v.After))
 		}
 		if part.Left > 0 {
-			p.add("  %s: %d more changes were not recorded one by one", name, part.Left)
+			p.printf("  %s: %d more changes not recorded individually", name, part.Left)
 		}
 	}
 	if a.Left > 0 {
-		p.add("  %d more objects were not recorded one by one", a.Left)
+		p.printf("  %d more objects not recorded individually", a.Left)
 	}
 	return p.err
 }
 
-func shown(s string) string {
+func printableOrNone(s string) string {
 	if s == "" {
 		return "(none)"
 	}
-	return plain(s)
+	return printable(s)
 }
 
-// plain is a text as it is if it can be printed, else quoted.
-func plain(s string) string {
+// printable returns s, quoted if it contains unprintable characters.
+func printable(s string) string {
 	for _, r := range s {
 		if !strconv.IsPrint(r) {
 			return strconv.Quote(s)
@@ -136,26 +135,26 @@ func plain(s string) string {
 	return s
 }
 
-// The JSON form of a record: an object on a line of its own.
+// These types define the --json output, which has one auditJSON per line.
 type (
 	auditJSON struct {
-		Time  time.Time   `json:"time"`
-		UID   uint32      `json:"uid"`
-		User  string      `json:"user"`
-		Host  string      `json:"host"`
-		Asked string      `json:"asked"`
-		Parts []partsJSON `json:"parts"`
-		Left  uint32      `json:"parts_left_out,omitempty"`
+		Time  time.Time       `json:"time"`
+		UID   uint32          `json:"uid"`
+		User  string          `json:"user"`
+		Host  string          `json:"host"`
+		Asked string          `json:"asked"`
+		Parts []auditPartJSON `json:"parts"`
+		Left  uint32          `json:"parts_left_out,omitempty"`
 	}
-	partsJSON struct {
-		Kind    string        `json:"kind"`
-		Objects string        `json:"objects"`
-		Count   uint32        `json:"count"`
-		Cut     bool          `json:"objects_cut,omitempty"`
-		Changes []changesJSON `json:"changes"`
-		Left    uint32        `json:"changes_left_out,omitempty"`
+	auditPartJSON struct {
+		Kind    string            `json:"kind"`
+		Objects string            `json:"objects"`
+		Count   uint32            `json:"count"`
+		Cut     bool              `json:"objects_cut,omitempty"`
+		Changes []auditChangeJSON `json:"changes"`
+		Left    uint32            `json:"changes_left_out,omitempty"`
 	}
-	changesJSON struct {
+	auditChangeJSON struct {
 		Field  string `json:"field"`
 		Before string `json:"before"`
 		After  string `json:"after"`
@@ -163,11 +162,11 @@ type (
 )
 
 func writeAuditJSON(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
-	v := auditJSON{Time: a.At.Std().In(zone), UID: a.UID, User: a.User, Host: a.Host, Asked: a.Asked, Parts: []partsJSON{}, Left: a.Left}
+	v := auditJSON{Time: a.At.Std().In(zone), UID: a.UID, User: a.User, Host: a.Host, Asked: a.Asked, Parts: []auditPartJSON{}, Left: a.Left}
 	for _, p := range a.Parts {
-		part := partsJSON{Kind: p.Kind, Objects: p.Objects, Count: p.Count, Cut: p.Cut, Changes: []changesJSON{}, Left: p.Left}
+		part := auditPartJSON{Kind: p.Kind, Objects: p.Objects, Count: p.Count, Cut: p.Cut, Changes: []auditChangeJSON{}, Left: p.Left}
 		for _, c := range p.Changes {
-			part.Changes = append(part.Changes, changesJSON(c))
+			part.Changes = append(part.Changes, auditChangeJSON(c))
 		}
 		v.Parts = append(v.Parts, part)
 	}

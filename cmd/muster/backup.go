@@ -19,20 +19,20 @@ import (
 func backupCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
-		Usage: "write all that a running cluster knows into a file: jobs, accounts, scripts, finished jobs, configuration, certificate authority",
+		Usage: "back up a running cluster: jobs, scripts, accounts, history, configuration and certificate authority",
 		UsageText: "muster backup --certs DIR FILE\n\n" +
-			"As root on a controller's host. All in it is of one moment, and it holds all that was acknowledged before. Keep the\n" +
-			"file as you keep the authority's key, which is in it.",
+			"Run as root on a controller's host. The backup is a consistent snapshot that includes every\n" +
+			"acknowledged change. It contains the certificate authority's private key, so keep it secret.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "certs", Usage: "the controller's directory with ca.pem and ca-key.pem"},
-			&cli.BoolFlag{Name: "no-certs", Usage: "leave the certificate authority out"},
+			&cli.StringFlag{Name: "certs", Usage: "the controller's certificate `DIR`, which holds ca.pem and ca-key.pem"},
+			&cli.BoolFlag{Name: "no-certs", Usage: "omit the certificate authority from the backup"},
 		},
 		Action: backup,
 	}
 }
 
 func backup(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "the file to write"); err != nil {
+	if err := checkArgs(c, 1, 1, "the file to write"); err != nil {
 		return err
 	}
 	if (c.String("certs") == "") != c.Bool("no-certs") {
@@ -40,10 +40,10 @@ func backup(c *cli.Context) error {
 	}
 	path := c.Args().First()
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s is there already", path)
+		return fmt.Errorf("%s already exists", path)
 	}
-	// A name that nobody can guess, and a file that was not there: in a directory that
-	// others may write to, theirs must not get the authority's key.
+	// Create a new file with an unpredictable name, so that in a shared directory another user's
+	// file cannot receive the CA key.
 	out, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".")
 	if err != nil {
 		return err
@@ -60,8 +60,8 @@ func backup(c *cli.Context) error {
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// writeBackup copies what the leader says. An answer that breaks off makes it fail: the
-// file is begun anew only by the user.
+// writeBackup streams a backup from the leader to out. An interrupted stream is an error and is
+// not retried.
 func writeBackup(c *cli.Context, out *os.File) error {
 	client, err := api.Connect()
 	if err != nil {
@@ -86,13 +86,13 @@ func writeBackup(c *cli.Context, out *os.File) error {
 		return err
 	}
 	if head == nil {
-		return errors.New("the cluster answered with nothing")
+		return errors.New("the controller sent an empty backup")
 	}
 	if dir := c.String("certs"); dir != "" {
 		for _, name := range []string{"ca.pem", "ca-key.pem"} {
 			data, err := os.ReadFile(filepath.Join(dir, name))
 			if err != nil {
-				return fmt.Errorf("certificate authority: %w", err)
+				return fmt.Errorf("read certificate authority: %w", err)
 			}
 			if err := w.Add(wire.Encode(nil, &api.BackupPart{Kind: api.BackupFile, Name: name, Data: data})); err != nil {
 				return err
@@ -109,18 +109,19 @@ func writeBackup(c *cli.Context, out *os.File) error {
 func restoreCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "restore",
-		Usage: "make the files of a new cluster's first controller from a backup",
+		Usage: "restore a backup into the directory of a new cluster's first controller",
 		UsageText: "muster restore --dir DIR --name NAME FILE\n\n" +
-			"No controller of the old cluster may run any more. Start the new one with --data DIR/data, --config\n" +
-			"DIR/cluster.toml and --certs DIR/certs; then start others with --join and add them. What ran when the backup was\n" +
-			"made is ended: it waits again if it may be requeued, else it is NODE_FAIL. What was submitted later is not known.\n" +
-			"When the nodes have connected and ended what they ran, start their daemons again: they remember job ids.",
+			"Stop all controllers of the old cluster first. Start the new one with --data DIR/data,\n" +
+			"--config DIR/cluster.toml and --certs DIR/certs, then start the others with --join and add them.\n" +
+			"Jobs that were running at backup time are requeued if allowed, and otherwise end as NODE_FAIL.\n" +
+			"Jobs submitted after the backup are lost. Once the nodes have reconnected and terminated their\n" +
+			"old jobs, restart their daemons, which still remember the old job IDs.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "dir", Usage: "directory to make", Required: true},
-			&cli.StringFlag{Name: "name", Usage: "of the controller, one of the cluster file's", Required: true},
+			&cli.StringFlag{Name: "dir", Usage: "`DIR` to create for the restored controller", Required: true},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of the controller, as listed in the backup's cluster.toml", Required: true},
 		},
 		Action: func(c *cli.Context) error {
-			if err := arguments(c, 1, 1, "the backup"); err != nil {
+			if err := checkArgs(c, 1, 1, "the backup"); err != nil {
 				return err
 			}
 			in, err := os.Open(c.Args().First())
@@ -133,7 +134,7 @@ func restoreCommand() *cli.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", c.Args().First(), err)
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "cluster %s as of index %d: %d jobs, of which %d ran and are ended; %d records of finished jobs, of nodes and of changes\n",
+			_, err = fmt.Fprintf(c.App.Writer, "cluster %s as of index %d: restored %d jobs, of which %d were running and have been ended, and %d job, node and audit records\n",
 				r.Cluster, r.Index, r.Jobs, r.Ended, r.Records)
 			return err
 		},

@@ -17,35 +17,35 @@ import (
 func certsCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "certs",
-		Usage: "make a cluster's certificate authority, make certificates by hand, and revoke them",
+		Usage: "create the cluster's certificate authority, and issue or revoke certificates",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "init",
-				Usage:     "make the authority of a new cluster: ca.pem and ca-key.pem",
+				Usage:     "create the certificate authority of a new cluster (ca.pem and ca-key.pem)",
 				UsageText: "muster certs init --cluster NAME --dir DIR",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "cluster", Required: true, Usage: "name of the cluster, as in the cluster file"},
-					&cli.StringFlag{Name: "dir", Required: true, Usage: "where to write; it must have no authority yet"},
+					&cli.StringFlag{Name: "cluster", Required: true, Usage: "cluster `NAME`, as in cluster.toml"},
+					&cli.StringFlag{Name: "dir", Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
 				},
 				Action: initCerts,
 			},
 			{
 				Name:      "issue",
-				Usage:     "make a certificate with the authority in a directory; a controller gets the authority's key, too",
+				Usage:     "issue a certificate offline; controllers also get a copy of the CA key",
 				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME --out DIR",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "ca", Required: true, Usage: "directory of ca.pem and ca-key.pem"},
-					&cli.StringFlag{Name: "role", Required: true, Usage: "controller, compute, login or remote"},
-					&cli.StringFlag{Name: "name", Required: true, Usage: "name of the controller or host in the cluster file"},
-					&cli.StringFlag{Name: "out", Required: true, Usage: "where to write; for --certs of musterd on that host"},
+					&cli.StringFlag{Name: "ca", Required: true, Usage: "`DIR` that holds ca.pem and ca-key.pem"},
+					&cli.StringFlag{Name: "role", Required: true, Usage: "certificate `ROLE`: controller, compute, login or remote"},
+					&cli.StringFlag{Name: "name", Required: true, Usage: "`NAME` of the controller or host, as in cluster.toml"},
+					&cli.StringFlag{Name: "out", Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
 				},
 				Action: issueCert,
 			},
 			{
 				Name:      "revoke",
-				Usage:     "have all hosts refuse the certificates that a host has had so far, or the tokens of a user; it may join again, and get others",
+				Usage:     "revoke all existing certificates of a host, or all tokens of a user; new ones can still be issued",
 				UsageText: "muster certs revoke --role compute|login|remote|controller|user NAME",
-				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "compute, login, remote, controller (after muster controllers remove), or user for tokens of scontrol token"}},
+				Flags:     []cli.Flag{&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user (tokens from scontrol token)"}},
 				Action:    revokeCert,
 			},
 		},
@@ -53,12 +53,12 @@ func certsCommand() *cli.Command {
 }
 
 func initCerts(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	dir := c.String("dir")
 	if _, err := os.Lstat(filepath.Join(dir, "ca-key.pem")); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("muster certs init: %s has an authority already (%v): daemons with its certificates would be strangers to a new one", dir, err)
+		return fmt.Errorf("muster certs init: %s already contains a certificate authority (%v); replacing it would invalidate the certificates it issued", dir, err)
 	}
 	authority, err := identity.NewAuthority(c.String("cluster"), time.Now())
 	if err != nil {
@@ -71,7 +71,7 @@ func initCerts(c *cli.Context) error {
 }
 
 func issueCert(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	authority, err := identity.LoadAuthority(c.String("ca"))
@@ -84,13 +84,13 @@ func issueCert(c *cli.Context) error {
 		return err
 	}
 	if role == identity.Controller {
-		return authority.Save(out) // it makes certificates for hosts that join
+		return authority.Save(out) // controllers issue certificates to joining hosts
 	}
 	return nil
 }
 
 func revokeCert(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "the name of a host"); err != nil {
+	if err := checkArgs(c, 1, 1, "the name of a host"); err != nil {
 		return err
 	}
 	client, err := api.Connect()

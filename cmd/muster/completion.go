@@ -6,8 +6,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// completionScript asks the program itself what may come next. A word that begins with - is
-// handed over, since options are named only then.
+// completionScript is a bash completion function that asks muster itself for candidates. It passes
+// "-" when the current word is a flag, because urfave/cli lists flags only then.
 const completionScript = `_muster() {
     local word="${COMP_WORDS[COMP_CWORD]}" ask=("${COMP_WORDS[@]:0:COMP_CWORD}")
     [[ $word == -* ]] && ask+=(-)
@@ -19,12 +19,12 @@ complete -o default -F _muster muster
 func completionCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "completion",
-		Usage: "print what bash needs to complete muster's commands and options",
-		Description: "Put the output into /etc/bash_completion.d/muster, or into ~/.bashrc:\n" +
+		Usage: "print a bash completion script for muster",
+		Description: "Save the output as /etc/bash_completion.d/muster, or add this to ~/.bashrc:\n" +
 			"  eval \"$(muster completion)\"\n" +
-			"zsh takes it after: autoload -U bashcompinit && bashcompinit",
+			"In zsh, first run: autoload -U bashcompinit && bashcompinit",
 		Action: func(c *cli.Context) error {
-			if err := arguments(c, 0, 0, "none"); err != nil {
+			if err := checkArgs(c, 0, 0, "none"); err != nil {
 				return err
 			}
 			_, err := fmt.Fprint(c.App.Writer, completionScript)

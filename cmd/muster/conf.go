@@ -19,32 +19,32 @@ import (
 func confCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "conf",
-		Usage: "write and check cluster files, and make them the configuration of a running cluster",
+		Usage: "create, validate and apply cluster.toml",
 		Subcommands: append([]*cli.Command{
 			{
 				Name:      "init",
-				Usage:     "write a commented cluster file to start from",
+				Usage:     "write a commented starter cluster.toml",
 				UsageText: "muster conf init [--name NAME] [--controllers c[1-3]] [--nodes n[1-4]] [--cpus N] [--mem MB] [FILE]",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "name", Value: "cluster", Usage: "of the cluster"},
-					&cli.StringFlag{Name: "controllers", Usage: "host-list expression (default: this host)"},
-					&cli.StringFlag{Name: "nodes", Usage: "host-list expression (default: this host)"},
-					&cli.IntFlag{Name: "cpus", Value: runtime.NumCPU(), Usage: "of each node"},
-					&cli.Uint64Flag{Name: "mem", Value: hostMemory(), Usage: "MB of each node"},
+					&cli.StringFlag{Name: "name", Value: "cluster", Usage: "cluster `NAME`"},
+					&cli.StringFlag{Name: "controllers", Usage: "controller names as a `HOSTLIST` (default: this host)"},
+					&cli.StringFlag{Name: "nodes", Usage: "node names as a `HOSTLIST` (default: this host)"},
+					&cli.IntFlag{Name: "cpus", Value: runtime.NumCPU(), Usage: "`N` CPUs per node"},
+					&cli.Uint64Flag{Name: "mem", Value: hostMemory(), Usage: "memory per node, in `MB`"},
 				},
 				Action: confInit,
 			},
 			{
 				Name:      "check",
-				Usage:     "read a cluster file and tell all that is wrong with it",
+				Usage:     "validate a cluster file and report all its problems",
 				UsageText: "muster conf check FILE",
 				Action:    confCheck,
 			},
 			{
 				Name:      "show",
-				Usage:     "show what holds where a cluster file is silent",
+				Usage:     "print the default value of every cluster.toml key",
 				UsageText: "muster conf show --defaults",
-				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "of all keys"}},
+				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults (required)"}},
 				Action:    confShow,
 			},
 			confImportCommand(),
@@ -52,19 +52,19 @@ func confCommand() *cli.Command {
 	}
 }
 
-// hostMemory is the memory of this host in MB, rounded down to 256: the next kernel may
-// keep a little more for itself, and a node that has less than the file says gets no jobs.
+// hostMemory returns this host's memory in MB, rounded down to a multiple of 256. A newer kernel
+// may reserve slightly more, and a node with less memory than configured gets no jobs.
 func hostMemory() uint64 {
 	const step = 256
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
-		return 4096 // whoever writes a file for other hosts says it anyway
+		return 4096 // only a flag default, which the user can override
 	}
 	return max(uint64(info.Totalram)*uint64(info.Unit)>>20/step*step, step)
 }
 
-// newClusterFile makes a file and its directory, never over a file that is somebody's cluster.
-func newClusterFile(path string) (*os.File, error) {
+// createClusterFile creates a file and its parent directories. It fails if the file exists.
+func createClusterFile(path string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func newClusterFile(path string) (*os.File, error) {
 }
 
 func confInit(c *cli.Context) error {
-	if err := arguments(c, 0, 1, "the file to write, or none for standard output"); err != nil {
+	if err := checkArgs(c, 0, 1, "the file to write, or none for standard output"); err != nil {
 		return err
 	}
 	host, err := os.Hostname()
@@ -93,7 +93,8 @@ func confInit(c *cli.Context) error {
 	}
 	out := os.Stdout
 	if path := c.Args().First(); path != "" {
-		if out, err = newClusterFile(path); err != nil {
+		out, err = createClusterFile(path)
+		if err != nil {
 			return err
 		}
 	}
@@ -109,7 +110,7 @@ func confInit(c *cli.Context) error {
 }
 
 func confCheck(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "the cluster file"); err != nil {
+	if err := checkArgs(c, 1, 1, "the cluster file"); err != nil {
 		return err
 	}
 	file, err := conf.Load(c.Args().First())
@@ -119,17 +120,17 @@ func confCheck(c *cli.Context) error {
 	for _, line := range file.WarningLines(c.Args().First()) {
 		fmt.Fprintln(os.Stderr, line)
 	}
-	fmt.Printf("%s: cluster %s, %d controllers, %d nodes, %d partitions: no fault found\n", c.Args().First(),
+	fmt.Printf("%s: cluster %s, %d controllers, %d nodes, %d partitions: OK\n", c.Args().First(),
 		file.Cluster.Name, len(file.Controllers), len(file.Cluster.Nodes), len(file.Cluster.Partitions))
 	return nil
 }
 
 func confShow(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	if !c.Bool("defaults") {
-		return errors.New("muster conf show: say --defaults; scontrol show config shows what a running cluster goes by")
+		return errors.New("muster conf show: --defaults is required; for a running cluster's configuration, use scontrol show config")
 	}
 	fmt.Print(conf.Defaults())
 	return nil

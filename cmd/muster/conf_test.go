@@ -9,8 +9,8 @@ import (
 	"muster/conf"
 )
 
-// TestConfInit: the file that docs/installing.md begins with has all controllers, and its
-// directory is made.
+// TestConfInit checks that the first command in docs/admin/installation.md creates the directory
+// and lists all controllers.
 func TestConfInit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "etc", "cluster.toml")
 	app := &cli.App{Commands: []*cli.Command{confCommand()}, ExitErrHandler: func(*cli.Context, error) {}}

@@ -13,33 +13,33 @@ import (
 	"muster/api"
 )
 
-// liveConfCommands are those that speak with a running cluster.
+// liveConfCommands returns the conf subcommands that need a running cluster.
 func liveConfCommands() []*cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "end running jobs that have no place in it"}
+	force := &cli.BoolFlag{Name: "force", Usage: "terminate running jobs and reservations that do not fit the new configuration"}
 	return []*cli.Command{
 		{
 			Name:      "diff",
-			Usage:     "show what a cluster file would change in the running cluster, and what would follow",
+			Usage:     "preview the changes that a cluster file would make to the running cluster, and their effects",
 			UsageText: "muster conf diff FILE",
 			Action:    confDiff,
 		},
 		{
 			Name:      "apply",
-			Usage:     "make a cluster file the configuration of the running cluster",
+			Usage:     "apply a cluster file to the running cluster",
 			UsageText: "muster conf apply [--force] FILE",
 			Flags:     []cli.Flag{force},
 			Action:    confApply,
 		},
 		{
 			Name:      "undo",
-			Usage:     "go back to the configuration before the one in force, or to an earlier one",
+			Usage:     "roll back to the previous configuration, or to an earlier one",
 			UsageText: "muster conf undo [--to NUMBER] [--force]",
-			Flags:     []cli.Flag{force, &cli.Uint64Flag{Name: "to", Usage: "number of the one to go back to, as muster conf history lists it"}},
+			Flags:     []cli.Flag{force, &cli.Uint64Flag{Name: "to", Usage: "roll back to configuration `NUMBER`, as listed by muster conf history"}},
 			Action:    confUndo,
 		},
 		{
 			Name:      "history",
-			Usage:     "list the configurations so far and the nodes that are behind, or print the text of one",
+			Usage:     "list past configurations and nodes with a stale one, or print one configuration",
 			UsageText: "muster conf history [NUMBER]",
 			Action:    confHistory,
 		},
@@ -47,7 +47,7 @@ func liveConfCommands() []*cli.Command {
 }
 
 func confDiff(c *cli.Context) error {
-	request, err := fileRequest(c)
+	request, err := requestFromFile(c)
 	if err != nil {
 		return err
 	}
@@ -64,104 +64,104 @@ func confDiff(c *cli.Context) error {
 }
 
 func confApply(c *cli.Context) error {
-	request, err := fileRequest(c)
+	request, err := requestFromFile(c)
 	if err != nil {
 		return err
 	}
-	return apply(c, request)
+	return applyConfig(c, request)
 }
 
 func confUndo(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	return apply(c, &api.ConfigureRequest{Undo: c.Uint64("to"), Before: !c.IsSet("to")})
+	return applyConfig(c, &api.ConfigureRequest{Undo: c.Uint64("to"), Before: !c.IsSet("to")})
 }
 
-// fileRequest reads the file that is the one argument.
-func fileRequest(c *cli.Context) (*api.ConfigureRequest, error) {
-	if err := arguments(c, 1, 1, "the cluster file"); err != nil {
+// requestFromFile builds a request from the cluster file named by the command's only argument.
+func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
+	if err := checkArgs(c, 1, 1, "the cluster file"); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(c.Args().First())
 	if err != nil {
-		return nil, fmt.Errorf("cluster file: %w", err)
+		return nil, fmt.Errorf("read cluster file: %w", err)
 	}
 	return &api.ConfigureRequest{Name: c.Args().First(), Source: string(text)}, nil
 }
 
-// apply shows what a configuration changes and commits it, unless another one has
-// become the configuration between the two.
-func apply(c *cli.Context, request *api.ConfigureRequest) error {
+// applyConfig prints a preview of the request and then commits it. The commit fails if the
+// configuration changed in between.
+func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	var shown, done api.ConfigureReply
-	if _, err := client.Ask(api.MethodConfigure, request, &shown); err != nil {
+	var preview, applied api.ConfigureReply
+	if _, err := client.Ask(api.MethodConfigure, request, &preview); err != nil {
 		return err
 	}
-	if err := writePreview(c.App.Writer, &shown); err != nil || shown.Same {
+	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Same {
 		return err
 	}
-	if len(shown.Ends) > 0 && !c.Bool("force") {
-		return errors.New("the configuration stays: running jobs or reservations have no place in the new one; let them end, or say --force")
+	if len(preview.Ends) > 0 && !c.Bool("force") {
+		return errors.New("configuration not applied: it would terminate running jobs or reservations; wait for them to end, or use --force")
 	}
 	request.Commit = true
 	request.Force = c.Bool("force")
-	request.Base = shown.Serial
-	if request.Before { // the same one, though the answer may have to be asked for twice
-		request.Undo = shown.Undo
+	request.Base = preview.Serial
+	if request.Before { // pin the target, so that a retried request does not undo twice
+		request.Undo = preview.Undo
 		request.Before = false
 	}
-	if _, err := client.Ask(api.MethodConfigure, request, &done); err != nil {
+	if _, err := client.Ask(api.MethodConfigure, request, &applied); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "This is the configuration now: number %d. muster conf undo goes back to number %d.\n", done.Serial, shown.Serial)
+	_, err = fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
 	return err
 }
 
-// writePreview writes a difference and what follows of it for people.
+// writePreview prints the changes in a configuration and their effects.
 func writePreview(out io.Writer, r *api.ConfigureReply) error {
-	p := &lines{out: out}
+	p := &linePrinter{out: out}
 	for _, w := range r.Warnings {
-		p.add("%s", w)
+		p.printf("%s", w)
 	}
 	if r.Same {
-		p.add("Nothing is other than in the configuration in force, number %d.", r.Serial)
+		p.printf("No changes from the current configuration (%d).", r.Serial)
 		return p.err
 	}
 	for _, c := range r.Changes {
-		p.add("%s", c)
+		p.printf("%s", c)
 	}
 	if len(r.Changes) == 0 {
-		p.add("It says the same as the configuration in force, number %d, in other words.", r.Serial)
+		p.printf("Only comments or formatting differ from the current configuration (%d).", r.Serial)
 	}
 	for i, e := range r.Effects {
 		if i == 0 {
-			p.add("What follows:")
+			p.printf("Effects:")
 		}
-		p.add("  %s", e)
+		p.printf("  %s", e)
 	}
 	for i, e := range r.Ends {
 		if i == 0 {
-			p.add("Only with --force, since these end:")
+			p.printf("Requires --force, because it terminates:")
 		}
-		p.add("  %s", e)
+		p.printf("  %s", e)
 	}
 	return p.err
 }
 
 func confHistory(c *cli.Context) error {
-	if err := arguments(c, 0, 1, "the number of a configuration, or none"); err != nil {
+	if err := checkArgs(c, 0, 1, "a configuration number, or none"); err != nil {
 		return err
 	}
 	request := &api.ConfigsRequest{}
-	if word := c.Args().First(); word != "" {
-		n, err := strconv.ParseUint(word, 10, 64)
+	if arg := c.Args().First(); arg != "" {
+		n, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil || n == 0 {
-			return fmt.Errorf("%q is no number of a configuration: want one from 1 on", word)
+			return fmt.Errorf("invalid configuration number %q; want 1 or more", arg)
 		}
 		request.Serial = n
 	}
@@ -181,33 +181,33 @@ func confHistory(c *cli.Context) error {
 	return writeHistory(c.App.Writer, &reply)
 }
 
-// writeHistory lists configurations for people, times in the cluster's time zone.
+// writeHistory prints the list of configurations, with times in the cluster's time zone.
 func writeHistory(out io.Writer, r *api.ConfigsReply) error {
 	zone, err := time.LoadLocation(r.Zone)
 	if err != nil {
 		zone = time.UTC
 	}
-	p := &lines{out: out}
-	p.add("%6s  %-19s  %-16s %s", "NUMBER", "SINCE", "BY", "WHAT")
+	p := &linePrinter{out: out}
+	p.printf("%6s  %-19s  %-16s %s", "NUMBER", "SINCE", "BY", "SOURCE")
 	for i, c := range r.Configs {
-		what := "a file"
+		source := "file"
 		if c.Undo != 0 {
-			what = fmt.Sprintf("number %d again", c.Undo)
+			source = fmt.Sprintf("rollback to %d", c.Undo)
 		}
 		if c.Forced {
-			what += ", forced"
+			source += ", forced"
 		}
 		if i == len(r.Configs)-1 {
-			what += ", in force"
+			source += ", current"
 		}
 		by := c.By
 		if c.Host != "" && c.Host != c.By {
 			by += "@" + c.Host
 		}
-		p.add("%6d  %s  %-16s %s", c.Serial, c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, what)
+		p.printf("%6d  %s  %-16s %s", c.Serial, c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, source)
 	}
 	if r.Behind != "" {
-		p.add("Behind, without new jobs until they have it: %s", r.Behind)
+		p.printf("Nodes with a stale configuration (no new jobs until updated): %s", r.Behind)
 	}
 	return p.err
 }

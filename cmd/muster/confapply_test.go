@@ -14,10 +14,10 @@ func TestWritePreview(t *testing.T) {
 		r    api.ConfigureReply
 		want string
 	}{
-		{"the same", api.ConfigureReply{Serial: 3, Same: true}, "Nothing is other than in the configuration in force, number 3.\n"},
-		{"other words", api.ConfigureReply{Serial: 3}, "It says the same as the configuration in force, number 3, in other words.\n"},
+		{"identical", api.ConfigureReply{Serial: 3, Same: true}, "No changes from the current configuration (3).\n"},
+		{"formatting only", api.ConfigureReply{Serial: 3}, "Only comments or formatting differ from the current configuration (3).\n"},
 		{"all", api.ConfigureReply{Changes: []string{"- node n3"}, Effects: []string{"something"}, Ends: []string{"job 1 on n3: gone"}, Warnings: []string{"f:1: warning: hm"}},
-			"f:1: warning: hm\n- node n3\nWhat follows:\n  something\nOnly with --force, since these end:\n  job 1 on n3: gone\n"},
+			"f:1: warning: hm\n- node n3\nEffects:\n  something\nRequires --force, because it terminates:\n  job 1 on n3: gone\n"},
 	} {
 		var got strings.Builder
 		if err := writePreview(&got, &c.r); err != nil || got.String() != c.want {
@@ -33,11 +33,11 @@ func TestWriteHistory(t *testing.T) {
 		{Serial: 2, At: at, By: "alice", Host: "login", Forced: true},
 		{Serial: 3, At: at, By: "root", Host: "c1", Undo: 1},
 	}}
-	want := `NUMBER  SINCE                BY               WHAT
-     1  2023-11-14T22:13:20  c1               a file
-     2  2023-11-14T22:13:20  alice@login      a file, forced
-     3  2023-11-14T22:13:20  root@c1          number 1 again, in force
-Behind, without new jobs until they have it: n[2-3]
+	want := `NUMBER  SINCE                BY               SOURCE
+     1  2023-11-14T22:13:20  c1               file
+     2  2023-11-14T22:13:20  alice@login      file, forced
+     3  2023-11-14T22:13:20  root@c1          rollback to 1, current
+Nodes with a stale configuration (no new jobs until updated): n[2-3]
 `
 	var got strings.Builder
 	if err := writeHistory(&got, &r); err != nil || got.String() != want {

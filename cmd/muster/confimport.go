@@ -13,28 +13,28 @@ import (
 func confImportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "import",
-		Usage:     "make a cluster file out of slurm.conf and the files beside it, and say what is not taken over",
+		Usage:     "convert slurm.conf and its companion files to cluster.toml, listing what is not carried over",
 		UsageText: "muster conf import [--quiet] [-o FILE] [/etc/slurm/slurm.conf]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write the cluster file to `FILE`, which must not be there (default: standard output)"},
-			&cli.StringFlag{Name: "zone", Value: conf.HostZone(), Usage: "the cluster's time zone, by its IANA `NAME`"},
-			&cli.BoolFlag{Name: "quiet", Usage: "name only what works otherwise from now on, not what needs no setting here"},
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write the cluster file to `FILE`, which must not exist (default: standard output)"},
+			&cli.StringFlag{Name: "zone", Value: conf.HostZone(), Usage: "the cluster's time zone, as an IANA `NAME`"},
+			&cli.BoolFlag{Name: "quiet", Usage: "list only parameters whose behavior changes, not those that are unnecessary"},
 		},
 		Action: confImport,
 	}
 }
 
 func confImport(c *cli.Context) error {
-	if err := arguments(c, 0, 1, "the slurm.conf to read"); err != nil {
+	if err := checkArgs(c, 0, 1, "the slurm.conf to read"); err != nil {
 		return err
 	}
 	path := c.Args().First()
 	if path == "" {
 		path = "/etc/slurm/slurm.conf"
 	}
-	r, fault := migrate.FromSlurm(path, c.String("zone"))
+	r, invalid := migrate.FromSlurm(path, c.String("zone"))
 	if r == nil {
-		return fault
+		return invalid
 	}
 	if err := writeImported(c, r.File); err != nil {
 		return err
@@ -42,33 +42,33 @@ func confImport(c *cli.Context) error {
 	for _, heading := range []struct {
 		lost bool
 		text string
-	}{{true, "Works otherwise from now on:"}, {false, "Needs no setting here:"}} {
-		said := false
+	}{{true, "Behavior changes:"}, {false, "Not needed in Muster:"}} {
+		printed := false
 		for i := range r.Notes {
 			if r.Notes[i].Lost != heading.lost || c.Bool("quiet") && !heading.lost {
 				continue
 			}
-			if !said {
+			if !printed {
 				fmt.Fprintln(c.App.ErrWriter, heading.text)
-				said = true
+				printed = true
 			}
 			fmt.Fprintln(c.App.ErrWriter, "  "+r.Notes[i].String())
 		}
 	}
-	if fault != nil {
-		return fmt.Errorf("correct this in the cluster file, then run muster conf check: %w", fault)
+	if invalid != nil {
+		return fmt.Errorf("fix the following in the generated file, then run muster conf check: %w", invalid)
 	}
 	return nil
 }
 
-// writeImported writes the cluster file where it was asked for.
+// writeImported writes the generated cluster file to --output or standard output.
 func writeImported(c *cli.Context, text []byte) error {
 	name := c.String("output")
 	if name == "" {
 		_, err := c.App.Writer.Write(text)
 		return err
 	}
-	f, err := newClusterFile(name)
+	f, err := createClusterFile(name)
 	if err != nil {
 		return err
 	}

@@ -13,67 +13,67 @@ import (
 )
 
 func controllersCommand() *cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "also where fewer than half of the voters left would answer"}
-	wait := &cli.DurationFlag{Name: "wait", Value: 10 * time.Minute, Usage: "how long the new controller may take to start and catch up"}
+	force := &cli.BoolFlag{Name: "force", Usage: "proceed even if the remaining voters would lack a responding quorum"}
+	wait := &cli.DurationFlag{Name: "wait", Value: 10 * time.Minute, Usage: "`TIME` to wait for the new controller to start and catch up"}
 	return &cli.Command{
 		Name:  "controllers",
-		Usage: "list, add, remove and replace the controllers of a running cluster, or recover one that lost most of them",
+		Usage: "manage the controllers of a running cluster, or recover from a lost quorum",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "list",
-				Usage:     "list the controllers, who leads, who votes, and how far each is",
+				Usage:     "list the controllers with their role, health and Raft index",
 				UsageText: "muster controllers list",
-				Action:    changeControllers(0, 0, "none", (*membership).list),
+				Action:    membershipAction(0, 0, "none", (*membership).runList),
 			},
 			{
 				Name:      "add",
-				Usage:     "add a controller that is started with --join; it gets a vote when it has caught up",
+				Usage:     "add a controller started with --join; it becomes a voter once it has caught up",
 				UsageText: "muster controllers add [--no-vote] [--wait 10m] NAME HOST:PORT",
-				Flags:     []cli.Flag{wait, &cli.BoolFlag{Name: "no-vote", Usage: "it answers reads and counts in no majority"}},
-				Action:    changeControllers(2, 2, "a name and an address", (*membership).addNamed),
+				Flags:     []cli.Flag{wait, &cli.BoolFlag{Name: "no-vote", Usage: "add it as a non-voter, which serves reads but does not count toward the quorum"}},
+				Action:    membershipAction(2, 2, "a name and an address", (*membership).runAdd),
 			},
 			{
 				Name:      "remove",
-				Usage:     "take a controller out; if it leads, another one leads first",
+				Usage:     "remove a controller, first transferring leadership if it is the leader",
 				UsageText: "muster controllers remove [--force] NAME",
 				Flags:     []cli.Flag{force},
-				Action:    changeControllers(1, 1, "the name of a controller", (*membership).removeNamed),
+				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runRemove),
 			},
 			{
 				Name:      "replace",
-				Usage:     "give a controller's place to a new one, or to one of the same name with an empty disk",
+				Usage:     "replace a controller with a new one, or re-add it under the same name with an empty disk",
 				UsageText: "muster controllers replace [--force] [--wait 10m] NAME [NEWNAME HOST:PORT]",
 				Flags:     []cli.Flag{force, wait},
-				Action:    changeControllers(1, 3, "a name, or a name and the new controller's name and address", (*membership).replace),
+				Action:    membershipAction(1, 3, "a name, or a name and the new controller's name and address", (*membership).runReplace),
 			},
 			{
 				Name:      "demote",
-				Usage:     "take a controller's vote; it goes on answering reads",
+				Usage:     "make a controller a non-voter; it keeps serving reads",
 				UsageText: "muster controllers demote [--force] NAME",
 				Flags:     []cli.Flag{force},
-				Action:    changeControllers(1, 1, "the name of a controller", (*membership).demote),
+				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runDemote),
 			},
 			{
 				Name:      "transfer",
-				Usage:     "have another controller lead, before maintenance",
+				Usage:     "transfer leadership to another controller, for example before maintenance",
 				UsageText: "muster controllers transfer [NAME]",
-				Action:    changeControllers(0, 1, "the name of a controller, or none", (*membership).transferNamed),
+				Action:    membershipAction(0, 1, "the name of a controller, or none", (*membership).runTransfer),
 			},
 			recoverCommand(),
 		},
 	}
 }
 
-// membership is one run of muster controllers against a running cluster.
+// membership holds the state of one muster controllers invocation.
 type membership struct {
 	c      *cli.Context
 	client *api.Client
 	out    io.Writer
 }
 
-func changeControllers(least, most int, want string, f func(*membership) error) cli.ActionFunc {
+func membershipAction(minArgs, maxArgs int, want string, f func(*membership) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		if err := arguments(c, least, most, want); err != nil {
+		if err := checkArgs(c, minArgs, maxArgs, want); err != nil {
 			return err
 		}
 		client, err := api.Connect()
@@ -85,15 +85,15 @@ func changeControllers(least, most int, want string, f func(*membership) error) 
 	}
 }
 
-func (m *membership) records() ([]api.ControllerRecord, error) {
+func (m *membership) controllers() ([]api.ControllerRecord, error) {
 	var reply api.PingReply
 	_, err := m.client.Ask(api.MethodPing, nil, &reply)
 	return reply.Controllers, err
 }
 
-// find returns a controller, or nil.
+// find returns the named controller, or nil if it is not a member.
 func (m *membership) find(name string) (*api.ControllerRecord, error) {
-	list, err := m.records()
+	list, err := m.controllers()
 	for i := range list {
 		if list[i].Name == name {
 			return &list[i], err
@@ -102,25 +102,25 @@ func (m *membership) find(name string) (*api.ControllerRecord, error) {
 	return nil, err
 }
 
-func (m *membership) list() error {
-	list, err := m.records()
+func (m *membership) runList() error {
+	list, err := m.controllers()
 	if err != nil {
 		return err
 	}
-	p := &lines{out: m.out}
-	p.add("%-16s %-24s %-9s %-7s %s", "NAME", "ADDRESS", "ROLE", "ANSWERS", "INDEX")
+	p := &linePrinter{out: m.out}
+	p.printf("%-16s %-24s %-9s %-7s %s", "NAME", "ADDRESS", "ROLE", "UP", "INDEX")
 	for _, r := range list {
-		role, answers := "follower", "no"
+		role, up := "follower", "no"
 		switch {
 		case r.Leader:
 			role = "leader"
 		case !r.Votes:
-			role = "no vote"
+			role = "non-voter"
 		}
 		if r.Up {
-			answers = "yes"
+			up = "yes"
 		}
-		p.add("%-16s %-24s %-9s %-7s %d", r.Name, r.Address, role, answers, r.Index)
+		p.printf("%-16s %-24s %-9s %-7s %d", r.Name, r.Address, role, up, r.Index)
 	}
 	return p.err
 }
@@ -130,16 +130,17 @@ func (m *membership) change(verb, name, address string) error {
 	return err
 }
 
-func (m *membership) say(format string, args ...any) error {
+func (m *membership) printLine(format string, args ...any) error {
 	_, err := fmt.Fprintf(m.out, format+"\n", args...)
 	return err
 }
 
-func (m *membership) addNamed() error {
+func (m *membership) runAdd() error {
 	return m.add(m.c.Args().Get(0), m.c.Args().Get(1), !m.c.Bool("no-vote"))
 }
 
-// add may be called again when it was broken off: it goes on where it was.
+// add adds a controller and, if vote is set, promotes it. If interrupted, it can be run again and
+// resumes.
 func (m *membership) add(name, address string, vote bool) error {
 	r, err := m.find(name)
 	if err != nil {
@@ -150,13 +151,13 @@ func (m *membership) add(name, address string, vote bool) error {
 		if err := m.change(api.VerbAdd, name, address); err != nil {
 			return err
 		}
-		if err := m.say("%s is a member without a vote. Start it there with --join and an empty data directory, if it does not run.", name); err != nil {
+		if err := m.printLine("Added %s as a non-voter. If it is not running yet, start it with --join and an empty data directory.", name); err != nil {
 			return err
 		}
 	case r.Address != address:
-		return fmt.Errorf("controller %s is a member already, at %s", name, r.Address)
+		return fmt.Errorf("controller %s is already a member, with address %s", name, r.Address)
 	case r.Votes:
-		return m.say("%s is a member with a vote already.", name)
+		return m.printLine("%s is already a voter.", name)
 	}
 	if !vote {
 		return nil
@@ -164,86 +165,86 @@ func (m *membership) add(name, address string, vote bool) error {
 	if err := m.promote(name); err != nil {
 		return err
 	}
-	return m.say("%s has caught up and has a vote.", name)
+	return m.printLine("%s has caught up and is now a voter.", name)
 }
 
-// promote asks again until the controller has caught up.
+// promote makes a controller a voter, retrying until it has caught up.
 func (m *membership) promote(name string) error {
 	var last error
-	err := m.until(func() (bool, error) {
+	err := m.poll(func() (bool, error) {
 		last = m.change(api.VerbPromote, name, "")
-		refused := (*api.Error)(nil)
-		if errors.As(last, &refused) && refused.Kind == api.ErrState {
+		var apiErr *api.Error
+		if errors.As(last, &apiErr) && apiErr.Kind == api.ErrState {
 			return false, nil
 		}
 		return true, last
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s has no vote yet: %w; say the same again to go on waiting", name, last)
+		return fmt.Errorf("%s is not a voter yet: %w; run the command again to keep waiting", name, last)
 	}
 	return err
 }
 
-// askAgain is the time between two questions whether something has happened.
-const askAgain = 300 * time.Millisecond
+// pollInterval is the time between checks in membership.poll.
+const pollInterval = 300 * time.Millisecond
 
-// until asks until it is so, or --wait is over.
-func (m *membership) until(ok func() (bool, error)) error {
-	patience := m.c.Duration("wait")
-	if patience == 0 {
-		patience = time.Minute
+// poll calls done until it returns true or an error, or until --wait has passed.
+func (m *membership) poll(done func() (bool, error)) error {
+	timeout := m.c.Duration("wait")
+	if timeout == 0 {
+		timeout = time.Minute
 	}
-	ctx, cancel := context.WithTimeout(m.c.Context, patience)
+	ctx, cancel := context.WithTimeout(m.c.Context, timeout)
 	defer cancel()
 	for {
-		if done, err := ok(); done || err != nil {
+		if ok, err := done(); ok || err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(askAgain):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-func (m *membership) removeNamed() error { return m.remove(m.c.Args().First()) }
+func (m *membership) runRemove() error { return m.remove(m.c.Args().First()) }
 
 func (m *membership) remove(name string) error {
-	if err := m.handOn(name); err != nil {
+	if err := m.stepDown(name); err != nil {
 		return err
 	}
 	if err := m.change(api.VerbRemove, name, ""); err != nil {
 		return err
 	}
-	return m.say("%s is no member any more. Stop it, and do not start it again with its old data directory.", name)
+	return m.printLine("Removed %s. Stop it, and do not restart it with its old data directory.", name)
 }
 
-func (m *membership) demote() error {
+func (m *membership) runDemote() error {
 	name := m.c.Args().First()
-	if err := m.handOn(name); err != nil {
+	if err := m.stepDown(name); err != nil {
 		return err
 	}
 	if err := m.change(api.VerbDemote, name, ""); err != nil {
 		return err
 	}
-	return m.say("%s has no vote any more.", name)
+	return m.printLine("%s is now a non-voter.", name)
 }
 
-// handOn has another one lead, if a controller does.
-func (m *membership) handOn(name string) error {
-	list, err := m.records()
-	if err != nil || leaderOf(list) != name {
+// stepDown transfers leadership away from the named controller if it is the leader.
+func (m *membership) stepDown(name string) error {
+	list, err := m.controllers()
+	if err != nil || leaderName(list) != name {
 		return err
 	}
 	if err := m.change(api.VerbTransfer, successor(list, name), ""); err != nil {
 		return err
 	}
-	return m.await(func(leads string) bool { return leads != name })
+	return m.awaitLeader(func(leader string) bool { return leader != name })
 }
 
-// leaderOf is the name of who leads, as far as the controller knows that was asked; "" if none.
-func leaderOf(list []api.ControllerRecord) string {
+// leaderName returns the name of the leader in list, or "" if none is known.
+func leaderName(list []api.ControllerRecord) string {
 	for _, r := range list {
 		if r.Leader {
 			return r.Name
@@ -252,19 +253,21 @@ func leaderOf(list []api.ControllerRecord) string {
 	return ""
 }
 
-// successor is the controller that may best lead after another; "" if none can. It is named in
-// the request: who leads may be another one by now, and would pass the lead back.
+// successor returns the responding voter with the highest Raft index other than after, or "" if
+// there is none. The transfer request names it explicitly: leadership may have moved already, and
+// the new leader could otherwise hand it back.
 func successor(list []api.ControllerRecord, after string) string {
 	best := api.ControllerRecord{}
 	for _, r := range list {
-		if r.Name != after && r.Votes && r.Up && (best.Name == "" || r.Index > best.Index) {
+		eligible := r.Name != after && r.Votes && r.Up
+		if eligible && (best.Name == "" || r.Index > best.Index) {
 			best = r
 		}
 	}
 	return best.Name
 }
 
-func (m *membership) replace() error {
+func (m *membership) runReplace() error {
 	args := m.c.Args()
 	old := args.First()
 	if args.Len() == 3 {
@@ -274,16 +277,16 @@ func (m *membership) replace() error {
 		return m.remove(old)
 	}
 	if args.Len() == 2 {
-		return errors.New("muster controllers replace: give the new controller's address too, host:port")
+		return errors.New("muster controllers replace: missing the new controller's HOST:PORT")
 	}
 	r, err := m.find(old)
 	if err != nil {
 		return err
 	}
 	if r == nil {
-		return fmt.Errorf("no controller %s is a member: muster controllers list shows them", old)
+		return fmt.Errorf("controller %s is not a member; see muster controllers list", old)
 	}
-	if r.Votes { // else this goes on where it was broken off
+	if r.Votes { // otherwise an interrupted replace is being resumed
 		if err := m.remove(old); err != nil {
 			return err
 		}
@@ -291,15 +294,15 @@ func (m *membership) replace() error {
 	return m.add(old, r.Address, true)
 }
 
-func (m *membership) transferNamed() error {
-	list, err := m.records()
+func (m *membership) runTransfer() error {
+	list, err := m.controllers()
 	if err != nil {
 		return err
 	}
-	from := leaderOf(list)
+	from := leaderName(list)
 	to := m.c.Args().First()
 	if from != "" && to == from {
-		return m.say("%s leads already.", to)
+		return m.printLine("%s is already the leader.", to)
 	}
 	if to == "" {
 		to = successor(list, from)
@@ -307,22 +310,22 @@ func (m *membership) transferNamed() error {
 	if err := m.change(api.VerbTransfer, to, ""); err != nil {
 		return err
 	}
-	return m.await(func(leads string) bool { return leads == to || to == "" })
+	return m.awaitLeader(func(leader string) bool { return leader == to || to == "" })
 }
 
-// await returns when the right one leads.
-func (m *membership) await(right func(leads string) bool) error {
-	leads := ""
-	err := m.until(func() (bool, error) {
-		list, err := m.records()
-		leads = leaderOf(list)
-		return leads != "" && right(leads), err
+// awaitLeader waits for a leader for which accept returns true, and prints its name.
+func (m *membership) awaitLeader(accept func(leader string) bool) error {
+	leader := ""
+	err := m.poll(func() (bool, error) {
+		list, err := m.controllers()
+		leader = leaderName(list)
+		return leader != "" && accept(leader), err
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("controller %q leads now: say it again", leads)
+		return fmt.Errorf("leadership transfer timed out and the leader is %q; run the command again", leader)
 	}
 	if err != nil {
 		return err
 	}
-	return m.say("%s leads.", leads)
+	return m.printLine("%s is now the leader.", leader)
 }

@@ -14,12 +14,12 @@ import (
 )
 
 func devCommand() *cli.Command {
-	dir := &cli.StringFlag{Name: "dir", Usage: "directory of the cluster", Required: true}
+	dir := &cli.StringFlag{Name: "dir", Usage: "`DIR` that holds the development cluster", Required: true}
 	return &cli.Command{
 		Name:  "dev",
-		Usage: "run a throw-away cluster on this host: real controllers, real nodes, real jobs",
+		Usage: "run a disposable development cluster on this host, with real daemons and jobs",
 		Before: func(*cli.Context) error {
-			if os.Geteuid() == 0 { // jobs of other users need the hosts file and the devices
+			if os.Geteuid() == 0 { // other users' jobs must read the hosts file and devices
 				syscall.Umask(0o022)
 			}
 			return nil
@@ -27,45 +27,45 @@ func devCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			{
 				Name:      "up",
-				Usage:     "make a cluster and start it; returns when it takes jobs",
+				Usage:     "create and start a cluster, and wait until it accepts jobs",
 				UsageText: "muster dev up --dir DIR [--controllers 3] [--nodes 4] [--cpus N] [--mem MB] [--gres gpu:a100:8] [--conf cluster.toml]",
 				Flags: []cli.Flag{
 					dir,
-					&cli.IntFlag{Name: "controllers", Usage: "how many", DefaultText: "3, or as the cluster file says"},
-					&cli.IntFlag{Name: "nodes", Usage: "how many, n1, n2, …", DefaultText: "4"},
-					&cli.IntFlag{Name: "cpus", Usage: "of each node", DefaultText: "those of this host"},
-					&cli.Uint64Flag{Name: "mem", Usage: "MB of each node", DefaultText: "its share of this host's"},
-					&cli.StringSliceFlag{Name: "gres", Usage: "devices of each node; the files are made below DIR"},
-					&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes how the GPUs of each node are linked (see muster gres show --from)"},
-					&cli.StringFlag{Name: "conf", Usage: "cluster file, in place of the options above"},
-					&cli.StringSliceFlag{Name: "ctld", Usage: "further argument of musterd ctld, such as --snapshot-commands=1000"},
+					&cli.IntFlag{Name: "controllers", Usage: "start `N` controllers", DefaultText: "3, or as in the --conf file"},
+					&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...", DefaultText: "4"},
+					&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "this host's CPU count"},
+					&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of this host's memory"},
+					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
+					&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
+					&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
+					&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
 				},
 				Action: devUp,
 			},
 			{
 				Name:      "env",
-				Usage:     "print what a shell needs to use the cluster: eval \"$(muster dev env --dir DIR)\"",
+				Usage:     "print shell commands that select the cluster: eval \"$(muster dev env --dir DIR)\"",
 				UsageText: "muster dev env --dir DIR",
 				Flags:     []cli.Flag{dir},
 				Action:    devEnv,
 			},
 			{
 				Name:      "kill",
-				Usage:     "end a part of the cluster as a crash does; node/NAME ends daemon, shepherd and jobs, as a power cut",
+				Usage:     "simulate a crash of one daemon; node/NAME simulates a power failure, killing noded, shepherd and jobs",
 				UsageText: "muster dev kill --dir DIR ctld/leader | ctld/2 | noded/n3 | node/n3",
 				Flags:     []cli.Flag{dir},
 				Action:    devKill,
 			},
 			{
 				Name:      "start",
-				Usage:     "bring back what was killed, and start nodes that the cluster file has anew: one part, or everything",
-				UsageText: "muster dev start --dir DIR [WHAT]",
+				Usage:     "restart killed daemons and start nodes newly added to cluster.toml; all of them, or only TARGET",
+				UsageText: "muster dev start --dir DIR [TARGET]",
 				Flags:     []cli.Flag{dir},
 				Action:    devStart,
 			},
 			{
 				Name:      "down",
-				Usage:     "end the cluster and its jobs, and remove all but its logs",
+				Usage:     "stop the cluster and its jobs, and remove everything but the logs",
 				UsageText: "muster dev down --dir DIR",
 				Flags:     []cli.Flag{dir},
 				Action:    devDown,
@@ -75,7 +75,7 @@ func devCommand() *cli.Command {
 }
 
 func devUp(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	for _, name := range []string{"controllers", "nodes", "cpus"} {
@@ -87,7 +87,7 @@ func devUp(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	devices, err := describedGres(c.String("topology"), c.StringSlice("gres"), c.String("conf") != "")
+	devices, err := gresForTopology(c.String("topology"), c.StringSlice("gres"), c.String("conf") != "")
 	if err != nil {
 		return err
 	}
@@ -100,19 +100,20 @@ func devUp(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("cluster %s takes jobs; in a shell:\n  eval \"$(%s dev env --dir %s)\"\n",
-		cluster.Name, quote(filepath.Join(programs, "muster")), quote(cluster.Dir))
-	fmt.Printf("to change it, edit %s and give that to muster conf apply\n", quote(filepath.Join(cluster.Dir, "cluster.toml")))
+	fmt.Printf("cluster %s is ready; to use it in a shell, run:\n  eval \"$(%s dev env --dir %s)\"\n",
+		cluster.Name, shellQuote(filepath.Join(programs, "muster")), shellQuote(cluster.Dir))
+	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", shellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil
 }
 
-// describedGres are the devices of each node: those that were asked for, and the GPUs of a
-// description of links if none were. The links of other GPUs would be left out without a word.
-func describedGres(file string, asked []string, inConf bool) ([]string, error) {
+// gresForTopology returns each node's GRES: those requested, plus the GPUs in the topology file if
+// none were requested. A different GPU count is an error, because the topology would silently be
+// ignored.
+func gresForTopology(file string, requested []string, inConf bool) ([]string, error) {
 	if file == "" {
-		return asked, nil
+		return requested, nil
 	}
-	m, err := machineFrom(file)
+	m, err := loadMachine(file)
 	if err != nil {
 		return nil, fmt.Errorf("--topology %s: %w", file, err)
 	}
@@ -122,8 +123,8 @@ func describedGres(file string, asked []string, inConf bool) ([]string, error) {
 			described++
 		}
 	}
-	name := describedName(asked)
-	for _, item := range asked {
+	name := topologyGresName(requested)
+	for _, item := range requested {
 		if fields := strings.Split(item, ":"); fields[0] == name {
 			n, err := strconv.Atoi(fields[len(fields)-1])
 			if err != nil {
@@ -134,17 +135,17 @@ func describedGres(file string, asked []string, inConf bool) ([]string, error) {
 	}
 	switch {
 	case inConf || have == described:
-		return asked, nil
+		return requested, nil
 	case have == 0:
-		return append(asked, fmt.Sprintf("gpu:%d", described)), nil
+		return append(requested, fmt.Sprintf("gpu:%d", described)), nil
 	}
 	return nil, fmt.Errorf("--topology %s describes %d GPUs, but --gres gives each node %d", file, described, have)
 }
 
-// describedName is the name of the devices that a description of links is about.
-func describedName(asked []string) string {
+// topologyGresName returns the name of the requested GRES that a topology file describes.
+func topologyGresName(requested []string) string {
 	described := "gpu"
-	for _, item := range asked {
+	for _, item := range requested {
 		switch name, _, _ := strings.Cut(item, ":"); name {
 		case "gpu":
 			return name
@@ -164,26 +165,26 @@ func devEnv(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s\n", quote(programs), quote(cluster.LoginSocket()), quote(cluster.File()))
+	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s\n", shellQuote(programs), shellQuote(cluster.LoginSocket()), shellQuote(cluster.File()))
 	return nil
 }
 
 func devKill(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "one, such as ctld/leader or node/n3"); err != nil {
+	if err := checkArgs(c, 1, 1, "one, such as ctld/leader or node/n3"); err != nil {
 		return err
 	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Kill(c.Args().First()) })
 }
 
 func devStart(c *cli.Context) error {
-	if err := arguments(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
+	if err := checkArgs(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
 		return err
 	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Start(c.Context, c.Args().First()) })
 }
 
 func devDown(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	return withCluster(c, (*dev.Cluster).Down)
@@ -202,24 +203,23 @@ func withCluster(c *cli.Context, f func(*dev.Cluster) error) error {
 	return f(cluster)
 }
 
-// programDir is where this program lies, and the daemons beside it.
+// programDir returns the directory of this executable, which also holds the daemons.
 func programDir() (string, error) {
 	path, err := os.Executable()
 	if err != nil {
 		return "", err
 	}
-	if path, err = filepath.EvalSymlinks(path); err != nil {
+	path, err = filepath.EvalSymlinks(path)
+	if err != nil {
 		return "", err
 	}
 	return filepath.Dir(path), nil
 }
 
-// quote writes a word that a shell reads as it is.
-func quote(s string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+:@%,", r)
-	}
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
+// shellQuote quotes s for a POSIX shell, if necessary.
+func shellQuote(s string) string {
+	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:@%,"
+	if s != "" && strings.Trim(s, safe) == "" {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

@@ -16,13 +16,13 @@ import (
 func gresCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "gres",
-		Usage: "look at the devices of a node",
+		Usage: "inspect a node's GPUs and NICs",
 		Subcommands: []*cli.Command{{
 			Name:      "show",
-			Usage:     "show GPUs, network cards and the links between them, as nvidia-smi topo -m does",
+			Usage:     "show GPUs, NICs and their interconnect, like nvidia-smi topo -m",
 			UsageText: "muster gres show [--from FILE]",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "from", Usage: "of a machine described in a `FILE` (- is standard input): the output of nvidia-smi topo -m, a topology file of NCCL or RCCL, or hwloc's XML"},
+				&cli.StringFlag{Name: "from", Usage: "read the topology from `FILE` (- for standard input): nvidia-smi topo -m output, an NCCL or RCCL topology file, or hwloc XML"},
 			},
 			Action: gresShow,
 		}},
@@ -30,21 +30,21 @@ func gresCommand() *cli.Command {
 }
 
 func gresShow(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	m, err := machineFrom(c.String("from"))
+	m, err := loadMachine(c.String("from"))
 	if err != nil {
 		return err
 	}
 	if m == nil {
-		return errors.New("this machine has neither GPUs nor network cards on its PCI buses")
+		return errors.New("no GPUs or NICs found on this machine's PCI buses")
 	}
 	return m.Write(c.App.Writer)
 }
 
-// machineFrom reads a description, or looks at this machine.
-func machineFrom(file string) (*topo.Machine, error) {
+// loadMachine reads a topology from file, or detects this machine's if file is empty.
+func loadMachine(file string) (*topo.Machine, error) {
 	if file == "" {
 		return topo.Sysfs(os.DirFS("/sys"), nvidiaGPUs())
 	}
@@ -57,13 +57,13 @@ func machineFrom(file string) (*topo.Machine, error) {
 		defer f.Close()
 		in = f
 	}
-	const most = 16 << 20 // the largest description known has 0.2 MB
-	text, err := io.ReadAll(io.LimitReader(in, most+1))
+	const maxBytes = 16 << 20 // the largest known topology file is 0.2 MB
+	text, err := io.ReadAll(io.LimitReader(in, maxBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	if len(text) > most {
-		return nil, fmt.Errorf("%s: larger than %d MiB", file, most>>20)
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("%s: larger than %d MiB", file, maxBytes>>20)
 	}
 	m, err := topo.Read(text)
 	if err != nil {
@@ -72,11 +72,11 @@ func machineFrom(file string) (*topo.Machine, error) {
 	return m, nil
 }
 
-// nvidiaGPUs asks muster-nvml, which is beside this program, about this host's GPUs.
-// What it says on stderr is for whoever looks.
+// nvidiaGPUs queries this host's GPUs with muster-nvml, which is installed next to this program.
+// Errors are printed to stderr and yield no GPUs.
 func nvidiaGPUs() []topo.NVIDIAGPU {
 	if _, err := os.Stat("/proc/driver/nvidia/version"); err != nil {
-		return nil // no driver, no GPUs of theirs
+		return nil // no NVIDIA driver
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -87,10 +87,11 @@ func nvidiaGPUs() []topo.NVIDIAGPU {
 	out, err := cmd.Output()
 	if err == nil {
 		var line *topo.NVIDIALine
-		if line, err = topo.ReadNVIDIA(out); err == nil {
+		line, err = topo.ReadNVIDIA(out)
+		if err == nil {
 			return line.GPUs
 		}
 	}
-	fmt.Fprintln(os.Stderr, "muster: models and links of NVIDIA's GPUs are left out:", err)
+	fmt.Fprintln(os.Stderr, "muster: failed to query NVIDIA GPU models and links:", err)
 	return nil
 }

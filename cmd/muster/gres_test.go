@@ -31,23 +31,23 @@ func TestGresShow(t *testing.T) {
 	}
 	err := app.RunContext(context.Background(), []string{"muster", "gres", "show", "--from", file})
 	if err == nil || !strings.Contains(err.Error(), file) {
-		t.Errorf("a broken file: %v", err)
+		t.Errorf("invalid file: got error %v, want one that names the file", err)
 	}
 }
 
-// TestDescribedGres: nodes have the GPUs that a description of links is about.
-func TestDescribedGres(t *testing.T) {
+// Nodes must get the GPUs that the topology file describes.
+func TestGresForTopology(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "topo")
 	if err := os.WriteFile(file, []byte("\tGPU0\tGPU1\tCPU Affinity\nGPU0\t X \tNV4\t0-3\nGPU1\tNV4\t X \t0-3\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for asked, want := range map[string]string{
+	for requested, want := range map[string]string{
 		"": "[gpu:2] <nil>", "gpu:a100:2": "[gpu:a100:2] <nil>", "nic:1": "[nic:1 gpu:2] <nil>",
 		"gpu:4": "[] --topology " + file + " describes 2 GPUs, but --gres gives each node 4",
 	} {
-		got, err := describedGres(file, strings.Fields(asked), false)
+		got, err := gresForTopology(file, strings.Fields(requested), false)
 		if text := fmt.Sprint(got, " ", err); text != want {
-			t.Errorf("--gres %s: %s, want %s", asked, text, want)
+			t.Errorf("--gres %s: %s, want %s", requested, text, want)
 		}
 	}
 }

@@ -22,28 +22,29 @@ import (
 func importCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "import",
-		Usage: "bring the history of a Slurm cluster along, as sacct printed it",
+		Usage: "import Slurm job history from sacct -P output, or node events from sacctmgr",
 		UsageText: "muster import [--zone ZONE] [--no-charge] [--skip] FILE\n" +
-			"   FILE comes from: SLURM_TIME_FORMAT=%s sacct -a -D -P --format=ALL --delimiter=$'\\x1f' -S 2000-01-01 -E now\n" +
-			"   or, for when nodes were out of service: SLURM_TIME_FORMAT=%s sacctmgr -P show event All_Time format=Cluster,NodeName,TimeStart,TimeEnd,State,Reason,User,TRES\n" +
-			"   What was imported before is passed over, so it may be run again.",
+			"   For jobs, create FILE with: SLURM_TIME_FORMAT=%s sacct -a -D -P --format=ALL --delimiter=$'\\x1f' -S 2000-01-01 -E now\n" +
+			"   For node downtime: SLURM_TIME_FORMAT=%s sacctmgr -P show event All_Time format=Cluster,NodeName,TimeStart,TimeEnd,State,Reason,User,TRES\n" +
+			"   Records that were already imported are skipped, so the import can be repeated.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "zone", Usage: "time `ZONE` of the times in the file, as Europe/Berlin; this host's if it is left out"},
-			&cli.BoolFlag{Name: "no-charge", Usage: "do not count what the jobs used for fair shares and limits on used minutes"},
-			&cli.BoolFlag{Name: "skip", Usage: "leave out jobs that cannot be read, each with a line on standard error, instead of stopping"},
+			&cli.StringFlag{Name: "zone", Usage: "time `ZONE` of the times in the file, such as Europe/Berlin (default: this host's)"},
+			&cli.BoolFlag{Name: "no-charge", Usage: "do not count the jobs' usage toward fair share and usage limits"},
+			&cli.BoolFlag{Name: "skip", Usage: "skip jobs that cannot be parsed, reporting each on standard error, instead of stopping"},
 		},
 		Action: importHistory,
 	}
 }
 
 func importHistory(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "a file"); err != nil {
+	if err := checkArgs(c, 1, 1, "a file"); err != nil {
 		return err
 	}
 	zone := time.Local
 	if name := c.String("zone"); name != "" {
 		var err error
-		if zone, err = time.LoadLocation(name); err != nil {
+		zone, err = time.LoadLocation(name)
+		if err != nil {
 			return fmt.Errorf("--zone: %w", err)
 		}
 	}
@@ -52,55 +53,56 @@ func importHistory(c *cli.Context) error {
 		return err
 	}
 	defer f.Close()
-	lanes, err := openLanes()
+	pool, err := newImportPool()
 	if err != nil {
 		return err
 	}
 	i := &importer{
-		send: lanes.send, skip: c.Bool("skip"), complaints: c.App.ErrWriter,
-		part: &api.ImportRequest{Name: filepath.Base(f.Name()), Charge: !c.Bool("no-charge")},
+		send: pool.send, skip: c.Bool("skip"), stderr: c.App.ErrWriter,
+		batch: &api.ImportRequest{Name: filepath.Base(f.Name()), Charge: !c.Bool("no-charge")},
 	}
 	in := bufio.NewReaderSize(f, 1<<20)
 	if head, _ := in.Peek(256); sacctfile.IsEvents(firstLine(head)) {
-		lasting, err := i.events(f, in, zone)
-		sum, failed := lanes.close()
+		ongoing, err := i.importEvents(f, in, zone)
+		sum, failed := pool.close()
 		if err == nil {
 			err = failed
 		}
 		if err == nil {
-			fmt.Fprintf(c.App.Writer, "%d events imported, %d were there already, %d were not over%s\n", sum.Taken, sum.Known, lasting, tooOld(&sum))
+			fmt.Fprintf(c.App.Writer, "%d events imported, %d already present, %d still ongoing%s\n", sum.Taken, sum.Known, ongoing, expiredSuffix(&sum))
 		}
 		return err
 	}
-	err = i.read(in, zone)
-	sum, failed := lanes.close()
+	err = i.importJobs(in, zone)
+	sum, failed := pool.close()
 	if err == nil {
 		err = failed
 	}
-	fmt.Fprintf(c.App.Writer, "%d jobs imported, %d were there already, %d had not ended, %d could not be read%s\n", sum.Taken, sum.Known, i.running, i.bad, tooOld(&sum))
+	fmt.Fprintf(c.App.Writer, "%d jobs imported, %d already present, %d not finished, %d invalid%s\n", sum.Taken, sum.Known, i.running, i.invalid, expiredSuffix(&sum))
 	return err
 }
 
-// importer sends a file in parts.
+// importer parses a history file and sends it in batches.
 type importer struct {
-	send         func(*api.ImportRequest) error
-	table        *sacctfile.Table
-	part         *api.ImportRequest
-	size         int // of part, encoded
-	skip         bool
-	complaints   io.Writer
-	running, bad int
+	send             func(*api.ImportRequest) error
+	table            *sacctfile.Table
+	batch            *api.ImportRequest
+	size             int // encoded size of batch, in bytes
+	skip             bool
+	stderr           io.Writer
+	running, invalid int
 }
 
-// partBytes is how much is sent at once: below api.MaxImportBytes by more than a job.
-const partBytes = 128 << 10
+// maxBatchBytes limits the size of a batch. It is below api.MaxImportBytes by more than one job.
+const maxBatchBytes = 128 << 10
 
-// tooOld says how many were left out since the cluster does not keep them.
-func tooOld(sum *api.ImportReply) string {
+// expiredSuffix returns the end of the summary line for records older than the retention period,
+// or "" if there were none.
+func expiredSuffix(sum *api.ImportReply) string {
 	if sum.Old == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", %d were left out: the cluster file says not to keep them for so long", sum.Old)
+	return fmt.Sprintf(", %d skipped as older than the retention period in cluster.toml", sum.Old)
 }
 
 func firstLine(text []byte) string {
@@ -108,61 +110,63 @@ func firstLine(text []byte) string {
 	return line
 }
 
-// events sends what sacctmgr show event printed, and tells how many of them were not over. The
-// cluster counts as in service until the file was written.
-func (i *importer) events(f *os.File, in io.Reader, zone *time.Location) (lasting int, err error) {
+// importEvents sends the output of sacctmgr show event and returns the number of events that had
+// not ended. The cluster counts as in service until the file's modification time.
+func (i *importer) importEvents(f *os.File, in io.Reader, zone *time.Location) (ongoing int, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
-	list, lasting, err := sacctfile.Events(in, zone, job.TimeOf(info.ModTime().Truncate(time.Second)))
+	list, ongoing, err := sacctfile.Events(in, zone, job.TimeOf(info.ModTime().Truncate(time.Second)))
 	if err != nil {
 		return 0, err
 	}
-	name := i.part.Name
+	name := i.batch.Name
 	for part := range slices.Chunk(list, api.MaxImport) {
 		if err := i.send(&api.ImportRequest{Name: name, Events: part}); err != nil {
 			return 0, err
 		}
 		name = ""
 	}
-	return lasting, nil
+	return ongoing, nil
 }
 
-func (i *importer) read(in *bufio.Reader, zone *time.Location) error {
-	number, first := 0, 0
-	var lines []string // of one job
-	of := ""
+func (i *importer) importJobs(in *bufio.Reader, zone *time.Location) error {
+	lineNumber, first := 0, 0
+	var lines []string // lines of the current job
+	currentJob := ""
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		number++
+		lineNumber++
 		if line == "" {
 			break
 		}
 		if i.table == nil {
-			if i.table, err = sacctfile.Open(line, zone); err != nil {
+			i.table, err = sacctfile.Open(line, zone)
+			if err != nil {
 				return err
 			}
 			continue
 		}
 		raw := i.table.JobOf(line)
-		if len(lines) > 0 && (raw != of || raw == "" || !i.table.IsStep(line)) {
-			if err := i.job(first, lines); err != nil {
+		continuesJob := raw != "" && raw == currentJob && i.table.IsStep(line)
+		if len(lines) > 0 && !continuesJob {
+			if err := i.addJob(first, lines); err != nil {
 				return err
 			}
 			lines = lines[:0]
 		}
 		if len(lines) == 0 {
-			of = raw
-			first = number
+			currentJob = raw
+			first = lineNumber
 		}
 		lines = append(lines, line)
 	}
 	if len(lines) > 0 {
-		if err := i.job(first, lines); err != nil {
+		if err := i.addJob(first, lines); err != nil {
 			return err
 		}
 	}
@@ -172,46 +176,47 @@ func (i *importer) read(in *bufio.Reader, zone *time.Location) error {
 	return i.flush()
 }
 
-// job adds a job to the part, and sends the part when it is full.
-func (i *importer) job(line int, lines []string) error {
+// addJob parses a job from its lines and adds it to the batch, first sending the batch if it is
+// full.
+func (i *importer) addJob(line int, lines []string) error {
 	j, err := i.table.Job(lines)
 	switch {
 	case errors.Is(err, sacctfile.ErrRunning):
 		i.running++
 		return nil
 	case err != nil && i.skip:
-		i.bad++
-		fmt.Fprintf(i.complaints, "line %d: %v\n", line, err)
+		i.invalid++
+		fmt.Fprintf(i.stderr, "line %d: %v\n", line, err)
 		return nil
 	case err != nil:
-		i.bad++
-		return errors.Join(fmt.Errorf("line %d: %w; with --skip such jobs are left out", line, err), i.flush())
+		i.invalid++
+		return errors.Join(fmt.Errorf("line %d: %w; use --skip to skip such jobs", line, err), i.flush())
 	}
 	size := len(wire.Encode(nil, j))
-	if size > partBytes {
+	if size > maxBatchBytes {
 		j.Request.SubmitLine = strings.ToValidUTF8(j.Request.SubmitLine[:min(len(j.Request.SubmitLine), 1024)], "")
 		j.Steps = nil
-		fmt.Fprintf(i.complaints, "line %d: the record is longer than 128 KiB: its steps are left out\n", line)
+		fmt.Fprintf(i.stderr, "line %d: record exceeds 128 KiB; omitting its steps\n", line)
 		size = len(wire.Encode(nil, j))
 	}
-	if len(i.part.Jobs) == api.MaxImport || i.size+size > partBytes {
+	if len(i.batch.Jobs) == api.MaxImport || i.size+size > maxBatchBytes {
 		if err := i.flush(); err != nil {
 			return err
 		}
 	}
-	i.part.Jobs = append(i.part.Jobs, *j)
-	i.size = i.size + size
+	i.batch.Jobs = append(i.batch.Jobs, *j)
+	i.size += size
 	return nil
 }
 
 func (i *importer) flush() error {
-	if len(i.part.Jobs) == 0 {
+	if len(i.batch.Jobs) == 0 {
 		return nil
 	}
-	if err := i.send(i.part); err != nil {
+	if err := i.send(i.batch); err != nil {
 		return err
 	}
-	i.part = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImport), Charge: i.part.Charge}
+	i.batch = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImport), Charge: i.batch.Charge}
 	i.size = 0
 	return nil
 }

@@ -23,25 +23,25 @@ import (
 func joinCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "join",
-		Usage:     "make this host one of a cluster: get its certificate with a token",
+		Usage:     "join this host to a cluster by obtaining a certificate with a join token",
 		UsageText: "muster join --controllers HOST:PORT[,HOST:PORT…] [--name NAME] [--certs DIR] TOKEN|-",
-		Description: "TOKEN is a line of `muster token create`; - reads it from standard input, where other users of the host do not see it.\n" +
-			"The key is made here and never leaves the host.",
+		Description: "TOKEN is the output of `muster token create`. Use - to read it from standard input, which hides it\n" +
+			"from other users of this host. The private key is generated locally and never leaves the host.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "controllers", Required: true, Usage: "addresses of controllers, any of which will do"},
-			&cli.StringFlag{Name: "name", Usage: "name in the cluster file (default: the host's own)"},
-			&cli.StringFlag{Name: "certs", Value: "/etc/muster/certs", Usage: "where to write ca.pem, cert.pem and key.pem"},
-			&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "how long to try while no controller answers or none leads"},
+			&cli.StringFlag{Name: "controllers", Required: true, Usage: "comma-separated `HOST:PORT` addresses of one or more controllers"},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of this host in cluster.toml (default: its short host name)"},
+			&cli.StringFlag{Name: "certs", Value: "/etc/muster/certs", Usage: "`DIR` to write ca.pem, cert.pem and key.pem to"},
+			&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "`TIME` to keep retrying while no controller responds or there is no leader"},
 		},
 		Action: join,
 	}
 }
 
 func join(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "a token, or -"); err != nil {
+	if err := checkArgs(c, 1, 1, "a token, or -"); err != nil {
 		return err
 	}
-	j := &joining{name: c.String("name"), addresses: strings.Split(c.String("controllers"), ",")}
+	j := &joiner{name: c.String("name"), addresses: strings.Split(c.String("controllers"), ",")}
 	if j.name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -58,7 +58,8 @@ func join(c *cli.Context) error {
 		text = line
 	}
 	var err error
-	if j.token, err = identity.ParseToken(text); err != nil {
+	j.token, err = identity.ParseToken(text)
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("wait"))
@@ -67,19 +68,19 @@ func join(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("muster join: %w", err)
 	}
-	more := loginFlag(reply.Role)
+	flags := loginFlag(reply.Role)
 	if reply.Port != 0 {
-		more += " --steps " + quote(net.JoinHostPort(reply.Bind, strconv.Itoa(int(reply.Port))))
+		flags += " --steps " + shellQuote(net.JoinHostPort(reply.Bind, strconv.Itoa(int(reply.Port))))
 	}
 	if reply.DataDir != "" {
-		more += " --data " + quote(reply.DataDir)
+		flags += " --data " + shellQuote(reply.DataDir)
 	}
 	socket := ""
-	if os.Geteuid() != 0 { // /run/muster is root's
+	if os.Geteuid() != 0 { // only root can write to /run/muster
 		socket = " --socket " + filepath.Join(c.String("certs"), "socket")
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s is %s host %s of cluster %s; its certificate is in %s.\nStart it with: musterd noded%s --name %s --certs %s --controllers %s%s\n",
-		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), more, j.name, c.String("certs"), quote(strings.Join(reply.Controllers, ",")), socket)
+		j.name, reply.Role, j.name, reply.Cluster, c.String("certs"), flags, j.name, c.String("certs"), shellQuote(strings.Join(reply.Controllers, ",")), socket)
 	return err
 }
 
@@ -90,20 +91,30 @@ func loginFlag(role string) string {
 	return ""
 }
 
-// joining is one host on its way into a cluster.
-type joining struct {
+// joiner obtains a certificate for one host.
+// isPermanentJoinError reports whether a join was rejected in a way that retrying cannot fix.
+func isPermanentJoinError(err error) bool {
+	if errors.Is(err, identity.ErrRefused) {
+		return true
+	}
+	var apiErr *api.Error
+	return errors.As(err, &apiErr) && apiErr.Kind != api.ErrUnavailable && apiErr.Kind != api.ErrBusy
+}
+
+type joiner struct {
 	name      string
 	addresses []string
 	token     *identity.Token
 }
 
-// firstPause is how long to wait before all controllers are asked again; it doubles up
-// to a quarter of a minute, more or less by half.
-const firstPause = 500 * time.Millisecond
+// initialBackoff is the first pause between rounds of join attempts. It doubles up to 15 seconds,
+// with ±50% jitter.
+const initialBackoff = 500 * time.Millisecond
 
-// run asks the controllers one after the other until one answers. All tries carry the
-// same request, so that a reply which is lost costs no second use of the token.
-func (j *joining) run(ctx context.Context, dir string) (*api.JoinReply, error) {
+// run tries the controllers in turn until one responds, and writes the certificate to dir. Every
+// attempt carries the same request ID, so a lost response does not consume another use of the
+// token.
+func (j *joiner) run(ctx context.Context, dir string) (*api.JoinReply, error) {
 	key, request, err := identity.NewRequest()
 	if err != nil {
 		return nil, err
@@ -112,21 +123,20 @@ func (j *joining) run(ctx context.Context, dir string) (*api.JoinReply, error) {
 	if _, err := rand.Read(q.Request); err != nil {
 		return nil, err
 	}
-	for pause := firstPause; ; pause = min(2*pause, 15*time.Second) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, 15*time.Second) {
 		var failed error
 		for _, address := range j.addresses {
 			reply, authority, err := rpc.Join(ctx, j.token, address, q)
 			if err == nil {
 				return reply, identity.Write(dir, authority, reply.Certificate, key)
 			}
-			var refused *api.Error
-			if errors.As(err, &refused) && refused.Kind != api.ErrUnavailable && refused.Kind != api.ErrBusy || errors.Is(err, identity.ErrRefused) {
+			if isPermanentJoinError(err) {
 				return nil, err
 			}
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", address, err))
 		}
 		select {
-		case <-time.After(pause/2 + mathrand.N(pause)):
+		case <-time.After(backoff/2 + mathrand.N(backoff)):
 		case <-ctx.Done():
 			return nil, failed
 		}

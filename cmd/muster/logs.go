@@ -17,16 +17,16 @@ import (
 func logsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
-		Usage:     "show what the controllers and the nodes of a job remember of it, for operators",
+		Usage:     "show recent controller and node log lines about a job (operators only)",
 		UsageText: "muster logs JOB",
-		Description: "Each daemon remembers the last few megabytes of what it has to say, also what it does not write into its log. Times are\n" +
-			"by the clocks of their hosts, in the cluster's time zone.",
+		Description: "Each daemon keeps its last few megabytes of log lines in memory, including those below its log\n" +
+			"level. Timestamps come from each host's clock and are shown in the cluster's time zone.",
 		Action: showLogs,
 	}
 }
 
 func showLogs(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "a job id"); err != nil {
+	if err := checkArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())
@@ -38,37 +38,37 @@ func showLogs(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	// Attempts that were requeued ran on nodes of their own.
+	// Include requeued attempts, which may have run on other nodes.
 	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
 	list := new(api.JobList)
 	if _, err := client.Ask(api.MethodAccounting, query, list); err != nil {
 		return err
 	}
-	asked := map[job.ID]*api.LogsRequest{}
+	requested := map[job.ID]*api.LogsRequest{}
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
-		if asked[r.ID] == nil {
-			asked[r.ID] = &api.LogsRequest{Job: r.ID}
+		if requested[r.ID] == nil {
+			requested[r.ID] = &api.LogsRequest{Job: r.ID}
 		}
 		nodes, err := hostlist.Expand(r.Nodes)
 		if err != nil {
 			return fmt.Errorf("nodes of job %d: %w", r.ID, err)
 		}
-		asked[r.ID].Nodes = append(asked[r.ID].Nodes, nodes...)
+		requested[r.ID].Nodes = append(requested[r.ID].Nodes, nodes...)
 	}
-	if len(asked) == 0 {
-		return fmt.Errorf("no job %s is known", c.Args().First())
+	if len(requested) == 0 {
+		return fmt.Errorf("job %s not found", c.Args().First())
 	}
-	for _, id := range slices.Sorted(maps.Keys(asked)) {
-		if err := showLogsOf(c, client, asked[id]); err != nil {
+	for _, id := range slices.Sorted(maps.Keys(requested)) {
+		if err := showJobLogs(c, client, requested[id]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// showLogsOf shows the lines of one job, and names the daemons that did not answer.
-func showLogsOf(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
+// showJobLogs prints the log lines of one job and warns about daemons that did not respond.
+func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	slices.Sort(q.Nodes)
 	q.Nodes = slices.Compact(q.Nodes)
 	reply := new(api.LogsReply)
@@ -79,12 +79,12 @@ func showLogsOf(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	if err != nil {
 		zone = time.UTC
 	}
-	out := &lines{out: c.App.Writer}
+	out := &linePrinter{out: c.App.Writer}
 	for _, l := range reply.Lines {
-		out.add("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), plain(l.From), plain(l.Text))
+		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
 	}
 	for _, name := range reply.Silent {
-		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not answer: its lines about job %d are missing\n", name, q.Job)
+		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not respond; its log lines for job %d are missing\n", name, q.Job)
 	}
 	return out.err
 }

@@ -1,4 +1,7 @@
-// Command muster is the administrator's tool.
+// Command muster is the administration tool of a Muster cluster. Its subcommands manage the
+// configuration, controllers, certificates and backups, produce reports, explain pending jobs, and
+// run development clusters and simulations. Each subcommand is defined in the file of the same
+// name.
 package main
 
 import (
@@ -14,38 +17,55 @@ import (
 	"muster/api"
 )
 
-// version is set when the programs are built.
+// version is the build version, set by the linker.
 var version = "dev"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	app := &cli.App{
-		Name:                 "muster",
-		Usage:                "administer a Muster cluster",
-		EnableBashCompletion: true,
-		Suggest:              true,
-		Version:              version,
-		ExitErrHandler:       func(*cli.Context, error) {}, // told below
-		Commands: []*cli.Command{
-			adoptCommand(), auditCommand(), backupCommand(), certsCommand(), completionCommand(), confCommand(), controllersCommand(), devCommand(), gresCommand(), importCommand(), joinCommand(), logsCommand(),
-			policyCommand(), reportCommand(), restoreCommand(), simCommand(), tokenCommand(), whyCommand(),
-		},
-	}
-	if err := app.RunContext(ctx, os.Args); err != nil {
+	if err := run(ctx, newApp(), os.Args); err != nil {
 		fmt.Fprintln(os.Stderr, "muster:", err)
-		if refused := (*api.Error)(nil); errors.As(err, &refused) && refused.Hint != "" {
-			fmt.Fprintln(os.Stderr, "muster:", refused.Hint)
+		var apiErr *api.Error
+		if errors.As(err, &apiErr) && apiErr.Hint != "" {
+			fmt.Fprintln(os.Stderr, "muster:", apiErr.Hint)
 		}
 		stop()
 		os.Exit(1)
 	}
 }
 
-// arguments refuses a number of arguments that a command does not take.
-func arguments(c *cli.Context, least, most int, what string) error {
-	if n := c.NArg(); n < least || n > most {
-		return fmt.Errorf("%s: %d arguments, want %s", c.Command.HelpName, n, what)
+// run executes a command line, accepting flags before or after arguments.
+func run(ctx context.Context, app *cli.App, args []string) error {
+	return app.RunContext(ctx, hoistFlags(app.Commands, args))
+}
+
+func newApp() *cli.App {
+	return &cli.App{
+		Name:                 "muster",
+		Usage:                "administer a Muster cluster",
+		EnableBashCompletion: true,
+		Suggest:              true,
+		Version:              version,
+		ExitErrHandler:       func(*cli.Context, error) {}, // main prints the error
+		Commands: []*cli.Command{
+			adoptCommand(),
+			auditCommand(),
+			backupCommand(),
+			certsCommand(),
+			completionCommand(),
+			confCommand(),
+			controllersCommand(),
+			devCommand(),
+			gresCommand(),
+			importCommand(),
+			joinCommand(),
+			logsCommand(),
+			policyCommand(),
+			reportCommand(),
+			restoreCommand(),
+			simCommand(),
+			tokenCommand(),
+			whyCommand(),
+		},
 	}
-	return nil
 }

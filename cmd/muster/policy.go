@@ -21,16 +21,17 @@ import (
 func policyCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "policy",
-		Usage: "try a program for submits (submit.program in the cluster file; docs/policy.md)",
+		Usage: "test job submit scripts (see docs/admin/job-submit-policy.md)",
 		Subcommands: []*cli.Command{{
 			Name:      "test",
-			Usage:     "run a program over the jobs that the cluster has had, and say what it would have done",
-			UsageText: "muster policy test [--since TIME] [--steps N] FILE",
-			Description: "FILE has the program alone. Jobs are taken as they were recorded: after the policy of then, with their main group, without\n" +
-				"script. The exit code is 1 if the program failed for one of them.",
+			Usage:     "run a job submit script against past jobs and report what it would have done",
+			UsageText: "muster policy test [--since TIME] [--max-steps N] FILE",
+			Description: "FILE contains only the Starlark script. Jobs are used as recorded: after the policy in effect at the\n" +
+				"time, with only their primary group and without their batch script. The exit code is 1 if the script\n" +
+				"fails for any job.",
 			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "since", Value: "now-1days", Usage: "jobs from this `TIME` on, as sacct -S takes it"},
-				&cli.Uint64Flag{Name: "steps", Value: 100_000, Usage: "most steps for one job"},
+				&cli.StringFlag{Name: "since", Value: "now-1days", Usage: "use jobs from `TIME` on, in sacct -S format"},
+				&cli.Uint64Flag{Name: "max-steps", Value: 100_000, Usage: "allow `N` Starlark execution steps per job"},
 			},
 			Action: testPolicy,
 		}},
@@ -38,14 +39,14 @@ func policyCommand() *cli.Command {
 }
 
 func testPolicy(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "the file of a program"); err != nil {
+	if err := checkArgs(c, 1, 1, "a script file"); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(c.Args().First())
 	if err != nil {
 		return err
 	}
-	p, err := jobsubmit.Parse(string(text), c.Uint64("steps"))
+	p, err := jobsubmit.Parse(string(text), c.Uint64("max-steps"))
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.Args().First(), err)
 	}
@@ -65,11 +66,12 @@ func testPolicy(c *cli.Context) error {
 	return tryPolicy(c.App.Writer, p, list.Jobs)
 }
 
-// tryPolicy runs a program over recorded jobs; of an array, over its first record.
+// tryPolicy runs a script against recorded jobs and prints the outcome. Each array is evaluated
+// once, using its first record.
 func tryPolicy(out io.Writer, p *jobsubmit.Program, jobs []api.JobRecord) error {
 	seen := map[job.ID]bool{}
-	var taken, changed, refused, failed int
-	w := &lines{out: out}
+	var unchanged, changed, refusals, failed int
+	w := &linePrinter{out: out}
 	for i := range jobs {
 		r := &jobs[i]
 		id := r.ID
@@ -86,29 +88,42 @@ func tryPolicy(out io.Writer, p *jobsubmit.Program, jobs []api.JobRecord) error 
 		switch {
 		case err != nil:
 			failed++
-			w.add("%d  %s  failed: %v", id, before.User, err)
+			w.printf("%d  %s  failed: %v", id, before.User, err)
 		case v.Refusal != "":
-			refused++
-			w.add("%d  %s  refused: %s", id, before.User, v.Refusal)
+			refusals++
+			w.printf("%d  %s  refused: %s", id, before.User, v.Refusal)
 		case !reflect.DeepEqual(*before, after):
 			changed++
-			w.add("%d  %s  changed: %s", id, before.User, strings.Join(differences(before, &after), ", "))
+			w.printf("%d  %s  changed: %s", id, before.User, strings.Join(changedFields(before, &after), ", "))
 		default:
-			taken++
+			unchanged++
 		}
 	}
-	w.add("%d jobs: %d as they are, %d changed, %d refused, %d failed", len(seen), taken, changed, refused, failed)
+	w.printf("%d jobs: %d unchanged, %d changed, %d refused, %d failed", len(seen), unchanged, changed, refusals, failed)
 	if w.err == nil && failed > 0 {
-		return errors.New("the program failed for some jobs: with on_failure = \"refuse\" they would not have been taken")
+		return errors.New("the script failed for some jobs; with on_failure = \"refuse\" they would have been rejected")
 	}
 	return w.err
 }
 
-// recordedJob is a job as the program would have seen it, as far as that is recorded.
+// recordedJob reconstructs the script's view of a job from its accounting record, as far as
+// possible.
 func recordedJob(r *api.JobRecord) *jobsubmit.Job {
-	j := &jobsubmit.Job{Account: r.Account, QOS: r.QOS, Partitions: strings.Split(r.Partition, ","), Reservation: r.Reservation,
-		User: r.Owner.User, UID: r.Owner.UID, Groups: []string{r.Owner.Group}, Name: r.Name,
-		Nodes: max(1, r.Count.Nodes), Tasks: r.Count.Tasks, CPUs: 1, Memory: r.Memory.MB, TimeLimit: jobsubmit.Unlimited}
+	j := &jobsubmit.Job{
+		Account:     r.Account,
+		QOS:         r.QOS,
+		Partitions:  strings.Split(r.Partition, ","),
+		Reservation: r.Reservation,
+		User:        r.Owner.User,
+		UID:         r.Owner.UID,
+		Groups:      []string{r.Owner.Group},
+		Name:        r.Name,
+		Nodes:       max(1, r.Count.Nodes),
+		Tasks:       r.Count.Tasks,
+		CPUs:        1,
+		Memory:      r.Memory.MB,
+		TimeLimit:   jobsubmit.Unlimited,
+	}
 	if q := r.Request; q != nil {
 		j.Nodes = partition.NodesAsked(q)
 		j.Tasks = q.Size.Tasks
@@ -124,8 +139,8 @@ func recordedJob(r *api.JobRecord) *jobsubmit.Job {
 	return j
 }
 
-// differences names what a program has set.
-func differences(before, after *jobsubmit.Job) []string {
+// changedFields describes the fields that the script modified.
+func changedFields(before, after *jobsubmit.Job) []string {
 	var out []string
 	for _, f := range []struct {
 		name     string

@@ -10,7 +10,7 @@ import (
 	"muster/job"
 )
 
-func TestPolicyOverRecordedJobs(t *testing.T) {
+func TestTryPolicy(t *testing.T) {
 	p, err := jobsubmit.Parse(`
 def job(j):
     if "gpu" in j.devices and j.account != "ml":
@@ -34,7 +34,7 @@ def job(j):
 		record(1, 0, "a", nothing),
 		record(2, 0, "a", func(q *job.Request) { q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}} }),
 		record(4, 3, "a", func(q *job.Request) { q.Size.MinNodes = 8 }),
-		record(3, 3, "a", func(q *job.Request) { q.Size.MinNodes = 8 }), // of the same array
+		record(3, 3, "a", func(q *job.Request) { q.Size.MinNodes = 8 }), // same array
 		record(5, 0, "odd", nothing),
 	}
 	var out strings.Builder
@@ -42,7 +42,7 @@ def job(j):
 	want := `2  alice  refused: no GPUs for phys
 3  alice  changed: qos normal -> large
 5  alice  failed: line 8: floored division by zero
-4 jobs: 1 as they are, 1 changed, 1 refused, 1 failed
+4 jobs: 1 unchanged, 1 changed, 1 refused, 1 failed
 `
 	if out.String() != want || err == nil {
 		t.Errorf("%v\n%swant\n%s", err, &out, want)

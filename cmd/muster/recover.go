@@ -14,16 +14,17 @@ import (
 func recoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recover",
-		Usage: "make a stopped controller the only one of its cluster, when most of the others are lost for good",
+		Usage: "recover from a permanently lost quorum by making a stopped controller the only member",
 		UsageText: "muster controllers recover --data DIR [--config FILE]\n\n" +
-			"Stop all controllers, and choose the one that lags least (muster controllers list, or the newest files).\n" +
-			"Then start it, start the others with --join and empty data directories, and add them again.",
+			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
+			"times). Run this command there and start it. Then start the others with --join and empty data\n" +
+			"directories, and add them again.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data", Usage: "data directory of the stopped controller", Required: true},
-			&cli.StringFlag{Name: "config", Value: "/etc/muster/cluster.toml", Usage: "cluster file"},
+			&cli.StringFlag{Name: "data", Usage: "data directory `DIR` of the stopped controller", Required: true},
+			&cli.StringFlag{Name: "config", Value: "/etc/muster/cluster.toml", Usage: "cluster configuration `FILE`"},
 		},
 		Action: func(c *cli.Context) error {
-			if err := arguments(c, 0, 0, "none"); err != nil {
+			if err := checkArgs(c, 0, 0, "none"); err != nil {
 				return err
 			}
 			file, err := conf.Load(c.String("config"))
@@ -35,8 +36,8 @@ func recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s is the only controller of its cluster now, with all up to index %d. Start it; "+
-				"then start the others with --join and empty data directories, and say muster controllers add for each.\n", name, index)
+			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. Start it, "+
+				"then start the others with --join and empty data directories, and run muster controllers add for each.\n", name, index)
 			return err
 		},
 	}

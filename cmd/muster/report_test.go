@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// A report that fails half way leaves the file as it was, and nothing beside it; its
-// error is one line that names the file.
-func TestAFailedReportLeavesTheFile(t *testing.T) {
+// A write that fails midway leaves the old file intact and no temporary file. The error is a
+// single line that names the file.
+func TestReplaceFile_KeepsOldFileOnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.txt")
 	if err := replaceFile(path, func(w io.Writer) error {
 		_, err := io.WriteString(w, "first")
@@ -25,7 +25,7 @@ func TestAFailedReportLeavesTheFile(t *testing.T) {
 		return errors.Join(errors.New("no space left on device"), errors.New("and more"))
 	})
 	if err == nil || strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), path) {
-		t.Errorf("the error: %v", err)
+		t.Errorf("got error %q, want one line that names the file", err)
 	}
 	if b, _ := os.ReadFile(path); string(b) != "first" {
 		t.Errorf("the file holds %q", b)
@@ -35,8 +35,8 @@ func TestAFailedReportLeavesTheFile(t *testing.T) {
 	}
 }
 
-// A full device is an error, not a short file.
-func TestAFullDisk(t *testing.T) {
+// A full disk must produce an error, not a truncated file.
+func TestReplaceFile_DiskFull(t *testing.T) {
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Skip("this system has no /dev/full")
@@ -51,12 +51,12 @@ func TestAFullDisk(t *testing.T) {
 		t.Error("no error")
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("there is a file: %v", err)
+		t.Errorf("the file exists after a failed write: %v", err)
 	}
 }
 
-// Reports to one file at once do not mix.
-func TestReportsAtOnce(t *testing.T) {
+// Concurrent writes to the same path must not interleave.
+func TestReplaceFile_Concurrent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.txt")
 	var all sync.WaitGroup
 	for _, text := range []string{"a", "b", "c", "d"} {
@@ -77,6 +77,6 @@ func TestReportsAtOnce(t *testing.T) {
 	all.Wait()
 	b, _ := os.ReadFile(path)
 	if len(b) != 1000 || strings.Trim(string(b), string(b[:1])) != "" {
-		t.Errorf("%d bytes that are not of one report", len(b))
+		t.Errorf("got %d bytes, want 1000 from a single writer", len(b))
 	}
 }

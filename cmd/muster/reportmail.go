@@ -14,33 +14,33 @@ import (
 	"time"
 )
 
-// mailer is the program that hands mail to the host's mail server: each of them brings
-// one of this name, with the options of sendmail(8). Cron's PATH lacks its directory.
-const mailer = "/usr/sbin/sendmail"
+// sendmailPath is the sendmail(8)-compatible program that every mail server provides. The path is
+// absolute because cron's PATH lacks its directory.
+const sendmailPath = "/usr/sbin/sendmail"
 
-// mailTime is how long it may take: a mail server that hangs must not gather reports of cron.
-const mailTime = 5 * time.Minute
+// mailTimeout bounds sendmail's run time, so that cron jobs do not pile up behind a hung mail
+// server.
+const mailTimeout = 5 * time.Minute
 
-// reportMail is a report on its way to some people.
+// reportMail is an email that carries a report.
 type reportMail struct {
 	to      []*mail.Address
 	subject string
-	file    string // name for a form that is no text to be read, such as usage.csv
+	file    string // attachment name for CSV and JSON, such as usage.csv
 	format  string
 	body    []byte
 }
 
-// recipients reads addresses with commas between them.
-func recipients(list string) ([]*mail.Address, error) {
+// parseRecipients parses a comma-separated list of email addresses.
+func parseRecipients(list string) ([]*mail.Address, error) {
 	to, err := mail.ParseAddressList(list)
 	if err != nil {
-		return nil, fmt.Errorf("--mail %q: want addresses with commas between them: %w", list, err)
+		return nil, fmt.Errorf("--mail %q: want comma-separated addresses: %w", list, err)
 	}
 	return to, nil
 }
 
-// send hands the mail to a program, which says by its exit code whether it has taken it. If it has
-// not by the end of ctx it is killed.
+// send passes the mail to a sendmail-compatible program, which is killed if ctx ends first.
 func (m *reportMail) send(ctx context.Context, program string) error {
 	args := []string{"-i", "--"}
 	for _, a := range m.to {
@@ -51,23 +51,22 @@ func (m *reportMail) send(ctx context.Context, program string) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.WaitDelay = time.Second // others that it started may hold its output open
+	cmd.WaitDelay = time.Second // its children may keep the output pipe open
 	cmd.Stdin = bytes.NewReader(message)
-	said, err := cmd.CombinedOutput()
+	output, err := cmd.CombinedOutput()
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("report: not mailed: there is no %s; install a mail server for this host", program)
+		return fmt.Errorf("report: failed to send mail: %s does not exist; install a mail server on this host", program)
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("report: not mailed: %s has not taken it in time and was killed; see whether the mail server hangs", program)
+		return fmt.Errorf("report: failed to send mail: %s timed out and was killed; check whether the mail server hangs", program)
 	}
 	if err != nil {
-		return fmt.Errorf("report: not mailed: %s: %w: %s", program, err, strings.Join(strings.Fields(string(said)), " "))
+		return fmt.Errorf("report: failed to send mail: %s: %w: %s", program, err, strings.Join(strings.Fields(string(output)), " "))
 	}
 	return nil
 }
 
-// message is the mail as it is sent (RFC 5322, RFC 2045). The mail server adds sender and
-// date.
+// message renders the mail (RFC 5322, RFC 2045). The mail server adds the sender and date.
 func (m *reportMail) message() ([]byte, error) {
 	kind := map[string]string{"csv": "text/csv", "json": "application/json", "html": "text/html"}[m.format]
 	if kind == "" {

@@ -13,16 +13,15 @@ import (
 	"time"
 )
 
-// A mail server gets the recipients as arguments and a message that mail programs read
-// back to what the report was.
-func TestReportsAreMailed(t *testing.T) {
+// sendmail must get the recipients as arguments and a message that decodes back to the report.
+func TestReportMail_Send(t *testing.T) {
 	dir := t.TempDir()
 	program := filepath.Join(dir, "sendmail")
 	script := "#!/bin/sh\nprintf '%s\\n' \"$@\" >" + dir + "/args\ncat >" + dir + "/message\n"
 	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	to, err := recipients("Ops <ops@example.org>, -x@example.org")
+	to, err := parseRecipients("Ops <ops@example.org>, -x@example.org")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,17 +49,17 @@ func TestReportsAreMailed(t *testing.T) {
 		t.Errorf("disposition %q", d)
 	}
 	if text, err := io.ReadAll(quotedprintable.NewReader(got.Body)); string(text) != body {
-		t.Errorf("the text came as %q (%v)", text, err)
+		t.Errorf("body = %q (%v)", text, err)
 	}
 }
 
-func TestMailThatNobodyTakes(t *testing.T) {
+func TestReportMail_SendErrors(t *testing.T) {
 	dir := t.TempDir()
 	refusing := filepath.Join(dir, "sendmail")
 	if err := os.WriteFile(refusing, []byte("#!/bin/sh\necho no such\necho user >&2\nexit 67\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	to, err := recipients("ops@example.org")
+	to, err := parseRecipients("ops@example.org")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,14 +71,14 @@ func TestMailThatNobodyTakes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if err := m.send(ctx, hanging); err == nil || !strings.Contains(err.Error(), "hangs") {
-		t.Errorf("a mail server that hangs: %v", err)
+		t.Errorf("hung mail server: got error %v", err)
 	}
 	for program, want := range map[string]string{refusing: "exit status 67: no such user", filepath.Join(dir, "none"): "install a mail server"} {
 		if err := m.send(t.Context(), program); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v, want one line with %q", program, err, want)
 		}
 	}
-	if _, err := recipients("ops"); err == nil {
-		t.Error("ops was taken for an address")
+	if _, err := parseRecipients("ops"); err == nil {
+		t.Error("\"ops\" was accepted as an address")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// output runs muster sim with arguments and returns what it prints.
-func output(t *testing.T, args ...string) (string, error) {
+// runSim runs muster sim with args and returns its standard output.
+func runSim(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	out, err := os.CreateTemp(t.TempDir(), "out")
 	if err != nil {
@@ -34,8 +34,8 @@ func output(t *testing.T, args ...string) (string, error) {
 	return string(text), runErr
 }
 
-// file writes a file of a test.
-func file(t *testing.T, name, text string) string {
+// writeTempFile creates a temporary file with the given name and content, and returns its path.
+func writeTempFile(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -49,9 +49,9 @@ const smallSWF = "; MaxProcs: 4\n" +
 	"2 1 -1 6000 4 -1 -1 4 6000 -1 1 1 1 -1 -1 -1 -1 -1\n" +
 	"3 2 -1 60 4 -1 -1 4 60 -1 1 1 1 -1 -1 -1 -1 -1\n"
 
-func answer(t *testing.T, args ...string) map[string]any {
+func runSimJSON(t *testing.T, args ...string) map[string]any {
 	t.Helper()
-	text, err := output(t, args...)
+	text, err := runSim(t, args...)
 	if err != nil {
 		t.Fatalf("%v: %v", args, err)
 	}
@@ -63,37 +63,37 @@ func answer(t *testing.T, args ...string) map[string]any {
 }
 
 func TestSimRunPolicies(t *testing.T) {
-	trace := file(t, "small.swf", smallSWF)
-	slurm := answer(t, "run", "--trace", trace, "--format", "json")
+	trace := writeTempFile(t, "small.swf", smallSWF)
+	slurm := runSimJSON(t, "run", "--trace", trace, "--format", "json")
 	if slurm["jobs"] != 3.0 || slurm["max_wait_s"] != 6598.0 || slurm["makespan_s"] != 6660.0 || slurm["utilization"] != 1.0 || slurm["policy"] != "slurm" {
 		t.Errorf("slurm: %v", slurm)
 	}
-	balanced := answer(t, "run", "--trace", trace, "--policy", "balanced", "--format", "json")
+	balanced := runSimJSON(t, "run", "--trace", trace, "--policy", "balanced", "--format", "json")
 	if balanced["max_wait_s"] != 659.0 || balanced["policy"] != "balanced" {
 		t.Errorf("balanced: %v", balanced)
 	}
 	for _, name := range []string{"jobs", "mean_wait_s", "max_wait_s", "mean_bounded_slowdown", "max_turnaround_s", "utilization", "gpu_allocated_pct", "makespan_s", "cycles", "wall_s"} {
 		if _, ok := balanced[name]; !ok {
-			t.Errorf("the answer has no %s", name)
+			t.Errorf("the output has no field %s", name)
 		}
 	}
 }
 
 func TestSimRunFormats(t *testing.T) {
-	trace := file(t, "small.swf", smallSWF)
+	trace := writeTempFile(t, "small.swf", smallSWF)
 	for format, want := range map[string]string{"table": "mean bounded slowdown", "csv": "job,task,submit,start,end", "svg": "<svg "} {
-		if text, err := output(t, "run", "--trace", trace, "--format", format); err != nil || !strings.Contains(text, want) {
+		if text, err := runSim(t, "run", "--trace", trace, "--format", format); err != nil || !strings.Contains(text, want) {
 			t.Errorf("%s: %v, %.200s", format, err, text)
 		}
 	}
-	text, err := output(t, "run", "--trace", trace, "--format", "csv", "--from", "1", "--count", "1")
+	text, err := runSim(t, "run", "--trace", trace, "--format", "csv", "--from", "1", "--count", "1")
 	if err != nil || strings.Count(text, "\n") != 2 || !strings.Contains(text, "1,0,0,0,6000,4,0,1,main,COMPLETED") {
-		t.Errorf("a part: %v, %s", err, text)
+		t.Errorf("--from 1 --count 1: %v, %s", err, text)
 	}
 }
 
 func TestSimRunScenarioOnACluster(t *testing.T) {
-	cluster := file(t, "cluster.toml", `name = "c"
+	cluster := writeTempFile(t, "cluster.toml", `name = "c"
 [[controller]]
 name = "c1"
 [[node]]
@@ -102,19 +102,19 @@ cpus = 4
 memory = "8G"
 gres = ["gpu:a100:2"]
 `)
-	scenario := file(t, "s.txt", "run=10m count=3 user=ann -- -n 1 --gres=gpu:2 --mem=1G -t 20\nat=5 run=1m -- -N 2 --exclusive -t 5\n")
-	a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
+	scenario := writeTempFile(t, "s.txt", "run=10m count=3 user=ann -- -n 1 --gres=gpu:2 --mem=1G -t 20\nat=5 run=1m -- -N 2 --exclusive -t 5\n")
+	a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
 	if a["jobs"] != 4.0 || a["unstarted"] != 0.0 || a["refused_starts"] != 0.0 {
 		t.Errorf("%v", a)
 	}
 	if got := a["gpu_allocated_pct"].(float64); got < 60 || got > 100 {
-		t.Errorf("%g per cent of the GPUs", got)
+		t.Errorf("gpu_allocated_pct = %g, want 60 to 100", got)
 	}
 }
 
-// Nothing else happens when the wait for switches is over.
-func TestSimEndsTheWaitForSwitches(t *testing.T) {
-	cluster := file(t, "cluster.toml", `name = "c"
+// The job must start when its --switches wait expires, although no other event occurs then.
+func TestSimRun_SwitchWaitExpires(t *testing.T) {
+	cluster := writeTempFile(t, "cluster.toml", `name = "c"
 [[controller]]
 name = "c1"
 [[node]]
@@ -131,15 +131,15 @@ nodes = "n2"
 name = "main"
 topology = "default"
 `)
-	scenario := file(t, "s.txt", "run=1m -- -N 2 --switches=1@2 -t 5\n")
-	if a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
+	scenario := writeTempFile(t, "s.txt", "run=1m -- -N 2 --switches=1@2 -t 5\n")
+	if a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
 		t.Errorf("%v", a)
 	}
 }
 
-func TestLiveForPeople(t *testing.T) {
+func TestWriteLive(t *testing.T) {
 	at := func(s float64) *float64 { return &s }
-	a := &liveAnswer{At: "now", Now: liveSide{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSide{Starts: 2, MeanStart: 30, LastStart: 60},
+	a := &liveReport{At: "now", Now: liveSummary{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSummary{Starts: 2, MeanStart: 30, LastStart: 60},
 		Jobs: []liveJob{{Job: "7", Partition: "main", Start: at(3660), Changed: at(0)}, {Job: "8_1", Partition: "main", Changed: at(60)}}}
 	var b bytes.Buffer
 	if err := writeLive(&b, "csv", a); err != nil || b.String() != "job,partition,start,changed,sooner\n7,main,3660,0,3660\n8_1,main,-,60,-\n" {
@@ -150,30 +150,31 @@ func TestLiveForPeople(t *testing.T) {
 		t.Errorf("%v, %s", err, b.String())
 	}
 	if err := writeLive(&b, "svg", a); err == nil {
-		t.Error("a format that there is not is taken")
+		t.Error("unsupported format was accepted")
 	}
 }
 
-// Pods on the nodes of a list: two want the only node with their model.
+// Simulates openb pods on an openb node list. Two pods compete for the only node with their GPU
+// model.
 func TestSimRunPods(t *testing.T) {
-	nodes := file(t, "nodes.csv", "sn,cpu_milli,memory_mib,gpu,model\na,8000,1000,2,T4\nb,8000,1000,1,V100\n")
-	pods := file(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time,scheduled_time\n"+
+	nodes := writeTempFile(t, "nodes.csv", "sn,cpu_milli,memory_mib,gpu,model\na,8000,1000,2,T4\nb,8000,1000,1,V100\n")
+	pods := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time,scheduled_time\n"+
 		"p1,1500,100,1,1000,V100,0,100,0\np2,1000,100,1,500,V100|A10,0,120,20\np3,1000,100,2,1000,,0,60,0\np4,500,10,0,0,,0,60,0\n")
-	a := answer(t, "run", "--cluster", nodes, "--trace", pods, "--format", "json")
+	a := runSimJSON(t, "run", "--cluster", nodes, "--trace", pods, "--format", "json")
 	if a["jobs"] != 4.0 || a["max_wait_s"] != 100.0 || a["unstarted"] != 0.0 || a["makespan_s"] != 200.0 {
 		t.Errorf("%v", a)
 	}
-	untimed := file(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np1,1500,100,1,1000\n")
-	if _, err := output(t, "run", "--cluster", nodes, "--trace", untimed); err == nil || !strings.Contains(err.Error(), "does not say when") {
+	untimed := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np1,1500,100,1,1000\n")
+	if _, err := runSim(t, "run", "--cluster", nodes, "--trace", untimed); err == nil || !strings.Contains(err.Error(), "no creation and deletion times") {
 		t.Errorf("%v", err)
 	}
 }
 
-// A chain of an array, what waits for all of it, for one task of it and for a
-// time after the start, on one node of four CPUs.
+// On one four-CPU node, runs an array and jobs that depend on the whole array, on one of its
+// tasks, and on a delay after a task's start.
 func TestSimRunScenarioWithArraysAndDependencies(t *testing.T) {
-	cluster := file(t, "cluster.toml", "name = \"c\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = \"8G\"\n")
-	scenario := file(t, "s.txt", `run=100 id=sweep -- -n 1 --mem=1G --array=1-6%2 -t 5
+	cluster := writeTempFile(t, "cluster.toml", "name = \"c\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = \"8G\"\n")
+	scenario := writeTempFile(t, "s.txt", `run=100 id=sweep -- -n 1 --mem=1G --array=1-6%2 -t 5
 run=50 id=last -- -n 1 --mem=1G -d afterok:sweep -t 5
 run=50 -- -n 1 --mem=1G -d afterok:sweep_2 -t 5
 run=50 -- -n 1 --mem=1G -d after:sweep_1+3 -t 5
@@ -183,11 +184,11 @@ at=4 run=10 user=ann -- -n 1 --mem=1G -J one -d singleton -t 5
 at=4 run=10 user=bob -- -n 1 --mem=1G -J one -d singleton -t 5
 at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 `)
-	text, err := output(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "csv")
+	text, err := runSim(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "csv")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := map[string]string{} // starts, by submit and index
+	got := map[string]string{} // start times by submission and array index
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSpace(line), ",")
 		got[f[1]+"_"+f[10]] = f[3]
@@ -197,25 +198,25 @@ at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 	if !maps.Equal(got, want) {
 		t.Errorf("starts\n%v, want\n%v", got, want)
 	}
-	if a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 13.0 || a["unstarted"] != 1.0 {
+	if a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 13.0 || a["unstarted"] != 1.0 {
 		t.Errorf("%v", a)
 	}
 }
 
 func TestSimRecordAndReplay(t *testing.T) {
-	trace := file(t, "small.swf", smallSWF)
+	trace := writeTempFile(t, "small.swf", smallSWF)
 	dir := filepath.Join(t.TempDir(), "cycles")
-	if _, err := output(t, "run", "--trace", trace, "--record", dir, "--keep", "2"); err != nil {
+	if _, err := runSim(t, "run", "--trace", trace, "--record", dir, "--keep", "2"); err != nil {
 		t.Fatal(err)
 	}
-	text, err := output(t, "replay", "--verbose", dir)
-	if err != nil || !strings.Contains(text, "2 cycles planned again, 0 plans differ") {
+	text, err := runSim(t, "replay", "--verbose", dir)
+	if err != nil || !strings.Contains(text, "2 cycles replayed, 0 plans differ") {
 		t.Errorf("%v, %s", err, text)
 	}
 }
 
-func TestSimRefuses(t *testing.T) {
-	trace := file(t, "small.swf", smallSWF)
+func TestSim_InvalidArguments(t *testing.T) {
+	trace := writeTempFile(t, "small.swf", smallSWF)
 	for _, c := range []struct {
 		args []string
 		want string
@@ -226,46 +227,34 @@ func TestSimRefuses(t *testing.T) {
 		{[]string{"run", "--trace", trace, "--format", "png"}, `--format: "png"`},
 		{[]string{"run", "--trace", trace, "--classes", "9,5"}, "--classes"},
 		{[]string{"run", "--trace", trace, "more"}, "1 arguments"},
-		{[]string{"run", "--trace", file(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
-		{[]string{"run", "--trace", file(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no line before has id=prep"},
-		{[]string{"run", "--trace", file(t, "s.txt", "run=5 id=a\nrun=5 -- --dependency=soon:a\n")}, "--dependency=soon:a"},
-		{[]string{"run", "--trace", file(t, "s.txt", "run=5 -- -n 4\n")}, "give --cluster"},
-		{[]string{"run", "--trace", file(t, "s.txt", "run=5 -- --nonsense\n")}, "line 1"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no earlier line has id=prep"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 id=a\nrun=5 -- --dependency=soon:a\n")}, "--dependency=soon:a"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- -n 4\n")}, "use --cluster"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --nonsense\n")}, "line 1"},
 		{[]string{"replay"}, "no argument"},
 		{[]string{"live", "--from", "/nowhere"}, "nowhere"},
 		{[]string{"live", "--from", trace}, "it is no backup"},
-		{[]string{"live", "--use", "0"}, "--use: 0"},
+		{[]string{"live", "--runtime-percent", "0"}, "--runtime-percent: 0"},
 		{[]string{"replay", trace}, "replay"},
-		{[]string{"table", "fgd", "--data", t.TempDir(), "--seeds", "-1"}, "--seeds"},
 	} {
-		if _, err := output(t, c.args...); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := runSim(t, c.args...); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%v: error %v, want %q", c.args, err, c.want)
 		}
 	}
 }
 
-func TestSimTableJSON(t *testing.T) {
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "KTH-SP2-1996.swf"), []byte(smallSWF), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	a := answer(t, "table", "sc15-kth", "--data", dir, "--policy", "easy", "--format", "json")
-	if a["table"] != "sc15-kth" || a["jobs"] != 3.0 || len(a["rows"].([]any)) != 1 {
-		t.Errorf("%v", a)
-	}
-	a = answer(t, "table", "sc15-kth", "--data", dir, "--format", "json")
-	if a["jobs"] != nil || len(a["rows"].([]any)) != 4 {
-		t.Errorf("%v", a)
-	}
+func TestWriteColumns(t *testing.T) {
 	var b bytes.Buffer
 	if err := writeColumns(&b, [][]string{{"a", "bb"}, {"ccc", "d"}}, false); err != nil || b.String() != "a    bb\nccc  d\n" {
 		t.Errorf("%q, %v", b.String(), err)
 	}
 }
 
-// A site's own cluster file enforces accounts and weighs fair share, but has no accounts in it.
-func TestSimRunMakesTheAccountsOfItsTrace(t *testing.T) {
-	cluster := file(t, "cluster.toml", `[[node]]
+// A real cluster file may enforce associations and use fair share, but it defines no accounts. The
+// simulator must create them from the trace.
+func TestSimRun_CreatesAccountsFromTrace(t *testing.T) {
+	cluster := writeTempFile(t, "cluster.toml", `[[node]]
 names = "n1"
 cpus = 1
 memory = 1
@@ -274,14 +263,14 @@ enforce = ["associations", "limits", "qos"]
 [priority]
 fair_share = 1000
 `)
-	scenario := file(t, "s.txt", "run=10m count=3 user=ann -- -t 20 -A lab -q high\nat=60 run=1m -- -t 20\n")
-	a := answer(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
+	scenario := writeTempFile(t, "s.txt", "run=10m count=3 user=ann -- -t 20 -A lab -q high\nat=60 run=1m -- -t 20\n")
+	a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
 	if a["jobs"] != 4.0 || a["max_wait_s"] != 1260.0 {
 		t.Errorf("want all four to run, the last one second: %v", a)
 	}
 }
 
-func TestSubmittedLinesKeepTheirCommas(t *testing.T) {
+func TestSimLive_SubmitKeepsCommas(t *testing.T) {
 	command := simLiveCommand()
 	got := ""
 	command.Action = func(c *cli.Context) error {

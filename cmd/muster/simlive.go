@@ -25,23 +25,23 @@ import (
 func simLiveCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "live",
-		Usage: "tell when the waiting jobs of a running cluster start, and when they would if something were changed",
-		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--use PERCENT]\n\n" +
-			"Without --from it asks the cluster for its state, which only root on a controller's or login host gets. Nothing is changed there.",
+		Usage: "predict when a running cluster's pending jobs will start, and how a change would affect them",
+		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--runtime-percent PERCENT]\n\n" +
+			"Without --from, the state is fetched from the cluster, which requires root on a controller or login host.\nThe cluster is not modified.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "from", Usage: "file that muster backup has written, instead of the running cluster"},
-			&cli.StringFlag{Name: "conf", Usage: "what if this were the cluster file"},
-			&cli.IntFlag{Name: "add", Usage: "what if there were so many nodes more"},
-			&cli.StringFlag{Name: "like", Usage: "node that those of --add are like"},
-			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "what if this were submitted: a line of a scenario (docs/simulator.md)"},
-			&cli.IntFlag{Name: "use", Value: 100, Usage: "how much of their limits jobs run, in per cent"},
+			&cli.StringFlag{Name: "from", Usage: "read the state from a muster backup `FILE` instead of the running cluster"},
+			&cli.StringFlag{Name: "conf", Usage: "simulate applying this cluster `FILE`"},
+			&cli.IntFlag{Name: "add", Usage: "simulate adding `N` nodes (requires --like)"},
+			&cli.StringFlag{Name: "like", Usage: "existing `NODE` that the added nodes are copies of"},
+			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "simulate submitting the jobs of a scenario `LINE` (see docs/admin/simulator.md); repeatable"},
+			&cli.IntFlag{Name: "runtime-percent", Value: 100, Usage: "assume that jobs run for this `PERCENT` of their time limit"},
 			formatFlag("table", "csv", "json"),
 		},
 		Action: simLive,
 	}
 }
 
-// scenarioLines gathers the values of --submit. A cli.StringSlice would cut them at commas.
+// scenarioLines collects the values of --submit. A cli.StringSlice would split them at commas.
 type scenarioLines []string
 
 // Set implements flag.Value.
@@ -54,13 +54,14 @@ func (s *scenarioLines) Set(line string) error {
 func (s *scenarioLines) String() string { return strings.Join(*s, "\n") }
 
 func simLive(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	if use := c.Int("use"); use < 1 || use > 100 {
-		return fmt.Errorf("--use: %d, want per cent from 1 to 100", use)
+	percent := c.Int("runtime-percent")
+	if percent < 1 || percent > 100 {
+		return fmt.Errorf("--runtime-percent: %d, want 1 to 100", percent)
 	}
-	snapshot, err := liveState(c.String("from"))
+	snapshot, err := fetchState(c.String("from"))
 	if err != nil {
 		return err
 	}
@@ -68,31 +69,33 @@ func simLive(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	w, err := whatIf(c, live)
+	w, err := parseWhatIf(c, live)
 	if err != nil {
 		return err
 	}
-	before, err := sim.Run(live.Setup(nil, nil, c.Int("use")))
+	before, err := sim.Run(live.Setup(nil, nil, percent))
 	if err != nil {
 		return err
 	}
-	a := liveAnswer{At: isoTime(live.Now()), Now: sideOf(live, before)}
+	a := liveReport{At: isoTime(live.Now()), Now: summarizeLive(live, before)}
 	var after *sim.Result
 	if w.changed {
-		if after, err = sim.Run(live.Setup(w.cluster, w.tasks, c.Int("use"))); err != nil {
+		after, err = sim.Run(live.Setup(w.cluster, w.tasks, percent))
+		if err != nil {
 			return err
 		}
-		side := sideOf(live, after)
-		a.Changed = &side
+		summary := summarizeLive(live, after)
+		a.Changed = &summary
 	}
 	a.Jobs = liveJobs(live, before, after)
 	return writeLive(os.Stdout, c.String("format"), &a)
 }
 
-// liveState is the state of a backup, or of the running cluster.
-func liveState(path string) ([]byte, error) {
+// fetchState returns the serialized state from the backup at path, or from the running cluster if
+// path is empty.
+func fetchState(path string) ([]byte, error) {
 	var state bytes.Buffer
-	take := func(p *api.BackupPart) error {
+	collect := func(p *api.BackupPart) error {
 		if p.Kind == api.BackupState {
 			state.Write(p.Data)
 		}
@@ -104,7 +107,7 @@ func liveState(path string) ([]byte, error) {
 			return nil, err
 		}
 		defer in.Close()
-		if err := recovery.Read(in, take); err != nil {
+		if err := recovery.Read(in, collect); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		return state.Bytes(), nil
@@ -119,31 +122,32 @@ func liveState(path string) ([]byte, error) {
 		if err := wire.Decode(part, p); err != nil {
 			return err
 		}
-		return take(p)
+		return collect(p)
 	})
 	return state.Bytes(), err
 }
 
-// changes are what is to be tried.
-type changes struct {
+// parseWhatIf holds the hypothetical changes to simulate.
+type whatIf struct {
 	changed bool
-	cluster *partition.Cluster // nil: that in force
+	cluster *partition.Cluster // nil means the current configuration
 	tasks   []sim.Task
 }
 
-func whatIf(c *cli.Context, live *sim.Live) (*changes, error) {
-	w := &changes{}
+func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
+	w := &whatIf{}
 	cluster := live.Cluster()
 	if path := c.String("conf"); path != "" {
 		file, err := conf.Load(path)
 		if err != nil {
 			return nil, err
 		}
-		cluster, w.cluster = file.Cluster, &cluster
+		cluster = file.Cluster
+		w.cluster = &cluster
 	}
 	if n := c.Int("add"); n != 0 || c.IsSet("like") {
 		if n < 1 || c.String("like") == "" {
-			return nil, errors.New("--add N and --like NODE go together: how many nodes more, and which node they are like")
+			return nil, errors.New("--add N and --like NODE must be used together, with N at least 1")
 		}
 		if err := live.Grow(&cluster, n, c.String("like")); err != nil {
 			return nil, err
@@ -155,44 +159,44 @@ func whatIf(c *cli.Context, live *sim.Live) (*changes, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--submit: %w", err)
 		}
-		var left int
-		w.tasks, left = sim.Tasks(trace, &cluster, sim.Options{})
-		if left > 0 {
-			return nil, fmt.Errorf("--submit: %d of the jobs are larger than the cluster", left)
+		var skipped int
+		w.tasks, skipped = sim.Tasks(trace, &cluster, sim.Options{})
+		if skipped > 0 {
+			return nil, fmt.Errorf("--submit: %d of the jobs are larger than the cluster", skipped)
 		}
 	}
 	w.changed = w.cluster != nil || len(w.tasks) > 0
 	return w, nil
 }
 
-// liveAnswer is what --format json prints. Times are in seconds from the moment.
-type liveAnswer struct {
-	At      string    `json:"at"`
-	Now     liveSide  `json:"now"`
-	Changed *liveSide `json:"changed,omitempty"`
-	Jobs    []liveJob `json:"jobs"`
+// liveReport is the --format json output of sim live. Times are in seconds after At.
+type liveReport struct {
+	At      string       `json:"at"`
+	Now     liveSummary  `json:"now"`
+	Changed *liveSummary `json:"changed,omitempty"`
+	Jobs    []liveJob    `json:"jobs"`
 }
 
-// liveSide sums up one run.
-type liveSide struct {
+// liveSummary summarizes one simulation run.
+type liveSummary struct {
 	Starts    int     `json:"starts"`
 	Never     int     `json:"never_start"`
 	MeanStart float64 `json:"mean_start_s"`
 	LastStart float64 `json:"last_start_s"`
 }
 
-// liveJob is a job that waits, or that would be submitted.
+// liveJob holds the predicted start times of a pending or hypothetical job.
 type liveJob struct {
 	Job       string   `json:"job"`
 	Partition string   `json:"partition"`
-	Start     *float64 `json:"start_s"` // null: it does not start, or is not there
+	Start     *float64 `json:"start_s"` // null if the job never starts or is hypothetical
 	Changed   *float64 `json:"changed_start_s,omitempty"`
 }
 
 func isoTime(t job.Time) string { return time.UnixMilli(int64(t)).Format(time.RFC3339) }
 
-func sideOf(live *sim.Live, r *sim.Result) liveSide {
-	s := liveSide{Never: r.Unstart}
+func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
+	s := liveSummary{Never: r.Unstart}
 	for _, e := range live.Expected(r) {
 		at := float64(e.Start-live.Now()) / 1000
 		s.Starts++
@@ -203,19 +207,20 @@ func sideOf(live *sim.Live, r *sim.Result) liveSide {
 	return s
 }
 
-// liveJobs lists the jobs by their start as things are; what would be submitted comes last.
+// liveJobs lists the jobs in order of their start without the changes, followed by those that
+// start only with them.
 func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 	list := []liveJob{}
-	at := map[string]int{}
-	place := func(e *sim.Expected) *liveJob {
+	indexByName := map[string]int{}
+	entry := func(e *sim.Expected) *liveJob {
 		name := fmt.Sprint(e.Job)
 		if e.Index != job.NoTask {
 			name = fmt.Sprintf("%d_%d", e.Job, e.Index)
 		}
-		i, ok := at[name]
+		i, ok := indexByName[name]
 		if !ok {
 			i = len(list)
-			at[name] = i
+			indexByName[name] = i
 			list = append(list, liveJob{Job: name, Partition: e.Partition})
 		}
 		return &list[i]
@@ -225,17 +230,17 @@ func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 		return &s
 	}
 	for _, e := range live.Expected(before) {
-		place(&e).Start = seconds(&e)
+		entry(&e).Start = seconds(&e)
 	}
 	if after != nil {
 		for _, e := range live.Expected(after) {
-			place(&e).Changed = seconds(&e)
+			entry(&e).Changed = seconds(&e)
 		}
 	}
 	return list
 }
 
-func writeLive(w io.Writer, format string, a *liveAnswer) error {
+func writeLive(w io.Writer, format string, a *liveReport) error {
 	switch format {
 	case "json":
 		e := json.NewEncoder(w)
@@ -249,52 +254,52 @@ func writeLive(w io.Writer, format string, a *liveAnswer) error {
 	if a.Changed != nil {
 		lines[0] = append(lines[0], "changed", "sooner")
 	}
-	word := func(s *float64) string {
+	cell := func(s *float64) string {
 		switch {
 		case s == nil:
 			return "-"
 		case format == "csv":
 			return strconv.FormatFloat(*s, 'f', -1, 64)
 		}
-		return span(*s)
+		return formatSeconds(*s)
 	}
 	for i := range a.Jobs {
 		j := &a.Jobs[i]
-		line := []string{j.Job, j.Partition, word(j.Start)}
+		line := []string{j.Job, j.Partition, cell(j.Start)}
 		if a.Changed != nil {
 			var sooner *float64
 			if j.Start != nil && j.Changed != nil {
 				d := *j.Start - *j.Changed
 				sooner = &d
 			}
-			line = append(line, word(j.Changed), word(sooner))
+			line = append(line, cell(j.Changed), cell(sooner))
 		}
 		lines = append(lines, line)
 	}
 	if err := writeColumns(w, lines, format == "csv"); err != nil || format == "csv" {
 		return err
 	}
-	return writeSides(w, a)
+	return writeSummaries(w, a)
 }
 
-// writeSides sums up both runs for people.
-func writeSides(w io.Writer, a *liveAnswer) error {
+// writeSummaries prints the summaries of both runs as a table.
+func writeSummaries(w io.Writer, a *liveReport) error {
 	lines := [][]string{{"", "starts", "never", "mean start", "last start"}}
-	add := func(name string, s *liveSide) {
-		lines = append(lines, []string{name, fmt.Sprint(s.Starts), fmt.Sprint(s.Never), span(s.MeanStart), span(s.LastStart)})
+	add := func(name string, s *liveSummary) {
+		lines = append(lines, []string{name, fmt.Sprint(s.Starts), fmt.Sprint(s.Never), formatSeconds(s.MeanStart), formatSeconds(s.LastStart)})
 	}
-	add("as it is", &a.Now)
+	add("current", &a.Now)
 	if a.Changed != nil {
 		add("changed", a.Changed)
 	}
-	if _, err := fmt.Fprintf(w, "\nfrom %s on, if jobs use their limits as said:\n", a.At); err != nil {
+	if _, err := fmt.Fprintf(w, "\nsimulated from %s, with run times based on time limits:\n", a.At); err != nil {
 		return err
 	}
 	return writeColumns(w, lines, false)
 }
 
-// span is a time in seconds for people: whole seconds, in hours and minutes.
-func span(seconds float64) string {
+// formatSeconds formats a duration in whole seconds, such as "45s" or "1h1m".
+func formatSeconds(seconds float64) string {
 	text := (time.Duration(seconds) * time.Second).String()
 	if strings.HasSuffix(text, "m0s") {
 		return strings.TrimSuffix(text, "0s")

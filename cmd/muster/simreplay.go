@@ -12,16 +12,16 @@ import (
 func simReplayCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "replay",
-		Usage:     "plan recorded cycles again and compare the plans bit for bit",
+		Usage:     "rerun recorded scheduling cycles and verify that they produce identical plans",
 		UsageText: "muster sim replay DIR|FILE...",
-		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "tell of each cycle"}},
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "print a line for every cycle"}},
 		Action:    simReplay,
 	}
 }
 
 func simReplay(c *cli.Context) error {
 	if c.NArg() == 0 {
-		return fmt.Errorf("%s: no argument, want a directory of recorded cycles, or files of it", c.Command.HelpName)
+		return fmt.Errorf("%s: no arguments, want a directory of recorded cycles or files from it", c.Command.HelpName)
 	}
 	var files []string
 	for _, arg := range c.Args().Slice() {
@@ -47,12 +47,12 @@ func simReplay(c *cli.Context) error {
 		}
 		if !r.Same {
 			different++
-			fmt.Printf("%s: another plan: %s\n", f, r.Differs)
+			fmt.Printf("%s: plan differs: %s\n", f, r.Differs)
 		} else if c.Bool("verbose") {
-			fmt.Printf("%s: the same plan, %d waiting, %d starts\n", f, r.Waiting, r.Starts)
+			fmt.Printf("%s: identical plan, %d pending, %d starts\n", f, r.Waiting, r.Starts)
 		}
 	}
-	fmt.Printf("%d cycles planned again, %d plans differ\n", len(files), different)
+	fmt.Printf("%d cycles replayed, %d plans differ\n", len(files), different)
 	if different > 0 {
 		return fmt.Errorf("%d of %d plans differ", different, len(files))
 	}

@@ -26,28 +26,28 @@ import (
 func simRunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "run",
-		Usage:     "play a workload on a cluster",
+		Usage:     "simulate a workload trace on a cluster",
 		UsageText: "muster sim run [--cluster cluster.toml] --trace FILE [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "cluster", Usage: "cluster file, or a list of nodes of openb (.csv) (default: one machine with the processors that the trace names)"},
-			&cli.StringFlag{Name: "trace", Usage: "workload: SWF, sacct -P output, pods of openb, or a scenario; plain, .gz or .zst", Required: true},
-			&cli.StringFlag{Name: "type", Usage: "of the trace: swf, sacct, openb, scenario (default: told from the file)"},
-			&cli.StringFlag{Name: "policy", Usage: "order of the queue instead of the cluster file's: slurm, balanced"},
+			&cli.StringFlag{Name: "cluster", Usage: "cluster `FILE`, or an openb node list (.csv) (default: one machine with the trace's processor count)"},
+			&cli.StringFlag{Name: "trace", Usage: "workload `FILE`: SWF, sacct -P output, an openb pod list or a scenario; plain, .gz or .zst", Required: true},
+			&cli.StringFlag{Name: "type", Usage: "trace `TYPE`: swf, sacct, openb or scenario (default: detected)"},
+			&cli.StringFlag{Name: "policy", Usage: "queue `ORDER`, overriding the cluster file: slurm or balanced"},
 			classesFlag(),
-			&cli.Int64Flag{Name: "seed", Usage: "play the workload with the gaps between submits shuffled by this seed; 0: as it is"},
-			&cli.IntFlag{Name: "from", Usage: "first job of the trace to play, from 0"},
-			&cli.IntFlag{Name: "count", Usage: "jobs to play (default: all)"},
-			&cli.BoolFlag{Name: "clairvoyant", Usage: "let limits be the run times"},
-			&cli.StringFlag{Name: "record", Usage: "directory to record the last cycles of the planner in, for muster sim replay"},
-			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "cycles to keep there"},
+			&cli.Int64Flag{Name: "seed", Usage: "shuffle the gaps between submissions with this `SEED`; 0 leaves them unchanged"},
+			&cli.IntFlag{Name: "from", Usage: "zero-based `INDEX` of the first job to simulate"},
+			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs (default: all)"},
+			&cli.BoolFlag{Name: "clairvoyant", Usage: "set each job's time limit to its actual run time"},
+			&cli.StringFlag{Name: "record", Usage: "record the last scheduling cycles in `DIR` for muster sim replay"},
+			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "keep the last `N` recorded cycles"},
 			formatFlag("table", "csv", "json", "svg"),
 		},
 		Action: simRun,
 	}
 }
 
-// runAnswer is what --format json prints.
-type runAnswer struct {
+// runReport is the --format json output of sim run.
+type simReport struct {
 	measure.Summary
 	Policy      string  `json:"policy"`
 	Utilization float64 `json:"utilization"`
@@ -64,7 +64,7 @@ type runAnswer struct {
 }
 
 func simRun(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
 	w, err := loadWorkload(c.String("trace"), c.String("type"))
@@ -75,7 +75,7 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	bounds, err := classes(c)
+	bounds, err := parseClasses(c)
 	if err != nil {
 		return err
 	}
@@ -83,13 +83,14 @@ func simRun(c *cli.Context) error {
 		cluster.Policy.OrderClasses = bounds
 	}
 	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
-	var left int
-	setup.Tasks, left = sim.Tasks(w, &cluster, sim.Options{Clairvoyant: c.Bool("clairvoyant"), From: c.Int("from"), Count: c.Int("count")})
+	var skipped int
+	setup.Tasks, skipped = sim.Tasks(w, &cluster, sim.Options{Clairvoyant: c.Bool("clairvoyant"), From: c.Int("from"), Count: c.Int("count")})
 	if seed := c.Int64("seed"); seed != 0 {
 		sim.Shuffle(setup.Tasks, seed)
 	}
 	if dir := c.String("record"); dir != "" {
-		if setup.Record, err = cyclelog.Open(dir, c.Int("keep")); err != nil {
+		setup.Record, err = cyclelog.Open(dir, c.Int("keep"))
+		if err != nil {
 			return err
 		}
 	}
@@ -98,12 +99,23 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return writeRun(c.String("format"), r, answerOf(r, &cluster, left, time.Since(start)))
+	return writeRun(c.String("format"), r, newSimReport(r, &cluster, skipped, time.Since(start)))
 }
 
-func answerOf(r *sim.Result, cluster *partition.Cluster, left int, took time.Duration) *runAnswer {
-	a := &runAnswer{Summary: r.Summary(), Policy: cluster.Policy.Order, Allocated: 100 * r.Allocated(), Unstarted: r.Unstart, LeftOut: left,
-		Cycles: r.Cycles, Steps: r.Plans, Refused: r.Refused, Delays: r.Delays, Hash: fmt.Sprintf("%x", r.Hash), Wall: took.Seconds()}
+func newSimReport(r *sim.Result, cluster *partition.Cluster, skipped int, elapsed time.Duration) *simReport {
+	a := &simReport{
+		Summary:   r.Summary(),
+		Policy:    cluster.Policy.Order,
+		Allocated: 100 * r.Allocated(),
+		Unstarted: r.Unstart,
+		LeftOut:   skipped,
+		Cycles:    r.Cycles,
+		Steps:     r.Plans,
+		Refused:   r.Refused,
+		Delays:    r.Delays,
+		Hash:      fmt.Sprintf("%x", r.Hash),
+		Wall:      elapsed.Seconds(),
+	}
 	a.Utilization = a.Summary.Utilization(int(r.CPUs))
 	a.ToLastStart = a.Summary.UtilizationToLastStart(int(r.CPUs))
 	if a.Policy == "" {
@@ -112,7 +124,8 @@ func answerOf(r *sim.Result, cluster *partition.Cluster, left int, took time.Dur
 	return a
 }
 
-// simCluster reads the cluster file, or makes the machine of the trace.
+// simCluster loads the cluster at path or, if path is empty, builds a single machine of the size
+// given in the trace.
 func simCluster(path, policy string, w *trace.Workload) (partition.Cluster, error) {
 	var cluster partition.Cluster
 	switch {
@@ -123,7 +136,7 @@ func simCluster(path, policy string, w *trace.Workload) (partition.Cluster, erro
 		}
 		nodes, err := trace.OpenbNodes(data)
 		if err != nil {
-			return cluster, fmt.Errorf("%s, read as a list of nodes: %w", filepath.Base(path), err)
+			return cluster, fmt.Errorf("parse %s as a node list: %w", filepath.Base(path), err)
 		}
 		cluster = sim.GPUCluster(nodes)
 	case path != "":
@@ -135,7 +148,7 @@ func simCluster(path, policy string, w *trace.Workload) (partition.Cluster, erro
 	case w.Procs > 0:
 		cluster = sim.Machine(w.Procs)
 	default:
-		return cluster, errors.New("the trace does not name the size of its machine: give --cluster")
+		return cluster, errors.New("the trace does not specify a machine size; use --cluster")
 	}
 	switch policy {
 	case "":
@@ -147,7 +160,8 @@ func simCluster(path, policy string, w *trace.Workload) (partition.Cluster, erro
 	return cluster, nil
 }
 
-// loadWorkload reads a trace of a type, or of the type that its text looks like.
+// loadWorkload reads a trace of the given type. If kind is empty, the type is detected from the
+// content.
 func loadWorkload(path, kind string) (*trace.Workload, error) {
 	data, err := trace.Load(path)
 	if err != nil {
@@ -170,12 +184,12 @@ func loadWorkload(path, kind string) (*trace.Workload, error) {
 		return nil, fmt.Errorf("--type: %q, want swf, sacct, openb or scenario", kind)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s, read as %s: %w", filepath.Base(path), kind, err)
+		return nil, fmt.Errorf("parse %s as %s: %w", filepath.Base(path), kind, err)
 	}
 	return w, nil
 }
 
-func writeRun(format string, r *sim.Result, a *runAnswer) error {
+func writeRun(format string, r *sim.Result, a *simReport) error {
 	switch format {
 	case "json":
 		e := json.NewEncoder(os.Stdout)
@@ -186,13 +200,13 @@ func writeRun(format string, r *sim.Result, a *runAnswer) error {
 	case "csv":
 		return writeSpans(os.Stdout, r)
 	case "table":
-		return writeAnswer(os.Stdout, a)
+		return writeRunTable(os.Stdout, a)
 	}
 	return fmt.Errorf("--format: %q, want table, csv, json or svg", format)
 }
 
-// writeAnswer writes the fields of the answer, one a line.
-func writeAnswer(w io.Writer, a *runAnswer) error {
+// writeRunTable prints the fields of the report, one per line.
+func writeRunTable(w io.Writer, a *simReport) error {
 	text, err := json.Marshal(a)
 	if err != nil {
 		return err
@@ -217,20 +231,23 @@ func writeAnswer(w io.Writer, a *runAnswer) error {
 	return writeColumns(w, lines, false)
 }
 
-// writeSpans writes one line for each attempt. Times are in seconds from the
-// first submit.
+// writeSpans prints one CSV line per attempt. Times are in seconds since the first submission.
 func writeSpans(w io.Writer, r *sim.Result) error {
 	lines := [][]string{{"job", "task", "submit", "start", "end", "cpus", "gpus", "nodes", "partition", "state", "index", "suspended"}}
 	zero := r.FirstSubmit()
 	at := func(t int64) string { return strconv.FormatFloat(float64(t)/1000, 'f', -1, 64) }
 	for i := range r.Spans {
 		s := &r.Spans[i]
-		index := "" // no array
+		index := "" // not an array task
 		if s.Index != job.NoTask {
 			index = fmt.Sprint(s.Index)
 		}
-		lines = append(lines, []string{fmt.Sprint(s.Job), strconv.Itoa(s.Task), at(int64(s.Submit - zero)), at(int64(s.Start - zero)), at(int64(s.End - zero)),
-			fmt.Sprint(s.CPUs), fmt.Sprint(s.Devices), strconv.Itoa(len(s.Nodes)), s.Partition, s.State.String(), index, at(int64(s.Suspended()))})
+		lines = append(lines, []string{
+			fmt.Sprint(s.Job), strconv.Itoa(s.Task),
+			at(int64(s.Submit - zero)), at(int64(s.Start - zero)), at(int64(s.End - zero)),
+			fmt.Sprint(s.CPUs), fmt.Sprint(s.Devices), strconv.Itoa(len(s.Nodes)),
+			s.Partition, s.State.String(), index, at(int64(s.Suspended())),
+		})
 	}
 	return writeColumns(w, lines, true)
 }

@@ -14,19 +14,20 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// readScenario reads a workload written by hand, with sbatch's options.
+// readScenario parses a hand-written workload whose jobs are described with sbatch options.
 func readScenario(data []byte) (*trace.Workload, error) {
-	return trace.Scenario(data, sbatchOptions)
+	return trace.Scenario(data, parseSbatchOptions)
 }
 
-// sbatchOptions reads the options of one submit. Its --dependency names lines.
-func sbatchOptions(words []string, named trace.Named) (*trace.Ask, error) {
-	given, rest, err := opt.Getopt(words, opt.Flags(opt.Sbatch), true)
+// parseSbatchOptions parses the sbatch options of one scenario line. Its --dependency refers to
+// other lines by name.
+func parseSbatchOptions(args []string, named trace.Named) (*trace.Ask, error) {
+	given, rest, err := opt.Getopt(args, opt.Flags(opt.Sbatch), true)
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) > 0 {
-		return nil, errors.New(rest[0] + " is no option of sbatch")
+		return nil, errors.New(rest[0] + " is not an sbatch option")
 	}
 	o := opt.NewOptions(&opt.Input{Program: opt.Sbatch, Now: time.Unix(0, 0).UTC(), Dir: "/", UID: 1000, ReadFile: os.ReadFile})
 	if err := o.Apply(given, opt.FromCommandLine); err != nil {
@@ -36,31 +37,31 @@ func sbatchOptions(words []string, named trace.Named) (*trace.Ask, error) {
 		return nil, err
 	}
 	if o.Hold || o.Job.Timing.Begin != 0 || o.Job.Timing.Deadline != 0 {
-		return nil, errors.New("--hold, --begin and --deadline are not played; use at=")
+		return nil, errors.New("--hold, --begin and --deadline are not simulated; use at=")
 	}
 	r := o.Job
 	r.Size.MinCPUs = minCPUs(&r.Size)
-	ask := &trace.Ask{Request: &r}
+	submission := &trace.Ask{Request: &r}
 	if o.Array != "" {
 		a, err := slurm.ParseArray(o.Array, slurm.MaxArrayIndex+1)
 		if err != nil {
 			return nil, fmt.Errorf("--array=%s: %w", o.Array, err)
 		}
-		ask.Array = &trace.Array{Tasks: a.Tasks, Limit: a.Limit, Bounds: a.Bounds}
+		submission.Array = &trace.Array{Tasks: a.Tasks, Limit: a.Limit, Bounds: a.Bounds}
 	}
-	text, err := numbered(o.Dependency, named)
+	text, err := resolveDependencyNames(o.Dependency, named)
 	if err == nil {
-		ask.Deps, ask.AnyDep, err = slurm.ParseDependency(text)
+		submission.Deps, submission.AnyDep, err = slurm.ParseDependency(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--dependency=%s: %w", o.Dependency, err)
 	}
-	return ask, nil
+	return submission, nil
 }
 
-// numbered puts the numbers of jobs in the place of the names of lines in a
-// dependency: a name stands for all jobs of its line.
-func numbered(text string, named trace.Named) (string, error) {
+// resolveDependencyNames replaces each line name in a dependency expression with the IDs of all
+// jobs on that line.
+func resolveDependencyNames(text string, named trace.Named) (string, error) {
 	if text == "" {
 		return "", nil
 	}
@@ -75,7 +76,7 @@ func numbered(text string, named trace.Named) (string, error) {
 		case !ok && strings.EqualFold(part, "singleton"):
 			continue
 		case !ok:
-			// what Slurm takes a bare target for
+			// Slurm treats a bare job ID as afterany.
 			kind = "afterany"
 			targets = part
 		}
@@ -99,7 +100,7 @@ func numbered(text string, named trace.Named) (string, error) {
 	return strings.Join(parts, string(separator)), nil
 }
 
-// minCPUs is the number of CPUs that the counts of a request ask for.
+// minCPUs returns the number of CPUs implied by a request's node, task and CPU counts.
 func minCPUs(s *job.Size) uint32 {
 	nodes := max(1, s.MinNodes)
 	tasks := s.Tasks

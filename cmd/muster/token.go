@@ -14,29 +14,29 @@ import (
 func tokenCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "token",
-		Usage: "make, list and drop tokens, with which hosts get certificates (muster join)",
+		Usage: "manage the join tokens with which hosts obtain certificates (see muster join)",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "create",
-				Usage:     "make a token and print it: the only time that anybody sees it",
+				Usage:     "create a join token and print it; it cannot be shown again",
 				UsageText: "muster token create [--role compute|login|remote] [--names gpu[001-128]] [--uses 1] [--lifetime 1h] [--subnet 10.1.0.0/16 …]",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Value: "compute", Usage: "of the certificates: compute, login, or remote for a host whose users need tokens of their own (scontrol token)"},
-					&cli.StringFlag{Name: "names", Usage: "hosts that may use it; needed if it may be used more than once"},
-					&cli.UintFlag{Name: "uses", Value: 1, Usage: "how often it may be used; 0: as often as hosts come, for diskless nodes that join at each boot"},
-					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, Usage: "how long it is good for, at most 366 days"},
-					&cli.StringSliceFlag{Name: "subnet", Usage: "where hosts must call from, as the controller sees them; may be given more than once"},
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of the issued certificates: compute, login, or remote (a host whose users need their own scontrol token)"},
+					&cli.StringFlag{Name: "names", Usage: "`HOSTLIST` of the hosts that may use the token; required if it can be used more than once"},
+					&cli.UintFlag{Name: "uses", Value: 1, Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
+					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, Usage: "`TIME` until the token expires, at most 366 days"},
+					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
 				},
 				Action: createToken,
 			},
-			{Name: "list", Usage: "list the tokens that are good, without their secrets", UsageText: "muster token list", Action: listTokens},
-			{Name: "drop", Usage: "make a token good for nothing", UsageText: "muster token drop ID", Action: dropToken},
+			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list", Action: listTokens},
+			{Name: "drop", Usage: "revoke a token", UsageText: "muster token drop ID", Action: dropToken},
 		},
 	}
 }
 
-// askTokens makes one call about tokens.
-func askTokens(q *api.TokenRequest) (*api.TokenReply, error) {
+// callTokens sends one token RPC.
+func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 	client, err := api.Connect()
 	if err != nil {
 		return nil, err
@@ -48,15 +48,15 @@ func askTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 }
 
 func createToken(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	life := c.Duration("lifetime")
-	if life < time.Second || c.Uint("uses") > 1<<31 {
-		return fmt.Errorf("muster token create: --lifetime %s --uses %d: want at least a second, and at most %d uses", life, c.Uint("uses"), 1<<31)
+	lifetime := c.Duration("lifetime")
+	if lifetime < time.Second || c.Uint("uses") > 1<<31 {
+		return fmt.Errorf("muster token create: --lifetime %s --uses %d: want at least a second, and at most %d uses", lifetime, c.Uint("uses"), 1<<31)
 	}
-	reply, err := askTokens(&api.TokenRequest{Verb: "create", Role: c.String("role"), Names: c.String("names"), Uses: uint32(c.Uint("uses")),
-		Lifetime: uint32(life / time.Second), Subnets: c.StringSlice("subnet")})
+	reply, err := callTokens(&api.TokenRequest{Verb: "create", Role: c.String("role"), Names: c.String("names"), Uses: uint32(c.Uint("uses")),
+		Lifetime: uint32(lifetime / time.Second), Subnets: c.StringSlice("subnet")})
 	if err != nil {
 		return err
 	}
@@ -65,10 +65,10 @@ func createToken(c *cli.Context) error {
 }
 
 func listTokens(c *cli.Context) error {
-	if err := arguments(c, 0, 0, "none"); err != nil {
+	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	reply, err := askTokens(&api.TokenRequest{Verb: "list"})
+	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
 	if err != nil {
 		return err
 	}
@@ -76,14 +76,14 @@ func listTokens(c *cli.Context) error {
 	if err != nil {
 		zone = time.UTC
 	}
-	p := &lines{out: c.App.Writer}
-	p.add("%-16s %-8s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
+	p := &linePrinter{out: c.App.Writer}
+	p.printf("%-16s %-8s %-10s %-19s %-10s %-20s %s", "ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS")
 	for _, t := range reply.Tokens {
 		used := fmt.Sprintf("%d of %d", t.Used, t.Uses)
 		if t.Uses == 0 {
 			used = strconv.Itoa(int(t.Used))
 		}
-		p.add("%016x %-8s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
+		p.printf("%016x %-8s %-10s %-19s %-10s %-20s %s", t.ID, t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
 			orAny(t.Names), orAny(strings.Join(t.Subnets, ",")))
 	}
 	return p.err
@@ -97,13 +97,13 @@ func orAny(s string) string {
 }
 
 func dropToken(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "the id of a token"); err != nil {
+	if err := checkArgs(c, 1, 1, "a token ID"); err != nil {
 		return err
 	}
 	id, err := strconv.ParseUint(c.Args().First(), 16, 64)
 	if err != nil || id == 0 {
-		return fmt.Errorf("muster token drop: %q is no id of a token: want the 16 digits of `muster token list`", c.Args().First())
+		return fmt.Errorf("muster token drop: invalid token ID %q; want the 16 digits shown by `muster token list`", c.Args().First())
 	}
-	_, err = askTokens(&api.TokenRequest{Verb: "drop", ID: id})
+	_, err = callTokens(&api.TokenRequest{Verb: "drop", ID: id})
 	return err
 }

@@ -15,14 +15,14 @@ import (
 func whyCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "why",
-		Usage:     "say what holds a waiting job, who is ahead of it, when it is to start, and what would start it sooner",
+		Usage:     "explain why a job is pending, when it should start, and what would start it sooner",
 		UsageText: "muster why JOB",
 		Action:    why,
 	}
 }
 
 func why(c *cli.Context) error {
-	if err := arguments(c, 1, 1, "a job id"); err != nil {
+	if err := checkArgs(c, 1, 1, "a job ID"); err != nil {
 		return err
 	}
 	refs, err := slurm.ParseJobRefs(c.Args().First())
@@ -41,50 +41,51 @@ func why(c *cli.Context) error {
 	return writeWhy(c.App.Writer, &reply)
 }
 
-// writeWhy writes an explanation for people, times in the cluster's time zone.
+// writeWhy prints the explanation for a job, with times in the cluster's time zone.
 func writeWhy(out io.Writer, r *api.WhyReply) error {
 	zone, err := time.LoadLocation(r.Zone)
 	if err != nil {
 		zone = time.UTC
 	}
 	at := func(t job.Time) string { return t.Std().In(zone).Format("2006-01-02T15:04:05") }
-	p := &lines{out: out}
+	p := &linePrinter{out: out}
 	if r.State != job.Pending {
-		p.add("Job %s does not wait: it is %s.", r.Job, r.State)
+		p.printf("Job %s is not pending; its state is %s.", r.Job, r.State)
 		return p.err
 	}
-	p.add("Job %s waits. Jobs ahead of it in order: %d.", r.Job, r.Ahead)
+	p.printf("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
 	for _, w := range r.Reasons {
-		p.add("  %s: %s", w.Reason, w.Detail)
+		p.printf("  %s: %s", w.Reason, w.Detail)
 	}
 	switch {
 	case r.Planned != 0 && r.Nodes != "":
-		p.add("It is planned to start at %s on %s.", at(r.Planned), r.Nodes)
+		p.printf("It is expected to start at %s on %s.", at(r.Planned), r.Nodes)
 	case r.Planned != 0:
-		p.add("It is planned to start at %s.", at(r.Planned))
+		p.printf("It is expected to start at %s.", at(r.Planned))
 	default:
-		p.add("It has no planned start.")
+		p.printf("It has no expected start time.")
 	}
 	for _, b := range r.Before {
-		p.add("  ahead: job %d takes %d nodes that it could use, from %s", b.Job, b.Nodes, at(b.Start))
+		p.printf("  ahead: job %d takes %d of the nodes it could use, starting at %s", b.Job, b.Nodes, at(b.Start))
 	}
 	for i, c := range r.Sooner {
 		if i == 0 {
-			p.add("It would start sooner with one of these:")
+			p.printf("It would start sooner with any of these changes:")
 		}
-		p.add("  %s: at %s", c.What, at(c.Start))
+		p.printf("  %s: at %s", c.What, at(c.Start))
 	}
 	return p.err
 }
 
-// lines writes lines until one fails.
-type lines struct {
+// linePrinter prints formatted lines and remembers the first write error, after which it prints
+// nothing.
+type linePrinter struct {
 	out io.Writer
 	err error
 }
 
-func (l *lines) add(format string, args ...any) {
-	if l.err == nil {
-		_, l.err = fmt.Fprintf(l.out, format+"\n", args...)
+func (p *linePrinter) printf(format string, args ...any) {
+	if p.err == nil {
+		_, p.err = fmt.Fprintf(p.out, format+"\n", args...)
 	}
 }

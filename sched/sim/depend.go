@@ -7,9 +7,9 @@ import (
 	"muster/job"
 )
 
-// awaited has the IDs of the tasks that others depend on, with 0 for those that are
-// not submitted yet.
-func awaited(list []Task) map[job.ID]job.ID {
+// dependencyTargets returns a map with a key for each Task.ID that another task depends on. The
+// values are 0 until the task is submitted.
+func dependencyTargets(list []Task) map[job.ID]job.ID {
 	ids := map[job.ID]job.ID{}
 	for i := range list {
 		for _, d := range list[i].New[0].Deps {
@@ -21,63 +21,64 @@ func awaited(list []Task) map[job.ID]job.ID {
 	return ids
 }
 
-// awaits tells whether a task depends on the task of an ID. Such jobs stay in
-// memory when they have ended: state looks there for how they ended.
-func (p *play) awaits(id job.ID) bool {
-	_, ok := p.ids[id]
+// isDependencyTarget reports whether any task depends on the given Task.ID. Such jobs are not
+// purged, because the state needs their final status.
+func (s *simulation) isDependencyTarget(id job.ID) bool {
+	_, ok := s.ids[id]
 	return ok
 }
 
-// depsOf is a list of dependencies on tasks as one on jobs.
-func (p *play) depsOf(deps []job.Dependency) []job.Dependency {
+// resolveDeps returns a copy of deps with Task.IDs replaced by job IDs.
+func (s *simulation) resolveDeps(deps []job.Dependency) []job.Dependency {
 	deps = slices.Clone(deps)
 	for i := range deps {
 		if deps[i].On != 0 {
-			deps[i].On = p.ids[deps[i].On]
+			deps[i].On = s.ids[deps[i].On]
 		}
 	}
 	return deps
 }
 
-// taskOf is the place in Tasks of a job, or of a task of an array, which has an ID
-// of its own once it is apart; -1 for a job that was there before the run.
-func (p *play) taskOf(j *job.Job) int {
-	return p.places.of(cmp.Or(j.Array.JobID, j.ID))
+// taskIndex returns the index in Tasks of the submission that created j, or -1 if j predates the
+// run. An array task resolves to its array.
+func (s *simulation) taskIndex(j *job.Job) int {
+	return s.taskIndexes.get(cmp.Or(j.Array.JobID, j.ID))
 }
 
-// places has the places in a list of the jobs that a run submits. Their IDs ascend, with few gaps.
-type places struct {
+// jobIndex maps the IDs of submitted jobs to indexes in Tasks. It is a slice because the IDs
+// ascend with few gaps.
+type jobIndex struct {
 	first job.ID
-	list  []int32 // by ID from first on, -1: no place
+	list  []int32 // indexed by ID minus first; -1 for gaps
 }
 
-// set notes the place of a job whose ID is above those before.
-func (p *places) set(id job.ID, at int) {
-	if len(p.list) == 0 {
-		p.first = id
+// set records the index of a job. IDs must be set in ascending order.
+func (x *jobIndex) set(id job.ID, index int) {
+	if len(x.list) == 0 {
+		x.first = id
 	}
-	for len(p.list) < int(id-p.first) {
-		p.list = append(p.list, -1)
+	for len(x.list) < int(id-x.first) {
+		x.list = append(x.list, -1)
 	}
-	p.list = append(p.list, int32(at))
+	x.list = append(x.list, int32(index))
 }
 
-// of is the place of a job, -1 if it has none.
-func (p *places) of(id job.ID) int {
-	if id < p.first || int(id-p.first) >= len(p.list) {
+// get returns the index of a job, or -1 if it is unknown.
+func (x *jobIndex) get(id job.ID) int {
+	if id < x.first || int(id-x.first) >= len(x.list) {
 		return -1
 	}
-	return int(p.list[id-p.first])
+	return int(x.list[id-x.first])
 }
 
-// runOf is how long a job runs if no limit ends it, in milliseconds; false if nothing
-// is known that ends it.
-func (p *play) runOf(j *job.Job) (job.Time, bool) {
-	at := p.taskOf(j)
-	if at < 0 {
-		return p.ofLimit(j)
+// runTime returns how long j runs if its time limit does not intervene, in milliseconds. It
+// returns false if the job has no known end.
+func (s *simulation) runTime(j *job.Job) (job.Time, bool) {
+	index := s.taskIndex(j)
+	if index < 0 {
+		return s.runTimeFromLimit(j)
 	}
-	t := &p.Tasks[at]
+	t := &s.Tasks[index]
 	if run, ok := t.Runs[j.Array.Task]; ok {
 		return run, true
 	}

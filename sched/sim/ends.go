@@ -5,16 +5,16 @@ import (
 	"muster/job"
 )
 
-// ending is the end of an attempt that is to come.
-type ending struct {
+// endEvent is the scheduled end of a running attempt.
+type endEvent struct {
 	at      job.Time
 	job     job.ID
 	attempt uint32
 	timeout bool
 }
 
-// Before tells whether an end is the next of two: of those at one time that of the lowest job.
-func (e ending) Before(o ending) bool { return e.at < o.at || e.at == o.at && e.job < o.job }
+// Before orders events by time, then by job ID.
+func (e endEvent) Before(o endEvent) bool { return e.at < o.at || e.at == o.at && e.job < o.job }
 
-// endQueue has the next end on top.
-type endQueue = minheap.Heap[ending]
+// endQueue is a min-heap of end events.
+type endQueue = minheap.Heap[endEvent]

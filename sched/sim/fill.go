@@ -8,13 +8,13 @@ import (
 	"muster/state"
 )
 
-// Fill measures placement alone. It submits batches of requests to an empty cluster and plans
-// after each. What does not start at once is cancelled, and what starts never ends. It tells of
-// each request, in order, whether it started. Errors are of a cluster or a request that state
-// refuses.
+// Fill measures placement quality in isolation. It submits batches of requests to an empty cluster
+// and runs the scheduler after each. Requests that do not start immediately are canceled, and
+// those that start never end. Fill reports for each request, in order, whether it started. It
+// fails if the state rejects the cluster or a request.
 func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
 	setup := &Setup{Cluster: c, Budget: Budget()}
-	setup.Budget.Planned = -1 // nobody waits
+	setup.Budget.Planned = -1 // no promises, since no job stays pending
 	for i, batch := range batches {
 		for _, r := range batch {
 			r.Partitions = []string{defaultPartition(&c)}
@@ -22,13 +22,13 @@ func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
 			setup.Tasks = append(setup.Tasks, Task{At: epoch + job.Time(i), Run: job.Time(len(batches)), New: []state.NewJob{{Request: r}}})
 		}
 	}
-	p, err := newPlay(setup)
+	p, err := newSimulation(setup)
 	if err != nil {
 		return nil, fmt.Errorf("simulation: %w", err)
 	}
 	started := make([]bool, 0, len(setup.Tasks))
-	for p.next < len(p.Tasks) && p.moveOn() {
-		if err := p.turn(); err != nil {
+	for p.next < len(p.Tasks) && p.advance() {
+		if err := p.step(); err != nil {
 			return nil, fmt.Errorf("simulation: %w", err)
 		}
 		for len(started) < p.next {
@@ -36,7 +36,7 @@ func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
 		}
 		cancel := &state.End{To: job.Cancelled}
 		for j := range p.machine.Present().Waiting() {
-			started[p.taskOf(j)] = false
+			started[p.taskIndex(j)] = false
 			cancel.Targets = append(cancel.Targets, state.Target{Job: j.ID})
 		}
 		p.machine.Do(p.now, []state.Command{cancel})

@@ -12,13 +12,13 @@ import (
 	"muster/state"
 )
 
-// Live is a cluster as it was at one moment, from which runs go on.
+// Live is a snapshot of a real cluster from which simulations can continue.
 type Live struct {
 	snapshot []byte
 	snap     *state.Snapshot
 }
 
-// ReadLive reads the state of a cluster as state.Snapshot.WriteSnapshot has written it.
+// ReadLive parses a state written by state.Snapshot.WriteSnapshot.
 func ReadLive(snapshot []byte) (*Live, error) {
 	m := state.New()
 	if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
@@ -27,10 +27,11 @@ func ReadLive(snapshot []byte) (*Live, error) {
 	return &Live{snapshot, m.Snapshot()}, nil
 }
 
-// Now is the state time of the moment.
+// Now returns the time of the snapshot.
 func (l *Live) Now() job.Time { return l.snap.Now() }
 
-// Cluster is the configuration in force. It may be changed.
+// Cluster returns a copy of the snapshot's configuration, whose nodes and partitions the caller
+// may modify.
 func (l *Live) Cluster() partition.Cluster {
 	c := *l.snap.Cluster()
 	c.Nodes = slices.Clone(c.Nodes)
@@ -38,8 +39,8 @@ func (l *Live) Cluster() partition.Cluster {
 	return c
 }
 
-// Grow adds so many nodes to a configuration that are as one of the cluster is: of its
-// size, with its devices and in its partitions, in new blocks or on new switches beside its own.
+// Grow adds count copies of the node named like to c. They have the same size, GRES and
+// partitions, and are placed in new blocks or leaf switches next to the original's.
 func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 	old := l.snap.NodeNamed(like)
 	if old == nil {
@@ -70,13 +71,14 @@ func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 	}
 	c.Topologies = slices.Clone(c.Topologies)
 	for i, t := range c.Topologies {
-		c.Topologies[i] = grown(t, like, names)
+		c.Topologies[i] = extendTopology(t, like, names)
 	}
 	return nil
 }
 
-// grown is a topology with more nodes, in new leaves that are as that of an old node is.
-func grown(t *partition.Topology, like string, names []string) *partition.Topology {
+// extendTopology returns t with the named nodes added in new leaves modeled on the leaf that
+// contains like.
+func extendTopology(t *partition.Topology, like string, names []string) *partition.Topology {
 	at := slices.IndexFunc(t.Leaves, func(l partition.Leaf) bool { return slices.Contains(l.Nodes, like) })
 	if at < 0 {
 		return t
@@ -90,11 +92,11 @@ func grown(t *partition.Topology, like string, names []string) *partition.Topolo
 	return &out
 }
 
-// Setup is a run that goes on from the moment. changed is another configuration, nil:
-// the one in force. Tasks are submitted at the moment or later: their times count from it.
-// share is what part of its limit a job runs that was submitted before, in per cent.
-func (l *Live) Setup(changed *partition.Cluster, tasks []Task, share int) *Setup {
-	s := &Setup{Budget: Budget(), Live: l, Share: share, Tasks: slices.Clone(tasks)}
+// Setup returns a simulation that continues from the snapshot. changed replaces the configuration
+// unless it is nil. The submit times of tasks are relative to the snapshot. Jobs already in the
+// snapshot run for percent of their time limit.
+func (l *Live) Setup(changed *partition.Cluster, tasks []Task, percent int) *Setup {
+	s := &Setup{Budget: Budget(), Live: l, Share: percent, Tasks: slices.Clone(tasks)}
 	if changed != nil {
 		s.Cluster = *changed
 	}
@@ -104,69 +106,70 @@ func (l *Live) Setup(changed *partition.Cluster, tasks []Task, share int) *Setup
 	return s
 }
 
-// resume makes a run go on from a cluster's state: the nodes are as they were, and what
-// ran there runs on.
-func (p *play) resume() error {
+// restoreLive initializes the simulation from Setup.Live. Nodes keep their state and running jobs
+// continue.
+func (s *simulation) restoreLive() error {
 	m := state.New()
-	if err := m.Restore(bytes.NewReader(p.Live.snapshot)); err != nil {
+	if err := m.Restore(bytes.NewReader(s.Live.snapshot)); err != nil {
 		return err
 	}
-	p.machine, p.now = state.NewSimulated(m), p.Live.Now()
-	p.wake = p.now
-	if len(p.Cluster.Nodes) > 0 {
-		list := []state.Command{&state.Configure{Cluster: p.Cluster}}
-		for i := range p.Cluster.Nodes {
-			if name := p.Cluster.Nodes[i].Name; p.Live.snap.NodeNamed(name) == nil {
-				list = append(list, &state.NodeRegister{Name: name, BootID: boot, Journal: boot})
+	s.machine = state.NewSimulated(m)
+	s.now = s.Live.Now()
+	s.wake = s.now
+	if len(s.Cluster.Nodes) > 0 {
+		list := []state.Command{&state.Configure{Cluster: s.Cluster}}
+		for i := range s.Cluster.Nodes {
+			if name := s.Cluster.Nodes[i].Name; s.Live.snap.NodeNamed(name) == nil {
+				list = append(list, &state.NodeRegister{Name: name, BootID: bootID, Journal: bootID})
 			}
 		}
-		if err := p.accepted(list); err != nil {
+		if err := s.applySetup(list); err != nil {
 			return err
 		}
 	}
-	for j := range p.machine.Present().Holding() {
-		e := ending{at: p.now + 1000, job: j.ID, attempt: j.Attempt}
+	for j := range s.machine.Present().Holding() {
+		e := endEvent{at: s.now + 1000, job: j.ID, attempt: j.Attempt}
 		if j.State == job.Suspended {
-			continue // nobody resumes it
+			continue // nothing will resume it
 		}
 		if j.State.Active() && j.Cancel == nil {
-			due, ends := p.endingOf(j)
+			due, ends := s.endEventFor(j)
 			if !ends {
 				continue
 			}
 			e.at = max(e.at, due.at)
 		}
-		p.ends.Push(e)
+		s.ends.Push(e)
 	}
 	return nil
 }
 
-// ofLimit is how long a job runs of which only the limit is known; false if it has none.
-func (p *play) ofLimit(j *job.Job) (job.Time, bool) {
+// runTimeFromLimit estimates a job's run time as Setup.RuntimePercent of its time limit. It
+// returns false if the job has no limit.
+func (s *simulation) runTimeFromLimit(j *job.Job) (job.Time, bool) {
 	if j.Times.LimitEnd == 0 {
 		return 0, false
 	}
-	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(p.Share)/100), true
+	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(s.Share)/100), true
 }
 
-// Expected is when a job of the cluster starts in a run.
+// Prediction is the simulated start of a job.
 type Expected struct {
-	Job       job.ID // of an array its own
-	Index     uint32 // in the array, job.NoTask for a plain job
+	Job       job.ID // for an array task, the array's ID
+	Index     uint32 // array index, or job.NoTask
 	Partition string
 	Submit    job.Time
 	Start     job.Time
 }
 
-// Expected lists the jobs that started in a run which goes on from the moment, by their
-// starts.
+// Predictions returns the first start of each job in r after the snapshot, in start order.
 func (l *Live) Expected(r *Result) []Expected {
 	var out []Expected
 	seen := map[job.ID]bool{}
 	for i := range r.Spans {
 		s := &r.Spans[i]
 		if s.Start < l.Now() || seen[s.Job] {
-			continue // it ran before, or this is a later attempt
+			continue // started before the snapshot, or a later attempt
 		}
 		if old := l.snap.Job(s.Job); old != nil && old.Times.Start == s.Start {
 			continue

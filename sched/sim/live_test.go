@@ -11,8 +11,8 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// liveAt plays jobs on two nodes of four CPUs up to a time in seconds, and is the cluster
-// as it is then.
+// liveAt simulates jobs on two four-CPU nodes for the given number of seconds and returns a
+// snapshot.
 func liveAt(t *testing.T, until int64, jobs ...trace.Job) *Live {
 	t.Helper()
 	c := Machine(4)
@@ -20,12 +20,12 @@ func liveAt(t *testing.T, until int64, jobs ...trace.Job) *Live {
 	c.Nodes[1].Name = "n2"
 	s := &Setup{Cluster: c, Budget: Budget()}
 	s.Tasks, _ = Tasks(&trace.Workload{Jobs: jobs}, &c, Options{})
-	p, err := newPlay(s)
+	p, err := newSimulation(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for p.moveOn() && p.now <= epoch+job.Time(until)*1000 {
-		if err := p.turn(); err != nil {
+	for p.advance() && p.now <= epoch+job.Time(until)*1000 {
+		if err := p.step(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -40,8 +40,8 @@ func liveAt(t *testing.T, until int64, jobs ...trace.Job) *Live {
 	return l
 }
 
-// expected are the starts of jobs, by id, in seconds from the moment.
-func expected(t *testing.T, l *Live, s *Setup) map[job.ID]int64 {
+// predictedStarts runs s and returns each job's start, in seconds after the snapshot.
+func predictedStarts(t *testing.T, l *Live, s *Setup) map[job.ID]int64 {
 	t.Helper()
 	r, err := Run(s)
 	if err != nil {
@@ -57,33 +57,33 @@ func expected(t *testing.T, l *Live, s *Setup) map[job.ID]int64 {
 	return out
 }
 
-// Both nodes are held for ten minutes, two jobs wait for one each and a third behind
-// them: when they start as things are, with another node, and with shorter runs.
+// Both nodes are busy for ten minutes and three jobs are pending. The test predicts their starts
+// unchanged, with shorter run times, with more nodes and with another job.
 func TestLive(t *testing.T) {
-	l := liveAt(t, 60, asked(0, 600, 600, 4), asked(0, 600, 600, 4), asked(60, 60, 600, 4), asked(60, 60, 600, 4), asked(60, 60, 600, 4))
-	if got, want := expected(t, l, l.Setup(nil, nil, 100)), map[job.ID]int64{3: 540, 4: 540, 5: 1140}; !maps.Equal(got, want) {
-		t.Errorf("as it is: %v, want %v", got, want)
+	l := liveAt(t, 60, traceJob(0, 600, 600, 4), traceJob(0, 600, 600, 4), traceJob(60, 60, 600, 4), traceJob(60, 60, 600, 4), traceJob(60, 60, 600, 4))
+	if got, want := predictedStarts(t, l, l.Setup(nil, nil, 100)), map[job.ID]int64{3: 540, 4: 540, 5: 1140}; !maps.Equal(got, want) {
+		t.Errorf("unchanged: %v, want %v", got, want)
 	}
-	if got, want := expected(t, l, l.Setup(nil, nil, 50)), map[job.ID]int64{3: 240, 4: 240, 5: 540}; !maps.Equal(got, want) {
-		t.Errorf("half of their limits: %v, want %v", got, want)
+	if got, want := predictedStarts(t, l, l.Setup(nil, nil, 50)), map[job.ID]int64{3: 240, 4: 240, 5: 540}; !maps.Equal(got, want) {
+		t.Errorf("50%% of the time limits: %v, want %v", got, want)
 	}
 	more := l.Cluster()
 	if err := l.Grow(&more, 2, "n1"); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := expected(t, l, l.Setup(&more, nil, 100)), map[job.ID]int64{3: 0, 4: 0, 5: 540}; !maps.Equal(got, want) {
-		t.Errorf("two nodes more: %v, want %v", got, want)
+	if got, want := predictedStarts(t, l, l.Setup(&more, nil, 100)), map[job.ID]int64{3: 0, 4: 0, 5: 540}; !maps.Equal(got, want) {
+		t.Errorf("two more nodes: %v, want %v", got, want)
 	}
-	short := asked(0, 60, 60, 1)
+	short := traceJob(0, 60, 60, 1)
 	tasks, _ := Tasks(&trace.Workload{Jobs: []trace.Job{short}}, &more, Options{})
-	if got, want := expected(t, l, l.Setup(&more, tasks, 100)), map[job.ID]int64{3: 0, 4: 0, 5: 540, 6: 540}; !maps.Equal(got, want) {
-		t.Errorf("with a job more: %v, want %v", got, want)
+	if got, want := predictedStarts(t, l, l.Setup(&more, tasks, 100)), map[job.ID]int64{3: 0, 4: 0, 5: 540, 6: 540}; !maps.Equal(got, want) {
+		t.Errorf("one more job: %v, want %v", got, want)
 	}
 }
 
-// Nodes that are added are in the partitions of the node that they are like.
+// Added nodes must join the partitions of the node they copy.
 func TestGrow(t *testing.T) {
-	l := liveAt(t, 1, asked(0, 10, 10, 1))
+	l := liveAt(t, 1, traceJob(0, 10, 10, 1))
 	c := l.Cluster()
 	c.Partitions = append(c.Partitions, partition.Partition{Name: "one", NodeList: "n1"}, partition.Partition{Name: "two", NodeList: "n2"})
 	if err := l.Grow(&c, 2, "n1"); err != nil {
@@ -94,12 +94,12 @@ func TestGrow(t *testing.T) {
 		t.Errorf("%v, want %v", lists, want)
 	}
 	if err := l.Grow(&c, 1, "n9"); err == nil {
-		t.Error("a node that is not there was taken as an example")
+		t.Error("Grow accepted an unknown node")
 	}
 }
 
-func TestAddedNodesAreInBlocks(t *testing.T) {
-	l := liveAt(t, 0, asked(0, 600, 600, 8), asked(0, 600, 600, 8))
+func TestGrow_ExtendsBlocks(t *testing.T) {
+	l := liveAt(t, 0, traceJob(0, 600, 600, 8), traceJob(0, 600, 600, 8))
 	c := l.Cluster()
 	c.Topologies = []*partition.Topology{{Name: "racks", Block: true, Sizes: []uint32{2},
 		Leaves: []partition.Leaf{{Name: "r1", Nodes: []string{c.Nodes[0].Name, "n2"}}}}}
@@ -107,7 +107,7 @@ func TestAddedNodesAreInBlocks(t *testing.T) {
 	if err := l.Grow(&c, 2, "n2"); err != nil {
 		t.Fatal(err)
 	}
-	if got := expected(t, l, l.Setup(&c, nil, 100)); !maps.Equal(got, map[job.ID]int64{2: 0}) {
-		t.Errorf("starts %v, want job 2 at once", got)
+	if got := predictedStarts(t, l, l.Setup(&c, nil, 100)); !maps.Equal(got, map[job.ID]int64{2: 0}) {
+		t.Errorf("starts %v, want job 2 immediately", got)
 	}
 }

@@ -1,5 +1,9 @@
-// Package sim runs a cluster in virtual time: the replicated state and the planner
-// are the real ones, the nodes and their jobs are played.
+// Package sim simulates a cluster in virtual time. It runs the real state machine and scheduler,
+// and simulates only the nodes and their jobs.
+//
+// Tasks converts a trace.Workload into submissions, Run executes a Setup deterministically, and
+// the Result lists every attempt for measurement or plotting. Live starts a simulation from a
+// snapshot of a real cluster.
 package sim
 
 import (
@@ -13,66 +17,66 @@ import (
 	"muster/state"
 )
 
-// Task is one submit of a workload: a job or an array.
+// Task is one submission of a workload: a job or a job array.
 type Task struct {
-	At   job.Time            // when it is submitted
-	Run  job.Time            // how long it runs if no limit ends it, in milliseconds
-	Runs map[uint32]job.Time // the same of an array's tasks, by index; nil: Run
-	// ID is what the dependencies of later tasks name it by, 0: none does. The
-	// dependencies of New are on such IDs, not on those of jobs.
+	At   job.Time            // submit time
+	Run  job.Time            // run time in milliseconds, unless the time limit is shorter
+	Runs map[uint32]job.Time // run times of array tasks by index; nil means Run
+	// ID identifies the task in the dependencies of later tasks, and may be 0 if there are none.
+	// Dependencies in New refer to these IDs, not to job IDs.
 	ID job.ID
-	// New is the one job or array that is submitted. It is a list so that it can be handed to
-	// the state as it is: records point into it, it
-	// never changes, and tasks that say the same may share one.
+	// New holds exactly one job or array. It is a slice so that it can be passed to the state
+	// without copying. Job records point into it and identical tasks may share it, so it must not
+	// be modified.
 	New []state.NewJob
 }
 
-// Setup is all that a run depends on.
+// Setup holds all inputs of a simulation.
 type Setup struct {
 	Cluster partition.Cluster
-	Tasks   []Task // by ascending At
+	Tasks   []Task // sorted by At
 	Budget  sched.Budget
-	Record  *cyclelog.Log // nil: cycles are not recorded
-	// Live is a cluster whose state the run goes on from; nil: it begins with an empty
-	// one. Cluster is then what its configuration is changed to, without nodes: nothing.
+	Record  *cyclelog.Log // if not nil, cycles are recorded here
+	// Live, if not nil, is the state to start from instead of an empty cluster. Cluster is then
+	// applied as a new configuration, unless it has no nodes.
 	Live  *Live
-	Share int // per cent of its limit that a job of Live runs
+	Share int // percentage of its time limit that a job from Live runs
 }
 
-// Span is one attempt of a job that has ended.
+// Span describes one finished attempt of a job.
 type Span struct {
 	Job        job.ID
-	Of         job.ID // its array, or itself
-	Task       int    // its place in Setup.Tasks, -1: it was there before
-	Index      uint32 // in its array, job.NoTask for a plain job
+	Of         job.ID // ID of the job's array, or of the job itself
+	Task       int    // index in Setup.Tasks; -1 for a job from Setup.Live
+	Index      uint32 // array index, or job.NoTask
 	Submit     job.Time
 	Start, End job.Time
-	Pauses     []Pause // in which it was suspended: it keeps its GPUs then, and not its CPUs
+	Pauses     []Pause // suspensions, during which it keeps its GPUs but not its CPUs
 	CPUs       uint32
 	Devices    uint64 // GPUs
 	Nodes      []job.NodeID
 	Partition  string
-	Final      bool // no later attempt follows
+	Final      bool // true for the job's last attempt
 	State      job.State
 }
 
-// Result is what a run came to.
+// Result is the outcome of a simulation.
 type Result struct {
-	Spans   []Span // by their ends
-	Unstart int    // jobs that never ran, each task of an array counted
-	Cycles  int    // of the planner
-	Refused int    // starts that state refused
-	Delays  int    // promises that could not be kept
-	CPUs    uint64 // of the cluster
-	Devices uint64 // GPUs of the cluster
-	Plans   int    // steps of all cycles
+	Spans   []Span // sorted by end time
+	Unstart int    // jobs and array tasks that never ran
+	Cycles  int    // scheduling cycles
+	Refused int    // starts that the state rejected
+	Delays  int    // promises that were postponed
+	CPUs    uint64 // CPUs in the cluster
+	Devices uint64 // GPUs in the cluster
+	Plans   int    // scheduler steps, summed over all cycles
 	Hash    state.Hash
 }
 
-// Summary measures the final attempts.
+// Summary returns scheduling metrics over each job's final attempt.
 func (r *Result) Summary() measure.Summary { return measure.Of(r.Outcomes()) }
 
-// Outcomes are the final attempts, with times in whole seconds.
+// Outcomes returns each job's final attempt, with times in whole seconds.
 func (r *Result) Outcomes() []measure.Outcome {
 	list := make([]measure.Outcome, 0, len(r.Spans))
 	for i := range r.Spans {
@@ -84,8 +88,8 @@ func (r *Result) Outcomes() []measure.Outcome {
 	return list
 }
 
-// Allocated is the share of the GPUs' time, from the first submit to the last
-// end, that jobs held: from 0 to 1.
+// GPUUtilization returns the fraction of GPU time allocated to jobs between the first submission
+// and the last completion.
 func (r *Result) Allocated() float64 {
 	var held, first, last job.Time
 	for i := range r.Spans {
@@ -102,16 +106,15 @@ func (r *Result) Allocated() float64 {
 	return float64(held) / (float64(r.Devices) * float64(last-first))
 }
 
-// Run plays a workload on a cluster until nothing is left to happen. It is
-// deterministic. Errors are of a cluster or a workload that state refuses; a job
-// that can never start is no error.
+// Run simulates a workload until no events remain. It is deterministic. It fails if the state
+// rejects the cluster or a submission; a job that can never start is not an error.
 func Run(s *Setup) (*Result, error) {
-	p, err := newPlay(s)
+	p, err := newSimulation(s)
 	if err != nil {
 		return nil, fmt.Errorf("simulation: %w", err)
 	}
-	for p.moveOn() {
-		if err := p.turn(); err != nil {
+	for p.advance() {
+		if err := p.step(); err != nil {
 			return nil, fmt.Errorf("simulation at %d ms: %w", p.now, err)
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"muster/state"
 )
 
-// asked is a job of a trace: submit, run time and limit in seconds, processors.
-func asked(submit, run, limit int64, procs int) trace.Job {
+// traceJob returns a trace job. Times are in seconds.
+func traceJob(submit, run, limit int64, procs int) trace.Job {
 	return trace.Job{Submit: submit, Run: run, Limit: limit, Procs: procs, Held: procs, User: "u"}
 }
 
@@ -39,7 +39,7 @@ func run(t interface {
 	return r
 }
 
-// starts are the starts by task, in seconds from the first submit.
+// starts returns each task's start, in seconds after the first submission.
 func starts(r *Result) []int64 {
 	out := make([]int64, len(r.Spans))
 	for i := range r.Spans {
@@ -55,12 +55,12 @@ func TestRun(t *testing.T) {
 		o    Options
 		want []int64
 	}{
-		{"in order", []trace.Job{asked(0, 60, 60, 4), asked(1, 60, 60, 4), asked(2, 60, 60, 4)}, Options{}, []int64{0, 60, 120}},
-		{"one fits in before the next", []trace.Job{asked(0, 600, 600, 3), asked(1, 60, 60, 4), asked(2, 300, 300, 1)}, Options{}, []int64{0, 600, 2}},
-		{"one does not", []trace.Job{asked(0, 600, 600, 3), asked(1, 60, 60, 4), asked(2, 300, 900, 1)}, Options{}, []int64{0, 600, 660}},
-		{"but does by its run time", []trace.Job{asked(0, 600, 600, 3), asked(1, 60, 60, 4), asked(2, 300, 900, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
-		{"a limit ends a job", []trace.Job{asked(0, 500, 60, 4), asked(1, 60, 60, 4)}, Options{}, []int64{0, 60}},
-		{"without a limit the run time is one", []trace.Job{asked(0, 90, -1, 4), asked(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
+		{"in order", []trace.Job{traceJob(0, 60, 60, 4), traceJob(1, 60, 60, 4), traceJob(2, 60, 60, 4)}, Options{}, []int64{0, 60, 120}},
+		{"backfilled", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 300, 1)}, Options{}, []int64{0, 600, 2}},
+		{"limit too long to backfill", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{}, []int64{0, 600, 660}},
+		{"backfilled when clairvoyant", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
+		{"time limit ends a job", []trace.Job{traceJob(0, 500, 60, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 60}},
+		{"run time is the default limit", []trace.Job{traceJob(0, 90, -1, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
 	} {
 		r := run(t, Machine(4), c.jobs, c.o)
 		if got := starts(r); !slices.Equal(got, c.want) {
@@ -72,9 +72,9 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// A workload of random jobs: no more CPUs are held than there are, every job runs
-// once and for its time, and a second run is the same to the last bit.
-func TestRunIsSound(t *testing.T) {
+// For random workloads, CPUs are never overcommitted, every job runs once for its run time, and a
+// second run is identical.
+func TestRun_Invariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cpus := rapid.IntRange(1, 6).Draw(t, "cpus")
 		c := Machine(cpus)
@@ -84,10 +84,10 @@ func TestRunIsSound(t *testing.T) {
 		for range rapid.IntRange(1, 25).Draw(t, "jobs") {
 			at += rapid.Int64Range(0, 200).Draw(t, "gap")
 			run := rapid.Int64Range(1, 900).Draw(t, "run")
-			jobs = append(jobs, asked(at, run, run+rapid.Int64Range(0, 900).Draw(t, "over"), rapid.IntRange(1, cpus).Draw(t, "procs")))
+			jobs = append(jobs, traceJob(at, run, run+rapid.Int64Range(0, 900).Draw(t, "over"), rapid.IntRange(1, cpus).Draw(t, "procs")))
 		}
 		r := run(t, c, jobs, Options{})
-		// In the balanced order a shorter job that comes later may go ahead.
+		// The balanced order lets a later, shorter job postpone a promise.
 		if len(r.Spans) != len(jobs) || r.Unstart+r.Refused != 0 || c.Policy.Order == "" && r.Delays != 0 {
 			t.Fatalf("%d of %d jobs ran, %d never started, %d refused, %d promises broken", len(r.Spans), len(jobs), r.Unstart, r.Refused, r.Delays)
 		}
@@ -104,12 +104,12 @@ func TestRunIsSound(t *testing.T) {
 			}
 		}
 		if again := run(t, c, jobs, Options{}); again.Hash != r.Hash || !slices.Equal(starts(again), starts(r)) {
-			t.Fatal("a second run is different")
+			t.Fatal("a second run gave a different result")
 		}
 	})
 }
 
-// gpuCluster is two nodes of two GPUs.
+// gpuCluster returns two nodes with two GPUs each.
 func gpuCluster() partition.Cluster {
 	c := partition.Cluster{Name: "gpus", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{AllocCores: true}}
@@ -124,37 +124,37 @@ func gpuCluster() partition.Cluster {
 }
 
 func TestRunCountsGPUs(t *testing.T) {
-	j := asked(0, 600, 600, 1)
+	j := traceJob(0, 600, 600, 1)
 	j.Request = &job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: 1}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
 	r := run(t, gpuCluster(), []trace.Job{j, j, j}, Options{})
 	if r.Devices != 4 || len(r.Spans) != 3 || r.Spans[0].Devices != 2 {
 		t.Fatalf("%+v", r)
 	}
-	// 600 s with four of them held, 600 s with two.
+	// Four GPUs are allocated for 600 s, then two for 600 s.
 	if got := r.Allocated(); got != 0.75 {
 		t.Errorf("allocated %g, want 0.75", got)
 	}
 }
 
-func TestRunWithFactors(t *testing.T) {
+func TestRun_MultifactorPriority(t *testing.T) {
 	c := Machine(1)
 	c.Policy.Priority = partition.Priority{Multifactor: true, Age: 1000, MaxAge: 3600, CalcPeriod: 60}
-	r := run(t, c, []trace.Job{asked(0, 100, 120, 1), asked(1, 100, 120, 1), asked(2, 100, 120, 1)}, Options{})
+	r := run(t, c, []trace.Job{traceJob(0, 100, 120, 1), traceJob(1, 100, 120, 1), traceJob(2, 100, 120, 1)}, Options{})
 	if got := starts(r); !slices.Equal(got, []int64{0, 100, 200}) {
 		t.Errorf("starts %v", got)
 	}
 }
 
-func TestRunEndsThoughAJobCannotStart(t *testing.T) {
+func TestRun_UnstartableJob(t *testing.T) {
 	r, err := Run(&Setup{Cluster: Machine(1), Tasks: []Task{{At: epoch, New: []state.NewJob{{Request: job.Request{Partitions: []string{"other"}}}}}}})
 	if err != nil || r.Unstart != 1 {
-		t.Errorf("a job of a partition that is not there: %+v, %v", r, err)
+		t.Errorf("job in an unknown partition: %+v, %v", r, err)
 	}
 }
 
 func TestTasks(t *testing.T) {
 	c := Machine(8)
-	list, left := Tasks(&trace.Workload{Jobs: []trace.Job{asked(50, 61, 61, 2), asked(20, 10, 90, 2), asked(30, 0, 90, 2), asked(30, 5, 5, 9), asked(60, 5, 5, 1)}}, &c, Options{})
+	list, left := Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(50, 61, 61, 2), traceJob(20, 10, 90, 2), traceJob(30, 0, 90, 2), traceJob(30, 5, 5, 9), traceJob(60, 5, 5, 1)}}, &c, Options{})
 	if left != 2 || len(list) != 3 {
 		t.Fatalf("%d tasks, %d left out", len(list), left)
 	}
@@ -168,9 +168,9 @@ func TestTasks(t *testing.T) {
 	if list[2].At != epoch+40_000 || list[0].At != epoch {
 		t.Errorf("shuffled: the first comes at %d, the last at %d", list[0].At, list[2].At)
 	}
-	list, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(1, 1, 1, 1), asked(2, 1, 1, 1), asked(3, 1, 1, 1)}}, &c, Options{From: 1, Count: 1})
+	list, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(1, 1, 1, 1), traceJob(2, 1, 1, 1), traceJob(3, 1, 1, 1)}}, &c, Options{From: 1, Count: 1})
 	if len(list) != 1 || list[0].At != epoch+1000 {
-		t.Errorf("a part of it: %+v", list)
+		t.Errorf("From 1, Count 1: %+v", list)
 	}
 }
 
@@ -185,10 +185,10 @@ func TestMachine(t *testing.T) {
 	}
 }
 
-// A picture is XML, and has a bar for each job.
-func TestPicture(t *testing.T) {
+// The SVG must be valid XML with a bar for each job.
+func TestWriteSVG(t *testing.T) {
 	for _, c := range []partition.Cluster{Machine(4), gpuCluster()} {
-		r := run(t, c, []trace.Job{asked(0, 600, 600, 3), asked(1, 60, 60, 4), asked(2, 300, 300, 1)}, Options{})
+		r := run(t, c, []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 300, 1)}, Options{})
 		var b bytes.Buffer
 		if err := Picture(&b, r); err != nil {
 			t.Fatal(err)
@@ -211,7 +211,7 @@ func TestPicture(t *testing.T) {
 	}
 }
 
-// Recorded cycles of a run give the same plans when they are planned again.
+// Replaying the recorded cycles of a run must produce the same plans.
 func TestRecordedCyclesReplay(t *testing.T) {
 	log, err := cyclelog.Open(t.TempDir(), 100)
 	if err != nil {
@@ -220,7 +220,7 @@ func TestRecordedCyclesReplay(t *testing.T) {
 	c := Machine(4)
 	c.Policy.Order = partition.OrderBalanced
 	s := Setup{Cluster: c, Budget: Budget(), Record: log}
-	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(0, 600, 700, 3), asked(1, 60, 90, 4), asked(2, 300, 400, 1), asked(9, 3, 60, 2)}}, &c, Options{})
+	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(0, 600, 700, 3), traceJob(1, 60, 90, 4), traceJob(2, 300, 400, 1), traceJob(9, 3, 60, 2)}}, &c, Options{})
 	r, err := Run(&s)
 	if err != nil {
 		t.Fatal(err)
@@ -238,11 +238,12 @@ func TestRecordedCyclesReplay(t *testing.T) {
 		starts += again.Starts
 	}
 	if starts != 4 {
-		t.Errorf("%d starts were planned again, want 4", starts)
+		t.Errorf("%d starts were replayed, want 4", starts)
 	}
 }
 
-// On many nodes plans go on from what the last one has left, in the feed and in the memory. A replay has neither.
+// On larger clusters a cycle reuses state from the previous one, in the feed and the cache. A
+// replay has neither and must still match.
 func TestCyclesOnManyNodesReplay(t *testing.T) {
 	for _, nodes := range []int{70, 200} {
 		for _, order := range []string{partition.OrderSlurm, partition.OrderBalanced} {
@@ -251,7 +252,7 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 				t.Fatal(err)
 			}
 			c := Machine(4)
-			dice := rand.New(rand.NewSource(1))
+			rng := rand.New(rand.NewSource(1))
 			c.Policy.Order = order
 			for n := c.Nodes[0]; len(c.Nodes) < nodes; {
 				n.Name = fmt.Sprint("n", len(c.Nodes)+1)
@@ -259,7 +260,7 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 			}
 			var jobs []trace.Job
 			for i := range int64(25) {
-				jobs = append(jobs, asked(50*i, 1+dice.Int63n(900), 60+dice.Int63n(1800), 1+dice.Intn(4*nodes)>>dice.Intn(5)))
+				jobs = append(jobs, traceJob(50*i, 1+rng.Int63n(900), 60+rng.Int63n(1800), 1+rng.Intn(4*nodes)>>rng.Intn(5)))
 			}
 			s := Setup{Cluster: c, Budget: Budget(), Record: log}
 			s.Tasks, _ = Tasks(&trace.Workload{Jobs: jobs}, &c, Options{})
@@ -267,8 +268,8 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if silent := run(t, c, jobs, Options{}); silent.Hash != recorded.Hash || silent.Refused+silent.Unstart > 0 {
-				t.Errorf("%d nodes, %s: %+v, and if it is recorded %+v", nodes, order, silent.Summary(), recorded.Summary())
+			if unrecorded := run(t, c, jobs, Options{}); unrecorded.Hash != recorded.Hash || unrecorded.Refused+unrecorded.Unstart > 0 {
+				t.Errorf("%d nodes, %s: %+v without recording, %+v with", nodes, order, unrecorded.Summary(), recorded.Summary())
 			}
 			files, err := cyclelog.Files(log.Dir())
 			if err != nil || len(files) != recorded.Cycles {
@@ -283,12 +284,12 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 	}
 }
 
-// How a job ended is known to what depends on it long after, though ended jobs are
-// taken out of memory.
-func TestRunRemembersWhatOthersDependOn(t *testing.T) {
+// A dependency must still resolve long after its target ended, even though finished jobs are
+// purged.
+func TestRun_KeepsDependencyTargets(t *testing.T) {
 	var jobs []trace.Job
-	for i := range int64(2*tidyEvery + 2) {
-		j := asked(10*i, 5, 60, 1)
+	for i := range int64(2*purgeBatch + 2) {
+		j := traceJob(10*i, 5, 60, 1)
 		j.ID = i + 1
 		jobs = append(jobs, j)
 	}
@@ -298,13 +299,12 @@ func TestRunRemembersWhatOthersDependOn(t *testing.T) {
 		t.Errorf("%d never ran, %d of %d ended", r.Unstart, len(r.Spans), len(jobs))
 	}
 	if r := run(t, Machine(1), jobs, Options{From: 5}); r.Unstart != 0 {
-		t.Error("a dependency on a job that is not played holds a job")
+		t.Error("a dependency on a job outside the simulated range blocks a job")
 	}
 }
 
-// A job that is suspended for another one goes on when that is gone, and runs for all of
-// its time.
-func TestSuspendedJobsGoOn(t *testing.T) {
+// A job suspended by preemption resumes when the preempting job ends, and gets its full run time.
+func TestRun_ResumesSuspendedJobs(t *testing.T) {
 	c := Machine(4)
 	high := c.Partitions[0]
 	high.Name = "high"
@@ -313,7 +313,7 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 	c.Partitions = append(c.Partitions, high)
 	c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
 	s := Setup{Cluster: c, Budget: Budget()}
-	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(0, 100, 120, 4), asked(10, 50, 60, 3)}}, &c, Options{})
+	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(0, 100, 120, 4), traceJob(10, 50, 60, 3)}}, &c, Options{})
 	s.Tasks[1].New[0].Request.Partitions = []string{"high"}
 	r, err := Run(&s)
 	if err != nil {
@@ -322,27 +322,28 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 	if len(r.Spans) != 2 || r.Refused != 0 {
 		t.Fatalf("%+v", r)
 	}
-	for i, want := range []int64{60, 150} { // by their ends
+	for i, want := range []int64{60, 150} { // in order of end time
 		if got := int64(r.Spans[i].End-r.FirstSubmit()) / 1000; got != want || r.Spans[i].State != job.Completed {
 			t.Errorf("%+v ends after %d s, want %d", r.Spans[i], got, want)
 		}
 	}
 	if sum := r.Summary(); sum.Area != 100*4+50*3 || sum.MaxSlowdown != 1.5 {
-		t.Errorf("%d CPU seconds and a slowdown of %g: the time that it stood still counts as if it had run", sum.Area, sum.MaxSlowdown)
+		t.Errorf("%d CPU seconds and slowdown %g; suspended time must not count as run time", sum.Area, sum.MaxSlowdown)
 	}
 }
 
-// A job that was suspended and went on at the same moment has two ends in the queue, and ends once.
-func TestJobsEndOnce(t *testing.T) {
+// A job that is suspended and resumed at the same instant has two end events, but must end only
+// once.
+func TestRun_DuplicateEndEvent(t *testing.T) {
 	c := Machine(4)
 	s := Setup{Cluster: c, Budget: Budget()}
-	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{asked(0, 100, 120, 4)}}, &c, Options{})
-	p, err := newPlay(&s)
+	s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(0, 100, 120, 4)}}, &c, Options{})
+	p, err := newSimulation(&s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for p.moveOn() {
-		if err := p.turn(); err != nil {
+	for p.advance() {
+		if err := p.step(); err != nil {
 			t.Fatal(err)
 		}
 		if len(p.result.Spans) == 0 && len(p.ends) == 1 {

@@ -5,10 +5,10 @@ import (
 	"muster/state"
 )
 
-// Pause is a stretch of time in which a job stood still.
+// Pause is an interval during which a job was suspended.
 type Pause struct{ From, To job.Time }
 
-// Suspended is how long the attempt stood still, in milliseconds.
+// Suspended returns the total time that the attempt was suspended, in milliseconds.
 func (s *Span) Suspended() (sum job.Time) {
 	for _, x := range s.Pauses {
 		sum += x.To - x.From
@@ -16,29 +16,29 @@ func (s *Span) Suspended() (sum job.Time) {
 	return sum
 }
 
-// takePauses are those of an attempt that ends now.
-func (p *play) takePauses(id job.ID) []Pause {
-	p.endPause(id)
-	list := p.pauses[id]
-	delete(p.pauses, id)
+// takePauses removes and returns the pauses of an attempt that ends now.
+func (s *simulation) takePauses(id job.ID) []Pause {
+	s.endPause(id)
+	list := s.pauses[id]
+	delete(s.pauses, id)
 	return list
 }
 
-// endPause ends the pause that a job is in, if any.
-func (p *play) endPause(id job.ID) {
-	if list := p.pauses[id]; len(list) > 0 {
-		list[len(list)-1].To = min(list[len(list)-1].To, p.now)
+// endPause closes the job's open pause, if it has one.
+func (s *simulation) endPause(id job.ID) {
+	if list := s.pauses[id]; len(list) > 0 {
+		list[len(list)-1].To = min(list[len(list)-1].To, s.now)
 	}
 }
 
-// endingOf is when an attempt that runs will end if nobody suspends it (again); false if it
-// never does.
-func (p *play) endingOf(j *job.Job) (ending, bool) {
-	run, ends := p.runOf(j)
+// endEventFor returns when a running attempt will end, assuming no further suspension. It returns
+// false if the attempt never ends.
+func (s *simulation) endEventFor(j *job.Job) (endEvent, bool) {
+	run, ends := s.runTime(j)
 	if !ends {
-		return ending{}, false
+		return endEvent{}, false
 	}
-	e := ending{at: j.Times.Start + run + j.Times.Suspended(), job: j.ID, attempt: j.Attempt}
+	e := endEvent{at: j.Times.Start + run + j.Times.Suspended(), job: j.ID, attempt: j.Attempt}
 	if end := j.Times.LimitEnd; end != 0 && end < e.at {
 		e.at = end
 		e.timeout = true
@@ -46,30 +46,30 @@ func (p *play) endingOf(j *job.Job) (ending, bool) {
 	return e, true
 }
 
-// later tells whether a job that was suspended ends later than it was to. Its end was
-// reckoned anew when it went on.
-func (p *play) later(j *job.Job, e ending) bool {
+// isPostponed reports whether suspension has made e stale. A new event is scheduled when the job
+// resumes.
+func (s *simulation) isPostponed(j *job.Job, e endEvent) bool {
 	if j.State == job.Suspended {
 		return true
 	}
-	due, ends := p.endingOf(j)
+	due, ends := s.endEventFor(j)
 	return j.State.Active() && ends && due.at > e.at
 }
 
-// suspended follows jobs that the planner suspends for others, or lets go on.
-func (p *play) suspended(c *state.Suspend, r *state.Result) {
+// onSuspend tracks the jobs that the scheduler suspended or resumed.
+func (s *simulation) onSuspend(c *state.Suspend, r *state.Result) {
 	if !c.Resume {
-		p.parked += len(r.Jobs)
+		s.suspendedJobs += len(r.Jobs)
 		for _, id := range r.Jobs {
-			p.pauses[id] = append(p.pauses[id], Pause{p.now, never})
+			s.pauses[id] = append(s.pauses[id], Pause{s.now, never})
 		}
 		return
 	}
 	for _, id := range r.Jobs {
-		p.parked--
-		p.endPause(id)
-		if e, ends := p.endingOf(p.machine.Present().Job(id)); ends {
-			p.ends.Push(e)
+		s.suspendedJobs--
+		s.endPause(id)
+		if e, ends := s.endEventFor(s.machine.Present().Job(id)); ends {
+			s.ends.Push(e)
 		}
 	}
 }

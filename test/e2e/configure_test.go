@@ -79,7 +79,7 @@ func TestConfigureALiveCluster(t *testing.T) {
 	})
 	s.Good(s.dir, "srun", "-w", "n4", "true")
 	history, _ := s.conf("history")
-	s.says("the history", history, "forced", "number 2 again, in force")
+	s.says("the history", history, "forced", "rollback to 2, current")
 	s.hanging()
 }
 
@@ -104,7 +104,7 @@ func (s *site) hanging() {
 	}
 	s.await("n2 is listed as behind", func() bool {
 		out, _ := s.conf("history")
-		return strings.Contains(out, "until they have it: n2")
+		return strings.Contains(out, "until updated): n2")
 	})
 	id := s.submit("-w", "n2", "-o", "/dev/null", "--wrap", "true")
 	s.await("the job waits for n2", func() bool {
@@ -115,7 +115,7 @@ func (s *site) hanging() {
 	}
 	s.awaitRecord(id, "COMPLETED|0:0")
 	out, _ := s.conf("history")
-	if strings.Contains(out, "Behind") {
+	if strings.Contains(out, "stale configuration") {
 		s.t.Errorf("it ran a job and is still behind:\n%s", out)
 	}
 	if got := s.Good(s.dir, "scontrol", "show", "config"); !strings.Contains(strings.Join(strings.Fields(got), " "), "KillWait = 7 sec") {

@@ -51,7 +51,7 @@ func bringHistory(t *testing.T, from string) {
 			jobs++
 		}
 	}
-	for _, want := range []string{fmt.Sprintf("%d jobs imported, 0 were there already", jobs), fmt.Sprintf("0 jobs imported, %d were there already", jobs)} {
+	for _, want := range []string{fmt.Sprintf("%d jobs imported, 0 already present", jobs), fmt.Sprintf("0 jobs imported, %d already present", jobs)} {
 		if got := c.Good(dir, "muster", "import", history); !strings.HasPrefix(got, want) {
 			t.Fatalf("muster import: %s, want %s", got, want)
 		}

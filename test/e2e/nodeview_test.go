@@ -43,7 +43,7 @@ func TestLookingAtNodes(t *testing.T) {
 	if !regexp.MustCompile(`(?s) c\d .*submitted.* n1 .*runs`).MatchString(logs) {
 		t.Errorf("muster logs does not tell the way of job %s through its daemons:\n%s", id, logs)
 	}
-	if o := s.Run(t.Context(), s.dir, "", "muster", "logs", "999"); o.Code == 0 || !strings.Contains(o.Stderr, "no job 999 is known") {
+	if o := s.Run(t.Context(), s.dir, "", "muster", "logs", "999"); o.Code == 0 || !strings.Contains(o.Stderr, "job 999 not found") {
 		t.Errorf("muster logs of a job that never was: %+v", o)
 	}
 	for _, daemon := range []string{"c1", "c2", "c3", "n1"} {

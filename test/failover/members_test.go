@@ -55,9 +55,6 @@ func role(t *testing.T, c *cluster.Cluster, name string) string {
 	t.Helper()
 	for line := range strings.Lines(controllers(t, c, "list")) {
 		if f := strings.Fields(line); len(f) > 2 && f[0] == name {
-			if f[2] == "no" {
-				return "no vote"
-			}
 			return f[2]
 		}
 	}
@@ -83,7 +80,7 @@ func TestControllersAreAddedLostAndRemoved(t *testing.T) {
 	ids := []string{submit(t, c)}
 	for i, name := range []string{"c4", "c5"} {
 		c.Start("ctld/" + name)
-		if out := controllers(t, c, "add", name, addresses[i]); !strings.Contains(out, "has a vote") {
+		if out := controllers(t, c, "add", name, addresses[i]); !strings.Contains(out, "is now a voter") {
 			t.Fatalf("muster controllers add %s said %q", name, out)
 		}
 		ids = append(ids, submit(t, c))
@@ -125,7 +122,7 @@ func TestAControllerWithoutAVote(t *testing.T) {
 		t.Fatalf("%s leads, want %s", now, next)
 	}
 	controllers(t, c, "demote", "c3")
-	if r := role(t, c, "c3"); r != "no vote" {
+	if r := role(t, c, "c3"); r != "non-voter" {
 		t.Fatalf("c3 is %q, want one without a vote", r)
 	}
 	id := submit(t, c)

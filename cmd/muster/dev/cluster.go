@@ -1,5 +1,9 @@
-// Package dev runs throw-away clusters: real daemons with a directory as their
-// whole world, for trying things, for tests and for benchmarks.
+// Package dev implements muster dev: disposable clusters of real daemons on one host, for
+// experiments, tests and benchmarks.
+//
+// A cluster lives in one directory. Up creates and starts it, and Open loads it so that Kill,
+// Start and Down can crash, restart and remove its daemons. The state shared between these
+// commands is stored in dev.json.
 package dev
 
 import (
@@ -15,42 +19,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Cluster is a throw-away cluster, as DIR/dev.json keeps it between commands.
+// Cluster is a development cluster. Its exported fields are persisted in DIR/dev.json.
 type Cluster struct {
-	Dir     string // absolute
+	Dir     string // absolute path
 	Name    string
-	Sockets string // directory of the agents' sockets: a short path
-	Link    string // link to the login agent at the default path; "" if there is none
-	Boot    string // boot id of this host: after a reboot nothing of it runs
+	Sockets string // directory of the agent sockets; kept short for the socket path limit
+	Link    string // symlink at the default socket path to the login agent, or ""
+	Boot    string // host boot ID; after a reboot, the recorded PIDs are stale
 	Daemons []*Daemon
 
-	programs string // directory of the daemons' programs
+	programs string // directory that holds musterd
 	lock     *os.File
-	begun    map[*Daemon]bool // started by this command
+	started  map[*Daemon]bool // daemons started by this invocation
 }
 
-// The kinds of daemon.
+// Values of Daemon.Kind.
 const (
 	kindController = "ctld"
 	kindNode       = "noded"
 	kindLogin      = "login"
 )
 
-// Daemon is one daemon of the cluster and the process that it is, if it runs.
+// Daemon is one daemon of the cluster and its most recent process.
 type Daemon struct {
 	Kind   string
 	Name   string
-	Args   []string // of musterd
-	Port   int      `json:",omitempty"` // controller: where it listens
-	BootID string   `json:",omitempty"` // node: of the machine it plays
-	PID    int      // 0 if it was never started
-	Start  uint64   // when the process began, in clock ticks since boot: a pid may be used again
+	Args   []string // musterd arguments
+	Port   int      `json:",omitempty"` // controllers only: listen port
+	BootID string   `json:",omitempty"` // nodes only: boot ID of the simulated machine
+	PID    int      // 0 if never started
+	Start  uint64   // process start time in ticks since boot, to detect PID reuse
 }
 
 const stateFile = "dev.json"
 
-// Open reads the cluster of a directory and locks it against other commands until
-// Close.
+// Open loads the cluster in dir and locks it against other commands until Close. programs is the
+// directory that holds musterd.
 func Open(dir, programs string) (*Cluster, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -67,18 +71,18 @@ func Open(dir, programs string) (*Cluster, error) {
 	}
 	c.lock = lock
 	c.programs = programs
-	c.begun = map[*Daemon]bool{}
+	c.started = map[*Daemon]bool{}
 	return c, nil
 }
 
 func noCluster(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("there is no cluster in %s: start one with muster dev up --dir %s", dir, dir)
+		return fmt.Errorf("no cluster in %s; create one with muster dev up --dir %s", dir, dir)
 	}
 	return err
 }
 
-// Read reads the cluster of a directory without waiting for other commands.
+// Read loads the cluster in dir without locking it.
 func Read(dir string) (*Cluster, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -92,15 +96,16 @@ func Read(dir string) (*Cluster, error) {
 	if err := json.Unmarshal(text, c); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, stateFile), err)
 	}
-	here, err1 := os.Stat(dir)
-	made, err2 := os.Stat(c.Dir)
-	if err1 != nil || err2 != nil || !os.SameFile(here, made) { // commands would act on the original
-		return nil, fmt.Errorf("the cluster in %s was copied or moved from %s, and works only there", dir, c.Dir)
+	actual, actualErr := os.Stat(dir)
+	recorded, recordedErr := os.Stat(c.Dir)
+	// In a copy of the directory, commands would act on the original cluster.
+	if actualErr != nil || recordedErr != nil || !os.SameFile(actual, recorded) {
+		return nil, fmt.Errorf("the cluster in %s was copied or moved from %s and works only there", dir, c.Dir)
 	}
 	return c, nil
 }
 
-// lockDir waits until no other command works on the directory.
+// lockDir takes an exclusive lock on dir, waiting for other commands to finish.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "dev.lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -118,7 +123,7 @@ func lockDir(dir string) (*os.File, error) {
 	}
 }
 
-// Close lets other commands work on the cluster.
+// Close releases the lock taken by Open.
 func (c *Cluster) Close() error {
 	if c.lock == nil {
 		return nil
@@ -126,7 +131,7 @@ func (c *Cluster) Close() error {
 	return c.lock.Close()
 }
 
-// save writes dev.json, whole or not at all.
+// save atomically writes dev.json.
 func (c *Cluster) save() error {
 	text, err := json.MarshalIndent(c, "", "\t")
 	if err != nil {
@@ -139,28 +144,28 @@ func (c *Cluster) save() error {
 	return os.Rename(path+".new", path)
 }
 
-// Socket is the path of an agent's socket: a node's, or the login agent's.
+// Socket returns the path of the agent socket of a node or of the login host.
 func (c *Cluster) Socket(daemon string) string { return filepath.Join(c.Sockets, daemon+".sock") }
 
-// LoginSocket is where the cluster's users call.
+// LoginSocket returns the path of the socket that users' commands connect to.
 func (c *Cluster) LoginSocket() string { return c.Socket(kindLogin) }
 
-// File is the path of the cluster file.
+// File returns the path of cluster.toml.
 func (c *Cluster) File() string { return c.path("cluster.toml") }
 
 func (c *Cluster) path(more ...string) string {
 	return filepath.Join(append([]string{c.Dir}, more...)...)
 }
 
-// home is the directory of a daemon.
-func (c *Cluster) home(d *Daemon) string {
+// daemonDir returns the directory of a daemon's data and certificates.
+func (c *Cluster) daemonDir(d *Daemon) string {
 	if d.Kind == kindLogin {
 		return c.path(kindLogin)
 	}
 	return c.path(d.Kind, d.Name)
 }
 
-func (c *Cluster) of(kind string) []*Daemon {
+func (c *Cluster) daemonsOfKind(kind string) []*Daemon {
 	var out []*Daemon
 	for _, d := range c.Daemons {
 		if d.Kind == kind {
@@ -170,39 +175,40 @@ func (c *Cluster) of(kind string) []*Daemon {
 	return out
 }
 
-// What names a part of a cluster: ctld/leader, ctld/2 (or ctld/NAME), noded/n3,
-// node/n3 or login. find returns the daemon, and whether the whole node is meant.
-func (c *Cluster) find(what string) (d *Daemon, node bool, err error) {
-	kind, name, _ := strings.Cut(what, "/")
+// find resolves a target such as ctld/leader, ctld/2, ctld/NAME, noded/n3, node/n3 or login to a
+// daemon. wholeNode is true for node/NAME, which also covers the node's jobs.
+func (c *Cluster) find(target string) (d *Daemon, wholeNode bool, err error) {
+	kind, name, _ := strings.Cut(target, "/")
 	switch kind {
 	case kindController:
 		if name == "leader" {
-			if name, err = c.leader(); err != nil {
+			name, err = c.leader()
+			if err != nil {
 				return nil, false, err
 			}
 		}
-		list := c.of(kindController)
+		list := c.daemonsOfKind(kindController)
 		if n, err := strconv.Atoi(name); err == nil && n >= 1 && n <= len(list) {
 			return list[n-1], false, nil
 		}
 	case "node":
 		kind = kindNode
-		node = true
+		wholeNode = true
 	}
 	i := slices.IndexFunc(c.Daemons, func(d *Daemon) bool { return d.Kind == kind && (d.Name == name || kind == kindLogin) })
 	if i < 0 {
-		return nil, false, fmt.Errorf("%s: no such part of the cluster; it has %s", what, c.parts())
+		return nil, false, fmt.Errorf("unknown target %s; valid targets are %s", target, c.validTargets())
 	}
-	return c.Daemons[i], node, nil
+	return c.Daemons[i], wholeNode, nil
 }
 
-func (c *Cluster) parts() string {
-	parts := []string{"ctld/leader"}
-	for i := range c.of(kindController) {
-		parts = append(parts, fmt.Sprintf("ctld/%d", i+1))
+func (c *Cluster) validTargets() string {
+	targets := []string{"ctld/leader"}
+	for i := range c.daemonsOfKind(kindController) {
+		targets = append(targets, fmt.Sprintf("ctld/%d", i+1))
 	}
-	for _, d := range c.of(kindNode) {
-		parts = append(parts, "noded/"+d.Name, "node/"+d.Name)
+	for _, d := range c.daemonsOfKind(kindNode) {
+		targets = append(targets, "noded/"+d.Name, "node/"+d.Name)
 	}
-	return strings.Join(parts, ", ")
+	return strings.Join(targets, ", ")
 }

@@ -17,37 +17,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// deathWait is how long a killed process may take to be gone.
-const deathWait = 10 * time.Second
+// exitTimeout is how long to wait for a killed process to disappear.
+const exitTimeout = 10 * time.Second
 
-// nodeVariable marks the daemons of a node, so that they are found.
+// nodeVariable is the environment variable that tags a daemon and its descendants, so that they
+// can be found.
 const nodeVariable = "MUSTER_DEV_NODE"
 
-// start starts a daemon in a session of its own; it lives on when this command ends.
-func (c *Cluster) start(d *Daemon, more ...string) error {
-	if _, runs := c.process(d); runs {
+// start launches a daemon in its own session, so that it outlives this command. It does nothing if
+// the daemon is running.
+func (c *Cluster) start(d *Daemon, extraArgs ...string) error {
+	if _, running := c.process(d); running {
 		return nil
 	}
-	log, err := os.OpenFile(c.log(d), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	log, err := os.OpenFile(c.logPath(d), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	args := append(d.Args[:len(d.Args):len(d.Args)], more...)
+	args := append(d.Args[:len(d.Args):len(d.Args)], extraArgs...)
 	if d.Kind == kindNode {
 		args = append(args, "--boot-id", d.BootID)
 	}
 	cmd := exec.Command(filepath.Join(c.programs, "musterd"), args...)
-	cmd.Dir = c.home(d)
+	cmd.Dir = c.daemonDir(d)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.Env = append(daemonEnvironment(), c.marker(d))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	begin := cmd.Start
+	launch := cmd.Start
 	if d.Kind == kindNode {
-		begin = func() error { return c.inHosts(cmd.Start) }
+		launch = func() error { return c.withHostsFile(cmd.Start) }
 	}
-	if err := begin(); err != nil {
+	if err := launch(); err != nil {
 		return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 	}
 	p, err := readProcess(cmd.Process.Pid)
@@ -56,18 +58,18 @@ func (c *Cluster) start(d *Daemon, more ...string) error {
 	}
 	d.PID = p.pid
 	d.Start = p.start
-	c.Boot = hostBoot()
-	c.begun[d] = true
-	go cmd.Wait() // so that one that fails at once is no zombie; it ends with this command
+	c.Boot = hostBootID()
+	c.started[d] = true
+	go cmd.Wait() // reap the daemon if it exits while this command still runs
 	return nil
 }
 
-// daemonEnvironment is this environment without what belongs to a job or a user's
-// session with a cluster. A dozen daemons share the machine: each gets a part of its
-// processors, since threads that wake each other for nothing cost a fifth of all.
+// daemonEnvironment returns this process's environment without Slurm and Muster variables. It also
+// limits GOMAXPROCS: about a dozen daemons share the host, and needless thread wakeups would cost
+// a fifth of their CPU time.
 func daemonEnvironment() []string {
-	const sharers = 4                                                               // daemons that are busy at the same time, about
-	out := []string{fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/sharers))} // one that is set comes later and wins
+	const busyDaemons = 4                                                               // rough number of daemons busy at the same time
+	out := []string{fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/busyDaemons))} // an inherited GOMAXPROCS comes later and overrides this
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
 		if !strings.HasPrefix(name, "SLURM") && !strings.HasPrefix(name, "SBATCH") && !strings.HasPrefix(name, "MUSTER_") {
@@ -79,29 +81,28 @@ func daemonEnvironment() []string {
 
 func (c *Cluster) marker(d *Daemon) string { return nodeVariable + "=" + c.Dir + ":" + d.Name }
 
-// Start brings back what was killed: one part, or everything if what is "". What
-// the cluster file has and the cluster lacks is made first. A controller without data
-// waits to be filled or added: only Up begins a cluster. Start
-// returns when the cluster takes jobs again, or at once if too many controllers are
-// still down for that.
-func (c *Cluster) Start(ctx context.Context, what string) error {
-	if err := c.grow(); err != nil {
+// Start restarts the given target, or all stopped daemons if target is "". It first creates any
+// nodes and controllers that were added to cluster.toml. A controller without data waits to be
+// added or caught up; only Up bootstraps a cluster. Start returns once the cluster accepts jobs,
+// or immediately if the running controllers are not a quorum.
+func (c *Cluster) Start(ctx context.Context, target string) error {
+	if err := c.addMissingDaemons(); err != nil {
 		return err
 	}
-	parts := c.Daemons
-	if what != "" {
-		d, _, err := c.find(what)
+	daemons := c.Daemons
+	if target != "" {
+		d, _, err := c.find(target)
 		if err != nil {
 			return err
 		}
-		parts = []*Daemon{d}
+		daemons = []*Daemon{d}
 	}
-	for _, d := range parts {
-		var more []string
+	for _, d := range daemons {
+		var extraArgs []string
 		if d.Kind == kindController {
-			more = []string{"--join"}
+			extraArgs = []string{"--join"}
 		}
-		if err := c.start(d, more...); err != nil {
+		if err := c.start(d, extraArgs...); err != nil {
 			return errors.Join(err, c.save())
 		}
 	}
@@ -109,65 +110,64 @@ func (c *Cluster) Start(ctx context.Context, what string) error {
 		return err
 	}
 	alive := 0
-	for _, d := range c.of(kindController) {
-		if _, runs := c.process(d); runs {
+	for _, d := range c.daemonsOfKind(kindController) {
+		if _, running := c.process(d); running {
 			alive++
 		}
 	}
-	if 2*alive <= len(c.of(kindController)) {
+	if 2*alive <= len(c.daemonsOfKind(kindController)) {
 		return nil
 	}
-	return c.ready(ctx)
+	return c.waitReady(ctx)
 }
 
-// Kill ends a part of the cluster without warning: SIGKILL, and for node/NAME all
-// that runs on the node, as when its power is cut.
-func (c *Cluster) Kill(what string) error {
-	d, node, err := c.find(what)
+// Kill sends SIGKILL to the target's daemon. For node/NAME it simulates a power failure by killing
+// every process on the node.
+func (c *Cluster) Kill(target string) error {
+	d, wholeNode, err := c.find(target)
 	if err != nil {
 		return err
 	}
-	if node {
+	if wholeNode {
 		return c.cutPower(d)
 	}
-	p, runs := c.process(d)
-	if !runs {
-		return fmt.Errorf("%s does not run", what)
+	p, running := c.process(d)
+	if !running {
+		return fmt.Errorf("%s is not running", target)
 	}
 	if err := p.signal(unix.SIGKILL); err != nil {
-		return fmt.Errorf("kill %s: %w", what, err)
+		return fmt.Errorf("kill %s: %w", target, err)
 	}
 	return waitGone(func() ([]process, error) {
-		if p, runs := c.process(d); runs {
+		if p, running := c.process(d); running {
 			return []process{p}, nil
 		}
 		return nil, nil
 	})
 }
 
-// cutPower kills the daemon, the shepherd and every process of a node's jobs, and
-// gives the node another boot id for when it comes back.
+// cutPower kills a node's daemon, shepherd and job processes, and assigns the node a new boot ID.
 func (c *Cluster) cutPower(d *Daemon) error {
-	all, err := c.residents(d)
+	all, err := c.nodeProcesses(d)
 	if err != nil {
 		return err
 	}
-	for _, p := range all { // nothing may react to the death of another
+	for _, p := range all { // stop them all first, so that none reacts to another's exit
 		if err := p.signal(unix.SIGSTOP); err != nil {
 			return fmt.Errorf("stop process %d of node %s: %w", p.pid, d.Name, err)
 		}
 	}
 	d.BootID = newBootID()
 	err = waitGone(func() ([]process, error) {
-		more, err := c.residents(d)
+		more, err := c.nodeProcesses(d)
 		for _, p := range more {
 			if !slices.ContainsFunc(all, p.same) {
 				all = append(all, p)
 			}
 		}
 		var left []process
-		for _, p := range all { // also what its parent, dead by now, no longer leads to
-			if now, gone := readProcess(p.pid); gone == nil && p.same(now) && now.alive() {
+		for _, p := range all { // includes orphans that nodeProcesses no longer finds
+			if now, readErr := readProcess(p.pid); readErr == nil && p.same(now) && now.alive() {
 				left = append(left, p)
 				err = errors.Join(err, p.signal(unix.SIGKILL))
 			}
@@ -177,76 +177,77 @@ func (c *Cluster) cutPower(d *Daemon) error {
 	return errors.Join(err, c.save())
 }
 
-// residents are the processes of a node: its daemons by a mark in their environment,
-// its jobs by the socket in theirs, and whatever descends from those.
-func (c *Cluster) residents(d *Daemon) ([]process, error) {
-	all, err := processes()
+// nodeProcesses returns the processes of a node: its daemons, identified by nodeVariable; its
+// jobs, identified by MUSTER_SOCKET; and their descendants.
+func (c *Cluster) nodeProcesses(d *Daemon) ([]process, error) {
+	all, err := listProcesses()
 	if err != nil {
 		return nil, err
 	}
-	mine := map[int]bool{}
+	onNode := map[int]bool{}
 	for _, p := range all {
-		if p.environ(c.marker(d), "MUSTER_SOCKET="+c.Socket(d.Name)) || p.pid == d.PID && p.start == d.Start {
-			mine[p.pid] = true
+		if p.hasEnv(c.marker(d), "MUSTER_SOCKET="+c.Socket(d.Name)) || p.pid == d.PID && p.start == d.Start {
+			onNode[p.pid] = true
 		}
 	}
 	for grown := true; grown; {
 		grown = false
 		for _, p := range all {
-			if mine[p.parent] && !mine[p.pid] {
-				mine[p.pid] = true
+			if onNode[p.parent] && !onNode[p.pid] {
+				onNode[p.pid] = true
 				grown = true
 			}
 		}
 	}
 	var out []process
 	for _, p := range all {
-		if mine[p.pid] {
+		if onNode[p.pid] {
 			out = append(out, p)
 		}
 	}
 	return out, nil
 }
 
-// waitGone asks until nothing is left. The kernel tells of the end of a process only
-// its parent.
-func waitGone(left func() ([]process, error)) error {
-	for deadline := time.Now().Add(deathWait); ; time.Sleep(2 * time.Millisecond) {
-		list, err := left()
+// waitGone polls until remaining returns no processes. Polling is needed because only a parent is
+// notified of a process's exit.
+func waitGone(remaining func() ([]process, error)) error {
+	for deadline := time.Now().Add(exitTimeout); ; time.Sleep(2 * time.Millisecond) {
+		list, err := remaining()
 		if err != nil || len(list) == 0 {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%d processes do not end, the first is %d", len(list), list[0].pid)
+			return fmt.Errorf("%d processes did not exit, including PID %d", len(list), list[0].pid)
 		}
 	}
 }
 
-// newBootID makes a boot id as the kernel writes them.
+// newBootID returns a random UUID in the format of the kernel's boot ID.
 func newBootID() string {
 	b := make([]byte, 16)
-	rand.Read(b) // never fails (crypto/rand)
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	rand.Read(b)            // never fails
+	b[6] = b[6]&0x0f | 0x40 // version 4
+	b[8] = b[8]&0x3f | 0x80 // RFC 4122 variant
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// Down ends all of the cluster, its jobs too, and removes all it made but the logs.
+// Down stops the cluster and its jobs, and removes everything it created except the logs.
 func (c *Cluster) Down() error {
 	var errs []error
-	for _, d := range c.of(kindNode) {
+	for _, d := range c.daemonsOfKind(kindNode) {
 		errs = append(errs, c.cutPower(d))
 	}
-	errs = append(errs, c.stop(append(c.of(kindController), c.of(kindLogin)...)))
+	errs = append(errs, c.stop(append(c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin)...)))
 	if target, err := os.Readlink(c.Link); err == nil && target == c.LoginSocket() {
 		errs = append(errs, os.Remove(c.Link))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return err // what still runs is still in dev.json
+		return err // keep dev.json, which lists the surviving processes
 	}
-	for _, d := range c.of(kindNode) {
-		errs = append(errs, c.removeGroups(d), c.removeSpool(d))
+	for _, d := range c.daemonsOfKind(kindNode) {
+		errs = append(errs, c.removeCgroups(d), c.removeSpool(d))
 	}
-	for _, name := range ownNames() {
+	for _, name := range managedNames() {
 		errs = append(errs, os.RemoveAll(c.path(name)))
 	}
 	errs = append(errs, os.RemoveAll(c.Sockets))
@@ -256,11 +257,11 @@ func (c *Cluster) Down() error {
 	return errors.Join(os.Remove(c.path(stateFile)), os.Remove(c.path("dev.lock")))
 }
 
-// stop asks daemons to end, and kills those that take longer than a few seconds.
+// stop sends SIGTERM to the daemons, and SIGKILL to those still running after three seconds.
 func (c *Cluster) stop(list []*Daemon) error {
-	running := func() (out []process, err error) {
+	remaining := func() (out []process, err error) {
 		for _, d := range list {
-			if p, runs := c.process(d); runs {
+			if p, running := c.process(d); running {
 				out = append(out, p)
 			}
 		}
@@ -268,7 +269,7 @@ func (c *Cluster) stop(list []*Daemon) error {
 	}
 	send := func(s unix.Signal) error {
 		var errs []error
-		left, _ := running()
+		left, _ := remaining()
 		for _, p := range left {
 			errs = append(errs, p.signal(s))
 		}
@@ -278,12 +279,12 @@ func (c *Cluster) stop(list []*Daemon) error {
 		return err
 	}
 	for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
-		if left, _ := running(); len(left) == 0 {
+		if left, _ := remaining(); len(left) == 0 {
 			return nil
 		}
 	}
 	if err := send(unix.SIGKILL); err != nil {
 		return err
 	}
-	return waitGone(running)
+	return waitGone(remaining)
 }

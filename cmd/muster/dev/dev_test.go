@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sleeper starts `sh` that runs a script and waits until it has said "ready".
-func sleeper(t *testing.T, script string, env ...string) process {
+// startScript runs a shell script and waits until it prints "ready".
+func startScript(t *testing.T, script string, env ...string) process {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", script)
 	cmd.Env = append(os.Environ(), env...)
@@ -33,7 +33,7 @@ func sleeper(t *testing.T, script string, env ...string) process {
 		cmd.Wait()
 	})
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		t.Fatalf("the process said %q, %v", line, err)
+		t.Fatalf("the script printed %q, %v", line, err)
 	}
 	p, err := readProcess(cmd.Process.Pid)
 	if err != nil {
@@ -42,56 +42,56 @@ func sleeper(t *testing.T, script string, env ...string) process {
 	return p
 }
 
-func TestProcessOfAnotherTimeIsNotKilled(t *testing.T) {
-	p := sleeper(t, "echo ready; exec sleep 600")
+func TestSignal_IgnoresReusedPID(t *testing.T) {
+	p := startScript(t, "echo ready; exec sleep 600")
 	earlier := p
 	earlier.start--
 	if err := earlier.signal(unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := readProcess(p.pid); err != nil || !now.alive() {
-		t.Fatalf("a process with the number of an earlier one was killed (%v)", err)
+		t.Fatalf("a process that reused a PID was killed (%v)", err)
 	}
-	c := &Cluster{Boot: hostBoot()}
+	c := &Cluster{Boot: hostBootID()}
 	for name, d := range map[string]*Daemon{
-		"another start": {PID: p.pid, Start: p.start + 1},
-		"never started": {},
+		"different start time": {PID: p.pid, Start: p.start + 1},
+		"never started":        {},
 	} {
-		if _, runs := c.process(d); runs {
-			t.Errorf("%s: taken for running", name)
+		if _, running := c.process(d); running {
+			t.Errorf("%s: reported as running", name)
 		}
 	}
 	d := &Daemon{PID: p.pid, Start: p.start}
-	if _, runs := c.process(d); !runs {
-		t.Error("the daemon itself is not found")
+	if _, running := c.process(d); !running {
+		t.Error("the running daemon was not found")
 	}
-	if _, runs := (&Cluster{Boot: "before the reboot"}).process(d); runs {
-		t.Error("after a reboot the daemon is taken for running")
+	if _, running := (&Cluster{Boot: "before the reboot"}).process(d); running {
+		t.Error("the daemon is reported as running after a reboot")
 	}
 	if err := p.signal(unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	if err := waitGone(func() ([]process, error) {
-		if p, runs := c.process(d); runs {
+		if p, running := c.process(d); running {
 			return []process{p}, nil
 		}
 		return nil, nil
 	}); err != nil {
-		t.Error(err) // a zombie does not run
+		t.Error(err) // a zombie must not count as running
 	}
 }
 
-// TestPowerCutLeavesNothing kills a node whose job has put itself into a session of
-// its own and emptied its environment.
-func TestPowerCutLeavesNothing(t *testing.T) {
+// A power cut must also kill a job process that started its own session and cleared its
+// environment.
+func TestCutPower_KillsAllProcesses(t *testing.T) {
 	dir := t.TempDir()
-	c := &Cluster{Dir: dir, Sockets: dir, Boot: hostBoot()}
+	c := &Cluster{Dir: dir, Sockets: dir, Boot: hostBootID()}
 	d := &Daemon{Kind: kindNode, Name: "n1", BootID: newBootID()}
 	c.Daemons = []*Daemon{d}
-	other := sleeper(t, "echo ready; exec sleep 600", nodeVariable+"="+dir+":n2")
-	marked := sleeper(t, "echo ready; exec sleep 600", c.marker(d))
-	job := sleeper(t, "env -i setsid sleep 600 & echo ready; wait", "MUSTER_SOCKET="+c.Socket("n1"))
-	found, err := c.residents(d)
+	other := startScript(t, "echo ready; exec sleep 600", nodeVariable+"="+dir+":n2")
+	marked := startScript(t, "echo ready; exec sleep 600", c.marker(d))
+	job := startScript(t, "env -i setsid sleep 600 & echo ready; wait", "MUSTER_SOCKET="+c.Socket("n1"))
+	found, err := c.nodeProcesses(d)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,43 +104,43 @@ func TestPowerCutLeavesNothing(t *testing.T) {
 	}
 	for _, p := range append(found, marked, job) {
 		if now, err := readProcess(p.pid); err == nil && now.start == p.start && now.alive() {
-			t.Errorf("process %d lives", p.pid)
+			t.Errorf("process %d survived", p.pid)
 		}
 	}
 	if now, err := readProcess(other.pid); err != nil || !now.alive() {
 		t.Error("a process of another node was killed")
 	}
 	if d.BootID == boot {
-		t.Error("the boot id is as before")
+		t.Error("the boot ID did not change")
 	}
 	text, err := os.ReadFile(filepath.Join(dir, stateFile))
 	if err != nil || !strings.Contains(string(text), d.BootID) {
-		t.Errorf("the new boot id is not kept: %v", err)
+		t.Errorf("the new boot ID was not saved: %v", err)
 	}
 }
 
-func TestParts(t *testing.T) {
+func TestFind(t *testing.T) {
 	c := &Cluster{Daemons: []*Daemon{
 		{Kind: kindController, Name: "c1"}, {Kind: kindController, Name: "c2"},
 		{Kind: kindNode, Name: "n1"}, {Kind: kindLogin, Name: kindLogin},
 	}}
-	for what, want := range map[string]string{
+	for target, want := range map[string]string{
 		"ctld/2": "c2", "ctld/c1": "c1", "noded/n1": "n1", "node/n1": "n1", "login": "login",
 		"ctld/3": "", "noded/n2": "", "node": "", "": "", "c1": "",
 	} {
-		d, node, err := c.find(what)
+		d, node, err := c.find(target)
 		switch {
 		case want == "" && err == nil:
-			t.Errorf("%q: found %s", what, d.Name)
+			t.Errorf("%q: found %s", target, d.Name)
 		case want == "" && !strings.Contains(err.Error(), "noded/n1"):
-			t.Errorf("%q: %v does not say what there is", what, err)
-		case want != "" && (err != nil || d.Name != want || node != (what == "node/n1")):
-			t.Errorf("%q: got %+v, %v, %v", what, d, node, err)
+			t.Errorf("%q: error %v does not list the valid targets", target, err)
+		case want != "" && (err != nil || d.Name != want || node != (target == "node/n1")):
+			t.Errorf("%q: got %+v, %v, %v", target, d, node, err)
 		}
 	}
 }
 
-const given = `name = "mine"
+const userConfig = `name = "mine"
 [[controller]]
 name = "alpha" # ours
 addresses = ["10.0.0.1"]
@@ -152,14 +152,14 @@ memory = "1000M"
 gres = ["gpu:a100:2", "nic:1"]
 `
 
-func TestGivenFileGetsControllersOfThisHost(t *testing.T) {
+func TestAdaptConfig_MovesControllersToLoopback(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "given.toml")
-	if err := os.WriteFile(path, []byte(given), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(userConfig), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c := &Cluster{Dir: dir}
-	file, err := c.clusterFile(Options{Conf: path})
+	file, err := c.writeClusterFile(Options{Conf: path})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,14 +167,14 @@ func TestGivenFileGetsControllersOfThisHost(t *testing.T) {
 		t.Errorf("controllers: %+v", file.Controllers)
 	}
 	if file.Cluster.Name != "mine" || len(file.Cluster.Nodes) != 2 || file.Cluster.Nodes[0].Name != "a1" {
-		t.Errorf("the rest was not kept: %s, %+v", file.Cluster.Name, file.Cluster.Nodes)
+		t.Errorf("other settings were not preserved: %s, %+v", file.Cluster.Name, file.Cluster.Nodes)
 	}
-	for what, o := range map[string]Options{
-		"another number of controllers": {Conf: path, Controllers: 3},
-		"nodes as well":                 {Conf: path, Nodes: 4},
+	for target, o := range map[string]Options{
+		"different controller count": {Conf: path, Controllers: 3},
+		"--nodes with --conf":        {Conf: path, Nodes: 4},
 	} {
-		if _, err := c.clusterFile(o); err == nil {
-			t.Errorf("%s: accepted", what)
+		if _, err := c.writeClusterFile(o); err == nil {
+			t.Errorf("%s: accepted", target)
 		}
 	}
 }
@@ -182,7 +182,7 @@ func TestGivenFileGetsControllersOfThisHost(t *testing.T) {
 func TestDeclarationAndDevices(t *testing.T) {
 	dir := t.TempDir()
 	c := &Cluster{Dir: dir}
-	file, err := c.clusterFile(Options{Nodes: 2, CPUs: 8, MemoryMB: 4000, Gres: []string{"gpu:a100:3"}})
+	file, err := c.writeClusterFile(Options{Nodes: 2, CPUs: 8, MemoryMB: 4000, Gres: []string{"gpu:a100:3"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestDeclarationAndDevices(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.declare(file, ""); err != nil {
+	if err := c.writeDeclarations(file, ""); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(c.path(kindNode, "n2", "declare.json"))
@@ -212,29 +212,29 @@ func TestDeclarationAndDevices(t *testing.T) {
 	}
 }
 
-func TestNodesThatTheControllersDoNotKnowAreAbsent(t *testing.T) {
-	p := sleeper(t, "echo ready; exec sleep 600")
-	c := &Cluster{Boot: hostBoot(), Daemons: []*Daemon{
+func TestUnregisteredNodes(t *testing.T) {
+	p := startScript(t, "echo ready; exec sleep 600")
+	c := &Cluster{Boot: hostBootID(), Daemons: []*Daemon{
 		{Kind: kindNode, Name: "n1", PID: p.pid, Start: p.start},
 		{Kind: kindNode, Name: "n2", PID: p.pid, Start: p.start},
-		{Kind: kindNode, Name: "n3"}, // was killed and not brought back
+		{Kind: kindNode, Name: "n3"}, // killed and not restarted
 	}}
 	for _, test := range []struct {
 		known []api.NodeRecord
 		want  string
 	}{
-		{nil, "n1 n2"}, // no configuration yet
+		{nil, "n1 n2"}, // configuration not applied yet
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeUnknown}}, "n2"},
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle, Flags: api.NodeNoResponse}}, "n2"},
 		{[]api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle}}, ""},
 	} {
-		if got := strings.Join(c.absent(test.known), " "); got != test.want {
-			t.Errorf("known %v: absent are %q, want %q", test.known, got, test.want)
+		if got := strings.Join(c.unregisteredNodes(test.known), " "); got != test.want {
+			t.Errorf("known %v: unregistered nodes are %q, want %q", test.known, got, test.want)
 		}
 	}
 }
 
-func TestAProcessLivesUntilItsLastThreadHasEnded(t *testing.T) {
+func TestAlive_ZombieWithThreads(t *testing.T) {
 	for stat, want := range map[string]bool{
 		"7 (a) b) S 1 7 7 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 9 0 4321 0":    true,
 		"7 (musterd) Z 1 7 7 0 -1 4194560 0 0 0 0 0 0 0 0 20 0 3 0 4321 0": true,
@@ -246,11 +246,11 @@ func TestAProcessLivesUntilItsLastThreadHasEnded(t *testing.T) {
 		}
 	}
 	if _, err := parseStat(7, []byte("7 (musterd) Z 1")); err == nil {
-		t.Error("a cut line was taken")
+		t.Error("a truncated line was accepted")
 	}
 }
 
-func TestFilesOfTheUserAreLeftAlone(t *testing.T) {
+func TestUp_KeepsUserFiles(t *testing.T) {
 	for _, name := range []string{"cluster.toml", "dev/thesis/data/1", "ctld/ctld.go"} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, name)
@@ -259,25 +259,25 @@ func TestFilesOfTheUserAreLeftAlone(t *testing.T) {
 		}
 		_, err := Up(t.Context(), Options{Dir: dir, Programs: dir})
 		if text, _ := os.ReadFile(path); string(text) != "mine" || err == nil || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s has %q after: %v", name, text, err)
+			t.Errorf("%s contains %q after Up, error %v", name, text, err)
 		}
 	}
 }
 
-func TestACopyDoesNotStandForTheCluster(t *testing.T) {
+func TestOpen_RejectsCopy(t *testing.T) {
 	c := &Cluster{Dir: t.TempDir()}
 	other := t.TempDir()
 	if err := errors.Join(c.save(), os.CopyFS(other, os.DirFS(c.Dir))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(other, ""); err == nil {
-		t.Error("the copy is opened")
+		t.Error("Open accepted a copy of the cluster directory")
 	}
 }
 
-func TestOddGivenFiles(t *testing.T) {
+func TestAdaptConfig_EdgeCases(t *testing.T) {
 	const node = "[[node]]\ncpus = 1\nmemory = 1\nnames = "
-	for text, want := range map[string]int{ // controllers; 0: refused
+	for text, want := range map[string]int{ // number of controllers; 0 means rejected
 		node + "'n'\n# [[controller]]":             3,
 		node + "'n'\n[[ controller ]]\nname = 'x'": 1,
 		node + "'login'":                           0,
@@ -286,7 +286,7 @@ func TestOddGivenFiles(t *testing.T) {
 		if err := os.WriteFile(c.path("given"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		file, err := c.clusterFile(Options{Conf: c.path("given")})
+		file, err := c.writeClusterFile(Options{Conf: c.path("given")})
 		if (err != nil) != (want == 0) || err == nil && len(file.Controllers) != want {
 			t.Errorf("%q: want %d controllers: %v", text, want, err)
 		}

@@ -20,9 +20,9 @@ import (
 	"muster/partition"
 )
 
-// ownText is the cluster file for nodes of one shape.
-func ownText(o Options) ([]byte, error) {
-	o.fill()
+// generateConfig returns a cluster file with identical nodes of the size given in o.
+func generateConfig(o Options) ([]byte, error) {
+	o.setDefaults()
 	controllers, err := newControllers(o.Controllers, nil)
 	if err != nil {
 		return nil, err
@@ -33,15 +33,14 @@ func ownText(o Options) ([]byte, error) {
 	}
 	var b bytes.Buffer
 	err = conf.Init(&b, conf.Starter{
-		Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: owner(),
+		Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators(),
 		Nodes: []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, Gres: o.Gres}},
 	})
 	return b.Bytes(), err
 }
 
-// owner is the user who starts the cluster, who is its administrator if root is not
-// there.
-func owner() []string {
+// administrators returns the current user as the cluster's administrator, or nil for root.
+func administrators() []string {
 	me, err := user.Current()
 	if err != nil || me.Uid == "0" {
 		return nil
@@ -49,11 +48,12 @@ func owner() []string {
 	return []string{me.Username}
 }
 
-// givenText is a cluster file of the user's with controllers that this host can run:
-// as many, and of the same names, at addresses of loopback.
-func givenText(o Options) ([]byte, error) {
-	if o.Nodes != 0 || o.CPUs != 0 || o.MemoryMB != 0 || len(o.Gres) != 0 {
-		return nil, errors.New("with --conf the file says what nodes there are: leave out --nodes, --cpus, --mem and --gres")
+// adaptConfig returns the user's cluster file with its controllers moved to free loopback ports.
+// Their number and names are preserved.
+func adaptConfig(o Options) ([]byte, error) {
+	sized := o.Nodes != 0 || o.CPUs != 0 || o.MemoryMB != 0
+	if sized || len(o.Gres) != 0 {
+		return nil, errors.New("--conf defines the nodes and cannot be combined with --nodes, --cpus, --mem or --gres")
 	}
 	given, err := conf.Load(o.Conf)
 	if err != nil {
@@ -64,7 +64,7 @@ func givenText(o Options) ([]byte, error) {
 	}
 	text := given.Cluster.Source
 	var names []string
-	if slices.ContainsFunc(strings.Split(text, "\n"), beginsController) {
+	if slices.ContainsFunc(strings.Split(text, "\n"), isControllerHeader) {
 		for _, d := range given.Controllers {
 			names = append(names, d.Name)
 		}
@@ -92,18 +92,18 @@ func givenText(o Options) ([]byte, error) {
 
 const controllerHeader = "[[controller]]"
 
-// beginsController tells whether a line is controllerHeader, however TOML lets it be written.
-func beginsController(line string) bool {
+// isControllerHeader reports whether line is a [[controller]] header, in any TOML spelling.
+func isControllerHeader(line string) bool {
 	return strings.HasPrefix(strings.NewReplacer(" ", "", "\t", "", `"`, "", "'", "").Replace(line), controllerHeader)
 }
 
-// withoutControllers leaves out the controller tables of a cluster file.
+// withoutControllers removes the [[controller]] tables from a cluster file.
 func withoutControllers(text string) string {
 	var b strings.Builder
 	inside := false
 	for line := range strings.Lines(text) {
 		if at := strings.TrimSpace(line); strings.HasPrefix(at, "[") {
-			inside = beginsController(at)
+			inside = isControllerHeader(at)
 		}
 		if !inside {
 			b.WriteString(line)
@@ -112,7 +112,8 @@ func withoutControllers(text string) string {
 	return strings.TrimRight(b.String(), "\n") + "\n"
 }
 
-// newControllers gives n controllers a port of loopback each; names may be nil.
+// newControllers returns n controllers on free loopback ports. If names is nil, they are named c1,
+// c2 and so on.
 func newControllers(n int, names []string) ([]conf.Daemon, error) {
 	ports, err := freePorts(n)
 	if err != nil {
@@ -129,61 +130,63 @@ func newControllers(n int, names []string) ([]conf.Daemon, error) {
 	return out, nil
 }
 
-// grow makes the nodes and controllers that the cluster file has and the cluster lacks.
-func (c *Cluster) grow() error {
+// addMissingDaemons sets up the nodes and controllers that are in cluster.toml but not yet in the
+// cluster.
+func (c *Cluster) addMissingDaemons() error {
 	file, err := c.load()
 	if err != nil {
 		return err
 	}
-	var made []*Daemon
+	var added []*Daemon
 	for _, d := range file.Controllers {
 		if !slices.ContainsFunc(c.Daemons, func(o *Daemon) bool { return o.Kind == kindController && o.Name == d.Name }) {
-			made = append(made, &Daemon{Kind: kindController, Name: d.Name, Port: int(d.Port)})
+			added = append(added, &Daemon{Kind: kindController, Name: d.Name, Port: int(d.Port)})
 		}
 	}
 	for _, n := range file.Cluster.Nodes {
 		if !slices.ContainsFunc(c.Daemons, func(d *Daemon) bool { return d.Kind == kindNode && d.Name == n.Name }) {
-			made = append(made, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
+			added = append(added, &Daemon{Kind: kindNode, Name: n.Name, BootID: newBootID()})
 		}
 	}
-	if len(made) == 0 {
+	if len(added) == 0 {
 		return nil
 	}
 	ca, err := identity.LoadAuthority(c.path("ca"))
 	if err != nil {
 		return err
 	}
-	for _, d := range made {
-		if err := c.equip(d, ca); err != nil {
+	for _, d := range added {
+		if err := c.prepareDaemon(d, ca); err != nil {
 			return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 		}
 	}
-	if err := c.declare(file, ""); err != nil {
+	if err := c.writeDeclarations(file, ""); err != nil {
 		return err
 	}
-	c.Daemons = append(c.Daemons, made...)
+	c.Daemons = append(c.Daemons, added...)
 	return c.save()
 }
 
-// declaration is the file that says what a node has.
-func (c *Cluster) declaration(node string) string { return c.path(kindNode, node, "declare.json") }
+// declarationPath returns the path of a node's conf.Declaration file.
+func (c *Cluster) declarationPath(node string) string { return c.path(kindNode, node, "declare.json") }
 
-// declare writes what each node says it has, and makes its devices; topology is a
-// description of them or "". What a node that is there already has, stays.
-func (c *Cluster) declare(file *conf.File, topology string) error {
+// writeDeclarations writes the declaration and device files of each node that has none yet, and
+// updates the hosts file. topology is the path of a GPU topology file, or "".
+func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 	if topology != "" {
 		var err error
-		if topology, err = filepath.Abs(topology); err != nil {
+		topology, err = filepath.Abs(topology)
+		if err != nil {
 			return err
 		}
 	}
 	for i, n := range file.Cluster.Nodes {
-		if _, err := os.Stat(c.declaration(n.Name)); err == nil {
+		if _, err := os.Stat(c.declarationPath(n.Name)); err == nil {
 			continue
 		}
 		devices, err := c.makeDevices(n)
 		if err != nil {
-			return fmt.Errorf("devices of node %s: %w", n.Name, err)
+			return fmt.Errorf("create devices of node %s: %w", n.Name, err)
 		}
 		d := conf.Declaration{
 			Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
@@ -197,15 +200,15 @@ func (c *Cluster) declare(file *conf.File, topology string) error {
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(c.declaration(n.Name), text, 0o644); err != nil {
+		if err := os.WriteFile(c.declarationPath(n.Name), text, 0o644); err != nil {
 			return err
 		}
 	}
 	return c.writeHosts(file)
 }
 
-// makeDevices makes a file below Dir for each device of a node: as root a device
-// that is like /dev/null, so that device rules hold for it, else an empty file.
+// makeDevices creates a fake file under Dir for each of a node's devices. As root it is a
+// character device, so that cgroup device rules apply; otherwise it is an empty file.
 func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGres, error) {
 	var out []conf.DeclaredGres
 	dir := c.path("dev", n.Name)
@@ -222,14 +225,14 @@ func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGres, error) {
 	return out, nil
 }
 
-// absentMajor is the major number of the devices. The kernel gives drivers numbers
-// below 512 only (CHRDEV_MAJOR_MAX), so none ever answers behind a file that
-// everybody may open; access rules hold all the same.
-const absentMajor = 4000
+// unusedMajor is the major number of the fake devices. Drivers only get numbers below 512
+// (CHRDEV_MAJOR_MAX), so these world-writable files never reach a driver, yet device rules still
+// apply.
+const unusedMajor = 4000
 
 func makeDevice(path string, minor uint32) error {
 	if os.Geteuid() == 0 {
-		err := unix.Mknod(path, unix.S_IFCHR|0o666, int(unix.Mkdev(absentMajor, minor)))
+		err := unix.Mknod(path, unix.S_IFCHR|0o666, int(unix.Mkdev(unusedMajor, minor)))
 		if err == nil {
 			return os.Chmod(path, 0o666)
 		}

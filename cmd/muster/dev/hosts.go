@@ -13,8 +13,8 @@ import (
 
 const systemHosts = "/etc/hosts"
 
-// writeHosts writes the hosts file that the nodes' processes see: this host's own and the
-// names of all nodes, since programs of several nodes reach each other by them.
+// writeHosts writes the hosts file that node processes see: the system's entries plus all node
+// names, which multi-node programs use to reach each other.
 func (c *Cluster) writeHosts(file *conf.File) error {
 	text, err := os.ReadFile(systemHosts)
 	if err != nil && !os.IsNotExist(err) {
@@ -26,22 +26,22 @@ func (c *Cluster) writeHosts(file *conf.File) error {
 	for _, n := range file.Cluster.Nodes {
 		fmt.Fprintf(&b, "127.0.0.1 %s\n", n.Name)
 	}
-	// Written in place: where it is mounted, it is this file that is.
+	// Write in place, because running nodes have this inode bind-mounted.
 	return os.WriteFile(c.path("hosts"), []byte(b.String()), 0o644)
 }
 
-// inHosts calls start in a thread whose children have the cluster's hosts file as /etc/hosts,
-// in a mount name space of their own. They have the host's where that may not be made, as in some
-// containers and for all but root, and where they would not see what is mounted later.
-func (c *Cluster) inHosts(start func() error) error {
+// withHostsFile calls start on a thread in a new mount namespace where the cluster's hosts file
+// replaces /etc/hosts. Child processes see the system's file instead if the namespace cannot be
+// created (without root, or in some containers), or if it would not receive later mounts.
+func (c *Cluster) withHostsFile(start func() error) error {
 	if !rootIsShared() {
 		return start()
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // and never unlocked: the thread ends with this goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with this goroutine
 		if unix.Unshare(unix.CLONE_NEWNS) == nil && unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") == nil {
-			// Without a file /etc/hosts there is nothing to cover, and names stay unknown.
+			// This fails if /etc/hosts does not exist; node names then do not resolve.
 			_ = unix.Mount(c.path("hosts"), systemHosts, "", unix.MS_BIND, "")
 		}
 		done <- start()
@@ -49,8 +49,8 @@ func (c *Cluster) inHosts(start func() error) error {
 	return <-done
 }
 
-// rootIsShared tells whether what is mounted below / is seen in mount name spaces that are made
-// from this thread's (mount_namespaces(7)): so it is where systemd runs.
+// rootIsShared reports whether / has shared propagation, so that later mounts appear in namespaces
+// created from this thread's (mount_namespaces(7)). This is the case under systemd.
 func rootIsShared() bool {
 	text, err := os.ReadFile("/proc/thread-self/mountinfo")
 	if err != nil {
@@ -58,7 +58,7 @@ func rootIsShared() bool {
 	}
 	shared := false
 	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 6 && f[4] == "/" { // the last one covers the others
+		if f := strings.Fields(line); len(f) > 6 && f[4] == "/" { // the last mount hides earlier ones
 			shared = strings.HasPrefix(f[6], "shared:")
 		}
 	}

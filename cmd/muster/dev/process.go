@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is one entry of /proc.
+// process holds the fields of /proc/PID/stat that this package needs.
 type process struct {
 	pid, parent int
 	start       uint64 // clock ticks since boot
-	state       byte   // R, S, D, T, Z, … of its first thread
-	threads     int    // the first one included until the whole process has ended
+	state       byte   // state of the main thread: R, S, D, T, Z, ...
+	threads     int    // includes the main thread until the whole process exits
 }
 
-// readProcess reads /proc/PID/stat (proc_pid_stat(5)).
+// readProcess parses /proc/PID/stat (proc_pid_stat(5)).
 func readProcess(pid int) (process, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -30,7 +30,7 @@ func readProcess(pid int) (process, error) {
 }
 
 func parseStat(pid int, text []byte) (process, error) {
-	// The command in parentheses may hold anything; what follows is in columns.
+	// The command name in parentheses can contain anything, so parse from the last ')'.
 	at := bytes.LastIndexByte(text, ')')
 	fields := strings.Fields(string(text[at+1:]))
 	if at < 0 || len(fields) < 20 {
@@ -42,12 +42,12 @@ func parseStat(pid int, text []byte) (process, error) {
 	return process{pid: pid, parent: parent, start: start, state: fields[0][0], threads: threads}, errors.Join(err, err2, err3)
 }
 
-// alive tells whether it runs. A zombie does not, once all its threads have ended:
-// until then one that waits for the disk, say, keeps the process's ports.
+// alive reports whether the process is running. A zombie counts as running until all its threads
+// have exited, because a thread blocked on disk I/O keeps the process's ports open.
 func (p process) alive() bool { return p.state != 'Z' && p.state != 'X' || p.threads > 1 }
 
-// processes lists all that run.
-func processes() ([]process, error) {
+// listProcesses returns all running processes.
+func listProcesses() ([]process, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err
@@ -59,15 +59,14 @@ func processes() ([]process, error) {
 			continue
 		}
 		if p, err := readProcess(pid); err == nil && p.alive() {
-			out = append(out, p) // one that ended meanwhile is passed over
+			out = append(out, p) // processes that exited in the meantime are skipped
 		}
 	}
 	return out, nil
 }
 
-// environ tells whether a process was started with one of the given variables,
-// written NAME=VALUE.
-func (p process) environ(variables ...string) bool {
+// hasEnv reports whether the process was started with any of the given NAME=VALUE variables.
+func (p process) hasEnv(variables ...string) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid))
 	if err != nil {
 		return false
@@ -82,33 +81,33 @@ func (p process) environ(variables ...string) bool {
 	return false
 }
 
-// same tells whether two looks were at one process; numbers are given again.
+// same reports whether p and other are the same process. PIDs alone can be reused.
 func (p process) same(other process) bool { return p.pid == other.pid && p.start == other.start }
 
-// signal sends a signal to this process and no other that got its number later.
+// signal sends s to the process, unless it has exited and its PID was reused.
 func (p process) signal(s unix.Signal) error {
 	fd, err := unix.PidfdOpen(p.pid, 0)
 	if err != nil {
-		return gone(err)
+		return ignoreESRCH(err)
 	}
 	defer unix.Close(fd)
 	now, err := readProcess(p.pid)
 	if err != nil || now.start != p.start {
 		return nil
 	}
-	return gone(unix.PidfdSendSignal(fd, s, nil, 0))
+	return ignoreESRCH(unix.PidfdSendSignal(fd, s, nil, 0))
 }
 
-// gone turns the error for a process that has ended into none.
-func gone(err error) error {
+// ignoreESRCH returns nil if err means that the process has already exited.
+func ignoreESRCH(err error) error {
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}
 	return err
 }
 
-// hostBoot is the boot id of this host.
-func hostBoot() string {
+// hostBootID returns this host's boot ID, or "" if it cannot be read.
+func hostBootID() string {
 	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""
@@ -116,18 +115,18 @@ func hostBoot() string {
 	return strings.TrimSpace(string(text))
 }
 
-// process returns the daemon's process if it runs.
+// process returns the daemon's process and whether it is running.
 func (c *Cluster) process(d *Daemon) (process, bool) {
-	if d.PID == 0 || c.Boot != hostBoot() {
+	if d.PID == 0 || c.Boot != hostBootID() {
 		return process{}, false
 	}
 	p, err := readProcess(d.PID)
 	return p, err == nil && p.start == d.Start && p.alive()
 }
 
-// tail is the end of a daemon's log.
-func (c *Cluster) tail(d *Daemon) string {
-	text, err := os.ReadFile(c.log(d))
+// logTail returns the last five lines of a daemon's log.
+func (c *Cluster) logTail(d *Daemon) string {
+	text, err := os.ReadFile(c.logPath(d))
 	if err != nil {
 		return err.Error()
 	}
@@ -135,4 +134,4 @@ func (c *Cluster) tail(d *Daemon) string {
 	return strings.Join(lines[max(0, len(lines)-5):], "\n")
 }
 
-func (c *Cluster) log(d *Daemon) string { return filepath.Join(c.Dir, "log", d.Name+".log") }
+func (c *Cluster) logPath(d *Daemon) string { return filepath.Join(c.Dir, "log", d.Name+".log") }

@@ -20,29 +20,29 @@ import (
 	"muster/conf"
 )
 
-// Options say how large a cluster is. Zero values are filled in.
+// Options configures a new cluster. Zero values select defaults.
 type Options struct {
 	Dir         string
 	Programs    string // directory of musterd and muster-shepherd
-	Conf        string // cluster file; with it the nodes are what the file says
+	Conf        string // cluster file that defines the nodes; optional
 	Controllers int
 	Nodes       int
 	CPUs        int
 	MemoryMB    uint64
 	Gres        []string
-	Topology    string   // file that describes the links of each node's GPUs
-	Ctld        []string // further arguments of the controllers
+	Topology    string   // file that describes each node's GPU topology
+	Ctld        []string // extra arguments for musterd ctld
 }
 
-// Up makes a cluster and starts it. It returns when the cluster takes jobs; on an
-// error everything is taken down again, but for the logs.
+// Up creates and starts a cluster, and returns when it accepts jobs. On error it removes
+// everything except the logs.
 func Up(ctx context.Context, o Options) (*Cluster, error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := os.Stat(filepath.Join(dir, stateFile)); err != nil {
-		if err := checkVacant(dir); err != nil {
+		if err := checkDirUnused(dir); err != nil {
 			return nil, err
 		}
 	}
@@ -55,10 +55,10 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	defer lock.Close()
 	if _, err := os.Stat(filepath.Join(dir, stateFile)); err == nil {
-		return nil, fmt.Errorf("there is a cluster in %s: muster dev start --dir %s brings back what does not run, muster dev down ends it", dir, dir)
+		return nil, fmt.Errorf("a cluster already exists in %s; restart it with muster dev start --dir %s, or remove it with muster dev down", dir, dir)
 	}
-	c := &Cluster{Dir: dir, programs: o.Programs, begun: map[*Daemon]bool{}}
-	if err := c.make(o); err != nil {
+	c := &Cluster{Dir: dir, programs: o.Programs, started: map[*Daemon]bool{}}
+	if err := c.create(o); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
 	for _, d := range c.Daemons {
@@ -69,21 +69,21 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if err := c.save(); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
-	if err := errors.Join(c.ready(ctx), c.link()); err != nil {
+	if err := errors.Join(c.waitReady(ctx), c.linkDefaultSocket()); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
 	return c, c.save()
 }
 
-// make writes everything that the daemons are started with.
-func (c *Cluster) make(o Options) error {
-	if err := c.makeSockets(); err != nil {
+// create writes the configuration, certificates and directories that the daemons need.
+func (c *Cluster) create(o Options) error {
+	if err := c.makeSocketDir(); err != nil {
 		return err
 	}
-	if err := c.save(); err != nil { // from here on Down finds what there is
+	if err := c.save(); err != nil { // lets Down clean up if a later step fails
 		return err
 	}
-	file, err := c.clusterFile(o)
+	file, err := c.writeClusterFile(o)
 	if err != nil {
 		return err
 	}
@@ -106,23 +106,22 @@ func (c *Cluster) make(o Options) error {
 		return err
 	}
 	for _, d := range c.Daemons {
-		if err := c.equip(d, ca); err != nil {
+		if err := c.prepareDaemon(d, ca); err != nil {
 			return fmt.Errorf("%s %s: %w", d.Kind, d.Name, err)
 		}
 		if d.Kind == kindController {
 			d.Args = append(d.Args, o.Ctld...)
 		}
 	}
-	return c.declare(file, o.Topology)
+	return c.writeDeclarations(file, o.Topology)
 }
 
-// equip makes the directories and the certificate of a daemon and works out its
-// arguments.
-func (c *Cluster) equip(d *Daemon, ca *identity.Authority) error {
-	home := c.home(d)
+// prepareDaemon creates a daemon's directories and certificate, and sets its arguments.
+func (c *Cluster) prepareDaemon(d *Daemon, ca *identity.Authority) error {
+	home := c.daemonDir(d)
 	data := filepath.Join(home, "data")
 	certs := filepath.Join(home, "certs")
-	// Jobs of other users pass through a node's directory to their scripts.
+	// Other users' jobs traverse a node's directory to reach their scripts.
 	if err := os.MkdirAll(data, 0o711); err != nil {
 		return err
 	}
@@ -148,18 +147,18 @@ func (c *Cluster) equip(d *Daemon, ca *identity.Authority) error {
 	case kindController:
 		d.Args = append(d.Args, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root")
 	case kindNode:
-		d.Args = append(d.Args, "--data", data, "--controllers", c.controllers(),
-			"--socket", c.Socket(d.Name), "--declare", c.declaration(d.Name))
+		d.Args = append(d.Args, "--data", data, "--controllers", c.controllerAddresses(),
+			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name))
 	case kindLogin:
-		d.Args = append(d.Args, "--login", "--controllers", c.controllers(), "--socket", c.LoginSocket())
+		d.Args = append(d.Args, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket())
 	}
 	return nil
 }
 
-// controllers are their addresses, separated by commas.
-func (c *Cluster) controllers() string {
+// controllerAddresses returns the comma-separated addresses of the controllers.
+func (c *Cluster) controllerAddresses() string {
 	var out []string
-	for _, d := range c.of(kindController) {
+	for _, d := range c.daemonsOfKind(kindController) {
 		out = append(out, loopback(d.Port))
 	}
 	return strings.Join(out, ",")
@@ -167,9 +166,9 @@ func (c *Cluster) controllers() string {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// makeSockets makes the directory of the sockets. A socket's path has 107 bytes at
-// most, so it is not below Dir, which may be long.
-func (c *Cluster) makeSockets() error {
+// makeSocketDir creates the directory for the agent sockets. It is outside Dir, which may be too
+// long for the 107-byte limit on socket paths.
+func (c *Cluster) makeSocketDir() error {
 	parent := os.TempDir()
 	if os.Geteuid() == 0 {
 		parent = filepath.Dir(api.DefaultSocket)
@@ -181,28 +180,29 @@ func (c *Cluster) makeSockets() error {
 	}
 	dir, err := os.MkdirTemp(parent, "dev-")
 	if err != nil {
-		return fmt.Errorf("directory of the sockets: %w", err)
+		return fmt.Errorf("create socket directory: %w", err)
 	}
 	c.Sockets = dir
 	return os.Chmod(dir, 0o755)
 }
 
-// link lets every command on the host find a cluster that root started.
-func (c *Cluster) link() error {
+// linkDefaultSocket points the default socket path at a cluster started by root, so that all
+// commands on the host find it.
+func (c *Cluster) linkDefaultSocket() error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
 	if target, err := os.Readlink(api.DefaultSocket); err == nil {
 		if _, err := os.Stat(target); err == nil {
-			return nil // another throw-away cluster's
+			return nil // in use by another development cluster
 		}
-		if err := os.Remove(api.DefaultSocket); err != nil { // one that is gone
+		if err := os.Remove(api.DefaultSocket); err != nil { // stale link
 			return err
 		}
 	}
 	err := os.Symlink(c.LoginSocket(), api.DefaultSocket)
 	if errors.Is(err, os.ErrExist) {
-		return nil // a real agent's
+		return nil // in use by a real agent
 	}
 	if err == nil {
 		c.Link = api.DefaultSocket
@@ -210,27 +210,26 @@ func (c *Cluster) link() error {
 	return err
 }
 
-// freePorts finds ports of loopback that nobody listens on, outside of those that
-// the kernel gives to outgoing connections: a controller must get its port again
-// after it was killed.
+// freePorts returns n unused loopback ports below the kernel's ephemeral range, so that a
+// restarted controller can reclaim its port.
 func freePorts(n int) ([]int, error) {
 	var ports []int
 	for tries := 0; len(ports) < n; tries++ {
 		if tries == 1000 {
-			return nil, errors.New("no free port of 127.0.0.1 between 20000 and 32000 was found")
+			return nil, errors.New("no free port on 127.0.0.1 between 20000 and 32000")
 		}
 		port := 20000 + rand.IntN(12000)
 		l, err := net.Listen("tcp", loopback(port))
 		if err != nil {
 			continue
 		}
-		defer l.Close() // held until all are found, so that no port comes twice
+		defer l.Close() // held until all are found, to avoid duplicates
 		ports = append(ports, port)
 	}
 	return ports, nil
 }
 
-// hostMemoryMB is the memory of this host.
+// hostMemoryMB returns this host's memory in MB.
 func hostMemoryMB() uint64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
@@ -239,8 +238,8 @@ func hostMemoryMB() uint64 {
 	return uint64(info.Totalram) * uint64(info.Unit) >> 20
 }
 
-// fill sets what was not said: nodes that share the host's CPUs and memory.
-func (o *Options) fill() {
+// setDefaults fills in unset options with nodes that share the host's CPUs and memory.
+func (o *Options) setDefaults() {
 	if o.Nodes == 0 {
 		o.Nodes = 4
 	}
@@ -255,11 +254,11 @@ func (o *Options) fill() {
 	}
 }
 
-// clusterFile writes cluster.toml and reads it again.
-func (c *Cluster) clusterFile(o Options) (*conf.File, error) {
-	text, err := ownText(o)
+// writeClusterFile writes cluster.toml and returns it parsed.
+func (c *Cluster) writeClusterFile(o Options) (*conf.File, error) {
+	text, err := generateConfig(o)
 	if o.Conf != "" {
-		text, err = givenText(o)
+		text, err = adaptConfig(o)
 	}
 	if err != nil {
 		return nil, err
@@ -271,14 +270,14 @@ func (c *Cluster) clusterFile(o Options) (*conf.File, error) {
 	return c.load()
 }
 
-// load reads cluster.toml.
+// load parses the cluster's cluster.toml.
 func (c *Cluster) load() (*conf.File, error) {
 	file, err := conf.Load(c.File())
 	if err != nil {
 		return nil, err
 	}
 	if _, taken := file.Node(kindLogin); taken {
-		return nil, fmt.Errorf("%s is the login host of a throw-away cluster: give the node another name", kindLogin)
+		return nil, fmt.Errorf("the name %s is reserved for the development cluster's login host; rename the node", kindLogin)
 	}
 	return file, nil
 }

@@ -5,7 +5,7 @@ package report
 import (
 	"image"
 	"image/color"
-	_ "image/png" // what the browser draws
+	_ "image/png" // decodes the screenshot
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,8 +14,8 @@ import (
 	"muster/api"
 )
 
-// A browser draws the bars of the chart as long as their numbers say, from the page alone.
-func TestTheChartInABrowser(t *testing.T) {
+// A browser must draw bars proportional to their values, without loading any other file.
+func TestChart_InBrowser(t *testing.T) {
 	browser := ""
 	for _, name := range []string{"chromium", "google-chrome", "chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
@@ -47,7 +47,7 @@ func TestTheChartInABrowser(t *testing.T) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	got := bars(t, picture)
+	got := barLengths(t, picture)
 	if len(got) != len(hours) {
 		t.Fatalf("bars of %d pixels, want %d bars", got, len(hours))
 	}
@@ -58,8 +58,8 @@ func TestTheChartInABrowser(t *testing.T) {
 	}
 }
 
-// bars are the lengths of the bars in a picture of a page, from the top.
-func bars(t *testing.T, file string) []int {
+// barLengths returns the pixel length of each bar in a screenshot, from top to bottom.
+func barLengths(t *testing.T, file string) []int {
 	t.Helper()
 	f, err := os.Open(file)
 	if err != nil {

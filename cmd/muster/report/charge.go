@@ -7,9 +7,8 @@ import (
 	"muster/api"
 )
 
-// chargeback says what each user of an account is to pay, by the prices of the cluster
-// file. Each amount is rounded to hundredths, and sums are those of rounded amounts, so
-// that an invoice adds up.
+// chargeback lists the cost of each account's users at the prices in cluster.toml. Amounts are
+// rounded to hundredths before they are summed, so that an invoice adds up.
 func (r *Report) chargeback(use *api.UseReply) {
 	r.Columns = []string{"account", "user"}
 	r.Labels = 2
@@ -19,35 +18,35 @@ func (r *Report) chargeback(use *api.UseReply) {
 	r.Bars = len(r.Columns)
 	r.Columns = append(r.Columns, strings.TrimSuffix("total_"+use.Currency, "_"))
 	sums := make([]uint64, len(use.Prices)+1)
-	byUser(use, func(account, user string, rows []*api.UseRow) {
+	forEachUser(use, func(account, user string, rows []*api.UseRow) {
 		line := []string{account, user}
 		total := uint64(0)
 		for i := range use.Prices {
 			n := cost(use.Prices, i, rows)
-			line = append(line, money(n))
-			total = total + n
-			sums[i] = sums[i] + n
+			line = append(line, formatMoney(n))
+			total += n
+			sums[i] += n
 		}
 		sums[len(sums)-1] += total
-		r.Rows = append(r.Rows, append(line, money(total)))
+		r.Rows = append(r.Rows, append(line, formatMoney(total)))
 	})
-	line := []string{everybody, ""}
+	line := []string{totalLabel, ""}
 	for _, n := range sums {
-		line = append(line, money(n))
+		line = append(line, formatMoney(n))
 	}
 	r.Rows = append(r.Rows, line)
 }
 
-// everybody is in the place of an account in the line of the sums.
-const everybody = "(all)"
+// totalLabel replaces the account name in the row of totals.
+const totalLabel = "(all)"
 
-// cost is what some rows cost by one of the prices, in hundredths.
-func cost(prices []api.UsePrice, at int, rows []*api.UseRow) uint64 {
-	name := prices[at].Resource
+// cost returns the cost of rows at prices[index], in hundredths of the currency.
+func cost(prices []api.UsePrice, index int, rows []*api.UseRow) uint64 {
+	name := prices[index].Resource
 	seconds := uint64(0)
 	for _, row := range rows {
 		held := row.Get(name)
-		for _, p := range prices { // what has a price of its own
+		for _, p := range prices { // exclude GRES types that have their own price
 			if strings.HasPrefix(p.Resource, name+":") {
 				held -= min(held, row.Get(p.Resource))
 			}
@@ -56,10 +55,12 @@ func cost(prices []api.UsePrice, at int, rows []*api.UseRow) uint64 {
 	}
 	unit := uint64(3600)
 	if name == "mem" {
-		unit *= 1024 // it is counted in MB
+		unit *= 1024 // usage is in MB, the price per GiB
 	}
-	price := prices[at].Millionths
+	price := prices[index].Millionths
 	return (seconds/unit*price + seconds%unit*price/unit + 5000) / 10_000
 }
 
-func money(hundredths uint64) string { return fmt.Sprintf("%d.%02d", hundredths/100, hundredths%100) }
+func formatMoney(hundredths uint64) string {
+	return fmt.Sprintf("%d.%02d", hundredths/100, hundredths%100)
+}

@@ -9,15 +9,15 @@ import (
 	"muster/api"
 )
 
-// Names are the reports.
+// Names returns the names of the available reports.
 func Names() []string {
 	return []string{"usage", "efficiency", "waste", "waits", "utilization", "chargeback"}
 }
 
-// Formats are the forms that a report is written in.
+// Formats returns the names of the output formats.
 func Formats() []string { return []string{"text", "csv", "json", "html"} }
 
-// Known refuses names of reports and formats that there are not.
+// Validate returns an error if the report name or output format is unknown.
 func Known(name, format string) error {
 	if !slices.Contains(Names(), name) {
 		return fmt.Errorf("report %q: want one of %s", name, strings.Join(Names(), ", "))
@@ -28,19 +28,19 @@ func Known(name, format string) error {
 	return nil
 }
 
-// Report is a table with what it is about. It says nothing of when it was made: of a
-// period that is over, it is the same each time.
+// Report is a table of usage for one cluster and period. It has no creation time, so a report of a
+// finished period is reproducible.
 type Report struct {
 	Name, Cluster, Period, From, To string
-	Open                            bool // the period is not over: what is in it may grow
+	Open                            bool // the period has not ended, so values may still grow
 	Columns                         []string
-	Labels                          int // how many columns are names; the rest are numbers
+	Labels                          int // number of leading label columns; the rest are numeric
 	Rows                            [][]string
-	Bars                            int   // column that the chart shows
-	Parts                           []int // columns that add up to it, which are told apart in the chart
+	Bars                            int   // index of the column shown in the chart
+	Parts                           []int // indexes of the columns shown as bar segments
 }
 
-// New makes a report by its name.
+// New builds the named report from the usage in period p.
 func New(name string, p Period, use *api.UseReply) *Report {
 	const layout = "2006-01-02T15:04:05Z07:00"
 	r := &Report{Name: name, Cluster: use.Cluster, Period: p.Word, From: p.From.Format(layout), To: p.To.Format(layout), Open: use.Now < use.To}
@@ -48,7 +48,12 @@ func New(name string, p Period, use *api.UseReply) *Report {
 	case "usage":
 		r.usage(use)
 	case "efficiency":
-		r.perUser(use, []string{"jobs", "failed", "cpu_hours_held", "cpu_hours_used", "cpu_percent", "gib_hours_held", "gib_hours_used", "memory_percent"}, efficiency, 4)
+		columns := []string{
+			"jobs", "failed",
+			"cpu_hours_held", "cpu_hours_used", "cpu_percent",
+			"gib_hours_held", "gib_hours_used", "memory_percent",
+		}
+		r.perUser(use, columns, efficiency, 4)
 		r.Parts = []int{5}
 	case "waste":
 		r.perUser(use, []string{"jobs", "cpu_hours_unused", "gib_hours_unused"}, waste, 3)
@@ -64,7 +69,7 @@ func New(name string, p Period, use *api.UseReply) *Report {
 	return r
 }
 
-// usage sums up what was held, by account and user, with a column for each type of GPU.
+// usage lists allocated resources by account and user, with a column for each GPU type.
 func (r *Report) usage(use *api.UseReply) {
 	var gpus []string
 	for i := range use.Rows {
@@ -81,7 +86,7 @@ func (r *Report) usage(use *api.UseReply) {
 	for _, g := range gpus {
 		r.Columns = append(r.Columns, strings.TrimPrefix(g, "gres/")+"_hours")
 	}
-	byUser(use, func(account, user string, rows []*api.UseRow) {
+	forEachUser(use, func(account, user string, rows []*api.UseRow) {
 		get := func(name string) (n uint64) {
 			for _, row := range rows {
 				n += row.Get(name)
@@ -96,12 +101,12 @@ func (r *Report) usage(use *api.UseReply) {
 	})
 }
 
-// perUser has a line for each user of an account whose jobs ended in the period.
+// perUser adds a row for each account and user with jobs that ended in the period.
 func (r *Report) perUser(use *api.UseReply, columns []string, values func(*api.UseDone) []string, bars int) {
 	r.Columns = append([]string{"account", "user"}, columns...)
 	r.Labels = 2
 	r.Bars = bars
-	byUser(use, func(account, user string, rows []*api.UseRow) {
+	forEachUser(use, func(account, user string, rows []*api.UseRow) {
 		var d api.UseDone
 		for _, row := range rows {
 			d.Add(&row.Done)
@@ -113,15 +118,19 @@ func (r *Report) perUser(use *api.UseReply, columns []string, values func(*api.U
 }
 
 func efficiency(d *api.UseDone) []string {
-	return []string{fmt.Sprint(d.Jobs), fmt.Sprint(d.Failed), hours(d.CPUHeld), hours(d.CPUUsed), percent(d.CPUUsed, d.CPUHeld), gibHours(d.MemHeld), gibHours(d.MemUsed), percent(d.MemUsed, d.MemHeld)}
+	return []string{
+		fmt.Sprint(d.Jobs), fmt.Sprint(d.Failed),
+		hours(d.CPUHeld), hours(d.CPUUsed), percent(d.CPUUsed, d.CPUHeld),
+		gibHours(d.MemHeld), gibHours(d.MemUsed), percent(d.MemUsed, d.MemHeld),
+	}
 }
 
 func waste(d *api.UseDone) []string {
 	return []string{fmt.Sprint(d.Jobs), hours(d.CPUHeld - min(d.CPUHeld, d.CPUUsed)), gibHours(d.MemHeld - min(d.MemHeld, d.MemUsed))}
 }
 
-// waits says how long the jobs that ended in the period were eligible before they
-// started, on average, by partition and QOS, and for how much of that each cause held them.
+// waits lists the mean time from eligibility to start of the jobs that ended in the period, by
+// partition and QOS, broken down by pending reason.
 func (r *Report) waits(use *api.UseReply) {
 	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}
 	r.Labels = 2
@@ -151,7 +160,7 @@ func (r *Report) waits(use *api.UseReply) {
 	}
 }
 
-// utilization says what became of the cluster's time, by resource.
+// utilization splits each resource's time into allocated, down, idle and planned.
 func (r *Report) utilization(use *api.UseReply) {
 	r.Columns = []string{"resource", "allocated_hours", "down_hours", "planned_down_hours", "idle_hours", "planned_hours", "reported_hours", "used_percent", "available_percent"}
 	r.Labels = 1
@@ -160,7 +169,7 @@ func (r *Report) utilization(use *api.UseReply) {
 	for i := range use.Parts {
 		p := &use.Parts[i]
 		if p.Reported == 0 || p.Resource == "billing" || strings.HasPrefix(p.Resource, "license/") {
-			continue // how much of these there was is not recorded
+			continue // their capacity is not recorded
 		}
 		line := []string{p.Resource}
 		for _, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported} {
@@ -174,8 +183,8 @@ func (r *Report) utilization(use *api.UseReply) {
 	}
 }
 
-// byUser calls f with the rows of each user of each account, in order.
-func byUser(use *api.UseReply, f func(account, user string, rows []*api.UseRow)) {
+// forEachUser calls f with the rows of each account and user, in sorted order.
+func forEachUser(use *api.UseReply, f func(account, user string, rows []*api.UseRow)) {
 	var rows []*api.UseRow
 	for i := range use.Rows {
 		rows = append(rows, &use.Rows[i])

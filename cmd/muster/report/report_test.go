@@ -18,10 +18,10 @@ func TestParsePeriod(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	monday := time.Date(2026, 10, 26, 9, 0, 0, 0, berlin) // clocks were put back the day before
+	monday := time.Date(2026, 10, 26, 9, 0, 0, 0, berlin) // daylight saving time ended the day before
 	newYear := time.Date(2026, 1, 1, 0, 0, 0, 0, berlin)  // a Thursday
 	for _, c := range []struct {
-		word     string
+		name     string
 		now      time.Time
 		from, to string
 	}{
@@ -36,20 +36,20 @@ func TestParsePeriod(t *testing.T) {
 		{"2026-03-29", newYear, "2026-03-29T00:00:00+01:00", "2026-03-30T00:00:00+02:00"},
 		{"2024", newYear, "2024-01-01T00:00:00+01:00", "2025-01-01T00:00:00+01:00"},
 	} {
-		p, err := ParsePeriod(c.word, c.now)
+		p, err := ParsePeriod(c.name, c.now)
 		if err != nil || p.From.Format(time.RFC3339) != c.from || p.To.Format(time.RFC3339) != c.to {
-			t.Errorf("%s as of %s: %s to %s (%v), want %s to %s", c.word, c.now, p.From, p.To, err, c.from, c.to)
+			t.Errorf("%s as of %s: %s to %s (%v), want %s to %s", c.name, c.now, p.From, p.To, err, c.from, c.to)
 		}
 	}
-	for _, word := range []string{"", "soon", "2026-13", "2026-02-30", "last week"} {
-		if p, err := ParsePeriod(word, monday); err == nil {
-			t.Errorf("%q is %v", word, p)
+	for _, name := range []string{"", "soon", "2026-13", "2026-02-30", "last week"} {
+		if p, err := ParsePeriod(name, monday); err == nil {
+			t.Errorf("invalid period %q parsed as %v", name, p)
 		}
 	}
 }
 
-// sample is some use: names that must be quoted in CSV and HTML, two partitions of one
-// user, a user without finished jobs.
+// sample returns test usage that includes names needing CSV and HTML escaping, a user in two
+// partitions, and a row without finished jobs.
 func sample() (Period, *api.UseReply) {
 	from := time.Date(2026, 10, 1, 0, 0, 0, 0, time.UTC)
 	held := func(cpu, mem, gpu uint64) []api.UseAmount {
@@ -71,7 +71,7 @@ func sample() (Period, *api.UseReply) {
 	return Period{"2026-10", from, from.AddDate(0, 1, 0)}, use
 }
 
-func TestWhatReportsSay(t *testing.T) {
+func TestNew(t *testing.T) {
 	for name, want := range map[string][]string{
 		"usage":       {`lab|<b>,"x"|1.00|1.00|0.00|0.00|2.00|2.00`, "lab|ann|2.50|0.00|0.00|0.00|0.00|0.00"},
 		"efficiency":  {`lab|<b>,"x"|2|1|1.00|0.25|25.0|1.00|0.50|50.0`, "lab|ann|1|0|2.00|2.50|125.0|0.00|0.00|0.0"},
@@ -95,48 +95,48 @@ func TestWhatReportsSay(t *testing.T) {
 	}
 }
 
-// All forms hold the same rows, whatever is in names, and are the same each time.
-func TestForms(t *testing.T) {
+// All formats must contain the same rows, escape names correctly, and be reproducible.
+func TestWrite_Formats(t *testing.T) {
 	p, use := sample()
 	for _, name := range Names() {
 		r := New(name, p, use)
-		forms := map[string]string{}
+		outputs := map[string]string{}
 		for _, format := range Formats() {
 			var a, b bytes.Buffer
 			if err := r.Write(&a, format); err != nil {
 				t.Fatal(err)
 			}
-			use.Now += 1000 // a period that is over looks the same later
+			use.Now += 1000 // a finished period must render the same later
 			if err := New(name, p, use).Write(&b, format); err != nil || a.String() != b.String() {
 				t.Errorf("%s as %s differs the second time (%v)", name, format, err)
 			}
-			forms[format] = a.String()
+			outputs[format] = a.String()
 		}
-		rows, err := csv.NewReader(strings.NewReader(forms["csv"])).ReadAll()
+		rows, err := csv.NewReader(strings.NewReader(outputs["csv"])).ReadAll()
 		if err != nil || len(rows) != len(r.Rows)+1 || !slices.Equal(rows[len(rows)-1], r.Rows[len(r.Rows)-1]) {
 			t.Errorf("%s as csv: %q (%v)", name, rows, err)
 		}
 		var doc struct{ Rows []map[string]any }
-		if err := json.Unmarshal([]byte(forms["json"]), &doc); err != nil || len(doc.Rows) != len(r.Rows) {
+		if err := json.Unmarshal([]byte(outputs["json"]), &doc); err != nil || len(doc.Rows) != len(r.Rows) {
 			t.Errorf("%s as json: %v (%v)", name, doc, err)
 		}
-		page := forms["html"]
+		page := outputs["html"]
 		if strings.Contains(page, "<b>") || strings.Contains(page, "ZgotmplZ") || !strings.Contains(page, `style="width:100.0%"`) {
 			t.Errorf("%s as html: %s", name, page)
 		}
 		for _, outside := range []string{"http", "src=", "<script", "<link"} {
 			if strings.Contains(page, outside) {
-				t.Errorf("%s as html has %q: it must need no other file", name, outside)
+				t.Errorf("%s as html contains %q, but must be self-contained", name, outside)
 			}
 		}
 	}
 	use.Now = use.To - 1
-	if r := New("usage", p, use); !r.Open || !strings.Contains(r.Title(), "not over") {
-		t.Errorf("a period that is not over: %q", r.Title())
+	if r := New("usage", p, use); !r.Open || !strings.Contains(r.Title(), "in progress") {
+		t.Errorf("unfinished period has title %q", r.Title())
 	}
 }
 
-// The chart shows the highest twenty, the parts of each bar, and no line of sums.
+// The chart shows the top twenty rows with their segments, and omits the totals row.
 func TestChart(t *testing.T) {
 	p, use := sample()
 	for i := range 25 {
@@ -147,7 +147,7 @@ func TestChart(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	if c := New("chargeback", p, use).Chart(); c.Left != 7 || c.Bars[0].Label == "(all)" {
-		t.Errorf("sums are in the chart: %+v", c)
+		t.Errorf("the totals row is in the chart: %+v", c)
 	}
 	c = New("efficiency", p, use).Chart()
 	if len(c.Bars) != 2 || !slices.Equal(c.Bars[1].Parts, []string{"25.0"}) || !slices.Equal(c.Legend, []string{"CPU hours used"}) {

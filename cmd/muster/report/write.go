@@ -12,39 +12,39 @@ import (
 	"text/tabwriter"
 )
 
-// Write writes the report, all of it in one piece.
+// Write renders the report in the given format and writes it to w in a single call.
 func (r *Report) Write(w io.Writer, format string) error {
 	var b bytes.Buffer
 	var err error
 	switch format {
 	case "csv":
-		err = r.csv(&b)
+		err = r.writeCSV(&b)
 	case "json":
-		err = r.json(&b)
+		err = r.writeJSON(&b)
 	case "html":
-		err = page().Execute(&b, r)
+		err = pageTemplate().Execute(&b, r)
 	default:
-		err = r.text(&b)
+		err = r.writeText(&b)
 	}
 	if err == nil {
 		_, err = w.Write(b.Bytes())
 	}
 	if err != nil {
-		return fmt.Errorf("write the report %s: %w", r.Name, err)
+		return fmt.Errorf("write %s report: %w", r.Name, err)
 	}
 	return nil
 }
 
-// Title is the report's first line.
+// Title returns the report's heading line.
 func (r *Report) Title() string {
 	s := fmt.Sprintf("%s of cluster %s, %s: %s to %s", r.Name, r.Cluster, r.Period, r.From, r.To)
 	if r.Open {
-		s += " (not over)"
+		s += " (in progress)"
 	}
 	return s
 }
 
-func (r *Report) text(w io.Writer) error {
+func (r *Report) writeText(w io.Writer) error {
 	fmt.Fprintf(w, "%s\n\n", r.Title())
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, strings.Join(r.Columns, "\t"))
@@ -54,13 +54,13 @@ func (r *Report) text(w io.Writer) error {
 	return t.Flush()
 }
 
-func (r *Report) csv(w io.Writer) error {
+func (r *Report) writeCSV(w io.Writer) error {
 	c := csv.NewWriter(w)
 	return cmp.Or(c.Write(r.Columns), c.WriteAll(r.Rows))
 }
 
-// json writes rows as objects; numbers are numbers.
-func (r *Report) json(w io.Writer) error {
+// writeJSON writes each row as an object, with numeric columns as JSON numbers.
+func (r *Report) writeJSON(w io.Writer) error {
 	rows := []map[string]any{}
 	for _, row := range r.Rows {
 		o := map[string]any{}

@@ -1,54 +1,53 @@
-// Package measure works out from what became of each job how well a schedule was.
+// Package measure computes standard scheduling metrics, such as wait time, bounded slowdown and
+// utilization, from the submit, start and end times of jobs.
 package measure
 
 import "math"
 
-// Tau is the run time in seconds below which a job's slowdown is not counted as
-// worse (Feitelson, "Metrics for parallel job scheduling and their convergence",
-// JSSPP 2001).
+// Tau is the lower bound on run time in the bounded slowdown, in seconds. It keeps very short jobs
+// from dominating the mean (Feitelson, "Metrics for parallel job scheduling and their
+// convergence", JSSPP 2001).
 const Tau = 10
 
-// Outcome is what became of one job. Times are in seconds.
+// Outcome records when a job was submitted and ran. Times are in seconds.
 type Outcome struct {
 	Submit, Start, End int64
 	Procs              int64
-	Suspended          int64 // for so long in between it stood still, and others had its processors
+	Suspended          int64 // time spent suspended between Start and End
 }
 
-// Run is the time that it ran, in seconds.
+// Run returns the job's run time in seconds, excluding suspensions.
 func (o *Outcome) Run() int64 { return o.End - o.Start - o.Suspended }
 
-// Wait is the time in the queue, in seconds.
+// Wait returns the job's time in the queue, in seconds.
 func (o *Outcome) Wait() int64 { return o.Start - o.Submit }
 
-// Turnaround is the time from the submit to the end, in seconds.
+// Turnaround returns the time from submission to completion, in seconds.
 func (o *Outcome) Turnaround() int64 { return o.End - o.Submit }
 
-// BoundedSlowdown is the turnaround in units of the run time, at least 1; of a
-// job shorter than Tau, in units of Tau.
+// BoundedSlowdown returns max(1, turnaround / max(run time, Tau)).
 func (o *Outcome) BoundedSlowdown() float64 {
 	return max(1, float64(o.Turnaround())/float64(max(o.Run(), Tau)))
 }
 
-// Summary is what can be said of a schedule as a whole.
+// Summary holds the metrics of a whole schedule. Times are in seconds.
 type Summary struct {
-	Jobs             int     `json:"jobs"`
-	MeanWait         float64 `json:"mean_wait_s"`
-	MaxWait          int64   `json:"max_wait_s"`
-	MeanSlowdown     float64 `json:"mean_bounded_slowdown"`
-	MaxSlowdown      float64 `json:"max_bounded_slowdown"`
-	RMSSlowdown      float64 `json:"rms_bounded_slowdown"`
-	MeanTurnaround   float64 `json:"mean_turnaround_s"`
-	MaxTurnaround    int64   `json:"max_turnaround_s"`
-	Makespan         int64   `json:"makespan_s"` // from the first submit to the last end
-	Area             int64   `json:"-"`          // processor-seconds that the jobs held
-	FirstSubmit      int64   `json:"-"`
-	LastStart        int64   `json:"-"`
-	sum, squares     float64
-	waits, turnround int64
+	Jobs           int     `json:"jobs"`
+	MeanWait       float64 `json:"mean_wait_s"`
+	MaxWait        int64   `json:"max_wait_s"`
+	MeanSlowdown   float64 `json:"mean_bounded_slowdown"`
+	MaxSlowdown    float64 `json:"max_bounded_slowdown"`
+	RMSSlowdown    float64 `json:"rms_bounded_slowdown"`
+	MeanTurnaround float64 `json:"mean_turnaround_s"`
+	MaxTurnaround  int64   `json:"max_turnaround_s"`
+	Makespan       int64   `json:"makespan_s"` // first submission to last completion
+	Area           int64   `json:"-"`          // processor-seconds used by all jobs
+	FirstSubmit    int64   `json:"-"`
+	LastStart      int64   `json:"-"`
 }
 
-// Of sums up outcomes. Sums of slowdowns are made in the order given.
+// Summarize computes the metrics of a list of outcomes. Slowdowns are summed in list order, which
+// affects rounding.
 func Of(list []Outcome) Summary {
 	s := Summary{Jobs: len(list)}
 	if len(list) == 0 {
@@ -57,15 +56,17 @@ func Of(list []Outcome) Summary {
 	s.FirstSubmit = math.MaxInt64
 	s.LastStart = math.MinInt64
 	lastEnd := int64(math.MinInt64)
+	var slowdowns, squares float64
+	var waits, turnarounds int64
 	for i := range list {
 		o := &list[i]
-		slow := o.BoundedSlowdown()
-		s.sum += slow
-		s.squares += slow * slow
-		s.MaxSlowdown = max(s.MaxSlowdown, slow)
-		s.waits += o.Wait()
+		slowdown := o.BoundedSlowdown()
+		slowdowns += slowdown
+		squares += slowdown * slowdown
+		s.MaxSlowdown = max(s.MaxSlowdown, slowdown)
+		waits += o.Wait()
 		s.MaxWait = max(s.MaxWait, o.Wait())
-		s.turnround += o.Turnaround()
+		turnarounds += o.Turnaround()
 		s.MaxTurnaround = max(s.MaxTurnaround, o.Turnaround())
 		s.Area += o.Run() * o.Procs
 		s.FirstSubmit = min(s.FirstSubmit, o.Submit)
@@ -73,25 +74,25 @@ func Of(list []Outcome) Summary {
 		lastEnd = max(lastEnd, o.End)
 	}
 	n := float64(len(list))
-	s.MeanSlowdown = s.sum / n
-	s.RMSSlowdown = math.Sqrt(s.squares / n)
-	s.MeanWait = float64(s.waits) / n
-	s.MeanTurnaround = float64(s.turnround) / n
+	s.MeanSlowdown = slowdowns / n
+	s.RMSSlowdown = math.Sqrt(squares / n)
+	s.MeanWait = float64(waits) / n
+	s.MeanTurnaround = float64(turnarounds) / n
 	s.Makespan = lastEnd - s.FirstSubmit
 	return s
 }
 
-// Utilization is the share of the processors' time, from the first submit to the
-// last end, that jobs held: from 0 to 1.
-func (s *Summary) Utilization(procs int) float64 { return share(s.Area, procs, s.Makespan) }
+// Utilization returns the fraction of processor time used between the first submission and the
+// last completion.
+func (s *Summary) Utilization(procs int) float64 { return utilization(s.Area, procs, s.Makespan) }
 
-// UtilizationToLastStart is as Utilization, but time ends with the last start, so
-// that it can pass 1; RLScheduler (SC'20) reports it.
+// UtilizationToLastStart is like Utilization, but the interval ends at the last start, so the
+// result can exceed 1. RLScheduler (SC'20) reports this metric.
 func (s *Summary) UtilizationToLastStart(procs int) float64 {
-	return share(s.Area, procs, s.LastStart-s.FirstSubmit)
+	return utilization(s.Area, procs, s.LastStart-s.FirstSubmit)
 }
 
-func share(area int64, procs int, length int64) float64 {
+func utilization(area int64, procs int, length int64) float64 {
 	if procs <= 0 || length <= 0 {
 		return 0
 	}

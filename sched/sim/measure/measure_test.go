@@ -11,11 +11,11 @@ func TestBoundedSlowdown(t *testing.T) {
 		want               float64
 	}{
 		{0, 0, 100, 1},   // no wait
-		{0, 100, 200, 2}, // waits as long as it runs
-		{0, 50, 51, 5.1}, // shorter than 10 s: in units of 10 s
+		{0, 100, 200, 2}, // wait equals run time
+		{0, 50, 51, 5.1}, // run time raised to Tau
 		{0, 1, 2, 1},     // never below 1
 		{7, 27, 37, 3},
-		{0, 30, 30, 3}, // runs for no time at all
+		{0, 30, 30, 3}, // zero run time
 	} {
 		o := Outcome{Submit: c.submit, Start: c.start, End: c.end}
 		if got := o.BoundedSlowdown(); got != c.want {
@@ -24,7 +24,7 @@ func TestBoundedSlowdown(t *testing.T) {
 	}
 }
 
-func TestOf(t *testing.T) {
+func TestSummarize(t *testing.T) {
 	s := Of([]Outcome{
 		{Submit: 10, Start: 10, End: 110, Procs: 2},
 		{Submit: 20, Start: 110, End: 120, Procs: 4}, // slowdown 10
@@ -34,7 +34,7 @@ func TestOf(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	if want := math.Sqrt(101.0 / 2); s.RMSSlowdown != want {
-		t.Errorf("root of the mean square %g, want %g", s.RMSSlowdown, want)
+		t.Errorf("RMS slowdown %g, want %g", s.RMSSlowdown, want)
 	}
 	if got := s.Utilization(4); got != 240.0/(4*110) {
 		t.Errorf("utilization %g", got)
@@ -44,6 +44,6 @@ func TestOf(t *testing.T) {
 	}
 	s = Of(nil)
 	if s.Jobs != 0 || s.Utilization(4) != 0 || s.MeanSlowdown != 0 {
-		t.Errorf("of nothing: %+v", s)
+		t.Errorf("empty list: %+v", s)
 	}
 }

@@ -8,18 +8,18 @@ import (
 	"muster/job"
 )
 
-// joined puts a task of an array to those that are in the workload, or makes it
-// the first task of one. False: it is a job of its own.
-func joined(w *Workload, arrays map[string]int, r *row, j *Job) bool {
+// mergeArrayTask adds j to its array in w, creating the array for the first task. It returns false
+// if j must be added as a separate job.
+func mergeArrayTask(w *Workload, arrays map[string]int, r *row, j *Job) bool {
 	array, index, ok := strings.Cut(r.text("JobID"), "_")
 	n, err := strconv.ParseUint(index, 10, 31)
 	if !ok || err != nil {
 		return false
 	}
-	// All that makes the request: tasks that were changed, or requeued and are
-	// listed again, are apart.
+	// The key covers the whole request, so tasks that were modified or requeued form a separate
+	// array.
 	key := strings.Join([]string{array, r.text("Submit"), r.text("Partition"), r.text("QOS"), strconv.FormatInt(j.Limit, 10),
-		strconv.Itoa(j.Procs), r.either("ReqNodes", "NNodes", "AllocNodes"), r.either("ReqTRES", "AllocTRES"), r.either("Constraints")}, "|")
+		strconv.Itoa(j.Procs), r.firstValue("ReqNodes", "NNodes", "AllocNodes"), r.firstValue("ReqTRES", "AllocTRES"), r.firstValue("Constraints")}, "|")
 	at, found := arrays[key]
 	if found && w.Jobs[at].Array.Tasks.Has(int(n)) {
 		return false
@@ -36,7 +36,7 @@ func joined(w *Workload, arrays map[string]int, r *row, j *Job) bool {
 	return true
 }
 
-// add adds a task that ran so many seconds.
+// add adds a task with the given run time in seconds.
 func (a *Array) add(index uint32, run int64) {
 	a.Tasks.Add(int(index))
 	a.Runs[index] = run

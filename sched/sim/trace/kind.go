@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Kind tells from its first line what a text is: "swf", "sacct", "openb" or "scenario".
+// DetectFormat returns the format of a trace, judging by its first non-empty line: "swf", "sacct",
+// "openb" or "scenario".
 func Kind(data []byte) string {
 	for raw := range bytes.Lines(data) {
 		line := bytes.TrimSpace(raw)

@@ -15,9 +15,9 @@ import (
 	"muster/job"
 )
 
-// GPUNode is a node of the "openb" cluster (Weng et al., "Beware of
-// fragmentation: scheduling GPU-sharing workloads with fragmentation gradient
-// descent", USENIX ATC 2023). CPU is in thousandths of a CPU, memory in MiB.
+// GPUNode is a node of the "openb" cluster (Weng et al., "Beware of fragmentation: scheduling
+// GPU-sharing workloads with fragmentation gradient descent", USENIX ATC 2023). CPU is in
+// millicores.
 type GPUNode struct {
 	Name     string
 	CPU, MiB int64
@@ -25,19 +25,20 @@ type GPUNode struct {
 	Model    string
 }
 
-// GPUPod is a request of that cluster. Milli is of each GPU, in thousandths.
+// GPUPod is a pod in an openb trace. CPU is in millicores, and Milli is the share of each GPU in
+// thousandths.
 type GPUPod struct {
 	Name     string
 	CPU, MiB int64
 	GPUs     int
 	Milli    int64
-	Models   string // those that suit, separated by |; "": all
-	// When it was created, started and deleted, in seconds; 0 where the list does not say.
+	Models   string // acceptable GPU models, separated by |; "" means any
+	// Lifecycle times in seconds; 0 if the list omits them.
 	Created, Scheduled, Deleted int64
 }
 
-// OpenbNodes reads a list of nodes in CSV with a header; the columns may be in
-// any order. An error names line and column.
+// ParseOpenbNodes parses a CSV node list with a header. The columns may be in any order. Errors
+// name the line and column.
 func OpenbNodes(data []byte) ([]GPUNode, error) {
 	var out []GPUNode
 	err := eachRow(data, []string{"sn", "cpu_milli", "memory_mib", "gpu"}, func(r *row) error {
@@ -47,8 +48,8 @@ func OpenbNodes(data []byte) ([]GPUNode, error) {
 	return out, err
 }
 
-// OpenbPods reads a list of pods in CSV with a header, sorted by name. Columns
-// that a list lacks are empty.
+// ParseOpenbPods parses a CSV pod list with a header and sorts the pods by name. Optional columns
+// that are missing yield zero values.
 func OpenbPods(data []byte) ([]GPUPod, error) {
 	var out []GPUPod
 	err := eachRow(data, []string{"name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli"}, func(r *row) error {
@@ -61,8 +62,8 @@ func OpenbPods(data []byte) ([]GPUPod, error) {
 	return out, err
 }
 
-// Openb reads a list of pods as a workload of jobs on one node each. They have no
-// limits. A pod that had a part of a GPU asks for a whole one.
+// ParseOpenb converts a pod list into a workload of single-node jobs without time limits.
+// Fractional GPU requests are rounded up to whole GPUs.
 func Openb(data []byte) (*Workload, error) {
 	pods, err := OpenbPods(data)
 	if err != nil {
@@ -83,16 +84,16 @@ func Openb(data []byte) (*Workload, error) {
 		w.Jobs = append(w.Jobs, Job{ID: int64(i + 1), Submit: p.Created, Run: p.Deleted - p.Scheduled, Limit: -1, Procs: cpus, Held: cpus, Request: r})
 	}
 	if len(pods) > 0 && !timed {
-		return nil, errors.New("the list does not say when its pods came and went; muster sim table fgd takes such lists")
+		return nil, errors.New("the pod list has no creation and deletion times; use go run ./test/baselines fgd for such lists")
 	}
 	return w, nil
 }
 
-// row is one line of a table with a header.
+// row is one line of a table, with fields accessible by column name.
 type row struct {
 	columns map[string]int
 	values  []string
-	err     error // the first number that was none
+	err     error // first parse error from number
 }
 
 func (r *row) text(column string) string {
@@ -103,7 +104,7 @@ func (r *row) text(column string) string {
 	return strings.TrimSpace(r.values[at])
 }
 
-// number reads a whole number that is not negative; an empty one is 0.
+// number parses a column as a non-negative integer. An empty field is 0.
 func (r *row) number(column string) int64 {
 	text := r.text(column)
 	if text == "" {
@@ -111,33 +112,35 @@ func (r *row) number(column string) int64 {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if (err != nil || n < 0) && r.err == nil {
-		r.err = fmt.Errorf("%s is %q, want a whole number from 0", column, text)
+		r.err = fmt.Errorf("%s is %q, want a non-negative integer", column, text)
 	}
 	return n
 }
 
-// eachRow calls f with each row of a CSV table that must have some columns.
-func eachRow(data []byte, need []string, f func(*row) error) error {
+// eachRow calls f for each row of a CSV table, after checking that the header has the required
+// columns.
+func eachRow(data []byte, required []string, f func(*row) error) error {
 	c := csv.NewReader(bytes.NewReader(data))
 	c.ReuseRecord = true
 	header, err := c.Read()
 	if err != nil {
-		return fmt.Errorf("the header: %w", err)
+		return fmt.Errorf("read header: %w", err)
 	}
 	r := row{columns: map[string]int{}}
 	for i, name := range header {
 		r.columns[strings.TrimSpace(name)] = i
 	}
-	for _, name := range need {
+	for _, name := range required {
 		if _, ok := r.columns[name]; !ok {
 			return fmt.Errorf("the header has no column %s", name)
 		}
 	}
 	for {
-		if r.values, err = c.Read(); err != nil {
-			if err == io.EOF {
-				return nil
-			}
+		r.values, err = c.Read()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		if err := f(&r); err != nil {

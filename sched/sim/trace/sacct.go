@@ -11,18 +11,18 @@ import (
 	"muster/job"
 )
 
-// Sacct reads what sacct -P prints (fields separated by |, with a header). Needed
-// are JobID and Submit, and Start and End or ElapsedRaw. What else is there is
-// used: User, Account, QOS, Partition, Constraints, NCPUS or ReqCPUS, NNodes or
-// ReqNodes, ReqTRES or AllocTRES (memory, GPUs), TimelimitRaw or Timelimit.
-// Steps, and jobs that never started, are left out. Tasks of one array that were
-// submitted together and ask for the same are one job with an Array; what throttled
-// them is not in that output. An error names the line.
+// ParseSacct parses the output of sacct -P, including its header. It requires JobID, Submit, and
+// either ElapsedRaw or Start and End. These fields are used if present: User, Account, QOS,
+// Partition, Constraints, NCPUS or ReqCPUS, NNodes or ReqNodes, ReqTRES or AllocTRES (for memory
+// and GPUs), and TimelimitRaw or Timelimit.
+//
+// Steps and jobs that never started are skipped. Array tasks with the same submit time and request
+// become one job with an Array; sacct does not report the array's throttle. Errors name the line.
 func Sacct(data []byte) (*Workload, error) {
 	w := &Workload{}
 	var r *row
-	arrays := map[string]int{} // places of arrays in w.Jobs
-	err := lines(data, func(n int, line []byte) error {
+	arrays := map[string]int{} // array key to index in w.Jobs
+	err := eachLine(data, func(n int, line []byte) error {
 		fields := strings.Split(string(line), "|")
 		switch {
 		case len(bytes.TrimSpace(line)) == 0:
@@ -32,29 +32,29 @@ func Sacct(data []byte) (*Workload, error) {
 			for i, name := range fields {
 				r.columns[name] = i
 			}
-			return needColumns(r, "JobID", "Submit")
+			return requireColumns(r, "JobID", "Submit")
 		}
 		r.values = fields
 		r.err = nil
 		if strings.Contains(r.text("JobID"), ".") {
-			return nil // a step
+			return nil // skip steps
 		}
 		j, ran, err := sacctJob(r)
 		if err != nil {
 			return fmt.Errorf("line %d: job %s: %w", n, r.text("JobID"), err)
 		}
-		if ran && !joined(w, arrays, r, &j) {
+		if ran && !mergeArrayTask(w, arrays, r, &j) {
 			w.Jobs = append(w.Jobs, j)
 		}
 		return nil
 	})
 	if err == nil && r == nil {
-		err = fmt.Errorf("it is empty, want the header of sacct -P")
+		err = fmt.Errorf("empty input, want the header of sacct -P")
 	}
 	return w, err
 }
 
-func needColumns(r *row, names ...string) error {
+func requireColumns(r *row, names ...string) error {
 	for _, name := range names {
 		if _, ok := r.columns[name]; !ok {
 			return fmt.Errorf("the header has no field %s", name)
@@ -63,8 +63,9 @@ func needColumns(r *row, names ...string) error {
 	return nil
 }
 
-// either is the first of some fields that says something.
-func (r *row) either(names ...string) string {
+// firstValue returns the first of the named fields that is neither empty nor a placeholder such as
+// Unknown.
+func (r *row) firstValue(names ...string) string {
 	for _, name := range names {
 		switch text := r.text(name); text {
 		case "", "Unknown", "None", "N/A", "INVALID":
@@ -75,21 +76,23 @@ func (r *row) either(names ...string) string {
 	return ""
 }
 
-// sacctJob makes a job of a line; false if it never started.
+// sacctJob converts a row to a job. It returns false if the job never started.
 func sacctJob(r *row) (Job, bool, error) {
 	j := Job{User: r.text("User"), Account: r.text("Account"), QOS: r.text("QOS"), Limit: -1}
 	id, _, _ := strings.Cut(r.text("JobID"), "_")
 	id, _, _ = strings.Cut(id, "+")
-	j.ID, _ = strconv.ParseInt(id, 10, 64) // only shown
+	j.ID, _ = strconv.ParseInt(id, 10, 64) // informational only
 	submit, err := sacctTime(r.text("Submit"))
 	if err != nil {
 		return j, false, err
 	}
 	j.Submit = submit
-	if j.Run, err = sacctRun(r); err != nil || j.Run <= 0 {
+	j.Run, err = sacctRun(r)
+	if err != nil || j.Run <= 0 {
 		return j, false, err
 	}
-	if j.Limit, err = sacctLimit(r); err != nil {
+	j.Limit, err = sacctLimit(r)
+	if err != nil {
 		return j, false, err
 	}
 	q := &job.Request{}
@@ -97,7 +100,7 @@ func sacctJob(r *row) (Job, bool, error) {
 	if p := r.text("Partition"); p != "" {
 		q.Partitions = strings.Split(p, ",")
 	}
-	if c := r.either("Constraints"); c != "" {
+	if c := r.firstValue("Constraints"); c != "" {
 		q.Place.Constraint = c
 	}
 	cpus, err := sacctNumber(r, "ReqCPUS", "NCPUS", "AllocCPUS")
@@ -111,22 +114,23 @@ func sacctJob(r *row) (Job, bool, error) {
 	j.Procs = int(max(1, cpus))
 	j.Held = int(max(1, cpus))
 	q.Size = job.Size{Tasks: uint32(j.Procs), CPUsPerTask: 1, MinCPUs: uint32(j.Procs), MinNodes: uint32(nodes)}
-	if err := sacctTRES(r.either("ReqTRES", "AllocTRES"), max(1, uint64(nodes)), q); err != nil {
+	if err := sacctTRES(r.firstValue("ReqTRES", "AllocTRES"), max(1, uint64(nodes)), q); err != nil {
 		return j, false, err
 	}
-	if untracked(r.either("AllocTRES")) {
+	if isMemoryUntracked(r.firstValue("AllocTRES")) {
 		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: 1}
 	}
 	return j, true, nil
 }
 
-// untracked tells from what a job held that its cluster does not give memory away.
-// ReqTRES of Slurm 26.05 then names all of a node's, which no job waited for.
-func untracked(held string) bool {
-	return held != "" && !strings.HasPrefix(held, "mem=") && !strings.Contains(held, ",mem=")
+// isMemoryUntracked reports whether a job's AllocTRES shows that its cluster does not allocate
+// memory. In that case Slurm 26.05 lists the node's entire memory in ReqTRES, although the job
+// never waited for it.
+func isMemoryUntracked(allocTRES string) bool {
+	return allocTRES != "" && !strings.HasPrefix(allocTRES, "mem=") && !strings.Contains(allocTRES, ",mem=")
 }
 
-// sacctTime reads a time as sacct writes it, in seconds.
+// sacctTime parses an sacct timestamp into Unix seconds.
 func sacctTime(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, nil // SLURM_TIME_FORMAT=%s
@@ -138,13 +142,13 @@ func sacctTime(text string) (int64, error) {
 	return t.Unix(), nil
 }
 
-// sacctRun is how long a job ran, in seconds; 0 if it did not start.
+// sacctRun returns a job's run time in seconds, or 0 if it did not start.
 func sacctRun(r *row) (int64, error) {
-	if text := r.either("ElapsedRaw"); text != "" {
+	if text := r.firstValue("ElapsedRaw"); text != "" {
 		return strconv.ParseInt(text, 10, 64)
 	}
-	from := r.either("Start")
-	to := r.either("End")
+	from := r.firstValue("Start")
+	to := r.firstValue("End")
 	if from == "" || to == "" {
 		return 0, nil
 	}
@@ -156,16 +160,16 @@ func sacctRun(r *row) (int64, error) {
 	return end - start, err
 }
 
-// sacctLimit is the time limit in seconds, -1 if there is none.
+// sacctLimit returns a job's time limit in seconds, or -1 if it has none.
 func sacctLimit(r *row) (int64, error) {
-	if text := r.either("TimelimitRaw"); text != "" && text != "UNLIMITED" && text != "Partition_Limit" {
+	if text := r.firstValue("TimelimitRaw"); text != "" && text != "UNLIMITED" && text != "Partition_Limit" {
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			return 0, fmt.Errorf("TimelimitRaw is %q, want minutes", text)
 		}
 		return n * 60, nil
 	}
-	text := r.either("Timelimit")
+	text := r.firstValue("Timelimit")
 	if text == "" || text == "UNLIMITED" || text == "Partition_Limit" {
 		return -1, nil
 	}
@@ -182,7 +186,7 @@ func sacctLimit(r *row) (int64, error) {
 }
 
 func sacctNumber(r *row, names ...string) (int64, error) {
-	text := r.either(names...)
+	text := r.firstValue(names...)
 	if text == "" {
 		return 0, nil
 	}
@@ -193,8 +197,8 @@ func sacctNumber(r *row, names ...string) (int64, error) {
 	return n, nil
 }
 
-// sacctTRES takes memory and GPUs, which it counts over all nodes, from a list
-// such as cpu=4,mem=16G,node=2,gres/gpu=2,gres/gpu:a100=2.
+// sacctTRES sets q's memory and GPUs from a TRES list such as
+// cpu=4,mem=16G,node=2,gres/gpu=2,gres/gpu:a100=2, whose amounts are totals over all nodes.
 func sacctTRES(text string, nodes uint64, q *job.Request) error {
 	gpus := uint64(0)
 	typed := uint64(0)
@@ -206,7 +210,7 @@ func sacctTRES(text string, nodes uint64, q *job.Request) error {
 		}
 		switch {
 		case name == "mem":
-			mb, err := megabytes(value)
+			mb, err := parseMegabytes(value)
 			if err != nil {
 				return err
 			}
@@ -227,15 +231,15 @@ func sacctTRES(text string, nodes uint64, q *job.Request) error {
 	gpus = max(gpus, typed)
 	if gpus > 0 {
 		if typed != gpus {
-			kind = "" // of several types
+			kind = "" // mixed GPU types
 		}
 		q.Gres.PerJob = gres.Spec{{Name: "gpu", Type: kind, Count: gpus}}
 	}
 	return nil
 }
 
-// megabytes reads a size such as 4000M, 1.5G or 16T.
-func megabytes(text string) (uint64, error) {
+// parseMegabytes parses a size such as 4000M, 1.5G or 16T into MB.
+func parseMegabytes(text string) (uint64, error) {
 	unit := uint64(1)
 	number := text
 	if n := len(text); n > 0 {

@@ -9,26 +9,29 @@ import (
 	"muster/job"
 )
 
-// maxScenario bounds the jobs of a scenario.
-const maxScenario = 10_000_000
+// maxScenarioJobs is the maximum number of jobs in a scenario.
+const maxScenarioJobs = 10_000_000
 
-// Scenario reads a workload written by hand: a submit on each line, as
+// ParseScenario parses a hand-written workload with one submission per line:
 //
 //	at=10m run=1h user=alice count=20 every=30s -- -N 2 -n 8 -t 2:00:00
 //
-// Words before -- say when it comes (at), how long it really runs (run, needed),
-// whose it is (user), and how often (count) in which steps (every). Those behind
-// are sbatch's options, which options reads. Times are seconds, or have a unit:
-// s, m, h, d. A word may be in quotes. # begins a comment. An error names the line.
+// The fields before -- are:
+//   - at: the submit time
+//   - run: the actual run time (required)
+//   - user: the job's owner
+//   - count and every: the number of copies and the interval between them
+//   - id: a name by which a later line's --dependency can refer to this line's jobs
 //
-// id=NAME names the jobs of a line, so that the --dependency of a later one can.
-func Scenario(data []byte, options func(words []string, named Named) (*Ask, error)) (*Workload, error) {
+// The words after -- are sbatch options, which are passed to options. Times are in seconds or have
+// a unit: s, m, h or d. Words may be quoted, and # starts a comment. Errors name the line.
+func Scenario(data []byte, options func(words []string, resolve Named) (*Ask, error)) (*Workload, error) {
 	w := &Workload{}
-	s := scenario{w: w, options: options, names: map[string][]int{}}
-	err := lines(data, func(n int, line []byte) error {
-		words, err := split(string(line))
+	s := scenarioParser{w: w, options: options, names: map[string][]int{}}
+	err := eachLine(data, func(n int, line []byte) error {
+		words, err := splitWords(string(line))
 		if err == nil && len(words) > 0 {
-			err = s.submit(words)
+			err = s.parseLine(words)
 		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", n, err)
@@ -38,37 +41,38 @@ func Scenario(data []byte, options func(words []string, named Named) (*Ask, erro
 	return w, err
 }
 
-// Ask is what the options of one line ask for.
+// Submission is the parsed form of the sbatch options on one scenario line.
 type Ask struct {
 	Request *job.Request
-	Array   *Array // nil: a plain job
+	Array   *Array // nil if not an array
 	Deps    []job.Dependency
 	AnyDep  bool
 }
 
-// Named gives the IDs of the jobs that a line before names by id=. The error is
-// that there is none.
+// NameResolver returns the IDs of the jobs on the earlier line with the given id=, or an error if
+// there is none.
 type Named func(name string) ([]int64, error)
 
-// scenario is a workload that is being read.
-type scenario struct {
+// scenarioParser holds the state of ParseScenario.
+type scenarioParser struct {
 	w       *Workload
-	options func(words []string, named Named) (*Ask, error)
-	names   map[string][]int // by id=: places in w.Jobs
+	options func(words []string, resolve Named) (*Ask, error)
+	names   map[string][]int // id= name to indexes in w.Jobs
 }
 
-// named is the Named for jobs that are submitted from a time on.
-func (s *scenario) named(from int64) Named {
+// resolver returns the NameResolver for a line submitted at time from. It rejects jobs that are
+// submitted later.
+func (s *scenarioParser) resolver(from int64) Named {
 	return func(name string) ([]int64, error) {
-		places, ok := s.names[name]
+		indexes, ok := s.names[name]
 		if !ok {
-			return nil, fmt.Errorf("no line before has id=%s", name)
+			return nil, fmt.Errorf("no earlier line has id=%s", name)
 		}
-		ids := make([]int64, len(places))
-		for i, at := range places {
+		ids := make([]int64, len(indexes))
+		for i, at := range indexes {
 			j := &s.w.Jobs[at]
 			if j.Submit > from {
-				return nil, fmt.Errorf("a job of id=%s is submitted only %d s later", name, j.Submit-from)
+				return nil, fmt.Errorf("a job with id=%s is submitted %d s after this one", name, j.Submit-from)
 			}
 			ids[i] = j.ID
 		}
@@ -76,38 +80,38 @@ func (s *scenario) named(from int64) Named {
 	}
 }
 
-// submit adds the jobs of one line.
-func (s *scenario) submit(words []string) error {
+// parseLine adds the jobs of one line.
+func (s *scenarioParser) parseLine(words []string) error {
 	w := s.w
 	j := Job{User: "user", Limit: -1, Run: -1, Procs: 1, Held: 1}
 	count := int64(1)
 	every := int64(0)
-	var own []string
+	var sbatchArgs []string
 	var id string
 	for i, word := range words {
 		if word == "--" {
-			own = words[i+1:]
+			sbatchArgs = words[i+1:]
 			break
 		}
 		name, value, ok := strings.Cut(word, "=")
 		if !ok {
-			return fmt.Errorf("%q, want name=value, or -- before the options of sbatch", word)
+			return fmt.Errorf("%q, want name=value, or -- before sbatch options", word)
 		}
 		var err error
 		switch name {
 		case "at":
-			j.Submit, err = seconds(value)
+			j.Submit, err = parseSeconds(value)
 		case "run":
-			j.Run, err = seconds(value)
+			j.Run, err = parseSeconds(value)
 		case "every":
-			every, err = seconds(value)
+			every, err = parseSeconds(value)
 		case "count":
 			count, err = strconv.ParseInt(value, 10, 32)
 		case "user":
 			j.User = value
 		case "id":
 			id = value
-			err = s.free(value)
+			err = s.checkName(value)
 		default:
 			err = errors.New("want at, run, user, id, count or every")
 		}
@@ -116,19 +120,19 @@ func (s *scenario) submit(words []string) error {
 		}
 	}
 	if j.Run <= 0 {
-		return errors.New("run= is missing: how long does the job run?")
+		return errors.New("run= is missing; it sets the job's run time")
 	}
-	if count < 1 || int64(len(w.Jobs))+count > maxScenario {
-		return fmt.Errorf("count=%d, want 1 to %d jobs in all", count, maxScenario)
+	if count < 1 || int64(len(w.Jobs))+count > maxScenarioJobs {
+		return fmt.Errorf("count=%d, want at least 1 and at most %d jobs in total", count, maxScenarioJobs)
 	}
-	ask, err := s.options(own, s.named(j.Submit))
+	sub, err := s.options(sbatchArgs, s.resolver(j.Submit))
 	if err != nil {
 		return err
 	}
-	r := ask.Request
-	j.Array = ask.Array
-	j.Deps = ask.Deps
-	j.AnyDep = ask.AnyDep
+	r := sub.Request
+	j.Array = sub.Array
+	j.Deps = sub.Deps
+	j.AnyDep = sub.AnyDep
 	j.Request = r
 	j.Account = r.Account
 	j.QOS = r.QOS
@@ -146,20 +150,21 @@ func (s *scenario) submit(words []string) error {
 	return nil
 }
 
-// free tells why a name cannot be one of a line. What separates the parts of a
-// dependency is not allowed in it, and it must not look like a job's number.
-func (s *scenario) free(name string) error {
+// checkName verifies that name can be used as a line's id. It must be unique, must not look like a
+// job ID, and must not contain dependency syntax.
+func (s *scenarioParser) checkName(name string) error {
 	if _, ok := s.names[name]; ok {
 		return errors.New("another line has that name")
 	}
-	if name == "" || name[0] >= '0' && name[0] <= '9' || strings.ContainsAny(name, ":,?_+([") || strings.EqualFold(name, "singleton") {
-		return errors.New("want a name that begins with no digit, is not singleton and has none of : , ? _ + ( [")
+	looksLikeID := name == "" || name[0] >= '0' && name[0] <= '9'
+	if looksLikeID || strings.ContainsAny(name, ":,?_+([") || strings.EqualFold(name, "singleton") {
+		return errors.New("want a name that does not start with a digit, is not singleton and contains none of : , ? _ + ( [")
 	}
 	return nil
 }
 
-// seconds reads a time with a unit or without.
-func seconds(text string) (int64, error) {
+// parseSeconds parses a duration with an optional unit of s, m, h or d.
+func parseSeconds(text string) (int64, error) {
 	unit := int64(1)
 	number := text
 	if n := len(text); n > 0 {
@@ -175,12 +180,12 @@ func seconds(text string) (int64, error) {
 	return n * unit, nil
 }
 
-// split cuts a line into words; quotes of either kind keep blanks in a word.
-func split(line string) ([]string, error) {
+// splitWords splits a line at whitespace, honoring single and double quotes and # comments.
+func splitWords(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
 	quote := rune(0)
-	open := false
+	inWord := false
 	for _, c := range line {
 		switch {
 		case quote != 0 && c == quote:
@@ -189,24 +194,24 @@ func split(line string) ([]string, error) {
 			word.WriteRune(c)
 		case c == '"' || c == '\'':
 			quote = c
-			open = true
-		case c == '#' && !open:
+			inWord = true
+		case c == '#' && !inWord:
 			return words, nil
 		case c == ' ' || c == '\t':
-			if open {
+			if inWord {
 				words = append(words, word.String())
 				word.Reset()
 			}
-			open = false
+			inWord = false
 		default:
-			open = true
+			inWord = true
 			word.WriteRune(c)
 		}
 	}
 	if quote != 0 {
-		return nil, errors.New("a quote is not closed")
+		return nil, errors.New("unterminated quote")
 	}
-	if open {
+	if inWord {
 		words = append(words, word.String())
 	}
 	return words, nil

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// The columns of the Standard Workload Format that are read, from 0
-// (Chapin et al., "Benchmarks and standards for the evaluation of parallel job
-// schedulers", JSSPP 1999; parallel workloads archive, version 2.2).
+// Zero-based column indexes in the Standard Workload Format (Chapin et al., "Benchmarks and
+// standards for the evaluation of parallel job schedulers", JSSPP 1999; Parallel Workloads
+// Archive, version 2.2).
 const (
 	swfID        = 0
 	swfSubmit    = 1
@@ -21,13 +21,13 @@ const (
 	swfColumns   = 18
 )
 
-// SWF reads the Standard Workload Format. The machine has MaxProcs processors, or if
-// the header does not say, MaxNodes. An error names the line.
+// ParseSWF parses the Standard Workload Format. The machine size comes from the MaxProcs header,
+// or else from MaxNodes. Errors name the line.
 func SWF(data []byte) (*Workload, error) {
 	w := &Workload{Jobs: make([]Job, 0, bytes.Count(data, []byte{'\n'}))}
 	users := map[int64]string{}
 	nodes := 0
-	err := lines(data, func(n int, line []byte) error {
+	err := eachLine(data, func(n int, line []byte) error {
 		line = bytes.TrimSpace(line)
 		switch {
 		case len(line) == 0:
@@ -47,7 +47,7 @@ func SWF(data []byte) (*Workload, error) {
 		}
 		w.Jobs = append(w.Jobs, Job{
 			ID: v[swfID], Submit: v[swfSubmit], Run: v[swfRun], Limit: v[swfLimit], User: user,
-			Procs: known(v[swfRequested], v[swfAllocated]), Held: known(v[swfAllocated], v[swfRequested]),
+			Procs: firstPositive(v[swfRequested], v[swfAllocated]), Held: firstPositive(v[swfAllocated], v[swfRequested]),
 		})
 		return nil
 	})
@@ -57,15 +57,15 @@ func SWF(data []byte) (*Workload, error) {
 	return w, err
 }
 
-// known is the first of two numbers of processors that is not missing.
-func known(a, b int64) int {
+// firstPositive returns a if it is positive, otherwise b, or 0 if both are missing.
+func firstPositive(a, b int64) int {
 	if a > 0 {
 		return int(a)
 	}
 	return int(max(b, 0))
 }
 
-// swfHeader notes the size of the machine if a header line says it.
+// swfHeader sets procs or nodes if line is a MaxProcs or MaxNodes header.
 func swfHeader(line []byte, procs, nodes *int) {
 	name, value, _ := strings.Cut(strings.TrimLeft(string(line), "; "), ":")
 	n, err := strconv.Atoi(strings.TrimSpace(value))
@@ -80,8 +80,7 @@ func swfHeader(line []byte, procs, nodes *int) {
 	}
 }
 
-// swfRow reads the numbers of a line; columns that are missing are -1, fractions
-// are cut off.
+// swfRow parses a data line into v. Missing columns are -1, and fractions are truncated.
 func swfRow(line []byte, v *[swfColumns]int64) error {
 	for i := range v {
 		v[i] = -1
@@ -105,12 +104,12 @@ func swfRow(line []byte, v *[swfColumns]int64) error {
 		v[column] = n
 	}
 	if column <= swfAllocated {
-		return fmt.Errorf("it has %d columns, want %d", column, swfColumns)
+		return fmt.Errorf("got %d columns, want %d", column, swfColumns)
 	}
 	return nil
 }
 
-// swfNumber reads a decimal number without its fraction.
+// swfNumber parses a decimal number, truncating any fraction.
 func swfNumber(b []byte) (int64, bool) {
 	negative := len(b) > 0 && b[0] == '-'
 	if negative {

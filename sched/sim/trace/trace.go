@@ -1,5 +1,6 @@
-// Package trace reads workloads: logs of real clusters, and scenarios written by
-// hand, as lists of jobs for the simulator.
+// Package trace parses workloads for the simulator. It reads the Standard Workload Format, sacct
+// output, openb pod lists and hand-written scenarios into a common Workload. Load reads and
+// decompresses a file, and DetectFormat identifies its format.
 package trace
 
 import (
@@ -15,43 +16,42 @@ import (
 	"muster/job"
 )
 
-// Workload is what a trace holds.
+// Workload is the content of a trace.
 type Workload struct {
-	Procs int   // processors of the machine that it was taken from; 0: not known
-	Jobs  []Job // in the order of the trace
+	Procs int   // processor count of the traced machine; 0 if unknown
+	Jobs  []Job // in trace order
 }
 
 // Job is one job of a workload. Times are in seconds.
 type Job struct {
-	ID     int64 // as in the trace
-	Submit int64 // from a zero of the trace's own
-	Run    int64 // how long it runs once started, -1: not known
-	Limit  int64 // the time limit that its user set, -1: none
-	Procs  int   // processors asked for; held, where the trace does not say
-	Held   int   // processors that it held; asked for, where the trace does not say
+	ID     int64 // ID in the trace
+	Submit int64 // relative to the trace's own origin
+	Run    int64 // actual run time; -1 if unknown
+	Limit  int64 // requested time limit; -1 if none
+	Procs  int   // processors requested, falling back to Held
+	Held   int   // processors allocated, falling back to Procs
 	User   string
-	// Request is what else it asks for; nil if it asks for nothing but
-	// processors.
+	// Request is the full resource request, or nil if the job requests only processors.
 	Request *job.Request
 	Account string
 	QOS     string
-	Array   *Array // nil: a plain job
-	// Deps are conditions on jobs that come before it in the trace, by their ID;
-	// AnyDep: one of them is enough.
+	Array   *Array // nil if not an array
+	// Deps are dependencies on earlier jobs in the trace, by ID. If AnyDep is set, satisfying one
+	// is enough.
 	Deps   []job.Dependency
 	AnyDep bool
 }
 
-// Array says that a job is an array, and how long its tasks run.
+// Array describes the tasks of a job array.
 type Array struct {
 	Tasks  *bitset.Set
-	Limit  uint32 // most tasks at once, 0: no throttle
+	Limit  uint32 // maximum concurrent tasks; 0 means no throttle
 	Bounds job.ArrayBounds
-	Runs   map[uint32]int64 // seconds by index; nil: all as long as the job's Run
+	Runs   map[uint32]int64 // run times in seconds by index; nil means Job.Run for all
 }
 
-// Estimate is how long the job is expected to run, in seconds: its limit, or its
-// run time if it has none.
+// Estimate returns the job's expected run time in seconds: its time limit, or its actual run time
+// if it has no limit.
 func (j *Job) Estimate() int64 {
 	if j.Limit > 0 {
 		return j.Limit
@@ -59,26 +59,25 @@ func (j *Job) Estimate() int64 {
 	return j.Run
 }
 
-// maxSize bounds what a trace may unpack to, in bytes.
+// maxSize is the maximum decompressed size of a trace, in bytes.
 const maxSize = 4 << 30
 
-// Load reads a whole file, unpacked if it is packed by gzip or zstd, which is
-// told from its first bytes.
+// Load reads a file, decompressing it if it starts with a gzip or zstd magic number.
 func Load(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("trace: %w", err)
+		return nil, fmt.Errorf("open trace: %w", err)
 	}
 	defer f.Close()
-	data, err := unpack(f)
+	data, err := decompress(f)
 	if err != nil {
-		return nil, fmt.Errorf("trace %s: %w", path, err)
+		return nil, fmt.Errorf("read trace %s: %w", path, err)
 	}
 	return data, nil
 }
 
-// unpack reads all of r, unpacked.
-func unpack(r io.Reader) ([]byte, error) {
+// decompress reads all of r, decompressing gzip or zstd data.
+func decompress(r io.Reader) ([]byte, error) {
 	head := make([]byte, 4)
 	n, err := io.ReadFull(r, head)
 	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
@@ -94,21 +93,22 @@ func unpack(r io.Reader) ([]byte, error) {
 		}
 		r = z
 	case bytes.Equal(head, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		return unpackZstd(r)
+		return decompressZstd(r)
 	}
 	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(data) > maxSize {
-		return nil, fmt.Errorf("it unpacks to more than %d bytes", int64(maxSize))
+		return nil, fmt.Errorf("decompressed size exceeds %d bytes", int64(maxSize))
 	}
 	return data, nil
 }
 
-// unpackZstd unpacks as a whole what says how large it is: that takes a third of the memory.
-func unpackZstd(r io.Reader) ([]byte, error) {
-	packed, err := io.ReadAll(r)
+// decompressZstd decodes in one call, which uses a third of the memory of streaming if the frame
+// records its size.
+func decompressZstd(r io.Reader) ([]byte, error) {
+	compressed, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
@@ -117,12 +117,12 @@ func unpackZstd(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	defer z.Close()
-	return z.DecodeAll(packed, nil)
+	return z.DecodeAll(compressed, nil)
 }
 
-// lines calls f with each line of a text and its number, from 1, until f fails.
-// Carriage returns before the end of a line are taken off.
-func lines(data []byte, f func(n int, line []byte) error) error {
+// eachLine calls f with each line and its 1-based number, stopping at the first error. It strips
+// trailing carriage returns.
+func eachLine(data []byte, f func(n int, line []byte) error) error {
 	for n := 1; len(data) > 0; n++ {
 		line, rest, _ := bytes.Cut(data, []byte{'\n'})
 		data = rest

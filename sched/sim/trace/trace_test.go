@@ -33,17 +33,18 @@ func TestSWF(t *testing.T) {
 		t.Errorf("%d processors, jobs %+v, want 128 and %+v", w.Procs, w.Jobs, want)
 	}
 	if got := w.Jobs[1].Estimate(); got != 10 {
-		t.Errorf("a job without a limit is expected to run %d s, want its run time, 10", got)
+		t.Errorf("Estimate() of a job without a limit = %d s, want its run time, 10", got)
 	}
-	if w, err = SWF([]byte("; MaxNodes: 9\n")); err != nil || w.Procs != 9 {
-		t.Errorf("processors of a header with nodes only: %d, %v", w.Procs, err)
+	w, err = SWF([]byte("; MaxNodes: 9\n"))
+	if err != nil || w.Procs != 9 {
+		t.Errorf("header with only MaxNodes: %d processors, %v", w.Procs, err)
 	}
 }
 
 func TestSWFRefusesBadLines(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"; x\n1 2 three 4 5\n", `line 2: column 3 is "three", want a number`},
-		{"1 2 3\n", "line 1: it has 3 columns, want 18"},
+		{"1 2 3\n", "line 1: got 3 columns, want 18"},
 		{"1 2 3 4 5.x\n", `column 5 is "5.x"`},
 		{"1 2 3 4 -\n", `column 5 is "-"`},
 		{"1 2 3 4 1234567890123456789\n", "column 5"},
@@ -54,7 +55,7 @@ func TestSWFRefusesBadLines(t *testing.T) {
 	}
 }
 
-func TestLoadUnpacks(t *testing.T) {
+func TestLoad_Decompresses(t *testing.T) {
 	text := []byte("1 2 3 4 5\n")
 	var zipped bytes.Buffer
 	g := gzip.NewWriter(&zipped)
@@ -99,7 +100,8 @@ func TestOpenb(t *testing.T) {
 		{Name: "p2", CPU: 6000, MiB: 12288, GPUs: 1, Milli: 460, Models: "A10|T4"}}) {
 		t.Errorf("pods %+v, %v", pods, err)
 	}
-	if pods, err = OpenbPods([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n")); err != nil || pods[0].Models != "" {
+	pods, err = OpenbPods([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
+	if err != nil || pods[0].Models != "" {
 		t.Errorf("a list without gpu_spec: %+v, %v", pods, err)
 	}
 	for _, c := range []struct{ text, want string }{
@@ -114,7 +116,7 @@ func TestOpenb(t *testing.T) {
 	}
 }
 
-// A reader never panics, whatever it is given.
+// The parsers must not panic on any input.
 func FuzzReaders(f *testing.F) {
 	f.Add([]byte("1 2 3 4 5\n"))
 	f.Add([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
@@ -127,7 +129,7 @@ func FuzzReaders(f *testing.F) {
 			}
 		}
 		_, _ = OpenbPods(data)
-		_, _ = unpack(bytes.NewReader(data))
+		_, _ = decompress(bytes.NewReader(data))
 	})
 }
 
@@ -157,13 +159,14 @@ func TestSacct(t *testing.T) {
 		t.Errorf("%+v %+v", b, b.Request)
 	}
 	raw := "JobID|Submit|ElapsedRaw|TimelimitRaw|ReqMem\n7|1000|60|5|\n"
-	if w, err = Sacct([]byte(raw)); err != nil || w.Jobs[0].Submit != 1000 || w.Jobs[0].Run != 60 || w.Jobs[0].Limit != 300 || w.Jobs[0].Procs != 1 {
+	w, err = Sacct([]byte(raw))
+	if err != nil || w.Jobs[0].Submit != 1000 || w.Jobs[0].Run != 60 || w.Jobs[0].Limit != 300 || w.Jobs[0].Procs != 1 {
 		t.Errorf("raw fields: %+v, %v", w, err)
 	}
 }
 
-// Where memory is not given away, ReqTRES names all of a node's and AllocTRES none.
-func TestSacctMemoryThatIsNotTracked(t *testing.T) {
+// When memory is not tracked, ReqTRES lists a node's entire memory and AllocTRES lists none.
+func TestSacct_UntrackedMemory(t *testing.T) {
 	w, err := Sacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS|ReqTRES|AllocTRES
 5|1000|60|1|billing=1,cpu=1,mem=62.50G,node=1|billing=1,cpu=1,node=1
 6|1000|60|1|cpu=1,mem=2G,node=1|cpu=1,mem=2G,node=1
@@ -176,8 +179,8 @@ func TestSacctMemoryThatIsNotTracked(t *testing.T) {
 	}
 }
 
-// Tasks of an array that were submitted together and ask for the same are one job.
-func TestSacctJoinsArrays(t *testing.T) {
+// Array tasks with the same submit time and request are merged into one job.
+func TestSacct_MergesArrayTasks(t *testing.T) {
 	w, err := Sacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS
 20_1|1000|60|2
 20_7|1000|90|2
@@ -194,7 +197,7 @@ func TestSacctJoinsArrays(t *testing.T) {
 		t.Errorf("%+v", a.Array)
 	}
 	if w.Jobs[1].Procs != 4 || w.Jobs[2].Submit != 2000 || w.Jobs[2].Array.Tasks.Len() != 1 {
-		t.Errorf("apart: %+v", w.Jobs[1:])
+		t.Errorf("tasks that must stay separate: %+v", w.Jobs[1:])
 	}
 }
 
@@ -242,11 +245,11 @@ func TestScenario(t *testing.T) {
 }
 
 func TestScenarioRefusesBadLines(t *testing.T) {
-	options := func(words []string, named Named) (*Ask, error) {
+	options := func(words []string, resolve Named) (*Ask, error) {
 		if len(words) == 0 {
 			return &Ask{Request: &job.Request{}}, nil
 		}
-		if _, err := named(words[0]); err != nil && words[0] != "--nice" {
+		if _, err := resolve(words[0]); err != nil && words[0] != "--nice" {
 			return nil, err
 		}
 		return nil, errors.New("no such option")
@@ -259,13 +262,13 @@ func TestScenarioRefusesBadLines(t *testing.T) {
 		{"run=1 -n 4\n", `"-n", want name=value`},
 		{"run=1 count=0\n", "count=0"},
 		{"run=1 count=99999999999\n", "count="},
-		{"run=1 user='a\n", "a quote is not closed"},
+		{"run=1 user='a\n", "unterminated quote"},
 		{"run=1 -- --nice\n", "no such option"},
 		{"run=1 id=a\nrun=1 id=a\n", "line 2: id=a: another line has that name"},
 		{"run=1 id=7\n", "id=7: want a name"},
 		{"run=1 id=a_b\n", "id=a_b: want a name"},
-		{"run=1 -- a\n", "no line before has id=a"},
-		{"at=9 run=1 id=a\nat=5 run=1 -- a\n", "line 2: a job of id=a is submitted only 4 s later"},
+		{"run=1 -- a\n", "no earlier line has id=a"},
+		{"at=9 run=1 id=a\nat=5 run=1 -- a\n", "line 2: a job with id=a is submitted 4 s after this one"},
 	} {
 		if _, err := Scenario([]byte(c.text), options); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)

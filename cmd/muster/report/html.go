@@ -9,60 +9,60 @@ import (
 	"strings"
 )
 
-// mostBars is how many bars a chart has. The table below it has all rows.
-const mostBars = 20
+// maxBars is the maximum number of bars in a chart. The table below it shows all rows.
+const maxBars = 20
 
-// Chart is the picture of a report.
+// Chart is the bar chart of a report's HTML page.
 type Chart struct {
 	Heading string
-	Legend  []string // names of the parts of a bar; none: bars are of one piece
+	Legend  []string // names of the bar segments; empty if bars are not segmented
 	Bars    []Bar
-	Left    int // rows that have no bar
+	Left    int // number of rows beyond maxBars
 }
 
 // Bar is one bar of a chart. Lengths are percentages.
 type Bar struct {
 	Label, Value string
-	Length       string   // of the longest bar
-	Parts        []string // of this bar
+	Length       string   // relative to the longest bar
+	Parts        []string // segment lengths, relative to this bar
 }
 
-// Chart draws the rows with the highest values. Where rows have no unit in common, each
-// bar is as long as the others and shows its parts alone.
+// Chart returns a chart of the rows with the highest values. If the rows have different units, all
+// bars have full length and show only their segments.
 func (r *Report) Chart() Chart {
 	value := func(row []string, column int) float64 {
 		n, _ := strconv.ParseFloat(row[column], 64)
 		return n
 	}
-	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row []string) bool { return value(row, r.Bars) <= 0 || row[0] == everybody })
-	alike := r.Name != "utilization"
-	if alike {
+	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row []string) bool { return value(row, r.Bars) <= 0 || row[0] == totalLabel })
+	sameUnit := r.Name != "utilization"
+	if sameUnit {
 		slices.SortStableFunc(rows, func(a, b []string) int { return cmp.Compare(value(b, r.Bars), value(a, r.Bars)) })
 	}
-	c := Chart{Heading: heading(r.Columns[r.Bars]), Left: max(0, len(rows)-mostBars)}
+	c := Chart{Heading: heading(r.Columns[r.Bars]), Left: max(0, len(rows)-maxBars)}
 	for _, p := range r.Parts {
 		c.Legend = append(c.Legend, strings.TrimSuffix(heading(r.Columns[p]), " hours"))
 	}
-	for _, row := range rows[:min(len(rows), mostBars)] {
-		whole := value(row, r.Bars)
+	for _, row := range rows[:min(len(rows), maxBars)] {
+		total := value(row, r.Bars)
 		bar := Bar{Label: strings.TrimSpace(strings.Join(row[:r.Labels], " ")), Value: row[r.Bars], Length: "100.0"}
-		if alike {
-			bar.Length = fmt.Sprintf("%.1f", 100*whole/value(rows[0], r.Bars))
+		if sameUnit {
+			bar.Length = fmt.Sprintf("%.1f", 100*total/value(rows[0], r.Bars))
 		}
 		for _, p := range r.Parts {
-			bar.Parts = append(bar.Parts, fmt.Sprintf("%.1f", min(100, 100*value(row, p)/whole)))
+			bar.Parts = append(bar.Parts, fmt.Sprintf("%.1f", min(100, 100*value(row, p)/total)))
 		}
 		c.Bars = append(c.Bars, bar)
 	}
 	return c
 }
 
-// heading makes the name of a column readable: cpu_hours becomes CPU hours.
+// heading converts a column name for display: "cpu_hours" becomes "CPU hours".
 func heading(column string) string {
 	words := strings.Split(column, "_")
 	for i, w := range words {
 		switch {
-		case w == "cpu" || w == "gpu" || w == "qos" || strings.HasPrefix(w, "gpu:"):
+		case slices.Contains([]string{"cpu", "gpu", "qos"}, w) || strings.HasPrefix(w, "gpu:"):
 			kind, model, _ := strings.Cut(w, ":")
 			words[i] = strings.TrimSpace(strings.ToUpper(kind) + " " + model)
 		case w == "gib":
@@ -72,7 +72,7 @@ func heading(column string) string {
 	return strings.Join(words, " ")
 }
 
-// Headings are the names of the columns.
+// Headings returns the display names of the columns.
 func (r *Report) Headings() []string {
 	var out []string
 	for _, c := range r.Columns {
@@ -81,7 +81,8 @@ func (r *Report) Headings() []string {
 	return out
 }
 
-// Kind is the class of a column's cells: names stand left, numbers right.
+// Kind returns the CSS class of a column's cells: "name" (left-aligned) or "number"
+// (right-aligned).
 func (r *Report) Kind(column int) string {
 	if column < r.Labels {
 		return "name"
@@ -89,8 +90,9 @@ func (r *Report) Kind(column int) string {
 	return "number"
 }
 
-// page is one file that needs no other: no script, no picture, no font.
-func page() *template.Template {
+// pageTemplate returns the template of a self-contained HTML page, without scripts, images or
+// fonts.
+func pageTemplate() *template.Template {
 	return template.Must(template.New("page").Parse(`<!DOCTYPE html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>{{.Title}}</title>
@@ -107,7 +109,7 @@ table{border-collapse:collapse}td,th{padding:.25em .8em;text-align:left;vertical
 i.p1{background:#e29b2d}i.p2{background:#a9b8cc}i.p3{background:#b08bc4}i.p4{background:#c64f45}
 </style></head><body>
 <h1>{{.Name}}</h1>
-<p>Cluster {{.Cluster}}, {{.Period}}: {{.From}} to {{.To}}{{if .Open}} (not over){{end}}</p>
+<p>Cluster {{.Cluster}}, {{.Period}}: {{.From}} to {{.To}}{{if .Open}} (in progress){{end}}</p>
 {{with .Chart}}{{if .Bars}}<h2>{{.Heading}}</h2>
 {{if .Legend}}<p class="legend">{{range $i, $name := .Legend}}<span><i class="p{{$i}}"></i>{{$name}}</span>{{end}}</p>
 {{end}}<table class="chart">{{range .Bars}}

@@ -9,22 +9,22 @@ import (
 	"muster/state"
 )
 
-// ranks keeps the multifactor priorities as a controller does: of new and changed jobs at
-// once, of all in each period of calculation.
-type ranks struct {
-	ranker *priority.Ranker
-	due    job.Time
-	drifts bool // priorities change with time alone
+// priorityState updates multifactor priorities as a controller does: immediately for new and
+// changed jobs, and for all pending jobs once per calc_period.
+type priorityState struct {
+	ranker        *priority.Ranker
+	due           job.Time // time of the next full update
+	timeDependent bool     // priorities change with time alone (age or fair share)
 }
 
-// rank applies the priorities that are no longer right.
-func (p *play) rank() {
-	snap := p.machine.Present()
+// updatePriorities recomputes the priorities that may be out of date and applies the changes.
+func (s *simulation) updatePriorities() {
+	snap := s.machine.Present()
 	weights := &snap.Cluster().Policy.Priority
 	if !weights.Multifactor {
 		return
 	}
-	r := &p.ranks
+	r := &s.priorities
 	if r.ranker == nil {
 		cpus := uint64(0)
 		for n := range snap.Nodes() {
@@ -36,33 +36,33 @@ func (p *play) rank() {
 		r.ranker.Sizes = priority.SizesOf(parts, snap.Node, snap.Cluster().Licenses)
 		r.ranker.DefMemory = snap.Cluster().Policy.DefMemory
 	}
-	jobs := p.machine.ChangedJobs()
-	if p.now >= r.due {
+	jobs := s.machine.ChangedJobs()
+	if s.now >= r.due {
 		jobs = snap.Waiting()
-		r.due = p.now + job.Time(max(1, weights.CalcPeriod))*1000
-		r.drifts = weights.Age > 0 || weights.FairShare > 0
+		r.due = s.now + job.Time(max(1, weights.CalcPeriod))*1000
+		r.timeDependent = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
-			p.machine.Do(p.now, []state.Command{&state.Decay{}})
+			s.machine.Do(s.now, []state.Command{&state.Decay{}})
 		}
 		r.ranker.Fair = snap.FairShares()
 	}
 	if snap.WaitingCount() > 0 {
-		p.rankEach(jobs)
+		s.reprioritize(jobs)
 	}
 }
 
-func (p *play) rankEach(jobs iter.Seq[*job.Job]) {
+func (s *simulation) reprioritize(jobs iter.Seq[*job.Job]) {
 	c := &state.Reprioritize{}
 	for j := range jobs {
 		if j.State != job.Pending || j.Held.Is() || j.FixedPriority {
 			continue
 		}
-		if rank := p.ranks.ranker.Rank(j, p.now); rank.Differs(j) {
+		if rank := s.priorities.ranker.Rank(j, s.now); rank.Differs(j) {
 			c.List = append(c.List, state.Priority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if len(c.List) == 0 {
 		return
 	}
-	p.machine.Do(p.now, []state.Command{c})
+	s.machine.Do(s.now, []state.Command{c})
 }

@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"cmp"
@@ -9,34 +9,32 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// gpuWhole is a whole GPU, in thousandths.
+// gpuWhole is the capacity of one GPU, in thousandths.
 const gpuWhole = 1000
 
-// Openb is the cluster and a list of pods of the openb traces, made ready for
-// runs: names are replaced by numbers.
+// Openb holds the nodes and one pod list of the openb traces, with names replaced by numbers.
 type Openb struct {
-	nodes    []gpuNode // empty
-	pods     []gpuPod  // by name
-	kinds    []gpuKind // of pods, the most frequent first
-	typical  int       // so many of kinds are the typical ones
-	capacity int64     // of all GPUs, in thousandths
+	nodes    []gpuNode // with nothing allocated
+	pods     []gpuPod  // sorted by name
+	kinds    []gpuKind // most frequent first
+	typical  int       // kinds[:typical] are the typical kinds
+	capacity int64     // total GPU capacity, in thousandths
 }
 
-// gpuNode is a node with what is free.
+// gpuNode holds a node's free resources.
 type gpuNode struct {
 	cpu, mib int64
-	free     []int64 // of each GPU, in thousandths
-	model    uint64  // one bit
+	free     []int64 // per GPU, in thousandths
+	model    uint64  // bit that identifies the GPU model
 }
 
-// gpuKind is what pods of one kind ask for. Memory makes no kind of its own, as
-// in the paper.
+// gpuKind is a class of pods with the same request. As in the paper, memory is ignored.
 type gpuKind struct {
 	cpu    int64
 	num    int
 	milli  int64
-	models uint64 // that suit
-	count  int64  // pods of the list
+	models uint64 // bit set of acceptable models
+	count  int64  // number of such pods in the list
 }
 
 type gpuPod struct {
@@ -44,10 +42,10 @@ type gpuPod struct {
 	mib  int64
 }
 
-// typicalShare is the part of all pods, in per cent, that the typical kinds make.
+// typicalShare is the percentage of all pods that the typical kinds cover.
 const typicalShare = 95
 
-// NewOpenb makes a list of nodes and pods ready.
+// NewOpenb prepares a node list and a pod list for simulation.
 func NewOpenb(nodes []trace.GPUNode, pods []trace.GPUPod) *Openb {
 	o := &Openb{}
 	models := map[string]uint64{}
@@ -64,15 +62,14 @@ func NewOpenb(nodes []trace.GPUNode, pods []trace.GPUPod) *Openb {
 		o.nodes = append(o.nodes, gpuNode{n.CPU, n.MiB, free, bit})
 		o.capacity += int64(n.GPUs) * gpuWhole
 	}
-	o.sortKinds(pods, models)
+	o.classifyPods(pods, models)
 	return o
 }
 
-// sortKinds finds the kinds of pods. Of kinds that are as frequent, the one that
-// comes first in the list stays first.
-func (o *Openb) sortKinds(pods []trace.GPUPod, models map[string]uint64) {
+// classifyPods groups the pods into kinds, sorted by frequency and then by first appearance.
+func (o *Openb) classifyPods(pods []trace.GPUPod, models map[string]uint64) {
 	at := map[gpuKind]int32{}
-	of := make([]int32, len(pods))
+	podKind := make([]int32, len(pods))
 	for i, p := range pods {
 		k := gpuKind{cpu: p.CPU, num: p.GPUs, milli: p.Milli, models: ^uint64(0)}
 		if p.Models != "" {
@@ -88,17 +85,17 @@ func (o *Openb) sortKinds(pods []trace.GPUPod, models map[string]uint64) {
 			o.kinds = append(o.kinds, k)
 		}
 		o.kinds[n].count++
-		of[i] = n
+		podKind[i] = n
 	}
 	order := make([]int32, len(o.kinds))
 	for i := range order {
 		order[i] = int32(i)
 	}
 	slices.SortStableFunc(order, func(a, b int32) int { return cmp.Compare(o.kinds[b].count, o.kinds[a].count) })
-	place := make([]int32, len(order))
+	rank := make([]int32, len(order))
 	sorted := make([]gpuKind, len(order))
 	for i, k := range order {
-		place[k] = int32(i)
+		rank[k] = int32(i)
 		sorted[i] = o.kinds[k]
 	}
 	o.kinds = sorted
@@ -108,20 +105,19 @@ func (o *Openb) sortKinds(pods []trace.GPUPod, models map[string]uint64) {
 		o.typical++
 	}
 	for i, p := range pods {
-		o.pods = append(o.pods, gpuPod{place[of[i]], p.MiB})
+		o.pods = append(o.pods, gpuPod{rank[podKind[i]], p.MiB})
 	}
 }
 
-// demand is what a pod asks of GPUs, in thousandths.
+// demand returns a pod's GPU request, in thousandths.
 func (o *Openb) demand(p *gpuPod) int64 {
 	k := &o.kinds[p.kind]
 	return int64(k.num) * k.milli
 }
 
-// arrivals is the sequence of pods of one seed: all of the list in a random
-// order, then pods drawn from it, until they would ask for more than so many per
-// cent of the GPUs. Of a list that asks for more, pods are drawn to be left out.
-// The random numbers are those of the paper's program.
+// arrivals returns one seed's pod sequence: the shuffled list, followed by random samples from it
+// until demand would exceed percent of capacity. If the list alone exceeds that, random pods are
+// removed instead. The random numbers match those of the paper's program.
 func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	r := rand.New(rand.NewSource(seed))
 	r.Int()
@@ -131,9 +127,9 @@ func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	for i := range list {
 		total += o.demand(&list[i])
 	}
-	most := o.capacity * percent / 100
-	if total > most {
-		for total > most {
+	limit := o.capacity * percent / 100
+	if total > limit {
+		for total > limit {
 			at := r.Intn(len(list))
 			total -= o.demand(&list[at])
 			list = slices.Delete(list, at, at+1)
@@ -142,7 +138,7 @@ func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	}
 	for {
 		p := o.pods[r.Intn(len(o.pods))]
-		if total+o.demand(&p) > most {
+		if total+o.demand(&p) > limit {
 			return list
 		}
 		total += o.demand(&p)
@@ -150,8 +146,8 @@ func (o *Openb) arrivals(seed int64, percent int64) []gpuPod {
 	}
 }
 
-// empty copies the nodes, in a random order.
-func (o *Openb) empty(r *rand.Rand) []gpuNode {
+// shuffledNodes returns a copy of the empty nodes in random order.
+func (o *Openb) shuffledNodes(r *rand.Rand) []gpuNode {
 	out := make([]gpuNode, len(o.nodes))
 	for i, at := range r.Perm(len(o.nodes)) {
 		out[i] = o.nodes[at]

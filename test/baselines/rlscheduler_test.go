@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"slices"
@@ -18,10 +18,10 @@ func TestRLJobs(t *testing.T) {
 	}
 }
 
-// The paper's scheduler stays with the job that it chose, and backfills only what
-// surely ends before that one can start.
+// The paper's scheduler sticks with the job it chose, and backfills only jobs that end strictly
+// before that job can start.
 func TestRLRun(t *testing.T) {
-	jobs := []trace.Job{asked(1, 10, 10, 3), asked(2, 5, 5, 4), asked(3, 2, 2, 4), asked(3, 7, 7, 1), asked(3, 8, 8, 1)}
+	jobs := []trace.Job{traceJob(1, 10, 10, 3), traceJob(2, 5, 5, 4), traceJob(3, 2, 2, 4), traceJob(3, 7, 7, 1), traceJob(3, 8, 8, 1)}
 	for _, c := range []struct {
 		policy   string
 		backfill bool
@@ -38,15 +38,15 @@ func TestRLRun(t *testing.T) {
 	}
 }
 
-func TestRLRefuses(t *testing.T) {
-	w := &trace.Workload{Procs: 8, Jobs: []trace.Job{asked(0, 1, 1, 1)}}
+func TestBaselines_InvalidInput(t *testing.T) {
+	w := &trace.Workload{Procs: 8, Jobs: []trace.Job{traceJob(0, 1, 1, 1)}}
 	if _, err := RLScheduler(w, "fcfs", false); err == nil {
-		t.Error("a trace of one job has no windows")
+		t.Error("a one-job trace was accepted")
 	}
 	if _, err := RLScheduler(w, "nice", false); err == nil {
-		t.Error("there is no order nice")
+		t.Error("RLScheduler accepted an unknown policy")
 	}
 	if _, err := SC15(w, "nice"); err == nil {
-		t.Error("there is no scheduler nice")
+		t.Error("SC15 accepted an unknown policy")
 	}
 }

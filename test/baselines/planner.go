@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"fmt"
@@ -14,33 +14,34 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// plannerPolicy names, in the table of FGD, state and planner as a controller runs them. Unlike
-// the other policies it is not told the mix of pods: it goes by those that have come so far.
+// plannerPolicy is the FGD table's policy that runs the real state machine and scheduler. Unlike
+// the other policies, it does not know the mix of pods in advance and uses the pods seen so far.
 const plannerPolicy = "planner"
 
-// Pods ask for thousandths of CPUs and GPUs, jobs for whole cores and shards. Requests are
-// rounded up.
+// Pods request thousandths of CPUs and GPUs, while jobs request whole cores and shards. Requests
+// are rounded up.
 const (
-	coreMilli  = 50 // a core stands for so many thousandths of a CPU
-	shardMilli = 10 // and a shard of a GPU
-	// podsPerPlan arrive between two plans. They are placed in the order of arrival.
+	coreMilli  = 50 // thousandths of a CPU per simulated core
+	shardMilli = 10 // thousandths of a GPU per shard
+	// podsPerPlan is the number of pods submitted between scheduling cycles. They are placed in
+	// arrival order.
 	podsPerPlan = 50
 )
 
-// plannerRun is FGDRun for plannerPolicy.
+// plannerRun implements FGDRun for plannerPolicy.
 func (o *Openb) plannerRun(seed int64) ([]float64, error) {
-	pods := o.arrivals(seed, fgdArrived)
+	pods := o.arrivals(seed, fgdMaxDemand)
 	requests := make([]job.Request, len(pods))
 	for i := range pods {
 		requests[i] = o.request(&pods[i])
 	}
-	cluster := shardedCluster(o.empty(rand.New(rand.NewSource(seed))))
+	cluster := shardedCluster(o.shuffledNodes(rand.New(rand.NewSource(seed))))
 	started, err := sim.Fill(cluster, slices.Collect(slices.Chunk(requests, podsPerPlan)))
 	if err != nil {
 		return nil, err
 	}
 	next := -1
-	return o.curve(pods, func(*gpuPod) bool {
+	return o.allocationCurve(pods, func(*gpuPod) bool {
 		next++
 		return started[next]
 	}), nil
@@ -58,7 +59,7 @@ func shardedCluster(nodes []gpuNode) partition.Cluster {
 	return c
 }
 
-// modelNames is a set of models as a constraint.
+// modelNames formats a bit set of GPU models as a constraint expression.
 func modelNames(set uint64) string {
 	var names []string
 	for ; set != 0; set &= set - 1 {

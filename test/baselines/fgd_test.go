@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"math/rand"
@@ -10,7 +10,7 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// smallOpenb is two nodes of two GPUs, of models A and B, and pods of three kinds.
+// smallOpenb returns two nodes with two GPUs each, of models A and B, and three kinds of pods.
 func smallOpenb() *Openb {
 	nodes := []trace.GPUNode{{Name: "n1", CPU: 8000, MiB: 100, GPUs: 2, Model: "A"}, {Name: "n2", CPU: 8000, MiB: 100, GPUs: 2, Model: "B"}}
 	var pods []trace.GPUPod
@@ -49,54 +49,54 @@ func TestArrivals(t *testing.T) {
 		total += o.demand(&a[i])
 	}
 	if count[o.pods[0]] != 6 || count[o.pods[6]] != 3 || count[o.pods[9]] != 1 {
-		t.Errorf("the list as a whole does not come first: %v", count)
+		t.Errorf("the sequence does not start with the whole list: %v", count)
 	}
 	if total > 8000 || total <= 6000 {
-		t.Errorf("%d are asked for, want at most 8000 and nearly as much", total)
+		t.Errorf("total demand is %d, want just under 8000", total)
 	}
 }
 
 func TestFragments(t *testing.T) {
-	p := &placing{Openb: smallOpenb()}
+	p := &placer{Openb: smallOpenb()}
 	for _, c := range []struct {
 		name string
 		node gpuNode
 		want float64
 	}{
-		// Six of ten pods want half a GPU, three a whole one of model B, one none.
-		{"all is used", gpuNode{cpu: 8000, free: []int64{0, 0}, model: 2}, 0},
+		// Of ten pods, six request half a GPU, three a whole GPU of model B, and one none.
+		{"fully allocated", gpuNode{cpu: 8000, free: []int64{0, 0}, model: 2}, 0},
 		{"empty, of model B", gpuNode{cpu: 8000, free: []int64{1000, 1000}, model: 2}, 200},
 		{"empty, of model A", gpuNode{cpu: 8000, free: []int64{1000, 1000}, model: 1}, 800},
 		{"a half of model B", gpuNode{cpu: 8000, free: []int64{500, 0}, model: 2}, 200},
 		{"half and whole of model B", gpuNode{cpu: 8000, free: []int64{500, 1000}, model: 2}, 0.3*500 + 150},
 		{"no CPU left", gpuNode{cpu: 0, free: []int64{1000, 1000}, model: 2}, 2000},
 	} {
-		if got := p.fragments(c.node.cpu, &c.node); got != c.want {
+		if got := p.fragmentation(c.node.cpu, &c.node); got != c.want {
 			t.Errorf("%s: %g, want %g", c.name, got, c.want)
 		}
 	}
 }
 
-// Scores that are kept between pods are those that would be worked out anew.
-func TestKeptScoresAreRight(t *testing.T) {
+// Cached scores must equal freshly computed ones.
+func TestScoreCache(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := smallOpenb()
-		p := &placing{Openb: o, nodes: o.empty(rand.New(rand.NewSource(rapid.Int64().Draw(t, "seed"))))}
-		p.scores(p.gradient)
+		p := &placer{Openb: o, nodes: o.shuffledNodes(rand.New(rand.NewSource(rapid.Int64().Draw(t, "seed"))))}
+		p.useScore(p.gradient)
 		for range rapid.IntRange(1, 30).Draw(t, "pods") {
 			pod := rapid.SampledFrom(o.pods).Draw(t, "pod")
 			at := p.pick(&pod)
-			fresh := &placing{Openb: o, nodes: p.nodes}
-			fresh.scores(fresh.gradient)
+			fresh := &placer{Openb: o, nodes: p.nodes}
+			fresh.useScore(fresh.gradient)
 			if want := fresh.pick(&pod); at != want || at >= 0 && p.gpu != fresh.gpu {
-				t.Fatalf("node %d, GPU %d; worked out anew %d, %d", at, p.gpu, want, fresh.gpu)
+				t.Fatalf("node %d, GPU %d; without the cache %d, %d", at, p.gpu, want, fresh.gpu)
 			}
 			if at < 0 {
 				continue
 			}
 			p.place(at, &o.kinds[pod.kind], pod.mib)
 			if n := &p.nodes[at]; n.cpu < 0 || n.mib < 0 || slices.Min(n.free) < 0 {
-				t.Fatalf("more is given than there is: %+v", n)
+				t.Fatalf("node is overcommitted: %+v", n)
 			}
 		}
 	})
@@ -114,12 +114,12 @@ func TestFGDCurve(t *testing.T) {
 		}
 	}
 	if _, err := o.FGDMean("nice", 1); err == nil {
-		t.Error("there is no policy nice")
+		t.Error("unknown policy was accepted")
 	}
 }
 
-// Our own allocator gives away no more than there is, and with a queue, of which
-// it can choose, not less than one by one.
+// Muster's allocator must not exceed capacity, and must do at least as well with a queue as
+// without.
 func TestMusterAllocator(t *testing.T) {
 	m := smallOpenb().Muster(3)
 	if len(m.OneByOne) != 131 || !slices.IsSorted(m.OneByOne) || m.OneByOne[130] > 100 {

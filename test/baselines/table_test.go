@@ -1,6 +1,6 @@
 //go:build full
 
-package published
+package main
 
 import (
 	"archive/tar"
@@ -18,19 +18,19 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// traces is the directory of the real traces, which are not ours to give away:
-// MUSTER_TRACES names it.
-func traces(t *testing.T) string {
+// traceDir returns the directory named by MUSTER_TRACES, or skips the test. The real traces cannot
+// be redistributed.
+func traceDir(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("MUSTER_TRACES")
 	if dir == "" {
-		t.Skip("MUSTER_TRACES names no directory of traces")
+		t.Skip("MUSTER_TRACES is not set")
 	}
 	return dir
 }
 
-// The 40 numbers of RLScheduler's tables V and VI that need no training, as
-// printed: FCFS, WFP3, UNI, SJF, F1.
+// Checks the 40 numbers in RLScheduler's Tables V and VI that need no training, in the order FCFS,
+// WFP3, UNI, SJF, F1.
 func TestRLSchedulerAsPublished(t *testing.T) {
 	printed := map[string][5]string{
 		"Lublin-1 false":      {"7273.77", "19753.53", "22274.74", "277.35", "258.37"},
@@ -42,7 +42,7 @@ func TestRLSchedulerAsPublished(t *testing.T) {
 		"Lublin-1 true util":  {"0.868", "0.864", "0.883", "0.778", "0.840"},
 		"Lublin-2 true util":  {"0.587", "0.583", "0.587", "0.593", "0.552"},
 	}
-	rows, err := Table("rlscheduler", Options{Data: traces(t)})
+	rows, err := Table("rlscheduler", Options{Data: traceDir(t)})
 	if err != nil || len(rows) != 20 {
 		t.Fatalf("%d rows, %v", len(rows), err)
 	}
@@ -57,10 +57,10 @@ func TestRLSchedulerAsPublished(t *testing.T) {
 	}
 }
 
-// Taking in all of one second at once gives the published number exactly where
-// the paper did so, too, and is within 0.2 % of it elsewhere.
+// Processing each second's events together matches the paper exactly where it did the same, and
+// within 0.2% elsewhere.
 func TestSC15AsPublished(t *testing.T) {
-	rows, err := Table("sc15-kth", Options{Data: traces(t)})
+	rows, err := Table("sc15-kth", Options{Data: traceDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,10 +78,10 @@ func TestSC15AsPublished(t *testing.T) {
 	}
 }
 
-// unpacked is a directory of the openb lists, which come in an archive.
-func unpacked(t *testing.T) string {
+// extractOpenb extracts the archive of openb lists into a temporary directory.
+func extractOpenb(t *testing.T) string {
 	t.Helper()
-	data, err := trace.Load(filepath.Join(traces(t), "fgd-openb", "openb_csv.tar.zst"))
+	data, err := trace.Load(filepath.Join(traceDir(t), "fgd-openb", "openb_csv.tar.zst"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,17 +107,17 @@ func unpacked(t *testing.T) string {
 	}
 }
 
-// One list of pods, since all of them take half a minute of CPU time:
-// muster sim table fgd does them.
+// Checks only one pod list, because all of them take half a minute of CPU time. Run go run
+// ./test/baselines fgd for the rest.
 func TestFGDAsPublished(t *testing.T) {
-	rows, err := Table("fgd", Options{Data: unpacked(t), Workload: "openb_pod_list_default"})
+	rows, err := Table("fgd", Options{Data: extractOpenb(t), Workload: "openb_pod_list_default"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	published := map[string][2]float64{"random": {86.30, 87.47}, "bestfit": {92.86, 93.08}, "fgd": {95.23, 95.39}}
 	for _, r := range rows {
 		if r.Policy == musterPolicy && (r.Allocated["100"] < 95.8 || r.Allocated["130"] < 98.3 || r.Spread > 0.3) {
-			t.Errorf("our own allocator: %v, spread %g; want 95.8, 98.3 and at most 0.3", r.Allocated, r.Spread)
+			t.Errorf("Muster's allocator: %v, spread %g; want 95.8, 98.3 and at most 0.3", r.Allocated, r.Spread)
 		}
 		want, ok := published[r.Policy]
 		if ok && (math.Abs(r.Allocated["100"]-want[0]) > 0.25 || math.Abs(r.Allocated["130"]-want[1]) > 0.25) {
@@ -126,20 +126,20 @@ func TestFGDAsPublished(t *testing.T) {
 	}
 }
 
-// Random is the policy that can stray, so it is held against every published number.
+// The random policy is the most likely to deviate, so it is compared with every published number.
 func TestRandomAsPublished(t *testing.T) {
-	summary, err := os.ReadFile(filepath.Join(traces(t), "results", "fgd_published_summary.csv"))
+	summary, err := os.ReadFile(filepath.Join(traceDir(t), "results", "fgd_published_summary.csv"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, err := Table("fgd", Options{Data: unpacked(t), Policy: "random"})
+	rows, err := Table("fgd", Options{Data: extractOpenb(t), Policy: "random"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	compared := 0
 	for line := range strings.Lines(string(summary)) {
-		f := strings.Split(line, ",") // workload, policy, per cent arrived, per cent allocated
-		i := slices.IndexFunc(rows, func(r Row) bool { return r.Workload == plain(f[0]) })
+		f := strings.Split(line, ",") // workload, policy, demand %, allocated %
+		i := slices.IndexFunc(rows, func(r Row) bool { return r.Workload == workloadName(f[0]) })
 		if i < 0 || f[1] != "01-Random" {
 			continue
 		}
@@ -153,16 +153,15 @@ func TestRandomAsPublished(t *testing.T) {
 	}
 }
 
-func TestThePlannerPacksAsWell(t *testing.T) {
-	rows, err := Table("fgd", Options{Data: unpacked(t), Workload: "default", Policy: plannerPolicy})
+func TestFGD_SchedulerPacking(t *testing.T) {
+	rows, err := Table("fgd", Options{Data: extractOpenb(t), Workload: "default", Policy: plannerPolicy})
 	if err != nil || rows[0].Allocated["100"] < 95.8 {
 		t.Errorf("%+v, %v; want 95.8", rows, err)
 	}
 }
 
-// What the balanced order reaches of its goals with the real planner
-// (docs/simulator.md): it waits not longer than 1.2 times EASY and loses no
-// utilisation, and does not fall back in slowdown.
+// Checks the goals that the balanced order meets (docs/admin/simulator.md): waits of at most 1.2
+// times EASY's, no loss of utilization, and no regression in slowdown.
 func TestBalancedOrderOnTraces(t *testing.T) {
 	for _, c := range []struct {
 		workload                   string
@@ -173,7 +172,7 @@ func TestBalancedOrderOnTraces(t *testing.T) {
 		{"Lublin-2", 72, 0.58, 193_718},
 		{"CEA-Curie", 3.1, 0.59, 86_400},
 	} {
-		rows, err := Table("orders", Options{Data: traces(t), Workload: c.workload, Policy: "balanced"})
+		rows, err := Table("orders", Options{Data: traceDir(t), Workload: c.workload, Policy: "balanced"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -184,9 +183,9 @@ func TestBalancedOrderOnTraces(t *testing.T) {
 	}
 }
 
-// What no order reaches on Lublin-1 is reached where short jobs suspend others.
+// Letting short jobs suspend others meets the Lublin-1 goal that no order meets alone.
 func TestExpressOnLublin(t *testing.T) {
-	rows, err := Table("orders", Options{Data: traces(t), Workload: "Lublin-1", Policy: express})
+	rows, err := Table("orders", Options{Data: traceDir(t), Workload: "Lublin-1", Policy: express})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,15 +194,15 @@ func TestExpressOnLublin(t *testing.T) {
 	}
 }
 
-func TestNamesOfWorkloads(t *testing.T) {
+func TestWorkloadName(t *testing.T) {
 	for name, want := range map[string]string{"openb_pod_list_default.csv": "default", "cpu050": "cpu050", "lublin_256.swf": "Lublin-1", "KTH-SP2": "KTH-SP2", "": ""} {
-		if got := plain(name); got != want {
+		if got := workloadName(name); got != want {
 			t.Errorf("%q is %q, want %q", name, got, want)
 		}
 	}
 }
 
-func TestTableRefuses(t *testing.T) {
+func TestTable_InvalidInput(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "lublin_256.swf"), []byte("nonsense\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -213,10 +212,10 @@ func TestTableRefuses(t *testing.T) {
 		o     Options
 		want  string
 	}{
-		{"nice", Options{}, `no table "nice"`},
+		{"nice", Options{}, `unknown table "nice"`},
 		{"sc15-kth", Options{Data: dir}, "no KTH-SP2-1996.swf"},
-		{"sc15-kth", Options{Data: dir, Workload: "CTC"}, `no workload "CTC"`},
-		{"sc15-kth", Options{Data: dir, Policy: "nice"}, `no policy "nice"`},
+		{"sc15-kth", Options{Data: dir, Workload: "CTC"}, `unknown workload "CTC"`},
+		{"sc15-kth", Options{Data: dir, Policy: "nice"}, `unknown policy "nice"`},
 		{"rlscheduler", Options{Data: dir}, "lublin_256.swf: line 1"},
 		{"fgd", Options{Data: dir}, "openb_node_list_gpu_node.csv"},
 	} {
@@ -226,7 +225,7 @@ func TestTableRefuses(t *testing.T) {
 	}
 }
 
-// A table is rebuilt from small files of the same form.
+// Computes each table from tiny files in the real formats.
 func TestTableOfSmallTraces(t *testing.T) {
 	dir := t.TempDir()
 	files := map[string]string{
@@ -243,15 +242,17 @@ func TestTableOfSmallTraces(t *testing.T) {
 	if err != nil || len(rows) != 1 || rows[0].Jobs != 2 || rows[0].MeanSlowdown != (1+1.4)/2 {
 		t.Errorf("%+v, %v", rows, err)
 	}
-	if rows, err = Table("orders", Options{Data: dir, Workload: "KTH-SP2"}); err != nil || len(rows) != 2 || rows[0].Jobs != 2 || rows[1].Policy != "balanced" {
+	rows, err = Table("orders", Options{Data: dir, Workload: "KTH-SP2"})
+	if err != nil || len(rows) != 2 || rows[0].Jobs != 2 || rows[1].Policy != "balanced" {
 		t.Errorf("%+v, %v", rows, err)
 	}
-	if rows, err = Table("fgd", Options{Data: dir, Seeds: 2}); err != nil || len(rows) != len(FGDPolicies())+1 || rows[0].Workload != "tiny" || rows[0].Seeds != 2 {
+	rows, err = Table("fgd", Options{Data: dir, Seeds: 2})
+	if err != nil || len(rows) != len(FGDPolicies())+1 || rows[0].Workload != "tiny" || rows[0].Seeds != 2 {
 		t.Errorf("%+v, %v", rows, err)
 	}
 	for _, r := range rows {
 		if got := r.Allocated["130"]; got != 75 && got != 100 {
-			t.Errorf("%s: %g per cent are allocated", r.Policy, got)
+			t.Errorf("%s: %g%% allocated, want 75 or 100", r.Policy, got)
 		}
 	}
 }

@@ -8,16 +8,16 @@ import (
 	"muster/state"
 )
 
-// stepsPerCycle is that of a controller.
+// stepsPerCycle is the work budget of one scheduling cycle, the same as in a controller.
 const stepsPerCycle = 2_000_000
 
-// Budget is what a controller gives each cycle.
+// Budget returns the budget that a controller gives each scheduling cycle.
 func Budget() sched.Budget {
 	return sched.Budget{Steps: stepsPerCycle, Planned: state.MaxPromises}
 }
 
-// Shuffle mixes the gaps between submits: the jobs stay in their order, and come
-// as often, at other times.
+// Shuffle permutes the gaps between submissions. The order of the tasks and the overall arrival
+// rate stay the same.
 func Shuffle(list []Task, seed int64) {
 	if len(list) == 0 {
 		return
@@ -32,7 +32,7 @@ func Shuffle(list []Task, seed int64) {
 	}
 }
 
-// FirstSubmit is the earliest submit of all attempts, 0 if there is none.
+// FirstSubmit returns the earliest submit time of all attempts, or 0 if there are none.
 func (r *Result) FirstSubmit() job.Time {
 	first := job.Time(0)
 	for i := range r.Spans {

@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"cmp"
@@ -10,25 +10,25 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// RLPolicies are the orders of RLScheduler's tables that need no training.
+// RLPolicies returns the heuristic policies in RLScheduler's tables, which need no training.
 func RLPolicies() []string { return []string{"fcfs", "wfp3", "uni", "sjf", "f1"} }
 
-// rlWindow is how many jobs one window has.
+// rlWindow is the number of jobs in one window.
 const rlWindow = 1024
 
-// rlWindows are the first jobs of the ten windows that the tables are means of:
-// what the paper's generator draws from seed 1 for a trace of 10,000 jobs.
+// rlWindows returns the first job of each of the ten windows that the paper averages over. Its
+// generator draws them from seed 1 for a trace of 10,000 jobs.
 func rlWindows() [10]int { return [10]int{1981, 2756, 4299, 8850, 3316, 2714, 5228, 7762, 4022, 7085} }
 
-// RLResult is one cell of the tables: means over the windows.
+// RLResult holds the metrics of one policy, averaged over the windows.
 type RLResult struct {
 	Slowdown    float64 // mean bounded slowdown
-	Utilization float64 // until the last start
-	MaxWait     float64 // of the longest waits, in seconds
+	Utilization float64 // measured up to the last start
+	MaxWait     float64 // mean of each window's longest wait, in seconds
 }
 
-// RLJobs keeps the jobs that RLScheduler kept, by ascending id. A job holds the
-// larger of the processors asked for and allocated.
+// RLJobs filters a trace as RLScheduler does and sorts it by ID. Each job uses the larger of its
+// requested and allocated processor counts.
 func RLJobs(w *trace.Workload) []trace.Job {
 	out := make([]trace.Job, 0, len(w.Jobs))
 	for _, j := range w.Jobs {
@@ -45,9 +45,8 @@ func RLJobs(w *trace.Workload) []trace.Job {
 	return out
 }
 
-// Windows runs f on each of the ten windows, as on a machine that is empty before
-// and gets no jobs after, two at a time, and takes the means. It fails if the trace is too short,
-// or if f does.
+// Windows calls f on each of the ten windows in isolation, two at a time, and averages the
+// metrics. It fails if the trace is too short or f fails.
 func Windows(w *trace.Workload, f func([]trace.Job) ([]measure.Outcome, error)) (RLResult, error) {
 	jobs := RLJobs(w)
 	var sum RLResult
@@ -76,12 +75,12 @@ func Windows(w *trace.Workload, f func([]trace.Job) ([]measure.Outcome, error)) 
 	return RLResult{sum.Slowdown / n, sum.Utilization / n, sum.MaxWait / n}, nil
 }
 
-// RLScheduler runs one order of RLScheduler (Zhang et al., SC'20), with or without
-// its backfill. The error names a policy that there is not.
+// RLScheduler runs one policy from RLScheduler (Zhang et al., SC'20), with or without its
+// backfilling. It fails for an unknown policy.
 func RLScheduler(w *trace.Workload, policy string, backfill bool) (RLResult, error) {
 	score := rlScore(policy)
 	if score == nil {
-		return RLResult{}, fmt.Errorf("rlscheduler has no policy %q; it has %v", policy, RLPolicies())
+		return RLResult{}, fmt.Errorf("unknown rlscheduler policy %q; want one of %v", policy, RLPolicies())
 	}
 	return Windows(w, func(jobs []trace.Job) ([]measure.Outcome, error) {
 		r := rlRun{jobs: jobs, free: w.Procs, score: score, backfill: backfill, out: make([]measure.Outcome, len(jobs))}
@@ -89,9 +88,9 @@ func RLScheduler(w *trace.Workload, policy string, backfill bool) (RLResult, err
 	})
 }
 
-// rlScore is the score by which the job with the lowest is chosen. WFP3 and UNI
-// have the time of the start, not yet known and therefore -1, where the time of
-// the choice should stand: the published columns come from that.
+// rlScore returns a policy's scoring function; the lowest score is chosen first. To match the
+// published numbers, WFP3 and UNI reproduce a bug: they use the job's start time, which is still
+// -1, instead of the current time.
 func rlScore(policy string) func(*trace.Job) float64 {
 	switch policy {
 	case "fcfs":
@@ -114,18 +113,18 @@ func rlScore(policy string) func(*trace.Job) float64 {
 	return nil
 }
 
-// rlRun is one window in the making. The scheduler of the paper takes the job
-// with the lowest score and waits until it fits, whatever comes meanwhile.
+// rlRun is the state of one window's simulation. The paper's scheduler picks the job with the
+// lowest score and waits until it fits, regardless of later arrivals.
 type rlRun struct {
 	jobs     []trace.Job
 	out      []measure.Outcome
 	score    func(*trace.Job) float64
 	backfill bool
 	now      int64
-	next     int // next job to arrive
+	next     int // index of the next job to arrive
 	free     int
-	queue    []int32 // in order of arrival
-	running  endHeap // of jobs that end together, the one that started first ends first
+	queue    []int32 // pending jobs in arrival order
+	running  endHeap // simultaneous ends are ordered by start
 	started  int32
 }
 
@@ -144,18 +143,17 @@ func (r *rlRun) run() []measure.Outcome {
 	return r.out
 }
 
-// choose is the waiting job with the lowest score; of several, the one that was
-// submitted first.
+// choose returns the pending job with the lowest score, breaking ties by submit time.
 func (r *rlRun) choose() int32 {
 	return slices.MinFunc(r.queue, func(a, b int32) int {
 		return cmp.Or(cmp.Compare(r.score(&r.jobs[a]), r.score(&r.jobs[b])), cmp.Compare(r.jobs[a].Submit, r.jobs[b].Submit))
 	})
 }
 
-// wait lets time pass until a job fits. With backfill, others start that fit and
-// that are expected to end before it can start.
+// wait advances time until job j fits. With backfilling, it starts other jobs that fit and are
+// expected to end before j can start.
 func (r *rlRun) wait(j int32) {
-	until := r.expected(j)
+	until := r.expectedStart(j)
 	for r.jobs[j].Procs > r.free {
 		if r.backfill {
 			for _, k := range slices.Clone(r.queue) {
@@ -168,13 +166,13 @@ func (r *rlRun) wait(j int32) {
 	}
 }
 
-// expected is when a job can start by the limits of those that run.
-func (r *rlRun) expected(j int32) int64 {
-	list := make([]expects, 0, len(r.running))
+// expectedStart returns when job j can start, according to the running jobs' estimates.
+func (r *rlRun) expectedStart(j int32) int64 {
+	list := make([]expectedEnd, 0, len(r.running))
 	for _, e := range r.running {
-		list = append(list, expects{r.out[e.job].Start + r.jobs[e.job].Estimate(), e.job, int32(r.jobs[e.job].Procs)})
+		list = append(list, expectedEnd{r.out[e.job].Start + r.jobs[e.job].Estimate(), e.job, int32(r.jobs[e.job].Procs)})
 	}
-	slices.SortFunc(list, func(a, b expects) int { return cmp.Compare(a.end, b.end) })
+	slices.SortFunc(list, func(a, b expectedEnd) int { return cmp.Compare(a.end, b.end) })
 	free, at := r.free, r.now
 	for _, e := range list {
 		free += int(e.procs)
@@ -186,7 +184,7 @@ func (r *rlRun) expected(j int32) int64 {
 	return at
 }
 
-// step goes on to the next event: one arrival, or one end if that comes first.
+// step processes the next event: one arrival, or one completion if that comes first.
 func (r *rlRun) step() {
 	if r.next < len(r.jobs) && (len(r.running) == 0 || r.jobs[r.next].Submit <= r.running[0].end) {
 		r.now = max(r.now, r.jobs[r.next].Submit)
@@ -204,5 +202,5 @@ func (r *rlRun) start(j int32) {
 	r.out[j] = measure.Outcome{Submit: x.Submit, Start: r.now, End: r.now + x.Run, Procs: int64(x.Procs)}
 	r.free -= x.Procs
 	r.started++
-	r.running.Push(ending{r.now + x.Run, r.started, j})
+	r.running.Push(endEvent{r.now + x.Run, r.started, j})
 }

@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"fmt"
@@ -7,17 +7,18 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// SC15Policies are the schedulers of the table of SC'15 that are rebuilt.
+// SC15Policies returns the policies from the SC'15 paper that are reimplemented here.
 func SC15Policies() []string {
 	return []string{"easy", "easy-clairvoyant", "easy-sjbf", "easy-sjbf-clairvoyant"}
 }
 
-// SC15Jobs keeps the jobs that SC'15 kept: those that ran, on some processors of
-// the machine, with a limit. A job that ran past its limit is cut off there.
+// SC15Jobs filters a trace as the SC'15 paper does. It keeps jobs that ran, fit the machine and
+// have a time limit, and caps their run time at that limit.
 func SC15Jobs(w *trace.Workload) []trace.Job {
 	out := make([]trace.Job, 0, len(w.Jobs))
 	for _, j := range w.Jobs {
-		if j.Run <= 0 || j.Procs <= 0 || j.Limit <= 0 || j.Procs > w.Procs {
+		fitsMachine := j.Procs > 0 && j.Procs <= w.Procs
+		if j.Run <= 0 || j.Limit <= 0 || !fitsMachine {
 			continue
 		}
 		j.Run = min(j.Run, j.Limit)
@@ -26,9 +27,8 @@ func SC15Jobs(w *trace.Workload) []trace.Job {
 	return out
 }
 
-// SC15 runs one scheduler of "Improving backfilling by using machine learning to
-// predict running times" (Gaussier et al., SC'15) on a whole trace. The error
-// names a policy that there is not.
+// SC15 runs one scheduler from "Improving backfilling by using machine learning to predict running
+// times" (Gaussier et al., SC'15) on a whole trace. It fails for an unknown policy.
 func SC15(w *trace.Workload, policy string) (measure.Summary, error) {
 	e := Easy{Procs: w.Procs}
 	switch policy {
@@ -41,7 +41,7 @@ func SC15(w *trace.Workload, policy string) (measure.Summary, error) {
 		e.Clairvoyant = true
 		e.ShortestFirst = true
 	default:
-		return measure.Summary{}, fmt.Errorf("sc15-kth has no policy %q; it has %v", policy, SC15Policies())
+		return measure.Summary{}, fmt.Errorf("unknown sc15-kth policy %q; want one of %v", policy, SC15Policies())
 	}
 	return measure.Of(e.Run(SC15Jobs(w))), nil
 }

@@ -1,15 +1,15 @@
-package published
+package main
 
 import (
 	"os"
 	"testing"
 )
 
-// BenchmarkKTH plays the trace KTH-SP2 through state and planner.
+// BenchmarkKTH simulates the KTH-SP2 trace with Muster's state machine and scheduler.
 func BenchmarkKTH(b *testing.B) {
 	dir := os.Getenv("MUSTER_TRACES")
 	if dir == "" {
-		b.Skip("MUSTER_TRACES names no directory of traces")
+		b.Skip("MUSTER_TRACES is not set")
 	}
 	w, err := loadSWF(dir, traceFile("KTH-SP2"))
 	if err != nil {
@@ -20,7 +20,7 @@ func BenchmarkKTH(b *testing.B) {
 		b.Run(order, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				r, err := ownRun(jobs, w.Procs, order, nil)
+				r, err := runMuster(jobs, w.Procs, order, nil)
 				if err != nil {
 					b.Fatal(err)
 				}

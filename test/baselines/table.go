@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"errors"
@@ -13,34 +13,34 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// Tables are the tables that can be rebuilt, and the one of our own orders.
+// Tables returns the names of the available tables.
 func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders"} }
 
-// About says in a few words what a table is, "" if there is none of the name.
+// Describe returns a one-line description of a table, or "" for an unknown name.
 func About(name string) string {
 	switch name {
 	case "rlscheduler":
-		return "orders with and without backfill on two model traces (RLScheduler, SC 2020)"
+		return "queue orders with and without backfill on two synthetic traces (RLScheduler, SC 2020)"
 	case "sc15-kth":
 		return "EASY backfilling on KTH-SP2 (Gaussier et al., SC 2015)"
 	case "fgd":
-		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs the real planner"
+		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs Muster's scheduler"
 	case "orders":
-		return "our own planner with the orders of the queue that it has, on the traces of the other tables; --policy express lets short jobs suspend others"
+		return "Muster's scheduler with each of its queue orders; --policy express lets short jobs suspend others"
 	}
 	return ""
 }
 
-// Options choose the part of a table.
+// Options selects which part of a table to compute.
 type Options struct {
-	Data     string   // directory of the traces, packed or not
-	Workload string   // "": all
-	Policy   string   // "": all
-	Classes  []uint32 // of the balanced order, in seconds; none: the default
-	Seeds    int      // of fgd, from 42 on; 0: ten, as in the paper
+	Data     string   // directory of the traces, which may be compressed
+	Workload string   // "" means all
+	Policy   string   // "" means all
+	Classes  []uint32 // class bounds of the balanced order, in seconds; nil for default
+	Seeds    int      // number of fgd seeds; 0 means ten, as in the paper
 }
 
-// Row is one line of a table. What a table does not have is left out.
+// Row is one row of a table. Metrics that the table does not report are zero.
 type Row struct {
 	Workload       string             `json:"workload"`
 	Policy         string             `json:"policy"`
@@ -50,20 +50,20 @@ type Row struct {
 	RMSSlowdown    float64            `json:"rms_bounded_slowdown,omitempty"`
 	MaxSlowdown    float64            `json:"max_bounded_slowdown,omitempty"`
 	MeanWait       float64            `json:"mean_wait_s,omitempty"`
-	MaxWait        float64            `json:"max_wait_s,omitempty"` // of several windows the mean
+	MaxWait        float64            `json:"max_wait_s,omitempty"` // mean over the windows, if any
 	MeanTurnaround float64            `json:"mean_turnaround_s,omitempty"`
 	MaxTurnaround  int64              `json:"max_turnaround_s,omitempty"`
 	Utilization    float64            `json:"utilization,omitempty"`
 	Seeds          int                `json:"seeds,omitempty"`
-	Allocated      map[string]float64 `json:"allocated_pct,omitempty"`  // by per cent of arrivals
-	OneByOne       map[string]float64 `json:"one_by_one_pct,omitempty"` // of our own allocator, without a queue
-	Spread         float64            `json:"spread_pct,omitempty"`     // highest less lowest at 100: of the seeds, or of ten node orders for our own
+	Allocated      map[string]float64 `json:"allocated_pct,omitempty"`  // keyed by percent of demand
+	OneByOne       map[string]float64 `json:"one_by_one_pct,omitempty"` // Muster's allocator without a queue
+	Spread         float64            `json:"spread_pct,omitempty"`     // range at 100% demand, across seeds or (Muster) node orders
 }
 
-// Table rebuilds a table. Errors name what is wrong with the options, or the
-// file that is missing or bad.
+// Table computes the named table. It fails on invalid options and on missing or malformed trace
+// files.
 func Table(name string, o Options) ([]Row, error) {
-	o.Workload = plain(o.Workload)
+	o.Workload = workloadName(o.Workload)
 	switch name {
 	case "rlscheduler":
 		return rlTable(o)
@@ -74,24 +74,25 @@ func Table(name string, o Options) ([]Row, error) {
 	case "orders":
 		return ordersTable(o)
 	}
-	return nil, fmt.Errorf("there is no table %q; there are %s", name, strings.Join(Tables(), ", "))
+	return nil, fmt.Errorf("unknown table %q; want one of %s", name, strings.Join(Tables(), ", "))
 }
 
-// chosen is the one of a list that is asked for, or all of it.
-func chosen(what, want string, list []string) ([]string, error) {
+// selectNames returns the entry of list that matches want, ignoring case, or all of list if want
+// is empty.
+func selectNames(kind, want string, list []string) ([]string, error) {
 	if want == "" {
 		return list, nil
 	}
 	if i := slices.IndexFunc(list, func(s string) bool { return strings.EqualFold(s, want) }); i >= 0 {
 		return list[i : i+1], nil
 	}
-	return nil, fmt.Errorf("there is no %s %q here; there are %s", what, want, strings.Join(list, ", "))
+	return nil, fmt.Errorf("unknown %s %q; want one of %s", kind, want, strings.Join(list, ", "))
 }
 
-// plain is a workload's name without what its file has around it.
-func plain(workload string) string {
+// workloadName converts a trace's file name to its workload name.
+func workloadName(workload string) string {
 	workload = strings.TrimSuffix(strings.TrimSuffix(workload, ".csv"), ".swf")
-	workload = strings.TrimPrefix(workload, podList)
+	workload = strings.TrimPrefix(workload, podListPrefix)
 	switch workload {
 	case "lublin_256":
 		return "Lublin-1"
@@ -105,9 +106,8 @@ func plain(workload string) string {
 	return workload
 }
 
-// find reads a trace below a directory: in it or in its folder swf or csv, plain
-// or packed.
-func find(dir, name string) ([]byte, error) {
+// loadTrace reads a trace from dir or its swf or csv subdirectory. The file may be compressed.
+func loadTrace(dir, name string) ([]byte, error) {
 	for _, sub := range []string{"", "swf", "csv"} {
 		for _, packed := range []string{"", ".zst", ".gz"} {
 			path := filepath.Join(dir, sub, name+packed)
@@ -117,11 +117,11 @@ func find(dir, name string) ([]byte, error) {
 			return trace.Load(path)
 		}
 	}
-	return nil, fmt.Errorf("no %s, plain, .zst or .gz, in %s or its folders swf and csv", name, dir)
+	return nil, fmt.Errorf("no %s (plain, .zst or .gz) in %s or its swf and csv subdirectories", name, dir)
 }
 
 func loadSWF(dir, name string) (*trace.Workload, error) {
-	data, err := find(dir, name)
+	data, err := loadTrace(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -132,13 +132,13 @@ func loadSWF(dir, name string) (*trace.Workload, error) {
 	return w, nil
 }
 
-// rlTable has two rows for each trace and order: without and with backfill.
+// rlTable returns two rows for each trace and policy: without and with backfilling.
 func rlTable(o Options) ([]Row, error) {
-	workloads, err := chosen("workload", o.Workload, []string{"Lublin-1", "Lublin-2"})
+	workloads, err := selectNames("workload", o.Workload, []string{"Lublin-1", "Lublin-2"})
 	if err != nil {
 		return nil, err
 	}
-	policies, err := chosen("policy", o.Policy, RLPolicies())
+	policies, err := selectNames("policy", o.Policy, RLPolicies())
 	if err != nil {
 		return nil, err
 	}
@@ -164,10 +164,10 @@ func rlTable(o Options) ([]Row, error) {
 }
 
 func sc15Table(o Options) ([]Row, error) {
-	if _, err := chosen("workload", o.Workload, []string{"KTH-SP2"}); err != nil {
+	if _, err := selectNames("workload", o.Workload, []string{"KTH-SP2"}); err != nil {
 		return nil, err
 	}
-	policies, err := chosen("policy", o.Policy, SC15Policies())
+	policies, err := selectNames("policy", o.Policy, SC15Policies())
 	if err != nil {
 		return nil, err
 	}
@@ -188,23 +188,23 @@ func sc15Table(o Options) ([]Row, error) {
 	return rows, nil
 }
 
-// musterPolicy names our own allocator in the table of FGD.
+// musterPolicy is the name of Muster's allocator in the FGD table.
 const musterPolicy = "muster"
 
-// podList is how the lists of pods are named.
-const podList = "openb_pod_list_"
+// podListPrefix starts the file name of every pod list.
+const podListPrefix = "openb_pod_list_"
 
-// fgdTable has a row for each list of pods and policy.
+// fgdTable returns a row for each pod list and policy.
 func fgdTable(o Options) ([]Row, error) {
 	all := append(FGDPolicies(), musterPolicy)
 	if o.Policy != "" {
-		all = append(all, plannerPolicy) // it takes longer than all others together, so it has to be asked for
+		all = append(all, plannerPolicy) // slower than all others combined, so run only on request
 	}
-	policies, err := chosen("policy", o.Policy, all)
+	policies, err := selectNames("policy", o.Policy, all)
 	if err != nil {
 		return nil, err
 	}
-	data, err := find(o.Data, "openb_node_list_gpu_node.csv")
+	data, err := loadTrace(o.Data, "openb_node_list_gpu_node.csv")
 	if err != nil {
 		return nil, err
 	}
@@ -222,13 +222,13 @@ func fgdTable(o Options) ([]Row, error) {
 	}
 	var rows []Row
 	for _, name := range workloads {
-		data, err := find(o.Data, podList+name+".csv")
+		data, err := loadTrace(o.Data, podListPrefix+name+".csv")
 		if err != nil {
 			return nil, err
 		}
 		pods, err := trace.OpenbPods(data)
 		if err != nil {
-			return nil, fmt.Errorf("%s%s.csv: %w", podList, name, err)
+			return nil, fmt.Errorf("%s%s.csv: %w", podListPrefix, name, err)
 		}
 		cluster := NewOpenb(nodes, pods)
 		for _, p := range policies {
@@ -244,13 +244,13 @@ func fgdTable(o Options) ([]Row, error) {
 	return rows, nil
 }
 
-// podLists names the lists of pods of a directory.
+// podLists returns the names of the pod lists in dir.
 func podLists(dir string) []string {
 	var out []string
 	for _, sub := range []string{"", "csv"} {
-		paths, _ := filepath.Glob(filepath.Join(dir, sub, podList+"*.csv*")) // the pattern is sound
+		paths, _ := filepath.Glob(filepath.Join(dir, sub, podListPrefix+"*.csv*")) // fails only for a malformed pattern
 		for _, p := range paths {
-			name, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(p), podList), ".csv")
+			name, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(p), podListPrefix), ".csv")
 			out = append(out, name)
 		}
 	}
@@ -258,8 +258,8 @@ func podLists(dir string) []string {
 	return slices.Compact(out)
 }
 
-// percents are the arrivals, in per cent, of which a row tells.
-func percents() []int { return []int{95, 100, 110, 120, 130} }
+// reportedDemands returns the demand percentages at which a row reports allocation.
+func reportedDemands() []int { return []int{95, 100, 110, 120, 130} }
 
 func (o *Openb) fillFGD(policy string, r *Row) error {
 	m, err := o.FGDMean(policy, r.Seeds)
@@ -268,23 +268,23 @@ func (o *Openb) fillFGD(policy string, r *Row) error {
 	}
 	r.Allocated = map[string]float64{}
 	r.Spread = m.Spread
-	for _, x := range percents() {
+	for _, x := range reportedDemands() {
 		r.Allocated[strconv.Itoa(x)] = m.Mean[x]
 	}
 	return nil
 }
 
-// fill sets what a row says of our own allocator: allocated is one by one up to
-// 100 per cent of arrivals, and with a queue at 130.
+// fill stores the results in r. Allocated uses the results without a queue up to 100% demand, and
+// the queued result at 130%.
 func (m *MusterResult) fill(r *Row) {
 	r.Allocated = map[string]float64{}
 	r.OneByOne = map[string]float64{}
 	r.Spread = m.Spread
-	for _, x := range percents() {
+	for _, x := range reportedDemands() {
 		r.OneByOne[strconv.Itoa(x)] = m.OneByOne[x]
 		if x <= 100 {
 			r.Allocated[strconv.Itoa(x)] = m.OneByOne[x]
 		}
 	}
-	r.Allocated[strconv.Itoa(fgdArrived)] = m.Queue
+	r.Allocated[strconv.Itoa(fgdMaxDemand)] = m.Queue
 }

@@ -1,4 +1,4 @@
-package published
+package main
 
 import (
 	"fmt"
@@ -9,15 +9,15 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// orders are the orders of our own queue, which the table of that name compares.
+// orders returns Muster's queue orders, which the "orders" table compares.
 func orders() []string { return []string{partition.OrderSlurm, partition.OrderBalanced} }
 
-// express is the balanced order where jobs of a minute at most have a partition of a higher tier, and suspend others.
-// It shows what no order reaches by itself.
+// express is the balanced order plus a higher-tier partition for jobs of up to one minute, which
+// suspend other jobs. It shows what no order can achieve alone.
 const express = "express"
 
-// ownRun plays jobs on a machine of so many processors with the real planner.
-func ownRun(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.Result, error) {
+// runMuster simulates jobs with Muster's scheduler on a machine of procs processors.
+func runMuster(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.Result, error) {
 	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
 	setup.Cluster.Policy.Order = order
 	setup.Cluster.Policy.OrderClasses = classes
@@ -40,18 +40,18 @@ func addExpress(s *sim.Setup) {
 	}
 }
 
-// ordersTable has a row for each trace and order: the whole trace, or of the
-// Lublin traces the ten windows of RLScheduler.
+// ordersTable returns a row for each trace and order. It uses RLScheduler's ten windows of the
+// Lublin traces, and the whole of the others.
 func ordersTable(o Options) ([]Row, error) {
-	workloads, err := chosen("workload", o.Workload, []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie"})
+	workloads, err := selectNames("workload", o.Workload, []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie"})
 	if err != nil {
 		return nil, err
 	}
 	all := orders()
 	if o.Policy != "" {
-		all = append(all, express) // it is more than an order, so it has to be asked for
+		all = append(all, express) // not just an order, so run only on request
 	}
-	policies, err := chosen("policy", o.Policy, all)
+	policies, err := selectNames("policy", o.Policy, all)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func ordersTable(o Options) ([]Row, error) {
 	return rows, nil
 }
 
-// traceFile is the file of a trace.
+// traceFile returns the file name of a workload's trace.
 func traceFile(workload string) string {
 	return map[string]string{"KTH-SP2": "KTH-SP2-1996.swf", "Lublin-1": "lublin_256.swf", "Lublin-2": "lublin_256_new2.swf", "CEA-Curie": "CEA-Curie-sample.swf"}[workload]
 }
@@ -82,7 +82,7 @@ func traceFile(workload string) string {
 func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, error) {
 	r := &Row{Workload: name, Policy: order}
 	if name != "Lublin-1" && name != "Lublin-2" {
-		result, err := ownRun(SC15Jobs(w), w.Procs, order, classes)
+		result, err := runMuster(SC15Jobs(w), w.Procs, order, classes)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, er
 		return r, nil
 	}
 	m, err := Windows(w, func(jobs []trace.Job) ([]measure.Outcome, error) {
-		result, err := ownRun(jobs, w.Procs, order, classes)
+		result, err := runMuster(jobs, w.Procs, order, classes)
 		if err != nil {
 			return nil, err
 		}

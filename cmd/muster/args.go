@@ -1,0 +1,86 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// hoistFlags rewrites a command line so that the flags of the selected subcommand precede its
+// arguments. urfave/cli stops parsing flags at the first argument, but users expect
+// "muster conf apply FILE --force" to work. Everything after "--" remains an argument. args[0]
+// is the program name.
+func hoistFlags(commands []*cli.Command, args []string) []string {
+	command, rest := findLeafCommand(commands, args[1:])
+	if command == nil || slices.Contains(rest, "--generate-bash-completion") {
+		return args
+	}
+
+	out := slices.Clone(args[:len(args)-len(rest)])
+	var positional []string
+	for len(rest) > 0 {
+		arg := rest[0]
+		rest = rest[1:]
+		name := strings.TrimLeft(arg, "-")
+		switch {
+		case arg == "--":
+			positional = append(positional, rest...)
+			rest = nil
+		case arg == "-" || !strings.HasPrefix(arg, "-"):
+			positional = append(positional, arg)
+		case slices.Contains(cli.HelpFlag.Names(), name):
+			return append(out, arg) // arguments would be taken for help topics
+		case !takesValue(command, name):
+			out = append(out, arg)
+		case len(rest) == 0:
+			return append(out, arg) // let the parser report the missing value
+		default:
+			out = append(out, arg, rest[0])
+			rest = rest[1:]
+		}
+	}
+	if len(positional) == 0 {
+		return out
+	}
+	return slices.Concat(out, []string{"--"}, positional)
+}
+
+// findLeafCommand follows the command names at the start of args to a command without
+// subcommands, and returns it with the remaining arguments. It returns nil if there is none.
+func findLeafCommand(commands []*cli.Command, args []string) (*cli.Command, []string) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	for _, command := range commands {
+		if !command.HasName(args[0]) {
+			continue
+		}
+		if len(command.Subcommands) == 0 {
+			return command, args[1:]
+		}
+		return findLeafCommand(command.Subcommands, args[1:])
+	}
+	return nil, nil
+}
+
+// takesValue reports whether command has a flag with this name that consumes the next argument.
+func takesValue(command *cli.Command, name string) bool {
+	for _, flag := range command.Flags {
+		if slices.Contains(flag.Names(), name) {
+			described, ok := flag.(cli.DocGenerationFlag)
+			return ok && described.TakesValue()
+		}
+	}
+	return false
+}
+
+// checkArgs returns an error unless the command has between minArgs and maxArgs arguments. want
+// describes the expected arguments for the error message.
+func checkArgs(c *cli.Context, minArgs, maxArgs int, want string) error {
+	if n := c.NArg(); n < minArgs || n > maxArgs {
+		return fmt.Errorf("%s: got %d arguments, want %s", c.Command.HelpName, n, want)
+	}
+	return nil
+}

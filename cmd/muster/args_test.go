@@ -1,0 +1,75 @@
+package main
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+)
+
+func TestHoistFlags(t *testing.T) {
+	for _, c := range []struct{ args, want string }{
+		{"", ""},
+		{"--version", "--version"},
+		{"unknown x --force", "unknown x --force"},
+		{"conf", "conf"},
+		{"audit --json", "audit --json"},
+		{"conf apply file --force", "conf apply --force -- file"},
+		{"conf apply --force file", "conf apply --force -- file"},
+		{"report usage --period today -o out", "report --period today -o out -- usage"},
+		{"report usage --period=today", "report --period=today -- usage"},
+		{"conf import slurm.conf -o out", "conf import -o out -- slurm.conf"},
+		{"controllers add c4 --wait 1m host:1 --no-vote", "controllers add --wait 1m --no-vote -- c4 host:1"},
+		{"join - --controllers c1", "join --controllers c1 -- -"},
+		{"dev up --ctld --web --dir d", "dev up --ctld --web --dir d"},
+		{"conf apply -- --force", "conf apply -- --force"},
+		{"sim replay a --verbose -- -b --verbose", "sim replay --verbose -- a -b --verbose"},
+		{"report usage --period", "report --period"},
+		{"why 12 --help", "why --help"},
+		{"report usage - --generate-bash-completion", "report usage - --generate-bash-completion"},
+	} {
+		got := hoistFlags(newApp().Commands, strings.Fields("muster "+c.args))
+		if want := strings.Fields("muster " + c.want); !slices.Equal(got, want) {
+			t.Errorf("muster %s: got %q, want %q", c.args, got, want)
+		}
+	}
+}
+
+func TestRun_AcceptsFlagsAfterArguments(t *testing.T) {
+	app := newApp()
+	app.Writer = io.Discard
+	var period string
+	var args []string
+	app.Command("report").Action = func(c *cli.Context) error {
+		period = c.String("period")
+		args = c.Args().Slice()
+		return nil
+	}
+	if err := run(t.Context(), app, strings.Fields("muster report usage --period today -- --format")); err != nil {
+		t.Fatal(err)
+	}
+	if want := []string{"usage", "--format"}; period != "today" || !slices.Equal(args, want) {
+		t.Errorf("got period %q and arguments %q, want today and %q", period, args, want)
+	}
+}
+
+func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
+	var check func(path string, commands []*cli.Command)
+	check = func(path string, commands []*cli.Command) {
+		for _, command := range commands {
+			name := path + " " + command.Name
+			if command.Usage == "" {
+				t.Errorf("%s has no description", name)
+			}
+			for _, flag := range command.Flags {
+				if described, ok := flag.(cli.DocGenerationFlag); !ok || described.GetUsage() == "" {
+					t.Errorf("%s --%s has no description", name, flag.Names()[0])
+				}
+			}
+			check(name, command.Subcommands)
+		}
+	}
+	check("muster", newApp().Commands)
+}

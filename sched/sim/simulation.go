@@ -1,0 +1,385 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"muster/job"
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/state"
+)
+
+// bootID is the boot ID of all simulated nodes.
+const bootID = "simulated"
+
+// simulation is the state of a run in progress.
+type simulation struct {
+	*Setup
+	machine       *state.Simulated
+	feed          *feed.Feed
+	cache         sched.Cache
+	now           job.Time
+	next          int               // index of the next task to submit
+	taskIndexes   jobIndex          // job or array ID to index in Tasks
+	ids           map[job.ID]job.ID // Task.ID to job ID, for dependency targets
+	ends          endQueue
+	wake          job.Time // time of the next timer-driven cycle, or never
+	priorities    priorityState
+	suspendedJobs int                // number of jobs suspended by preemption
+	pauses        map[job.ID][]Pause // suspensions of the running attempts
+	purgeable     []job.ID           // finished jobs that have not been purged
+	result        Result
+	commands      []state.Command  // commands for the next log entry
+	finished      []state.Finished // job completions applied before those commands
+}
+
+const never = job.Time(math.MaxInt64)
+
+func newSimulation(setup *Setup) (*simulation, error) {
+	s := &simulation{Setup: setup, feed: feed.New(), ids: dependencyTargets(setup.Tasks), wake: never, pauses: map[job.ID][]Pause{}}
+	if len(setup.Tasks) > 0 {
+		s.now = max(1, setup.Tasks[0].At-1000)
+	}
+	initialize := s.initCluster
+	if setup.Live != nil {
+		initialize = s.restoreLive
+	}
+	if err := initialize(); err != nil {
+		return nil, err
+	}
+	if err := s.ensureAssociations(); err != nil {
+		return nil, err
+	}
+	// With no jobs yet, so that the state builds no index of its initial contents.
+	s.updateView()
+	s.result.Spans = make([]Span, 0, len(setup.Tasks)) // most jobs run once
+	for n := range s.machine.Present().Nodes() {
+		s.result.CPUs += uint64(n.Size().CPUs)
+		for _, d := range n.Gres.Devices {
+			if d.Name == "gpu" {
+				s.result.Devices++
+			}
+		}
+	}
+	return s, nil
+}
+
+// initCluster creates an empty cluster and registers all its nodes.
+func (s *simulation) initCluster() error {
+	s.machine = state.NewSimulated(state.New())
+	list := []state.Command{&state.Configure{Cluster: s.Cluster}}
+	for i := range s.Cluster.Nodes {
+		list = append(list, &state.NodeRegister{Name: s.Cluster.Nodes[i].Name, BootID: bootID, Journal: bootID})
+	}
+	return s.applySetup(list)
+}
+
+// applySetup applies configuration commands, and fails if any is rejected.
+func (s *simulation) applySetup(list []state.Command) error {
+	for _, r := range s.machine.Do(s.now, list) {
+		if r.Code != state.OK {
+			return fmt.Errorf("cluster rejected: %s", r.Text)
+		}
+	}
+	return nil
+}
+
+// advance moves the clock to the next event. It returns false if there is none.
+func (s *simulation) advance() bool {
+	at := s.wake
+	if s.next < len(s.Tasks) {
+		at = min(at, s.Tasks[s.next].At)
+	}
+	if len(s.ends) > 0 {
+		at = min(at, s.ends[0].at)
+	}
+	if at == never {
+		return false
+	}
+	s.now = max(s.now, at)
+	return true
+}
+
+// step applies all events that are due and runs the scheduler until it settles.
+func (s *simulation) step() error {
+	if err := s.applyEvents(); err != nil {
+		return err
+	}
+	for {
+		more, err := s.cycle()
+		if err != nil {
+			return err
+		}
+		if !more {
+			return nil
+		}
+	}
+}
+
+// applyEvents applies the job completions, submissions and timer effects that are due.
+func (s *simulation) applyEvents() error {
+	s.commands = s.commands[:0]
+	for last := (endEvent{}); len(s.ends) > 0 && s.ends[0].at <= s.now; {
+		e := s.ends.Pop()
+		if e.job != last.job || e.attempt != last.attempt { // a zero-length suspension queues the same end twice
+			s.endAttempt(e)
+		}
+		last = e
+	}
+	s.purge()
+	if len(s.commands)+len(s.finished) == 0 && (s.next == len(s.Tasks) || s.Tasks[s.next].At > s.now) {
+		s.commands = append(s.commands, &state.Tick{})
+	}
+	others := len(s.commands)
+	for s.next < len(s.Tasks) && s.Tasks[s.next].At <= s.now {
+		list := s.Tasks[s.next].New
+		if n := list[0]; n.Tasks != nil || len(n.Deps) > 0 {
+			if n.Tasks != nil {
+				n.Tasks = n.Tasks.Clone() // the state removes tasks from the set as they start
+			}
+			if len(n.Deps) > 0 {
+				if err := s.flush(others); err != nil { // it may depend on a job still in the batch
+					return err
+				}
+				others = 0
+				n.Deps = s.resolveDeps(n.Deps)
+			}
+			list = []state.NewJob{n}
+		}
+		s.commands = append(s.commands, &state.Submit{Jobs: list})
+		s.next++
+	}
+	if err := s.flush(others); err != nil {
+		return err
+	}
+	s.updatePriorities()
+	return nil
+}
+
+// flush applies the pending batch and records the IDs of the submitted jobs. The batch consists of
+// completions, then others commands that are not submissions, then the submissions of the tasks
+// before s.next.
+func (s *simulation) flush(others int) error {
+	if len(s.commands)+len(s.finished) == 0 {
+		return nil
+	}
+	results := s.machine.DoAfter(s.now, s.finished, s.commands)[others:]
+	s.commands = s.commands[:0]
+	s.finished = s.finished[:0]
+	first := s.next - len(results)
+	for i, r := range results {
+		if r.Code != state.OK {
+			return fmt.Errorf("job %d of the workload was rejected: %s", first+i+1, r.Text)
+		}
+		s.taskIndexes.set(r.Jobs[0], first+i)
+		if id := s.Tasks[first+i].ID; s.isDependencyTarget(id) {
+			s.ids[id] = r.Jobs[0]
+		}
+	}
+	return nil
+}
+
+// endAttempt queues the completion of an attempt and records its span. Stale events are ignored.
+func (s *simulation) endAttempt(e endEvent) {
+	j := s.machine.Present().Job(e.job)
+	if j == nil || j.Alloc == nil || j.Attempt != e.attempt {
+		return // purged or requeued in the meantime
+	}
+	if !j.State.Active() && j.Flags&job.Completing == 0 {
+		return // already ended
+	}
+	if j.Times.Suspend != 0 && j.Cancel == nil && s.isPostponed(j, e) {
+		return
+	}
+	s.finished = append(s.finished, state.Finished{Job: e.job, Attempt: e.attempt, TimedOut: e.timeout})
+	if j.State.Active() || j.Cancel != nil {
+		s.recordSpan(j)
+	}
+}
+
+// recordSpan records the span of an attempt that ends now.
+func (s *simulation) recordSpan(j *job.Job) {
+	span := Span{
+		Job:       j.ID,
+		Of:        cmp.Or(j.Array.JobID, j.ID),
+		Task:      s.taskIndex(j),
+		Index:     j.Array.Task,
+		Submit:    j.Times.Submit,
+		Start:     j.Times.Start,
+		End:       s.now,
+		CPUs:      j.Alloc.CPUs,
+		Partition: j.Alloc.Partition,
+		Pauses:    s.takePauses(j.ID),
+		Nodes:     make([]job.NodeID, len(j.Alloc.Nodes)),
+		Final:     j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0,
+		State:     job.Completed,
+	}
+	if j.Cancel != nil {
+		span.State = j.Cancel.To
+	}
+	for i := range j.Alloc.Nodes {
+		span.Nodes[i] = j.Alloc.Nodes[i].Node
+		for _, d := range j.Alloc.Nodes[i].Devices {
+			if d.Name == "gpu" {
+				span.Devices += d.Count
+			}
+		}
+	}
+	s.result.Spans = append(s.result.Spans, span)
+	if span.Final && span.Task >= 0 && !s.isDependencyTarget(s.Tasks[span.Task].ID) {
+		s.purgeable = append(s.purgeable, j.ID)
+	}
+}
+
+// purgeBatch is the number of finished jobs that triggers a purge.
+const purgeBatch = 512
+
+// purge removes finished jobs from the state, as a controller does.
+func (s *simulation) purge() {
+	if len(s.purgeable) < purgeBatch {
+		return
+	}
+	_, next := s.machine.Present().OutboxRange()
+	s.commands = append(s.commands, &state.OutboxDone{Through: next - 1}, &state.Purge{Jobs: slices.Clone(s.purgeable)})
+	s.purgeable = s.purgeable[:0]
+}
+
+// cycle runs one scheduling cycle and applies its plan. It reports whether another cycle is needed
+// immediately, because the plan was truncated or preempted jobs.
+func (s *simulation) cycle() (bool, error) {
+	snap := s.machine.Present()
+	if s.suspendedJobs == 0 && isIdle(snap) {
+		s.wake = never
+		return false, nil
+	}
+	view := s.updateView()
+	budget := s.Budget
+	budget.SkipReasons = s.Record == nil
+	plan := s.cache.Plan(view, s.now, budget)
+	s.result.Cycles++
+	s.result.Plans += plan.Steps
+	s.result.Delays += len(plan.Delays)
+	if s.Record != nil {
+		if err := s.Record.Add(s.machine.Snapshot(), s.now, budget, plan); err != nil {
+			return false, err
+		}
+	}
+	s.wake = s.nextWake(view, plan)
+	list := feed.Commands(plan, snap)
+	if change := s.feed.Promises(plan, snap); change != nil {
+		list = append(list, change)
+	}
+	if len(list) == 0 {
+		return false, nil
+	}
+	results := s.machine.Do(s.now, list)
+	again := plan.Truncated
+	for i, c := range list {
+		switch c := c.(type) {
+		case *state.Start:
+			s.onStart(results[i].Code, results[i].Jobs, 0)
+		case *state.StartHet:
+			for k := range c.Components {
+				s.onStart(results[i].Code, results[i].Jobs, k)
+			}
+		case *state.End:
+			again = true
+			s.onEnd(c)
+		case *state.Suspend:
+			again = again || !c.Resume
+			s.onSuspend(c, &results[i])
+		}
+	}
+	return again, nil
+}
+
+// updateView brings the scheduler's view up to date with the state.
+func (s *simulation) updateView() *sched.View {
+	changes := s.machine.Changes()
+	return s.feed.Follow(s.machine.Present(), &changes)
+}
+
+// isIdle reports whether there is nothing to schedule: no pending jobs and no promises to drop.
+func isIdle(snap *state.Snapshot) bool { return snap.WaitingCount()+snap.PromiseCount() == 0 }
+
+// nextWake returns the earliest future time at which a cycle is needed without any submission or
+// completion: a planned start, a begin time, a dependency delay, the plan's own wake-up time or a
+// priority update.
+func (s *simulation) nextWake(v *sched.View, plan *sched.Plan) job.Time {
+	at := never
+	if len(v.Pending) == 0 {
+		return at
+	}
+	consider := func(t job.Time) {
+		if t > s.now {
+			at = min(at, t)
+		}
+	}
+	for i := range plan.Diagnoses {
+		consider(plan.Diagnoses[i].Planned)
+	}
+	for i := range plan.Promises { // with slack, promises are later than the diagnosed starts
+		consider(plan.Promises[i].Start)
+	}
+	for i := range v.Pending {
+		if v.Pending[i].Clear <= s.now {
+			continue
+		}
+		j := v.Pending[i].Job
+		consider(j.Request.Timing.Begin)
+		for k := range j.Deps {
+			consider(j.Deps[k].Due)
+		}
+	}
+	consider(plan.Wake)
+	hasEvents := at < never || len(s.ends) > 0 || s.next < len(s.Tasks)
+	if s.priorities.timeDependent && hasEvents {
+		consider(s.priorities.due)
+	}
+	return at
+}
+
+// onStart schedules the end of the job started[index], or counts the start as refused.
+func (s *simulation) onStart(code state.Code, started []job.ID, index int) {
+	if code != state.OK || index >= len(started) {
+		s.result.Refused++
+		return
+	}
+	if e, ends := s.endEventFor(s.machine.Present().Job(started[index])); ends {
+		s.ends.Push(e)
+	}
+}
+
+// onEnd schedules the immediate completion of jobs that the scheduler terminated.
+func (s *simulation) onEnd(c *state.End) {
+	snap := s.machine.Present()
+	for _, t := range c.Targets {
+		if j := snap.Job(t.Job); j != nil && (j.State.Active() || j.Flags&job.Completing != 0) {
+			s.ends.Push(endEvent{at: s.now, job: j.ID, attempt: j.Attempt})
+		}
+	}
+}
+
+// finish computes the state hash and the number of jobs that never ran, and returns the result.
+func (s *simulation) finish() *Result {
+	snap := s.machine.Snapshot()
+	s.result.Hash = snap.Hash()
+	if s.Live != nil {
+		for j := range snap.Waiting() {
+			s.result.Unstart += max(1, j.Array.Waiting.Len())
+		}
+		return &s.result
+	}
+	for i := range s.Tasks {
+		s.result.Unstart += max(1, s.Tasks[i].New[0].Tasks.Len())
+	}
+	for i := range s.result.Spans {
+		if s.result.Spans[i].Final {
+			s.result.Unstart--
+		}
+	}
+	return &s.result
+}

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/internal/heapfloor"
+)
+
+// heapFloor is the heap size below which garbage is not collected, as in muster sim.
+const heapFloor = 64 << 20
+
+func main() {
+	heapfloor.UseHugePages(2 * heapFloor)
+	heapfloor.Set(heapFloor, heapFloor)
+	if err := newApp().Run(os.Args); err != nil {
+		fmt.Fprintln(os.Stderr, "baselines:", err)
+		os.Exit(1)
+	}
+}
+
+func newApp() *cli.App {
+	app := &cli.App{
+		Name:           "baselines",
+		Usage:          "reproduce a published table of results from its traces",
+		ExitErrHandler: func(*cli.Context, error) {}, // main prints the error
+	}
+	for _, name := range Tables() {
+		app.Commands = append(app.Commands, &cli.Command{
+			Name:      name,
+			Usage:     About(name),
+			UsageText: "go run ./test/baselines " + name + " --data DIR [--workload NAME] [--policy NAME] [--seeds N] [--format table|csv|json]",
+			Flags: []cli.Flag{
+				&cli.StringFlag{Name: "data", Required: true, Usage: "`DIR` that holds the traces, which may be compressed"},
+				&cli.StringFlag{Name: "workload", Usage: "run only the workload `NAME` (default: all)"},
+				&cli.StringFlag{Name: "policy", Usage: "run only the policy `NAME` (default: all)"},
+				&cli.StringFlag{Name: "classes", Usage: "ascending upper bounds of the balanced order's job length classes, in `SECONDS`, such as 120,2700"},
+				&cli.IntFlag{Name: "seeds", DefaultText: "10, as published", Usage: "average the fgd table over `N` seeds"},
+				&cli.StringFlag{Name: "format", Value: "table", Usage: "output `FORMAT`: table, csv, json"},
+			},
+			Action: printTable,
+		})
+	}
+	return app
+}
+
+// printTable computes and prints the table named by the subcommand.
+func printTable(c *cli.Context) error {
+	if c.Args().Present() {
+		return fmt.Errorf("%s: unexpected argument %q", c.Command.Name, c.Args().First())
+	}
+	if c.Int("seeds") < 0 {
+		return fmt.Errorf("--seeds: %d, want 1 or more", c.Int("seeds"))
+	}
+	classes, err := parseClasses(c.String("classes"))
+	if err != nil {
+		return err
+	}
+	name := c.Command.Name
+	rows, err := Table(name, Options{
+		Data:     c.String("data"),
+		Workload: c.String("workload"),
+		Policy:   c.String("policy"),
+		Seeds:    c.Int("seeds"),
+		Classes:  classes,
+	})
+	if err != nil {
+		return err
+	}
+	switch format := c.String("format"); format {
+	case "json":
+		return writeJSON(c.App.Writer, name, rows)
+	case "table", "csv":
+		return writeRows(c.App.Writer, name, rows, format == "csv")
+	default:
+		return fmt.Errorf("--format: %q, want table, csv or json", format)
+	}
+}
+
+// parseClasses parses a comma-separated list of ascending seconds.
+func parseClasses(list string) ([]uint32, error) {
+	var out []uint32
+	for text := range strings.SplitSeq(list, ",") {
+		if text == "" && len(out) == 0 {
+			continue
+		}
+		n, err := strconv.ParseUint(text, 10, 32)
+		if err != nil || len(out) > 0 && uint32(n) <= out[len(out)-1] {
+			return nil, fmt.Errorf("--classes: %q, want ascending seconds such as 120,2700", list)
+		}
+		out = append(out, uint32(n))
+	}
+	return out, nil
+}

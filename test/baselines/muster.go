@@ -1,0 +1,156 @@
+package main
+
+import (
+	"cmp"
+	"math/bits"
+	"math/rand"
+	"slices"
+
+	"muster/gres"
+)
+
+// requestKey identifies a kind of request for Muster's allocator, which also distinguishes memory
+// sizes.
+type requestKey struct {
+	kind int32
+	mib  int64
+}
+
+// allocator places pods using the scheduler's GRES packing scores, without the scheduler itself.
+// Like FGD, it knows the mix of pods in advance.
+type allocator struct {
+	board        *gres.Board
+	requests     []gres.Ask
+	requestIndex map[requestKey]int // index into requests
+	nodes        []gres.Room
+	ids          []gres.RoomID // parallel to nodes
+}
+
+// place puts a pod on the first node with the best score, and reports whether it fit.
+func (a *allocator) place(p *gpuPod) bool {
+	request := &a.requests[a.requestIndex[requestKey{p.kind, p.mib}]]
+	scorer := a.board.For(*request)
+	at := -1
+	best := gres.Option{}
+	for i, id := range a.ids {
+		if o := scorer.In(id); o.Fits && (at < 0 || o.Score > best.Score) {
+			at = i
+			best = o
+		}
+	}
+	if at < 0 {
+		return false
+	}
+	a.nodes[at].Take(request, int(best.Device))
+	a.ids[at] = a.board.ID(&a.nodes[at])
+	return true
+}
+
+func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
+	number := map[requestKey]int{}
+	var requests []gres.Ask
+	for _, p := range o.pods {
+		key := requestKey{p.kind, p.mib}
+		at, ok := number[key]
+		if !ok {
+			k := &o.kinds[p.kind]
+			at = len(requests)
+			number[key] = at
+			a := gres.Ask{CPUs: k.cpu, Memory: p.mib, Count: k.num, Share: int(k.milli)}
+			if k.models != ^uint64(0) {
+				a.Types = k.models
+			}
+			requests = append(requests, a)
+		}
+		requests[at].Weight++
+	}
+	capacities := make([]gres.Room, len(nodes))
+	for i := range nodes {
+		n := &nodes[i]
+		free := make([]int32, len(n.free))
+		for g := range free {
+			free[g] = int32(n.free[g])
+		}
+		capacities[i] = gres.Room{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free}
+	}
+	a := &allocator{board: gres.NewBoard(gres.NewMix(requests, capacities)), requests: requests, requestIndex: number, nodes: capacities}
+	for i := range capacities {
+		a.ids = append(a.ids, a.board.ID(&capacities[i]))
+	}
+	return a
+}
+
+// musterOneByOne places one seed's pods with Muster's allocator as they arrive, dropping those
+// that do not fit. order seeds the node order. The result is a curve as in FGDRun.
+func (o *Openb) musterOneByOne(seed, order int64) []float64 {
+	return o.allocationCurve(o.arrivals(seed, fgdMaxDemand), o.newAllocator(o.shuffledNodes(rand.New(rand.NewSource(order)))).place)
+}
+
+// musterQueue returns the percentage of GPUs that Muster's allocator fills when all of one seed's
+// pods are queued at once. It tries several queue orders and keeps the best.
+func (o *Openb) musterQueue(seed int64) float64 {
+	nodes := o.shuffledNodes(rand.New(rand.NewSource(seed)))
+	queue := o.arrivals(seed, fgdMaxDemand)
+	best := int64(0)
+	for _, order := range o.queueOrders() {
+		list := slices.Clone(queue)
+		slices.SortStableFunc(list, order)
+		a := o.newAllocator(nodes)
+		allocated := int64(0)
+		for i := range list {
+			if a.place(&list[i]) {
+				allocated += o.demand(&list[i])
+			}
+		}
+		best = max(best, allocated)
+	}
+	return 100 * float64(best) / float64(o.capacity)
+}
+
+// queueOrders returns the orders that musterQueue tries.
+func (o *Openb) queueOrders() []func(a, b gpuPod) int {
+	arrival := func(a, b gpuPod) int { return 0 }
+	largest := func(a, b gpuPod) int { return cmp.Compare(o.demand(&b), o.demand(&a)) }
+	wholeFirst := func(a, b gpuPod) int { // whole GPUs first, then fractions by arrival
+		return cmp.Compare(o.demand(&b)/gpuWhole, o.demand(&a)/gpuWhole)
+	}
+	constrainedFirst := func(a, b gpuPod) int { // largest first, then fewest acceptable models
+		x := &o.kinds[a.kind]
+		y := &o.kinds[b.kind]
+		return cmp.Or(largest(a, b), cmp.Compare(bits.OnesCount64(x.models), bits.OnesCount64(y.models)))
+	}
+	return []func(a, b gpuPod) int{arrival, largest, wholeFirst, constrainedFirst}
+}
+
+// MusterResult holds the results of Muster's allocator, as percentages of GPU capacity.
+type MusterResult struct {
+	Seeds    int
+	OneByOne []float64 // mean curve without a queue, as in FGDResult
+	Queue    float64   // mean allocation with all 130% of demand queued
+	Spread   float64   // range over ten node orders, first seed, at 100% demand, no queue
+}
+
+// Muster runs Muster's allocator with the paper's seeds.
+func (o *Openb) Muster(seeds int) *MusterResult {
+	m := &MusterResult{Seeds: seeds, OneByOne: make([]float64, fgdMaxDemand+1)}
+	curves := make([][]float64, seeds)
+	queues := make([]float64, seeds)
+	var orders [10]float64
+	parallel(seeds+len(orders), func(i int) {
+		if i >= seeds {
+			orders[i-seeds] = o.musterOneByOne(firstSeed, firstSeed+int64(i-seeds))[100]
+			return
+		}
+		seed := firstSeed + int64(i)
+		curves[i] = o.musterOneByOne(seed, seed)
+		queues[i] = o.musterQueue(seed)
+	})
+	for i := range curves {
+		for x := range m.OneByOne {
+			m.OneByOne[x] += curves[i][x] / float64(seeds)
+		}
+		m.Queue += queues[i] / float64(seeds)
+	}
+	m.Spread = slices.Max(orders[:]) - slices.Min(orders[:])
+	return m
+}
