@@ -120,3 +120,22 @@ func Run(s *Setup) (*Result, error) {
 	}
 	return p.finish(), nil
 }
+
+// stepsPerCycle is the work budget of one scheduling cycle, the same as in a controller.
+const stepsPerCycle = 2_000_000
+
+// Budget returns the budget that a controller gives each scheduling cycle.
+func Budget() sched.Budget {
+	return sched.Budget{Steps: stepsPerCycle, Planned: state.MaxPromises}
+}
+
+// FirstSubmit returns the earliest submit time of all attempts, or 0 if there are none.
+func (r *Result) FirstSubmit() job.Time {
+	first := job.Time(0)
+	for i := range r.Spans {
+		if t := r.Spans[i].Submit; first == 0 || t < first {
+			first = t
+		}
+	}
+	return first
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"math/rand"
 	"slices"
 
 	"muster/gres"
@@ -229,4 +230,20 @@ func defaultPartition(c *partition.Cluster) string {
 		return c.Partitions[0].Name
 	}
 	return ""
+}
+
+// Shuffle permutes the gaps between submissions. The order of the tasks and the overall arrival
+// rate stay the same.
+func Shuffle(list []Task, seed int64) {
+	if len(list) == 0 {
+		return
+	}
+	gaps := make([]job.Time, len(list)-1)
+	for i := range gaps {
+		gaps[i] = list[i+1].At - list[i].At
+	}
+	rand.New(rand.NewSource(seed)).Shuffle(len(gaps), func(a, b int) { gaps[a], gaps[b] = gaps[b], gaps[a] })
+	for i, gap := range gaps {
+		list[i+1].At = list[i].At + gap
+	}
 }
