@@ -1,45 +1,48 @@
-# make build       the programs and the links of the commands, in bin/
-# make install    copies them, with services for systemd, to PREFIX (/usr/local) below DESTDIR
-# make demo        builds, starts a cluster, runs the examples on it, stops it
-# make test        vet and all tests that need no more than Go and a C compiler
-# make test-full   those, the slow ones and the race detector; as root it installs the Debian packages they need
-# make conformance the black-box suite, as root, on a cluster of its own
-# make bench       measures a cluster of three controllers and four nodes
-# make bench-packages  the benchmarks of the packages
-# make chaos-selftest  faults planted in the programs, which the attacks of test/chaos must find; minutes
-# make lint        formatting, vet, generated files
-# make generate    the generated files
+# make build           build the programs and the Slurm command links in bin/
+# make install         copy them and the systemd units to $(DESTDIR)$(PREFIX)
+# make demo            start a local cluster, run the examples on it, and stop it
+# make test            run go vet and every test that needs only Go and a C compiler
+# make test-full       add the slow tests and the race detector; as root, installs Debian packages
+# make lint            check formatting and run staticcheck
+# make cover           report statement coverage, including the end-to-end tests
+# make conformance     run the black-box Slurm conformance suite (needs root)
+# make bench           benchmark a cluster of three controllers and four nodes
+# make bench-packages  run the Go benchmarks
+# make chaos-selftest  check that test/chaos detects deliberately injected bugs
+# make generate        regenerate the codecs, protobuf code and reference pages
 
 BIN     ?= bin
 GO      ?= go
+PREFIX  ?= /usr/local
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION)
+COVER_DIR ?= cover
 CONFORMANCE_DIR ?= ../shared/conformance
-# Real workloads, for make test-full (test/baselines/table_test.go).
+# Real workload traces for test/baselines in make test-full.
 TRACES ?= $(wildcard $(abspath ../shared/traces))
 
-# Programs and tests are compiled alike, with cgo or without: the tests use the resolver that the
-# static programs have, and each package is compiled once for both.
+# Programs and tests use the same tags, so that the tests exercise the pure Go resolver of the
+# static programs and each package is compiled only once.
 TAGS := netgo,osusergo
 export GOFLAGS += -trimpath -tags=$(TAGS)
 
-# The header of NVIDIA's library marks functions as deprecated that its Go package wraps.
+# NVIDIA's header marks some functions as deprecated that go-nvml still wraps.
 export CGO_CFLAGS ?= -O2 -g -Wno-deprecated-declarations
 
-# The tag by which muster-pmix is built: only where a C compiler and libpmix-dev are.
+# The build tag of muster-pmix, set only if a C compiler and libpmix-dev are installed.
 PMIX = $(shell command -v "$${CC:-cc}" >/dev/null && pkg-config --exists pmix 2>/dev/null && echo pmix)
 
-# vet reads its C parts where the build cache first saw them, and with -trimpath that may be a checkout which is gone.
+# With -trimpath, vet looks for the C sources where the build cache first saw them, which may be a
+# checkout that no longer exists.
 VET_PMIX = $(if $(PMIX),$(GO) vet -trimpath=false -tags '$(TAGS)$(comma)pmix' ./cmd/muster-pmix)
 comma := ,
 
-# Every command that Slurm has; only those that muster-cmds knows get a link.
+# Slurm's commands. Each one that muster-cmds implements gets a symbolic link.
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-PREFIX ?= /usr/local
-
-.PHONY: chaos-selftest build install demo test test-full test-packages conformance lint generate bench bench-packages clean
+.PHONY: build install demo test test-full test-packages lint cover conformance bench bench-packages \
+        chaos-selftest generate clean
 
 build:
 	@mkdir -p $(BIN)
@@ -48,19 +51,19 @@ build:
 	@if command -v "$${CC:-cc}" >/dev/null; then \
 		echo CGO_ENABLED=1 $(GO) build -o $(BIN)/ ./cmd/muster-nvml; \
 		CGO_ENABLED=1 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-nvml; \
-	else echo "muster-nvml, which knows NVIDIA's GPUs, is left out: there is no C compiler"; fi
+	else echo "skipping muster-nvml (NVIDIA GPU detection): it needs a C compiler"; fi
 	@if [ -n "$(PMIX)" ]; then \
 		echo CGO_ENABLED=1 $(GO) build -tags pmix -o $(BIN)/ ./cmd/muster-pmix; \
 		CGO_ENABLED=1 $(GO) build -tags $(TAGS),pmix -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster-pmix; \
-	else rm -f $(BIN)/muster-pmix; echo "muster-pmix, for srun --mpi=pmix, is left out: there is no C compiler, pkg-config or libpmix-dev"; fi
+	else rm -f $(BIN)/muster-pmix; echo "skipping muster-pmix (srun --mpi=pmix): it needs a C compiler, pkg-config and libpmix-dev"; fi
 	@for c in $(COMMANDS); do \
 		rm -f $(BIN)/$$c; \
 		if $(BIN)/muster-cmds $$c --version >/dev/null 2>&1; then ln -s muster-cmds $(BIN)/$$c; fi; \
 	done
 
-# The old programs are replaced, not written over: they may run.
+# install(1) replaces files instead of overwriting them, so running programs are not affected.
 install:
-	@test -x $(BIN)/musterd || { echo "there is nothing in $(BIN) yet: run make build first, as an ordinary user" >&2; exit 1; }
+	@test -x $(BIN)/musterd || { echo "$(BIN) is empty: run make build first, as an ordinary user" >&2; exit 1; }
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	@for f in $(BIN)/*; do \
 		if [ -L $$f ]; then ln -sfn muster-cmds $(DESTDIR)$(PREFIX)/bin/$${f##*/}; \
@@ -88,6 +91,15 @@ test-full: test-packages
 test-packages:
 	@test/packages.sh
 
+# staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
+# tests, so that helpers which only they call are not reported as unused.
+lint:
+	@out=$$(gofmt -l $$($(GO) list -f '{{.Dir}}/*.go' ./...)); if [ -n "$$out" ]; then echo "not formatted (run gofmt -w):"; echo "$$out"; exit 1; fi
+	$(GO) tool staticcheck -tags '$(TAGS),full,record' ./...
+
+cover:
+	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh
+
 conformance: build
 	BIN="$(abspath $(BIN))" CONFORMANCE_DIR="$(abspath $(CONFORMANCE_DIR))" test/conformance/run.sh
 
@@ -97,20 +109,17 @@ bench: build
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-lint:
-	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "not formatted (run gofmt -w):"; echo "$$out"; exit 1; fi
-	$(GO) vet ./...
-	$(GO) test -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
-
 chaos-selftest: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
 
-# The protobuf code needs protoc (27 or later), protoc-gen-go and protoc-gen-go-grpc.
+# make test fails if a codec or a reference page is out of date. The protobuf code needs protoc 27
+# or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
+	$(GO) generate ./internal/wire
 	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash)$$' ./conf ./cmd/slurm ./state
 	@if command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
-	else echo "protoc is not installed: api/pb is left as it is"; fi
+	else echo "protoc is not installed: api/pb was not regenerated"; fi
 
 clean:
-	rm -rf $(BIN)
+	rm -rf $(BIN) $(COVER_DIR)

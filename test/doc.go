@@ -1,3 +1,5 @@
-// Package test holds the rules of the house to the code: who may import whom,
-// what the deterministic packages may not do, and how big things may get.
+// Package test checks the repository's structural rules: which packages may import which, that the
+// replicated state machine and the scheduler are deterministic, that no package has mutable global
+// state, and that exported names are documented. Its subdirectories hold the integration tests and
+// test tools.
 package test

@@ -12,22 +12,25 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// pure are the packages that must do the same on every machine, at every time.
-// What they import of this module is held to the rules too.
-func pure() []string {
-	return []string{"./state", "./job", "./gres", "./partition", "./partition/placement", "./accounting", "./accounting/auditfields", "./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed"}
+// purePackages returns the packages that must be deterministic. The rules also apply to everything
+// that they import from this module.
+func purePackages() []string {
+	return []string{
+		"./state", "./job", "./gres", "./partition", "./partition/placement", "./accounting", "./accounting/auditfields",
+		"./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed",
+	}
 }
 
-// excuse allows a range over a map, or a package variable that is filled once;
-// it stands on the line or on the one above, with the reason behind it.
-const excuse = "// order does not matter: "
+// exemptionPrefix starts a comment that permits iterating over a map. The comment goes on the same
+// line or the line above, and continues with the reason.
+const exemptionPrefix = "// order does not matter: "
 
 const typesMode = packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports
 
-// finding is one breach of a rule.
+// finding is one violation of a rule.
 type finding struct {
 	pos  token.Position
-	rule string // clock, float, goroutine, map, variable, world
+	rule string // clock, float, goroutine, map, random, variable or world
 	text string
 }
 
@@ -35,25 +38,25 @@ func (f finding) String() string {
 	return fmt.Sprintf("%s:%d: %s (%s)", f.pos.Filename, f.pos.Line, f.text, f.rule)
 }
 
-// checker goes through one package.
+// checker collects the findings of one package.
 type checker struct {
-	pkg     *packages.Package
-	found   []finding
-	excused map[string]bool // file:line
-	sorted  map[ast.Node]bool
+	pkg    *packages.Package
+	found  []finding
+	exempt map[string]bool // keyed by file and line
+	sorted map[ast.Node]bool
 }
 
-// impurities lists all that a package does and may not.
+// impurities returns a package's sources of nondeterminism.
 func impurities(p *packages.Package) []finding {
-	c := &checker{pkg: p, excused: map[string]bool{}, sorted: map[ast.Node]bool{}}
+	c := &checker{pkg: p, exempt: map[string]bool{}, sorted: map[ast.Node]bool{}}
 	for _, f := range p.Syntax {
-		c.excuses(f)
+		c.collectExemptions(f)
 		ast.Inspect(f, func(n ast.Node) bool {
-			c.sortedKeys(n)
+			c.markSorted(n)
 			return true
 		})
 		ast.Inspect(f, func(n ast.Node) bool {
-			c.node(n)
+			c.checkNode(n)
 			return true
 		})
 	}
@@ -65,42 +68,42 @@ func (c *checker) fail(n ast.Node, rule, format string, args ...any) {
 	c.found = append(c.found, finding{c.pkg.Fset.Position(n.Pos()), rule, fmt.Sprintf(format, args...)})
 }
 
-// excuses notes the lines that an excuse covers.
-func (c *checker) excuses(f *ast.File) {
+// collectExemptions records the lines that an exemption comment covers.
+func (c *checker) collectExemptions(f *ast.File) {
 	for _, group := range f.Comments {
 		for _, comment := range group.List {
-			if strings.HasPrefix(comment.Text, excuse) {
+			if strings.HasPrefix(comment.Text, exemptionPrefix) {
 				at := c.pkg.Fset.Position(comment.Pos())
-				c.excused[fmt.Sprint(at.Filename, at.Line)] = true
-				c.excused[fmt.Sprint(at.Filename, at.Line+1)] = true
+				c.exempt[fmt.Sprint(at.Filename, at.Line)] = true
+				c.exempt[fmt.Sprint(at.Filename, at.Line+1)] = true
 			}
 		}
 	}
 }
 
-func (c *checker) node(n ast.Node) {
+func (c *checker) checkNode(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.GoStmt:
 		c.fail(n, "goroutine", "a goroutine is started")
 	case *ast.RangeStmt:
-		if c.isMap(n.X) && !c.sorted[n] && !c.isExcused(n) {
-			c.fail(n, "map", "a range over a map has no order; sort the keys, or say why with %q", excuse)
+		if c.isMap(n.X) && !c.sorted[n] && !c.isExempt(n) {
+			c.fail(n, "map", "map iteration order is random; sort the keys, or justify it with %q", exemptionPrefix)
 		}
 	case *ast.CallExpr:
-		if name := c.callee(n); slices.Contains([]string{"maps.Keys", "maps.Values", "maps.All"}, name) && !c.sorted[n] && !c.isExcused(n) {
-			c.fail(n, "map", "%s has no order; wrap it in slices.Sorted", name)
+		if name := c.callee(n); slices.Contains([]string{"maps.Keys", "maps.Values", "maps.All"}, name) && !c.sorted[n] && !c.isExempt(n) {
+			c.fail(n, "map", "%s has a random order; wrap it in slices.Sorted", name)
 		}
 	case *ast.Ident:
-		c.use(n)
+		c.checkUse(n)
 	}
 	if e, ok := n.(ast.Expr); ok {
-		c.float(e)
+		c.checkFloat(e)
 	}
 }
 
-func (c *checker) isExcused(n ast.Node) bool {
+func (c *checker) isExempt(n ast.Node) bool {
 	at := c.pkg.Fset.Position(n.Pos())
-	return c.excused[fmt.Sprint(at.Filename, at.Line)]
+	return c.exempt[fmt.Sprint(at.Filename, at.Line)]
 }
 
 func (c *checker) isMap(e ast.Expr) bool {
@@ -112,7 +115,7 @@ func (c *checker) isMap(e ast.Expr) bool {
 	return ok
 }
 
-// callee is the called function as package.Name, "" if it is none of a package.
+// callee returns the called function as package.Name, or "" if it is not a package-level function.
 func (c *checker) callee(call *ast.CallExpr) string {
 	fun := ast.Unparen(call.Fun)
 	if index, ok := fun.(*ast.IndexExpr); ok {
@@ -129,16 +132,16 @@ func (c *checker) callee(call *ast.CallExpr) string {
 	return f.Pkg().Path() + "." + f.Name()
 }
 
-// sorts tells whether a call brings its first argument in order.
-func (c *checker) sorts(call *ast.CallExpr) bool {
+// isSortCall reports whether a call sorts its first argument.
+func (c *checker) isSortCall(call *ast.CallExpr) bool {
 	name := c.callee(call)
 	return len(call.Args) > 0 && (strings.HasPrefix(name, "slices.Sort") || strings.HasPrefix(name, "sort."))
 }
 
-// sortedKeys notes ranges over a map whose body only collects keys that the next
-// statement sorts, and iterators that are sorted at once.
-func (c *checker) sortedKeys(n ast.Node) {
-	if call, ok := n.(*ast.CallExpr); ok && c.sorts(call) {
+// markSorted records the map iterations whose order cannot be observed: loops that only collect
+// keys for the next statement to sort, and iterators passed directly to a sort.
+func (c *checker) markSorted(n ast.Node) {
+	if call, ok := n.(*ast.CallExpr); ok && c.isSortCall(call) {
 		if inner, ok := ast.Unparen(call.Args[0]).(*ast.CallExpr); ok {
 			c.sorted[inner] = true
 		}
@@ -160,14 +163,15 @@ func (c *checker) sortedKeys(n ast.Node) {
 			continue
 		}
 		call, ok := next.X.(*ast.CallExpr)
-		if ok && c.sorts(call) && collects(loop.Body) == types.ExprString(call.Args[0]) {
+		if ok && c.isSortCall(call) && appendTarget(loop.Body) == types.ExprString(call.Args[0]) {
 			c.sorted[loop] = true
 		}
 	}
 }
 
-// collects is the slice that a loop body appends to, if it does nothing else.
-func collects(body *ast.BlockStmt) string {
+// appendTarget returns the slice that a loop body appends to, or "" if the body does anything
+// else.
+func appendTarget(body *ast.BlockStmt) string {
 	if len(body.List) != 1 {
 		return ""
 	}
@@ -182,8 +186,8 @@ func collects(body *ast.BlockStmt) string {
 	return types.ExprString(assign.Lhs[0])
 }
 
-// use complains about functions, methods and variables of the outside world.
-func (c *checker) use(id *ast.Ident) {
+// checkUse reports uses of the clock, random numbers and the operating system.
+func (c *checker) checkUse(id *ast.Ident) {
 	obj := c.pkg.TypesInfo.Uses[id]
 	if obj == nil || obj.Pkg() == nil {
 		return
@@ -200,30 +204,30 @@ func (c *checker) use(id *ast.Ident) {
 		}
 		c.fail(id, "clock", "time.%s depends on when or where it runs", name)
 	case path == "reflect" && (name == "MapKeys" || name == "MapRange"):
-		c.fail(id, "map", "reflect's %s has no order", name)
+		c.fail(id, "map", "reflect.%s has a random order", name)
 	case within("math/rand/... crypto/rand hash/maphash", path):
 		c.fail(id, "random", "%s.%s is random", path, name)
 	case within("os/... net/... io/fs io/ioutil syscall runtime/... log/... golang.org/x/sys/... plugin", path):
-		c.fail(id, "world", "%s.%s reaches outside", path, name)
+		c.fail(id, "world", "%s.%s accesses the operating system", path, name)
 	}
 }
 
-// float complains about every expression of a floating-point type.
-func (c *checker) float(e ast.Expr) {
+// checkFloat reports expressions of a floating-point type.
+func (c *checker) checkFloat(e ast.Expr) {
 	tv, ok := c.pkg.TypesInfo.Types[e]
 	if !ok || tv.Type == nil {
 		return
 	}
 	if b, ok := tv.Type.Underlying().(*types.Basic); ok && b.Info()&(types.IsFloat|types.IsComplex) != 0 {
-		c.fail(e, "float", "%s is of type %s, which differs between processors", types.ExprString(e), tv.Type)
+		c.fail(e, "float", "%s has type %s, whose results differ between processors", types.ExprString(e), tv.Type)
 	}
 }
 
-// withInternals adds what packages of this module import of it.
-func withInternals(t *testing.T) []*packages.Package {
+// loadPurePackages loads the pure packages and their dependencies within this module.
+func loadPurePackages(t *testing.T) []*packages.Package {
 	t.Helper()
 	names := map[string]bool{}
-	packages.Visit(load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, pure()...), func(p *packages.Package) bool {
+	packages.Visit(load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, purePackages()...), func(p *packages.Package) bool {
 		if strings.HasPrefix(p.PkgPath, module) {
 			names[p.PkgPath] = true
 		}
@@ -238,8 +242,8 @@ func withInternals(t *testing.T) []*packages.Package {
 }
 
 func TestPurity(t *testing.T) {
-	pkgs := withInternals(t)
-	if len(pkgs) < len(pure()) {
+	pkgs := loadPurePackages(t)
+	if len(pkgs) < len(purePackages()) {
 		t.Fatalf("only %d packages were found", len(pkgs))
 	}
 	for _, p := range pkgs {
@@ -249,8 +253,8 @@ func TestPurity(t *testing.T) {
 	}
 }
 
-// The fixture breaks every rule; each line that does says so: // want: rule.
-func TestPurityRulesBite(t *testing.T) {
+// The fixture violates every rule, and marks each violation with a "want" comment.
+func TestPurity_DetectsViolations(t *testing.T) {
 	p := load(t, typesMode, "./test/testdata/impure")[0]
 	want := map[string]bool{}
 	got := map[string]bool{}
@@ -267,12 +271,12 @@ func TestPurityRulesBite(t *testing.T) {
 		key := fmt.Sprint(f.pos.Line, " ", f.rule)
 		got[key] = true
 		if !want[key] {
-			t.Errorf("not expected: %v", f)
+			t.Errorf("unexpected finding: %v", f)
 		}
 	}
 	for key := range want {
 		if !got[key] {
-			t.Errorf("not found: line %s", key)
+			t.Errorf("missing finding: line %s", key)
 		}
 	}
 	if len(want) < 20 {

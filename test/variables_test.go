@@ -10,9 +10,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// mutableVariables lists the variables of a package that something in it may
-// change: assigned, counted up, its address taken, deleted from, or the receiver
-// of a method that can change it. A table that is only read is no state.
+// mutableVariables reports the package-level variables that the package may modify: by assignment,
+// through their address, or with a pointer method. Read-only tables are allowed.
 func mutableVariables(p *packages.Package) []finding {
 	global := map[types.Object]bool{}
 	for _, name := range p.Types.Scope().Names() {
@@ -22,7 +21,7 @@ func mutableVariables(p *packages.Package) []finding {
 	}
 	var found []finding
 	note := func(e ast.Expr, how string) {
-		if v := root(p, e); v != nil && global[v] {
+		if v := baseVariable(p, e); v != nil && global[v] {
 			found = append(found, finding{p.Fset.Position(e.Pos()), "variable", fmt.Sprintf("the package variable %s is %s", v.Name(), how)})
 		}
 	}
@@ -36,16 +35,16 @@ func mutableVariables(p *packages.Package) []finding {
 			case *ast.IncDecStmt:
 				note(n.X, "changed")
 			case *ast.UnaryExpr:
-				// &table[i] is how a row of a table is found without a copy.
+				// &table[i] is the usual way to read a row without copying it.
 				if _, row := ast.Unparen(n.X).(*ast.IndexExpr); n.Op == token.AND && !row {
-					note(n.X, "handed out by its address")
+					note(n.X, "exposed through its address")
 				}
 			case *ast.CallExpr:
 				if id, ok := n.Fun.(*ast.Ident); ok && len(n.Args) > 0 && (id.Name == "delete" || id.Name == "clear" || id.Name == "copy") {
 					note(n.Args[0], "changed")
 				}
 			case *ast.SelectorExpr:
-				if s := p.TypesInfo.Selections[n]; s != nil && s.Kind() == types.MethodVal && takesPointer(s) && addressed(p, n.X) {
+				if s := p.TypesInfo.Selections[n]; s != nil && s.Kind() == types.MethodVal && takesPointer(s) && mayMutate(p, n.X) {
 					note(n.X, "the receiver of "+n.Sel.Name+", which can change it")
 				}
 			}
@@ -55,9 +54,9 @@ func mutableVariables(p *packages.Package) []finding {
 	return found
 }
 
-// root is the variable that an expression such as v.a[i].b is a part of. A part
-// that is reached through a pointer counts too.
-func root(p *packages.Package, e ast.Expr) types.Object {
+// baseVariable returns the variable at the base of an expression such as v.a[i].b, following
+// pointers.
+func baseVariable(p *packages.Package, e ast.Expr) types.Object {
 	for {
 		switch x := ast.Unparen(e).(type) {
 		case *ast.Ident:
@@ -85,10 +84,9 @@ func takesPointer(s *types.Selection) bool {
 	return ok
 }
 
-// addressed tells whether calling a pointer method takes the address of the
-// expression itself, or, for a pointer of our own, what it points to. Pointers
-// to types of others, such as a compiled pattern, are made to be shared.
-func addressed(p *packages.Package, e ast.Expr) bool {
+// mayMutate reports whether calling a pointer method on e could modify package state. Pointers to
+// other packages' types, such as *regexp.Regexp, are assumed to be safe to share.
+func mayMutate(p *packages.Package, e ast.Expr) bool {
 	t := p.TypesInfo.TypeOf(e)
 	ptr, ok := t.(*types.Pointer)
 	if !ok {
@@ -98,10 +96,10 @@ func addressed(p *packages.Package, e ast.Expr) bool {
 	return ok && named.Obj().Pkg() == p.Types
 }
 
-// No package of the product has state of its own; it is passed.
+// State is passed explicitly; no package keeps it in global variables.
 func TestNoPackageState(t *testing.T) {
 	for _, p := range load(t, typesMode, "./...") {
-		if generated(p.PkgPath) {
+		if isGenerated(p.PkgPath) {
 			continue
 		}
 		for _, f := range mutableVariables(p) {
@@ -110,4 +108,4 @@ func TestNoPackageState(t *testing.T) {
 	}
 }
 
-func generated(pkg string) bool { return pkg == module+"api/pb" }
+func isGenerated(pkg string) bool { return pkg == module+"api/pb" }

@@ -1,5 +1,4 @@
-// Package impure breaks every rule of the deterministic packages; the tests
-// prove with it that the rules bite.
+// Package impure violates every determinism rule, to prove that the checks detect them.
 package impure
 
 import (
@@ -21,7 +20,7 @@ import (
 
 type ratio float64 // want: float
 
-// share hides its type behind a name.
+// share hides a float behind a named type.
 type share struct {
 	part ratio // want: float
 }
