@@ -75,14 +75,13 @@ const (
 
 // NodeRecord is one node as readers see it. Memory and disk in MB.
 type NodeRecord struct {
-	Name        string
-	Base        NodeBase
-	Flags       NodeFlag
-	Shape       NodeShape
-	Found       NodeShape // what the node reported
-	Used        Resources
-	Load        uint32 // hundredths
-	FreeMemory  uint64
+	Name  string
+	Base  NodeBase
+	Flags NodeFlag
+	Shape NodeShape
+	Found NodeShape // what the node reported
+	Used  Resources
+	NodeLive
 	HasLive     bool // Load and FreeMemory are known
 	Gres        []gres.Item
 	Features    []string
@@ -102,7 +101,6 @@ type NodeRecord struct {
 	Version     string
 	BootTime    job.Time
 	Started     job.Time
-	LastBusy    job.Time
 	LastSeen    job.Time
 	Reservation string
 	GresUsed    GresUse
@@ -112,6 +110,15 @@ type NodeRecord struct {
 	// The user that has the node alone (--exclusive=user); "" for none.
 	Owner    string
 	OwnerUID uint32
+}
+
+// NodeLive is the part of a node's status that only the leader knows, because it
+// is not replicated. The dispatcher fills it from heartbeats and reports, and it
+// reaches NodeRecord unchanged.
+type NodeLive struct {
+	Load       uint32   // load average, in hundredths
+	FreeMemory uint64   // MB
+	LastBusy   job.Time // when a job last left the node; 0 if unknown
 }
 
 // GresUse is what jobs hold of a node's devices.

@@ -34,7 +34,7 @@ func (b *beats) add(node string, m *pb.FromNode) bool {
 	if len(b.list) == 0 {
 		time.AfterFunc(beatsTime, b.wake)
 	}
-	b.list = append(b.list, &pb.Beat{Node: node, LoadHundredths: h.LoadHundredths, FreeMemoryMb: h.FreeMemoryMb, Config: h.Config})
+	b.list = append(b.list, &pb.Beat{Node: node, Heartbeat: h})
 	return true
 }
 
@@ -51,9 +51,4 @@ func (b *beats) take() []*pb.Beat {
 	list := b.list
 	b.list = nil
 	return list
-}
-
-// heartbeat is what a node sent, as far as the leader looks at it.
-func heartbeat(b *pb.Beat) *pb.FromNode {
-	return &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: b.LoadHundredths, FreeMemoryMb: b.FreeMemoryMb, Config: b.Config}}
 }

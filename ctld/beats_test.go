@@ -20,7 +20,7 @@ func TestHeartbeatsAreSummedUp(t *testing.T) {
 	if len(list) != 2 || list[0].Node != "n1" || list[1].Node != "n2" {
 		t.Fatalf("the sum is %v, want n1 and n2", list)
 	}
-	if got := heartbeat(list[0]); !proto.Equal(got, plain) {
+	if got := list[0].Heartbeat; !proto.Equal(got, plain.Heartbeat) {
 		t.Errorf("the leader sees %v, want %v", got, plain)
 	}
 	for _, m := range []*pb.FromNode{

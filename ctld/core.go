@@ -63,16 +63,12 @@ func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
 }
 
 // Live implements service.Core. Only the leader knows.
-func (c *Controller) Live(name string) (service.NodeLive, bool) {
+func (c *Controller) Live(name string) (api.NodeLive, bool) {
 	l := c.leading.Load()
 	if l == nil {
-		return service.NodeLive{}, false
+		return api.NodeLive{}, false
 	}
-	v, ok := l.dispatcher.Live(name)
-	if !ok {
-		return service.NodeLive{}, false
-	}
-	return service.NodeLive{LoadHundredths: v.LoadHundredths, FreeMemoryMB: v.FreeMemoryMB, LastBusy: v.LastBusy, Heard: job.TimeOf(v.At)}, true
+	return l.dispatcher.Live(name)
 }
 
 // Usage implements service.Core. Only the leader knows.

@@ -79,7 +79,7 @@ func (l *lead) hearRelay(from string, recv func() (*pb.RelayUp, error), out *que
 func (l *lead) relayed(from string, m *pb.RelayUp, sessions map[string]*dispatch.Session, out *queue.Funnel[*pb.RelayDown]) {
 	for _, b := range m.Beats {
 		if s := sessions[b.Node]; s != nil {
-			s.Receive(heartbeat(b))
+			s.Receive(&pb.FromNode{Heartbeat: b.Heartbeat})
 		}
 	}
 	if m.Node == "" && len(m.Beats) == 0 {

@@ -4442,13 +4442,11 @@ func (x *RelayUp) GetBeats() []*Beat {
 
 // Beat is a heartbeat without attempts, usage and leases.
 type Beat struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Node           string                 `protobuf:"bytes,1,opt,name=node" json:"node,omitempty"`
-	LoadHundredths uint32                 `protobuf:"varint,2,opt,name=load_hundredths,json=loadHundredths" json:"load_hundredths,omitempty"`
-	FreeMemoryMb   uint64                 `protobuf:"varint,3,opt,name=free_memory_mb,json=freeMemoryMb" json:"free_memory_mb,omitempty"`
-	Config         uint64                 `protobuf:"varint,4,opt,name=config" json:"config,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node" json:"node,omitempty"`
+	Heartbeat     *Heartbeat             `protobuf:"bytes,5,opt,name=heartbeat" json:"heartbeat,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Beat) Reset() {
@@ -4488,25 +4486,11 @@ func (x *Beat) GetNode() string {
 	return ""
 }
 
-func (x *Beat) GetLoadHundredths() uint32 {
+func (x *Beat) GetHeartbeat() *Heartbeat {
 	if x != nil {
-		return x.LoadHundredths
+		return x.Heartbeat
 	}
-	return 0
-}
-
-func (x *Beat) GetFreeMemoryMb() uint64 {
-	if x != nil {
-		return x.FreeMemoryMb
-	}
-	return 0
-}
-
-func (x *Beat) GetConfig() uint64 {
-	if x != nil {
-		return x.Config
-	}
-	return 0
+	return nil
 }
 
 type RelayDown struct {
@@ -4941,12 +4925,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\v2\x10.muster.FromNodeR\amessage\x12\x12\n" +
 	"\x04gone\x18\x03 \x01(\bR\x04gone\x12\x16\n" +
 	"\x06ledger\x18\x04 \x01(\x04R\x06ledger\x12\"\n" +
-	"\x05beats\x18\x06 \x03(\v2\f.muster.BeatR\x05beatsJ\x04\b\x05\x10\x06\"\x81\x01\n" +
+	"\x05beats\x18\x06 \x03(\v2\f.muster.BeatR\x05beatsJ\x04\b\x05\x10\x06\"]\n" +
 	"\x04Beat\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12'\n" +
-	"\x0fload_hundredths\x18\x02 \x01(\rR\x0eloadHundredths\x12$\n" +
-	"\x0efree_memory_mb\x18\x03 \x01(\x04R\ffreeMemoryMb\x12\x16\n" +
-	"\x06config\x18\x04 \x01(\x04R\x06config\"O\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
+	"\theartbeat\x18\x05 \x01(\v2\x11.muster.HeartbeatR\theartbeatJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04J\x04\b\x04\x10\x05\"O\n" +
 	"\tRelayDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12(\n" +
 	"\amessage\x18\x02 \x01(\v2\x0e.muster.ToNodeR\amessageJ\x04\b\x03\x10\x042\x9d\x04\n" +
@@ -5102,34 +5084,35 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	26, // 57: muster.Signal.attempt:type_name -> muster.Attempt
 	21, // 58: muster.RelayUp.message:type_name -> muster.FromNode
 	59, // 59: muster.RelayUp.beats:type_name -> muster.Beat
-	32, // 60: muster.RelayDown.message:type_name -> muster.ToNode
-	4,  // 61: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 62: muster.Controller.Calls:input_type -> muster.CallsUp
-	21, // 63: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 64: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 65: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 66: muster.Controller.Plans:input_type -> muster.PlansRequest
-	58, // 67: muster.Controller.Relay:input_type -> muster.RelayUp
-	16, // 68: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 69: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 70: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 71: muster.Node.Step:input_type -> muster.StepUp
-	5,  // 72: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 73: muster.Controller.Calls:output_type -> muster.CallsDown
-	32, // 74: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 75: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 76: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 77: muster.Controller.Plans:output_type -> muster.PlansReply
-	60, // 78: muster.Controller.Relay:output_type -> muster.RelayDown
-	17, // 79: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 80: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 81: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 82: muster.Node.Step:output_type -> muster.StepDown
-	72, // [72:83] is the sub-list for method output_type
-	61, // [61:72] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	27, // 60: muster.Beat.heartbeat:type_name -> muster.Heartbeat
+	32, // 61: muster.RelayDown.message:type_name -> muster.ToNode
+	4,  // 62: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 63: muster.Controller.Calls:input_type -> muster.CallsUp
+	21, // 64: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 65: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 66: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 67: muster.Controller.Plans:input_type -> muster.PlansRequest
+	58, // 68: muster.Controller.Relay:input_type -> muster.RelayUp
+	16, // 69: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 70: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 71: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 72: muster.Node.Step:input_type -> muster.StepUp
+	5,  // 73: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 74: muster.Controller.Calls:output_type -> muster.CallsDown
+	32, // 75: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 76: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 77: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 78: muster.Controller.Plans:output_type -> muster.PlansReply
+	60, // 79: muster.Controller.Relay:output_type -> muster.RelayDown
+	17, // 80: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 81: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 82: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 83: muster.Node.Step:output_type -> muster.StepDown
+	73, // [73:84] is the sub-list for method output_type
+	62, // [62:73] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }

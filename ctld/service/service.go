@@ -59,7 +59,7 @@ type Core interface {
 	SetLogLevel(ctx context.Context, level slog.Level) error
 	SetLogLevels(ctx context.Context, level slog.Level, nodes []string) error
 	// Live is what was last heard of a node; false if nothing.
-	Live(name string) (NodeLive, bool)
+	Live(name string) (api.NodeLive, bool)
 	// Usage is the last sample of a running attempt, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
 	// Ledger reads finished jobs (outbox and ledger as one).
@@ -137,14 +137,6 @@ type Signal struct {
 	Full   bool        // batch shell and steps
 	Step   *job.StepID // only this step
 	Late   bool        // its time is over, and its output says so
-}
-
-// NodeLive is the part of a node that is not kept in state.
-type NodeLive struct {
-	LoadHundredths uint32
-	FreeMemoryMB   uint64
-	LastBusy       job.Time // when a job last left it; 0: none under this leader
-	Heard          job.Time
 }
 
 // Counters of one controller since its start.

@@ -113,19 +113,15 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
 		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: node.Version,
-		BootTime: node.BootTime, Started: node.Started, LastBusy: node.LastBusy, LastSeen: node.LastSeen,
+		BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
 	}
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
 	}
 	r.Gres = inventory(&node.Gres)
 	r.GresUsed.Details = n.gresDetails(node, r.Gres)
-	if live, ok := n.core.Live(node.Name); ok {
-		r.Load = live.LoadHundredths
-		r.FreeMemory = live.FreeMemoryMB
-		r.HasLive = true
-		r.LastBusy = max(r.LastBusy, live.LastBusy)
-	}
+	r.NodeLive, r.HasLive = n.core.Live(node.Name)
+	r.LastBusy = max(r.LastBusy, node.LastBusy)
 	if use := n.snap.NodeUse(node.ID); use != nil {
 		n.used(&r, node, use)
 	}

@@ -38,8 +38,8 @@ type core struct {
 func (c *core) Snapshot() *state.Snapshot      { return c.m.Snapshot() }
 func (c *core) Now() job.Time                  { return c.now }
 func (c *core) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
-func (c *core) Live(string) (service.NodeLive, bool) {
-	return service.NodeLive{LoadHundredths: 62}, true
+func (c *core) Live(string) (api.NodeLive, bool) {
+	return api.NodeLive{Load: 62}, true
 }
 func (c *core) LogLevel() slog.Level                                   { return slog.LevelInfo }
 func (c *core) Ledger() service.Ledger                                 { return c }

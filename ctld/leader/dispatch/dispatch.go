@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/internal/clock"
 	"muster/job"
@@ -58,7 +59,7 @@ type Dispatcher struct {
 	sessions map[string]*Session // by node name
 	joining  []*Session          // those to be told everything; a cluster has thousands that are not
 	altered  []*Session          // those with a message pending
-	live     map[string]Live
+	live     map[string]nodeStatus
 	configs  map[string]uint64               // serial of the configuration that each node goes by
 	usage    map[job.ID]map[string]job.Usage // of running attempts, by node
 	signals  map[uint64]signalWait
@@ -71,18 +72,16 @@ type Dispatcher struct {
 	described description // of the job that was launched last, while a root is followed
 }
 
-// Live is the last that was heard of a node.
-type Live struct {
-	At             time.Time // by the dispatcher's clock
-	LoadHundredths uint32
-	FreeMemoryMB   uint64
-	LastBusy       job.Time // when a job last left it; 0: none under this leader
+// nodeStatus is the unreplicated status of a node under this leader.
+type nodeStatus struct {
+	lastHeard time.Time // by the dispatcher's clock
+	live      api.NodeLive
 }
 
 // New makes a dispatcher. Run starts it.
 func New(cfg Config) *Dispatcher {
 	return &Dispatcher{cfg: cfg, start: cfg.Clock.Now(), look: make(chan struct{}, 1),
-		sessions: map[string]*Session{}, live: map[string]Live{}, configs: map[string]uint64{},
+		sessions: map[string]*Session{}, live: map[string]nodeStatus{}, configs: map[string]uint64{},
 		usage: map[job.ID]map[string]job.Usage{}, signals: map[uint64]signalWait{}, orders: map[uint64]orderWait{},
 		grants: map[string]grant{}, beating: make(chan struct{}, 1)}
 }
@@ -214,11 +213,11 @@ func (d *Dispatcher) drop() {
 }
 
 // Live is what was last heard of a node, since this controller leads.
-func (d *Dispatcher) Live(node string) (Live, bool) {
+func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l, ok := d.live[node]
-	return l, ok
+	return l.live, ok
 }
 
 // Heard is when a node was last heard of. A leader gives every node a full
@@ -227,7 +226,7 @@ func (d *Dispatcher) Heard(node string) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if l, ok := d.live[node]; ok {
-		return l.At
+		return l.lastHeard
 	}
 	return d.start
 }

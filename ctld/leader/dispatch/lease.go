@@ -91,7 +91,7 @@ func (d *Dispatcher) Revoke(node string, seconds uint32, silence time.Duration) 
 func (d *Dispatcher) since(node string) time.Duration {
 	at := d.start
 	if l, ok := d.live[node]; ok {
-		at = l.At
+		at = l.lastHeard
 	}
 	return d.cfg.Clock.Now().Sub(at)
 }

@@ -37,7 +37,7 @@ func (s *Session) report(r *pb.Report) {
 	}
 	s.reports[r.Number] = r
 	if l, ok := d.live[s.name]; ok && r.Released {
-		l.LastBusy = d.cfg.Core.Now()
+		l.live.LastBusy = d.cfg.Core.Now()
 		d.live[s.name] = l
 	}
 	if t := s.told[job.ID(r.Attempt.Job)]; t != nil && t.attempt == r.Attempt.Attempt {

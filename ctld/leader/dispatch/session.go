@@ -172,10 +172,10 @@ func (s *Session) Receive(m *pb.FromNode) {
 // heard notes a sign of life.
 func (d *Dispatcher) heard(node string, h *pb.Heartbeat) {
 	l := d.live[node]
-	l.At = d.cfg.Clock.Now()
+	l.lastHeard = d.cfg.Clock.Now()
 	if h != nil {
-		l.LoadHundredths = h.LoadHundredths
-		l.FreeMemoryMB = h.FreeMemoryMb
+		l.live.Load = h.LoadHundredths
+		l.live.FreeMemory = h.FreeMemoryMb
 	}
 	d.live[node] = l
 }
