@@ -7,9 +7,9 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/ctld/authz"
 	"muster/ctld/service"
 	"muster/internal/wire"
-	"muster/state"
 )
 
 // The key of a compute node: what its root can say of callers, through the leader
@@ -129,24 +129,9 @@ func TestAFollowerPassesOnWhomItBelieves(t *testing.T) {
 	if _, end := call(t, client, root, api.Call{Method: api.MethodStats, Read: api.ReadLinearizable}, nil); end.Err != nil {
 		t.Fatalf("%s: %+v", api.MethodStats, end.Err)
 	}
-	users := leader.stats.counters().Users
-	if users[0].Count != 0 || users[nobody].Count == 0 {
-		t.Errorf("the leader saw the callers %v, want nobody (%d) and not root", users, nobody)
-	}
-}
-
-func TestVouchFor(t *testing.T) {
-	k := &knownUser{jobs: 1, names: map[string]bool{"alice": true}, groups: map[uint32]bool{5: true, 7: true}, named: map[string]bool{"phys": true}}
-	who := api.Caller{UID: 1, GID: 7, User: "alice", Groups: []uint32{5, 6, 7}, GroupNames: []string{"wheel"}}
-	given := who.Groups
-	if err := k.vouchFor(&who, "n1"); err != nil || !slices.Equal(who.Groups, []uint32{5, 7}) || !slices.Equal(who.GroupNames, []string{"phys"}) {
-		t.Errorf("%+v, %v", who, err)
-	}
-	if !slices.Equal(given, []uint32{5, 6, 7}) {
-		t.Error("the caller's own list was changed")
-	}
-	if k := knownOn(state.New().Snapshot(), "n1", 1); k.jobs != 0 {
-		t.Errorf("%+v on a node that is not there", k)
+	users := leader.metrics.Counters().Users
+	if users[0].Count != 0 || users[authz.NobodyUID].Count == 0 {
+		t.Errorf("the leader saw the callers %v, want nobody (%d) and not root", users, authz.NobodyUID)
 	}
 }
 
@@ -157,14 +142,14 @@ func TestANodeBorrowsNoNameAndNoToken(t *testing.T) {
 	n1 := identity.Peer{Role: identity.Compute, Name: "n1"}
 	note := &api.UpdateRequest{Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "Comment", Value: "x"}}}
 	r := &service.Request{Call: api.Call{Method: api.MethodUpdateNode, Body: wire.Encode(nil, note)}, Caller: api.Caller{User: "alice"}}
-	if err := c.authorize(t.Context(), n1, r, c.methods[r.Method]); err != nil || r.Actor().User != rootName {
+	if err := c.authorizer.Authorize(t.Context(), n1, r, c.methods[r.Method]); err != nil || r.Actor().User != "root" {
 		t.Errorf("root of a node is recorded as %+v; %v", r.Actor(), err)
 	}
 	token, err := c.Authority().UserToken(&alice, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodBookChange]) == nil {
+	if c.authorizer.Authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodBookChange]) == nil {
 		t.Error("a node changes accounts with a token that it has found")
 	}
 }

@@ -14,7 +14,7 @@ import (
 // Each of many calls on one stream gets its own answer, and what would end a stream of its own
 // ends no other's.
 func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
-	const submits = 2*callWorkers + 1
+	const submits = 2*maxStreamWorkers + 1
 	cs := newControllers(t, 1)
 	cs.start("c1")
 	cs.leader()

@@ -16,67 +16,6 @@ import (
 	"muster/state"
 )
 
-func TestJudge(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		mine   byte
-		others string // a hash each, of those who answered
-		voters int
-		want   finding
-	}{
-		{"alone", 'a', "", 1, agreed},
-		{"all agree", 'a', "aa", 3, agreed},
-		{"a majority agrees, one is silent", 'a', "a", 3, agreed},
-		{"nobody answers", 'a', "", 3, unknown},
-		{"too few of five answer", 'a', "a", 5, unknown},
-		{"this one is wrong", 'a', "bb", 3, stop},
-		{"another one is wrong", 'a', "ab", 3, outvote},
-		{"two differ, one is silent", 'a', "b", 3, hold},
-		{"all differ", 'a', "bc", 3, hold},
-		{"two voters differ", 'a', "b", 2, hold},
-		{"half of four against half", 'a', "abb", 4, hold},
-		{"three of four against this one", 'a', "bbb", 4, stop},
-		{"two of five are wrong", 'a', "aabb", 5, outvote},
-		{"three of five against two", 'a', "abbb", 5, stop},
-		{"three of five against this one, one is silent", 'a', "bbb", 5, stop},
-		{"two against this one, two are silent", 'a', "bb", 5, hold},
-		{"no majority among many answers", 'a', "abbc", 5, hold},
-	} {
-		b := ballot{mine: state.Hash{c.mine}, others: map[string]state.Hash{}}
-		for i, h := range []byte(c.others) {
-			b.others[string(rune('1'+i))] = state.Hash{h}
-		}
-		if got := b.judge(c.voters); got != c.want {
-			t.Errorf("%s (%c against %q of %d): %d, want %d", c.name, c.mine, c.others, c.voters, got, c.want)
-		}
-	}
-}
-
-// A difference that a majority settled at one index settles the later ones, at
-// which fewer answer, too.
-func TestWeighTakesTheGravestFinding(t *testing.T) {
-	a := state.Hash{'a'}
-	b := state.Hash{'b'}
-	same := ballot{index: 1, mine: a, others: map[string]state.Hash{"c2": a, "c3": a}}
-	settled := ballot{index: 2, mine: a, others: map[string]state.Hash{"c2": a, "c3": b}}
-	split := ballot{index: 3, mine: a, others: map[string]state.Hash{"c3": b}}
-	wrong := ballot{index: 4, mine: a, others: map[string]state.Hash{"c2": b, "c3": b}}
-	for _, c := range []struct {
-		ballots []ballot
-		want    finding
-		at      uint64
-	}{
-		{[]ballot{same}, agreed, 1},
-		{[]ballot{split, same}, hold, 3},
-		{[]ballot{split, settled, same}, outvote, 2},
-		{[]ballot{split, wrong, settled}, stop, 4},
-	} {
-		if got, at := weigh(c.ballots, 3); got != c.want || at.index != c.at {
-			t.Errorf("got %d at index %d, want %d at %d", got, at.index, c.want, c.at)
-		}
-	}
-}
-
 // damage changes the user's name in the log of a controller that is down, as a
 // fault of its disk or memory might: when it starts, it makes another state of it.
 func (cs *controllers) damage(name string) {
@@ -206,7 +145,7 @@ func TestHashesAreForControllers(t *testing.T) {
 	if out, err := c.Hashes(t.Context(), in); err != nil || len(out.Hashes) != 1 || out.Hashes[0].Index != in.Index[0] {
 		t.Errorf("a controller got %v, %v; want one hash", out, err)
 	}
-	in.Index = make([]uint64, maxMarks+1)
+	in.Index = make([]uint64, maxHashIndexes+1)
 	if _, err := c.Hashes(t.Context(), in); err == nil {
 		t.Error("too many indices were taken")
 	}

@@ -21,6 +21,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/nodeconn"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -162,9 +163,9 @@ func (cs *controllers) leader() (leader *running, followers []*running) {
 		for _, name := range cs.names {
 			switch r := cs.up[name]; {
 			case r == nil:
-			case r.leading.Load() != nil:
+			case r.leader.Load() != nil:
 				leader = r
-			case r.caughtUp():
+			case r.isCaughtUp():
 				followers = append(followers, r)
 			}
 		}
@@ -395,7 +396,7 @@ func TestAChangeOfLeaderBreaksNoStreamAndLosesNothing(t *testing.T) {
 	n1 := cs.join("n1", followers[0].cfg.Name)
 	before, _ := cs.submit(1, leader.cfg.Name)
 	cs.wait("the first job is launched", func() bool { return n1.find(launched(before)) })
-	term := leader.leading.Load().term
+	term := leader.leader.Load().term
 	cs.stop(leader.cfg.Name)
 	leader, _ = cs.leader()
 	cs.wait("the next leader tells the node everything on the same stream", func() bool {
@@ -475,7 +476,7 @@ func TestWhoMayForwardWhat(t *testing.T) {
 	if _, end := call(t, cs.client(identity.Login, "login", "c1"), alice, api.Call{Method: "no.such"}, nil); end.Err == nil || end.Err.Kind != api.ErrUnknownCall {
 		t.Errorf("an unknown call: %+v", end.Err)
 	}
-	if n := leader.stats.counters().Calls["no.such"].Count; n != 0 {
+	if n := leader.metrics.Counters().Calls["no.such"].Count; n != 0 {
 		t.Error("unknown names fill the counters")
 	}
 }
@@ -521,9 +522,9 @@ func TestWhatANodeSaysIsBounded(t *testing.T) {
 	cs.start("c1")
 	cs.leader()
 	for what, more := range map[string][]*pb.FromNode{
-		"a long hello":   {{Hello: &pb.Hello{Name: "n1", HostName: strings.Repeat("x", maxHello)}}},
-		"a long report":  {{Hello: &pb.Hello{Name: "n1"}}, {Report: &pb.Report{Attempt: &pb.Attempt{Job: 1}, Detail: strings.Repeat("x", maxReport)}}},
-		"a long message": {{Hello: &pb.Hello{Name: "n1"}}, {SignalDone: &pb.SignalDone{Error: strings.Repeat("x", maxSaid)}}},
+		"a long hello":   {{Hello: &pb.Hello{Name: "n1", HostName: strings.Repeat("x", nodeconn.MaxHelloBytes)}}},
+		"a long report":  {{Hello: &pb.Hello{Name: "n1"}}, {Report: &pb.Report{Attempt: &pb.Attempt{Job: 1}, Detail: strings.Repeat("x", nodeconn.MaxReportBytes)}}},
+		"a long message": {{Hello: &pb.Hello{Name: "n1"}}, {SignalDone: &pb.SignalDone{Error: strings.Repeat("x", nodeconn.MaxMessageBytes)}}},
 	} {
 		s, err := cs.client(identity.Compute, "n1", "c1").Sync(t.Context())
 		for _, m := range more {
@@ -563,9 +564,9 @@ func TestStartIsRefusedWithAReason(t *testing.T) {
 	cs.leader()
 	cs.stop("c1")
 	for want, change := range map[string]func(*Config){
-		"names no controller": func(c *Config) { c.Name = "c9" },
-		"authority":           func(c *Config) { c.Certs = filepath.Join(cs.dir, "nowhere") },
-		"cluster file":        func(c *Config) { c.File = filepath.Join(cs.dir, "nowhere") },
+		"does not list controller": func(c *Config) { c.Name = "c9" },
+		"authority":                func(c *Config) { c.Certs = filepath.Join(cs.dir, "nowhere") },
+		"cluster file":             func(c *Config) { c.File = filepath.Join(cs.dir, "nowhere") },
 	} {
 		cfg := cs.config("c1")
 		change(&cfg)
@@ -586,7 +587,7 @@ func TestTheClusterFileIsTheFirstConfiguration(t *testing.T) {
 	if c := leader.Snapshot().Cluster(); c == nil || c.Name != "test" {
 		t.Fatalf("the cluster file is not the configuration: %+v", c)
 	}
-	if !leader.leading.Load().propose(t.Context(), "a test", &state.Tick{}) {
+	if !leader.proposeInternal(t.Context(), "a test", &state.Tick{}) {
 		t.Error("the leader could not commit")
 	}
 }

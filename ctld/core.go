@@ -4,13 +4,17 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/leader/dispatch"
+	"muster/conf/jobsubmit"
+	"muster/ctld/backup"
+	"muster/ctld/join"
 	"muster/ctld/service"
 	"muster/internal/faults"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
 )
+
+var _ service.Core = (*Controller)(nil)
 
 // Snapshot implements service.Core.
 func (c *Controller) Snapshot() *state.Snapshot { return c.store.Snapshot() }
@@ -24,7 +28,7 @@ func (c *Controller) WaitIndex(ctx context.Context, index uint64) (*state.Snapsh
 }
 
 // Changed implements service.Core.
-func (c *Controller) Changed(r *state.Snapshot) <-chan struct{} { return c.store.Changed(r) }
+func (c *Controller) Changed(snap *state.Snapshot) <-chan struct{} { return c.store.Changed(snap) }
 
 // Propose implements service.Core.
 func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
@@ -32,12 +36,12 @@ func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 		e.Request = state.RequestID{}
 	}
 	if faults.On(faults.EarlyReply) && e.Kind == state.KindUpdate {
-		go c.store.Propose(context.WithoutCancel(ctx), e) // the fault: nobody waits for it
+		go c.store.Propose(context.WithoutCancel(ctx), e) // injected fault: reply before the commit
 		return state.Result{}, c.store.Snapshot().Index(), nil
 	}
 	result, index, err := c.store.Propose(ctx, e, blobs...)
 	if err == nil && e.Kind == state.KindSubmit && !result.Repeated {
-		c.stats.submitted(len(result.Jobs))
+		c.metrics.ObserveSubmit(len(result.Jobs))
 		for _, id := range result.Jobs {
 			c.log.Debug("job submitted", "job", id, "user", e.By.User, "from", e.By.Host, "index", index)
 		}
@@ -50,30 +54,39 @@ func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 	return c.store.Blob(ctx, h)
 }
 
-// Verdict implements service.Core.
-func (c *Controller) Verdict(id job.ID) (sched.Diagnosis, bool) { return c.words.get(id) }
+// Ledger implements service.Core.
+func (c *Controller) Ledger() service.Ledger { return c.ledger }
 
-// Signal implements service.Core.
-func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
-	l := c.leading.Load()
-	if l == nil {
-		return api.Errorf(api.ErrUnavailable, "controller %s does not lead", c.cfg.Name)
-	}
-	return l.dispatcher.Signal(ctx, dispatch.Signal{Job: s.Job, Number: s.Number, Batch: s.Batch, Full: s.Full, Step: s.Step, Late: s.Late})
+// Verdict implements service.Core.
+func (c *Controller) Verdict(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
+
+// Explain implements service.Core.
+func (c *Controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+	return c.forecaster.Explain(ctx, id)
 }
 
-// Live implements service.Core. Only the leader knows.
-func (c *Controller) Live(name string) (api.NodeLive, bool) {
-	l := c.leading.Load()
+// Forecast implements service.Core.
+func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
+	return c.forecaster.Forecast(ctx, snap, j)
+}
+
+// Judge implements service.Core.
+func (c *Controller) Judge() (*jobsubmit.Program, error) {
+	return c.submitFilter.Get(c.store.Snapshot().Cluster().JobSubmit)
+}
+
+// Live implements service.Core. It returns false on a follower.
+func (c *Controller) Live(node string) (api.NodeLive, bool) {
+	l := c.leader.Load()
 	if l == nil {
 		return api.NodeLive{}, false
 	}
-	return l.dispatcher.Live(name)
+	return l.dispatcher.Live(node)
 }
 
-// Usage implements service.Core. Only the leader knows.
+// Usage implements service.Core. It returns false on a follower.
 func (c *Controller) Usage(id job.ID) (job.Usage, bool) {
-	l := c.leading.Load()
+	l := c.leader.Load()
 	if l == nil {
 		return job.Usage{}, false
 	}
@@ -85,33 +98,47 @@ func (c *Controller) Sign(message []byte) (signature, certificate []byte, err er
 	return c.id.Sign(message)
 }
 
-// Ledger implements service.Core.
-func (c *Controller) Ledger() service.Ledger { return c.ledger }
+// Authority implements service.Core.
+func (c *Controller) Authority() service.Authority {
+	return join.Authority{Identity: c.id, CertDir: c.cfg.Certs}
+}
 
 // Counters implements service.Core.
 func (c *Controller) Counters() service.Counters {
-	n := c.stats.counters()
-	n.Started = c.started
-	n.Since = max(n.Since, n.Started)
-	return n
+	counters := c.metrics.Counters()
+	counters.Started = c.startedAt
+	counters.Since = max(counters.Since, c.startedAt)
+	return counters
 }
 
 // ResetCounters implements service.Core.
-func (c *Controller) ResetCounters() { c.stats.reset(job.TimeOf(c.clock.Now())) }
+func (c *Controller) ResetCounters() { c.metrics.ResetCounters(job.TimeOf(c.clock.Now())) }
 
 // Controllers implements service.Core.
 func (c *Controller) Controllers() []service.Controller {
-	leader := c.store.Leader()
+	leaderName := c.store.Leader()
 	var out []service.Controller
-	for _, m := range c.members() {
-		r := service.Controller{Name: m.Name, Address: m.Address, Votes: m.Votes, Leader: m.Name == leader}
+	for _, m := range c.members.List() {
+		info := service.Controller{Name: m.Name, Address: m.Address, Votes: m.Votes, Leader: m.Name == leaderName}
 		if m.Name == c.cfg.Name {
-			r.Up = true
-			r.Index = c.store.Snapshot().Index()
+			info.Up = true
+			info.Index = c.store.Snapshot().Index()
 		} else {
-			r.Index, r.Up = c.peers.standing(m.Name)
+			status := c.peers.Status(m.Name)
+			info.Up = status.Connected
+			info.Index = status.AppliedIndex
 		}
-		out = append(out, r)
+		out = append(out, info)
 	}
 	return out
+}
+
+// ChangeMember implements service.Core.
+func (c *Controller) ChangeMember(ctx context.Context, change service.MemberChange) error {
+	return c.members.Change(ctx, change)
+}
+
+// Backup implements service.Core.
+func (c *Controller) Backup(ctx context.Context, send func(*api.BackupPart) error) error {
+	return backup.Write(ctx, c.id.Cluster, c.store, c.ledger, send)
 }

@@ -74,7 +74,7 @@ func FuzzCalls(f *testing.F) {
 func tryCall(t *testing.T, method string, body []byte) {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
-	c := impatientCore{handlertest.New(t, methods()), leave}
+	c := impatientCore{handlertest.New(t, allMethods()), leave}
 	c.Running(t, "n1")
 	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
 		t.Fatal(err)

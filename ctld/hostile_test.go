@@ -65,8 +65,8 @@ func TestEmptyElementsTakeLittleMemory(t *testing.T) {
 func TestRefusedCallersAreNotRemembered(t *testing.T) {
 	cs, leader := oneController(t)
 	call(t, cs.client(identity.Compute, "n1", "c1"), api.Caller{UID: 77, User: "made up"}, api.Call{Method: api.MethodCancel}, nil)
-	cs.wait("it is counted", func() bool { return leader.stats.counters().Calls[api.MethodCancel].Count > 0 })
-	if u, ok := leader.stats.counters().Users[77]; ok {
+	cs.wait("it is counted", func() bool { return leader.metrics.Counters().Calls[api.MethodCancel].Count > 0 })
+	if u, ok := leader.metrics.Counters().Users[77]; ok {
 		t.Errorf("the controller keeps %+v", u)
 	}
 }

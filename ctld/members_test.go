@@ -8,7 +8,6 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/service"
-	"muster/ctld/store"
 )
 
 // What is refused of changes of the members, with the word that says why.
@@ -23,18 +22,17 @@ func TestMembersThatMayNotBeChanged(t *testing.T) {
 	}
 	cs.stop(gone)
 	cs.wait(gone+" is seen to be gone", func() bool {
-		_, up := leader.peers.standing(gone)
-		return !up
+		return !leader.peers.Status(gone).Connected
 	})
 	for _, c := range []struct {
 		change service.MemberChange
 		want   string
 	}{
-		{service.MemberChange{What: service.AddMember, Name: left, Address: "127.0.0.1:1"}, "member already"},
-		{service.MemberChange{What: service.Promote, Name: "c9"}, "c9 is a member"},
-		{service.MemberChange{What: service.Promote, Name: "c4"}, "does not answer"},
-		{service.MemberChange{What: service.RemoveMember, Name: left}, "fewer than half"},
-		{service.MemberChange{What: service.Demote, Name: left}, "fewer than half"},
+		{service.MemberChange{What: service.AddMember, Name: left, Address: "127.0.0.1:1"}, "already a member"},
+		{service.MemberChange{What: service.Promote, Name: "c9"}, "c9 is not a member"},
+		{service.MemberChange{What: service.Promote, Name: "c4"}, "not responding"},
+		{service.MemberChange{What: service.RemoveMember, Name: left}, "would not form a quorum"},
+		{service.MemberChange{What: service.Demote, Name: left}, "would not form a quorum"},
 		{service.MemberChange{What: service.RemoveMember, Name: leader.cfg.Name, Force: true}, "transfer"},
 		{service.MemberChange{What: service.Transfer, Name: "c4"}, "no vote"},
 	} {
@@ -64,7 +62,7 @@ func TestAVoteGoesByWhatIsSaidNow(t *testing.T) {
 	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.Demote, Name: name}); err != nil {
 		t.Fatal(err)
 	}
-	leader.peers.heard(name, &pb.HashesReply{Lacks: 7})
+	leader.peers.RecordStatus(name, &pb.HashesReply{Lacks: 7})
 	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.Promote, Name: name}); err != nil {
 		t.Error(err)
 	}
@@ -81,10 +79,10 @@ func TestTheOthersFollowTheMembers(t *testing.T) {
 	}
 	for _, c := range append(followers, leader) {
 		cs.wait(c.cfg.Name+" knows c4", func() bool {
-			_, ok := c.peers.client("c4")
+			_, ok := c.peers.Client("c4")
 			return ok
 		})
-		if n := c.voters(); n != 3 {
+		if n := c.members.Voters(); n != 3 {
 			t.Errorf("%s counts %d voters, want 3: c4 has no vote", c.cfg.Name, n)
 		}
 	}
@@ -93,30 +91,8 @@ func TestTheOthersFollowTheMembers(t *testing.T) {
 	}
 	for _, c := range append(followers, leader) {
 		cs.wait(c.cfg.Name+" has forgotten c4", func() bool {
-			_, ok := c.peers.client("c4")
+			_, ok := c.peers.Client("c4")
 			return !ok
 		})
-	}
-}
-
-func TestConnectionsThatStayAreKept(t *testing.T) {
-	cs := newControllers(t, 1)
-	p := newPeers(cs.issue("controller", "c1"), "c1")
-	defer p.close()
-	set := func(list ...store.Member) {
-		t.Helper()
-		if err := p.set(list); err != nil {
-			t.Fatal(err)
-		}
-	}
-	set(store.Member{Name: "c1", Address: "127.0.0.1:1"}, store.Member{Name: "c2", Address: "127.0.0.1:2"})
-	c2 := p.named("c2")
-	set(store.Member{Name: "c2", Address: "127.0.0.1:2"}, store.Member{Name: "c3", Address: "127.0.0.1:3"})
-	if p.named("c2") != c2 {
-		t.Error("the connection to c2 was made anew")
-	}
-	set(store.Member{Name: "c2", Address: "127.0.0.1:4"})
-	if p.named("c2") == c2 || p.named("c3") != nil {
-		t.Errorf("c2 has moved and c3 is gone, but the connections are %v", p.names())
 	}
 }

@@ -51,7 +51,7 @@ func TestAChangeOfLeaderKeepsPlannedStarts(t *testing.T) {
 	pb := *leader.Snapshot().PromiseOf(b)
 	pa.Nodes, pb.Nodes = pb.Nodes, pa.Nodes
 	pa.Start, pb.Start = max(pa.Start, pb.Start), max(pa.Start, pb.Start)
-	swap := state.NewEnvelope(&state.Promise{Set: []state.Planned{pa, pb}}, leader.daemon(), state.RequestID{})
+	swap := leader.internalEnvelope(&state.Promise{Set: []state.Planned{pa, pb}})
 	if _, _, err := leader.Propose(context.Background(), swap); err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func TestALedgerThatLacksRecordsSaysSo(t *testing.T) {
 	if end.Err == nil || end.Err.Kind != api.ErrUnavailable || !strings.Contains(end.Err.Text, "catching up: 2 finished jobs") || len(chunks) > 0 {
 		t.Errorf("accounting without records: %d chunks, %+v", len(chunks), end.Err)
 	}
-	if code, body := get(t, cs.up["c1"].web(), "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "catching up: 2 finished jobs") {
+	if code, body := get(t, cs.up["c1"].webHandler(), "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "catching up: 2 finished jobs") {
 		t.Errorf("/readyz without records: %d %q, want that the ledger is catching up", code, body)
 	}
 	cs.stop("c1")

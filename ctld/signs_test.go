@@ -9,7 +9,7 @@ import (
 
 // heard is a stream that keeps what it is given.
 type heard struct {
-	replies
+	replyStream
 	list chan *pb.CallReply
 }
 
@@ -21,7 +21,7 @@ func (h *heard) Send(r *pb.CallReply) error {
 // Whoever waits for a long answer hears of it until it comes, and nothing between its parts.
 func TestLongAnswersGiveSigns(t *testing.T) {
 	h := &heard{list: make(chan *pb.CallReply, 100)}
-	s := giveSigns(h, time.Millisecond)
+	s := startKeepalive(h, time.Millisecond)
 	for range 3 {
 		if r := <-h.list; len(r.Chunk)+len(r.End) != 0 {
 			t.Fatalf("a sign has something in it: %v", r)

@@ -27,7 +27,7 @@ func TestWebOfALeader(t *testing.T) {
 	cs.start("c1")
 	leader, _ := cs.leader()
 	cs.submit(1, "c1")
-	web := leader.web()
+	web := leader.webHandler()
 	for _, path := range []string{"/livez", "/readyz"} {
 		if code, body := get(t, web, path); code != http.StatusOK || body != "ok\n" {
 			t.Errorf("%s: %d %q, want ok", path, code, body)
@@ -58,7 +58,7 @@ func TestWebOfAControllerThatCannotAnswer(t *testing.T) {
 	cs := newControllers(t, 3)
 	cs.start("c1")
 	c1 := cs.up["c1"]
-	web := c1.web()
+	web := c1.webHandler()
 	if code, body := get(t, web, "/livez"); code != http.StatusOK {
 		t.Errorf("/livez without a majority: %d %q, want ok", code, body)
 	}
@@ -86,12 +86,12 @@ func TestStatusPage(t *testing.T) {
 	leader, _ := cs.leader()
 	cs.join("n1", "c1")
 	submitNamed(cs, "<script>alert(1)</script>")
-	page := newStatusPage(leader.Controller)
+	page := leader.webHandler()
 	code, body := get(t, page, "/")
 	if code != http.StatusOK {
 		t.Fatalf("%d %s", code, body)
 	}
-	for _, want := range []string{"<h1>test</h1>", "c1 (leads)", "<td>debug</td><td>UP</td><td class=\"n\">2</td>", "&lt;script&gt;alert(1)&lt;/script&gt;", "<td>alice</td>"} {
+	for _, want := range []string{"<h1>test</h1>", "c1 (leader)", "<td>debug</td><td>UP</td><td class=\"n\">2</td>", "&lt;script&gt;alert(1)&lt;/script&gt;", "<td>alice</td>"} {
 		if !strings.Contains(body, want) {
 			t.Errorf("the page lacks %q:\n%s", want, body)
 		}
@@ -103,7 +103,7 @@ func TestStatusPage(t *testing.T) {
 	if _, again := get(t, page, "/"); again != body {
 		t.Error("the page was made anew at once")
 	}
-	if _, fresh := get(t, newStatusPage(leader.Controller), "/"); !strings.Contains(fresh, "<td>later</td>") {
+	if _, fresh := get(t, leader.webHandler(), "/"); !strings.Contains(fresh, "<td>later</td>") {
 		t.Error("a new page lacks the later job")
 	}
 }
@@ -115,7 +115,7 @@ func TestStatusPageKeepsPrivateJobs(t *testing.T) {
 	cs.start("c1")
 	leader, _ := cs.leader()
 	submitNamed(cs, "secret")
-	if code, body := get(t, newStatusPage(leader.Controller), "/"); code != http.StatusOK || strings.Contains(body, "secret") || !strings.Contains(body, "debug") {
+	if code, body := get(t, leader.webHandler(), "/"); code != http.StatusOK || strings.Contains(body, "secret") || !strings.Contains(body, "debug") {
 		t.Errorf("%d %s", code, body)
 	}
 }

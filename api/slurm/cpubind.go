@@ -1,11 +1,10 @@
 package slurm
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
-
-	"muster/api/slurm/opt"
 )
 
 // CPUBind is the value of --cpu-bind (srun(1)).
@@ -44,7 +43,7 @@ var bindLists = map[string]int{"map_cpu": 10, "mask_cpu": 16, "map_ldom": 10, "m
 // ParseCPUBind reads the value of --cpu-bind or of SLURM_CPU_BIND.
 func ParseCPUBind(value string) (CPUBind, error) {
 	var b CPUBind
-	bad := &opt.OptionError{Explain: "unrecognized --cpu-bind argument \"" + value + "\"", Text: "Failed to parse --cpu-bind= values.", Fatal: true, Code: 1}
+	bad := errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
 	words := strings.Split(value, ",")
 	for i, w := range words {
 		low := strings.ToLower(w)

@@ -1,9 +1,8 @@
 package slurm
 
 import (
+	"errors"
 	"strings"
-
-	"muster/api/slurm/opt"
 )
 
 // MemBind is the value of --mem-bind (srun(1)).
@@ -21,7 +20,7 @@ var memLists = map[string]int{"map_mem": 10, "mask_mem": 16}
 // ParseMemBind reads the value of --mem-bind or of SLURM_MEM_BIND.
 func ParseMemBind(value string) (MemBind, error) {
 	var b MemBind
-	bad := &opt.OptionError{Text: "unrecognized --mem-bind argument \"" + value + "\"", Code: 255}
+	bad := errors.New("unrecognized --mem-bind argument \"" + value + "\"")
 	words := strings.Split(strings.ToLower(value), ",")
 	for i, w := range words {
 		switch w {

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"muster/api/slurm/env"
 	"muster/job"
 )
 
@@ -150,24 +149,6 @@ func TestParseDependency(t *testing.T) {
 	}
 }
 
-func TestExpandPattern(t *testing.T) {
-	plain := &env.Names{Job: 128, ArrayTask: job.NoTask, Name: "nm", User: "alice", Node: "n3", Step: "batch", SLUID: "s2EHM"}
-	task := &env.Names{Job: 130, ArrayJob: 128, ArrayTask: 25, Name: "nm", User: "alice", Node: "n3", Step: "0", Rank: 1, NodeIndex: 2, Restarts: 3}
-	for _, test := range []struct {
-		names         *env.Names
-		pattern, want string
-	}{
-		{plain, "slurm-%j.out", "slurm-128.out"}, {plain, "%j-%A-%x-%u-%n-%t-%s-%%", "128-128-nm-alice-0-0-batch-%"},
-		{plain, "%x-%A_%a", "nm-128_4294967294"}, {plain, "o-%6j", "o-000128"}, {plain, "%99j", "0000000128"}, {plain, "%4x", "nm"},
-		{plain, `a\%j`, "a%j"}, {plain, "%q%", "%q"}, {plain, "x%5", "x"}, {plain, "%J", "128"}, {plain, "%N.%S", "n3.s2EHM"}, {plain, "100%%", "100%"},
-		{task, "x.%A.%4a", "x.128.0025"}, {task, "b%b", "b5"}, {task, "%J", "130.0"}, {task, "%2j-%2t-%n-%r-%s", "130-01-2-3-0"},
-	} {
-		if got := env.ExpandPattern(test.pattern, test.names); got != test.want {
-			t.Errorf("%q: got %q, want %q", test.pattern, got, test.want)
-		}
-	}
-}
-
 func TestParseJobName(t *testing.T) {
 	for text, want := range map[string]JobName{
 		"12": {ID: 12}, "12_*": {ID: 12}, "12+1": {ID: 12, Offset: 1, HasHet: true}, "12.0": {ID: 12, HasStep: true},
@@ -266,6 +247,5 @@ func FuzzValues(f *testing.F) {
 		if e, err := ParseExport(s); err == nil {
 			e.Environment([]string{"A=1"})
 		}
-		env.ExpandPattern(s, &env.Names{Job: 1})
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/api/pb"
+	"muster/ctld/nodeconn"
 	"muster/gres"
 	"muster/state"
 )
@@ -15,7 +16,7 @@ func TestADeclaredDeviceHasItsOwnCoresAndLinks(t *testing.T) {
 	conf.Nodes = slices.Clone(conf.Nodes)
 	conf.Nodes[0].Gres = gres.Inventory{Devices: []gres.Device{{Name: "gpu", File: "/dev/b"}}}
 	c.must(&state.Configure{Cluster: conf})
-	n := &fakeNode{c: c, name: "n1", boot: "b", box: NewMailbox()}
+	n := &fakeNode{c: c, name: "n1", boot: "b", box: nodeconn.NewMailbox()}
 	h := c.hello("n1", "b")
 	h.Found.Devices = []*pb.Device{{Name: "gpu", File: "/dev/a"}, {Name: "gpu", Index: 1, File: "/dev/b", Cores: []uint32{4}}}
 	h.Found.Nics = []*pb.NIC{{Name: "mlx5_0"}}

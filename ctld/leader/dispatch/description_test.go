@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"muster/ctld/nodeconn"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -31,7 +32,7 @@ func wideCluster(t *testing.T, count int) (c *cluster, nodes []*fakeNode, names 
 	c.must(&state.Configure{Cluster: conf})
 	d := c.lead(1)
 	for _, name := range names {
-		n := &fakeNode{c: c, name: name, box: NewMailbox()}
+		n := &fakeNode{c: c, name: name, box: nodeconn.NewMailbox()}
 		n.s = d.Attach(c.hello(name, "boot"), n.box)
 		nodes = append(nodes, n)
 	}

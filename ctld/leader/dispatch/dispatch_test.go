@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/ctld/nodeconn"
 	"muster/internal/bitset"
 	"muster/internal/clock"
 	"muster/job"
@@ -173,7 +174,7 @@ type fakeNode struct {
 	c    *cluster
 	name string
 	boot string
-	box  *Mailbox
+	box  *nodeconn.Mailbox
 	s    *Session
 	num  uint64
 	seen []*pb.ToNode
@@ -187,7 +188,7 @@ func (c *cluster) hello(name, boot string, running ...*pb.Attempt) *pb.Hello {
 // connect says hello and returns the node with everything that it was told.
 func (c *cluster) connect(d *Dispatcher, name, boot string, running ...*pb.Attempt) (*fakeNode, *pb.ToNode) {
 	c.t.Helper()
-	n := &fakeNode{c: c, name: name, boot: boot, box: NewMailbox()}
+	n := &fakeNode{c: c, name: name, boot: boot, box: nodeconn.NewMailbox()}
 	n.s = d.Attach(c.hello(name, boot, running...), n.box)
 	m := n.until(func(m *pb.ToNode) bool { return m.Welcome != nil })
 	if m.Desired == nil || !m.Desired.Full {
@@ -595,10 +596,10 @@ func TestAStreamThatWasLeftTakesNoNodeAway(t *testing.T) {
 		h.Stream = stream
 		return h
 	}
-	n1 := &fakeNode{c: c, name: "n1", boot: "b1", box: NewMailbox()}
+	n1 := &fakeNode{c: c, name: "n1", boot: "b1", box: nodeconn.NewMailbox()}
 	n1.s = d.Attach(hello(2), n1.box)
 	n1.until(func(m *pb.ToNode) bool { return m.Welcome != nil })
-	left := NewMailbox()
+	left := nodeconn.NewMailbox()
 	old := d.Attach(hello(1), left)
 	<-left.Ready()
 	if _, err := left.Take(); err == nil {
@@ -607,7 +608,7 @@ func TestAStreamThatWasLeftTakesNoNodeAway(t *testing.T) {
 	old.Close()
 	id := c.start("n1")
 	n1.launch(id)
-	later := NewMailbox()
+	later := nodeconn.NewMailbox()
 	d.Attach(hello(3), later)
 	<-later.Ready()
 	if list, err := later.Take(); err != nil || len(list) == 0 {
@@ -618,7 +619,7 @@ func TestAStreamThatWasLeftTakesNoNodeAway(t *testing.T) {
 func TestUnknownNodesAreRefused(t *testing.T) {
 	c := newCluster(t)
 	d := c.lead(1)
-	box := NewMailbox()
+	box := nodeconn.NewMailbox()
 	d.Attach(c.hello("n9", "b"), box)
 	<-box.Ready()
 	if _, err := box.Take(); err == nil {

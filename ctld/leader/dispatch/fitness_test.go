@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/api/pb"
+	"muster/ctld/nodeconn"
 	"muster/gres"
 	"muster/partition"
 	"muster/state"
@@ -16,7 +17,7 @@ func TestANodeThatLacksSomething(t *testing.T) {
 	c := newCluster(t)
 	d := c.lead(1)
 	attach := func(boot string, memory uint64) *fakeNode {
-		n := &fakeNode{c: c, name: "n1", boot: boot, box: NewMailbox()}
+		n := &fakeNode{c: c, name: "n1", boot: boot, box: nodeconn.NewMailbox()}
 		h := c.hello("n1", boot)
 		h.Found.MemoryMb = memory
 		n.s = d.Attach(h, n.box)

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"muster/api/pb"
+	"muster/ctld/nodeconn"
 	"muster/job"
 	"muster/state"
 )
@@ -131,7 +132,7 @@ func (s *Session) flush(snap *state.Snapshot) {
 	m := s.d.message(snap)
 	m.Desired = s.pending
 	s.pending = nil
-	sendDesired(s.out, m)
+	nodeconn.SendDesired(s.out, m)
 }
 
 // endMS is when the node ends the attempt by itself; 0: never. A suspended

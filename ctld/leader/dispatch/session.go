@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"muster/api/pb"
+	"muster/ctld/nodeconn"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -16,7 +17,7 @@ import (
 type Session struct {
 	d      *Dispatcher
 	name   string
-	out    Outbox
+	out    nodeconn.Outbox
 	hello  *pb.Hello
 	node   job.NodeID
 	syncAt uint64 // the node may be told what to do from this index on
@@ -62,7 +63,7 @@ func (s *Session) follows(h *pb.Hello) bool {
 
 // Attach makes a session for a node that says hello. A session that the node
 // had before is forgotten: the newest connection counts.
-func (d *Dispatcher) Attach(hello *pb.Hello, out Outbox) *Session {
+func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello,
 		told: map[job.ID]*told{}, reports: map[uint64]*pb.Report{}}
 	d.mu.Lock()
@@ -249,7 +250,7 @@ func (s *Session) sync(snap *state.Snapshot) {
 	m := s.d.message(snap)
 	m.Welcome = s.welcome(snap)
 	m.Desired = full
-	sendDesired(s.out, m)
+	nodeconn.SendDesired(s.out, m)
 }
 
 func (s *Session) welcome(snap *state.Snapshot) *pb.Welcome {

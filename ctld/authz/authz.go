@@ -1,0 +1,108 @@
+// Package authz decides how far a controller trusts the caller identity that a host
+// attaches to an RPC.
+//
+// A host is trusted according to the role in its certificate, so that a stolen
+// compute node key does not compromise the cluster:
+//   - A controller may speak for any user.
+//   - A login host may speak for any user, but may not write as root.
+//   - A compute node may speak only for users with a job on it. Its root user may
+//     manage that node and comment on its jobs.
+//   - A host outside the cluster needs a user token.
+//
+// Whether the authenticated user may perform the operation is left to the handlers.
+package authz
+
+import (
+	"context"
+	"fmt"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/ctld/service"
+	"muster/ctld/store"
+	"muster/internal/clock"
+)
+
+const (
+	// NobodyUID is Linux's overflow UID, used for untrusted callers.
+	NobodyUID = 65_534
+	// rootName is the user name that may manage accounts in a new cluster.
+	rootName = "root"
+)
+
+// Nobody returns an unprivileged caller on the given host.
+func Nobody(host string) api.Caller {
+	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host}
+}
+
+// Authorizer authorizes forwarded RPCs. It is safe for concurrent use.
+type Authorizer struct {
+	Store    *store.Store
+	Identity *identity.Identity // verifies user tokens
+	Clock    clock.Clock
+	// CatchUp blocks until a follower's state includes every committed write.
+	CatchUp func(context.Context) error
+	// TrustAllHosts accepts any caller, including root, from login hosts and
+	// compute nodes. It is meant for development clusters.
+	TrustAllHosts bool
+}
+
+// Authorize checks that peer may forward the request r for method m. It rewrites
+// r.Caller to the identity that the controller trusts, and returns an
+// api.ErrDenied error if the request is not allowed.
+func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
+	switch {
+	case r.Token != "":
+		return a.authorizeToken(peer, r, m)
+	case peer.Role == identity.Remote:
+		return denied("host %s is not part of the cluster; set SLURM_JWT to a token printed by `scontrol token` on a login host", peer.Name)
+	case peer.Role == identity.Controller:
+		return nil
+	case m.Controllers:
+		return denied("this RPC is reserved for controllers and not available to %s", peer.String())
+	case a.TrustAllHosts:
+		return nil
+	}
+	r.Caller.Host = peer.Name
+	if r.Caller.UID != 0 && r.Caller.User == rootName {
+		// Accounts are keyed by user name, and this name administers them.
+		return denied("%s claims that user %s has a UID other than 0", peer.String(), rootName)
+	}
+	isRootWrite := r.Caller.UID == 0 && m.Leader
+	switch {
+	case peer.Role == identity.Compute && isRootWrite:
+		// Do not let the node put another user's name into the audit log.
+		r.Caller = api.Caller{User: rootName, Group: rootName, Host: peer.Name}
+		return a.authorizeNodeRoot(ctx, peer.Name, r)
+	case peer.Role == identity.Compute:
+		return a.authorizeNodeUser(ctx, peer.Name, r, m)
+	case isRootWrite:
+		return denied("the controllers do not trust root on %s; run the command on a controller host", peer.Name)
+	}
+	return nil
+}
+
+// checkWithCatchUp reports whether cond holds. A follower catches up with the
+// leader before it reports false, because a job may send an RPC before the
+// follower has applied the job's start.
+func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) bool {
+	if cond() {
+		return true
+	}
+	if a.Store.Leading() != 0 {
+		return false
+	}
+	return a.CatchUp(ctx) == nil && cond()
+}
+
+// denied returns Slurm's permission error with a formatted hint.
+func denied(format string, args ...any) *api.Error {
+	return &api.Error{Kind: api.ErrDenied, Text: "Access/permission denied", Hint: fmt.Sprintf(format, args...)}
+}
+
+// deniedOnComputeNode returns the error for a cluster-wide operation that was
+// requested from a compute node.
+func deniedOnComputeNode(node string) *api.Error {
+	return denied("compute node %s may not change accounts, configuration or controllers, or request tokens; "+
+		"run the command on a login or controller host", node)
+}

@@ -1,0 +1,111 @@
+package authz
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// authorizeNodeUser authorizes a request that a compute node makes for a user. The
+// node may speak for users with a job on it, using the credentials recorded in
+// those jobs. Any other caller, including root, may only read public data.
+func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *service.Request, m service.Method) *api.Error {
+	if m.Site {
+		// Root on the node could impersonate an administrator with a job there.
+		return deniedOnComputeNode(node)
+	}
+	creds := new(jobCredentials)
+	if r.Caller.UID != 0 {
+		a.checkWithCatchUp(ctx, func() bool {
+			creds = credentialsOnNode(a.Store.Snapshot(), node, r.Caller.UID)
+			return creds.jobs > 0
+		})
+	}
+	switch {
+	case creds.jobs > 0:
+		// Drop privileges: root on the node could impersonate an operator.
+		r.Caller.Plain = true
+		return creds.restrict(&r.Caller, node)
+	case m.Leader:
+		return denied("only users with a job on compute node %s may make changes from it", node)
+	case m.Own:
+		return denied("only users with a job on compute node %s may read their private data from it", node)
+	}
+	r.Caller = Nobody(node)
+	return nil
+}
+
+// jobCredentials is the union of the credentials in one user's jobs on a node. They
+// are trustworthy because the first of those jobs came from a trusted host.
+type jobCredentials struct {
+	jobs          int
+	userNames     map[string]bool
+	gids          map[uint32]bool
+	groupNames    map[string]bool
+	primaryGroups map[uint32]string // group name by GID
+}
+
+// credentialsOnNode collects the credentials of uid's jobs that hold resources on
+// a node.
+func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCredentials {
+	c := &jobCredentials{
+		userNames:     map[string]bool{},
+		gids:          map[uint32]bool{},
+		groupNames:    map[string]bool{},
+		primaryGroups: map[uint32]string{},
+	}
+	n := snap.NodeNamed(node)
+	if n == nil {
+		return c
+	}
+	for j := range snap.OnNode(n.ID) {
+		if j.Owner.UID != uid || !holdsResources(j) {
+			continue
+		}
+		c.jobs++
+		c.userNames[j.Owner.User] = true
+		c.gids[j.Owner.GID] = true
+		c.primaryGroups[j.Owner.GID] = j.Owner.Group
+		for _, gid := range j.Owner.Groups {
+			c.gids[gid] = true
+		}
+		for _, name := range j.Owner.GroupNames {
+			c.groupNames[name] = true
+		}
+	}
+	return c
+}
+
+// holdsResources reports whether j is active or still completing.
+func holdsResources(j *job.Job) bool {
+	return j.State.Active() || j.Flags&job.Completing != 0
+}
+
+// restrict rejects a caller whose user name or primary group is not in c, and
+// removes supplementary groups that are not. A job submitted with those groups
+// would gain their rights on other nodes.
+func (c *jobCredentials) restrict(caller *api.Caller, node string) *api.Error {
+	if !c.userNames[caller.User] {
+		return denied("the jobs of this UID on compute node %s have a user name other than %s", node, caller.User)
+	}
+	if !c.gids[caller.GID] {
+		return denied("the user's jobs on compute node %s do not have the caller's group; use newgrp to switch to one of their groups", node)
+	}
+	caller.Group = cmp.Or(c.primaryGroups[caller.GID], strconv.FormatUint(uint64(caller.GID), 10))
+	gids := slices.Compact(slices.Sorted(slices.Values(caller.Groups)))
+	caller.Groups = slices.DeleteFunc(gids, func(gid uint32) bool { return !c.gids[gid] })
+	if len(c.groupNames) == 0 {
+		// The submitting host sent no group names, and this node's are not trusted.
+		caller.GroupNames = nil
+		return nil
+	}
+	caller.GroupNames = slices.Sorted(maps.Keys(c.groupNames))
+	return nil
+}

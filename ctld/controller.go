@@ -1,0 +1,285 @@
+package ctld
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"muster/api/identity"
+	"muster/api/rpc"
+	"muster/conf"
+	"muster/ctld/authz"
+	"muster/ctld/diagnoses"
+	"muster/ctld/divergence"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/forecast"
+	"muster/ctld/handler/accounts"
+	"muster/ctld/handler/admin"
+	"muster/ctld/handler/admit"
+	"muster/ctld/handler/config"
+	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodes"
+	"muster/ctld/handler/query"
+	"muster/ctld/handler/steps"
+	"muster/ctld/history"
+	"muster/ctld/join"
+	"muster/ctld/metrics"
+	"muster/ctld/nodeconn"
+	"muster/ctld/peers"
+	"muster/ctld/reservation"
+	"muster/ctld/revocation"
+	"muster/ctld/service"
+	"muster/ctld/store"
+	"muster/ctld/submitfilter"
+	"muster/ctld/web"
+	"muster/internal/clock"
+	"muster/internal/coalesce"
+	"muster/internal/logbuf"
+	"muster/job"
+)
+
+// Config holds a controller's startup options.
+type Config struct {
+	Name   string // the controller's name in cluster.toml
+	Data   string // directory for the Raft log, snapshots, blobs and ledger
+	Listen string // host:port; empty means the address in cluster.toml
+	Certs  string // directory containing ca.pem, cert.pem and key.pem
+	Web    string // host:port for the status page, health checks and metrics; empty disables them
+
+	// File is the path of cluster.toml. It lists the controllers and provides the
+	// initial configuration of a new cluster.
+	File string
+	// Join makes a controller with an empty data directory wait to be added to an
+	// existing cluster instead of bootstrapping a new one.
+	Join bool
+
+	// Cycles is the directory in which the leader records its last KeepCycles
+	// scheduling cycles. Empty disables recording.
+	Cycles     string
+	KeepCycles int
+
+	// RootFromAnywhere trusts login hosts and compute nodes that claim the caller is
+	// root. It is meant for development clusters, where one user runs all daemons.
+	RootFromAnywhere bool
+
+	Timing    store.Timing
+	Restoring func() (done func()) // see store.Config
+
+	Log   *slog.Logger
+	Level *slog.LevelVar // Log's level, for scontrol setdebug; nil if it cannot be changed
+	Lines *logbuf.Log    // recent output of Log, for muster logs; nil if it is not buffered
+}
+
+// Controller is a running controller.
+type Controller struct {
+	cfg       Config
+	log       *slog.Logger
+	clock     clock.Clock
+	id        *identity.Identity
+	file      *conf.File
+	startedAt job.Time
+
+	store       *store.Store
+	ledger      *history.Ledger
+	peers       *peers.Pool
+	members     *peers.Membership
+	nodes       *nodeconn.Registry
+	revocations *revocation.List
+	metrics     *metrics.Recorder
+
+	methods      map[string]service.Method // RPC handlers by name
+	authorizer   *authz.Authorizer
+	writeLimiter *flowcontrol.Limiter
+	submitFilter *submitfilter.Cache
+	forecaster   *forecast.Forecaster
+	diagnoses    diagnoses.Cache
+
+	leader    atomic.Pointer[leader] // nil unless this controller is the leader
+	lastSync  syncTime               // when this follower last had every committed write
+	readIndex coalesce.Group[uint64] // shares one Index RPC among concurrent reads
+}
+
+// Run runs a controller until ctx is canceled or a component fails, and then shuts
+// it down gracefully.
+func Run(ctx context.Context, cfg Config) error {
+	c, listener, err := open(cfg)
+	if err != nil {
+		return err
+	}
+	return c.run(ctx, listener)
+}
+
+// open loads the configuration and certificates, starts listening, and creates the
+// controller's components.
+func open(cfg Config) (*Controller, *rpc.Listener, error) {
+	file, err := conf.Load(cfg.File)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, w := range file.Warnings {
+		cfg.Log.Warn("cluster file: "+w.Text, "file", cfg.File, "line", w.Line)
+	}
+	self, ok := file.Controller(cfg.Name)
+	if !ok {
+		return nil, nil, fmt.Errorf("%s does not list controller %q; set --name to one of its [[controller]] names", cfg.File, cfg.Name)
+	}
+	id, err := identity.Load(cfg.Certs)
+	if err != nil {
+		return nil, nil, err
+	}
+	if id.Role != identity.Controller || id.Name != cfg.Name {
+		return nil, nil, fmt.Errorf("the certificate in %s belongs to %s, not to controller %q", cfg.Certs, id, cfg.Name)
+	}
+	if cfg.Listen == "" {
+		cfg.Listen = net.JoinHostPort(self.Bind, strconv.Itoa(int(self.Port)))
+	}
+	log := cfg.Log.With("controller", cfg.Name)
+	listener, err := rpc.Listen(cfg.Listen, id, log)
+	if err != nil {
+		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
+	}
+	c := &Controller{cfg: cfg, log: log, clock: clock.System{}, id: id, file: file}
+	if err := c.openComponents(listener); err != nil {
+		return nil, nil, errors.Join(err, listener.Close())
+	}
+	return c, listener, nil
+}
+
+// openComponents creates the controller's components and opens the ledger and store.
+func (c *Controller) openComponents(listener *rpc.Listener) error {
+	c.startedAt = job.TimeOf(c.clock.Now())
+	c.nodes = nodeconn.NewRegistry()
+	c.revocations = revocation.NewList()
+	c.metrics = metrics.New()
+	c.writeLimiter = flowcontrol.New(c.clock)
+	c.submitFilter = submitfilter.NewCache(c.clock)
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, c.clock)
+	c.methods = map[string]service.Method{}
+	for _, m := range allMethods() {
+		c.methods[m.Name] = m
+	}
+
+	routes := peers.NewRoutes(c.file)
+	initial := peers.InitialMembers(c.file)
+	c.peers = peers.NewPool(c.id, c.cfg.Name, routes)
+	if err := c.peers.SetMembers(initial); err != nil {
+		return err
+	}
+	c.members = &peers.Membership{Self: c.cfg.Name, Initial: initial, Pool: c.peers, Clock: c.clock, Log: c.log}
+
+	var err error
+	c.ledger, err = history.Open(history.Config{
+		Name:   c.cfg.Name,
+		Data:   c.cfg.Data,
+		Core:   c,
+		Others: c.peers.Names,
+		Client: c.peers.Client,
+		Ended:  c.metrics.ObserveJobEnd,
+		Clock:  c.clock,
+		Log:    c.log,
+	})
+	if err != nil {
+		return err
+	}
+	c.store, err = store.Open(store.Config{
+		Cluster:   c.id.Cluster,
+		Name:      c.cfg.Name,
+		Dir:       c.cfg.Data,
+		Members:   initial,
+		Join:      c.cfg.Join,
+		Stream:    peers.RaftLayer{Listener: listener.Raft(), Identity: c.id, Routes: routes},
+		Timing:    c.cfg.Timing,
+		Log:       c.log,
+		Lead:      c.runLeader,
+		Restoring: c.cfg.Restoring,
+		FetchBlob: c.peers.FetchBlob,
+	})
+	if err != nil {
+		return errors.Join(err, c.ledger.Close())
+	}
+	c.members.Store = c.store
+
+	c.authorizer = &authz.Authorizer{
+		Store:         c.store,
+		Identity:      c.id,
+		Clock:         c.clock,
+		CatchUp:       func(ctx context.Context) error { return c.catchUp(ctx, 0) },
+		TrustAllHosts: c.cfg.RootFromAnywhere,
+	}
+	c.metrics.RegisterGauges(c.store, c.ledger, c.stalenessMS)
+	c.id.Revoke(func(peer identity.Peer, issued int64) bool {
+		return c.store.Snapshot().Trust().Revoked(string(peer.Role), peer.Name, job.Time(issued))
+	})
+	return nil
+}
+
+// allMethods returns the handlers of all client RPCs.
+func allMethods() []service.Method {
+	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservation.Methods(),
+		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods())
+}
+
+// run starts the background tasks and blocks until ctx is canceled, a task fails or
+// the store fails. It closes the listener and all components before it returns.
+func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var tasks sync.WaitGroup
+	// start runs a task whose failure stops the controller.
+	start := func(name string, task func() error) {
+		tasks.Go(func() {
+			if err := task(); err != nil && ctx.Err() == nil {
+				cancel(fmt.Errorf("%s: %w", name, err))
+			}
+		})
+	}
+	checker := &divergence.Checker{Store: c.store, Members: c.members, Clock: c.clock, Log: c.log}
+	joins := &join.Server{Handle: c.routeJoin, Log: c.log}
+
+	tasks.Go(func() { c.members.Watch(ctx, c.announceControllers) })
+	tasks.Go(func() { c.runFollower(ctx) })
+	tasks.Go(func() { checker.Run(ctx) })
+	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot) })
+	start("maintain ledger", func() error { return c.ledger.Run(ctx) })
+	start("serve gRPC", func() error { return c.serveGRPC(ctx, listener) })
+	start("serve join requests", func() error { return joins.Serve(ctx, listener.Join()) })
+	if c.cfg.Web != "" {
+		start("serve HTTP on "+c.cfg.Web, func() error { return web.ListenAndServe(ctx, c.cfg.Web, c.webHandler(), c.log) })
+	}
+	c.log.Info("controller started", "cluster", c.file.Cluster.Name, "listen", listener.Addr().String(), "members", len(c.members.List()))
+
+	select {
+	case <-ctx.Done():
+	case <-c.store.Failed():
+		cancel(c.store.Err())
+	}
+	c.log.Info("controller shutting down", "reason", context.Cause(ctx))
+	// Close the store first, so that it hands over leadership while RPCs are still served.
+	err := c.store.Close()
+	cancel(nil)
+	tasks.Wait()
+	err = errors.Join(err, listener.Close(), c.ledger.Close(), c.peers.Close())
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
+		return errors.Join(cause, err)
+	}
+	return err
+}
+
+func (c *Controller) webHandler() http.Handler {
+	return web.NewHandler(web.Config{
+		Core:    c,
+		Methods: c.methods,
+		Store:   c.store,
+		Ledger:  c.ledger,
+		Metrics: c.metrics.Handler(),
+		Clock:   c.clock,
+		IsStale: func() bool { return !c.isLeader() && !c.isCaughtUp() },
+	})
+}

@@ -1,0 +1,179 @@
+package ctld
+
+// This file holds the service.Core methods that contact other daemons.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/ctld/leader/dispatch"
+	"muster/ctld/service"
+	"muster/internal/wire"
+	"muster/job"
+)
+
+const (
+	// commandTimeout is how long another daemon may take to respond to a command.
+	commandTimeout = 10 * time.Second
+	// maxConcurrentLogRequests bounds how many daemons are asked for logs at once.
+	maxConcurrentLogRequests = 32
+)
+
+func (c *Controller) notLeaderError() error {
+	return api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
+}
+
+// sendNodeCommand sends cmd to a node and waits for the result. It fails on a follower.
+func (c *Controller) sendNodeCommand(ctx context.Context, node string, cmd *pb.Order) (*pb.Answer, error) {
+	l := c.leader.Load()
+	if l == nil {
+		return nil, c.notLeaderError()
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return l.dispatcher.Order(ctx, node, cmd)
+}
+
+// Signal implements service.Core.
+func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
+	l := c.leader.Load()
+	if l == nil {
+		return c.notLeaderError()
+	}
+	return l.dispatcher.Signal(ctx, dispatch.Signal{
+		Job: s.Job, Number: s.Number, Batch: s.Batch, Full: s.Full, Step: s.Step, Late: s.Late,
+	})
+}
+
+// NodeSteps implements service.Core.
+func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error) {
+	result, err := c.sendNodeCommand(ctx, node, &pb.Order{Steps: true})
+	if err != nil {
+		return nil, err
+	}
+	out := make([]api.NodeStep, 0, len(result.Steps))
+	for _, s := range result.Steps {
+		step := api.NodeStep{Job: job.ID(s.GetAttempt().GetJob()), Step: job.StepID(s.Step), UID: s.Uid}
+		for _, p := range s.Processes {
+			step.Processes = append(step.Processes, api.Process{PID: p.Pid, IsTask: p.IsTask, Rank: p.Rank, Local: p.Local})
+		}
+		out = append(out, step)
+	}
+	return out, nil
+}
+
+// LogLevel implements service.Core.
+func (c *Controller) LogLevel() slog.Level {
+	if c.cfg.Level == nil {
+		return slog.LevelInfo
+	}
+	return c.cfg.Level.Level()
+}
+
+// SetLogLevel implements service.Core.
+func (c *Controller) SetLogLevel(ctx context.Context, level slog.Level) error {
+	if c.cfg.Level == nil {
+		return api.Errorf(api.ErrState, "the log level of controller %s cannot be changed", c.cfg.Name)
+	}
+	c.cfg.Level.Set(level)
+	c.log.Log(ctx, max(level, slog.LevelInfo), "log level changed", "level", level.String())
+	return nil
+}
+
+// SetLogLevels implements service.Core.
+func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level, nodes []string) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	var errs []error
+	if len(nodes) > 0 {
+		for _, node := range nodes {
+			_, err := c.sendNodeCommand(ctx, node, &pb.Order{LogLevel: level.String()})
+			errs = append(errs, err)
+		}
+		return errors.Join(errs...)
+	}
+	errs = append(errs, c.SetLogLevel(ctx, level))
+	call := &api.Call{Method: api.MethodOwnLogLevel, Body: wire.Encode(nil, &api.LogLevelRequest{Level: int32(level)})}
+	names := c.peers.Names()
+	slices.Sort(names)
+	for _, name := range names {
+		if err := c.callPeer(ctx, name, call, nil); err != nil {
+			errs = append(errs, fmt.Errorf("controller %s: %w", name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// OwnLogs implements service.Core.
+func (c *Controller) OwnLogs(id job.ID) []api.LogLine {
+	if c.cfg.Lines == nil {
+		return nil
+	}
+	var out []api.LogLine
+	for _, l := range c.cfg.Lines.Find("job", strconv.FormatUint(uint64(id), 10)) {
+		out = append(out, api.LogLine{At: job.TimeOf(l.At), From: c.cfg.Name, Text: l.Text})
+	}
+	return out
+}
+
+// Logs implements service.Core.
+func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string) {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	lines = c.OwnLogs(id)
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentLogRequests)
+	collect := func(name string, fetch func(context.Context, string, job.ID) ([]api.LogLine, error)) {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			fetched, err := fetch(ctx, name, id)
+			mu.Lock()
+			defer mu.Unlock()
+			lines = append(lines, fetched...)
+			if err != nil {
+				unreachable = append(unreachable, name)
+			}
+		})
+	}
+	for _, name := range c.peers.Names() {
+		collect(name, c.fetchPeerLogs)
+	}
+	for _, name := range nodes {
+		collect(name, c.fetchNodeLogs)
+	}
+	wg.Wait()
+	slices.SortStableFunc(lines, func(a, b api.LogLine) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.From, b.From))
+	})
+	slices.Sort(unreachable)
+	return lines, unreachable
+}
+
+// fetchPeerLogs returns another controller's log lines about a job.
+func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) ([]api.LogLine, error) {
+	var reply api.LogsReply
+	call := &api.Call{Method: api.MethodOwnLogs, Body: wire.Encode(nil, &api.LogsRequest{Job: id})}
+	err := c.callPeer(ctx, name, call, &reply)
+	return reply.Lines, err
+}
+
+// fetchNodeLogs returns a node's log lines about a job.
+func (c *Controller) fetchNodeLogs(ctx context.Context, node string, id job.ID) ([]api.LogLine, error) {
+	result, err := c.sendNodeCommand(ctx, node, &pb.Order{LogJob: uint32(id)})
+	var out []api.LogLine
+	for _, l := range result.GetLines() {
+		out = append(out, api.LogLine{At: job.Time(l.AtMs), From: node, Text: l.Text})
+	}
+	return out, err
+}

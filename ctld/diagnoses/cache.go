@@ -1,0 +1,135 @@
+// Package diagnoses caches the scheduler's latest diagnosis of each pending job (its
+// pending reasons and expected start) and replicates the cache to followers.
+//
+// Diagnoses change too often to go through Raft. The leader publishes each plan to
+// its Cache, and a Sender streams the changes to a Receiver on each follower.
+package diagnoses
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"muster/job"
+	"muster/sched"
+)
+
+// maxHistory is the number of past versions for which the changed jobs are
+// remembered. Followers are updated twice a second.
+const maxHistory = 16
+
+// Cache holds the latest diagnosis of each pending job. The zero value is an empty
+// cache. It is safe for concurrent use.
+type Cache struct {
+	mu      sync.RWMutex
+	byJob   map[job.ID]sched.Diagnosis
+	ordered []sched.Diagnosis // in queue order; nil if the contents came from another controller
+	version uint64            // incremented on every change
+	history [][]job.ID        // jobs changed by each recent version, oldest first
+}
+
+// Get returns the diagnosis of a job, or false if it has none.
+func (c *Cache) Get(id job.ID) (sched.Diagnosis, bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	d, ok := c.byJob[id]
+	return d, ok
+}
+
+// Publish updates the cache from a plan computed on this controller. isPending
+// reports whether a job is still pending.
+func (c *Cache) Publish(plan *sched.Plan, isPending func(job.ID) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.listLocked()
+	c.ordered = plan.Standing(old, isPending)
+	updated, removed := sched.Differences(old, c.ordered)
+	if len(updated)+len(removed) == 0 {
+		return
+	}
+	c.nextVersionLocked()
+	for _, id := range removed {
+		delete(c.byJob, id)
+	}
+	changed := removed
+	for _, d := range updated {
+		c.byJob[d.Job] = d
+		changed = append(changed, d.Job)
+	}
+	c.history = append(c.history, changed)
+	if len(c.history) > maxHistory {
+		c.history = slices.Delete(c.history, 0, 1)
+	}
+}
+
+// replace sets the contents to a full table received from the leader.
+func (c *Cache) replace(table map[job.ID]sched.Diagnosis) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byJob = table
+	c.ordered = nil
+	c.history = nil
+	c.version++
+}
+
+// patch applies changes received from the leader.
+func (c *Cache) patch(updated []wireDiagnosis, removed []uint32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nextVersionLocked()
+	c.ordered = nil
+	c.history = nil
+	for _, d := range updated {
+		c.byJob[d.Job] = d.Diagnosis
+	}
+	for _, id := range removed {
+		delete(c.byJob, job.ID(id))
+	}
+}
+
+// listLocked returns all diagnoses. The result must not be modified.
+func (c *Cache) listLocked() []sched.Diagnosis {
+	if c.ordered != nil {
+		return c.ordered
+	}
+	return slices.Collect(maps.Values(c.byJob))
+}
+
+// nextVersionLocked increments the version and prepares byJob for writing.
+func (c *Cache) nextVersionLocked() {
+	if len(c.byJob) == 0 {
+		// Maps never shrink, so replace an empty one to release its memory.
+		c.byJob = map[job.ID]sched.Diagnosis{}
+	}
+	c.version++
+}
+
+// delta brings a follower's cache up to a version.
+type delta struct {
+	version uint64
+	full    bool // updated is the whole table
+	updated []sched.Diagnosis
+	removed []uint32 // jobs that no longer have a diagnosis
+}
+
+// since returns the changes made after version. It returns the whole table if
+// version is 0 or older than the history.
+func (c *Cache) since(version uint64) delta {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	behind := c.version - version
+	if version == 0 || behind > uint64(len(c.history)) {
+		return delta{version: c.version, full: true, updated: c.listLocked()}
+	}
+	out := delta{version: c.version}
+	ids := slices.Concat(c.history[uint64(len(c.history))-behind:]...)
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		if d, ok := c.byJob[id]; ok {
+			out.updated = append(out.updated, d)
+		} else {
+			out.removed = append(out.removed, uint32(id))
+		}
+	}
+	return out
+}

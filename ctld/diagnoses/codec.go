@@ -1,0 +1,48 @@
+package diagnoses
+
+import (
+	"muster/internal/wire"
+	"muster/sched"
+)
+
+// wireList is the encoding of pb.PlansReply.Diagnoses.
+type wireList struct{ Diagnoses []wireDiagnosis }
+
+// Code implements wire.Message.
+func (l *wireList) Code(c *wire.Coder) { wire.Slice(c, 1, &l.Diagnoses) }
+
+// wireDiagnosis adds a codec to sched.Diagnosis.
+type wireDiagnosis struct{ sched.Diagnosis }
+
+// Code implements wire.Message.
+func (d *wireDiagnosis) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &d.Job)
+	codeReasons(c, 2, &d.Reasons)
+	wire.Int(c, 3, &d.Planned)
+	wire.Ints(c, 4, &d.Nodes)
+}
+
+// codeReasons encodes or decodes reasons as the given field, by way of wireReason.
+func codeReasons(c *wire.Coder, field int, reasons *[]sched.PendingReason) {
+	var coded []wireReason
+	if !c.Decoding() {
+		for _, r := range *reasons {
+			coded = append(coded, wireReason{r})
+		}
+	}
+	wire.Slice(c, field, &coded)
+	if c.Decoding() {
+		for _, r := range coded {
+			*reasons = append(*reasons, r.PendingReason)
+		}
+	}
+}
+
+// wireReason adds a codec to sched.PendingReason.
+type wireReason struct{ sched.PendingReason }
+
+// Code implements wire.Message.
+func (r *wireReason) Code(c *wire.Coder) {
+	wire.Uint(c, 1, &r.Reason)
+	c.String(2, &r.Detail)
+}

@@ -1,0 +1,89 @@
+package diagnoses
+
+import (
+	"muster/api/pb"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/sched"
+)
+
+// maxPerMessage is the maximum number of diagnoses in one message.
+const maxPerMessage = 2000
+
+// Sender is the leader's end of one Plans stream. It is not safe for concurrent use.
+type Sender struct {
+	cache   *Cache
+	send    func(*pb.PlansReply) error
+	version uint64 // last version sent
+}
+
+// NewSender returns a sender that writes the contents of cache to send.
+func NewSender(cache *Cache, send func(*pb.PlansReply) error) *Sender {
+	return &Sender{cache: cache, send: send}
+}
+
+// SendChanges sends the diagnoses that changed since the previous call, or the
+// whole table if the follower has none yet or is too far behind. The caller must
+// follow it with a progress message (one with Index set), which marks the end of
+// the table.
+func (s *Sender) SendChanges() error {
+	changes := s.cache.since(s.version)
+	if changes.version == s.version {
+		return nil
+	}
+	s.version = changes.version
+
+	var list wireList
+	m := &pb.PlansReply{Full: changes.full, Gone: changes.removed}
+	flush := func() error {
+		m.Verdicts = wire.Encode(nil, &list)
+		err := s.send(m)
+		list.Diagnoses = list.Diagnoses[:0]
+		m = &pb.PlansReply{}
+		return err
+	}
+	for _, d := range changes.updated {
+		list.Diagnoses = append(list.Diagnoses, wireDiagnosis{d})
+		if len(list.Diagnoses) == maxPerMessage {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+// Receiver is a follower's end of one Plans stream. It is not safe for concurrent use.
+type Receiver struct {
+	cache   *Cache
+	partial map[job.ID]sched.Diagnosis // full table being received; nil if there is none
+}
+
+// NewReceiver returns a receiver that updates cache.
+func NewReceiver(cache *Cache) *Receiver { return &Receiver{cache: cache} }
+
+// Apply handles one message from the leader. Changes take effect immediately. A
+// full table replaces the cache when the progress message after it arrives.
+func (r *Receiver) Apply(m *pb.PlansReply) error {
+	if m.Full {
+		r.partial = map[job.ID]sched.Diagnosis{}
+	}
+	if len(m.Verdicts)+len(m.Gone) > 0 {
+		var list wireList
+		if err := wire.Decode(m.Verdicts, &list); err != nil {
+			return err
+		}
+		if r.partial == nil {
+			r.cache.patch(list.Diagnoses, m.Gone)
+		} else {
+			for _, d := range list.Diagnoses {
+				r.partial[d.Job] = d.Diagnosis
+			}
+		}
+	}
+	if m.Index != 0 && r.partial != nil {
+		r.cache.replace(r.partial)
+		r.partial = nil
+	}
+	return nil
+}

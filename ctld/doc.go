@@ -1,0 +1,15 @@
+// Package ctld is the Muster controller. It wires the subpackages together, serves
+// the controller's gRPC API, and forwards RPCs to the leader. Run starts a controller.
+//
+// Every controller holds a replica of the cluster state (store) and of the job
+// history (history), and accepts connections from agents and nodes. A client RPC is
+// authorized (authz) and then either served locally by its handler (handler/...) or
+// forwarded to the leader. Handlers see the controller only as a service.Core.
+//
+// The leader also runs the loops in leader/...: the scheduler, the dispatcher, the
+// periodic tasks, the liveness monitor and the mailer. A follower instead relays its
+// nodes' traffic to the leader (nodeconn) and mirrors the leader's diagnoses of
+// pending jobs (diagnoses).
+//
+// See docs/internals/controllers.md for the design.
+package ctld

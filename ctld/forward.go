@@ -1,0 +1,182 @@
+package ctld
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/ctld/authz"
+	"muster/ctld/service"
+	"muster/internal/wire"
+)
+
+const (
+	// maxHops allows agent to follower, follower to leader, and one more hop right
+	// after a leader change.
+	maxHops = 3
+	// leaderWaitTimeout is how long an RPC waits for an election to finish before the
+	// caller is told to try another controller.
+	leaderWaitTimeout  = time.Second
+	leaderPollInterval = 10 * time.Millisecond
+)
+
+const noLeaderText = "the cluster has no leader at the moment"
+
+// forward sends an RPC to the leader and copies its response to stream. The leader
+// trusts the caller that a controller names, so caller must be the result of
+// authorization rather than the one in the original request.
+func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, caller *api.Caller, stream replyStream) error {
+	leaderName := c.store.Leader()
+	client, ok := c.peers.Client(leaderName)
+	if !ok {
+		return sendError(stream, &api.Error{
+			Kind: api.ErrUnavailable,
+			Text: noLeaderText,
+			Hint: "a leader is elected within seconds if a majority of the controllers is up",
+		})
+	}
+	if in.Hops+1 >= maxHops {
+		return sendError(stream, api.Errorf(api.ErrUnavailable, "leader election in progress; retry"))
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, caller), Hops: in.Hops + 1})
+	for err == nil {
+		var reply *pb.CallReply
+		reply, err = upstream.Recv()
+		if err != nil {
+			break
+		}
+		if err := stream.Send(reply); err != nil {
+			return err
+		}
+		if len(reply.End) > 0 {
+			return nil
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil // an empty api.End encodes to zero bytes, so the loop missed it
+	}
+	if status.Code(err) == codes.Unavailable {
+		// The leader has probably died. Give the election a moment before the client retries.
+		c.awaitLeader(ctx, leaderName)
+	}
+	return sendError(stream, api.Errorf(api.ErrUnavailable, "forward request to leader %s: %v", leaderName, err))
+}
+
+// awaitLeader waits up to leaderWaitTimeout for a leader other than exclude. It
+// reports whether this controller is the leader.
+func (c *Controller) awaitLeader(ctx context.Context, exclude string) bool {
+	deadline := c.clock.Now().Add(leaderWaitTimeout)
+	for {
+		name := c.store.Leader()
+		if c.isLeader() {
+			return true
+		}
+		otherElected := name != "" && name != exclude && name != c.cfg.Name
+		if otherElected || !c.clock.Now().Before(deadline) {
+			return false
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-c.clock.After(leaderPollInterval):
+		}
+	}
+}
+
+// hasRemoteLeader reports whether another controller is known to be the leader.
+func (c *Controller) hasRemoteLeader() bool {
+	name := c.store.Leader()
+	return name != "" && name != c.cfg.Name
+}
+
+// leaderAddress returns the leader's address, or "" if it is unknown. Agents use it
+// to send writes directly to the leader.
+func (c *Controller) leaderAddress() string {
+	if m, ok := c.members.Lookup(c.store.Leader()); ok {
+		return m.Address
+	}
+	return ""
+}
+
+// callPeer makes an RPC that the named controller serves itself, and decodes the
+// response into reply unless reply is nil.
+func (c *Controller) callPeer(ctx context.Context, name string, call *api.Call, reply wire.Message) error {
+	client, ok := c.peers.Client(name)
+	if !ok {
+		return errors.New("no longer a member")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	call.Version = api.Version
+	stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Hops: maxHops})
+	if err != nil {
+		return err
+	}
+	for {
+		m, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if len(m.Chunk) > 0 && reply != nil {
+			if err := wire.Decode(m.Chunk, reply); err != nil {
+				return err
+			}
+		}
+		if len(m.End) > 0 {
+			var end api.End
+			if err := wire.Decode(m.End, &end); err != nil || end.Err == nil {
+				return err
+			}
+			return end.Err
+		}
+	}
+}
+
+// routeJoin has the leader, which may be this controller, handle a join request.
+func (c *Controller) routeJoin(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, *api.Error) {
+	r := &service.Request{
+		Call:   api.Call{Method: api.MethodJoin, Body: wire.Encode(nil, req)},
+		Caller: authz.Nobody(req.Name),
+	}
+	copy(r.RequestID[:], req.Request)
+	in := &pb.CallRequest{Call: wire.Encode(nil, &r.Call), Caller: wire.Encode(nil, &r.Caller)}
+	response := &responseDecoder{ctx: ctx}
+	if err := c.route(ctx, in, r, c.methods[api.MethodJoin], response); err != nil {
+		return nil, toAPIError(err)
+	}
+	if response.end.Err != nil {
+		return nil, response.end.Err
+	}
+	reply := new(api.JoinReply)
+	if err := wire.Decode(response.body, reply); err != nil {
+		return nil, toAPIError(err)
+	}
+	return reply, nil
+}
+
+// responseDecoder is a replyStream that assembles the response in memory.
+type responseDecoder struct {
+	ctx  context.Context
+	body []byte // concatenated chunks
+	end  api.End
+}
+
+// Send implements replyStream.
+func (d *responseDecoder) Send(m *pb.CallReply) error {
+	if len(m.End) > 0 {
+		return wire.Decode(m.End, &d.end)
+	}
+	d.body = append(d.body, m.Chunk...)
+	return nil
+}
+
+// Context implements replyStream.
+func (d *responseDecoder) Context() context.Context { return d.ctx }

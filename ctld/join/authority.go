@@ -1,0 +1,59 @@
+package join
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/ctld/service"
+	"muster/job"
+)
+
+// Authority implements service.Authority with the CA key that is stored next to
+// the controller's own certificate.
+type Authority struct {
+	Identity *identity.Identity
+	CertDir  string
+}
+
+var _ service.Authority = Authority{}
+
+// NewToken implements service.Authority.
+func (a Authority) NewToken() (string, uint64, []byte, error) {
+	t, err := a.Identity.NewToken()
+	if err != nil {
+		return "", 0, nil, err
+	}
+	return t.String(), binary.BigEndian.Uint64(t.ID[:]), a.TokenHash(t.Secret[:]), nil
+}
+
+// TokenHash implements service.Authority.
+func (Authority) TokenHash(secret []byte) []byte {
+	h := identity.HashSecret(secret)
+	return h[:]
+}
+
+// Certify implements service.Authority. It loads the CA key on every call, so an
+// administrator can keep the key off the controller except while hosts are joining.
+func (a Authority) Certify(request []byte, role, name string, after job.Time) ([]byte, error) {
+	ca, err := identity.LoadAuthority(a.CertDir)
+	if err != nil {
+		return nil, fmt.Errorf("this controller cannot issue certificates: %w; put ca.pem and ca-key.pem in its --certs directory", err)
+	}
+	issued := max(a.Wall(), after.Add(time.Millisecond))
+	return ca.Certify(request, identity.Role(role), name, issued.Std())
+}
+
+// UserToken implements service.Authority.
+func (a Authority) UserToken(caller *api.Caller, lifetime time.Duration) (string, error) {
+	user := identity.User{
+		UID: caller.UID, GID: caller.GID, Name: caller.User, Group: caller.Group,
+		Groups: caller.Groups, GroupNames: caller.GroupNames,
+	}
+	return a.Identity.UserToken(user, time.Now(), lifetime)
+}
+
+// Wall implements service.Authority.
+func (Authority) Wall() job.Time { return job.TimeOf(time.Now()) }

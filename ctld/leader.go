@@ -1,0 +1,161 @@
+package ctld
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"muster/api/pb"
+	"muster/ctld/history"
+	"muster/ctld/leader/dispatch"
+	"muster/ctld/leader/liveness"
+	"muster/ctld/leader/mail"
+	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/schedule"
+	"muster/ctld/nodeconn"
+	"muster/ctld/store"
+	"muster/job"
+	"muster/sched"
+	"muster/state"
+)
+
+// leader holds the components that exist only during one term of leadership.
+type leader struct {
+	ctx        context.Context // canceled when leadership is lost
+	term       uint64
+	dispatcher *dispatch.Dispatcher
+	history    *history.Leader
+}
+
+// attachNode implements nodeconn.AttachFunc.
+func (l *leader) attachNode(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
+	return l.dispatcher.Attach(hello, out)
+}
+
+func (c *Controller) isLeader() bool { return c.store.Leading() != 0 }
+
+// runLeader runs the leader's loops for one term. The store calls it after an
+// election and cancels ctx when leadership is lost.
+func (c *Controller) runLeader(ctx context.Context, term uint64) {
+	if err := c.bootstrapConfig(ctx); err != nil {
+		c.log.Error("failed to apply the cluster file as the initial configuration", "err", err)
+	}
+	l := &leader{
+		ctx:  ctx,
+		term: term,
+		dispatcher: dispatch.New(dispatch.Config{
+			Term:        term,
+			Core:        dispatchCore{c.store},
+			Log:         c.log,
+			Clock:       c.clock,
+			Controllers: c.members.Addresses(),
+		}),
+		history: c.ledger.Lead(c.proposeInternal, func() int { return len(c.members.List()) }),
+	}
+	scheduler := &schedule.Scheduler{
+		Core:       c,
+		Clock:      c.clock,
+		Log:        c.log,
+		Propose:    c.proposeInternal,
+		Show:       func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().Waits) },
+		Planned:    c.metrics.ObserveCycleCPU,
+		Cycle:      c.metrics.ObserveCycle,
+		Cycles:     c.cfg.Cycles,
+		KeepCycles: c.cfg.KeepCycles,
+	}
+	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
+	monitor := &liveness.Monitor{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
+	mailer := &mail.Sender{Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
+
+	var loops sync.WaitGroup
+	for _, loop := range []func(context.Context){
+		l.dispatcher.Run,
+		scheduler.Run,
+		runner.Run,
+		runner.Rank,
+		monitor.Silence,
+		monitor.Configuration,
+		l.history.Run,
+		mailer.RunUntil,
+	} {
+		loops.Go(func() { loop(ctx) })
+	}
+	c.leader.Store(l)
+	c.nodes.SetLeader(l.attachNode)
+
+	<-ctx.Done()
+	c.leader.Store(nil)
+	c.nodes.SetLeader(nil)
+	loops.Wait()
+	c.log.Info("no longer the leader", "term", term)
+}
+
+// bootstrapConfig commits cluster.toml as the configuration of a new cluster. An
+// existing configuration changes only through `muster conf apply`.
+func (c *Controller) bootstrapConfig(ctx context.Context) error {
+	if active := c.store.Snapshot().Cluster(); active != nil && active.Name != "" {
+		if active.Source != c.file.Cluster.Source {
+			c.log.Warn("the cluster file differs from the active configuration; run muster conf apply to use it", "file", c.cfg.File)
+		}
+		return nil
+	}
+	result, index, err := c.store.Propose(ctx, c.internalEnvelope(&state.Configure{Cluster: c.file.Cluster}))
+	if err != nil {
+		return err
+	}
+	if result.Code != state.OK {
+		return fmt.Errorf("configuration rejected: %s", result.Text)
+	}
+	c.log.Info("applied the cluster file as the initial configuration", "file", c.cfg.File, "index", index)
+	return nil
+}
+
+// announceControllers sends the controllers' current addresses to all nodes. It
+// does nothing on a follower.
+func (c *Controller) announceControllers() {
+	if l := c.leader.Load(); l != nil {
+		l.dispatcher.SetControllers(c.members.Addresses())
+	}
+}
+
+// internalEnvelope wraps a command that the controller issues on its own behalf.
+func (c *Controller) internalEnvelope(cmd state.Command) state.Envelope {
+	return state.NewEnvelope(cmd, state.Actor{Host: c.cfg.Name}, state.RequestID{})
+}
+
+// proposeInternal commits commands from the leader's loops and reports whether they
+// were committed. Commands that the state machine rejects are only logged. purpose
+// describes the commands in log messages.
+func (c *Controller) proposeInternal(ctx context.Context, purpose string, cmds ...state.Command) bool {
+	envelopes := make([]state.Envelope, len(cmds))
+	for i, cmd := range cmds {
+		envelopes[i] = c.internalEnvelope(cmd)
+	}
+	results, _, err := c.store.ProposeAll(ctx, envelopes)
+	if err != nil {
+		if ctx.Err() == nil {
+			c.log.Warn("failed to commit commands", "purpose", purpose, "err", err)
+		}
+		return false
+	}
+	for _, r := range results {
+		if r.Code != state.OK {
+			c.log.Debug("command rejected by the state machine", "purpose", purpose, "reason", r.Text)
+		}
+	}
+	return true
+}
+
+// dispatchCore adapts the store to dispatch.Core.
+type dispatchCore struct{ store *store.Store }
+
+func (d dispatchCore) Snapshot() *state.Snapshot                    { return d.store.Snapshot() }
+func (d dispatchCore) Changed(snap *state.Snapshot) <-chan struct{} { return d.store.Changed(snap) }
+func (d dispatchCore) Now() job.Time                                { return d.store.Now() }
+func (d dispatchCore) WallNow() job.Time                            { return d.store.WallNow() }
+func (d dispatchCore) Verify(ctx context.Context) error             { return d.store.Verify(ctx) }
+func (d dispatchCore) LocalBlob(h job.Hash) ([]byte, error)         { return d.store.LocalBlob(h) }
+
+func (d dispatchCore) Submit(e state.Envelope, done func(state.Result, uint64, error)) error {
+	return d.store.Submit(e, nil, func(o store.Outcome) { done(o.Result, o.Index, o.Err) })
+}

@@ -1,0 +1,66 @@
+package nodeconn
+
+import (
+	"sync"
+	"time"
+
+	"muster/api/pb"
+)
+
+// heartbeatBatchDelay is how long a heartbeat waits for others to join its batch.
+// It is small compared with the timeout after which a node counts as unresponsive.
+const heartbeatBatchDelay = 100 * time.Millisecond
+
+// heartbeatBatcher collects the heartbeats of a follower's nodes so that they reach
+// the leader in one message rather than one each.
+type heartbeatBatcher struct {
+	ready chan struct{} // signaled when a batch is due
+
+	mu    sync.Mutex
+	batch []*pb.Beat
+}
+
+func newHeartbeatBatcher() *heartbeatBatcher {
+	return &heartbeatBatcher{ready: make(chan struct{}, 1)}
+}
+
+// add appends m to the current batch if it may be delayed, and reports whether it
+// did. Otherwise the caller must send m itself.
+func (b *heartbeatBatcher) add(node string, m *pb.FromNode) bool {
+	if !isRoutineHeartbeat(m) {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.batch) == 0 {
+		time.AfterFunc(heartbeatBatchDelay, b.notify)
+	}
+	b.batch = append(b.batch, &pb.Beat{Node: node, Heartbeat: m.Heartbeat})
+	return true
+}
+
+// isRoutineHeartbeat reports whether m is only a heartbeat, and one without running
+// attempts, usage samples or a lease renewal.
+func isRoutineHeartbeat(m *pb.FromNode) bool {
+	h := m.Heartbeat
+	if h == nil || m.Report != nil || m.SignalDone != nil {
+		return false
+	}
+	return !h.HasRunning && len(h.Usage) == 0 && h.SentNs == 0
+}
+
+func (b *heartbeatBatcher) notify() {
+	select {
+	case b.ready <- struct{}{}:
+	default: // already signaled
+	}
+}
+
+// take returns the current batch and starts a new one.
+func (b *heartbeatBatcher) take() []*pb.Beat {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	batch := b.batch
+	b.batch = nil
+	return batch
+}

@@ -1,0 +1,37 @@
+package nodeconn
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"muster/api/pb"
+)
+
+// Heartbeats go along with others, and lose nothing; what says more goes by itself.
+func TestHeartbeatsAreSummedUp(t *testing.T) {
+	plain := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
+	b := newHeartbeatBatcher()
+	if !b.add("n1", plain) || !b.add("n2", plain) {
+		t.Fatal("a plain heartbeat goes by itself")
+	}
+	<-b.ready
+	list := b.take()
+	if len(list) != 2 || list[0].Node != "n1" || list[1].Node != "n2" {
+		t.Fatalf("the sum is %v, want n1 and n2", list)
+	}
+	if got := list[0].Heartbeat; !proto.Equal(got, plain.Heartbeat) {
+		t.Errorf("the leader sees %v, want %v", got, plain)
+	}
+	for _, m := range []*pb.FromNode{
+		{Report: &pb.Report{Number: 1}},
+		{SignalDone: &pb.SignalDone{Id: 1}},
+		{Heartbeat: &pb.Heartbeat{HasRunning: true}},
+		{Heartbeat: &pb.Heartbeat{SentNs: 1}},
+		{Heartbeat: &pb.Heartbeat{Usage: []*pb.StepUsage{{}}}},
+	} {
+		if b.add("n1", m) {
+			t.Errorf("%v was taken for a plain heartbeat", m)
+		}
+	}
+}

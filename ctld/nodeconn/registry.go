@@ -1,0 +1,181 @@
+package nodeconn
+
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"muster/api/pb"
+)
+
+// maxUnackedReports bounds the reports buffered per node for the next leader. It
+// is far above the number of jobs on a node, and the node keeps its own copies.
+const maxUnackedReports = 16_384
+
+var (
+	errReplaced       = errors.New("the node has opened a newer stream")
+	errClosedByLeader = errors.New("the leader closed the node's stream")
+)
+
+// Receiver is the leader's end of a node's connection.
+type Receiver interface {
+	// Receive handles one message from the node.
+	Receive(m *pb.FromNode)
+	// Close is called when the node disconnects or the leader changes.
+	Close()
+}
+
+// AttachFunc connects a node to the leader. The leader sends its messages for the
+// node to out.
+type AttachFunc func(hello *pb.Hello, out Outbox) Receiver
+
+// Registry tracks the nodes connected to this controller. A leader change breaks
+// none of their streams: the registry replays each node's hello and unacknowledged
+// reports to the new leader. It is safe for concurrent use.
+type Registry struct {
+	mu     sync.Mutex
+	attach AttachFunc       // nil while no leader is known
+	conns  map[string]*conn // by node name
+}
+
+// NewRegistry returns a registry with no nodes and no leader.
+func NewRegistry() *Registry { return &Registry{conns: map[string]*conn{}} }
+
+// SetLeader detaches all nodes from the current leader and attaches them with
+// attach. A nil attach means that there is no leader.
+func (r *Registry) SetLeader(attach AttachFunc) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.attach = attach
+	for _, c := range r.conns {
+		c.attachLocked()
+	}
+}
+
+// register adds a node's stream and closes any older stream of the same node.
+func (r *Registry) register(hello *pb.Hello) *conn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if old := r.conns[hello.Name]; old != nil {
+		old.detachLocked()
+		old.mailbox.Close(errReplaced)
+	}
+	c := &conn{registry: r, mailbox: NewMailbox(), hello: hello}
+	r.conns[hello.Name] = c
+	c.attachLocked()
+	return c
+}
+
+// deliver passes a relayed message from the leader to its node, if still connected.
+func (r *Registry) deliver(m *pb.RelayDown) {
+	r.mu.Lock()
+	c := r.conns[m.Node]
+	r.mu.Unlock()
+	switch {
+	case c == nil:
+	case m.Message == nil:
+		c.Close(errClosedByLeader)
+	default:
+		c.Send(m.Message)
+	}
+}
+
+// conn is one node's stream.
+type conn struct {
+	registry *Registry
+	mailbox  *Mailbox // messages to the node
+	leader   Receiver // guarded by registry.mu; nil while there is no leader
+
+	mu      sync.Mutex
+	hello   *pb.Hello    // kept up to date from heartbeats
+	reports []*pb.Report // not yet acknowledged, in arrival order
+}
+
+// unregister removes a stream that has ended.
+func (c *conn) unregister() {
+	r := c.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.detachLocked()
+	if r.conns[c.hello.Name] == c {
+		delete(r.conns, c.hello.Name)
+	}
+}
+
+// attachLocked introduces the node to the current leader and resends its
+// unacknowledged reports. The caller must hold registry.mu.
+func (c *conn) attachLocked() {
+	c.detachLocked()
+	if c.registry.attach == nil {
+		return
+	}
+	c.mu.Lock()
+	hello := c.hello
+	reports := slices.Clone(c.reports)
+	c.mu.Unlock()
+	c.leader = c.registry.attach(hello, c)
+	for _, r := range reports {
+		c.leader.Receive(&pb.FromNode{Report: r})
+	}
+}
+
+func (c *conn) detachLocked() {
+	if c.leader != nil {
+		c.leader.Close()
+		c.leader = nil
+	}
+}
+
+// receive passes a node's message to the leader, after recording the parts that
+// the next leader would need.
+func (c *conn) receive(m *pb.FromNode) {
+	c.mu.Lock()
+	if m.Report != nil && len(c.reports) < maxUnackedReports {
+		c.reports = append(c.reports, m.Report)
+	}
+	if h := m.Heartbeat; h != nil && (h.HasRunning || h.Config != c.hello.Config) {
+		c.hello = updatedHello(c.hello, h)
+	}
+	c.mu.Unlock()
+
+	c.registry.mu.Lock()
+	leader := c.leader
+	c.registry.mu.Unlock()
+	if leader != nil {
+		leader.Receive(m)
+	}
+}
+
+// updatedHello returns a shallow copy of old with the running attempts and the
+// configuration serial of h. The leader may still be reading old.
+func updatedHello(old *pb.Hello, h *pb.Heartbeat) *pb.Hello {
+	running := old.Running
+	if h.HasRunning {
+		running = h.Running
+	}
+	return &pb.Hello{
+		Name: old.Name, BootId: old.BootId, JournalId: old.JournalId,
+		BootTimeMs: old.BootTimeMs, StartedMs: old.StartedMs, Stream: old.Stream,
+		Addresses: old.Addresses, Port: old.Port, HostName: old.HostName,
+		Os: old.Os, Arch: old.Arch, Version: old.Version,
+		Found: old.Found, Problem: old.Problem,
+		Running: running, Config: h.Config,
+	}
+}
+
+// Send implements Outbox. It also drops the buffered reports that m acknowledges.
+func (c *conn) Send(m *pb.ToNode) {
+	if len(m.ReportAcks) > 0 {
+		c.mu.Lock()
+		for _, n := range m.ReportAcks {
+			if i := slices.IndexFunc(c.reports, func(r *pb.Report) bool { return r.Number == n }); i >= 0 {
+				c.reports = slices.Delete(c.reports, i, i+1)
+			}
+		}
+		c.mu.Unlock()
+	}
+	c.mailbox.Send(m)
+}
+
+// Close implements Outbox.
+func (c *conn) Close(err error) { c.mailbox.Close(err) }

@@ -1,0 +1,29 @@
+package nodeconn
+
+import (
+	"testing"
+
+	"muster/api/pb"
+)
+
+func TestLongLaunchesAreSentInParts(t *testing.T) {
+	const jobs = 100
+	info := &pb.JobInfo{Request: make([]byte, 500<<10)}
+	d := &pb.Desired{Full: true}
+	for id := range uint32(jobs) {
+		d.Launch = append(d.Launch, &pb.Launch{Attempt: &pb.Attempt{Job: id}, Info: info})
+	}
+	b := NewMailbox()
+	SendDesired(b, &pb.ToNode{Welcome: &pb.Welcome{}, Desired: d})
+	list, _ := b.Take()
+	launched := 0
+	for i, m := range list {
+		launched += len(m.Desired.Launch)
+		if n := len(m.Desired.Launch) * len(info.Request); n > maxLaunchBytes || (m.Welcome != nil) != (i == 0) || m.Desired.Full != (i == len(list)-1) {
+			t.Errorf("message %d: %d bytes, welcome %t, full %t", i, n, m.Welcome != nil, m.Desired.Full)
+		}
+	}
+	if listed := len(d.Keep) + len(d.Launch); launched != jobs || listed != jobs {
+		t.Errorf("%d are launched and %d in the full set, want %d", launched, listed, jobs)
+	}
+}

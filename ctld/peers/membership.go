@@ -1,0 +1,210 @@
+package peers
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/conf"
+	"muster/ctld/service"
+	"muster/ctld/store"
+	"muster/internal/clock"
+)
+
+const (
+	// ProbeTimeout is the deadline that callers should give Probe.
+	ProbeTimeout = 2 * time.Second
+	// maxClockSampleRTT is the longest round trip that yields a usable sample of
+	// another controller's clock. The sample's error is up to half of it.
+	maxClockSampleRTT = 500 * time.Millisecond
+	// memberPollInterval is how often the member list is read. The read is local.
+	memberPollInterval = 200 * time.Millisecond
+	// maxPromotionLag is how many Raft entries a controller may trail the leader by
+	// and still be promoted to voter.
+	maxPromotionLag = 1000
+)
+
+// Membership lists and changes the members of the Raft group. It is safe for
+// concurrent use.
+type Membership struct {
+	Self    string         // name of this controller
+	Initial []store.Member // used until Raft has a configuration
+	Store   *store.Store
+	Pool    *Pool
+	Clock   clock.Clock
+	Log     *slog.Logger
+}
+
+// InitialMembers returns the controllers listed in cluster.toml.
+func InitialMembers(file *conf.File) []store.Member {
+	var members []store.Member
+	for _, c := range file.Controllers {
+		members = append(members, store.Member{Name: c.Name, Address: c.Endpoints()[0], Votes: c.Votes})
+	}
+	return members
+}
+
+// List returns all members, including this controller. The caller must not modify
+// the result.
+func (m *Membership) List() []store.Member {
+	if members := m.Store.Members(); len(members) > 0 {
+		return members
+	}
+	return m.Initial
+}
+
+// Lookup returns the member with the given name.
+func (m *Membership) Lookup(name string) (store.Member, bool) {
+	members := m.List()
+	i := slices.IndexFunc(members, func(member store.Member) bool { return member.Name == name })
+	if i < 0 {
+		return store.Member{}, false
+	}
+	return members[i], true
+}
+
+// Voters returns the number of voting members.
+func (m *Membership) Voters() int {
+	n := 0
+	for _, member := range m.List() {
+		if member.Votes {
+			n++
+		}
+	}
+	return n
+}
+
+// Addresses returns the dial target of each member.
+func (m *Membership) Addresses() []string {
+	var addresses []string
+	for _, member := range m.List() {
+		addresses = append(addresses, m.Pool.routes.target(member.Address))
+	}
+	return addresses
+}
+
+// Watch keeps the pool connected to all members until ctx is canceled. It calls
+// onChange after each change of the member list.
+func (m *Membership) Watch(ctx context.Context, onChange func()) {
+	var connected []store.Member
+	for {
+		if members := m.List(); !slices.Equal(members, connected) {
+			if err := m.Pool.SetMembers(members); err != nil {
+				m.Log.Error("failed to update connections to the other controllers", "err", err)
+			} else {
+				m.Log.Info("controller membership updated", "members", members)
+				connected = members
+			}
+			onChange()
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.Clock.After(memberPollInterval):
+		}
+	}
+}
+
+// Probe sends a Hashes request to the named controller through client. It also
+// records that controller's progress and takes a sample of its clock.
+func (m *Membership) Probe(ctx context.Context, name string, client pb.ControllerClient, req *pb.HashesRequest) (*pb.HashesReply, error) {
+	start := m.Clock.Now()
+	reply, err := client.Hashes(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	m.Pool.RecordStatus(name, reply)
+	if rtt := m.Clock.Now().Sub(start); rtt <= maxClockSampleRTT && reply.WallMs > 0 {
+		m.Store.HearClock(name, time.UnixMilli(reply.WallMs), start.Add(rtt/2))
+	}
+	return reply, nil
+}
+
+// Change adds, promotes, demotes or removes a member, or transfers leadership. It
+// fails unless this controller is the leader, and rejects changes that would put
+// the quorum at risk.
+func (m *Membership) Change(ctx context.Context, change service.MemberChange) error {
+	if m.Store.Leading() == 0 {
+		return api.Errorf(api.ErrUnavailable, "controller %s is not the leader", m.Self)
+	}
+	member, exists := m.Lookup(change.Name)
+	switch change.What {
+	case service.Transfer:
+		return m.Store.Transfer(change.Name)
+	case service.AddMember:
+		if exists {
+			return api.Errorf(api.ErrState, "controller %s is already a member, at %s", change.Name, member.Address)
+		}
+		return m.Store.SetMember(store.Member{Name: change.Name, Address: change.Address})
+	}
+	if !exists {
+		return api.Errorf(api.ErrInvalid, "controller %s is not a member; see muster controllers list", change.Name)
+	}
+	member.Votes = change.What == service.Promote
+	if change.What == service.Promote {
+		if err := m.checkCaughtUp(ctx, change.Name); err != nil {
+			return err
+		}
+		return m.Store.SetMember(member)
+	}
+	if err := m.checkQuorumWithout(change); err != nil {
+		return err
+	}
+	if change.What == service.Demote {
+		return m.Store.SetMember(member)
+	}
+	return m.Store.RemoveMember(change.Name)
+}
+
+// checkCaughtUp returns an error if the named controller is unreachable or lagging.
+// As a voter it would enlarge the quorum without contributing to it. The controller
+// is probed again because it may have lost its disk since its last report.
+func (m *Membership) checkCaughtUp(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+	if client, ok := m.Pool.Client(name); ok {
+		if _, err := m.Probe(ctx, name, client, &pb.HashesRequest{}); err != nil {
+			return api.Errorf(api.ErrState, "cannot promote controller %s: it is not responding: %v", name, err)
+		}
+	}
+	status := m.Pool.Status(name)
+	leaderIndex := m.Store.Snapshot().Index()
+	switch {
+	case !status.Connected:
+		return api.Errorf(api.ErrState, "cannot promote controller %s: it is not responding; start it with --join", name)
+	case status.AppliedIndex == 0 || status.AppliedIndex+maxPromotionLag < leaderIndex:
+		return api.Errorf(api.ErrState, "cannot promote controller %s: it is at index %d and the leader at %d; retry when it has caught up",
+			name, status.AppliedIndex, leaderIndex)
+	case status.Missing > 0:
+		return api.Errorf(api.ErrState, "cannot promote controller %s: it has yet to fetch %d finished jobs and scripts; retry when it has caught up",
+			name, status.Missing)
+	}
+	return nil
+}
+
+// checkQuorumWithout returns an error if the reachable voters would not form a
+// quorum once change.Name stops voting, unless the change is forced.
+func (m *Membership) checkQuorumWithout(change service.MemberChange) error {
+	var voters, reachable int
+	for _, member := range m.List() {
+		if !member.Votes || member.Name == change.Name {
+			continue
+		}
+		voters++
+		if member.Name == m.Self || m.Pool.Status(member.Name).Connected {
+			reachable++
+		}
+	}
+	if 2*reachable > voters || change.Force {
+		return nil
+	}
+	return &api.Error{
+		Kind: api.ErrState,
+		Text: fmt.Sprintf("without %s the reachable voters would not form a quorum, and the cluster would accept no writes", change.Name),
+		Hint: "start the other controllers, or use --force if they are permanently lost",
+	}
+}

@@ -1,0 +1,25 @@
+package peers
+
+import (
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"muster/api/identity"
+	"muster/api/rpc"
+)
+
+// RaftLayer carries Raft traffic over the controllers' shared TLS port.
+type RaftLayer struct {
+	net.Listener
+	Identity *identity.Identity
+	Routes   Routes
+}
+
+var _ raft.StreamLayer = RaftLayer{}
+
+// Dial implements raft.StreamLayer.
+func (l RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return rpc.DialRaft(l.Identity, l.Routes.target(string(address)), timeout)
+}

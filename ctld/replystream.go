@@ -1,0 +1,81 @@
+package ctld
+
+import (
+	"sync"
+	"time"
+
+	"muster/api/pb"
+	"muster/api/rpc"
+)
+
+// keepaliveInterval is how often a caller is told that a slow response, such as
+// sacct over years of jobs, is still being computed. Agents consider a controller
+// dead after five seconds without a reply.
+const keepaliveInterval = 2 * time.Second
+
+// keepaliveStream is a replyStream that sends empty replies until the first real one.
+type keepaliveStream struct {
+	replyStream
+	interval time.Duration
+
+	mu      sync.Mutex // guards the underlying stream until stopped is set
+	timer   *time.Timer
+	stopped bool
+}
+
+func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream {
+	s := &keepaliveStream{replyStream: stream, interval: interval}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.timer = time.AfterFunc(interval, s.sendKeepalive)
+	return s
+}
+
+func (s *keepaliveStream) sendKeepalive() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.stopped && s.replyStream.Send(&pb.CallReply{}) == nil {
+		s.timer.Reset(s.interval)
+	}
+}
+
+// Send stops the keepalives and sends r.
+func (s *keepaliveStream) Send(r *pb.CallReply) error {
+	s.stop()
+	return s.replyStream.Send(r)
+}
+
+// stop ends the keepalives. It must be called before the gRPC handler returns.
+func (s *keepaliveStream) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = true
+	s.timer.Stop()
+}
+
+// throttledStream is the replyStream of a read that must hold a read slot while it
+// computes. It releases the slot during each send, so a slow client delays no other
+// reads.
+type throttledStream struct {
+	replyStream
+	slot *rpc.Turn
+}
+
+// newThrottledStream waits for the read slot, sending keepalives in the meantime.
+func newThrottledStream(stream replyStream, slot *rpc.Turn) (replyStream, error) {
+	keepalive := startKeepalive(stream, keepaliveInterval)
+	defer keepalive.stop()
+	return throttledStream{stream, slot}, slot.Begin(stream.Context())
+}
+
+// Send implements replyStream.
+func (s throttledStream) Send(r *pb.CallReply) error {
+	if len(r.Chunk) == 0 && len(r.End) == 0 { // a keepalive, sent from another goroutine
+		return s.replyStream.Send(r)
+	}
+	s.slot.End()
+	if err := s.replyStream.Send(r); err != nil || len(r.End) > 0 {
+		return err
+	}
+	return s.slot.Begin(s.Context())
+}

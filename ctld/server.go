@@ -1,0 +1,250 @@
+package ctld
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+
+	"muster/api/identity"
+	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/ctld/diagnoses"
+	"muster/ctld/nodeconn"
+	"muster/job"
+)
+
+const (
+	// shutdownTimeout is how long RPCs in flight may take to finish at shutdown.
+	shutdownTimeout = 2 * time.Second
+	// progressInterval is how often the leader sends its progress to each follower.
+	progressInterval = 500 * time.Millisecond
+	// maxHashIndexes bounds the indexes in one Hashes request.
+	maxHashIndexes = 64
+	// blobChunkBytes is the size of the chunks in which a blob is sent.
+	blobChunkBytes = 256 << 10
+)
+
+var (
+	errShuttingDown   = status.Error(codes.Unavailable, "the controller is shutting down")
+	errNotLeader      = status.Error(codes.Unavailable, "this controller is not the leader")
+	errLeadershipLost = status.Error(codes.Unavailable, "this controller is no longer the leader")
+)
+
+// server implements pb.ControllerServer.
+type server struct {
+	pb.UnimplementedControllerServer
+	c     *Controller
+	nodes *nodeconn.Server
+	stop  context.Context // canceled with errShuttingDown to end long-lived streams
+}
+
+// serveGRPC serves the Controller service until ctx is canceled, and then waits
+// for short RPCs to finish.
+func (c *Controller) serveGRPC(ctx context.Context, listener *rpc.Listener) error {
+	stop, stopStreams := context.WithCancelCause(context.Background())
+	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts))
+	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log), stop: stop})
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		<-ctx.Done()
+		stopStreams(errShuttingDown)
+		c.stopGRPC(g)
+	}()
+	err := g.Serve(listener.GRPC())
+	if ctx.Err() == nil {
+		return err
+	}
+	<-stopped
+	if errors.Is(err, grpc.ErrServerStopped) {
+		return nil
+	}
+	return err
+}
+
+// stopGRPC stops g gracefully, or forcibly after shutdownTimeout.
+func (c *Controller) stopGRPC(g *grpc.Server) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		g.GracefulStop()
+	}()
+	select {
+	case <-done:
+	case <-c.clock.After(shutdownTimeout):
+		g.Stop()
+		<-done
+	}
+}
+
+// requireController returns the name of the calling controller. For any other
+// caller it returns a PermissionDenied error that mentions action.
+func requireController(ctx context.Context, action string) (name string, err error) {
+	peer, ok := rpc.PeerFrom(ctx)
+	if !ok || peer.Role != identity.Controller {
+		return "", status.Error(codes.PermissionDenied, "only controllers may "+action)
+	}
+	return peer.Name, nil
+}
+
+// rejectUnaryFromHosts rejects unary RPCs from anyone but a controller before their
+// messages are read, because the per-host limits apply only to streams.
+func rejectUnaryFromHosts(ctx context.Context, info *tap.Info) (_ context.Context, err error) {
+	switch "/" + strings.TrimPrefix(info.FullMethodName, "/") {
+	case pb.Controller_Index_FullMethodName, pb.Controller_Hashes_FullMethodName:
+		_, err = requireController(ctx, "call "+info.FullMethodName)
+	}
+	return ctx, err
+}
+
+// stopWithLeader returns a context that is canceled at shutdown or when l loses
+// leadership. Its cause is the error to return to the peer.
+func (s *server) stopWithLeader(l *leader) (stop context.Context, release func()) {
+	stop, cancel := context.WithCancelCause(s.stop)
+	unregister := context.AfterFunc(l.ctx, func() { cancel(errLeadershipLost) })
+	return stop, func() {
+		unregister()
+		cancel(nil)
+	}
+}
+
+// Call implements pb.ControllerServer.
+func (s *server) Call(req *pb.CallRequest, stream grpc.ServerStreamingServer[pb.CallReply]) error {
+	return s.c.serveCall(req, stream)
+}
+
+// Sync implements pb.ControllerServer.
+func (s *server) Sync(stream grpc.BidiStreamingServer[pb.FromNode, pb.ToNode]) error {
+	return s.nodes.Serve(s.stop, stream)
+}
+
+// Revocations implements pb.ControllerServer.
+func (s *server) Revocations(_ *pb.RevocationsRequest, stream grpc.ServerStreamingServer[pb.RevocationsReply]) error {
+	return s.c.revocations.Serve(s.stop, stream)
+}
+
+// Ledger implements pb.ControllerServer.
+func (s *server) Ledger(req *pb.LedgerRequest, stream grpc.ServerStreamingServer[pb.LedgerChunk]) error {
+	if _, err := requireController(stream.Context(), "copy the ledger"); err != nil {
+		return err
+	}
+	return s.c.ledger.ServeRecords(s.stop, req, stream)
+}
+
+// Relay implements pb.ControllerServer. It fails on a follower.
+func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown]) error {
+	follower, err := requireController(stream.Context(), "relay node traffic")
+	if err != nil {
+		return err
+	}
+	if _, ok := s.c.members.Lookup(follower); !ok {
+		return status.Errorf(codes.PermissionDenied, "controller %s is not a member; add it with muster controllers add", follower)
+	}
+	l := s.c.leader.Load()
+	if l == nil {
+		return errNotLeader
+	}
+	stop, release := s.stopWithLeader(l)
+	defer release()
+	l.history.Joined(follower)
+	defer l.history.Left(follower)
+	return nodeconn.ServeRelay(stop, stream, l.attachNode, func(last uint64) { l.history.Report(follower, last) })
+}
+
+// Plans implements pb.ControllerServer. It fails on a follower.
+func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.PlansReply]) error {
+	if _, err := requireController(stream.Context(), "subscribe to plans"); err != nil {
+		return err
+	}
+	l := s.c.leader.Load()
+	if l == nil {
+		return errNotLeader
+	}
+	stop, release := s.stopWithLeader(l)
+	defer release()
+	ticker := time.NewTicker(progressInterval)
+	defer ticker.Stop()
+	sender := diagnoses.NewSender(&s.c.diagnoses, stream.Send)
+	for {
+		if err := sender.SendChanges(); err != nil {
+			return err
+		}
+		progress := &pb.PlansReply{Index: s.c.store.Snapshot().Index(), NowMs: int64(s.c.store.Now())}
+		if err := stream.Send(progress); err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-stream.Context().Done():
+			return stream.Context().Err()
+		case <-stop.Done():
+			return context.Cause(stop)
+		}
+	}
+}
+
+// Index implements pb.ControllerServer. It fails on a follower.
+func (s *server) Index(ctx context.Context, _ *pb.IndexRequest) (*pb.IndexReply, error) {
+	if _, err := requireController(ctx, "request the read index"); err != nil {
+		return nil, err
+	}
+	if err := s.c.store.Verify(ctx); err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	return &pb.IndexReply{Index: s.c.store.Snapshot().Index()}, nil
+}
+
+// Hashes implements pb.ControllerServer.
+func (s *server) Hashes(ctx context.Context, req *pb.HashesRequest) (*pb.HashesReply, error) {
+	if _, err := requireController(ctx, "request state hashes"); err != nil {
+		return nil, err
+	}
+	if len(req.Index) > maxHashIndexes {
+		return nil, status.Errorf(codes.InvalidArgument, "%d indexes requested; the limit is %d", len(req.Index), maxHashIndexes)
+	}
+	snap := s.c.store.Snapshot()
+	reply := &pb.HashesReply{
+		WallMs: s.c.clock.Now().UnixMilli(),
+		Last:   snap.Index(),
+		Lacks:  s.c.ledger.Missing(snap) + s.c.store.Lacks(),
+	}
+	for _, m := range s.c.store.MarksAt(req.Index) {
+		reply.Hashes = append(reply.Hashes, &pb.StateHash{Index: m.Index, Hash: m.Hash[:]})
+	}
+	return reply, nil
+}
+
+// Blob implements pb.ControllerServer. It needs no further authorization: the
+// 128-bit hash is known only to hosts that have the content or a launch naming it.
+func (s *server) Blob(req *pb.BlobRequest, stream grpc.ServerStreamingServer[pb.BlobChunk]) error {
+	if len(req.Hash) != len(job.Hash{}) {
+		return status.Errorf(codes.InvalidArgument, "blob hash has %d bytes, want 16", len(req.Hash))
+	}
+	data, err := s.readBlob(stream.Context(), job.Hash(req.Hash))
+	if err != nil {
+		return status.Error(codes.NotFound, err.Error())
+	}
+	for chunk := range slices.Chunk(data, blobChunkBytes) {
+		if err := stream.Send(&pb.BlobChunk{Data: chunk}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBlob returns a blob, fetching it from other controllers if necessary. For a
+// controller it reads only the local copy; otherwise two controllers that both lack
+// the blob would ask each other forever.
+func (s *server) readBlob(ctx context.Context, h job.Hash) ([]byte, error) {
+	if peer, ok := rpc.PeerFrom(ctx); ok && peer.Role == identity.Controller {
+		return s.c.store.LocalBlob(h)
+	}
+	return s.c.store.Blob(ctx, h)
+}

@@ -1,0 +1,96 @@
+// Package web serves a controller's read-only HTTP endpoints: the status page at /,
+// the health checks /livez and /readyz, and Prometheus metrics at /metrics.
+// Requests are not authenticated.
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"muster/ctld/history"
+	"muster/ctld/service"
+	"muster/ctld/store"
+	"muster/internal/clock"
+)
+
+// Limits on HTTP clients. Anyone can connect, and unlimited connections would use up
+// the file descriptors that the cluster itself needs.
+const (
+	maxConnections    = 128
+	idleTimeout       = 30 * time.Second
+	readHeaderTimeout = 5 * time.Second
+	writeTimeout      = 30 * time.Second
+)
+
+// Config holds the parts of a controller that the endpoints read.
+type Config struct {
+	Core    service.Core
+	Methods map[string]service.Method // RPC handlers by name; the status page calls them
+	Store   *store.Store
+	Ledger  *history.Ledger
+	Metrics http.Handler
+	Clock   clock.Clock
+	// IsStale reports whether the controller is a follower that has not recently
+	// caught up with a leader.
+	IsStale func() bool
+}
+
+// NewHandler returns the handler for all endpoints.
+func NewHandler(cfg Config) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
+		if err := cfg.Store.Err(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if cfg.IsStale() {
+			http.Error(w, "this controller has not caught up with a leader", http.StatusServiceUnavailable)
+			return
+		}
+		if missing := cfg.Ledger.Missing(cfg.Store.Snapshot()); missing > 0 {
+			http.Error(w, cfg.Ledger.Behind(missing).Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ok")
+	})
+	mux.Handle("GET /{$}", newStatusPage(cfg))
+	mux.Handle("GET /metrics", cfg.Metrics)
+	return mux
+}
+
+// ListenAndServe serves handler over plain HTTP on address until ctx is canceled.
+func ListenAndServe(ctx context.Context, address string, handler http.Handler, log *slog.Logger) error {
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return err
+	}
+	log.Info("serving status page and metrics", "address", listener.Addr())
+	srv := &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: readHeaderTimeout,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       idleTimeout,
+	}
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		<-ctx.Done()
+		srv.Close()
+	}()
+	err = srv.Serve(netutil.LimitListener(listener, maxConnections))
+	if ctx.Err() != nil && errors.Is(err, http.ErrServerClosed) {
+		<-closed
+		return nil
+	}
+	return err
+}
