@@ -1,4 +1,5 @@
-// Package flowcontrol shares the leader between those who change things.
+// Package flowcontrol shares the leader fairly between users by limiting how many writes each of
+// them has in flight.
 package flowcontrol
 
 import (
@@ -13,155 +14,162 @@ import (
 )
 
 const (
-	share       = 14              // changes that a user may have under way while others are about
-	presence    = time.Second     // for how long another one's change counts as that
-	patience    = 2 * time.Second // for a share: an agent asks another controller after 5 s
-	mostWaiting = 1024            // changes of one user that may wait for it, from one host
+	maxInFlight    = 14              // writes per user while other clients are active
+	activityWindow = time.Second     // how long a client counts as active after a write
+	queueTimeout   = 2 * time.Second // maximum wait for a slot; agents fail over after 5 s
+	maxQueued      = 1024            // queued writes per user and host
 )
 
-// Limiter shares the leader between those who change things. One who is alone is not held
-// up. While others are about each has a few changes under way and the rest of his wait
-// for them, so that what one sends by the thousand does not fill the processors and
-// disks that another's single change needs. A user's hosts take turns: the root of a
-// compute node can speak for the users whose jobs it has, but not fill their place.
+// Limiter admits writes to the leader. A client that is alone is not limited. While other clients
+// are active, each user gets maxInFlight slots and further writes queue, so that one user's flood
+// cannot take the CPU and disk that another's single write needs.
+//
+// A user's hosts are served round-robin. Root on a compute node can act as any user with a job
+// there, but cannot starve that user's other hosts.
+//
+// A Limiter is safe for concurrent use.
 type Limiter struct {
 	clock clock.Clock
 
 	mu     sync.Mutex
-	users  map[uint32]*user // those with changes
-	recent [2]visit         // of the last two who came, the latest first
+	users  map[uint32]*userState // users with writes in flight, by UID
+	recent [2]activity           // the last two distinct clients, most recent first
 }
 
-// Client is who changes something, and from where.
+// Client identifies the user and host that a write comes from.
 type Client struct {
 	UID  uint32
 	Host string
 }
 
-type visit struct {
-	Client
-	at time.Time
+// activity records when a client last sent a write.
+type activity struct {
+	client Client
+	at     time.Time
 }
 
-// user is one user's changes.
-type user struct {
-	busy  int     // under way
-	lines []*line // of hosts whose changes wait, the next in turn first
+// userState tracks one user's writes.
+type userState struct {
+	inFlight int
+	queues   []*hostQueue // hosts with queued writes, in round-robin order
 }
 
-// line is what waits of one user and host.
-type line struct {
+// hostQueue holds one user's queued writes from one host.
+type hostQueue struct {
 	host    string
-	waiting []chan struct{} // closed when it is a change's turn, the first one first
+	waiting []chan struct{} // in arrival order; each is closed to admit its write
 }
 
-// New makes a sharer with nobody there.
-func New(c clock.Clock) *Limiter { return &Limiter{clock: c, users: map[uint32]*user{}} }
+// New returns an idle limiter.
+func New(c clock.Clock) *Limiter { return &Limiter{clock: c, users: map[uint32]*userState{}} }
 
-// Enter waits until a change may go on. leave must be called when it is done.
-func (s *Limiter) Enter(ctx context.Context, who Client) (leave func(), err error) {
+// Acquire blocks until a write from client may proceed. The caller must call release when the
+// write is done. Acquire fails with api.ErrBusy if the client's queue is full or the wait times
+// out.
+func (s *Limiter) Enter(ctx context.Context, client Client) (release func(), err error) {
 	s.mu.Lock()
-	p := s.users[who.UID]
-	if p == nil {
-		p = &user{}
-		s.users[who.UID] = p
+	user := s.users[client.UID]
+	if user == nil {
+		user = &userState{}
+		s.users[client.UID] = user
 	}
-	s.came(who)
-	if len(p.lines) == 0 && s.room(who, p) {
-		p.busy++
+	s.recordActivity(client)
+	if len(user.queues) == 0 && s.hasCapacity(client, user) {
+		user.inFlight++
 		s.mu.Unlock()
-		return func() { s.leave(who.UID, p) }, nil
+		return func() { s.release(client.UID, user) }, nil
 	}
-	turn, err := p.queue(who)
+	admitted, err := user.enqueue(client)
 	s.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	select {
-	case <-turn:
-		return func() { s.leave(who.UID, p) }, nil
+	case <-admitted:
+		return func() { s.release(client.UID, user) }, nil
 	case <-ctx.Done():
 	}
-	if !s.gaveUp(p, turn) { // its turn came meanwhile
-		s.leave(who.UID, p)
+	if !s.dequeue(user, admitted) { // the write was admitted in the meantime
+		s.release(client.UID, user)
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return nil, tooMany(who.UID)
+		return nil, busyError(client.UID)
 	}
 	return nil, ctx.Err()
 }
 
-func tooMany(uid uint32) error {
-	e := api.Errorf(api.ErrBusy, "too many requests of user %d wait at the controller", uid)
-	e.Hint = "try again in a moment, or submit an array"
+func busyError(uid uint32) error {
+	e := api.Errorf(api.ErrBusy, "too many requests from user %d are queued at the controller", uid)
+	e.Hint = "retry in a moment, or submit a job array"
 	return e
 }
 
-// came remembers who was here last.
-func (s *Limiter) came(who Client) {
-	if s.recent[0].Client != who {
+// recordActivity marks client as the most recently active one.
+func (s *Limiter) recordActivity(client Client) {
+	if s.recent[0].client != client {
 		s.recent[1] = s.recent[0]
 	}
-	s.recent[0] = visit{who, s.clock.Now()}
+	s.recent[0] = activity{client, s.clock.Now()}
 }
 
-// room tells whether one more change of a user may be under way.
-func (s *Limiter) room(who Client, p *user) bool {
+// hasCapacity reports whether the user may start another write.
+func (s *Limiter) hasCapacity(client Client, user *userState) bool {
 	now := s.clock.Now()
-	others := slices.ContainsFunc(s.recent[:], func(v visit) bool { return v.Client != who && now.Sub(v.at) < presence })
-	return p.busy < share || !others
+	contended := slices.ContainsFunc(s.recent[:], func(a activity) bool { return a.client != client && now.Sub(a.at) < activityWindow })
+	return user.inFlight < maxInFlight || !contended
 }
 
-// queue lets a change wait behind those of the same user and host.
-func (p *user) queue(who Client) (turn chan struct{}, err error) {
-	i := slices.IndexFunc(p.lines, func(l *line) bool { return l.host == who.Host })
+// enqueue adds a write to its host's queue and returns a channel that is closed when the write is
+// admitted.
+func (user *userState) enqueue(client Client) (admitted chan struct{}, err error) {
+	i := slices.IndexFunc(user.queues, func(q *hostQueue) bool { return q.host == client.Host })
 	if i < 0 {
-		i = len(p.lines)
-		p.lines = append(p.lines, &line{host: who.Host})
+		i = len(user.queues)
+		user.queues = append(user.queues, &hostQueue{host: client.Host})
 	}
-	l := p.lines[i]
-	if len(l.waiting) >= mostWaiting {
-		return nil, tooMany(who.UID)
+	q := user.queues[i]
+	if len(q.waiting) >= maxQueued {
+		return nil, busyError(client.UID)
 	}
-	turn = make(chan struct{})
-	l.waiting = append(l.waiting, turn)
-	return turn, nil
+	admitted = make(chan struct{})
+	q.waiting = append(q.waiting, admitted)
+	return admitted, nil
 }
 
-// leave ends a change and lets those go on that have room now.
-func (s *Limiter) leave(uid uint32, p *user) {
+// release frees a slot and admits queued writes while there is capacity.
+func (s *Limiter) release(uid uint32, user *userState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.busy--
-	for len(p.lines) > 0 && s.room(Client{uid, p.lines[0].host}, p) {
-		l := p.lines[0]
-		p.lines = p.lines[1:]
-		close(l.waiting[0])
-		l.waiting = l.waiting[1:]
-		if len(l.waiting) > 0 {
-			p.lines = append(p.lines, l)
+	user.inFlight--
+	for len(user.queues) > 0 && s.hasCapacity(Client{uid, user.queues[0].host}, user) {
+		q := user.queues[0]
+		user.queues = user.queues[1:]
+		close(q.waiting[0])
+		q.waiting = q.waiting[1:]
+		if len(q.waiting) > 0 {
+			user.queues = append(user.queues, q)
 		}
-		p.busy++
+		user.inFlight++
 	}
-	if p.busy == 0 {
+	if user.inFlight == 0 {
 		delete(s.users, uid)
 	}
 }
 
-// gaveUp takes a change out of the queue; false if it is its turn.
-func (s *Limiter) gaveUp(p *user, turn chan struct{}) bool {
+// dequeue removes a waiting write. It returns false if the write has already been admitted.
+func (s *Limiter) dequeue(user *userState, admitted chan struct{}) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, l := range p.lines {
-		at := slices.Index(l.waiting, turn)
+	for i, q := range user.queues {
+		at := slices.Index(q.waiting, admitted)
 		if at < 0 {
 			continue
 		}
-		l.waiting = slices.Delete(l.waiting, at, at+1)
-		if len(l.waiting) == 0 {
-			p.lines = slices.Delete(p.lines, i, i+1)
+		q.waiting = slices.Delete(q.waiting, at, at+1)
+		if len(q.waiting) == 0 {
+			user.queues = slices.Delete(user.queues, i, i+1)
 		}
 		return true
 	}

@@ -10,143 +10,142 @@ import (
 	"muster/internal/clock"
 )
 
-// A user who is alone has as many changes under way as he likes; while another is about,
-// a few, and the other one none that waits.
-func TestAGreedyUserWaitsForHimself(t *testing.T) {
-	now := clock.NewFake(time.Unix(1_000_000, 0))
-	c := New(now)
-	enter := func(ctx context.Context, uid uint32) (func(), error) {
+// A lone user is not limited. While another user is active, the first is held to maxInFlight and
+// the second does not wait.
+func TestLimiter_LimitsOnlyUnderContention(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1_000_000, 0))
+	limiter := New(clk)
+	acquire := func(ctx context.Context, uid uint32) (func(), error) {
 		t.Helper()
-		return c.Enter(ctx, Client{UID: uid})
+		return limiter.Enter(ctx, Client{UID: uid})
 	}
-	over, cancel := context.WithCancel(context.Background())
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	var leave []func()
-	for range 3 * share {
-		done, err := enter(over, 1) // a context that is over shows whether it would wait
+	var releases []func()
+	for range 3 * maxInFlight {
+		done, err := acquire(canceled, 1) // with a canceled context, Acquire fails instead of waiting
 		if err != nil {
-			t.Fatalf("alone, with %d under way: %v", len(leave), err)
+			t.Fatalf("lone user with %d writes in flight: %v", len(releases), err)
 		}
-		leave = append(leave, done)
+		releases = append(releases, done)
 	}
-	other, err := enter(over, 2)
+	other, err := acquire(canceled, 2)
 	if err != nil {
-		t.Fatalf("the other user: %v", err)
+		t.Fatalf("second user: %v", err)
 	}
-	if _, err := enter(over, 1); !errors.Is(err, context.Canceled) {
-		t.Errorf("one more of the greedy user: %v, want it to wait", err)
+	if _, err := acquire(canceled, 1); !errors.Is(err, context.Canceled) {
+		t.Errorf("user over the limit: got %v, want the write to wait", err)
 	}
 	other()
-	for _, done := range leave[share-1:] {
+	for _, done := range releases[maxInFlight-1:] {
 		done()
 	}
-	leave = leave[:share-1]
-	done, err := enter(over, 1)
+	releases = releases[:maxInFlight-1]
+	done, err := acquire(canceled, 1)
 	if err != nil {
-		t.Fatalf("below the share: %v", err)
+		t.Fatalf("user below the limit: %v", err)
 	}
-	leave = append(leave, done)
+	releases = append(releases, done)
 
-	turns := make(chan func())
+	results := make(chan func())
 	go func() {
-		done, err := c.Enter(context.Background(), Client{UID: 1})
+		done, err := limiter.Enter(context.Background(), Client{UID: 1})
 		if err != nil {
 			t.Error(err)
 		}
-		turns <- done
+		results <- done
 	}()
-	for waits := 0; waits == 0; { // until it stands in the queue
-		c.mu.Lock()
-		waits = len(c.users[1].lines)
-		c.mu.Unlock()
+	for waits := 0; waits == 0; { // spin until the write is queued
+		limiter.mu.Lock()
+		waits = len(limiter.users[1].queues)
+		limiter.mu.Unlock()
 	}
-	leave[0]()
-	leave[0] = <-turns
-	now.Advance(2 * presence)
-	for range 2 * share {
-		done, err := enter(over, 1)
+	releases[0]()
+	releases[0] = <-results
+	clk.Advance(2 * activityWindow)
+	for range 2 * maxInFlight {
+		done, err := acquire(canceled, 1)
 		if err != nil {
-			t.Fatalf("alone again: %v", err)
+			t.Fatalf("user alone again: %v", err)
 		}
-		leave = append(leave, done)
+		releases = append(releases, done)
 	}
-	for _, done := range leave {
+	for _, done := range releases {
 		done()
 	}
-	if len(c.users) != 0 {
-		t.Errorf("%d users are remembered without a change", len(c.users))
+	if len(limiter.users) != 0 {
+		t.Errorf("%d idle users are still tracked", len(limiter.users))
 	}
 }
 
-// Who has more waiting than he may is told so, and nobody else.
-func TestAFullCrowdRefusesItsOwner(t *testing.T) {
-	c := New(clock.NewFake(time.Unix(1_000_000, 0)))
-	over, cancel := context.WithCancel(context.Background())
+// A full queue rejects only its own user's writes.
+func TestLimiter_FullQueueRejectsOnlyItsUser(t *testing.T) {
+	limiter := New(clock.NewFake(time.Unix(1_000_000, 0)))
+	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
-	for range share {
-		if _, err := c.Enter(over, Client{UID: 1}); err != nil {
+	for range maxInFlight {
+		if _, err := limiter.Enter(canceled, Client{UID: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Enter(over, Client{UID: 2}); err != nil {
+	if _, err := limiter.Enter(canceled, Client{UID: 2}); err != nil {
 		t.Fatal(err)
 	}
-	c.users[1].lines = []*line{{waiting: make([]chan struct{}, mostWaiting)}}
+	limiter.users[1].queues = []*hostQueue{{waiting: make([]chan struct{}, maxQueued)}}
 	var refused *api.Error
-	if _, err := c.Enter(over, Client{UID: 1}); !errors.As(err, &refused) || refused.Kind != api.ErrBusy {
-		t.Errorf("a full queue: %v, want ErrBusy", err)
+	if _, err := limiter.Enter(canceled, Client{UID: 1}); !errors.As(err, &refused) || refused.Kind != api.ErrBusy {
+		t.Errorf("full queue: got %v, want ErrBusy", err)
 	}
-	if _, err := c.Enter(over, Client{UID: 2}); err != nil {
+	if _, err := limiter.Enter(canceled, Client{UID: 2}); err != nil {
 		t.Errorf("another user: %v", err)
 	}
 }
 
-// What a node sends in a user's name waits for itself: the user's own change, from another
-// host, is the next to go.
-func TestANodeDoesNotFillItsUsersPlace(t *testing.T) {
-	c := New(clock.NewFake(time.Unix(1_000_000, 0)))
+// A flood that a node sends in a user's name does not delay that user's write from another host.
+func TestLimiter_RoundRobinBetweenHosts(t *testing.T) {
+	limiter := New(clock.NewFake(time.Unix(1_000_000, 0)))
 	node := Client{1, "n1"}
 	login := Client{1, "login"}
-	var leave []func()
-	enter := func(who Client) {
+	var releases []func()
+	acquire := func(client Client) {
 		t.Helper()
-		done, err := c.Enter(t.Context(), who)
+		done, err := limiter.Enter(t.Context(), client)
 		if err != nil {
 			t.Fatal(err)
 		}
-		leave = append(leave, done)
+		releases = append(releases, done)
 	}
-	enter(login)
-	for range share - 1 {
-		enter(node)
+	acquire(login)
+	for range maxInFlight - 1 {
+		acquire(node)
 	}
-	turns := make(chan Client, 101)
-	begin := func(who Client) { // and wait until it stands in the queue
-		stand := func() (n int) {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			for _, l := range c.users[1].lines {
+	results := make(chan Client, 101)
+	enqueue := func(client Client) { // returns once the write is queued
+		queued := func() (n int) {
+			limiter.mu.Lock()
+			defer limiter.mu.Unlock()
+			for _, l := range limiter.users[1].queues {
 				n += len(l.waiting)
 			}
 			return n
 		}
-		before := stand()
+		before := queued()
 		go func() {
-			if _, err := c.Enter(t.Context(), who); err == nil {
-				turns <- who
+			if _, err := limiter.Enter(t.Context(), client); err == nil {
+				results <- client
 			}
 		}()
-		for stand() == before {
+		for queued() == before {
 			time.Sleep(10 * time.Microsecond)
 		}
 	}
 	for range 100 {
-		begin(node)
+		enqueue(node)
 	}
-	begin(login)
-	leave[0]()
-	leave[1]()
-	if first, second := <-turns, <-turns; first != login && second != login {
-		t.Errorf("%v and %v went on, and not the change from %s", first, second, login.Host)
+	enqueue(login)
+	releases[0]()
+	releases[1]()
+	if first, second := <-results, <-results; first != login && second != login {
+		t.Errorf("admitted %v and %v, want the write from %s among them", first, second, login.Host)
 	}
 }

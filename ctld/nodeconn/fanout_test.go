@@ -8,28 +8,28 @@ import (
 )
 
 // What thousands have to do at once leaves others their turn meanwhile.
-func TestACrowdLeavesOthersTheirTurn(t *testing.T) {
+func TestFanoutLimiter_YieldsToOtherGoroutines(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const all = 5_000
-	turns := newFanoutLimiter()
+	const streams = 5_000
+	limiter := newFanoutLimiter()
 	begin := make(chan struct{})
-	var did atomic.Int64
-	var crowd sync.WaitGroup
-	for range all {
-		crowd.Go(func() {
+	var done atomic.Int64
+	var wg sync.WaitGroup
+	for range streams {
+		wg.Go(func() {
 			<-begin
-			turns.wait()
-			did.Add(1)
+			limiter.wait()
+			done.Add(1)
 		})
 	}
 	close(begin)
-	most := int64(0) // that went before, each time
-	for before := int64(0); before < all; before = did.Load() {
+	maxAhead := int64(0) // that went before, each time
+	for before := int64(0); before < streams; before = done.Load() {
 		runtime.Gosched() // behind all who are ready
-		most = max(most, did.Load()-before)
+		maxAhead = max(maxAhead, done.Load()-before)
 	}
-	crowd.Wait()
-	if most > 4*maxRunnableStreams {
-		t.Errorf("%d went before another one, want some %d", most, maxRunnableStreams)
+	wg.Wait()
+	if maxAhead > 4*maxRunnableStreams {
+		t.Errorf("%d went before another one, want some %d", maxAhead, maxRunnableStreams)
 	}
 }

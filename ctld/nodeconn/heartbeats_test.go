@@ -9,10 +9,10 @@ import (
 )
 
 // Heartbeats go along with others, and lose nothing; what says more goes by itself.
-func TestHeartbeatsAreSummedUp(t *testing.T) {
-	plain := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
+func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
+	routine := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
 	b := newHeartbeatBatcher()
-	if !b.add("n1", plain) || !b.add("n2", plain) {
+	if !b.add("n1", routine) || !b.add("n2", routine) {
 		t.Fatal("a plain heartbeat goes by itself")
 	}
 	<-b.ready
@@ -20,8 +20,8 @@ func TestHeartbeatsAreSummedUp(t *testing.T) {
 	if len(list) != 2 || list[0].Node != "n1" || list[1].Node != "n2" {
 		t.Fatalf("the sum is %v, want n1 and n2", list)
 	}
-	if got := list[0].Heartbeat; !proto.Equal(got, plain.Heartbeat) {
-		t.Errorf("the leader sees %v, want %v", got, plain)
+	if got := list[0].Heartbeat; !proto.Equal(got, routine.Heartbeat) {
+		t.Errorf("the leader sees %v, want %v", got, routine)
 	}
 	for _, m := range []*pb.FromNode{
 		{Report: &pb.Report{Number: 1}},

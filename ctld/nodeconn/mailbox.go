@@ -9,58 +9,59 @@ import (
 	"muster/api/pb"
 )
 
-// Outbox takes messages to a node. Send must not block.
+// Outbox accepts the leader's messages for one node.
 type Outbox interface {
+	// Send queues m and must not block.
 	Send(m *pb.ToNode)
-	// Close ends the node's stream with an error that the node will log.
+	// Close ends the node's stream with an error that the node logs.
 	Close(err error)
 }
 
-// Mailbox is an Outbox whose messages one stream takes. What waits is merged
-// where that changes nothing.
+// Mailbox is an Outbox that queues messages for a single consumer, merging consecutive ones where
+// that preserves their meaning. It is safe for concurrent use.
 type Mailbox struct {
-	mu     sync.Mutex
-	queue  []*pb.ToNode
-	bytes  int           // of the launches in its last message
-	ready  chan struct{} // has one element when there is something to take
-	later  *time.Timer   // gives it one when acknowledgements have waited long enough; nil: none wait
-	closed error
+	mu        sync.Mutex
+	queue     []*pb.ToNode
+	lastBytes int           // estimated size of the launches in the last queued message
+	ready     chan struct{} // signaled when Take has something to return
+	ackTimer  *time.Timer   // signals ready after ackDelay; nil if no acknowledgment is waiting
+	closeErr  error
 }
 
-// mailboxLimit is how many messages may wait for a node that does not read.
-// It then loses its stream and starts anew with everything that it should know.
-const mailboxLimit = 16_384
+// maxQueuedMessages bounds the queue of a node that does not read. On overflow the node loses its
+// stream, and gets a full sync when it reconnects.
+const maxQueuedMessages = 16_384
 
-// ackDelay is how long acknowledgements wait for something that they can go with. A node that has
-// just ended a job mostly gets the next one, and is woken for both at once.
+// ackDelay is how long an acknowledgment waits for another message to travel with. A node that has
+// just finished a job usually gets the next one, and is then woken once for both.
 const ackDelay = 20 * time.Millisecond
 
-var errSlow = errors.New("the node reads too slowly: it starts a new stream")
+var errSlowReader = errors.New("the node is reading too slowly and must reconnect")
 
-// NewMailbox makes an empty mailbox.
+// NewMailbox returns an empty mailbox.
 func NewMailbox() *Mailbox { return &Mailbox{ready: make(chan struct{}, 1)} }
 
-// Send implements Outbox. The mailbox owns m from then on.
+// Send implements Outbox. The mailbox takes ownership of m.
 func (b *Mailbox) Send(m *pb.ToNode) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed != nil {
+	if b.closeErr != nil {
 		return
 	}
 	bytes := launchBytes(m.GetDesired().GetLaunch()...)
-	if n := len(b.queue); n == 0 || b.bytes+bytes > maxLaunchBytes || !merge(b.queue[n-1], m) {
+	if n := len(b.queue); n == 0 || b.lastBytes+bytes > maxLaunchBytes || !merge(b.queue[n-1], m) {
 		b.queue = append(b.queue, m)
-		b.bytes = 0
+		b.lastBytes = 0
 	}
-	b.bytes += bytes
-	if len(b.queue) > mailboxLimit {
+	b.lastBytes += bytes
+	if len(b.queue) > maxQueuedMessages {
 		b.queue = nil
-		b.closed = errSlow
+		b.closeErr = errSlowReader
 	}
-	if b.closed != nil || !onlyAcks(m) {
-		b.signal()
-	} else if b.later == nil {
-		b.later = time.AfterFunc(ackDelay, b.signal)
+	if b.closeErr != nil || !isAckOnly(m) {
+		b.notify()
+	} else if b.ackTimer == nil {
+		b.ackTimer = time.AfterFunc(ackDelay, b.notify)
 	}
 }
 
@@ -68,43 +69,45 @@ func (b *Mailbox) Send(m *pb.ToNode) {
 func (b *Mailbox) Close(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.closed == nil {
-		b.closed = err
+	if b.closeErr == nil {
+		b.closeErr = err
 	}
-	b.signal()
+	b.notify()
 }
 
-func (b *Mailbox) signal() {
+func (b *Mailbox) notify() {
 	select {
 	case b.ready <- struct{}{}:
 	default:
 	}
 }
 
-// Ready has an element when Take may return something new.
+// Ready returns a channel that is signaled when Take may return something new.
 func (b *Mailbox) Ready() <-chan struct{} { return b.ready }
 
-// Take returns all that waits, in order, and the error it was closed with.
+// Take removes and returns all queued messages in order. The error is the one that the mailbox was
+// closed with, if any.
 func (b *Mailbox) Take() ([]*pb.ToNode, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queue
 	b.queue = nil
-	if b.later != nil {
-		b.later.Stop()
-		b.later = nil
+	if b.ackTimer != nil {
+		b.ackTimer.Stop()
+		b.ackTimer = nil
 	}
-	return q, b.closed
+	return q, b.closeErr
 }
 
-// merge puts m into the message before it, if both say only acknowledgements
-// and changes of the same leader. A node acts on launches before endings, so a
-// launch is not merged behind an ending.
+// merge folds m into last and reports whether it could. Both must come from the same term and hold
+// only acknowledgments and incremental changes. A node applies launches before terminations, so
+// changes are not merged in after a termination or a resume.
 func merge(last, m *pb.ToNode) bool {
-	if last.Term != m.Term || !mergeable(last) || !mergeable(m) {
+	if last.Term != m.Term || !isMergeable(last) || !isMergeable(m) {
 		return false
 	}
-	if m.Desired != nil && last.Desired != nil && (len(last.Desired.Ending) > 0 || len(last.Desired.Resume) > 0) {
+	isOrderSensitive := len(last.Desired.GetEnding()) > 0 || len(last.Desired.GetResume()) > 0
+	if m.Desired != nil && isOrderSensitive {
 		return false
 	}
 	last.ReportAcks = append(last.ReportAcks, m.ReportAcks...)
@@ -129,10 +132,13 @@ func merge(last, m *pb.ToNode) bool {
 	return true
 }
 
-func onlyAcks(m *pb.ToNode) bool {
-	return len(m.ReportAcks) > 0 && m.Desired == nil && mergeable(m)
+func isAckOnly(m *pb.ToNode) bool {
+	return len(m.ReportAcks) > 0 && m.Desired == nil && isMergeable(m)
 }
 
-func mergeable(m *pb.ToNode) bool {
-	return m.Welcome == nil && m.Signal == nil && m.Order == nil && m.LeaseNs == 0 && (m.Desired == nil || !m.Desired.Full)
+// isMergeable reports whether m holds nothing but acknowledgments and incremental changes.
+func isMergeable(m *pb.ToNode) bool {
+	hasRequest := m.Signal != nil || m.Order != nil
+	isFullSync := m.Welcome != nil || m.Desired.GetFull()
+	return !hasRequest && !isFullSync && m.LeaseNs == 0
 }

@@ -6,12 +6,13 @@ import (
 	"muster/api/pb"
 )
 
-// maxLaunchBytes bounds the launches in one message. Users decide how long and how many they are,
-// and a message that is too long ends the stream, also one that a follower has for all its nodes.
+// maxLaunchBytes bounds the launches in one message. Users control their size and number, and an
+// oversized message would break the stream, including a relay stream that all of a follower's
+// nodes share.
 const maxLaunchBytes = 4 << 20
 
-// launchBytes estimates the length of launches. It does not go through the nodes of a job, which
-// may be thousands for each of thousands.
+// launchBytes estimates the encoded size of launches. It does not iterate over a job's nodes,
+// because there may be thousands of launches with thousands of nodes each.
 func launchBytes(list ...*pb.Launch) (bytes int) {
 	for _, l := range list {
 		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + len(l.NodeList)
@@ -19,8 +20,9 @@ func launchBytes(list ...*pb.Launch) (bytes int) {
 	return bytes
 }
 
-// fitting is how many launches go into the next message.
-func fitting(list []*pb.Launch) int {
+// countFitting returns how many of the leading launches fit in one message. It is at least 1 for a
+// non-empty list.
+func countFitting(list []*pb.Launch) int {
 	bytes := 0
 	for i, l := range list {
 		bytes += launchBytes(l)
@@ -31,11 +33,11 @@ func fitting(list []*pb.Launch) int {
 	return len(list)
 }
 
-// SendDesired sends what should run on a node. Launches that do not fit go ahead in messages of
-// their own.
+// SendDesired sends m, which must have a desired state, to out. Launches that do not fit are sent
+// first in separate messages; a full desired state then lists them as attempts to keep.
 func SendDesired(out Outbox, m *pb.ToNode) {
 	d := m.Desired
-	for n := fitting(d.Launch); n < len(d.Launch); n = fitting(d.Launch) {
+	for n := countFitting(d.Launch); n < len(d.Launch); n = countFitting(d.Launch) {
 		ahead := d.Launch[:n:n]
 		if d.Full {
 			for _, l := range ahead {

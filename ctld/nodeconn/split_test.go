@@ -6,7 +6,7 @@ import (
 	"muster/api/pb"
 )
 
-func TestLongLaunchesAreSentInParts(t *testing.T) {
+func TestSendDesired_SplitsLargeLaunches(t *testing.T) {
 	const jobs = 100
 	info := &pb.JobInfo{Request: make([]byte, 500<<10)}
 	d := &pb.Desired{Full: true}
@@ -20,10 +20,10 @@ func TestLongLaunchesAreSentInParts(t *testing.T) {
 	for i, m := range list {
 		launched += len(m.Desired.Launch)
 		if n := len(m.Desired.Launch) * len(info.Request); n > maxLaunchBytes || (m.Welcome != nil) != (i == 0) || m.Desired.Full != (i == len(list)-1) {
-			t.Errorf("message %d: %d bytes, welcome %t, full %t", i, n, m.Welcome != nil, m.Desired.Full)
+			t.Errorf("message %d: %d bytes, has config %t, full %t", i, n, m.Welcome != nil, m.Desired.Full)
 		}
 	}
 	if listed := len(d.Keep) + len(d.Launch); launched != jobs || listed != jobs {
-		t.Errorf("%d are launched and %d in the full set, want %d", launched, listed, jobs)
+		t.Errorf("%d attempts launched and %d in the full desired state, want %d of each", launched, listed, jobs)
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"muster/state"
 )
 
-// errFitness ends the stream of a node that is to register again.
-var errFitness = errors.New("the new configuration decides otherwise whether the node has all that it should")
+// errRevalidate closes a node's stream so that the node registers again.
+var errRevalidate = errors.New("the new configuration changes whether the node's hardware is valid; register again")
 
-// reconfigure tells all nodes of a configuration that is new in this root. On each
-// stream that comes before any launch that was planned under it.
+// reconfigure sends the configuration to all nodes if it changed in snap. On each stream it
+// precedes any launch scheduled under it.
 func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 	if snap.Configuration().Serial == d.snap.Configuration().Serial {
 		return
@@ -21,37 +21,41 @@ func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 		if !s.synced {
 			continue
 		}
-		if n := snap.NodeNamed(s.name); n == nil || n.ID != s.node {
-			s.removed(snap)
-			continue
-		} else if (s.problem(snap) != "") != (n.Admin&partition.NodeInvalidReg != 0) {
-			s.out.Close(errFitness)
+		n := snap.NodeNamed(s.name)
+		if n == nil || n.ID != s.node {
+			s.evict(snap)
 			continue
 		}
-		m := d.message(snap)
-		m.Welcome = s.welcome(snap)
+		isInvalid := s.problem(snap) != ""
+		wasInvalid := n.Admin&partition.NodeInvalidReg != 0
+		if isInvalid != wasInvalid {
+			s.out.Close(errRevalidate)
+			continue
+		}
+		m := d.newMessage(snap)
+		m.Welcome = s.nodeConfig(snap)
 		s.out.Send(m)
 	}
 }
 
-// removed ends all that runs on a node that the configuration no longer has, and the
-// session with it. If there is a node of that name again, it registers anew.
-func (s *Session) removed(snap *state.Snapshot) {
-	for id, t := range s.told {
+// evict terminates every attempt on a node that was removed from the configuration, and closes its
+// session. If a node of that name is added again, it registers from scratch.
+func (s *Session) evict(snap *state.Snapshot) {
+	for id, t := range s.attempts {
 		s.forget(id, t)
 	}
 	s.flush(snap)
 	s.synced = false
 	delete(s.d.sessions, s.name)
-	delete(s.d.configs, s.name)
-	s.out.Close(fmt.Errorf("node %s is no longer in the configuration of the cluster", s.name))
+	delete(s.d.configSerials, s.name)
+	s.out.Close(fmt.Errorf("node %s was removed from the cluster configuration", s.name))
 }
 
-// Config is the serial of the configuration that a node last said it goes by; false
-// if it said nothing since this controller leads.
-func (d *Dispatcher) Config(node string) (serial uint64, heard bool) {
+// ConfigSerial returns the serial number of the configuration that a node last reported using, or
+// false if the node has not connected during this term.
+func (d *Dispatcher) Config(node string) (serial uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	serial, heard = d.configs[node]
-	return serial, heard
+	serial, ok = d.configSerials[node]
+	return serial, ok
 }

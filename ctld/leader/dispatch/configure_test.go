@@ -11,8 +11,8 @@ import (
 	"muster/state"
 )
 
-// reconfigured is the cluster's configuration with some nodes and another KillWait.
-func (c *cluster) reconfigured(killWait uint32, nodes ...string) {
+// reconfigure commits a configuration with the given KillWait and nodes.
+func (c *fakeCluster) reconfigure(killWait uint32, nodes ...string) {
 	c.t.Helper()
 	next := *c.Snapshot().Cluster()
 	next.Timers.KillWait = killWait
@@ -23,55 +23,55 @@ func (c *cluster) reconfigured(killWait uint32, nodes ...string) {
 	}
 	next.Partitions = slices.Clone(next.Partitions)
 	next.Partitions[0].NodeList = "ALL"
-	c.must(&state.Configure{Cluster: next, Force: true})
+	c.mustApply(&state.Configure{Cluster: next, Force: true})
 }
 
-// A node is told of a new configuration before it is told of a job that was started
-// under it, and says that it has it.
-func TestNodesAreToldOfAConfigurationFirst(t *testing.T) {
+// A node receives a new configuration before any job started under it, and reports the serial
+// number back.
+func TestReconfigure_ConfigPrecedesLaunch(t *testing.T) {
 	c := newCluster(t)
-	d := c.lead(1)
+	d := c.startDispatcher(1)
 	n1, first := c.connect(d, "n1", "boot1")
 	if first.Welcome.Config != 1 {
-		t.Fatalf("the first welcome is of configuration %d", first.Welcome.Config)
+		t.Fatalf("initial configuration serial = %d, want 1", first.Welcome.Config)
 	}
-	c.reconfigured(77, "n1", "n2")
-	id := c.start("n1")
-	n1.launch(id)
-	told := slices.IndexFunc(n1.seen, func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
-	launched := slices.IndexFunc(n1.seen, func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
-	if told < 0 || told > launched || n1.seen[told].Welcome.KillWaitS != 77 {
-		t.Errorf("the configuration came at %d, the launch at %d of %v", told, launched, n1.seen)
+	c.reconfigure(77, "n1", "n2")
+	id := c.startJob("n1")
+	n1.waitLaunch(id)
+	configured := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
+	launched := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
+	if configured < 0 || configured > launched || n1.received[configured].Welcome.KillWaitS != 77 {
+		t.Errorf("configuration at position %d and launch at %d, want the configuration first: %v", configured, launched, n1.received)
 	}
 	if serial, heard := d.Config("n1"); serial != 0 || !heard {
-		t.Errorf("before it said so, n1 goes by %d (heard: %t)", serial, heard)
+		t.Errorf("before the heartbeat: got serial %d, %t; want 0, true", serial, heard)
 	}
-	n1.s.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
+	n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
 	if serial, _ := d.Config("n1"); serial != 2 {
-		t.Errorf("n1 goes by %d", serial)
+		t.Errorf("after the heartbeat: got serial %d, want 2", serial)
 	}
 	if _, heard := d.Config("n2"); heard {
-		t.Error("n2 was never there")
+		t.Error("got a serial for n2, which never connected")
 	}
 }
 
-// A node that is taken out ends what it runs and loses its stream; taken in again it
-// registers as a new one.
-func TestARemovedNodeEndsItsJobs(t *testing.T) {
+// A removed node kills its jobs and loses its stream. When added again, it registers as a new
+// node.
+func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 	c := newCluster(t)
-	d := c.lead(1)
+	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "boot1")
 	n2, _ := c.connect(d, "n2", "boot1")
-	id := c.start("n1")
-	n1.launch(id)
-	c.reconfigured(5, "n2")
-	n2.until(func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
+	id := c.startJob("n1")
+	n1.waitLaunch(id)
+	c.reconfigure(5, "n2")
+	n2.waitFor(func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
 	var list []*pb.ToNode
-	err := error(nil)
+	var err error
 	for err == nil {
-		<-n1.box.Ready()
+		<-n1.mailbox.Ready()
 		var more []*pb.ToNode
-		more, err = n1.box.Take()
+		more, err = n1.mailbox.Take()
 		list = append(list, more...)
 	}
 	ended := false
@@ -81,28 +81,28 @@ func TestARemovedNodeEndsItsJobs(t *testing.T) {
 		}
 	}
 	if !ended {
-		t.Errorf("n1 was not told to end job %d: %v", id, list)
+		t.Errorf("n1 was not told to kill job %d: %v", id, list)
 	}
 	if j := c.job(id); j.State != job.Pending {
-		t.Errorf("the job is %s", j.State)
+		t.Errorf("job state = %s, want pending", j.State)
 	}
-	c.reconfigured(5, "n1", "n2")
+	c.reconfigure(5, "n1", "n2")
 	again, m := c.connect(d, "n1", "boot1", attempt(id, 0))
 	if len(m.Desired.Keep)+len(m.Desired.Launch) != 0 {
-		t.Errorf("the new n1 should run %v", m.Desired)
+		t.Errorf("got desired state %v for the re-added node, want no jobs", m.Desired)
 	}
-	other := c.start("n1")
-	again.launch(other)
+	other := c.startJob("n1")
+	again.waitLaunch(other)
 }
 
-func TestNodesAreToldOfCardsAndHugePages(t *testing.T) {
+func TestNodeConfig_IncludesNICsAndHugePages(t *testing.T) {
 	c := newCluster(t)
 	next := *c.Snapshot().Cluster()
 	next.Nodes = slices.Clone(next.Nodes)
 	next.Nodes[0].Gres = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.Storage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}
-	c.must(&state.Configure{Cluster: next})
-	_, m := c.connect(c.lead(1), "n1", "boot1")
+	c.mustApply(&state.Configure{Cluster: next})
+	_, m := c.connect(c.startDispatcher(1), "n1", "boot1")
 	if w := m.Welcome; len(w.NicRoles) != 1 || w.NicRoles[0].Role != uint32(gres.Storage) || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
-		t.Errorf("the node is told %v", w)
+		t.Errorf("got node config %v, want one storage NIC and 2 MB huge pages", w)
 	}
 }

@@ -1,9 +1,11 @@
-// Package dispatch is the reconciler between the state and the nodes: it works
-// out what should run on each node and says the difference to each node.
+// Package dispatch reconciles the nodes with the replicated state: it computes what should run on
+// each node and sends each node the difference.
 //
-// A Dispatcher lives as long as a controller leads. It is level-triggered: a
-// node that connects is told everything, and each later root is compared with
-// what the node was told. Nothing depends on a message that might get lost.
+// A Dispatcher exists for one term of leadership and has a Session for each connected node. It is
+// level-triggered: a node that connects receives its full desired state, and each later snapshot
+// is compared with what the node was sent, so correctness never depends on a single message
+// arriving. In the other direction, the dispatcher commits the nodes' registrations and reports,
+// tracks their heartbeats and renews their leases.
 package dispatch
 
 import (
@@ -21,55 +23,57 @@ import (
 	"muster/state"
 )
 
-// Core is what a dispatcher needs of its controller.
+// Core is the part of the controller that a Dispatcher uses.
 type Core interface {
-	// Snapshot is the last state applied here.
+	// Snapshot returns the latest applied state.
 	Snapshot() *state.Snapshot
-	// Changed returns a channel that is closed once a root later than r is published.
-	Changed(r *state.Snapshot) <-chan struct{}
-	// Now is the present state time.
+	// Changed returns a channel that is closed when a snapshot newer than snap is published.
+	Changed(snap *state.Snapshot) <-chan struct{}
+	// Now returns the current state time.
 	Now() job.Time
-	// WallNow is what most of the controllers' wall clocks show.
+	// WallNow returns the wall clock time that most controllers agree on.
 	WallNow() job.Time
-	// Verify returns once a majority has confirmed, after the call, that this controller leads.
+	// Verify returns nil once a quorum has confirmed, after the call began, that this controller
+	// is the leader.
 	Verify(ctx context.Context) error
-	// Submit queues one command; done is called once, and must not block.
+	// Submit queues a command for commit. done is called exactly once and must not block.
 	Submit(e state.Envelope, done func(state.Result, uint64, error)) error
-	// LocalBlob reads a blob that this controller has.
+	// LocalBlob reads a blob from this controller's disk.
 	LocalBlob(h job.Hash) ([]byte, error)
 }
 
-// Config is what a dispatcher is made of.
+// Config holds a Dispatcher's dependencies.
 type Config struct {
 	Term        uint64
 	Core        Core
 	Log         *slog.Logger
 	Clock       clock.Clock
-	Controllers []string // addresses, for nodes to know
+	Controllers []string // controller addresses to announce to the nodes
 }
 
-// Dispatcher speaks with all nodes for one leader.
+// Dispatcher manages the sessions of all nodes for one term of leadership. It is safe for
+// concurrent use.
 type Dispatcher struct {
-	cfg   Config
-	start time.Time
-	look  chan struct{} // has one element when sessions wait for the loop
+	cfg       Config
+	termStart time.Time
+	wakeup    chan struct{} // signaled when a session needs the Run loop
 
-	mu       sync.Mutex
-	snap     *state.Snapshot     // that sessions were brought up to
-	sessions map[string]*Session // by node name
-	joining  []*Session          // those to be told everything; a cluster has thousands that are not
-	altered  []*Session          // those with a message pending
-	live     map[string]nodeStatus
-	configs  map[string]uint64               // serial of the configuration that each node goes by
-	usage    map[job.ID]map[string]job.Usage // of running attempts, by node
-	signals  map[uint64]signalWait
-	orders   map[uint64]orderWait
-	signalID uint64
-	grants   map[string]grant // of leases, by node
-	beats    []beat           // not answered yet
-	beating  chan struct{}    // has one element when there are some
+	mu            sync.Mutex
+	snap          *state.Snapshot                 // the snapshot that sessions are reconciled with
+	sessions      map[string]*Session             // by node name
+	awaitingSync  []*Session                      // sessions waiting for their initial full sync
+	dirty         []*Session                      // sessions with a pending message
+	status        map[string]nodeStatus           // by node name
+	configSerials map[string]uint64               // configuration serial reported by each node
+	usage         map[job.ID]map[string]job.Usage // latest sample of each running job, by node
+	signals       map[uint64]pendingSignal        // by request ID
+	commands      map[uint64]pendingCommand       // by request ID
+	lastRequestID uint64                          // last ID used for a signal or command
+	leases        map[string]leaseState           // by node name
+	renewals      []renewal                       // heartbeats waiting for a lease renewal
+	renewalsReady chan struct{}                   // signaled when renewals is not empty
 
-	described description // of the job that was launched last, while a root is followed
+	lastDescription jobDescription // cache for the most recently launched job
 }
 
 // nodeStatus is the unreplicated status of a node under this leader.
@@ -78,15 +82,15 @@ type nodeStatus struct {
 	live      api.NodeLive
 }
 
-// New makes a dispatcher. Run starts it.
+// New returns a dispatcher. Call Run to start it.
 func New(cfg Config) *Dispatcher {
-	return &Dispatcher{cfg: cfg, start: cfg.Clock.Now(), look: make(chan struct{}, 1),
-		sessions: map[string]*Session{}, live: map[string]nodeStatus{}, configs: map[string]uint64{},
-		usage: map[job.ID]map[string]job.Usage{}, signals: map[uint64]signalWait{}, orders: map[uint64]orderWait{},
-		grants: map[string]grant{}, beating: make(chan struct{}, 1)}
+	return &Dispatcher{cfg: cfg, termStart: cfg.Clock.Now(), wakeup: make(chan struct{}, 1),
+		sessions: map[string]*Session{}, status: map[string]nodeStatus{}, configSerials: map[string]uint64{},
+		usage: map[job.ID]map[string]job.Usage{}, signals: map[uint64]pendingSignal{}, commands: map[uint64]pendingCommand{},
+		leases: map[string]leaseState{}, renewalsReady: make(chan struct{}, 1)}
 }
 
-// SetControllers tells all nodes where the controllers are from now on.
+// SetControllers sends the controllers' addresses to all nodes if they have changed.
 func (d *Dispatcher) SetControllers(addrs []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,93 +100,99 @@ func (d *Dispatcher) SetControllers(addrs []string) {
 	d.cfg.Controllers = addrs
 	for _, s := range d.sessions {
 		if s.synced {
-			m := d.message(d.snap)
-			m.Welcome = s.welcome(d.snap)
+			m := d.newMessage(d.snap)
+			m.Welcome = s.nodeConfig(d.snap)
 			s.out.Send(m)
 		}
 	}
 }
 
-// Run follows the roots until ctx ends, and then ends all sessions.
+// Run reconciles the nodes with each new snapshot until ctx is canceled, and then drops all
+// sessions.
 func (d *Dispatcher) Run(ctx context.Context) {
-	defer d.drop()
-	var answers sync.WaitGroup
-	defer answers.Wait()
-	answers.Go(func() { d.acknowledge(ctx) })
+	defer d.shutdown()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { d.renewLeases(ctx) })
 	for {
 		snap := d.cfg.Core.Snapshot()
-		d.follow(snap)
-		again := d.retryTimer()
+		d.advance(snap)
+		retry := d.retryTimer()
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.cfg.Core.Changed(snap):
-		case <-d.look:
-		case <-again:
+		case <-d.wakeup:
+		case <-retry:
 			d.retryReports()
 		}
 	}
 }
 
-// follow brings all sessions up to a root.
-func (d *Dispatcher) follow(snap *state.Snapshot) {
+// advance reconciles all sessions with snap, and sends the full desired state to those that are
+// ready for it.
+func (d *Dispatcher) advance(snap *state.Snapshot) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.snap != nil && d.snap != snap {
-		d.changes(snap)
+		d.applyDiff(snap)
 	}
 	d.snap = snap
-	d.joining = slices.DeleteFunc(d.joining, func(s *Session) bool {
+	d.awaitingSync = slices.DeleteFunc(d.awaitingSync, func(s *Session) bool {
 		if d.sessions[s.name] != s {
-			return true // it is gone, or the node has a newer one
+			return true // closed, or replaced by a newer session
 		}
-		if snap.Index() < s.syncAt {
+		if snap.Index() < s.syncIndex {
 			return false
 		}
-		s.sync(snap)
+		s.syncFull(snap)
 		return true
 	})
-	d.described = description{} // it would keep the root alive
+	d.lastDescription = jobDescription{} // do not keep the snapshot alive
 }
 
-// changes goes through the jobs that differ from the root before.
-func (d *Dispatcher) changes(snap *state.Snapshot) {
+// applyDiff sends the nodes the changes between d.snap and snap.
+func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
 	d.reconfigure(snap)
-	d.reboots(snap)
+	d.sendReboots(snap)
 	for id := range snap.DiffJobs(d.snap) {
 		j := snap.Job(id)
 		if j == nil || !j.State.Active() {
 			delete(d.usage, id)
 		}
-		for i, s := range d.sharing(j) {
-			s.reconcile(snap, id, j, held(j, i))
-			s.reconciled = jobAt{id, snap.Index()}
+		for i, s := range d.jobSessions(j) {
+			s.reconcile(snap, id, j, heldShare(j, i))
+			s.reconciled = jobVersion{id, snap.Index()}
 		}
-		for _, s := range d.sharing(d.snap.Job(id)) {
-			if s.reconciled != (jobAt{id, snap.Index()}) {
+		for _, s := range d.jobSessions(d.snap.Job(id)) {
+			if s.reconciled != (jobVersion{id, snap.Index()}) {
 				s.reconcile(snap, id, j, -1)
 			}
 		}
 	}
-	for _, s := range d.altered {
+	for _, s := range d.dirty {
 		if d.sessions[s.name] == s {
 			s.flush(snap)
 		}
 	}
-	clear(d.altered)
-	d.altered = d.altered[:0]
+	clear(d.dirty)
+	d.dirty = d.dirty[:0]
 }
 
-// sharing yields the sessions of the nodes on which a job holds or held something, each after the
-// number of its share.
-func (d *Dispatcher) sharing(j *job.Job) iter.Seq2[int, *Session] {
+// jobSessions yields the synced session of each node in j's allocation, including nodes that j has
+// released, together with the node's index in the allocation. j may be nil.
+func (d *Dispatcher) jobSessions(j *job.Job) iter.Seq2[int, *Session] {
 	return func(yield func(int, *Session) bool) {
 		if j == nil || j.Alloc == nil {
 			return
 		}
 		for i := range j.Alloc.Nodes {
 			share := &j.Alloc.Nodes[i]
-			if s := d.sessions[share.Name]; s != nil && s.synced && s.node == share.Node && !yield(i, s) {
+			s := d.sessions[share.Name]
+			if s == nil || !s.synced || s.node != share.Node {
+				continue
+			}
+			if !yield(i, s) {
 				return
 			}
 		}
@@ -191,47 +201,49 @@ func (d *Dispatcher) sharing(j *job.Job) iter.Seq2[int, *Session] {
 
 func (d *Dispatcher) wake() {
 	select {
-	case d.look <- struct{}{}:
+	case d.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-func (d *Dispatcher) drop() {
+// shutdown drops all sessions and fails the signals and commands in flight.
+func (d *Dispatcher) shutdown() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.sessions)
-	d.joining = nil
-	d.altered = nil
+	d.awaitingSync = nil
+	d.dirty = nil
 	for _, w := range d.signals {
-		w.done <- "the leader changed; whether the signal was delivered is not known"
+		w.done <- "the leader changed; the signal may or may not have been delivered"
 	}
 	clear(d.signals)
-	for _, w := range d.orders {
-		w.done <- &pb.Answer{Error: "the leader changed; try again"}
+	for _, w := range d.commands {
+		w.done <- &pb.Answer{Error: "the leader changed; retry"}
 	}
-	clear(d.orders)
+	clear(d.commands)
 }
 
-// Live is what was last heard of a node, since this controller leads.
+// Live returns a node's live status, or false if the node has not connected during this term.
 func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	l, ok := d.live[node]
-	return l.live, ok
+	status, ok := d.status[node]
+	return status.live, ok
 }
 
-// Heard is when a node was last heard of. A leader gives every node a full
-// interval from its election: it heard of all of them then.
+// LastHeard returns when the node last sent a message. For a node not yet heard in this term it
+// returns the start of the term, so every node gets a full timeout after an election.
 func (d *Dispatcher) Heard(node string) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if l, ok := d.live[node]; ok {
-		return l.lastHeard
+	if status, ok := d.status[node]; ok {
+		return status.lastHeard
 	}
-	return d.start
+	return d.termStart
 }
 
-// Usage is the last sample of a running attempt, summed over its nodes.
+// Usage returns the latest usage sample of a running job, aggregated over its nodes, or false if
+// there is none.
 func (d *Dispatcher) Usage(id job.ID) (job.Usage, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -248,7 +260,7 @@ func (d *Dispatcher) Usage(id job.ID) (job.Usage, bool) {
 	return sum, len(d.usage[id]) > 0
 }
 
-// message makes the frame of a message made from a root.
-func (d *Dispatcher) message(snap *state.Snapshot) *pb.ToNode {
+// newMessage returns an empty message stamped with the term and snap's index.
+func (d *Dispatcher) newMessage(snap *state.Snapshot) *pb.ToNode {
 	return &pb.ToNode{Term: d.cfg.Term, Index: snap.Index(), LeaderTimeMs: int64(d.cfg.Core.Now())}
 }

@@ -5,108 +5,118 @@ import (
 	"time"
 )
 
-// Leases. A node with jobs that have one freezes them when no leader has answered its
-// heartbeats for so long (Launch.LeaseS). Two things make it safe to start such a job
-// elsewhere after that time:
+// A node freezes its jobs that have a lease when no leader has acknowledged its heartbeats for the
+// lease duration (Launch.LeaseS). Two rules make it safe to restart such a job elsewhere after
+// that time:
 //
-//   - An answer counts from when the node sent the heartbeat, which is before this
-//     leader heard it, and is given only when a majority has confirmed the lead since.
-//     So a leader that waits for the whole lease, from when it last heard of the node or
-//     from its own election, waits long enough whoever answered last.
-//   - From the moment at which this leader decides that a lease is over (Revoke) it does
-//     not answer the node until the decision is in the state and the node has been told
-//     what follows from it (Restore): both go through one mailbox, in order.
+//   - A renewal counts from when the node sent the heartbeat, which is before the leader received
+//     it, and is granted only after a quorum has since confirmed the leader. A leader that waits
+//     a full lease from the node's last message, or from its own election, has therefore
+//     outwaited every renewal by any leader.
+//   - Once the leader decides that a lease has expired (RevokeLease), it grants the node no
+//     renewal until the decision is committed and its consequences have been sent to the node
+//     (RestoreLease). Both travel through the same mailbox, in order.
 
-// grant is what is known of a node's lease.
-type grant struct {
-	over uint32 // leases of up to so many seconds are revoked; 0: none
-	from uint64 // answers come only when sessions were brought up to this index
+// leaseState controls whether a node's leases may be renewed.
+type leaseState struct {
+	revokedSeconds uint32 // leases of up to this duration are revoked; 0 if none is
+	resumeIndex    uint64 // withhold renewals until sessions are reconciled up to this index
 }
 
-// beat is a heartbeat that waits for an answer.
-type beat struct {
-	s    *Session
-	sent int64
+// renewal is a heartbeat that is waiting for its lease to be renewed.
+type renewal struct {
+	session *Session
+	sentNS  int64
 }
 
-// acknowledge answers heartbeats until ctx ends. While one confirmation of the lead is
-// under way, heartbeats gather for the next.
-func (d *Dispatcher) acknowledge(ctx context.Context) {
+// renewLeases acknowledges heartbeats until ctx is canceled. Heartbeats that arrive during one
+// leadership check are batched for the next.
+func (d *Dispatcher) renewLeases(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.beating:
+		case <-d.renewalsReady:
 		}
 		d.mu.Lock()
-		list := d.beats
-		d.beats = nil
+		list := d.renewals
+		d.renewals = nil
 		d.mu.Unlock()
 		if err := d.cfg.Core.Verify(ctx); err != nil {
-			d.cfg.Log.Debug("heartbeats are not answered", "err", err)
+			d.cfg.Log.Debug("failed to verify leadership; leases not renewed", "err", err)
 			continue
 		}
-		d.answer(list)
+		d.grantRenewals(list)
 	}
 }
 
-// beatFrom queues a heartbeat for an answer; the caller holds the lock.
-func (d *Dispatcher) beatFrom(s *Session, sent int64) {
-	d.beats = append(d.beats, beat{s, sent})
+// queueRenewal queues a heartbeat for acknowledgment. The caller must hold d.mu.
+func (d *Dispatcher) queueRenewal(s *Session, sentNS int64) {
+	d.renewals = append(d.renewals, renewal{s, sentNS})
 	select {
-	case d.beating <- struct{}{}:
+	case d.renewalsReady <- struct{}{}:
 	default:
 	}
 }
 
-// answer sends answers to those whose lease stands.
-func (d *Dispatcher) answer(list []beat) {
+// grantRenewals acknowledges the heartbeats of nodes whose leases may be renewed.
+func (d *Dispatcher) grantRenewals(list []renewal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, b := range list {
-		g := d.grants[b.s.name]
-		if d.sessions[b.s.name] != b.s || !b.s.synced || g.over != 0 || d.snap == nil || d.snap.Index() < g.from {
+	for _, r := range list {
+		if !d.canRenew(r.session) {
 			continue
 		}
-		m := d.message(d.snap)
-		m.LeaseNs = b.sent
-		b.s.out.Send(m)
+		m := d.newMessage(d.snap)
+		m.LeaseNs = r.sentNS
+		r.session.out.Send(m)
 	}
 }
 
-// Revoke ends a node's leases of up to so many seconds, if nothing was heard of it for
-// at least that silence: no heartbeat of it is answered until Restore. It tells
-// whether it did.
+// canRenew reports whether s is the node's current, synced session and its leases
+// are not being withheld. The caller must hold d.mu.
+func (d *Dispatcher) canRenew(s *Session) bool {
+	if d.sessions[s.name] != s || !s.synced {
+		return false
+	}
+	lease := d.leases[s.name]
+	return lease.revokedSeconds == 0 && d.snap != nil && d.snap.Index() >= lease.resumeIndex
+}
+
+// RevokeLease revokes the node's leases of up to the given duration, provided that
+// the node has been silent for at least silence, and reports whether it did. The
+// node gets no renewals until RestoreLease.
 func (d *Dispatcher) Revoke(node string, seconds uint32, silence time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.since(node) < silence {
+	if d.silentFor(node) < silence {
 		return false
 	}
-	d.grants[node] = grant{over: seconds}
+	d.leases[node] = leaseState{revokedSeconds: seconds}
 	return true
 }
 
-// since is how long ago a node was heard; the caller holds the lock.
-func (d *Dispatcher) since(node string) time.Duration {
-	at := d.start
-	if l, ok := d.live[node]; ok {
-		at = l.lastHeard
+// silentFor returns the time since the node's last message. The caller must hold d.mu.
+func (d *Dispatcher) silentFor(node string) time.Duration {
+	at := d.termStart
+	if status, ok := d.status[node]; ok {
+		at = status.lastHeard
 	}
 	return d.cfg.Clock.Now().Sub(at)
 }
 
-// Revoked is up to how many seconds leases of a node were revoked and not restored; 0: none.
+// RevokedLease returns the duration in seconds up to which the node's leases are revoked, or 0 if
+// none is.
 func (d *Dispatcher) Revoked(node string) uint32 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.grants[node].over
+	return d.leases[node].revokedSeconds
 }
 
-// Restore lets heartbeats of a node be answered again, once all sessions have been told
-// what is in the state at an index, which includes that its lease was over.
+// RestoreLease resumes renewals for a node once the sessions are reconciled up to index, which
+// must include the command that recorded the lease's expiry.
 func (d *Dispatcher) Restore(node string, index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.grants[node] = grant{from: index}
+	d.leases[node] = leaseState{resumeIndex: index}
 }

@@ -10,41 +10,41 @@ import (
 	"muster/state"
 )
 
-// beatAt sends a heartbeat that wants an answer.
-func (n *fakeNode) beatAt(ns int64) {
-	n.s.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Seq: 1, SentNs: ns}})
+// requestRenewal sends a heartbeat that asks for a lease renewal.
+func (n *fakeNode) requestRenewal(ns int64) {
+	n.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Seq: 1, SentNs: ns}})
 }
 
-// verify has the lead confirmed or not from now on.
-func (c *cluster) verify(err error) {
+// setVerifyErr sets the result of future Verify calls and resets their count.
+func (c *fakeCluster) setVerifyErr(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unsure = err
-	c.verified = 0
+	c.verifyErr = err
+	c.verifyCalls = 0
 }
 
-// asked waits until the lead was asked for so often.
-func (c *cluster) asked(times int) {
+// waitVerified waits until Verify has been called at least the given number of times.
+func (c *fakeCluster) waitVerified(times int) {
 	c.t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
 		c.mu.Lock()
-		n := c.verified
+		n := c.verifyCalls
 		c.mu.Unlock()
 		if n >= times {
 			return
 		}
 		if time.Now().After(deadline) {
-			c.t.Fatalf("the lead was confirmed %d times, want %d", n, times)
+			c.t.Fatalf("Verify was called %d times, want %d", n, times)
 		}
 	}
 }
 
-func (n *fakeNode) answered(ns int64) {
+func (n *fakeNode) waitRenewal(ns int64) {
 	n.c.t.Helper()
-	n.until(func(m *pb.ToNode) bool { return m.LeaseNs == ns })
+	n.waitFor(func(m *pb.ToNode) bool { return m.LeaseNs == ns })
 }
 
-func answeredAny(list []*pb.ToNode, ns int64) bool {
+func hasRenewal(list []*pb.ToNode, ns int64) bool {
 	for _, m := range list {
 		if m.LeaseNs == ns {
 			return true
@@ -53,73 +53,73 @@ func answeredAny(list []*pb.ToNode, ns int64) bool {
 	return false
 }
 
-func TestAHeartbeatIsAnsweredOnceTheLeadIsConfirmed(t *testing.T) {
+func TestLease_RenewalRequiresQuorum(t *testing.T) {
 	c := newCluster(t)
-	d := c.lead(1)
+	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
-	c.verify(errors.New("no majority"))
-	n.beatAt(5)
-	c.asked(1)
-	c.verify(nil)
-	n.beatAt(6)
-	n.answered(6)
-	if answeredAny(n.seen, 5) {
-		t.Error("a heartbeat was answered without a majority")
+	c.setVerifyErr(errors.New("no majority"))
+	n.requestRenewal(5)
+	c.waitVerified(1)
+	c.setVerifyErr(nil)
+	n.requestRenewal(6)
+	n.waitRenewal(6)
+	if hasRenewal(n.received, 5) {
+		t.Error("a lease was renewed without a quorum")
 	}
 }
 
-func TestALeaseIsRevokedOnlyAfterSilence(t *testing.T) {
+func TestLease_RevokedOnlyAfterSilence(t *testing.T) {
 	c := newCluster(t)
-	d := c.lead(1)
+	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
 	if d.Revoke("n1", 10, time.Nanosecond) {
-		t.Error("revoked although the node was just heard")
+		t.Error("the lease was revoked although the node was just heard from")
 	}
 	c.clock.Advance(11 * time.Second)
 	if d.Revoke("n1", 10, 12*time.Second) {
-		t.Error("revoked before its time")
+		t.Error("the lease was revoked too early")
 	}
 	if !d.Revoke("n1", 10, 11*time.Second) || d.Revoked("n1") != 10 || d.Revoked("n2") != 0 {
-		t.Errorf("not revoked: %d s", d.Revoked("n1"))
+		t.Errorf("revoked lease = %d s, want 10", d.Revoked("n1"))
 	}
-	n.beatAt(7) // it is back, but what was decided is not in the state yet
+	n.requestRenewal(7) // n1 is back, but the revocation is not committed yet
 	n2, _ := c.connect(d, "n2", "boot")
-	n2.beatAt(8)
-	n2.answered(8) // so that of n1 was looked at
-	id := c.start("n1")
-	n.launch(id) // a later message than any answer
-	if answeredAny(n.seen, 7) {
-		t.Error("a node whose lease is revoked was answered")
+	n2.requestRenewal(8)
+	n2.waitRenewal(8) // so n1's earlier heartbeat has been processed too
+	id := c.startJob("n1")
+	n.waitLaunch(id) // arrives after any renewal would have
+	if hasRenewal(n.received, 7) {
+		t.Error("a revoked lease was renewed")
 	}
 	d.Restore("n1", c.Snapshot().Index())
-	n.beatAt(9)
-	n.answered(9)
+	n.requestRenewal(9)
+	n.waitRenewal(9)
 }
 
-// What a node must end because its lease was over comes before it is answered.
-func TestAnEndComesBeforeTheAnswer(t *testing.T) {
+// After a lease expires, the node receives the resulting terminations before any renewal.
+func TestLease_TerminationPrecedesRenewal(t *testing.T) {
 	c := newCluster(t)
-	d := c.lead(1)
+	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
-	id := c.start("n1")
-	n.launch(id)
+	id := c.startJob("n1")
+	n.waitLaunch(id)
 	c.clock.Advance(time.Minute)
 	if !d.Revoke("n1", 10, time.Minute) {
-		t.Fatal("not revoked")
+		t.Fatal("the lease was not revoked")
 	}
-	d.Restore("n1", c.Snapshot().Index()+1) // as if the end was committed and not looked at yet
-	n.beatAt(3)
-	c.asked(1)
-	if answeredAny(n.seen, 3) {
-		t.Fatal("answered before the root that ends the job was gone through")
+	d.Restore("n1", c.Snapshot().Index()+1) // as if the termination were committed but not yet reconciled
+	n.requestRenewal(3)
+	c.waitVerified(1)
+	if hasRenewal(n.received, 3) {
+		t.Fatal("the lease was renewed before the terminating snapshot was reconciled")
 	}
-	c.must(&state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
-	n.ending(id)
-	n.beatAt(4)
-	n.answered(4)
-	for _, m := range n.seen {
+	c.mustApply(&state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
+	n.waitTermination(id)
+	n.requestRenewal(4)
+	n.waitRenewal(4)
+	for _, m := range n.received {
 		if m.LeaseNs != 0 {
-			t.Fatal("the answer came first")
+			t.Fatal("the renewal arrived before the termination")
 		}
 		if len(m.GetDesired().GetEnding()) > 0 {
 			return

@@ -6,8 +6,8 @@ import (
 	"muster/state"
 )
 
-// reboots tells nodes that are new to it in this root to boot anew.
-func (d *Dispatcher) reboots(snap *state.Snapshot) {
+// sendReboots queues a reboot for each node whose reboot was issued since d.snap.
+func (d *Dispatcher) sendReboots(snap *state.Snapshot) {
 	for id := range snap.DiffNodes(d.snap) {
 		n := snap.Node(id)
 		if n == nil || n.Reboot.Issued == 0 {
@@ -17,17 +17,18 @@ func (d *Dispatcher) reboots(snap *state.Snapshot) {
 			continue
 		}
 		if s := d.sessions[n.Name]; s != nil && s.synced {
-			s.change().Reboot = s.reboot(snap, n)
+			s.pendingUpdate().Reboot = s.rebootMessage(snap, n)
 		}
 	}
 }
 
-// reboot is what a node is told that is to boot anew and has not done so; nil for all others.
-func (s *Session) reboot(snap *state.Snapshot, n *partition.Node) *pb.Reboot {
+// rebootMessage returns the reboot request for a node whose reboot is issued but has not happened
+// yet, and nil for any other node.
+func (s *Session) rebootMessage(snap *state.Snapshot, n *partition.Node) *pb.Reboot {
 	program := snap.Cluster().Programs.Reboot
 	if n.Admin&partition.NodeRebootIssued == 0 || n.BootID != s.hello.BootId || program == "" {
 		return nil
 	}
-	s.d.cfg.Log.Info("node is told to boot anew", "node", n.Name)
+	s.d.cfg.Log.Info("asking node to reboot", "node", n.Name)
 	return &pb.Reboot{Program: program, AskedMs: int64(n.Reboot.Issued)}
 }

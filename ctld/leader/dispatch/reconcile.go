@@ -7,101 +7,105 @@ import (
 	"muster/state"
 )
 
-// shareOn finds what a job still holds on a node; -1 if nothing.
-func shareOn(j *job.Job, n job.NodeID) int {
+// heldShareOn returns the index of the share that j still holds on node n, or -1. j may be nil.
+func heldShareOn(j *job.Job, n job.NodeID) int {
 	if j == nil {
 		return -1
 	}
-	return held(j, j.Alloc.OnNode(n))
+	return heldShare(j, j.Alloc.OnNode(n))
 }
 
-// held is i if the job still holds its share i, else -1.
-func held(j *job.Job, i int) int {
-	if i < 0 || !j.State.Active() && j.Flags&job.Completing == 0 || j.Alloc.Nodes[i].Released {
+// heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise.
+func heldShare(j *job.Job, i int) int {
+	if i < 0 {
+		return -1
+	}
+	holdsResources := j.State.Active() || j.Flags&job.Completing != 0
+	if !holdsResources || j.Alloc.Nodes[i].Released {
 		return -1
 	}
 	return i
 }
 
-// wanted tells whether the attempt of a job that holds something should run.
-func wanted(j *job.Job) bool { return j.State.Active() && j.Cancel == nil }
+// shouldRun reports whether the current attempt of an allocated job should keep running.
+func shouldRun(j *job.Job) bool { return j.State.Active() && j.Cancel == nil }
 
-// wantedOn is wanted for the part of it in share i.
-func wantedOn(j *job.Job, i int) bool { return wanted(j) && !j.Alloc.Nodes[i].Leaving }
+// shouldRunOn is like shouldRun for the node at index i of the allocation.
+func shouldRunOn(j *job.Job, i int) bool { return shouldRun(j) && !j.Alloc.Nodes[i].Leaving }
 
-// reconcile compares a job's record with what the node was told of it, and adds
-// the difference to the session's pending message. j is nil for a purged job; i is
-// the share that it holds on the node, or -1.
+// reconcile compares a job with what the node was last sent about it, and adds the difference to
+// the session's pending message. j is nil if the job was purged. i is the index of the share that
+// it holds on the node, or -1.
 func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) {
-	t := s.told[id]
+	t := s.attempts[id]
 	if t != nil && (i < 0 || t.attempt != j.Attempt) {
 		s.forget(id, t)
 		t = nil
 	}
-	if i < 0 || j.Alloc.Booting && wanted(j) {
+	if i < 0 || j.Alloc.Booting && shouldRun(j) {
 		return
 	}
 	switch {
-	case wantedOn(j, i) && t == nil:
+	case shouldRunOn(j, i) && t == nil:
 		n := snap.Node(s.node)
 		if n == nil || n.BootID != s.hello.BootId {
-			return // it is about to register with another boot
+			return // the node is about to register with a new boot ID
 		}
-		s.told[id] = &told{attempt: j.Attempt, endMS: s.endMS(snap, j), suspended: j.State == job.Suspended, notice: noticed(j), staging: j.Flags&job.Configuring != 0}
-		s.change().Launch = append(s.change().Launch, s.launch(snap, n, j, i))
+		s.attempts[id] = s.newSentAttempt(snap, j)
+		s.pendingUpdate().Launch = append(s.pendingUpdate().Launch, s.newLaunch(snap, n, j, i))
 		if j.State == job.Suspended {
-			s.change().Suspend = append(s.change().Suspend, attemptOf(j))
+			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 		}
-		s.d.cfg.Log.Debug("job is sent to a node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
-	case wantedOn(j, i):
-		s.adjust(snap, j, t)
+		s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
+	case shouldRunOn(j, i):
+		s.reconcileRunning(snap, j, t)
 	case t == nil:
-		s.told[id] = &told{attempt: j.Attempt, ending: true, grace: j.InGrace()}
-		s.change().Ending = append(s.change().Ending, ending(j))
-	case !t.ending, t.grace && !j.InGrace():
-		t.ending = true
-		t.grace = j.InGrace()
+		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGrace()}
+		s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, newTermination(j))
+	case !t.terminating, t.inGrace && !j.InGrace():
+		t.terminating = true
+		t.inGrace = j.InGrace()
 		if t.ended {
-			return // it cleans up by itself
+			return // the node cleans up on its own
 		}
-		s.change().Ending = append(s.change().Ending, ending(j))
+		s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, newTermination(j))
 	}
 }
 
-// forget drops an attempt that holds nothing here any more. If it was not the
-// node that gave it up (it was declared down, say), the node is told to end it.
-func (s *Session) forget(id job.ID, t *told) {
-	delete(s.told, id)
+// forget drops an attempt that no longer holds resources on the node. Unless the node released it
+// itself, the node is told to kill it; this happens when the node was marked down, for example.
+func (s *Session) forget(id job.ID, t *sentAttempt) {
+	delete(s.attempts, id)
 	if t.released {
 		return
 	}
-	s.change().Ending = append(s.change().Ending, &pb.Ending{
+	s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, &pb.Ending{
 		Attempt: &pb.Attempt{Job: uint32(id), Attempt: t.attempt}, Now: true, AtMs: int64(s.d.cfg.Core.Now())})
 }
 
-// noticed is the number of a job's last notice; 0: there was none. One that nobody was
-// told before the node's stream broke is not sent again.
-func noticed(j *job.Job) uint32 {
+// lastNotice returns the number of j's latest notice, or 0 if it has none. A notice that was not
+// delivered before the node's stream broke is not sent again.
+func lastNotice(j *job.Job) uint32 {
 	if j.Notice == nil {
 		return 0
 	}
 	return j.Notice.Number
 }
 
-// adjust passes on a new time limit, the beginning of a job that waited for its data, a
-// notice, suspension and resumption.
-func (s *Session) adjust(snap *state.Snapshot, j *job.Job, t *told) {
+// reconcileRunning sends the changes to a running attempt: a new time limit, the end of stage-in,
+// a notice, and suspension or resumption.
+func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAttempt) {
 	if end := s.endMS(snap, j); end != t.endMS {
 		t.endMS = end
-		s.change().Limits = append(s.change().Limits, &pb.Limit{Attempt: attemptOf(j), EndMs: end})
+		s.pendingUpdate().Limits = append(s.pendingUpdate().Limits, &pb.Limit{Attempt: toAttempt(j), EndMs: end})
 	}
 	if t.staging && j.Flags&job.Configuring == 0 {
 		t.staging = false
-		s.change().Begin = append(s.change().Begin, attemptOf(j))
+		s.pendingUpdate().Begin = append(s.pendingUpdate().Begin, toAttempt(j))
 	}
-	if number := noticed(j); number != t.notice {
+	if number := lastNotice(j); number != t.notice {
 		t.notice = number
-		s.change().Notices = append(s.change().Notices, &pb.Notice{Attempt: attemptOf(j), Text: j.Notice.Text})
+		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, &pb.Notice{Attempt: toAttempt(j), Text: j.Notice.Text})
 	}
 	suspended := j.State == job.Suspended
 	if suspended == t.suspended {
@@ -109,56 +113,69 @@ func (s *Session) adjust(snap *state.Snapshot, j *job.Job, t *told) {
 	}
 	t.suspended = suspended
 	if suspended {
-		s.change().Suspend = append(s.change().Suspend, attemptOf(j))
+		s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 	} else {
-		s.change().Resume = append(s.change().Resume, attemptOf(j))
+		s.pendingUpdate().Resume = append(s.pendingUpdate().Resume, toAttempt(j))
 	}
 }
 
-// change is the message that the present root's differences are gathered in.
-func (s *Session) change() *pb.Desired {
+// pendingUpdate returns the message that collects the node's changes for the current snapshot,
+// creating it if necessary.
+func (s *Session) pendingUpdate() *pb.Desired {
 	if s.pending == nil {
 		s.pending = &pb.Desired{}
-		s.d.altered = append(s.d.altered, s)
+		s.d.dirty = append(s.d.dirty, s)
 	}
 	return s.pending
 }
 
-// flush sends what was gathered.
+// flush sends the pending message, if there is one.
 func (s *Session) flush(snap *state.Snapshot) {
 	if s.pending == nil {
 		return
 	}
-	m := s.d.message(snap)
+	m := s.d.newMessage(snap)
 	m.Desired = s.pending
 	s.pending = nil
 	nodeconn.SendDesired(s.out, m)
 }
 
-// endMS is when the node ends the attempt by itself; 0: never. A suspended
-// attempt's time stands still.
+// endMS returns the time at which the node should terminate the attempt on its own, or 0 for
+// never. A suspended attempt's clock is stopped.
 func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 	if j.Times.LimitEnd == 0 || j.State == job.Suspended {
 		return 0
 	}
-	var over int64
+	var overTimeMS int64
 	if c := snap.Cluster(); c != nil {
-		over = int64(c.Timers.OverTime) * 60_000
+		overTimeMS = int64(c.Timers.OverTime) * 60_000
 	}
-	return int64(j.Times.LimitEnd) + over
+	return int64(j.Times.LimitEnd) + overTimeMS
 }
 
-func attemptOf(j *job.Job) *pb.Attempt {
+// newSentAttempt returns the record of having sent j's current attempt to the node.
+func (s *Session) newSentAttempt(snap *state.Snapshot, j *job.Job) *sentAttempt {
+	return &sentAttempt{
+		attempt:   j.Attempt,
+		endMS:     s.endMS(snap, j),
+		suspended: j.State == job.Suspended,
+		notice:    lastNotice(j),
+		staging:   j.Flags&job.Configuring != 0,
+	}
+}
+
+func toAttempt(j *job.Job) *pb.Attempt {
 	return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt}
 }
 
-// ending says why an attempt ends, for the line in the job's output.
-func ending(j *job.Job) *pb.Ending {
-	e := &pb.Ending{Attempt: attemptOf(j)}
+// newTermination builds the request to stop j's attempt, including the reason for the message in
+// the job's output.
+func newTermination(j *job.Job) *pb.Ending {
+	e := &pb.Ending{Attempt: toAttempt(j)}
 	c := j.Cancel
 	if c == nil {
-		e.AtMs = int64(j.Times.End) // ended elsewhere, or by itself
-		e.Now = j.State.Active()    // it goes on without this node
+		e.AtMs = int64(j.Times.End) // the job ended on another node, or on its own
+		e.Now = j.State.Active()    // the job continues without this node
 		if j.State == job.NodeFail || j.State == job.Failed {
 			e.Why = j.State.String()
 		}

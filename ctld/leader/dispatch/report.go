@@ -14,66 +14,69 @@ import (
 	"muster/state"
 )
 
-// nodeActor is who a node's own reports come from.
+// nodeActor returns the actor for commands that originate from a node.
 func nodeActor(node string) state.Actor { return state.Actor{Host: node} }
 
-// maxReports bounds the reports of one node that wait for a commit; a node
-// sends a report again on its next stream.
-const maxReports = 16_384
+// maxUncommittedReports bounds the reports of one node that are waiting to be committed. Excess
+// reports are dropped; the node resends them on its next stream.
+const maxUncommittedReports = 16_384
 
-// report proposes what a node says of an attempt, and acknowledges it once that
-// is committed, whatever the state made of it.
-func (s *Session) report(r *pb.Report) {
+// handleReport proposes a node's report about an attempt. The report is acknowledged once it is
+// committed, even if the state machine rejects it.
+func (s *Session) handleReport(r *pb.Report) {
 	d := s.d
 	if r.Attempt == nil {
-		d.cfg.Log.Warn("a report names no attempt; it is passed over", "node", s.name, "number", r.Number)
+		d.cfg.Log.Warn("ignoring report without an attempt", "node", s.name, "number", r.Number)
 		s.ack(r.Number)
 		return
 	}
 	d.mu.Lock()
-	if len(s.reports) >= maxReports {
+	if len(s.reports) >= maxUncommittedReports {
 		d.mu.Unlock()
 		return
 	}
 	s.reports[r.Number] = r
-	if l, ok := d.live[s.name]; ok && r.Released {
-		l.live.LastBusy = d.cfg.Core.Now()
-		d.live[s.name] = l
+	if status, ok := d.status[s.name]; ok && r.Released {
+		status.live.LastBusy = d.cfg.Core.Now()
+		d.status[s.name] = status
 	}
-	if t := s.told[job.ID(r.Attempt.Job)]; t != nil && t.attempt == r.Attempt.Attempt {
+	if t := s.attempts[job.ID(r.Attempt.Job)]; t != nil && t.attempt == r.Attempt.Attempt {
 		t.ended = t.ended || r.Ended
 		t.released = t.released || r.Released || r.Failed
 	}
 	d.mu.Unlock()
-	s.propose(r)
+	s.proposeReport(r)
 }
 
-func (s *Session) propose(r *pb.Report) {
+func (s *Session) proposeReport(r *pb.Report) {
 	d := s.d
-	report := reportOf(s.name, s.hello.BootId, r)
-	if report.At > d.cfg.Core.Now() { // it ended while nobody led, or the node's clock is ahead
+	report := toStateReport(s.name, s.hello.BootId, r)
+	// The attempt ended while there was no leader, or the node's clock is ahead.
+	if report.At > d.cfg.Core.Now() {
 		report.Latest = d.cfg.Core.WallNow()
 	}
 	err := d.cfg.Core.Submit(state.NewEnvelope(report, nodeActor(s.name), state.RequestID{}),
-		func(res state.Result, _ uint64, err error) { s.reported(r, res, err) })
+		func(res state.Result, _ uint64, err error) { s.reportDone(r, res, err) })
 	if err != nil {
-		s.reported(r, state.Result{}, err)
+		s.reportDone(r, state.Result{}, err)
 	}
 }
 
-func (s *Session) reported(r *pb.Report, res state.Result, err error) {
+// reportDone handles the outcome of proposing r: it acknowledges the report, or schedules a retry
+// if the commit failed.
+func (s *Session) reportDone(r *pb.Report, res state.Result, err error) {
 	d := s.d
 	if err != nil {
 		d.mu.Lock()
-		s.failed = true
+		s.needsRetry = true
 		d.mu.Unlock()
 		d.wake()
 		return
 	}
 	if res.Code != state.OK {
-		d.cfg.Log.Debug("report changed nothing", "node", s.name, "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "why", res.Text)
+		d.cfg.Log.Debug("node report had no effect", "node", s.name, "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "reason", res.Text)
 	}
-	d.cfg.Log.Debug("report of a node is committed", "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "node", s.name, "ended", r.Ended, "released", r.Released)
+	d.cfg.Log.Debug("node report committed", "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "node", s.name, "ended", r.Ended, "released", r.Released)
 	d.mu.Lock()
 	delete(s.reports, r.Number)
 	d.mu.Unlock()
@@ -84,70 +87,72 @@ func (s *Session) ack(number uint64) {
 	s.out.Send(&pb.ToNode{Term: s.d.cfg.Term, LeaderTimeMs: int64(s.d.cfg.Core.Now()), ReportAcks: []uint64{number}})
 }
 
-// retryTimer runs when some reports could not be proposed.
+// retryTimer returns a jittered timer if any report needs to be retried, and nil otherwise.
 func (d *Dispatcher) retryTimer() <-chan time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.sessions {
-		if s.failed {
+		if s.needsRetry {
 			return d.cfg.Clock.After(100*time.Millisecond + rand.N(100*time.Millisecond))
 		}
 	}
 	return nil
 }
 
-// retryReports proposes once more what failed. State tells what it knows already.
+// retryReports proposes the uncommitted reports of failed sessions again. The state machine
+// ignores duplicates.
 func (d *Dispatcher) retryReports() {
 	type pair struct {
 		s *Session
 		r *pb.Report
 	}
-	var again []pair
+	var retries []pair
 	d.mu.Lock()
 	for _, s := range d.sessions {
-		if s.failed {
-			s.failed = false
+		if s.needsRetry {
+			s.needsRetry = false
 			for _, r := range s.reports {
-				again = append(again, pair{s, r})
+				retries = append(retries, pair{s, r})
 			}
 		}
 	}
 	d.mu.Unlock()
-	for _, p := range again {
-		p.s.propose(p.r)
+	for _, p := range retries {
+		p.s.proposeReport(p.r)
 	}
 }
 
-func reportOf(node, boot string, r *pb.Report) *state.Report {
+// toStateReport converts a node's report to a state command.
+func toStateReport(node, boot string, r *pb.Report) *state.Report {
 	out := &state.Report{
 		Job: job.ID(r.Attempt.Job), Attempt: r.Attempt.Attempt, Node: node, BootID: boot,
 		Ended: r.Ended, OOM: r.Oom, TimedOut: r.TimedOut, Released: r.Released, Failed: r.Failed, Staged: r.Staged, Joules: r.Joules,
-		Detail: clip(r.Detail), Drain: clip(r.Drain), At: job.Time(r.AtMs),
+		Detail: sanitize(r.Detail), Drain: sanitize(r.Drain), At: job.Time(r.AtMs),
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	if r.Usage != nil {
-		out.Result.Usage = usageOf(r.Usage)
+		out.Result.Usage = toUsage(r.Usage)
 	}
 	return out
 }
 
-// clip bounds a text that a node made. It is UTF-8 from then on, as labels of metrics must be.
-func clip(s string) string {
-	const most = 1024
-	return strings.ToValidUTF8(s[:min(len(s), most)], "")
+// sanitize truncates a string from a node and makes it valid UTF-8, as metric labels require.
+func sanitize(s string) string {
+	const maxBytes = 1024
+	return strings.ToValidUTF8(s[:min(len(s), maxBytes)], "")
 }
 
-func usageOf(u *pb.Usage) job.Usage {
+func toUsage(u *pb.Usage) job.Usage {
 	return job.Usage{UserUS: u.UserUs, SystemUS: u.SystemUs, MaxRSSKB: u.MaxRssKb, MaxVMKB: u.MaxVmKb,
 		MaxPages: u.MaxPages, ReadKB: u.ReadKb, WrittenKB: u.WrittenKb}
 }
 
-// maxAddresses bounds those of one node.
+// maxAddresses bounds the addresses that one node may register.
 const maxAddresses = 64
 
-// withDeclared puts the addresses that the cluster file has for a node in the place of its name, which
-// is the first of those that it reports.
-func withDeclared(c *partition.Cluster, name string, reported []string) []string {
+// withDeclaredAddresses replaces the node's name, which it reports as its first address, with the
+// addresses that cluster.toml declares for it.
+func withDeclaredAddresses(c *partition.Cluster, name string, reported []string) []string {
 	if c == nil || len(reported) == 0 || reported[0] != name {
 		return reported
 	}
@@ -159,15 +164,15 @@ func withDeclared(c *partition.Cluster, name string, reported []string) []string
 	return reported
 }
 
-// registration is what a node found, as a command.
-func registration(h *pb.Hello, problem string) *state.NodeRegister {
+// newRegistration converts a node's hello to a state command, bounding all untrusted values.
+func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r := &state.NodeRegister{
-		Name: h.Name, BootID: clip(h.BootId), Journal: clip(h.JournalId), BootTime: job.Time(h.BootTimeMs), Started: job.Time(h.StartedMs),
-		Port: uint16(min(h.Port, 65_535)), HostName: clip(h.HostName), OS: clip(h.Os), Arch: clip(h.Arch), Version: clip(h.Version),
-		Problem: clip(problem),
+		Name: h.Name, BootID: sanitize(h.BootId), Journal: sanitize(h.JournalId), BootTime: job.Time(h.BootTimeMs), Started: job.Time(h.StartedMs),
+		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Version),
+		Problem: sanitize(problem),
 	}
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {
-		r.Address = append(r.Address, clip(a))
+		r.Address = append(r.Address, sanitize(a))
 	}
 	for _, a := range h.Running {
 		r.Running = append(r.Running, state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt})
@@ -176,26 +181,27 @@ func registration(h *pb.Hello, problem string) *state.NodeRegister {
 	if f == nil {
 		return r
 	}
-	r.Found = partition.Shape{Boards: short(f.Boards), Sockets: short(f.Sockets), CoresPerSocket: short(f.CoresPerSocket),
-		ThreadsPerCore: short(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
+	r.Found = partition.Shape{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
+		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
 	for _, dev := range f.Devices[:min(len(f.Devices), maxDevices)] {
-		r.Gres.Gres.Devices = append(r.Gres.Gres.Devices, device(dev))
+		r.Gres.Gres.Devices = append(r.Gres.Gres.Devices, toDevice(dev))
 	}
-	connections(&r.Gres.Gres, f)
+	addTopology(&r.Gres.Gres, f)
 	return r
 }
 
-func short(n uint32) uint16 { return uint16(min(n, 65_535)) }
+func clampUint16(n uint32) uint16 { return uint16(min(n, 65_535)) }
 
-// maxDevices bounds the devices of one node.
+// maxDevices bounds the devices that one node may register.
 const maxDevices = 4096
 
-// maxCore bounds the core numbers that a node may name for a device.
+// maxCore is the exclusive upper bound on the core numbers in a device's affinity.
 const maxCore = 1 << 16
 
-// connections takes in network cards and links; a matrix that does not match is left out.
-func connections(inv *gres.Inventory, f *pb.Inventory) {
-	const most = 256 // GPUs and cards of one node
+// addTopology copies the NICs and the link matrix into inv. It copies neither if the matrix has
+// the wrong size.
+func addTopology(inv *gres.Inventory, f *pb.Inventory) {
+	const maxEndpoints = 256 // GPUs plus NICs per node
 	gpus := 0
 	for i := range inv.Devices {
 		if inv.Devices[i].Name == "gpu" {
@@ -203,19 +209,19 @@ func connections(inv *gres.Inventory, f *pb.Inventory) {
 		}
 	}
 	n := gpus + len(f.Nics)
-	if n > most || len(f.Links) != n*n {
+	if n > maxEndpoints || len(f.Links) != n*n {
 		return
 	}
 	for _, c := range f.Nics {
-		inv.NICs = append(inv.NICs, gres.NIC{Name: clip(c.Name), Role: gres.Role(min(c.Role, uint32(gres.Control))), RDMA: c.Rdma})
+		inv.NICs = append(inv.NICs, gres.NIC{Name: sanitize(c.Name), Role: gres.Role(min(c.Role, uint32(gres.Control))), RDMA: c.Rdma})
 	}
 	for _, l := range f.Links {
 		inv.Links = append(inv.Links, gres.Link(l&0xffff))
 	}
 }
 
-func device(d *pb.Device) gres.Device {
-	g := gres.Device{Name: clip(d.Name), Type: clip(d.Type), Index: int(d.Index), File: clip(d.File), UUID: clip(d.Uuid), Visible: clip(d.Visible)}
+func toDevice(d *pb.Device) gres.Device {
+	g := gres.Device{Name: sanitize(d.Name), Type: sanitize(d.Type), Index: int(d.Index), File: sanitize(d.File), UUID: sanitize(d.Uuid), Visible: sanitize(d.Visible)}
 	for _, c := range d.Cores {
 		if c >= maxCore {
 			continue

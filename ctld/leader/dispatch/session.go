@@ -12,72 +12,81 @@ import (
 	"muster/state"
 )
 
-// Session is one node's connection to the leader, direct or through another
-// controller. All its fields belong to the dispatcher's lock.
+// Session is one node's connection to the leader, either direct or relayed by a follower. Its
+// mutable fields are guarded by the dispatcher's mutex.
 type Session struct {
-	d      *Dispatcher
-	name   string
-	out    nodeconn.Outbox
-	hello  *pb.Hello
-	node   job.NodeID
-	syncAt uint64 // the node may be told what to do from this index on
-	synced bool   // it was told everything once
+	d         *Dispatcher
+	name      string
+	out       nodeconn.Outbox
+	hello     *pb.Hello
+	node      job.NodeID
+	syncIndex uint64 // the initial sync waits for a snapshot at this index
+	synced    bool   // the node has been sent its full desired state
 
-	told    map[job.ID]*told
-	sent    sentBlobs
-	pending *pb.Desired           // changes gathered while a root is gone through
-	reports map[uint64]*pb.Report // not yet committed, by number
-	failed  bool                  // some of them must be proposed again
+	attempts   map[job.ID]*sentAttempt
+	blobs      sentBlobs
+	pending    *pb.Desired           // changes collected for the current snapshot
+	reports    map[uint64]*pb.Report // uncommitted reports, by number
+	needsRetry bool                  // some reports must be proposed again
 
-	reconciled jobAt // the last changed record that had a share on the node
+	reconciled jobVersion // the job last reconciled through its new allocation
 }
 
-// jobAt names the record of a job in the root of an index.
-type jobAt struct {
+// jobVersion identifies a job's record in the snapshot at a Raft index.
+type jobVersion struct {
 	job   job.ID
 	index uint64
 }
 
-// told is what the node was last told about an attempt.
-type told struct {
-	attempt   uint32
-	ending    bool
-	grace     bool // with ending: the job still ran, so the node keeps its share until it is told again
+// sentAttempt records what the node was last sent about an attempt.
+type sentAttempt struct {
+	attempt     uint32
+	terminating bool
+	// With terminating: the job was in its grace time, so the node holds its share until a second
+	// termination.
+	inGrace   bool
 	suspended bool
-	ended     bool // the node itself said that the script has ended
-	released  bool // the node itself said that nothing is left
+	ended     bool // the node reported that the script has exited
+	released  bool // the node reported that cleanup is complete
 	endMS     int64
-	notice    uint32 // number of the last one
-	staging   bool   // nodes of the job still copied its data
+	notice    uint32 // number of the last notice
+	staging   bool   // the job was still staging in
 }
 
-// errLater ends a stream that its node has left.
-var errLater = errors.New("the node has a later stream, to another controller")
+// errSuperseded closes a stream that its node has abandoned.
+var errSuperseded = errors.New("the node has a newer stream to another controller")
 
-// follows tells whether a node has opened this session's stream after the one of a hello. After a
-// cut of the network a controller does not know for a while that a stream is dead, and introduces the
-// node to the next leader, perhaps after the controller that the node went to has done so.
-func (s *Session) follows(h *pb.Hello) bool {
-	return s != nil && s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs && s.hello.Stream > h.Stream
+// isNewerThan reports whether the same daemon opened this session's stream after the stream of h.
+// s may be nil.
+//
+// After a network partition, a controller may not notice that a stream is dead. It then introduces
+// the node to the next leader, possibly after the node's new controller has done so.
+func (s *Session) isNewerThan(h *pb.Hello) bool {
+	if s == nil {
+		return false
+	}
+	sameDaemon := s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs
+	return sameDaemon && s.hello.Stream > h.Stream
 }
 
-// Attach makes a session for a node that says hello. A session that the node
-// had before is forgotten: the newest connection counts.
+// Attach creates a session for a node and registers the node if necessary. The session replaces
+// any earlier one of the same node, unless that belongs to a newer stream, in which case out is
+// closed.
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello,
-		told: map[job.ID]*told{}, reports: map[uint64]*pb.Report{}}
+		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
 	d.mu.Lock()
-	if d.sessions[hello.Name].follows(hello) {
+	if d.sessions[hello.Name].isNewerThan(hello) {
 		d.mu.Unlock()
-		out.Close(errLater)
+		out.Close(errSuperseded)
 		return s
 	}
 	d.sessions[hello.Name] = s
-	d.heard(hello.Name, nil)
-	d.configs[hello.Name] = hello.Config
-	known := s.registered(d.cfg.Core.Snapshot())
+	d.markAlive(hello.Name, nil)
+	d.configSerials[hello.Name] = hello.Config
+	known := s.isRegistered(d.cfg.Core.Snapshot())
 	if known {
-		s.joinFrom(1)
+		s.scheduleSync(1)
 	}
 	d.mu.Unlock()
 	if known {
@@ -88,22 +97,26 @@ func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	return s
 }
 
-// registered tells whether the state already has what the node says: then its
-// stream only took another way.
-func (s *Session) registered(snap *state.Snapshot) bool {
+// isRegistered reports whether the state already matches the node's hello, which means that the
+// node has merely reconnected.
+func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	n := snap.NodeNamed(s.name)
+	if n == nil || n.State != partition.NodeUp {
+		return false
+	}
 	h := s.hello
-	return n != nil && n.State == partition.NodeUp && n.BootID == h.BootId && n.Journal == h.JournalId &&
-		int64(n.Started) == h.StartedMs && s.problem(snap) == "" &&
-		n.Admin&(partition.NodeNotResponding|partition.NodeInvalidReg) == 0
+	sameDaemon := n.BootID == h.BootId && n.Journal == h.JournalId && int64(n.Started) == h.StartedMs
+	isFlagged := n.Admin&(partition.NodeNotResponding|partition.NodeInvalidReg) != 0
+	return sameDaemon && !isFlagged && s.problem(snap) == ""
 }
 
-// register proposes what the node found, and lets the loop go on from there.
+// register proposes the node's registration and schedules the initial sync for when it is
+// committed. On failure it closes the stream.
 func (s *Session) register() {
 	d := s.d
 	snap := d.cfg.Core.Snapshot()
-	command := registration(s.hello, s.problem(snap))
-	command.Address = withDeclared(snap.Cluster(), s.name, command.Address)
+	command := newRegistration(s.hello, s.problem(snap))
+	command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
 	command.Gres.Gres = command.Gres.Gres.As(declaredDevices(snap, s.name))
 	err := d.cfg.Core.Submit(state.NewEnvelope(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
@@ -111,12 +124,12 @@ func (s *Session) register() {
 				err = fmt.Errorf("node %s cannot register: %s", s.name, r.Text)
 			}
 			if err != nil {
-				d.cfg.Log.Warn("node not registered", "node", s.name, "err", err)
+				d.cfg.Log.Warn("failed to register node", "node", s.name, "err", err)
 				s.out.Close(err)
 				return
 			}
 			d.mu.Lock()
-			s.joinFrom(max(index, 1))
+			s.scheduleSync(max(index, 1))
 			d.mu.Unlock()
 			d.wake()
 		})
@@ -125,13 +138,14 @@ func (s *Session) register() {
 	}
 }
 
-// joinFrom has the node told everything when the loop has come to an index.
-func (s *Session) joinFrom(index uint64) {
-	s.syncAt = index
-	s.d.joining = append(s.d.joining, s)
+// scheduleSync arranges for the initial sync once the Run loop has reached index. The caller must
+// hold the dispatcher's mutex.
+func (s *Session) scheduleSync(index uint64) {
+	s.syncIndex = index
+	s.d.awaitingSync = append(s.d.awaitingSync, s)
 }
 
-// Close forgets the session, unless the node has a newer one.
+// Close removes the session, unless a newer one has replaced it.
 func (s *Session) Close() {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
@@ -140,49 +154,49 @@ func (s *Session) Close() {
 	}
 }
 
-// Receive takes one message of the node, other than its first hello.
+// Receive handles any message from the node other than its initial hello.
 func (s *Session) Receive(m *pb.FromNode) {
 	d := s.d
 	if r := m.Report; r != nil {
-		s.report(r)
+		s.handleReport(r)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.sessions[s.name] != s {
 		return
 	}
-	d.heard(s.name, m.Heartbeat)
+	d.markAlive(s.name, m.Heartbeat)
 	if m.SignalDone != nil {
-		d.signalDone(s.name, m.SignalDone)
+		d.handleSignalResult(s.name, m.SignalDone)
 	}
 	if m.Answer != nil {
-		d.answered(s.name, m.Answer)
+		d.handleCommandResult(s.name, m.Answer)
 	}
 	if h := m.Heartbeat; h != nil {
-		d.configs[s.name] = h.Config
-		d.sample(s.name, h.Usage)
+		d.configSerials[s.name] = h.Config
+		d.recordUsage(s.name, h.Usage)
 		if h.SentNs != 0 {
-			d.beatFrom(s, h.SentNs)
+			d.queueRenewal(s, h.SentNs)
 		}
 		if h.HasRunning && s.synced {
-			s.strays(h.Running)
+			s.killStrays(h.Running)
 		}
 	}
 }
 
-// heard notes a sign of life.
-func (d *Dispatcher) heard(node string, h *pb.Heartbeat) {
-	l := d.live[node]
-	l.lastHeard = d.cfg.Clock.Now()
+// markAlive records that the node sent a message. h is its heartbeat, or nil.
+func (d *Dispatcher) markAlive(node string, h *pb.Heartbeat) {
+	status := d.status[node]
+	status.lastHeard = d.cfg.Clock.Now()
 	if h != nil {
-		l.live.Load = h.LoadHundredths
-		l.live.FreeMemory = h.FreeMemoryMb
+		status.live.Load = h.LoadHundredths
+		status.live.FreeMemory = h.FreeMemoryMb
 	}
-	d.live[node] = l
+	d.status[node] = status
 }
 
-// sample takes what a node measured of its own jobs.
-func (d *Dispatcher) sample(node string, list []*pb.StepUsage) {
+// recordUsage stores a node's usage samples, ignoring attempts that do not run on that node.
+func (d *Dispatcher) recordUsage(node string, list []*pb.StepUsage) {
 	snap := d.cfg.Core.Snapshot()
 	n := snap.NodeNamed(node)
 	for _, u := range list {
@@ -190,7 +204,8 @@ func (d *Dispatcher) sample(node string, list []*pb.StepUsage) {
 			continue
 		}
 		j := snap.Job(job.ID(u.Attempt.Job))
-		if j == nil || j.Attempt != u.Attempt.Attempt || !j.State.Active() || shareOn(j, n.ID) < 0 {
+		isCurrent := j != nil && j.Attempt == u.Attempt.Attempt && j.State.Active()
+		if !isCurrent || heldShareOn(j, n.ID) < 0 {
 			continue
 		}
 		byNode := d.usage[j.ID]
@@ -198,12 +213,12 @@ func (d *Dispatcher) sample(node string, list []*pb.StepUsage) {
 			byNode = map[string]job.Usage{}
 			d.usage[j.ID] = byNode
 		}
-		byNode[node] = usageOf(u.Usage)
+		byNode[node] = toUsage(u.Usage)
 	}
 }
 
-// sync tells the node everything.
-func (s *Session) sync(snap *state.Snapshot) {
+// syncFull sends the node its configuration and its full desired state.
+func (s *Session) syncFull(snap *state.Snapshot) {
 	n := snap.NodeNamed(s.name)
 	if n == nil {
 		s.out.Close(fmt.Errorf("node %s is not in the cluster file", s.name))
@@ -211,86 +226,88 @@ func (s *Session) sync(snap *state.Snapshot) {
 	}
 	s.node = n.ID
 	s.synced = true
-	clear(s.told)
-	has := map[state.AttemptID]bool{}
+	clear(s.attempts)
+	running := map[state.AttemptID]bool{}
 	for _, a := range s.hello.Running {
-		has[state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt}] = true
+		running[state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt}] = true
 	}
-	full := &pb.Desired{Full: true, Reboot: s.reboot(snap, n)}
+	full := &pb.Desired{Full: true, Reboot: s.rebootMessage(snap, n)}
 	for j := range snap.OnNode(n.ID) {
-		i := shareOn(j, n.ID)
-		if i < 0 || j.Alloc.Booting && wanted(j) {
+		i := heldShareOn(j, n.ID)
+		if i < 0 || j.Alloc.Booting && shouldRun(j) {
 			continue
 		}
 		key := state.AttemptID{Job: j.ID, Attempt: j.Attempt}
-		t := &told{attempt: j.Attempt, suspended: j.State == job.Suspended, endMS: s.endMS(snap, j), notice: noticed(j), staging: j.Flags&job.Configuring != 0}
-		s.told[j.ID] = t
+		t := s.newSentAttempt(snap, j)
+		s.attempts[j.ID] = t
 		switch {
-		case !wantedOn(j, i):
-			t.ending = true
-			t.grace = j.InGrace()
-			full.Ending = append(full.Ending, ending(j))
-		case has[key]:
+		case !shouldRunOn(j, i):
+			t.terminating = true
+			t.inGrace = j.InGrace()
+			full.Ending = append(full.Ending, newTermination(j))
+		case running[key]:
 			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})
-			full.Limits = append(full.Limits, &pb.Limit{Attempt: attemptOf(j), EndMs: t.endMS})
+			full.Limits = append(full.Limits, &pb.Limit{Attempt: toAttempt(j), EndMs: t.endMS})
 			if len(j.Request.Stage.In) > 0 && !t.staging {
-				full.Begin = append(full.Begin, attemptOf(j))
+				full.Begin = append(full.Begin, toAttempt(j))
 			}
 		default:
-			full.Launch = append(full.Launch, s.launch(snap, n, j, i))
+			full.Launch = append(full.Launch, s.newLaunch(snap, n, j, i))
 		}
 		switch {
-		case t.ending:
+		case t.terminating:
 		case t.suspended:
-			full.Suspend = append(full.Suspend, attemptOf(j))
-		case j.Times.Suspend != 0: // the node may not have heard that it goes on
-			full.Resume = append(full.Resume, attemptOf(j))
+			full.Suspend = append(full.Suspend, toAttempt(j))
+		case j.Times.Suspend != 0: // the node may have missed the resume
+			full.Resume = append(full.Resume, toAttempt(j))
 		}
 	}
-	m := s.d.message(snap)
-	m.Welcome = s.welcome(snap)
+	m := s.d.newMessage(snap)
+	m.Welcome = s.nodeConfig(snap)
 	m.Desired = full
 	nodeconn.SendDesired(s.out, m)
 }
 
-func (s *Session) welcome(snap *state.Snapshot) *pb.Welcome {
+// nodeConfig builds the node's configuration message.
+func (s *Session) nodeConfig(snap *state.Snapshot) *pb.Welcome {
 	c := snap.Cluster()
 	if c == nil {
 		return &pb.Welcome{}
 	}
-	w := &pb.Welcome{HeartbeatMs: c.Timers.Heartbeat, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
+	cfg := &pb.Welcome{HeartbeatMs: c.Timers.Heartbeat, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
 		ControllerRoutes: s.d.cfg.Controllers, SamplingS: c.Timers.Sampling,
 		OpenDevices: c.Policy.Devices.Open, NicVariables: c.Policy.Devices.NICVariables, Config: snap.Configuration().Serial}
 	if n := snap.Node(s.node); n != nil {
-		w.Scratch = n.Scratch
-		w.TopologyAddress, w.TopologyPattern = c.Network().Address(n.Name)
+		cfg.Scratch = n.Scratch
+		cfg.TopologyAddress, cfg.TopologyPattern = c.Network().Address(n.Name)
 		for _, d := range declaredDevices(snap, n.Name) {
-			w.Devices = append(w.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.Visible})
+			cfg.Devices = append(cfg.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.Visible})
 		}
 		for _, c := range n.Gres.Roles {
-			w.NicRoles = append(w.NicRoles, &pb.NIC{Name: c.Name, Role: uint32(c.Role)})
+			cfg.NicRoles = append(cfg.NicRoles, &pb.NIC{Name: c.Name, Role: uint32(c.Role)})
 		}
 		for _, c := range n.Gres.Counts {
 			if size, ok := gres.PageSize(c.Type); ok && c.Name == gres.HugePages {
-				w.HugePageSizes = append(w.HugePageSizes, size)
+				cfg.HugePageSizes = append(cfg.HugePageSizes, size)
 			}
 		}
 	}
-	return w
+	return cfg
 }
 
-// strays ends attempts that the node runs and that should not be there.
-func (s *Session) strays(running []*pb.Attempt) {
+// killStrays terminates the attempts that the node reports as running but that should not be
+// there.
+func (s *Session) killStrays(running []*pb.Attempt) {
 	for _, a := range running {
 		id := job.ID(a.Job)
-		if t := s.told[id]; t != nil && t.attempt == a.Attempt {
+		if t := s.attempts[id]; t != nil && t.attempt == a.Attempt {
 			continue
 		}
 		j := s.d.snap.Job(id)
-		if j != nil && j.Attempt == a.Attempt && shareOn(j, s.node) >= 0 {
-			continue // of a root that the loop has not come to
+		if j != nil && j.Attempt == a.Attempt && heldShareOn(j, s.node) >= 0 {
+			continue // not sent yet; the Run loop will get to it
 		}
-		m := s.d.message(s.d.snap)
+		m := s.d.newMessage(s.d.snap)
 		m.Desired = &pb.Desired{Ending: []*pb.Ending{{Attempt: a, Now: true, AtMs: int64(s.d.cfg.Core.Now())}}}
 		s.out.Send(m)
 	}

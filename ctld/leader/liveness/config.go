@@ -8,56 +8,59 @@ import (
 	"muster/state"
 )
 
-// configPatience is how long nodes may take to say that they go by a configuration
-// before they are marked as behind. A node that is connected takes milliseconds.
-const configPatience = 3 * time.Second
+// configAckTimeout is how long a node may take to acknowledge a new configuration before it is
+// marked stale. A connected node takes milliseconds.
+const configAckTimeout = 3 * time.Second
 
-// Configuration marks the nodes that have not taken the configuration in force, and
-// those that have it at last, until ctx ends. No launch comes before the configuration
-// on a node's stream, so nothing goes wrong before a node is marked.
-func (w *Monitor) Configuration(ctx context.Context) {
-	tick := time.NewTicker(watchEvery)
+// WatchConfig marks nodes that have not acknowledged the active configuration as stale, and clears
+// the mark once they do, until ctx is canceled. The delay before marking is harmless, because on a
+// node's stream the configuration always precedes the launches made under it.
+func (m *Monitor) Configuration(ctx context.Context) {
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
-	serial := w.Core.Snapshot().Configuration().Serial
-	since := w.Clock.Now()
-	first := serial
+	serial := m.Core.Snapshot().Configuration().Serial
+	changedAt := m.Clock.Now()
+	initialSerial := serial
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		snap := w.Core.Snapshot()
-		if now := snap.Configuration().Serial; now != serial {
-			serial = now
-			since = w.Clock.Now()
+		snap := m.Core.Snapshot()
+		if current := snap.Configuration().Serial; current != serial {
+			serial = current
+			changedAt = m.Clock.Now()
 		}
-		late := w.Clock.Now().Sub(since) > configPatience
-		cmd := following(snap, w.Nodes.Config, late, late && serial != first)
+		timedOut := m.Clock.Now().Sub(changedAt) > configAckTimeout
+		cmd := configStatusCommand(snap, m.Nodes.Config, timedOut, timedOut && serial != initialSerial)
 		if cmd == nil {
 			continue
 		}
-		w.Log.Warn("nodes and the configuration", "serial", serial, "behind", len(cmd.Behind), "follow again", len(cmd.Follow))
-		w.Propose(ctx, "nodes that follow", cmd)
+		m.Log.Warn("node configuration status changed", "serial", serial, "stale", len(cmd.Behind), "current", len(cmd.Follow))
+		m.Propose(ctx, "node configuration status", cmd)
 	}
 }
 
-// following sorts the nodes by the configuration that they said they go by; nil if
-// nothing is new. late tells that one that names an older one is behind, unheard that
-// one of which nothing was heard is, too: the configuration is newer than the lead.
-func following(snap *state.Snapshot, has func(node string) (serial uint64, heard bool), late, unheard bool) *state.SetNodeConfigStatus {
+// configStatusCommand returns the command that updates the nodes' stale marks, or nil if none
+// changes. reported returns the configuration serial that a node last reported.
+//
+// If markOutdated is set, nodes that report an older serial are marked stale. If markUnheard is
+// set, so are nodes that have reported nothing; the caller sets it only for a configuration
+// applied during this term.
+func configStatusCommand(snap *state.Snapshot, reported func(node string) (serial uint64, heard bool), markOutdated, markUnheard bool) *state.SetNodeConfigStatus {
 	cmd := &state.SetNodeConfigStatus{Serial: snap.Configuration().Serial}
 	for n := range snap.Nodes() {
 		if n.BootID == "" {
-			continue // it has never registered
+			continue // never registered
 		}
-		serial, heard := has(n.Name)
+		serial, heard := reported(n.Name)
 		marked := n.Admin&partition.NodeConfigStale != 0
 		switch {
 		case serial == cmd.Serial && marked:
 			cmd.Follow = append(cmd.Follow, n.ID)
 		case serial == cmd.Serial || marked:
-		case heard && late, !heard && unheard:
+		case heard && markOutdated, !heard && markUnheard:
 			cmd.Behind = append(cmd.Behind, n.ID)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"muster/state"
 )
 
-func TestWhoIsBehind(t *testing.T) {
+func TestConfigStatusCommand(t *testing.T) {
 	m := state.New()
 	index := uint64(0)
 	apply := func(c state.Command) {
@@ -20,7 +20,7 @@ func TestWhoIsBehind(t *testing.T) {
 		}
 	}
 	c := partition.Cluster{Name: "c"}
-	names := []string{"follows", "older", "unheard", "never", "marked", "marked follows"}
+	names := []string{"current", "older", "unheard", "never", "marked", "marked current"}
 	for _, n := range names {
 		c.Nodes = append(c.Nodes, partition.Node{Name: n})
 	}
@@ -33,8 +33,8 @@ func TestWhoIsBehind(t *testing.T) {
 		}
 	}
 	apply(&state.SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{5, 6}})
-	has := func(node string) (uint64, bool) {
-		serial := map[string]uint64{"follows": 2, "older": 1, "marked": 1, "marked follows": 2}[node]
+	reported := func(node string) (uint64, bool) {
+		serial := map[string]uint64{"current": 2, "older": 1, "marked": 1, "marked current": 2}[node]
 		heard := node != "unheard"
 		return serial, heard
 	}
@@ -43,19 +43,19 @@ func TestWhoIsBehind(t *testing.T) {
 		late, unheard  bool
 		behind, follow []job.NodeID
 	}{
-		{"at once", false, false, nil, []job.NodeID{6}},
-		{"late, under a leader newer than the configuration", true, false, []job.NodeID{2}, []job.NodeID{6}},
-		{"late", true, true, []job.NodeID{2, 3}, []job.NodeID{6}},
+		{"before the timeout", false, false, nil, []job.NodeID{6}},
+		{"after the timeout, configuration from an earlier term", true, false, []job.NodeID{2}, []job.NodeID{6}},
+		{"after the timeout", true, true, []job.NodeID{2, 3}, []job.NodeID{6}},
 	} {
-		got := following(m.Snapshot(), has, x.late, x.unheard)
+		got := configStatusCommand(m.Snapshot(), reported, x.late, x.unheard)
 		if got == nil || got.Serial != 2 {
-			t.Fatalf("%s: %+v", x.name, got)
+			t.Fatalf("%s: got %+v, want a command for serial 2", x.name, got)
 		}
-		same(t, x.name+": behind", got.Behind, x.behind)
-		same(t, x.name+": follow", got.Follow, x.follow)
+		checkEqual(t, x.name+": stale", got.Behind, x.behind)
+		checkEqual(t, x.name+": current", got.Follow, x.follow)
 	}
 	apply(&state.SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{2, 3}, Follow: []job.NodeID{6}})
-	if got := following(m.Snapshot(), has, true, true); got != nil {
-		t.Errorf("nothing is new, and it says %+v", got)
+	if got := configStatusCommand(m.Snapshot(), reported, true, true); got != nil {
+		t.Errorf("got %+v, want no command when nothing changed", got)
 	}
 }

@@ -10,83 +10,85 @@ import (
 	"muster/state"
 )
 
-// leaseMargin is the part of a lease that is waited for beyond it, one in so many: the
-// node's clock may be slower than ours, and a freezer needs a moment.
-const leaseMargin = 10
+// leaseMarginDivisor sets the extra wait beyond a lease, here a tenth of it. The node's clock may
+// run slower than the leader's, and freezing takes a moment.
+const leaseMarginDivisor = 10
 
-// shortest is a silence that is shorter than any lease.
-const shortest = time.Second
+// minLeaseSilence is shorter than any lease, so shorter silences are ignored.
+const minLeaseSilence = time.Second
 
-// quietLease is a node with attempts that have a lease, of which nothing is heard.
-type quietLease struct {
+// expiredLease is a silent node on which the lease of at least one attempt has run out.
+type expiredLease struct {
 	node    *partition.Node
 	silence time.Duration
-	over    uint32 // the longest of the leases that have run out, in seconds
-	revoked bool   // it was given up before, and that may not be in the state yet
+	seconds uint32 // duration of the longest expired lease
+	revoked bool   // already revoked, but possibly not yet committed
 }
 
-// leaseTime is how long after the last sign of a node its lease is over for sure.
-func leaseTime(seconds uint32) time.Duration {
+// leaseTimeout returns how long after a node's last message a lease of the given duration has
+// certainly expired.
+func leaseTimeout(seconds uint32) time.Duration {
 	d := time.Duration(seconds) * time.Second
-	return d + d/leaseMargin
+	return d + d/leaseMarginDivisor
 }
 
-// lease takes one node whose leases may be over. revoked is what was given up of them
-// before and may not be in the state yet: no more than that is given up with it, since
-// longer leases may still stand.
-func (v *view) lease(snap *state.Snapshot, n *partition.Node, silence time.Duration, revoked uint32) {
-	q := quietLease{node: n, silence: silence, over: revoked, revoked: revoked != 0}
-	if silence >= shortest && n.State == partition.NodeUp {
-		v.hushed = append(v.hushed, silence)
+// checkLeases records n if any of its leases has expired. revoked is the lease duration that was
+// already revoked but may not be committed yet. It is not extended here, because longer leases may
+// still be valid.
+func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence time.Duration, revoked uint32) {
+	lease := expiredLease{node: n, silence: silence, seconds: revoked, revoked: revoked != 0}
+	if silence >= minLeaseSilence && n.State == partition.NodeUp {
+		sv.leaseSilences = append(sv.leaseSilences, silence)
 	}
 	switch {
-	case q.revoked:
-		v.leases = append(v.leases, q)
+	case lease.revoked:
+		sv.leases = append(sv.leases, lease)
 		return
-	case silence < shortest:
+	case silence < minLeaseSilence:
 		return
 	}
 	for j := range snap.OnNode(n.ID) {
-		if s := j.Alloc.Lease; silence > leaseTime(s) && held(j, n.ID) {
-			q.over = max(q.over, s)
+		if s := j.Alloc.Lease; silence > leaseTimeout(s) && holdsNode(j, n.ID) {
+			lease.seconds = max(lease.seconds, s)
 		}
 	}
-	if q.over != 0 {
-		v.leases = append(v.leases, q)
+	if lease.seconds != 0 {
+		sv.leases = append(sv.leases, lease)
 	}
 }
 
-// held tells whether a job's share of a node is not given back yet.
-func held(j *job.Job, n job.NodeID) bool {
+// holdsNode reports whether j has not yet released node n.
+func holdsNode(j *job.Job, n job.NodeID) bool {
 	i := j.Alloc.OnNode(n)
 	return i >= 0 && !j.Alloc.Nodes[i].Released
 }
 
-// overdue tells whether a lease is given up. Of nodes that fell silent together
-// with too many others it is not, for a long time: their jobs are frozen and go on
-// when they are heard again (invariant 11).
-func (v *view) overdue(q quietLease) bool {
-	patience := leaseTime(q.over)
-	// A node that is well is silent for less than half of any lease (three heartbeats).
-	silent := slices.DeleteFunc(slices.Clone(v.hushed), func(d time.Duration) bool { return d < q.silence/2 })
+// shouldRevoke reports whether an expired lease should be revoked now. During a mass outage it
+// waits much longer: the jobs stay frozen and continue when their nodes return (invariant 11 in
+// docs/internals/architecture.md).
+func (sv *survey) shouldRevoke(lease expiredLease) bool {
+	timeout := leaseTimeout(lease.seconds)
+	// A healthy node is silent for less than half of any lease (three heartbeats).
+	silent := slices.DeleteFunc(slices.Clone(sv.leaseSilences), func(d time.Duration) bool { return d < lease.silence/2 })
 	slices.Sort(silent)
-	if k := v.together(silent, q.silence); k > 1 && k*100 > v.total*massPercent {
-		patience *= massPatience
+	if sv.isMassOutage(silent, lease.silence) {
+		timeout *= massOutageFactor
 	}
-	return q.silence > patience
+	return lease.silence > timeout
 }
 
-// endLeases has the attempts go back to the queue that nodes have frozen by now. What could
-// not be committed is tried again, whether the node is heard again or not: until
-// then it gets no answer, and the attempts stay frozen.
-func (w *Monitor) endLeases(ctx context.Context, v *view) {
-	for _, q := range v.leases {
-		if !q.revoked && !(v.overdue(q) && w.Nodes.Revoke(q.node.Name, q.over, leaseTime(q.over))) {
+// revokeLeases requeues the attempts that their nodes must have frozen by now. If the commit
+// fails, it is retried on the next pass even if the node has returned. Until then the node gets no
+// renewal and its attempts stay frozen.
+func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
+	for _, lease := range sv.leases {
+		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.Revoke(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))
+		if !revoked {
 			continue
 		}
-		w.Log.Warn("the lease of a node is over; its jobs that have one start elsewhere", "node", q.node.Name, "silent", q.silence, "lease_s", q.over)
-		if w.Propose(ctx, "end of a lease", &state.NodeUnresponsive{Nodes: []job.NodeID{q.node.ID}, LeaseOver: q.over}) {
-			w.Nodes.Restore(q.node.Name, w.Core.Snapshot().Index())
+		m.Log.Warn("node lease expired; requeuing its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
+		if m.Propose(ctx, "lease expiry", &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, LeaseOver: lease.seconds}) {
+			m.Nodes.Restore(lease.node.Name, m.Core.Snapshot().Index())
 		}
 	}
 }

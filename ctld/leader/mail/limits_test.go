@@ -8,9 +8,8 @@ import (
 	"muster/state"
 )
 
-// Which events have come after so many minutes of a limit of 100, one of which the
-// job was suspended.
-func TestReached(t *testing.T) {
+// The job has a limit of 100 minutes and was suspended for one minute.
+func TestReachedEvents(t *testing.T) {
 	all := job.MailLimits
 	for _, c := range []struct {
 		minutes job.Time
@@ -21,15 +20,15 @@ func TestReached(t *testing.T) {
 		{91, all, all &^ job.MailTimeLimit}, {101, all, all}, {101, job.MailTimeLimit80 | job.MailEnd, job.MailTimeLimit80}, {90, job.MailTimeLimit90, 0},
 	} {
 		j := &job.Job{Request: &job.Request{Mail: job.Mail{Types: c.types}}, Times: job.Times{Start: 0, LimitEnd: 101 * 60_000, Limit: 100}}
-		if got := reached(j, c.minutes*60_000); got != c.want {
-			t.Errorf("after %d minutes: %b, want %b", c.minutes, got, c.want)
+		if got := reachedEvents(j, c.minutes*60_000); got != c.want {
+			t.Errorf("after %d minutes: got %b, want %b", c.minutes, got, c.want)
 		}
 	}
 }
 
-// Only running jobs that want such mails are watched, and each event comes once.
-func TestLimits(t *testing.T) {
-	c := newCore(t)
+// Only running jobs that requested time limit mails are watched, and each event fires once.
+func TestLimitWatcher_DueEvents(t *testing.T) {
+	c := newFakeCore(t)
 	c.apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	submit := func(types uint32) job.ID {
 		id := c.apply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{User: "anna"}, Request: job.Request{Partitions: []string{"main"}, Mail: job.Mail{Types: types}}}}})[0].Jobs[0]
@@ -43,17 +42,17 @@ func TestLimits(t *testing.T) {
 	}
 	submit(job.MailEnd)
 	id := submit(job.MailTimeLimit50)
-	l := limits{}
-	if list := l.due(c.Snapshot(), c.now); len(list) != 0 || len(l.watched) != 1 {
-		t.Errorf("at the start: %v, watched %v", list, l.watched)
+	l := limitWatcher{}
+	if list := l.dueEvents(c.Snapshot(), c.now); len(list) != 0 || len(l.watched) != 1 {
+		t.Errorf("at the start: got events %v and watched jobs %v, want no events and one job", list, l.watched)
 	}
 	c.now += 6 * 60_000
-	list := l.due(c.Snapshot(), c.now)
+	list := l.dueEvents(c.Snapshot(), c.now)
 	if len(list) != 1 || list[0].Job != id || list[0].Events != job.MailTimeLimit50 {
-		t.Fatalf("after 6 of 10 minutes: %+v", list)
+		t.Fatalf("after 6 of 10 minutes: got %+v, want TIME_LIMIT_50", list)
 	}
 	c.apply(&state.MailDue{List: list})
-	if list := l.due(c.Snapshot(), c.now); len(list) != 0 || len(l.watched) != 0 {
-		t.Errorf("afterwards: %v, watched %v", list, l.watched)
+	if list := l.dueEvents(c.Snapshot(), c.now); len(list) != 0 || len(l.watched) != 0 {
+		t.Errorf("after the commit: got events %v and watched jobs %v, want none", list, l.watched)
 	}
 }

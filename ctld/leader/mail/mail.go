@@ -1,7 +1,8 @@
-// Package mail sends the mails that users asked for with --mail-type, on the
-// controller that leads. Which are due is in the state; one is struck off after its
-// program has ended, so a change of the leader meanwhile may send it twice, and
-// loses none.
+// Package mail sends the notifications that users request with --mail-type. It runs only on the
+// leader.
+//
+// The queue of due mails is part of the replicated state. A mail is removed from it only after the
+// mail program has exited, so a leader change may send a mail twice but never loses one.
 package mail
 
 import (
@@ -15,127 +16,129 @@ import (
 )
 
 const (
-	// senders bounds the mail programs that run at once.
-	senders = 8
-	// programTime is how long one may take, as Slurm's MailProg.
-	programTime = 30 * time.Second
-	// limitGrain is how exactly the shares of time limits are watched.
-	limitGrain = time.Second
+	// numWorkers bounds the mail programs that run at once.
+	numWorkers = 8
+	// programTimeout bounds one run of the mail program, as for Slurm's MailProg.
+	programTimeout = 30 * time.Second
+	// limitCheckInterval is how often time limit thresholds are checked.
+	limitCheckInterval = time.Second
 )
 
-// Core is what the sender needs of the controller.
+// Core is the part of the controller that a Sender uses.
 type Core interface {
 	Snapshot() *state.Snapshot
 	Changed(*state.Snapshot) <-chan struct{}
 	Now() job.Time // state time
 }
 
-// Sender sends mails while its controller leads.
+// Sender sends mails during one term of leadership.
 type Sender struct {
-	Core    Core
-	Clock   clock.Clock
-	Log     *slog.Logger
+	Core  Core
+	Clock clock.Clock
+	Log   *slog.Logger
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, what string, list ...state.Command) bool
-	// Run hands one mail to a program; nil: the program of the operating system.
+	// Deliver sends one mail. If nil, the configured mail program is run.
 	Run func(ctx context.Context, m *Message) error
 
-	lost uint64   // mails that the state could not take, as last logged
-	sent []uint64 // what is still to be struck off the state
+	dropped uint64   // count of dropped mails when it was last logged
+	sent    []uint64 // mails that were sent but are not yet removed from the state
 }
 
-// Message is one mail as its program gets it.
+// Message holds the arguments and environment for one run of the mail program.
 type Message struct {
 	Program, Subject, To string
 	Env                  []string
 }
 
-// RunUntil sends until ctx ends, when it also ends the programs that run.
+// Run sends mails until ctx is canceled. It then kills the running mail programs and waits for
+// them.
 func (s *Sender) RunUntil(ctx context.Context) {
 	if s.Run == nil {
 		s.Run = runProgram
 	}
-	jobs := make(chan numbered)
-	done := make(chan uint64, senders)
-	ended := make(chan struct{}, senders)
-	for range senders {
+	work := make(chan queuedMail)
+	done := make(chan uint64, numWorkers)
+	exited := make(chan struct{}, numWorkers)
+	for range numWorkers {
 		go func() {
-			defer func() { ended <- struct{}{} }()
-			for m := range jobs {
+			defer func() { exited <- struct{}{} }()
+			for m := range work {
 				s.send(ctx, &m)
 				done <- m.number
 			}
 		}()
 	}
-	s.loop(ctx, jobs, done)
-	close(jobs)
-	for running := senders; running > 0; {
+	s.loop(ctx, work, done)
+	close(work)
+	for running := numWorkers; running > 0; {
 		select {
 		case <-done:
-		case <-ended:
+		case <-exited:
 			running--
 		}
 	}
 }
 
-// numbered is a mail with its number in the state.
-type numbered struct {
-	number uint64
-	Message
+// queuedMail is a mail together with its number in the state's queue.
+type queuedMail struct {
+	number  uint64
+	message Message
 }
 
-// loop hands mails out, oldest first, and strikes off those that are done.
-func (s *Sender) loop(ctx context.Context, jobs chan<- numbered, done <-chan uint64) {
-	handed := map[uint64]bool{} // being sent, or sent and still in the state
-	watch := limits{}
-	grain := s.Clock.After(limitGrain)
+// loop hands mails to the workers, oldest first, and removes finished ones from the state.
+func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan uint64) {
+	inProgress := map[uint64]bool{} // being sent, or sent but still in the state
+	watcher := limitWatcher{}
+	limitCheck := s.Clock.After(limitCheckInterval)
 	for {
 		snap := s.Core.Snapshot()
-		s.complain(snap)
-		next := s.next(snap, handed)
-		out := chan<- numbered(nil)
+		s.logDropped(snap)
+		next := s.nextMail(snap, inProgress)
+		var out chan<- queuedMail // nil, and thus never ready, if there is nothing to send
 		if next.number != 0 {
-			out = jobs
+			out = work
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case out <- next:
-			handed[next.number] = true
+			inProgress[next.number] = true
 		case n := <-done:
 			s.sent = append(s.sent, n)
-			s.strike(ctx, done, handed)
-		case <-grain:
-			s.strike(ctx, done, handed)
-			if list := watch.due(snap, s.Core.Now()); len(list) > 0 {
-				s.Propose(ctx, "mails about time limits", &state.MailDue{List: list})
+			s.commitSent(ctx, done, inProgress)
+		case <-limitCheck:
+			s.commitSent(ctx, done, inProgress)
+			if list := watcher.dueEvents(snap, s.Core.Now()); len(list) > 0 {
+				s.Propose(ctx, "time limit mails", &state.MailDue{List: list})
 			}
-			grain = s.Clock.After(limitGrain)
-		case <-s.changedUnless(snap, out != nil):
+			limitCheck = s.Clock.After(limitCheckInterval)
+		case <-s.changedIfIdle(snap, out != nil):
 		}
 	}
 }
 
-// changedUnless waits for news only where there is nothing to hand out.
-func (s *Sender) changedUnless(snap *state.Snapshot, busy bool) <-chan struct{} {
+// changedIfIdle returns a channel that is closed when the state changes, or nil if busy is set.
+func (s *Sender) changedIfIdle(snap *state.Snapshot, busy bool) <-chan struct{} {
 	if busy {
 		return nil
 	}
 	return s.Core.Changed(snap)
 }
 
-// next is the oldest mail that is not handed out yet; number 0 if there is none.
-func (s *Sender) next(snap *state.Snapshot, handed map[uint64]bool) numbered {
+// nextMail returns the oldest mail that is not in progress. Its number is 0 if there is none.
+func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queuedMail {
 	for n, e := range snap.Mails() {
-		if !handed[n] {
-			return numbered{number: n, Message: *compose(snap.Cluster(), e)}
+		if !inProgress[n] {
+			return queuedMail{number: n, message: *compose(snap.Cluster(), e)}
 		}
 	}
-	return numbered{}
+	return queuedMail{}
 }
 
-// strike takes mails that are done off the state, as many as there are. If that
-// fails it is tried again at the next one or the next second.
-func (s *Sender) strike(ctx context.Context, done <-chan uint64, handed map[uint64]bool) {
+// commitSent removes all finished mails from the state. If the commit fails, it is retried after
+// the next mail or the next limit check.
+func (s *Sender) commitSent(ctx context.Context, done <-chan uint64, inProgress map[uint64]bool) {
 	for more := true; more; {
 		select {
 		case n := <-done:
@@ -144,29 +147,28 @@ func (s *Sender) strike(ctx context.Context, done <-chan uint64, handed map[uint
 			more = false
 		}
 	}
-	if len(s.sent) == 0 || !s.Propose(ctx, "mails that were sent", &state.MailDone{Numbers: s.sent}) {
+	if len(s.sent) == 0 || !s.Propose(ctx, "sent mails", &state.MailDone{Numbers: s.sent}) {
 		return
 	}
 	for _, n := range s.sent {
-		delete(handed, n)
+		delete(inProgress, n)
 	}
 	s.sent = nil
 }
 
-// send runs the program of one mail. What it does not get rid of is logged and
-// given up.
-func (s *Sender) send(ctx context.Context, m *numbered) {
-	limited, cancel := context.WithTimeout(ctx, programTime)
+// send delivers one mail. A failure is logged and not retried.
+func (s *Sender) send(ctx context.Context, m *queuedMail) {
+	runCtx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
-	if err := s.Run(limited, &m.Message); err != nil && ctx.Err() == nil {
-		s.Log.Error("a mail could not be sent", "to", m.To, "subject", m.Subject, "program", m.Program, "err", err)
+	if err := s.Run(runCtx, &m.message); err != nil && ctx.Err() == nil {
+		s.Log.Error("failed to send mail", "to", m.message.To, "subject", m.message.Subject, "program", m.message.Program, "err", err)
 	}
 }
 
-// complain logs that mails were lost because too many were due.
-func (s *Sender) complain(snap *state.Snapshot) {
-	if n := snap.MailsLost(); n > s.lost {
-		s.Log.Error("mails were dropped: too many were due; look whether the mail program hangs", "dropped", n-s.lost)
-		s.lost = n
+// logDropped logs any mails newly dropped because the queue was full.
+func (s *Sender) logDropped(snap *state.Snapshot) {
+	if n := snap.MailsLost(); n > s.dropped {
+		s.Log.Error("mail queue overflowed; check whether the mail program hangs", "dropped", n-s.dropped)
+		s.dropped = n
 	}
 }

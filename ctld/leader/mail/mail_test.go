@@ -18,21 +18,21 @@ import (
 	"muster/state"
 )
 
-// core is a state machine that commands are applied to at once.
-type core struct {
+// fakeCore is a state machine that applies commands immediately.
+type fakeCore struct {
 	t *testing.T
 
-	mu      sync.Mutex
-	m       *state.Machine
-	index   uint64
-	now     job.Time
-	changed chan struct{}
-	refuse  bool // proposals fail
-	tried   int  // proposals
+	mu            sync.Mutex
+	m             *state.Machine
+	index         uint64
+	now           job.Time
+	changed       chan struct{}
+	failProposals bool // makes proposals fail
+	proposals     int  // number of proposals made
 }
 
-func newCore(t *testing.T) *core {
-	c := &core{t: t, m: state.New(), now: 1_700_000_000_000, changed: make(chan struct{})}
+func newFakeCore(t *testing.T) *fakeCore {
+	c := &fakeCore{t: t, m: state.New(), now: 1_700_000_000_000, changed: make(chan struct{})}
 	c.apply(&state.Configure{Cluster: partition.Cluster{
 		Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{MailProg: "/bin/mail", MailDomain: "example.org"},
@@ -41,7 +41,7 @@ func newCore(t *testing.T) *core {
 	return c
 }
 
-func (c *core) apply(list ...state.Command) []state.Result {
+func (c *fakeCore) apply(list ...state.Command) []state.Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := &state.Entry{Now: c.now}
@@ -58,37 +58,37 @@ func (c *core) apply(list ...state.Command) []state.Result {
 	return res
 }
 
-func (c *core) Snapshot() *state.Snapshot { return c.m.Snapshot() }
-func (c *core) Now() job.Time {
+func (c *fakeCore) Snapshot() *state.Snapshot { return c.m.Snapshot() }
+func (c *fakeCore) Now() job.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now
 }
-func (c *core) Changed(r *state.Snapshot) <-chan struct{} {
+func (c *fakeCore) Changed(r *state.Snapshot) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.m.Snapshot() != r {
-		gone := make(chan struct{})
-		close(gone)
-		return gone
+		closed := make(chan struct{})
+		close(closed)
+		return closed
 	}
 	return c.changed
 }
 
-func (c *core) propose(_ context.Context, _ string, list ...state.Command) bool {
+func (c *fakeCore) propose(_ context.Context, _ string, list ...state.Command) bool {
 	c.mu.Lock()
-	c.tried++
-	no := c.refuse
+	c.proposals++
+	fail := c.failProposals
 	c.mu.Unlock()
-	if no {
+	if fail {
 		return false
 	}
 	c.apply(list...)
 	return true
 }
 
-// due makes mails due: each about a job that is cancelled while it waits.
-func (c *core) due(n int) {
+// queueMails queues n mails by submitting and cancelling n jobs.
+func (c *fakeCore) queueMails(n int) {
 	for range n {
 		res := c.apply(&state.Submit{Jobs: []state.NewJob{{
 			Owner:   job.Owner{UID: 1000, User: "anna"},
@@ -98,17 +98,17 @@ func (c *core) due(n int) {
 	}
 }
 
-func (c *core) left() (n int) {
+func (c *fakeCore) queued() (n int) {
 	for range c.Snapshot().Mails() {
 		n++
 	}
 	return n
 }
 
-// until waits for a state.
-func (c *core) until(what string, ok func() bool) {
+// waitFor blocks until ok returns true, checking after each state change.
+func (c *fakeCore) waitFor(what string, ok func() bool) {
 	c.t.Helper()
-	limit := time.After(20 * time.Second)
+	timeout := time.After(20 * time.Second)
 	for {
 		snap := c.Snapshot()
 		if ok() {
@@ -116,14 +116,14 @@ func (c *core) until(what string, ok func() bool) {
 		}
 		select {
 		case <-c.Changed(snap):
-		case <-limit:
-			c.t.Fatalf("waited in vain: %s", what)
+		case <-timeout:
+			c.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// run starts a sender; stop ends it and waits.
-func run(c *core, s *Sender) (stop func()) {
+// startSender runs s in the background. stop cancels it and waits for it to exit.
+func startSender(c *fakeCore, s *Sender) (stop func()) {
 	s.Core = c
 	s.Propose = c.propose
 	if s.Clock == nil {
@@ -144,40 +144,39 @@ func run(c *core, s *Sender) (stop func()) {
 	}
 }
 
-func TestEachMailOnce(t *testing.T) {
-	c := newCore(t)
-	c.due(30)
+func TestSender_SendsEachMailOnce(t *testing.T) {
+	c := newFakeCore(t)
+	c.queueMails(30)
 	var mu sync.Mutex
 	var sent []string
-	stop := run(c, &Sender{Run: func(_ context.Context, m *Message) error {
+	stop := startSender(c, &Sender{Run: func(_ context.Context, m *Message) error {
 		mu.Lock()
 		defer mu.Unlock()
 		sent = append(sent, m.To+" "+m.Subject)
 		if len(sent)%3 == 0 {
-			return errors.New("the program failed") // and is not run again
+			return errors.New("the program failed") // must not be retried
 		}
 		return nil
 	}})
-	c.until("the first 30 are struck off", func() bool { return c.left() == 0 })
-	c.due(10)
-	c.until("10 more are struck off", func() bool { return c.left() == 0 })
+	c.waitFor("the first 30 mails are sent", func() bool { return c.queued() == 0 })
+	c.queueMails(10)
+	c.waitFor("10 more mails are sent", func() bool { return c.queued() == 0 })
 	stop()
 	slices.Sort(sent)
 	if len(sent) != 40 || len(slices.Compact(slices.Clone(sent))) != 40 {
-		t.Errorf("%d mails, some twice: %q", len(sent), sent)
+		t.Errorf("got %d mails, want 40 distinct ones: %q", len(sent), sent)
 	}
 	if want := "anna@example.org Slurm Job_id=1 Name=sim Ended, CANCELLED, ExitCode 0"; !slices.Contains(sent, want) {
 		t.Errorf("%q is not among %q", want, sent)
 	}
 }
 
-// Programs that hang hold up no more than their share of the senders, and the
-// sender ends all the same.
-func TestHangingPrograms(t *testing.T) {
-	c := newCore(t)
-	c.due(3)
+// A hung mail program blocks only its own worker, and does not prevent shutdown.
+func TestSender_SurvivesHungPrograms(t *testing.T) {
+	c := newFakeCore(t)
+	c.queueMails(3)
 	hung := make(chan struct{}, 3)
-	stop := run(c, &Sender{Run: func(ctx context.Context, m *Message) error {
+	stop := startSender(c, &Sender{Run: func(ctx context.Context, m *Message) error {
 		if strings.Contains(m.Subject, "Job_id=1 ") || strings.Contains(m.Subject, "Job_id=2 ") || strings.Contains(m.Subject, "Job_id=3 ") {
 			hung <- struct{}{}
 			<-ctx.Done()
@@ -187,29 +186,28 @@ func TestHangingPrograms(t *testing.T) {
 	for range 3 {
 		<-hung
 	}
-	c.due(20)
-	c.until("the others are sent", func() bool { return c.left() == 3 })
+	c.queueMails(20)
+	c.waitFor("the other mails are sent", func() bool { return c.queued() == 3 })
 	stop()
-	if c.left() > 3 {
-		t.Errorf("%d mails are left", c.left())
+	if c.queued() > 3 {
+		t.Errorf("%d mails remain, want at most 3", c.queued())
 	}
 }
 
-// No more programs than senders run at once.
-func TestProgramsAreBounded(t *testing.T) {
-	c := newCore(t)
-	c.due(3 * senders)
+func TestSender_BoundsConcurrency(t *testing.T) {
+	c := newFakeCore(t)
+	c.queueMails(3 * numWorkers)
 	var mu sync.Mutex
-	running, most := 0, 0
+	running, peak := 0, 0
 	full := make(chan struct{})
 	release := make(chan struct{})
-	stop := run(c, &Sender{Run: func(context.Context, *Message) error {
+	stop := startSender(c, &Sender{Run: func(context.Context, *Message) error {
 		mu.Lock()
 		running++
-		if running == senders && most < senders {
+		if running == numWorkers && peak < numWorkers {
 			close(full)
 		}
-		most = max(most, running)
+		peak = max(peak, running)
 		mu.Unlock()
 		<-release
 		mu.Lock()
@@ -219,47 +217,47 @@ func TestProgramsAreBounded(t *testing.T) {
 	}})
 	<-full
 	close(release)
-	c.until("all are sent", func() bool { return c.left() == 0 })
+	c.waitFor("all mails are sent", func() bool { return c.queued() == 0 })
 	stop()
-	if most != senders {
-		t.Errorf("%d programs ran at once", most)
+	if peak != numWorkers {
+		t.Errorf("peak concurrency = %d, want numWorkers", peak)
 	}
 }
 
-// A mail that was sent and could not be struck off is not sent again by the same
-// leader, but struck off later.
-func TestStrikingOffIsTriedAgain(t *testing.T) {
-	c := newCore(t)
-	c.refuse = true
-	c.due(1)
+// If removing a sent mail from the state fails, the same leader retries the removal without
+// sending the mail again.
+func TestSender_RetriesCommit(t *testing.T) {
+	c := newFakeCore(t)
+	c.failProposals = true
+	c.queueMails(1)
 	fake := clock.NewFake(time.Unix(1_700_000_000, 0))
 	sent := make(chan struct{}, 10)
-	stop := run(c, &Sender{Clock: fake, Run: func(context.Context, *Message) error {
+	stop := startSender(c, &Sender{Clock: fake, Run: func(context.Context, *Message) error {
 		sent <- struct{}{}
 		return nil
 	}})
 	<-sent
 	for tried := 0; tried == 0; {
 		c.mu.Lock()
-		tried = c.tried
+		tried = c.proposals
 		c.mu.Unlock()
 	}
 	c.mu.Lock()
-	c.refuse = false
+	c.failProposals = false
 	c.mu.Unlock()
-	c.until("it is struck off", func() bool {
-		fake.Advance(limitGrain)
-		return c.left() == 0
+	c.waitFor("the mail is removed", func() bool {
+		fake.Advance(limitCheckInterval)
+		return c.queued() == 0
 	})
 	stop()
 	if len(sent) != 0 {
-		t.Error("it was sent twice")
+		t.Error("the mail was sent twice")
 	}
 }
 
-// The program gets subject and address as arguments and Slurm's variables; what it
-// says when it fails is in the error; it is killed with its children in time.
-func TestProgram(t *testing.T) {
+// The program gets the subject and address as arguments and Slurm's variables in its environment.
+// Its output is included in errors, and cancellation kills it and its children.
+func TestRunProgram(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "mail")
 	write := func(body string) {
@@ -277,11 +275,11 @@ func TestProgram(t *testing.T) {
 	want := "[-s]\n[Slurm Job_id=4 Name=a b Failed, Run time 00:00:09, FAILED, ExitCode 2]\n[bert]\nSLURM_CLUSTER_NAME=c\nSLURM_JOB_EXIT_CODE_MAX=2\nSLURM_JOB_ID=4\n" +
 		"SLURM_JOB_MAIL_TYPE=Failed\nSLURM_JOB_NAME=a b\nSLURM_JOB_RUN_TIME=00:00:09\nSLURM_JOB_STATE=FAILED\nSLURM_JOB_USER=anna\n"
 	if string(got) != want {
-		t.Errorf("the program saw\n%s\nwant\n%s", got, want)
+		t.Errorf("the program received\n%s\nwant\n%s", got, want)
 	}
 	write("echo no such user >&2; exit 67\n")
 	if err := runProgram(context.Background(), m); err == nil || !strings.Contains(err.Error(), "no such user") || !strings.Contains(err.Error(), "67") {
-		t.Errorf("a program that fails: %v", err)
+		t.Errorf("failing program: got %v, want its output and exit code", err)
 	}
 	write("sleep 1000 & echo $! >" + dir + "/child.new; mv " + dir + "/child.new " + dir + "/child; wait\n")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -294,10 +292,10 @@ func TestProgram(t *testing.T) {
 		}
 	}()
 	if err := runProgram(ctx, m); !errors.Is(err, context.Canceled) {
-		t.Errorf("a program that hangs: %v", err)
+		t.Errorf("hanging program: got %v, want context.Canceled", err)
 	}
 	m.To = "-oops"
 	if err := runProgram(context.Background(), m); err == nil {
-		t.Error("an address that looks like an option reached the program")
+		t.Error("an address that looks like an option was passed to the program")
 	}
 }

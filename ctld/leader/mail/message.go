@@ -17,8 +17,8 @@ import (
 	"muster/partition"
 )
 
-// compose makes the mail about an event: Slurm's subject and the variables that
-// Slurm gives its mail program (slurm.conf(5), MailProg).
+// compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
+// to its mail program (MailProg in slurm.conf(5)).
 func compose(c *partition.Cluster, e *job.MailEvent) *Message {
 	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e), To: e.User}
 	if m.To == "" {
@@ -59,27 +59,27 @@ func compose(c *partition.Cluster, e *job.MailEvent) *Message {
 	return m
 }
 
-// mostOutput bounds what is kept of a program's complaint, in bytes.
-const mostOutput = 1 << 10
+// maxOutputBytes bounds the mail program's output that is included in an error.
+const maxOutputBytes = 1 << 10
 
-// runProgram hands a mail to its program and waits. When ctx ends, the program and
-// all that it started are killed.
+// runProgram runs the mail program for m and waits for it. If ctx is canceled, it kills the
+// program's whole process group.
 func runProgram(ctx context.Context, m *Message) error {
 	if m.To == "" || !slurm.ValidMailUser(m.To) {
-		return errors.New("the address is none that can be given to a program")
+		return errors.New("invalid recipient address")
 	}
-	said := capture.Head{Max: mostOutput}
-	c := exec.CommandContext(ctx, m.Program, "-s", m.Subject, m.To)
-	c.Env = m.Env
-	c.Dir = "/"
-	c.Stdout = &said
-	c.Stderr = &said
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	c.WaitDelay = time.Second // a child that keeps the output open is not waited for
-	err := c.Run()
+	output := capture.Head{Max: maxOutputBytes}
+	cmd := exec.CommandContext(ctx, m.Program, "-s", m.Subject, m.To)
+	cmd.Env = m.Env
+	cmd.Dir = "/"
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second // do not wait for a child that keeps the output open
+	err := cmd.Run()
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(said.Bytes))
+	return fmt.Errorf("%w: %s", cmp.Or(context.Cause(ctx), err), bytes.TrimSpace(output.Bytes))
 }

@@ -8,15 +8,14 @@ import (
 	"muster/state"
 )
 
-// recurring puts the jobs of crontabs back into the queue after each run, to begin
-// at their next time (scrontab(1)).
-type recurring struct {
-	snap *state.Snapshot // as last looked at
+// cronRequeuer requeues each scrontab(1) job after a run, to begin at its next scheduled time.
+type cronRequeuer struct {
+	snap *state.Snapshot // snapshot of the previous check
 	log  *slog.Logger
 }
 
-// due makes the commands for the jobs that have ended since the last look.
-func (c *recurring) due(snap *state.Snapshot, now job.Time) []state.Command {
+// commands returns the requeue commands for the cron jobs that have ended since the previous call.
+func (c *cronRequeuer) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	var list []state.Command
 	for id := range snap.DiffJobs(c.snap) {
 		j := snap.Job(id)
@@ -25,7 +24,7 @@ func (c *recurring) due(snap *state.Snapshot, now job.Time) []state.Command {
 		}
 		next, err := service.NextRun(snap, j.Request.Cron.Spec, now)
 		if err != nil {
-			c.log.Error("a job of a crontab cannot recur", "job", id, "user", j.Owner.User, "err", err)
+			c.log.Error("failed to compute the next run of a cron job", "job", id, "user", j.Owner.User, "err", err)
 			continue
 		}
 		list = append(list, &state.Requeue{Targets: []state.Target{{Job: id}}, Begin: next})

@@ -10,9 +10,9 @@ import (
 	"muster/state"
 )
 
-// A job of a crontab that has ended is put back once, to its next time in the
-// cluster's zone; others are left alone.
-func TestRecurring(t *testing.T) {
+// A finished cron job is requeued once, for its next time in the cluster's time zone. Other jobs
+// are not.
+func TestCronRequeuer(t *testing.T) {
 	m := state.New()
 	index := uint64(0)
 	now := job.TimeOf(time.Date(2026, 12, 1, 10, 30, 0, 0, time.UTC))
@@ -31,25 +31,25 @@ func TestRecurring(t *testing.T) {
 	}
 	ids := apply(&state.SetCrontab{Table: state.Crontab{UID: 9, Text: "x\n"}, Jobs: []state.NewJob{entry("0 12 * * *"), entry("@yearly")}}).Jobs
 	plain := apply(&state.Submit{Jobs: []state.NewJob{{Request: job.Request{Partitions: []string{"main"}}}}}).Jobs[0]
-	c := recurring{log: slog.New(slog.DiscardHandler)}
-	if list := c.due(m.Snapshot(), now); len(list) != 0 {
-		t.Fatalf("before anything ended: %v", list)
+	c := cronRequeuer{log: slog.New(slog.DiscardHandler)}
+	if list := c.commands(m.Snapshot(), now); len(list) != 0 {
+		t.Fatalf("before any job ended: got %v, want no commands", list)
 	}
-	// Deadline: ended by the controller, as a run that is over would be.
+	// A missed deadline stands in for a finished run.
 	apply(&state.End{Targets: []state.Target{{Job: ids[0]}, {Job: plain}}, To: job.Deadline})
-	list := c.due(m.Snapshot(), now)
+	list := c.commands(m.Snapshot(), now)
 	if len(list) != 1 {
-		t.Fatalf("after the end of two jobs: %v", list)
+		t.Fatalf("after two jobs ended: got %v, want one requeue", list)
 	}
 	requeue := list[0].(*state.Requeue)
 	if want := time.Date(2026, 12, 1, 11, 0, 0, 0, time.UTC); requeue.Targets[0].Job != ids[0] || !requeue.Begin.Std().Equal(want) {
-		t.Errorf("%+v begins %s, want %s", requeue, requeue.Begin.Std().UTC(), want)
+		t.Errorf("%+v begins at %s, want %s", requeue, requeue.Begin.Std().UTC(), want)
 	}
 	apply(requeue)
-	if list := c.due(m.Snapshot(), now); len(list) != 0 {
-		t.Errorf("once more: %v", list)
+	if list := c.commands(m.Snapshot(), now); len(list) != 0 {
+		t.Errorf("after the requeue: got %v, want no commands", list)
 	}
-	if list := (&recurring{log: c.log}).due(m.Snapshot(), now); len(list) != 0 {
-		t.Errorf("a new leader: %v", list)
+	if list := (&cronRequeuer{log: c.log}).commands(m.Snapshot(), now); len(list) != 0 {
+		t.Errorf("after a leader change: got %v, want no commands", list)
 	}
 }

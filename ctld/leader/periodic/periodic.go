@@ -1,5 +1,9 @@
-// Package periodic lets happen, on the controller that leads, what comes with time: begins and
-// deadlines, limits that have passed, new priorities, the next run of what recurs.
+// Package periodic runs the leader's timer-driven tasks.
+//
+// Runner.Run handles everything that is due by the clock: begin times, deadlines, job and step
+// time limits, purging of finished jobs, cron jobs, reservations and node reboots.
+// Runner.RunPriorities decays fair-share usage, enforces usage limits and recomputes the
+// priorities of pending jobs.
 package periodic
 
 import (
@@ -14,17 +18,16 @@ import (
 )
 
 const (
-	// lookEvery is the grain of what is due by the clock: begin times,
-	// deadlines, time limits that a node did not enforce, old records.
-	lookEvery = time.Second
-	// overdue is how long after the limit and KillWait a node that should have
-	// ended a job is given before the controller asks for the end itself.
-	overdue = 10 * time.Second
-	// purgeMost bounds the records taken out by one command.
-	purgeMost = 5000
+	// tickInterval is how often Run checks for work that is due.
+	tickInterval = time.Second
+	// enforcementSlack is how long after a job's time limit and KillWait the leader waits for the
+	// node to terminate the job before doing so itself.
+	enforcementSlack = 10 * time.Second
+	// maxPurgeBatch bounds the jobs purged by one command.
+	maxPurgeBatch = 5000
 )
 
-// Core is what a keeper needs of the controller.
+// Core is the part of the controller that a Runner uses.
 type Core interface {
 	Snapshot() *state.Snapshot
 	Changed(*state.Snapshot) <-chan struct{}
@@ -32,21 +35,22 @@ type Core interface {
 	Signal(context.Context, service.Signal) error
 }
 
-// Runner keeps time while its controller leads.
+// Runner runs the periodic tasks during one term of leadership.
 type Runner struct {
-	Core    Core
-	Clock   clock.Clock
-	Log     *slog.Logger
+	Core  Core
+	Clock clock.Clock
+	Log   *slog.Logger
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, what string, list ...state.Command) bool
 }
 
-// Run lets happen what is due by the clock, until ctx ends.
-func (k *Runner) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+// Run performs the tasks that are due, once a second, until ctx is canceled.
+func (r *Runner) Run(ctx context.Context) {
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
-	var next due
-	again := recurring{log: k.Log}
-	reserved := reserving{log: k.Log}
+	var pending pendingTimers
+	cron := cronRequeuer{log: r.Log}
+	reservations := reservationUpdater{log: r.Log}
 	var steps stepLimits
 	for {
 		select {
@@ -54,47 +58,53 @@ func (k *Runner) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		snap := k.Core.Snapshot()
-		now := k.Core.Now()
+		snap := r.Core.Snapshot()
+		now := r.Core.Now()
 		c := snap.Cluster()
 		if c == nil {
 			continue
 		}
 		var list []state.Command
-		list = append(list, overdueEnds(snap, now, c.Timers.OverTime, c.Timers.KillWait)...)
-		list = append(list, purges(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
-		list = append(list, next.look(snap, now)...)
-		list = append(list, again.due(snap, now)...)
-		list = append(list, reserved.due(snap, now)...)
-		list = append(list, reboots(snap, now)...)
+		list = append(list, overdueJobs(snap, now, c.Timers.OverTime, c.Timers.KillWait)...)
+		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
+		list = append(list, pending.commands(snap, now)...)
+		list = append(list, cron.commands(snap, now)...)
+		list = append(list, reservations.commands(snap, now)...)
+		list = append(list, rebootCommands(snap, now)...)
 		if len(list) > 0 {
-			k.Propose(ctx, "what is due by the clock", list...)
+			r.Propose(ctx, "periodic tasks", list...)
 		}
-		k.endSteps(ctx, steps.look(snap, now, time.Duration(c.Timers.KillWait)*time.Second))
+		r.terminateSteps(ctx, steps.expired(snap, now, time.Duration(c.Timers.KillWait)*time.Second))
 	}
 }
 
-// overdueEnds asks for the end of jobs whose node should have ended them.
-func overdueEnds(snap *state.Snapshot, now job.Time, overTime, killWait uint32) []state.Command {
-	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + overdue
+// overdueJobs returns termination commands for jobs whose nodes failed to enforce their time
+// limit.
+func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) []state.Command {
+	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
 		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting {
 			continue
 		}
-		attempt := j.Attempt
-		list = append(list, &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt})
+		list = append(list, timeoutCommand(j))
 	}
 	return list
 }
 
-// purges takes records out of memory that ended before t. Their accounting
-// records are in the outbox since their end.
-func purges(snap *state.Snapshot, t job.Time) []state.Command {
+// timeoutCommand returns the command that ends j's current attempt with state TIMEOUT.
+func timeoutCommand(j *job.Job) *state.End {
+	attempt := j.Attempt
+	return &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
+}
+
+// purgeCommands removes jobs that finished before t from memory. Their accounting
+// records were put in the outbox when they ended.
+func purgeCommands(snap *state.Snapshot, t job.Time) []state.Command {
 	p := &state.Purge{}
 	for j := range snap.FinishedBefore(t) {
 		p.Jobs = append(p.Jobs, j.ID)
-		if len(p.Jobs) == purgeMost {
+		if len(p.Jobs) == maxPurgeBatch {
 			break
 		}
 	}
@@ -104,20 +114,20 @@ func purges(snap *state.Snapshot, t job.Time) []state.Command {
 	return []state.Command{p}
 }
 
-// due remembers when the next waiting job has something due, so that the queue
-// is not gone through for nothing.
-type due struct {
-	snap *state.Snapshot
-	at   job.Time // 0: nothing
+// pendingTimers caches the next begin time or deadline of any pending job, to avoid scanning the
+// queue when nothing is due.
+type pendingTimers struct {
+	snap      *state.Snapshot // snapshot of the previous scan
+	nextEvent job.Time        // 0 if there is none
 }
 
-// look makes the commands for begin times and deadlines that have passed.
-func (d *due) look(snap *state.Snapshot, now job.Time) []state.Command {
-	if d.snap == snap && (d.at == 0 || now < d.at) {
+// commands returns the commands for begin times and deadlines that have passed.
+func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Command {
+	if p.snap == snap && (p.nextEvent == 0 || now < p.nextEvent) {
 		return nil
 	}
-	d.snap = snap
-	d.at = 0
+	p.snap = snap
+	p.nextEvent = 0
 	var list []state.Command
 	tick := false
 	for j := range snap.Waiting() {
@@ -126,9 +136,10 @@ func (d *due) look(snap *state.Snapshot, now job.Time) []state.Command {
 			list = append(list, &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Deadline})
 			continue
 		}
-		tick = tick || t.Begin != 0 && t.Begin <= now && t.Begin > snap.Now()
-		d.next(t.Deadline, now)
-		d.next(t.Begin, now)
+		becameEligible := t.Begin != 0 && t.Begin <= now && t.Begin > snap.Now()
+		tick = tick || becameEligible
+		p.consider(t.Deadline, now)
+		p.consider(t.Begin, now)
 	}
 	if tick {
 		list = append(list, &state.Tick{})
@@ -136,8 +147,9 @@ func (d *due) look(snap *state.Snapshot, now job.Time) []state.Command {
 	return list
 }
 
-func (d *due) next(t, now job.Time) {
-	if t > now && (d.at == 0 || t < d.at) {
-		d.at = t
+// consider makes t the next event if it is in the future and earlier than the current one.
+func (p *pendingTimers) consider(t, now job.Time) {
+	if t > now && (p.nextEvent == 0 || t < p.nextEvent) {
+		p.nextEvent = t
 	}
 }

@@ -11,72 +11,85 @@ import (
 	"muster/state"
 )
 
-// rankBatch is the most priorities in one command.
-const rankBatch = 4096
+// maxBatch bounds the jobs in one command or proposal.
+const maxBatch = 4096
 
-// Rank keeps the priorities and time limits of waiting jobs: all of them once in each period of
-// calculation (PriorityCalcPeriod), after past use was brought up to date, and when the
-// accounts or the configuration change; and at once those of jobs that came back to
-// the queue, which have the lowest until then.
-func (k *Runner) Rank(ctx context.Context) {
-	var seen *state.Snapshot
+// RunPriorities keeps the priorities and time limits of pending jobs up to date until ctx is
+// canceled. It recomputes all priorities after each usage update (every PriorityCalcPeriod) and
+// whenever the accounts or the configuration change. A requeued job has the minimum priority, so
+// it is recomputed immediately.
+func (r *Runner) Rank(ctx context.Context) {
+	var prev *state.Snapshot
 	var ranker *priority.Ranker
 	for {
-		snap := k.gatherUse(ctx, k.Core.Snapshot())
-		all := seen == nil || seen.UsageAt() != snap.UsageAt() || seen.Registry() != snap.Registry() || seen.Cluster() != snap.Cluster()
-		if seen == nil || seen.Registry() != snap.Registry() || seen.Cluster() != snap.Cluster() {
-			k.limit(ctx, snap)
+		snap := r.updateUsage(ctx, r.Core.Snapshot())
+		policyChanged := prev == nil || prev.Registry() != snap.Registry() || prev.Cluster() != snap.Cluster()
+		all := policyChanged || prev.UsageAt() != snap.UsageAt()
+		if policyChanged {
+			r.updateTimeLimits(ctx, snap)
 		}
 		if all {
-			k.age(ctx, snap)
+			r.startAccrual(ctx, snap)
 			ranker = service.Ranker(snap)
 		}
 		if ranker != nil {
-			k.rankJobs(ctx, ranker, snap, seen, all)
+			r.updatePriorities(ctx, ranker, snap, prev, all)
 		}
-		seen = snap
+		prev = snap
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.Core.Changed(snap):
-		case <-k.Clock.After(max(k.usageDue(snap), time.Second)):
+		case <-r.Core.Changed(snap):
+		case <-r.Clock.After(max(r.untilUsageUpdate(snap), time.Second)):
 		}
 	}
 }
 
-// age lets waiting jobs gather age that could not when they became eligible, since as many
-// did as may.
-func (k *Runner) age(ctx context.Context, snap *state.Snapshot) {
-	for list := range slices.Chunk(priority.Aging(snap.Rules(), snap, snap.Waiting(), k.Core.Now()), rankBatch) {
-		if !k.Propose(ctx, "jobs that gather age", &state.Age{Jobs: list}) {
+// startAccrual lets pending jobs start accruing age priority if an accrual limit prevented that
+// when they became eligible.
+func (r *Runner) startAccrual(ctx context.Context, snap *state.Snapshot) {
+	for list := range slices.Chunk(priority.Aging(snap.Rules(), snap, snap.Waiting(), r.Core.Now()), maxBatch) {
+		if !r.Propose(ctx, "age accrual", &state.Age{Jobs: list}) {
 			return
 		}
 	}
 }
 
-// limit brings the time limits of waiting jobs that named none up to date with those of their
-// QOS and associations, as Slurm does.
-func (k *Runner) limit(ctx context.Context, snap *state.Snapshot) {
-	for list := range slices.Chunk(snap.Limits(), rankBatch) {
-		if !k.Propose(ctx, "time limits by QOS and association", &state.SetTimeLimits{List: list}) {
+// updateTimeLimits applies changed QOS and association limits to pending jobs that did not request
+// a time limit, as Slurm does.
+func (r *Runner) updateTimeLimits(ctx context.Context, snap *state.Snapshot) {
+	for list := range slices.Chunk(snap.Limits(), maxBatch) {
+		if !r.Propose(ctx, "default time limits", &state.SetTimeLimits{List: list}) {
 			return
 		}
 	}
 }
 
-// otherwise tells whether a changed job has to be ranked at once: it came back to
-// the queue, or what it asks for is different.
-func otherwise(old, j *job.Job) bool {
-	return j.Priority == priority.Min || old != nil && (old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Times.Accrue != j.Times.Accrue)
+// needsNewPriority reports whether a changed job must be reprioritized immediately, because it was
+// requeued or an input to its priority changed. old may be nil.
+func needsNewPriority(old, j *job.Job) bool {
+	if j.Priority == priority.Min {
+		return true
+	}
+	if old == nil {
+		return false
+	}
+	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Times.Accrue != j.Times.Accrue
 }
 
-// rankJobs commits the priorities that are no longer right: of all waiting jobs,
-// or of those that changed since a root.
-func (k *Runner) rankJobs(ctx context.Context, ranker *priority.Ranker, snap, seen *state.Snapshot, all bool) {
+// updatePriorities commits the priorities that have changed. It examines every pending job if all
+// is set, and otherwise only the jobs that changed since prev.
+func (r *Runner) updatePriorities(ctx context.Context, ranker *priority.Ranker, snap, prev *state.Snapshot, all bool) {
 	var list []state.Priority
-	now := k.Core.Now()
-	look := func(j *job.Job) {
-		if j == nil || j.State != job.Pending || j.Held.Is() || j.FixedPriority || !all && !otherwise(seen.Job(j.ID), j) {
+	now := r.Core.Now()
+	check := func(j *job.Job) {
+		if j == nil || j.State != job.Pending {
+			return
+		}
+		if j.Held.Is() || j.FixedPriority {
+			return
+		}
+		if !all && !needsNewPriority(prev.Job(j.ID), j) {
 			return
 		}
 		if rank := ranker.Rank(j, now); rank.Differs(j) {
@@ -85,16 +98,16 @@ func (k *Runner) rankJobs(ctx context.Context, ranker *priority.Ranker, snap, se
 	}
 	if all {
 		for j := range snap.Waiting() {
-			look(j)
+			check(j)
 		}
 	} else {
-		for id := range snap.DiffJobs(seen) {
-			look(snap.Job(id))
+		for id := range snap.DiffJobs(prev) {
+			check(snap.Job(id))
 		}
 	}
 	for len(list) > 0 {
-		n := min(len(list), rankBatch)
-		if !k.Propose(ctx, "priorities", &state.Reprioritize{List: list[:n]}) {
+		n := min(len(list), maxBatch)
+		if !r.Propose(ctx, "priorities", &state.Reprioritize{List: list[:n]}) {
 			return
 		}
 		list = list[n:]

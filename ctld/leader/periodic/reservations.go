@@ -12,63 +12,64 @@ import (
 	"muster/state"
 )
 
-// purgeComp is how long a reservation with PURGE_COMP may be without jobs, unless
-// the flag says how long (scontrol(1)).
-const purgeComp = 5 * time.Minute
+// defaultPurgeComp is how long a PURGE_COMP reservation may be without jobs if the flag gives no
+// duration; see scontrol(1).
+const defaultPurgeComp = 5 * time.Minute
 
-// reserving moves recurring reservations on, replaces nodes, and takes those away
-// whose time is over.
-type reserving struct {
-	idle map[string]job.Time // since when a reservation is known to have no jobs
-	log  *slog.Logger
+// reservationUpdater advances recurring reservations, replaces their nodes, and deletes expired
+// ones.
+type reservationUpdater struct {
+	idleSince map[string]job.Time // when each PURGE_COMP reservation was first seen without jobs
+	log       *slog.Logger
 }
 
-// due makes the commands for what is due at a moment.
-func (v *reserving) due(snap *state.Snapshot, now job.Time) []state.Command {
+// commands returns the reservation changes that are due at now.
+func (u *reservationUpdater) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	var list []state.Command
 	idle := make(map[string]job.Time)
 	for r := range snap.Reservations() {
 		r = r.At(now)
 		switch {
 		case r.End != 0 && r.End <= now:
-			list = append(append(list, outlasting(snap, r)...), v.over(snap, r, now)...)
-		case r.Start <= now && v.purged(snap, r, now, idle):
-			v.log.Info("a reservation that nobody uses ends", "reservation", r.Name, "flags", r.Flags)
-			list = append(list, v.over(snap, r, r.End)...)
+			list = append(list, endOutlastingJobs(snap, r)...)
+			list = append(list, u.expire(snap, r, now)...)
+		case r.Start <= now && u.shouldPurge(snap, r, now, idle):
+			u.log.Info("ending unused reservation", "reservation", r.Name, "flags", r.Flags)
+			list = append(list, u.expire(snap, r, r.End)...)
 		default:
 			next, ok := reservation.Followed(snap, r)
 			if !ok {
 				next, ok = reservation.Replenished(snap, now, r)
 			}
 			if ok {
-				v.log.Info("nodes of a reservation are replaced", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
+				u.log.Info("replacing nodes of reservation", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
 				list = append(list, &state.Reservation{Value: *next})
 			}
 		}
 	}
-	v.idle = idle
+	u.idleSince = idle
 	return list
 }
 
-// outlasting ends the jobs that do not know of their reservation's end (Allocation.Until): they started while it
-// had FLEX, or while a controller did not know that field.
-func outlasting(snap *state.Snapshot, r *partition.Reservation) []state.Command {
+// endOutlastingJobs terminates the jobs in an ended reservation whose allocation does not record
+// its end (Allocation.Until), because they started while it had the FLEX flag.
+func endOutlastingJobs(snap *state.Snapshot, r *partition.Reservation) []state.Command {
 	var list []state.Command
 	for j := range snap.Holding() {
-		if r.Binds() && j.Alloc.Reservation == r.Name && j.Alloc.Until == 0 && j.State.Active() && j.Cancel == nil {
-			attempt := j.Attempt
-			list = append(list, &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt})
+		isUnbounded := r.Binds() && j.Alloc.Reservation == r.Name && j.Alloc.Until == 0
+		if isUnbounded && j.State.Active() && j.Cancel == nil {
+			list = append(list, timeoutCommand(j))
 		}
 	}
 	return list
 }
 
-// over is what becomes of a reservation that has ended: its next occurrence, or
-// nothing, once no job is left in it.
-func (v *reserving) over(snap *state.Snapshot, r *partition.Reservation, now job.Time) []state.Command {
+// expire returns the commands for a reservation that has ended. It moves a recurring one to its
+// next occurrence, and deletes any other once no job is left in it.
+func (u *reservationUpdater) expire(snap *state.Snapshot, r *partition.Reservation, now job.Time) []state.Command {
 	zone, err := time.LoadLocation(snap.Cluster().TimeZone)
 	if err != nil {
-		v.log.Error("a reservation cannot recur: the cluster's time zone is not known on this controller", "reservation", r.Name, "err", err)
+		u.log.Error("failed to load the cluster's time zone; cannot advance reservation", "reservation", r.Name, "err", err)
 		return nil
 	}
 	next := *r
@@ -83,14 +84,14 @@ func (v *reserving) over(snap *state.Snapshot, r *partition.Reservation, now job
 	return []state.Command{&state.Reservation{Value: next}}
 }
 
-// purged tells whether a reservation with PURGE_COMP has had no jobs for long enough,
-// and notes since when. A new leader begins to count anew.
-func (v *reserving) purged(snap *state.Snapshot, r *partition.Reservation, now job.Time, idle map[string]job.Time) bool {
-	wait, ok := purgeAfter(r)
+// shouldPurge reports whether a PURGE_COMP reservation has been without jobs for long enough, and
+// records in idle since when. The count restarts after a leader change.
+func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Reservation, now job.Time, idle map[string]job.Time) bool {
+	wait, ok := purgeDelay(r)
 	if !ok || reservation.Wanted(snap, r.Name) {
 		return false
 	}
-	since, ok := v.idle[r.Name]
+	since, ok := u.idleSince[r.Name]
 	if !ok {
 		since = now
 	}
@@ -98,8 +99,9 @@ func (v *reserving) purged(snap *state.Snapshot, r *partition.Reservation, now j
 	return now.Sub(since) >= wait
 }
 
-// purgeAfter reads PURGE_COMP[=hh:mm:ss].
-func purgeAfter(r *partition.Reservation) (time.Duration, bool) {
+// purgeDelay returns the duration of r's PURGE_COMP[=hh:mm:ss] flag, or false if r does not have
+// the flag.
+func purgeDelay(r *partition.Reservation) (time.Duration, bool) {
 	for _, f := range r.Flags {
 		name, text, timed := strings.Cut(f, "=")
 		if name != partition.PurgeComp {
@@ -108,7 +110,7 @@ func purgeAfter(r *partition.Reservation) (time.Duration, bool) {
 		if seconds, err := slurm.ParseSeconds(text); timed && err == nil {
 			return time.Duration(seconds) * time.Second, true
 		}
-		return purgeComp, true
+		return defaultPurgeComp, true
 	}
 	return 0, false
 }

@@ -12,12 +12,12 @@ import (
 	"muster/test/statetest"
 )
 
-// What a reservation becomes as time goes on: its next occurrence at the same time of
-// day over a change of daylight saving, its end, or its end for want of jobs.
-func TestReservationsInTime(t *testing.T) {
+// Over time a reservation recurs at the same time of day across a daylight saving change, expires,
+// or is purged for lack of jobs.
+func TestReservationUpdater_Lifecycle(t *testing.T) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
-		t.Skip("this machine has no tzdata: ", err)
+		t.Skip("no time zone database: ", err)
 	}
 	at := func(day, hour, minute int) job.Time {
 		return job.TimeOf(time.Date(2026, 10, day, hour, minute, 0, 0, zone))
@@ -27,18 +27,18 @@ func TestReservationsInTime(t *testing.T) {
 		name  string
 		flags []string
 		now   job.Time
-		start job.Time // 0: it is gone
+		start job.Time // 0 if the reservation should be deleted
 	}{
-		{"it lasts", []string{partition.Daily}, at(24, 8, 30), saturday},
-		{"once", nil, at(24, 9, 0), 0},
+		{"still active", []string{partition.Daily}, at(24, 8, 30), saturday},
+		{"not recurring", nil, at(24, 9, 0), 0},
 		{"hourly", []string{partition.Hourly}, at(24, 9, 0), at(24, 9, 0)},
 		{"daily", []string{partition.Daily}, at(24, 9, 0), at(25, 8, 0)},
-		{"nobody led for days", []string{partition.Daily}, at(28, 12, 0), at(29, 8, 0)},
+		{"no leader for days", []string{partition.Daily}, at(28, 12, 0), at(29, 8, 0)},
 		{"weekly", []string{partition.Weekly}, at(24, 9, 0), at(31, 8, 0)},
 		{"on weekdays", []string{partition.Weekday}, at(24, 9, 0), at(26, 8, 0)},
 		{"at weekends", []string{partition.Weekend}, at(25, 12, 0), at(31, 8, 0)},
-		{"without jobs, not for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 29), saturday},
-		{"without jobs for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 30), 0},
+		{"unused, but not for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 29), saturday},
+		{"unused for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 30), 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := state.New()
@@ -53,25 +53,25 @@ func TestReservationsInTime(t *testing.T) {
 			}
 			apply(&state.Configure{Cluster: partition.Cluster{Name: "c", TimeZone: "Europe/Berlin", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}}}})
 			apply(&state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags}})
-			v := &reserving{log: slog.New(slog.DiscardHandler)}
+			v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 			for _, now := range []job.Time{saturday, c.now} {
-				for _, cmd := range v.due(m.Snapshot(), now) {
+				for _, cmd := range v.commands(m.Snapshot(), now) {
 					apply(cmd)
 				}
 			}
 			r := m.Snapshot().Reservation("r")
 			switch {
 			case r == nil && c.start != 0:
-				t.Error("it is gone")
+				t.Error("the reservation was deleted")
 			case r != nil && (r.Start != c.start || r.End != c.start.Add(time.Hour)):
-				t.Errorf("from %s to %s, want an hour from %s", r.Start.Std().In(zone), r.End.Std().In(zone), c.start.Std().In(zone))
+				t.Errorf("got %s to %s, want one hour from %s", r.Start.Std().In(zone), r.End.Std().In(zone), c.start.Std().In(zone))
 			}
 		})
 	}
 }
 
-// One that is always ahead of now has its lost nodes replaced like others.
-func TestFloatingReservationsKeepTheirNodes(t *testing.T) {
+// A TIME_FLOAT reservation has its down nodes replaced like any other.
+func TestReservationUpdater_ReplacesNodesOfFloating(t *testing.T) {
 	m := state.New()
 	shape := partition.Shape{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}
 	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Nodes: []partition.Node{{Name: "n1", Declared: shape}, {Name: "n2", Declared: shape}}}},
@@ -79,9 +79,9 @@ func TestFloatingReservationsKeepTheirNodes(t *testing.T) {
 		&state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1000, End: 2000, Float: 999, Nodes: []job.NodeID{1}, Users: []string{"a"},
 			Flags: []string{partition.ReplaceDown, partition.TimeFloat}}},
 		&state.NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
-	v := &reserving{log: slog.New(slog.DiscardHandler)}
-	statetest.Apply(t, m, v.due(m.Snapshot(), 1_000_000)...)
+	v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
+	statetest.Apply(t, m, v.commands(m.Snapshot(), 1_000_000)...)
 	if r := m.Snapshot().Reservation("r"); r == nil || !slices.Equal(r.Nodes, []job.NodeID{2}) {
-		t.Errorf("without n1: %+v", r)
+		t.Errorf("after n1 went down: got %+v, want node 2", r)
 	}
 }

@@ -13,27 +13,27 @@ import (
 	"muster/state"
 )
 
-// stepLimits finds the steps that have run for longer than srun --time lets them, suspended
-// time not counted. Their nodes know nothing of that: it may change while they run (scontrol
-// update StepId=).
+// stepLimits finds steps that have exceeded their srun --time limit, excluding time spent
+// suspended. The leader enforces this limit rather than the nodes, because it can change while the
+// step runs (scontrol update StepId=).
 type stepLimits struct {
-	snap *state.Snapshot // as last looked at
-	jobs map[job.ID]bool // with such steps
+	snap *state.Snapshot // snapshot of the previous check
+	jobs map[job.ID]bool // jobs with an active step that has a time limit
 }
 
-// signalTime is how long a node may take to pass a signal on.
-const signalTime = 10 * time.Second
+// signalTimeout is how long a node may take to deliver a signal.
+const signalTimeout = 10 * time.Second
 
-// lateStep is a step whose time is over.
-type lateStep struct {
+// expiredStep is a step that has exceeded its time limit.
+type expiredStep struct {
 	job     job.ID
 	attempt uint32
 	step    job.StepID
-	known   bool // its tasks were told to end, and have not for as long as they may take
+	kill    bool // already sent SIGTERM, and KillWait has passed
 }
 
-// look finds what is to be ended now.
-func (s *stepLimits) look(snap *state.Snapshot, now job.Time, killWait time.Duration) []lateStep {
+// expired returns the steps that must be signaled now.
+func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.Duration) []expiredStep {
 	if s.jobs == nil {
 		s.jobs = map[job.ID]bool{}
 	}
@@ -44,7 +44,7 @@ func (s *stepLimits) look(snap *state.Snapshot, now job.Time, killWait time.Dura
 		}
 	}
 	s.snap = snap
-	var out []lateStep
+	var out []expiredStep
 	for _, id := range slices.Sorted(maps.Keys(s.jobs)) {
 		j := snap.Job(id)
 		if j.State != job.Running || j.Cancel != nil && !j.InGrace() {
@@ -52,12 +52,12 @@ func (s *stepLimits) look(snap *state.Snapshot, now job.Time, killWait time.Dura
 		}
 		for i := range j.Steps {
 			step := &j.Steps[i]
-			over := step.Start.Add(step.Limit.Duration()) + j.Times.Suspended() + step.Suspended
+			deadline := step.Start.Add(step.Limit.Duration()) + j.Times.Suspended() + step.Suspended
 			if step.Late {
-				over = over.Add(killWait)
+				deadline = deadline.Add(killWait)
 			}
-			if hasLimit(*step) && now >= over {
-				out = append(out, lateStep{id, j.Attempt, step.ID, step.Late})
+			if hasLimit(*step) && now >= deadline {
+				out = append(out, expiredStep{id, j.Attempt, step.ID, step.Late})
 			}
 		}
 	}
@@ -66,23 +66,24 @@ func (s *stepLimits) look(snap *state.Snapshot, now job.Time, killWait time.Dura
 
 func hasLimit(s job.Step) bool { return s.Active() && s.Limit != 0 && s.Limit != job.Unlimited }
 
-// endSteps has the tasks of late steps end, as those of late jobs do: first they are asked, and
-// killed after KillWait.
-func (k *Runner) endSteps(ctx context.Context, late []lateStep) {
-	for _, s := range late {
+// terminateSteps ends expired steps the way jobs are ended: with SIGTERM first, and SIGKILL after
+// KillWait.
+func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
+	for _, s := range expired {
 		signals := []syscall.Signal{syscall.SIGKILL}
-		if !s.known {
-			if !k.Propose(ctx, "end of a step", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, Late: true}) {
-				continue // it is tried again
+		if !s.kill {
+			if !r.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, Late: true}) {
+				continue // retried on the next tick
 			}
 			signals = []syscall.Signal{syscall.SIGTERM, syscall.SIGCONT}
 		}
-		go func() { // a node may take long to answer
-			ctx, cancel := context.WithTimeout(ctx, signalTime)
+		go func() { // a node may be slow to respond
+			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 			defer cancel()
 			for i, number := range signals {
-				if err := k.Core.Signal(ctx, service.Signal{Job: s.job, Number: uint8(number), Step: &s.step, Late: !s.known && i == 0}); err != nil {
-					k.Log.Warn("a step whose time is over was not told so", "job", s.job, "step", s.step, "err", err)
+				sig := service.Signal{Job: s.job, Number: uint8(number), Step: &s.step, Late: !s.kill && i == 0}
+				if err := r.Core.Signal(ctx, sig); err != nil {
+					r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
 				}
 			}
 		}()

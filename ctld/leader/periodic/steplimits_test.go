@@ -11,11 +11,11 @@ import (
 	"muster/test/statetest"
 )
 
-// TestStepsOutOfTime: a step is late once its own limit is over, then again after KillWait, and
-// not when that was raised; one without a limit is left to that of its job.
-func TestStepsOutOfTime(t *testing.T) {
+// A step expires at its own time limit and again after KillWait, unless the limit was raised. A
+// step without a limit is governed by its job's.
+func TestStepLimits_Expired(t *testing.T) {
 	m := state.New()
-	do := func(c state.Command) state.Result {
+	apply := func(c state.Command) state.Result {
 		t.Helper()
 		res := statetest.Apply(t, m, c)[0]
 		if res.Code != state.OK {
@@ -23,44 +23,45 @@ func TestStepsOutOfTime(t *testing.T) {
 		}
 		return res
 	}
-	do(&state.Configure{Cluster: partition.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
+	apply(&state.Configure{Cluster: partition.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
 		Nodes: []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}})
-	do(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
+	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	id := statetest.Waiting(t, m, 1)[0]
 	node := m.Snapshot().NodeNamed("n1").ID
-	do(&state.Start{Job: id, Task: job.NoTask, Limit: 100, Alloc: job.Allocation{Partition: "main", BatchNode: node, CPUs: 1,
+	apply(&state.Start{Job: id, Task: job.NoTask, Limit: 100, Alloc: job.Allocation{Partition: "main", BatchNode: node, CPUs: 1,
 		Nodes: []job.Share{{Node: node, Name: "n1", CPUs: 1, Tasks: 1, Cores: bitset.Of(0)}}}})
 	for _, limit := range []job.Minutes{2, 0, 3} {
-		do(&state.StepCreate{Job: id, Step: job.Step{Limit: limit, Overlap: true, Nodes: []job.NodeID{node}, Parts: []job.StepPart{{Tasks: 1}}}})
+		apply(&state.StepCreate{Job: id, Step: job.Step{Limit: limit, Overlap: true, Nodes: []job.NodeID{node}, Parts: []job.StepPart{{Tasks: 1}}}})
 	}
 	var limits stepLimits
-	begun := m.Snapshot().Now()
-	expect := func(after time.Duration, want ...lateStep) {
+	start := m.Snapshot().Now()
+	expect := func(after time.Duration, want ...expiredStep) {
 		t.Helper()
-		got := limits.look(m.Snapshot(), begun.Add(after), 30*time.Second)
+		got := limits.expired(m.Snapshot(), start.Add(after), 30*time.Second)
 		if len(got) != len(want) {
-			t.Fatalf("after %s %v are late, want %v", after, got, want)
+			t.Fatalf("after %s: got expired steps %v, want %v", after, got, want)
 		}
 		for i := range want {
 			if got[i] != want[i] {
-				t.Errorf("after %s %v are late, want %v", after, got, want)
+				t.Errorf("after %s: got expired steps %v, want %v", after, got, want)
 			}
 		}
 	}
 	expect(119 * time.Second)
-	expect(2*time.Minute, lateStep{job: id, step: 0})
-	do(&state.StepCancel{Job: id, Step: 0, Late: true})
+	expect(2*time.Minute, expiredStep{job: id, step: 0})
+	apply(&state.StepCancel{Job: id, Step: 0, Late: true})
 	expect(2*time.Minute + 29*time.Second)
-	expect(2*time.Minute+30*time.Second, lateStep{job: id, step: 0, known: true})
-	do(&state.StepEnd{Job: id, Step: 0, Signal: 15})
-	do(&state.StepLimit{Job: id, Step: 2, Was: 3, Limit: 5})
+	expect(2*time.Minute+30*time.Second, expiredStep{job: id, step: 0, kill: true})
+	apply(&state.StepEnd{Job: id, Step: 0, Signal: 15})
+	apply(&state.StepLimit{Job: id, Step: 2, Was: 3, Limit: 5})
 	expect(4 * time.Minute)
-	expect(5*time.Minute, lateStep{job: id, step: 2})
+	expect(5*time.Minute, expiredStep{job: id, step: 2})
 
-	// What the job stood still counts for no step: not what was before the step, nor what was during it.
+	// Time that the job spent suspended, whether before or during a step, does not count toward
+	// the step's limit.
 	at := func(after time.Duration, c state.Command) {
 		t.Helper()
-		e := &state.Entry{Now: begun.Add(after), Commands: []state.Envelope{state.NewEnvelope(c, state.Actor{}, state.RequestID{})}}
+		e := &state.Entry{Now: start.Add(after), Commands: []state.Envelope{state.NewEnvelope(c, state.Actor{}, state.RequestID{})}}
 		if res, err := m.Apply(m.Snapshot().Index()+1, e); err != nil || res[0].Code != state.OK {
 			t.Fatalf("%T: %v %v", c, res, err)
 		}
@@ -74,5 +75,5 @@ func TestStepsOutOfTime(t *testing.T) {
 	at(16*time.Minute, &state.Suspend{Targets: targets})
 	at(26*time.Minute, &state.Suspend{Targets: targets, Resume: true})
 	expect(27*time.Minute - time.Second)
-	expect(27*time.Minute, lateStep{job: id, step: 3})
+	expect(27*time.Minute, expiredStep{job: id, step: 3})
 }

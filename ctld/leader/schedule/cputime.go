@@ -7,19 +7,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuTime runs a function, which starts no goroutine of its own, and tells its CPU time.
+// cpuTime calls f and returns the CPU time that it used. Goroutines started by f are not counted.
 func cpuTime(f func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	begun := threadTime()
+	start := threadTime()
 	f()
-	return threadTime() - begun
+	return threadTime() - start
 }
 
 func threadTime() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
-		return 0 // every Linux has this clock
+		return 0 // cannot happen on Linux
 	}
 	return time.Duration(t.Nano())
 }

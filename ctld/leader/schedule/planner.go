@@ -9,54 +9,57 @@ import (
 	"muster/state"
 )
 
-// stepsPerCycle bounds one cycle of the planner; a plan that is cut goes on in
-// the next one.
-const stepsPerCycle = 2_000_000
+// maxStepsPerCycle bounds the work of one scheduling cycle. A truncated cycle continues in the
+// next one.
+const maxStepsPerCycle = 2_000_000
 
-// follower is the planner with a view that follows the roots.
-type follower struct {
-	feed   *feed.Feed
-	memory *sched.Cache
+// incrementalPlanner updates its view of the cluster from each snapshot and keeps the scheduler's
+// cache between cycles.
+type incrementalPlanner struct {
+	feed  *feed.Feed
+	cache *sched.Cache
 }
 
-func newPlanner() planner { return follower{feed.New(), &sched.Cache{}} }
+func newPlanner() planner { return incrementalPlanner{feed.New(), &sched.Cache{}} }
 
-func (f follower) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
-	return f.memory.Plan(f.feed.Update(snap), now, cycleBudget(quick))
+func (p incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
+	return p.cache.Plan(p.feed.Update(snap), now, cycleBudget(quick))
 }
 
-// cycleBudget is what each cycle may use.
+// cycleBudget returns the limits for one scheduling cycle.
 func cycleBudget(quick bool) sched.Budget {
-	return sched.Budget{Steps: stepsPerCycle, Planned: state.MaxPromises, Quick: quick}
+	return sched.Budget{Steps: maxStepsPerCycle, Planned: state.MaxPromises, Quick: quick}
 }
 
 const (
-	// cheap is a complete plan that is made each time.
-	cheap = 2 * time.Millisecond
-	// completeShare is how many times as long as it took the next complete plan waits,
-	// so that with a long queue jobs that start cost little more than themselves.
-	completeShare = 50
-	// completeEvery is the longest that it waits for this, unless it takes half as long.
-	completeEvery = time.Second
+	// cheapCycle is the duration below which every cycle is a full one.
+	cheapCycle = 2 * time.Millisecond
+	// fullCycleDelayFactor is the delay before the next full cycle, as a multiple of the last
+	// one's duration. It keeps the cost of starting a job low when the queue is long.
+	fullCycleDelayFactor = 50
+	// maxFullCycleDelay caps that delay, except that the delay is always at least twice the last
+	// full cycle's duration.
+	maxFullCycleDelay = time.Second
 )
 
-// pace says when a complete plan is due. In between there are quick ones, which only
-// start jobs from the head of the queue.
-type pace struct {
-	made time.Time     // the end of the last complete plan
-	took time.Duration // by it
+// fullCyclePacer decides when a full scheduling cycle is due. The cycles in between are quick
+// ones, which only start jobs from the head of the queue.
+type fullCyclePacer struct {
+	lastEnd      time.Time     // end of the last full cycle
+	lastDuration time.Duration // duration of the last full cycle
 }
 
-// wait is how long the next complete plan is to wait; 0 if it is due.
-func (p *pace) wait(now time.Time) time.Duration {
-	if p.took < cheap {
+// untilDue returns the time until the next full cycle, or 0 if it is due.
+func (p *fullCyclePacer) untilDue(now time.Time) time.Duration {
+	if p.lastDuration < cheapCycle {
 		return 0
 	}
-	return max(0, min(completeShare*p.took, max(completeEvery, 2*p.took))-now.Sub(p.made))
+	delay := min(fullCycleDelayFactor*p.lastDuration, max(maxFullCycleDelay, 2*p.lastDuration))
+	return max(0, delay-now.Sub(p.lastEnd))
 }
 
-// note counts a complete plan.
-func (p *pace) note(start, end time.Time) {
-	p.made = end
-	p.took = end.Sub(start)
+// record notes the start and end of a full cycle.
+func (p *fullCyclePacer) record(start, end time.Time) {
+	p.lastEnd = end
+	p.lastDuration = end.Sub(start)
 }

@@ -8,26 +8,26 @@ import (
 	"muster/state"
 )
 
-// promisesEvery bounds how often changed promises are committed: a plan may move
-// many a little earlier, which is worth no entry of its own.
-const promisesEvery = 2 * time.Second
+// promiseCommitInterval is the minimum time between commits of changed promises. A cycle may move
+// many of them slightly earlier, which is not worth a Raft entry each time.
+const promiseCommitInterval = 2 * time.Second
 
-// promiser commits what a plan changes in the promised starts, not more often than
-// once in promisesEvery. What is left out is found again by the next plan, which
-// is made from the promises that are committed. That is not so for whom a plan preempts
-// (Promise.Cleared), so its promises are committed at once.
-type promiser struct{ last time.Time }
+// promiseThrottle limits commits of changed promises to one per promiseCommitInterval. A skipped
+// change is not lost, because the next cycle starts from the committed promises and finds it
+// again. That is not true of preemptions (Promise.Cleared), so a plan that preempts is committed
+// immediately.
+type promiseThrottle struct{ lastCommit time.Time }
 
-// commands are the changes to be committed now. wait is how long others must wait,
-// 0 if there are none.
-func (p *promiser) commands(plan *sched.Plan, snap *state.Snapshot, now time.Time) (list []state.Command, wait time.Duration) {
+// commands returns the promise changes to commit now. If changes are being held back, wait is the
+// time until they may be committed; otherwise it is 0.
+func (p *promiseThrottle) commands(plan *sched.Plan, snap *state.Snapshot, now time.Time) (list []state.Command, wait time.Duration) {
 	change := feed.Promises(plan, snap)
 	if change == nil {
 		return nil, 0
 	}
-	if rest := promisesEvery - now.Sub(p.last); rest > 0 && len(plan.Preempt) == 0 {
-		return nil, rest
+	if remaining := promiseCommitInterval - now.Sub(p.lastCommit); remaining > 0 && len(plan.Preempt) == 0 {
+		return nil, remaining
 	}
-	p.last = now
+	p.lastCommit = now
 	return []state.Command{change}, 0
 }

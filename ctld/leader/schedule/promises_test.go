@@ -11,33 +11,33 @@ import (
 	"muster/test/statetest"
 )
 
-func promiseOf(id job.ID, start job.Time) sched.Promise {
+func newPromise(id job.ID, start job.Time) sched.Promise {
 	return sched.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 9,
 		Nodes: []sched.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
 }
 
-func TestPromisesAreCommittedAtARateNotMoreOften(t *testing.T) {
+func TestPromiseThrottle(t *testing.T) {
 	m := state.New()
 	id := statetest.Waiting(t, m, 1)[0]
-	p := &promiser{}
+	p := &promiseThrottle{}
 	now := time.UnixMilli(1_800_000_000_000)
-	list, wait := p.commands(&sched.Plan{Promises: []sched.Promise{promiseOf(id, 10)}}, m.Snapshot(), now)
+	list, wait := p.commands(&sched.Plan{Promises: []sched.Promise{newPromise(id, 10)}}, m.Snapshot(), now)
 	if len(list) != 1 || wait != 0 {
-		t.Fatalf("the first at once: %v, wait %s", list, wait)
+		t.Fatalf("first change: got %v and wait %s, want an immediate commit", list, wait)
 	}
 	statetest.Apply(t, m, list...)
-	next := &sched.Plan{Promises: []sched.Promise{promiseOf(id, 9)}}
-	list, wait = p.commands(next, m.Snapshot(), now.Add(promisesEvery/2))
-	if len(list) != 0 || wait != promisesEvery/2 {
-		t.Errorf("too early: %v, wait %s", list, wait)
+	next := &sched.Plan{Promises: []sched.Promise{newPromise(id, 9)}}
+	list, wait = p.commands(next, m.Snapshot(), now.Add(promiseCommitInterval/2))
+	if len(list) != 0 || wait != promiseCommitInterval/2 {
+		t.Errorf("within the interval: got %v and wait %s, want the change held back", list, wait)
 	}
-	list, wait = p.commands(next, m.Snapshot(), now.Add(promisesEvery))
+	list, wait = p.commands(next, m.Snapshot(), now.Add(promiseCommitInterval))
 	if len(list) != 1 || wait != 0 {
-		t.Errorf("in time: %v, wait %s", list, wait)
+		t.Errorf("after the interval: got %v and wait %s, want a commit", list, wait)
 	}
 	next.Preempt = []sched.Preemption{{For: id}}
-	list, _ = p.commands(next, m.Snapshot(), now.Add(promisesEvery))
+	list, _ = p.commands(next, m.Snapshot(), now.Add(promiseCommitInterval))
 	if len(list) != 1 {
-		t.Error("the promise of a job that preempts has to wait")
+		t.Error("the promises of a preempting plan were held back")
 	}
 }

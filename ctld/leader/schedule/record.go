@@ -9,35 +9,35 @@ import (
 	"muster/state"
 )
 
-// recording is a planner whose cycles are recorded, for muster sim replay. Cycles
-// in which nothing waits are not.
-type recording struct {
-	planner
-	cycles *cyclelog.Log // nil: recording has failed
+// recordingPlanner records each scheduling cycle for muster sim replay, except cycles without
+// pending jobs.
+type recordingPlanner struct {
+	inner  planner
+	cycles *cyclelog.Log // nil after a write error
 	log    *slog.Logger
 }
 
-// recorded makes a planner record its cycles if the scheduler is told to.
-func (s *Scheduler) recorded(p planner) planner {
+// withRecording wraps p in a recordingPlanner if recording is enabled.
+func (s *Scheduler) withRecording(p planner) planner {
 	if s.Cycles == "" {
 		return p
 	}
 	cycles, err := cyclelog.Open(s.Cycles, s.KeepCycles)
 	if err != nil {
-		s.Log.Warn("cycles of the planner are not recorded", "error", err)
+		s.Log.Warn("failed to open the cycle log; scheduling cycles will not be recorded", "err", err)
 		return p
 	}
-	return &recording{planner: p, cycles: cycles, log: s.Log}
+	return &recordingPlanner{inner: p, cycles: cycles, log: s.Log}
 }
 
-// plan implements planner. That a cycle cannot be recorded keeps no job waiting.
-func (r *recording) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
-	plan := r.planner.plan(snap, now, quick)
+// plan implements planner. A write error disables recording but does not affect scheduling.
+func (r *recordingPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
+	plan := r.inner.plan(snap, now, quick)
 	if r.cycles == nil || len(plan.Starts)+len(plan.Diagnoses) == 0 {
 		return plan
 	}
 	if err := r.cycles.Add(snap, now, cycleBudget(quick), plan); err != nil {
-		r.log.Warn("cycles of the planner are no longer recorded", "error", err)
+		r.log.Warn("failed to record scheduling cycle; recording disabled", "err", err)
 		r.cycles = nil
 	}
 	return plan

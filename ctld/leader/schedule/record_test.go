@@ -12,9 +12,9 @@ import (
 	"muster/state"
 )
 
-// Live cycles are recorded while something waits, and planned again they give the
-// same plans; when recording fails, planning goes on.
-func TestCyclesAreRecorded(t *testing.T) {
+// Cycles with pending jobs are recorded and replay to the same plans. Scheduling continues if
+// recording fails.
+func TestRecordingPlanner(t *testing.T) {
 	m := state.New()
 	apply := func(c state.Command) {
 		t.Helper()
@@ -31,19 +31,19 @@ func TestCyclesAreRecorded(t *testing.T) {
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	dir := filepath.Join(t.TempDir(), "cycles")
 	c := &Scheduler{Cycles: dir, KeepCycles: 10, Log: slog.New(slog.DiscardHandler)}
-	p := c.recorded(newPlanner())
-	p.plan(m.Snapshot(), m.Snapshot().Now(), false) // nothing waits
+	p := c.withRecording(newPlanner())
+	p.plan(m.Snapshot(), m.Snapshot().Now(), false) // no pending jobs, so not recorded
 	for _, quick := range []bool{false, true} {
 		apply(&state.Submit{Jobs: []state.NewJob{{Request: job.Request{Partitions: []string{"main"}, Size: job.Size{Tasks: 1, CPUsPerTask: 1}, Timing: job.Timing{Limit: 5}}}}})
 		p.plan(m.Snapshot(), m.Snapshot().Now(), quick)
 	}
 	files, err := cyclelog.Files(dir)
 	if err != nil || len(files) != 2 {
-		t.Fatalf("%v, %v; want two records", files, err)
+		t.Fatalf("got %v, %v; want two recorded cycles", files, err)
 	}
 	for i, f := range files {
 		if r, err := cyclelog.Replay(f); err != nil || !r.Same || r.Waiting != i+1 || r.Starts != 1 {
-			t.Errorf("%+v, %v", r, err)
+			t.Errorf("replay: got %+v, %v; want the same plan with one start", r, err)
 		}
 	}
 	if err := os.RemoveAll(dir); err != nil {
@@ -51,14 +51,14 @@ func TestCyclesAreRecorded(t *testing.T) {
 	}
 	for range 2 {
 		if plan := p.plan(m.Snapshot(), m.Snapshot().Now(), false); len(plan.Starts) != 1 {
-			t.Errorf("without a directory: %d starts, want 1", len(plan.Starts))
+			t.Errorf("after removing the directory: got %d starts, want 1", len(plan.Starts))
 		}
 	}
-	if p.(*recording).cycles != nil {
-		t.Error("it goes on to record though the directory is gone")
+	if p.(*recordingPlanner).cycles != nil {
+		t.Error("recording is still enabled after a write error")
 	}
 	c.KeepCycles = 0
-	if _, ok := c.recorded(newPlanner()).(*recording); ok {
-		t.Error("a log that keeps nothing was opened")
+	if _, ok := c.withRecording(newPlanner()).(*recordingPlanner); ok {
+		t.Error("recording is enabled with KeepCycles = 0")
 	}
 }

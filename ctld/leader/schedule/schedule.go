@@ -1,5 +1,8 @@
-// Package schedule plans jobs whenever the state has changed, on the controller that leads, and
-// commits the starts and promises of each plan.
+// Package schedule runs the scheduler on the leader.
+//
+// Scheduler runs a scheduling cycle whenever the state changes and commits the resulting job
+// starts and promises. The scheduling algorithm itself is in package sched; this package decides
+// when it runs, and limits the CPU time it takes when the queue is long.
 package schedule
 
 import (
@@ -15,62 +18,65 @@ import (
 )
 
 const (
-	// restShare: the scheduler rests at least as long as a plan took, so that
-	// it uses half of a processor at most while the queue is busy.
-	restShare = 1
-	// idleShare is how many times the CPU time of a quick plan that found nothing to start it rests,
-	// for idleRest at most: what it takes to go through a long queue is not spent on
-	// each of many jobs that come and have to wait.
-	idleShare = 20
-	idleRest  = 100 * time.Millisecond
-	// settle is how long a change is left before it is planned for: whoever made it
-	// gets the answer before the start of a job takes the processor, and what comes
-	// right behind is planned for along with it.
-	settle = 2 * time.Millisecond
-	// cycleEvery is how often a cycle runs while jobs wait and nothing changes:
-	// promises come due by the clock alone. What a plan foresees (Plan.Wake) does not wait for it.
-	cycleEvery = 5 * time.Second
+	// pauseFactor is the pause after a cycle as a multiple of its duration. It limits a busy
+	// scheduler to half of one CPU.
+	pauseFactor = 1
+	// idlePauseFactor is the pause after a quick cycle that started nothing, as a multiple of its
+	// CPU time and at most maxIdlePause. It avoids scanning a long queue once for each of many
+	// submissions that cannot start.
+	idlePauseFactor = 20
+	maxIdlePause    = 100 * time.Millisecond
+	// debounceDelay is the minimum time between a state change and the cycle that it triggers. It
+	// lets the client get its response before a job start takes the CPU, and batches changes that
+	// follow closely.
+	debounceDelay = 2 * time.Millisecond
+	// maxCycleInterval is the time between cycles when nothing changes, since promises come due
+	// through time alone. Plan.Wake can request an earlier cycle.
+	maxCycleInterval = 5 * time.Second
 )
 
-// planner is the planner with its view of the cluster.
+// planner computes one scheduling cycle.
 type planner interface {
 	plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan
 }
 
-// Core is what a scheduler needs of the controller.
+// Core is the part of the controller that a Scheduler uses.
 type Core interface {
 	Snapshot() *state.Snapshot
 	Changed(*state.Snapshot) <-chan struct{}
 	Now() job.Time // state time
 }
 
-// Scheduler plans while its controller leads.
+// Scheduler runs scheduling cycles during one term of leadership.
 type Scheduler struct {
-	Core    Core
-	Clock   clock.Clock
-	Log     *slog.Logger
+	Core  Core
+	Clock clock.Clock
+	Log   *slog.Logger
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, what string, list ...state.Command) bool
-	// Show hands the verdicts of a complete plan to readers.
+	// Publish makes the diagnoses of a full cycle visible to queries.
 	Show func(*sched.Plan)
-	// Planned is told the CPU time of each cycle, Cycle when it ended, how long it took and what came of it.
+	// OnCPUTime is called with the CPU time of each cycle.
 	Planned func(cpu time.Duration)
-	Cycle   func(end time.Time, took time.Duration, plan *sched.Plan)
-	// Cycles is the directory that the last KeepCycles cycles are recorded in; "": none.
+	// OnCycle is called after each cycle with its end time, duration and result.
+	Cycle func(end time.Time, took time.Duration, plan *sched.Plan)
+	// RecordDir is the directory in which the last KeepCycles cycles are recorded. Empty disables
+	// recording.
 	Cycles     string
 	KeepCycles int
 
-	planner  planner
-	promises promiser
-	complete pace  // of complete plans
-	held     waits // what held the jobs that wait
+	planner    planner
+	promises   promiseThrottle
+	fullCycles fullCyclePacer
+	waits      waitTracker
 }
 
-// Run plans whenever the state has changed, until ctx ends.
+// Run runs a scheduling cycle after each state change until ctx is canceled.
 func (s *Scheduler) Run(ctx context.Context) {
-	s.planner = s.recorded(newPlanner())
+	s.planner = s.withRecording(newPlanner())
 	for {
 		snap := s.Core.Snapshot()
-		more, rest, again := s.cycle(ctx, snap)
+		more, pause, timeout := s.runCycle(ctx, snap)
 		if more {
 			continue
 		}
@@ -79,65 +85,65 @@ func (s *Scheduler) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-s.Core.Changed(snap):
-		case <-s.Clock.After(again):
+		case <-s.Clock.After(timeout):
 		}
-		rest = max(rest-s.Clock.Now().Sub(end), settle)
+		pause = max(pause-s.Clock.Now().Sub(end), debounceDelay)
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.Clock.After(rest):
+		case <-s.Clock.After(pause):
 		}
 	}
 }
 
-// cycle plans once and commits the starts and the promises. It tells whether there
-// is more to do at once (the plan was cut), and else how long the next one is to wait, whatever
-// changes, and after how long it is due though nothing does.
-func (s *Scheduler) cycle(ctx context.Context, snap *state.Snapshot) (more bool, rest, again time.Duration) {
+// runCycle runs one scheduling cycle and commits its starts and promises. more reports that the
+// cycle was truncated and the next should run immediately. Otherwise the next cycle must wait at
+// least pause, and is due after timeout even if nothing changes.
+func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bool, pause, timeout time.Duration) {
 	start := s.Clock.Now()
-	due := s.complete.wait(start)
+	untilFull := s.fullCycles.untilDue(start)
 	now := s.Core.Now()
 	var plan *sched.Plan
-	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, due > 0) })
+	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, untilFull > 0) })
 	s.Planned(cpu)
 	end := s.Clock.Now()
 	list := feed.Commands(plan, snap)
-	s.held.tell(list, now)
-	rest = min(end.Sub(start)*restShare, time.Second)
-	again = cycleEvery
+	s.waits.annotateStarts(list, now)
+	pause = min(end.Sub(start)*pauseFactor, time.Second)
+	timeout = maxCycleInterval
 	if plan.Quick {
-		again = min(again, due)
+		timeout = min(timeout, untilFull)
 		if len(list) == 0 {
-			rest = max(rest, min(idleShare*cpu, idleRest))
+			pause = max(pause, min(idlePauseFactor*cpu, maxIdlePause))
 		}
 	} else {
-		s.complete.note(start, end)
+		s.fullCycles.record(start, end)
 		promised, wait := s.promises.commands(plan, snap, start)
 		list = append(list, promised...)
 		s.Show(plan)
-		s.held.note(plan, snap, now)
-		s.tellDelays(plan, promised)
+		s.waits.update(plan, snap, now)
+		s.logDelays(plan, promised)
 		if wait > 0 {
-			again = min(again, wait)
+			timeout = min(timeout, wait)
 		}
 	}
 	if plan.Wake != 0 {
-		left := min(int64(plan.Wake-s.Core.Now()), cycleEvery.Milliseconds()) // centuries would overflow
-		again = min(again, time.Duration(left)*time.Millisecond)
+		left := min(int64(plan.Wake-s.Core.Now()), maxCycleInterval.Milliseconds()) // clamp first: a distant time would overflow Duration
+		timeout = min(timeout, time.Duration(left)*time.Millisecond)
 	}
 	s.Cycle(end, end.Sub(start), plan)
-	if len(list) > 0 && !s.Propose(ctx, "starts", list...) {
-		return false, rest, cycleEvery
+	if len(list) > 0 && !s.Propose(ctx, "job starts", list...) {
+		return false, pause, maxCycleInterval
 	}
-	return plan.Truncated, rest, again
+	return plan.Truncated, pause, timeout
 }
 
-// tellDelays logs the promises that are broken, when that is committed.
-func (s *Scheduler) tellDelays(plan *sched.Plan, promised []state.Command) {
+// logDelays logs the promises that plan postpones, if they are being committed.
+func (s *Scheduler) logDelays(plan *sched.Plan, promised []state.Command) {
 	if len(promised) == 0 {
 		return
 	}
 	for _, d := range plan.Delays {
-		s.Log.Info("a promised start moves later", "job", d.Job, "from", d.From, "to", d.To, "cause", d.Cause)
+		s.Log.Info("promised start postponed", "job", d.Job, "from", d.From, "to", d.To, "cause", d.Cause)
 	}
 }

@@ -6,68 +6,69 @@ import (
 	"muster/state"
 )
 
-// waits notes, plan by plan, what holds the jobs that wait, so that a start can say for how
-// long each cause did. It is not replicated: what a new leader finds holding a job counts for
-// all of its wait until then.
-type waits struct {
-	jobs map[job.ID]*waitNote
-	said []sched.Diagnosis // by the last plan
+// waitTracker accumulates how long each pending job has waited for each reason, so that the totals
+// can be stored when it starts. It is not replicated: a new leader attributes a job's whole wait
+// so far to the first reason that it finds.
+type waitTracker struct {
+	jobs     map[job.ID]*jobWait
+	previous []sched.Diagnosis // diagnoses of the previous full cycle
 }
 
-type waitNote struct {
-	job.Waits // up to since
-	reason    job.Reason
-	since     job.Time
+// jobWait is the wait history of one pending job.
+type jobWait struct {
+	totals job.Waits  // accumulated up to since
+	reason job.Reason // current pending reason
+	since  job.Time   // when reason took effect
 }
 
-// until is the note's causes up to a moment.
-func (n *waitNote) until(now job.Time) job.Waits {
-	sum := n.Waits
+// totalsAt returns the job's wait totals up to now.
+func (n *jobWait) totalsAt(now job.Time) job.Waits {
+	sum := n.totals
 	sum.Add(n.reason, uint32(max(0, now.Unix()-n.since.Unix())))
 	return sum
 }
 
-// note takes in what a complete plan says. One that was cut leaves the jobs that it did not
-// come to as they were.
-func (w *waits) note(plan *sched.Plan, snap *state.Snapshot, now job.Time) {
-	standing := plan.Standing(w.said, snap.Waits)
-	changed, gone := sched.Differences(w.said, standing)
-	w.said = standing
-	if w.jobs == nil || len(standing) == 0 { // a map does not shrink
-		w.jobs = map[job.ID]*waitNote{}
+// update records the pending reasons from a full cycle. Jobs that a truncated cycle did not reach
+// keep their previous reason.
+func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Time) {
+	standing := plan.Standing(w.previous, snap.Waits)
+	changed, removed := sched.Differences(w.previous, standing)
+	w.previous = standing
+	if w.jobs == nil || len(standing) == 0 { // maps never shrink, so replace it when the queue is empty
+		w.jobs = map[job.ID]*jobWait{}
 	}
-	for _, id := range gone {
+	for _, id := range removed {
 		delete(w.jobs, id)
 	}
-	for _, v := range changed {
-		n := w.jobs[v.Job]
-		reason := v.Reasons[0].Reason
+	for _, d := range changed {
+		n := w.jobs[d.Job]
+		reason := d.Reasons[0].Reason
 		if n == nil {
-			j := snap.Job(v.Job)
+			j := snap.Job(d.Job)
 			if j == nil {
 				continue
 			}
-			n = &waitNote{reason: reason, since: j.Times.Eligible}
-			n.Hold(reason)
+			n = &jobWait{reason: reason, since: j.Times.Eligible}
+			n.totals.Hold(reason)
 			if n.since == 0 {
 				n.since = now
 			}
 		}
 		if n.reason != reason {
-			n.Waits = n.until(now)
+			n.totals = n.totalsAt(now)
 			n.reason = reason
 			n.since = now
-			n.Hold(reason)
+			n.totals.Hold(reason)
 		}
-		w.jobs[v.Job] = n
+		w.jobs[d.Job] = n
 	}
 }
 
-// tell puts into starts what held their jobs.
-func (w *waits) tell(list []state.Command, now job.Time) {
-	of := func(c *state.Start) {
+// annotateStarts stores each job's wait totals in its start command.
+func (w *waitTracker) annotateStarts(list []state.Command, now job.Time) {
+	annotate := func(c *state.Start) {
 		if n := w.jobs[c.Job]; n != nil {
-			if sum := n.until(now); sum != (job.Waits{}) {
+			if sum := n.totalsAt(now); sum != (job.Waits{}) {
 				c.Waits = &sum
 			}
 		}
@@ -75,10 +76,10 @@ func (w *waits) tell(list []state.Command, now job.Time) {
 	for _, c := range list {
 		switch c := c.(type) {
 		case *state.Start:
-			of(c)
+			annotate(c)
 		case *state.StartHet:
 			for i := range c.Components {
-				of(&c.Components[i])
+				annotate(&c.Components[i])
 			}
 		}
 	}

@@ -16,9 +16,10 @@ import (
 	"muster/test/handlertest"
 )
 
-// reserved is a cluster of one CPU with reservations of it, one after the other for ten minutes each.
-func reserved(t *testing.T, flags string, names ...string) *handlertest.Core {
-	c := handlertest.OfFile(t, fmt.Sprintf(zonedFile, "UTC"), admit.Methods(), reservation.Methods())
+// newReservedCluster returns a one-CPU cluster with consecutive ten-minute reservations of the
+// given names.
+func newReservedCluster(t *testing.T, flags string, names ...string) *handlertest.Core {
+	c := handlertest.OfFile(t, fmt.Sprintf(configTemplate, "UTC"), admit.Methods(), reservation.Methods())
 	for i, name := range names {
 		start := fmt.Sprint("StartTime=", c.Time/1000+job.Time(i)*600)
 		if _, err := c.Reserve(t, "create", name, "Nodes=n1", "Users=-root", "Duration=10", "Flags="+flags, start); err != nil {
@@ -36,10 +37,11 @@ func submitTo(t *testing.T, c *handlertest.Core, names string) job.ID {
 	return id
 }
 
-// pass lets minutes go by, and does what is due then.
-func pass(t *testing.T, c *handlertest.Core, v *reserving, minutes job.Time) {
+// advance moves the clock forward, applies the due reservation changes and runs a scheduling
+// cycle.
+func advance(t *testing.T, c *handlertest.Core, v *reservationUpdater, minutes job.Time) {
 	c.Time += minutes * 60_000
-	for _, cmd := range v.due(c.Snapshot(), c.Time) {
+	for _, cmd := range v.commands(c.Snapshot(), c.Time) {
 		c.Must(t, cmd)
 	}
 	for _, cmd := range feed.Commands(feed.New().Update(c.Snapshot()).Plan(c.Time, sched.Budget{}), c.Snapshot()) {
@@ -47,84 +49,86 @@ func pass(t *testing.T, c *handlertest.Core, v *reserving, minutes job.Time) {
 	}
 }
 
-func quiet() *reserving { return &reserving{log: slog.New(slog.DiscardHandler)} }
+func newTestUpdater() *reservationUpdater {
+	return &reservationUpdater{log: slog.New(slog.DiscardHandler)}
+}
 
-func TestAJobWhoseReservationIsGoneRunsOnceItIsReleased(t *testing.T) {
-	c := reserved(t, "", "r")
+func TestReservationExpiry_HoldsJobUntilReleased(t *testing.T) {
+	c := newReservedCluster(t, "", "r")
 	id := submitTo(t, c, "r")
-	pass(t, c, quiet(), 10)
+	advance(t, c, newTestUpdater(), 10)
 	if j := c.Snapshot().Job(id); j.State != job.Pending || j.Priority != 0 || j.Reason != job.ReasonReservationDeleted || j.Detail != "Reservation r was deleted" {
-		t.Fatalf("it is %v with priority %d: %v, %q", j.State, j.Priority, j.Reason, j.Detail)
+		t.Fatalf("got state %v, priority %d, reason %v, detail %q; want the job held", j.State, j.Priority, j.Reason, j.Detail)
 	}
 	c.Must(t, &state.Update{Target: state.Target{Job: id}, Held: new(job.NotHeld)})
 	if j := c.Snapshot().Job(id); j.Reason != job.ReasonNone {
-		t.Errorf("released, it waits for %v", j.Reason)
+		t.Errorf("reason after release = %v, want none", j.Reason)
 	}
-	pass(t, c, quiet(), 1)
+	advance(t, c, newTestUpdater(), 1)
 	if c.Snapshot().Job(id).State != job.Running {
-		t.Error("released, it does not run")
+		t.Error("the released job is not running")
 	}
 }
 
-func TestWhoIsNotHeldWhenAReservationIsGone(t *testing.T) {
+func TestReservationExpiry_JobsThatAreNotHeld(t *testing.T) {
 	for _, x := range []struct {
 		flags string
 		names []string
 		asked string
 		in    string
 	}{{"NO_HOLD_JOBS_AFTER", []string{"r"}, "r", ""}, {"", []string{"r", "next"}, "r,next", "next"}} {
-		c := reserved(t, x.flags, x.names...)
+		c := newReservedCluster(t, x.flags, x.names...)
 		id := submitTo(t, c, x.asked)
-		pass(t, c, quiet(), 10)
+		advance(t, c, newTestUpdater(), 10)
 		if j := c.Snapshot().Job(id); j.State != job.Running || j.Request.Reservation != x.in {
-			t.Errorf("%+v: it is %v, and asks for %q", x, j.State, j.Request.Reservation)
+			t.Errorf("%+v: got state %v and reservation %q", x, j.State, j.Request.Reservation)
 		}
 	}
 }
 
-func TestAJobEndsWithAReservationThatIsNoLongerFlexible(t *testing.T) {
+func TestReservationExpiry_EndsJobAfterFlexRemoved(t *testing.T) {
 	for flags, ends := range map[string]bool{"FLEX": false, "-FLEX": true} {
-		c := reserved(t, "FLEX", "r")
+		c := newReservedCluster(t, "FLEX", "r")
 		id := submitTo(t, c, "r")
-		pass(t, c, quiet(), 1)
+		advance(t, c, newTestUpdater(), 1)
 		v := *c.Snapshot().Reservation("r")
 		if ends {
 			v.Flags = nil
 		}
 		c.Must(t, &state.Reservation{Value: v})
-		pass(t, c, quiet(), 10)
+		advance(t, c, newTestUpdater(), 10)
 		if (c.Snapshot().Job(id).State == job.Timeout) != ends {
-			t.Errorf("%s: the job is %v", flags, c.Snapshot().Job(id).State)
+			t.Errorf("%s: unexpected job state %v", flags, c.Snapshot().Job(id).State)
 		}
 	}
 }
 
-func TestARecurringReservationThatIsPurgedComesAgain(t *testing.T) {
-	c := reserved(t, "DAILY,PURGE_COMP=2", "r")
-	v := quiet()
+func TestReservationExpiry_PurgedRecurringReturns(t *testing.T) {
+	c := newReservedCluster(t, "DAILY,PURGE_COMP=2", "r")
+	v := newTestUpdater()
 	want := c.Snapshot().Reservation("r").Start + 24*3600_000
-	pass(t, c, v, 0)
-	pass(t, c, v, 2)
+	advance(t, c, v, 0)
+	advance(t, c, v, 2)
 	if r := c.Snapshot().Reservation("r"); r == nil || r.Start != want {
-		t.Errorf("it is %+v, want it to start at %d", r, want)
+		t.Errorf("got %+v, want a reservation that starts at %d", r, want)
 	}
 }
 
-func TestAReservationOfAllNodesGetsThoseThatAreAdded(t *testing.T) {
+func TestReservationUpdater_AllNodesIncludesNewNodes(t *testing.T) {
 	for fields, want := range map[string]string{"Nodes=ALL": "n[1-2]", "Nodes=ALL PartitionName=main Flags=PART_NODES": "n[1-2]", "Nodes=n1": "n1"} {
-		c := reserved(t, "")
+		c := newReservedCluster(t, "")
 		if _, err := c.Reserve(t, "create", "r", append(strings.Fields(fields), "Users=root", "Duration=10", handlertest.Tomorrow)...); err != nil {
 			t.Fatal(err)
 		}
-		larger := handlertest.OfFile(t, strings.Replace(fmt.Sprintf(zonedFile, "UTC"), "n1", "n[1-2]", 1))
+		larger := handlertest.OfFile(t, strings.Replace(fmt.Sprintf(configTemplate, "UTC"), "n1", "n[1-2]", 1))
 		c.Configure(t, *larger.Snapshot().Cluster())
-		v := quiet()
-		pass(t, c, v, 1)
+		v := newTestUpdater()
+		advance(t, c, v, 1)
 		if c.Snapshot().Reservation("r").NodeList != want {
-			t.Errorf("%s: it has %s, want %s", fields, c.Snapshot().Reservation("r").NodeList, want)
+			t.Errorf("%s: got nodes %s, want %s", fields, c.Snapshot().Reservation("r").NodeList, want)
 		}
-		if again := v.due(c.Snapshot(), c.Time); len(again) > 0 {
-			t.Errorf("%s: it is changed again: %+v", fields, again[0])
+		if again := v.commands(c.Snapshot(), c.Time); len(again) > 0 {
+			t.Errorf("%s: unexpected second update %+v", fields, again[0])
 		}
 	}
 }

@@ -14,9 +14,8 @@ import (
 	"muster/state"
 )
 
-// wideCluster has so many connected nodes, and a prolog. The daemons of every other one are of a
-// version without brief launches.
-func wideCluster(t *testing.T, count int) (c *cluster, nodes []*fakeNode, names []string) {
+// newWideCluster returns a cluster with a prolog and count connected nodes.
+func newWideCluster(t *testing.T, count int) (c *fakeCluster, nodes []*fakeNode, names []string) {
 	c = newCluster(t)
 	conf := *c.Snapshot().Cluster()
 	shape := conf.Nodes[0].Declared
@@ -29,39 +28,39 @@ func wideCluster(t *testing.T, count int) (c *cluster, nodes []*fakeNode, names 
 		all.Nodes = append(all.Nodes, job.NodeID(i+1))
 	}
 	conf.Partitions = []partition.Partition{all}
-	c.must(&state.Configure{Cluster: conf})
-	d := c.lead(1)
+	c.mustApply(&state.Configure{Cluster: conf})
+	d := c.startDispatcher(1)
 	for _, name := range names {
-		n := &fakeNode{c: c, name: name, box: nodeconn.NewMailbox()}
-		n.s = d.Attach(c.hello(name, "boot"), n.box)
+		n := &fakeNode{c: c, name: name, mailbox: nodeconn.NewMailbox()}
+		n.session = d.Attach(c.hello(name, "boot"), n.mailbox)
 		nodes = append(nodes, n)
 	}
 	return c, nodes, names
 }
 
-func TestALaunchDoesNotGrowWithItsJob(t *testing.T) {
+func TestLaunch_SizeIndependentOfNodeCount(t *testing.T) {
 	const count = 500
-	c, nodes, names := wideCluster(t, count)
+	c, nodes, names := newWideCluster(t, count)
 	request := job.Request{Name: "j", Partitions: []string{"debug"}, Place: job.Placement{Nodes: names},
 		SubmitLine: "sbatch -w " + strings.Join(names, ","), Batch: job.Batch{Script: job.Hash{1}, WorkDir: "/"}}
-	id := c.must(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "user"}, Request: request, Priority: 1}}}).Jobs[0]
+	id := c.mustApply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "user"}, Request: request, Priority: 1}}}).Jobs[0]
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	c.startAgain(id, names...)
+	c.allocate(id, names...)
 	for i, n := range nodes {
-		switch l := n.launch(id); {
+		switch l := n.waitLaunch(id); {
 		case int(l.NodeIndex) != i:
-			t.Fatalf("%s is told that it is node %d", n.name, l.NodeIndex)
+			t.Fatalf("%s got the wrong node index %d", n.name, l.NodeIndex)
 		case l.Batch:
 			if len(l.Nodes) != count {
-				t.Fatalf("%s needs the parts of all nodes, and gets %d", n.name, len(l.Nodes))
+				t.Fatalf("batch node %s got %d nodes, want the whole allocation", n.name, len(l.Nodes))
 			}
 		case proto.Size(l) > 400 || l.NodeList != "n[1-500]" || l.NodeCount != count:
-			t.Fatalf("%s gets %d bytes that name %d nodes: %q", n.name, proto.Size(l), l.NodeCount, l.NodeList)
+			t.Fatalf("%s got a launch of %d bytes with %d nodes %q, want a brief one naming all nodes", n.name, proto.Size(l), l.NodeCount, l.NodeList)
 		}
 	}
 	runtime.ReadMemStats(&after)
 	if each := (after.Mallocs - before.Mallocs) / count; each > 150 {
-		t.Errorf("a node takes %d allocations", each)
+		t.Errorf("got %d allocations per node, want at most 150", each)
 	}
 }

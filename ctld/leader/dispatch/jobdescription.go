@@ -1,0 +1,71 @@
+package dispatch
+
+import (
+	"muster/api/pb"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/state"
+)
+
+// jobDescription holds the parts of a launch that are the same on all nodes of a job. Each part is
+// built on first use and shared by the messages to the other nodes.
+//
+// Only the batch script's environment needs the per-node allocation list. Sending it to every node
+// would be quadratic in the size of the job.
+type jobDescription struct {
+	snap *state.Snapshot
+	job  *job.Job
+
+	full, brief *pb.JobInfo
+	nodes       []*pb.NodePart
+	hostList    string
+}
+
+// describeJob returns the description of j in snap. Only the most recent one is cached.
+func (d *Dispatcher) describeJob(snap *state.Snapshot, j *job.Job) *jobDescription {
+	if d.lastDescription.snap != snap || d.lastDescription.job != j {
+		d.lastDescription = jobDescription{snap: snap, job: j}
+	}
+	return &d.lastDescription
+}
+
+// addFull adds the complete job description to l.
+func (d *jobDescription) addFull(l *pb.Launch) {
+	if d.full == nil {
+		d.full = newJobInfo(d.snap, d.job, d.job.Request)
+		d.nodes = allocatedNodes(d.snap, d.job.Alloc)
+		if lead := d.snap.Job(d.job.Het.Leader); lead != nil {
+			for _, id := range lead.Het.IDs {
+				d.full.Het = append(d.full.Het, newHetComponent(d.snap, id))
+			}
+		}
+	}
+	l.Info = d.full
+	l.Nodes = d.nodes
+}
+
+// addBrief adds to l only what a node that does not run the batch script needs. Steps bring their
+// own environment, so the job's host list is included only for prologs, epilogs and staging.
+func (d *jobDescription) addBrief(l *pb.Launch) {
+	if d.brief == nil {
+		request := *d.job.Request
+		// Each of these fields may list thousands of nodes.
+		request.Place.Nodes = nil
+		request.Place.Exclude = nil
+		request.SubmitLine = ""
+		d.brief = newJobInfo(d.snap, d.job, &request)
+	}
+	l.Info = d.brief
+	l.NodeCount = uint32(len(d.job.Alloc.Nodes))
+	if l.Programs == nil && l.Scratch.GetStaging() == nil {
+		return
+	}
+	if d.hostList == "" {
+		names := make([]string, len(d.job.Alloc.Nodes))
+		for i := range names {
+			names[i] = d.job.Alloc.Nodes[i].Name
+		}
+		d.hostList = hostlist.Compress(names)
+	}
+	l.NodeList = d.hostList
+}

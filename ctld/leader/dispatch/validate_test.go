@@ -1,0 +1,92 @@
+package dispatch
+
+import (
+	"errors"
+	"testing"
+
+	"muster/api/pb"
+	"muster/ctld/nodeconn"
+	"muster/gres"
+	"muster/partition"
+	"muster/state"
+)
+
+// A node with fewer resources than declared gets no jobs until it has them or the configuration
+// allows it.
+func TestRegister_ValidatesResources(t *testing.T) {
+	c := newCluster(t)
+	d := c.startDispatcher(1)
+	attach := func(boot string, memory uint64) *fakeNode {
+		n := &fakeNode{c: c, name: "n1", boot: boot, mailbox: nodeconn.NewMailbox()}
+		h := c.hello("n1", boot)
+		h.Found.MemoryMb = memory
+		n.session = d.Attach(h, n.mailbox)
+		n.waitFor(func(m *pb.ToNode) bool { return m.Welcome != nil })
+		return n
+	}
+	node := func() *partition.Node { return c.m.Snapshot().NodeNamed("n1") }
+
+	attach("first", 979)
+	if n := node(); n.Available() || n.Reason != "has fewer resources than configured: RealMemory 979 of 1000" {
+		t.Errorf("node short of memory: got flags %v, reason %q", n.Admin, n.Reason)
+	}
+	attach("second", 980)
+	if n := node(); !n.Available() || n.Reason != "" {
+		t.Errorf("node with enough memory again: got flags %v, reason %q", n.Admin, n.Reason)
+	}
+
+	// A configuration change that invalidates a connected node makes it register again.
+	third := attach("third", 990)
+	conf := *c.m.Snapshot().Cluster()
+	conf.Nodes = nil
+	for _, name := range []string{"n1", "n2"} {
+		conf.Nodes = append(conf.Nodes, partition.Node{Name: name,
+			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 2000}})
+	}
+	c.mustApply(&state.Configure{Cluster: conf})
+	for ended := false; !ended; {
+		<-third.mailbox.Ready()
+		_, err := third.mailbox.Take()
+		ended = errors.Is(err, errRevalidate)
+	}
+	attach("third", 990)
+	if node().Available() {
+		t.Error("a node with half of its declared memory is available")
+	}
+	conf.Policy.ConfigOverrides = true
+	c.mustApply(&state.Configure{Cluster: conf})
+	attach("third", 990)
+	if !node().Available() {
+		t.Error("the node is unavailable although config_overrides is set")
+	}
+}
+
+func TestResourceShortfall(t *testing.T) {
+	gpus := func(n int) (list []*pb.Device) {
+		for i := range n {
+			list = append(list, &pb.Device{Name: "gpu", Index: uint32(i)})
+		}
+		return list
+	}
+	declared := partition.Node{Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: 2, MemoryMB: 1000},
+		Gres: gres.Inventory{Counts: []gres.Item{{Name: "gpu", Count: 8}}}}
+	undeclared := partition.Node{Gres: gres.Inventory{Found: true, Counts: declared.Gres.Counts}}
+	for _, c := range []struct {
+		name  string
+		node  *partition.Node
+		found *pb.Inventory
+		want  string
+	}{
+		{"exact match", &declared, &pb.Inventory{Cpus: 16, MemoryMb: 1000, Devices: gpus(8)}, ""},
+		{"more than declared", &declared, &pb.Inventory{Cpus: 32, MemoryMb: 3000, Devices: gpus(9)}, ""},
+		{"GPUs not detectable", &declared, &pb.Inventory{Cpus: 16, MemoryMb: 1000}, ""},
+		{"less", &declared, &pb.Inventory{Cpus: 8, MemoryMb: 500, Devices: gpus(7)},
+			"has fewer resources than configured: CPUs 8 of 16, RealMemory 500 of 1000, gres/gpu 7 of 8"},
+		{"nothing declared", &undeclared, &pb.Inventory{Cpus: 8, MemoryMb: 500, Devices: gpus(7)}, ""},
+		{"no inventory reported", &declared, nil, ""},
+	} {
+		if got := resourceShortfall(c.node, c.found); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}

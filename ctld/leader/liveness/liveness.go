@@ -1,0 +1,190 @@
+// Package liveness detects unresponsive nodes. It runs only on the leader.
+//
+// Monitor marks a node as not responding when its heartbeats stop, sets it down after NodeTimeout,
+// and requeues jobs whose lease on it has expired. When many nodes go silent at once, the network
+// is the likely cause, so it waits much longer before acting. Monitor also flags nodes that have
+// not acknowledged the active configuration.
+package liveness
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"muster/internal/clock"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+const (
+	// checkInterval is how often the nodes are checked.
+	checkInterval = 250 * time.Millisecond
+	// massOutagePercent is the threshold for a mass outage: if more than this share of the nodes,
+	// and more than one, go silent together, the fault is attributed to the network.
+	massOutagePercent = 5
+	// massOutageWindow is how far apart nodes may go silent and still count as going silent
+	// together. A failing switch takes them down over several seconds.
+	massOutageWindow = 15 * time.Second
+	// massOutageFactor multiplies the timeouts for nodes in a mass outage.
+	massOutageFactor = 10
+)
+
+// Core is the part of the controller that a Monitor uses.
+type Core interface {
+	Snapshot() *state.Snapshot
+}
+
+// Nodes provides the leader's view of the node daemons. dispatch.Dispatcher implements it.
+type Nodes interface {
+	// LastHeard returns when the node last sent a message.
+	Heard(node string) time.Time
+	// ConfigSerial returns the serial number of the configuration that the node reports using, or
+	// false if it has reported none.
+	Config(node string) (serial uint64, heard bool)
+	// RevokeLease revokes the node's leases of up to the given duration, provided that the node
+	// has been silent for at least silence, and reports whether it did. The node gets no renewals
+	// until RestoreLease.
+	Revoke(node string, seconds uint32, silence time.Duration) bool
+	// RevokedLease returns the duration in seconds up to which the node's leases are revoked, or 0
+	// if none is.
+	Revoked(node string) uint32
+	// RestoreLease resumes renewals. index is a Raft index that includes the revocation.
+	Restore(node string, index uint64)
+}
+
+// Monitor watches the nodes during one term of leadership.
+type Monitor struct {
+	Core  Core
+	Nodes Nodes
+	Clock clock.Clock
+	Log   *slog.Logger
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
+	Propose func(ctx context.Context, what string, list ...state.Command) bool
+}
+
+// WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired
+// leases, until ctx is canceled.
+func (m *Monitor) Silence(ctx context.Context) {
+	tick := time.NewTicker(checkInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		snap := m.Core.Snapshot()
+		c := snap.Cluster()
+		if c == nil {
+			continue
+		}
+		sv := survey{unresponsiveAfter: time.Duration(c.Timers.Silent) * time.Second, downAfter: time.Duration(c.Timers.NodeTimeout) * time.Second}
+		now := m.Clock.Now()
+		for n := range snap.Nodes() {
+			silence := now.Sub(m.Nodes.Heard(n.Name))
+			sv.add(n, silence)
+			sv.checkLeases(snap, n, silence, m.Nodes.Revoked(n.Name))
+		}
+		if list := sv.commands(); len(list) > 0 {
+			m.Log.Warn("node liveness changed", "unresponsive", len(sv.toMark), "recovered", len(sv.toClear), "down", len(sv.nodesToSetDown()))
+			m.Propose(ctx, "node liveness", list...)
+		}
+		m.revokeLeases(ctx, &sv)
+	}
+}
+
+// survey classifies the nodes by how long they have been silent, for one pass of the monitor.
+type survey struct {
+	unresponsiveAfter time.Duration // silence after which a node is marked not responding
+	downAfter         time.Duration // silence after which a node is set down
+
+	numUp         int          // nodes that are up
+	unresponsive  []silentNode // nodes silent for longer than unresponsiveAfter
+	toMark        []job.NodeID // nodes to mark as not responding
+	toClear       []job.NodeID // nodes whose mark is to be cleared
+	leases        []expiredLease
+	leaseSilences []time.Duration // silence of each up node that has reached minLeaseSilence
+}
+
+type silentNode struct {
+	id      job.NodeID
+	silence time.Duration
+}
+
+// add classifies a node that has been silent for the given time.
+func (sv *survey) add(n *partition.Node, silence time.Duration) {
+	if n.State != partition.NodeUp || n.Admin&partition.NodeRebootIssued != 0 {
+		return
+	}
+	sv.numUp++
+	marked := n.Admin&partition.NodeNotResponding != 0
+	switch {
+	case silence > sv.unresponsiveAfter:
+		sv.unresponsive = append(sv.unresponsive, silentNode{n.ID, silence})
+		if !marked {
+			sv.toMark = append(sv.toMark, n.ID)
+		}
+	case marked:
+		sv.toClear = append(sv.toClear, n.ID)
+	}
+}
+
+// nodesToSetDown returns the nodes whose timeout has expired. Nodes in a mass outage stay marked
+// as not responding for much longer (invariant 11 in docs/internals/architecture.md).
+func (sv *survey) nodesToSetDown() []job.NodeID {
+	var out []job.NodeID
+	var silences []time.Duration // ascending
+	for _, q := range sv.unresponsive {
+		if q.silence <= sv.downAfter {
+			continue
+		}
+		if silences == nil {
+			silences = sv.sortedSilences()
+		}
+		timeout := sv.downAfter
+		if sv.isMassOutage(silences, q.silence) {
+			timeout *= massOutageFactor
+		}
+		if q.silence > timeout {
+			out = append(out, q.id)
+		}
+	}
+	return out
+}
+
+// sortedSilences returns the silence of each unresponsive node, shortest first.
+func (sv *survey) sortedSilences() []time.Duration {
+	out := make([]time.Duration, len(sv.unresponsive))
+	for i, q := range sv.unresponsive {
+		out[i] = q.silence
+	}
+	slices.Sort(out)
+	return out
+}
+
+// isMassOutage reports whether too many nodes went silent at about the same time as
+// a node with the given silence. silences must be sorted in ascending order.
+func (sv *survey) isMassOutage(silences []time.Duration, silence time.Duration) bool {
+	window := max(sv.unresponsiveAfter, massOutageWindow)
+	first, _ := slices.BinarySearch(silences, silence-window)
+	last, _ := slices.BinarySearch(silences, silence+window+1)
+	count := last - first
+	return count > 1 && count*100 > sv.numUp*massOutagePercent
+}
+
+// commands returns the state changes that follow from the survey.
+func (sv *survey) commands() []state.Command {
+	var list []state.Command
+	if len(sv.toMark) > 0 {
+		list = append(list, &state.NodeUnresponsive{Nodes: sv.toMark, Reason: "Not responding"})
+	}
+	if len(sv.toClear) > 0 {
+		list = append(list, &state.NodeUnresponsive{Nodes: sv.toClear, Heard: true})
+	}
+	if down := sv.nodesToSetDown(); len(down) > 0 {
+		list = append(list, &state.NodeUnresponsive{Nodes: down, Down: true, Reason: "Not responding"})
+	}
+	return list
+}

@@ -1,0 +1,60 @@
+package periodic
+
+import (
+	"context"
+	"time"
+
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// updateUsage decays fair-share usage and enforces usage limits if priority.calc_period has passed
+// since any leader last did so. It returns the snapshot to continue with.
+func (r *Runner) updateUsage(ctx context.Context, snap *state.Snapshot) *state.Snapshot {
+	if r.untilUsageUpdate(snap) > 0 {
+		return snap
+	}
+	if !r.Propose(ctx, "usage decay", &state.Decay{Reset: lastUsageReset(snap.Cluster(), r.Core.Now())}) {
+		return snap
+	}
+	r.enforceUsageLimits(ctx, r.Core.Snapshot())
+	return r.Core.Snapshot()
+}
+
+// untilUsageUpdate returns the time until the next usage update is due.
+func (r *Runner) untilUsageUpdate(snap *state.Snapshot) time.Duration {
+	period := time.Duration(max(1, snap.Cluster().Policy.Priority.CalcPeriod)) * time.Second
+	if snap.UsageAt() == 0 {
+		return 0
+	}
+	return max(0, snap.UsageAt().Add(period).Sub(r.Core.Now()))
+}
+
+// lastUsageReset returns the latest time at or before now at which usage is to be reset
+// (PriorityUsageResetPeriod in slurm.conf(5)), which is a midnight in the cluster's time zone. It
+// returns 0 if usage is never reset or the zone cannot be loaded.
+func lastUsageReset(c *partition.Cluster, now job.Time) job.Time {
+	zone, err := time.LoadLocation(c.TimeZone)
+	if err != nil {
+		return 0
+	}
+	t := now.Std().In(zone)
+	year, month, day := t.Date()
+	switch c.Policy.Priority.Reset {
+	case partition.ResetDaily:
+	case partition.ResetWeekly:
+		day -= int(t.Weekday())
+	case partition.ResetMonthly:
+		day = 1
+	case partition.ResetQuarterly:
+		month -= (month - 1) % 3
+		day = 1
+	case partition.ResetYearly:
+		month = time.January
+		day = 1
+	default:
+		return 0
+	}
+	return job.TimeOf(time.Date(year, month, day, 0, 0, 0, 0, zone))
+}

@@ -1,0 +1,67 @@
+package periodic
+
+import (
+	"context"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/state"
+)
+
+// enforceUsageLimits terminates running jobs whose association, account or QOS has exhausted a
+// usage limit (GrpTRESMins and GrpWall in sacctmgr(1)). It is called after each usage update.
+func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
+	list := jobsOverUsageLimits(snap, r.Core.Now())
+	for _, e := range list {
+		r.Log.Info("terminating job: usage limit reached", "job", e.Targets[0].Job, "reason", e.Detail)
+	}
+	for len(list) > 0 {
+		n := min(len(list), maxBatch)
+		batch := make([]state.Command, n)
+		for i, e := range list[:n] {
+			batch[i] = e
+		}
+		if !r.Propose(ctx, "terminate jobs over usage limits", batch...) {
+			return
+		}
+		list = list[n:]
+	}
+}
+
+// jobsOverUsageLimits returns a termination command for each running job that has exhausted a
+// usage limit.
+func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.End {
+	rules := snap.Rules()
+	if !rules.Limits || rules.Safe {
+		return nil
+	}
+	var list []*state.End
+	for j := range snap.Holding() {
+		if j.State != job.Running || j.Cancel != nil {
+			continue
+		}
+		req := accounting.LimitRequest{
+			Account:   j.Account,
+			User:      j.Owner.User,
+			Partition: j.Alloc.Partition,
+			QOS:       j.QOS,
+			Want:      accounting.UseOf(j.Alloc),
+			Wall:      runMinutes(j, now),
+		}
+		if violation := rules.Overspent(&req); violation.Is() {
+			end := timeoutCommand(j)
+			end.Detail = violation.Detail
+			list = append(list, end)
+		}
+	}
+	return list
+}
+
+// runMinutes returns the whole minutes that a running job has run, excluding time spent suspended.
+func runMinutes(j *job.Job, now job.Time) job.Minutes {
+	span := now - j.Times.Start
+	if j.Times.Suspend != 0 {
+		span = now - j.Times.Suspend + j.Times.PreSusp
+	}
+	return job.Minutes(max(0, span) / 60_000)
+}

@@ -1,0 +1,26 @@
+package schedule
+
+import (
+	"testing"
+	"time"
+)
+
+func TestFullCyclePacer(t *testing.T) {
+	start := time.UnixMilli(1_800_000_000_000)
+	for _, c := range []struct{ took, want time.Duration }{
+		{time.Millisecond, 0}, {4 * time.Millisecond, 200 * time.Millisecond}, {100 * time.Millisecond, time.Second}, {3 * time.Second, 6 * time.Second},
+	} {
+		p := &fullCyclePacer{}
+		if p.untilDue(start) != 0 {
+			t.Error("the first full cycle is delayed")
+		}
+		end := start.Add(c.took)
+		p.record(start, end)
+		if got := p.untilDue(end); got != c.want {
+			t.Errorf("after a cycle of %s: got delay %s, want %s", c.took, got, c.want)
+		}
+		if got := p.untilDue(end.Add(c.want)); got != 0 {
+			t.Errorf("after the delay has passed: got %s, want 0", got)
+		}
+	}
+}
