@@ -16,25 +16,25 @@ import (
 	"muster/test/handlertest"
 )
 
-// impatientCore is a controller whose callers leave rather than wait.
-type impatientCore struct {
+// nonBlockingCore cancels the request whenever a handler would wait for a state change.
+type nonBlockingCore struct {
 	*handlertest.Core
-	leave context.CancelFunc
+	cancel context.CancelFunc
 }
 
-func (c impatientCore) Changed(*state.Snapshot) <-chan struct{} {
-	c.leave()
+func (c nonBlockingCore) Changed(*state.Snapshot) <-chan struct{} {
+	c.cancel()
 	return nil
 }
-func (impatientCore) Verdict(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
-func (impatientCore) Usage(job.ID) (job.Usage, bool)         { return job.Usage{}, false }
+func (nonBlockingCore) Verdict(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (nonBlockingCore) Usage(job.ID) (job.Usage, bool)         { return job.Usage{}, false }
 
 type seedCall struct {
 	method string
 	body   wire.Message
 }
 
-// seedCalls are about job 1, which runs, and job 2, an array that waits.
+// seedCalls returns RPCs that refer to job 1, which is running, and job 2, a pending array.
 func seedCalls() []seedCall {
 	rich := handlertest.Plain()
 	rich.Jobs[0].Array, rich.Jobs[0].Dependency = "1-5:2%2", "after:1"
@@ -59,8 +59,8 @@ func seedCalls() []seedCall {
 	}
 }
 
-// FuzzCalls: nothing that a user sends panics in its handler or in the state, nor later when the
-// jobs are planned and listed.
+// FuzzCalls checks that no user input causes a panic in a handler or the state machine, or later
+// when the jobs are scheduled and listed.
 func FuzzCalls(f *testing.F) {
 	seeds := seedCalls()
 	for i, s := range seeds {
@@ -72,15 +72,15 @@ func FuzzCalls(f *testing.F) {
 }
 
 func tryCall(t *testing.T, method string, body []byte) {
-	ctx, leave := context.WithCancel(t.Context())
-	defer leave()
-	c := impatientCore{handlertest.New(t, allMethods()), leave}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c := nonBlockingCore{handlertest.New(t, allMethods()), cancel}
 	c.Running(t, "n1")
 	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
 		t.Fatal(err)
 	}
 	r := &service.Request{Call: api.Call{Method: method, Body: body}, Caller: api.Caller{UID: 1000, User: "alice"}, Send: func([]byte) error { return nil }}
-	c.Methods[slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == method })].Handle(ctx, c, r) // it may refuse
+	c.Methods[slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == method })].Handle(ctx, c, r) // errors are expected
 	feed.New().Update(c.Snapshot()).Plan(c.Now(), sched.Budget{Steps: 10_000})
 	if err := c.CallOn(t, c, 1001, api.MethodJobs, &api.JobQuery{AnyState: true, Fields: ^api.JobFields(0)}, new(api.JobList)); err != nil {
 		t.Errorf("another user's listing: %v", err)

@@ -12,41 +12,41 @@ import (
 	"muster/state"
 )
 
-// exclusive submits a job that wants a node for itself.
-func (cs *controllers) exclusive(n byte, through string) job.ID {
-	cs.t.Helper()
-	r, body := submission(n)
+// submitExclusive submits a job that needs a whole node.
+func (tc *testCluster) submitExclusive(n byte, via string) job.ID {
+	tc.t.Helper()
+	r, body := newSubmit(n)
 	body.Jobs[0].Request.Place.Sharing = job.Exclusive
 	body.Jobs[0].Request.Timing.Limit = 60
-	chunks, end := call(cs.t, cs.client(identity.Login, "login", through), alice, r, body)
+	chunks, end := call(tc.t, tc.client(identity.Login, "login", via), alice, r, body)
 	if end.Err != nil {
-		cs.t.Fatalf("submit: %+v", end.Err)
+		tc.t.Fatalf("submit: %+v", end.Err)
 	}
 	var reply api.SubmitReply
 	if err := wire.Decode(chunks[0], &reply); err != nil {
-		cs.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 	return reply.Jobs[0]
 }
 
-// The promises that are in force when the leader changes are those that the next
-// one shows and keeps, also where it would have planned otherwise.
-func TestAChangeOfLeaderKeepsPlannedStarts(t *testing.T) {
-	cs := newControllers(t, 3)
-	cs.start(cs.names...)
-	leader, followers := cs.leader()
-	nodes := []*node{cs.join("n1", followers[0].cfg.Name), cs.join("n2", followers[0].cfg.Name)}
+// A new leader keeps and shows the committed promises, even where it would have scheduled
+// differently.
+func TestFailover_KeepsPromises(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	leader, followers := tc.waitLeader()
+	nodes := []*fakeNode{tc.connectNode("n1", followers[0].cfg.Name), tc.connectNode("n2", followers[0].cfg.Name)}
 	for _, n := range nodes {
-		n.takesConfig(cs)
+		n.ackConfig(tc)
 	}
 	for i := range byte(2) {
-		id := cs.exclusive(i, leader.cfg.Name)
-		cs.wait("a node is busy", func() bool { return nodes[0].find(launched(id)) || nodes[1].find(launched(id)) })
+		id := tc.submitExclusive(i, leader.cfg.Name)
+		tc.waitFor("a node is busy", func() bool { return nodes[0].hasReceived(isLaunchOf(id)) || nodes[1].hasReceived(isLaunchOf(id)) })
 	}
-	a := cs.exclusive(2, leader.cfg.Name)
-	b := cs.exclusive(3, leader.cfg.Name)
-	cs.wait("both waiting jobs have a promise", func() bool { return len(leader.Snapshot().Promises()) == 2 })
-	// The other way round than any planner would do it by itself.
+	a := tc.submitExclusive(2, leader.cfg.Name)
+	b := tc.submitExclusive(3, leader.cfg.Name)
+	tc.waitFor("both pending jobs have a promise", func() bool { return len(leader.Snapshot().Promises()) == 2 })
+	// Swap the nodes, which the scheduler would never do on its own.
 	pa := *leader.Snapshot().PromiseOf(a)
 	pb := *leader.Snapshot().PromiseOf(b)
 	pa.Nodes, pb.Nodes = pb.Nodes, pa.Nodes
@@ -55,29 +55,29 @@ func TestAChangeOfLeaderKeepsPlannedStarts(t *testing.T) {
 	if _, _, err := leader.Propose(context.Background(), swap); err != nil {
 		t.Fatal(err)
 	}
-	show := func(r *running) string {
+	show := func(r *runningController) string {
 		va, _ := r.Verdict(a)
 		vb, _ := r.Verdict(b)
 		return fmt.Sprint(va.Planned, va.Nodes, vb.Planned, vb.Nodes)
 	}
-	cs.wait("the swapped promises are shown", func() bool {
+	tc.waitFor("the swapped promises are shown", func() bool {
 		v, _ := leader.Verdict(a)
 		return len(v.Nodes) == 1 && v.Nodes[0] == pa.Nodes[0].Node
 	})
 	var before string
-	cs.wait("promised is what is shown", func() bool {
+	tc.waitFor("the diagnoses match the promises", func() bool {
 		before = show(leader)
 		r := leader.Snapshot()
 		return before == fmt.Sprint(r.PromiseOf(a).Start, []job.NodeID{r.PromiseOf(a).Nodes[0].Node}, r.PromiseOf(b).Start, []job.NodeID{r.PromiseOf(b).Nodes[0].Node})
 	})
-	cs.stop(leader.cfg.Name)
-	leader, _ = cs.leader()
-	cs.wait("the next leader has planned", func() bool {
+	tc.stop(leader.cfg.Name)
+	leader, _ = tc.waitLeader()
+	tc.waitFor("the new leader has run a scheduling cycle", func() bool {
 		_, ok := leader.Verdict(b)
 		return ok && leader.Counters().Cycles > 0
 	})
 	if after := show(leader); after != before {
-		t.Errorf("planned starts were %s, are %s under the next leader", before, after)
+		t.Errorf("expected starts changed from %s to %s under the new leader", before, after)
 	}
 	for _, id := range []job.ID{a, b} {
 		if d := leader.Snapshot().Job(id).Delays; len(d) > 0 {

@@ -10,8 +10,8 @@ import (
 	"muster/api/identity"
 )
 
-// get asks one page of a controller's web port.
-func get(t *testing.T, h http.Handler, path string) (int, string) {
+// httpGet requests path from h and returns the status code and body.
+func httpGet(t *testing.T, h http.Handler, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
@@ -22,22 +22,22 @@ func get(t *testing.T, h http.Handler, path string) (int, string) {
 	return w.Code, string(body)
 }
 
-func TestWebOfALeader(t *testing.T) {
-	cs := newControllers(t, 1)
-	cs.start("c1")
-	leader, _ := cs.leader()
-	cs.submit(1, "c1")
+func TestWeb_Leader(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	tc.submit(1, "c1")
 	web := leader.webHandler()
 	for _, path := range []string{"/livez", "/readyz"} {
-		if code, body := get(t, web, path); code != http.StatusOK || body != "ok\n" {
+		if code, body := httpGet(t, web, path); code != http.StatusOK || body != "ok\n" {
 			t.Errorf("%s: %d %q, want ok", path, code, body)
 		}
 	}
-	cs.wait("the call is counted, which is done after its answer", func() bool {
-		_, body := get(t, web, "/metrics")
+	tc.waitFor("the RPC is counted, which happens after its response", func() bool {
+		_, body := httpGet(t, web, "/metrics")
 		return strings.Contains(body, `muster_call_seconds_count{method="job.submit"} 1`)
 	})
-	code, body := get(t, web, "/metrics")
+	code, body := httpGet(t, web, "/metrics")
 	if code != http.StatusOK {
 		t.Fatalf("/metrics: %d %q", code, body)
 	}
@@ -47,47 +47,45 @@ func TestWebOfALeader(t *testing.T) {
 			t.Errorf("/metrics lacks %q:\n%s", want, body)
 		}
 	}
-	if code, _ := get(t, web, "/nothing"); code != http.StatusNotFound {
+	if code, _ := httpGet(t, web, "/nothing"); code != http.StatusNotFound {
 		t.Errorf("/nothing: %d, want not found", code)
 	}
 }
 
-// A controller without a majority lives, but is not ready; one whose replica
-// failed is to be restarted.
-func TestWebOfAControllerThatCannotAnswer(t *testing.T) {
-	cs := newControllers(t, 3)
-	cs.start("c1")
-	c1 := cs.up["c1"]
+// A controller without a quorum is live but not ready. One whose replica has failed is not live.
+func TestWeb_UnhealthyController(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start("c1")
+	c1 := tc.running["c1"]
 	web := c1.webHandler()
-	if code, body := get(t, web, "/livez"); code != http.StatusOK {
-		t.Errorf("/livez without a majority: %d %q, want ok", code, body)
+	if code, body := httpGet(t, web, "/livez"); code != http.StatusOK {
+		t.Errorf("/livez without a quorum: got %d %q, want ok", code, body)
 	}
-	if code, body := get(t, web, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "caught up") {
-		t.Errorf("/readyz without a majority: %d %q, want that it has not caught up", code, body)
+	if code, body := httpGet(t, web, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "caught up") {
+		t.Errorf("/readyz without a quorum: got %d %q, want 503 because it has not caught up", code, body)
 	}
-	if _, body := get(t, web, "/metrics"); !strings.Contains(body, "\nmuster_leading 0\n") {
-		t.Errorf("/metrics claims the lead:\n%s", body)
+	if _, body := httpGet(t, web, "/metrics"); !strings.Contains(body, "\nmuster_leading 0\n") {
+		t.Errorf("/metrics does not report muster_leading 0:\n%s", body)
 	}
-	delete(cs.up, "c1") // it ends by itself
-	c1.store.Diverged("the test says so")
-	if code, body := get(t, web, "/livez"); code != http.StatusServiceUnavailable || !strings.Contains(body, "the test says so") {
-		t.Errorf("/livez of a failed replica: %d %q, want why", code, body)
+	delete(tc.running, "c1") // it exits on its own
+	c1.store.Diverged("injected failure")
+	if code, body := httpGet(t, web, "/livez"); code != http.StatusServiceUnavailable || !strings.Contains(body, "injected failure") {
+		t.Errorf("/livez of a failed replica: got %d %q, want 503 with the cause", code, body)
 	}
-	if err := <-c1.done; err == nil || !strings.Contains(err.Error(), "the test says so") {
-		t.Errorf("it ended with %v", err)
+	if err := <-c1.done; err == nil || !strings.Contains(err.Error(), "injected failure") {
+		t.Errorf("the controller exited with %v, want the injected failure", err)
 	}
 }
 
-// The page shows partitions, nodes and jobs, and texts of users as texts; it is made
-// once for all who ask within a moment.
+// The page shows partitions, nodes and jobs, escapes user input, and is cached briefly.
 func TestStatusPage(t *testing.T) {
-	cs := newControllers(t, 1)
-	cs.start("c1")
-	leader, _ := cs.leader()
-	cs.join("n1", "c1")
-	submitNamed(cs, "<script>alert(1)</script>")
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	tc.connectNode("n1", "c1")
+	submitNamed(tc, "<script>alert(1)</script>")
 	page := leader.webHandler()
-	code, body := get(t, page, "/")
+	code, body := httpGet(t, page, "/")
 	if code != http.StatusOK {
 		t.Fatalf("%d %s", code, body)
 	}
@@ -97,34 +95,34 @@ func TestStatusPage(t *testing.T) {
 		}
 	}
 	if strings.Contains(body, "<script") {
-		t.Error("the name of a job is taken for markup")
+		t.Error("the job name is not escaped")
 	}
-	submitNamed(cs, "later")
-	if _, again := get(t, page, "/"); again != body {
-		t.Error("the page was made anew at once")
+	submitNamed(tc, "later")
+	if _, again := httpGet(t, page, "/"); again != body {
+		t.Error("the page was not served from the cache")
 	}
-	if _, fresh := get(t, leader.webHandler(), "/"); !strings.Contains(fresh, "<td>later</td>") {
-		t.Error("a new page lacks the later job")
+	if _, fresh := httpGet(t, leader.webHandler(), "/"); !strings.Contains(fresh, "<td>later</td>") {
+		t.Error("a freshly rendered page lacks the second job")
 	}
 }
 
-// With private jobs the page has none.
-func TestStatusPageKeepsPrivateJobs(t *testing.T) {
-	cs := newControllers(t, 1)
-	cs.configure("[policy]\nprivate_data = [\"jobs\"]\n")
-	cs.start("c1")
-	leader, _ := cs.leader()
-	submitNamed(cs, "secret")
-	if code, body := get(t, leader.webHandler(), "/"); code != http.StatusOK || strings.Contains(body, "secret") || !strings.Contains(body, "debug") {
+// With private_data = ["jobs"] the page lists no jobs.
+func TestStatusPage_HidesPrivateJobs(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.appendConfig("[policy]\nprivate_data = [\"jobs\"]\n")
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	submitNamed(tc, "secret")
+	if code, body := httpGet(t, leader.webHandler(), "/"); code != http.StatusOK || strings.Contains(body, "secret") || !strings.Contains(body, "debug") {
 		t.Errorf("%d %s", code, body)
 	}
 }
 
-func submitNamed(cs *controllers, name string) {
-	cs.t.Helper()
-	r, q := submission(byte(len(name)))
+func submitNamed(tc *testCluster, name string) {
+	tc.t.Helper()
+	r, q := newSubmit(byte(len(name)))
 	q.Jobs[0].Request.Name = name
-	if _, end := call(cs.t, cs.client(identity.Login, "login", "c1"), alice, r, q); end.Err != nil {
-		cs.t.Fatal(end.Err)
+	if _, end := call(tc.t, tc.client(identity.Login, "login", "c1"), alice, r, q); end.Err != nil {
+		tc.t.Fatal(end.Err)
 	}
 }

@@ -1,7 +1,8 @@
 package pb
 
-// Branches cuts a list of nodes into at most so many parts, as even as can be. The first of each
-// is reached itself, the others through it.
+// Branches splits nodes into at most width groups of nearly equal size, for the
+// forwarding tree of a step. The first node of each group is dialed directly, and the
+// others are reached through it.
 func Branches(nodes []uint32, width int) [][]uint32 {
 	width = min(max(width, 1), len(nodes))
 	out := make([][]uint32, 0, width)

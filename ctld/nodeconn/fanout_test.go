@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What thousands have to do at once leaves others their turn meanwhile.
+// Thousands of streams that wake at once must not starve another goroutine.
 func TestFanoutLimiter_YieldsToOtherGoroutines(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const streams = 5_000
@@ -23,13 +23,13 @@ func TestFanoutLimiter_YieldsToOtherGoroutines(t *testing.T) {
 		})
 	}
 	close(begin)
-	maxAhead := int64(0) // that went before, each time
+	maxAhead := int64(0) // most streams that ran between two turns of this goroutine
 	for before := int64(0); before < streams; before = done.Load() {
-		runtime.Gosched() // behind all who are ready
+		runtime.Gosched() // queue behind all runnable goroutines
 		maxAhead = max(maxAhead, done.Load()-before)
 	}
 	wg.Wait()
 	if maxAhead > 4*maxRunnableStreams {
-		t.Errorf("%d went before another one, want some %d", maxAhead, maxRunnableStreams)
+		t.Errorf("%d streams ran ahead of another goroutine, want about %d", maxAhead, maxRunnableStreams)
 	}
 }

@@ -8,20 +8,20 @@ import (
 	"muster/api/pb"
 )
 
-// Heartbeats go along with others, and lose nothing; what says more goes by itself.
+// Routine heartbeats are batched intact, and all other messages are sent individually.
 func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
 	routine := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
 	b := newHeartbeatBatcher()
 	if !b.add("n1", routine) || !b.add("n2", routine) {
-		t.Fatal("a plain heartbeat goes by itself")
+		t.Fatal("a routine heartbeat was not batched")
 	}
 	<-b.ready
 	list := b.take()
 	if len(list) != 2 || list[0].Node != "n1" || list[1].Node != "n2" {
-		t.Fatalf("the sum is %v, want n1 and n2", list)
+		t.Fatalf("got batch %v, want n1 and n2", list)
 	}
 	if got := list[0].Heartbeat; !proto.Equal(got, routine.Heartbeat) {
-		t.Errorf("the leader sees %v, want %v", got, routine)
+		t.Errorf("got heartbeat %v, want %v", got, routine)
 	}
 	for _, m := range []*pb.FromNode{
 		{Report: &pb.Report{Number: 1}},
@@ -31,7 +31,7 @@ func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
 		{Heartbeat: &pb.Heartbeat{Usage: []*pb.StepUsage{{}}}},
 	} {
 		if b.add("n1", m) {
-			t.Errorf("%v was taken for a plain heartbeat", m)
+			t.Errorf("%v was batched, want it sent individually", m)
 		}
 	}
 }

@@ -11,14 +11,13 @@ import (
 	"muster/job"
 )
 
-// Each of many calls on one stream gets its own answer, and what would end a stream of its own
-// ends no other's.
-func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
+// Every RPC on a shared stream gets its own result, and an invalid one does not affect the others.
+func TestSharedStream_ServesEachCall(t *testing.T) {
 	const submits = 2*maxStreamWorkers + 1
-	cs := newControllers(t, 1)
-	cs.start("c1")
-	cs.leader()
-	stream, err := cs.client(identity.Login, "login", "c1").Calls(t.Context())
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	tc.waitLeader()
+	stream, err := tc.client(identity.Login, "login", "c1").Calls(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +26,7 @@ func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
 		{Number: 1002},
 	}}
 	for n := range submits {
-		r, body := submission(byte(n))
+		r, body := newSubmit(byte(n))
 		r.Version = api.Version
 		r.Body = wire.Encode(nil, body)
 		up.Calls = append(up.Calls, &pb.NumberedCall{Number: uint64(n), Call: &pb.CallRequest{Call: wire.Encode(nil, &r), Caller: wire.Encode(nil, &alice)}})
@@ -50,7 +49,7 @@ func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
 			}
 			if a.Number >= submits {
 				if end.Err == nil {
-					t.Errorf("call %d was not refused", a.Number)
+					t.Errorf("invalid RPC %d was not rejected", a.Number)
 				}
 				continue
 			}
@@ -62,6 +61,6 @@ func TestCallsThatShareAStreamAreAnsweredEach(t *testing.T) {
 		}
 	}
 	if len(jobs) != submits {
-		t.Errorf("%d jobs of %d submits", len(jobs), submits)
+		t.Errorf("got %d distinct jobs, want %d", len(jobs), submits)
 	}
 }

@@ -1,0 +1,152 @@
+package ctld
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	boltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/api/pb"
+	"muster/state"
+)
+
+// corruptLog changes a user name in the Raft log of a stopped controller, as a disk or memory
+// fault might, so that its state diverges when it restarts.
+func (tc *testCluster) corruptLog(name string) {
+	tc.t.Helper()
+	db, err := boltdb.NewBoltStore(filepath.Join(tc.dir, name, "raft.db"))
+	if err != nil {
+		tc.t.Fatal(err)
+	}
+	changed := 0
+	first, err1 := db.FirstIndex()
+	last, err2 := db.LastIndex()
+	for i := first; i <= last; i++ {
+		var l raft.Log
+		if err := db.GetLog(i, &l); err != nil {
+			tc.t.Fatal(err)
+		}
+		text := strings.ReplaceAll(string(l.Data), alice.User, "erica")
+		if text == string(l.Data) {
+			continue
+		}
+		changed++
+		l.Data = []byte(text)
+		if err := db.StoreLog(&l); err != nil {
+			tc.t.Fatal(err)
+		}
+	}
+	if err := errors.Join(err1, err2, db.Close()); err != nil || changed == 0 {
+		tc.t.Fatalf("%d entries changed: %v", changed, err)
+	}
+}
+
+// A replica that a quorum contradicts shuts down, saves its state for inspection and refuses to
+// restart with it. The others continue.
+func TestDivergence_DivergedReplicaStops(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	tc.waitLeader()
+	_, index := tc.submit(1, "c1")
+	tc.waitFor("c3 has the job", func() bool { return tc.running["c3"].Snapshot().Index() >= index })
+	tc.stop("c3")
+	tc.corruptLog("c3")
+	tc.start("c3")
+	r := tc.running["c3"]
+	delete(tc.running, "c3") // it exits on its own
+	tc.waitFor("c3 stops", func() bool { return len(r.done) > 0 })
+	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "majority") {
+		t.Errorf("c3 exited with %v, want an error that the majority has a different state", err)
+	}
+	files, _ := filepath.Glob(filepath.Join(tc.dir, "c3", "diverged-*.snapshot"))
+	if len(files) != 1 {
+		t.Fatalf("got saved states %q, want one", files)
+	}
+	f, err := os.Open(files[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	m := state.New()
+	if err := m.Restore(f); err != nil || m.Snapshot().Index() < index {
+		t.Errorf("saved state: got index %d, want at least %d; error %v", m.Snapshot().Index(), index, err)
+	}
+	if _, _, err := open(tc.config("c3")); err == nil || !strings.Contains(err.Error(), files[0]) {
+		t.Errorf("reopening the data directory: got %v, want an error that names %s", err, files[0])
+	}
+	tc.submit(2, "c1")
+	if err := os.RemoveAll(filepath.Join(tc.dir, "c3")); err != nil {
+		t.Fatal(err)
+	}
+	tc.start("c3")
+	tc.waitFor("the wiped c3 has the same state as c1", func() bool {
+		return tc.running["c3"].Snapshot().Index() >= index && tc.running["c3"].Snapshot().Hash() == tc.running["c1"].Snapshot().Hash()
+	})
+}
+
+// While two replicas differ and the third is down, writes are suspended. When the third returns,
+// the corrupt one shuts down and the others continue.
+func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	tc.waitLeader()
+	_, index := tc.submit(1, "c1")
+	tc.waitFor("all have the job", func() bool {
+		return tc.running["c2"].Snapshot().Index() >= index && tc.running["c3"].Snapshot().Index() >= index
+	})
+	tc.stop("c3")
+	tc.stop("c2")
+	tc.corruptLog("c2")
+	tc.start("c2")
+	tc.waitLeader()
+	c1 := tc.client(identity.Login, "login", "c1")
+	var end *api.End
+	n := byte(1)
+	tc.waitFor("a submit is rejected because the states differ", func() bool {
+		n++
+		r, body := newSubmit(n)
+		_, end = call(t, c1, alice, r, body)
+		return end.Err != nil && strings.Contains(end.Err.Text, "takes no changes")
+	})
+	if end.Err.Kind != api.ErrUnavailable || end.Err.Hint == "" {
+		t.Errorf("got %+v, want ErrUnavailable with a hint", end.Err)
+	}
+	if _, end := call(t, c1, bobCaller, api.Call{Method: api.MethodJobs}, &api.JobQuery{}); end.Err != nil {
+		t.Errorf("read while writes are suspended: %+v", end.Err)
+	}
+	if !tc.running["c1"].store.Held() && !tc.running["c2"].store.Held() {
+		t.Error("neither controller reports that writes are suspended")
+	}
+	r := tc.running["c2"]
+	delete(tc.running, "c2") // it exits on its own
+	tc.start("c3")
+	tc.waitFor("c2 stops", func() bool { return len(r.done) > 0 })
+	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "majority") {
+		t.Errorf("c2 exited with %v, want an error that the majority has a different state", err)
+	}
+	tc.submit(n+1, "c1")
+}
+
+func TestHashes_OnlyForControllers(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	in := &pb.HashesRequest{Index: []uint64{leader.Snapshot().Index()}}
+	if _, err := tc.client(identity.Login, "login", "c1").Hashes(t.Context(), in); err == nil {
+		t.Error("a login host was allowed to request hashes")
+	}
+	c := tc.client(identity.Controller, "c1", "c1")
+	if out, err := c.Hashes(t.Context(), in); err != nil || len(out.Hashes) != 1 || out.Hashes[0].Index != in.Index[0] {
+		t.Errorf("a controller got %v, %v; want one hash", out, err)
+	}
+	in.Index = make([]uint64, maxHashIndexes+1)
+	if _, err := c.Hashes(t.Context(), in); err == nil {
+		t.Error("a request with too many indexes was accepted")
+	}
+}

@@ -1,0 +1,78 @@
+package ctld
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/internal/wire"
+)
+
+var bobCaller = api.Caller{UID: 1002, GID: 1002, User: "bob", Group: "bob"}
+
+// A linearizable read on any controller includes writes that were acknowledged to other clients
+// via other controllers.
+func TestLinearizableRead_SeesAcknowledgedWrites(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	tc.waitLeader()
+	for n := range byte(12) {
+		id, _ := tc.submit(n+1, tc.names[int(n)%len(tc.names)])
+		for _, name := range tc.names {
+			r := api.Call{Method: api.MethodJobs, Read: api.ReadLinearizable}
+			query := &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: id}}}
+			chunks, end := call(t, tc.client(identity.Login, "login", name), bobCaller, r, query)
+			if end.Err != nil {
+				t.Fatalf("query for acknowledged job %d on %s: %+v", id, name, end.Err)
+			}
+			var list api.JobList
+			for _, c := range chunks {
+				if err := wire.Decode(c, &list); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if !slices.ContainsFunc(list.Jobs, func(j api.JobRecord) bool { return j.ID == id }) {
+				t.Fatalf("%s does not list job %d, which was just acknowledged", name, id)
+			}
+		}
+	}
+}
+
+// Without a quorum, linearizable reads fail and local reads still succeed.
+func TestLinearizableRead_FailsWithoutQuorum(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	leader, followers := tc.waitLeader()
+	tc.stop(leader.cfg.Name)
+	tc.stop(followers[0].cfg.Name)
+	c := tc.client(identity.Login, "login", followers[1].cfg.Name)
+	_, end := call(t, c, bobCaller, api.Call{Method: api.MethodJobs, Read: api.ReadLinearizable}, &api.JobQuery{})
+	if end.Err == nil || end.Err.Kind != api.ErrUnavailable {
+		t.Errorf("linearizable read: got %+v, want ErrUnavailable", end.Err)
+	}
+	_, end = call(t, c, bobCaller, api.Call{Method: api.MethodJobs}, &api.JobQuery{})
+	if end.Err != nil {
+		t.Errorf("local read: %+v", end.Err)
+	}
+}
+
+// A leader that has lost its quorum must not reject a write based on its possibly stale state.
+func TestWrite_NotRejectedWithoutQuorum(t *testing.T) {
+	tc := newTestCluster(t, 3)
+	tc.start(tc.names...)
+	leader, followers := tc.waitLeader()
+	c := tc.client(identity.Login, "login", leader.cfg.Name)
+	hold := api.Call{Method: api.MethodControlJob, RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli()}
+	body := &api.ControlRequest{Verb: "hold", Jobs: []string{"999"}}
+	if chunks, end := call(t, c, bobCaller, hold, body); end.Err != nil || len(chunks) != 1 {
+		t.Fatalf("with a quorum: got %+v and %d chunks, want one chunk reporting an unknown job", end.Err, len(chunks))
+	}
+	for _, f := range followers {
+		tc.stop(f.cfg.Name)
+	}
+	if chunks, end := call(t, c, bobCaller, hold, body); end.Err == nil || end.Err.Kind != api.ErrUnavailable || len(chunks) > 0 {
+		t.Errorf("without a quorum: got %+v and %d chunks, want ErrUnavailable and none", end.Err, len(chunks))
+	}
+}
