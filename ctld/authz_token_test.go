@@ -49,12 +49,12 @@ func TestAuthz_TokenActsAsItsUser(t *testing.T) {
 			t.Errorf("via %s: got owner %+v, want alice", via, o)
 		}
 		n := byte(0)
-		refused := func(what string, client pb.ControllerClient, caller api.Caller, r api.Call, body wire.Message) {
+		refused := func(desc string, client pb.ControllerClient, caller api.Caller, r api.Call, body wire.Message) {
 			t.Helper()
 			n++
 			r.RequestID = [16]byte{2, byte(i), n}
 			if _, end := call(t, client, caller, r, body); end.Err == nil || end.Err.Kind != api.ErrDenied {
-				t.Errorf("via %s: %s: got %+v, want it denied", via, what, end.Err)
+				t.Errorf("via %s: %s: got %+v, want it denied", via, desc, end.Err)
 			}
 		}
 		_, job := newSubmit(0)

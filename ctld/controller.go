@@ -77,7 +77,7 @@ type Config struct {
 	Lines *logbuf.Log    // recent output of Log, for muster logs; nil if it is not buffered
 }
 
-// Controller is a running controller.
+// Controller holds the components of a running controller. It implements service.Core.
 type Controller struct {
 	cfg       Config
 	log       *slog.Logger

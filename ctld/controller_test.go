@@ -488,14 +488,14 @@ func TestServer_StreamsRequireRole(t *testing.T) {
 	tc.start("c1")
 	tc.waitLeader()
 	ctx := t.Context()
-	refused := func(what string, open func() (interface{ RecvMsg(any) error }, error), into any) {
+	refused := func(desc string, open func() (interface{ RecvMsg(any) error }, error), into any) {
 		t.Helper()
 		s, err := open()
 		if err == nil {
 			err = s.RecvMsg(into)
 		}
 		if err == nil || !strings.Contains(err.Error(), "PermissionDenied") {
-			t.Errorf("%s: got %v, want PermissionDenied", what, err)
+			t.Errorf("%s: got %v, want PermissionDenied", desc, err)
 		}
 	}
 	compute := tc.client(identity.Compute, "n1", "c1")
@@ -523,7 +523,7 @@ func TestSync_RejectsOversizedMessages(t *testing.T) {
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	tc.waitLeader()
-	for what, more := range map[string][]*pb.FromNode{
+	for desc, more := range map[string][]*pb.FromNode{
 		"oversized hello":   {{Hello: &pb.Hello{Name: "n1", HostName: strings.Repeat("x", nodeconn.MaxHelloBytes)}}},
 		"oversized report":  {{Hello: &pb.Hello{Name: "n1"}}, {Report: &pb.Report{Attempt: &pb.Attempt{Job: 1}, Detail: strings.Repeat("x", nodeconn.MaxReportBytes)}}},
 		"oversized message": {{Hello: &pb.Hello{Name: "n1"}}, {SignalDone: &pb.SignalDone{Error: strings.Repeat("x", nodeconn.MaxMessageBytes)}}},
@@ -538,7 +538,7 @@ func TestSync_RejectsOversizedMessages(t *testing.T) {
 			_, err = s.Recv()
 		}
 		if status.Code(err) != codes.InvalidArgument {
-			t.Errorf("%s: got %v, want InvalidArgument", what, err)
+			t.Errorf("%s: got %v, want InvalidArgument", desc, err)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 // Ledger implements service.Core.
 func (c *Controller) Ledger() service.Ledger { return c.ledger }
 
-// Verdict implements service.Core.
+// Diagnosis implements service.Core.
 func (c *Controller) Verdict(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 
 // Explain implements service.Core.
@@ -70,7 +70,7 @@ func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *stat
 	return c.forecaster.Forecast(ctx, snap, j)
 }
 
-// Judge implements service.Core.
+// JobSubmitScript implements service.Core.
 func (c *Controller) Judge() (*jobsubmit.Program, error) {
 	return c.submitFilter.Get(c.store.Snapshot().Cluster().JobSubmit)
 }

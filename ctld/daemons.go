@@ -113,7 +113,7 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level, nodes [
 	return errors.Join(errs...)
 }
 
-// OwnLogs implements service.Core.
+// LocalLogs implements service.Core.
 func (c *Controller) OwnLogs(id job.ID) []api.LogLine {
 	if c.cfg.Lines == nil {
 		return nil

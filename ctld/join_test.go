@@ -112,10 +112,10 @@ func TestJoin_ValidatesToken(t *testing.T) {
 		return tok.Authority
 	}()
 	for _, c := range []struct {
-		what  string
-		token *identity.Token
-		name  string
-		why   string
+		desc    string
+		token   *identity.Token
+		name    string
+		wantErr string
 	}{
 		{"used-up token", once, "n1", "used 1 times"},
 		{"wrong secret", wrong, "n1", "not known"},
@@ -124,8 +124,8 @@ func TestJoin_ValidatesToken(t *testing.T) {
 		{"wrong subnet", tc.createJoinToken(leader.cfg.Name, elsewhere), "n1", "not for hosts at 127.0.0.1"},
 		{"another cluster's CA", &stranger, "n1", "no controller of the cluster"},
 	} {
-		if _, err := tc.joinHost(c.token, follower, c.name); err == nil || !strings.Contains(err.Error(), c.why) {
-			t.Errorf("%s: %v, want %q", c.what, err, c.why)
+		if _, err := tc.joinHost(c.token, follower, c.name); err == nil || !strings.Contains(err.Error(), c.wantErr) {
+			t.Errorf("%s: %v, want %q", c.desc, err, c.wantErr)
 		}
 	}
 }
@@ -217,13 +217,13 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
-	for what, client := range map[string]pb.ControllerClient{"existing connection": old, "a new connection": tc.client(identity.Compute, "n1", leader.cfg.Name)} {
+	for desc, client := range map[string]pb.ControllerClient{"existing connection": old, "a new connection": tc.client(identity.Compute, "n1", leader.cfg.Name)} {
 		stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Version: api.Version, Method: api.MethodPing}), Caller: wire.Encode(nil, &alice)})
 		if err == nil {
 			_, err = stream.Recv()
 		}
 		if code := status.Code(err); code != codes.PermissionDenied && code != codes.Unavailable {
-			t.Errorf("%s with a revoked certificate: got %v, want it rejected", what, err)
+			t.Errorf("%s with a revoked certificate: got %v, want it rejected", desc, err)
 		}
 	}
 	tc.waitFor("the node's stream is closed", func() bool { return node.stream.Send(&pb.FromNode{}) != nil })
@@ -281,11 +281,11 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 			t.Errorf("%s host: got %v, %v; want the controller's revocation", role, m, err)
 		}
 	}
-	for what, client := range map[string]pb.ControllerClient{"existing connection": old, "a new connection": tc.client(identity.Controller, removed, at)} {
+	for desc, client := range map[string]pb.ControllerClient{"existing connection": old, "a new connection": tc.client(identity.Controller, removed, at)} {
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		if _, err := client.Index(ctx, &pb.IndexRequest{}); err == nil {
-			t.Errorf("%s of a revoked controller was served", what)
+			t.Errorf("%s of a revoked controller was served", desc)
 		}
 	}
 }

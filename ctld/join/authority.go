@@ -20,7 +20,7 @@ type Authority struct {
 
 var _ service.Authority = Authority{}
 
-// NewToken implements service.Authority.
+// NewJoinToken implements service.Authority.
 func (a Authority) NewToken() (string, uint64, []byte, error) {
 	t, err := a.Identity.NewToken()
 	if err != nil {
@@ -35,7 +35,7 @@ func (Authority) TokenHash(secret []byte) []byte {
 	return h[:]
 }
 
-// Certify implements service.Authority. It loads the CA key on every call, so an
+// IssueCertificate implements service.Authority. It loads the CA key on every call, so an
 // administrator can keep the key off the controller except while hosts are joining.
 func (a Authority) Certify(request []byte, role, name string, after job.Time) ([]byte, error) {
 	ca, err := identity.LoadAuthority(a.CertDir)
@@ -46,7 +46,7 @@ func (a Authority) Certify(request []byte, role, name string, after job.Time) ([
 	return ca.Certify(request, identity.Role(role), name, issued.Std())
 }
 
-// UserToken implements service.Authority.
+// NewUserToken implements service.Authority.
 func (a Authority) UserToken(caller *api.Caller, lifetime time.Duration) (string, error) {
 	user := identity.User{
 		UID: caller.UID, GID: caller.GID, Name: caller.User, Group: caller.Group,
@@ -55,5 +55,5 @@ func (a Authority) UserToken(caller *api.Caller, lifetime time.Duration) (string
 	return a.Identity.UserToken(user, time.Now(), lifetime)
 }
 
-// Wall implements service.Authority.
+// WallClock implements service.Authority.
 func (Authority) Wall() job.Time { return job.TimeOf(time.Now()) }

@@ -71,7 +71,7 @@ fi
 wait
 echo "squeue was run $(wc -l <"$out/reads") times by the readers"
 measured "without readers again"
-echo "leader: $first before, $(leader) after; times that one lost the lead: $(cat "$BENCH_DIR"/log/c?.log | grep -c 'no longer leads' || true)"
+echo "leader: $first before, $(leader) after; times that one lost the lead: $(cat "$BENCH_DIR"/log/c?.log | grep -c 'no longer the leader' || true)"
 
 begun=$(date +%s%N)
 scancel -u "$(id -un)" -t PENDING

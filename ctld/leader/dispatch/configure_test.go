@@ -29,7 +29,7 @@ func (c *fakeCluster) reconfigure(killWait uint32, nodes ...string) {
 // A node receives a new configuration before any job started under it, and reports the serial
 // number back.
 func TestReconfigure_ConfigPrecedesLaunch(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, first := c.connect(d, "n1", "boot1")
 	if first.Welcome.Config != 1 {
@@ -58,7 +58,7 @@ func TestReconfigure_ConfigPrecedesLaunch(t *testing.T) {
 // A removed node kills its jobs and loses its stream. When added again, it registers as a new
 // node.
 func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "boot1")
 	n2, _ := c.connect(d, "n2", "boot1")
@@ -96,7 +96,7 @@ func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 }
 
 func TestNodeConfig_IncludesNICsAndHugePages(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	next := *c.Snapshot().Cluster()
 	next.Nodes = slices.Clone(next.Nodes)
 	next.Nodes[0].Gres = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.Storage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestRegister_DeclaredDeviceKeepsDetectedTopology(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	conf := *c.m.Snapshot().Cluster()
 	conf.Nodes = slices.Clone(conf.Nodes)
 	conf.Nodes[0].Gres = gres.Inventory{Devices: []gres.Device{{Name: "gpu", File: "/dev/b"}}}

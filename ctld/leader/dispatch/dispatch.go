@@ -84,10 +84,19 @@ type nodeStatus struct {
 
 // New returns a dispatcher. Call Run to start it.
 func New(cfg Config) *Dispatcher {
-	return &Dispatcher{cfg: cfg, termStart: cfg.Clock.Now(), wakeup: make(chan struct{}, 1),
-		sessions: map[string]*Session{}, status: map[string]nodeStatus{}, configSerials: map[string]uint64{},
-		usage: map[job.ID]map[string]job.Usage{}, signals: map[uint64]pendingSignal{}, commands: map[uint64]pendingCommand{},
-		leases: map[string]leaseState{}, renewalsReady: make(chan struct{}, 1)}
+	return &Dispatcher{
+		cfg:           cfg,
+		termStart:     cfg.Clock.Now(),
+		wakeup:        make(chan struct{}, 1),
+		sessions:      map[string]*Session{},
+		status:        map[string]nodeStatus{},
+		configSerials: map[string]uint64{},
+		usage:         map[job.ID]map[string]job.Usage{},
+		signals:       map[uint64]pendingSignal{},
+		commands:      map[uint64]pendingCommand{},
+		leases:        map[string]leaseState{},
+		renewalsReady: make(chan struct{}, 1),
+	}
 }
 
 // SetControllers sends the controllers' addresses to all nodes if they have changed.

@@ -35,7 +35,7 @@ type fakeCluster struct {
 
 var script = []byte("#!/bin/sh\ntrue\n")
 
-func newCluster(t *testing.T) *fakeCluster {
+func newFakeCluster(t *testing.T) *fakeCluster {
 	c := &fakeCluster{t: t, m: state.New(), now: 1_800_000_000_000, changes: make(chan struct{}), clock: clock.NewFake(time.Unix(1_800_000_000, 0))}
 	conf := partition.Cluster{Name: "test", TimeZone: "UTC",
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n[1-2]", Default: true, Nodes: []job.NodeID{1, 2}}},
@@ -280,7 +280,7 @@ func (n *fakeNode) expectNoUpdate(when string) {
 func attempt(id job.ID, n uint32) *pb.Attempt { return &pb.Attempt{Job: uint32(id), Attempt: n} }
 
 func TestDispatcher_JobLifecycle(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(3)
 	n1, m := c.connect(d, "n1", "boot1")
 	if m.Term != 3 || m.Welcome.KillWaitS != 5 || m.Welcome.Cluster != "test" || len(m.Desired.Launch) != 0 {
@@ -309,7 +309,7 @@ func TestDispatcher_JobLifecycle(t *testing.T) {
 }
 
 func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	n2, _ := c.connect(d, "n2", "b2")
@@ -338,7 +338,7 @@ func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
 }
 
 func TestDispatcher_ScriptExitTerminatesOtherNodes(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	n2, _ := c.connect(d, "n2", "b2")
@@ -353,7 +353,7 @@ func TestDispatcher_ScriptExitTerminatesOtherNodes(t *testing.T) {
 }
 
 func TestSync_Reconnect(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	kept := c.startJob("n1")
@@ -378,7 +378,7 @@ func TestSync_Reconnect(t *testing.T) {
 }
 
 func TestSync_NewLeaderRebuildsFromState(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	n1, _ := c.connect(c.startDispatcher(1), "n1", "b1")
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
@@ -396,7 +396,7 @@ func TestSync_NewLeaderRebuildsFromState(t *testing.T) {
 }
 
 func TestSync_RebootedNodeGetsNoOldAttempt(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -411,7 +411,7 @@ func TestSync_RebootedNodeGetsNoOldAttempt(t *testing.T) {
 }
 
 func TestDispatcher_TimedOutNodeKillsJobs(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -425,7 +425,7 @@ func TestDispatcher_TimedOutNodeKillsJobs(t *testing.T) {
 // A node that an administrator sets down is still alive: it terminates its jobs, and their
 // resources are freed only when it reports that.
 func TestDispatcher_AdminDownNodeTerminatesJobs(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -444,7 +444,7 @@ func TestDispatcher_AdminDownNodeTerminatesJobs(t *testing.T) {
 }
 
 func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -468,7 +468,7 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 // A job that is suspended before its launch is launched suspended, both in an incremental update
 // and in a full sync.
 func TestDispatcher_SuspendBeforeLaunch(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	c.connect(d, "n1", "b1")
 	c.connect(d, "n2", "b1")
@@ -487,7 +487,7 @@ func TestDispatcher_SuspendBeforeLaunch(t *testing.T) {
 
 // A job that was resumed while its node was disconnected is resumed on reconnect.
 func TestSync_ResumeWhileDisconnected(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	n1, _ := c.connect(c.startDispatcher(1), "n1", "b1")
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
@@ -501,7 +501,7 @@ func TestSync_ResumeWhileDisconnected(t *testing.T) {
 }
 
 func TestReport_RetriedAfterCommitFailure(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -532,7 +532,7 @@ func TestReport_RetriedAfterCommitFailure(t *testing.T) {
 }
 
 func TestDispatcher_Signal(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
@@ -559,7 +559,7 @@ func TestDispatcher_Signal(t *testing.T) {
 
 // A compromised node cannot forge responses or usage for another node.
 func TestSession_CannotSpeakForOtherNodes(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, _ := c.connect(d, "n1", "b1")
 	n2, _ := c.connect(d, "n2", "b2")
@@ -593,7 +593,7 @@ func TestSession_CannotSpeakForOtherNodes(t *testing.T) {
 
 // A node's old controller may introduce it to the leader after its new controller has.
 func TestAttach_IgnoresSupersededStream(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	hello := func(stream uint64) *pb.Hello {
 		h := c.hello("n1", "b1")
@@ -621,7 +621,7 @@ func TestAttach_IgnoresSupersededStream(t *testing.T) {
 }
 
 func TestAttach_RejectsUnknownNode(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	mailbox := nodeconn.NewMailbox()
 	d.Attach(c.hello("n9", "b"), mailbox)
@@ -633,7 +633,7 @@ func TestAttach_RejectsUnknownNode(t *testing.T) {
 
 // A reboot request is repeated, even by the next leader, until the node has rebooted.
 func TestReboot_RepeatedUntilRebooted(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Programs.Reboot = "/sbin/reboot"
 	c.mustApply(&state.Configure{Cluster: cluster})

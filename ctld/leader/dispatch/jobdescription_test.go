@@ -16,7 +16,7 @@ import (
 
 // newWideCluster returns a cluster with a prolog and count connected nodes.
 func newWideCluster(t *testing.T, count int) (c *fakeCluster, nodes []*fakeNode, names []string) {
-	c = newCluster(t)
+	c = newFakeCluster(t)
 	conf := *c.Snapshot().Cluster()
 	shape := conf.Nodes[0].Declared
 	all := partition.Partition{Name: "debug", NodeList: fmt.Sprintf("n[1-%d]", count), Default: true}

@@ -54,7 +54,7 @@ func hasRenewal(list []*pb.ToNode, ns int64) bool {
 }
 
 func TestLease_RenewalRequiresQuorum(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
 	c.setVerifyErr(errors.New("no majority"))
@@ -69,7 +69,7 @@ func TestLease_RenewalRequiresQuorum(t *testing.T) {
 }
 
 func TestLease_RevokedOnlyAfterSilence(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
 	if d.Revoke("n1", 10, time.Nanosecond) {
@@ -98,7 +98,7 @@ func TestLease_RevokedOnlyAfterSilence(t *testing.T) {
 
 // After a lease expires, the node receives the resulting terminations before any renewal.
 func TestLease_TerminationPrecedesRenewal(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
 	id := c.startJob("n1")

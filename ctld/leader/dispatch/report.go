@@ -76,7 +76,8 @@ func (s *Session) reportDone(r *pb.Report, res state.Result, err error) {
 	if res.Code != state.OK {
 		d.cfg.Log.Debug("node report had no effect", "node", s.name, "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "reason", res.Text)
 	}
-	d.cfg.Log.Debug("node report committed", "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "node", s.name, "ended", r.Ended, "released", r.Released)
+	d.cfg.Log.Debug("node report committed", "job", r.Attempt.Job, "attempt", r.Attempt.Attempt, "node", s.name,
+		"ended", r.Ended, "released", r.Released)
 	d.mu.Lock()
 	delete(s.reports, r.Number)
 	d.mu.Unlock()
@@ -221,7 +222,10 @@ func addTopology(inv *gres.Inventory, f *pb.Inventory) {
 }
 
 func toDevice(d *pb.Device) gres.Device {
-	g := gres.Device{Name: sanitize(d.Name), Type: sanitize(d.Type), Index: int(d.Index), File: sanitize(d.File), UUID: sanitize(d.Uuid), Visible: sanitize(d.Visible)}
+	g := gres.Device{
+		Name: sanitize(d.Name), Type: sanitize(d.Type), Index: int(d.Index),
+		File: sanitize(d.File), UUID: sanitize(d.Uuid), Visible: sanitize(d.Visible),
+	}
 	for _, c := range d.Cores {
 		if c >= maxCore {
 			continue

@@ -42,8 +42,8 @@ type jobVersion struct {
 type sentAttempt struct {
 	attempt     uint32
 	terminating bool
-	// With terminating: the job was in its grace time, so the node holds its share until a second
-	// termination.
+	// inGrace means that the termination was sent during the job's grace time. The node
+	// then holds its share until it gets a second termination.
 	inGrace   bool
 	suspended bool
 	ended     bool // the node reported that the script has exited

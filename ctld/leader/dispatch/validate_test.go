@@ -14,7 +14,7 @@ import (
 // A node with fewer resources than declared gets no jobs until it has them or the configuration
 // allows it.
 func TestRegister_ValidatesResources(t *testing.T) {
-	c := newCluster(t)
+	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	attach := func(boot string, memory uint64) *fakeNode {
 		n := &fakeNode{c: c, name: "n1", boot: boot, mailbox: nodeconn.NewMailbox()}

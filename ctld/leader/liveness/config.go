@@ -48,7 +48,7 @@ func (m *Monitor) Configuration(ctx context.Context) {
 // If markOutdated is set, nodes that report an older serial are marked stale. If markUnheard is
 // set, so are nodes that have reported nothing; the caller sets it only for a configuration
 // applied during this term.
-func configStatusCommand(snap *state.Snapshot, reported func(node string) (serial uint64, heard bool), markOutdated, markUnheard bool) *state.SetNodeConfigStatus {
+func configStatusCommand(snap *state.Snapshot, reported func(node string) (uint64, bool), markOutdated, markUnheard bool) *state.SetNodeConfigStatus {
 	cmd := &state.SetNodeConfigStatus{Serial: snap.Configuration().Serial}
 	for n := range snap.Nodes() {
 		if n.BootID == "" {

@@ -39,20 +39,20 @@ func TestConfigStatusCommand(t *testing.T) {
 		return serial, heard
 	}
 	for _, x := range []struct {
-		name           string
-		late, unheard  bool
-		behind, follow []job.NodeID
+		name                      string
+		markOutdated, markUnheard bool
+		stale, current            []job.NodeID
 	}{
 		{"before the timeout", false, false, nil, []job.NodeID{6}},
 		{"after the timeout, configuration from an earlier term", true, false, []job.NodeID{2}, []job.NodeID{6}},
 		{"after the timeout", true, true, []job.NodeID{2, 3}, []job.NodeID{6}},
 	} {
-		got := configStatusCommand(m.Snapshot(), reported, x.late, x.unheard)
+		got := configStatusCommand(m.Snapshot(), reported, x.markOutdated, x.markUnheard)
 		if got == nil || got.Serial != 2 {
 			t.Fatalf("%s: got %+v, want a command for serial 2", x.name, got)
 		}
-		checkEqual(t, x.name+": stale", got.Behind, x.behind)
-		checkEqual(t, x.name+": current", got.Follow, x.follow)
+		checkEqual(t, x.name+": stale", got.Behind, x.stale)
+		checkEqual(t, x.name+": current", got.Follow, x.current)
 	}
 	apply(&state.SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{2, 3}, Follow: []job.NodeID{6}})
 	if got := configStatusCommand(m.Snapshot(), reported, true, true); got != nil {

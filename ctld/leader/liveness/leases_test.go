@@ -12,10 +12,10 @@ import (
 func TestSurvey_ShouldRevoke(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct {
-		name    string
-		silent  []time.Duration // per node
-		over    uint32
-		waiting bool
+		name     string
+		silent   []time.Duration // per node
+		seconds  uint32
+		wantWait bool
 	}{
 		{"single node, short lease", []time.Duration{2300 * time.Millisecond, s, s}, 2, false},
 		{"single node, lease just expired", []time.Duration{20 * s, s, s}, 20, true},
@@ -30,9 +30,9 @@ func TestSurvey_ShouldRevoke(t *testing.T) {
 				v.add(n, silence)
 				v.checkLeases(state.New().Snapshot(), n, silence, 0)
 			}
-			q := expiredLease{silence: c.silent[0], seconds: c.over}
-			if got := v.shouldRevoke(q); got == c.waiting {
-				t.Errorf("shouldRevoke = %v, want %v", got, !c.waiting)
+			q := expiredLease{silence: c.silent[0], seconds: c.seconds}
+			if got := v.shouldRevoke(q); got == c.wantWait {
+				t.Errorf("shouldRevoke = %v, want %v", got, !c.wantWait)
 			}
 		})
 	}

@@ -61,7 +61,7 @@ type Monitor struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, what string, list ...state.Command) bool
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired

@@ -17,9 +17,9 @@ func TestSurvey_ClassifiesNodes(t *testing.T) {
 		admin   partition.NodeFlag
 	}
 	for _, c := range []struct {
-		name             string
-		nodes            []node
-		fell, back, lost []job.NodeID
+		name              string
+		nodes             []node
+		mark, clear, down []job.NodeID
 	}{
 		{"all healthy", []node{{1 * s, 0}, {29 * s, 0}}, nil, nil, nil},
 		{"one goes silent", []node{{1 * s, 0}, {31 * s, 0}}, []job.NodeID{2}, nil, nil},
@@ -35,9 +35,9 @@ func TestSurvey_ClassifiesNodes(t *testing.T) {
 			for i, n := range c.nodes {
 				v.add(&partition.Node{ID: job.NodeID(i + 1), State: partition.NodeUp, Admin: n.admin}, n.silence)
 			}
-			checkEqual(t, "newly unresponsive", v.toMark, c.fell)
-			checkEqual(t, "recovered", v.toClear, c.back)
-			checkEqual(t, "set down", v.nodesToSetDown(), c.lost)
+			checkEqual(t, "newly unresponsive", v.toMark, c.mark)
+			checkEqual(t, "recovered", v.toClear, c.clear)
+			checkEqual(t, "set down", v.nodesToSetDown(), c.down)
 		})
 	}
 }

@@ -37,7 +37,7 @@ type Sender struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, what string, list ...state.Command) bool
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Deliver sends one mail. If nil, the configured mail program is run.
 	Run func(ctx context.Context, m *Message) error
 

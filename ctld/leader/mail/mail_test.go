@@ -106,7 +106,7 @@ func (c *fakeCore) queued() (n int) {
 }
 
 // waitFor blocks until ok returns true, checking after each state change.
-func (c *fakeCore) waitFor(what string, ok func() bool) {
+func (c *fakeCore) waitFor(condition string, ok func() bool) {
 	c.t.Helper()
 	timeout := time.After(20 * time.Second)
 	for {
@@ -117,7 +117,7 @@ func (c *fakeCore) waitFor(what string, ok func() bool) {
 		select {
 		case <-c.Changed(snap):
 		case <-timeout:
-			c.t.Fatalf("timed out waiting until %s", what)
+			c.t.Fatalf("timed out waiting until %s", condition)
 		}
 	}
 }

@@ -41,7 +41,7 @@ type Runner struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, what string, list ...state.Command) bool
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
 // Run performs the tasks that are due, once a second, until ctx is canceled.

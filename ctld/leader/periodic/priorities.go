@@ -74,7 +74,8 @@ func needsNewPriority(old, j *job.Job) bool {
 	if old == nil {
 		return false
 	}
-	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Times.Accrue != j.Times.Accrue
+	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account ||
+		old.Times.Accrue != j.Times.Accrue
 }
 
 // updatePriorities commits the priorities that have changed. It examines every pending job if all

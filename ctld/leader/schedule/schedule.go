@@ -53,7 +53,7 @@ type Scheduler struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
-	Propose func(ctx context.Context, what string, list ...state.Command) bool
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Publish makes the diagnoses of a full cycle visible to queries.
 	Show func(*sched.Plan)
 	// OnCPUTime is called with the CPU time of each cycle.
