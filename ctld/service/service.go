@@ -64,7 +64,7 @@ type Core interface {
 	// (leader only), until they restart.
 	SetLogLevels(ctx context.Context, level slog.Level, nodes []string) error
 	// Live returns the status that a node last reported, or false if it has reported none.
-	Live(name string) (NodeLive, bool)
+	Live(name string) (api.NodeLive, bool)
 	// Usage returns the latest usage sample of a running job, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
 	// Ledger returns the job history, including records that are still in the outbox.
@@ -144,14 +144,6 @@ type Signal struct {
 	Full   bool        // signal the batch shell and all steps
 	Step   *job.StepID // if set, signal only this step
 	Late   bool        // the time limit expired; a notice goes to the output
-}
-
-// NodeLive is the part of a node that is not kept in state.
-type NodeLive struct {
-	LoadHundredths uint32
-	FreeMemoryMB   uint64
-	LastBusy       job.Time // when a job last left it; 0: none under this leader
-	Heard          job.Time
 }
 
 // Counters holds one controller's statistics since it started or was last reset.

@@ -38,8 +38,8 @@ type fakeCore struct {
 func (c *fakeCore) Snapshot() *state.Snapshot      { return c.m.Snapshot() }
 func (c *fakeCore) Now() job.Time                  { return c.now }
 func (c *fakeCore) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
-func (c *fakeCore) Live(string) (service.NodeLive, bool) {
-	return service.NodeLive{LoadHundredths: 62}, true
+func (c *fakeCore) Live(string) (api.NodeLive, bool) {
+	return api.NodeLive{Load: 62}, true
 }
 func (c *fakeCore) LogLevel() slog.Level                                   { return slog.LevelInfo }
 func (c *fakeCore) Ledger() service.Ledger                                 { return c }

@@ -1,0 +1,106 @@
+package nodeconn
+
+import (
+	"errors"
+	"testing"
+
+	"muster/api/pb"
+)
+
+func newUpdate(term, index uint64, d *pb.Desired, acks ...uint64) *pb.ToNode {
+	return &pb.ToNode{Term: term, Index: index, Desired: d, ReportAcks: acks}
+}
+
+func launches(jobs ...uint32) *pb.Desired {
+	d := &pb.Desired{}
+	for _, j := range jobs {
+		d.Launch = append(d.Launch, &pb.Launch{Attempt: &pb.Attempt{Job: j}})
+	}
+	return d
+}
+
+func terminations(jobs ...uint32) *pb.Desired {
+	d := &pb.Desired{}
+	for _, j := range jobs {
+		d.Ending = append(d.Ending, &pb.Ending{Attempt: &pb.Attempt{Job: j}})
+	}
+	return d
+}
+
+func TestMailbox_MergesInOrder(t *testing.T) {
+	b := NewMailbox()
+	b.Send(newUpdate(1, 10, launches(1)))
+	b.Send(newUpdate(1, 11, launches(2), 7))
+	b.Send(newUpdate(1, 12, terminations(3)))
+	b.Send(newUpdate(1, 13, launches(3))) // must not overtake the termination
+	b.Send(&pb.ToNode{Term: 1, Signal: &pb.Signal{Id: 1}})
+	b.Send(newUpdate(1, 14, nil, 8, 9))
+	b.Send(newUpdate(2, 15, nil, 10))
+	list, err := b.Take()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(list) != 5 {
+		t.Fatalf("got %d messages, want 5: %v", len(list), list)
+	}
+	if d := list[0].Desired; len(d.Launch) != 2 || len(d.Ending) != 1 || list[0].Index != 12 || len(list[0].ReportAcks) != 1 {
+		t.Errorf("first message = %v, want the first three merged", list[0])
+	}
+	if len(list[1].Desired.Launch) != 1 || list[2].Signal == nil || len(list[3].ReportAcks) != 2 || list[4].Term != 2 {
+		t.Errorf("messages are out of order: %v", list)
+	}
+	if list, _ := b.Take(); len(list) != 0 {
+		t.Errorf("second Take returned %v, want nothing", list)
+	}
+}
+
+// Acknowledgments travel with the next launch, or alone after a delay.
+func TestMailbox_DelaysAcks(t *testing.T) {
+	b := NewMailbox()
+	b.Send(newUpdate(1, 10, nil, 7))
+	select {
+	case <-b.Ready():
+		t.Error("an acknowledgment was released without delay")
+	default:
+	}
+	b.Send(newUpdate(1, 11, launches(1)))
+	<-b.Ready()
+	if list, _ := b.Take(); len(list) != 1 || len(list[0].ReportAcks) != 1 || len(list[0].Desired.Launch) != 1 {
+		t.Errorf("got %v, want one message with the acknowledgment and the launch", list)
+	}
+	b.Send(newUpdate(1, 12, nil, 8))
+	<-b.Ready()
+	if list, _ := b.Take(); len(list) != 1 {
+		t.Errorf("got %v, want the acknowledgment alone", list)
+	}
+}
+
+func TestMailbox_NeverMergesFullState(t *testing.T) {
+	b := NewMailbox()
+	b.Send(newUpdate(1, 10, launches(1)))
+	b.Send(newUpdate(1, 11, &pb.Desired{Full: true}))
+	b.Send(newUpdate(1, 12, launches(2)))
+	if list, _ := b.Take(); len(list) != 3 {
+		t.Errorf("got %d messages, want 3: a full desired state is never merged", len(list))
+	}
+}
+
+func TestMailbox_ClosesOnOverflow(t *testing.T) {
+	b := NewMailbox()
+	for range maxQueuedMessages + 1 {
+		b.Send(&pb.ToNode{Signal: &pb.Signal{}})
+	}
+	if list, err := b.Take(); !errors.Is(err, errSlowReader) || len(list) != 0 {
+		t.Errorf("got %d messages and error %v, want none and errSlowReader", len(list), err)
+	}
+}
+
+func TestMailbox_MergePreservesFields(t *testing.T) {
+	b := NewMailbox()
+	b.Send(newUpdate(1, 10, launches(1)))
+	b.Send(newUpdate(1, 11, &pb.Desired{Begin: []*pb.Attempt{{Job: 2}}, Reboot: &pb.Reboot{Program: "reboot"}}))
+	list, _ := b.Take()
+	if d := list[len(list)-1].Desired; len(d.Begin) != 1 || d.Reboot == nil {
+		t.Errorf("got %v, want Begin and Reboot preserved", list)
+	}
+}

@@ -1,0 +1,52 @@
+package nodeconn
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"muster/api/pb"
+)
+
+// maxLaunchBytes bounds the launches in one message. Users control their size and number, and an
+// oversized message would break the stream, including a relay stream that all of a follower's
+// nodes share.
+const maxLaunchBytes = 4 << 20
+
+// launchBytes estimates the encoded size of launches. It does not iterate over a job's nodes,
+// because there may be thousands of launches with thousands of nodes each.
+func launchBytes(list ...*pb.Launch) (bytes int) {
+	for _, l := range list {
+		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + len(l.NodeList)
+	}
+	return bytes
+}
+
+// countFitting returns how many of the leading launches fit in one message. It is at least 1 for a
+// non-empty list.
+func countFitting(list []*pb.Launch) int {
+	bytes := 0
+	for i, l := range list {
+		bytes += launchBytes(l)
+		if bytes > maxLaunchBytes && i > 0 {
+			return i
+		}
+	}
+	return len(list)
+}
+
+// SendDesired sends m, which must have a desired state, to out. Launches that do not fit are sent
+// first in separate messages; a full desired state then lists them as attempts to keep.
+func SendDesired(out Outbox, m *pb.ToNode) {
+	d := m.Desired
+	for n := countFitting(d.Launch); n < len(d.Launch); n = countFitting(d.Launch) {
+		ahead := d.Launch[:n:n]
+		if d.Full {
+			for _, l := range ahead {
+				d.Keep = append(d.Keep, l.Attempt)
+			}
+		}
+		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Welcome: m.Welcome, Desired: &pb.Desired{Launch: ahead}})
+		m.Welcome = nil
+		d.Launch = d.Launch[n:]
+	}
+	out.Send(m)
+}
