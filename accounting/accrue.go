@@ -6,7 +6,7 @@ package accounting
 // The smallest limit of the job's QOS decides, or else that of the nearest association that has
 // one. For ancestors of the job's association only GrpJobsAccrue counts, because MaxJobsAccrue is
 // inherited. The partition QOS is ignored.
-func (r *Rules) Accrues(inUse Uses, req *LimitRequest) (slots uint64, limited bool) {
+func (r *Rules) AccrueSlots(inUse InUseSource, req *LimitRequest) (slots uint64, limited bool) {
 	if !r.Limits {
 		return 0, false
 	}
@@ -21,18 +21,18 @@ func (r *Rules) Accrues(inUse Uses, req *LimitRequest) (slots uint64, limited bo
 		tightest = b
 		slots = n - min(n, use.Accruing)
 	}
-	if q := r.Book.QOSNamed(req.QOS); q != nil {
+	if q := r.Registry.LookupQOS(req.QOS); q != nil {
 		l := &Level{QOS: q}
 		consider(q.Limits.GrpJobsAccrue, c.levelUse, l)
 		consider(q.PerAccount.JobsAccrue, c.qosAccountUse, l)
 		consider(q.PerUser.JobsAccrue, c.qosUserUse, l)
 	}
-	own := r.Book.Of(req.Account, req.User, req.Partition)
-	for a := own; a != nil && tightest == 0; a = r.Book.Above(a) {
+	own := r.Registry.AssocForJob(req.Account, req.User, req.Partition)
+	for a := own; a != nil && tightest == 0; a = r.Registry.ParentAssoc(a) {
 		l := &Level{Assoc: a}
 		consider(a.Limits.GrpJobsAccrue, c.levelUse, l)
 		if a == own {
-			consider(r.Book.Effective(a).MaxJobsAccrue, c.levelUse, l)
+			consider(r.Registry.EffectiveLimits(a).MaxJobsAccrue, c.levelUse, l)
 		}
 	}
 	return slots, tightest != 0

@@ -12,32 +12,32 @@ import (
 // changed. The state machine creates it while applying the change, so it is identical on all
 // replicas. Rejected requests leave no record.
 type Audit struct {
-	At    job.Time // state time
-	UID   uint32
-	User  string
-	Host  string // host of the agent that forwarded the request
-	Asked string // human-readable request, at most MaxAuditRequestBytes
-	Parts []AuditPart
-	Left  uint32 // number of parts dropped beyond MaxAuditParts
+	At      job.Time // state time
+	UID     uint32
+	User    string
+	Host    string // host of the agent that forwarded the request
+	Request string // human-readable request, at most MaxAuditRequestBytes
+	Parts   []AuditPart
+	Omitted uint32 // number of parts dropped beyond MaxAuditParts
 }
 
 // Size limits of an audit record, so that no request can produce a large one.
 const (
-	MaxAsked        = 2048
-	MaxAuditParts   = 64
-	MaxAuditChanges = 64    // per part
-	maxAuditValue   = 256   // bytes per value
-	maxAuditObjects = 16384 // bytes per object list
+	MaxAuditRequestBytes = 2048
+	MaxAuditParts        = 64
+	MaxAuditChanges      = 64    // per part
+	maxAuditValue        = 256   // bytes per value
+	maxAuditObjects      = 16384 // bytes per object list
 )
 
 // AuditPart groups objects of one kind that received identical changes.
 type AuditPart struct {
-	Kind    AuditKind
-	Objects string // hostlist expression of nodes or jobs, or a single name
-	Count   uint32 // number of objects
-	Cut     bool   // Objects was cut short
-	Changes []AuditChange
-	Left    uint32 // number of changes dropped beyond MaxAuditChanges
+	Kind      AuditKind
+	Objects   string // hostlist expression of nodes or jobs, or a single name
+	Count     uint32 // number of objects
+	Truncated bool   // Objects was cut short
+	Changes   []AuditChange
+	Omitted   uint32 // number of changes dropped beyond MaxAuditChanges
 }
 
 // AuditKind is the type of object that an audit record refers to. The numeric values are
@@ -76,7 +76,7 @@ type AuditChange struct{ Field, Before, After string }
 
 // Truncate shortens s to at most maxBytes bytes without splitting a UTF-8 character. A shortened
 // string ends in "...".
-func Brief(s string, maxBytes int) string {
+func Truncate(s string, maxBytes int) string {
 	if len(s) <= maxBytes {
 		return s
 	}
@@ -94,7 +94,7 @@ func (p *AuditPart) SetObjects(list string, count int) {
 	if len(list) <= maxAuditObjects {
 		return
 	}
-	p.Cut = true
+	p.Truncated = true
 	p.Objects = list[:maxAuditObjects]
 	if at := strings.LastIndexByte(p.Objects, ','); at > 0 {
 		p.Objects = p.Objects[:at]
@@ -106,20 +106,20 @@ func (p *AuditPart) SetObjects(list string, count int) {
 
 // AddChange records a field change, unless before and after are equal. Changes beyond
 // MaxAuditChanges are only counted.
-func (p *AuditPart) Note(field, before, after string) {
+func (p *AuditPart) AddChange(field, before, after string) {
 	switch {
 	case before == after:
 	case len(p.Changes) == MaxAuditChanges:
-		p.Left++
+		p.Omitted++
 	default:
-		p.Changes = append(p.Changes, AuditChange{Brief(field, maxAuditValue), Brief(before, maxAuditValue), Brief(after, maxAuditValue)})
+		p.Changes = append(p.Changes, AuditChange{Truncate(field, maxAuditValue), Truncate(before, maxAuditValue), Truncate(after, maxAuditValue)})
 	}
 }
 
 // Add appends a part. Parts beyond MaxAuditParts are only counted.
 func (a *Audit) Add(p AuditPart) {
 	if len(a.Parts) == MaxAuditParts {
-		a.Left++
+		a.Omitted++
 		return
 	}
 	a.Parts = append(a.Parts, p)
@@ -131,9 +131,9 @@ func (a *Audit) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &a.UID)
 	c.String(3, &a.User)
 	c.String(4, &a.Host)
-	c.String(5, &a.Asked)
+	c.String(5, &a.Request)
 	wire.Slice(c, 6, &a.Parts)
-	wire.Uint(c, 7, &a.Left)
+	wire.Uint(c, 7, &a.Omitted)
 }
 
 // Code implements wire.Message.
@@ -141,9 +141,9 @@ func (p *AuditPart) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Kind)
 	c.String(2, &p.Objects)
 	wire.Uint(c, 3, &p.Count)
-	c.Bool(4, &p.Cut)
+	c.Bool(4, &p.Truncated)
 	wire.Slice(c, 5, &p.Changes)
-	wire.Uint(c, 6, &p.Left)
+	wire.Uint(c, 6, &p.Omitted)
 }
 
 // Code implements wire.Message.

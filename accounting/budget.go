@@ -4,10 +4,10 @@ import "fmt"
 
 // pastUsage returns used, halved if the request asks for the situation one half-life from now and
 // the level's usage decays.
-func (c *limitCheck) pastUsage(l *Level, used Spent) Spent {
+func (c *limitCheck) pastUsage(l *Level, used TRESSeconds) TRESSeconds {
 	decays := c.rules.Decays && (l.QOS == nil || !l.QOS.Flags.Has(NoDecay))
 	if c.req.AfterHalfLife && decays {
-		return used.Thousandths(500)
+		return used.MulThousandths(500)
 	}
 	return used
 }
@@ -15,7 +15,7 @@ func (c *limitCheck) pastUsage(l *Level, used Spent) Spent {
 // CheckBudgetReservation refuses start if it would leave too little of a shared budget
 // (GrpTRESMins, GrpWall) for the pending job. It applies only with safe limits; without them, jobs
 // of any size may start until the budget is exhausted.
-func (r *Rules) Outspends(inUse Uses, start, pending *LimitRequest) Refusal {
+func (r *Rules) CheckBudgetReservation(inUse InUseSource, start, pending *LimitRequest) Refusal {
 	c := r.newLimitCheck(inUse, start)
 	other := r.newLimitCheck(inUse, pending)
 	if !r.Safe || c.isUncharged() || other.isUncharged() {
@@ -26,7 +26,7 @@ func (r *Rules) Outspends(inUse Uses, start, pending *LimitRequest) Refusal {
 			if own.QOS != l.QOS || own.Assoc != l.Assoc {
 				continue
 			}
-			if refusal := c.checkBudgetReservation(other, &l, &own.Limits); refusal.Is() {
+			if refusal := c.checkBudgetReservation(other, &l, &own.Limits); refusal.Refused() {
 				return refusal
 			}
 		}
@@ -45,17 +45,17 @@ func (c *limitCheck) checkBudgetReservation(other *limitCheck, l *Level, own *Li
 		}
 		have := c.levelUsage(l).Get(a.Name)
 		use := c.levelUse(l)
-		if c.exceedsBudget(have, use.LeftAt(a.Name, c.req.Now).Plus(needs), wants, Over(a.Count, 60)) {
+		if c.exceedsBudget(have, use.RemainingAt(a.Name, c.req.Now).Add(needs), wants, NewTRESSeconds(a.Count, 60)) {
 			return Refusal{minuteReasons(a.Name)[l.pickKind(qosMinutes, assocMinutes)],
-				fmt.Sprintf("%s: %d of %d %s minutes used, %d reserved for a pending job", l, have.Whole()/60, a.Count, a.Name, needs.Whole()/60)}
+				fmt.Sprintf("%s: %d of %d %s minutes used, %d reserved for a pending job", l, have.Seconds()/60, a.Count, a.Name, needs.Seconds()/60)}
 		}
 	}
 	if n, ok := l.Limits.GrpWall.Get(); ok && own.GrpWall != 0 {
 		have := c.levelUsage(l).Wall
-		needs := other.charged(Over(uint64(other.req.Wall), 60))
-		if c.exceedsBudget(have, needs, Over(uint64(c.req.Wall), 60), Over(n, 60)) {
+		needs := other.charged(NewTRESSeconds(uint64(other.req.Wall), 60))
+		if c.exceedsBudget(have, needs, NewTRESSeconds(uint64(c.req.Wall), 60), NewTRESSeconds(n, 60)) {
 			return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)],
-				fmt.Sprintf("%s: %d of %d minutes used (GrpWall), %d reserved for a pending job", l, have.Whole()/60, n, needs.Whole()/60)}
+				fmt.Sprintf("%s: %d of %d minutes used (GrpWall), %d reserved for a pending job", l, have.Seconds()/60, n, needs.Seconds()/60)}
 		}
 	}
 	return Refusal{}

@@ -12,14 +12,14 @@ type Change struct {
 	Delete bool
 	// ResetUsage clears the usage of the QOS, or of the association and everything below it
 	// (RawUsage=0).
-	Forget bool
+	ResetUsage bool
 	// RenamedFrom is the previous name of a new association's user. Usage recorded under that name
 	// moves to the new association.
-	Was     string
-	Account *Account
-	User    *User
-	Assoc   *Association
-	QOS     *QOS
+	RenamedFrom string
+	Account     *Account
+	User        *User
+	Assoc       *Association
+	QOS         *QOS
 }
 
 // With returns a new registry with the changes applied atomically. References between records are
@@ -87,8 +87,8 @@ func (r *Registry) validate() error {
 		}
 	}
 	for _, u := range r.Users {
-		if u.Default != "" && !r.isMember(u.Name, u.Default) {
-			return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.Default)
+		if u.DefaultAccount != "" && !r.isMember(u.Name, u.DefaultAccount) {
+			return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.DefaultAccount)
 		}
 		if u.DefaultWCKey != "" && !slices.Contains(u.WCKeys, u.DefaultWCKey) {
 			return fmt.Errorf("user %s does not have their default wckey %s", u.Name, u.DefaultWCKey)
@@ -101,7 +101,7 @@ func (r *Registry) validate() error {
 	}
 	for _, q := range r.QOS {
 		for _, n := range q.Preempt {
-			if r.QOSNamed(n) == nil {
+			if r.LookupQOS(n) == nil {
 				return fmt.Errorf("QOS %s: preempt list names unknown QOS %s", q.Name, n)
 			}
 		}
@@ -123,13 +123,13 @@ func (r *Registry) validateAssoc(a *Association) error {
 		return fmt.Errorf("user %s does not exist", a.User)
 	case a.User == "" && a.Account == RootAccount && a.Parent != "":
 		return fmt.Errorf("the root account cannot have a parent")
-	case a.User == "" && a.Account != RootAccount && !r.Within(a.Parent, RootAccount):
+	case a.User == "" && a.Account != RootAccount && !r.IsWithin(a.Parent, RootAccount):
 		return fmt.Errorf("account %s: parent %q is one of its sub-accounts or is not in the account tree", a.Account, a.Parent)
-	case a.User == "" && a.Account != RootAccount && r.Within(a.Parent, a.Account):
+	case a.User == "" && a.Account != RootAccount && r.IsWithin(a.Parent, a.Account):
 		return fmt.Errorf("account %s cannot be its own ancestor", a.Account)
 	}
-	for _, q := range append(slices.Clone(a.QOS), a.Default) {
-		if name := strings.TrimLeft(q, "+-"); name != "" && r.QOSNamed(name) == nil {
+	for _, q := range append(slices.Clone(a.QOS), a.DefaultQOS) {
+		if name := strings.TrimLeft(q, "+-"); name != "" && r.LookupQOS(name) == nil {
 			return fmt.Errorf("QOS %s does not exist", name)
 		}
 	}

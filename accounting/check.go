@@ -10,7 +10,7 @@ import (
 // limitCheck evaluates one job against all levels that set limits for it.
 type limitCheck struct {
 	rules    *Rules
-	inUse    Uses
+	inUse    InUseSource
 	req      *LimitRequest
 	qos      *QOS // the job's QOS; never nil
 	levels   levels
@@ -22,12 +22,12 @@ type limitCheck struct {
 // depend on its placement.
 func (c *limitCheck) checkStart() Refusal {
 	for l := range c.levels.each {
-		if refusal := c.checkJobLimits(&l); refusal.Is() {
+		if refusal := c.checkJobLimits(&l); refusal.Refused() {
 			return refusal
 		}
 	}
 	for l := range c.levels.each {
-		if refusal := c.checkTRESLimits(&l); refusal.Is() {
+		if refusal := c.checkTRESLimits(&l); refusal.Refused() {
 			return refusal
 		}
 	}
@@ -38,7 +38,7 @@ func (c *limitCheck) checkStart() Refusal {
 func (c *limitCheck) checkFeasible() Refusal {
 	for l := range c.levels.each {
 		for _, checkFn := range []func(*Level) Refusal{c.checkMaxWall, c.checkGrpWall, c.checkTRESLimits} {
-			if refusal := checkFn(&l); refusal.Is() {
+			if refusal := checkFn(&l); refusal.Refused() {
 				return refusal
 			}
 		}
@@ -77,20 +77,20 @@ func limitReached(r job.Reason, level, limitName string, limit, held uint64) Ref
 
 // checkJobLimits checks a level's limits on job counts and wall time.
 func (c *limitCheck) checkJobLimits(l *Level) Refusal {
-	if refusal := c.checkJobCount(l, l.Limits.GrpJobs, c.levelUse, l.pickReason(job.ReasonQOSGrpJobsLimit, job.ReasonAssocGrpJobsLimit), "GrpJobs"); refusal.Is() {
+	if refusal := c.checkJobCount(l, l.Limits.GrpJobs, c.levelUse, l.pickReason(job.ReasonQOSGrpJobsLimit, job.ReasonAssocGrpJobsLimit), "GrpJobs"); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkGrpWall(l); refusal.Is() {
+	if refusal := c.checkGrpWall(l); refusal.Refused() {
 		return refusal
 	}
 	if l.QOS != nil {
-		if refusal := c.checkJobCount(l, l.QOS.PerAccount.Jobs, c.qosAccountUse, job.ReasonMaxJobsPerAccount, "MaxJobsPerAccount"); refusal.Is() {
+		if refusal := c.checkJobCount(l, l.QOS.PerAccount.Jobs, c.qosAccountUse, job.ReasonMaxJobsPerAccount, "MaxJobsPerAccount"); refusal.Refused() {
 			return refusal
 		}
-		if refusal := c.checkJobCount(l, l.QOS.PerUser.Jobs, c.qosUserUse, job.ReasonQOSMaxJobsPerUserLimit, "MaxJobsPerUser"); refusal.Is() {
+		if refusal := c.checkJobCount(l, l.QOS.PerUser.Jobs, c.qosUserUse, job.ReasonQOSMaxJobsPerUserLimit, "MaxJobsPerUser"); refusal.Refused() {
 			return refusal
 		}
-	} else if refusal := c.checkJobCount(l, l.Limits.MaxJobs, c.levelUse, job.ReasonAssocMaxJobsLimit, "MaxJobs"); refusal.Is() {
+	} else if refusal := c.checkJobCount(l, l.Limits.MaxJobs, c.levelUse, job.ReasonAssocMaxJobsLimit, "MaxJobs"); refusal.Refused() {
 		return refusal
 	}
 	return c.checkMaxWall(l)
@@ -109,22 +109,22 @@ func (c *limitCheck) checkJobCount(l *Level, b Bound, useFor func(*Level) InUse,
 
 // checkTRESLimits checks a level's limits on resources.
 func (c *limitCheck) checkTRESLimits(l *Level) Refusal {
-	if refusal := c.checkGrpMinutes(l); refusal.Is() {
+	if refusal := c.checkGrpMinutes(l); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkTRES(l, l.Limits.GrpTRES, c.levelUse, l.pickKind(qosGroup, assocGroup)); refusal.Is() {
+	if refusal := c.checkTRES(l, l.Limits.GrpTRES, c.levelUse, l.pickKind(qosGroup, assocGroup)); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkRunMinutes(l, l.Limits.GrpTRESRunMins, c.levelUse, l.pickKind(qosRunMinutes, assocRunMinutes)); refusal.Is() {
+	if refusal := c.checkRunMinutes(l, l.Limits.GrpTRESRunMins, c.levelUse, l.pickKind(qosRunMinutes, assocRunMinutes)); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkJobMinutes(l); refusal.Is() {
+	if refusal := c.checkJobMinutes(l); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkTRES(l, l.Limits.MaxTRES, noUse, l.pickKind(qosPerJob, assocPerJob)); refusal.Is() {
+	if refusal := c.checkTRES(l, l.Limits.MaxTRES, noUse, l.pickKind(qosPerJob, assocPerJob)); refusal.Refused() {
 		return refusal
 	}
-	if refusal := c.checkTRESPerNode(l); refusal.Is() || l.QOS == nil {
+	if refusal := c.checkTRESPerNode(l); refusal.Refused() || l.QOS == nil {
 		return refusal
 	}
 	return c.checkQOSTRES(l)
@@ -140,16 +140,16 @@ func (c *limitCheck) checkQOSTRES(l *Level) Refusal {
 		}
 	}
 	for _, part := range []struct {
-		of         *Part
+		of         *MemberLimits
 		use        func(*Level) InUse
 		size, left int
 	}{
 		{&q.PerAccount, c.qosAccountUse, qosPerAccount, accountRunMinutes}, {&q.PerUser, c.qosUserUse, qosPerUser, userRunMinutes},
 	} {
-		if refusal := c.checkTRES(l, part.of.TRES, part.use, part.size); refusal.Is() {
+		if refusal := c.checkTRES(l, part.of.TRES, part.use, part.size); refusal.Refused() {
 			return refusal
 		}
-		if refusal := c.checkRunMinutes(l, part.of.TRESRunMins, part.use, part.left); refusal.Is() {
+		if refusal := c.checkRunMinutes(l, part.of.TRESRunMins, part.use, part.left); refusal.Refused() {
 			return refusal
 		}
 	}
@@ -160,7 +160,7 @@ func (c *limitCheck) checkQOSTRES(l *Level) Refusal {
 func (c *limitCheck) checkSubmit() Refusal {
 	want := max(c.req.Want.Submitted, 1)
 	exceeded := func(b Bound, useFor func(*Level) InUse, l *Level) bool {
-		return b != 0 && b.Passed(useFor(l).Submitted+want)
+		return b != 0 && b.ExceededBy(useFor(l).Submitted+want)
 	}
 	for l := range c.levels.each {
 		switch {
@@ -189,7 +189,7 @@ func (c *limitCheck) checkMaxWall(l *Level) Refusal {
 }
 
 // checkTRES checks that the resources in use plus the request stay within limits.
-func (c *limitCheck) checkTRES(l *Level, limits Amounts, useFor func(*Level) InUse, kind int) Refusal {
+func (c *limitCheck) checkTRES(l *Level, limits TRESList, useFor func(*Level) InUse, kind int) Refusal {
 	if len(limits) == 0 {
 		return Refusal{}
 	}
@@ -222,26 +222,26 @@ func (c *limitCheck) levelUse(l *Level) InUse {
 	a := l.Assoc
 	switch {
 	case l.QOS != nil:
-		return c.inUse.Use(UsageKey{Kind: HeldByQOS, QOS: l.QOS.Name})
+		return c.inUse.InUse(UsageKey{Kind: HeldByQOS, QOS: l.QOS.Name})
 	case a.User != "" && a.Partition != "":
-		return c.inUse.Use(UsageKey{Kind: HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return c.inUse.InUse(UsageKey{Kind: HeldByPartition, Account: a.Account, User: a.User, Partition: a.Partition})
 	case a.User != "":
-		return c.inUse.Use(UsageKey{Kind: HeldByAssoc, Account: a.Account, User: a.User})
+		return c.inUse.InUse(UsageKey{Kind: HeldByAssoc, Account: a.Account, User: a.User})
 	}
-	if totals, ok := c.inUse.(Totals); ok {
-		return totals.Below(a.Account)
+	if totals, ok := c.inUse.(InUseTotals); ok {
+		return totals.SubtreeInUse(a.Account)
 	}
-	return c.rules.Book.SumOf(c.inUse, a.Account)
+	return c.rules.Registry.SubtreeInUse(c.inUse, a.Account)
 }
 
 // qosUserUse returns the resources that the job's user holds in the level's QOS.
 func (c *limitCheck) qosUserUse(l *Level) InUse {
-	return c.inUse.Use(UsageKey{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.req.User})
+	return c.inUse.InUse(UsageKey{Kind: HeldByQOSUser, QOS: l.QOS.Name, User: c.req.User})
 }
 
 // qosAccountUse returns the resources that the job's account holds in the level's QOS.
 func (c *limitCheck) qosAccountUse(l *Level) InUse {
-	return c.inUse.Use(UsageKey{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.req.Account})
+	return c.inUse.InUse(UsageKey{Kind: HeldByQOSAccount, QOS: l.QOS.Name, Account: c.req.Account})
 }
 
 // String returns the association's name for use in messages.

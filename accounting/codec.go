@@ -8,13 +8,13 @@ func (a *Account) Code(c *wire.Coder) {
 	c.String(2, &a.Description)
 	c.String(3, &a.Organization)
 	wire.Texts(c, 4, &a.Coordinators)
-	c.Bool(5, &a.UsersCoordinate)
+	c.Bool(5, &a.UsersAreCoords)
 }
 
 // Code implements wire.Message.
 func (u *User) Code(c *wire.Coder) {
 	c.String(1, &u.Name)
-	c.String(2, &u.Default)
+	c.String(2, &u.DefaultAccount)
 	wire.Uint(c, 3, &u.Admin)
 	wire.Texts(c, 4, &u.WCKeys)
 	c.String(5, &u.DefaultWCKey)
@@ -29,7 +29,7 @@ func (a *Association) Code(c *wire.Coder) {
 	wire.Uint(c, 5, &a.Shares)
 	wire.Uint(c, 6, &a.Priority)
 	wire.Texts(c, 7, &a.QOS)
-	c.String(8, &a.Default)
+	c.String(8, &a.DefaultQOS)
 	wire.Struct(c, 9, &a.Limits)
 }
 
@@ -46,7 +46,7 @@ func (q *QOS) Code(c *wire.Coder) {
 	wire.Texts(c, 9, &q.Preempt)
 	wire.Uint(c, 10, &q.PreemptMode)
 	wire.Uint(c, 11, &q.GraceTime)
-	wire.Uint(c, 12, &q.Exempt)
+	wire.Uint(c, 12, &q.PreemptExemptTime)
 	wire.Uint(c, 13, &q.UsageFactor)
 	wire.Uint(c, 14, &q.LimitFactor)
 	wire.Uint(c, 15, &q.UsageThreshold)
@@ -55,7 +55,7 @@ func (q *QOS) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *Part) Code(c *wire.Coder) {
+func (p *MemberLimits) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Jobs)
 	wire.Uint(c, 2, &p.Submit)
 	p.TRES.code(c, 3)
@@ -83,12 +83,12 @@ func (l *Limits) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (a *Amount) Code(c *wire.Coder) {
+func (a *TRESCount) Code(c *wire.Coder) {
 	c.String(1, &a.Name)
 	c.Uint64(2, &a.Count)
 }
 
-func (l *Amounts) code(c *wire.Coder, n int) { wire.Slice(c, n, (*[]Amount)(l)) }
+func (l *TRESList) code(c *wire.Coder, n int) { wire.Slice(c, n, (*[]TRESCount)(l)) }
 
 // Code implements wire.Message.
 func (c *Change) Code(w *wire.Coder) {
@@ -97,6 +97,6 @@ func (c *Change) Code(w *wire.Coder) {
 	wire.Pointer(w, 3, &c.User)
 	wire.Pointer(w, 4, &c.Assoc)
 	wire.Pointer(w, 5, &c.QOS)
-	w.Bool(6, &c.Forget)
-	w.String(7, &c.Was)
+	w.Bool(6, &c.ResetUsage)
+	w.String(7, &c.RenamedFrom)
 }

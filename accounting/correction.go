@@ -8,9 +8,9 @@ import (
 // Correction amends the history records of finished attempts (sacctmgr modify job). The stored
 // records are not rewritten; readers apply the correction on top of them.
 type Correction struct {
-	At job.Time // state time
-	Of []Attempt
-	Corrected
+	At       job.Time // state time
+	Attempts []Attempt
+	CorrectedFields
 }
 
 // Attempt identifies the history record of one run of a job.
@@ -25,17 +25,17 @@ func AttemptOf(j *job.Job) Attempt { return Attempt{ID: j.ID, SLUID: j.SLUID, Nu
 
 // CorrectedFields holds replacement values for a job record. A nil field leaves the value
 // unchanged.
-type Corrected struct {
+type CorrectedFields struct {
 	Comment, AdminComment, SystemComment, Extra, WCKey *string
-	Exit                                               *uint32 // the derived exit code
-	TRES                                               Amounts // cpu, mem, billing and energy; omitted TRES are unchanged
+	Exit                                               *uint32  // the derived exit code
+	TRES                                               TRESList // cpu, mem, billing and energy; omitted TRES are unchanged
 }
 
 // MaxCorrectedAttempts is the maximum number of attempts in one correction.
-const MaxCorrected = 4096
+const MaxCorrectedAttempts = 4096
 
 // Overlay returns earlier with the fields that are set in c replaced.
-func (c Corrected) Over(earlier Corrected) Corrected {
+func (c CorrectedFields) Overlay(earlier CorrectedFields) CorrectedFields {
 	src := c.stringFields()
 	dst := earlier.stringFields()
 	for i := range src {
@@ -52,12 +52,12 @@ func (c Corrected) Over(earlier Corrected) Corrected {
 	return earlier
 }
 
-func (c *Corrected) stringFields() []**string {
+func (c *CorrectedFields) stringFields() []**string {
 	return []**string{&c.Comment, &c.AdminComment, &c.SystemComment, &c.Extra, &c.WCKey}
 }
 
 // Apply returns a copy of j with the corrected values. It does not modify j.
-func (c *Corrected) Job(j *job.Job) *job.Job {
+func (c *CorrectedFields) Apply(j *job.Job) *job.Job {
 	out := *j
 	q := job.Request{}
 	if j.Request != nil {
@@ -66,14 +66,14 @@ func (c *Corrected) Job(j *job.Job) *job.Job {
 	for _, t := range []struct {
 		from *string
 		to   *string
-	}{{c.Comment, &q.Comment}, {c.AdminComment, &q.AdminComment}, {c.Extra, &q.Extra}, {c.WCKey, &q.WCKey}, {c.SystemComment, &out.End.SystemComment}} {
+	}{{c.Comment, &q.Comment}, {c.AdminComment, &q.AdminComment}, {c.Extra, &q.Extra}, {c.WCKey, &q.WCKey}, {c.SystemComment, &out.Result.SystemComment}} {
 		if t.from != nil {
 			*t.to = *t.from
 		}
 	}
 	if c.Exit != nil {
-		out.End.Derived = *c.Exit
-		out.End.DerivedSig = 0
+		out.Result.DerivedExitCode = *c.Exit
+		out.Result.DerivedSignal = 0
 	}
 	out.Request = &q
 	if j.Alloc != nil && len(c.TRES) > 0 {
@@ -82,7 +82,7 @@ func (c *Corrected) Job(j *job.Job) *job.Job {
 	return &out
 }
 
-func (c *Corrected) applyToAllocation(a *job.Allocation) *job.Allocation {
+func (c *CorrectedFields) applyToAllocation(a *job.Allocation) *job.Allocation {
 	out := *a
 	for _, t := range c.TRES {
 		switch t.Name {
@@ -92,7 +92,7 @@ func (c *Corrected) applyToAllocation(a *job.Allocation) *job.Allocation {
 			out.MemoryMB = t.Count
 		case "billing":
 			out.Billing = t.Count
-			out.BillingRest = 0
+			out.BillingFraction = 0
 		case Energy:
 			out.Joules = t.Count
 		}
@@ -101,22 +101,22 @@ func (c *Corrected) applyToAllocation(a *job.Allocation) *job.Allocation {
 }
 
 // Corrections holds the accumulated corrections of each attempt.
-type Corrections map[Attempt]Corrected
+type Corrections map[Attempt]CorrectedFields
 
 // Add merges in a correction that is newer than all those added before.
 func (c Corrections) Add(later *Correction) {
-	for _, a := range later.Of {
-		c[a] = later.Over(c[a])
+	for _, a := range later.Attempts {
+		c[a] = later.Overlay(c[a])
 	}
 }
 
 // Apply returns a corrected copy of j, or j itself if it has no correction.
-func (c Corrections) Job(j *job.Job) *job.Job {
+func (c Corrections) Apply(j *job.Job) *job.Job {
 	if len(c) == 0 {
 		return j
 	}
 	if fields, ok := c[AttemptOf(j)]; ok {
-		return fields.Job(j)
+		return fields.Apply(j)
 	}
 	return j
 }
@@ -124,8 +124,8 @@ func (c Corrections) Job(j *job.Job) *job.Job {
 // Code implements wire.Message.
 func (c *Correction) Code(w *wire.Coder) {
 	wire.Int(w, 1, &c.At)
-	wire.Slice(w, 2, &c.Of)
-	wire.Struct(w, 3, &c.Corrected)
+	wire.Slice(w, 2, &c.Attempts)
+	wire.Struct(w, 3, &c.CorrectedFields)
 }
 
 // Code implements wire.Message.
@@ -136,7 +136,7 @@ func (a *Attempt) Code(w *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (c *Corrected) Code(w *wire.Coder) {
+func (c *CorrectedFields) Code(w *wire.Coder) {
 	for i, t := range c.stringFields() {
 		wire.OptString(w, 1+i, t)
 	}

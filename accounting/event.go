@@ -13,8 +13,8 @@ type Event struct {
 	Name     string // node or reservation name
 	From, To job.Time
 	Reason   string // why the node was out of service
-	By       string // user who took the node out of service, if any
-	Has      Amounts
+	User     string // user who took the node out of service, if any
+	TRES     TRESList
 	Nodes    []string // reserved nodes
 	Maint    bool     // the reservation has the MAINT flag
 }
@@ -53,8 +53,8 @@ func (e *Event) Code(c *wire.Coder) {
 	wire.Int(c, 3, &e.From)
 	wire.Int(c, 4, &e.To)
 	c.String(5, &e.Reason)
-	c.String(6, &e.By)
-	e.Has.code(c, 7)
+	c.String(6, &e.User)
+	e.TRES.code(c, 7)
 	wire.Texts(c, 8, &e.Nodes)
 	c.Bool(9, &e.Maint)
 }
@@ -69,14 +69,14 @@ type Record struct {
 	Correction *Correction
 
 	// A purged record (see Retention.Reduce) keeps one of the following.
-	Used *job.Job // the job fields that usage rollups need
-	Gone job.Time // end time of a fully purged record
+	UsageOnly *job.Job // the job fields that usage rollups need
+	PurgedEnd job.Time // end time of a fully purged record
 }
 
 // IsValid reports whether exactly one field is set.
-func (r *Record) Whole() bool {
+func (r *Record) IsValid() bool {
 	n := 0
-	for _, set := range []bool{r.Job != nil, r.Event != nil, r.Audit != nil, r.Correction != nil, r.Used != nil, r.Gone != 0} {
+	for _, set := range []bool{r.Job != nil, r.Event != nil, r.Audit != nil, r.Correction != nil, r.UsageOnly != nil, r.PurgedEnd != 0} {
 		if set {
 			n++
 		}
@@ -93,19 +93,19 @@ func (r *Record) End() job.Time {
 		return r.Audit.At
 	case r.Correction != nil:
 		return r.Correction.At
-	case r.Gone != 0:
-		return r.Gone
+	case r.PurgedEnd != 0:
+		return r.PurgedEnd
 	}
-	return r.Counted().Times.End
+	return r.JobForUsage().Times.End
 }
 
 // JobForUsage returns the record's job, complete or reduced to its usage fields, or nil if the
 // record is not about a job.
-func (r *Record) Counted() *job.Job {
+func (r *Record) JobForUsage() *job.Job {
 	if r.Job != nil {
 		return r.Job
 	}
-	return r.Used
+	return r.UsageOnly
 }
 
 // Code implements wire.Message.
@@ -113,7 +113,7 @@ func (r *Record) Code(c *wire.Coder) {
 	wire.Pointer(c, 1, &r.Job)
 	wire.Pointer(c, 2, &r.Event)
 	wire.Pointer(c, 3, &r.Audit)
-	wire.Pointer(c, 4, &r.Used)
-	wire.Int(c, 5, &r.Gone)
+	wire.Pointer(c, 4, &r.UsageOnly)
+	wire.Int(c, 5, &r.PurgedEnd)
 	wire.Pointer(c, 6, &r.Correction)
 }

@@ -17,16 +17,16 @@ type Share struct {
 
 	// NormShares is relative to the siblings' shares with Fair Tree, and to the whole tree with
 	// the classic algorithm.
-	Norm *big.Rat
-	Used Usage // for an account, the sum over its subtree
+	NormShares *big.Rat
+	Usage      Usage // for an account, the sum over its subtree
 	// EffectiveUsage is sshare's EffectvUsage: with Fair Tree the fraction of the parent account's
 	// usage, with the classic algorithm the fraction of all usage that is charged to the
 	// association.
-	Effective *big.Rat
+	EffectiveUsage *big.Rat
 	// NormUsage is the fraction of the whole cluster's usage.
-	Normal *big.Rat
+	NormUsage *big.Rat
 	// LevelFS is NormShares divided by EffectiveUsage (Fair Tree only); nil means infinity.
-	Level *big.Rat
+	LevelFS *big.Rat
 	// Factor is sshare's FairShare. It is set for users only.
 	Factor Fraction
 	// Rank is a user's Fair Tree rank. The best rank equals Users, the number of user
@@ -39,20 +39,20 @@ type Share struct {
 }
 
 // UsageSource provides the past usage of an association or a QOS.
-type Used interface {
+type UsageSource interface {
 	Usage(account, user, partition, qos string) *Usage
 }
 
 // UsageTotals is a UsageSource with precomputed totals for each account subtree, which saves
 // summing them for every job. Callers must not modify the results.
-type Sums interface {
-	Used
-	UsageBelow(account string) *Usage
+type UsageTotals interface {
+	UsageSource
+	SubtreeUsage(account string) *Usage
 }
 
 // ComputeShares returns the fair shares of all associations in tree order: an account, its users,
 // then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents.
-func SharesOf(reg *Registry, used Used, p *partition.Priority) []*Share {
+func ComputeShares(reg *Registry, used UsageSource, p *partition.Priority) []*Share {
 	t := &shareTree{}
 	for _, a := range reg.Assocs {
 		if a.User != "" {
@@ -66,7 +66,7 @@ func SharesOf(reg *Registry, used Used, p *partition.Priority) []*Share {
 	top := t.build(root, nil, 0, reg.Tree(), used)
 	t.normalize(top)
 	if p.Classic {
-		t.computeClassic(top, max(1, p.Damp))
+		t.computeClassic(top, max(1, p.DampeningFactor))
 	} else {
 		t.rankFairTree(top)
 	}
@@ -79,11 +79,11 @@ type shareTree struct {
 }
 
 // build creates the shares of an association and its subtree, and sums their usage.
-func (t *shareTree) build(a *Association, parent *Share, depth int, children map[string][]*Association, used Used) *Share {
+func (t *shareTree) build(a *Association, parent *Share, depth int, children map[string][]*Association, used UsageSource) *Share {
 	s := &Share{Assoc: a, Depth: depth, Users: t.users, parent: parent}
 	t.all = append(t.all, s)
 	if a.User != "" {
-		s.Used = *used.Usage(a.Account, a.User, a.Partition, "")
+		s.Usage = *used.Usage(a.Account, a.User, a.Partition, "")
 		return s
 	}
 	next := s
@@ -96,32 +96,32 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 		if c.Shares != SharesOfParent {
 			next.childShares += int64(c.Shares)
 		}
-		s.Used.Add(&child.Used)
+		s.Usage.Add(&child.Usage)
 	}
 	return s
 }
 
 // normalize sets the normalized shares and usage fractions as Fair Tree defines them.
 func (t *shareTree) normalize(top *Share) {
-	top.Norm = new(big.Rat)
-	top.Effective = big.NewRat(1, 1)
-	top.Normal = new(big.Rat)
-	all := top.Used.Raw.rat()
+	top.NormShares = new(big.Rat)
+	top.EffectiveUsage = big.NewRat(1, 1)
+	top.NormUsage = new(big.Rat)
+	all := top.Usage.Raw.rat()
 	for _, s := range t.all[1:] {
-		s.Norm = new(big.Rat)
+		s.NormShares = new(big.Rat)
 		switch {
 		case s.Assoc.Shares == SharesOfParent:
-			s.Norm.Set(s.parent.Norm)
+			s.NormShares.Set(s.parent.NormShares)
 		case s.parent.childShares > 0:
-			s.Norm.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
+			s.NormShares.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
 		}
-		s.Normal = divOrZero(s.Used.Raw.rat(), all)
-		s.Effective = divOrZero(s.Used.Raw.rat(), s.parent.Used.Raw.rat())
+		s.NormUsage = divOrZero(s.Usage.Raw.rat(), all)
+		s.EffectiveUsage = divOrZero(s.Usage.Raw.rat(), s.parent.Usage.Raw.rat())
 	}
 }
 
 // rat returns s in fixed-point units.
-func (s Spent) rat() *big.Rat {
+func (s TRESSeconds) rat() *big.Rat {
 	n := new(big.Int).SetUint64(s.Hi)
 	n.Lsh(n, 64).Or(n, new(big.Int).SetUint64(s.Lo))
 	return new(big.Rat).SetInt(n)
@@ -139,13 +139,13 @@ func divOrZero(a, b *big.Rat) *big.Rat {
 // that of the next.
 func (t *shareTree) rankFairTree(top *Share) {
 	for _, s := range t.all[1:] {
-		if s.Assoc.Shares != SharesOfParent && s.Norm.Sign() == 0 {
-			s.Level = new(big.Rat)
-		} else if s.Assoc.Shares != SharesOfParent && s.Effective.Sign() > 0 {
-			s.Level = new(big.Rat).Quo(s.Norm, s.Effective)
+		if s.Assoc.Shares != SharesOfParent && s.NormShares.Sign() == 0 {
+			s.LevelFS = new(big.Rat)
+		} else if s.Assoc.Shares != SharesOfParent && s.EffectiveUsage.Sign() > 0 {
+			s.LevelFS = new(big.Rat).Quo(s.NormShares, s.EffectiveUsage)
 		}
 	}
-	top.Level = new(big.Rat)
+	top.LevelFS = new(big.Rat)
 	r := &ranking{rank: t.users, next: t.users}
 	r.rankSiblings(top.children, false)
 }
@@ -209,12 +209,12 @@ func compareLevelFS(a, b *Share) int {
 	if x != y || x != 0 {
 		return x - y
 	}
-	return a.Level.Cmp(b.Level)
+	return a.LevelFS.Cmp(b.LevelFS)
 }
 
 func (s *Share) levelClass() int {
 	switch {
-	case s.Level != nil:
+	case s.LevelFS != nil:
 		return 0
 	case s.Assoc.Shares == SharesOfParent && s.Assoc.User == "":
 		return 1
@@ -229,23 +229,23 @@ func (t *shareTree) computeClassic(top *Share, damp uint32) {
 		holder := s
 		switch {
 		case s.Assoc.Shares == SharesOfParent:
-			s.Norm = parent.Norm
+			s.NormShares = parent.NormShares
 			holder = parent
 		case parent != top:
-			s.Norm = new(big.Rat).Mul(s.Norm, parent.Norm)
+			s.NormShares = new(big.Rat).Mul(s.NormShares, parent.NormShares)
 		}
 		switch {
 		case parent == top:
-			s.Effective = s.Normal
+			s.EffectiveUsage = s.NormUsage
 		case holder == parent || parent.childShares == 0:
-			s.Effective = parent.Effective
+			s.EffectiveUsage = parent.EffectiveUsage
 		default:
-			rest := new(big.Rat).Sub(parent.Effective, s.Normal)
+			rest := new(big.Rat).Sub(parent.EffectiveUsage, s.NormUsage)
 			rest.Mul(rest, big.NewRat(int64(s.Assoc.Shares), parent.childShares))
-			s.Effective = rest.Add(rest, s.Normal)
+			s.EffectiveUsage = rest.Add(rest, s.NormUsage)
 		}
-		if s.Assoc.User != "" && holder.Norm.Sign() > 0 {
-			x := new(big.Rat).Quo(holder.Effective, holder.Norm)
+		if s.Assoc.User != "" && holder.NormShares.Sign() > 0 {
+			x := new(big.Rat).Quo(holder.EffectiveUsage, holder.NormShares)
 			s.Factor = powHalf(x.Quo(x, big.NewRat(int64(damp), 1)))
 		}
 	}
@@ -266,7 +266,7 @@ func powHalf(x *big.Rat) Fraction {
 		root.Lsh(root, 63)
 		root.Sqrt(root)
 		if n.Bit(bit) != 0 {
-			out = out.Times(Fraction(root.Uint64()))
+			out = out.Mul(Fraction(root.Uint64()))
 		}
 	}
 	return out >> whole.Uint64()

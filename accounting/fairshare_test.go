@@ -40,10 +40,10 @@ func randomTree(t *rapid.T) (*Registry, fakeUsage) {
 			changes = append(changes, Change{Assoc: &Association{Account: account, User: name, Shares: shares.Draw(t, "share")}})
 			// A few round numbers, so that there are ties.
 			n := rapid.SampledFrom([]uint64{0, 0, 100, 200, 400, 12345}).Draw(t, "used")
-			used[[2]string{account, name}] = Usage{Raw: Over(n, 1)}
+			used[[2]string{account, name}] = Usage{Raw: NewTRESSeconds(n, 1)}
 		}
 	}
-	reg, err := Initial().With(changes)
+	reg, err := NewRegistry().With(changes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,10 +64,10 @@ func (o *oracle) hasOwnShares(a *Association) bool { return a.Shares != SharesOf
 
 func (o *oracle) raw(a *Association) float64 {
 	if a.User != "" {
-		return float64(o.used.Usage(a.Account, a.User, "", "").Raw.Whole())
+		return float64(o.used.Usage(a.Account, a.User, "", "").Raw.Seconds())
 	}
 	sum := 0.0
-	for _, c := range o.registry.Below(a.Account) {
+	for _, c := range o.registry.Children(a.Account) {
 		sum += o.raw(c)
 	}
 	return sum
@@ -75,9 +75,9 @@ func (o *oracle) raw(a *Association) float64 {
 
 // shareParent returns the nearest ancestor of a that has shares of its own.
 func (o *oracle) shareParent(a *Association) *Association {
-	parent := o.registry.Above(a)
+	parent := o.registry.ParentAssoc(a)
 	for parent != nil && !o.hasOwnShares(parent) {
-		parent = o.registry.Above(parent)
+		parent = o.registry.ParentAssoc(parent)
 	}
 	return parent
 }
@@ -92,7 +92,7 @@ func (o *oracle) shareChildren(a *Association) []*Association {
 
 func (o *oracle) flattenChildren(a *Association) []*Association {
 	var out []*Association
-	for _, c := range o.registry.Below(a.Account) {
+	for _, c := range o.registry.Children(a.Account) {
 		out = append(out, c)
 		if c.User == "" && !o.hasOwnShares(c) {
 			out = append(out, o.flattenChildren(c)...)
@@ -189,19 +189,19 @@ func TestFairTree_MatchesOracle(t *testing.T) {
 		}
 		ranks := o.rank()
 		all := o.raw(reg.Assoc(RootAccount, "", ""))
-		list := SharesOf(reg, used, &partition.Priority{})
+		list := ComputeShares(reg, used, &partition.Priority{})
 		if len(list) != len(reg.Assocs) {
 			t.Fatalf("%d shares of %d associations", len(list), len(reg.Assocs))
 		}
 		for _, s := range list[1:] {
 			a := s.Assoc
-			assertNear(t, a, "norm", s.Norm, o.norm(a))
-			assertNear(t, a, "effective", s.Effective, ratio(o.raw(a), o.raw(o.shareParent(a))))
-			assertNear(t, a, "normal", s.Normal, ratio(o.raw(a), all))
-			if want := o.levelFS(a); o.hasOwnShares(a) && (s.Level == nil) != math.IsInf(want, 1) {
-				t.Fatalf("%s: LevelFS %v, want %g", a, s.Level, want)
-			} else if s.Level != nil {
-				assertNear(t, a, "level", s.Level, want)
+			assertNear(t, a, "norm", s.NormShares, o.norm(a))
+			assertNear(t, a, "effective", s.EffectiveUsage, ratio(o.raw(a), o.raw(o.shareParent(a))))
+			assertNear(t, a, "normal", s.NormUsage, ratio(o.raw(a), all))
+			if want := o.levelFS(a); o.hasOwnShares(a) && (s.LevelFS == nil) != math.IsInf(want, 1) {
+				t.Fatalf("%s: LevelFS %v, want %g", a, s.LevelFS, want)
+			} else if s.LevelFS != nil {
+				assertNear(t, a, "level", s.LevelFS, want)
 			}
 			if a.User != "" && int(s.Rank) != ranks[a] {
 				t.Fatalf("%s: rank %d, want %d of %d", a, s.Rank, ranks[a], o.users)
@@ -250,10 +250,10 @@ func TestClassicFairShare_MatchesOracle(t *testing.T) {
 			}
 			return u + (effective(parent)-u)*o.norm(a)
 		}
-		for _, s := range SharesOf(reg, used, &partition.Priority{Classic: true, Damp: 2})[1:] {
+		for _, s := range ComputeShares(reg, used, &partition.Priority{Classic: true, DampeningFactor: 2})[1:] {
 			a := s.Assoc
-			assertNear(t, a, "norm", s.Norm, norm(a))
-			assertNear(t, a, "effective", s.Effective, effective(a))
+			assertNear(t, a, "norm", s.NormShares, norm(a))
+			assertNear(t, a, "effective", s.EffectiveUsage, effective(a))
 			of := a
 			if !o.hasOwnShares(a) {
 				of = o.shareParent(a)
@@ -273,9 +273,9 @@ func TestClassicFairShare_MatchesOracle(t *testing.T) {
 func TestFairTree_TiesShareRank(t *testing.T) {
 	reg := newTestRegistry(t, Change{User: &User{Name: "bob"}}, Change{Assoc: &Association{Account: "lab", User: "bob", Shares: 1}},
 		Change{User: &User{Name: "eve"}}, Change{Assoc: &Association{Account: "lab", User: "eve", Shares: 1}})
-	used := fakeUsage{{"lab", "ann"}: {Raw: Over(10, 1)}, {"lab", "bob"}: {Raw: Over(10, 1)}, {"lab", "eve"}: {Raw: Over(30, 1)}}
+	used := fakeUsage{{"lab", "ann"}: {Raw: NewTRESSeconds(10, 1)}, {"lab", "bob"}: {Raw: NewTRESSeconds(10, 1)}, {"lab", "eve"}: {Raw: NewTRESSeconds(30, 1)}}
 	got := map[string]uint32{}
-	for _, s := range SharesOf(reg, used, &partition.Priority{}) {
+	for _, s := range ComputeShares(reg, used, &partition.Priority{}) {
 		if s.Assoc.User != "" {
 			got[s.Assoc.User] = s.Rank
 		}

@@ -10,9 +10,9 @@ import (
 // limits cover a whole subtree and are not inherited.
 
 // EffectiveLimits returns the limits of an association, including inherited ones.
-func (r *Registry) Effective(a *Association) Limits {
+func (r *Registry) EffectiveLimits(a *Association) Limits {
 	l := a.Limits
-	for parent := r.Above(a); parent != nil; parent = r.Above(parent) {
+	for parent := r.ParentAssoc(a); parent != nil; parent = r.ParentAssoc(parent) {
 		inherit(&l.MaxJobs, parent.Limits.MaxJobs)
 		inherit(&l.MaxSubmit, parent.Limits.MaxSubmit)
 		inherit(&l.MaxWall, parent.Limits.MaxWall)
@@ -32,7 +32,7 @@ func inherit(b *Bound, parent Bound) {
 }
 
 // withDefaults returns l plus the entries of defaults that l lacks.
-func (l Amounts) withDefaults(defaults Amounts) Amounts {
+func (l TRESList) withDefaults(defaults TRESList) TRESList {
 	for _, a := range defaults {
 		if _, ok := l.Get(a.Name); !ok {
 			l = l.With(a.Name, a.Count)
@@ -45,10 +45,10 @@ func (l Amounts) withDefaults(defaults Amounts) Amounts {
 // affects a descendant. That is so if the descendant does not set a changed value itself, or if
 // the parent changed. Called with nil, the predicate reports whether any inheritable value
 // changed.
-func Inherited(old, next *Association) func(below *Association) bool {
+func InheritsChange(old, next *Association) func(below *Association) bool {
 	limits := inheritsLimitChange(&old.Limits, &next.Limits)
 	qos := !slices.Equal(old.QOS, next.QOS)
-	def := old.Default != next.Default
+	def := old.DefaultQOS != next.DefaultQOS
 	priority := old.Priority != next.Priority
 	moved := old.Parent != next.Parent
 	return func(below *Association) bool {
@@ -61,7 +61,7 @@ func Inherited(old, next *Association) func(below *Association) bool {
 		}
 		_, ownPriority := below.Priority.Get()
 		inheritsQOS := qos && below.inheritsQOS()
-		inheritsDefault := def && below.Default == ""
+		inheritsDefault := def && below.DefaultQOS == ""
 		inheritsPriority := priority && !ownPriority
 		return inheritsQOS || inheritsDefault || inheritsPriority || limits(&below.Limits)
 	}
@@ -103,9 +103,9 @@ func inheritsLimitChange(old, next *Limits) func(below *Limits) bool {
 }
 
 // diffTRES returns the entries that differ between a and b or occur in only one of them.
-func diffTRES(a, b Amounts) Amounts {
-	var out Amounts
-	for _, pair := range [][2]Amounts{{a, b}, {b, a}} {
+func diffTRES(a, b TRESList) TRESList {
+	var out TRESList
+	for _, pair := range [][2]TRESList{{a, b}, {b, a}} {
 		for _, x := range pair[0] {
 			if n, ok := pair[1].Get(x.Name); !ok || n != x.Count {
 				out = out.With(x.Name, x.Count)
@@ -116,7 +116,7 @@ func diffTRES(a, b Amounts) Amounts {
 }
 
 // anyMissingFrom reports whether l has a TRES that other lacks.
-func (l Amounts) anyMissingFrom(other Amounts) bool {
+func (l TRESList) anyMissingFrom(other TRESList) bool {
 	for _, a := range l {
 		if _, ok := other.Get(a.Name); !ok {
 			return true

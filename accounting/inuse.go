@@ -22,7 +22,7 @@ type UsageKeyKind uint8
 // Kinds of UsageKey.
 const (
 	HeldByAssoc      UsageKeyKind = iota + 1 // jobs of a user in an account
-	HeldByPart                               // jobs of a user in an account and partition
+	HeldByPartition                          // jobs of a user in an account and partition
 	HeldByAccount                            // jobs of an account, excluding sub-accounts
 	HeldByQOS                                // jobs in a QOS
 	HeldByQOSUser                            // jobs of a user in a QOS
@@ -54,8 +54,8 @@ type InUse struct {
 	MemoryMB  uint64
 	Nodes     uint64
 	Billing   uint64
-	Others    Amounts // GRES and licenses
-	Left      []Left  // use left until the jobs' time limits, sorted by TRES name
+	Others    TRESList    // GRES and licenses
+	Remaining []Remaining // use left until the jobs' time limits, sorted by TRES name
 }
 
 // Get returns the amount held of one resource.
@@ -77,14 +77,14 @@ func (u *InUse) Get(name string) uint64 {
 // Clone returns a copy that is safe to modify with Add and Remove.
 func (u *InUse) Clone() InUse {
 	out := *u
-	out.Left = slices.Clone(u.Left)
+	out.Remaining = slices.Clone(u.Remaining)
 	return out
 }
 
 // Plus returns the sum of u and o without modifying either.
 func (u *InUse) Plus(o *InUse) InUse {
 	out := *u
-	if len(o.Left) > 0 {
+	if len(o.Remaining) > 0 {
 		out = u.Clone()
 	}
 	out.Add(o)
@@ -104,7 +104,7 @@ func (u *InUse) Add(o *InUse) {
 		have, _ := u.Others.Get(a.Name)
 		u.Others = u.Others.With(a.Name, have+a.Count)
 	}
-	u.Left = mergeRemaining(u.Left, o.Left, Left.add)
+	u.Remaining = mergeRemaining(u.Remaining, o.Remaining, Remaining.add)
 }
 
 // Remove undoes Add.
@@ -123,21 +123,21 @@ func (u *InUse) Remove(o *InUse) {
 			u.Others = u.Others.With(a.Name, have-a.Count)
 		}
 	}
-	u.Left = mergeRemaining(u.Left, o.Left, Left.sub)
+	u.Remaining = mergeRemaining(u.Remaining, o.Remaining, Remaining.sub)
 }
 
 // IsEmpty reports whether the group has no running or pending jobs.
-func (u *InUse) Empty() bool { return u.Submitted == 0 && u.Jobs == 0 }
+func (u *InUse) IsEmpty() bool { return u.Submitted == 0 && u.Jobs == 0 }
 
 // AllocationInUse returns the resources held by one job with the given allocation.
-func UseOf(a *job.Allocation) InUse {
+func AllocationInUse(a *job.Allocation) InUse {
 	u := InUse{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
 	add := func(name string, n uint64) {
 		have, _ := u.Others.Get(name)
 		u.Others = u.Others.With(name, have+n)
 	}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Devices {
+		for _, d := range a.Nodes[i].Gres {
 			add("gres/"+d.Name, d.Count)
 			if d.Type != "" {
 				add("gres/"+d.Name+":"+d.Type, d.Count)
@@ -152,10 +152,10 @@ func UseOf(a *job.Allocation) InUse {
 
 // UsageKeys yields the keys of all counters that a job counts toward. partitionQOS is a
 // comma-separated list of further QOS (those of its partitions) that it also counts toward.
-func Holders(account, user, partition, qos, partitionQOS string) iter.Seq[UsageKey] {
+func UsageKeys(account, user, partition, qos, partitionQOS string) iter.Seq[UsageKey] {
 	return func(yield func(UsageKey) bool) {
 		more := yield(UsageKey{Kind: HeldByAssoc, Account: account, User: user}) &&
-			yield(UsageKey{Kind: HeldByPart, Account: account, User: user, Partition: partition}) &&
+			yield(UsageKey{Kind: HeldByPartition, Account: account, User: user, Partition: partition}) &&
 			yield(UsageKey{Kind: HeldByAccount, Account: account}) && yieldQOSKeys(qos, account, user, yield)
 		for name := ""; more && partitionQOS != ""; {
 			name, partitionQOS, _ = strings.Cut(partitionQOS, ",")
@@ -173,7 +173,7 @@ func yieldQOSKeys(qos, account, user string, yield func(UsageKey) bool) bool {
 
 // MinRequested returns a lower bound on a job's resources, derived from its request before
 // placement.
-func AskedBy(q *job.Request) InUse {
+func MinRequested(q *job.Request) InUse {
 	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
 	switch q.Memory.Per {
 	case job.MemoryPerNode:

@@ -7,7 +7,7 @@ import (
 
 // DecodeJobEnd returns the job end time from an encoded Record, or 0 if the record holds no job.
 // It skips all other fields, which is much cheaper than a full decode.
-func JobEnd(record []byte) (job.Time, error) {
+func DecodeJobEnd(record []byte) (job.Time, error) {
 	var e endTimeRecord
 	err := wire.Decode(record, &e)
 	return e.job.times.End, err

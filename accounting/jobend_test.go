@@ -12,8 +12,8 @@ func TestDecodeJobEnd(t *testing.T) {
 	for _, c := range []struct {
 		of   Record
 		want job.Time
-	}{{Record{Job: j}, 4}, {Record{Event: &Event{Kind: NodeDown, Name: "n1", From: 5, To: 9}}, 0}, {Record{Used: j}, 0}, {Record{Gone: 8}, 0}} {
-		if got, err := JobEnd(wire.Encode(nil, &c.of)); got != c.want || err != nil {
+	}{{Record{Job: j}, 4}, {Record{Event: &Event{Kind: NodeDown, Name: "n1", From: 5, To: 9}}, 0}, {Record{UsageOnly: j}, 0}, {Record{PurgedEnd: 8}, 0}} {
+		if got, err := DecodeJobEnd(wire.Encode(nil, &c.of)); got != c.want || err != nil {
 			t.Errorf("%+v: got %d, want %d (%v)", c.of, got, c.want, err)
 		}
 	}

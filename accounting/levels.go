@@ -32,9 +32,9 @@ type Level struct {
 
 // levelsFor returns the levels that apply to req.
 func (r *Rules) levelsFor(req *LimitRequest) levels {
-	l := levels{registry: r.Book, assoc: r.Book.Of(req.Account, req.User, req.Partition)}
-	first := r.Book.QOSNamed(r.partitionQOS(req.Partition))
-	second := r.Book.QOSNamed(req.QOS)
+	l := levels{registry: r.Registry, assoc: r.Registry.AssocForJob(req.Account, req.User, req.Partition)}
+	first := r.Registry.LookupQOS(r.partitionQOS(req.Partition))
+	second := r.Registry.LookupQOS(req.QOS)
 	if first == second {
 		second = nil
 	}
@@ -66,7 +66,7 @@ func (l *levels) each(yield func(Level) bool) {
 			return
 		}
 	}
-	for a := l.assoc; a != nil; a = l.registry.Above(a) {
+	for a := l.assoc; a != nil; a = l.registry.ParentAssoc(a) {
 		if !yield(Level{Limits: l.assocLimits(a), Assoc: a}) {
 			return
 		}
@@ -88,7 +88,7 @@ func (l *levels) hasFlag(f QOSFlags) bool {
 func (l *levels) assocLimits(a *Association) Limits {
 	out := a.Limits
 	if a == l.assoc {
-		out = l.registry.Effective(a)
+		out = l.registry.EffectiveLimits(a)
 	} else {
 		out.MaxJobs = 0
 		out.MaxSubmit = 0
@@ -160,7 +160,7 @@ func (l *Limits) mask(out Limits) Limits {
 	return out
 }
 
-func (p *Part) mask(out Part) Part {
+func (p *MemberLimits) mask(out MemberLimits) MemberLimits {
 	maskBound(&out.Jobs, p.Jobs)
 	maskBound(&out.Submit, p.Submit)
 	out.TRES = out.TRES.except(p.TRES)
@@ -175,7 +175,7 @@ func maskBound(b *Bound, by Bound) {
 }
 
 // except returns l without the TRES that occur in other.
-func (l Amounts) except(other Amounts) Amounts {
+func (l TRESList) except(other TRESList) TRESList {
 	for _, a := range other {
 		if _, ok := l.Get(a.Name); ok {
 			l = l.Without(a.Name)
@@ -185,11 +185,11 @@ func (l Amounts) except(other Amounts) Amounts {
 }
 
 // mulThousandths returns l with each count multiplied by n/1000, rounded down.
-func (l Amounts) mulThousandths(n uint64) Amounts {
-	out := make(Amounts, len(l))
+func (l TRESList) mulThousandths(n uint64) TRESList {
+	out := make(TRESList, len(l))
 	for i, a := range l {
 		hi, lo := bits.Mul64(a.Count, n)
-		out[i] = Amount{a.Name, ^uint64(0)}
+		out[i] = TRESCount{a.Name, ^uint64(0)}
 		if hi < 1000 {
 			out[i].Count, _ = bits.Div64(hi, lo, 1000)
 		}

@@ -16,11 +16,11 @@ func AtMost(n uint64) Bound { return Bound(n) + 1 }
 func (b Bound) Get() (n uint64, ok bool) { return uint64(b) - 1, b != 0 }
 
 // ExceededBy reports whether the limit is set and n is above it.
-func (b Bound) Passed(n uint64) bool { return b != 0 && n > uint64(b)-1 }
+func (b Bound) ExceededBy(n uint64) bool { return b != 0 && n > uint64(b)-1 }
 
 // TRESCount is a quantity of one trackable resource (TRES): cpu, mem (in MB), node, billing,
 // gres/NAME, gres/NAME:TYPE or license/NAME.
-type Amount struct {
+type TRESCount struct {
 	Name  string
 	Count uint64
 }
@@ -30,11 +30,11 @@ type Amount struct {
 const Energy = "energy"
 
 // TRESList is a list of TRES counts, sorted by name and without duplicates.
-type Amounts []Amount
+type TRESList []TRESCount
 
 // Get returns the count of a TRES and whether it is in the list.
-func (l Amounts) Get(name string) (n uint64, ok bool) {
-	i, ok := slices.BinarySearchFunc(l, name, func(a Amount, s string) int { return strings.Compare(a.Name, s) })
+func (l TRESList) Get(name string) (n uint64, ok bool) {
+	i, ok := slices.BinarySearchFunc(l, name, func(a TRESCount, s string) int { return strings.Compare(a.Name, s) })
 	if !ok {
 		return 0, false
 	}
@@ -42,19 +42,19 @@ func (l Amounts) Get(name string) (n uint64, ok bool) {
 }
 
 // With returns a copy of the list with the count of a TRES set to n.
-func (l Amounts) With(name string, n uint64) Amounts {
-	i, ok := slices.BinarySearchFunc(l, name, func(a Amount, s string) int { return strings.Compare(a.Name, s) })
+func (l TRESList) With(name string, n uint64) TRESList {
+	i, ok := slices.BinarySearchFunc(l, name, func(a TRESCount, s string) int { return strings.Compare(a.Name, s) })
 	if ok {
 		l = slices.Clone(l)
 		l[i].Count = n
 		return l
 	}
-	return slices.Insert(slices.Clone(l), i, Amount{name, n})
+	return slices.Insert(slices.Clone(l), i, TRESCount{name, n})
 }
 
 // Without returns a copy of the list without the named TRES.
-func (l Amounts) Without(name string) Amounts {
-	return slices.DeleteFunc(slices.Clone(l), func(a Amount) bool { return a.Name == name })
+func (l TRESList) Without(name string) TRESList {
+	return slices.DeleteFunc(slices.Clone(l), func(a TRESCount) bool { return a.Name == name })
 }
 
 // Limits holds the limits common to associations and QOS. Grp limits apply to all their jobs
@@ -62,17 +62,17 @@ func (l Amounts) Without(name string) Amounts {
 // those of a QOS apply per job.
 type Limits struct {
 	GrpJobs, GrpSubmit Bound
-	GrpTRES            Amounts
-	MaxJobs, MaxSubmit Bound   // associations only
-	MaxTRES            Amounts // per job
-	MaxWall            Bound   // minutes per job
+	GrpTRES            TRESList
+	MaxJobs, MaxSubmit Bound    // associations only
+	MaxTRES            TRESList // per job
+	MaxWall            Bound    // minutes per job
 
-	GrpTRESMins Amounts // total TRES-minutes of past usage
-	GrpWall     Bound   // total wall-clock minutes of past usage
-	MaxTRESMins Amounts // TRES-minutes per job, based on its time limit
+	GrpTRESMins TRESList // total TRES-minutes of past usage
+	GrpWall     Bound    // total wall-clock minutes of past usage
+	MaxTRESMins TRESList // TRES-minutes per job, based on its time limit
 
-	GrpTRESRunMins Amounts // TRES-minutes that running jobs have left until their time limits
-	MaxTRESPerNode Amounts // per job, averaged over its nodes
+	GrpTRESRunMins TRESList // TRES-minutes that running jobs have left until their time limits
+	MaxTRESPerNode TRESList // per job, averaged over its nodes
 
 	MinPrio Bound // MinPrioThreshold: minimum priority for a backfill reservation
 
@@ -82,7 +82,7 @@ type Limits struct {
 
 // FirstRaised returns the name of the first limit that is higher in l than in old, or "" if there
 // is none. Limits that are unset on either side are ignored.
-func (l *Limits) Raises(old *Limits) string {
+func (l *Limits) FirstRaised(old *Limits) string {
 	isHigher := func(a, b Bound) bool { return a != 0 && b != 0 && a > b }
 	for _, x := range []struct {
 		name      string
@@ -98,7 +98,7 @@ func (l *Limits) Raises(old *Limits) string {
 	}
 	for _, x := range []struct {
 		name      string
-		next, old Amounts
+		next, old TRESList
 	}{
 		{"GrpTRES", l.GrpTRES, old.GrpTRES}, {"GrpTRESMins", l.GrpTRESMins, old.GrpTRESMins}, {"GrpTRESRunMins", l.GrpTRESRunMins, old.GrpTRESRunMins},
 		{"MaxTRESMins", l.MaxTRESMins, old.MaxTRESMins}, {"MaxTRES", l.MaxTRES, old.MaxTRES}, {"MaxTRESPerNode", l.MaxTRESPerNode, old.MaxTRESPerNode},

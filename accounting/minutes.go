@@ -10,9 +10,9 @@ import (
 // checkJobMinutes checks the job's usage over its full time limit against MaxTRESMins.
 func (c *limitCheck) checkJobMinutes(l *Level) Refusal {
 	for _, a := range l.Limits.MaxTRESMins {
-		if want := c.projectedUsage(a.Name); want.Compare(Over(a.Count, 60)) > 0 {
+		if want := c.projectedUsage(a.Name); want.Compare(NewTRESSeconds(a.Count, 60)) > 0 {
 			return Refusal{minuteReasons(a.Name)[l.pickKind(qosJobMinutes, assocJobMinutes)],
-				fmt.Sprintf("%s: a job is limited to %d %s minutes, this job could use %d", l, a.Count, a.Name, want.Whole()/60)}
+				fmt.Sprintf("%s: a job is limited to %d %s minutes, this job could use %d", l, a.Count, a.Name, want.Seconds()/60)}
 		}
 	}
 	return Refusal{}
@@ -31,16 +31,16 @@ func (c *limitCheck) checkGrpMinutes(l *Level) Refusal {
 			used = c.levelUsage(l)
 		}
 		have := c.pastUsage(l, used.Get(a.Name))
-		left := Spent{}
+		left := TRESSeconds{}
 		if c.isUncharged() {
-			have = Spent{}
+			have = TRESSeconds{}
 		} else if c.rules.Safe && !c.isolated {
 			use := c.levelUse(l)
-			left = use.LeftAt(a.Name, c.req.Now)
+			left = use.RemainingAt(a.Name, c.req.Now)
 		}
-		if c.exceedsBudget(have, left, c.projectedUsage(a.Name), Over(a.Count, 60)) {
+		if c.exceedsBudget(have, left, c.projectedUsage(a.Name), NewTRESSeconds(a.Count, 60)) {
 			return Refusal{minuteReasons(a.Name)[l.pickKind(qosMinutes, assocMinutes)],
-				fmt.Sprintf("%s: %d of %d %s minutes used", l, have.Whole()/60, a.Count, a.Name)}
+				fmt.Sprintf("%s: %d of %d %s minutes used", l, have.Seconds()/60, a.Count, a.Name)}
 		}
 	}
 	return Refusal{}
@@ -52,8 +52,8 @@ func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 	if !ok {
 		return Refusal{}
 	}
-	if have := c.pastUsage(l, c.levelUsage(l).Wall); c.exceedsBudget(have, Spent{}, Over(uint64(c.req.Wall), 60), Over(n, 60)) {
-		return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes used (GrpWall)", l, have.Whole()/60, n)}
+	if have := c.pastUsage(l, c.levelUsage(l).Wall); c.exceedsBudget(have, TRESSeconds{}, NewTRESSeconds(uint64(c.req.Wall), 60), NewTRESSeconds(n, 60)) {
+		return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes used (GrpWall)", l, have.Seconds()/60, n)}
 	}
 	return Refusal{}
 }
@@ -64,7 +64,7 @@ func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 //
 // With safe limits a started job always runs to completion. As in Slurm, usage limits on the root
 // account block new jobs but never terminate one.
-func (r *Rules) Overspent(req *LimitRequest) Refusal {
+func (r *Rules) CheckRunning(req *LimitRequest) Refusal {
 	if !r.Limits || r.Safe {
 		return Refusal{}
 	}
@@ -74,7 +74,7 @@ func (r *Rules) Overspent(req *LimitRequest) Refusal {
 			break
 		}
 		for _, checkFn := range []func(*Level) Refusal{c.checkGrpMinutes, c.checkGrpWall, c.checkJobMinutes} {
-			if refusal := checkFn(&l); refusal.Is() {
+			if refusal := checkFn(&l); refusal.Refused() {
 				return refusal
 			}
 		}
@@ -85,16 +85,16 @@ func (r *Rules) Overspent(req *LimitRequest) Refusal {
 // exceedsBudget reports whether a usage limit has been reached. With safe limits it also reports
 // whether the request plus the remaining use of running jobs would exceed it. When checking in
 // isolation, only the request counts.
-func (c *limitCheck) exceedsBudget(have, left, want, limit Spent) bool {
+func (c *limitCheck) exceedsBudget(have, left, want, limit TRESSeconds) bool {
 	if c.isolated {
 		return want.Compare(limit) > 0
 	}
-	return have.Compare(limit) >= 0 || c.rules.Safe && have.Plus(left).Plus(c.charged(want)).Compare(limit) > 0
+	return have.Compare(limit) >= 0 || c.rules.Safe && have.Add(left).Add(c.charged(want)).Compare(limit) > 0
 }
 
 // checkRunMinutes checks the remaining use of running jobs, plus the job's full use, against
 // limits (GrpTRESRunMins, MaxTRESRunMinsPerUser).
-func (c *limitCheck) checkRunMinutes(l *Level, limits Amounts, useFor func(*Level) InUse, kind int) Refusal {
+func (c *limitCheck) checkRunMinutes(l *Level, limits TRESList, useFor func(*Level) InUse, kind int) Refusal {
 	if len(limits) == 0 {
 		return Refusal{}
 	}
@@ -105,13 +105,13 @@ func (c *limitCheck) checkRunMinutes(l *Level, limits Amounts, useFor func(*Leve
 			continue
 		}
 		// Slurm counts only whole minutes for running jobs.
-		left := use.LeftAt(a.Name, c.req.Now).Whole() / 60
+		left := use.RemainingAt(a.Name, c.req.Now).Seconds() / 60
 		if c.isUncharged() {
 			left = 0
 		}
-		if Over(left, 60).Plus(want).Compare(Over(a.Count, 60)) > 0 {
+		if NewTRESSeconds(left, 60).Add(want).Compare(NewTRESSeconds(a.Count, 60)) > 0 {
 			return Refusal{minuteReasons(a.Name)[kind],
-				fmt.Sprintf("%s: running jobs are limited to %d %s minutes, they have %d remaining and this job would add %d", l, a.Count, a.Name, left, want.Whole()/60)}
+				fmt.Sprintf("%s: running jobs are limited to %d %s minutes, they have %d remaining and this job would add %d", l, a.Count, a.Name, left, want.Seconds()/60)}
 		}
 	}
 	return Refusal{}
@@ -126,16 +126,16 @@ func (c *limitCheck) isUncharged() bool {
 
 // charged returns the part of want that counts against a budget. With UsageFactorSafe, the QOS's
 // UsageFactor applies before the job starts as well as afterwards (sacctmgr(1), Flags).
-func (c *limitCheck) charged(want Spent) Spent {
+func (c *limitCheck) charged(want TRESSeconds) TRESSeconds {
 	if factor, ok := c.qos.UsageFactor.Get(); ok && c.qos.Flags.Has(UsageFactorSafe) {
-		return want.Thousandths(factor)
+		return want.MulThousandths(factor)
 	}
 	return want
 }
 
 // projectedUsage returns the job's usage of a resource if it runs to its time limit.
-func (c *limitCheck) projectedUsage(name string) Spent {
-	return Over(c.req.Want.Get(name), 60).Times(uint64(c.req.Wall))
+func (c *limitCheck) projectedUsage(name string) TRESSeconds {
+	return NewTRESSeconds(c.req.Want.Get(name), 60).Mul(uint64(c.req.Wall))
 }
 
 // levelUsage returns the past usage of a level. For an account this includes its sub-accounts.
@@ -144,12 +144,12 @@ func (c *limitCheck) levelUsage(l *Level) *Usage {
 	case c.isolated:
 		return &Usage{}
 	case l.QOS != nil:
-		return c.rules.Used.Usage("", "", "", l.QOS.Name)
+		return c.rules.Usage.Usage("", "", "", l.QOS.Name)
 	case a.User != "":
-		return c.rules.Used.Usage(a.Account, a.User, a.Partition, "")
+		return c.rules.Usage.Usage(a.Account, a.User, a.Partition, "")
 	}
-	if totals, ok := c.rules.Used.(Sums); ok {
-		return totals.UsageBelow(l.Assoc.Account)
+	if totals, ok := c.rules.Usage.(UsageTotals); ok {
+		return totals.SubtreeUsage(l.Assoc.Account)
 	}
 	sum := &Usage{}
 	c.addAccountUsage(sum, l.Assoc.Account)
@@ -158,11 +158,11 @@ func (c *limitCheck) levelUsage(l *Level) *Usage {
 
 // addAccountUsage adds the past usage of an account and its sub-accounts to sum.
 func (c *limitCheck) addAccountUsage(sum *Usage, account string) {
-	for _, a := range c.rules.Book.Below(account) {
+	for _, a := range c.rules.Registry.Children(account) {
 		if a.User == "" {
 			c.addAccountUsage(sum, a.Account)
 		} else {
-			sum.Add(c.rules.Used.Usage(a.Account, a.User, a.Partition, ""))
+			sum.Add(c.rules.Usage.Usage(a.Account, a.User, a.Partition, ""))
 		}
 	}
 }

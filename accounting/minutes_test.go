@@ -15,7 +15,7 @@ func TestCheckStart_MinuteLimits(t *testing.T) {
 		return Change{Assoc: &Association{Account: "dept", Parent: "root", Shares: 1, Limits: l}}
 	}
 	qos := func(l Limits) Change { return Change{QOS: &QOS{Name: "q", Limits: l}} }
-	cpu := func(n uint64) Amounts { return Amounts{{"cpu", n}} }
+	cpu := func(n uint64) TRESList { return TRESList{{"cpu", n}} }
 	used := minutesUsed{"q": 120, "ann": 120}
 	// With a factor of 2, a job of 20 CPU minutes is charged 40.
 	factored := func(f QOSFlags, minutes uint64) Change {
@@ -37,10 +37,10 @@ func TestCheckStart_MinuteLimits(t *testing.T) {
 		{"user exhausted", "limits", []Change{assoc(Limits{GrpTRESMins: cpu(100)})}, 10, job.ReasonAssocGrpCPUMinutesLimit},
 		{"QOS exhausted", "limits", []Change{qos(Limits{GrpTRESMins: cpu(120)})}, 10, job.ReasonQOSGrpCPUMinutesLimit},
 		{"QOS overrides association", "limits", []Change{qos(Limits{GrpTRESMins: cpu(500)}), assoc(Limits{GrpTRESMins: cpu(1)})}, 10, job.ReasonNone},
-		{"TRES not requested", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{"license/x", 0}}})}, 10, job.ReasonNone},
-		{"energy applies without being requested", "limits", []Change{qos(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonQOSGrpEnergyMinutes},
-		{"energy limit of an account", "safe", []Change{dept(Limits{GrpTRESMins: Amounts{{Energy, 120}}})}, 10, job.ReasonAssocGrpEnergyMinutes},
-		{"a minute of energy is left", "safe", []Change{dept(Limits{GrpTRESMins: Amounts{{Energy, 121}}})}, 10, job.ReasonNone},
+		{"TRES not requested", "limits", []Change{qos(Limits{GrpTRESMins: TRESList{{"license/x", 0}}})}, 10, job.ReasonNone},
+		{"energy applies without being requested", "limits", []Change{qos(Limits{GrpTRESMins: TRESList{{Energy, 120}}})}, 10, job.ReasonQOSGrpEnergyMinutes},
+		{"energy limit of an account", "safe", []Change{dept(Limits{GrpTRESMins: TRESList{{Energy, 120}}})}, 10, job.ReasonAssocGrpEnergyMinutes},
+		{"a minute of energy is left", "safe", []Change{dept(Limits{GrpTRESMins: TRESList{{Energy, 121}}})}, 10, job.ReasonNone},
 		{"UsageFactor 0 ignores past usage", "limits", []Change{dept(Limits{GrpTRESMins: cpu(1)}), free}, 10, job.ReasonNone},
 		{"GrpWall of the QOS", "limits", []Change{qos(Limits{GrpWall: AtMost(60)})}, 10, job.ReasonQOSGrpWallLimit},
 		{"GrpWall, a minute left", "limits", []Change{qos(Limits{GrpWall: AtMost(61)})}, 10, job.ReasonNone},
@@ -56,10 +56,10 @@ func TestCheckStart_MinuteLimits(t *testing.T) {
 		{"without a time limit", "limits", []Change{assoc(Limits{MaxTRESMins: cpu(1 << 30)})}, job.Unlimited, job.ReasonAssocMaxCpuMinutesPerJobLimit},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := RulesOf(newTestRegistry(t, c.change...), []string{c.enforce})
-			r.Used = used
-			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
-			if got := r.Start(fakeInUse{}, &req); got.Reason != c.want {
+			r := NewRules(newTestRegistry(t, c.change...), []string{c.enforce})
+			r.Usage = used
+			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: AllocationInUse(alloc(2)), Wall: c.wall}
+			if got := r.CheckStart(fakeInUse{}, &req); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
 		})
@@ -72,7 +72,7 @@ type minutesUsed map[string]uint64
 // Usage implements UsageSource.
 func (m minutesUsed) Usage(_, user, _, qos string) *Usage {
 	n := m[user+qos]
-	return &Usage{Wall: Over(n/2, 60), TRES: []TRESSpent{{"cpu", Over(n, 60)}, {Energy, Over(n, 60)}}}
+	return &Usage{Wall: NewTRESSeconds(n/2, 60), TRES: []TRESUsage{{"cpu", NewTRESSeconds(n, 60)}, {Energy, NewTRESSeconds(n, 60)}}}
 }
 
 // Running jobs are terminated once past usage reaches a limit, regardless of their remaining time,
@@ -83,42 +83,42 @@ func TestCheckRunning_ExhaustedBudget(t *testing.T) {
 		enforce string
 		want    job.Reason
 	}{
-		{Limits{GrpTRESMins: Amounts{{"cpu", 120}}}, "limits", job.ReasonAssocGrpCPUMinutesLimit},
-		{Limits{GrpTRESMins: Amounts{{"cpu", 121}}}, "limits", job.ReasonNone},
-		{Limits{GrpTRESMins: Amounts{{Energy, 120}}}, "limits", job.ReasonAssocGrpEnergyMinutes},
+		{Limits{GrpTRESMins: TRESList{{"cpu", 120}}}, "limits", job.ReasonAssocGrpCPUMinutesLimit},
+		{Limits{GrpTRESMins: TRESList{{"cpu", 121}}}, "limits", job.ReasonNone},
+		{Limits{GrpTRESMins: TRESList{{Energy, 120}}}, "limits", job.ReasonAssocGrpEnergyMinutes},
 		{Limits{GrpWall: AtMost(60)}, "limits", job.ReasonAssocGrpWallLimit},
 		{Limits{GrpWall: AtMost(60)}, "safe", job.ReasonNone},
-		{Limits{GrpTRESMins: Amounts{{"cpu", 1}}}, "associations", job.ReasonNone},
-		{Limits{MaxTRESMins: Amounts{{"cpu", 59}}}, "limits", job.ReasonAssocMaxCpuMinutesPerJobLimit}, // it has run for 30 minutes
-		{Limits{MaxTRESMins: Amounts{{"cpu", 60}}}, "limits", job.ReasonNone},
-		{Limits{GrpTRES: Amounts{{"cpu", 1}}, GrpJobs: AtMost(0), MaxWall: AtMost(1)}, "limits", job.ReasonNone}, // checked only at job start
+		{Limits{GrpTRESMins: TRESList{{"cpu", 1}}}, "associations", job.ReasonNone},
+		{Limits{MaxTRESMins: TRESList{{"cpu", 59}}}, "limits", job.ReasonAssocMaxCpuMinutesPerJobLimit}, // it has run for 30 minutes
+		{Limits{MaxTRESMins: TRESList{{"cpu", 60}}}, "limits", job.ReasonNone},
+		{Limits{GrpTRES: TRESList{{"cpu", 1}}, GrpJobs: AtMost(0), MaxWall: AtMost(1)}, "limits", job.ReasonNone}, // checked only at job start
 	} {
-		r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1, Limits: x.limits}}), []string{x.enforce})
-		r.Used = minutesUsed{"ann": 120}
-		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
-		if got := r.Overspent(&req); got.Reason != x.want {
+		r := NewRules(newTestRegistry(t, Change{Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1, Limits: x.limits}}), []string{x.enforce})
+		r.Usage = minutesUsed{"ann": 120}
+		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: AllocationInUse(alloc(2)), Wall: 30}
+		if got := r.CheckRunning(&req); got.Reason != x.want {
 			t.Errorf("%+v, %s: got %v (%s), want %v", x.limits, x.enforce, got.Reason, got.Detail, x.want)
 		}
 	}
 	// Limits on the root account block new jobs but do not terminate running ones.
-	r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: RootAccount, Shares: 1, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 1}}, GrpWall: AtMost(1)}}}), []string{"limits"})
-	r.Used = minutesUsed{"ann": 120}
-	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: UseOf(alloc(2)), Wall: 30}
-	if start, end := r.Start(fakeInUse{}, &req), r.Overspent(&req); start.Reason != job.ReasonAssocGrpWallLimit || end.Is() {
+	r := NewRules(newTestRegistry(t, Change{Assoc: &Association{Account: RootAccount, Shares: 1, Limits: Limits{GrpTRESMins: TRESList{{"cpu", 1}}, GrpWall: AtMost(1)}}}), []string{"limits"})
+	r.Usage = minutesUsed{"ann": 120}
+	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", Want: AllocationInUse(alloc(2)), Wall: 30}
+	if start, end := r.CheckStart(fakeInUse{}, &req), r.CheckRunning(&req); start.Reason != job.ReasonAssocGrpWallLimit || end.Refused() {
 		t.Errorf("root account limits: got %v for a starting job and %v for a running job", start.Reason, end.Reason)
 	}
 }
 
 // Past usage must not affect whether a job could ever start.
 func TestCheckFeasible_IgnoresPastUsage(t *testing.T) {
-	r := RulesOf(newTestRegistry(t, Change{QOS: &QOS{Name: "q", Flags: DenyOnLimit, Limits: Limits{GrpTRESMins: Amounts{{"cpu", 100}}, MaxTRESMins: Amounts{{"cpu", 20}}}}}), []string{"limits"})
-	r.Used = minutesUsed{"q": 100}
-	req := LimitRequest{Account: "lab", User: "ann", QOS: "q", Want: UseOf(alloc(2)), Wall: 10}
-	if got := r.Possible(&req); got.Is() {
+	r := NewRules(newTestRegistry(t, Change{QOS: &QOS{Name: "q", Flags: DenyOnLimit, Limits: Limits{GrpTRESMins: TRESList{{"cpu", 100}}, MaxTRESMins: TRESList{{"cpu", 20}}}}}), []string{"limits"})
+	r.Usage = minutesUsed{"q": 100}
+	req := LimitRequest{Account: "lab", User: "ann", QOS: "q", Want: AllocationInUse(alloc(2)), Wall: 10}
+	if got := r.CheckFeasible(&req); got.Refused() {
 		t.Errorf("refused: %v", got)
 	}
 	req.Wall = 11
-	if got := r.Possible(&req); got.Reason != job.ReasonQOSMaxCpuMinutesPerJobLimit {
+	if got := r.CheckFeasible(&req); got.Reason != job.ReasonQOSMaxCpuMinutesPerJobLimit {
 		t.Errorf("got %v", got)
 	}
 }
@@ -136,11 +136,11 @@ func TestCheckStart_SafeLimitsCountRunningJobs(t *testing.T) {
 		{"safe", 199, job.ReasonAssocGrpCPUMinutesLimit},
 		{"safe", 200, job.ReasonNone},
 	} {
-		r := RulesOf(newTestRegistry(t, Change{Assoc: &Association{Account: "dept", Parent: "root", Limits: Limits{GrpTRESMins: Amounts{{"cpu", x.limit}}}}}), []string{x.enforce})
-		r.Used = minutesUsed{"ann": 120}
-		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: 10, Now: now}
-		inUse := fakeInUse{{Kind: HeldByAccount, Account: "lab"}: UseOf(alloc(2)).EndingAt(now + 30*60_000)}
-		if got := r.Start(inUse, &req); got.Reason != x.want {
+		r := NewRules(newTestRegistry(t, Change{Assoc: &Association{Account: "dept", Parent: "root", Limits: Limits{GrpTRESMins: TRESList{{"cpu", x.limit}}}}}), []string{x.enforce})
+		r.Usage = minutesUsed{"ann": 120}
+		req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: AllocationInUse(alloc(2)), Wall: 10, Now: now}
+		inUse := fakeInUse{{Kind: HeldByAccount, Account: "lab"}: AllocationInUse(alloc(2)).EndingAt(now + 30*60_000)}
+		if got := r.CheckStart(inUse, &req); got.Reason != x.want {
 			t.Errorf("%s, %d: got %v (%s), want %v", x.enforce, x.limit, got.Reason, got.Detail, x.want)
 		}
 	}

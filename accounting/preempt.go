@@ -10,7 +10,7 @@ import (
 // CanPreempt reports whether a pending job of q may preempt a running job of victimQOS
 // (preempt/qos). The victim's QOS must be in q.Preempt, or be q itself if q or the cluster allows
 // preemption within a QOS. byPriority is true if the preemptor must also have the higher priority.
-func (q *QOS) MakesRoom(victimQOS string, rule *partition.Preemption) (allowed, byPriority bool) {
+func (q *QOS) CanPreempt(victimQOS string, rule *partition.Preemption) (allowed, byPriority bool) {
 	if victimQOS == q.Name {
 		return q.Within || rule.Within, true
 	}
@@ -24,7 +24,7 @@ func (q *QOS) MakesRoom(victimQOS string, rule *partition.Preemption) (allowed, 
 
 // PreemptModeString formats the QOS's PreemptMode as Slurm prints it, for example
 // "within,requeue".
-func (q *QOS) PreemptText() string {
+func (q *QOS) PreemptModeString() string {
 	var keywords []string
 	if q.Within {
 		keywords = append(keywords, "within")
@@ -40,8 +40,8 @@ func (q *QOS) PreemptText() string {
 
 // SetPreemptMode parses a PreemptMode string, ignoring case and keyword order. It returns false if
 // a keyword is unknown.
-func (q *QOS) SetPreempt(text string) bool {
-	modeName, within, byPriority := partition.SplitPreempt(text)
+func (q *QOS) SetPreemptMode(text string) bool {
+	modeName, within, byPriority := partition.SplitPreemptMode(text)
 	mode, ok := partition.ParsePreemptMode(modeName)
 	if !ok {
 		return false

@@ -53,11 +53,11 @@ func flagsInDisplayOrder() []QOSFlags {
 }
 
 // WaivedLimits returns the partition limits that do not apply to jobs of q, which may be nil.
-func (q *QOS) Waives() partition.Waived {
+func (q *QOS) WaivedLimits() partition.WaivedLimits {
 	if q == nil {
-		return partition.Waived{}
+		return partition.WaivedLimits{}
 	}
-	return partition.Waived{MaxNodes: q.Flags.Has(PartitionMaxNodes), MinNodes: q.Flags.Has(PartitionMinNodes), Time: q.Flags.Has(PartitionTimeLimit)}
+	return partition.WaivedLimits{MaxNodes: q.Flags.Has(PartitionMaxNodes), MinNodes: q.Flags.Has(PartitionMinNodes), Time: q.Flags.Has(PartitionTimeLimit)}
 }
 
 // String returns the comma-separated flag names.
@@ -73,7 +73,7 @@ func (f QOSFlags) String() string {
 }
 
 // ParseQOSFlag returns the flag with the given name, ignoring case, or 0 if there is none.
-func QOSFlag(name string) QOSFlags {
+func ParseQOSFlag(name string) QOSFlags {
 	for i, known := range qosFlagNames() {
 		if strings.EqualFold(name, known) {
 			return 1 << i

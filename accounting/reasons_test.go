@@ -79,8 +79,8 @@ MinTRES          gres/gpu        -                               QOSMinGRES
 MinTRES          license/matlab  -                               QOSMinLicense`
 
 // limitField returns the field that stores the named limit.
-func limitField(q *QOS, l *Limits, name string) *Amounts {
-	return map[string]*Amounts{
+func limitField(q *QOS, l *Limits, name string) *TRESList {
+	return map[string]*TRESList{
 		"GrpTRES": &l.GrpTRES, "GrpTRESMins": &l.GrpTRESMins, "GrpTRESRunMins": &l.GrpTRESRunMins,
 		"MaxTRES": &l.MaxTRES, "MaxTRESMins": &l.MaxTRESMins, "MaxTRESPerNode": &l.MaxTRESPerNode,
 		"MaxTRESPU": &q.PerUser.TRES, "MaxTRESPA": &q.PerAccount.TRES, "MinTRES": &q.MinTRES,
@@ -89,8 +89,8 @@ func limitField(q *QOS, l *Limits, name string) *Amounts {
 }
 
 func TestCheckStart_ReasonPerLimit(t *testing.T) {
-	half := job.Share{CPUs: 2, MemoryMB: 200, Devices: []job.DeviceShare{{Name: "gpu", Type: "a", Count: 2}}}
-	want := UseOf(&job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 400, Billing: 4, Nodes: []job.Share{half, half},
+	half := job.Share{CPUs: 2, MemoryMB: 200, Gres: []job.GresShare{{Name: "gpu", Type: "a", Count: 2}}}
+	want := AllocationInUse(&job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 400, Billing: 4, Nodes: []job.Share{half, half},
 		Licenses: []job.License{{Name: "matlab", Count: 4}}})
 	for line := range strings.Lines(strings.TrimSpace(limitReasons)) {
 		var name, resource string
@@ -111,10 +111,10 @@ func TestCheckStart_ReasonPerLimit(t *testing.T) {
 				tight, wide = wide, tight
 			}
 			for limit, expected := range map[uint64]string{tight: reason, wide: "None"} {
-				*limitField(q, limits, name) = Amounts{{resource, limit}}
-				r := RulesOf(newTestRegistry(t, Change{QOS: q}, Change{Assoc: a}), []string{"safe", "qos"})
+				*limitField(q, limits, name) = TRESList{{resource, limit}}
+				r := NewRules(newTestRegistry(t, Change{QOS: q}, Change{Assoc: a}), []string{"safe", "qos"})
 				req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: want, Wall: 10, Now: 1}
-				if got := r.Start(fakeInUse{}, &req); got.Reason.String() != expected {
+				if got := r.CheckStart(fakeInUse{}, &req); got.Reason.String() != expected {
 					t.Errorf("%s=%s=%d: got %v (%s), want %s", name, resource, limit, got.Reason, got.Detail, expected)
 				}
 			}

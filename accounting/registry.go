@@ -38,14 +38,14 @@ type Account struct {
 	// Coordinator).
 	Coordinators []string
 
-	UsersCoordinate bool // all members are coordinators too (UsersAreCoords)
+	UsersAreCoords bool // all members are coordinators too (UsersAreCoords)
 }
 
 // User is a user that may have associations (sacctmgr(1), User).
 type User struct {
-	Name    string
-	Default string // account for jobs that specify none
-	Admin   AdminLevel
+	Name           string
+	DefaultAccount string // account for jobs that specify none
+	Admin          AdminLevel
 
 	WCKeys       []string // sorted workload characterization keys (sacctmgr(1), WCKeys)
 	DefaultWCKey string   // for jobs that specify none; one of WCKeys, or ""
@@ -69,15 +69,15 @@ func (l AdminLevel) String() string {
 // Association binds a user to an account, optionally for a single partition. With an empty User it
 // is the account association, whose settings apply to everything below the account.
 type Association struct {
-	Account   string
-	User      string // "" for an account association
-	Partition string // "" for all partitions
-	Parent    string // parent account of an account association; "" for root
-	Shares    uint32 // Fairshare; may be SharesOfParent
-	Priority  Bound
-	QOS       []string // allowed QOS; a + or - prefix modifies the inherited list
-	Default   string   // QOS for jobs that specify none
-	Limits    Limits
+	Account    string
+	User       string // "" for an account association
+	Partition  string // "" for all partitions
+	Parent     string // parent account of an account association; "" for root
+	Shares     uint32 // Fairshare; may be SharesOfParent
+	Priority   Bound
+	QOS        []string // allowed QOS; a + or - prefix modifies the inherited list
+	DefaultQOS string   // QOS for jobs that specify none
+	Limits     Limits
 }
 
 // SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association
@@ -101,8 +101,8 @@ type QOS struct {
 	UsageThreshold Bound
 	Limits         Limits
 	// PerUser and PerAccount limit the jobs that a single user or account has in this QOS.
-	PerUser, PerAccount Part
-	MinTRES             Amounts
+	PerUser, PerAccount MemberLimits
+	MinTRES             TRESList
 	// Preempt lists the QOS whose jobs may be preempted by jobs of this QOS.
 	Preempt     []string
 	PreemptMode partition.PreemptMode // applied when a job of this QOS is preempted
@@ -110,24 +110,24 @@ type QOS struct {
 	// ByPriority restricts preemption of other QOS to jobs of lower priority (PRIORITY).
 	Within, ByPriority bool
 	GraceTime          uint32 // seconds between the preemption notice and termination
-	Exempt             Bound  // seconds that a job must run before it can be preempted
+	PreemptExemptTime  Bound  // seconds that a job must run before it can be preempted
 }
 
 // MemberLimits are the limits that a QOS applies to each user or to each account.
-type Part struct {
+type MemberLimits struct {
 	Jobs, Submit Bound
-	TRES         Amounts
-	TRESRunMins  Amounts // TRES-minutes that running jobs have left until their time limits
-	JobsAccrue   Bound   // pending jobs that may accrue age priority at once
+	TRES         TRESList
+	TRESRunMins  TRESList // TRES-minutes that running jobs have left until their time limits
+	JobsAccrue   Bound    // pending jobs that may accrue age priority at once
 }
 
 // NewRegistry returns the registry of a new cluster: the root account, the root user and the
 // default QOS.
-func Initial() *Registry {
+func NewRegistry() *Registry {
 	reg := &Registry{
 		Serial:   1,
 		Accounts: []*Account{{Name: RootAccount, Description: "default root account", Organization: "root"}},
-		Users:    []*User{{Name: "root", Default: RootAccount, Admin: Administrator}},
+		Users:    []*User{{Name: "root", DefaultAccount: RootAccount, Admin: Administrator}},
 		Assocs: []*Association{
 			{Account: RootAccount, Shares: 1, QOS: []string{DefaultQOS}},
 			{Account: RootAccount, User: "root", Shares: 1},
@@ -145,7 +145,7 @@ func (r *Registry) Account(name string) *Account { return find(r.Accounts, [3]st
 func (r *Registry) User(name string) *User { return find(r.Users, [3]string{name}) }
 
 // LookupQOS returns the QOS with the given name, or nil.
-func (r *Registry) QOSNamed(name string) *QOS {
+func (r *Registry) LookupQOS(name string) *QOS {
 	if name == "" {
 		return nil
 	}
@@ -166,7 +166,7 @@ func (r *Registry) Assoc(account, user, partition string) *Association {
 
 // AssocForJob returns the association that governs a job: the partition-specific one if it exists,
 // otherwise the one for all partitions. It returns nil if there is neither.
-func (r *Registry) Of(account, user, partition string) *Association {
+func (r *Registry) AssocForJob(account, user, partition string) *Association {
 	if account == "" {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (r *Registry) Of(account, user, partition string) *Association {
 }
 
 // UserAssocs returns all associations of a user, sorted by account.
-func (r *Registry) OfUser(user string) []*Association {
+func (r *Registry) UserAssocs(user string) []*Association {
 	var out []*Association
 	for _, a := range r.Assocs {
 		if a.User == user && user != "" {
@@ -190,7 +190,7 @@ func (r *Registry) OfUser(user string) []*Association {
 }
 
 // ParentAssoc returns the association that a inherits from, or nil for the root account.
-func (r *Registry) Above(a *Association) *Association {
+func (r *Registry) ParentAssoc(a *Association) *Association {
 	if a.User != "" {
 		return r.Assoc(a.Account, "", "")
 	}
@@ -202,7 +202,7 @@ func (r *Registry) Above(a *Association) *Association {
 
 // Children returns the associations directly below an account: first its users, then its
 // sub-accounts, each sorted by name. The caller must not modify the result.
-func (r *Registry) Below(account string) []*Association { return r.Tree()[account] }
+func (r *Registry) Children(account string) []*Association { return r.Tree()[account] }
 
 // Tree returns the Children of every account, keyed by account name.
 func (r *Registry) Tree() map[string][]*Association {
@@ -241,7 +241,7 @@ func (r *Registry) buildTree() map[string][]*Association {
 }
 
 // IsWithin reports whether account is ancestor itself or one of its descendants.
-func (r *Registry) Within(account, ancestor string) bool {
+func (r *Registry) IsWithin(account, ancestor string) bool {
 	for n := 0; account != "" && n <= len(r.Assocs); n++ {
 		if account == ancestor {
 			return true
@@ -257,8 +257,8 @@ func (r *Registry) Within(account, ancestor string) bool {
 
 // Coordinators returns the direct coordinators of an account: those named explicitly and, with
 // UsersAreCoords, all its users.
-func (r *Registry) CoordinatorsOf(a *Account) []string {
-	if !a.UsersCoordinate {
+func (r *Registry) Coordinators(a *Account) []string {
+	if !a.UsersAreCoords {
 		return a.Coordinators
 	}
 	all := slices.Clone(a.Coordinators)
@@ -272,9 +272,9 @@ func (r *Registry) CoordinatorsOf(a *Account) []string {
 }
 
 // IsCoordinator reports whether user is a coordinator of the account or of one of its ancestors.
-func (r *Registry) Coordinates(user, account string) bool {
+func (r *Registry) IsCoordinator(user, account string) bool {
 	for n := 0; user != "" && account != "" && n <= len(r.Assocs); n++ {
-		if a := r.Account(account); a != nil && slices.Contains(r.CoordinatorsOf(a), user) {
+		if a := r.Account(account); a != nil && slices.Contains(r.Coordinators(a), user) {
 			return true
 		}
 		own := r.Assoc(account, "", "")
@@ -288,10 +288,10 @@ func (r *Registry) Coordinates(user, account string) bool {
 
 // CoordinatedAccounts returns the accounts that user coordinates directly, without their
 // sub-accounts.
-func (r *Registry) Coordinated(user string) []*Account {
+func (r *Registry) CoordinatedAccounts(user string) []*Account {
 	var out []*Account
 	for _, a := range r.Accounts {
-		if slices.Contains(r.CoordinatorsOf(a), user) {
+		if slices.Contains(r.Coordinators(a), user) {
 			out = append(out, a)
 		}
 	}
@@ -300,13 +300,13 @@ func (r *Registry) Coordinated(user string) []*Account {
 
 // AllowedQOS returns the sorted names of the QOS that an association may use: its own list, or the
 // inherited list modified by its + and - entries.
-func (r *Registry) Allowed(a *Association) []string {
+func (r *Registry) AllowedQOS(a *Association) []string {
 	if a == nil {
 		return nil
 	}
 	var list []string
 	if a.inheritsQOS() {
-		list = r.Allowed(r.Above(a))
+		list = r.AllowedQOS(r.ParentAssoc(a))
 	}
 	list = slices.Grow(list, len(a.QOS))
 	for _, q := range a.QOS {
@@ -323,13 +323,13 @@ func (r *Registry) Allowed(a *Association) []string {
 // DefaultQOSFor returns the QOS for jobs of an association that specify none: the nearest
 // DefaultQOS on the path to the root, else "normal" if that is allowed, else the first allowed
 // QOS.
-func (r *Registry) DefaultOf(a *Association) string {
-	for parent := a; parent != nil; parent = r.Above(parent) {
-		if parent.Default != "" {
-			return parent.Default
+func (r *Registry) DefaultQOSFor(a *Association) string {
+	for parent := a; parent != nil; parent = r.ParentAssoc(parent) {
+		if parent.DefaultQOS != "" {
+			return parent.DefaultQOS
 		}
 	}
-	list := r.Allowed(a)
+	list := r.AllowedQOS(a)
 	switch {
 	case slices.Contains(list, DefaultQOS):
 		return DefaultQOS

@@ -6,14 +6,14 @@ import (
 )
 
 // HasRelativeQOS reports whether any QOS has the Relative flag.
-func (r *Registry) Relative() bool {
+func (r *Registry) HasRelativeQOS() bool {
 	return slices.ContainsFunc(r.QOS, func(q *QOS) bool { return q.Flags.Has(Relative) })
 }
 
 // ResolveRelative returns a copy of the registry in which the percentage limits of each Relative
 // QOS are converted to absolute counts (sacctmgr(1), Relative). totalFor returns the resources
 // that a QOS's percentages refer to.
-func (r *Registry) Absolute(totalFor func(qos string) Amounts) *Registry {
+func (r *Registry) ResolveRelative(totalFor func(qos string) TRESList) *Registry {
 	out := *r
 	out.QOS = slices.Clone(r.QOS)
 	for i, q := range r.QOS {
@@ -22,7 +22,7 @@ func (r *Registry) Absolute(totalFor func(qos string) Amounts) *Registry {
 		}
 		next := *q
 		whole := totalFor(q.Name)
-		for _, l := range []*Amounts{
+		for _, l := range []*TRESList{
 			&next.Limits.GrpTRES, &next.Limits.GrpTRESMins, &next.Limits.GrpTRESRunMins, &next.Limits.MaxTRES, &next.Limits.MaxTRESMins, &next.Limits.MaxTRESPerNode,
 			&next.PerUser.TRES, &next.PerUser.TRESRunMins, &next.PerAccount.TRES, &next.PerAccount.TRESRunMins, &next.MinTRES,
 		} {
@@ -35,7 +35,7 @@ func (r *Registry) Absolute(totalFor func(qos string) Amounts) *Registry {
 
 // percentOf interprets each count in l as a percentage (capped at 100) of whole and returns the
 // absolute counts, rounded down.
-func (l Amounts) percentOf(whole Amounts) Amounts {
+func (l TRESList) percentOf(whole TRESList) TRESList {
 	out := slices.Clone(l)
 	for i := range out {
 		n, _ := whole.Get(out[i].Name)

@@ -10,7 +10,7 @@ import (
 // Retention holds the purge cutoffs of the job history: records that ended before a cutoff are
 // purged. Each cutoff is the start of a month in UTC, or 0 to keep everything. Cutoffs only
 // advance, because purged data cannot come back.
-type Kept struct {
+type Retention struct {
 	Jobs   job.Time // job records
 	Steps  job.Time // steps of retained jobs
 	Events job.Time // node events, reservation events and audit records
@@ -18,17 +18,17 @@ type Kept struct {
 }
 
 // Code implements wire.Message.
-func (k *Kept) Code(c *wire.Coder) {
+func (k *Retention) Code(c *wire.Coder) {
 	for i, t := range k.cutoffs() {
 		wire.Int(c, i+1, t)
 	}
 }
 
-func (r *Kept) cutoffs() []*job.Time { return []*job.Time{&r.Jobs, &r.Steps, &r.Events, &r.Usage} }
+func (r *Retention) cutoffs() []*job.Time { return []*job.Time{&r.Jobs, &r.Steps, &r.Events, &r.Usage} }
 
 // Advance moves each cutoff forward to the one in o, if that is later, and reports whether any
 // moved.
-func (r *Kept) Raise(o Kept) bool {
+func (r *Retention) Advance(o Retention) bool {
 	dst := r.cutoffs()
 	src := o.cutoffs()
 	advanced := false
@@ -43,7 +43,7 @@ func (r *Kept) Raise(o Kept) bool {
 
 // PurgesMore reports whether r purges more than before did of the records that ended in [first,
 // last).
-func (r Kept) Reduces(before Kept, first, last job.Time) bool {
+func (r Retention) PurgesMore(before Retention, first, last job.Time) bool {
 	old := before.cutoffs()
 	now := r.cutoffs()
 	for i := range now {
@@ -60,7 +60,7 @@ const usageSlack = 24 * 3600 * 1000
 
 // UsageStart returns the start of the retained rollups in the given time zone, in Unix seconds, or
 // 0 if all are retained.
-func (r Kept) UsageFrom(zone *time.Location) int64 {
+func (r Retention) UsageStart(zone *time.Location) int64 {
 	if r.Usage == 0 {
 		return 0
 	}
@@ -71,27 +71,27 @@ func (r Kept) UsageFrom(zone *time.Location) int64 {
 // Reduce returns the part of rec that is retained. While usage is retained, the reduced record still
 // yields the same rollups. After that only the end time remains, which assigns the record to a
 // month of the ledger.
-func (r Kept) Reduce(rec *Record) Record {
+func (r Retention) Reduce(rec *Record) Record {
 	end := rec.End()
 	keepUsage := end >= r.Usage-usageSlack
 	switch {
 	case rec.Audit != nil && end < r.Events:
-		return Record{Gone: end}
+		return Record{PurgedEnd: end}
 	case rec.Correction != nil && end < r.Jobs && !keepUsage:
-		return Record{Gone: end}
+		return Record{PurgedEnd: end}
 	case rec.Event != nil && end < r.Events:
 		if !keepUsage {
-			return Record{Gone: end}
+			return Record{PurgedEnd: end}
 		}
 		e := *rec.Event
 		e.Reason = ""
-		e.By = ""
+		e.User = ""
 		e.Nodes = nil
 		return Record{Event: &e}
-	case rec.Used != nil && !keepUsage, rec.Job != nil && end < r.Jobs && !keepUsage:
-		return Record{Gone: end}
+	case rec.UsageOnly != nil && !keepUsage, rec.Job != nil && end < r.Jobs && !keepUsage:
+		return Record{PurgedEnd: end}
 	case rec.Job != nil && end < r.Jobs:
-		return Record{Used: usageOnly(rec.Job)}
+		return Record{UsageOnly: usageOnly(rec.Job)}
 	case rec.Job != nil && end < r.Steps && len(rec.Job.Steps) > 0:
 		return Record{Job: withoutSteps(rec.Job)}
 	}
@@ -108,9 +108,9 @@ func withoutSteps(j *job.Job) *job.Job {
 		if s.ID == job.BatchStep || s.ID == job.ExternStep {
 			continue // already in End.Usage
 		}
-		out.End.Usage.UserUS += s.Usage.UserUS
-		out.End.Usage.SystemUS += s.Usage.SystemUS
-		out.End.Usage.MaxRSSKB = max(out.End.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
+		out.Result.Usage.UserUS += s.Usage.UserUS
+		out.Result.Usage.SystemUS += s.Usage.SystemUS
+		out.Result.Usage.MaxRSSKB = max(out.Result.Usage.MaxRSSKB, s.Usage.MaxRSSKB)
 	}
 	return &out
 }
@@ -119,22 +119,22 @@ func withoutSteps(j *job.Job) *job.Job {
 func usageOnly(j *job.Job) *job.Job {
 	j = withoutSteps(j)
 	out := &job.Job{
-		State:   j.State,
-		Flags:   j.Flags,
-		Account: j.Account,
-		QOS:     j.QOS,
-		Owner:   &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
-		Array:   job.Array{Waiting: j.Array.Waiting},
-		Request: &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
-		Times:   job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
-		End:     job.Result{Usage: job.Usage{UserUS: j.End.Usage.UserUS, SystemUS: j.End.Usage.SystemUS, MaxRSSKB: j.End.Usage.MaxRSSKB}},
-		Waits:   j.Waits,
+		State:     j.State,
+		Flags:     j.Flags,
+		Account:   j.Account,
+		QOS:       j.QOS,
+		Owner:     &job.Owner{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User},
+		Array:     job.Array{Pending: j.Array.Pending},
+		Request:   &job.Request{WCKey: j.Request.WCKey, Size: job.Size{MinCPUs: j.Request.Size.MinCPUs}},
+		Times:     job.Times{Eligible: j.Times.Eligible, Start: j.Times.Start, End: j.Times.End, Resized: j.Times.Resized},
+		Result:    job.Result{Usage: job.Usage{UserUS: j.Result.Usage.UserUS, SystemUS: j.Result.Usage.SystemUS, MaxRSSKB: j.Result.Usage.MaxRSSKB}},
+		WaitTimes: j.WaitTimes,
 	}
 	if a := j.Alloc; a != nil {
 		held := *a
 		held.Nodes = make([]job.Share, len(a.Nodes))
 		for i := range a.Nodes {
-			held.Nodes[i] = job.Share{Devices: a.Nodes[i].Devices}
+			held.Nodes[i] = job.Share{Gres: a.Nodes[i].Gres}
 		}
 		out.Alloc = &held
 	}

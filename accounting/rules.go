@@ -11,31 +11,31 @@ import (
 // Rules checks jobs against a registry, to the extent that the cluster enforces it
 // (policy.enforce; AccountingStorageEnforce in slurm.conf(5)).
 type Rules struct {
-	Book         *Registry
+	Registry     *Registry
 	Associations bool // jobs need an association
 	QOS          bool // jobs need a QOS that their association allows
 	Limits       bool
-	Safe         bool       // a job starts only if its limits let it run to completion
-	Decays       bool       // past usage decays over time
-	Used         Used       // past usage; required if Limits is set
-	Partitions   Partitions // nil if no partition has a QOS
-	Fair         Fair       // nil disables UsageThreshold
+	Safe         bool               // a job starts only if its limits let it run to completion
+	Decays       bool               // past usage decays over time
+	Usage        UsageSource        // past usage; required if Limits is set
+	Partitions   PartitionQOSSource // nil if no partition has a QOS
+	Fair         FairShareSource    // nil disables UsageThreshold
 }
 
 // FairShareSource provides the fair-share factor of a user's association.
-type Fair interface {
+type FairShareSource interface {
 	FairShare(a *Association) Fraction
 }
 
 // PartitionQOSSource provides the QOS of each partition, or "" if it has none.
-type Partitions interface {
-	QOSOf(partition string) string
+type PartitionQOSSource interface {
+	QOSFor(partition string) string
 }
 
 // NewRules returns the rules for the keywords of policy.enforce. "limits", "qos" and "safe" each
 // imply "associations", and "safe" implies "limits".
-func RulesOf(reg *Registry, enforce []string) *Rules {
-	r := &Rules{Book: reg, Used: noUsage{}}
+func NewRules(reg *Registry, enforce []string) *Rules {
+	r := &Rules{Registry: reg, Usage: noUsage{}}
 	for _, w := range enforce {
 		r.Associations = true
 		r.QOS = r.QOS || w == "qos"
@@ -52,12 +52,12 @@ type LimitRequest struct {
 	Wall                          job.Minutes // time limit, possibly Unlimited; 0 if not yet known
 	Now                           job.Time    // reference time for limits on remaining run minutes
 	AfterHalfLife                 bool        // count decaying past usage at half its value
-	Granted                       bool        // an operator assigned the QOS, so the user needs no access to it
+	QOSGranted                    bool        // an operator assigned the QOS, so the user needs no access to it
 }
 
 // EnforcedUse returns the part of u that counts against limits. CPUs are exempt if an operator set
 // the job's size.
-func Judged(q *job.Request, u InUse) InUse {
+func EnforcedUse(q *job.Request, u InUse) InUse {
 	if q.Size.ByAdmin {
 		u.CPUs = 0
 	}
@@ -65,23 +65,23 @@ func Judged(q *job.Request, u InUse) InUse {
 }
 
 // InUseSource provides the resources that jobs currently hold.
-type Uses interface {
-	Use(h UsageKey) InUse
+type InUseSource interface {
+	InUse(h UsageKey) InUse
 }
 
 // InUseTotals is an InUseSource with precomputed totals for each account subtree, which saves
 // summing them for every job.
-type Totals interface {
-	Uses
-	Below(account string) InUse
+type InUseTotals interface {
+	InUseSource
+	SubtreeInUse(account string) InUse
 }
 
 // SubtreeInUse sums the resources held by an account and its sub-accounts.
-func (r *Registry) SumOf(inUse Uses, account string) InUse {
-	sum := inUse.Use(UsageKey{Kind: HeldByAccount, Account: account})
-	for _, a := range r.Below(account) {
+func (r *Registry) SubtreeInUse(inUse InUseSource, account string) InUse {
+	sum := inUse.InUse(UsageKey{Kind: HeldByAccount, Account: account})
+	for _, a := range r.Children(account) {
 		if a.User == "" {
-			more := r.SumOf(inUse, a.Account)
+			more := r.SubtreeInUse(inUse, a.Account)
 			sum = sum.Plus(&more)
 		}
 	}
@@ -95,14 +95,14 @@ type Refusal struct {
 }
 
 // Refused reports whether r is an actual refusal rather than the zero value.
-func (r Refusal) Is() bool { return r.Reason != job.ReasonNone }
+func (r Refusal) Refused() bool { return r.Reason != job.ReasonNone }
 
 // CheckAccess checks that the job has an association and may use its QOS.
-func (r *Rules) Member(req *LimitRequest) Refusal {
+func (r *Rules) CheckAccess(req *LimitRequest) Refusal {
 	if !r.Associations {
 		return Refusal{}
 	}
-	a := r.Book.Of(req.Account, req.User, req.Partition)
+	a := r.Registry.AssocForJob(req.Account, req.User, req.Partition)
 	if a == nil {
 		return Refusal{job.ReasonInvalidAccount, fmt.Sprintf("user %s is not in account %q", req.User, req.Account)}
 	}
@@ -115,15 +115,15 @@ func (r *Rules) Member(req *LimitRequest) Refusal {
 // mayUseQOS reports whether the requested QOS exists and is either allowed for a
 // or was assigned by an operator.
 func (r *Rules) mayUseQOS(a *Association, req *LimitRequest) bool {
-	return r.Book.QOSNamed(req.QOS) != nil && (req.Granted || slices.Contains(r.Book.Allowed(a), req.QOS))
+	return r.Registry.LookupQOS(req.QOS) != nil && (req.QOSGranted || slices.Contains(r.Registry.AllowedQOS(a), req.QOS))
 }
 
 // CheckUsageThreshold checks the association's fair-share factor against the QOS's threshold
 // (sacctmgr(1), EnforceUsageThreshold). The factor changes only when usage is updated, so the
 // check need not be repeated after each job start.
-func (r *Rules) Worthy(req *LimitRequest) Refusal {
-	q := r.Book.QOSNamed(req.QOS)
-	own := r.Book.Of(req.Account, req.User, req.Partition)
+func (r *Rules) CheckUsageThreshold(req *LimitRequest) Refusal {
+	q := r.Registry.LookupQOS(req.QOS)
+	own := r.Registry.AssocForJob(req.Account, req.User, req.Partition)
 	enforced := q != nil && q.Flags.Has(EnforceUsageThreshold)
 	if !enforced || r.Fair == nil || own == nil {
 		return Refusal{}
@@ -137,7 +137,7 @@ func (r *Rules) Worthy(req *LimitRequest) Refusal {
 
 // MinPrioThreshold returns the minimum priority that a job needs to get a backfill reservation,
 // taken from the first level that sets one. It returns 0 if none does.
-func (r *Rules) LeastForeseen(req *LimitRequest) uint64 {
+func (r *Rules) MinPrioThreshold(req *LimitRequest) uint64 {
 	if !r.Limits {
 		return 0
 	}
@@ -151,8 +151,8 @@ func (r *Rules) LeastForeseen(req *LimitRequest) uint64 {
 
 // CheckStart checks whether a job may start, given the resources held by other jobs of the same
 // account, user and QOS.
-func (r *Rules) Start(inUse Uses, req *LimitRequest) Refusal {
-	if refusal := r.Member(req); refusal.Is() || !r.Limits {
+func (r *Rules) CheckStart(inUse InUseSource, req *LimitRequest) Refusal {
+	if refusal := r.CheckAccess(req); refusal.Refused() || !r.Limits {
 		return refusal
 	}
 	return r.newLimitCheck(inUse, req).checkStart()
@@ -160,16 +160,16 @@ func (r *Rules) Start(inUse Uses, req *LimitRequest) Refusal {
 
 // CheckStartUnplaced is CheckStart for a job whose nodes are not selected yet. req.Want is only a
 // lower bound, so minimum and per-node limits are not checked.
-func (r *Rules) StartAtLeast(inUse Uses, req *LimitRequest) Refusal {
-	if refusal := r.Member(req); refusal.Is() {
+func (r *Rules) CheckStartUnplaced(inUse InUseSource, req *LimitRequest) Refusal {
+	if refusal := r.CheckAccess(req); refusal.Refused() {
 		return refusal
 	}
-	return r.LimitsAtLeast(inUse, req)
+	return r.CheckLimitsUnplaced(inUse, req)
 }
 
 // CheckMinutesUnplaced is CheckLimitsUnplaced restricted to the limits on wall-clock minutes and
 // TRES-minutes.
-func (r *Rules) MinutesAtLeast(inUse Uses, req *LimitRequest) Refusal {
+func (r *Rules) CheckMinutesUnplaced(inUse InUseSource, req *LimitRequest) Refusal {
 	c := r.newLimitCheck(inUse, req)
 	c.unplaced = true
 	for l := range c.levels.each {
@@ -186,7 +186,7 @@ func (r *Rules) MinutesAtLeast(inUse Uses, req *LimitRequest) Refusal {
 				c.checkRunMinutes(&l, q.PerUser.TRESRunMins, c.qosUserUse, userRunMinutes),
 			)
 		}
-		if refusal.Is() {
+		if refusal.Refused() {
 			return refusal
 		}
 	}
@@ -194,7 +194,7 @@ func (r *Rules) MinutesAtLeast(inUse Uses, req *LimitRequest) Refusal {
 }
 
 // CheckLimitsUnplaced is CheckStartUnplaced for a job that has already passed CheckAccess.
-func (r *Rules) LimitsAtLeast(inUse Uses, req *LimitRequest) Refusal {
+func (r *Rules) CheckLimitsUnplaced(inUse InUseSource, req *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
@@ -204,7 +204,7 @@ func (r *Rules) LimitsAtLeast(inUse Uses, req *LimitRequest) Refusal {
 }
 
 // CheckSubmit checks that queuing the job exceeds no submit limit.
-func (r *Rules) Queue(inUse Uses, req *LimitRequest) Refusal {
+func (r *Rules) CheckSubmit(inUse InUseSource, req *LimitRequest) Refusal {
 	if !r.Limits {
 		return Refusal{}
 	}
@@ -213,7 +213,7 @@ func (r *Rules) Queue(inUse Uses, req *LimitRequest) Refusal {
 
 // CheckFeasible checks whether a job could ever start, that is, whether it stays within all limits
 // when no other jobs exist. It applies only if a QOS of the job has DenyOnLimit.
-func (r *Rules) Possible(req *LimitRequest) Refusal {
+func (r *Rules) CheckFeasible(req *LimitRequest) Refusal {
 	c := r.newLimitCheck(emptyCluster{}, req)
 	if !r.Limits || !c.levels.hasFlag(DenyOnLimit) {
 		return Refusal{}
@@ -225,7 +225,7 @@ func (r *Rules) Possible(req *LimitRequest) Refusal {
 // DefaultTimeLimit returns the time limit for a job that specifies none in a partition without a
 // default: the longest that the wall-time limits allow, or 0 if there are none. With DenyOnLimit,
 // MaxTRESMins counts too.
-func (r *Rules) DefaultWall(req *LimitRequest) job.Minutes {
+func (r *Rules) DefaultTimeLimit(req *LimitRequest) job.Minutes {
 	if !r.Limits {
 		return 0
 	}
@@ -251,8 +251,8 @@ func (r *Rules) DefaultWall(req *LimitRequest) job.Minutes {
 	return job.Minutes(min(shortest, uint64(job.Unlimited)))
 }
 
-func (r *Rules) newLimitCheck(inUse Uses, req *LimitRequest) *limitCheck {
-	c := &limitCheck{rules: r, inUse: inUse, req: req, qos: r.Book.QOSNamed(req.QOS), levels: r.levelsFor(req)}
+func (r *Rules) newLimitCheck(inUse InUseSource, req *LimitRequest) *limitCheck {
+	c := &limitCheck{rules: r, inUse: inUse, req: req, qos: r.Registry.LookupQOS(req.QOS), levels: r.levelsFor(req)}
 	if c.qos == nil {
 		c.qos = &QOS{}
 	}
@@ -264,7 +264,7 @@ func (r *Rules) partitionQOS(partition string) string {
 	if r.Partitions == nil {
 		return ""
 	}
-	return r.Partitions.QOSOf(partition)
+	return r.Partitions.QOSFor(partition)
 }
 
 // emptyCluster is an InUseSource without any jobs. A job that is refused against it can never
@@ -272,7 +272,7 @@ func (r *Rules) partitionQOS(partition string) string {
 type emptyCluster struct{}
 
 // InUse implements InUseSource.
-func (emptyCluster) Use(UsageKey) InUse { return InUse{} }
+func (emptyCluster) InUse(UsageKey) InUse { return InUse{} }
 
 // noUsage is a UsageSource without any past usage.
 type noUsage struct{}

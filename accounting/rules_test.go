@@ -11,12 +11,12 @@ import (
 type fakeInUse map[UsageKey]InUse
 
 // InUse implements InUseSource.
-func (h fakeInUse) Use(k UsageKey) InUse { return h[k] }
+func (h fakeInUse) InUse(k UsageKey) InUse { return h[k] }
 
 // add counts a running job of user ann in account lab.
 func (h fakeInUse) add(a *job.Allocation) fakeInUse {
-	use := UseOf(a)
-	for k := range Holders("lab", "ann", "main", "q", "") {
+	use := AllocationInUse(a)
+	for k := range UsageKeys("lab", "ann", "main", "q", "") {
 		have := h[k]
 		h[k] = have.Plus(&use)
 	}
@@ -24,7 +24,7 @@ func (h fakeInUse) add(a *job.Allocation) fakeInUse {
 }
 
 func alloc(cpus uint32) *job.Allocation {
-	return &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Nodes: []job.Share{{CPUs: cpus, Devices: []job.DeviceShare{{Name: "gpu", Type: "a", Count: 1}}}}}
+	return &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Nodes: []job.Share{{CPUs: cpus, Gres: []job.GresShare{{Name: "gpu", Type: "a", Count: 1}}}}}
 }
 
 // newTestRegistry returns the tree root > dept > lab > ann with a QOS q that ann may use, after
@@ -34,10 +34,10 @@ func newTestRegistry(t *testing.T, changes ...Change) *Registry {
 	base := []Change{
 		{Account: &Account{Name: "dept"}}, {Assoc: &Association{Account: "dept", Parent: "root", Shares: 1}},
 		{Account: &Account{Name: "lab"}}, {Assoc: &Association{Account: "lab", Parent: "dept", Shares: 1}},
-		{User: &User{Name: "ann", Default: "lab"}}, {QOS: &QOS{Name: "q"}},
+		{User: &User{Name: "ann", DefaultAccount: "lab"}}, {QOS: &QOS{Name: "q"}},
 		{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}}},
 	}
-	reg, err := Initial().With(append(base, changes...))
+	reg, err := NewRegistry().With(append(base, changes...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func newTestRegistry(t *testing.T, changes ...Change) *Registry {
 }
 
 func TestCheckStart_Limits(t *testing.T) {
-	cpu := Amounts{{"cpu", 3}}
+	cpu := TRESList{{"cpu", 3}}
 	ann := func(l Limits) Change {
 		return Change{Assoc: &Association{Account: "lab", User: "ann", Shares: 1, QOS: []string{"+q"}, Limits: l}}
 	}
@@ -63,14 +63,14 @@ func TestCheckStart_Limits(t *testing.T) {
 		want   job.Reason
 	}{
 		{"nothing set", q(QOS{}), 10, job.ReasonNone},
-		{"QOS jobs of a user", q(QOS{PerUser: Part{Jobs: AtMost(1)}}), 10, job.ReasonQOSMaxJobsPerUserLimit},
-		{"QOS jobs of an account", q(QOS{PerAccount: Part{Jobs: AtMost(1)}}), 10, job.ReasonMaxJobsPerAccount},
+		{"QOS jobs of a user", q(QOS{PerUser: MemberLimits{Jobs: AtMost(1)}}), 10, job.ReasonQOSMaxJobsPerUserLimit},
+		{"QOS jobs of an account", q(QOS{PerAccount: MemberLimits{Jobs: AtMost(1)}}), 10, job.ReasonMaxJobsPerAccount},
 		{"QOS jobs", q(QOS{Limits: Limits{GrpJobs: AtMost(1)}}), 10, job.ReasonQOSGrpJobsLimit},
 		{"QOS CPUs", q(QOS{Limits: Limits{GrpTRES: cpu}}), 10, job.ReasonQOSGrpCpuLimit},
-		{"QOS CPUs of a user", q(QOS{PerUser: Part{TRES: cpu}}), 10, job.ReasonQOSMaxCpuPerUserLimit},
-		{"QOS typed GRES per user", q(QOS{PerUser: Part{TRES: Amounts{{"gres/gpu:a", 1}}}}), 10, job.ReasonQOSMaxGRESPerUser},
+		{"QOS CPUs of a user", q(QOS{PerUser: MemberLimits{TRES: cpu}}), 10, job.ReasonQOSMaxCpuPerUserLimit},
+		{"QOS typed GRES per user", q(QOS{PerUser: MemberLimits{TRES: TRESList{{"gres/gpu:a", 1}}}}), 10, job.ReasonQOSMaxGRESPerUser},
 		{"QOS CPUs of a job, enough", q(QOS{Limits: Limits{MaxTRES: cpu}}), 10, job.ReasonNone},
-		{"QOS CPUs of a job", q(QOS{Limits: Limits{MaxTRES: Amounts{{"cpu", 1}}}}), 10, job.ReasonQOSMaxCpuPerJobLimit},
+		{"QOS CPUs of a job", q(QOS{Limits: Limits{MaxTRES: TRESList{{"cpu", 1}}}}), 10, job.ReasonQOSMaxCpuPerJobLimit},
 		{"QOS time", q(QOS{Limits: Limits{MaxWall: AtMost(9)}}), 10, job.ReasonQOSMaxWallDurationPerJobLimit},
 		{"QOS time, just enough", q(QOS{Limits: Limits{MaxWall: AtMost(10)}}), 10, job.ReasonNone},
 		{"QOS time and no limit", q(QOS{Limits: Limits{MaxWall: AtMost(10)}}), job.Unlimited, job.ReasonQOSMaxWallDurationPerJobLimit},
@@ -80,16 +80,16 @@ func TestCheckStart_Limits(t *testing.T) {
 		{"GrpJobs=0 on an ancestor", dept(Limits{GrpJobs: AtMost(0)}), 10, job.ReasonAssocGrpJobsLimit},
 		{"CPUs of an ancestor", dept(Limits{GrpTRES: cpu}), 10, job.ReasonAssocGrpCpuLimit},
 		{"time inherited", dept(Limits{MaxWall: AtMost(5)}), 10, job.ReasonAssocMaxWallDurationPerJobLimit},
-		{"CPUs of a job", ann(Limits{MaxTRES: Amounts{{"cpu", 1}}}), 10, job.ReasonAssocMaxCpuPerJobLimit},
+		{"CPUs of a job", ann(Limits{MaxTRES: TRESList{{"cpu", 1}}}), 10, job.ReasonAssocMaxCpuPerJobLimit},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := RulesOf(newTestRegistry(t, c.change), []string{"limits", "qos"})
-			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2)), Wall: c.wall}
-			if got := r.Start(fakeInUse{}.add(alloc(2)), &req); got.Reason != c.want {
+			r := NewRules(newTestRegistry(t, c.change), []string{"limits", "qos"})
+			req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: AllocationInUse(alloc(2)), Wall: c.wall}
+			if got := r.CheckStart(fakeInUse{}.add(alloc(2)), &req); got.Reason != c.want {
 				t.Errorf("got %v (%s), want %v", got.Reason, got.Detail, c.want)
 			}
 			r.Limits = false
-			if got := r.Start(fakeInUse{}.add(alloc(2)), &req); got.Is() {
+			if got := r.CheckStart(fakeInUse{}.add(alloc(2)), &req); got.Refused() {
 				t.Errorf("job refused although limits are not enforced: %v", got.Reason)
 			}
 		})
@@ -98,10 +98,10 @@ func TestCheckStart_Limits(t *testing.T) {
 
 // A QOS limit overrides the association's.
 func TestCheckStart_QOSOverridesAssociation(t *testing.T) {
-	reg := newTestRegistry(t, Change{QOS: &QOS{Name: "q", PerUser: Part{Jobs: AtMost(5)}}},
+	reg := newTestRegistry(t, Change{QOS: &QOS{Name: "q", PerUser: MemberLimits{Jobs: AtMost(5)}}},
 		Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxJobs: AtMost(1)}}})
-	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: UseOf(alloc(2))}
-	if got := RulesOf(reg, []string{"limits"}).Start(fakeInUse{}.add(alloc(2)), &req); got.Is() {
+	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: AllocationInUse(alloc(2))}
+	if got := NewRules(reg, []string{"limits"}).CheckStart(fakeInUse{}.add(alloc(2)), &req); got.Refused() {
 		t.Errorf("refused with %v", got.Reason)
 	}
 }
@@ -123,7 +123,7 @@ func TestCheckAccess(t *testing.T) {
 		{"root", "root", "q", []string{"qos"}, job.ReasonInvalidQOS},
 	} {
 		req := LimitRequest{User: c.user, Account: c.account, QOS: c.qos}
-		if got := RulesOf(reg, c.enforce).Member(&req); got.Reason != c.want {
+		if got := NewRules(reg, c.enforce).CheckAccess(&req); got.Reason != c.want {
 			t.Errorf("%s in %s with %s, enforcing %v: got %v, want %v", c.user, c.account, c.qos, c.enforce, got.Reason, c.want)
 		}
 	}
@@ -131,13 +131,13 @@ func TestCheckAccess(t *testing.T) {
 
 func TestSubmitLimits(t *testing.T) {
 	reg := newTestRegistry(t, Change{Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+q"}, Limits: Limits{MaxSubmit: AtMost(3)}}})
-	r := RulesOf(reg, []string{"limits"})
+	r := NewRules(reg, []string{"limits"})
 	req := LimitRequest{Account: "lab", User: "ann", Partition: "main", QOS: "q", Want: InUse{Submitted: 2}}
-	if got := r.Queue(fakeInUse{}.add(alloc(1)), &req); got.Is() {
+	if got := r.CheckSubmit(fakeInUse{}.add(alloc(1)), &req); got.Refused() {
 		t.Errorf("third job refused: %v", got.Reason)
 	}
 	req.Want.Submitted = 3 // each array task counts
-	if got := r.Queue(fakeInUse{}.add(alloc(1)), &req); got.Reason != job.ReasonAssocMaxSubmitJobLimit {
+	if got := r.CheckSubmit(fakeInUse{}.add(alloc(1)), &req); got.Reason != job.ReasonAssocMaxSubmitJobLimit {
 		t.Errorf("got %v", got.Reason)
 	}
 }
@@ -145,7 +145,7 @@ func TestSubmitLimits(t *testing.T) {
 func TestRegistry_RejectsInvalidChanges(t *testing.T) {
 	reg := newTestRegistry(t)
 	for name, c := range map[string]Change{
-		"user not in default account": {User: &User{Name: "x", Default: "lab"}},
+		"user not in default account": {User: &User{Name: "x", DefaultAccount: "lab"}},
 		"unknown account":             {Assoc: &Association{Account: "nope", User: "ann"}},
 		"unknown user":                {Assoc: &Association{Account: "lab", User: "nope"}},
 		"unknown QOS":                 {Assoc: &Association{Account: "lab", User: "ann", QOS: []string{"+nope"}}},
@@ -168,20 +168,20 @@ func TestRegistry_RejectsInvalidChanges(t *testing.T) {
 }
 
 func TestInUse_AddAndRemove(t *testing.T) {
-	a := UseOf(alloc(2))
-	b := UseOf(alloc(5))
+	a := AllocationInUse(alloc(2))
+	b := AllocationInUse(alloc(5))
 	sum := a.Plus(&b)
 	if sum.CPUs != 7 || sum.Jobs != 2 || sum.Get("gres/gpu") != 2 || sum.Get("gres/gpu:a") != 2 {
 		t.Errorf("got %+v", sum)
 	}
 	left := sum.Clone()
 	left.Remove(&b)
-	if left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.Empty() {
+	if left.Get("gres/gpu") != 1 || left.CPUs != 2 || left.IsEmpty() {
 		t.Errorf("got %+v", left)
 	}
 	sum.Remove(&a)
 	sum.Remove(&b)
-	if !sum.Empty() || len(sum.Others) != 0 {
+	if !sum.IsEmpty() || len(sum.Others) != 0 {
 		t.Errorf("got %+v", sum)
 	}
 }

@@ -13,53 +13,55 @@ import (
 //
 // Arithmetic saturates at 0 and at 2^128-1. For scale, 10,000 nodes of 2 TB for ten years come to
 // 2^93 without a weight.
-type Spent struct{ Hi, Lo uint64 }
+type TRESSeconds struct{ Hi, Lo uint64 }
 
 // UnitsPerTRESSecond is the fixed-point scale of TRESSeconds.
-const SpentUnit = partition.BillingUnit
+const UnitsPerTRESSecond = partition.BillingUnit
 
 // maxTRESSeconds returns the value at which arithmetic saturates.
-func maxTRESSeconds() Spent { return Spent{^uint64(0), ^uint64(0)} }
+func maxTRESSeconds() TRESSeconds { return TRESSeconds{^uint64(0), ^uint64(0)} }
 
 // NewTRESSeconds returns the usage of holding amount for the given number of seconds.
-func Over(amount, seconds uint64) Spent { return Parts(SpentUnit).Times(amount).Times(seconds) }
+func NewTRESSeconds(amount, seconds uint64) TRESSeconds {
+	return TRESSecondsFromUnits(UnitsPerTRESSecond).Mul(amount).Mul(seconds)
+}
 
 // TRESSecondsFromUnits converts a count of fixed-point units to TRESSeconds.
-func Parts(n uint64) Spent { return Spent{Lo: n} }
+func TRESSecondsFromUnits(n uint64) TRESSeconds { return TRESSeconds{Lo: n} }
 
 // Add returns s+o, saturating on overflow.
-func (s Spent) Plus(o Spent) Spent {
+func (s TRESSeconds) Add(o TRESSeconds) TRESSeconds {
 	lo, c := bits.Add64(s.Lo, o.Lo, 0)
 	hi, c := bits.Add64(s.Hi, o.Hi, c)
 	if c != 0 {
 		return maxTRESSeconds()
 	}
-	return Spent{hi, lo}
+	return TRESSeconds{hi, lo}
 }
 
 // Sub returns s-o, or 0 if o is larger.
-func (s Spent) Less(o Spent) Spent {
+func (s TRESSeconds) Sub(o TRESSeconds) TRESSeconds {
 	lo, b := bits.Sub64(s.Lo, o.Lo, 0)
 	hi, b := bits.Sub64(s.Hi, o.Hi, b)
 	if b != 0 {
-		return Spent{}
+		return TRESSeconds{}
 	}
-	return Spent{hi, lo}
+	return TRESSeconds{hi, lo}
 }
 
 // Mul returns s*n, saturating on overflow.
-func (s Spent) Times(n uint64) Spent {
+func (s TRESSeconds) Mul(n uint64) TRESSeconds {
 	over, high := bits.Mul64(s.Hi, n)
 	carry, lo := bits.Mul64(s.Lo, n)
 	hi, c := bits.Add64(high, carry, 0)
 	if over != 0 || c != 0 {
 		return maxTRESSeconds()
 	}
-	return Spent{hi, lo}
+	return TRESSeconds{hi, lo}
 }
 
 // Scale returns s*f, rounded to the nearest unit.
-func (s Spent) Scale(f Fraction) Spent {
+func (s TRESSeconds) Scale(f Fraction) TRESSeconds {
 	if f >= One {
 		return s
 	}
@@ -71,39 +73,39 @@ func (s Spent) Scale(f Fraction) Spent {
 	c, carry = bits.Add64(c, 1<<62, 0)
 	b, carry = bits.Add64(b, 0, carry)
 	a += carry
-	return Spent{a<<1 | b>>63, b<<1 | c>>63}
+	return TRESSeconds{a<<1 | b>>63, b<<1 | c>>63}
 }
 
 // MulThousandths returns s*n/1000, rounded to the nearest unit.
-func (s Spent) Thousandths(n uint64) Spent {
+func (s TRESSeconds) MulThousandths(n uint64) TRESSeconds {
 	if n == 1000 {
 		return s
 	}
-	p := s.Times(n)
+	p := s.Mul(n)
 	if p == maxTRESSeconds() {
 		return p
 	}
-	p = p.Plus(Parts(500))
+	p = p.Add(TRESSecondsFromUnits(500))
 	hi := p.Hi / 1000
 	rest := p.Hi % 1000
 	lo, _ := bits.Div64(rest, p.Lo, 1000)
-	return Spent{hi, lo}
+	return TRESSeconds{hi, lo}
 }
 
 // Seconds returns the number of whole TRES-seconds, capped at 2^64-1.
-func (s Spent) Whole() uint64 {
-	if s.Hi >= SpentUnit {
+func (s TRESSeconds) Seconds() uint64 {
+	if s.Hi >= UnitsPerTRESSecond {
 		return ^uint64(0)
 	}
-	n, _ := bits.Div64(s.Hi, s.Lo, SpentUnit)
+	n, _ := bits.Div64(s.Hi, s.Lo, UnitsPerTRESSecond)
 	return n
 }
 
 // IsZero reports whether s is zero.
-func (s Spent) IsZero() bool { return s == Spent{} }
+func (s TRESSeconds) IsZero() bool { return s == TRESSeconds{} }
 
 // Compare returns -1, 0 or +1 as s is less than, equal to or greater than o.
-func (s Spent) Compare(o Spent) int {
+func (s TRESSeconds) Compare(o TRESSeconds) int {
 	switch {
 	case s == o:
 		return 0
@@ -114,7 +116,7 @@ func (s Spent) Compare(o Spent) int {
 }
 
 // Code implements wire.Message.
-func (s *Spent) Code(c *wire.Coder) {
+func (s *TRESSeconds) Code(c *wire.Coder) {
 	c.Uint64(1, &s.Hi)
 	c.Uint64(2, &s.Lo)
 }
@@ -126,7 +128,7 @@ type Fraction uint64
 const One Fraction = 1 << 63
 
 // Mul returns f*g, rounded to nearest.
-func (f Fraction) Times(g Fraction) Fraction {
+func (f Fraction) Mul(g Fraction) Fraction {
 	hi, lo := bits.Mul64(uint64(f), uint64(g))
 	lo, c := bits.Add64(lo, 1<<62, 0)
 	return Fraction((hi+c)<<1 | lo>>63)
@@ -141,7 +143,7 @@ func (f Fraction) Millionths() uint64 {
 // DecayFactor returns the fraction of past usage that remains after the given number of seconds.
 // halfLife is in seconds; 0 disables decay. Each second removes 0.693/halfLife, as in Slurm's
 // priority/multifactor, so that both arrive at the same usage.
-func DecayOver(halfLife uint32, seconds uint64) Fraction {
+func DecayFactor(halfLife uint32, seconds uint64) Fraction {
 	if halfLife == 0 {
 		return One
 	}
@@ -151,9 +153,9 @@ func DecayOver(halfLife uint32, seconds uint64) Fraction {
 	base := One - min(One, Fraction(lossPerSecond))
 	for n := seconds; n > 0; n >>= 1 {
 		if n&1 != 0 {
-			left = left.Times(base)
+			left = left.Mul(base)
 		}
-		base = base.Times(base)
+		base = base.Mul(base)
 	}
 	return left
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func (s Spent) big() *big.Int {
+func (s TRESSeconds) big() *big.Int {
 	n := new(big.Int).SetUint64(s.Hi)
 	return n.Lsh(n, 64).Add(n, new(big.Int).SetUint64(s.Lo))
 }
@@ -31,8 +31,8 @@ func rounded(n, d *big.Int) *big.Int {
 	return new(big.Int).Div(new(big.Int).Add(n, half), d)
 }
 
-func drawTRESSeconds(t *rapid.T, label string) Spent {
-	s := Spent{rapid.Uint64().Draw(t, label+"hi"), rapid.Uint64().Draw(t, label+"lo")}
+func drawTRESSeconds(t *rapid.T, label string) TRESSeconds {
+	s := TRESSeconds{rapid.Uint64().Draw(t, label+"hi"), rapid.Uint64().Draw(t, label+"lo")}
 	if rapid.Bool().Draw(t, label+"small") {
 		s.Hi = 0
 	}
@@ -51,7 +51,7 @@ func TestTRESSeconds_ExactArithmetic(t *testing.T) {
 		f := Fraction(n >> 1)
 		product := new(big.Int).Mul(x, new(big.Int).SetUint64(uint64(min(f, One))))
 		milli := uint64(uint32(n))
-		whole := new(big.Int).Div(x, big.NewInt(SpentUnit))
+		whole := new(big.Int).Div(x, big.NewInt(UnitsPerTRESSecond))
 		if !whole.IsUint64() {
 			whole.SetUint64(^uint64(0))
 		}
@@ -60,19 +60,19 @@ func TestTRESSeconds_ExactArithmetic(t *testing.T) {
 			got  *big.Int
 			want *big.Int
 		}{
-			{"plus", a.Plus(b).big(), clamp(new(big.Int).Add(x, y))},
-			{"less", a.Less(b).big(), clamp(new(big.Int).Sub(x, y))},
-			{"times", a.Times(n).big(), clamp(new(big.Int).Mul(x, k))},
+			{"plus", a.Add(b).big(), clamp(new(big.Int).Add(x, y))},
+			{"less", a.Sub(b).big(), clamp(new(big.Int).Sub(x, y))},
+			{"times", a.Mul(n).big(), clamp(new(big.Int).Mul(x, k))},
 			{"scale", a.Scale(f).big(), rounded(product, new(big.Int).SetUint64(uint64(One)))},
-			{"whole", new(big.Int).SetUint64(a.Whole()), whole},
+			{"whole", new(big.Int).SetUint64(a.Seconds()), whole},
 		} {
 			if c.got.Cmp(c.want) != 0 {
 				t.Fatalf("%s of %v, %v, %d: got %v, want %v", c.what, x, y, n, c.got, c.want)
 			}
 		}
-		small := Spent{Hi: a.Hi >> 33, Lo: a.Lo}
+		small := TRESSeconds{Hi: a.Hi >> 33, Lo: a.Lo}
 		want := rounded(new(big.Int).Mul(small.big(), new(big.Int).SetUint64(milli)), big.NewInt(1000))
-		if got := small.Thousandths(milli).big(); got.Cmp(want) != 0 {
+		if got := small.MulThousandths(milli).big(); got.Cmp(want) != 0 {
 			t.Fatalf("%v by %d thousandths: got %v, want %v", small.big(), milli, got, want)
 		}
 		if a.Compare(b) != x.Cmp(y) {
@@ -84,9 +84,9 @@ func TestTRESSeconds_ExactArithmetic(t *testing.T) {
 // Ten years of a large cluster with a heavy weight per MB must not overflow.
 func TestTRESSeconds_NoOverflowOnLargeCluster(t *testing.T) {
 	const nodes, memory, seconds, weight = 10_000, 2 << 20, 10 * 366 * 86400, 1_000_000
-	got := Over(nodes*memory, seconds).Times(weight)
+	got := NewTRESSeconds(nodes*memory, seconds).Mul(weight)
 	want := new(big.Int).Mul(big.NewInt(nodes*memory), big.NewInt(seconds))
-	want.Mul(want, big.NewInt(weight)).Mul(want, big.NewInt(SpentUnit))
+	want.Mul(want, big.NewInt(weight)).Mul(want, big.NewInt(UnitsPerTRESSecond))
 	if got == maxTRESSeconds() || got.big().Cmp(want) != 0 {
 		t.Errorf("got %v, want %v", got.big(), want)
 	}
@@ -108,14 +108,14 @@ func TestDecayFactor_Precision(t *testing.T) {
 			}
 			base.Mul(base, base)
 		}
-		got := new(big.Float).SetPrec(precision).SetUint64(uint64(DecayOver(c.halfLife, c.seconds)))
+		got := new(big.Float).SetPrec(precision).SetUint64(uint64(DecayFactor(c.halfLife, c.seconds)))
 		got.Quo(got, new(big.Float).SetPrec(precision).SetUint64(uint64(One)))
 		diff, _ := got.Sub(got, want).Quo(got, want).Float64()
 		if diff < -1e-10 || diff > 1e-10 {
 			t.Errorf("half-life %d, %d s: relative error %g", c.halfLife, c.seconds, diff)
 		}
 	}
-	if DecayOver(0, 1000) != One {
+	if DecayFactor(0, 1000) != One {
 		t.Error("use decays without a half-life")
 	}
 }

@@ -15,15 +15,15 @@ type Usage struct {
 	Account, User, Partition string // identify an association
 	QOS                      string // identifies a QOS; the fields above are then empty
 
-	Raw  Spent // billing times seconds (RawUsage)
-	Wall Spent // run time regardless of job size (for GrpWall)
-	TRES []TRESSpent
+	Raw  TRESSeconds // billing times seconds (RawUsage)
+	Wall TRESSeconds // run time regardless of job size (for GrpWall)
+	TRES []TRESUsage
 }
 
 // TRESUsage is the past usage of one resource.
-type TRESSpent struct {
+type TRESUsage struct {
 	Name string // TRES name, as in TRESCount
-	Used Spent
+	Used TRESSeconds
 }
 
 // Code implements wire.Message.
@@ -38,7 +38,7 @@ func (u *Usage) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (t *TRESSpent) Code(c *wire.Coder) {
+func (t *TRESUsage) Code(c *wire.Coder) {
 	c.String(1, &t.Name)
 	wire.Struct(c, 2, &t.Used)
 }
@@ -54,46 +54,46 @@ func (u *Usage) Compare(o *Usage) int {
 }
 
 // IsZero reports whether all counters are zero.
-func (u *Usage) Empty() bool {
-	return u.Raw.IsZero() && u.Wall.IsZero() && !slices.ContainsFunc(u.TRES, func(t TRESSpent) bool { return !t.Used.IsZero() })
+func (u *Usage) IsZero() bool {
+	return u.Raw.IsZero() && u.Wall.IsZero() && !slices.ContainsFunc(u.TRES, func(t TRESUsage) bool { return !t.Used.IsZero() })
 }
 
 // Get returns the usage of one resource.
-func (u *Usage) Get(name string) Spent {
+func (u *Usage) Get(name string) TRESSeconds {
 	if name == "billing" {
 		return u.Raw
 	}
 	if i, ok := u.find(name); ok {
 		return u.TRES[i].Used
 	}
-	return Spent{}
+	return TRESSeconds{}
 }
 
 func (u *Usage) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(u.TRES, name, func(t TRESSpent, s string) int { return strings.Compare(t.Name, s) })
+	return slices.BinarySearchFunc(u.TRES, name, func(t TRESUsage, s string) int { return strings.Compare(t.Name, s) })
 }
 
 // Add adds o to u, modifying u.TRES in place.
-func (u *Usage) Add(o *Usage) { u.merge(o, Spent.Plus) }
+func (u *Usage) Add(o *Usage) { u.merge(o, TRESSeconds.Add) }
 
 // Sub subtracts o from u, modifying u.TRES in place.
-func (u *Usage) Sub(o *Usage) { u.merge(o, Spent.Less) }
+func (u *Usage) Sub(o *Usage) { u.merge(o, TRESSeconds.Sub) }
 
-func (u *Usage) merge(o *Usage, join func(a, b Spent) Spent) {
+func (u *Usage) merge(o *Usage, join func(a, b TRESSeconds) TRESSeconds) {
 	u.Raw = join(u.Raw, o.Raw)
 	u.Wall = join(u.Wall, o.Wall)
 	for i := range o.TRES {
 		t := &o.TRES[i]
 		at, ok := u.find(t.Name)
 		if !ok {
-			u.TRES = slices.Insert(u.TRES, at, TRESSpent{Name: t.Name})
+			u.TRES = slices.Insert(u.TRES, at, TRESUsage{Name: t.Name})
 		}
 		u.TRES[at].Used = join(u.TRES[at].Used, t.Used)
 	}
 }
 
 // Transform applies fn to every counter, modifying u.TRES in place.
-func (u *Usage) Each(fn func(Spent) Spent) {
+func (u *Usage) Transform(fn func(TRESSeconds) TRESSeconds) {
 	u.Raw = fn(u.Raw)
 	u.Wall = fn(u.Wall)
 	for i := range u.TRES {
@@ -109,13 +109,13 @@ func (u *Usage) Clone() *Usage {
 }
 
 // AllocationUsage returns the usage of an allocation over the given number of seconds.
-func UsageOver(a *job.Allocation, seconds uint64) Usage {
-	use := UseOf(a)
-	u := Usage{Raw: Rate(a).Times(seconds), Wall: Over(1, seconds)}
+func AllocationUsage(a *job.Allocation, seconds uint64) Usage {
+	use := AllocationInUse(a)
+	u := Usage{Raw: BillingRate(a).Mul(seconds), Wall: NewTRESSeconds(1, seconds)}
 	add := func(name string, n uint64) {
 		if n > 0 {
 			at, _ := u.find(name)
-			u.TRES = slices.Insert(u.TRES, at, TRESSpent{name, Over(n, seconds)})
+			u.TRES = slices.Insert(u.TRES, at, TRESUsage{name, NewTRESSeconds(n, seconds)})
 		}
 	}
 	add("cpu", use.CPUs)
@@ -129,39 +129,41 @@ func UsageOver(a *job.Allocation, seconds uint64) Usage {
 
 // EnergyUsage converts joules to usage. A joule is a watt-second, so limits on minutes count 60 J
 // as one minute, as sreport does.
-func UsageOfEnergy(joules uint64) Usage {
-	return Usage{TRES: []TRESSpent{{Energy, Over(joules, 1)}}}
+func EnergyUsage(joules uint64) Usage {
+	return Usage{TRES: []TRESUsage{{Energy, NewTRESSeconds(joules, 1)}}}
 }
 
 // BillingRate returns the exact billing of an allocation for one second.
-func Rate(a *job.Allocation) Spent { return Over(a.Billing, 1).Plus(Parts(a.BillingRest)) }
+func BillingRate(a *job.Allocation) TRESSeconds {
+	return NewTRESSeconds(a.Billing, 1).Add(TRESSecondsFromUnits(a.BillingFraction))
+}
 
 // SetBilling sets an allocation's billing from its partition's weights (slurm.conf(5),
 // TRESBillingWeights). Without weights the billing is the CPU count. Otherwise it is the sum of
 // amount times weight or, depending on rule, the largest node-level term plus the sum of the
 // others.
-func Bill(a *job.Allocation, weights []partition.TRESWeight, rule partition.BillingRule) {
+func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partition.BillingRule) {
 	if len(weights) == 0 {
 		a.Billing = uint64(a.CPUs)
-		a.BillingRest = 0
+		a.BillingFraction = 0
 		return
 	}
-	use := UseOf(a)
-	var highest, gres, sum Spent
+	use := AllocationInUse(a)
+	var highest, gres, sum TRESSeconds
 	for _, w := range weights {
-		term := Parts(w.Weight).Times(use.Get(w.TRES))
+		term := TRESSecondsFromUnits(w.Weight).Mul(use.Get(w.TRES))
 		family, _, _ := strings.Cut(w.TRES, "/")
 		nodeLevel := family == "cpu" || family == "mem" || family == "node" || family == "gres"
 		switch {
 		case rule == partition.BillSum || !nodeLevel:
-			sum = sum.Plus(term)
-		case rule == partition.BillMaxAndGres && family == "gres":
-			gres = gres.Plus(term)
+			sum = sum.Add(term)
+		case rule == partition.BillMaxAndGRES && family == "gres":
+			gres = gres.Add(term)
 		case term.Compare(highest) > 0:
 			highest = term
 		}
 	}
-	all := sum.Plus(gres).Plus(highest)
-	a.Billing = all.Whole()
-	a.BillingRest = all.Less(Over(a.Billing, 1)).Lo
+	all := sum.Add(gres).Add(highest)
+	a.Billing = all.Seconds()
+	a.BillingFraction = all.Sub(NewTRESSeconds(a.Billing, 1)).Lo
 }

@@ -7,13 +7,13 @@ import (
 
 // RPC methods for accounts, users, associations and QOS.
 const (
-	MethodBookChange = "book.change" // AccountingChange, AccountingChangeReply: sacctmgr add, modify, delete
-	MethodBookList   = "book.list"   // TableQuery, Table: sacctmgr show, sshare, sprio
+	MethodAccountingChange = "book.change" // AccountingChange, AccountingChangeReply: sacctmgr add, modify, delete
+	MethodAccountingList   = "book.list"   // TableQuery, Table: sacctmgr show, sshare, sprio
 )
 
 // AccountingChange is one sacctmgr(1) command that changes the registry. It holds the arguments as
 // typed, except for their letter case.
-type BookChange struct {
+type AccountingChange struct {
 	Verb   string // add, modify, delete, load
 	Entity string // account, user, qos or coordinator; "tree" for load
 	Names  []string
@@ -24,7 +24,7 @@ type BookChange struct {
 }
 
 // Code implements wire.Message.
-func (b *BookChange) Code(w *wire.Coder) {
+func (b *AccountingChange) Code(w *wire.Coder) {
 	w.String(1, &b.Verb)
 	w.String(2, &b.Entity)
 	wire.Texts(w, 3, &b.Names)
@@ -35,17 +35,17 @@ func (b *BookChange) Code(w *wire.Coder) {
 }
 
 // AccountingChangeReply holds the output of an AccountingChange for sacctmgr to print.
-type BookReply struct {
-	Text    string // standard output
-	Nothing bool   // nothing was changed, and sacctmgr exits with 1
-	Settled bool   // nothing needed changing, which counts as success
+type AccountingChangeReply struct {
+	Text           string // standard output
+	NothingChanged bool   // nothing was changed, and sacctmgr exits with 1
+	UpToDate       bool   // nothing needed changing, which counts as success
 }
 
 // Code implements wire.Message.
-func (b *BookReply) Code(w *wire.Coder) {
+func (b *AccountingChangeReply) Code(w *wire.Coder) {
 	w.String(1, &b.Text)
-	w.Bool(2, &b.Nothing)
-	w.Bool(3, &b.Settled)
+	w.Bool(2, &b.NothingChanged)
+	w.Bool(3, &b.UpToDate)
 }
 
 // TableQuery requests a Table of accounting data.

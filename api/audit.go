@@ -41,13 +41,13 @@ func (l *AuditList) Code(w *wire.Coder) {
 // AuditRecord describes one change: who requested it, from which host, and when. At is the time of
 // the replicated state.
 type AuditRecord struct {
-	At    job.Time
-	UID   uint32
-	User  string
-	Host  string
-	Asked string // human-readable summary of the request
-	Parts []AuditPart
-	Left  uint32 // number of parts left out because there were too many
+	At      job.Time
+	UID     uint32
+	User    string
+	Host    string
+	Request string // human-readable summary of the request
+	Parts   []AuditPart
+	Omitted uint32 // number of parts left out because there were too many
 }
 
 // Code implements wire.Message.
@@ -56,21 +56,21 @@ func (a *AuditRecord) Code(w *wire.Coder) {
 	wire.Uint(w, 2, &a.UID)
 	w.String(3, &a.User)
 	w.String(4, &a.Host)
-	w.String(5, &a.Asked)
+	w.String(5, &a.Request)
 	wire.Slice(w, 6, &a.Parts)
-	wire.Uint(w, 7, &a.Left)
+	wire.Uint(w, 7, &a.Omitted)
 }
 
 // AuditPart describes the same set of changes made to one or more objects of one kind.
 type AuditPart struct {
 	// Kind is job, node, partition, reservation, account, user, association, qos, configuration,
 	// controller, token or certificate.
-	Kind    string
-	Objects string // object names in hostlist syntax
-	Count   uint32
-	Cut     bool // Objects is incomplete
-	Changes []AuditChange
-	Left    uint32 // number of changes left out because there were too many
+	Kind      string
+	Objects   string // object names in hostlist syntax
+	Count     uint32
+	Truncated bool // Objects is incomplete
+	Changes   []AuditChange
+	Omitted   uint32 // number of changes left out because there were too many
 }
 
 // Code implements wire.Message.
@@ -78,9 +78,9 @@ func (p *AuditPart) Code(w *wire.Coder) {
 	w.String(1, &p.Kind)
 	w.String(2, &p.Objects)
 	wire.Uint(w, 3, &p.Count)
-	w.Bool(4, &p.Cut)
+	w.Bool(4, &p.Truncated)
 	wire.Slice(w, 5, &p.Changes)
-	wire.Uint(w, 6, &p.Left)
+	wire.Uint(w, 6, &p.Omitted)
 }
 
 // AuditChange holds a field's value before and after a change; "" means unset.

@@ -38,7 +38,7 @@ const (
 // Code implements wire.Message.
 func (c *Call) Code(w *wire.Coder) {
 	w.String(1, &c.Method)
-	w.Part(2, &c.Body)
+	w.BytesNoCopy(2, &c.Body)
 	w.Fixed(3, c.RequestID[:])
 	w.Int64(4, &c.FirstTry)
 	wire.Uint(w, 5, &c.Read)
@@ -62,7 +62,7 @@ type Caller struct {
 	GroupNames []string
 	// Unprivileged is set by the controller when the identity comes from a compute node. Such a
 	// caller may act only on the user's own objects.
-	Plain bool
+	Unprivileged bool
 }
 
 // Code implements wire.Message.
@@ -75,7 +75,7 @@ func (c *Caller) Code(w *wire.Coder) {
 	w.String(6, &c.Host)
 	wire.Int(w, 7, &c.PID)
 	wire.Texts(w, 8, &c.GroupNames)
-	w.Bool(9, &c.Plain)
+	w.Bool(9, &c.Unprivileged)
 }
 
 // End terminates the response to a Call. It follows the last chunk, if there is any.
@@ -144,7 +144,7 @@ func Errorf(k ErrorKind, format string, args ...any) *Error {
 func Invalid(text string) error { return &Error{Kind: ErrInvalid, Text: text} }
 
 // InvalidWithHint is like Invalid and uses the message of cause as the hint.
-func InvalidFor(text string, cause error) error {
+func InvalidWithHint(text string, cause error) error {
 	return &Error{Kind: ErrInvalid, Text: text, Hint: strings.TrimPrefix(cause.Error(), text+": ")}
 }
 
@@ -152,16 +152,16 @@ func InvalidFor(text string, cause error) error {
 func Denied(text string) error { return &Error{Kind: ErrDenied, Text: text} }
 
 // IsRetryable reports whether the call may be retried with the same request ID.
-func (e *Error) Retry() bool { return e.Kind == ErrBusy || e.Kind == ErrUnavailable }
+func (e *Error) IsRetryable() bool { return e.Kind == ErrBusy || e.Kind == ErrUnavailable }
 
 // Frame kinds on the agent's socket. A frame consists of a 4-byte big-endian length, one kind byte
 // and the payload. The length covers the kind byte and the payload.
 const (
-	FrameCall  byte = 1 // client to agent: Call
-	FrameChunk byte = 2 // agent to client: one chunk of the response
-	FrameEnd   byte = 3 // agent to client: End
-	FrameInput byte = 4 // client to agent: further input for a streaming call
-	FrameAlive byte = 5 // agent to client: keepalive while the response is pending
+	FrameCall      byte = 1 // client to agent: Call
+	FrameChunk     byte = 2 // agent to client: one chunk of the response
+	FrameEnd       byte = 3 // agent to client: End
+	FrameInput     byte = 4 // client to agent: further input for a streaming call
+	FrameKeepalive byte = 5 // agent to client: keepalive while the response is pending
 )
 
 // MaxFrame is the maximum length of a frame, in bytes.
@@ -170,28 +170,28 @@ const MaxFrame = 16 << 20
 // RPC methods, each with its request and response messages. A read responds with a list message
 // split into chunks; a write responds with a single chunk.
 const (
-	MethodPing         = "ping"             // PingReply
-	MethodSubmit       = "job.submit"       // SubmitRequest, SubmitReply
-	MethodCancel       = "job.cancel"       // CancelRequest, CancelReply
-	MethodUpdateJob    = "job.update"       // UpdateRequest, ChangeReply
-	MethodControlJob   = "job.control"      // ControlRequest (hold, release, requeue, suspend, …), ChangeReply
-	MethodWaitJob      = "job.wait"         // WaitRequest, WaitReply: blocks until the job ends
-	MethodJobs         = "job.list"         // JobQuery, JobList
-	MethodScript       = "job.script"       // ScriptRequest, ScriptReply
-	MethodNodes        = "node.list"        // NodeQuery, NodeList
-	MethodUpdateNode   = "node.update"      // UpdateRequest, ChangeReply
-	MethodPartitions   = "partition.list"   // PartitionQuery, PartitionList
-	MethodUpdatePart   = "partition.update" // UpdateRequest, ChangeReply
-	MethodReservations = "reservation.list"
-	MethodUpdateResv   = "reservation.update"
-	MethodLicenses     = "license.list"
-	MethodConfig       = "config.show"        // ConfigReply
-	MethodConfigure    = "config.apply"       // ConfigureRequest, ConfigureReply
-	MethodConfigs      = "config.history"     // ConfigsRequest, ConfigsReply
-	MethodControllers  = "controllers.change" // ControllersRequest
-	MethodBackup       = "backup"             // no request; one BackupPart per chunk
-	MethodAccounting   = "acct.jobs"          // AcctQuery, AcctList
-	MethodStats        = "stats"              // StatsReply
-	MethodResetStats   = "stats.reset"        // no request; ChangeReply (sdiag --reset)
-	MethodWhy          = "job.why"            // WhyRequest, WhyReply
+	MethodPing              = "ping"             // PingReply
+	MethodSubmit            = "job.submit"       // SubmitRequest, SubmitReply
+	MethodCancel            = "job.cancel"       // CancelRequest, CancelReply
+	MethodUpdateJob         = "job.update"       // UpdateRequest, ChangeReply
+	MethodControlJob        = "job.control"      // ControlRequest (hold, release, requeue, suspend, …), ChangeReply
+	MethodWaitJob           = "job.wait"         // WaitRequest, WaitReply: blocks until the job ends
+	MethodJobs              = "job.list"         // JobQuery, JobList
+	MethodScript            = "job.script"       // ScriptRequest, ScriptReply
+	MethodNodes             = "node.list"        // NodeQuery, NodeList
+	MethodUpdateNode        = "node.update"      // UpdateRequest, ChangeReply
+	MethodPartitions        = "partition.list"   // PartitionQuery, PartitionList
+	MethodUpdatePartition   = "partition.update" // UpdateRequest, ChangeReply
+	MethodReservations      = "reservation.list"
+	MethodUpdateReservation = "reservation.update"
+	MethodLicenses          = "license.list"
+	MethodConfig            = "config.show"        // ConfigReply
+	MethodConfigure         = "config.apply"       // ConfigureRequest, ConfigureReply
+	MethodConfigHistory     = "config.history"     // ConfigHistoryRequest, ConfigHistoryReply
+	MethodControllers       = "controllers.change" // ControllersRequest
+	MethodBackup            = "backup"             // no request; one BackupPart per chunk
+	MethodAccounting        = "acct.jobs"          // AcctQuery, AcctList
+	MethodStats             = "stats"              // StatsReply
+	MethodResetStats        = "stats.reset"        // no request; ChangeReply (sdiag --reset)
+	MethodWhy               = "job.why"            // WhyRequest, WhyReply
 )

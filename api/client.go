@@ -17,13 +17,13 @@ import (
 // Environment variables that configure a Client, and their defaults.
 const (
 	// SocketEnv names the variable that overrides DefaultSocket.
-	SocketVariable = "MUSTER_SOCKET"
+	SocketEnv = "MUSTER_SOCKET"
 	// TokenEnv names the variable that holds a user token. As with Slurm's commands, calls are
 	// then made on behalf of the token's user.
-	TokenVariable = "SLURM_JWT"
+	TokenEnv = "SLURM_JWT"
 	// TimeoutEnv names the variable that sets the total timeout of a call, retries included, in
 	// seconds.
-	TimeoutVariable = "MUSTER_TIMEOUT"
+	TimeoutEnv = "MUSTER_TIMEOUT"
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
 )
@@ -44,7 +44,7 @@ type NoAgentError struct {
 // Error implements error.
 func (e *NoAgentError) Error() string {
 	return fmt.Sprintf("cannot connect to the agent at %s (%v): start musterd noded on this host, or set %s to the socket of a running agent",
-		e.Socket, e.Err, SocketVariable)
+		e.Socket, e.Err, SocketEnv)
 }
 
 // Unwrap returns the underlying connection error.
@@ -52,7 +52,7 @@ func (e *NoAgentError) Unwrap() error { return e.Err }
 
 // ErrInterrupted is wrapped by the error of a call that failed after part of its response had been
 // delivered. The caller may discard that part and repeat the call.
-var ErrBroken = errors.New("response interrupted")
+var ErrInterrupted = errors.New("response interrupted")
 
 // Client makes RPCs through the agent on this host. It handles one call at a time and is not safe
 // for concurrent use.
@@ -68,16 +68,16 @@ type Client struct {
 // Connect returns a Client configured from the environment. It connects immediately, so that a
 // missing agent is reported at once as a *NoAgentError.
 func Connect() (*Client, error) {
-	path := os.Getenv(SocketVariable)
+	path := os.Getenv(SocketEnv)
 	if path == "" {
 		path = DefaultSocket
 	}
 	c := New(path)
-	c.token = os.Getenv(TokenVariable)
-	if s := os.Getenv(TimeoutVariable); s != "" {
+	c.token = os.Getenv(TokenEnv)
+	if s := os.Getenv(TimeoutEnv); s != "" {
 		n, err := strconv.ParseUint(s, 10, 31)
 		if err != nil || n == 0 {
-			return nil, fmt.Errorf("%s=%q: want a number of seconds, 1 or more", TimeoutVariable, s)
+			return nil, fmt.Errorf("%s=%q: want a number of seconds, 1 or more", TimeoutEnv, s)
 		}
 		c.timeout = time.Duration(n) * time.Second
 	}
@@ -132,13 +132,13 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		} else if lastEnd != nil && !delivered && errors.Is(err, os.ErrDeadlineExceeded) {
 			return lastEnd, lastEnd.Err // this try was too short for the agent to repeat its error
 		}
-		if Lasts(call.Method) && time.Since(start) > ReadTimeout {
+		if IsLongPoll(call.Method) && time.Since(start) > ReadTimeout {
 			// The call was healthy until now, so it gets a fresh timeout.
 			try = 0
 			deadline = time.Now().Add(c.timeoutFor(call.Method))
 		}
-		if delivered && isRetryable(err) && !errors.Is(err, ErrBroken) {
-			err = fmt.Errorf("%w: %w", ErrBroken, err)
+		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
+			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
 		}
 		if delivered || !isRetryable(err) || !backoff(try, deadline) {
 			return end, err
@@ -148,7 +148,7 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
 // interrupted. Use it for reads that need the complete response.
-func (c *Client) All(call *Call) ([][]byte, *End, error) {
+func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) {
 	deadline := time.Now().Add(c.timeoutFor(call.Method))
 	for try := 0; ; try++ {
 		var chunks [][]byte
@@ -156,7 +156,7 @@ func (c *Client) All(call *Call) ([][]byte, *End, error) {
 			chunks = append(chunks, append([]byte(nil), b...))
 			return nil
 		})
-		if errors.Is(err, ErrBroken) && backoff(try, deadline) {
+		if errors.Is(err, ErrInterrupted) && backoff(try, deadline) {
 			continue
 		}
 		return chunks, end, err
@@ -165,12 +165,12 @@ func (c *Client) All(call *Call) ([][]byte, *End, error) {
 
 // Invoke calls method with request, which may be nil, and decodes the response into reply. Each
 // chunk is a complete message; the lists of successive chunks are concatenated.
-func (c *Client) Ask(method string, request, reply wire.Message) (*End, error) {
+func (c *Client) Invoke(method string, request, reply wire.Message) (*End, error) {
 	call := &Call{Method: method}
 	if request != nil {
 		call.Body = wire.Encode(nil, request)
 	}
-	chunks, end, err := c.All(call)
+	chunks, end, err := c.ReadAll(call)
 	if err != nil {
 		return end, err
 	}
@@ -244,7 +244,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 		kind, payload, err := ReadFrame(c.in, buf)
 		if err != nil {
 			if delivered {
-				err = fmt.Errorf("%w: %v", ErrBroken, err)
+				err = fmt.Errorf("%w: %v", ErrInterrupted, err)
 			}
 			return nil, delivered, newConnLostError(err)
 		}
@@ -255,7 +255,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 			if err := onChunk(payload); err != nil {
 				return nil, delivered, err
 			}
-		case FrameAlive:
+		case FrameKeepalive:
 		case FrameEnd:
 			end := new(End)
 			if err := wire.Decode(payload, end); err != nil {
@@ -282,14 +282,14 @@ func (c *Client) timeoutFor(method string) time.Duration {
 	switch {
 	case c.timeout != 0:
 		return c.timeout
-	case Reads(method):
+	case IsReadOnly(method):
 		return ReadTimeout
 	}
 	return writeTimeout
 }
 
 // IsReadOnly reports whether method leaves the cluster's state unchanged.
-func Reads(method string) bool {
+func IsReadOnly(method string) bool {
 	switch method {
 	case MethodPing, MethodWaitJob, MethodJobs, MethodScript, MethodNodes, MethodPartitions, MethodReservations,
 		MethodLicenses, MethodConfig, MethodAccounting, MethodStats, MethodWhy, MethodReady, MethodNodeSteps, MethodLogs:
@@ -300,7 +300,7 @@ func Reads(method string) bool {
 
 // IsLongPoll reports whether method responds only once a job has started or ended, which may take
 // weeks.
-func Lasts(method string) bool {
+func IsLongPoll(method string) bool {
 	switch method {
 	case MethodWaitJob, MethodReady, MethodStep, MethodRun:
 		return true
@@ -310,7 +310,7 @@ func Lasts(method string) bool {
 
 // IsInteractive reports whether method serves a job that a command such as srun or salloc runs
 // from a cluster host. The agent on that host tracks such jobs.
-func Steps(method string) bool {
+func IsInteractive(method string) bool {
 	switch method {
 	case MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodRun:
 		return true
@@ -321,7 +321,7 @@ func Steps(method string) bool {
 // idleTimeout returns how long to wait for the next frame from the agent; 0 means forever. It
 // extends past deadline so that the agent gives up first and its more specific error arrives.
 func idleTimeout(method string, deadline time.Time) time.Duration {
-	if Lasts(method) {
+	if IsLongPoll(method) {
 		return 0
 	}
 	left := max(time.Until(deadline), 0)
@@ -348,7 +348,7 @@ func isRetryable(err error) bool {
 	var noAgent *NoAgentError
 	switch {
 	case errors.As(err, &rpcErr):
-		return rpcErr.Retry()
+		return rpcErr.IsRetryable()
 	case errors.As(err, &noAgent):
 		return !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.EACCES)
 	case errors.Is(err, ErrFrame), errors.Is(err, os.ErrDeadlineExceeded):

@@ -68,7 +68,7 @@ func TestClient_ReusesConnection(t *testing.T) {
 	c := New(path)
 	defer c.Close()
 	for i := 1; i <= 3; i++ {
-		chunks, e, err := c.All(&Call{Method: MethodJobs, Body: []byte("body")})
+		chunks, e, err := c.ReadAll(&Call{Method: MethodJobs, Body: []byte("body")})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestClient_KeepsAgentErrorAfterTimeout(t *testing.T) {
 	c := New(path)
 	defer c.Close()
 	c.SetTimeout(200 * time.Millisecond)
-	if _, err := c.Ask(MethodPing, nil, nil); err == nil || err.Error() != "no controller answers" {
+	if _, err := c.Invoke(MethodPing, nil, nil); err == nil || err.Error() != "no controller answers" {
 		t.Errorf("got %v, want the agent's error", err)
 	}
 }
@@ -177,10 +177,10 @@ func TestClient_InterruptedResponse(t *testing.T) {
 	})
 	c := New(path)
 	defer c.Close()
-	if _, err := c.Do(&Call{Method: MethodJobs}, func([]byte) error { return nil }); !errors.Is(err, ErrBroken) {
+	if _, err := c.Do(&Call{Method: MethodJobs}, func([]byte) error { return nil }); !errors.Is(err, ErrInterrupted) {
 		t.Errorf("Do: got %v, want ErrBroken", err)
 	}
-	chunks, _, err := c.All(&Call{Method: MethodJobs})
+	chunks, _, err := c.ReadAll(&Call{Method: MethodJobs})
 	if err != nil || len(chunks) != 1 || chunks[0][0] != 3 {
 		t.Errorf("ReadAll: got %v, %v; want only the third response", chunks, err)
 	}
@@ -188,18 +188,18 @@ func TestClient_InterruptedResponse(t *testing.T) {
 
 func TestConnect_ReportsMissingAgent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "none.sock")
-	t.Setenv(SocketVariable, path)
+	t.Setenv(SocketEnv, path)
 	_, err := Connect()
 	var noAgent *NoAgentError
 	if !errors.As(err, &noAgent) || !errors.Is(err, os.ErrNotExist) {
 		t.Fatalf("got %v", err)
 	}
-	for _, want := range []string{path, "musterd noded", SocketVariable} {
+	for _, want := range []string{path, "musterd noded", SocketEnv} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("error %q does not mention %s", err, want)
 		}
 	}
-	t.Setenv(TimeoutVariable, "soon")
+	t.Setenv(TimeoutEnv, "soon")
 	if _, err := Connect(); err == nil || !strings.Contains(err.Error(), `MUSTER_TIMEOUT="soon"`) {
 		t.Errorf("a bad timeout: got %v", err)
 	}

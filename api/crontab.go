@@ -49,10 +49,10 @@ func (e *CrontabEntry) Code(w *wire.Coder) {
 // CrontabResult holds one job ID per entry. If an entry was rejected, Failure holds Slurm's error
 // text instead and nothing was changed.
 type CrontabResult struct {
-	Jobs     []job.ID
-	Messages []string // lines for the user's stderr
-	Failure  string
-	Failed   uint32 // index of the rejected entry
+	Jobs        []job.ID
+	Messages    []string // lines for the user's stderr
+	Failure     string
+	FailedEntry uint32 // index of the rejected entry
 }
 
 // Code implements wire.Message.
@@ -60,5 +60,5 @@ func (r *CrontabResult) Code(w *wire.Coder) {
 	wire.Ints(w, 1, &r.Jobs)
 	wire.Texts(w, 2, &r.Messages)
 	w.String(3, &r.Failure)
-	wire.Uint(w, 4, &r.Failed)
+	wire.Uint(w, 4, &r.FailedEntry)
 }

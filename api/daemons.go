@@ -7,11 +7,11 @@ import (
 
 // RPC methods that inspect or control the daemons themselves.
 const (
-	MethodNodeSteps   = "node.steps"   // NodeStepsRequest, NodeStepsReply: scontrol listpids and similar
-	MethodLogLevel    = "log.level"    // LogLevelRequest, ChangeReply: scontrol setdebug
-	MethodOwnLogLevel = "log.level.of" // like MethodLogLevel, for the called controller only
-	MethodLogs        = "log.job"      // LogsRequest, LogsReply: muster logs
-	MethodOwnLogs     = "log.job.of"   // like MethodLogs, for the called controller only
+	MethodNodeSteps     = "node.steps"   // NodeStepsRequest, NodeStepsReply: scontrol listpids and similar
+	MethodLogLevel      = "log.level"    // LogLevelRequest, ChangeReply: scontrol setdebug
+	MethodLocalLogLevel = "log.level.of" // like MethodLogLevel, for the called controller only
+	MethodLogs          = "log.job"      // LogsRequest, LogsReply: muster logs
+	MethodLocalLogs     = "log.job.of"   // like MethodLogs, for the called controller only
 )
 
 // NodeStepsRequest asks a node which steps are running on it.
@@ -46,10 +46,10 @@ func (s *NodeStep) Code(w *wire.Coder) {
 
 // Process is one process of a step.
 type Process struct {
-	PID    uint32
-	IsTask bool   // the task itself rather than one of its descendants
-	Rank   uint32 // the task's global rank
-	Local  uint32 // the task's index on its node
+	PID       uint32
+	IsTask    bool   // the task itself rather than one of its descendants
+	Rank      uint32 // the task's global rank
+	LocalRank uint32 // the task's index on its node
 }
 
 // Code implements wire.Message.
@@ -57,7 +57,7 @@ func (p *Process) Code(w *wire.Coder) {
 	wire.Uint(w, 1, &p.PID)
 	w.Bool(2, &p.IsTask)
 	wire.Uint(w, 3, &p.Rank)
-	wire.Uint(w, 4, &p.Local)
+	wire.Uint(w, 4, &p.LocalRank)
 }
 
 // LogLevelRequest sets the log level of daemons until they restart.
@@ -86,15 +86,15 @@ func (r *LogsRequest) Code(w *wire.Coder) {
 
 // LogsReply holds the matching lines that the daemons still have buffered, oldest first.
 type LogsReply struct {
-	Lines  []LogLine
-	Silent []string // daemons that did not respond
-	Zone   string   // the cluster's time zone
+	Lines        []LogLine
+	Unresponsive []string // daemons that did not respond
+	Zone         string   // the cluster's time zone
 }
 
 // Code implements wire.Message.
 func (r *LogsReply) Code(w *wire.Coder) {
 	wire.Slice(w, 1, &r.Lines)
-	wire.Texts(w, 2, &r.Silent)
+	wire.Texts(w, 2, &r.Unresponsive)
 	w.String(3, &r.Zone)
 }
 

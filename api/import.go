@@ -12,7 +12,7 @@ const MethodImport = "history.import" // ImportRequest, ImportReply: muster impo
 // Limits on one ImportRequest, which becomes a single Raft log entry: the number of jobs and the
 // encoded size in bytes.
 const (
-	MaxImport      = 256
+	MaxImportJobs  = 256
 	MaxImportBytes = 256 << 10
 )
 
@@ -24,7 +24,7 @@ type ImportRequest struct {
 	Charge bool // count the jobs' usage toward fair share
 	// Events records when nodes were in and out of service. An event whose subject and times are
 	// already recorded is skipped.
-	Events []UseEvent
+	Events []UsageEvent
 }
 
 // Code implements wire.Message.
@@ -37,14 +37,14 @@ func (q *ImportRequest) Code(w *wire.Coder) {
 
 // ImportReply counts the outcomes for the jobs and events of one batch.
 type ImportReply struct {
-	Taken uint32
-	Known uint32 // already recorded
-	Old   uint32 // past retention (limits.keep_jobs and keep_events)
+	Imported   uint32
+	Duplicates uint32 // already recorded
+	Expired    uint32 // past retention (limits.keep_jobs and keep_events)
 }
 
 // Code implements wire.Message.
 func (r *ImportReply) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Taken)
-	wire.Uint(w, 2, &r.Known)
-	wire.Uint(w, 3, &r.Old)
+	wire.Uint(w, 1, &r.Imported)
+	wire.Uint(w, 2, &r.Duplicates)
+	wire.Uint(w, 3, &r.Expired)
 }

@@ -32,7 +32,7 @@ type JoinRequest struct {
 	Secret      []byte
 	Name        string // name that the host wants in its certificate
 	Certificate []byte // certificate request (PKCS #10, DER)
-	Request     []byte // 16 random bytes; the same for all retries
+	RequestID   []byte // 16 random bytes; the same for all retries
 	From        string // set by the controller; the host's value is ignored
 }
 
@@ -42,7 +42,7 @@ func (r *JoinRequest) Code(w *wire.Coder) {
 	w.Bytes(2, &r.Secret)
 	w.String(3, &r.Name)
 	w.Bytes(4, &r.Certificate)
-	w.Bytes(5, &r.Request)
+	w.Bytes(5, &r.RequestID)
 	w.String(6, &r.From)
 }
 
@@ -106,13 +106,13 @@ func (r *TokenReply) Code(w *wire.Coder) {
 
 // TokenRecord describes a join token without its secret.
 type TokenRecord struct {
-	ID            uint64
-	Role          string
-	Names         string
-	Subnets       []string
-	Uses, Used    uint32
-	Made, Expires job.Time
-	By            string
+	ID               uint64
+	Role             string
+	Names            string
+	Subnets          []string
+	Uses, Used       uint32
+	Created, Expires job.Time
+	By               string
 }
 
 // Code implements wire.Message.
@@ -123,7 +123,7 @@ func (r *TokenRecord) Code(w *wire.Coder) {
 	wire.Texts(w, 4, &r.Subnets)
 	wire.Uint(w, 5, &r.Uses)
 	wire.Uint(w, 6, &r.Used)
-	wire.Int(w, 7, &r.Made)
+	wire.Int(w, 7, &r.Created)
 	wire.Int(w, 8, &r.Expires)
 	w.String(9, &r.By)
 }
@@ -145,7 +145,7 @@ type UserTokenRequest struct {
 }
 
 // DefaultUserTokenLifetime is the default lifetime of a user token in seconds, as in Slurm.
-const DefaultUserToken = 1800
+const DefaultUserTokenLifetime = 1800
 
 // Code implements wire.Message.
 func (r *UserTokenRequest) Code(w *wire.Coder) { wire.Uint(w, 1, &r.Lifetime) }

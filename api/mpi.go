@@ -35,46 +35,46 @@ func (n *WorldNode) Code(w *wire.Coder) {
 // Fence is a message of a collective key-value exchange among the nodes of an MPI program. Each
 // node sends its pairs to srun. Once all participants of the named fence have arrived, srun sends
 // the combined pairs to every node.
-type Meeting struct {
+type Fence struct {
 	Pairs []string // alternating keys and values
 	Name  string
 	Nodes uint32 // number of participating nodes; 0 for all
 	// The participants' indexes in World; empty for all, or for the sender alone.
-	Of    []uint32
-	Abort string // if set, this is a request to abort the program, with the reason
-	More  bool   // srun's response continues in another message
+	Participants []uint32
+	Abort        string // if set, this is a request to abort the program, with the reason
+	More         bool   // srun's response continues in another message
 
 	// Seq numbers srun's responses, starting at 1. Ack is the Seq of the last response that a node
 	// has received. srun retains a response until all nodes have acknowledged it, and resends it
 	// after a lost connection.
-	Number uint64
-	Had    uint64
+	Seq uint64
+	Ack uint64
 }
 
 // Code implements wire.Message.
-func (m *Meeting) Code(w *wire.Coder) {
+func (m *Fence) Code(w *wire.Coder) {
 	wire.Texts(w, 1, &m.Pairs)
 	w.String(2, &m.Name)
 	wire.Uint(w, 3, &m.Nodes)
 	w.String(4, &m.Abort)
 	w.Bool(5, &m.More)
-	wire.Ints(w, 6, &m.Of)
-	w.Uint64(7, &m.Number)
-	w.Uint64(8, &m.Had)
+	wire.Ints(w, 6, &m.Participants)
+	w.Uint64(7, &m.Seq)
+	w.Uint64(8, &m.Ack)
 }
 
 // PMIxStart is the first message from noded to the muster-pmix helper. It is followed by Fence
 // messages with the other nodes' data, and by an empty FrameEnd once the tasks have exited.
 type PMIxStart struct {
-	World World
-	Here  uint32 // this node's index in World
-	Dir   string // directory for the local processes' files; noded removes it
+	World     World
+	NodeIndex uint32 // this node's index in World
+	Dir       string // directory for the local processes' files; noded removes it
 }
 
 // Code implements wire.Message.
 func (s *PMIxStart) Code(w *wire.Coder) {
 	wire.Struct(w, 1, &s.World)
-	wire.Uint(w, 2, &s.Here)
+	wire.Uint(w, 2, &s.NodeIndex)
 	w.String(3, &s.Dir)
 }
 

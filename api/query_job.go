@@ -66,7 +66,7 @@ type JobQuery struct {
 	AnyState     bool     // ignore States and Flags
 	OnlyState    bool     // only job IDs and states are needed
 	// A job whose displayed state is a flag, such as COMPLETING, does not match States.
-	Plain bool
+	FlagsMaskState bool
 }
 
 // Code implements wire.Message.
@@ -86,7 +86,7 @@ func (q *JobQuery) Code(w *wire.Coder) {
 	wire.Uint(w, 13, &q.Flags)
 	w.Bool(14, &q.AnyState)
 	w.Bool(15, &q.OnlyState)
-	w.Bool(16, &q.Plain)
+	w.Bool(16, &q.FlagsMaskState)
 }
 
 // JobList is one chunk of the response to a JobQuery or an AcctQuery.
@@ -100,7 +100,7 @@ type JobList struct {
 // RecordsPerChunk returns the maximum number of job records with the given fields in one chunk.
 // Records that include the request are large, about 8 kB each as JSON, and clients format one
 // chunk at a time.
-func ChunkRecords(fields JobFields) int {
+func RecordsPerChunk(fields JobFields) int {
 	if fields&JobRequest != 0 {
 		return 64
 	}
@@ -110,7 +110,7 @@ func ChunkRecords(fields JobFields) int {
 // Grow preallocates l.Jobs for a response of the given number of chunks, so that decoding never
 // has to move records.
 func (l *JobList) Grow(chunks int, fields JobFields) {
-	l.Jobs = slices.Grow(l.Jobs, chunks*ChunkRecords(fields))
+	l.Jobs = slices.Grow(l.Jobs, chunks*RecordsPerChunk(fields))
 }
 
 // InvalidNode is the prefix of the error text for a query that names an unknown node.

@@ -22,7 +22,7 @@ func (p *PingReply) Code(w *wire.Coder) {
 type ControllerRecord struct {
 	Name, Address string
 	Leader, Up    bool
-	Votes         bool
+	Voter         bool
 	Index         uint64 // its last known applied Raft index
 }
 
@@ -32,7 +32,7 @@ func (c *ControllerRecord) Code(w *wire.Coder) {
 	w.String(2, &c.Address)
 	w.Bool(3, &c.Leader)
 	w.Bool(4, &c.Up)
-	w.Bool(5, &c.Votes)
+	w.Bool(5, &c.Voter)
 	w.Uint64(6, &c.Index)
 }
 
@@ -49,14 +49,14 @@ type ConfigReply struct {
 // SiteOption is a site-defined option of sbatch, salloc and srun.
 type SiteOption struct {
 	Name, Help string
-	Value      bool // the option takes a value
+	TakesValue bool // the option takes a value
 }
 
 // Code implements wire.Message.
 func (o *SiteOption) Code(w *wire.Coder) {
 	w.String(1, &o.Name)
 	w.String(2, &o.Help)
-	w.Bool(3, &o.Value)
+	w.Bool(3, &o.TakesValue)
 }
 
 // Code implements wire.Message.

@@ -9,39 +9,39 @@ import (
 // JobRecord is the read-only view of a job. The base fields are always set; the others only if the
 // query's JobFields select them.
 type JobRecord struct {
-	ID          job.ID
-	Array       JobArray
-	Het         JobHet
-	State       job.State
-	Flags       job.Flag
-	Name        string
-	Owner       JobOwner
-	Partition   string // may be a comma-separated list while the job is pending
-	Account     string
-	QOS         string
-	Reservation string
-	Reason      job.Reason
-	Waited      job.Reason // last pending reason before the start, ignoring Priority and Resources
-	Detail      string     // if set, shown instead of the name of Reason
-	Nodes       string     // hostlist of the current or past allocation
-	BatchHost   string
-	Count       JobCount
-	Memory      JobMemory
-	Priority    uint32
-	Times       job.Times
-	Attempt     uint32
-	SLUID       uint64
-	Held        job.Hold
-	Request     *job.Request
-	Deps        string // dependencies as printed by squeue %E
-	Alloc       *job.Allocation
-	Steps       []job.Step
-	Asked, Used Resources
-	SchedNodes  string
-	End         *job.Result
-	Preemptable job.Time  // when a started job becomes preemptable; 0 for never; needs JobRequest
-	Preempted   job.Time  // when the job was selected for preemption; 0 if it was not
-	Ranks       []JobRank // one for each partition in Partition
+	ID                job.ID
+	Array             JobArray
+	Het               JobHet
+	State             job.State
+	Flags             job.Flag
+	Name              string
+	Owner             JobOwner
+	Partition         string // may be a comma-separated list while the job is pending
+	Account           string
+	QOS               string
+	Reservation       string
+	Reason            job.Reason
+	LastPendingReason job.Reason // last pending reason before the start, ignoring Priority and Resources
+	Detail            string     // if set, shown instead of the name of Reason
+	Nodes             string     // hostlist of the current or past allocation
+	BatchHost         string
+	Count             JobCount
+	Memory            JobMemory
+	Priority          uint32
+	Times             job.Times
+	Attempt           uint32
+	SLUID             uint64
+	Held              job.Hold
+	Request           *job.Request
+	Deps              string // dependencies as printed by squeue %E
+	Alloc             *job.Allocation
+	Steps             []job.Step
+	Requested, Used   Resources
+	SchedNodes        string
+	End               *job.Result
+	Preemptable       job.Time  // when a started job becomes preemptable; 0 for never; needs JobRequest
+	Preempted         job.Time  // when the job was selected for preemption; 0 if it was not
+	Ranks             []JobRank // one for each partition in Partition
 }
 
 // JobRank is a job's priority tier and priority in one partition.
@@ -51,7 +51,7 @@ type JobRank struct{ Tier, Priority uint32 }
 type JobArray struct {
 	JobID   job.ID // 0 if the job is not part of an array
 	Task    uint32 // index of a started task; meaningless if Pending is set
-	Waiting string // indexes of the tasks not yet started, without the throttle
+	Pending string // indexes of the tasks not yet started, without the throttle
 	Limit   uint32
 	Bounds  *job.ArrayBounds // set for a started task if JobRequest is selected
 	Length  int              // bytes of Pending to display; 0 means 64, negative means all
@@ -118,11 +118,11 @@ func (r *JobRecord) Code(w *wire.Coder) {
 	w.String(24, &r.Deps)
 	wire.Pointer(w, 25, &r.Alloc)
 	wire.Slice(w, 26, &r.Steps)
-	wire.Struct(w, 27, &r.Asked)
+	wire.Struct(w, 27, &r.Requested)
 	wire.Struct(w, 28, &r.Used)
 	w.String(29, &r.SchedNodes)
 	wire.Pointer(w, 30, &r.End)
-	wire.Uint(w, 31, &r.Waited)
+	wire.Uint(w, 31, &r.LastPendingReason)
 	wire.Int(w, 32, &r.Preemptable)
 	wire.Int(w, 33, &r.Preempted)
 	wire.Slice(w, 34, &r.Ranks)
@@ -138,7 +138,7 @@ func (k *JobRank) Code(w *wire.Coder) {
 func (a *JobArray) Code(w *wire.Coder) {
 	wire.Uint(w, 1, &a.JobID)
 	wire.Uint(w, 2, &a.Task)
-	w.String(3, &a.Waiting)
+	w.String(3, &a.Pending)
 	wire.Uint(w, 4, &a.Limit)
 	wire.Int(w, 5, &a.Length)
 	wire.Pointer(w, 6, &a.Bounds)

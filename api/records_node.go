@@ -10,7 +10,7 @@ import (
 type NodeQuery struct {
 	Names      []string // individual names, not hostlist expressions
 	Partitions []string
-	WithUse    bool // include the GRES that jobs hold on each node
+	WithUsage  bool // include the GRES that jobs hold on each node
 	WithFrag   bool // include GPU fragmentation
 }
 
@@ -18,7 +18,7 @@ type NodeQuery struct {
 func (q *NodeQuery) Code(w *wire.Coder) {
 	wire.Texts(w, 1, &q.Names)
 	wire.Texts(w, 2, &q.Partitions)
-	w.Bool(3, &q.WithUse)
+	w.Bool(3, &q.WithUsage)
 	w.Bool(4, &q.WithFrag)
 }
 
@@ -65,7 +65,7 @@ const (
 	NodeMaint
 	NodeReboot
 	NodeInvalid
-	NodeBehind
+	NodeConfigStale
 	_ // partition.NodeLost
 	NodeRebootIssued
 	NodeCompleting NodeFlag = 1 << 16
@@ -75,12 +75,12 @@ const (
 
 // NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
-	Name  string
-	Base  NodeBase
-	Flags NodeFlag
-	Shape NodeShape
-	Found NodeShape // hardware that the node reported
-	Used  Resources
+	Name     string
+	Base     NodeBase
+	Flags    NodeFlag
+	Shape    NodeShape
+	Reported NodeShape // hardware that the node reported
+	Used     Resources
 	NodeLive
 	HasLive     bool // Load and FreeMemory are known
 	Gres        []gres.Item
@@ -103,7 +103,7 @@ type NodeRecord struct {
 	Started     job.Time
 	LastSeen    job.Time
 	Reservation string
-	GresUsed    GresUse
+	GresUsed    GresUsage
 	// FreeGPU is the node's free GPU capacity, and FragGPU the part of it that the next job is
 	// expected to be unable to use. Both are in thousandths of a GPU and set only with
 	// NodeQuery.WithFrag.
@@ -123,7 +123,7 @@ type NodeLive struct {
 }
 
 // GresUsage describes the GRES that jobs hold on a node.
-type GresUse struct {
+type GresUsage struct {
 	Counts []gres.Item // per GRES kind
 	// Allocated indexes for each entry of NodeRecord.Gres (gres.Inventory.UsedDetail), or empty.
 	Details []string
@@ -144,7 +144,7 @@ func (n *NodeRecord) Code(w *wire.Coder) {
 	wire.Uint(w, 2, &n.Base)
 	wire.Uint(w, 3, &n.Flags)
 	wire.Struct(w, 4, &n.Shape)
-	wire.Struct(w, 5, &n.Found)
+	wire.Struct(w, 5, &n.Reported)
 	wire.Struct(w, 6, &n.Used)
 	wire.Uint(w, 7, &n.Load)
 	w.Uint64(8, &n.FreeMemory)
@@ -196,31 +196,31 @@ func (s *NodeShape) Code(w *wire.Coder) {
 type PartitionQuery struct {
 	Names []string
 	// Topology requests the network topologies instead of partitions.
-	Network bool
+	Topology bool
 }
 
 // Code implements wire.Message.
 func (q *PartitionQuery) Code(w *wire.Coder) {
 	wire.Texts(w, 1, &q.Names)
-	w.Bool(2, &q.Network)
+	w.Bool(2, &q.Topology)
 }
 
 // PartitionList is the response to a PartitionQuery.
 type PartitionList struct {
 	Cluster    string
 	Partitions []PartitionRecord
-	Network    []NetworkUnit // units of all topologies
+	Topology   []TopologyUnit // units of all topologies
 }
 
 // Code implements wire.Message.
 func (l *PartitionList) Code(w *wire.Coder) {
 	w.String(1, &l.Cluster)
 	wire.Slice(w, 2, &l.Partitions)
-	wire.Slice(w, 3, &l.Network)
+	wire.Slice(w, 3, &l.Topology)
 }
 
 // TopologyUnit is a switch, a block or a group of blocks in a network topology.
-type NetworkUnit struct {
+type TopologyUnit struct {
 	Topology, Name string
 	Block          bool
 	Level          uint32 // 0 for a leaf, to which nodes attach directly
@@ -230,7 +230,7 @@ type NetworkUnit struct {
 }
 
 // Code implements wire.Message.
-func (u *NetworkUnit) Code(w *wire.Coder) {
+func (u *TopologyUnit) Code(w *wire.Coder) {
 	w.String(1, &u.Topology)
 	w.String(2, &u.Name)
 	w.Bool(3, &u.Block)

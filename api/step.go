@@ -14,14 +14,14 @@ import (
 // RPC methods of srun and salloc. MethodAllocate submits a job without a script; the agent ends
 // that job when the requesting connection closes.
 const (
-	MethodAllocate = "job.allocate" // SubmitRequest, SubmitReply
-	MethodReady    = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
-	MethodComplete = "job.complete" // CompleteRequest, ChangeReply
-	MethodStep     = "step.create"  // StepRequest, StepReply: blocks until the step has resources
-	MethodStepEnd  = "step.end"     // StepEndRequest, ChangeReply
-	MethodLimit    = "step.limit"   // StepLimitRequest, ChangeReply
-	MethodAdopt    = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
-	MethodRun      = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
+	MethodAllocate  = "job.allocate" // SubmitRequest, SubmitReply
+	MethodReady     = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
+	MethodComplete  = "job.complete" // CompleteRequest, ChangeReply
+	MethodStep      = "step.create"  // StepRequest, StepReply: blocks until the step has resources
+	MethodStepEnd   = "step.end"     // StepEndRequest, ChangeReply
+	MethodStepLimit = "step.limit"   // StepLimitRequest, ChangeReply
+	MethodAdopt     = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
+	MethodRun       = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
 )
 
 // ReadyRequest blocks until a job has started or ended.
@@ -85,20 +85,20 @@ type StepRequest struct {
 	Hidden       bool // keep the step out of the records (sbcast)
 	Attach       bool // create no step; attach to the output of Step
 	Step         job.StepID
-	Numbered     bool // use Step as the ID, which earlier components already have
-	Fill         bool // without Tasks, run as many tasks as the nodes' CPUs allow
-	NoDevices    bool // --gres=none: use none of the job's GRES
+	HasStepID    bool // use Step as the ID, which earlier components already have
+	FillCPUs     bool // without Tasks, run as many tasks as the nodes' CPUs allow
+	NoGres       bool // --gres=none: use none of the job's GRES
 	Limit        job.Minutes
 	Host         string // host on which srun runs
 	PID          uint32
-	Line         string // the command line as typed
+	CommandLine  string // the command line as typed
 	Constraint   string // required node features
 	// --ntasks-per-gpu: minimum tasks for each of the job's GPUs on the step's nodes.
 	TasksPerGPU uint16
 	Stdin       string // file name patterns for the tasks' I/O; "" uses srun's
 	Stdout      string
 	Stderr      string
-	GPUsOfJob   bool  // Gres.PerJob came from the environment, not the command line
+	GPUsFromEnv bool  // Gres.PerJob came from the environment, not the command line
 	Ports       int32 // number of ports to reserve, or PortsByTasks
 }
 
@@ -128,19 +128,19 @@ func (r *StepRequest) Code(w *wire.Coder) {
 	w.Bool(18, &r.Hidden)
 	w.Bool(19, &r.Attach)
 	wire.Uint(w, 20, &r.Step)
-	w.Bool(21, &r.Numbered)
-	w.Bool(22, &r.Fill)
-	w.Bool(23, &r.NoDevices)
+	w.Bool(21, &r.HasStepID)
+	w.Bool(22, &r.FillCPUs)
+	w.Bool(23, &r.NoGres)
 	wire.Uint(w, 24, &r.Limit)
 	w.String(25, &r.Host)
 	wire.Uint(w, 26, &r.PID)
-	w.String(27, &r.Line)
+	w.String(27, &r.CommandLine)
 	w.String(28, &r.Constraint)
 	w.String(29, &r.Stdin)
 	w.String(30, &r.Stdout)
 	w.String(31, &r.Stderr)
 	wire.Uint(w, 32, &r.TasksPerGPU)
-	w.Bool(33, &r.GPUsOfJob)
+	w.Bool(33, &r.GPUsFromEnv)
 	wire.Int(w, 34, &r.Ports)
 }
 
@@ -232,10 +232,10 @@ type GrantNode struct {
 	Tasks     []uint32 // ranks
 	CPUs      uint32
 	MemoryMB  uint64
-	Devices   []job.DeviceShare
-	PerTask   []job.DeviceShare // GRES for each task; empty gives every task all of Devices
-	Cores     *bitset.Set       // cores on the node; nil means the job's cores
-	Preferred []string          // host:port pairs from cluster.toml, tried before Address
+	Devices   []job.GresShare
+	PerTask   []job.GresShare // GRES for each task; empty gives every task all of Devices
+	Cores     *bitset.Set     // cores on the node; nil means the job's cores
+	Preferred []string        // host:port pairs from cluster.toml, tried before Address
 }
 
 // Route returns all of the node's addresses, comma-separated, in order of preference.
@@ -264,7 +264,7 @@ type StepEndRequest struct {
 	ExitCode uint32
 	Signal   uint8
 	Usage    job.Usage
-	Ranges   []job.UseRange // ranges of task usage; Node is an index into Grant.Nodes
+	Ranges   []job.UsageRange // ranges of task usage; Node is an index into Grant.Nodes
 }
 
 // Code implements wire.Message.
@@ -280,7 +280,7 @@ func (r *StepEndRequest) Code(w *wire.Coder) {
 
 // Add merges one task's exit status and usage into r. node is an index into Grant.Nodes.
 func (r *StepEndRequest) Add(node uint32, e *TaskExit) {
-	r.Ranges = job.AddTask(r.Ranges, node, e.Task, &e.Usage)
+	r.Ranges = job.AddTaskUsage(r.Ranges, node, e.Task, &e.Usage)
 	u := &e.Usage
 	sum := &r.Usage
 	sum.UserUS += u.UserUS
@@ -297,28 +297,28 @@ func (r *StepEndRequest) Add(node uint32, e *TaskExit) {
 // StepStart launches the tasks that a Grant authorizes.
 type StepStart struct {
 	StepReply
-	Programs  []Program
-	Env       []byte // NUL-separated NAME=value; nodes add the per-task variables
-	Dir       string
-	Umask     uint32
-	Limits    []job.Limit
-	Stdin     string // file name pattern, opened on each node; "" reads from srun
-	Stdout    string // file name pattern; "" forwards to srun
-	Stderr    string // file name pattern; "" follows Stdout
-	Append    bool   // append to output files instead of truncating them
-	Feed      int32  // rank that receives srun's input, or StdinAll or StdinNone
-	JobName   string // for file name patterns
-	ArrayJob  job.ID
-	ArrayTask uint32
-	Terminal  bool // run task 0 in a pseudo terminal
-	Rows      uint16
-	Columns   uint16
-	Before    uint32 // tasks in the earlier components of a heterogeneous step
-	All       uint32 // tasks in all components; 0 if the step has only one
+	Programs   []Program
+	Env        []byte // NUL-separated NAME=value; nodes add the per-task variables
+	Dir        string
+	Umask      uint32
+	Limits     []job.Rlimit
+	Stdin      string // file name pattern, opened on each node; "" reads from srun
+	Stdout     string // file name pattern; "" forwards to srun
+	Stderr     string // file name pattern; "" follows Stdout
+	Append     bool   // append to output files instead of truncating them
+	StdinRank  int32  // rank that receives srun's input, or StdinAll or StdinNone
+	JobName    string // for file name patterns
+	ArrayJob   job.ID
+	ArrayTask  uint32
+	Terminal   bool // run task 0 in a pseudo terminal
+	Rows       uint16
+	Columns    uint16
+	TaskOffset uint32 // tasks in the earlier components of a heterogeneous step
+	TotalTasks uint32 // tasks in all components; 0 if the step has only one
 
-	NodesBefore uint32 // nodes in the earlier components
-	AllNodes    uint32 // nodes in all components
-	Leader      job.ID // job ID shown to the tasks; 0 for the job's own
+	NodeOffset uint32 // nodes in the earlier components
+	TotalNodes uint32 // nodes in all components
+	Leader     job.ID // job ID shown to the tasks; 0 for the job's own
 
 	CPUBind     string // --cpu-bind in SLURM_CPU_BIND syntax; "" for automatic
 	Dist        string // --distribution
@@ -339,7 +339,7 @@ type StepStart struct {
 	Stat bool
 	// Fanout is the number of nodes contacted directly; they relay to the others. 0 selects a
 	// suitable default, and DirectNodes contacts all of them.
-	Width uint32
+	Fanout uint32
 
 	MemBind string // --mem-bind
 
@@ -356,13 +356,13 @@ type StepStart struct {
 
 	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
 	// program started by MPI_Comm_spawn.
-	Known []string
+	InitialPairs []string
 }
 
 // Special values of StepStart.StdinRank.
 const (
-	FeedAll  int32 = -1
-	FeedNone int32 = -2
+	StdinAll  int32 = -1
+	StdinNone int32 = -2
 )
 
 // Code implements wire.Message.
@@ -377,17 +377,17 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.String(10, &s.Stdout)
 	w.String(11, &s.Stderr)
 	w.Bool(12, &s.Append)
-	wire.Int(w, 13, &s.Feed)
+	wire.Int(w, 13, &s.StdinRank)
 	w.String(14, &s.JobName)
 	wire.Uint(w, 15, &s.ArrayJob)
 	wire.Uint(w, 16, &s.ArrayTask)
 	w.Bool(17, &s.Terminal)
 	wire.Uint(w, 18, &s.Rows)
 	wire.Uint(w, 19, &s.Columns)
-	wire.Uint(w, 20, &s.Before)
-	wire.Uint(w, 21, &s.All)
-	wire.Uint(w, 22, &s.NodesBefore)
-	wire.Uint(w, 23, &s.AllNodes)
+	wire.Uint(w, 20, &s.TaskOffset)
+	wire.Uint(w, 21, &s.TotalTasks)
+	wire.Uint(w, 22, &s.NodeOffset)
+	wire.Uint(w, 23, &s.TotalNodes)
 	wire.Uint(w, 24, &s.Leader)
 	w.String(25, &s.CPUBind)
 	w.String(26, &s.Dist)
@@ -399,9 +399,9 @@ func (s *StepStart) Code(w *wire.Coder) {
 	w.Bool(32, &s.Stat)
 	wire.Pointer(w, 33, &s.Resume)
 	wire.Pointer(w, 34, &s.World)
-	wire.Uint(w, 35, &s.Width)
+	wire.Uint(w, 35, &s.Fanout)
 	w.String(36, &s.MemBind)
-	wire.Texts(w, 37, &s.Known)
+	wire.Texts(w, 37, &s.InitialPairs)
 	w.Bool(38, &s.ShareDevices)
 	w.Bool(39, &s.RelayStderr)
 	w.Bool(40, &s.Unbuffered)
@@ -413,7 +413,7 @@ func (s *StepStart) Code(w *wire.Coder) {
 const DirectNodes = 1<<32 - 1
 
 // OutputAckBytes is the amount of output that srun receives between acknowledgments to the nodes.
-const ConfirmBytes = 256 << 10
+const OutputAckBytes = 256 << 10
 
 // Flow control windows for standard input: how many bytes srun may send beyond those that all
 // tasks have consumed. The wide window applies once every node has agreed to it (StepInput.Widen).
@@ -423,39 +423,39 @@ const (
 )
 
 // AckAll is the StepInput.Ack that acknowledges a node's final event for a step.
-const GotAll = math.MaxUint64
+const AckAll = math.MaxUint64
 
 // StepResume is the progress that srun reports when it reconnects to a step. An individual node
 // reads only Ack and InputConsumed.
 type StepResume struct {
-	Nodes []NodeResume   // indexed like Grant.Nodes
-	Over  []uint32       // tasks whose exit srun has received
-	End   StepEndRequest // combined exit status and usage of those tasks
+	Nodes       []NodeResume   // indexed like Grant.Nodes
+	ExitedTasks []uint32       // tasks whose exit srun has received
+	End         StepEndRequest // combined exit status and usage of those tasks
 
-	Got   uint64 // sequence number of the last event received from this node
-	Taken uint64 // bytes of input that this node has consumed
+	Ack           uint64 // sequence number of the last event received from this node
+	InputConsumed uint64 // bytes of input that this node has consumed
 }
 
 // NodeResume is srun's progress with one node. The fields match those of StepResume and StepEvent.
 type NodeResume struct {
-	Got   uint64
-	Taken uint64
-	Done  bool
+	Ack           uint64
+	InputConsumed uint64
+	Done          bool
 }
 
 // Code implements wire.Message.
 func (r *StepResume) Code(w *wire.Coder) {
 	wire.Slice(w, 1, &r.Nodes)
-	wire.Ints(w, 2, &r.Over)
+	wire.Ints(w, 2, &r.ExitedTasks)
 	wire.Struct(w, 3, &r.End)
-	w.Uint64(4, &r.Got)
-	w.Uint64(5, &r.Taken)
+	w.Uint64(4, &r.Ack)
+	w.Uint64(5, &r.InputConsumed)
 }
 
 // Code implements wire.Message.
 func (r *NodeResume) Code(w *wire.Coder) {
-	w.Uint64(1, &r.Got)
-	w.Uint64(2, &r.Taken)
+	w.Uint64(1, &r.Ack)
+	w.Uint64(2, &r.InputConsumed)
 	w.Bool(3, &r.Done)
 }
 
@@ -474,24 +474,24 @@ func (p *Program) Code(w *wire.Coder) {
 
 // StepInput is a message from srun to the nodes of a step.
 type StepInput struct {
-	Data    []byte
-	EOF     bool  // standard input ends after Data
-	Signal  uint8 // signal to send to all tasks
-	Rows    uint16
-	Columns uint16
-	Ends    uint8    // why Signal terminates the step; reported in its output
-	Meeting *Meeting // MPI key-value exchange
-	From    uint64   // offset of Data in the input stream
-	Node    uint32   // index of the node that Ack refers to
-	Got     uint64   // srun has received Node's events up to this sequence number
-	Leave   bool     // srun has exited; terminate the tasks
-	Widen   bool     // input is stalled; srun requests WideInputWindow
+	Data       []byte
+	EOF        bool  // standard input ends after Data
+	Signal     uint8 // signal to send to all tasks
+	Rows       uint16
+	Columns    uint16
+	EndReason  uint8  // why Signal terminates the step; reported in its output
+	Fence      *Fence // MPI key-value exchange
+	Offset     uint64 // offset of Data in the input stream
+	Node       uint32 // index of the node that Ack refers to
+	Ack        uint64 // srun has received Node's events up to this sequence number
+	ClientGone bool   // srun has exited; terminate the tasks
+	Widen      bool   // input is stalled; srun requests WideInputWindow
 }
 
 // Values of StepInput.EndReason.
 const (
-	EndsKilled  = 1 + iota // by the user, by srun, or because a node was lost
-	EndsFailure            // a task failed and --kill-on-bad-exit is set
+	EndKilled     = 1 + iota // by the user, by srun, or because a node was lost
+	EndTaskFailed            // a task failed and --kill-on-bad-exit is set
 )
 
 // Code implements wire.Message.
@@ -501,31 +501,31 @@ func (i *StepInput) Code(w *wire.Coder) {
 	wire.Uint(w, 3, &i.Signal)
 	wire.Uint(w, 4, &i.Rows)
 	wire.Uint(w, 5, &i.Columns)
-	wire.Uint(w, 6, &i.Ends)
-	wire.Pointer(w, 7, &i.Meeting)
-	w.Uint64(8, &i.From)
+	wire.Uint(w, 6, &i.EndReason)
+	wire.Pointer(w, 7, &i.Fence)
+	w.Uint64(8, &i.Offset)
 	wire.Uint(w, 9, &i.Node)
-	w.Uint64(10, &i.Got)
-	w.Bool(11, &i.Leave)
+	w.Uint64(10, &i.Ack)
+	w.Bool(11, &i.ClientGone)
 	w.Bool(12, &i.Widen)
 }
 
 // StepEvent is a message from a node to srun. It carries exactly one kind of event.
 type StepEvent struct {
-	Node    uint32 // index into Grant.Nodes
-	Output  *Output
-	Started *TaskStarted
-	Exit    *TaskExit
-	Taken   uint64   // total bytes of input that the node's tasks have consumed
-	Lost    string   // why the node is unreachable; its tasks are lost
-	Done    bool     // this is the node's last event
-	Meeting *Meeting // MPI key-value exchange
-	Ending  bool     // the step is being terminated with its job or by scancel
-	Use     []TaskUse
-	Notice  string // message for the job's user (scontrol notify)
-	Number  uint64 // per-node sequence number; 0 for an unsequenced event
-	Again   bool   // the node was reconnected; resend its unconsumed input
-	Widened bool   // the node accepts WideInputWindow
+	Node          uint32 // index into Grant.Nodes
+	Output        *Output
+	Started       *TaskStarted
+	Exit          *TaskExit
+	InputConsumed uint64 // total bytes of input that the node's tasks have consumed
+	Lost          string // why the node is unreachable; its tasks are lost
+	Done          bool   // this is the node's last event
+	Fence         *Fence // MPI key-value exchange
+	Terminating   bool   // the step is being terminated with its job or by scancel
+	Usage         []TaskUsage
+	Notice        string // message for the job's user (scontrol notify)
+	Seq           uint64 // per-node sequence number; 0 for an unsequenced event
+	Reconnected   bool   // the node was reconnected; resend its unconsumed input
+	Widened       bool   // the node accepts WideInputWindow
 }
 
 // Code implements wire.Message.
@@ -534,27 +534,27 @@ func (e *StepEvent) Code(w *wire.Coder) {
 	wire.Pointer(w, 2, &e.Output)
 	wire.Pointer(w, 3, &e.Started)
 	wire.Pointer(w, 4, &e.Exit)
-	w.Uint64(5, &e.Taken)
+	w.Uint64(5, &e.InputConsumed)
 	w.String(6, &e.Lost)
 	w.Bool(7, &e.Done)
-	w.Bool(8, &e.Ending)
-	wire.Pointer(w, 9, &e.Meeting)
-	wire.Slice(w, 10, &e.Use)
+	w.Bool(8, &e.Terminating)
+	wire.Pointer(w, 9, &e.Fence)
+	wire.Slice(w, 10, &e.Usage)
 	w.String(11, &e.Notice)
-	w.Uint64(12, &e.Number)
-	w.Bool(13, &e.Again)
+	w.Uint64(12, &e.Seq)
+	w.Bool(13, &e.Reconnected)
 	w.Bool(14, &e.Widened)
 }
 
 // TaskUsage is the current resource usage of a running task, summed over its processes.
-type TaskUse struct {
+type TaskUsage struct {
 	Task  uint32
 	PIDs  []uint32
 	Usage job.Usage
 }
 
 // Code implements wire.Message.
-func (u *TaskUse) Code(w *wire.Coder) {
+func (u *TaskUsage) Code(w *wire.Coder) {
 	wire.Uint(w, 1, &u.Task)
 	wire.Ints(w, 2, &u.PIDs)
 	wire.Struct(w, 3, &u.Usage)
@@ -562,9 +562,9 @@ func (u *TaskUse) Code(w *wire.Coder) {
 
 // Output is a piece of a task's standard output or standard error.
 type Output struct {
-	Task  uint32
-	Error bool // Data is from standard error
-	Data  []byte
+	Task   uint32
+	Stderr bool // Data is from standard error
+	Data   []byte
 	// End is the stream offset just past Data, or 0 for a message from the node itself. A
 	// restarted noded resends output that srun may have missed, so srun uses End to drop
 	// duplicates.
@@ -576,7 +576,7 @@ type Output struct {
 // Code implements wire.Message.
 func (o *Output) Code(w *wire.Coder) {
 	wire.Uint(w, 1, &o.Task)
-	w.Bool(2, &o.Error)
+	w.Bool(2, &o.Stderr)
 	w.Bytes(3, &o.Data)
 	w.Uint64(4, &o.End)
 	w.Bool(5, &o.EOF)

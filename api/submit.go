@@ -13,17 +13,17 @@ type SubmitRequest struct {
 	Environment []byte // NUL-separated NAME=value
 	TestOnly    bool   // only estimate when and where the job would start
 	Keep        bool   // MethodAllocate: the allocation outlives the connection
-	AtOnce      bool   // MethodAllocate: the caller waits at most a second (--immediate)
+	Immediate   bool   // MethodAllocate: the caller waits at most a second (--immediate)
 }
 
 // Code implements wire.Message.
 func (r *SubmitRequest) Code(w *wire.Coder) {
 	wire.Slice(w, 1, &r.Jobs)
-	w.Part(2, &r.Script)
-	w.Part(3, &r.Environment)
+	w.BytesNoCopy(2, &r.Script)
+	w.BytesNoCopy(3, &r.Environment)
 	w.Bool(4, &r.TestOnly)
 	w.Bool(5, &r.Keep)
-	w.Bool(6, &r.AtOnce)
+	w.Bool(6, &r.Immediate)
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in
@@ -35,7 +35,7 @@ type SubmitJob struct {
 	Hold        bool
 	HasPriority bool
 	Priority    uint32
-	Requeue     job.Tri // --requeue, --no-requeue or the cluster's default
+	Requeue     job.TriState // --requeue, --no-requeue or the cluster's default
 }
 
 // Code implements wire.Message.
@@ -211,17 +211,17 @@ func (r *ChangeReply) Code(w *wire.Coder) {
 type Failure struct {
 	Target, Text string
 	// PerTask marks a target in a job array, for which Slurm reports each task separately.
-	Listed bool
+	PerTask bool
 	// UsageError marks a nonsensical request, which scontrol reports as its own error.
-	Own bool
+	UsageError bool
 }
 
 // Code implements wire.Message.
 func (f *Failure) Code(w *wire.Coder) {
 	w.String(1, &f.Target)
 	w.String(2, &f.Text)
-	w.Bool(3, &f.Listed)
-	w.Bool(4, &f.Own)
+	w.Bool(3, &f.PerTask)
+	w.Bool(4, &f.UsageError)
 }
 
 // WaitRequest blocks until a job, array or heterogeneous job ends. With Start it returns as soon

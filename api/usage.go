@@ -6,29 +6,29 @@ import (
 )
 
 // MethodUsage reports resource usage and cluster utilization for a period.
-const MethodUse = "acct.use" // UsageQuery, UsageReply: sreport, muster report
+const MethodUsage = "acct.use" // UsageQuery, UsageReply: sreport, muster report
 
 // UsageQuery selects the reporting period, which is widened to whole hours in the cluster's time
 // zone.
-type UseQuery struct {
+type UsageQuery struct {
 	From, To job.Time
 	Sizes    bool // also break usage down by the jobs' CPU count
-	Only     UseOnly
+	Filter   UsageFilter
 	Reserved bool // include the usage and planned end of each reservation
 }
 
 // Code implements wire.Message.
-func (q *UseQuery) Code(w *wire.Coder) {
+func (q *UsageQuery) Code(w *wire.Coder) {
 	wire.Int(w, 1, &q.From)
 	wire.Int(w, 2, &q.To)
 	w.Bool(3, &q.Sizes)
 	w.Bool(4, &q.Reserved)
-	wire.Struct(w, 5, &q.Only)
+	wire.Struct(w, 5, &q.Filter)
 }
 
 // UsageFilter restricts the jobs counted in UsageReply.Sizes. An empty list matches all jobs.
 // Filtering by Jobs or Nodes is slower because it reads individual job records.
-type UseOnly struct {
+type UsageFilter struct {
 	Jobs       []JobRef // by ID; arrays and heterogeneous jobs are allowed
 	Partitions []string
 	GIDs       []uint32
@@ -37,7 +37,7 @@ type UseOnly struct {
 }
 
 // Code implements wire.Message.
-func (o *UseOnly) Code(w *wire.Coder) {
+func (o *UsageFilter) Code(w *wire.Coder) {
 	wire.Slice(w, 1, &o.Jobs)
 	wire.Texts(w, 2, &o.Partitions)
 	wire.Ints(w, 3, &o.GIDs)
@@ -46,28 +46,28 @@ func (o *UseOnly) Code(w *wire.Coder) {
 }
 
 // UsageReply holds the usage of a period. Running jobs and open events are counted up to Now.
-type UseReply struct {
+type UsageReply struct {
 	Now, From, To job.Time
 	Cluster, Zone string
-	Rows          []UseRow   // sorted by account, user, then the other keys
-	Parts         []UseParts // one for each resource
-	Events        []UseEvent
-	Accounts      []UseAccount // the current account tree, parents before children
-	Prices        []UsePrice
+	Rows          []UsageRow    // sorted by account, user, then the other keys
+	Utilization   []Utilization // one for each resource
+	Events        []UsageEvent
+	Accounts      []UsageAccount // the current account tree, parents before children
+	Prices        []UsagePrice
 	Currency      string
-	Sizes         []UseSize
-	Partitioned   []UsePartition
+	Sizes         []UsageBySize
+	Partitioned   []UsagePartition
 }
 
 // Code implements wire.Message.
-func (r *UseReply) Code(w *wire.Coder) {
+func (r *UsageReply) Code(w *wire.Coder) {
 	wire.Int(w, 1, &r.Now)
 	wire.Int(w, 2, &r.From)
 	wire.Int(w, 3, &r.To)
 	w.String(4, &r.Cluster)
 	w.String(5, &r.Zone)
 	wire.Slice(w, 6, &r.Rows)
-	wire.Slice(w, 7, &r.Parts)
+	wire.Slice(w, 7, &r.Utilization)
 	wire.Slice(w, 8, &r.Events)
 	wire.Slice(w, 9, &r.Accounts)
 	wire.Slice(w, 10, &r.Prices)
@@ -77,107 +77,107 @@ func (r *UseReply) Code(w *wire.Coder) {
 }
 
 // UsagePartition identifies a user association that is specific to one partition.
-type UsePartition struct{ Account, User, Partition string }
+type UsagePartition struct{ Account, User, Partition string }
 
 // Code implements wire.Message.
-func (p *UsePartition) Code(w *wire.Coder) {
+func (p *UsagePartition) Code(w *wire.Coder) {
 	w.String(1, &p.Account)
 	w.String(2, &p.User)
 	w.String(3, &p.Partition)
 }
 
 // UsageBySize is the usage of one user's jobs with a given CPU count in one account.
-type UseSize struct {
+type UsageBySize struct {
 	Account, User, WCKey string
 	CPUs                 uint32
 	Jobs                 uint64 // jobs that ran during any part of the period
-	Held                 uint64 // resource-seconds of UsageFilter.Resource
+	Allocated            uint64 // resource-seconds of UsageFilter.Resource
 }
 
 // Code implements wire.Message.
-func (s *UseSize) Code(w *wire.Coder) {
+func (s *UsageBySize) Code(w *wire.Coder) {
 	w.String(1, &s.Account)
 	w.String(2, &s.User)
 	w.String(3, &s.WCKey)
 	wire.Uint(w, 4, &s.CPUs)
 	w.Uint64(5, &s.Jobs)
-	w.Uint64(6, &s.Held)
+	w.Uint64(6, &s.Allocated)
 }
 
 // UsagePrice is the hourly price of a resource, in millionths of the currency unit
 // (partition.Price).
-type UsePrice struct {
+type UsagePrice struct {
 	Resource   string
 	Millionths uint64
 }
 
 // Code implements wire.Message.
-func (p *UsePrice) Code(w *wire.Coder) {
+func (p *UsagePrice) Code(w *wire.Coder) {
 	w.String(1, &p.Resource)
 	w.Uint64(2, &p.Millionths)
 }
 
 // UsageRow is the usage of the jobs that share an account, user, partition, QOS, WCKey and
 // reservation.
-type UseRow struct {
+type UsageRow struct {
 	Account, User, Partition, QOS, WCKey, Reservation string
-	Held                                              []UseAmount // resource-seconds; memory in MB-seconds
-	Done                                              UseDone
+	Allocated                                         []UsageAmount // resource-seconds; memory in MB-seconds
+	Totals                                            UsageTotals
 }
 
 // Code implements wire.Message.
-func (r *UseRow) Code(w *wire.Coder) {
+func (r *UsageRow) Code(w *wire.Coder) {
 	for i, s := range []*string{&r.Account, &r.User, &r.Partition, &r.QOS, &r.WCKey, &r.Reservation} {
 		w.String(i+1, s)
 	}
-	wire.Slice(w, 7, &r.Held)
-	wire.Struct(w, 8, &r.Done)
+	wire.Slice(w, 7, &r.Allocated)
+	wire.Struct(w, 8, &r.Totals)
 }
 
 // Get returns the allocated resource-seconds of the named resource, or 0.
-func (r *UseRow) Get(resource string) uint64 {
-	for i := range r.Held {
-		if r.Held[i].Name == resource {
-			return r.Held[i].Seconds
+func (r *UsageRow) Get(resource string) uint64 {
+	for i := range r.Allocated {
+		if r.Allocated[i].Name == resource {
+			return r.Allocated[i].Seconds
 		}
 	}
 	return 0
 }
 
 // UsageAmount is a number of resource-seconds of one TRES.
-type UseAmount struct {
+type UsageAmount struct {
 	Name    string // cpu, mem, node, billing, gres/NAME, gres/NAME:TYPE, license/NAME
 	Seconds uint64
 }
 
 // Code implements wire.Message.
-func (a *UseAmount) Code(w *wire.Coder) {
+func (a *UsageAmount) Code(w *wire.Coder) {
 	w.String(1, &a.Name)
 	w.Uint64(2, &a.Seconds)
 }
 
 // UsageTotals sums up the job attempts that ended in the period, over their whole run time:
 // CPU-seconds and MB-seconds allocated and used, and seconds spent pending and running.
-type UseDone struct {
+type UsageTotals struct {
 	Jobs, Failed, Waited, Wall, CPUHeld, CPUUsed, MemHeld, MemUsed uint64
 	// These split Waited by pending reason. The reason for the remainder is unknown.
 	ForPriority, ForResources, ForUnavailable, ForLimits uint64
 }
 
-func (d *UseDone) fields() []*uint64 {
+func (d *UsageTotals) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
 		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
 }
 
 // Code implements wire.Message.
-func (d *UseDone) Code(w *wire.Coder) {
+func (d *UsageTotals) Code(w *wire.Coder) {
 	for i, v := range d.fields() {
 		w.Uint64(i+1, v)
 	}
 }
 
 // Add adds the counters of o to d.
-func (d *UseDone) Add(o *UseDone) {
+func (d *UsageTotals) Add(o *UsageTotals) {
 	dst := d.fields()
 	src := o.fields()
 	for i := range dst {
@@ -187,48 +187,48 @@ func (d *UseDone) Add(o *UseDone) {
 
 // Utilization splits one resource's time into the categories of sreport cluster utilization, in
 // resource-seconds.
-type UseParts struct {
-	Resource                                                    string
-	Allocated, Down, PlannedDown, Idle, Planned, Reported, Over uint64
+type Utilization struct {
+	Resource                                                             string
+	Allocated, Down, PlannedDown, Idle, Planned, Reported, Overcommitted uint64
 }
 
 // Code implements wire.Message.
-func (p *UseParts) Code(w *wire.Coder) {
+func (p *Utilization) Code(w *wire.Coder) {
 	w.String(1, &p.Resource)
-	for i, v := range []*uint64{&p.Allocated, &p.Down, &p.PlannedDown, &p.Idle, &p.Planned, &p.Reported, &p.Over} {
+	for i, v := range []*uint64{&p.Allocated, &p.Down, &p.PlannedDown, &p.Idle, &p.Planned, &p.Reported, &p.Overcommitted} {
 		w.Uint64(i+2, v)
 	}
 }
 
 // UsageEvent is an interval during which a node was in one state or a reservation was active.
-type UseEvent struct {
+type UsageEvent struct {
 	Kind             string // UP, DOWN, DRAIN, RESERVED
 	Name, Reason, By string
 	From, To         job.Time
-	Has              []UseAmount // resource counts, not seconds
+	Resources        []UsageAmount // resource counts, not seconds
 	Nodes            []string
 	// With UsageQuery.Reserved: the usage of each resource by the reservation's jobs since From.
-	Held []UseAmount
+	Allocated []UsageAmount
 }
 
 // Code implements wire.Message.
-func (e *UseEvent) Code(w *wire.Coder) {
+func (e *UsageEvent) Code(w *wire.Coder) {
 	w.String(1, &e.Kind)
 	w.String(2, &e.Name)
 	w.String(3, &e.Reason)
 	w.String(4, &e.By)
 	wire.Int(w, 5, &e.From)
 	wire.Int(w, 6, &e.To)
-	wire.Slice(w, 7, &e.Has)
+	wire.Slice(w, 7, &e.Resources)
 	wire.Texts(w, 8, &e.Nodes)
-	wire.Slice(w, 9, &e.Held)
+	wire.Slice(w, 9, &e.Allocated)
 }
 
 // UsageAccount is an account and its parent in the account tree.
-type UseAccount struct{ Name, Parent string }
+type UsageAccount struct{ Name, Parent string }
 
 // Code implements wire.Message.
-func (a *UseAccount) Code(w *wire.Coder) {
+func (a *UsageAccount) Code(w *wire.Coder) {
 	w.String(1, &a.Name)
 	w.String(2, &a.Parent)
 }

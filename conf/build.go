@@ -32,21 +32,21 @@ func (b *builder) build() *File {
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
 		Timers: partition.Timers{
-			KillWait:    uint32(s.Timers.KillWait),
-			MinJobAge:   uint32(s.Timers.MinJobAge),
-			NodeTimeout: uint32(s.Timers.NodeTimeout),
-			Silent:      uint32(s.Timers.Silent),
-			Heartbeat:   uint32(s.Timers.Heartbeat),
-			OverTime:    s.Timers.OverTime,
-			Sampling:    uint32(s.Timers.Sampling),
-			BatchStart:  uint32(s.Timers.BatchStart),
-			Lease:       uint32(s.Timers.Lease),
-			Reboot:      uint32(s.Timers.Reboot),
+			KillWait:             uint32(s.Timers.KillWait),
+			MinJobAge:            uint32(s.Timers.MinJobAge),
+			NodeTimeout:          uint32(s.Timers.NodeTimeout),
+			NotRespondingTimeout: uint32(s.Timers.UnresponsiveTimeout),
+			HeartbeatInterval:    uint32(s.Timers.Heartbeat),
+			OverTimeLimit:        s.Timers.OverTimeLimit,
+			SampleInterval:       uint32(s.Timers.SampleInterval),
+			BatchStartTimeout:    uint32(s.Timers.BatchStartTimeout),
+			Lease:                uint32(s.Timers.Lease),
+			RebootTimeout:        uint32(s.Timers.RebootTimeout),
 		},
 		Programs: partition.Programs{
 			Prolog:     b.absolutePath("programs", "prolog", s.Programs.Prolog),
 			Epilog:     b.absolutePath("programs", "epilog", s.Programs.Epilog),
-			Time:       uint32(s.Programs.Time),
+			Timeout:    uint32(s.Programs.Timeout),
 			TaskProlog: b.absolutePath("programs", "task_prolog", s.Programs.TaskProlog),
 			TaskEpilog: b.absolutePath("programs", "task_epilog", s.Programs.TaskEpilog),
 			SrunProlog: b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
@@ -118,24 +118,24 @@ func hasOnly(s, set string) bool {
 
 func (b *builder) checkTimers() {
 	t := b.file.Cluster.Timers
-	if uint64(t.Silent)*1000 < 2*uint64(t.Heartbeat) {
-		b.fail("timers.unresponsive_timeout", "unresponsive_timeout: %d s is less than two heartbeats of %d ms, so every node would appear unresponsive", t.Silent, t.Heartbeat)
+	if uint64(t.NotRespondingTimeout)*1000 < 2*uint64(t.HeartbeatInterval) {
+		b.fail("timers.unresponsive_timeout", "unresponsive_timeout: %d s is less than two heartbeats of %d ms, so every node would appear unresponsive", t.NotRespondingTimeout, t.HeartbeatInterval)
 	}
-	if t.Lease < 2 || uint64(t.Lease)*1000 < 3*uint64(t.Heartbeat) {
-		b.fail("timers.lease", "lease: %d s; want at least 2 s and three heartbeats of %d ms, or jobs would be frozen needlessly", t.Lease, t.Heartbeat)
+	if t.Lease < 2 || uint64(t.Lease)*1000 < 3*uint64(t.HeartbeatInterval) {
+		b.fail("timers.lease", "lease: %d s; want at least 2 s and three heartbeats of %d ms, or jobs would be frozen needlessly", t.Lease, t.HeartbeatInterval)
 	}
-	if t.NodeTimeout < t.Silent {
-		b.fail("timers.node_timeout", "node_timeout: %d s is less than unresponsive_timeout (%d s)", t.NodeTimeout, t.Silent)
+	if t.NodeTimeout < t.NotRespondingTimeout {
+		b.fail("timers.node_timeout", "node_timeout: %d s is less than unresponsive_timeout (%d s)", t.NodeTimeout, t.NotRespondingTimeout)
 	}
 }
 
 // checkPrograms rejects zero timeouts for configured programs. A prolog or epilog without any time
 // to run would fail for every job and drain all nodes.
 func (b *builder) checkPrograms() {
-	if p := b.file.Cluster.Programs; p.Time == 0 && p.Prolog+p.Epilog+p.TaskEpilog != "" {
+	if p := b.file.Cluster.Programs; p.Timeout == 0 && p.Prolog+p.Epilog+p.TaskEpilog != "" {
 		b.fail("programs.prolog_epilog_timeout", "prolog_epilog_timeout: want at least 1s when a prolog or epilog is set")
 	}
-	if b.file.Cluster.Programs.Reboot != "" && b.file.Cluster.Timers.Reboot == 0 {
+	if b.file.Cluster.Programs.Reboot != "" && b.file.Cluster.Timers.RebootTimeout == 0 {
 		b.fail("timers.reboot_timeout", "reboot_timeout: want the time that a node needs to boot; with 0, every rebooted node is set DOWN at once")
 	}
 }
@@ -155,7 +155,7 @@ func (b *builder) buildLimits() {
 	b.file.Cluster.Limits = partition.Limits{
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
-		Keep: partition.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
+		Retention: partition.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
 	}
 }
 
@@ -195,7 +195,7 @@ func (b *builder) buildControllers() {
 			continue
 		}
 		b.file.Controllers = append(b.file.Controllers, Daemon{
-			Name: c.Name, Addresses: c.Addresses, Bind: c.Bind, Port: portAt(c.Port, 0), DataDir: c.DataDir, Votes: c.Votes,
+			Name: c.Name, Addresses: c.Addresses, Bind: c.Bind, Port: portAt(c.Port, 0), DataDir: c.DataDir, Voter: c.Votes,
 		})
 	}
 }
@@ -236,7 +236,7 @@ func (b *builder) buildOptions() {
 		if o.Help == "" || strings.ContainsAny(o.Help, "\n\x00") {
 			b.fail(path, "option %s: help must be a one-line description", o.Name)
 		}
-		b.file.Cluster.Options = append(b.file.Cluster.Options, partition.SiteOption{Name: o.Name, Help: o.Help, Value: o.Value})
+		b.file.Cluster.Options = append(b.file.Cluster.Options, partition.SiteOption{Name: o.Name, Help: o.Help, TakesValue: o.Value})
 	}
 }
 

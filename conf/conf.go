@@ -41,8 +41,8 @@ type Daemon struct {
 	Bind      string   // address to listen on; "" means all
 	Port      uint16
 	DataDir   string
-	Real      bool // nodes only: bind jobs to the host's real CPUs
-	Votes     bool // controllers only: counts toward the quorum
+	RealCPUs  bool // nodes only: bind jobs to the host's real CPUs
+	Voter     bool // controllers only: counts toward the quorum
 }
 
 // Node returns the daemon settings of the named node.

@@ -31,7 +31,7 @@ func TestParse_MinimalFile(t *testing.T) {
 	if c.Name != "cluster" || c.TimeZone != "UTC" || c.Source != minimalConfig || len(c.Nodes) != 4 {
 		t.Errorf("got name %q, zone %q, %d nodes", c.Name, c.TimeZone, len(c.Nodes))
 	}
-	want := partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 16384}
+	want := partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 16384}
 	if n := c.Nodes[3]; n.Name != "n4" || n.Declared != want || n.Weight != 1 || n.Port != 6818 || n.Address[0] != "n4" {
 		t.Errorf("last node: %+v", n)
 	}
@@ -41,7 +41,7 @@ func TestParse_MinimalFile(t *testing.T) {
 	if p := c.Partitions[0]; p.Name != "main" || !p.Default || p.NodeList != "ALL" || p.MaxTime != job.Unlimited || p.PriorityTier != 1 {
 		t.Errorf("partition: %+v", p)
 	}
-	wantController := []Daemon{{Name: "localhost", Addresses: []string{"127.0.0.1"}, Port: 6817, DataDir: "/var/lib/muster/ctld", Votes: true}}
+	wantController := []Daemon{{Name: "localhost", Addresses: []string{"127.0.0.1"}, Port: 6817, DataDir: "/var/lib/muster/ctld", Voter: true}}
 	if !reflect.DeepEqual(f.Controllers, wantController) {
 		t.Errorf("controllers: %+v", f.Controllers)
 	}
@@ -59,21 +59,21 @@ func TestLoad_FullFile(t *testing.T) {
 	if n := c.Nodes[1]; n.Name != "gpu002" || !reflect.DeepEqual(n.Address, []string{"10.0.0.2", "fd00::2"}) || n.Port != 7002 {
 		t.Errorf("gpu002: %+v", n)
 	}
-	if d, ok := f.Node("gpu001"); !ok || d.Bind != "0.0.0.0" || d.DataDir != "/scratch/noded" || !d.Real {
+	if d, ok := f.Node("gpu001"); !ok || d.Bind != "0.0.0.0" || d.DataDir != "/scratch/noded" || !d.RealCPUs {
 		t.Errorf("daemon of gpu001: %+v", d)
 	}
 	wantGres := gres.Inventory{
 		Devices: []gres.Device{
-			{Name: "gpu", Type: "a100", Index: 0, File: "/dev/nvidia0", Visible: "CUDA_VISIBLE_DEVICES"},
-			{Name: "gpu", Type: "a100", Index: 1, File: "/dev/nvidia1", Visible: "CUDA_VISIBLE_DEVICES"},
-			{Name: "gpu", Type: "t4", Index: 2, File: "/dev/nvidia2", Visible: "CUDA_VISIBLE_DEVICES"},
+			{Name: "gpu", Type: "a100", Index: 0, File: "/dev/nvidia0", VisibleEnv: "CUDA_VISIBLE_DEVICES"},
+			{Name: "gpu", Type: "a100", Index: 1, File: "/dev/nvidia1", VisibleEnv: "CUDA_VISIBLE_DEVICES"},
+			{Name: "gpu", Type: "t4", Index: 2, File: "/dev/nvidia2", VisibleEnv: "CUDA_VISIBLE_DEVICES"},
 		},
 		Counts: []gres.Item{{Name: "nic", Count: 2}},
 	}
-	if !reflect.DeepEqual(c.Nodes[0].Gres, wantGres) {
-		t.Errorf("gres: %+v", c.Nodes[0].Gres)
+	if !reflect.DeepEqual(c.Nodes[0].GRES, wantGres) {
+		t.Errorf("gres: %+v", c.Nodes[0].GRES)
 	}
-	wantShape := partition.Shape{Boards: 1, Sockets: 2, CoresPerSocket: 16, ThreadsPerCore: 2, CPUs: 64, MemoryMB: 512 << 10, TmpDiskMB: 1 << 20, CoreSpec: 2, MemSpecMB: 2048}
+	wantShape := partition.Hardware{Boards: 1, Sockets: 2, CoresPerSocket: 16, ThreadsPerCore: 2, CPUs: 64, MemoryMB: 512 << 10, TmpDiskMB: 1 << 20, CoreSpec: 2, MemSpecMB: 2048}
 	if c.Nodes[0].Declared != wantShape {
 		t.Errorf("shape: %+v", c.Nodes[0].Declared)
 	}
@@ -83,8 +83,8 @@ func TestLoad_FullFile(t *testing.T) {
 		t.Errorf("partition long: %+v", p)
 	}
 	pol := c.Policy
-	if !reflect.DeepEqual(pol.Devices, partition.DevicePolicy{Open: true, NICVariables: []string{"NCCL_IB_HCA"}}) {
-		t.Errorf("devices: %+v", pol.Devices)
+	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, NICVariables: []string{"NCCL_IB_HCA"}}) {
+		t.Errorf("devices: %+v", pol.GRES)
 	}
 	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []partition.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||
 		pol.Priority.MaxAge != 14*86400 || !reflect.DeepEqual(pol.PropagateExcept, []string{"MEMLOCK"}) {
@@ -93,7 +93,7 @@ func TestLoad_FullFile(t *testing.T) {
 	if len(f.Controllers) != 3 || f.Controllers[2].Addresses[1] != "fd00::13" || c.Licenses[0] != (partition.License{Name: "foo", Total: 4}) {
 		t.Errorf("controllers %+v, licenses %+v", f.Controllers, c.Licenses)
 	}
-	if c.Timers.KillWait != 5 || c.Timers.Heartbeat != 250 || c.Timers.Silent != 20 || c.TimeZone != "Europe/Berlin" {
+	if c.Timers.KillWait != 5 || c.Timers.HeartbeatInterval != 250 || c.Timers.NotRespondingTimeout != 20 || c.TimeZone != "Europe/Berlin" {
 		t.Errorf("timers: %+v, zone %s", c.Timers, c.TimeZone)
 	}
 }
@@ -282,7 +282,7 @@ func TestBillingWeights(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	p := f.Cluster.Policy.Priority
-	if p.Billing != partition.BillMax || p.Reset != partition.ResetWeekly || !p.Classic || p.Damp != 1 {
+	if p.Billing != partition.BillMax || p.Reset != partition.ResetWeekly || !p.Classic || p.DampeningFactor != 1 {
 		t.Errorf("got %+v", p)
 	}
 }
@@ -378,7 +378,7 @@ func TestInit(t *testing.T) {
 	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 1000}) || !reflect.DeepEqual(got.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
 		t.Errorf("policy %+v", got)
 	}
-	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].Gres.Devices[1].File != "/tmp/gpu1" {
+	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].GRES.Devices[1].File != "/tmp/gpu1" {
 		t.Errorf("%s", b.String())
 	}
 	if err := Init(&b, Starter{}); err == nil {

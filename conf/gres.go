@@ -18,7 +18,7 @@ type gresTable struct {
 }
 
 // gresPolicy validates and converts the [gres] table.
-func (b *builder) gresPolicy() partition.DevicePolicy {
+func (b *builder) gresPolicy() partition.GRESPolicy {
 	g := &b.schema.Gres
 	for _, name := range g.NICVariables {
 		b.checkVariable("gres.nic_variables", name)
@@ -29,7 +29,7 @@ func (b *builder) gresPolicy() partition.DevicePolicy {
 			b.checkVariable("gres.visible", name)
 		}
 	}
-	return partition.DevicePolicy{Open: !g.Constrain, MixTypes: !g.OneType, NICVariables: g.NICVariables}
+	return partition.GRESPolicy{Unconstrained: !g.Constrain, MixTypes: !g.OneType, NICVariables: g.NICVariables}
 }
 
 // checkVariable rejects invalid environment variable names, and variables that affect how programs
@@ -46,8 +46,8 @@ func (b *builder) checkVariable(path, name string) {
 func (b *builder) nicRoles(path string, byRole map[string]string) []gres.NIC {
 	var out []gres.NIC
 	for _, roleName := range slices.Sorted(maps.Keys(byRole)) {
-		role := gres.ParseRole(roleName)
-		if role == gres.NoRole {
+		role := gres.ParseNICRole(roleName)
+		if role == gres.RoleNone {
 			b.fail(path, "nics: unknown role %s; want fabric, storage or control", describe(roleName))
 		}
 		names := b.expand(path, roleName, byRole[roleName])

@@ -47,12 +47,12 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		}
 		b.nodes = append(b.nodes, name)
 		b.file.Cluster.Nodes = append(b.file.Cluster.Nodes, partition.Node{
-			Name: name, Declared: shape, Gres: inventory, Features: n.Features, Active: n.Features,
+			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
 			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
 			Scratch: scratch,
 		})
 		b.file.Nodes = append(b.file.Nodes, Daemon{
-			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portAt(n.Port, i), DataDir: n.DataDir, Real: n.Real,
+			Name: name, Addresses: addresses[i], Bind: n.Bind, Port: portAt(n.Port, i), DataDir: n.DataDir, RealCPUs: n.Real,
 		})
 	}
 }
@@ -80,17 +80,17 @@ func (b *builder) nodeAddresses(path string, n *nodeTable, names []string) [][]s
 }
 
 // nodeShape validates a node's CPU, memory and disk settings and derives the omitted counts.
-func (b *builder) nodeShape(path string, n *nodeTable) partition.Shape {
+func (b *builder) nodeShape(path string, n *nodeTable) partition.Hardware {
 	cpus := uint64(n.CPUs)
 	cores := uint64(n.Cores)
 	perCore := uint64(n.Sockets) * uint64(n.Threads)
 	switch {
 	case cpus == 0 && cores == 0:
 		b.fail(path, "[[node]] %s needs cpus (see nproc), or sockets, cores and threads", n.Names)
-		return partition.Shape{}
+		return partition.Hardware{}
 	case cores == 0 && cpus%perCore != 0:
 		b.fail(path+".cpus", "cpus: %d CPUs cannot be divided among %d sockets with %d threads per core", cpus, n.Sockets, n.Threads)
-		return partition.Shape{}
+		return partition.Hardware{}
 	case cores == 0:
 		cores = cpus / perCore
 	case cpus == 0:
@@ -111,7 +111,7 @@ func (b *builder) nodeShape(path string, n *nodeTable) partition.Shape {
 	if uint64(n.CoreSpec) >= cores*uint64(n.Sockets) {
 		b.fail(path+".core_spec", "core_spec: %d of %d cores leaves none for jobs", n.CoreSpec, cores*uint64(n.Sockets))
 	}
-	return partition.Shape{
+	return partition.Hardware{
 		Boards: uint16(n.Boards), Sockets: uint16(n.Sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: uint16(n.Threads),
 		CPUs: uint32(cpus), MemoryMB: uint64(n.Memory), TmpDiskMB: uint64(n.TmpDisk),
 		CoreSpec: n.CoreSpec, MemSpecMB: uint64(n.MemSpec),
@@ -142,7 +142,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			continue
 		}
 		for range item.Count {
-			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], Visible: b.schema.Gres.Visible[item.Name]}
+			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], VisibleEnv: b.schema.Gres.Visible[item.Name]}
 			if f := files[item.Name]; d.Index < len(f) {
 				d.File = f[d.Index]
 			}
@@ -191,7 +191,7 @@ func (b *builder) hasVisibilityVariable(item gres.Item) bool {
 func (b *builder) checkShards(path string, inv *gres.Inventory) {
 	s := inv.Shards()
 	for _, c := range inv.Counts {
-		isEven := s.Per != 0 && int(c.Count) == s.Per*len(s.GPUs)
+		isEven := s.PerGPU != 0 && int(c.Count) == s.PerGPU*len(s.GPUs)
 		if c.Name == gres.Shard && (c.Type != "" || !isEven) {
 			b.fail(path+".gres", "gres: %s: shards must have no type and be a multiple of the node's %d GPUs", describe(c.String()), len(s.GPUs))
 		}
@@ -232,7 +232,7 @@ func parseGresItem(text string) (gres.Item, error) {
 	if malformed || item.Count == 0 {
 		return item, fmt.Errorf("%s: want name:count or name:type:count, such as gpu:a100:8", describe(text))
 	}
-	if _, ok := gres.PageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {
+	if _, ok := gres.ParsePageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {
 		return item, fmt.Errorf("%s: the type of huge pages is their size, as in hugepages:2MB:512", describe(text))
 	}
 	if item.Name == "gpu" && item.Count > maxDevices {

@@ -25,7 +25,7 @@ func (b *builder) buildPolicy() {
 		AllocCores:        p.AllocCores,
 		TrackMemory:       p.TrackMemory,
 		Enforce:           b.eachOneOf("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),
-		PropagateExcept:   b.eachOneOf("policy", "propagate_except", p.Propagate, rlimitNames()...),
+		PropagateExcept:   b.eachOneOf("policy", "propagate_except", p.PropagateExcept, rlimitNames()...),
 		Administrators:    p.Admins,
 		PrivateData: b.eachOneOf("policy", "private_data", p.PrivateData,
 			"accounts", "events", "jobs", "nodes", "partitions", "reservations", "usage", "users"),
@@ -36,14 +36,14 @@ func (b *builder) buildPolicy() {
 		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
-		Devices:           b.gresPolicy(),
-		CompletionFile:    b.absolutePath("policy", "completion_file", p.Completion),
-		CompletionProgram: b.absolutePath("policy", "completion_program", p.CompletionRun),
+		GRES:              b.gresPolicy(),
+		CompletionFile:    b.absolutePath("policy", "completion_file", p.CompletionFile),
+		CompletionProgram: b.absolutePath("policy", "completion_program", p.CompletionProgram),
 		Prices:            b.prices(p.Prices),
 		Currency:          p.Currency,
 		MailProg:          b.absolutePath("policy", "mail_prog", p.MailProg),
 		MailDomain:        b.mailDomain(p.MailDomain),
-		ConfigOverrides:   p.Overrides,
+		ConfigOverrides:   p.ConfigOverrides,
 	}
 }
 
@@ -70,9 +70,9 @@ func (b *builder) prices(list []string) []partition.Price {
 func (b *builder) preemption() partition.Preemption {
 	p := b.schema.Policy
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
-	modeName, within, byPriority := partition.SplitPreempt(p.PreemptMode)
+	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
-	out := partition.Preemption{Type: kind, Mode: mode, Exempt: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority}
+	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}
@@ -92,7 +92,7 @@ func (b *builder) absolutePath(path, key, name string) string {
 
 // overSubscribe validates a partition's oversubscribe value and returns its canonical form.
 func (b *builder) overSubscribe(path, value string) string {
-	canonical, ok := partition.ParseSharing(value)
+	canonical, ok := partition.ParseOverSubscribe(value)
 	if !ok {
 		b.fail(path+".oversubscribe", "oversubscribe: unknown value %s; want NO, YES:4, FORCE:4, EXCLUSIVE or USER", describe(value))
 	}
@@ -148,7 +148,7 @@ func (b *builder) priority() partition.Priority {
 		FavorSmall: p.FavorSmall, QOSTier: p.QOSTier, UserTop: p.UserTop, HalfLife: uint32(p.HalfLife), CalcPeriod: uint32(p.CalcPeriod),
 	}
 	out.Classic = b.oneOf("priority", "fair_share_rule", p.Rule, "fair_tree", "classic") == "classic"
-	out.Damp = max(1, p.Damping)
+	out.DampeningFactor = max(1, p.Damping)
 	out.Reset = partition.UsageReset(b.enumIndex("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
 	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {
@@ -257,35 +257,35 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 	}
 	fences := map[string]partition.Fence{"node_timeout": partition.FenceTimeout, "lease": partition.FenceLease, "proof": partition.FenceProof}
 	return partition.Partition{
-		Name:          p.Name,
-		Fence:         fences[b.oneOf(path, "fence", p.Fence, "node_timeout", "lease", "proof")],
-		NodeList:      b.partitionNodes(path, p),
-		Default:       p.Default,
-		State:         states[b.oneOf(path, "state", p.State, "UP", "DOWN", "DRAIN", "INACTIVE")],
-		MaxTime:       job.Minutes(p.MaxTime),
-		DefaultTime:   limit,
-		MaxNodes:      p.MaxNodes,
-		MinNodes:      p.MinNodes,
-		PriorityTier:  p.PriorityTier,
-		JobFactor:     p.JobFactor,
-		DefMemory:     b.memoryLimit(path, "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
-		MaxMemory:     b.memoryLimit(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
-		MaxCPUsNode:   p.MaxCPUsNode,
-		OverSubscribe: b.overSubscribe(path, p.OverSubscribe),
-		AllowAccounts: p.AllowAccounts,
-		DenyAccounts:  p.DenyAccounts,
-		AllowGroups:   p.AllowGroups,
-		AllowQOS:      p.AllowQOS,
-		DenyQOS:       p.DenyQOS,
-		Hidden:        p.Hidden,
-		RootOnly:      p.RootOnly,
-		DisableRoot:   p.DisableRoot,
-		LLN:           p.LLN,
-		Topology:      b.partitionTopology(path, p.Topology),
-		PreemptMode:   b.preemptMode(path, p.PreemptMode),
-		GraceTime:     uint32(p.GraceTime),
-		Alternate:     p.Alternate,
-		QOS:           p.QOS,
-		Billing:       b.billingWeights(path, p.Billing),
+		Name:           p.Name,
+		Fence:          fences[b.oneOf(path, "fence", p.Fence, "node_timeout", "lease", "proof")],
+		NodeList:       b.partitionNodes(path, p),
+		Default:        p.Default,
+		State:          states[b.oneOf(path, "state", p.State, "UP", "DOWN", "DRAIN", "INACTIVE")],
+		MaxTime:        job.Minutes(p.MaxTime),
+		DefaultTime:    limit,
+		MaxNodes:       p.MaxNodes,
+		MinNodes:       p.MinNodes,
+		PriorityTier:   p.PriorityTier,
+		JobFactor:      p.JobFactor,
+		DefMemory:      b.memoryLimit(path, "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
+		MaxMemory:      b.memoryLimit(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
+		MaxCPUsPerNode: p.MaxCPUsNode,
+		OverSubscribe:  b.overSubscribe(path, p.OverSubscribe),
+		AllowAccounts:  p.AllowAccounts,
+		DenyAccounts:   p.DenyAccounts,
+		AllowGroups:    p.AllowGroups,
+		AllowQOS:       p.AllowQOS,
+		DenyQOS:        p.DenyQOS,
+		Hidden:         p.Hidden,
+		RootOnly:       p.RootOnly,
+		DisableRoot:    p.DisableRoot,
+		LLN:            p.LLN,
+		Topology:       b.partitionTopology(path, p.Topology),
+		PreemptMode:    b.preemptMode(path, p.PreemptMode),
+		GraceTime:      uint32(p.GraceTime),
+		Alternate:      p.Alternate,
+		QOS:            p.QOS,
+		Billing:        b.billingWeights(path, p.Billing),
 	}
 }

@@ -32,7 +32,7 @@ func (b *builder) buildRules() {
 		b.file.Cluster.Rules = append(b.file.Cluster.Rules, partition.SubmitRule{
 			Name: r.Name, Users: r.Users, Groups: r.Groups, Accounts: r.Accounts, Partitions: r.Partitions, QOS: r.QOS,
 			Device: r.Device, NodesOver: uint32(r.NodesOver), TimeOver: job.Minutes(r.TimeOver),
-			Refuse: r.Refuse, SetPartitions: r.SetPartitions, SetAccount: r.SetAccount, SetQOS: r.SetQOS,
+			Reject: r.Refuse, SetPartitions: r.SetPartitions, SetAccount: r.SetAccount, SetQOS: r.SetQOS,
 		})
 	}
 }
@@ -53,14 +53,14 @@ func (b *builder) buildSubmitScript() {
 	if t.OnFailure != "refuse" && t.OnFailure != "admit" {
 		b.fail("submit.on_failure", "on_failure: %s: want refuse or admit", describe(t.OnFailure))
 	}
-	if t.Steps == 0 {
+	if t.MaxSteps == 0 {
 		b.fail("submit.max_steps", "max_steps: want at least 1")
 	}
 	if t.Program == "" {
 		return
 	}
-	if _, err := jobsubmit.Parse(t.Program, uint64(t.Steps)); err != nil {
+	if _, err := jobsubmit.Parse(t.Program, uint64(t.MaxSteps)); err != nil {
 		b.fail("submit.program", "program: %v", err)
 	}
-	b.file.Cluster.JobSubmit = partition.JobSubmitScript{Text: t.Program, Steps: t.Steps, Admit: t.OnFailure == "admit"}
+	b.file.Cluster.JobSubmit = partition.JobSubmitScript{Source: t.Program, MaxSteps: t.MaxSteps, FailOpen: t.OnFailure == "admit"}
 }

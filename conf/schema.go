@@ -151,27 +151,27 @@ type ruleTable struct {
 
 type submitTable struct {
 	Program   string `toml:"program" doc:"Starlark source that defines job(j). Enclose it in three single quotes."`
-	Steps     uint32 `toml:"max_steps" default:"100000" doc:"Maximum Starlark execution steps per job. The script fails if it exceeds them."`
+	MaxSteps  uint32 `toml:"max_steps" default:"100000" doc:"Maximum Starlark execution steps per job. The script fails if it exceeds them."`
 	OnFailure string `toml:"on_failure" default:"refuse" doc:"What to do with a job when the script fails: refuse, or admit (accept it as submitted)."`
 }
 
 type timersTable struct {
-	KillWait    seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
-	MinJobAge   seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
-	NodeTimeout seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
-	Silent      seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
-	Heartbeat   millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
-	Lease       seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
-	OverTime    uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
-	Sampling    seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
-	Reboot      seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
-	BatchStart  seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
+	KillWait            seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
+	MinJobAge           seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
+	NodeTimeout         seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
+	UnresponsiveTimeout seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
+	Heartbeat           millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
+	Lease               seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
+	OverTimeLimit       uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
+	SampleInterval      seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
+	RebootTimeout       seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
+	BatchStartTimeout   seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
 }
 
 type programsTable struct {
 	Prolog     string  `toml:"prolog" doc:"Program run on each node of a job before the job's first process (Prolog). It runs as noded's user, with SLURM_ variables describing the job and none of the user's environment. If it fails, the node is drained and the job is requeued and held. It may run again if noded restarts in the meantime."`
 	Epilog     string  `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until it exits. If it fails, the node is drained."`
-	Time       seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
+	Timeout    seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
 	TaskProlog string  `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
 	TaskEpilog string  `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
 	SrunProlog string  `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
@@ -185,8 +185,8 @@ type scratchTable struct {
 	Base    string   `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, jobs have no scratch directory."`
 	Private []string `toml:"private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
 
-	Copy     []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
-	CopyTime seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`
+	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
+	CopyTimeout seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`
 }
 
 type limitsTable struct {
@@ -202,31 +202,31 @@ type limitsTable struct {
 }
 
 type policyTable struct {
-	DefMemPerCPU  megabytes `toml:"def_mem_per_cpu" default:"0" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
-	DefMemPerNode megabytes `toml:"def_mem_per_node" default:"0" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
-	MaxMemPerCPU  megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU that a job may request; 0 means no limit."`
-	MaxMemPerNode megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
-	PartLimits    string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
-	Requeue       bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
-	AllocCores    bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
-	TrackMemory   bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
-	Enforce       []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
-	Propagate     []string  `toml:"propagate_except" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
-	Admins        []string  `toml:"administrators" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
-	PrivateData   []string  `toml:"private_data" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. Users see only the reservations they may use."`
-	Preempt       string    `toml:"preempt" default:"none" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`
-	PreemptMode   string    `toml:"preempt_mode" default:"REQUEUE" doc:"How jobs are preempted, unless their QOS or partition overrides it: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Adding WITHIN, as in \"REQUEUE,WITHIN\", also lets a job preempt lower-priority jobs of its own QOS. Adding PRIORITY prevents a job from preempting jobs of higher priority. Jobs that cannot be requeued are canceled. Suspended jobs release only their cores, keep their memory and GRES, and resume when the preempting job ends."`
-	PreemptExempt seconds   `toml:"preempt_exempt_time" default:"0" doc:"Minimum time that a job runs before it can be preempted (PreemptExemptTime)."`
-	Completion    string    `toml:"completion_file" doc:"File to which each controller appends one JSON line per finished job; see docs/admin/reports.md for the fields (JobCompType, JobCompLoc). Disabled if empty."`
-	CompletionRun string    `toml:"completion_program" doc:"Program that the leader runs, as its own user, with batches of those JSON lines on standard input. If it fails, it receives the same lines again (JobCompType=jobcomp/script)."`
-	Prices        []string  `toml:"prices" doc:"Price per hour of each TRES for muster report chargeback, with up to six decimals, such as cpu=0.0125, mem=0.002 (per GiB), gres/gpu=0.8 or billing=0.01. A GRES type with its own price, such as gres/gpu:a100, is not also charged as gres/gpu."`
-	Currency      string    `toml:"currency" doc:"Currency of the prices, as shown in reports."`
-	MailProg      string    `toml:"mail_prog" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
-	MailDomain    string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
-	Order         string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (short jobs first, but a pending job can be overtaken only for one to eight times its time limit). See docs/admin/simulator.md for measurements."`
-	OrderClasses  []string  `toml:"order_classes" doc:"Ascending upper bounds of the job length classes in the balanced order, such as [\"2m\", \"45m\"], for jobs that request all CPUs of their partition. The defaults were chosen by simulation."`
-	Overrides     bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
-	SchedInterval millis    `toml:"sched_interval" default:"1s" doc:"Maximum interval between scheduling cycles. A cycle also runs whenever the state changes." unimplemented:"periodic scheduling"`
+	DefMemPerCPU      megabytes `toml:"def_mem_per_cpu" default:"0" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
+	DefMemPerNode     megabytes `toml:"def_mem_per_node" default:"0" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
+	MaxMemPerCPU      megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU that a job may request; 0 means no limit."`
+	MaxMemPerNode     megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
+	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
+	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
+	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
+	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
+	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
+	PropagateExcept   []string  `toml:"propagate_except" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
+	Admins            []string  `toml:"administrators" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
+	PrivateData       []string  `toml:"private_data" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. Users see only the reservations they may use."`
+	Preempt           string    `toml:"preempt" default:"none" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`
+	PreemptMode       string    `toml:"preempt_mode" default:"REQUEUE" doc:"How jobs are preempted, unless their QOS or partition overrides it: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Adding WITHIN, as in \"REQUEUE,WITHIN\", also lets a job preempt lower-priority jobs of its own QOS. Adding PRIORITY prevents a job from preempting jobs of higher priority. Jobs that cannot be requeued are canceled. Suspended jobs release only their cores, keep their memory and GRES, and resume when the preempting job ends."`
+	PreemptExempt     seconds   `toml:"preempt_exempt_time" default:"0" doc:"Minimum time that a job runs before it can be preempted (PreemptExemptTime)."`
+	CompletionFile    string    `toml:"completion_file" doc:"File to which each controller appends one JSON line per finished job; see docs/admin/reports.md for the fields (JobCompType, JobCompLoc). Disabled if empty."`
+	CompletionProgram string    `toml:"completion_program" doc:"Program that the leader runs, as its own user, with batches of those JSON lines on standard input. If it fails, it receives the same lines again (JobCompType=jobcomp/script)."`
+	Prices            []string  `toml:"prices" doc:"Price per hour of each TRES for muster report chargeback, with up to six decimals, such as cpu=0.0125, mem=0.002 (per GiB), gres/gpu=0.8 or billing=0.01. A GRES type with its own price, such as gres/gpu:a100, is not also charged as gres/gpu."`
+	Currency          string    `toml:"currency" doc:"Currency of the prices, as shown in reports."`
+	MailProg          string    `toml:"mail_prog" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
+	MailDomain        string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
+	Order             string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (short jobs first, but a pending job can be overtaken only for one to eight times its time limit). See docs/admin/simulator.md for measurements."`
+	OrderClasses      []string  `toml:"order_classes" doc:"Ascending upper bounds of the job length classes in the balanced order, such as [\"2m\", \"45m\"], for jobs that request all CPUs of their partition. The defaults were chosen by simulation."`
+	ConfigOverrides   bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
+	SchedInterval     millis    `toml:"sched_interval" default:"1s" doc:"Maximum interval between scheduling cycles. A cycle also runs whenever the state changes." unimplemented:"periodic scheduling"`
 }
 
 type priorityTable struct {

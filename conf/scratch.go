@@ -23,10 +23,10 @@ func (b *builder) buildScratch() {
 	if len(s.Copy) > 0 && !filepath.IsAbs(s.Copy[0]) {
 		b.fail("scratch.copy", "copy: %s: want the absolute path of a program", describe(s.Copy[0]))
 	}
-	if len(s.Copy) > 0 && s.CopyTime == 0 {
+	if len(s.Copy) > 0 && s.CopyTimeout == 0 {
 		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
 	}
-	b.file.Cluster.Scratch = partition.Scratch{Private: s.Private, Copy: s.Copy, CopyTime: uint32(s.CopyTime)}
+	b.file.Cluster.Scratch = partition.Scratch{Private: s.Private, Copy: s.Copy, CopyTimeout: uint32(s.CopyTimeout)}
 	if s.Base != "" {
 		b.checkScratchBase("scratch", "base", s.Base)
 	}

@@ -38,7 +38,7 @@ func (b *builder) buildTopologies() {
 	b.applyBlockSizes()
 	for _, t := range b.file.Cluster.Topologies {
 		b.recordAncestors(t, parents)
-		if err := t.Check(); err != nil {
+		if err := t.Validate(); err != nil {
 			b.fail("", "%v", err)
 		}
 	}
@@ -82,11 +82,11 @@ func (b *builder) recordAncestors(t *partition.Topology, parents map[[2]string]s
 	for i := range t.Leaves {
 		l := &t.Leaves[i]
 		for at := parents[[2]string{t.Name, l.Name}]; at != ""; at = parents[[2]string{t.Name, at}] {
-			if slices.Contains(l.Above, at) {
+			if slices.Contains(l.Ancestors, at) {
 				b.fail("", "topology %s: switch %s is its own ancestor", t.Name, at)
 				return
 			}
-			l.Above = append(l.Above, at)
+			l.Ancestors = append(l.Ancestors, at)
 		}
 	}
 }

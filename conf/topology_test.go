@@ -18,7 +18,7 @@ func TestTopologies(t *testing.T) {
 	}
 	want := []*partition.Topology{
 		{Name: "racks", Block: true, Leaves: []partition.Leaf{{Name: "x", Nodes: []string{"n1", "n2", "n3", "n4"}}}, Sizes: []uint32{4, 8}},
-		{Name: "default", Leaves: []partition.Leaf{{Name: "a", Nodes: []string{"n1", "n2"}, Above: []string{"top"}}, {Name: "b", Nodes: []string{"n3", "n4"}, Above: []string{"top"}}}},
+		{Name: "default", Leaves: []partition.Leaf{{Name: "a", Nodes: []string{"n1", "n2"}, Ancestors: []string{"top"}}, {Name: "b", Nodes: []string{"n3", "n4"}, Ancestors: []string{"top"}}}},
 	}
 	if got := f.Cluster.Topologies; !reflect.DeepEqual(got, want) || f.Cluster.Partitions[0].Topology != "default" {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -48,7 +48,7 @@ func TestAuthz_NodeRootLimitedToOwnNode(t *testing.T) {
 		{"unknown job", jobs, pairs(api.Pair{Name: "JobId", Value: "999"}, comment), false},
 		{"this job and another", jobs, pairs(api.Pair{Name: "JobId", Value: this.Value + ",999"}, comment), false},
 		{"jobs by name", jobs, pairs(api.Pair{Name: "JobName", Value: "j"}, comment), false},
-		{"partition", api.MethodUpdatePart, pairs(api.Pair{Name: "PartitionName", Value: "debug"}, api.Pair{Name: "State", Value: "DOWN"}), false},
+		{"partition", api.MethodUpdatePartition, pairs(api.Pair{Name: "PartitionName", Value: "debug"}, api.Pair{Name: "State", Value: "DOWN"}), false},
 		{"cancel", api.MethodCancel, &api.CancelRequest{}, false},
 		{"hold", api.MethodControlJob, &api.ControlRequest{}, false},
 	} {

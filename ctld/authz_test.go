@@ -61,14 +61,14 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			{"own script, from the job's node", identity.Compute, "n1", alice, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, true},
 			{"own script, from another node", identity.Compute, "n2", alice, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
 			{"user's script, as root of the node", identity.Compute, "n1", root, api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
-			{"account change from a compute node", identity.Compute, "n1", alice, api.MethodBookChange, nil, false},
+			{"account change from a compute node", identity.Compute, "n1", alice, api.MethodAccountingChange, nil, false},
 			{"configuration change from a compute node", identity.Compute, "n1", alice, api.MethodConfigure, nil, false},
 			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers, nil, false},
 			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript, &api.ScriptRequest{Job: other}, true},
 			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript, &api.ScriptRequest{Job: other}, false},
-			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePart, part, true},
-			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePart, part, false},
-			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigs, &api.ConfigsRequest{Serial: 1}, false},
+			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePartition, part, true},
+			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePartition, part, false},
+			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigHistory, &api.ConfigHistoryRequest{Serial: 1}, false},
 			{"crontab of a user without a job", identity.Compute, "n1", bob, api.MethodCrontab, nil, false},
 		} {
 			n++
@@ -145,11 +145,11 @@ func TestAuthz_NodeCannotBorrowNameOrToken(t *testing.T) {
 	if err := c.authorizer.Authorize(t.Context(), n1, r, c.methods[r.Method]); err != nil || r.Actor().User != "root" {
 		t.Errorf("got actor %+v and error %v, want root", r.Actor(), err)
 	}
-	token, err := c.Authority().UserToken(&alice, time.Hour)
+	token, err := c.Authority().NewUserToken(&alice, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.authorizer.Authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodBookChange]) == nil {
+	if c.authorizer.Authorize(t.Context(), n1, &service.Request{Call: api.Call{Token: token}}, c.methods[api.MethodAccountingChange]) == nil {
 		t.Error("a compute node was allowed to change accounts with a user token")
 	}
 }

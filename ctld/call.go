@@ -28,7 +28,7 @@ type replyStream interface {
 // sent to the client in the final reply; the returned error is a gRPC or stream error.
 func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 	ctx := stream.Context()
-	peer, ok := rpc.PeerFrom(ctx)
+	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok {
 		return status.Error(codes.Unauthenticated, "the connection has no peer identity")
 	}
@@ -54,7 +54,7 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 	if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
 		// Count the RPC as nobody's, so that a host cannot create counters for invented users.
 		r.Caller = authz.Nobody("")
-		rpc.Refuse(ctx)
+		rpc.ThrottleDenial(ctx)
 		return sendError(stream, err)
 	}
 	return c.route(ctx, in, &r, m, stream)
@@ -66,12 +66,12 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 	if err != nil {
 		return sendError(stream, toAPIError(err))
 	}
-	if turn := rpc.ReadTurn(ctx); turn != nil && isShortRead(m) {
+	if turn := rpc.NewReadPermit(ctx); turn != nil && isShortRead(m) {
 		stream, err = newThrottledStream(stream, turn)
 		if err != nil {
 			return err
 		}
-		defer turn.End()
+		defer turn.Release()
 	}
 	if !local {
 		return c.forward(ctx, in, &r.Caller, stream)
@@ -80,7 +80,7 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 }
 
 // isShortRead reports whether any controller can serve m, and m is not long-lived.
-func isShortRead(m service.Method) bool { return !m.Leader && !api.Lasts(m.Name) }
+func isShortRead(m service.Method) bool { return !m.LeaderOnly && !api.IsLongPoll(m.Name) }
 
 // canServeLocally reports whether this controller can serve r rather than forward
 // it. Before returning true, it waits until the local state is as recent as r requires.
@@ -88,14 +88,14 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 	isLeader := c.isLeader()
 	linearizable := r.Read == api.ReadLinearizable
 	switch {
-	case m.Leader:
+	case m.LeaderOnly:
 		return isLeader || c.awaitLeader(ctx, ""), nil
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)
 		}
 		return true, nil
-	case linearizable && m.Live:
+	case linearizable && m.NeedsLiveStatus:
 		return false, nil
 	case linearizable:
 		return true, c.catchUp(ctx, r.MinIndex)
@@ -123,7 +123,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	r.Send = send
 
 	// Hold back the leader's response until it is known to be up to date.
-	isBuffered := m.Leader && !api.Lasts(m.Name) && m.Name != api.MethodBackup
+	isBuffered := m.LeaderOnly && !api.IsLongPoll(m.Name) && m.Name != api.MethodBackup
 	var buffered [][]byte
 	if isBuffered {
 		r.Send = func(chunk []byte) error {
@@ -131,15 +131,15 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 			return nil
 		}
 	}
-	if isBuffered && !api.Reads(m.Name) {
-		release, err := c.writeLimiter.Enter(ctx, flowcontrol.Client{UID: r.Caller.UID, Host: r.Caller.Host})
+	if isBuffered && !api.IsReadOnly(m.Name) {
+		release, err := c.writeLimiter.Acquire(ctx, flowcontrol.Client{UID: r.Caller.UID, Host: r.Caller.Host})
 		if err != nil {
 			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})
 		}
 		defer release()
 	}
 
-	term := c.store.Leading()
+	term := c.store.LeaderTerm()
 	end := api.End{AgeMS: c.stalenessMS(), Leader: c.leaderAddress()}
 	err := m.Handle(ctx, c, r)
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
@@ -173,7 +173,7 @@ func (c *Controller) verifyLeadership(ctx context.Context, term uint64) error {
 	if err := c.store.Verify(ctx); err != nil {
 		return unavailable(err)
 	}
-	if term == 0 || c.store.Leading() != term {
+	if term == 0 || c.store.LeaderTerm() != term {
 		return api.Errorf(api.ErrUnavailable, "the leader changed while the request was being handled; retry")
 	}
 	return nil

@@ -154,7 +154,7 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 
 // openComponents creates the controller's components and opens the ledger and store.
 func (c *Controller) openComponents(listener *rpc.Listener) error {
-	c.startedAt = job.TimeOf(c.clock.Now())
+	c.startedAt = job.NewTime(c.clock.Now())
 	c.nodes = nodeconn.NewRegistry()
 	c.revocations = revocation.NewList()
 	c.metrics = metrics.New()
@@ -176,14 +176,14 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 
 	var err error
 	c.ledger, err = history.Open(history.Config{
-		Name:   c.cfg.Name,
-		Data:   c.cfg.Data,
-		Core:   c,
-		Others: c.peers.Names,
-		Client: c.peers.Client,
-		Ended:  c.metrics.ObserveJobEnd,
-		Clock:  c.clock,
-		Log:    c.log,
+		Name:     c.cfg.Name,
+		Data:     c.cfg.Data,
+		Core:     c,
+		Peers:    c.peers.Names,
+		Client:   c.peers.Client,
+		OnJobEnd: c.metrics.ObserveJobEnd,
+		Clock:    c.clock,
+		Log:      c.log,
 	})
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Timing:    c.cfg.Timing,
 		Log:       c.log,
 		Lead:      c.runLeader,
-		Restoring: c.cfg.Restoring,
+		OnRestore: c.cfg.Restoring,
 		FetchBlob: c.peers.FetchBlob,
 	})
 	if err != nil {
@@ -214,8 +214,8 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		TrustAllHosts: c.cfg.RootFromAnywhere,
 	}
 	c.metrics.RegisterGauges(c.store, c.ledger, c.stalenessMS)
-	c.id.Revoke(func(peer identity.Peer, issued int64) bool {
-		return c.store.Snapshot().Trust().Revoked(string(peer.Role), peer.Name, job.Time(issued))
+	c.id.SetRevocationCheck(func(peer identity.Peer, issued int64) bool {
+		return c.store.Snapshot().Trust().IsRevoked(string(peer.Role), peer.Name, job.Time(issued))
 	})
 	return nil
 }

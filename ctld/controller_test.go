@@ -248,7 +248,7 @@ func (tc *testCluster) connectNode(name, controller string) *fakeNode {
 	}
 	n := &fakeNode{t: tc.t, name: name, stream: stream}
 	n.send(&pb.FromNode{Hello: &pb.Hello{Name: name, BootId: "boot", JournalId: "journal", StartedMs: 1,
-		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}})
+		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}})
 	go func() { // exits when the stream ends
 		for {
 			m, err := stream.Recv()
@@ -279,11 +279,11 @@ func (n *fakeNode) ackConfig(tc *testCluster) {
 	var serial uint64
 	tc.waitFor("the node has the configuration", func() bool {
 		return n.hasReceived(func(m *pb.ToNode) bool {
-			serial = max(serial, m.GetWelcome().GetConfig())
+			serial = max(serial, m.GetConfig().GetSerial())
 			return serial > 0
 		})
 	})
-	n.send(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: serial}})
+	n.send(&pb.FromNode{Heartbeat: &pb.Heartbeat{ConfigSerial: serial}})
 }
 
 // hasReceived reports whether any message received so far satisfies ok.
@@ -342,7 +342,7 @@ func (tc *testCluster) submit(n byte, via string) (job.ID, uint64) {
 	var chunks [][]byte
 	tc.waitFor("the submit is accepted", func() bool {
 		chunks, end = call(tc.t, c, alice, r, body)
-		return end.Err == nil || !end.Err.Retry()
+		return end.Err == nil || !end.Err.IsRetryable()
 	})
 	if end.Err != nil {
 		tc.t.Fatalf("submit through %s: %+v", via, end.Err)
@@ -371,7 +371,7 @@ func TestController_RunsJobViaFollowers(t *testing.T) {
 		}
 	}
 	n1.finish(tc, id, 3)
-	if j := leader.Snapshot().Job(id); j == nil || j.State != job.Failed || j.End.ExitCode != 3 {
+	if j := leader.Snapshot().Job(id); j == nil || j.State != job.Failed || j.Result.ExitCode != 3 {
 		t.Errorf("got job %+v, want it failed with exit code 3", j)
 	}
 	for _, name := range tc.names {
@@ -499,12 +499,12 @@ func TestServer_StreamsRequireRole(t *testing.T) {
 		}
 	}
 	compute := tc.client(identity.Compute, "n1", "c1")
-	refused("Relay from a compute node", func() (interface{ RecvMsg(any) error }, error) { return compute.Relay(ctx) }, new(pb.RelayDown))
+	refused("Relay from a compute node", func() (interface{ RecvMsg(any) error }, error) { return compute.Relay(ctx) }, new(pb.RelayReply))
 	refused("Plans from a compute node", func() (interface{ RecvMsg(any) error }, error) {
 		return compute.Plans(ctx, &pb.PlansRequest{})
 	}, new(pb.PlansReply))
 	refused("Ledger from a compute node", func() (interface{ RecvMsg(any) error }, error) {
-		return compute.Ledger(ctx, &pb.LedgerRequest{From: 1, Through: 1})
+		return compute.Ledger(ctx, &pb.LedgerRequest{First: 1, Last: 1})
 	}, new(pb.LedgerChunk))
 	login := tc.client(identity.Login, "login", "c1")
 	refused("Sync from a login host", func() (interface{ RecvMsg(any) error }, error) { return login.Sync(ctx) }, new(pb.ToNode))
@@ -526,7 +526,7 @@ func TestSync_RejectsOversizedMessages(t *testing.T) {
 	for desc, more := range map[string][]*pb.FromNode{
 		"oversized hello":   {{Hello: &pb.Hello{Name: "n1", HostName: strings.Repeat("x", nodeconn.MaxHelloBytes)}}},
 		"oversized report":  {{Hello: &pb.Hello{Name: "n1"}}, {Report: &pb.Report{Attempt: &pb.Attempt{Job: 1}, Detail: strings.Repeat("x", nodeconn.MaxReportBytes)}}},
-		"oversized message": {{Hello: &pb.Hello{Name: "n1"}}, {SignalDone: &pb.SignalDone{Error: strings.Repeat("x", nodeconn.MaxMessageBytes)}}},
+		"oversized message": {{Hello: &pb.Hello{Name: "n1"}}, {SignalResult: &pb.SignalResult{Error: strings.Repeat("x", nodeconn.MaxMessageBytes)}}},
 	} {
 		s, err := tc.client(identity.Compute, "n1", "c1").Sync(t.Context())
 		for _, m := range more {

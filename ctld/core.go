@@ -32,18 +32,18 @@ func (c *Controller) Changed(snap *state.Snapshot) <-chan struct{} { return c.st
 
 // Propose implements service.Core.
 func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
-	if faults.On(faults.NoRequests) {
-		e.Request = state.RequestID{}
+	if faults.Enabled(faults.NoRequests) {
+		e.RequestID = state.RequestID{}
 	}
-	if faults.On(faults.EarlyReply) && e.Kind == state.KindUpdate {
+	if faults.Enabled(faults.EarlyReply) && e.Kind == state.KindUpdate {
 		go c.store.Propose(context.WithoutCancel(ctx), e) // injected fault: reply before the commit
 		return state.Result{}, c.store.Snapshot().Index(), nil
 	}
 	result, index, err := c.store.Propose(ctx, e, blobs...)
-	if err == nil && e.Kind == state.KindSubmit && !result.Repeated {
+	if err == nil && e.Kind == state.KindSubmit && !result.Duplicate {
 		c.metrics.ObserveSubmit(len(result.Jobs))
 		for _, id := range result.Jobs {
-			c.log.Debug("job submitted", "job", id, "user", e.By.User, "from", e.By.Host, "index", index)
+			c.log.Debug("job submitted", "job", id, "user", e.Actor.User, "from", e.Actor.Host, "index", index)
 		}
 	}
 	return result, index, err
@@ -58,7 +58,7 @@ func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 func (c *Controller) Ledger() service.Ledger { return c.ledger }
 
 // Diagnosis implements service.Core.
-func (c *Controller) Verdict(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
+func (c *Controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 
 // Explain implements service.Core.
 func (c *Controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
@@ -71,7 +71,7 @@ func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *stat
 }
 
 // JobSubmitScript implements service.Core.
-func (c *Controller) Judge() (*jobsubmit.Program, error) {
+func (c *Controller) JobSubmitScript() (*jobsubmit.Program, error) {
 	return c.submitFilter.Get(c.store.Snapshot().Cluster().JobSubmit)
 }
 
@@ -112,14 +112,14 @@ func (c *Controller) Counters() service.Counters {
 }
 
 // ResetCounters implements service.Core.
-func (c *Controller) ResetCounters() { c.metrics.ResetCounters(job.TimeOf(c.clock.Now())) }
+func (c *Controller) ResetCounters() { c.metrics.ResetCounters(job.NewTime(c.clock.Now())) }
 
 // Controllers implements service.Core.
 func (c *Controller) Controllers() []service.Controller {
 	leaderName := c.store.Leader()
 	var out []service.Controller
 	for _, m := range c.members.List() {
-		info := service.Controller{Name: m.Name, Address: m.Address, Votes: m.Votes, Leader: m.Name == leaderName}
+		info := service.Controller{Name: m.Name, Address: m.Address, Voter: m.Votes, Leader: m.Name == leaderName}
 		if m.Name == c.cfg.Name {
 			info.Up = true
 			info.Index = c.store.Snapshot().Index()

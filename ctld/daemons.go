@@ -33,14 +33,14 @@ func (c *Controller) notLeaderError() error {
 }
 
 // sendNodeCommand sends cmd to a node and waits for the result. It fails on a follower.
-func (c *Controller) sendNodeCommand(ctx context.Context, node string, cmd *pb.Order) (*pb.Answer, error) {
+func (c *Controller) sendNodeCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
 	l := c.leader.Load()
 	if l == nil {
 		return nil, c.notLeaderError()
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	return l.dispatcher.Order(ctx, node, cmd)
+	return l.dispatcher.SendCommand(ctx, node, cmd)
 }
 
 // Signal implements service.Core.
@@ -50,13 +50,13 @@ func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
 		return c.notLeaderError()
 	}
 	return l.dispatcher.Signal(ctx, dispatch.Signal{
-		Job: s.Job, Number: s.Number, Batch: s.Batch, Full: s.Full, Step: s.Step, Late: s.Late,
+		Job: s.Job, Number: s.Number, Batch: s.Batch, Full: s.Full, Step: s.Step, TimedOut: s.TimedOut,
 	})
 }
 
 // NodeSteps implements service.Core.
 func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error) {
-	result, err := c.sendNodeCommand(ctx, node, &pb.Order{Steps: true})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{ListSteps: true})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep
 	for _, s := range result.Steps {
 		step := api.NodeStep{Job: job.ID(s.GetAttempt().GetJob()), Step: job.StepID(s.Step), UID: s.Uid}
 		for _, p := range s.Processes {
-			step.Processes = append(step.Processes, api.Process{PID: p.Pid, IsTask: p.IsTask, Rank: p.Rank, Local: p.Local})
+			step.Processes = append(step.Processes, api.Process{PID: p.Pid, IsTask: p.IsTask, Rank: p.Rank, LocalRank: p.LocalId})
 		}
 		out = append(out, step)
 	}
@@ -96,13 +96,13 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level, nodes [
 	var errs []error
 	if len(nodes) > 0 {
 		for _, node := range nodes {
-			_, err := c.sendNodeCommand(ctx, node, &pb.Order{LogLevel: level.String()})
+			_, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{LogLevel: level.String()})
 			errs = append(errs, err)
 		}
 		return errors.Join(errs...)
 	}
 	errs = append(errs, c.SetLogLevel(ctx, level))
-	call := &api.Call{Method: api.MethodOwnLogLevel, Body: wire.Encode(nil, &api.LogLevelRequest{Level: int32(level)})}
+	call := &api.Call{Method: api.MethodLocalLogLevel, Body: wire.Encode(nil, &api.LogLevelRequest{Level: int32(level)})}
 	names := c.peers.Names()
 	slices.Sort(names)
 	for _, name := range names {
@@ -114,13 +114,13 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level, nodes [
 }
 
 // LocalLogs implements service.Core.
-func (c *Controller) OwnLogs(id job.ID) []api.LogLine {
+func (c *Controller) LocalLogs(id job.ID) []api.LogLine {
 	if c.cfg.Lines == nil {
 		return nil
 	}
 	var out []api.LogLine
 	for _, l := range c.cfg.Lines.Find("job", strconv.FormatUint(uint64(id), 10)) {
-		out = append(out, api.LogLine{At: job.TimeOf(l.At), From: c.cfg.Name, Text: l.Text})
+		out = append(out, api.LogLine{At: job.NewTime(l.At), From: c.cfg.Name, Text: l.Text})
 	}
 	return out
 }
@@ -129,7 +129,7 @@ func (c *Controller) OwnLogs(id job.ID) []api.LogLine {
 func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	lines = c.OwnLogs(id)
+	lines = c.LocalLogs(id)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxConcurrentLogRequests)
@@ -163,14 +163,14 @@ func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines
 // fetchPeerLogs returns another controller's log lines about a job.
 func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) ([]api.LogLine, error) {
 	var reply api.LogsReply
-	call := &api.Call{Method: api.MethodOwnLogs, Body: wire.Encode(nil, &api.LogsRequest{Job: id})}
+	call := &api.Call{Method: api.MethodLocalLogs, Body: wire.Encode(nil, &api.LogsRequest{Job: id})}
 	err := c.callPeer(ctx, name, call, &reply)
 	return reply.Lines, err
 }
 
 // fetchNodeLogs returns a node's log lines about a job.
 func (c *Controller) fetchNodeLogs(ctx context.Context, node string, id job.ID) ([]api.LogLine, error) {
-	result, err := c.sendNodeCommand(ctx, node, &pb.Order{LogJob: uint32(id)})
+	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{LogJob: uint32(id)})
 	var out []api.LogLine
 	for _, l := range result.GetLines() {
 		out = append(out, api.LogLine{At: job.Time(l.AtMs), From: node, Text: l.Text})

@@ -120,7 +120,7 @@ func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
 	if _, end := call(t, c1, bobCaller, api.Call{Method: api.MethodJobs}, &api.JobQuery{}); end.Err != nil {
 		t.Errorf("read while writes are suspended: %+v", end.Err)
 	}
-	if !tc.running["c1"].store.Held() && !tc.running["c2"].store.Held() {
+	if !tc.running["c1"].store.WritesBlocked() && !tc.running["c2"].store.WritesBlocked() {
 		t.Error("neither controller reports that writes are suspended")
 	}
 	r := tc.running["c2"]
@@ -137,15 +137,15 @@ func TestHashes_OnlyForControllers(t *testing.T) {
 	tc := newTestCluster(t, 1)
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
-	in := &pb.HashesRequest{Index: []uint64{leader.Snapshot().Index()}}
+	in := &pb.HashesRequest{Indexes: []uint64{leader.Snapshot().Index()}}
 	if _, err := tc.client(identity.Login, "login", "c1").Hashes(t.Context(), in); err == nil {
 		t.Error("a login host was allowed to request hashes")
 	}
 	c := tc.client(identity.Controller, "c1", "c1")
-	if out, err := c.Hashes(t.Context(), in); err != nil || len(out.Hashes) != 1 || out.Hashes[0].Index != in.Index[0] {
+	if out, err := c.Hashes(t.Context(), in); err != nil || len(out.Hashes) != 1 || out.Hashes[0].Index != in.Indexes[0] {
 		t.Errorf("a controller got %v, %v; want one hash", out, err)
 	}
-	in.Index = make([]uint64, maxHashIndexes+1)
+	in.Indexes = make([]uint64, maxHashIndexes+1)
 	if _, err := c.Hashes(t.Context(), in); err == nil {
 		t.Error("a request with too many indexes was accepted")
 	}

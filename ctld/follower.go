@@ -35,7 +35,7 @@ func (c *Controller) runFollower(ctx context.Context) {
 		if !ok { // there is no leader, or this controller is the leader
 			select {
 			case <-ctx.Done():
-			case <-c.store.LeaderSeen():
+			case <-c.store.LeaderChanged():
 			}
 			continue
 		}
@@ -47,7 +47,7 @@ func (c *Controller) runFollower(ctx context.Context) {
 			cancel()
 			c.log.Debug("stream to the leader ended", "leader", leaderName, "err", err)
 			c.waitToReconnect(ctx)
-		case <-c.store.LeaderSeen():
+		case <-c.store.LeaderChanged():
 			cancel()
 			<-done
 		case <-ctx.Done():
@@ -61,7 +61,7 @@ func (c *Controller) runFollower(ctx context.Context) {
 func (c *Controller) waitToReconnect(ctx context.Context) {
 	select {
 	case <-ctx.Done():
-	case <-c.store.LeaderSeen():
+	case <-c.store.LeaderChanged():
 	case <-c.clock.After(reconnectDelay + rand.N(reconnectDelay)):
 	}
 }
@@ -109,7 +109,7 @@ func (c *Controller) receivePlans(ctx context.Context, client pb.ControllerClien
 		if _, err := c.store.WaitIndex(ctx, m.Index); err != nil {
 			return err
 		}
-		c.store.HearTime(job.Time(m.NowMs))
+		c.store.ObserveLeaderTime(job.Time(m.NowMs))
 		c.lastSync.set(receivedAt)
 	}
 }
@@ -152,7 +152,7 @@ func (c *Controller) isCaughtUp() bool {
 // acknowledged before the call. Concurrent callers share one RPC, so linearizable
 // reads on followers cost the leader almost nothing.
 func (c *Controller) catchUp(ctx context.Context, minIndex uint64) error {
-	index, err := c.readIndex.Wait(ctx, c.fetchReadIndex)
+	index, err := c.readIndex.Do(ctx, c.fetchReadIndex)
 	if err != nil {
 		return unavailable(err)
 	}

@@ -146,7 +146,7 @@ func (c *Controller) routeJoin(ctx context.Context, req *api.JoinRequest) (*api.
 		Call:   api.Call{Method: api.MethodJoin, Body: wire.Encode(nil, req)},
 		Caller: authz.Nobody(req.Name),
 	}
-	copy(r.RequestID[:], req.Request)
+	copy(r.RequestID[:], req.RequestID)
 	in := &pb.CallRequest{Call: wire.Encode(nil, &r.Call), Caller: wire.Encode(nil, &r.Caller)}
 	response := &responseDecoder{ctx: ctx}
 	if err := c.route(ctx, in, r, c.methods[api.MethodJoin], response); err != nil {

@@ -26,8 +26,8 @@ func (c nonBlockingCore) Changed(*state.Snapshot) <-chan struct{} {
 	c.cancel()
 	return nil
 }
-func (nonBlockingCore) Verdict(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
-func (nonBlockingCore) Usage(job.ID) (job.Usage, bool)         { return job.Usage{}, false }
+func (nonBlockingCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (nonBlockingCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
 
 type seedCall struct {
 	method string
@@ -36,17 +36,17 @@ type seedCall struct {
 
 // seedCalls returns RPCs that refer to job 1, which is running, and job 2, a pending array.
 func seedCalls() []seedCall {
-	rich := handlertest.Plain()
+	rich := handlertest.MinimalSubmit()
 	rich.Jobs[0].Array, rich.Jobs[0].Dependency = "1-5:2%2", "after:1"
 	q := &rich.Jobs[0].Request
 	q.Size = job.Size{MinNodes: 1, MaxNodes: 2, Tasks: 2, CPUsPerTask: 2}
 	q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}}
 	q.Licenses = "foo:1"
-	q.Place.Constraint = "[fast*1]"
+	q.Placement.Constraint = "[fast*1]"
 	return []seedCall{
 		{api.MethodSubmit, rich},
-		{api.MethodAllocate, handlertest.Plain()},
-		{api.MethodSetCrontab, &api.CrontabRequest{Text: "x", Entries: []api.CrontabEntry{{Job: handlertest.Plain().Jobs[0], Script: rich.Script, Cron: job.Cron{Spec: "@daily"}}}}},
+		{api.MethodAllocate, handlertest.MinimalSubmit()},
+		{api.MethodSetCrontab, &api.CrontabRequest{Text: "x", Entries: []api.CrontabEntry{{Job: handlertest.MinimalSubmit().Jobs[0], Script: rich.Script, Cron: job.Cron{Spec: "@daily"}}}}},
 		{api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: "2_1"}, {Name: "NumNodes", Value: "1-2"}}}},
 		{api.MethodCancel, &api.CancelRequest{Jobs: []string{"1.0", "2_[1-2]"}}},
 		{api.MethodControlJob, &api.ControlRequest{Verb: "requeue", Jobs: []string{"1"}}},
@@ -55,7 +55,7 @@ func seedCalls() []seedCall {
 		{api.MethodStep, &api.StepRequest{Job: 1, Name: "s"}},
 		{api.MethodStepEnd, &api.StepEndRequest{Job: 1}},
 		{api.MethodJobs, &api.JobQuery{Jobs: []api.JobRef{{ID: 2, HasTask: true, Task: 1}}}},
-		{api.MethodBookChange, &api.BookChange{Verb: "modify", Entity: "user", Names: []string{"alice"}, Set: []api.Pair{{Name: "defaultaccount", Value: "a"}}}},
+		{api.MethodAccountingChange, &api.AccountingChange{Verb: "modify", Entity: "user", Names: []string{"alice"}, Set: []api.Pair{{Name: "defaultaccount", Value: "a"}}}},
 	}
 }
 
@@ -75,7 +75,7 @@ func tryCall(t *testing.T, method string, body []byte) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	c := nonBlockingCore{handlertest.New(t, allMethods()), cancel}
-	c.Running(t, "n1")
+	c.RunJob(t, "n1")
 	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
 		t.Fatal(err)
 	}

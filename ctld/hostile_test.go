@@ -52,7 +52,7 @@ func TestHostile_EmptyElementsUseLittleMemory(t *testing.T) {
 		t.Errorf("a submit of %d KiB allocated %d MiB", len(r.Body)>>10, mb)
 	}
 	n1 := tc.connectNode("n1", "c1")
-	m := &pb.FromNode{Hello: &pb.Hello{Found: &pb.Inventory{Devices: slices.Repeat([]*pb.Device{{}}, 2<<20)}}}
+	m := &pb.FromNode{Hello: &pb.Hello{Inventory: &pb.Inventory{Devices: slices.Repeat([]*pb.Device{{}}, 2<<20)}}}
 	mb := allocatedMB(func() {
 		n1.send(m)
 		tc.waitFor("the node's stream ends", func() bool { return n1.streamErr() != nil })
@@ -83,7 +83,7 @@ func TestHostile_UnaryRPCRejectedBeforeDecoding(t *testing.T) {
 func TestHostile_SharedStreamLimits(t *testing.T) {
 	tc, _ := startSingleController(t)
 	client := tc.client(identity.Compute, "n1", "c1")
-	up := &pb.CallsUp{Calls: []*pb.NumberedCall{{Call: &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Method: api.MethodJobs})}}}}
+	up := &pb.CallBatch{Calls: []*pb.BatchedCall{{Request: &pb.CallRequest{Call: wire.Encode(nil, &api.Call{Method: api.MethodJobs})}}}}
 	for range 100 {
 		stream, err := client.Calls(t.Context())
 		if err != nil {
@@ -94,7 +94,7 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 		if status.Code(err) == codes.Unavailable {
 			return
 		}
-		if err != nil || len(down.Answers[0].Replies[0].Chunk) > 0 {
+		if err != nil || len(down.Results[0].Replies[0].Chunk) > 0 {
 			t.Fatalf("job query on a shared stream: got %v, %v; want it rejected", down, err)
 		}
 	}

@@ -32,7 +32,7 @@ func TestJobCompProgram_DeliversEachJobOnce(t *testing.T) {
 	tc.waitFor("the delivery position is committed", func() bool {
 		snap := leader.store.Snapshot()
 		_, out := snap.OutboxRange()
-		return snap.TellNext() == out
+		return snap.JobCompCursor() == out
 	})
 	tc.stop(leader.cfg.Name)
 	tc.waitLeader()

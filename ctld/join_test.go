@@ -47,7 +47,7 @@ func (tc *testCluster) createJoinToken(via string, q api.TokenRequest) *identity
 // joinHost joins a host via a controller and returns the identity that it receives.
 func (tc *testCluster) joinHost(token *identity.Token, via, name string) (*identity.Identity, error) {
 	tc.t.Helper()
-	key, request, err := identity.NewRequest()
+	key, request, err := identity.NewCertificateRequest()
 	if err != nil {
 		tc.t.Fatal(err)
 	}
@@ -147,8 +147,8 @@ func TestJoin_ManyHostsShareToken(t *testing.T) {
 	var joining sync.WaitGroup
 	for i := range hosts {
 		joining.Go(func() {
-			_, request, err := identity.NewRequest()
-			q := api.JoinRequest{Name: fmt.Sprintf("m%d", i+1), Certificate: request, Request: binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i+1))}
+			_, request, err := identity.NewCertificateRequest()
+			q := api.JoinRequest{Name: fmt.Sprintf("m%d", i+1), Certificate: request, RequestID: binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i+1))}
 			var refused *api.Error
 			for try := i; err == nil; try++ { // retry like muster join: some requests are rejected under load
 				_, _, err = rpc.Join(t.Context(), token, tc.addrs[tc.names[try%3]], q)

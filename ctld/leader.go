@@ -32,7 +32,7 @@ func (l *leader) attachNode(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Recei
 	return l.dispatcher.Attach(hello, out)
 }
 
-func (c *Controller) isLeader() bool { return c.store.Leading() != 0 }
+func (c *Controller) isLeader() bool { return c.store.LeaderTerm() != 0 }
 
 // runLeader runs the leader's loops for one term. The store calls it after an
 // election and cancels ctx when leadership is lost.
@@ -50,17 +50,17 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 			Clock:       c.clock,
 			Controllers: c.members.Addresses(),
 		}),
-		history: c.ledger.Lead(c.proposeInternal, func() int { return len(c.members.List()) }),
+		history: c.ledger.NewLeader(c.proposeInternal, func() int { return len(c.members.List()) }),
 	}
 	scheduler := &schedule.Scheduler{
 		Core:       c,
 		Clock:      c.clock,
 		Log:        c.log,
 		Propose:    c.proposeInternal,
-		Show:       func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().Waits) },
-		Planned:    c.metrics.ObserveCycleCPU,
-		Cycle:      c.metrics.ObserveCycle,
-		Cycles:     c.cfg.Cycles,
+		Publish:    func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().IsPending) },
+		OnCPUTime:  c.metrics.ObserveCycleCPU,
+		OnCycle:    c.metrics.ObserveCycle,
+		RecordDir:  c.cfg.Cycles,
 		KeepCycles: c.cfg.KeepCycles,
 	}
 	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
@@ -72,11 +72,11 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		l.dispatcher.Run,
 		scheduler.Run,
 		runner.Run,
-		runner.Rank,
-		monitor.Silence,
-		monitor.Configuration,
+		runner.RunPriorities,
+		monitor.WatchHeartbeats,
+		monitor.WatchConfig,
 		l.history.Run,
-		mailer.RunUntil,
+		mailer.Run,
 	} {
 		loops.Go(func() { loop(ctx) })
 	}

@@ -59,7 +59,7 @@ func TestLedger_RestoredFromPeers(t *testing.T) {
 	tc.waitFor("the ledger is restored", func() bool { return tc.running[name].ledger.Last() == 5 })
 	tc.runJobs(n1, 10, 1)
 	onDisk := func(name string) (all [][]byte) {
-		err := tc.running[name].ledger.Encoded(t.Context(), 1, 6, func(_ uint64, part [][]byte) error {
+		err := tc.running[name].ledger.ReadEncoded(t.Context(), 1, 6, func(_ uint64, part [][]byte) error {
 			for _, b := range part {
 				all = append(all, bytes.Clone(b))
 			}
@@ -74,7 +74,7 @@ func TestLedger_RestoredFromPeers(t *testing.T) {
 		t.Errorf("the restored ledger (%d records) differs from another controller's (%d), want 6 equal records", len(got), len(want))
 	}
 	found := 0
-	err := tc.running[name].ledger.During(t.Context(), 0, 0, nil, func(uint64, *job.Job) bool {
+	err := tc.running[name].ledger.JobsDuring(t.Context(), 0, 0, nil, func(uint64, *job.Job) bool {
 		found++
 		return true
 	})

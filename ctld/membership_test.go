@@ -17,7 +17,7 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 	leader, followers := tc.waitLeader()
 	stopped := followers[0].cfg.Name
 	remaining := followers[1].cfg.Name
-	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.AddMember, Name: "c4", Address: "127.0.0.1:1"}); err != nil {
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.AddMember, Name: "c4", Address: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
 	tc.stop(stopped)
@@ -28,13 +28,13 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 		change service.MemberChange
 		want   string
 	}{
-		{service.MemberChange{What: service.AddMember, Name: remaining, Address: "127.0.0.1:1"}, "already a member"},
-		{service.MemberChange{What: service.Promote, Name: "c9"}, "c9 is not a member"},
-		{service.MemberChange{What: service.Promote, Name: "c4"}, "not responding"},
-		{service.MemberChange{What: service.RemoveMember, Name: remaining}, "would not form a quorum"},
-		{service.MemberChange{What: service.Demote, Name: remaining}, "would not form a quorum"},
-		{service.MemberChange{What: service.RemoveMember, Name: leader.cfg.Name, Force: true}, "transfer"},
-		{service.MemberChange{What: service.Transfer, Name: "c4"}, "no vote"},
+		{service.MemberChange{Op: service.AddMember, Name: remaining, Address: "127.0.0.1:1"}, "already a member"},
+		{service.MemberChange{Op: service.Promote, Name: "c9"}, "c9 is not a member"},
+		{service.MemberChange{Op: service.Promote, Name: "c4"}, "not responding"},
+		{service.MemberChange{Op: service.RemoveMember, Name: remaining}, "would not form a quorum"},
+		{service.MemberChange{Op: service.Demote, Name: remaining}, "would not form a quorum"},
+		{service.MemberChange{Op: service.RemoveMember, Name: leader.cfg.Name, Force: true}, "transfer"},
+		{service.MemberChange{Op: service.Transfer, Name: "c4"}, "no vote"},
 	} {
 		before := leader.store.Members()
 		err := leader.ChangeMember(t.Context(), c.change)
@@ -46,7 +46,7 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 		}
 	}
 	var refused *api.Error
-	if err := tc.running[remaining].ChangeMember(t.Context(), service.MemberChange{What: service.Transfer}); !errors.As(err, &refused) || refused.Kind != api.ErrUnavailable {
+	if err := tc.running[remaining].ChangeMember(t.Context(), service.MemberChange{Op: service.Transfer}); !errors.As(err, &refused) || refused.Kind != api.ErrUnavailable {
 		t.Errorf("change on a follower: got %v, want ErrUnavailable", err)
 	}
 }
@@ -57,12 +57,12 @@ func TestChangeMember_PromoteProbesAgain(t *testing.T) {
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()
 	name := followers[0].cfg.Name
-	tc.waitFor(name+" is caught up", func() bool { return followers[0].store.Lacks() == 0 && followers[0].Snapshot().Index() > 0 })
-	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.Demote, Name: name}); err != nil {
+	tc.waitFor(name+" is caught up", func() bool { return followers[0].store.CatchUpBacklog() == 0 && followers[0].Snapshot().Index() > 0 })
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.Demote, Name: name}); err != nil {
 		t.Fatal(err)
 	}
-	leader.peers.RecordStatus(name, &pb.HashesReply{Lacks: 7})
-	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.Promote, Name: name}); err != nil {
+	leader.peers.RecordStatus(name, &pb.HashesReply{Missing: 7})
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.Promote, Name: name}); err != nil {
 		t.Error(err)
 	}
 }
@@ -73,7 +73,7 @@ func TestChangeMember_UpdatesAllControllers(t *testing.T) {
 	tc := newTestCluster(t, 3)
 	tc.start("c1", "c2", "c3")
 	leader, followers := tc.waitLeader()
-	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.AddMember, Name: "c4", Address: "127.0.0.1:1"}); err != nil {
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.AddMember, Name: "c4", Address: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range append(followers, leader) {
@@ -85,7 +85,7 @@ func TestChangeMember_UpdatesAllControllers(t *testing.T) {
 			t.Errorf("%s counts %d voters, want 3 because c4 is a non-voter", c.cfg.Name, n)
 		}
 	}
-	if err := leader.ChangeMember(t.Context(), service.MemberChange{What: service.RemoveMember, Name: "c4"}); err != nil {
+	if err := leader.ChangeMember(t.Context(), service.MemberChange{Op: service.RemoveMember, Name: "c4"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range append(followers, leader) {

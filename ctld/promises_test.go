@@ -16,7 +16,7 @@ import (
 func (tc *testCluster) submitExclusive(n byte, via string) job.ID {
 	tc.t.Helper()
 	r, body := newSubmit(n)
-	body.Jobs[0].Request.Place.Sharing = job.Exclusive
+	body.Jobs[0].Request.Placement.Sharing = job.Exclusive
 	body.Jobs[0].Request.Timing.Limit = 60
 	chunks, end := call(tc.t, tc.client(identity.Login, "login", via), alice, r, body)
 	if end.Err != nil {
@@ -47,33 +47,33 @@ func TestFailover_KeepsPromises(t *testing.T) {
 	b := tc.submitExclusive(3, leader.cfg.Name)
 	tc.waitFor("both pending jobs have a promise", func() bool { return len(leader.Snapshot().Promises()) == 2 })
 	// Swap the nodes, which the scheduler would never do on its own.
-	pa := *leader.Snapshot().PromiseOf(a)
-	pb := *leader.Snapshot().PromiseOf(b)
+	pa := *leader.Snapshot().PromiseFor(a)
+	pb := *leader.Snapshot().PromiseFor(b)
 	pa.Nodes, pb.Nodes = pb.Nodes, pa.Nodes
 	pa.Start, pb.Start = max(pa.Start, pb.Start), max(pa.Start, pb.Start)
-	swap := leader.internalEnvelope(&state.Promise{Set: []state.Planned{pa, pb}})
+	swap := leader.internalEnvelope(&state.UpdatePromises{Set: []state.PromisedStart{pa, pb}})
 	if _, _, err := leader.Propose(context.Background(), swap); err != nil {
 		t.Fatal(err)
 	}
 	show := func(r *runningController) string {
-		va, _ := r.Verdict(a)
-		vb, _ := r.Verdict(b)
+		va, _ := r.Diagnosis(a)
+		vb, _ := r.Diagnosis(b)
 		return fmt.Sprint(va.Planned, va.Nodes, vb.Planned, vb.Nodes)
 	}
 	tc.waitFor("the swapped promises are shown", func() bool {
-		v, _ := leader.Verdict(a)
+		v, _ := leader.Diagnosis(a)
 		return len(v.Nodes) == 1 && v.Nodes[0] == pa.Nodes[0].Node
 	})
 	var before string
 	tc.waitFor("the diagnoses match the promises", func() bool {
 		before = show(leader)
 		r := leader.Snapshot()
-		return before == fmt.Sprint(r.PromiseOf(a).Start, []job.NodeID{r.PromiseOf(a).Nodes[0].Node}, r.PromiseOf(b).Start, []job.NodeID{r.PromiseOf(b).Nodes[0].Node})
+		return before == fmt.Sprint(r.PromiseFor(a).Start, []job.NodeID{r.PromiseFor(a).Nodes[0].Node}, r.PromiseFor(b).Start, []job.NodeID{r.PromiseFor(b).Nodes[0].Node})
 	})
 	tc.stop(leader.cfg.Name)
 	leader, _ = tc.waitLeader()
 	tc.waitFor("the new leader has run a scheduling cycle", func() bool {
-		_, ok := leader.Verdict(b)
+		_, ok := leader.Diagnosis(b)
 		return ok && leader.Counters().Cycles > 0
 	})
 	if after := show(leader); after != before {

@@ -18,13 +18,13 @@ func TestRelay_LeaderReadsWhileSendBlocked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	send := func(m *pb.FromNode) error { return stream.Send(&pb.RelayUp{Node: "n1", Message: m}) }
+	send := func(m *pb.FromNode) error { return stream.Send(&pb.RelayRequest{Node: "n1", Message: m}) }
 	err = send(&pb.FromNode{Hello: &pb.Hello{Name: "n1", BootId: "boot", JournalId: "journal", StartedMs: 1,
-		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}})
+		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tc.waitFor("n1 is registered", func() bool { return leader.Snapshot().NodeNamed("n1").BootID != "" })
+	tc.waitFor("n1 is registered", func() bool { return leader.Snapshot().NodeByName("n1").BootID != "" })
 	strays := make([]*pb.Attempt, 1000) // the leader responds to each
 	for i := range strays {
 		strays[i] = &pb.Attempt{Job: uint32(i + 1), Attempt: 1}

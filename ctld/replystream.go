@@ -58,14 +58,14 @@ func (s *keepaliveStream) stop() {
 // reads.
 type throttledStream struct {
 	replyStream
-	slot *rpc.Turn
+	slot *rpc.ReadPermit
 }
 
 // newThrottledStream waits for the read slot, sending keepalives in the meantime.
-func newThrottledStream(stream replyStream, slot *rpc.Turn) (replyStream, error) {
+func newThrottledStream(stream replyStream, slot *rpc.ReadPermit) (replyStream, error) {
 	keepalive := startKeepalive(stream, keepaliveInterval)
 	defer keepalive.stop()
-	return throttledStream{stream, slot}, slot.Begin(stream.Context())
+	return throttledStream{stream, slot}, slot.Acquire(stream.Context())
 }
 
 // Send implements replyStream.
@@ -73,9 +73,9 @@ func (s throttledStream) Send(r *pb.CallReply) error {
 	if len(r.Chunk) == 0 && len(r.End) == 0 { // a keepalive, sent from another goroutine
 		return s.replyStream.Send(r)
 	}
-	s.slot.End()
+	s.slot.Release()
 	if err := s.replyStream.Send(r); err != nil || len(r.End) > 0 {
 		return err
 	}
-	return s.slot.Begin(s.Context())
+	return s.slot.Acquire(s.Context())
 }

@@ -87,7 +87,7 @@ func (c *Controller) stopGRPC(g *grpc.Server) {
 // requireController returns the name of the calling controller. For any other
 // caller it returns a PermissionDenied error that mentions action.
 func requireController(ctx context.Context, action string) (name string, err error) {
-	peer, ok := rpc.PeerFrom(ctx)
+	peer, ok := rpc.PeerFromContext(ctx)
 	if !ok || peer.Role != identity.Controller {
 		return "", status.Error(codes.PermissionDenied, "only controllers may "+action)
 	}
@@ -139,7 +139,7 @@ func (s *server) Ledger(req *pb.LedgerRequest, stream grpc.ServerStreamingServer
 }
 
 // Relay implements pb.ControllerServer. It fails on a follower.
-func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown]) error {
+func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayRequest, pb.RelayReply]) error {
 	follower, err := requireController(stream.Context(), "relay node traffic")
 	if err != nil {
 		return err
@@ -206,16 +206,16 @@ func (s *server) Hashes(ctx context.Context, req *pb.HashesRequest) (*pb.HashesR
 	if _, err := requireController(ctx, "request state hashes"); err != nil {
 		return nil, err
 	}
-	if len(req.Index) > maxHashIndexes {
-		return nil, status.Errorf(codes.InvalidArgument, "%d indexes requested; the limit is %d", len(req.Index), maxHashIndexes)
+	if len(req.Indexes) > maxHashIndexes {
+		return nil, status.Errorf(codes.InvalidArgument, "%d indexes requested; the limit is %d", len(req.Indexes), maxHashIndexes)
 	}
 	snap := s.c.store.Snapshot()
 	reply := &pb.HashesReply{
-		WallMs: s.c.clock.Now().UnixMilli(),
-		Last:   snap.Index(),
-		Lacks:  s.c.ledger.Missing(snap) + s.c.store.Lacks(),
+		WallMs:       s.c.clock.Now().UnixMilli(),
+		AppliedIndex: snap.Index(),
+		Missing:      s.c.ledger.Missing(snap) + s.c.store.CatchUpBacklog(),
 	}
-	for _, m := range s.c.store.MarksAt(req.Index) {
+	for _, m := range s.c.store.HashesAt(req.Indexes) {
 		reply.Hashes = append(reply.Hashes, &pb.StateHash{Index: m.Index, Hash: m.Hash[:]})
 	}
 	return reply, nil
@@ -243,7 +243,7 @@ func (s *server) Blob(req *pb.BlobRequest, stream grpc.ServerStreamingServer[pb.
 // controller it reads only the local copy; otherwise two controllers that both lack
 // the blob would ask each other forever.
 func (s *server) readBlob(ctx context.Context, h job.Hash) ([]byte, error) {
-	if peer, ok := rpc.PeerFrom(ctx); ok && peer.Role == identity.Controller {
+	if peer, ok := rpc.PeerFromContext(ctx); ok && peer.Role == identity.Controller {
 		return s.c.store.LocalBlob(h)
 	}
 	return s.c.store.Blob(ctx, h)

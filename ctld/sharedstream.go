@@ -34,14 +34,14 @@ const (
 type sharedStream struct {
 	c        *Controller
 	ctx      context.Context
-	work     chan *pb.NumberedCall // unbuffered; hands an RPC to an idle worker
-	inFlight chan struct{}         // semaphore of size maxCallsInFlight
-	results  *queue.Funnel[*pb.NumberedAnswer]
+	work     chan *pb.BatchedCall // unbuffered; hands an RPC to an idle worker
+	inFlight chan struct{}        // semaphore of size maxCallsInFlight
+	results  *queue.Queue[*pb.CallResult]
 }
 
 // Calls implements pb.ControllerServer.
-func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
-	release, err := rpc.Share(stream.Context())
+func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallBatch, pb.CallResultBatch]) error {
+	release, err := rpc.AcquireSharedStream(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -49,9 +49,9 @@ func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]
 	shared := &sharedStream{
 		c:        s.c,
 		ctx:      stream.Context(),
-		work:     make(chan *pb.NumberedCall),
+		work:     make(chan *pb.BatchedCall),
 		inFlight: make(chan struct{}, maxCallsInFlight),
-		results:  queue.New[*pb.NumberedAnswer](),
+		results:  queue.New[*pb.CallResult](),
 	}
 	recvErr := make(chan error, 1)
 	go func() { recvErr <- shared.receiveLoop(stream.Recv) }()
@@ -74,9 +74,9 @@ func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]
 }
 
 // flush sends all queued results.
-func (s *sharedStream) flush(send func(*pb.CallsDown) error) error {
-	for batch := range slices.Chunk(s.results.Take(), maxResultsPerBatch) {
-		if err := send(&pb.CallsDown{Answers: batch}); err != nil {
+func (s *sharedStream) flush(send func(*pb.CallResultBatch) error) error {
+	for batch := range slices.Chunk(s.results.Drain(), maxResultsPerBatch) {
+		if err := send(&pb.CallResultBatch{Results: batch}); err != nil {
 			return err
 		}
 		for range batch {
@@ -88,7 +88,7 @@ func (s *sharedStream) flush(send func(*pb.CallsDown) error) error {
 
 // receiveLoop dispatches incoming RPCs until the stream ends. When all workers are
 // busy, an RPC gets a goroutine of its own.
-func (s *sharedStream) receiveLoop(recv func() (*pb.CallsUp, error)) error {
+func (s *sharedStream) receiveLoop(recv func() (*pb.CallBatch, error)) error {
 	workers := 0
 	for {
 		batch, err := recv()
@@ -117,7 +117,7 @@ func (s *sharedStream) receiveLoop(recv func() (*pb.CallsUp, error)) error {
 }
 
 // runWorker serves call and then further RPCs until the stream ends.
-func (s *sharedStream) runWorker(call *pb.NumberedCall) {
+func (s *sharedStream) runWorker(call *pb.BatchedCall) {
 	for {
 		s.serve(call)
 		select {
@@ -130,19 +130,19 @@ func (s *sharedStream) runWorker(call *pb.NumberedCall) {
 
 // serve handles one RPC and queues its result. An error that would end a dedicated
 // stream becomes the RPC's result instead.
-func (s *sharedStream) serve(call *pb.NumberedCall) {
+func (s *sharedStream) serve(call *pb.BatchedCall) {
 	buf := &replyBuffer{ctx: s.ctx}
-	if err := s.handle(call.GetCall(), buf); err != nil {
+	if err := s.handle(call.GetRequest(), buf); err != nil {
 		end := &api.End{Err: api.Errorf(api.ErrUnavailable, "%s", status.Convert(err).Message())}
 		buf.replies = []*pb.CallReply{{End: wire.Encode(nil, end)}}
 	}
-	s.results.Put(&pb.NumberedAnswer{Number: call.GetNumber(), Replies: buf.replies})
+	s.results.Put(&pb.CallResult{Id: call.GetId(), Replies: buf.replies})
 }
 
 // handle checks that req may use a shared stream and serves it.
 func (s *sharedStream) handle(req *pb.CallRequest, buf *replyBuffer) error {
 	size := len(req.GetCall()) + len(req.GetCaller())
-	if req == nil || size > rpc.SharedBytes {
+	if req == nil || size > rpc.MaxSharedCallBytes {
 		return status.Errorf(codes.InvalidArgument, "a request of %d bytes cannot use a shared stream", size)
 	}
 	// The whole response is buffered, so only RPCs with small responses are allowed.
@@ -150,7 +150,7 @@ func (s *sharedStream) handle(req *pb.CallRequest, buf *replyBuffer) error {
 	if wire.Decode(req.Call, &call) == nil && call.Method != api.MethodSubmit {
 		return status.Error(codes.InvalidArgument, "only job submissions may use a shared stream")
 	}
-	release, err := rpc.Hold(s.ctx, size)
+	release, err := rpc.AcquireCall(s.ctx, size)
 	if err != nil {
 		return err
 	}

@@ -21,15 +21,15 @@ func TestSharedStream_ServesEachCall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	up := &pb.CallsUp{Calls: []*pb.NumberedCall{
-		{Number: 1001, Call: &pb.CallRequest{Call: make([]byte, rpc.SharedBytes+1)}},
-		{Number: 1002},
+	up := &pb.CallBatch{Calls: []*pb.BatchedCall{
+		{Id: 1001, Request: &pb.CallRequest{Call: make([]byte, rpc.MaxSharedCallBytes+1)}},
+		{Id: 1002},
 	}}
 	for n := range submits {
 		r, body := newSubmit(byte(n))
 		r.Version = api.Version
 		r.Body = wire.Encode(nil, body)
-		up.Calls = append(up.Calls, &pb.NumberedCall{Number: uint64(n), Call: &pb.CallRequest{Call: wire.Encode(nil, &r), Caller: wire.Encode(nil, &alice)}})
+		up.Calls = append(up.Calls, &pb.BatchedCall{Id: uint64(n), Request: &pb.CallRequest{Call: wire.Encode(nil, &r), Caller: wire.Encode(nil, &alice)}})
 	}
 	if err := stream.Send(up); err != nil {
 		t.Fatal(err)
@@ -41,21 +41,21 @@ func TestSharedStream_ServesEachCall(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, a := range down.Answers {
-			answered[a.Number] = true
+		for _, a := range down.Results {
+			answered[a.Id] = true
 			var end api.End
 			if err := wire.Decode(a.Replies[len(a.Replies)-1].End, &end); err != nil {
 				t.Fatal(err)
 			}
-			if a.Number >= submits {
+			if a.Id >= submits {
 				if end.Err == nil {
-					t.Errorf("invalid RPC %d was not rejected", a.Number)
+					t.Errorf("invalid RPC %d was not rejected", a.Id)
 				}
 				continue
 			}
 			var reply api.SubmitReply
 			if err := wire.Decode(a.Replies[0].Chunk, &reply); err != nil || end.Err != nil || len(reply.Jobs) != 1 {
-				t.Fatalf("submit %d: %+v, %+v, %v", a.Number, reply, end.Err, err)
+				t.Fatalf("submit %d: %+v, %+v, %v", a.Id, reply, end.Err, err)
 			}
 			jobs[reply.Jobs[0]] = true
 		}

@@ -18,7 +18,7 @@ func startBlockedReads(t *testing.T, c *Controller) (names map[string]bool, rele
 	var readers sync.WaitGroup
 	readings := 0
 	for _, m := range c.methods {
-		if m.Leader {
+		if m.LeaderOnly {
 			continue
 		}
 		readings++

@@ -68,7 +68,7 @@ func TestWeb_UnhealthyController(t *testing.T) {
 		t.Errorf("/metrics does not report muster_leading 0:\n%s", body)
 	}
 	delete(tc.running, "c1") // it exits on its own
-	c1.store.Diverged("injected failure")
+	c1.store.FailDiverged("injected failure")
 	if code, body := httpGet(t, web, "/livez"); code != http.StatusServiceUnavailable || !strings.Contains(body, "injected failure") {
 		t.Errorf("/livez of a failed replica: got %d %q, want 503 with the cause", code, body)
 	}

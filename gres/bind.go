@@ -88,7 +88,7 @@ func (b *Binding) parseList(text string, base int) bool {
 }
 
 // BindableDevice is a device allocated to a step on one node.
-type Bindable struct {
+type BindableDevice struct {
 	Index int         // device number on the node
 	Cores *bitset.Set // cores near the device; nil means all
 }
@@ -97,7 +97,7 @@ type Bindable struct {
 // node, and taskCores returns the cores that a task runs on, or nil for any. Maps and masks refer
 // to positions in devices or, if global is set, to the node's device numbers. If the binding
 // selects nothing, the task gets the first device and ok is false.
-func (b *Binding) Pick(task int, devices []Bindable, taskCores func(task int) *bitset.Set, global bool) (out []int, ok bool) {
+func (b *Binding) DevicesForTask(task int, devices []BindableDevice, taskCores func(task int) *bitset.Set, global bool) (out []int, ok bool) {
 	if len(devices) == 0 {
 		return nil, true
 	}
@@ -134,7 +134,7 @@ func (b *Binding) Pick(task int, devices []Bindable, taskCores func(task int) *b
 
 // assignSingle replays the assignment of tasks 0 to task. Each goes to the first nearby device
 // with fewer than Count tasks; when all are full, a new round starts.
-func (b *Binding) assignSingle(task int, devices []Bindable, taskCores func(int) *bitset.Set) (at int) {
+func (b *Binding) assignSingle(task int, devices []BindableDevice, taskCores func(int) *bitset.Set) (at int) {
 	tasks := make([]int, len(devices))
 	for t := range task + 1 {
 		near, far := splitByAffinity(devices, taskCores(t))
@@ -148,7 +148,7 @@ func (b *Binding) assignSingle(task int, devices []Bindable, taskCores func(int)
 }
 
 // assignPerTask gives a task Count of the devices that earlier tasks left, nearby ones first.
-func (b *Binding) assignPerTask(task int, devices []Bindable, taskCores func(int) *bitset.Set) (assigned []int) {
+func (b *Binding) assignPerTask(task int, devices []BindableDevice, taskCores func(int) *bitset.Set) (assigned []int) {
 	var taken []int
 	for t := range min(task, len(devices)) + 1 {
 		left := slices.DeleteFunc(slices.Concat(splitByAffinity(devices, taskCores(t))), func(i int) bool { return slices.Contains(taken, i) })
@@ -159,7 +159,7 @@ func (b *Binding) assignPerTask(task int, devices []Bindable, taskCores func(int
 }
 
 // splitByAffinity returns the indices of the devices near the cores, and of the other devices.
-func splitByAffinity(devices []Bindable, cores *bitset.Set) (near, far []int) {
+func splitByAffinity(devices []BindableDevice, cores *bitset.Set) (near, far []int) {
 	for i, d := range devices {
 		if d.Cores == nil || cores == nil || d.Cores.Overlaps(cores) {
 			near = append(near, i)

@@ -28,7 +28,7 @@ func TestParseBinding(t *testing.T) {
 
 func TestDevicesForTask(t *testing.T) {
 	// The step has GPUs 4 to 7: two near cores 0-3 and two near cores 4-7.
-	four := []Bindable{{4, bitset.Range(0, 4)}, {5, bitset.Range(0, 4)}, {6, bitset.Range(4, 8)}, {7, bitset.Range(4, 8)}}
+	four := []BindableDevice{{4, bitset.Range(0, 4)}, {5, bitset.Range(0, 4)}, {6, bitset.Range(4, 8)}, {7, bitset.Range(4, 8)}}
 	left := bitset.Range(0, 2)
 	right := bitset.Range(4, 6)
 	cases := []struct {
@@ -66,10 +66,10 @@ func TestDevicesForTask(t *testing.T) {
 		if !ok {
 			t.Fatalf("ParseBinding(%q) failed", c.bind)
 		}
-		if got, _ := b.Pick(c.task, four, cyclicCores(c.cores), c.global); !slices.Equal(got, c.want) {
+		if got, _ := b.DevicesForTask(c.task, four, cyclicCores(c.cores), c.global); !slices.Equal(got, c.want) {
 			t.Errorf("%s, task %d on %v: %v, want %v", c.bind, c.task, c.cores.Slice(), got, c.want)
 		}
-		if got, _ := b.Pick(c.task, nil, cyclicCores(c.cores), c.global); got != nil {
+		if got, _ := b.DevicesForTask(c.task, nil, cyclicCores(c.cores), c.global); got != nil {
 			t.Errorf("%s without devices: got %v, want nil", c.bind, got)
 		}
 	}
@@ -83,7 +83,7 @@ func cyclicCores(sets ...*bitset.Set) func(int) *bitset.Set {
 func TestDevicesForTask_TwoSockets(t *testing.T) {
 	left := bitset.Range(0, 4)
 	right := bitset.Range(4, 8)
-	four := []Bindable{{0, left}, {1, left}, {2, right}, {3, right}}
+	four := []BindableDevice{{0, left}, {1, left}, {2, right}, {3, right}}
 	for _, text := range []string{"single:1", "per_task:1"} {
 		b, _ := ParseBinding(text)
 		for want, taskCores := range map[[4]int]func(int) *bitset.Set{
@@ -91,7 +91,7 @@ func TestDevicesForTask_TwoSockets(t *testing.T) {
 			{0, 2, 1, 3}: cyclicCores(left, right),
 		} {
 			for task := range want {
-				if got, _ := b.Pick(task, four, taskCores, false); !slices.Equal(got, want[task:task+1]) {
+				if got, _ := b.DevicesForTask(task, four, taskCores, false); !slices.Equal(got, want[task:task+1]) {
 					t.Errorf("%s: task %d got %v; want the assignment %v", text, task, got, want)
 				}
 			}
@@ -108,7 +108,7 @@ func FuzzParseBinding(f *testing.F) {
 		if !ok {
 			return
 		}
-		if got, _ := b.Pick(7, []Bindable{{Index: 2}, {Index: 5}}, cyclicCores(nil), true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
+		if got, _ := b.DevicesForTask(7, []BindableDevice{{Index: 2}, {Index: 5}}, cyclicCores(nil), true); len(got) == 0 || got[0] < 0 || got[len(got)-1] > 1 {
 			t.Errorf("%q selects %v from two devices", text, got)
 		}
 	})

@@ -1,11 +1,11 @@
 package gres
 
 // WholeDevice is one device, in the thousandths in which fractions of devices are counted.
-const Whole = 1000
+const WholeDevice = 1000
 
 // Demand is a request shape as seen by fragmentation-aware placement. CPUs and Memory may use any
 // unit, as long as NodeFree uses the same.
-type Ask struct {
+type Demand struct {
 	CPUs, Memory int64
 	Count        int    // number of devices; may be 0
 	Share        int    // thousandths of each device; below WholeDevice only if Count is 1
@@ -14,26 +14,26 @@ type Ask struct {
 }
 
 // NodeFree holds the free resources of one node.
-type Room struct {
+type NodeFree struct {
 	CPUs, Memory int64
 	Type         int     // device type number, below 64
 	Free         []int32 // free thousandths of each device
 }
 
 // Fits reports whether the request could run on the node.
-func (r *Room) Fits(a *Ask) bool {
+func (r *NodeFree) Fits(a *Demand) bool {
 	count, _ := r.devicesWithFree(a.Share)
 	return count >= a.Count && r.fitsHost(a)
 }
 
 // fitsHost checks CPUs, memory and device type, but not how much of each device is free.
-func (r *Room) fitsHost(a *Ask) bool {
+func (r *NodeFree) fitsHost(a *Demand) bool {
 	typeOK := a.Count == 0 || a.Types == 0 || a.Types>>r.Type&1 == 1
 	return a.CPUs <= r.CPUs && a.Memory <= r.Memory && typeOK
 }
 
 // devicesWithFree returns how many devices have at least share free, and their total free amount.
-func (r *Room) devicesWithFree(share int) (count int, free int64) {
+func (r *NodeFree) devicesWithFree(share int) (count int, free int64) {
 	for _, f := range r.Free {
 		if int(f) >= share {
 			count++
@@ -44,7 +44,7 @@ func (r *Room) devicesWithFree(share int) (count int, free int64) {
 }
 
 // totalFree returns the free thousandths summed over all devices.
-func (r *Room) totalFree() int64 {
+func (r *NodeFree) totalFree() int64 {
 	var n int64
 	for _, f := range r.Free {
 		n += int64(f)

@@ -44,21 +44,21 @@ type Device struct {
 	// VisibleEnv lists, separated by commas, the environment variables that tell programs which
 	// devices they may use, such as CUDA_VISIBLE_DEVICES. Empty selects the default for the
 	// device's name and type.
-	Visible string
+	VisibleEnv string
 	// Linked marks an accelerator that is declared under a name other than "gpu" but is treated
 	// like a GPU, with a row in Inventory.Links.
 	Linked bool
 }
 
 // IsAccelerator reports whether the device is a GPU or is treated like one.
-func (d *Device) Computes() bool { return d.Name == gpuName || d.Linked }
+func (d *Device) IsAccelerator() bool { return d.Name == gpuName || d.Linked }
 
 // Inventory lists all GRES of a node.
 type Inventory struct {
-	Devices []Device // sorted by name, then index
-	Counts  []Item   // GRES that are only counted, without individual devices
-	NICs    []NIC
-	Roles   []NIC // NIC roles declared in cluster.toml; see NICRole
-	Links   Links
-	Found   bool // detected by the node; cluster.toml declares none
+	Devices  []Device // sorted by name, then index
+	Counts   []Item   // GRES that are only counted, without individual devices
+	NICs     []NIC
+	Roles    []NIC // NIC roles declared in cluster.toml; see NICRole
+	Links    Links
+	Detected bool // detected by the node; cluster.toml declares none
 }

@@ -5,13 +5,15 @@ import "slices"
 // MatchDetected returns, for each declared device, the index of the matching detected device, or
 // -1. cluster.toml may reorder devices, omit some, or name them differently (npu), so devices are
 // matched by file, then by type, then by vendor, and finally by order.
-func Identify(declared, detected []Device) []int {
+func MatchDetected(declared, detected []Device) []int {
 	at := slices.Repeat([]int{-1}, len(declared))
 	taken := make([]bool, len(detected))
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
-		func(d, f *Device) bool { return d.File == "" && f.Visible != "" && f.Visible == MakersVariable(d.Name) },
+		func(d, f *Device) bool {
+			return d.File == "" && f.VisibleEnv != "" && f.VisibleEnv == VendorVisibleEnv(d.Name)
+		},
 		func(d, f *Device) bool { return d.Name == f.Name },
 	} {
 		for i := range declared {
@@ -28,7 +30,7 @@ func Identify(declared, detected []Device) []int {
 
 // VendorVisibleEnv returns Device.VisibleEnv for an accelerator that is detected as a GPU but
 // declared under its vendor's name, or "" for other names.
-func MakersVariable(name string) string {
+func VendorVisibleEnv(name string) string {
 	switch name {
 	case "npu":
 		return "ASCEND_RT_VISIBLE_DEVICES"
@@ -42,14 +44,14 @@ func MakersVariable(name string) string {
 
 // Relabel returns the detected inventory v with the names and numbers of the declared devices,
 // omitting devices that are not declared. If none are declared, it returns v unchanged.
-func (v *Inventory) As(declared []Device) Inventory {
+func (v *Inventory) Relabel(declared []Device) Inventory {
 	if len(declared) == 0 {
 		return *v
 	}
 	var out Inventory
 	var rows []int // row in v.Links of each row of the new matrix
 	gpus := v.deviceRows()
-	for i, k := range Identify(declared, v.Devices) {
+	for i, k := range MatchDetected(declared, v.Devices) {
 		if k < 0 {
 			continue
 		}

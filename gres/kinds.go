@@ -41,11 +41,11 @@ func (v *Inventory) Kinds() []Kind {
 	}
 	shards := v.Shards()
 	for _, c := range v.Counts {
-		if c.Name != Shard || shards.Per == 0 {
+		if c.Name != Shard || shards.PerGPU == 0 {
 			at(c.Name, c.Type).Total += c.Count
 		}
 	}
-	if shards.Per > 0 {
+	if shards.PerGPU > 0 {
 		k := at(Shard, "")
 		k.Index = shards.All()
 		k.Total = uint64(k.Index.Len())

@@ -76,7 +76,7 @@ func (l *Layout) fillBandwidths(v *Inventory, rows []int, numDevices int) {
 			}
 		}
 		for k := range v.NICs {
-			if known && v.RoleOf(k) == Fabric {
+			if known && v.NICRole(k) == RoleFabric {
 				l.nic[i] = max(l.nic[i], v.Links[row*n+numDevices+k].Bandwidth())
 			}
 		}
@@ -116,12 +116,12 @@ func sameSet(a, b *bitset.Set) bool {
 }
 
 // Selection is the input of Layout.Choose: a job's request for devices of one kind on one node.
-type Want struct {
-	Free   *bitset.Set // numbers of the free devices
-	Count  int
-	Cores  *bitset.Set // free cores of the node; nil to ignore CPU affinity
-	Need   int         // number of cores that the job needs
-	Fabric bool        // the job spans nodes and should be near fabric NICs
+type Selection struct {
+	Free     *bitset.Set // numbers of the free devices
+	Count    int
+	Cores    *bitset.Set // free cores of the node; nil to ignore CPU affinity
+	NumCores int         // number of cores that the job needs
+	Fabric   bool        // the job spans nodes and should be near fabric NICs
 	// CoresFirst ranks having enough nearby free cores above link bandwidth.
 	CoresFirst  bool
 	SocketCores int // cores per socket; 0 if unknown
@@ -137,7 +137,7 @@ type Want struct {
 //   - the lowest device numbers.
 //
 // The search is exhaustive for up to 16 free devices and greedy beyond that.
-func (l *Layout) Choose(w *Want) *bitset.Set {
+func (l *Layout) Choose(w *Selection) *bitset.Set {
 	s := &setSearch{layout: l, selection: w, left: w.Count}
 	for i, n := range l.index {
 		if w.Free.Has(n) {
@@ -164,7 +164,7 @@ func (l *Layout) Choose(w *Want) *bitset.Set {
 
 // AddNearbyCores adds to the set to the cores near the devices in index. A device without CPU
 // affinity adds none.
-func (l *Layout) CoresNear(index, to *bitset.Set) {
+func (l *Layout) AddNearbyCores(index, to *bitset.Set) {
 	for i, n := range l.index {
 		if c := l.cores[l.domain[i]]; c != nil && index.Has(n) {
 			to.Union(c)
@@ -174,7 +174,7 @@ func (l *Layout) CoresNear(index, to *bitset.Set) {
 
 // AppendAffinities appends to list the nearby cores of each device in index, skipping devices
 // without CPU affinity. The caller must not modify the sets.
-func (l *Layout) AppendSides(list []*bitset.Set, index *bitset.Set) []*bitset.Set {
+func (l *Layout) AppendAffinities(list []*bitset.Set, index *bitset.Set) []*bitset.Set {
 	for i, n := range l.index {
 		if c := l.cores[l.domain[i]]; c != nil && index.Has(n) {
 			list = append(list, c)
@@ -219,7 +219,7 @@ func countNearbyFree(free, near *bitset.Set) int {
 // setSearch is the state of one Choose call. Sets are bit masks over the layout's devices.
 type setSearch struct {
 	layout     *Layout
-	selection  *Want
+	selection  *Selection
 	free       uint64
 	picked     uint64
 	left       int   // devices still to pick
@@ -329,7 +329,7 @@ func (s *setSearch) scorePicked() score {
 	for ; domains != 0; domains &= domains - 1 {
 		cores += s.nearbyFree[lowestBit(domains)]
 	}
-	cores = min(cores, s.selection.Need)
+	cores = min(cores, s.selection.NumCores)
 	coresFirst := 0
 	if s.selection.CoresFirst {
 		coresFirst = cores

@@ -19,7 +19,7 @@ func newInventory(gpus, perDomain int, withNICs bool, link func(i, k int) Link) 
 	}
 	if withNICs {
 		for d := range gpus / perDomain {
-			v.NICs = append(v.NICs, NIC{Name: "nic" + string(rune('0'+d)), RDMA: true, Role: Fabric})
+			v.NICs = append(v.NICs, NIC{Name: "nic" + string(rune('0'+d)), RDMA: true, Role: RoleFabric})
 		}
 	}
 	n := gpus + len(v.NICs)
@@ -27,27 +27,27 @@ func newInventory(gpus, perDomain int, withNICs bool, link func(i, k int) Link) 
 		for k := range n {
 			switch {
 			case i == k:
-				v.Links = append(v.Links, LinkOf(Self, 0))
+				v.Links = append(v.Links, NewLink(Self, 0))
 			case i < gpus && k < gpus:
 				v.Links = append(v.Links, link(min(i, k), max(i, k)))
 			case i < gpus && i/perDomain == k-gpus || k < gpus && k/perDomain == i-gpus:
-				v.Links = append(v.Links, LinkOf(PXB, 0))
+				v.Links = append(v.Links, NewLink(PXB, 0))
 			default:
-				v.Links = append(v.Links, LinkOf(SYS, 0))
+				v.Links = append(v.Links, NewLink(SYS, 0))
 			}
 		}
 	}
 	return v
 }
 
-func path(p Path) Link { return LinkOf(p, 0) }
+func path(p Path) Link { return NewLink(p, 0) }
 
 // nvlinkPairs returns a two-socket node whose GPUs are connected in NVLink pairs.
 func nvlinkPairs() *Inventory {
 	return newInventory(8, 4, true, func(i, k int) Link {
 		switch {
 		case i/2 == k/2:
-			return LinkOf(NV, 4)
+			return NewLink(NV, 4)
 		case i/4 == k/4:
 			return path(NODE)
 		}
@@ -60,35 +60,35 @@ func TestChoose(t *testing.T) {
 		if i == 2 || k == 2 {
 			return path(SYS)
 		}
-		return LinkOf(NV, 18)
+		return NewLink(NV, 18)
 	}
 	all := bitset.Range(0, 8)
-	switched := newInventory(8, 4, true, func(int, int) Link { return LinkOf(NV, 12) })
+	switched := newInventory(8, 4, true, func(int, int) Link { return NewLink(NV, 12) })
 	cases := []struct {
 		name string
 		node *Inventory
-		want Want
+		want Selection
 		set  *bitset.Set
 	}{
-		{"a pair with NVLink", nvlinkPairs(), Want{Free: bitset.Of(1, 2, 3), Count: 2}, bitset.Of(2, 3)},
-		{"a single GPU leaves pairs intact", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
-		{"a pair leaves a socket whole", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
-		{"four of one socket", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 5, 6, 7), Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"avoids the GPU without NVLink", newInventory(8, 4, false, lost), Want{Free: all, Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"a single-GPU job takes the GPU without NVLink", newInventory(8, 4, false, lost), Want{Free: all, Count: 1}, bitset.Of(2)},
-		{"where cores are free", nvlinkPairs(), Want{Free: all, Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(4, 5)},
-		{"links before cores", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4}, bitset.Of(0, 1)},
-		{"cores before links, if so asked", nvlinkPairs(), Want{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), Need: 4, CoresFirst: true}, bitset.Of(4, 6)},
-		{"fewer near cores than wanted are better than none", nvlinkPairs(), Want{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), Need: 4}, bitset.Of(4)},
-		{"one NUMA domain behind an NVSwitch", switched, Want{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
-		{"a single GPU leaves a NUMA domain intact", switched, Want{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
-		{"one socket with two NUMA domains", newInventory(8, 2, true, func(int, int) Link { return LinkOf(NV, 12) }),
-			Want{Free: bitset.Range(1, 8), Count: 4, SocketCores: 16}, bitset.Of(4, 5, 6, 7)},
-		{"all", nvlinkPairs(), Want{Free: all, Count: 8}, all},
-		{"too few are free", nvlinkPairs(), Want{Free: bitset.Of(1), Count: 2}, nil},
-		{"none", nvlinkPairs(), Want{Free: all}, nil},
+		{"a pair with NVLink", nvlinkPairs(), Selection{Free: bitset.Of(1, 2, 3), Count: 2}, bitset.Of(2, 3)},
+		{"a single GPU leaves pairs intact", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
+		{"a pair leaves a socket whole", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
+		{"four of one socket", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 4, 5, 6, 7), Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"avoids the GPU without NVLink", newInventory(8, 4, false, lost), Selection{Free: all, Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"a single-GPU job takes the GPU without NVLink", newInventory(8, 4, false, lost), Selection{Free: all, Count: 1}, bitset.Of(2)},
+		{"where cores are free", nvlinkPairs(), Selection{Free: all, Count: 2, Cores: bitset.Range(8, 16), NumCores: 4}, bitset.Of(4, 5)},
+		{"links before cores", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), NumCores: 4}, bitset.Of(0, 1)},
+		{"cores before links, if so asked", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 4, 6), Count: 2, Cores: bitset.Range(8, 16), NumCores: 4, CoresFirst: true}, bitset.Of(4, 6)},
+		{"fewer near cores than wanted are better than none", nvlinkPairs(), Selection{Free: all, Count: 1, Cores: bitset.Of(0, 8, 9), NumCores: 4}, bitset.Of(4)},
+		{"one NUMA domain behind an NVSwitch", switched, Selection{Free: bitset.Range(1, 8), Count: 4}, bitset.Of(4, 5, 6, 7)},
+		{"a single GPU leaves a NUMA domain intact", switched, Selection{Free: bitset.Range(0, 5), Count: 1}, bitset.Of(4)},
+		{"one socket with two NUMA domains", newInventory(8, 2, true, func(int, int) Link { return NewLink(NV, 12) }),
+			Selection{Free: bitset.Range(1, 8), Count: 4, SocketCores: 16}, bitset.Of(4, 5, 6, 7)},
+		{"all", nvlinkPairs(), Selection{Free: all, Count: 8}, all},
+		{"too few are free", nvlinkPairs(), Selection{Free: bitset.Of(1), Count: 2}, nil},
+		{"none", nvlinkPairs(), Selection{Free: all}, nil},
 		{"no links known: lowest numbers", &Inventory{Devices: []Device{{Name: "tpu", Index: 3}, {Name: "tpu", Index: 5}, {Name: "tpu", Index: 6}}},
-			Want{Free: bitset.Of(3, 5, 6), Count: 2}, bitset.Of(3, 5)},
+			Selection{Free: bitset.Of(3, 5, 6), Count: 2}, bitset.Of(3, 5)},
 	}
 	for _, c := range cases {
 		l := c.node.Kinds()[0].Layout
@@ -101,18 +101,18 @@ func TestChoose(t *testing.T) {
 
 func TestChoose_FabricNICs(t *testing.T) {
 	v := newInventory(4, 2, true, func(int, int) Link { return path(NODE) })
-	v.NICs[0].Role = Storage // only GPUs 2 and 3 remain near a fabric NIC
+	v.NICs[0].Role = RoleStorage // only GPUs 2 and 3 remain near a fabric NIC
 	l := v.Kinds()[0].Layout
-	if got := l.Choose(&Want{Free: bitset.Range(0, 4), Count: 1, Fabric: true}); !got.Has(2) {
+	if got := l.Choose(&Selection{Free: bitset.Range(0, 4), Count: 1, Fabric: true}); !got.Has(2) {
 		t.Errorf("multi-node job: got %v, want 2", got.Slice())
 	}
-	if got := l.Choose(&Want{Free: bitset.Range(0, 4), Count: 1}); !got.Has(0) {
+	if got := l.Choose(&Selection{Free: bitset.Range(0, 4), Count: 1}); !got.Has(0) {
 		t.Errorf("single-node job: got %v, want 0", got.Slice())
 	}
 }
 
 // exhaustive is a reference implementation of Choose that tries every set.
-func exhaustive(l *Layout, w *Want) *bitset.Set {
+func exhaustive(l *Layout, w *Selection) *bitset.Set {
 	s := &setSearch{layout: l, selection: w}
 	for _, c := range l.cores {
 		s.nearbyFree = append(s.nearbyFree, countNearbyFree(w.Cores, c))
@@ -141,8 +141,8 @@ func exhaustive(l *Layout, w *Want) *bitset.Set {
 // compareWithExhaustive checks Choose against exhaustive for a random request on a node.
 func compareWithExhaustive(t *rapid.T, v *Inventory) {
 	l := v.Kinds()[0].Layout
-	w := &Want{Free: &bitset.Set{}, Count: rapid.IntRange(0, len(l.index)).Draw(t, "count"), Cores: &bitset.Set{},
-		Need: rapid.IntRange(0, 16).Draw(t, "need"), Fabric: rapid.Bool().Draw(t, "fabric")}
+	w := &Selection{Free: &bitset.Set{}, Count: rapid.IntRange(0, len(l.index)).Draw(t, "count"), Cores: &bitset.Set{},
+		NumCores: rapid.IntRange(0, 16).Draw(t, "need"), Fabric: rapid.Bool().Draw(t, "fabric")}
 	for _, n := range l.index {
 		if rapid.Bool().Draw(t, "free") {
 			w.Free.Add(n)
@@ -162,7 +162,7 @@ func TestChoose_MatchesExhaustiveSearch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "gpus")
 		links := map[[2]int]Link{}
-		kinds := []Link{path(SYS), path(NODE), path(PIX), LinkOf(NV, 1), LinkOf(NV, 2)}
+		kinds := []Link{path(SYS), path(NODE), path(PIX), NewLink(NV, 1), NewLink(NV, 2)}
 		v := newInventory(n, rapid.IntRange(1, n).Draw(t, "domain"), rapid.Bool().Draw(t, "cards"), func(i, k int) Link {
 			at := [2]int{i, k}
 			if _, ok := links[at]; !ok {
@@ -179,14 +179,14 @@ func TestChoose_MatchesExhaustiveSearch(t *testing.T) {
 func TestChoose_ManyDevices(t *testing.T) {
 	v := newInventory(48, 12, false, func(i, k int) Link {
 		if i/6 == k/6 {
-			return LinkOf(NV, 2)
+			return NewLink(NV, 2)
 		}
 		return path(SYS)
 	})
 	l := v.Kinds()[0].Layout
 	free := bitset.Range(3, 48)
 	for _, n := range []int{1, 2, 6, 7, 20, 44, 45} {
-		got := l.Choose(&Want{Free: free, Count: n})
+		got := l.Choose(&Selection{Free: free, Count: n})
 		rest := got.Clone()
 		rest.Subtract(free)
 		if got.Len() != n || !rest.Empty() {
@@ -201,7 +201,7 @@ func TestChoose_ManyDevices(t *testing.T) {
 func BenchmarkChoose(b *testing.B) {
 	for _, n := range []int{1, 2, 4, 8} {
 		l := nvlinkPairs().Kinds()[0].Layout
-		w := &Want{Free: bitset.Range(0, 8), Count: n, Cores: bitset.Range(0, 16), Need: 4}
+		w := &Selection{Free: bitset.Range(0, 8), Count: n, Cores: bitset.Range(0, 16), NumCores: 4}
 		b.Run(string(rune('0'+n)), func(b *testing.B) {
 			for b.Loop() {
 				l.Choose(w)
@@ -211,13 +211,13 @@ func BenchmarkChoose(b *testing.B) {
 }
 
 func TestParseLink(t *testing.T) {
-	for text, want := range map[string]Link{"X": path(Self), "SYS": path(SYS), "PIX": path(PIX), "NV18": LinkOf(NV, 18), "XGMI2": LinkOf(XGMI, 2), "N/A": path(Unknown)} {
+	for text, want := range map[string]Link{"X": path(Self), "SYS": path(SYS), "PIX": path(PIX), "NV18": NewLink(NV, 18), "XGMI2": NewLink(XGMI, 2), "N/A": path(Unknown)} {
 		got, ok := ParseLink(text)
 		if !ok || got != want || got.String() != text {
 			t.Errorf("ParseLink(%q) = %v, %v", text, got, ok)
 		}
 	}
-	if got, ok := ParseLink("NVB4"); !ok || got != LinkOf(NV, 4) {
+	if got, ok := ParseLink("NVB4"); !ok || got != NewLink(NV, 4) {
 		t.Errorf("ParseLink(NVB4) = %v, %v", got, ok)
 	}
 	for _, bad := range []string{"", "NV", "NV0", "NV256", "PX", "sys", "NV-1", "XGMI"} {
@@ -228,21 +228,21 @@ func TestParseLink(t *testing.T) {
 }
 
 func TestInferRoles(t *testing.T) {
-	v := &Inventory{Devices: []Device{{Name: "gpu"}}, NICs: []NIC{{Name: "near", RDMA: true}, {Name: "far", RDMA: true}, {Name: "eth0"}, {Name: "given", RDMA: true, Role: Control}}}
+	v := &Inventory{Devices: []Device{{Name: "gpu"}}, NICs: []NIC{{Name: "near", RDMA: true}, {Name: "far", RDMA: true}, {Name: "eth0"}, {Name: "given", RDMA: true, Role: RoleControl}}}
 	n := path(NODE)
 	v.Links = Links{path(Self), path(PIX), n, n, path(PIX), path(PIX), path(Self), n, n, n, n, n, path(Self), n, n, n, n, n, path(Self), n, path(PIX), n, n, n, path(Self)}
-	v.GiveRoles()
-	for i, want := range []Role{Fabric, Storage, Control, Control} {
+	v.InferRoles()
+	for i, want := range []NICRole{RoleFabric, RoleStorage, RoleControl, RoleControl} {
 		if v.NICs[i].Role != want {
 			t.Errorf("%s is %v, want %v", v.NICs[i].Name, v.NICs[i].Role, want)
 		}
 	}
-	if got := v.NICsNear(func(int) bool { return true }); len(got) != 1 || got[0] != "near" {
+	if got := v.NearestNICs(func(int) bool { return true }); len(got) != 1 || got[0] != "near" {
 		t.Errorf("NICs nearest to the GPU: %v", got)
 	}
 	far := &Inventory{Devices: v.Devices, NICs: []NIC{{Name: "mlx5_0", RDMA: true}}, Links: Links{path(Self), n, n, path(Self)}}
-	far.GiveRoles()
-	if far.NICs[0].Role != Fabric {
+	far.InferRoles()
+	if far.NICs[0].Role != RoleFabric {
 		t.Errorf("the only NIC has role %v, want fabric", far.NICs[0].Role)
 	}
 }

@@ -26,7 +26,7 @@ const (
 type Link uint16
 
 // NewLink returns a Link. lanes must be 0 unless p is XGMI or NV.
-func LinkOf(p Path, lanes uint8) Link { return Link(p)<<8 | Link(lanes) }
+func NewLink(p Path, lanes uint8) Link { return Link(p)<<8 | Link(lanes) }
 
 // Path returns the link's connection type.
 func (l Link) Path() Path { return Path(l >> 8) }
@@ -57,11 +57,11 @@ var pathNames = [...]string{SYS: "SYS", NODE: "NODE", PHB: "PHB", PXB: "PXB", PI
 func ParseLink(text string) (Link, bool) {
 	for p, name := range pathNames {
 		if text == name {
-			return LinkOf(Path(p), 0), true
+			return NewLink(Path(p), 0), true
 		}
 	}
 	if text == "X" {
-		return LinkOf(Self, 0), true
+		return NewLink(Self, 0), true
 	}
 	for _, kind := range []struct {
 		prefix string
@@ -71,7 +71,7 @@ func ParseLink(text string) (Link, bool) {
 			continue
 		}
 		n, err := strconv.ParseUint(text[len(kind.prefix):], 10, 8)
-		return LinkOf(kind.path, uint8(n)), err == nil && n > 0
+		return NewLink(kind.path, uint8(n)), err == nil && n > 0
 	}
 	return 0, false
 }
@@ -100,35 +100,35 @@ func (l Link) Bandwidth() int {
 }
 
 // NICRole is the purpose of a network interface.
-type Role uint8
+type NICRole uint8
 
 // NIC roles.
 const (
-	NoRole  Role = iota
-	Fabric       // traffic between the GPUs of a job
-	Storage      // file systems
-	Control      // management, logins
+	RoleNone    NICRole = iota
+	RoleFabric          // traffic between the GPUs of a job
+	RoleStorage         // file systems
+	RoleControl         // management, logins
 )
 
 // String returns the role's name in cluster.toml, or "" for RoleNone.
-func (r Role) String() string {
-	return [...]string{"", "fabric", "storage", "control"}[min(r, Control)]
+func (r NICRole) String() string {
+	return [...]string{"", "fabric", "storage", "control"}[min(r, RoleControl)]
 }
 
 // ParseNICRole parses a role name. It returns RoleNone for an unknown name.
-func ParseRole(text string) Role {
-	for r := Fabric; r <= Control; r++ {
+func ParseNICRole(text string) NICRole {
+	for r := RoleFabric; r <= RoleControl; r++ {
 		if text == r.String() {
 			return r
 		}
 	}
-	return NoRole
+	return RoleNone
 }
 
 // NIC is a network interface card.
 type NIC struct {
 	Name string // RDMA device name (mlx5_0), or else the interface name
-	Role Role
+	Role NICRole
 	RDMA bool
 }
 
@@ -139,7 +139,7 @@ type Links []Link
 // InferRoles assigns a role to each NIC that has none. RDMA NICs that share a PCIe switch with a
 // GPU are fabric, and other RDMA NICs are storage; if none is that close to a GPU, all RDMA NICs
 // are fabric. NICs without RDMA are control.
-func (v *Inventory) GiveRoles() {
+func (v *Inventory) InferRoles() {
 	gpus := v.deviceRows()
 	n := gpus + len(v.NICs)
 	near := make([]bool, len(v.NICs))
@@ -155,27 +155,27 @@ func (v *Inventory) GiveRoles() {
 	for k := range v.NICs {
 		nic := &v.NICs[k]
 		switch {
-		case nic.Role != NoRole:
+		case nic.Role != RoleNone:
 		case !nic.RDMA:
-			nic.Role = Control
+			nic.Role = RoleControl
 		case near[k] || !anyNear:
-			nic.Role = Fabric
+			nic.Role = RoleFabric
 		default:
-			nic.Role = Storage
+			nic.Role = RoleStorage
 		}
 	}
 }
 
 // NICRole returns the role of the k-th NIC: the declared role, or else the inferred one. A role
 // that is declared for any NIC is never inferred for another.
-func (v *Inventory) RoleOf(k int) Role {
+func (v *Inventory) NICRole(k int) NICRole {
 	role := v.NICs[k].Role
 	for _, declared := range v.Roles {
 		if declared.Name == v.NICs[k].Name {
 			return declared.Role
 		}
 		if declared.Role == role {
-			role = NoRole
+			role = RoleNone
 		}
 	}
 	return role
@@ -197,7 +197,7 @@ func (v *Inventory) deviceRows() int {
 
 // NearestNICs returns the names of the fabric NICs closest to any of the selected GPUs, in the
 // order of v.NICs. selected reports whether the GPU with a given number is included.
-func (v *Inventory) NICsNear(selected func(index int) bool) []string {
+func (v *Inventory) NearestNICs(selected func(index int) bool) []string {
 	total := v.deviceRows()
 	n := total + len(v.NICs)
 	if len(v.Links) != n*n {
@@ -212,12 +212,12 @@ func (v *Inventory) NICsNear(selected func(index int) bool) []string {
 		if selected(v.Devices[i].Index) {
 			best := 0
 			for k := range v.NICs {
-				if v.RoleOf(k) == Fabric {
+				if v.NICRole(k) == RoleFabric {
 					best = max(best, v.Links[row*n+total+k].Bandwidth())
 				}
 			}
 			for k := range v.NICs {
-				if v.RoleOf(k) == Fabric && best > 0 && v.Links[row*n+total+k].Bandwidth() == best {
+				if v.NICRole(k) == RoleFabric && best > 0 && v.Links[row*n+total+k].Bandwidth() == best {
 					picked[k] = true
 				}
 			}

@@ -3,10 +3,10 @@ package gres
 // Merge returns the declared inventory v completed with the device files, UUIDs, cores, NICs and
 // links that the node detected. The declared set of devices is kept. If nothing is declared, the
 // result is the detected inventory.
-func (v *Inventory) With(detected *Inventory) Inventory {
-	if v.Found || len(v.Devices)+len(v.Counts) == 0 {
+func (v *Inventory) Merge(detected *Inventory) Inventory {
+	if v.Detected || len(v.Devices)+len(v.Counts) == 0 {
 		out := *detected
-		out.Found = true
+		out.Detected = true
 		out.Roles = v.Roles
 		return out
 	}

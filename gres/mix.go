@@ -9,7 +9,7 @@ import (
 // to future requests.
 type Mix struct {
 	// The most frequent shapes, covering 95% of the weight, in descending order.
-	typical       []Ask
+	typical       []Demand
 	weight        int64 // total weight of typical
 	values        *valueTable
 	cpusPerDevice int64     // 90% of the mean number of CPUs requested per device
@@ -26,7 +26,7 @@ const singleDeviceWeight = 4
 
 // NewMix returns the Mix of the weighted request shapes on a cluster whose idle nodes are given.
 // Shapes with a weight of 0 or less are ignored.
-func NewMix(demands []Ask, nodes []Room) *Mix {
+func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 	m := &Mix{values: newValueTable(demands), pressure: typePressure(demands, nodes)}
 	var all, cpus, devices int64
 	for _, a := range demands {
@@ -43,9 +43,9 @@ func NewMix(demands []Ask, nodes []Room) *Mix {
 		all += a.Weight
 	}
 	if devices > 0 {
-		m.cpusPerDevice = mulDiv(cpus, Whole*9/10, devices)
+		m.cpusPerDevice = mulDiv(cpus, WholeDevice*9/10, devices)
 	}
-	slices.SortStableFunc(m.typical, func(x, y Ask) int { return cmp.Compare(y.Weight, x.Weight) })
+	slices.SortStableFunc(m.typical, func(x, y Demand) int { return cmp.Compare(y.Weight, x.Weight) })
 	for i := range m.typical {
 		m.weight += m.typical[i].Weight
 		if m.weight*100 >= all*95 || i+1 == maxTypical {
@@ -57,12 +57,12 @@ func NewMix(demands []Ask, nodes []Room) *Mix {
 }
 
 // deviceAmount returns the total devices requested, in thousandths.
-func (a *Ask) deviceAmount() int64 { return int64(a.Count) * int64(a.Share) }
+func (a *Demand) deviceAmount() int64 { return int64(a.Count) * int64(a.Share) }
 
 // typePressure returns, for each device type, the fraction of its devices that typed requests
 // would occupy if total demand equaled total capacity, in thousandths and capped at 1000. A
 // request that accepts several types is split among them in proportion to their capacity.
-func typePressure(demands []Ask, nodes []Room) (out [64]int64) {
+func typePressure(demands []Demand, nodes []NodeFree) (out [64]int64) {
 	var have, want [64]int64
 	var haveAll, wantAll int64
 	for i := range nodes {
@@ -99,17 +99,17 @@ func typePressure(demands []Ask, nodes []Room) (out [64]int64) {
 // part of devices with too little left. Dividing by the total free amount gives a ratio between 0
 // and 1. See Weng et al., "Beware of Fragmentation", USENIX ATC 2023; the weights differ as
 // described at singleDeviceWeight.
-func (m *Mix) Frag(r *Room) int64 {
+func (m *Mix) Fragmentation(r *NodeFree) int64 {
 	free := r.totalFree()
 	if m.weight == 0 || free == 0 {
 		return 0
 	}
-	wholes, inWholes := r.devicesWithFree(Whole) // the common case, computed once
+	wholes, inWholes := r.devicesWithFree(WholeDevice) // the common case, computed once
 	var sum int64
 	for i := range m.typical {
 		a := &m.typical[i]
 		count, usable := wholes, inWholes
-		if a.Share != Whole {
+		if a.Share != WholeDevice {
 			count, usable = r.devicesWithFree(a.Share)
 		}
 		if a.Count == 0 || count < a.Count || !r.fitsHost(a) {
@@ -127,16 +127,16 @@ func (m *Mix) Frag(r *Room) int64 {
 //   - adding the free amount that even an optimal packing cannot use;
 //   - adding most of the usable amount that will lack CPUs at the mean CPU-to-device ratio;
 //   - subtracting the free amount on contended types, so that untyped requests avoid them.
-func (m *Mix) Loss(r *Room) int64 {
+func (m *Mix) Loss(r *NodeFree) int64 {
 	free := int64(0)
 	value := int64(0)
 	for _, f := range r.Free {
 		free += int64(f)
 		value += m.values[f/cellSize]
 	}
-	loss := m.Frag(r) + free - value - m.pressure[r.Type&63]*free/Whole
+	loss := m.Fragmentation(r) + free - value - m.pressure[r.Type&63]*free/WholeDevice
 	if m.cpusPerDevice > 0 {
-		loss += max(0, value-r.CPUs*Whole/m.cpusPerDevice) * 4 / 5
+		loss += max(0, value-r.CPUs*WholeDevice/m.cpusPerDevice) * 4 / 5
 	}
 	return loss
 }

@@ -8,22 +8,22 @@ import (
 // Scoreboard scores nodes for a request by how useful their remaining resources will be to a
 // workload Mix. Nodes with equal free resources, which are the majority in a cluster, are
 // evaluated only once. A Scoreboard is not safe for concurrent use.
-type Board struct {
+type Scoreboard struct {
 	mix     *Mix
-	states  []Room  // indexed by FreeID
-	loss    []int64 // Mix.Loss of each state
-	ids     map[string]RoomID
-	scorers map[Ask]*Scorer
+	states  []NodeFree // indexed by FreeID
+	loss    []int64    // Mix.Loss of each state
+	ids     map[string]FreeID
+	scorers map[Demand]*Scorer
 	key     []byte // scratch buffer
 	// Evaluations counts the calls of Mix.Loss, which dominate the cost of scoring.
-	Judged int
+	Evaluations int
 }
 
 // FreeID identifies a distinct NodeFree value within a Scoreboard. The zero ID has nothing free.
-type RoomID int32
+type FreeID int32
 
 // Fit is the best placement of a request on one node.
-type Option struct {
+type Fit struct {
 	Fits   bool
 	cached bool
 	Device int16 // for a single-device request, the index in NodeFree.Free
@@ -35,21 +35,21 @@ type Option struct {
 const scoreStep = 25
 
 // NewScoreboard returns a Scoreboard for the workload mix.
-func NewBoard(mix *Mix) *Board {
-	b := &Board{mix: mix, ids: map[string]RoomID{}, scorers: map[Ask]*Scorer{}}
-	b.ID(&Room{})
+func NewScoreboard(mix *Mix) *Scoreboard {
+	b := &Scoreboard{mix: mix, ids: map[string]FreeID{}, scorers: map[Demand]*Scorer{}}
+	b.Intern(&NodeFree{})
 	return b
 }
 
 // Intern returns the ID of r's current value. The Scoreboard keeps a copy.
-func (b *Board) ID(r *Room) RoomID {
+func (b *Scoreboard) Intern(r *NodeFree) FreeID {
 	b.key = binary.AppendVarint(binary.AppendVarint(append(b.key[:0], byte(r.Type)), r.CPUs), r.Memory)
 	for _, free := range r.Free {
 		b.key = binary.AppendUvarint(b.key, uint64(free))
 	}
 	id, known := b.ids[string(b.key)]
 	if !known {
-		id = RoomID(len(b.states))
+		id = FreeID(len(b.states))
 		b.ids[string(b.key)] = id
 		clone := *r
 		clone.Free = slices.Clone(r.Free)
@@ -59,21 +59,21 @@ func (b *Board) ID(r *Room) RoomID {
 	return id
 }
 
-func (b *Board) evaluateLoss(r *Room) int64 {
-	b.Judged++
+func (b *Scoreboard) evaluateLoss(r *NodeFree) int64 {
+	b.Evaluations++
 	return b.mix.Loss(r)
 }
 
 // Scorer scores the nodes of a Scoreboard for one request shape and caches the results.
 type Scorer struct {
-	board  *Board
-	demand Ask
-	fits   []Option // indexed by FreeID
-	after  Room     // scratch buffer
+	board  *Scoreboard
+	demand Demand
+	fits   []Fit    // indexed by FreeID
+	after  NodeFree // scratch buffer
 }
 
 // ScorerFor returns the Scorer for a request shape.
-func (b *Board) For(a Ask) *Scorer {
+func (b *Scoreboard) ScorerFor(a Demand) *Scorer {
 	s := b.scorers[a]
 	if s == nil {
 		s = &Scorer{board: b, demand: a}
@@ -83,7 +83,7 @@ func (b *Board) For(a Ask) *Scorer {
 }
 
 // BestFit returns the best placement of the request on a node with the given free resources.
-func (s *Scorer) In(id RoomID) Option {
+func (s *Scorer) BestFit(id FreeID) Fit {
 	if int(id) >= len(s.fits) || !s.fits[id].cached {
 		s.evaluate(id)
 	}
@@ -91,8 +91,8 @@ func (s *Scorer) In(id RoomID) Option {
 }
 
 // evaluate computes and caches the Fit for id.
-func (s *Scorer) evaluate(id RoomID) {
-	s.fits = append(s.fits, make([]Option, len(s.board.states)-len(s.fits))...)
+func (s *Scorer) evaluate(id FreeID) {
+	s.fits = append(s.fits, make([]Fit, len(s.board.states)-len(s.fits))...)
 	o := &s.fits[id]
 	r := &s.board.states[id]
 	o.cached = true
@@ -117,16 +117,16 @@ func (s *Scorer) evaluate(id RoomID) {
 }
 
 // score returns by how many scoreSteps the node's loss falls if the request is placed on it.
-func (s *Scorer) score(id RoomID, device int) int32 {
+func (s *Scorer) score(id FreeID, device int) int32 {
 	r := &s.board.states[id]
-	s.after = Room{CPUs: r.CPUs, Memory: r.Memory, Type: r.Type, Free: append(s.after.Free[:0], r.Free...)}
-	s.after.Take(&s.demand, device)
+	s.after = NodeFree{CPUs: r.CPUs, Memory: r.Memory, Type: r.Type, Free: append(s.after.Free[:0], r.Free...)}
+	s.after.Allocate(&s.demand, device)
 	return int32(floorDiv(s.board.loss[id]-s.board.evaluateLoss(&s.after), scoreStep))
 }
 
 // Allocate subtracts a request that fits, using the first devices at or after index device that
 // have enough free.
-func (r *Room) Take(a *Ask, device int) {
+func (r *NodeFree) Allocate(a *Demand, device int) {
 	r.CPUs -= a.CPUs
 	r.Memory -= a.Memory
 	for left := a.Count; left > 0; device++ {

@@ -14,8 +14,8 @@ const Shard = "shard"
 // Shards maps a node's shards to its GPUs. Shards are numbered consecutively, starting with those
 // of the first GPU.
 type Shards struct {
-	Per  int   // shards per GPU; 0 if the node has none
-	GPUs []int // GPU numbers, ascending
+	PerGPU int   // shards per GPU; 0 if the node has none
+	GPUs   []int // GPU numbers, ascending
 }
 
 // Shards returns the node's declared shards, divided equally among its GPUs.
@@ -37,26 +37,26 @@ func (v *Inventory) Shards() Shards {
 	}
 	slices.Sort(s.GPUs)
 	if len(s.GPUs) > 0 {
-		s.Per = total / len(s.GPUs)
+		s.PerGPU = total / len(s.GPUs)
 	}
 	return s
 }
 
 // All returns the set of all shard numbers.
-func (s *Shards) All() *bitset.Set { return bitset.Range(0, s.Per*len(s.GPUs)) }
+func (s *Shards) All() *bitset.Set { return bitset.Range(0, s.PerGPU*len(s.GPUs)) }
 
 // Blocked returns the GRES name and device numbers that an allocation of shards or GPUs makes
 // unavailable: the GPUs of the shards, or the shards of the GPUs.
-func (s *Shards) Bars(name string, index *bitset.Set) (other string, blocked *bitset.Set) {
+func (s *Shards) Blocked(name string, index *bitset.Set) (other string, blocked *bitset.Set) {
 	blocked = &bitset.Set{}
-	if s.Per == 0 {
+	if s.PerGPU == 0 {
 		return "", blocked
 	}
 	for k, gpu := range s.GPUs {
 		switch {
 		case name == gpuName && index.Has(gpu):
-			blocked.AddRange(k*s.Per, (k+1)*s.Per)
-		case name == Shard && s.On(k, index) > 0:
+			blocked.AddRange(k*s.PerGPU, (k+1)*s.PerGPU)
+		case name == Shard && s.CountAt(k, index) > 0:
 			blocked.Add(gpu)
 		}
 	}
@@ -67,19 +67,21 @@ func (s *Shards) Bars(name string, index *bitset.Set) (other string, blocked *bi
 }
 
 // CountOnGPU returns how many of the shards in index belong to the GPU with the given number.
-func (s *Shards) Of(gpu int, index *bitset.Set) int {
+func (s *Shards) CountOnGPU(gpu int, index *bitset.Set) int {
 	if k := slices.Index(s.GPUs, gpu); k >= 0 {
-		return s.On(k, index)
+		return s.CountAt(k, index)
 	}
 	return 0
 }
 
 // CountAt returns how many of the shards in index belong to s.GPUs[k].
-func (s *Shards) On(k int, index *bitset.Set) int { return index.LenRange(k*s.Per, (k+1)*s.Per) }
+func (s *Shards) CountAt(k int, index *bitset.Set) int {
+	return index.LenRange(k*s.PerGPU, (k+1)*s.PerGPU)
+}
 
 // SubsetAt returns the shards in index that belong to s.GPUs[k].
-func (s *Shards) Within(k int, index *bitset.Set) *bitset.Set {
-	here := bitset.Range(k*s.Per, (k+1)*s.Per)
+func (s *Shards) SubsetAt(k int, index *bitset.Set) *bitset.Set {
+	here := bitset.Range(k*s.PerGPU, (k+1)*s.PerGPU)
 	here.Intersect(index)
 	return here
 }
@@ -88,9 +90,9 @@ func (s *Shards) Within(k int, index *bitset.Set) *bitset.Set {
 // on a tie. It returns nil if no GPU has enough.
 func (s *Shards) Choose(free *bitset.Set, count int) *bitset.Set {
 	best := -1
-	fewest := s.Per + 1
+	fewest := s.PerGPU + 1
 	for k := range s.GPUs {
-		if n := s.On(k, free); count <= n && n < fewest {
+		if n := s.CountAt(k, free); count <= n && n < fewest {
 			best = k
 			fewest = n
 		}
@@ -98,5 +100,5 @@ func (s *Shards) Choose(free *bitset.Set, count int) *bitset.Set {
 	if best < 0 {
 		return nil
 	}
-	return s.Within(best, free).Lowest(count)
+	return s.SubsetAt(best, free).Lowest(count)
 }

@@ -15,11 +15,11 @@ const maxItems = 256
 const ErrorText = "Invalid generic resource (gres) specification"
 
 // SpecError reports an invalid GRES list.
-type SpecError struct{ Text, Why string }
+type SpecError struct{ Text, Reason string }
 
 // Error starts with Slurm's text for the same error.
 func (e *SpecError) Error() string {
-	return fmt.Sprintf("%s: %q: %s", ErrorText, e.Text, e.Why)
+	return fmt.Sprintf("%s: %q: %s", ErrorText, e.Text, e.Reason)
 }
 
 // ParseSpec parses a --gres value (sbatch(1)): comma-separated items of the form name, name:count,

@@ -15,7 +15,7 @@ import (
 const (
 	// cellsPerDevice is the resolution of the price table.
 	cellsPerDevice = 100
-	cellSize       = Whole / cellsPerDevice
+	cellSize       = WholeDevice / cellsPerDevice
 	// priceRounds is the number of iterations of the price search. Prices after 500 rounds place
 	// jobs as well as those after 20,000.
 	priceRounds = 500
@@ -38,7 +38,7 @@ type sizeClass struct {
 // and Tardos, "Fast Approximation Algorithms for Fractional Packing and Covering Problems", 1995).
 // Each round raises the price of the sizes that the best packing under-serves and lowers the
 // others. The prices with the best bound are kept.
-func newValueTable(demands []Ask) *valueTable {
+func newValueTable(demands []Demand) *valueTable {
 	classes := sizeClasses(demands)
 	var best, table valueTable
 	var bound int64
@@ -58,7 +58,7 @@ func newValueTable(demands []Ask) *valueTable {
 		if b := mulDiv(total, 1<<20, full); b > bound {
 			bound = b
 			for i := range best {
-				best[i] = (table[i]*Whole + full/2) / full
+				best[i] = (table[i]*WholeDevice + full/2) / full
 			}
 		}
 		if len(classes) == 1 { // a single size, such as whole GPUs, has no relative price to adjust
@@ -70,12 +70,12 @@ func newValueTable(demands []Ask) *valueTable {
 }
 
 // sizeClasses aggregates requests by the fraction of a device that they need.
-func sizeClasses(demands []Ask) []sizeClass {
+func sizeClasses(demands []Demand) []sizeClass {
 	var out []sizeClass
 	var sum int64
 	for i := range demands {
 		a := &demands[i]
-		if a.Count <= 0 || a.Share <= 0 || a.Share > Whole || a.Weight <= 0 {
+		if a.Count <= 0 || a.Share <= 0 || a.Share > WholeDevice || a.Weight <= 0 {
 			continue
 		}
 		n := min(a.Weight, 1<<30) * int64(min(a.Count, 1<<16))

@@ -12,7 +12,7 @@ func TestShareIndex_AnyNodeOrder(t *testing.T) {
 			a.Nodes = append(a.Nodes, Share{Node: id})
 		}
 		for id := range NodeID(7) {
-			if got, want := a.OnNode(id), slices.Index(ids, id); got != want {
+			if got, want := a.ShareIndex(id), slices.Index(ids, id); got != want {
 				t.Errorf("ShareIndex(%d) in %v = %d, want %d", id, ids, got, want)
 			}
 		}

@@ -32,7 +32,7 @@ func (r *Request) Code(c *wire.Coder) {
 	wire.Struct(c, 13, &r.Size)
 	wire.Struct(c, 14, &r.Memory)
 	wire.Struct(c, 15, &r.Gres)
-	wire.Struct(c, 16, &r.Place)
+	wire.Struct(c, 16, &r.Placement)
 	wire.Struct(c, 17, &r.Timing)
 	wire.Struct(c, 18, &r.Batch)
 	wire.Struct(c, 19, &r.Signal)
@@ -40,12 +40,12 @@ func (r *Request) Code(c *wire.Coder) {
 	wire.Int(c, 21, &r.Nice)
 	wire.Uint(c, 22, &r.SitePriority)
 	c.Bool(23, &r.Requeue)
-	wire.Uint(c, 24, &r.KillOnDep)
+	wire.Uint(c, 24, &r.KillOnInvalidDep)
 	c.Bool(25, &r.NoKill)
 	c.Bool(26, &r.Interactive)
 	wire.Slice(c, 27, &r.Options)
 	wire.Struct(c, 28, &r.Cron)
-	wire.Struct(c, 29, &r.Stage)
+	wire.Struct(c, 29, &r.Staging)
 	c.Bool(30, &r.Reboot)
 	c.Bool(31, &r.QOSByAdmin)
 }
@@ -57,7 +57,7 @@ func (s *Staging) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *Copy) Code(c *wire.Coder) {
+func (p *FileCopy) Code(c *wire.Coder) {
 	c.String(1, &p.From)
 	c.String(2, &p.To)
 }
@@ -114,7 +114,7 @@ func (p *Placement) Code(c *wire.Coder) {
 	wire.Uint(c, 5, &p.Sharing)
 	c.Bool(6, &p.Contiguous)
 	c.Bool(7, &p.Spread)
-	c.Bool(8, &p.MinimalN)
+	c.Bool(8, &p.UseMinNodes)
 	wire.Uint(c, 9, &p.Switches)
 	wire.Uint(c, 10, &p.SwitchWait)
 	wire.Uint(c, 11, &p.Segment)
@@ -132,7 +132,7 @@ func (t *Timing) Code(c *wire.Coder) {
 	c.Bool(5, &t.DelayEnd)
 	c.Bool(6, &t.ByPolicy)
 	c.Bool(7, &t.ByAdmin)
-	c.Bool(8, &t.NoTime)
+	c.Bool(8, &t.ZeroLimit)
 }
 
 // Code implements wire.Message.
@@ -149,14 +149,14 @@ func (b *Batch) Code(c *wire.Coder) {
 	c.String(10, &b.SubmitDir)
 	c.String(11, &b.SubmitHost)
 	wire.Uint(c, 12, &b.Umask)
-	wire.Slice(c, 13, &b.Limits)
+	wire.Slice(c, 13, &b.Rlimits)
 	c.String(14, &b.Export)
 	c.Bool(15, &b.GetUserEnv)
 	c.Bool(16, &b.WaitAll)
 }
 
 // Code implements wire.Message.
-func (l *Limit) Code(c *wire.Coder) {
+func (l *Rlimit) Code(c *wire.Coder) {
 	c.String(1, &l.Name)
 	c.Uint64(2, &l.Value)
 }
@@ -172,8 +172,8 @@ func (s *Signal) Code(c *wire.Coder) {
 // Code implements wire.Message.
 func (r *Cron) Code(c *wire.Coder) {
 	c.String(1, &r.Spec)
-	wire.Uint(c, 2, &r.First)
-	wire.Uint(c, 3, &r.Last)
+	wire.Uint(c, 2, &r.FirstLine)
+	wire.Uint(c, 3, &r.LastLine)
 }
 
 // Code implements wire.Message.
@@ -209,26 +209,26 @@ func (j *Job) Code(c *wire.Coder) {
 	wire.Uint(c, 7, &j.Flags)
 	wire.Uint(c, 8, &j.Attempt)
 	wire.Uint(c, 9, &j.Priority)
-	wire.Uint(c, 10, &j.Held)
+	wire.Uint(c, 10, &j.Hold)
 	wire.Uint(c, 11, &j.Reason)
 	c.String(12, &j.Detail)
 	wire.Slice(c, 13, &j.Deps)
 	c.Bool(14, &j.AnyDep)
 	wire.Struct(c, 15, &j.Times)
 	wire.Pointer(c, 16, &j.Alloc)
-	wire.Struct(c, 17, &j.End)
+	wire.Struct(c, 17, &j.Result)
 	wire.Pointer(c, 18, &j.Cancel)
 	wire.Slice(c, 19, &j.Steps)
 	wire.Uint(c, 20, &j.StepSeq)
 	c.String(21, &j.Account)
 	c.String(22, &j.QOS)
 	c.Uint64(23, &j.SLUID)
-	wire.Uint(c, 24, &j.LaunchFails)
+	wire.Uint(c, 24, &j.LaunchFailures)
 	c.Bool(25, &j.FixedPriority)
 	c.Bool(27, &j.Imported)
 	wire.Slice(c, 26, &j.Delays)
 	wire.Pointer(c, 28, &j.Notice)
-	wire.Pointer(c, 29, &j.Waits)
+	wire.Pointer(c, 29, &j.WaitTimes)
 	wire.Ints(c, 30, &j.PriorityOffsets)
 }
 
@@ -250,11 +250,11 @@ func (d *Delay) Code(c *wire.Coder) {
 func (a *Array) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &a.JobID)
 	wire.Uint(c, 2, &a.Task)
-	wire.Pointer(c, 3, &a.Waiting)
+	wire.Pointer(c, 3, &a.Pending)
 	c.String(4, &a.Range)
-	wire.Uint(c, 5, &a.Limit)
+	wire.Uint(c, 5, &a.Throttle)
 	wire.Pointer(c, 6, &a.Bounds)
-	wire.Uint(c, 7, &a.Aging)
+	wire.Uint(c, 7, &a.Accruing)
 }
 
 // Code implements wire.Message.
@@ -280,7 +280,7 @@ func (t *Times) Code(c *wire.Coder) {
 	wire.Int(c, 4, &t.End)
 	wire.Int(c, 5, &t.LimitEnd)
 	wire.Int(c, 6, &t.Suspend)
-	wire.Int(c, 7, &t.PreSusp)
+	wire.Int(c, 7, &t.PreSuspend)
 	wire.Int(c, 8, &t.Planned)
 	wire.Int(c, 9, &t.Accrue)
 	wire.Int(c, 10, &t.Requeued)
@@ -292,10 +292,10 @@ func (t *Times) Code(c *wire.Coder) {
 func (r *Result) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &r.ExitCode)
 	wire.Uint(c, 2, &r.Signal)
-	wire.Uint(c, 3, &r.Derived)
-	wire.Uint(c, 4, &r.DerivedSig)
-	wire.Uint(c, 5, &r.By)
-	c.Bool(6, &r.ByUser)
+	wire.Uint(c, 3, &r.DerivedExitCode)
+	wire.Uint(c, 4, &r.DerivedSignal)
+	wire.Uint(c, 5, &r.CancelledBy)
+	c.Bool(6, &r.UserCancelled)
 	c.String(7, &r.FailedNode)
 	wire.Struct(c, 8, &r.Usage)
 	c.String(9, &r.SystemComment)
@@ -316,7 +316,7 @@ func (u *Usage) Code(c *wire.Coder) {
 func (v *Cancel) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &v.By)
 	wire.Int(c, 2, &v.At)
-	wire.Uint(c, 3, &v.To)
+	wire.Uint(c, 3, &v.FinalState)
 	wire.Uint(c, 4, &v.Flags)
 	wire.Uint(c, 5, &v.Reason)
 	wire.Uint(c, 6, &v.Grace)
@@ -332,12 +332,12 @@ func (a *Allocation) Code(c *wire.Coder) {
 	c.Uint64(6, &a.Billing)
 	wire.Slice(c, 7, &a.Licenses)
 	wire.Uint(c, 8, &a.BatchNode)
-	c.Uint64(9, &a.BillingRest)
+	c.Uint64(9, &a.BillingFraction)
 	wire.Uint(c, 10, &a.Lease)
 	c.Bool(11, &a.Booting)
-	c.Bool(12, &a.Halted)
+	c.Bool(12, &a.AdminSuspended)
 	c.Uint64(13, &a.Joules)
-	wire.Int(c, 14, &a.Until)
+	wire.Int(c, 14, &a.ReservationEnd)
 }
 
 // Code implements wire.Message.
@@ -354,17 +354,17 @@ func (s *Share) Code(c *wire.Coder) {
 	wire.Pointer(c, 4, &s.Cores)
 	c.Uint64(5, &s.MemoryMB)
 	wire.Uint(c, 6, &s.Tasks)
-	wire.Slice(c, 7, &s.Devices)
-	c.Bool(8, &s.Whole)
+	wire.Slice(c, 7, &s.Gres)
+	c.Bool(8, &s.WholeNode)
 	c.Bool(9, &s.Released)
 	c.Bool(10, &s.Leaving)
 	c.Bool(11, &s.Shared)
 	c.Bool(12, &s.Staging)
-	c.Bool(13, &s.Parked)
+	c.Bool(13, &s.PreemptSuspended)
 }
 
 // Code implements wire.Message.
-func (d *DeviceShare) Code(c *wire.Coder) {
+func (d *GresShare) Code(c *wire.Coder) {
 	c.String(1, &d.Name)
 	c.String(2, &d.Type)
 	c.Uint64(3, &d.Count)
@@ -382,21 +382,21 @@ func (s *Step) Code(c *wire.Coder) {
 	wire.Uint(c, 7, &s.Tasks)
 	wire.Uint(c, 8, &s.CPUs)
 	c.Uint64(9, &s.MemoryMB)
-	wire.Slice(c, 10, &s.Devices)
+	wire.Slice(c, 10, &s.Gres)
 	wire.Uint(c, 11, &s.ExitCode)
 	wire.Uint(c, 12, &s.Signal)
 	wire.Struct(c, 13, &s.Usage)
 	wire.Slice(c, 14, &s.Parts)
 	c.Bool(15, &s.Overlap)
-	wire.Uint(c, 16, &s.By)
-	c.Bool(17, &s.ByUser)
+	wire.Uint(c, 16, &s.CancelledBy)
+	c.Bool(17, &s.UserCancelled)
 	wire.Uint(c, 18, &s.Limit)
-	c.Bool(19, &s.Late)
+	c.Bool(19, &s.TimedOut)
 	c.String(20, &s.Host)
 	wire.Uint(c, 21, &s.PID)
 	c.String(22, &s.Dist)
 	wire.Int(c, 23, &s.Suspended)
-	c.String(24, &s.Line)
+	c.String(24, &s.CommandLine)
 	c.String(25, &s.Stdin)
 	c.String(26, &s.Stdout)
 	c.String(27, &s.Stderr)

@@ -20,9 +20,9 @@ type DependState uint8
 // Dependency states. A failed dependency stays failed, regardless of what later happens to the job
 // it refers to.
 const (
-	Unfulfilled DependState = iota
-	Fulfilled
-	FailedDep
+	DependUnfulfilled DependState = iota
+	DependFulfilled
+	DependFailed
 )
 
 // Dependency is a condition on another job that must be met before a job may start.
@@ -37,11 +37,11 @@ type Dependency struct {
 
 // UnfulfilledDeps returns the dependencies that job listings show: those that are not fulfilled.
 // If AnyDep is set and one dependency is fulfilled, it returns nil.
-func (j *Job) OpenDeps() []Dependency {
+func (j *Job) UnfulfilledDeps() []Dependency {
 	var open []Dependency
 	for _, d := range j.Deps {
 		switch {
-		case d.State != Fulfilled:
+		case d.State != DependFulfilled:
 			open = append(open, d)
 		case j.AnyDep:
 			return nil

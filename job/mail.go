@@ -18,26 +18,26 @@ const (
 )
 
 // MailTimeLimitMask selects the events that occur as a job approaches its time limit.
-const MailLimits = MailTimeLimit | MailTimeLimit90 | MailTimeLimit80 | MailTimeLimit50
+const MailTimeLimitMask = MailTimeLimit | MailTimeLimit90 | MailTimeLimit80 | MailTimeLimit50
 
 // MailEvent is a job event for which mail must be sent. It carries everything the message needs,
 // because the job may have been purged by then.
 type MailEvent struct {
-	Event   uint32 // one of the Mail* bits
-	Job     ID
-	Array   ID     // array job ID; 0 if the job is not part of an array
-	Task    uint32 // array task index; NoTask for a whole array
-	Summary bool   // the mail covers a whole array
-	Name    string
-	Owner   string // user name of the job's owner
-	User    string // --mail-user as given; "" means the owner
-	State   State
+	Event     uint32 // one of the Mail* bits
+	Job       ID
+	Array     ID     // array job ID; 0 if the job is not part of an array
+	Task      uint32 // array task index; NoTask for a whole array
+	Summary   bool   // the mail covers a whole array
+	Name      string
+	Owner     string // user name of the job's owner
+	Recipient string // --mail-user as given; "" means the owner
+	State     State
 	// MinStatus and MaxStatus are the lowest and highest exit status, encoded as code*256+signal.
 	// They differ only in an array summary.
-	Low, High uint32
-	Requeued  bool   // at least one task of the array was requeued
-	Timed     bool   // whether Seconds is valid
-	Seconds   uint32 // queued time for MailBegin, otherwise run time
+	MinStatus, MaxStatus uint32
+	Requeued             bool   // at least one task of the array was requeued
+	HasSeconds           bool   // whether Seconds is valid
+	Seconds              uint32 // queued time for MailBegin, otherwise run time
 }
 
 // Code implements wire.Message.
@@ -49,11 +49,11 @@ func (e *MailEvent) Code(c *wire.Coder) {
 	c.Bool(5, &e.Summary)
 	c.String(6, &e.Name)
 	c.String(7, &e.Owner)
-	c.String(8, &e.User)
+	c.String(8, &e.Recipient)
 	wire.Uint(c, 9, &e.State)
-	wire.Uint(c, 10, &e.Low)
-	wire.Uint(c, 11, &e.High)
+	wire.Uint(c, 10, &e.MinStatus)
+	wire.Uint(c, 11, &e.MaxStatus)
 	c.Bool(12, &e.Requeued)
-	c.Bool(13, &e.Timed)
+	c.Bool(13, &e.HasSeconds)
 	wire.Uint(c, 14, &e.Seconds)
 }

@@ -455,7 +455,7 @@ func IsReason(name string) bool {
 }
 
 // ReasonNames returns the names of all reasons, in Slurm's order.
-func ReasonWords() []string {
+func ReasonNames() []string {
 	return slices.DeleteFunc(slices.Clone(reasonNames[:]), func(s string) bool { return s == "" })
 }
 

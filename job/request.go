@@ -29,58 +29,58 @@ type Owner struct {
 // Request holds the options that a job was submitted with. It is immutable: an update creates a
 // new Request, and the tasks of an array share one.
 type Request struct {
-	Name         string
-	Account      string
-	Partitions   []string // in the order given; reduced to one when the job starts
-	QOS          string
-	WCKey        string
-	Comment      string
-	AdminComment string
-	Extra        string
-	Reservation  string // comma separated names
-	Licenses     string // as given; parsed by partition.ParseLicenses
-	Cluster      string
-	SubmitLine   string // the command line as typed
-	Size         Size
-	Memory       Memory
-	Gres         GresRequest
-	Place        Placement
-	Timing       Timing
-	Batch        Batch
-	Signal       Signal
-	Mail         Mail
-	Cron         Cron
-	Nice         int32 // subtracted from the priority
-	SitePriority uint32
-	Requeue      bool // the job may be requeued; the cluster default is already applied
-	KillOnDep    Tri  // --kill-on-invalid-dep
-	NoKill       bool // --no-kill: keep running if a node fails
-	Interactive  bool // submitted by salloc or srun, so there is no batch script
-	Reboot       bool // --reboot: reboot the nodes before the job starts
-	QOSByAdmin   bool // an operator set the QOS, so the user needs no access to it
-	Options      []Option
-	Stage        Staging
+	Name             string
+	Account          string
+	Partitions       []string // in the order given; reduced to one when the job starts
+	QOS              string
+	WCKey            string
+	Comment          string
+	AdminComment     string
+	Extra            string
+	Reservation      string // comma separated names
+	Licenses         string // as given; parsed by partition.ParseLicenses
+	Cluster          string
+	SubmitLine       string // the command line as typed
+	Size             Size
+	Memory           Memory
+	Gres             GresRequest
+	Placement        Placement
+	Timing           Timing
+	Batch            Batch
+	Signal           Signal
+	Mail             Mail
+	Cron             Cron
+	Nice             int32 // subtracted from the priority
+	SitePriority     uint32
+	Requeue          bool     // the job may be requeued; the cluster default is already applied
+	KillOnInvalidDep TriState // --kill-on-invalid-dep
+	NoKill           bool     // --no-kill: keep running if a node fails
+	Interactive      bool     // submitted by salloc or srun, so there is no batch script
+	Reboot           bool     // --reboot: reboot the nodes before the job starts
+	QOSByAdmin       bool     // an operator set the QOS, so the user needs no access to it
+	Options          []Option
+	Staging          Staging
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)
 // and persistent storage.
 type Staging struct {
-	In  []string // --stage-in: copied to scratch before the job starts
-	Out []Copy   // --stage-out: copied from scratch after the job ends
+	In  []string   // --stage-in: copied to scratch before the job starts
+	Out []FileCopy // --stage-out: copied from scratch after the job ends
 }
 
 // HasFiles reports whether there is anything to stage in or out.
-func (s *Staging) Any() bool { return len(s.In)+len(s.Out) > 0 }
+func (s *Staging) HasFiles() bool { return len(s.In)+len(s.Out) > 0 }
 
 // FileCopy is a path in a job's scratch directory and the destination to copy it to.
-type Copy struct{ From, To string }
+type FileCopy struct{ From, To string }
 
 // TriState is a boolean option that may be left at its default.
-type Tri uint8
+type TriState uint8
 
 // TriState values.
 const (
-	Default Tri = iota
+	Default TriState = iota
 	No
 	Yes
 )
@@ -158,20 +158,20 @@ const (
 
 // Placement constrains the nodes on which a job may run.
 type Placement struct {
-	Constraint string // --constraint, as given
-	Prefer     string
-	Nodes      []string // --nodelist, expanded, in the order given
-	Exclude    []string // --exclude, expanded
-	Sharing    Sharing
-	Contiguous bool
-	Spread     bool // --spread-job
-	MinimalN   bool // --use-min-nodes
-	Switches   uint32
-	SwitchWait uint32 // seconds to wait for a placement within Switches switches
-	Segment    uint32
-	TmpDiskMB  uint64
-	Dist       string // --distribution, as given
-	Hint       string
+	Constraint  string // --constraint, as given
+	Prefer      string
+	Nodes       []string // --nodelist, expanded, in the order given
+	Exclude     []string // --exclude, expanded
+	Sharing     Sharing
+	Contiguous  bool
+	Spread      bool // --spread-job
+	UseMinNodes bool // --use-min-nodes
+	Switches    uint32
+	SwitchWait  uint32 // seconds to wait for a placement within Switches switches
+	Segment     uint32
+	TmpDiskMB   uint64
+	Dist        string // --distribution, as given
+	Hint        string
 }
 
 // Timing specifies when and for how long a job may run.
@@ -186,7 +186,7 @@ type Timing struct {
 	ByPolicy bool
 	// ZeroLimit is set if the time limit was reduced to zero while the job was pending. The job is
 	// displayed with a limit of zero, and Limit is one minute.
-	NoTime bool
+	ZeroLimit bool
 	// ByAdmin is set if an operator changed Limit while the job was pending, which exempts the job
 	// from MaxWall.
 	ByAdmin bool
@@ -198,22 +198,22 @@ type Batch struct {
 	Environment Hash // blob that holds the NUL-separated NAME=value pairs
 	Args        []string
 	WorkDir     string
-	Stdin       string // file name pattern; "" means /dev/null
-	Stdout      string // file name pattern; "" means the default
-	Stderr      string // file name pattern; "" merges stderr into Stdout
-	Append      Tri    // --open-mode
-	Command     string // path of the script; "" for --wrap or a script on stdin
+	Stdin       string   // file name pattern; "" means /dev/null
+	Stdout      string   // file name pattern; "" means the default
+	Stderr      string   // file name pattern; "" merges stderr into Stdout
+	Append      TriState // --open-mode
+	Command     string   // path of the script; "" for --wrap or a script on stdin
 	SubmitDir   string
 	SubmitHost  string
 	Umask       uint32
-	Limits      []Limit // resource limits to propagate
-	Export      string  // --export, as given
+	Rlimits     []Rlimit // resource limits to propagate
+	Export      string   // --export, as given
 	GetUserEnv  bool
 	WaitAll     bool // --wait-all-nodes
 }
 
 // Rlimit is a resource limit of the submitting process. A Value of ^uint64(0) means unlimited.
-type Limit struct {
+type Rlimit struct {
 	Name  string // NOFILE, STACK, … as in --propagate
 	Value uint64
 }
@@ -229,8 +229,8 @@ type Signal struct {
 // Cron identifies the crontab entry that a recurring job comes from. After each run the job is
 // pending until its next scheduled time.
 type Cron struct {
-	Spec        string // schedule as written; "" if the job does not recur
-	First, Last uint32 // zero-based line range of the entry in the crontab
+	Spec                string // schedule as written; "" if the job does not recur
+	FirstLine, LastLine uint32 // zero-based line range of the entry in the crontab
 }
 
 // Mail holds the --mail-type and --mail-user options.

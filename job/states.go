@@ -41,22 +41,22 @@ const (
 )
 
 // DisplayFlags are the flags that are displayed in place of the base state.
-const Shown = Completing | Configuring | Requeued | RequeueHold | SpecialExit | Resizing | Stopped | Signaling | StageOut | Revoked
+const DisplayFlags = Completing | Configuring | Requeued | RequeueHold | SpecialExit | Resizing | Stopped | Signaling | StageOut | Revoked
 
 // HasEnded reports whether s is an end state. A job in such a state runs again only if it is
 // requeued.
-func (s State) Ended() bool { return s >= Completed }
+func (s State) HasEnded() bool { return s >= Completed }
 
 // IsActive reports whether s is Running or Suspended, the states in which a job holds resources.
-func (s State) Active() bool { return s == Running || s == Suspended }
+func (s State) IsActive() bool { return s == Running || s == Suspended }
 
 // IsFailure reports whether s is an end state other than Completed or Cancelled, that is, FAILED
 // or a later state in Slurm's order.
-func (s State) Failure() bool { return s.Ended() && s != Completed && s != Cancelled }
+func (s State) IsFailure() bool { return s.HasEnded() && s != Completed && s != Cancelled }
 
 // EndedByController reports whether s results from the controller terminating the job. Slurm
 // writes the record of such a job before the script exits, so its exit code stays 0.
-func (s State) ByController() bool {
+func (s State) EndedByController() bool {
 	return s == Cancelled || s == Timeout || s == Deadline || s == Preempted
 }
 
@@ -90,7 +90,7 @@ func (s State) String() string {
 
 // StateName returns the name that squeue prints for a state and its flags: %t if compact is set,
 // otherwise %T.
-func Word(s State, f Flag, compact bool) string {
+func StateName(s State, f Flag, compact bool) string {
 	for _, n := range flagNames {
 		if f&n.flag != 0 {
 			if compact {
@@ -110,7 +110,7 @@ func Word(s State, f Flag, compact bool) string {
 
 // StateNames returns the long names of the base state and of all displayed flags, as used in JSON
 // output.
-func Words(s State, f Flag) []string {
+func StateNames(s State, f Flag) []string {
 	out := []string{s.String()}
 	for _, n := range flagNames {
 		if f&n.flag != 0 {

@@ -10,7 +10,7 @@ type StepPart struct {
 	CPUs     uint32
 	Tasks    uint32
 	MemoryMB uint64
-	Devices  []DeviceShare
+	Gres     []GresShare
 	Cores    *bitset.Set // subset of the share's cores; nil if no specific cores are held
 }
 
@@ -19,19 +19,19 @@ func (p *StepPart) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.CPUs)
 	wire.Uint(c, 2, &p.Tasks)
 	c.Uint64(3, &p.MemoryMB)
-	wire.Slice(c, 4, &p.Devices)
+	wire.Slice(c, 4, &p.Gres)
 	wire.Pointer(c, 5, &p.Cores)
 }
 
 // IsActive reports whether the step has not ended.
-func (s *Step) Active() bool { return s.State.Active() }
+func (s *Step) IsActive() bool { return s.State.IsActive() }
 
 // InGraceTime reports whether the job has been preempted but is still running out its grace time.
 // It may still create steps, for example to write a checkpoint.
-func (j *Job) InGrace() bool { return j.State.Active() && j.Cancel != nil && j.Cancel.Grace > 0 }
+func (j *Job) InGraceTime() bool { return j.State.IsActive() && j.Cancel != nil && j.Cancel.Grace > 0 }
 
 // StepCapacity is the part of a job's share of one node that no running step holds.
-type StepRoom struct {
+type StepCapacity struct {
 	Share    *Share
 	CPUs     uint32
 	MemoryMB uint64
@@ -41,8 +41,8 @@ type StepRoom struct {
 
 // FreeStepCapacity returns the resources available to a new step on each of the given nodes, or on
 // all of the job's nodes if only is nil. Steps started with --overlap consume no capacity.
-func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
-	capacities := map[NodeID]*StepRoom{}
+func (j *Job) FreeStepCapacity(only map[NodeID]bool) map[NodeID]*StepCapacity {
+	capacities := map[NodeID]*StepCapacity{}
 	for i := range j.Alloc.Nodes {
 		if share := &j.Alloc.Nodes[i]; only == nil || only[share.Node] {
 			capacities[share.Node] = newStepCapacity(share)
@@ -50,7 +50,7 @@ func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
 	}
 	for k := range j.Steps {
 		s := &j.Steps[k]
-		if !s.Active() || s.Overlap {
+		if !s.IsActive() || s.Overlap {
 			continue
 		}
 		for n := range min(len(s.Parts), len(s.Nodes)) {
@@ -63,10 +63,10 @@ func (j *Job) RoomsForStep(only map[NodeID]bool) map[NodeID]*StepRoom {
 }
 
 // newStepCapacity returns the capacity of a share on which no step runs.
-func newStepCapacity(share *Share) *StepRoom {
-	capacity := &StepRoom{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
+func newStepCapacity(share *Share) *StepCapacity {
+	capacity := &StepCapacity{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
 	capacity.Cores.Union(share.Cores)
-	for _, d := range share.Devices {
+	for _, d := range share.Gres {
 		if d.Index == nil {
 			continue
 		}
@@ -79,11 +79,11 @@ func newStepCapacity(share *Share) *StepRoom {
 }
 
 // subtract removes the resources held by a step from the capacity.
-func (c *StepRoom) subtract(p *StepPart) {
+func (c *StepCapacity) subtract(p *StepPart) {
 	c.CPUs -= min(c.CPUs, p.CPUs)
 	c.MemoryMB -= min(c.MemoryMB, p.MemoryMB)
 	c.Cores.Subtract(p.Cores)
-	for _, d := range p.Devices {
+	for _, d := range p.Gres {
 		if free := c.Devices[d.Name]; free != nil && d.Index != nil {
 			free.Subtract(d.Index)
 		}

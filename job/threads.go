@@ -2,8 +2,8 @@ package job
 
 // UsableThreads returns how many threads per core the job's tasks may use (--threads-per-core,
 // --hint=nomultithread). 0 means all of them.
-func (r *Request) ThreadsUsed() int {
-	if r.Place.Hint == "nomultithread" {
+func (r *Request) UsableThreads() int {
+	if r.Placement.Hint == "nomultithread" {
 		return 1
 	}
 	return int(r.Size.ThreadsPerCore)
@@ -13,7 +13,7 @@ func (r *Request) ThreadsUsed() int {
 // job's tasks may use. cores is 0 if unknown. Only usable CPUs count toward --mem-per-cpu (see
 // sbatch(1)).
 func (r *Request) UsableCPUs(cpus uint32, cores int) uint32 {
-	if usable := cores * r.ThreadsUsed(); usable > 0 {
+	if usable := cores * r.UsableThreads(); usable > 0 {
 		return min(cpus, uint32(usable))
 	}
 	return cpus

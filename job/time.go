@@ -7,7 +7,7 @@ import "time"
 type Time int64
 
 // NewTime converts t to a Time. The zero time.Time becomes 0.
-func TimeOf(t time.Time) Time {
+func NewTime(t time.Time) Time {
 	if t.IsZero() {
 		return 0
 	}

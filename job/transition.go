@@ -29,7 +29,7 @@ var transitions = [...][OutOfMemory + 1]bool{
 
 // CanTransitionTo reports whether a job in state s may change to state next. Staying in the same
 // state is always legal.
-func (s State) CanBecome(next State) bool {
+func (s State) CanTransitionTo(next State) bool {
 	if s == next {
 		return true
 	}
@@ -42,21 +42,21 @@ func (s State) CanBecome(next State) bool {
 func CheckTransition(old, next *Job) error {
 	isSplitOff := next.Array.JobID != 0 && next.Array.JobID != next.ID
 	switch {
-	case old == nil && next.State != Pending && !(isSplitOff && Pending.CanBecome(next.State)):
+	case old == nil && next.State != Pending && !(isSplitOff && Pending.CanTransitionTo(next.State)):
 		return fmt.Errorf("job %d cannot be created in state %s", next.ID, next.State)
 	case old == nil:
 		return nil
-	case !old.State.CanBecome(next.State):
+	case !old.State.CanTransitionTo(next.State):
 		return fmt.Errorf("job %d cannot transition from %s to %s", next.ID, old.State, next.State)
-	case old.State.Ended() && next.State == Pending && next.Attempt != old.Attempt+1:
+	case old.State.HasEnded() && next.State == Pending && next.Attempt != old.Attempt+1:
 		return fmt.Errorf("job %d cannot be requeued as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)
-	case old.Attempt != next.Attempt && (!old.State.Ended() || next.State != Pending):
+	case old.Attempt != next.Attempt && (!old.State.HasEnded() || next.State != Pending):
 		return fmt.Errorf("job %d cannot change from attempt %d to %d while %s", next.ID, old.Attempt, next.Attempt, old.State)
-	case old.Terminal() && next.State.Ended() && !next.Terminal():
+	case old.IsTerminal() && next.State.HasEnded() && !next.IsTerminal():
 		return fmt.Errorf("job %d has ended and cannot be completing again", next.ID)
-	case next.State == Pending && next.Alloc.Held():
+	case next.State == Pending && next.Alloc.HoldsNodes():
 		return fmt.Errorf("job %d cannot be pending while it holds nodes", next.ID)
-	case next.State.Active() && next.Alloc == nil:
+	case next.State.IsActive() && next.Alloc == nil:
 		return fmt.Errorf("job %d cannot run without an allocation", next.ID)
 	}
 	return nil
@@ -64,7 +64,7 @@ func CheckTransition(old, next *Job) error {
 
 // HoldsNodes reports whether any share has not been released. It returns false for a nil
 // allocation.
-func (a *Allocation) Held() bool {
+func (a *Allocation) HoldsNodes() bool {
 	if a == nil {
 		return false
 	}
@@ -77,7 +77,7 @@ func (a *Allocation) Held() bool {
 }
 
 // UnreleasedCount returns the number of shares that have not been released.
-func (a *Allocation) Unreleased() int {
+func (a *Allocation) UnreleasedCount() int {
 	n := 0
 	if a != nil {
 		for i := range a.Nodes {
@@ -92,7 +92,7 @@ func (a *Allocation) Unreleased() int {
 // ShareIndex returns the index in a.Nodes of the share on the given node, or -1 if there is none.
 // Callers may look up each of thousands of nodes, and shares are usually sorted by node ID, so it
 // tries a binary search first.
-func (a *Allocation) OnNode(id NodeID) int {
+func (a *Allocation) ShareIndex(id NodeID) int {
 	if a == nil {
 		return -1
 	}

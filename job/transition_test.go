@@ -12,7 +12,7 @@ func TestTransitionTable(t *testing.T) {
 	for range OutOfMemory {
 		for from := range reached {
 			for to := Pending; to <= OutOfMemory; to++ {
-				if from.CanBecome(to) {
+				if from.CanTransitionTo(to) {
 					reached[to] = true
 				}
 			}
@@ -23,15 +23,15 @@ func TestTransitionTable(t *testing.T) {
 			t.Errorf("%s is never reached", s)
 		}
 		for to := Pending; to <= OutOfMemory; to++ {
-			if s.Ended() && to != s && to != Pending && s.CanBecome(to) {
+			if s.HasEnded() && to != s && to != Pending && s.CanTransitionTo(to) {
 				t.Errorf("%s can transition to %s, which would change how an attempt ended", s, to)
 			}
 		}
-		if s != Pending && !s.Ended() && s.CanBecome(Pending) {
+		if s != Pending && !s.HasEnded() && s.CanTransitionTo(Pending) {
 			t.Errorf("%s can transition to PENDING without ending first", s)
 		}
 	}
-	if State(0).CanBecome(Running) || Running.CanBecome(State(99)) {
+	if State(0).CanTransitionTo(Running) || Running.CanTransitionTo(State(99)) {
 		t.Error("a transition from or to an invalid state is allowed")
 	}
 }
@@ -74,17 +74,17 @@ func TestCheckTransition_RandomWalk(t *testing.T) {
 			next.State = State(rapid.IntRange(1, int(OutOfMemory)).Draw(t, "state"))
 			next.Attempt += uint32(rapid.IntRange(0, 1).Draw(t, "attempt"))
 			next.Alloc = nil
-			if next.State.Active() {
+			if next.State.IsActive() {
 				next.Alloc = &Allocation{Nodes: []Share{{Node: 1}}}
 			}
 			if CheckTransition(j, &next) != nil {
 				continue
 			}
-			if next.State.Ended() && !j.State.Ended() {
+			if next.State.HasEnded() && !j.State.HasEnded() {
 				ends++
 			}
 			j = &next
-			if finished := j.Attempt; ends != finished && !(j.State.Ended() && ends == finished+1) {
+			if finished := j.Attempt; ends != finished && !(j.State.HasEnded() && ends == finished+1) {
 				t.Fatalf("%d ends after %d attempts in state %s", ends, j.Attempt, j.State)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // FormatTRES formats a GRES list in Slurm's TRES notation, such as "gres/gpu:2". sep is the
 // separator placed before each count.
-func TRES(spec gres.Spec, sep string) string {
+func FormatTRES(spec gres.Spec, sep string) string {
 	parts := make([]string, len(spec))
 	for i, item := range spec {
 		parts[i] = "gres/" + item.Name
@@ -26,7 +26,7 @@ func (g *GresRequest) PerNodeText() string {
 	if g.NodeText != "" {
 		return g.NodeText
 	}
-	return TRES(g.PerNode, ":")
+	return FormatTRES(g.PerNode, ":")
 }
 
 // PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
@@ -39,7 +39,7 @@ func (r *Request) PerTaskText() string {
 		parts = append(parts, "cpu="+strconv.Itoa(int(r.Size.CPUsPerTask)))
 	}
 	if len(r.Gres.PerTask) > 0 && !strings.Contains(names, "gres/") {
-		parts = append(parts, TRES(r.Gres.PerTask, "="))
+		parts = append(parts, FormatTRES(r.Gres.PerTask, "="))
 	}
 	if typed != "" {
 		parts = append(parts, typed)

@@ -4,24 +4,24 @@ import "muster/internal/wire"
 
 // Per-task usage metrics. They index Step.Ranges.
 const (
-	UseCPU     = iota // user plus system time in microseconds
-	UseMemory         // peak resident memory in KB
-	UseVirtual        // peak virtual memory in KB
-	UsePages          // major page faults
-	UseRead           // KB read
-	UseWritten        // KB written
+	MetricCPU     = iota // user plus system time in microseconds
+	MetricRSS            // peak resident memory in KB
+	MetricVMSize         // peak virtual memory in KB
+	MetricPages          // major page faults
+	MetricRead           // KB read
+	MetricWritten        // KB written
 	numMetrics
 )
 
 // UsageRange summarizes one usage metric over the tasks of a step.
-type UseRange struct {
+type UsageRange struct {
 	Total, Max, Min  uint64
 	MaxTask, MinTask uint32
 	MaxNode, MinNode uint32 // indices into the step's Nodes
 }
 
 // Code implements wire.Message.
-func (u *UseRange) Code(c *wire.Coder) {
+func (u *UsageRange) Code(c *wire.Coder) {
 	c.Uint64(1, &u.Total)
 	c.Uint64(2, &u.Max)
 	c.Uint64(3, &u.Min)
@@ -39,10 +39,10 @@ func (u *Usage) metrics() [numMetrics]uint64 {
 // AddTaskUsage adds the usage of a task on a node to ranges, which has one element per metric, and
 // returns the result. If ranges is nil, it is allocated. On a tie for the minimum or maximum, the
 // task added first is kept.
-func AddTask(ranges []UseRange, node, task uint32, u *Usage) []UseRange {
+func AddTaskUsage(ranges []UsageRange, node, task uint32, u *Usage) []UsageRange {
 	first := len(ranges) != numMetrics
 	if first {
-		ranges = make([]UseRange, numMetrics)
+		ranges = make([]UsageRange, numMetrics)
 	}
 	for i, n := range u.metrics() {
 		r := &ranges[i]
@@ -63,16 +63,16 @@ func AddTask(ranges []UseRange, node, task uint32, u *Usage) []UseRange {
 
 // UsageRanges returns the usage ranges of an ended step. A single-task step stores only its total
 // usage, so its ranges are derived from that.
-func (s *Step) UseRanges() []UseRange {
+func (s *Step) UsageRanges() []UsageRange {
 	if len(s.Ranges) == numMetrics {
 		return s.Ranges
 	}
-	return AddTask(nil, 0, 0, &s.Usage)
+	return AddTaskUsage(nil, 0, 0, &s.Usage)
 }
 
 // AcceptsRanges reports whether ranges is valid for the step: it has one element per metric and
 // refers only to tasks and nodes that the step has.
-func (s *Step) MayHave(ranges []UseRange) bool {
+func (s *Step) AcceptsRanges(ranges []UsageRange) bool {
 	for i := range ranges {
 		r := &ranges[i]
 		if int(max(r.MaxNode, r.MinNode)) >= len(s.Nodes) || max(r.MaxTask, r.MinTask) >= s.Tasks {

@@ -31,10 +31,10 @@ func (n *Node) connectShepherd() (*shepherd.Welcome, error) {
 	}
 	n.shepherd = c
 	n.instance = w.Instance
-	n.lease.renewed = w.Renewed
-	n.lease.supported = w.Leases
-	n.scratch.canMount = w.Views
-	n.steps.Joined(w)
+	n.lease.renewed = w.LastRenewal
+	n.lease.supported = w.SupportsLeases
+	n.scratch.canMount = w.SupportsMountNamespaces
+	n.steps.ShepherdConnected(w)
 	return w, nil
 }
 
@@ -49,7 +49,7 @@ func (n *Node) startShepherd() error {
 	if os.Geteuid() == 0 {
 		host = n.cfg.HostName
 	}
-	cmd, err := shepherd.Start(shepherd.Command{Program: n.cfg.Shepherd, DataDir: n.cfg.DataDir, HostName: host, Log: log})
+	cmd, err := shepherd.Start(shepherd.StartConfig{Program: n.cfg.Shepherd, DataDir: n.cfg.DataDir, HostName: host, Log: log})
 	if err != nil {
 		return err
 	}
@@ -79,19 +79,19 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 		}
 		if n.done.has(k) {
 			n.removeFiles(k, r.Launch.Batch)
-			n.shepherd.Taken(k)
-			n.shepherd.Gone(k)
+			n.shepherd.Ack(k)
+			n.shepherd.Release(k)
 			continue
 		}
 		n.adoptAttempt(ctx, r, w, held)
 	}
-	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.Attempted()] }
+	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.AttemptKey()] }
 	for _, e := range w.Exits {
 		switch {
 		case isStepTask(e.Key):
 			n.steps.Adopt(ctx, e.Key, &shepherd.Event{Exited: &e})
 		case !known[e.Key]: // a launch record is removed only after its report is on disk
-			n.shepherd.Taken(e.Key)
+			n.shepherd.Ack(e.Key)
 		}
 	}
 	for _, f := range w.Failures {
@@ -99,7 +99,7 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 		case isStepTask(f.Key):
 			n.steps.Adopt(ctx, f.Key, &shepherd.Event{Failed: &f})
 		case !known[f.Key]:
-			n.shepherd.Taken(f.Key)
+			n.shepherd.Ack(f.Key)
 		}
 	}
 	for _, r := range w.Running {
@@ -123,7 +123,7 @@ func (n *Node) sweepCgroups() {
 	}
 	var used []string
 	for _, r := range n.inherited {
-		used = append(used, r.Box)
+		used = append(used, r.TrackerID)
 	}
 	for _, name := range n.pool.Sweep(used) {
 		n.log.Error("cgroup contains processes of an unknown job", "group", name)
@@ -164,7 +164,7 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 		a.state = starting
 		n.armTimeLimit(ctx, a, a.launch.EndMs)
 		if pid != 0 {
-			n.handleStarted(ctx, shepherd.Running{Key: k, PID: pid})
+			n.handleStarted(ctx, shepherd.Process{Key: k, PID: pid})
 		}
 	case wasStaging, r.Instance == w.Instance:
 		// The shepherd survived but never received the launch, so nothing has run. The leader will
@@ -198,8 +198,8 @@ func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal
 			n.log.Error("failed to remove job from an earlier boot", "job", k.Job, "err", err)
 		}
 	}
-	n.shepherd.Taken(k)
-	n.shepherd.Gone(k)
+	n.shepherd.Ack(k)
+	n.shepherd.Release(k)
 	if r.Launch.Scratch == nil {
 		n.removeFiles(k, r.Launch.Batch)
 		return
@@ -237,20 +237,20 @@ func (n *Node) readShepherdEvents(ctx context.Context, c *shepherd.Client) {
 
 func (n *Node) handleShepherdEvent(ctx context.Context, e *shepherd.Event) {
 	switch {
-	case n.steps.Take(ctx, e):
+	case n.steps.HandleEvent(ctx, e):
 	case e.Started != nil:
 		n.handleStarted(ctx, *e.Started)
 	case e.Failed != nil:
 		n.handleLaunchFailure(ctx, *e.Failed)
 	case e.Exited != nil:
 		n.handleExit(ctx, *e.Exited)
-	case e.Entered != nil:
-		if next := n.scratch.pendingLogins[e.Entered.PID]; next != nil {
-			delete(n.scratch.pendingLogins, e.Entered.PID)
-			next(e.Entered)
+	case e.Joined != nil:
+		if next := n.scratch.pendingLogins[e.Joined.PID]; next != nil {
+			delete(n.scratch.pendingLogins, e.Joined.PID)
+			next(e.Joined)
 		}
-	case e.Noted != nil:
-		if a := n.attempts[*e.Noted]; a != nil && a.onMessageWritten != nil {
+	case e.MessageWritten != nil:
+		if a := n.attempts[*e.MessageWritten]; a != nil && a.onMessageWritten != nil {
 			a.onMessageWritten()
 		}
 	}

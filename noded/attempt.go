@@ -42,10 +42,10 @@ type attempt struct {
 	// instance identifies the shepherd that the launch is meant for.
 	instance string
 
-	failure       string     // reason the launch failed
-	ending        *pb.Ending // termination request; nil if there is none
-	timedOut      bool       // terminated by its time limit
-	reported      bool       // the final report has been written to the journal
+	failure       string          // reason the launch failed
+	ending        *pb.Termination // termination request; nil if there is none
+	timedOut      bool            // terminated by its time limit
+	reported      bool            // the final report has been written to the journal
 	suspended     bool
 	resumePending bool         // a resume arrived while the lease was expired
 	queuedSignals []*pb.Signal // signals received before the job was running
@@ -118,7 +118,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 		a.limitTimer = n.afterFunc(ctx, a, left, func() {
 			a.timedOut = true
 			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli(), TimedOut: true})
-			n.terminate(ctx, a, &pb.Ending{Attempt: toPBAttempt(a.key), Why: "TIMEOUT"})
+			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(a.key), Reason: "TIMEOUT"})
 		})
 	}
 	s := a.launch.Signal
@@ -137,12 +137,12 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 
 // terminate starts terminating an attempt: it writes the cancellation message to the job's output,
 // sends SIGCONT and SIGTERM to all its processes, and sends SIGKILL after KillWait.
-func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Ending) {
-	if a.inGrace() && e.GraceS == 0 && !e.Now {
+func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
+	if a.inGrace() && e.GraceS == 0 && !e.Immediate {
 		n.terminateInGrace(ctx, a, e)
 		return
 	}
-	if a.ending != nil && !(e.Now && !a.ending.Now) {
+	if a.ending != nil && !(e.Immediate && !a.ending.Immediate) {
 		return
 	}
 	first := a.ending == nil
@@ -162,7 +162,7 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Ending) {
 	case starting:
 		// handleStarted will terminate it; the timer covers a launch that hangs opening its files.
 		wait := n.settings.killWait
-		if e.Now {
+		if e.Immediate {
 			wait = 0
 		}
 		a.killTimer = n.afterFunc(ctx, a, wait, func() { n.abortLaunch(a) })
@@ -174,7 +174,7 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Ending) {
 	if a.limitTimer != nil {
 		a.limitTimer.Stop()
 	}
-	n.log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "reason", e.Why, "immediate", e.Now)
+	n.log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "reason", e.Reason, "immediate", e.Immediate)
 	if !first {
 		n.sendTermSignals(ctx, a)
 		return
@@ -185,15 +185,15 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Ending) {
 		timeout.Stop()
 		n.sendTermSignals(ctx, a)
 	}
-	n.steps.SayEnding(a.key, e)
-	n.shepherd.Note(&shepherd.Note{Key: a.key, Text: steps.EndLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
+	n.steps.AnnounceJobEnd(a.key, e)
+	n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: steps.TerminationLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
 }
 
 // terminateInGrace handles a job that ends during its preemption grace time. If the job ended on
 // its own, its tasks keep the rest of the grace time. If it was canceled, they get another SIGTERM
 // and at most KillWait.
-func (n *Node) terminateInGrace(ctx context.Context, a *attempt, e *pb.Ending) {
-	cancelled := e.Why != a.ending.Why
+func (n *Node) terminateInGrace(ctx context.Context, a *attempt, e *pb.Termination) {
+	cancelled := e.Reason != a.ending.Reason
 	a.ending = e
 	if cancelled && a.timeUntilKill() > n.settings.killWait {
 		if a.state == finishing {
@@ -234,14 +234,14 @@ func (a *attempt) timeUntilKill() time.Duration {
 // if termination was already requested.
 func (n *Node) terminateHolding(ctx context.Context, a *attempt, first bool) {
 	isIdle := !n.steps.HasTasks(a.key) && !a.inGrace()
-	if a.ending.Now || isIdle || n.mustKillAtOnce(a) {
+	if a.ending.Immediate || isIdle || n.mustKillAtOnce(a) {
 		n.finish(ctx, a, a.holdingOutcome())
 		return
 	}
 	if !first {
 		return
 	}
-	n.steps.SayEnding(a.key, a.ending)
+	n.steps.AnnounceJobEnd(a.key, a.ending)
 	n.thaw(a)
 	n.terminateThenKill(ctx, a)
 }
@@ -272,7 +272,7 @@ func (n *Node) sendTermSignals(ctx context.Context, a *attempt) {
 	if a.state != running {
 		return
 	}
-	if a.ending.Now || n.mustKillAtOnce(a) {
+	if a.ending.Immediate || n.mustKillAtOnce(a) {
 		a.suspended = false
 		n.killAll(ctx, a) // includes frozen processes, which do not run again
 		return
@@ -299,7 +299,7 @@ func (n *Node) thaw(a *attempt) {
 
 // killDelay returns the time between SIGTERM and SIGKILL: the grace time if there is one,
 // otherwise KillWait.
-func (n *Node) killDelay(e *pb.Ending) time.Duration {
+func (n *Node) killDelay(e *pb.Termination) time.Duration {
 	if e.GraceS > 0 {
 		return time.Duration(e.GraceS) * time.Second
 	}
@@ -322,8 +322,10 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 }
 
 // inGrace reports whether the attempt was preempted and is in its grace time (see
-// job.Job.InGrace).
-func (a *attempt) inGrace() bool { return a.ending != nil && a.ending.GraceS > 0 && !a.ending.Now }
+// job.Job.InGraceTime).
+func (a *attempt) inGrace() bool {
+	return a.ending != nil && a.ending.GraceS > 0 && !a.ending.Immediate
+}
 
 // finishIfIdle finishes a terminating attempt that has no script on this node, provided that no
 // task is running and none can still start.
@@ -374,8 +376,8 @@ const maxQueuedSignals = 64
 
 // handleSignal delivers a user's signal and returns the response for the leader. A signal that
 // arrives while the job is starting is queued until it runs.
-func (n *Node) handleSignal(s *pb.Signal) *pb.SignalDone {
-	done := &pb.SignalDone{Id: s.Id}
+func (n *Node) handleSignal(s *pb.Signal) *pb.SignalResult {
+	done := &pb.SignalResult{Id: s.Id}
 	a := n.attempts[toKey(s.Attempt)]
 	switch {
 	case a == nil || a.state == finishing:
@@ -402,15 +404,15 @@ func (n *Node) logUserSIGTERM(a *attempt, s *pb.Signal) {
 	scriptRuns := a.launch.Batch && a.state == running
 	if targetsScript && scriptRuns && !a.sigtermLogged {
 		a.sigtermLogged = true
-		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: steps.CancelledLine(a.launch, fmt.Sprintf("JOB %d ON %s", a.key.Job, n.cfg.Name), steps.ByTerm, n.leaderNow())})
+		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: steps.CancelledLine(a.launch, fmt.Sprintf("JOB %d ON %s", a.key.Job, n.cfg.Name), steps.ReasonTerminated, n.leaderNow())})
 	}
 	if s.BatchOnly || targetsScript && s.HasStep {
 		return
 	}
 	if s.HasStep {
-		n.steps.SayTerminated(a.key, &s.Step)
+		n.steps.AnnounceSIGTERM(a.key, &s.Step)
 	} else {
-		n.steps.SayTerminated(a.key, nil)
+		n.steps.AnnounceSIGTERM(a.key, nil)
 	}
 }
 
@@ -426,10 +428,10 @@ func (n *Node) sendSignal(a *attempt, s *pb.Signal) {
 			n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
 		}
 	case s.HasStep:
-		if s.Late {
-			n.steps.SayStepEnding(a.key, s.Step, steps.ByLimit)
+		if s.TimedOut {
+			n.steps.AnnounceStepEnd(a.key, s.Step, steps.ReasonTimeLimit)
 		} else if s.Number == uint32(unix.SIGKILL) { // scancel of a step
-			n.steps.SayStepEnding(a.key, s.Step, steps.ByKill)
+			n.steps.AnnounceStepEnd(a.key, s.Step, steps.ReasonKilled)
 		}
 		n.steps.Signal(a.key, s.Number, &s.Step)
 	case s.Full:

@@ -34,7 +34,7 @@ func BenchmarkLaunch(b *testing.B) {
 	b.ResetTimer()
 	for i, l := range all {
 		s.waitFor("free job slot", func() bool { return len(s.reports) >= 1+i-concurrentJobs })
-		s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{l}}})
+		s.send(&pb.ToNode{Desired: &pb.DesiredState{Launch: []*pb.Launch{l}}})
 	}
 	s.waitFor("final report of every job", func() bool { return len(s.reports) >= b.N+1 })
 	b.StopTimer()
@@ -66,12 +66,12 @@ func processCPU(b *testing.B, pid int) time.Duration {
 // likeSbatch makes a job propagate the submitter's resource limits, as sbatch does. It uses the
 // limits of this process.
 func likeSbatch(l *pb.Launch, r *job.Request) {
-	l.Part.MemoryMb = 100
+	l.Resources.MemoryMb = 100
 	for _, name := range []string{"CPU", "FSIZE", "STACK", "CORE", "NPROC", "NOFILE"} {
 		var own unix.Rlimit
 		number, _ := slurm.LimitNumber(name)
 		if err := unix.Prlimit(0, number, nil, &own); err == nil {
-			r.Batch.Limits = append(r.Batch.Limits, job.Limit{Name: name, Value: own.Cur})
+			r.Batch.Rlimits = append(r.Batch.Rlimits, job.Rlimit{Name: name, Value: own.Cur})
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // handleCommand executes a one-off command from the leader and returns the response.
-func (n *Node) handleCommand(cmd *pb.Order) *pb.Answer {
-	resp := &pb.Answer{Id: cmd.Id}
+func (n *Node) handleCommand(cmd *pb.NodeCommand) *pb.NodeCommandResult {
+	resp := &pb.NodeCommandResult{Id: cmd.Id}
 	if cmd.LogLevel != "" {
 		if n.cfg.Level == nil {
 			resp.Error = "the log level of this daemon cannot be changed"
@@ -23,12 +23,12 @@ func (n *Node) handleCommand(cmd *pb.Order) *pb.Answer {
 			resp.Error = fmt.Sprintf("set log level: %v", err)
 		}
 	}
-	if cmd.LogJob != 0 && n.cfg.Lines != nil {
-		for _, l := range n.cfg.Lines.Find("job", strconv.FormatUint(uint64(cmd.LogJob), 10)) {
+	if cmd.LogJob != 0 && n.cfg.LogBuffer != nil {
+		for _, l := range n.cfg.LogBuffer.Find("job", strconv.FormatUint(uint64(cmd.LogJob), 10)) {
 			resp.Lines = append(resp.Lines, &pb.LogLine{AtMs: l.At.UnixMilli(), Text: l.Text})
 		}
 	}
-	if cmd.Steps {
+	if cmd.ListSteps {
 		resp.Steps = n.listSteps()
 	}
 	return resp
@@ -69,8 +69,8 @@ func (n *Node) groupByStep(a *attempt, pids []int) []*pb.NodeStep {
 		}
 		return found[id]
 	}
-	leaders := map[int]steps.Leader{}
-	for _, l := range n.steps.Leaders(a.key) {
+	leaders := map[int]steps.TaskProcess{}
+	for _, l := range n.steps.TaskProcesses(a.key) {
 		leaders[l.PID] = l
 	}
 	if a.launch.Batch {
@@ -78,10 +78,10 @@ func (n *Node) groupByStep(a *attempt, pids []int) []*pb.NodeStep {
 	}
 	for _, l := range leaders {
 		s := step(l.Step)
-		s.Processes = append(s.Processes, &pb.Process{Pid: uint32(l.PID), IsTask: true, Rank: l.Rank, Local: l.Local})
+		s.Processes = append(s.Processes, &pb.Process{Pid: uint32(l.PID), IsTask: true, Rank: l.Rank, LocalId: l.Local})
 	}
 	for _, s := range found {
-		slices.SortFunc(s.Processes, func(a, b *pb.Process) int { return int(a.Local) - int(b.Local) })
+		slices.SortFunc(s.Processes, func(a, b *pb.Process) int { return int(a.LocalId) - int(b.LocalId) })
 	}
 	for _, pid := range pids {
 		if _, isLeader := leaders[pid]; isLeader || pid == a.pid {
@@ -114,7 +114,7 @@ func (n *Node) notify(m *pb.Notice) {
 	switch {
 	case a == nil || !a.isActive():
 	case a.launch.Batch:
-		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: "slurmstepd: error: " + m.Text + "\n"})
+		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: "slurmstepd: error: " + m.Text + "\n"})
 	default:
 		n.steps.Notify(a.key, m.Text)
 	}

@@ -29,8 +29,8 @@ func countHugePages() int {
 	}
 }
 
-func withDevice(d *pb.PartDevice) func(*pb.Launch, *job.Request) {
-	return func(l *pb.Launch, _ *job.Request) { l.Part.Devices = []*pb.PartDevice{d} }
+func withDevice(d *pb.AllocatedGres) func(*pb.Launch, *job.Request) {
+	return func(l *pb.Launch, _ *job.Request) { l.Resources.Devices = []*pb.AllocatedGres{d} }
 }
 
 // needHugePages returns the number of free 2 MB pages and skips the test if there are fewer than
@@ -77,8 +77,8 @@ func TestHugePages_LimitedToAllocation(t *testing.T) {
 	}{{nil, 0, free}, {sizes, 0, 0}, {sizes, 3, 3}, {sizes, 1, 1}, {sizes, 0, 0}, {nil, 0, free}} {
 		id := uint32(i + 1)
 		file := fmt.Sprint("o", i)
-		s.send(&pb.ToNode{Welcome: &pb.Welcome{HugePageSizes: c.sizes}})
-		s.launch(id, self+" "+countHugePagesArg, stdout(file), withDevice(&pb.PartDevice{Name: "hugepages", Type: "2MB", Count: uint64(c.given)}))
+		s.send(&pb.ToNode{Config: &pb.NodeConfig{HugePageSizes: c.sizes}})
+		s.launch(id, self+" "+countHugePagesArg, stdout(file), withDevice(&pb.AllocatedGres{Name: "hugepages", Type: "2MB", Count: uint64(c.given)}))
 		s.waitReleased(id)
 		if got := s.output(file); got != fmt.Sprintln(c.want) {
 			t.Errorf("job %d, %+v: mapped %q pages", id, c, got)
@@ -90,8 +90,8 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 	needRoot(t)
 	s := newTestNode(t)
 	dir := t.TempDir()
-	w := &pb.Welcome{}
-	if len(s.hello.Found.GetDevices()) != 0 {
+	w := &pb.NodeConfig{}
+	if len(s.hello.Inventory.GetDevices()) != 0 {
 		t.Skip("needs a machine without GPUs")
 	}
 	open := []string{filepath.Dir(dir), dir}
@@ -108,9 +108,9 @@ func TestMIG_VisibleByUUID(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.send(&pb.ToNode{Welcome: w})
+	s.send(&pb.ToNode{Config: w})
 	s.launch(1, "cd "+dir+"; cat cap* 2>&1 | grep -o 'cap.: No such device'; echo $CUDA_VISIBLE_DEVICES", stdout("o"),
-		withDevice(&pb.PartDevice{Name: "gpu", Type: "1g.10gb", Count: 2, Index: []uint32{0, 2}}))
+		withDevice(&pb.AllocatedGres{Name: "gpu", Type: "1g.10gb", Count: 2, Index: []uint32{0, 2}}))
 	s.waitReleased(1)
 	if got, want := s.output("o"), "cap0: No such device\ncap2: No such device\nMIG-0,MIG-2\n"; got != want {
 		t.Errorf("accessible and visible devices = %q, want %q", got, want)

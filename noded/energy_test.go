@@ -25,7 +25,7 @@ func TestReport_IncludesEnergy(t *testing.T) {
 	write(counter, "262143000000\n")
 	declare := filepath.Join(dir, "declare.json")
 	write(declare, `{"sockets":1,"cores_per_socket":4,"threads":1,"memory_mb":1000,"counters":"`+dir+`"}`)
-	s := newTestNode(t, func(c *Config) { c.Declare = declare })
+	s := newTestNode(t, func(c *Config) { c.InventoryFile = declare })
 	s.launch(1, "echo yes >began; while [ -e began ]; do sleep 0.05; done", stdout("o"))
 	s.waitForOutput("began", "yes")
 	write(counter, "41671150\n") // the counter wrapped: 0.32885 J before, 41.67115 J after

@@ -36,14 +36,14 @@ func (n *Node) handleExit(ctx context.Context, e shepherd.Exit) {
 	a := n.attempts[e.Key]
 	if a == nil {
 		if n.done.has(e.Key) {
-			n.shepherd.Taken(e.Key)
+			n.shepherd.Ack(e.Key)
 		}
 		return
 	}
 	if a.state == finishing {
 		return
 	}
-	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: e.At,
+	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: e.EndMS,
 		usage: pb.Usage{UserUs: e.UserUS, SystemUs: e.SystemUS, MaxRssKb: e.MaxRSSKB, ReadKb: e.ReadKB, WrittenKb: e.WrittenKB}})
 }
 
@@ -60,11 +60,11 @@ func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
 		if err := wire.Decode(a.launch.GetInfo().GetRequest(), req); err != nil {
 			n.log.Error("failed to decode job request", "job", a.key.Job, "err", err)
 		}
-		a.taskEpilog = steps.EpilogOf(n.scriptSpec(a.launch, req, path, nil, a.tracker), 1, path)
+		a.taskEpilog = steps.EpilogSpec(n.scriptSpec(a.launch, req, path, nil, a.tracker), 1, path)
 	}
 	a.taskEpilogStarted = true
 	go func() {
-		status := n.steps.RunEpilog(ctx, a.taskEpilog, time.Duration(a.launch.GetPrograms().GetTimeS())*time.Second)
+		status := n.steps.RunEpilog(ctx, a.taskEpilog, time.Duration(a.launch.GetPrograms().GetTimeoutS())*time.Second)
 		if status != 0 {
 			n.log.Warn("TaskEpilog failed", "job", a.key.Job, "attempt", a.key.Attempt, "status", status)
 		}
@@ -87,7 +87,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	if o.failed {
 		a.failure = o.detail
 	}
-	n.steps.Arrived(a.key) // wake waiting steps so that they fail
+	n.steps.WakeWaiting(a.key) // wake waiting steps so that they fail
 	o.steps.UserUs = a.stepUsage.UserUs
 	o.steps.SystemUs = a.stepUsage.SystemUs
 	if o.endMS == 0 {
@@ -103,12 +103,12 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 			r.ExitSignal = o.signal
 			r.Detail = o.detail
 		}
-		r.Drain = o.drain
+		r.DrainReason = o.drain
 		if a.tracker == nil {
 			n.release(ctx, a, o, r)
 			return
 		}
-		used := a.tracker.Final()
+		used := a.tracker.FinalStats()
 		r.Oom = used.OOMKills > 0
 		if r.Oom && a.launch.Batch {
 			n.writeOOMMessage(ctx, a, used.OOMKills)
@@ -116,7 +116,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 		err := a.tracker.Remove()
 		busy := errors.Is(err, cgroup.ErrBusy)
 		if busy {
-			running := n.steps.Use(a.key)
+			running := n.steps.Usage(a.key)
 			o.steps.UserUs += running.UserUS
 			o.steps.SystemUs += running.SystemUS
 		}
@@ -243,7 +243,7 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	}
 	if r.Ended {
 		n.report(ctx, a, r)
-		r = &pb.Report{Attempt: toPBAttempt(a.key), Drain: r.Drain}
+		r = &pb.Report{Attempt: toPBAttempt(a.key), DrainReason: r.DrainReason}
 	}
 	n.background.Go(func() { // not on a worker: this may take hours
 		stagedOut := n.stageOut(ctx, a.launch)
@@ -262,8 +262,8 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 			n.report(ctx, a, r)
 			r = &pb.Report{Attempt: toPBAttempt(a.key)}
 		}
-		if drain := n.runEpilog(ctx, a, o); drain != "" && r.Drain == "" {
-			r.Drain = drain
+		if drain := n.runEpilog(ctx, a, o); drain != "" && r.DrainReason == "" {
+			r.DrainReason = drain
 		}
 		if ctx.Err() != nil {
 			return
@@ -296,11 +296,11 @@ func truncateMiddle(text string) string {
 // files are removed only after its final report is durable.
 func (n *Node) report(ctx context.Context, a *attempt, r *pb.Report) {
 	r.Detail = truncateMiddle(r.Detail)
-	r.Drain = truncateMiddle(r.Drain)
+	r.DrainReason = truncateMiddle(r.DrainReason)
 	n.log.Debug("reporting job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
 	n.post(ctx, func() {
-		n.journal.Number(r)
+		n.journal.AssignNumber(r)
 		n.journal.Put(r, func() {
 			if r.Released {
 				n.removeFiles(a.key, a.launch.Batch)
@@ -309,7 +309,7 @@ func (n *Node) report(ctx context.Context, a *attempt, r *pb.Report) {
 		})
 		a.reported = r.Released
 		if n.allReported() {
-			n.journal.Hurry()
+			n.journal.FlushSoon()
 		}
 	})
 }
@@ -365,8 +365,8 @@ func (n *Node) problemSummary() string {
 // handleReportDurable sends a report that has reached the disk, and forgets the attempt if the
 // report was its last.
 func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report) {
-	if faults.On(faults.DropReport) && r.Number%10 == 0 {
-		n.journal.Forget(r.Number) // injected fault: the report is lost
+	if faults.Enabled(faults.DropReport) && r.Number%10 == 0 {
+		n.journal.Delete(r.Number) // injected fault: the report is lost
 	} else {
 		n.reports[r.Number] = r
 		n.link.send(&pb.FromNode{Report: r})
@@ -375,15 +375,15 @@ func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report
 		return
 	}
 	if a.launch.Batch {
-		n.shepherd.Taken(a.key)
+		n.shepherd.Ack(a.key)
 	}
 	if a.hasLease() || a.launch.GetScratch() != nil {
-		n.shepherd.Gone(a.key)
+		n.shepherd.Release(a.key)
 	}
 	n.steps.Forget(a.key)
 	n.attemptsChanged = true
 	delete(n.attempts, a.key)
-	if faults.On(faults.StartTwice) && a.launch.Batch {
+	if faults.Enabled(faults.StartTwice) && a.launch.Batch {
 		n.startAttempt(ctx, a.launch, a.index) // injected fault: relaunch before it is marked done
 	}
 	n.done.add(a.key, a.failure)
@@ -395,13 +395,13 @@ func (n *Node) handleReportAck(number uint64) {
 		return
 	}
 	delete(n.reports, number)
-	n.journal.Forget(number)
+	n.journal.Delete(number)
 }
 
 // handleGPUError keeps new jobs off the node after a serious GPU error. The problem persists until
 // noded restarts, by which time the GPU should have been reset or replaced.
-func (n *Node) handleGPUError(ctx context.Context, e *topo.NVIDIAError) {
-	if !e.Serious() {
+func (n *Node) handleGPUError(ctx context.Context, e *topo.XIDError) {
+	if !e.IsHardwareFault() {
 		n.log.Info("GPU error caused by an application", "gpu", e.UUID, "xid", e.XID)
 		return
 	}

@@ -32,7 +32,7 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 	s.launch(1, "echo up; sleep 600", stdout("o"))
 	s.waitForOutput("o", "up")
 	client := stepClient(t, s.node.steps.Handler(t.Context()))
-	soon := job.TimeOf(time.Now().Add(time.Minute))
+	soon := job.NewTime(time.Now().Add(time.Minute))
 	for _, c := range []struct {
 		what   string
 		change func(*api.Grant)
@@ -56,7 +56,7 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 			g.UID = 0
 			start.Grant = wire.Encode(nil, g)
 		}
-		got := runStep(t, client, &pb.StepUp{Start: wire.Encode(nil, start), Below: c.below})
+		got := runStep(t, client, &pb.StepStreamRequest{Start: wire.Encode(nil, start), Descendants: c.below})
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.what, got, c.want)
 		}
@@ -83,7 +83,7 @@ func stepClient(t *testing.T, node pb.NodeServer) pb.NodeClient {
 }
 
 // runStep runs a step and returns the failure reason, or "" if its task succeeded.
-func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (reason string) {
+func runStep(t *testing.T, client pb.NodeClient, up *pb.StepStreamRequest) (reason string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -93,7 +93,7 @@ func runStep(t *testing.T, client pb.NodeClient, up *pb.StepUp) (reason string) 
 	}
 	reason = "the task did not succeed"
 	for err == nil {
-		var m *pb.StepDown
+		var m *pb.StepStreamReply
 		if m, err = stream.Recv(); err != nil {
 			break
 		}

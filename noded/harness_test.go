@@ -29,8 +29,8 @@ import (
 // TestMain lets the test binary act as the shepherd when it is executed under that name.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "muster-shepherd" {
-		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserWord {
-			os.Exit(shepherd.AsUser(os.Args[2:]))
+		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
+			os.Exit(shepherd.AsUserMain(os.Args[2:]))
 		}
 		if err := shepherd.Main(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -63,12 +63,12 @@ type fakeLeader struct {
 	blobs        map[[16]byte][]byte
 	blobRequests int // number of Blob calls
 	ack          bool
-	full         *pb.Desired // sent on each new stream
+	full         *pb.DesiredState // sent on each new stream
 	index        uint64
 }
 
 func newFakeLeader(t testing.TB) *fakeLeader {
-	l := &fakeLeader{t: t, ack: true, full: &pb.Desired{Full: true}, blobs: map[[16]byte][]byte{}, signals: map[uint64]string{}}
+	l := &fakeLeader{t: t, ack: true, full: &pb.DesiredState{Full: true}, blobs: map[[16]byte][]byte{}, signals: map[uint64]string{}}
 	l.cond = sync.NewCond(&l.mu)
 	s := grpc.NewServer()
 	pb.RegisterControllerServer(s, l)
@@ -94,7 +94,7 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.stream = s
 			l.hello = m.Hello
 			l.hellos++
-			l.sendLocked(&pb.ToNode{Welcome: &pb.Welcome{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
+			l.sendLocked(&pb.ToNode{Config: &pb.NodeConfig{HeartbeatMs: 200, KillWaitS: 1, SamplingS: 30, Cluster: "test"}, Desired: l.full})
 		case m.Report != nil:
 			l.reports = append(l.reports, m.Report)
 			if l.ack {
@@ -102,8 +102,8 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			}
 		case m.Heartbeat != nil:
 			l.heartbeat = m.Heartbeat
-		case m.SignalDone != nil:
-			l.signals[m.SignalDone.Id] = m.SignalDone.Error
+		case m.SignalResult != nil:
+			l.signals[m.SignalResult.Id] = m.SignalResult.Error
 		}
 		l.cond.Broadcast()
 		l.mu.Unlock()
@@ -331,7 +331,7 @@ type launchOption func(*pb.Launch, *job.Request)
 
 // launch tells the node to run script as job id.
 func (s *testNode) launch(id uint32, script string, options ...launchOption) {
-	s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{s.newLaunch(id, script, options...)}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Launch: []*pb.Launch{s.newLaunch(id, script, options...)}}})
 }
 
 func (s *testNode) newLaunch(id uint32, script string, options ...launchOption) *pb.Launch {
@@ -344,8 +344,8 @@ func (s *testNode) newLaunch(id uint32, script string, options ...launchOption) 
 	l := &pb.Launch{
 		Attempt: &pb.Attempt{Job: id}, BootId: s.hello.BootId, JournalId: s.hello.JournalId, Batch: true,
 		Uid: s.uid, Gid: s.gid, User: "nobody", Info: &pb.JobInfo{Name: "test", ArrayTask: job.NoTask},
-		Script: &pb.Batch{Script: sum[:16], ScriptData: body, EnvironmentData: []byte("PATH=/usr/bin:/bin\x00MYVAR=x y")},
-		Nodes:  []*pb.NodePart{{Name: "n1", Cpus: 1, Tasks: 1}}, Part: &pb.Part{Cpus: 1, MemoryMb: 200},
+		Script: &pb.BatchScript{ScriptHash: sum[:16], ScriptData: body, EnvironmentData: []byte("PATH=/usr/bin:/bin\x00MYVAR=x y")},
+		Nodes:  []*pb.AllocatedNode{{Name: "n1", Cpus: 1, Tasks: 1}}, Resources: &pb.NodeResources{Cpus: 1, MemoryMb: 200},
 		StartMs: time.Now().UnixMilli(),
 	}
 	for _, f := range options {

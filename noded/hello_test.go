@@ -50,6 +50,6 @@ func TestHello_DeclaredCPUsHaveNoCpuset(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`{"cores_per_socket": 999}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := newTestNode(t, func(c *Config) { c.Declare = file })
+	s := newTestNode(t, func(c *Config) { c.InventoryFile = file })
 	s.waitFor("hello that mentions the missing cpuset", func() bool { return strings.Contains(s.hello.GetOs(), "no cpuset") })
 }

@@ -23,9 +23,9 @@ func TestReport_TruncatesDetail(t *testing.T) {
 
 func TestProlog_SurvivesLongOption(t *testing.T) {
 	s := newTestNode(t)
-	s.launch(1, "true", withPrograms(&pb.Programs{Prolog: "/bin/true", TimeS: 60}),
+	s.launch(1, "true", withPrograms(&pb.Programs{Prolog: "/bin/true", TimeoutS: 60}),
 		func(l *pb.Launch, _ *job.Request) { l.Info.Licenses = strings.Repeat("l,", 100_000) })
-	if r := s.waitReleased(1); r.Drain != "" {
+	if r := s.waitReleased(1); r.DrainReason != "" {
 		t.Errorf("the node is drained: %s", r.Detail)
 	}
 }

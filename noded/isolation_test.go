@@ -53,13 +53,13 @@ func TestDevices_UnallocatedAreDenied(t *testing.T) {
 	if err := os.WriteFile(declare, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s := newTestNode(t, func(c *Config) { c.Declare = declare })
-	if n := len(s.hello.Found.Devices); n != 2 || s.hello.Found.Cpus != 4 {
-		t.Fatalf("found %v", s.hello.Found)
+	s := newTestNode(t, func(c *Config) { c.InventoryFile = declare })
+	if n := len(s.hello.Inventory.Devices); n != 2 || s.hello.Inventory.Cpus != 4 {
+		t.Fatalf("found %v", s.hello.Inventory)
 	}
 	s.launch(1, "for f in "+strings.Join(files, " ")+"; do cat $f; done; echo $CUDA_VISIBLE_DEVICES $SLURM_JOB_GPUS; uname -n", stdout("o"),
 		func(l *pb.Launch, _ *job.Request) {
-			l.Part.Devices = []*pb.PartDevice{{Name: "gpu", Type: "a100", Count: 1, Index: []uint32{1}}}
+			l.Resources.Devices = []*pb.AllocatedGres{{Name: "gpu", Type: "a100", Count: 1, Index: []uint32{1}}}
 		})
 	s.waitReleased(1)
 	lines := strings.Split(strings.TrimSpace(s.output("o")), "\n")
@@ -74,13 +74,13 @@ func TestDevices_UnallocatedAreDenied(t *testing.T) {
 func TestCPUs_LimitedToAllocation(t *testing.T) {
 	needRoot(t)
 	s := newTestNode(t)
-	if len(s.hello.Found.GetDevices()) != 0 || s.hello.Found.Cpus < 2 {
+	if len(s.hello.Inventory.GetDevices()) != 0 || s.hello.Inventory.Cpus < 2 {
 		t.Skip("needs at least two CPUs")
 	}
 	s.launch(1, "grep Cpus_allowed_list /proc/self/status", stdout("o"),
-		func(l *pb.Launch, _ *job.Request) { l.Part.Cores = []uint32{0} })
+		func(l *pb.Launch, _ *job.Request) { l.Resources.Cores = []uint32{0} })
 	s.waitReleased(1)
-	v, err := inventory.Take("", nil)
+	v, err := inventory.Detect("", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestLaunch_SetsAllGroups(t *testing.T) {
 func TestRlimit_ClampedToHardLimit(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
-		r.Batch.Limits = []job.Limit{{Name: "NOFILE", Value: 1 << 40}}
+		r.Batch.Rlimits = []job.Rlimit{{Name: "NOFILE", Value: 1 << 40}}
 	})
 	s.waitReleased(1)
 	if f := strings.Fields(s.output("o")); len(f) != 2 || f[0] != f[1] {
@@ -149,7 +149,7 @@ func TestRlimit_ClampedToHardLimit(t *testing.T) {
 func TestRlimit_Propagated(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "ulimit -Sn; ulimit -St; ulimit -Hn", stdout("o"), func(_ *pb.Launch, r *job.Request) {
-		r.Batch.Limits = []job.Limit{{Name: "NOFILE", Value: 333}, {Name: "CPU", Value: 4444}}
+		r.Batch.Rlimits = []job.Rlimit{{Name: "NOFILE", Value: 333}, {Name: "CPU", Value: 4444}}
 	})
 	s.waitReleased(1)
 	got := strings.Fields(s.output("o"))
@@ -166,7 +166,7 @@ func TestSuspend_FreezesJob(t *testing.T) {
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done; echo went", stdout("o"))
 	s.waitForOutput("o", "up")
 	a := []*pb.Attempt{{Job: 1}}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
 	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {
@@ -177,7 +177,7 @@ func TestSuspend_FreezesJob(t *testing.T) {
 	if strings.Contains(s.output("o"), "went") {
 		t.Error("suspended job kept running")
 	}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Resume: a}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Resume: a}})
 	if r := s.waitReleased(1); r.ExitCode != 0 || r.ExitSignal != 0 {
 		t.Errorf("reported %v", r)
 	}
@@ -190,12 +190,12 @@ func TestResume_AfterDaemonRestart(t *testing.T) {
 	s.launch(1, "echo up; while [ ! -e go ]; do sleep 0.02; done", stdout("o"))
 	s.waitForOutput("o", "up")
 	a := []*pb.Attempt{{Job: 1}}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Suspend: a}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Suspend: a}})
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 1, Attempt: a[0], Number: 0}}) // answered only after the suspension
 	s.waitFor("answer", func() bool { return len(s.signals) == 1 })
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.Desired{Full: true, Keep: a, Resume: a}
+	s.full = &pb.DesiredState{Full: true, Keep: a, Resume: a}
 	s.mu.Unlock()
 	s.start()
 	if err := os.WriteFile(filepath.Join(s.work, "go"), nil, 0o644); err != nil {

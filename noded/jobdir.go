@@ -21,7 +21,7 @@ func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 			p.log.Warn("failed to remove job directory", "job", k.Job, "err", err)
 		}
 	}
-	if err := p.records.Strike(toPBAttempt(k)); err != nil {
+	if err := p.records.Remove(toPBAttempt(k)); err != nil {
 		p.log.Error("failed to remove launch record", "job", k.Job, "err", err)
 	}
 }

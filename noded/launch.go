@@ -65,15 +65,15 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 }
 
 // cacheBlobs caches the blobs sent inline with a launch, before a later launch refers to them.
-func (p *preparer) cacheBlobs(b *pb.Batch) {
+func (p *preparer) cacheBlobs(b *pb.BatchScript) {
 	if b == nil {
 		return
 	}
-	if len(b.Script) == 16 && len(b.ScriptData) > 0 {
-		p.blobs.put([16]byte(b.Script), b.ScriptData)
+	if len(b.ScriptHash) == 16 && len(b.ScriptData) > 0 {
+		p.blobs.put([16]byte(b.ScriptHash), b.ScriptData)
 	}
-	if len(b.Environment) == 16 && len(b.EnvironmentData) > 0 {
-		p.blobs.put([16]byte(b.Environment), b.EnvironmentData)
+	if len(b.EnvironmentHash) == 16 && len(b.EnvironmentData) > 0 {
+		p.blobs.put([16]byte(b.EnvironmentHash), b.EnvironmentData)
 	}
 }
 
@@ -100,11 +100,11 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {
 		return nil, fmt.Errorf("decode job request: %w", err)
 	}
-	script, err := p.resolveBlob(ctx, l.Script.GetScript(), l.Script.GetScriptData())
+	script, err := p.resolveBlob(ctx, l.Script.GetScriptHash(), l.Script.GetScriptData())
 	if err != nil {
 		return nil, fmt.Errorf("get batch script: %w", err)
 	}
-	env, err := p.resolveBlob(ctx, l.Script.GetEnvironment(), l.Script.GetEnvironmentData())
+	env, err := p.resolveBlob(ctx, l.Script.GetEnvironmentHash(), l.Script.GetEnvironmentData())
 	if err != nil {
 		return nil, fmt.Errorf("get job environment: %w", err)
 	}
@@ -122,9 +122,9 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 	r := &preparedLaunch{spec: p.scriptSpec(l, req, name, env, tracker), tracker: tracker}
 	programs := l.GetPrograms()
 	if programs.GetTaskEpilog() != "" {
-		r.taskEpilog = steps.EpilogOf(r.spec, 1, programs.GetTaskEpilog())
+		r.taskEpilog = steps.EpilogSpec(r.spec, 1, programs.GetTaskEpilog())
 	}
-	steps.WithProlog(r.spec, p.cfg.Shepherd, programs.GetTaskProlog(), "")
+	steps.AddTaskPrologs(r.spec, p.cfg.Shepherd, programs.GetTaskProlog(), "")
 	return r, nil
 }
 
@@ -145,7 +145,7 @@ func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, 
 		return nil, err
 	}
 	p.expandStageOutPaths(a.launch)
-	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, Box: trackerID(tracker)}); err != nil {
+	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
 		return nil, errors.Join(err, tracker.Remove())
 	}
 	if err := p.createScratch(a.launch); err != nil {
@@ -169,13 +169,13 @@ func (p *preparer) lookupUser(ctx context.Context, uid uint32) (nss.User, error)
 
 // cgroupLimits returns the limits for an attempt's cgroup.
 func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
-	lim := cgroup.Limits{MemoryMB: l.GetPart().GetMemoryMb(), PIDs: p.cfg.MaxPIDs}
-	if !l.GetPart().GetWhole() {
-		lim.CPUs = p.inventory().CPUList(l.GetPart().GetCores())
+	lim := cgroup.Limits{MemoryMB: l.GetResources().GetMemoryMb(), PIDs: p.cfg.MaxPIDs}
+	if !l.GetResources().GetWholeNode() {
+		lim.CPUs = p.inventory().CPUList(l.GetResources().GetCores())
 	}
-	held := l.GetPart().GetDevices()
-	lim.Deny = p.inventory().Denied(held)
-	lim.Devices = len(p.inventory().Withheld(held, nil)) > 0
+	held := l.GetResources().GetDevices()
+	lim.DeniedDevices = p.inventory().DeniedToJob(held)
+	lim.HasDevices = len(p.inventory().DeniedToStep(held, nil)) > 0
 	lim.HugePages = p.inventory().HugePages(held)
 	return lim
 }
@@ -206,12 +206,12 @@ func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, var
 		Key: toKey(l.Attempt), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
 		Stdin: path(batch.Stdin, ""), Stdout: path(batch.Stdout, out), Stderr: path(batch.Stderr, ""),
-		Groups1: tracker.Join1(), Group2: tracker.Join2(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), View: p.mountNamespace(l),
+		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: p.mountNamespace(l),
 	}
-	if polled, ok := tracker.(*procs.Box); ok {
-		s.Limits = append(s.Limits, polled.Mark())
+	if polled, ok := tracker.(*procs.Tracker); ok {
+		s.Limits = append(s.Limits, polled.MarkerLimit())
 	}
-	for _, lim := range batch.Limits {
+	for _, lim := range batch.Rlimits {
 		if number, ok := slurm.LimitNumber(lim.Name); ok {
 			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})
 		}
@@ -219,10 +219,10 @@ func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, var
 	return s
 }
 
-func (p *preparer) patternNames(l *pb.Launch) *env.Names {
+func (p *preparer) patternNames(l *pb.Launch) *env.PatternValues {
 	info := l.GetInfo()
 	short, _, _ := strings.Cut(p.cfg.Name, ".")
-	return &env.Names{
+	return &env.PatternValues{
 		Job: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.GetArrayJob()), ArrayTask: info.GetArrayTask(), Name: info.GetName(),
 		User: l.User, Node: short, NodeIndex: l.NodeIndex, Restarts: info.GetRestarts(), SLUID: sluid(info), Step: "batch",
 	}
@@ -263,25 +263,25 @@ func hetJobEnv(info *pb.JobInfo) env.HetJob {
 // agent socket, as NUL-terminated entries. The shepherd adds the process ID.
 func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte {
 	info := l.GetInfo()
-	j := &env.BatchJob{
+	j := &env.Job{
 		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
 		Bounds:   job.ArrayBounds{Count: info.ArrayCount, Min: info.ArrayMin, Max: info.ArrayMax, Step: info.ArrayStep},
 		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
-		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetPart().GetCpus(), MemoryMB: l.GetPart().GetMemoryMb(),
-		Cores: len(l.GetPart().GetCores()), Whole: l.GetPart().GetWhole(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
+		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
+		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
 	}
 	for _, node := range l.Nodes {
 		j.Nodes = append(j.Nodes, env.NodeTasks{Name: node.Name, CPUs: node.Cpus, Tasks: node.Tasks})
 	}
-	j.Devices = deviceIDs(l.GetPart().GetDevices())
-	j.Visible = p.visibleDevicesEnv(l.GetPart().GetDevices())
+	j.Devices = deviceIDs(l.GetResources().GetDevices())
+	j.Visible = p.visibleDevicesEnv(l.GetResources().GetDevices())
 	j.Het = hetJobEnv(info)
 	j.Address = p.inventory().Address
 	j.AddressPattern = p.inventory().AddressPattern
 	deviceVars := p.inventory().DeviceVariables()
-	env := env.BatchEnv(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
+	env := env.ForBatchScript(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
 		return slices.Contains(deviceVars, name)
 	}))
@@ -305,7 +305,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 }
 
 // deviceIDs returns the GRES allocated to an attempt on this node.
-func deviceIDs(parts []*pb.PartDevice) []env.DeviceIDs {
+func deviceIDs(parts []*pb.AllocatedGres) []env.DeviceIDs {
 	var out []env.DeviceIDs
 	for _, d := range parts {
 		ids := env.DeviceIDs{Name: d.Name, Count: d.Count}
@@ -378,12 +378,12 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	}
 	n.armTimeLimit(ctx, a, a.launch.EndMs)
 	if r.spec == nil {
-		n.steps.Arrived(a.key)
+		n.steps.WakeWaiting(a.key)
 	}
 }
 
 // handleStarted processes the shepherd's report that a batch script has started.
-func (n *Node) handleStarted(ctx context.Context, r shepherd.Running) {
+func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	a := n.attempts[r.Key]
 	if a == nil || a.state != starting || r.PID == 0 {
 		return
@@ -391,12 +391,12 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Running) {
 	a.state = running
 	a.pid = r.PID
 	n.log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
-	if tracker, ok := a.tracker.(*procs.Box); ok {
-		tracker.Lead(r.PID)
+	if tracker, ok := a.tracker.(*procs.Tracker); ok {
+		tracker.SetLeader(r.PID)
 	}
 	if a.tracker == nil { // its cgroups are gone, so it must have ended
 		n.log.Error("running job has no cgroup", "job", a.key.Job)
-		a.tracker = n.procs.Box(a.key, 0)
+		a.tracker = n.procs.NewTracker(a.key, 0)
 	}
 	if e := a.ending; e != nil {
 		a.stopTimers()
@@ -414,7 +414,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Running) {
 		a.suspended = false
 		n.setSuspended(a, true)
 	}
-	n.steps.Arrived(a.key)
+	n.steps.WakeWaiting(a.key)
 }
 
 // handleLaunchFailure finishes an attempt that the shepherd could not start.
@@ -429,7 +429,7 @@ func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 		o.signal = outputFailureSignal
 	case shepherd.FaultExec:
 		o.code = f.Errno
-	case shepherd.FaultCalledOff:
+	case shepherd.FaultAborted:
 		o.signal = uint32(unix.SIGKILL)
 	default:
 		o.failed = true

@@ -12,7 +12,7 @@ func (a *attempt) hasLease() bool { return a.launch.LeaseS != 0 }
 
 // shepherdLease returns the lease parameters that the shepherd needs to freeze an attempt.
 func shepherdLease(l *pb.Launch, tracker procTracker) shepherd.Lease {
-	return shepherd.Lease{Length: time.Duration(l.LeaseS) * time.Second, Freezer: tracker.Freezer()}
+	return shepherd.Lease{Duration: time.Duration(l.LeaseS) * time.Second, FreezerFile: tracker.FreezerFile()}
 }
 
 // reasonNoLeaseSupport is the drain reason when the running shepherd, which survives noded
@@ -65,8 +65,8 @@ func (n *Node) renewLease(m *pb.ToNode) {
 			a.resumePending = false
 			resume = append(resume, a)
 		}
-		if a.suspended || a.ending != nil && a.ending.Now {
-			r.Keep = append(r.Keep, k)
+		if a.suspended || a.ending != nil && a.ending.Immediate {
+			r.KeepFrozen = append(r.KeepFrozen, k)
 		}
 	}
 	n.shepherd.Renew(r)

@@ -100,8 +100,8 @@ func (l *link) setAddrs(addrs []string) {
 	changed := !slices.Equal(l.addrs, addrs)
 	l.addrs = slices.Clone(addrs)
 	l.mu.Unlock()
-	if changed && l.n.cfg.Learned != nil {
-		l.n.cfg.Learned(addrs)
+	if changed && l.n.cfg.OnControllers != nil {
+		l.n.cfg.OnControllers(addrs)
 	}
 }
 
@@ -200,7 +200,7 @@ func (l *link) open(ctx context.Context, q *sendQueue, client pb.ControllerClien
 	l.n.post(ctx, func() {
 		hello := l.n.helloMessage()
 		l.opened++
-		hello.Stream = l.opened
+		hello.StreamSeq = l.opened
 		q.add(&pb.FromNode{Hello: hello})
 		for _, r := range l.n.unackedReports() {
 			q.add(&pb.FromNode{Report: r})

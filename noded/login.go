@@ -66,7 +66,7 @@ func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
 		l.result <- loginResult{err: fmt.Errorf("node %s has no cgroups, which are required to end a login with its job", n.cfg.Name)}
 		return
 	}
-	if err := slot.Enter(int(l.req.PID)); err != nil {
+	if err := slot.AddProcess(int(l.req.PID)); err != nil {
 		l.result <- loginResult{err: err}
 		return
 	}
@@ -77,14 +77,14 @@ func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
 		return
 	}
 	pid := int(l.req.PID)
-	n.scratch.pendingLogins[pid] = func(e *shepherd.Entered) {
+	n.scratch.pendingLogins[pid] = func(e *shepherd.JoinResult) {
 		if e.Err != "" {
 			done = loginResult{err: fmt.Errorf("enter private directories of job %d: %s", a.key.Job, e.Err)}
 		}
 		l.result <- done
 	}
 	time.AfterFunc(adoptTimeout, func() { n.post(ctx, func() { delete(n.scratch.pendingLogins, pid) }) })
-	n.shepherd.Enter(&shepherd.Entry{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, View: ns})
+	n.shepherd.JoinNamespace(&shepherd.JoinRequest{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, MountNamespace: ns})
 }
 
 // jobForLogin returns the user's job with the given ID or, if id is 0, the user's most recently

@@ -38,24 +38,24 @@ type Config struct {
 	// Dial connects to a controller.
 	Dial func(addr string) (pb.ControllerClient, io.Closer, error)
 	// OnControllers, if set, is called when the list of controller addresses changes.
-	Learned func([]string)
+	OnControllers func([]string)
 	// OnRevoked, if set, is called with certificate revocations to add to those already known.
-	Revoked   func([]*pb.Revocation)
-	Socket    string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
-	Declare   string // file that declares the node's hardware; "" detects it
-	HostName  string // host name seen by jobs (own UTS namespace, root only); "" keeps it
-	BootID    string // "" uses the kernel's boot ID
-	Shepherd  string // path of muster-shepherd; "" looks next to this executable
-	NVML      string // path of muster-nvml; "" looks next to this executable
-	Addresses []string
-	Port      uint32
-	Version   string // version shown by scontrol show node; "" uses api.SlurmVersion
-	MaxPIDs   uint64 // process limit per job; 0 uses defaultMaxPIDs
+	OnRevoked     func([]*pb.Revocation)
+	Socket        string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
+	InventoryFile string // file that declares the node's hardware; "" detects it
+	HostName      string // host name seen by jobs (own UTS namespace, root only); "" keeps it
+	BootID        string // "" uses the kernel's boot ID
+	Shepherd      string // path of muster-shepherd; "" looks next to this executable
+	NVML          string // path of muster-nvml; "" looks next to this executable
+	Addresses     []string
+	Port          uint32
+	Version       string // version shown by scontrol show node; "" uses api.SlurmVersion
+	MaxPIDs       uint64 // process limit per job; 0 uses defaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
 	// DialNode connects to another node of a step and returns a function that releases the
 	// connection. If it is nil, this node does not relay steps to other nodes.
-	Reach func(name, addr string) (*grpc.ClientConn, func(), error)
+	DialNode func(name, addr string) (*grpc.ClientConn, func(), error)
 	// RunsStep, if set, reports whether a local process is running a step through the agent, as
 	// srun does.
 	RunsStep func(pid int) bool
@@ -67,7 +67,7 @@ type Config struct {
 	// Level, if set, is the level of Log, which the leader can change (scontrol setdebug).
 	Level *slog.LevelVar
 	// LogBuffer, if set, holds the recent output of Log for `muster logs`.
-	Lines *logbuf.Log
+	LogBuffer *logbuf.Log
 }
 
 // Node is a running node daemon. Its event loop owns the attempts; other goroutines post functions
@@ -96,10 +96,10 @@ type Node struct {
 	settings        settings
 	lease           leaseState
 	scratch         scratchState
-	lastRebootMS    int64             // leader time (Unix ms) of the last reboot request acted on
-	samples         []*pb.StepUsage   // usage samples for the next heartbeat
-	problems        map[string]string // reasons to refuse jobs, by faulty component
-	attemptsChanged bool              // the set of attempts changed since the last heartbeat
+	lastRebootMS    int64              // leader time (Unix ms) of the last reboot request acted on
+	samples         []*pb.AttemptUsage // usage samples for the next heartbeat
+	problems        map[string]string  // reasons to refuse jobs, by faulty component
+	attemptsChanged bool               // the set of attempts changed since the last heartbeat
 
 	heartbeatNS atomic.Int64 // heartbeat interval in nanoseconds
 }
@@ -116,7 +116,7 @@ type scratchState struct {
 	base     string // base directory for new jobs; "" if there is none
 	// pendingLogins holds, by PID, the callbacks of logins that are being moved into a job's mount
 	// namespace.
-	pendingLogins map[int]func(*shepherd.Entered)
+	pendingLogins map[int]func(*shepherd.JoinResult)
 }
 
 // settings holds the parts of the cluster configuration that apply to nodes.
@@ -145,7 +145,7 @@ func (n *Node) run(ctx context.Context) error {
 	defer cancel()
 	var journalDone sync.WaitGroup
 	writing, stopWriting := context.WithCancel(context.Background())
-	n.journal.Trouble = func(err error) { n.handleJournalError(inner, err) }
+	n.journal.OnError = func(err error) { n.handleJournalError(inner, err) }
 	journalDone.Go(func() { n.journal.Run(writing) })
 	err := n.serve(inner)
 	cancel()
@@ -186,13 +186,13 @@ func open(cfg Config) (*Node, error) {
 			bootID: cfg.BootID,
 			blobs:  newBlobCache(),
 			names:  nss.New(),
-			procs:  &procs.Finder{Socket: cfg.Socket},
+			procs:  &procs.Scanner{Socket: cfg.Socket},
 		},
 		started:  time.Now(),
 		events:   make(chan func(), 256),
 		workers:  make(chan struct{}, maxWorkers),
 		attempts: map[shepherd.Key]*attempt{},
-		scratch:  scratchState{pendingLogins: map[int]func(*shepherd.Entered){}},
+		scratch:  scratchState{pendingLogins: map[int]func(*shepherd.JoinResult){}},
 		reports:  map[uint64]*pb.Report{},
 		done:     newRecentAttempts(),
 		problems: map[string]string{},
@@ -205,16 +205,16 @@ func open(cfg Config) (*Node, error) {
 			return nil, err
 		}
 	}
-	if cfg.Declare == "" {
+	if cfg.InventoryFile == "" {
 		n.nvidia = inventory.FindNVIDIA("/proc", cfg.NVML, n.log)
 	}
-	inv, err := inventory.Take(cfg.Declare, n.nvidia)
+	inv, err := inventory.Detect(cfg.InventoryFile, n.nvidia)
 	if err != nil {
 		return nil, err
 	}
 	n.inv.Store(inv)
-	if inv.Counters != "" {
-		n.meter = energy.Find(os.DirFS(inv.Counters))
+	if inv.EnergyDir != "" {
+		n.meter = energy.NewMeter(os.DirFS(inv.EnergyDir))
 	}
 	if n.cfg.HostName == "" {
 		n.cfg.HostName = n.inventory().HostName
@@ -257,17 +257,17 @@ func (n *Node) openCgroups() {
 		return
 	}
 	n.pool = cgroup.NewPool(n.tree)
-	if err := n.tree.DeviceRules(); err != nil && n.inventory().HasDeviceFiles() {
+	if err := n.tree.DeviceRulesError(); err != nil && n.inventory().HasDeviceFiles() {
 		n.log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
 	}
-	if err := os.WriteFile(file, []byte(strings.Join(n.tree.Bases(), "\n")+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
 		n.log.Warn("failed to save cgroup paths", "err", err)
 	}
 }
 
 // serve adopts the jobs of the previous noded process and then runs the event loop.
 func (n *Node) serve(ctx context.Context) error {
-	unsent, err := n.journal.Unsent()
+	unsent, err := n.journal.Unacked()
 	if err != nil {
 		return err
 	}
@@ -288,7 +288,7 @@ func (n *Node) serve(ctx context.Context) error {
 	loops.Go(func() { n.link.run(ctx) })
 	loops.Go(func() { n.monitorUsage(ctx) })
 	if n.nvidia != nil {
-		loops.Go(func() { n.nvidia.Watch(ctx, func(e *topo.NVIDIAError) { n.handleGPUError(ctx, e) }) })
+		loops.Go(func() { n.nvidia.Watch(ctx, func(e *topo.XIDError) { n.handleGPUError(ctx, e) }) })
 	}
 	if n.cfg.Steps != nil {
 		loops.Go(func() { n.serveSteps(ctx) })

@@ -149,16 +149,16 @@ func TestLaunch_SurvivesStreamLoss(t *testing.T) {
 	l := s.newLaunch(1, "echo ran", stdout("o"))
 	script := l.Script.ScriptData
 	l.Script.ScriptData = nil // force a fetch; the leader does not have it yet
-	s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{l}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Launch: []*pb.Launch{l}}})
 	s.waitFor("request for the script", func() bool { return s.blobRequests > 0 })
 	s.mu.Lock()
-	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
 	before := s.hellos
 	s.mu.Unlock()
 	(<-conns).Close()
 	s.waitFor("new stream", func() bool { return s.hellos > before })
 	s.mu.Lock()
-	s.blobs[[16]byte(l.Script.Script)] = script
+	s.blobs[[16]byte(l.Script.ScriptHash)] = script
 	s.mu.Unlock()
 	if r := s.waitReleased(1); !r.Ended || r.ExitCode != 0 {
 		t.Errorf("reported %v", r)
@@ -179,7 +179,7 @@ func TestRestart_KeepsExitStatus(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 1}, {Job: 2}}}
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}, {Job: 2}}}
 	s.mu.Unlock()
 	s.start()
 	if r := s.waitReleased(1); r.ExitCode != 5 {
@@ -205,7 +205,7 @@ func TestReport_ResentUntilAcknowledged(t *testing.T) {
 	s.reports = nil
 	s.ack = true
 	// A leader that has not received the report launches the job again.
-	s.full = &pb.Desired{Full: true, Launch: []*pb.Launch{s.newLaunch(1, "echo again >> "+s.work+"/again")}}
+	s.full = &pb.DesiredState{Full: true, Launch: []*pb.Launch{s.newLaunch(1, "echo again >> "+s.work+"/again")}}
 	s.mu.Unlock()
 	s.start()
 	if r := s.waitReleased(1); r.ExitCode != 4 {
@@ -274,8 +274,8 @@ func TestOrphans_TrackedAfterDetaching(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &procs.Finder{Socket: "/test/" + t.Name()}
-	b := p.Box(shepherd.Key{Job: 7}, 0)
+	p := &procs.Scanner{Socket: "/test/" + t.Name()}
+	b := p.NewTracker(shepherd.Key{Job: 7}, 0)
 	out := bufio.NewReader(pipe)
 	number := func() int {
 		line, _ := out.ReadString('\n')
@@ -331,9 +331,9 @@ func TestCancelAndTimeLimit(t *testing.T) {
 			s.launch(c.id, c.script, stdout(out))
 			s.waitForOutput(out, "up")
 			if c.limit {
-				s.send(&pb.ToNode{Desired: &pb.Desired{Limits: []*pb.Limit{{Attempt: &pb.Attempt{Job: c.id}, EndMs: time.Now().UnixMilli()}}}})
+				s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: c.id}, EndMs: time.Now().UnixMilli()}}}})
 			} else {
-				s.send(&pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: c.id}, Why: "CANCELLED"}}}})
+				s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: c.id}, Reason: "CANCELLED"}}}})
 			}
 			r := s.waitReleased(c.id)
 			if r.ExitCode != c.code || r.ExitSignal != c.signal || r.TimedOut != c.timedOut {
@@ -349,7 +349,7 @@ func TestCancelAndTimeLimit(t *testing.T) {
 func TestOutOfMemory(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "{ head -c 400M /dev/zero; sleep 5; } | tail -n 1 >/dev/null; true", stdout("o"),
-		func(l *pb.Launch, _ *job.Request) { l.Part.MemoryMb = 60 })
+		func(l *pb.Launch, _ *job.Request) { l.Resources.MemoryMb = 60 })
 	if r := s.waitReleased(1); !r.Oom || r.Usage.MaxRssKb < 40<<10 || !strings.Contains(s.output("o"), " in StepId=1.batch. ") {
 		t.Errorf("reported %v; output %q", r, s.output("o"))
 	}
@@ -407,10 +407,10 @@ func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
 	s := newTestNode(t)
 	l := s.newLaunch(1, "trap 'echo got' USR1; echo up; while :; do sleep 0.05; done", stdout("o"))
 	s.mu.Lock()
-	s.blobs[[16]byte(l.Script.Script)] = l.Script.ScriptData
+	s.blobs[[16]byte(l.Script.ScriptHash)] = l.Script.ScriptData
 	s.mu.Unlock()
 	l.Script.ScriptData = nil
-	s.send(&pb.ToNode{Desired: &pb.Desired{Launch: []*pb.Launch{l}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Launch: []*pb.Launch{l}}})
 	s.waitForOutput("o", "up")
 	s.send(&pb.ToNode{Signal: &pb.Signal{Id: 5, Attempt: &pb.Attempt{Job: 1}, Number: uint32(syscall.SIGUSR1), BatchOnly: true}})
 	s.waitForOutput("o", "got")
@@ -419,18 +419,18 @@ func TestBlobIsFetchedAndSignalsAnswered(t *testing.T) {
 	if s.signals[5] != "" || s.signals[6] == "" {
 		t.Errorf("answers %v", s.signals)
 	}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Full: true}}) // the job is no longer in the desired state
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Full: true}}) // the job is no longer in the desired state
 	s.waitReleased(1)
 }
 
 func TestTerminate_UnknownAttempt(t *testing.T) {
 	s := newTestNode(t)
-	s.send(&pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 8}, Why: "CANCELLED"}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 8}, Reason: "CANCELLED"}}}})
 	if r := s.waitReleased(8); !r.Released || r.ExitSignal == 0 {
 		t.Errorf("reported %v", r)
 	}
 	s.launch(9, "echo must not run", stdout("o9"), func(l *pb.Launch, _ *job.Request) { l.Batch = false })
-	s.send(&pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 9}}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 9}}}}})
 	if r := s.waitReleased(9); r.Ended || !r.Released {
 		t.Errorf("node without the script reported %v", r)
 	}

@@ -50,7 +50,7 @@ func mountStalling(t *testing.T, source string) (dir string, server *stallingFS)
 }
 
 func cancellation(id uint32) *pb.ToNode {
-	return &pb.ToNode{Desired: &pb.Desired{Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: id}, Why: "CANCELLED"}}}}
+	return &pb.ToNode{Desired: &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: id}, Reason: "CANCELLED"}}}}
 }
 
 func TestOutput_LateStallBlocksOnlyItsJob(t *testing.T) {

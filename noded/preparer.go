@@ -21,9 +21,9 @@ type preparer struct {
 	log     *slog.Logger
 	bootID  string // boot ID
 	records *journal.Launches
-	tree    *cgroup.Tree  // nil if cgroups are unavailable
-	pool    *cgroup.Pool  // nil if cgroups are unavailable
-	procs   *procs.Finder // fallback without cgroups
+	tree    *cgroup.Tree   // nil if cgroups are unavailable
+	pool    *cgroup.Pool   // nil if cgroups are unavailable
+	procs   *procs.Scanner // fallback without cgroups
 	names   *nss.Resolver
 	blobs   *blobCache
 	inv     atomic.Pointer[inventory.Inventory]
@@ -38,10 +38,10 @@ type preparer struct {
 func (p *preparer) inventory() *inventory.Inventory { return p.inv.Load() }
 
 // restrictsDevices reports whether cgroups deny jobs access to devices they were not allocated.
-func (p *preparer) restrictsDevices() bool { return p.tree != nil && p.tree.DeviceRules() == nil }
+func (p *preparer) restrictsDevices() bool { return p.tree != nil && p.tree.DeviceRulesError() == nil }
 
 // visibleDevicesEnv returns the environment entries, such as CUDA_VISIBLE_DEVICES, that select a
 // job's devices.
-func (p *preparer) visibleDevicesEnv(held []*pb.PartDevice) []string {
-	return p.inventory().Visible(held, nil, p.restrictsDevices())
+func (p *preparer) visibleDevicesEnv(held []*pb.AllocatedGres) []string {
+	return p.inventory().VisibleEnv(held, nil, p.restrictsDevices())
 }

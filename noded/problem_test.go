@@ -16,7 +16,7 @@ import (
 func TestGPUError_SetsProblem(t *testing.T) {
 	s := newTestNode(t)
 	for _, xid := range []uint64{31, 79} {
-		s.node.handleGPUError(t.Context(), &topo.NVIDIAError{UUID: "GPU-a", XID: xid})
+		s.node.handleGPUError(t.Context(), &topo.XIDError{UUID: "GPU-a", XID: xid})
 	}
 	s.waitFor("hello reporting the GPU failure", func() bool { return strings.Contains(s.hello.Problem, "GPU GPU-a failed with Xid 79") })
 }

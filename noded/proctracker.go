@@ -23,37 +23,37 @@ type procTracker interface {
 	// Stats returns the current resource usage.
 	Stats() cgroup.Stats
 	// FinalStats returns the counters that remain meaningful after all processes have exited.
-	Final() cgroup.Stats
+	FinalStats() cgroup.Stats
 	// OOMKills returns FinalStats().OOMKills.
-	MemoryKills() uint64
+	OOMKills() uint64
 	// Remove releases the tracker. It returns cgroup.ErrBusy while processes remain.
 	Remove() error
 	// NonStepPIDs returns the processes that do not belong to a step.
-	OwnPIDs() []int
+	NonStepPIDs() []int
 	// Share records that processes other than the batch script are being started in the tracker,
 	// until end is called.
 	Share() (end func())
 	// V1Dirs and V2Dir return the v1 and v2 cgroups that the shepherd puts a new
 	// process into.
-	Join1() []string
-	Join2() string
+	V1Dirs() []string
+	V2Dir() string
 	// FreezerFile returns the control file that freezes all processes, or "" if there is none.
-	Freezer() string
+	FreezerFile() string
 }
 
 // newTracker creates the process tracker of an attempt.
 func (p *preparer) newTracker(k shepherd.Key, l cgroup.Limits) (procTracker, error) {
 	if p.pool == nil {
-		return p.procs.Box(k, l.MemoryMB), nil
+		return p.procs.NewTracker(k, l.MemoryMB), nil
 	}
-	return p.pool.Take(l)
+	return p.pool.Acquire(l)
 }
 
 // trackerID returns the string that identifies a tracker in the launch record, or "" if it is not
 // a cgroup.
 func trackerID(tracker procTracker) string {
 	if s, ok := tracker.(*cgroup.Slot); ok {
-		return s.Mark()
+		return s.ID()
 	}
 	return ""
 }
@@ -62,9 +62,9 @@ func trackerID(tracker procTracker) string {
 // it no longer exists.
 func (p *preparer) findTracker(r journal.Record) procTracker {
 	if p.pool == nil {
-		return p.procs.Box(toKey(r.Launch.Attempt), r.Launch.GetPart().GetMemoryMb())
+		return p.procs.NewTracker(toKey(r.Launch.Attempt), r.Launch.GetResources().GetMemoryMb())
 	}
-	if s := p.pool.Find(r.Box); s != nil {
+	if s := p.pool.Find(r.TrackerID); s != nil {
 		return s
 	}
 	return nil

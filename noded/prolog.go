@@ -69,7 +69,7 @@ func (p *preparer) runEpilog(ctx context.Context, a *attempt, o *outcome) (drain
 // runSiteProgram runs a prolog or epilog as the daemon's user, in / and without any of the job
 // owner's environment.
 func (p *preparer) runSiteProgram(ctx context.Context, l *pb.Launch, path, scriptContext string, extraEnv ...string) error {
-	return runWithTimeout(ctx, time.Duration(l.Programs.TimeS)*time.Second, []string{path}, func(cmd *exec.Cmd) {
+	return runWithTimeout(ctx, time.Duration(l.Programs.TimeoutS)*time.Second, []string{path}, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = append(p.siteProgramEnv(l), append(extraEnv, "SLURM_SCRIPT_CONTEXT="+scriptContext)...)
 	}, nil)
@@ -170,16 +170,16 @@ func (p *preparer) siteProgramEnv(l *pb.Launch) []string {
 	if l.EndMs > 0 {
 		setUint("SLURM_JOB_END_TIME", uint64(l.EndMs/1000))
 	}
-	devices := l.GetPart().GetDevices()
+	devices := l.GetResources().GetDevices()
 	set("SLURM_JOB_GPUS", gpuIndexList(devices))
-	env = append(env, p.inventory().Visible(devices, nil, false)...) // site programs can open all devices
+	env = append(env, p.inventory().VisibleEnv(devices, nil, false)...) // site programs can open all devices
 	req := new(job.Request)
 	if wire.Decode(info.GetRequest(), req) == nil {
 		set("SLURM_JOB_WORK_DIR", req.Batch.WorkDir)
-		set("SLURM_JOB_CONSTRAINTS", req.Place.Constraint)
+		set("SLURM_JOB_CONSTRAINTS", req.Placement.Constraint)
 		set("SLURM_JOB_COMMENT", req.Comment)
 		for _, o := range req.Options {
-			set(opt.OptionVariable(o.Name), o.Value)
+			set(opt.SiteVariable(o.Name), o.Value)
 		}
 	}
 	return env
@@ -187,7 +187,7 @@ func (p *preparer) siteProgramEnv(l *pb.Launch) []string {
 
 // gpuIndexList returns the node-wide indexes of a job's GPUs of all types, comma-separated and
 // without ranges, as `nvidia-smi -i` expects.
-func gpuIndexList(devices []*pb.PartDevice) string {
+func gpuIndexList(devices []*pb.AllocatedGres) string {
 	var numbers []string
 	for _, d := range devices {
 		if d.Name == "gpu" {

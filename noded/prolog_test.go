@@ -51,7 +51,7 @@ func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
 func TestPrologEpilog_Order(t *testing.T) {
 	s := newTestNode(t)
 	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
-	p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", "sleep 0.2; "+line), Epilog: siteProgram(t, s, "epilog", line), TimeS: 20}
+	p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", "sleep 0.2; "+line), Epilog: siteProgram(t, s, "epilog", line), TimeoutS: 20}
 	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, withPrograms(p))
 	s.waitReleased(31)
 	reports := s.reportsFor(31)
@@ -67,7 +67,7 @@ func TestPrologEpilog_Order(t *testing.T) {
 		t.Errorf("the end was not reported before the epilog: %v", reports)
 	}
 	for _, r := range reports {
-		if r.Drain != "" {
+		if r.DrainReason != "" {
 			t.Errorf("drained: %v", r)
 		}
 	}
@@ -76,10 +76,10 @@ func TestPrologEpilog_Order(t *testing.T) {
 func TestPrologFails(t *testing.T) {
 	s := newTestNode(t)
 	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
-		p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", text), TimeS: 1}
+		p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", text), TimeoutS: 1}
 		s.launch(id, `touch ran`, withPrograms(p))
 		r := s.waitReleased(id)
-		if !r.Failed || r.Drain != reasonPrologError || r.Ended {
+		if !r.Failed || r.DrainReason != reasonPrologError || r.Ended {
 			t.Errorf("job %d: reported %v", id, r)
 		}
 		if id == 41 && !strings.Contains(r.Detail, "exit status 3: no disk") || id == 42 && !strings.Contains(r.Detail, "killed after timeout of 1s") {
@@ -93,11 +93,11 @@ func TestPrologFails(t *testing.T) {
 
 func TestEpilogFails(t *testing.T) {
 	s := newTestNode(t)
-	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeS: 20}))
+	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeoutS: 20}))
 	s.waitReleased(51)
 	all := s.reportsFor(51)
 	last := all[len(all)-1]
-	if len(all) != 2 || !all[0].Ended || all[0].Drain != "" || last.Drain != reasonEpilogError || !last.Released {
+	if len(all) != 2 || !all[0].Ended || all[0].DrainReason != "" || last.DrainReason != reasonEpilogError || !last.Released {
 		t.Errorf("reported %v", all)
 	}
 }
@@ -105,7 +105,7 @@ func TestEpilogFails(t *testing.T) {
 // A restarted noded runs the epilog of a job that its predecessor launched.
 func TestEpilogAfterRestart(t *testing.T) {
 	s := newTestNode(t)
-	p := &pb.Programs{Epilog: siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`), TimeS: 20}
+	p := &pb.Programs{Epilog: siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`), TimeoutS: 20}
 	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
 	s.waitForOutput("up", "running")
 	s.stop()
@@ -113,7 +113,7 @@ func TestEpilogAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 61}}}
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 61}}}
 	s.mu.Unlock()
 	s.start()
 	s.waitReleased(61)
@@ -129,7 +129,7 @@ func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
 	}
 	p := &preparer{}
 	p.inv.Store(v)
-	env := p.siteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Part: &pb.Part{Devices: []*pb.PartDevice{
+	env := p.siteProgramEnv(&pb.Launch{Attempt: &pb.Attempt{}, Resources: &pb.NodeResources{Devices: []*pb.AllocatedGres{
 		{Name: "gpu", Type: "t4", Index: []uint32{1}}, {Name: "gpu", Type: "v100", Index: []uint32{2, 3}}}}})
 	for _, name := range []string{"SLURM_JOB_GPUS", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if !slices.Contains(env, name+"=1,2,3") {
@@ -142,9 +142,9 @@ func TestSiteProgramEnv_SameForBriefLaunch(t *testing.T) {
 	s := newTestNode(t)
 	a := &pb.Attempt{Job: 1}
 	p := &pb.Programs{Epilog: "/bin/true"}
-	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.NodePart{{Name: "n1"}, {Name: "n2"}}})
+	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.AllocatedNode{{Name: "n1"}, {Name: "n2"}}})
 	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
-	for _, l := range []*pb.Launch{brief, journal.Bare(brief)} {
+	for _, l := range []*pb.Launch{brief, journal.StripLaunch(brief)} {
 		if got := s.node.siteProgramEnv(l); !slices.Equal(got, want) {
 			t.Errorf("environment\n%q, want\n%q", got, want)
 		}

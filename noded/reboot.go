@@ -12,10 +12,10 @@ import (
 // session so that it survives noded, which it may well stop. The controllers detect whether the
 // node comes back.
 func (n *Node) reboot(r *pb.Reboot) {
-	if r == nil || r.AskedMs <= n.lastRebootMS {
+	if r == nil || r.RequestedMs <= n.lastRebootMS {
 		return
 	}
-	n.lastRebootMS = r.AskedMs
+	n.lastRebootMS = r.RequestedMs
 	n.log.Warn("rebooting node", "program", r.Program)
 	cmd := exec.Command(r.Program)
 	cmd.Dir = "/"

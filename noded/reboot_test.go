@@ -13,11 +13,11 @@ import (
 func TestRebootProgram(t *testing.T) {
 	t.Setenv("SECRET", "x")
 	s := newTestNode(t)
-	r := &pb.Reboot{Program: siteProgram(t, s, "reboot", `{ env; echo end; } >> $LOG`), AskedMs: 7}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Reboot: r}})
+	r := &pb.Reboot{Program: siteProgram(t, s, "reboot", `{ env; echo end; } >> $LOG`), RequestedMs: 7}
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Reboot: r}})
 	s.waitForOutput("log", "end")
-	s.send(&pb.ToNode{Desired: &pb.Desired{Reboot: r}})
-	s.send(&pb.ToNode{Desired: &pb.Desired{Reboot: &pb.Reboot{Program: r.Program, AskedMs: 8}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Reboot: r}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Reboot: &pb.Reboot{Program: r.Program, RequestedMs: 8}}})
 	s.launch(71, `until [ "$(grep -c end log)" -ge 2 ]; do sleep 0.02; done`)
 	s.waitReleased(71)
 	log := s.log()

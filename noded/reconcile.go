@@ -14,13 +14,13 @@ import (
 )
 
 // applyDevices merges the device configuration sent by the leader into the node's inventory.
-func (n *Node) applyDevices(w *pb.Welcome) {
-	inv := n.inventory().Learn(w)
+func (n *Node) applyDevices(w *pb.NodeConfig) {
+	inv := n.inventory().WithConfig(w)
 	if names := inv.UnknownNICs(); names != nil {
 		n.log.Warn("NICs configured in cluster.toml were not found; `muster gres show` lists the detected ones", "nics", names)
 	}
 	inv.HugePageSizes = slices.DeleteFunc(slices.Clone(inv.HugePageSizes), func(size uint64) bool {
-		err := cgroup.ErrNone
+		err := cgroup.ErrUnavailable
 		if n.tree != nil {
 			err = n.tree.EnableHugePages(size)
 		}
@@ -34,7 +34,7 @@ func (n *Node) applyDevices(w *pb.Welcome) {
 
 // checkDevices keeps jobs off the node while any of its device files is missing.
 func (n *Node) checkDevices() {
-	problem := n.inventory().Missing()
+	problem := n.inventory().MissingDevices()
 	if n.setProblem("devices", problem) {
 		n.log.Warn("device health changed", "problem", problem)
 	}
@@ -56,9 +56,9 @@ func (n *Node) helloMessage() *pb.Hello {
 	}
 	h := &pb.Hello{
 		Name: n.cfg.Name, BootId: n.bootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
-		BootTimeMs: n.inventory().Booted.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
-		Os: system, Arch: arch, Version: version, Found: n.inventory().Message(),
-		Problem: n.problemSummary(), Config: n.settings.serial,
+		BootTimeMs: n.inventory().BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
+		Os: system, Arch: arch, Version: version, Inventory: n.inventory().Message(),
+		Problem: n.problemSummary(), ConfigSerial: n.settings.serial,
 	}
 	h.Running = n.presentAttempts()
 	return h
@@ -100,20 +100,20 @@ func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
 	for _, number := range m.ReportAcks {
 		n.handleReportAck(number)
 	}
-	if w := m.Welcome; w != nil {
+	if w := m.Config; w != nil {
 		n.applyWelcome(ctx, w)
 	}
-	if len(m.Revoked) > 0 && n.cfg.Revoked != nil {
-		n.cfg.Revoked(m.Revoked)
+	if len(m.Revoked) > 0 && n.cfg.OnRevoked != nil {
+		n.cfg.OnRevoked(m.Revoked)
 	}
 	if m.LeaseNs != 0 {
 		n.renewLease(m)
 	}
 	if m.Signal != nil {
-		n.link.send(&pb.FromNode{SignalDone: n.handleSignal(m.Signal)})
+		n.link.send(&pb.FromNode{SignalResult: n.handleSignal(m.Signal)})
 	}
-	if m.Order != nil {
-		n.link.send(&pb.FromNode{Answer: n.handleCommand(m.Order)})
+	if m.Command != nil {
+		n.link.send(&pb.FromNode{CommandResult: n.handleCommand(m.Command)})
 	}
 	if m.Desired == nil {
 		return
@@ -124,14 +124,14 @@ func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
 	}
 	n.term = m.Term
 	n.index = m.Index
-	n.log.Debug("received desired state", "index", m.Index, "all", m.Desired.Full, "launch", len(m.Desired.Launch), "end", len(m.Desired.Ending))
+	n.log.Debug("received desired state", "index", m.Index, "all", m.Desired.Full, "launch", len(m.Desired.Launch), "end", len(m.Desired.Terminate))
 	n.reconcile(ctx, m.Desired, m.Index)
 }
 
 // applyWelcome applies the node configuration in w and, if its serial is new, confirms it with a
 // heartbeat.
-func (n *Node) applyWelcome(ctx context.Context, w *pb.Welcome) {
-	if w.Config < n.settings.serial {
+func (n *Node) applyWelcome(ctx context.Context, w *pb.NodeConfig) {
+	if w.Serial < n.settings.serial {
 		return // sent by a former leader
 	}
 	if w.HeartbeatMs > 0 {
@@ -146,11 +146,11 @@ func (n *Node) applyWelcome(ctx context.Context, w *pb.Welcome) {
 	}
 	n.applyDevices(w)
 	n.checkDevices()
-	n.setScratchBase(ctx, w.Scratch)
-	n.link.setAddrs(w.ControllerRoutes)
-	if w.Config != n.settings.serial {
-		n.settings.serial = w.Config
-		n.log.Info("applied new configuration", "serial", w.Config)
+	n.setScratchBase(ctx, w.ScratchDir)
+	n.link.setAddrs(w.ControllerAddresses)
+	if w.Serial != n.settings.serial {
+		n.settings.serial = w.Serial
+		n.log.Info("applied new configuration", "serial", w.Serial)
 		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
 	}
 }
@@ -160,14 +160,14 @@ const extraHeartbeatSeq = 1
 
 // reconcile launches, terminates, suspends and resumes attempts to match the desired state d,
 // which the leader computed at the given Raft index.
-func (n *Node) reconcile(ctx context.Context, d *pb.Desired, index uint64) {
+func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) {
 	if d.Full {
 		n.terminateUnlisted(ctx, d, index)
 	}
 	for _, l := range d.Launch {
 		n.startAttempt(ctx, l, index)
 	}
-	for _, e := range d.Ending {
+	for _, e := range d.Terminate {
 		k := toKey(e.Attempt)
 		if a := n.attempts[k]; a != nil {
 			n.terminate(ctx, a, e)
@@ -175,7 +175,7 @@ func (n *Node) reconcile(ctx context.Context, d *pb.Desired, index uint64) {
 			n.reportUnknownAttempt(ctx, k, e)
 		}
 	}
-	for _, l := range d.Limits {
+	for _, l := range d.TimeLimits {
 		if a := n.attempts[toKey(l.Attempt)]; a != nil {
 			n.armTimeLimit(ctx, a, l.EndMs)
 		}
@@ -203,12 +203,12 @@ func (n *Node) reconcile(ctx context.Context, d *pb.Desired, index uint64) {
 
 // terminateUnlisted kills the attempts missing from a full desired state, except those launched at
 // a later Raft index than d.
-func (n *Node) terminateUnlisted(ctx context.Context, d *pb.Desired, index uint64) {
+func (n *Node) terminateUnlisted(ctx context.Context, d *pb.DesiredState, index uint64) {
 	listed := map[shepherd.Key]bool{}
 	for _, l := range d.Launch {
 		listed[toKey(l.Attempt)] = true
 	}
-	for _, e := range d.Ending {
+	for _, e := range d.Terminate {
 		listed[toKey(e.Attempt)] = true
 	}
 	for _, k := range d.Keep {
@@ -216,15 +216,15 @@ func (n *Node) terminateUnlisted(ctx context.Context, d *pb.Desired, index uint6
 	}
 	for k, a := range n.attempts {
 		if !listed[k] && a.index <= index {
-			n.terminate(ctx, a, &pb.Ending{Attempt: toPBAttempt(k), Now: true})
+			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(k), Immediate: true})
 		}
 	}
 }
 
 // reportUnknownAttempt answers a termination request for an attempt that this node never received:
 // it reports the attempt as released and unsuccessful.
-func (n *Node) reportUnknownAttempt(ctx context.Context, k shepherd.Key, e *pb.Ending) {
+func (n *Node) reportUnknownAttempt(ctx context.Context, k shepherd.Key, e *pb.Termination) {
 	a := &attempt{key: k, launch: &pb.Launch{Attempt: e.Attempt}, ending: e}
 	n.attempts[k] = a
-	n.finish(ctx, a, &outcome{signal: 15, releaseOnly: e.Why == "", detail: "terminated before it reached this node"})
+	n.finish(ctx, a, &outcome{signal: 15, releaseOnly: e.Reason == "", detail: "terminated before it reached this node"})
 }

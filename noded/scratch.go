@@ -79,8 +79,8 @@ func (p *preparer) createScratch(l *pb.Launch) error {
 		err = os.Chown(userDir, int(l.Uid), int(l.Gid))
 	}
 	for _, m := range p.mountNamespace(l).Mounts {
-		if err == nil && m.From != "" {
-			err = os.Mkdir(m.From, 0o700)
+		if err == nil && m.Source != "" {
+			err = os.Mkdir(m.Source, 0o700)
 		}
 	}
 	if err != nil {
@@ -112,16 +112,16 @@ func (s scratchError) Error() string { return s.err.Error() }
 func (s scratchError) Unwrap() error { return s.err }
 
 // mountNamespace returns the private mounts of an attempt. It is empty if the attempt has none.
-func (p *preparer) mountNamespace(l *pb.Launch) shepherd.View {
-	var ns shepherd.View
+func (p *preparer) mountNamespace(l *pb.Launch) shepherd.MountNamespace {
+	var ns shepherd.MountNamespace
 	dir := p.scratchDir(l)
 	if dir == "" || len(l.Scratch.Private) == 0 {
 		return ns
 	}
 	for _, at := range l.Scratch.Private {
-		m := shepherd.Mount{At: at}
+		m := shepherd.Mount{Target: at}
 		if at != shmMount {
-			m.From = filepath.Join(dir, strings.ReplaceAll(at, "/", "_"))
+			m.Source = filepath.Join(dir, strings.ReplaceAll(at, "/", "_"))
 		}
 		ns.Mounts = append(ns.Mounts, m)
 	}

@@ -66,7 +66,7 @@ func TestPrivateDirectories(t *testing.T) {
 	}
 	s.stop()
 	s.mu.Lock()
-	s.full = &pb.Desired{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
 	s.mu.Unlock()
 	s.start()
 	if err := os.WriteFile(filepath.Join(base, "n1", "1.0", "scratch", "go"), nil, 0o644); err != nil {
@@ -90,12 +90,12 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 	}
 	s.launch(1, "echo up; while [ ! -e $MUSTER_SCRATCH/go ]; do sleep 0.02; done", stdout("o"), withScratch(base))
 	s.waitForOutput("o", "up")
-	s.send(&pb.ToNode{Welcome: &pb.Welcome{Scratch: base}})
+	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
 	size, err := inventory.DiskMB(base)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.waitFor("size of the scratch directory", func() bool { return s.hello.Found.TmpDiskMb == size })
+	s.waitFor("size of the scratch directory", func() bool { return s.hello.Inventory.TmpDiskMb == size })
 	waitRemoved(t, filepath.Join(base, "n1", "7.0"))
 	if err := os.WriteFile(filepath.Join(base, "n1", "1.0", "scratch", "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
@@ -122,12 +122,12 @@ func TestScratch_IgnoresSymlink(t *testing.T) {
 	if r := s.waitReleased(1); !r.Failed {
 		t.Errorf("job ran in a symlinked scratch directory: %v", r)
 	}
-	s.send(&pb.ToNode{Welcome: &pb.Welcome{Scratch: base}})
+	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
 	size, err := inventory.DiskMB(base)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.waitFor("size of the scratch directory", func() bool { return s.hello.Found.TmpDiskMb == size })
+	s.waitFor("size of the scratch directory", func() bool { return s.hello.Inventory.TmpDiskMb == size })
 	s.stop() // waits for pending removals
 	for _, name := range []string{"alice", "1.0"} {
 		if _, err := os.Stat(filepath.Join(others, name)); err != nil {
@@ -149,7 +149,7 @@ func TestScratch_FailureDrainsNode(t *testing.T) {
 		s.mu.Lock()
 		last := s.reports[len(s.reports)-1]
 		s.mu.Unlock()
-		if !last.Failed || !strings.Contains(last.Drain, base) {
+		if !last.Failed || !strings.Contains(last.DrainReason, base) {
 			t.Errorf("job with scratch base %s: got %v, want a failure that drains the node", base, last)
 		}
 	}

@@ -75,7 +75,7 @@ func (n *Node) handleStagedIn(ctx context.Context, a *attempt, r *preparedLaunch
 		n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
 	default:
 		a.staged = r
-		if a.allStaged || a.launch.Scratch.Staging.Begun {
+		if a.allStaged || a.launch.Scratch.Staging.OthersDone {
 			n.handleAllStaged(ctx, a)
 		}
 	}
@@ -154,7 +154,7 @@ func (p *preparer) stageOut(ctx context.Context, l *pb.Launch) bool {
 // saveLaunch durably writes the launch to the attempt's directory, so that a later noded process
 // can resume stage-out.
 func (p *preparer) saveLaunch(l *pb.Launch) error {
-	b, err := proto.Marshal(journal.Bare(l))
+	b, err := proto.Marshal(journal.StripLaunch(l))
 	if err != nil {
 		return err
 	}
@@ -198,13 +198,13 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 	defer runtime.UnlockOSThread()
 	var enter func(pid int) error
 	if p.pool != nil {
-		slot, err := p.pool.Take(p.cgroupLimits(l))
+		slot, err := p.pool.Acquire(p.cgroupLimits(l))
 		if err != nil {
 			return fmt.Errorf("stage-%s on node %s: %w", direction, p.cfg.Name, err)
 		}
 		defer p.removeCopyCgroup(l, slot)
 		enter = func(pid int) error {
-			return errors.Join(shepherd.AwaitStop(pid), slot.Enter(pid), unix.PtraceDetach(pid))
+			return errors.Join(shepherd.WaitForStop(pid), slot.AddProcess(pid), unix.PtraceDetach(pid))
 		}
 	}
 	args := append(slices.Clone(g.Program), from, to)
@@ -212,7 +212,7 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 	if os.Geteuid() == 0 {
 		command = shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
 	}
-	err := runWithTimeout(ctx, time.Duration(g.TimeS)*time.Second, command, func(cmd *exec.Cmd) {
+	err := runWithTimeout(ctx, time.Duration(g.TimeoutS)*time.Second, command, func(cmd *exec.Cmd) {
 		cmd.Dir = filepath.Join(p.scratchDir(l), scratchName)
 		cmd.Env = append(append(p.siteProgramEnv(l), p.scratchEnv(l)...), "MUSTER_STAGE="+direction, "HOME="+home, "USER="+l.User)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

@@ -14,7 +14,7 @@ import (
 // withStaging makes a job stage in one file and stage out another to the working directory.
 func (s *testNode) withStaging(base, program string) launchOption {
 	return func(l *pb.Launch, _ *job.Request) {
-		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeS: 20,
+		l.Scratch = &pb.Scratch{Base: base, Staging: &pb.Staging{Program: []string{program}, TimeoutS: 20,
 			In: []string{filepath.Join(s.work, "data")}, Out: []*pb.Copy{{From: "result", To: filepath.Join(s.work, "result-%j-%N")}}}}
 	}
 }
@@ -51,7 +51,7 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 			t.Fatal(err)
 		}
 	}
-	restart := func(l *pb.Desired) {
+	restart := func(l *pb.DesiredState) {
 		s.stop()
 		s.mu.Lock()
 		s.full = l
@@ -62,14 +62,14 @@ cd %s; echo $MUSTER_STAGE >> log; while [ ! -e $MUSTER_STAGE.now ]; do sleep 0.0
 	s.launch(7, script, stdout("o"), s.withStaging(base, copier))
 	s.waitForOutput("log", "in\n")
 	again := s.newLaunch(7, script, stdout("o"), s.withStaging(base, copier))
-	restart(&pb.Desired{Full: true, Launch: []*pb.Launch{again}})
+	restart(&pb.DesiredState{Full: true, Launch: []*pb.Launch{again}})
 	s.waitForOutput("log", "in\nin\n")
 	ready("in.now")
 	s.waitForReport(7, "stage-in report", func(r *pb.Report) bool { return r.Staged })
-	s.send(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 7}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Begin: []*pb.Attempt{{Job: 7}}}})
 	s.waitForOutput("log", "in\nin\nout\n")
 	s.waitForReport(7, "end report before stage-out completes", func(r *pb.Report) bool { return r.Ended && r.ExitCode == 3 && !r.Released })
-	restart(&pb.Desired{Full: true, Ending: []*pb.Ending{{Attempt: &pb.Attempt{Job: 7}}}})
+	restart(&pb.DesiredState{Full: true, Terminate: []*pb.Termination{{Attempt: &pb.Attempt{Job: 7}}}})
 	s.waitForOutput("log", "in\nin\nout\nout\n")
 	ready("out.now")
 	s.waitReleased(7)
@@ -103,7 +103,7 @@ func TestStaging_Failure(t *testing.T) {
 	if err := s.node.saveLaunch(l); err != nil {
 		t.Fatal(err)
 	}
-	s.send(&pb.ToNode{Welcome: &pb.Welcome{Scratch: base}})
+	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})
 	waitRemoved(t, dir)
 	if got := s.output("result-2-n1"); got != "kept\n" {
 		t.Errorf("the result is %q", got)
@@ -136,6 +136,6 @@ while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
 	if got := s.output("groups"); err != nil || got == string(own) || !strings.Contains(got, "slot_") {
 		t.Errorf("the program ran in %q, the daemon in %q (%v)", got, own, err)
 	}
-	s.send(&pb.ToNode{Desired: &pb.Desired{Begin: []*pb.Attempt{{Job: 1}}}})
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{Begin: []*pb.Attempt{{Job: 1}}}})
 	s.waitReleased(1)
 }

@@ -19,7 +19,7 @@ type stepHost struct{ n *Node }
 func newStepRunner(n *Node) *steps.Runner {
 	return steps.New(steps.Config{
 		Node: n.cfg.Name, BootID: n.bootID, Socket: n.cfg.Socket, SpoolDir: n.cfg.SpoolDir, Shepherd: n.cfg.Shepherd,
-		Groups: n.tree != nil, DeviceRules: n.restrictsDevices(), Verify: n.cfg.Verify, Reach: n.cfg.Reach,
+		HasCgroups: n.tree != nil, RestrictsDevices: n.restrictsDevices(), Verify: n.cfg.Verify, DialNode: n.cfg.DialNode,
 		Inventory: n.inventory, LeaderNow: n.leaderNow, Log: n.log,
 	}, stepHost{n})
 }
@@ -42,10 +42,10 @@ func (n *Node) serveSteps(ctx context.Context) {
 }
 
 // Post implements steps.Host.
-func (h stepHost) Do(ctx context.Context, f func()) { h.n.post(ctx, f) }
+func (h stepHost) Post(ctx context.Context, f func()) { h.n.post(ctx, f) }
 
 // RunWorker implements steps.Host.
-func (h stepHost) Work(ctx context.Context, f func()) { h.n.runWorker(ctx, f) }
+func (h stepHost) RunWorker(ctx context.Context, f func()) { h.n.runWorker(ctx, f) }
 
 // Shepherd implements steps.Host.
 func (h stepHost) Shepherd() *shepherd.Client { return h.n.shepherd }
@@ -66,16 +66,16 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 		}
 		return nil, errors.New(reason)
 	case a == nil || !a.isActive():
-		return nil, steps.ErrNotYet
+		return nil, steps.ErrJobNotStarted
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Box: a.tracker, Env: n.scratchEnv(a.launch), View: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker),
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: n.scratchEnv(a.launch), MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker),
 		InGrace: a.inGrace()}, nil
 }
 
 // Script implements steps.Host.
-func (h stepHost) Script(k shepherd.Key, uid uint32) (tracker steps.Box, pid int) {
+func (h stepHost) Script(k shepherd.Key, uid uint32) (tracker steps.ProcTracker, pid int) {
 	if a := h.n.attempts[k]; a != nil && a.state == running && a.launch.Uid == uid {
 		return a.tracker, a.pid
 	}
@@ -85,12 +85,12 @@ func (h stepHost) Script(k shepherd.Key, uid uint32) (tracker steps.Box, pid int
 // HasGrace implements steps.Host.
 func (h stepHost) HasGrace(k shepherd.Key) bool {
 	a := h.n.attempts[k]
-	return a != nil && a.ending != nil && !a.ending.Now
+	return a != nil && a.ending != nil && !a.ending.Immediate
 }
 
 // TaskExited implements steps.Host.
 func (h stepHost) TaskExited(e *shepherd.Exit) {
-	if a := h.n.attempts[e.Key.Attempted()]; a != nil {
+	if a := h.n.attempts[e.Key.AttemptKey()]; a != nil {
 		a.stepUsage.UserUs += e.UserUS
 		a.stepUsage.SystemUs += e.SystemUS
 	}

@@ -20,11 +20,11 @@ func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next 
 			n.runWorker(ctx, next)
 			return
 		}
-		e := &pb.Ending{Attempt: toPBAttempt(a.key)}
+		e := &pb.Termination{Attempt: toPBAttempt(a.key)}
 		if o.code != 0 || o.signal != 0 {
-			e.Why = "FAILED"
+			e.Reason = "FAILED"
 		}
-		n.steps.SayEnding(a.key, e)
+		n.steps.AnnounceJobEnd(a.key, e)
 		n.steps.Signal(a.key, uint32(unix.SIGCONT), nil)
 		n.steps.Signal(a.key, uint32(unix.SIGTERM), nil)
 		until := time.Now().Add(n.settings.killWait)

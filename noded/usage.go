@@ -34,7 +34,7 @@ func (n *Node) heartbeatMessage(seq uint64) *pb.Heartbeat {
 		LoadHundredths: loadAverage(),
 		FreeMemoryMb:   inventory.FreeMemoryMB(),
 		Usage:          n.samples,
-		Config:         n.settings.serial,
+		ConfigSerial:   n.settings.serial,
 		SentNs:         n.leaseTimestamp(),
 	}
 	n.samples = nil
@@ -67,7 +67,7 @@ func (n *Node) monitorUsage(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if time.Since(lastMetered) >= energy.ReadWithin {
+		if time.Since(lastMetered) >= energy.MaxReadInterval {
 			lastMetered = time.Now()
 			n.meter.Joules()
 		}
@@ -102,17 +102,17 @@ func (n *Node) monitorUsage(ctx context.Context) {
 // checkUsage enforces the memory limit of one running attempt and, if sample is set, records its
 // usage.
 func (n *Node) checkUsage(ctx context.Context, w monitoredAttempt, sample bool) {
-	tracker, isPolled := w.tracker.(*procs.Box)
-	overLimit := isPolled && tracker.OverLimit()
+	tracker, isPolled := w.tracker.(*procs.Tracker)
+	overLimit := isPolled && tracker.IsOverLimit()
 	if sample || overLimit { // killed processes are not waited for, so no exit record has their peak
 		s := w.tracker.Stats()
-		script := steps.ScriptUse(w.tracker, w.pid).Usage
+		script := steps.ScriptUsage(w.tracker, w.pid).Usage
 		n.steps.Sample(w.a.key)
 		n.post(ctx, func() { n.recordSample(w.a, s, script) })
 	}
 	if overLimit {
 		err := tracker.KillForMemory(ctx)
-		n.log.Info("killed job for exceeding its memory limit", "job", w.a.key.Job, "limit_mb", tracker.Limit, "err", err)
+		n.log.Info("killed job for exceeding its memory limit", "job", w.a.key.Job, "limit_mb", tracker.LimitMB, "err", err)
 	}
 }
 
@@ -125,8 +125,8 @@ func (n *Node) recordSample(a *attempt, s cgroup.Stats, script job.Usage) {
 	u.UserUs = s.UserUS
 	u.SystemUs = s.SystemUS
 	u.MaxRssKb = max(u.MaxRssKb, s.RSSKB)
-	a.scriptPeak.RaisePeaks(&script)
-	n.samples = append(n.samples, &pb.StepUsage{Attempt: toPBAttempt(a.key),
+	a.scriptPeak.UpdatePeaks(&script)
+	n.samples = append(n.samples, &pb.AttemptUsage{Attempt: toPBAttempt(a.key),
 		Usage: &pb.Usage{UserUs: u.UserUs, SystemUs: u.SystemUs, MaxRssKb: u.MaxRssKb}})
 }
 
@@ -154,7 +154,7 @@ func (n *Node) writeOOMMessage(ctx context.Context, a *attempt, kills uint64) {
 	defer written()
 	n.post(ctx, func() {
 		a.onMessageWritten = written
-		n.shepherd.Note(&shepherd.Note{Key: a.key, Text: text})
+		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: text})
 	})
 	<-timeoutCtx.Done()
 }

@@ -14,39 +14,39 @@ type Requester struct {
 	User         string
 	Account, QOS string
 	Groups       []string // names of the user's Unix groups
-	Waived       Waived
+	Waived       WaivedLimits
 	Accounts     AccountTree // nil means that accounts have no hierarchy
 }
 
 // AccountTree answers questions about the account hierarchy.
 type AccountTree interface {
-	// Within reports whether account is top or one of its descendants.
-	Within(account, top string) bool
+	// IsWithin reports whether account is top or one of its descendants.
+	IsWithin(account, top string) bool
 }
 
 // inAccount reports whether the requester's account is the named account or a descendant of it.
 // Account lists include subaccounts (slurm.conf(5), AllowAccounts; scontrol(1), Accounts).
 func (a *Requester) inAccount(name string) bool {
-	return a.Account == name || a.Accounts != nil && a.Accounts.Within(a.Account, name)
+	return a.Account == name || a.Accounts != nil && a.Accounts.IsWithin(a.Account, name)
 }
 
 // WaivedLimits lists the partition limits that a job's QOS overrides with the flags
 // PartitionMaxNodes, PartitionMinNodes and PartitionTimeLimit.
-type Waived struct{ MaxNodes, MinNodes, Time bool }
+type WaivedLimits struct{ MaxNodes, MinNodes, Time bool }
 
 // CheckJob applies CheckAccess and CheckLimits. It returns ReasonNone if the job may run in the
 // partition, or else the pending reason and an explanation. It ignores the partition's state; see
 // StateReason.
-func (p *Partition) Permit(r *job.Request, requester *Requester) (job.Reason, string) {
-	if reason, detail := p.Admits(requester); reason != job.ReasonNone {
+func (p *Partition) CheckJob(r *job.Request, requester *Requester) (job.Reason, string) {
+	if reason, detail := p.CheckAccess(requester); reason != job.ReasonNone {
 		return reason, detail
 	}
-	return p.Allows(r, requester.Waived)
+	return p.CheckLimits(r, requester.Waived)
 }
 
 // CheckLimits checks a request against the partition's reservation, node count and time limits. It
 // returns ReasonNone, or the pending reason and an explanation.
-func (p *Partition) Allows(r *job.Request, waived Waived) (job.Reason, string) {
+func (p *Partition) CheckLimits(r *job.Request, waived WaivedLimits) (job.Reason, string) {
 	if p.ReqResv && r.Reservation == "" {
 		return job.ReasonReservation, fmt.Sprintf("partition %s is only for jobs of a reservation (--reservation)", p.Name)
 	}
@@ -77,10 +77,10 @@ func (p *Partition) Allows(r *job.Request, waived Waived) (job.Reason, string) {
 
 // GrowsToMinNodes reports whether a request for fewer than minNodes nodes is raised to that
 // partition minimum. It is, unless it lists exact node counts or has a lower maximum.
-func TakesNodes(r *job.Request, minNodes uint32) bool {
+func GrowsToMinNodes(r *job.Request, minNodes uint32) bool {
 	s := &r.Size
 	return len(s.NodeCounts) == 0 && (s.MaxNodes == 0 || s.MaxNodes >= minNodes) &&
-		max(1, s.MinNodes, uint32(len(r.Place.Nodes))) < minNodes
+		max(1, s.MinNodes, uint32(len(r.Placement.Nodes))) < minNodes
 }
 
 func formatMinutes(m job.Minutes) string {
@@ -91,13 +91,13 @@ func formatMinutes(m job.Minutes) string {
 }
 
 // RestrictsAccess reports whether the result of CheckAccess depends on the requester.
-func (p *Partition) Chooses() bool {
+func (p *Partition) RestrictsAccess() bool {
 	return p.DisableRoot || p.RootOnly || len(p.AllowAccounts)+len(p.DenyAccounts)+len(p.AllowQOS)+len(p.DenyQOS)+len(p.AllowGroups) > 0
 }
 
 // CheckAccess checks a requester against the partition's user, account, QOS and group
 // restrictions. It returns ReasonNone, or the pending reason and an explanation.
-func (p *Partition) Admits(requester *Requester) (job.Reason, string) {
+func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 	switch {
 	case requester.UID == 0 && p.DisableRoot:
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s does not accept jobs from root", p.Name)
@@ -110,7 +110,7 @@ func (p *Partition) Admits(requester *Requester) (job.Reason, string) {
 		return job.ReasonAccountNotAllowed, fmt.Sprintf("partition %s is not open to account %s", p.Name, requester.Account)
 	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), slices.Contains(p.DenyQOS, requester.QOS):
 		return job.ReasonQOSNotAllowed, fmt.Sprintf("partition %s is not open to QOS %s", p.Name, requester.QOS)
-	case !p.AdmitsGroups(requester):
+	case !p.AllowsGroups(requester):
 		return job.ReasonPartitionConfig, fmt.Sprintf("partition %s is open to groups %s only", p.Name, strings.Join(p.AllowGroups, ","))
 	}
 	return job.ReasonNone, ""
@@ -118,7 +118,7 @@ func (p *Partition) Admits(requester *Requester) (job.Reason, string) {
 
 // AllowsGroups reports whether the requester passes AllowGroups. Root always does; a user whose
 // groups are unknown belongs to none.
-func (p *Partition) AdmitsGroups(requester *Requester) bool {
+func (p *Partition) AllowsGroups(requester *Requester) bool {
 	return requester.UID == 0 || len(p.AllowGroups) == 0 || containsAnyOrAll(p.AllowGroups, requester.Groups)
 }
 
@@ -133,7 +133,7 @@ func containsAnyOrAll(list, names []string) bool {
 
 // StateReason returns the pending reason that the partition's state imposes on its jobs, or
 // ReasonNone if the partition starts jobs.
-func (p *Partition) Holds() job.Reason {
+func (p *Partition) StateReason() job.Reason {
 	switch p.State {
 	case PartitionDown:
 		return job.ReasonPartitionDown
@@ -144,11 +144,11 @@ func (p *Partition) Holds() job.Reason {
 }
 
 // AcceptsJobs reports whether the partition's state allows submissions.
-func (p *Partition) Accepts() bool { return p.State == PartitionUp || p.State == PartitionDown }
+func (p *Partition) AcceptsJobs() bool { return p.State == PartitionUp || p.State == PartitionDown }
 
 // TimeLimitFor returns the time limit of a request in the partition: the requested limit, else
 // DefaultTime, else MaxTime, else job.Unlimited.
-func (p *Partition) Limit(r *job.Request) job.Minutes {
+func (p *Partition) TimeLimitFor(r *job.Request) job.Minutes {
 	limit := r.Timing.Limit
 	if limit == 0 {
 		limit = p.DefaultTime

@@ -23,8 +23,8 @@ func TestGrowsToMinNodes(t *testing.T) {
 		{job.Size{}, 2, false},
 	} {
 		r := &job.Request{Size: c.size}
-		r.Place.Nodes = []string{"n1", "n2"}[:c.named]
-		if got := TakesNodes(r, 2); got != c.want {
+		r.Placement.Nodes = []string{"n1", "n2"}[:c.named]
+		if got := GrowsToMinNodes(r, 2); got != c.want {
 			t.Errorf("%+v with %d named: %v, want %v", c.size, c.named, got, c.want)
 		}
 	}

@@ -42,7 +42,7 @@ func parseThousandths(text string) (uint64, bool) {
 }
 
 // FormatBillingWeights formats weights in the style of slurm.conf(5): CPU=1.0,Mem=0.25G.
-func BillingText(list []TRESWeight) string {
+func FormatBillingWeights(list []TRESWeight) string {
 	out := make([]string, len(list))
 	for i, w := range list {
 		name := w.TRES

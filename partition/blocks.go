@@ -32,8 +32,8 @@ func (t *Topology) validateSizes() error {
 
 // blockGroups returns the groups that span more than one block. An incomplete last group is
 // included only if it has more blocks than a group of the next smaller size.
-func (t *Topology) blockGroups() []Unit {
-	var out []Unit
+func (t *Topology) blockGroups() []TopologyUnit {
+	var out []TopologyUnit
 	for level := 1; level < len(t.Sizes) && int(t.Sizes[level-1]/t.Sizes[0]) < len(t.Leaves); level++ {
 		width := int(t.Sizes[level] / t.Sizes[0])
 		before := int(t.Sizes[level-1] / t.Sizes[0])
@@ -41,7 +41,7 @@ func (t *Topology) blockGroups() []Unit {
 			if len(list) <= before {
 				break
 			}
-			u := Unit{Level: level}
+			u := TopologyUnit{Level: level}
 			var names []string
 			for i := range list {
 				names = append(names, list[i].Name)
@@ -60,18 +60,18 @@ func (t *Topology) blockGroups() []Unit {
 // the next smaller size than it would if they were idle.
 //
 // A BlockSelector reuses its buffers between calls and is not safe for concurrent use.
-type Blocks struct {
+type BlockSelector struct {
 	sizes      []int // nodes per group at each level, ascending
 	blocks     int
 	free, take []int // node counts, indexed by block
 }
 
 // NewBlockSelector returns a selector for t, or nil if t does not enforce block sizes.
-func NewBlocks(t *Topology) *Blocks {
+func NewBlockSelector(t *Topology) *BlockSelector {
 	if len(t.Sizes) == 0 {
 		return nil
 	}
-	b := &Blocks{blocks: len(t.Leaves), free: make([]int, len(t.Leaves)), take: make([]int, len(t.Leaves))}
+	b := &BlockSelector{blocks: len(t.Leaves), free: make([]int, len(t.Leaves)), take: make([]int, len(t.Leaves))}
 	for _, n := range t.Sizes {
 		b.sizes = append(b.sizes, int(n))
 	}
@@ -83,7 +83,7 @@ type blockGroup struct{ from, to, free int }
 
 // groups returns the groups of one size level within the blocks [from, to) that have at least
 // minFree free nodes. The level after the last size is a single group of all blocks.
-func (b *Blocks) groups(size, from, to, minFree int) []blockGroup {
+func (b *BlockSelector) groups(size, from, to, minFree int) []blockGroup {
 	width := b.blocks
 	if size < len(b.sizes) {
 		width = b.sizes[size] / b.sizes[0]
@@ -104,7 +104,7 @@ func (b *Blocks) groups(size, from, to, minFree int) []blockGroup {
 // Fits yields one placement for each group that can hold a job of the given number of nodes, the
 // group with the fewest free nodes first. free and each yielded slice are node counts indexed by
 // block. The yielded slice is reused.
-func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
+func (b *BlockSelector) Fits(nodes int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
 		for _, g := range b.tightestGroups(size, nodes, free) {
@@ -118,7 +118,7 @@ func (b *Blocks) Within(nodes int, free []int) iter.Seq[[]int] {
 // FitsAtLeast is like Fits for a job that needs at least the given number of nodes. It continues
 // with larger groups of up to largest nodes (0 means no limit), and yields all free nodes of each
 // group.
-func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
+func (b *BlockSelector) FitsAtLeast(nodes, largest int, free []int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		size, _ := slices.BinarySearch(b.sizes, nodes)
 		for ; size <= len(b.sizes); size++ {
@@ -138,7 +138,7 @@ func (b *Blocks) Around(nodes, largest int, free []int) iter.Seq[[]int] {
 
 // tightestGroups returns the groups of one size level that have enough free nodes, in ascending
 // order of free nodes.
-func (b *Blocks) tightestGroups(size, nodes int, free []int) []blockGroup {
+func (b *BlockSelector) tightestGroups(size, nodes int, free []int) []blockGroup {
 	copy(b.free, free)
 	list := b.groups(size, 0, b.blocks, nodes)
 	slices.SortStableFunc(list, func(x, y blockGroup) int { return cmp.Compare(x.free, y.free) })
@@ -147,7 +147,7 @@ func (b *Blocks) tightestGroups(size, nodes int, free []int) []blockGroup {
 
 // fill takes nodes from as few groups of the next smaller size as possible. It reports false if
 // that needs more groups than it would if they were idle.
-func (b *Blocks) fill(in blockGroup, size, nodes int) bool {
+func (b *BlockSelector) fill(in blockGroup, size, nodes int) bool {
 	clear(b.take)
 	if size == 0 {
 		b.take[in.from] = nodes
@@ -165,7 +165,7 @@ func (b *Blocks) fill(in blockGroup, size, nodes int) bool {
 
 // takeFromGroup takes up to the given number of nodes from as few blocks of a group as possible,
 // and returns how many it took.
-func (b *Blocks) takeFromGroup(in blockGroup, nodes int) (taken int) {
+func (b *BlockSelector) takeFromGroup(in blockGroup, nodes int) (taken int) {
 	for taken < min(nodes, in.free) {
 		at := in.from + bestFit(in.to-in.from, nodes-taken, func(i int) int { return b.free[in.from+i] - b.take[in.from+i] })
 		n := min(nodes-taken, b.free[at]-b.take[at])
@@ -198,12 +198,12 @@ func isBetterFit(a, b, left int) bool {
 
 // SelectSegments places the nodes in segments of the given size (--segment), each as if it were a
 // job of its own. It returns node counts indexed by block, or nil if the segments do not all fit.
-func (b *Blocks) Segments(nodes, segment int, free []int) []int {
+func (b *BlockSelector) SelectSegments(nodes, segment int, free []int) []int {
 	left := slices.Clone(free)
 	sum := make([]int, len(free))
 	for ; nodes > 0; nodes -= segment {
 		found := false
-		for take := range b.Within(segment, left) {
+		for take := range b.Fits(segment, left) {
 			for i, n := range take {
 				left[i] -= n
 				sum[i] += n
@@ -220,7 +220,7 @@ func (b *Blocks) Segments(nodes, segment int, free []int) []int {
 
 // MaxSegments returns an upper bound on the number of segments of the given size that
 // SelectSegments can place.
-func (b *Blocks) MostSegments(segment int, free []int) (count int) {
+func (b *BlockSelector) MaxSegments(segment int, free []int) (count int) {
 	size, _ := slices.BinarySearch(b.sizes, segment)
 	copy(b.free, free)
 	for _, g := range b.groups(size, 0, b.blocks, segment) {
@@ -231,7 +231,7 @@ func (b *Blocks) MostSegments(segment int, free []int) (count int) {
 
 // MaxBlocks returns the largest number of blocks over which Fits can spread a job of the given
 // number of nodes.
-func (b *Blocks) MostBlocks(nodes int) int {
+func (b *BlockSelector) MaxBlocks(nodes int) int {
 	size, _ := slices.BinarySearch(b.sizes, nodes)
 	if size == 0 {
 		return 1

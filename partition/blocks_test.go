@@ -70,7 +70,7 @@ func TestBlockSelector_MatchesExhaustiveSearch(t *testing.T) {
 			}
 		}
 		got := 0
-		for take := range NewBlocks(top).Within(nodes, free) {
+		for take := range NewBlockSelector(top).Fits(nodes, free) {
 			got++
 			sum := 0
 			first := -1

@@ -24,7 +24,7 @@ type Cluster struct {
 
 // MainTopology returns the topology to use outside any partition: the one named "default", or else
 // the first. It returns nil if the network is flat.
-func (c *Cluster) Network() *Topology {
+func (c *Cluster) MainTopology() *Topology {
 	for _, t := range c.Topologies {
 		if t.Name == DefaultTopology {
 			return t
@@ -39,29 +39,29 @@ func (c *Cluster) Network() *Topology {
 // SiteOption is a site-defined command-line option of sbatch, salloc and srun.
 type SiteOption struct {
 	Name, Help string
-	Value      bool // whether the option takes an argument
+	TakesValue bool // whether the option takes an argument
 }
 
 // Timers holds the cluster's timeouts and intervals.
 type Timers struct {
-	KillWait    uint32 // seconds between SIGTERM and SIGKILL
-	MinJobAge   uint32 // seconds a finished job stays in memory
-	NodeTimeout uint32 // seconds without a heartbeat until a node is down
-	Silent      uint32 // seconds without a heartbeat until a node is NOT_RESPONDING
-	Heartbeat   uint32 // milliseconds between node heartbeats
-	OverTime    uint32 // OverTimeLimit, minutes
-	Sampling    uint32 // seconds between memory usage samples
-	BatchStart  uint32 // seconds allowed for a batch script to start
-	Lease       uint32 // seconds that FenceLease jobs keep running without the leader
-	Reboot      uint32 // ResumeTimeout: seconds allowed for a node to reboot
+	KillWait             uint32 // seconds between SIGTERM and SIGKILL
+	MinJobAge            uint32 // seconds a finished job stays in memory
+	NodeTimeout          uint32 // seconds without a heartbeat until a node is down
+	NotRespondingTimeout uint32 // seconds without a heartbeat until a node is NOT_RESPONDING
+	HeartbeatInterval    uint32 // milliseconds between node heartbeats
+	OverTimeLimit        uint32 // OverTimeLimit, minutes
+	SampleInterval       uint32 // seconds between memory usage samples
+	BatchStartTimeout    uint32 // seconds allowed for a batch script to start
+	Lease                uint32 // seconds that FenceLease jobs keep running without the leader
+	RebootTimeout        uint32 // ResumeTimeout: seconds allowed for a node to reboot
 }
 
 // Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
 // Epilog run as the user of noded, normally root.
 type Programs struct {
-	Prolog string // runs on each node before the job's first process
-	Epilog string // runs on each node after the job's last process
-	Time   uint32 // seconds allowed for each of Prolog and Epilog
+	Prolog  string // runs on each node before the job's first process
+	Epilog  string // runs on each node after the job's last process
+	Timeout uint32 // seconds allowed for each of Prolog and Epilog
 
 	TaskProlog string // runs as the job's user before each task and batch script
 	TaskEpilog string // runs as the job's user after each task and batch script
@@ -80,15 +80,15 @@ type Scratch struct {
 	Private []string // paths, such as /tmp, that each job sees as a private directory
 	// Copy is the command and leading arguments that copy data for --stage-in and --stage-out. Nil
 	// disables staging.
-	Copy     []string
-	CopyTime uint32 // seconds allowed for one copy
+	Copy        []string
+	CopyTimeout uint32 // seconds allowed for one copy
 }
 
 // JobSubmitScript is the site's Starlark script that inspects submitted and updated jobs.
 type JobSubmitScript struct {
-	Text  string // source code; empty means no script
-	Steps uint32 // limit on interpreter steps per job
-	Admit bool   // accept the job unchanged if the script fails, instead of rejecting it
+	Source   string // source code; empty means no script
+	MaxSteps uint32 // limit on interpreter steps per job
+	FailOpen bool   // accept the job unchanged if the script fails, instead of rejecting it
 }
 
 // Limits holds cluster-wide size limits and retention periods.
@@ -100,7 +100,7 @@ type Limits struct {
 	// ArchiveAfter is the age in months at which a month of the ledger is compressed; 0 means
 	// never.
 	ArchiveAfter uint32
-	Keep         Retention
+	Retention    Retention
 }
 
 // Retention is the number of months that each kind of record stays in the ledger after the month
@@ -123,7 +123,7 @@ type Policy struct {
 	PropagateExcept   []string // resource limits (ulimits) that jobs do not inherit
 	PrivateData       []string
 	Priority          Priority
-	Devices           DevicePolicy
+	GRES              GRESPolicy
 	Preempt           Preemption
 	SchedInterval     uint32 // maximum milliseconds between two scheduling cycles
 	Order             string // OrderSlurm or OrderBalanced; empty means OrderSlurm
@@ -158,10 +158,10 @@ type Price struct {
 }
 
 // GRESPolicy controls how generic resources are allocated and isolated.
-type DevicePolicy struct {
-	Open         bool     // jobs may open devices not allocated to them (ConstrainDevices=no)
-	MixTypes     bool     // a job that names no GPU type may get several types
-	NICVariables []string // environment variables that list the NICs near a job's GPUs
+type GRESPolicy struct {
+	Unconstrained bool     // jobs may open devices not allocated to them (ConstrainDevices=no)
+	MixTypes      bool     // a job that names no GPU type may get several types
+	NICVariables  []string // environment variables that list the NICs near a job's GPUs
 }
 
 // Priority holds the weights of the multifactor priority
@@ -176,7 +176,7 @@ type Priority struct {
 	HalfLife, CalcPeriod                           uint32 // seconds; a HalfLife of 0 disables usage decay
 	TRES                                           []TRESWeight
 	Classic                                        bool        // use the classic fair-share formula instead of Fair Tree
-	Damp                                           uint32      // FairShareDampeningFactor of the classic formula, at least 1
+	DampeningFactor                                uint32      // FairShareDampeningFactor of the classic formula, at least 1
 	Reset                                          UsageReset  // when accumulated usage is reset
 	Billing                                        BillingRule // how TRESBillingWeights are combined
 }
@@ -204,7 +204,7 @@ const (
 	BillSum BillingRule = iota // sum of all weighted TRES
 	// MAX_TRES: the largest of CPUs, memory, nodes and GRES, plus the other TRES.
 	BillMax
-	BillMaxAndGres // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
+	BillMaxAndGRES // MAX_TRES_GRES: like BillMax, but GRES are added instead of compared
 )
 
 // BillingUnit is the fixed-point scale of billing values. It is chosen so that a weight with three

@@ -25,21 +25,21 @@ func (v *Cluster) Code(c *wire.Coder) {
 func (o *SiteOption) Code(c *wire.Coder) {
 	c.String(1, &o.Name)
 	c.String(2, &o.Help)
-	c.Bool(3, &o.Value)
+	c.Bool(3, &o.TakesValue)
 }
 
 // Code implements wire.Message.
 func (s *Scratch) Code(c *wire.Coder) {
 	wire.Texts(c, 1, &s.Private)
 	wire.Texts(c, 2, &s.Copy)
-	wire.Uint(c, 3, &s.CopyTime)
+	wire.Uint(c, 3, &s.CopyTimeout)
 }
 
 // Code implements wire.Message.
 func (p *JobSubmitScript) Code(c *wire.Coder) {
-	c.String(1, &p.Text)
-	wire.Uint(c, 2, &p.Steps)
-	c.Bool(3, &p.Admit)
+	c.String(1, &p.Source)
+	wire.Uint(c, 2, &p.MaxSteps)
+	c.Bool(3, &p.FailOpen)
 }
 
 // Code implements wire.Message.
@@ -47,20 +47,20 @@ func (t *Timers) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &t.KillWait)
 	wire.Uint(c, 2, &t.MinJobAge)
 	wire.Uint(c, 3, &t.NodeTimeout)
-	wire.Uint(c, 4, &t.Silent)
-	wire.Uint(c, 5, &t.Heartbeat)
-	wire.Uint(c, 6, &t.OverTime)
-	wire.Uint(c, 7, &t.Sampling)
-	wire.Uint(c, 8, &t.BatchStart)
+	wire.Uint(c, 4, &t.NotRespondingTimeout)
+	wire.Uint(c, 5, &t.HeartbeatInterval)
+	wire.Uint(c, 6, &t.OverTimeLimit)
+	wire.Uint(c, 7, &t.SampleInterval)
+	wire.Uint(c, 8, &t.BatchStartTimeout)
 	wire.Uint(c, 9, &t.Lease)
-	wire.Uint(c, 10, &t.Reboot)
+	wire.Uint(c, 10, &t.RebootTimeout)
 }
 
 // Code implements wire.Message.
 func (p *Programs) Code(c *wire.Coder) {
 	c.String(1, &p.Prolog)
 	c.String(2, &p.Epilog)
-	wire.Uint(c, 3, &p.Time)
+	wire.Uint(c, 3, &p.Timeout)
 	c.String(4, &p.TaskProlog)
 	c.String(5, &p.TaskEpilog)
 	c.String(6, &p.SrunProlog)
@@ -77,7 +77,7 @@ func (l *Limits) Code(c *wire.Coder) {
 	wire.Uint(c, 3, &l.MaxScript)
 	wire.Uint(c, 4, &l.MaxEnv)
 	wire.Uint(c, 5, &l.ArchiveAfter)
-	wire.Struct(c, 6, &l.Keep)
+	wire.Struct(c, 6, &l.Retention)
 }
 
 // Code implements wire.Message.
@@ -103,7 +103,7 @@ func (p *Policy) Code(c *wire.Coder) {
 	wire.Struct(c, 11, &p.MaxMemory)
 	c.String(12, &p.MailProg)
 	c.String(13, &p.MailDomain)
-	wire.Struct(c, 14, &p.Devices)
+	wire.Struct(c, 14, &p.GRES)
 	c.String(15, &p.Order)
 	wire.Struct(c, 16, &p.Preempt)
 	wire.Ints(c, 17, &p.OrderClasses)
@@ -122,8 +122,8 @@ func (p *Price) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *DevicePolicy) Code(c *wire.Coder) {
-	c.Bool(1, &p.Open)
+func (p *GRESPolicy) Code(c *wire.Coder) {
+	c.Bool(1, &p.Unconstrained)
 	c.Bool(2, &p.MixTypes)
 	wire.Texts(c, 3, &p.NICVariables)
 }
@@ -132,7 +132,7 @@ func (p *DevicePolicy) Code(c *wire.Coder) {
 func (p *Preemption) Code(c *wire.Coder) {
 	c.String(1, &p.Type)
 	wire.Uint(c, 2, &p.Mode)
-	wire.Uint(c, 3, &p.Exempt)
+	wire.Uint(c, 3, &p.ExemptTime)
 	c.Bool(4, &p.Within)
 	c.Bool(5, &p.ByPriority)
 }
@@ -152,7 +152,7 @@ func (p *Priority) Code(c *wire.Coder) {
 	wire.Uint(c, 11, &p.CalcPeriod)
 	wire.Slice(c, 12, &p.TRES)
 	c.Bool(13, &p.Classic)
-	wire.Uint(c, 14, &p.Damp)
+	wire.Uint(c, 14, &p.DampeningFactor)
 	wire.Uint(c, 15, &p.Reset)
 	wire.Uint(c, 16, &p.Billing)
 	c.Bool(17, &p.QOSTier)
@@ -170,15 +170,15 @@ func (n *Node) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &n.ID)
 	c.String(2, &n.Name)
 	wire.Struct(c, 3, &n.Declared)
-	wire.Struct(c, 4, &n.Found)
-	wire.Struct(c, 5, &n.Gres)
+	wire.Struct(c, 4, &n.Reported)
+	wire.Struct(c, 5, &n.GRES)
 	wire.Texts(c, 6, &n.Features)
 	wire.Texts(c, 7, &n.Active)
 	wire.Uint(c, 8, &n.Weight)
 	c.String(9, &n.Comment)
 	c.String(10, &n.Extra)
 	wire.Uint(c, 11, &n.State)
-	wire.Uint(c, 12, &n.Admin)
+	wire.Uint(c, 12, &n.Flags)
 	c.String(13, &n.Reason)
 	c.String(14, &n.ReasonBy)
 	wire.Int(c, 15, &n.ReasonAt)
@@ -222,7 +222,7 @@ func (p *Partition) Code(c *wire.Coder) {
 	wire.Uint(c, 11, &p.JobFactor)
 	wire.Struct(c, 12, &p.DefMemory)
 	wire.Struct(c, 13, &p.MaxMemory)
-	wire.Uint(c, 14, &p.MaxCPUsNode)
+	wire.Uint(c, 14, &p.MaxCPUsPerNode)
 	c.String(15, &p.OverSubscribe)
 	wire.Texts(c, 16, &p.AllowAccounts)
 	wire.Texts(c, 17, &p.DenyAccounts)
@@ -255,7 +255,7 @@ func (t *Topology) Code(c *wire.Coder) {
 func (l *Leaf) Code(c *wire.Coder) {
 	c.String(1, &l.Name)
 	wire.Texts(c, 2, &l.Nodes)
-	wire.Texts(c, 3, &l.Above)
+	wire.Texts(c, 3, &l.Ancestors)
 }
 
 // Code implements wire.Message.
@@ -275,18 +275,18 @@ func (r *Reservation) Code(c *wire.Coder) {
 	c.String(13, &r.CreatedBy)
 	c.String(14, &r.Comment)
 	wire.Int(c, 15, &r.Since)
-	wire.Int(c, 16, &r.Every)
+	wire.Int(c, 16, &r.Period)
 	wire.Texts(c, 17, &r.Groups)
 	wire.Texts(c, 18, &r.QOS)
 	wire.Ints(c, 19, &r.Cores)
-	wire.Int(c, 20, &r.Float)
-	wire.Slice(c, 21, &r.Gres)
+	wire.Int(c, 20, &r.FloatOffset)
+	wire.Slice(c, 21, &r.GRES)
 	wire.Uint(c, 22, &r.MaxStartDelay)
-	wire.Int(c, 23, &r.Shift)
+	wire.Int(c, 23, &r.DSTShift)
 }
 
 // Code implements wire.Message.
-func (g *ReservedGres) Code(c *wire.Coder) {
+func (g *ReservedGRES) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &g.Node)
 	wire.Struct(c, 2, &g.Item)
 }

@@ -9,8 +9,8 @@ import (
 
 func TestCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
-		new(Cluster), new(Timers), new(Limits), new(Policy), new(DevicePolicy), new(Priority), new(TRESWeight), new(Price), new(Node),
-		new(Shape), new(Partition), new(Reservation), new(License),
+		new(Cluster), new(Timers), new(Limits), new(Policy), new(GRESPolicy), new(Priority), new(TRESWeight), new(Price), new(Node),
+		new(Hardware), new(Partition), new(Reservation), new(License),
 	} {
 		wiretest.RoundTrip(t, m)
 	}

@@ -13,16 +13,16 @@ const maxConstraint = 4096
 // Constraint is a parsed --constraint expression (sbatch(1)). The operators & and | apply from
 // left to right without precedence, and parentheses group. One pair of brackets may hold either a
 // matching OR, where all nodes must satisfy the same alternative, or node counts.
-type Features struct {
+type Constraint struct {
 	// Any lists the alternatives; all nodes of the job must satisfy the same one. A constraint
 	// without brackets has exactly one.
 	Any []Expr
 	// Counts lists expressions that only a given number of the job's nodes must satisfy.
-	Groups []Group
+	Counts []FeatureCount
 }
 
 // FeatureCount is an expression that Count nodes of a job must satisfy, as in "gpu*2".
-type Group struct {
+type FeatureCount struct {
 	Expr  Expr
 	Count int
 }
@@ -36,18 +36,18 @@ type Expr struct {
 }
 
 // FeatureError reports a constraint that is malformed or names a feature that no node has.
-type FeatureError struct{ Text, Why string }
+type FeatureError struct{ Text, Reason string }
 
 // Error starts with Slurm's text for the same error.
 func (e *FeatureError) Error() string {
-	return fmt.Sprintf("Invalid feature specification: %q: %s", e.Text, e.Why)
+	return fmt.Sprintf("Invalid feature specification: %q: %s", e.Text, e.Reason)
 }
 
 // ParseConstraint parses a --constraint expression. The empty string matches every node. Errors
 // are of type *FeatureError.
-func ParseFeatures(text string) (*Features, error) {
+func ParseConstraint(text string) (*Constraint, error) {
 	if strings.TrimSpace(text) == "" {
-		return &Features{Any: []Expr{{}}}, nil
+		return &Constraint{Any: []Expr{{}}}, nil
 	}
 	if len(text) > maxConstraint {
 		return nil, &FeatureError{text[:32] + "…", fmt.Sprintf("longer than %d bytes", maxConstraint)}
@@ -70,7 +70,7 @@ type constraintParser struct {
 type term struct {
 	expr  Expr
 	count int
-	set   *Features
+	set   *Constraint
 }
 
 func (p *constraintParser) peek() byte {
@@ -85,7 +85,7 @@ func (p *constraintParser) peek() byte {
 
 // parseConstraint parses the whole text: a list of operands, at most one of them bracketed. Like
 // all parser methods, it returns a description of the syntax error, or "".
-func (p *constraintParser) parseConstraint() (*Features, string) {
+func (p *constraintParser) parseConstraint() (*Constraint, string) {
 	terms, ops, problem := p.parseList()
 	if problem != "" {
 		return nil, problem
@@ -95,26 +95,26 @@ func (p *constraintParser) parseConstraint() (*Features, string) {
 	}
 	at := slices.IndexFunc(terms, func(t term) bool { return t.set != nil })
 	if len(terms) == 1 && at < 0 && terms[0].count > 0 {
-		return &Features{Any: []Expr{{}}, Groups: []Group{{terms[0].expr, terms[0].count}}}, ""
+		return &Constraint{Any: []Expr{{}}, Counts: []FeatureCount{{terms[0].expr, terms[0].count}}}, ""
 	}
 	if slices.ContainsFunc(terms, func(t term) bool { return t.count > 0 }) {
 		return nil, "multiple counts require brackets, as in [a*2&b*1]"
 	}
 	if at < 0 {
-		return &Features{Any: []Expr{fold(terms, ops)}}, ""
+		return &Constraint{Any: []Expr{fold(terms, ops)}}, ""
 	}
 	return joinWithBrackets(terms, ops, at)
 }
 
 // joinWithBrackets combines the bracketed operand terms[at] with the other operands, which apply
 // to all nodes.
-func joinWithBrackets(terms []term, ops []byte, at int) (*Features, string) {
+func joinWithBrackets(terms []term, ops []byte, at int) (*Constraint, string) {
 	f := terms[at].set
 	if len(terms) == 1 {
 		return f, ""
 	}
 	op := ops[0]
-	if slices.ContainsFunc(ops, func(o byte) bool { return o != op }) || op == '|' && len(f.Groups) > 0 {
+	if slices.ContainsFunc(ops, func(o byte) bool { return o != op }) || op == '|' && len(f.Counts) > 0 {
 		return nil, "a bracketed expression can only be joined to other features with &"
 	}
 	others := slices.Delete(slices.Clone(terms), at, at+1)
@@ -133,7 +133,7 @@ func joinWithBrackets(terms []term, ops []byte, at int) (*Features, string) {
 }
 
 // parseBrackets parses an expression in square brackets.
-func (p *constraintParser) parseBrackets() (*Features, string) {
+func (p *constraintParser) parseBrackets() (*Constraint, string) {
 	p.pos++
 	terms, ops, problem := p.parseList()
 	if problem != "" {
@@ -152,23 +152,23 @@ func (p *constraintParser) parseBrackets() (*Features, string) {
 	if slices.Contains(ops, '&') {
 		return nil, "& inside brackets requires a count for each feature, as in [a*2&b*1]"
 	}
-	f := &Features{}
+	f := &Constraint{}
 	for _, t := range terms {
 		f.Any = append(f.Any, t.expr)
 	}
 	return f, ""
 }
 
-func newCountedConstraint(terms []term, ops []byte) (*Features, string) {
+func newCountedConstraint(terms []term, ops []byte) (*Constraint, string) {
 	if slices.Contains(ops, '|') {
 		return nil, "counts can only be joined with &"
 	}
-	f := &Features{Any: []Expr{{}}}
+	f := &Constraint{Any: []Expr{{}}}
 	for _, t := range terms {
 		if t.count == 0 {
 			return nil, "& inside brackets requires a count for each feature, as in [a*2&b*1]"
 		}
-		f.Groups = append(f.Groups, Group{t.expr, t.count})
+		f.Counts = append(f.Counts, FeatureCount{t.expr, t.count})
 	}
 	return f, ""
 }
@@ -292,7 +292,7 @@ func (e *Expr) Matches(features []string) bool {
 }
 
 // Names returns the distinct feature names that the constraint mentions.
-func (f *Features) Names() []string {
+func (f *Constraint) Names() []string {
 	var out []string
 	var walk func(e *Expr)
 	walk = func(e *Expr) {
@@ -306,12 +306,12 @@ func (f *Features) Names() []string {
 	for i := range f.Any {
 		walk(&f.Any[i])
 	}
-	for i := range f.Groups {
-		walk(&f.Groups[i].Expr)
+	for i := range f.Counts {
+		walk(&f.Counts[i].Expr)
 	}
 	return out
 }
 
 // IsPerNode reports whether each node can be checked on its own, that is, the constraint has
 // neither a matching OR nor counts.
-func (f *Features) Plain() bool { return len(f.Any) == 1 && len(f.Groups) == 0 }
+func (f *Constraint) IsPerNode() bool { return len(f.Any) == 1 && len(f.Counts) == 0 }

@@ -9,24 +9,24 @@ import (
 )
 
 // LicenseRequest is a parsed --licenses value (sbatch(1)).
-type Licenses struct {
+type LicenseRequest struct {
 	List []job.License
 	Any  bool // the job needs only the first available entry of List
 }
 
 // LicenseError reports a license request that is malformed or can never be satisfied.
-type LicenseError struct{ Text, Why string }
+type LicenseError struct{ Text, Reason string }
 
 // Error starts with Slurm's text for the same error.
 func (e *LicenseError) Error() string {
-	return fmt.Sprintf("Invalid license specification: %q: %s", e.Text, e.Why)
+	return fmt.Sprintf("Invalid license specification: %q: %s", e.Text, e.Reason)
 }
 
 // ParseLicenses parses name[:count] items separated either by commas (all are required) or by |
 // (one is enough). A count defaults to 1 and must be positive. The empty string requests nothing.
 // Errors are of type *LicenseError.
-func ParseLicenses(text string) (Licenses, error) {
-	var out Licenses
+func ParseLicenses(text string) (LicenseRequest, error) {
+	var out LicenseRequest
 	if text == "" {
 		return out, nil
 	}
@@ -60,7 +60,7 @@ func ParseLicenses(text string) (Licenses, error) {
 	return out, nil
 }
 
-func (l *Licenses) add(name string, n uint64) bool {
+func (l *LicenseRequest) add(name string, n uint64) bool {
 	for i := range l.List {
 		if !l.Any && l.List[i].Name == name {
 			sum := uint64(l.List[i].Count) + n
@@ -74,7 +74,7 @@ func (l *Licenses) add(name string, n uint64) bool {
 
 // Validate returns a *LicenseError if the cluster can never satisfy the request. text is the
 // request as written, and total returns the configured count of a license, or 0 if it is unknown.
-func (l *Licenses) Check(text string, total func(name string) uint32) error {
+func (l *LicenseRequest) Validate(text string, total func(name string) uint32) error {
 	for _, x := range l.List {
 		switch has := total(x.Name); {
 		case has == 0:

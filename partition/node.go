@@ -13,16 +13,16 @@ import (
 type Node struct {
 	ID       job.NodeID
 	Name     string
-	Declared Shape // from cluster.toml
-	Found    Shape // reported by noded; zero until the node registers
-	Gres     gres.Inventory
+	Declared Hardware // from cluster.toml
+	Reported Hardware // reported by noded; zero until the node registers
+	GRES     gres.Inventory
 	Features []string // available features
 	Active   []string // active features; nil means the same as Features
 	Weight   uint32
 	Comment  string
 	Extra    string
 	State    NodeState
-	Admin    NodeFlag // set by an administrator or the controller, with Reason
+	Flags    NodeFlag // set by an administrator or the controller, with Reason
 	Reason   string
 	ReasonBy string
 	ReasonAt job.Time
@@ -52,7 +52,7 @@ type Reboot struct {
 }
 
 // Code implements wire.Message.
-func (s *Shape) Code(c *wire.Coder) {
+func (s *Hardware) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Boards)
 	wire.Uint(c, 2, &s.Sockets)
 	wire.Uint(c, 3, &s.CoresPerSocket)
@@ -65,7 +65,7 @@ func (s *Shape) Code(c *wire.Coder) {
 }
 
 // Hardware describes a node's processors, memory and disk. MB means 2^20 bytes.
-type Shape struct {
+type Hardware struct {
 	Boards, Sockets, CoresPerSocket, ThreadsPerCore uint16
 	CPUs                                            uint32
 	MemoryMB                                        uint64
@@ -75,7 +75,7 @@ type Shape struct {
 }
 
 // Cores returns the total number of cores.
-func (s Shape) Cores() int { return int(s.Sockets) * int(s.CoresPerSocket) }
+func (s Hardware) Cores() int { return int(s.Sockets) * int(s.CoresPerSocket) }
 
 // NodeState is the base state of a node.
 type NodeState uint8
@@ -106,7 +106,7 @@ const (
 )
 
 // ActiveFeatures returns the features that the node currently offers.
-func (n *Node) FeaturesOf() []string {
+func (n *Node) ActiveFeatures() []string {
 	if n.Active != nil {
 		return n.Active
 	}
@@ -117,12 +117,12 @@ func (n *Node) FeaturesOf() []string {
 const unavailableFlags = NodeDrain | NodeFail | NodeNotResponding | NodeMaint | NodeRebootIssued | NodeInvalidReg | NodeConfigStale
 
 // Available reports whether new jobs may start on the node.
-func (n *Node) Available() bool { return n.State == NodeUp && n.Admin&unavailableFlags == 0 }
+func (n *Node) Available() bool { return n.State == NodeUp && n.Flags&unavailableFlags == 0 }
 
 // Size returns the hardware that the scheduler assumes: the values declared in cluster.toml, with
 // gaps filled from the node's own report.
-func (n *Node) Size() Shape {
-	s, f := n.Declared, n.Found
+func (n *Node) Size() Hardware {
+	s, f := n.Declared, n.Reported
 	if s.CPUs == 0 && s.Sockets == 0 && s.CoresPerSocket == 0 {
 		s.Boards = f.Boards
 		s.Sockets = f.Sockets

@@ -12,38 +12,38 @@ const MaxOrderClasses = 100
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).
 type Partition struct {
-	Name          string
-	Nodes         []job.NodeID // in the order of cluster.toml
-	NodeList      string       // host list as written in cluster.toml
-	Default       bool
-	State         PartitionState
-	MaxTime       job.Minutes // 0 or Unlimited means no limit
-	DefaultTime   job.Minutes
-	MaxNodes      uint32 // 0 means no limit
-	MinNodes      uint32
-	PriorityTier  uint16
-	JobFactor     uint16 // PriorityJobFactor
-	DefMemory     job.Memory
-	MaxMemory     job.Memory
-	MaxCPUsNode   uint32
-	OverSubscribe string // as returned by ParseOverSubscribe; empty means NO
-	AllowAccounts []string
-	DenyAccounts  []string
-	AllowGroups   []string
-	AllowQOS      []string
-	DenyQOS       []string
-	QOS           string
-	Hidden        bool
-	RootOnly      bool
-	ReqResv       bool
-	DisableRoot   bool
-	LLN           bool
-	PreemptMode   string
-	GraceTime     uint32 // seconds
-	Fence         Fence
-	Alternate     string
-	Billing       []TRESWeight // TRESBillingWeights; if empty, CPUs are billed
-	Topology      string       // name of the Topology, "" for a flat network
+	Name           string
+	Nodes          []job.NodeID // in the order of cluster.toml
+	NodeList       string       // host list as written in cluster.toml
+	Default        bool
+	State          PartitionState
+	MaxTime        job.Minutes // 0 or Unlimited means no limit
+	DefaultTime    job.Minutes
+	MaxNodes       uint32 // 0 means no limit
+	MinNodes       uint32
+	PriorityTier   uint16
+	JobFactor      uint16 // PriorityJobFactor
+	DefMemory      job.Memory
+	MaxMemory      job.Memory
+	MaxCPUsPerNode uint32
+	OverSubscribe  string // as returned by ParseOverSubscribe; empty means NO
+	AllowAccounts  []string
+	DenyAccounts   []string
+	AllowGroups    []string
+	AllowQOS       []string
+	DenyQOS        []string
+	QOS            string
+	Hidden         bool
+	RootOnly       bool
+	ReqResv        bool
+	DisableRoot    bool
+	LLN            bool
+	PreemptMode    string
+	GraceTime      uint32 // seconds
+	Fence          Fence
+	Alternate      string
+	Billing        []TRESWeight // TRESBillingWeights; if empty, CPUs are billed
+	Topology       string       // name of the Topology, "" for a flat network
 }
 
 // PartitionState determines whether a partition accepts and starts jobs (scontrol(1), State=).

@@ -52,9 +52,9 @@ func (m PreemptMode) String() string {
 
 // Preemption holds the cluster-wide preemption settings.
 type Preemption struct {
-	Type   string      // PreemptByQOS, PreemptByTier, or empty for no preemption
-	Mode   PreemptMode // used if neither the QOS nor the partition sets a mode
-	Exempt uint32      // seconds that a job runs before it can be preempted
+	Type       string      // PreemptByQOS, PreemptByTier, or empty for no preemption
+	Mode       PreemptMode // used if neither the QOS nor the partition sets a mode
+	ExemptTime uint32      // seconds that a job runs before it can be preempted
 	// Within lets a job preempt lower-priority jobs of its own QOS. A QOS can also set it.
 	Within bool
 	// ByPriority prevents a job from preempting jobs of higher priority. A QOS can also set it.
@@ -63,7 +63,7 @@ type Preemption struct {
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into
 // the mode, which may be empty, and the WITHIN and PRIORITY flags. Case and order do not matter.
-func SplitPreempt(text string) (mode string, within, byPriority bool) {
+func SplitPreemptMode(text string) (mode string, within, byPriority bool) {
 	var rest []string
 	for word := range strings.SplitSeq(text, ",") {
 		switch strings.ToUpper(word) {

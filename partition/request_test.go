@@ -24,7 +24,7 @@ func TestConstraint_Matches(t *testing.T) {
 		{"a&", []bool{true, false, true, false, true, false}},
 	}
 	for _, c := range cases {
-		f, err := ParseFeatures(c.text)
+		f, err := ParseConstraint(c.text)
 		if err != nil {
 			t.Errorf("%q: %v", c.text, err)
 			continue
@@ -38,21 +38,21 @@ func TestConstraint_Matches(t *testing.T) {
 }
 
 func TestParseConstraint(t *testing.T) {
-	f, err := ParseFeatures("[(r1|r2)*1&r3*2]")
-	if err != nil || len(f.Groups) != 2 || f.Groups[0].Count != 1 || f.Groups[1].Count != 2 || f.Plain() {
+	f, err := ParseConstraint("[(r1|r2)*1&r3*2]")
+	if err != nil || len(f.Counts) != 2 || f.Counts[0].Count != 1 || f.Counts[1].Count != 2 || f.IsPerNode() {
 		t.Errorf("counts: %+v, %v", f, err)
 	}
-	if f, err = ParseFeatures("[r1|r2|r3]"); err != nil || len(f.Any) != 3 {
+	if f, err = ParseConstraint("[r1|r2|r3]"); err != nil || len(f.Any) != 3 {
 		t.Errorf("alternatives: %+v, %v", f, err)
 	}
-	if f, err = ParseFeatures("b&[a*2&c*1]"); err != nil || len(f.Groups) != 2 || !slices.Equal(f.Names(), []string{"b", "a", "c"}) {
+	if f, err = ParseConstraint("b&[a*2&c*1]"); err != nil || len(f.Counts) != 2 || !slices.Equal(f.Names(), []string{"b", "a", "c"}) {
 		t.Errorf("counts and a feature of all: %+v, %v", f, err)
 	}
-	if f, err = ParseFeatures("[a|b]&c"); err != nil || len(f.Any) != 2 || !f.Any[1].Matches([]string{"b", "c"}) || f.Any[1].Matches([]string{"b"}) {
+	if f, err = ParseConstraint("[a|b]&c"); err != nil || len(f.Any) != 2 || !f.Any[1].Matches([]string{"b", "c"}) || f.Any[1].Matches([]string{"b"}) {
 		t.Errorf("alternatives and a feature of all: %+v, %v", f, err)
 	}
 	for _, bad := range []string{"&a", "a*2&b", "a*1&b*1", "[a*1&b]", "a|[b*1&c*1]", "[a|b]&[a|b]", "a||b", "(a", "a)", "[a", "a]", "[a&b]", "[a]b", "a*", "a*0", "a*x", "(a*2)", "a*2|b", "[[a]]", "a b"} {
-		if f, err := ParseFeatures(bad); err == nil {
+		if f, err := ParseConstraint(bad); err == nil {
 			t.Errorf("ParseConstraint(%q) = %+v, want an error", bad, f)
 		}
 	}
@@ -63,7 +63,7 @@ func FuzzParseConstraint(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if x, err := ParseFeatures(s); err == nil && len(x.Any) == 0 {
+		if x, err := ParseConstraint(s); err == nil && len(x.Any) == 0 {
 			t.Errorf("%q gives no alternative", s)
 		}
 	})
@@ -95,7 +95,7 @@ func TestParseLicenses(t *testing.T) {
 	total := func(name string) uint32 { return map[string]uint32{"foo": 4, "bar": 2}[name] }
 	for text, ok := range map[string]bool{"foo:4,bar:2": true, "foo:5": false, "nosuch": false, "foo,nosuch": false, "foo:4|bar": true, "foo:5|bar": false, "foo|nosuch": false} {
 		l, _ := ParseLicenses(text)
-		if err := l.Check(text, total); (err == nil) != ok {
+		if err := l.Validate(text, total); (err == nil) != ok {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -132,7 +132,7 @@ func TestCheckJob(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			got, detail := c.p.Permit(&c.r, &c.requester)
+			got, detail := c.p.CheckJob(&c.r, &c.requester)
 			if got != c.want || (got == job.ReasonNone) != (detail == "") {
 				t.Errorf("got %v (%s), want %v", got, detail, c.want)
 			}
@@ -160,7 +160,7 @@ func TestReservation_Permits(t *testing.T) {
 	}
 	requester := Requester{User: "alice", Account: "phys", QOS: "normal", Groups: []string{"alice", "lab"}}
 	for _, c := range cases {
-		if got := c.r.MayUse(&requester); got != c.want {
+		if got := c.r.Permits(&requester); got != c.want {
 			t.Errorf("users %v groups %v accounts %v QOS %v: %v", c.r.Users, c.r.Groups, c.r.Accounts, c.r.QOS, got)
 		}
 	}

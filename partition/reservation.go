@@ -12,69 +12,73 @@ import (
 // Reservation sets nodes, cores or licenses aside for certain users during a time window, which
 // may recur.
 type Reservation struct {
-	Name       string
-	Start, End job.Time
-	Nodes      []job.NodeID
-	NodeList   string
-	Users      []string
-	Accounts   []string
-	Groups     []string // Unix groups whose members may use it
-	QOS        []string
-	Partition  string
-	Flags      []string
-	Features   string
-	CoreCount  uint32
-	Cores      []uint32       // cores reserved on each of Nodes; empty means whole nodes
-	Gres       []ReservedGres // set only with Cores; whole nodes include all their GRES
-	Licenses   []job.License
-	CreatedBy  string
-	Comment    string
-	Since      job.Time // when it was created or last updated
-	Every      job.Time // recurrence period in ms; 0 if it is one-off or irregular
-	Float      job.Time // TIME_FLOAT: the start stays this many ms in the future; 0 if fixed
+	Name        string
+	Start, End  job.Time
+	Nodes       []job.NodeID
+	NodeList    string
+	Users       []string
+	Accounts    []string
+	Groups      []string // Unix groups whose members may use it
+	QOS         []string
+	Partition   string
+	Flags       []string
+	Features    string
+	CoreCount   uint32
+	Cores       []uint32       // cores reserved on each of Nodes; empty means whole nodes
+	GRES        []ReservedGRES // set only with Cores; whole nodes include all their GRES
+	Licenses    []job.License
+	CreatedBy   string
+	Comment     string
+	Since       job.Time // when it was created or last updated
+	Period      job.Time // recurrence period in ms; 0 if it is one-off or irregular
+	FloatOffset job.Time // TIME_FLOAT: the start stays this many ms in the future; 0 if fixed
 	// MaxStartDelay is the longest time, in seconds, that jobs borrowing the reserved nodes may
 	// delay the reservation's own jobs. 0 disables borrowing.
 	MaxStartDelay uint32
-	// Shift is the number of milliseconds by which Start is later than the usual time of day
+	// DSTShift is the number of milliseconds by which Start is later than the usual time of day
 	// because a daylight saving change skipped that time.
-	Shift job.Time
+	DSTShift job.Time
 }
 
 // Supported reservation flags (scontrol(1), Flags=).
 const (
-	AnyNodes        = "ANY_NODES" // its jobs may use any nodes
-	Daily           = "DAILY"
-	Flex            = "FLEX"        // its jobs may also use other nodes and other times
-	ForceStart      = "FORCE_START" // a recurring reservation may start in the past
-	Hourly          = "HOURLY"
-	IgnoreJobs      = "IGNORE_JOBS"
-	Magnetic        = "MAGNETIC" // attracts eligible jobs that do not request it
-	Maint           = "MAINT"
-	NoHoldJobsAfter = "NO_HOLD_JOBS_AFTER_END" // jobs still pending when it ends are not held
-	Overlap         = "OVERLAP"
-	PurgeComp       = "PURGE_COMP"   // PURGE_COMP=hh:mm:ss deletes it after that long without jobs
-	Replace         = "REPLACE"      // replace down or allocated nodes with idle ones
-	ReplaceDown     = "REPLACE_DOWN" // replace down nodes (the default)
-	StaticAlloc     = "STATIC"       // never replace nodes
-	TimeFloat       = "TIME_FLOAT"   // the start stays a fixed time in the future
-	UserDelete      = "USER_DELETE"  // its users may delete it
-	Weekday         = "WEEKDAY"
-	Weekend         = "WEEKEND"
-	Weekly          = "WEEKLY"
+	FlagAnyNodes           = "ANY_NODES" // its jobs may use any nodes
+	FlagDaily              = "DAILY"
+	FlagFlex               = "FLEX"        // its jobs may also use other nodes and other times
+	FlagForceStart         = "FORCE_START" // a recurring reservation may start in the past
+	FlagHourly             = "HOURLY"
+	FlagIgnoreJobs         = "IGNORE_JOBS"
+	FlagMagnetic           = "MAGNETIC" // attracts eligible jobs that do not request it
+	FlagMaint              = "MAINT"
+	FlagNoHoldJobsAfterEnd = "NO_HOLD_JOBS_AFTER_END" // jobs still pending when it ends are not held
+	FlagOverlap            = "OVERLAP"
+	FlagPurgeComp          = "PURGE_COMP"   // PURGE_COMP=hh:mm:ss deletes it after that long without jobs
+	FlagReplace            = "REPLACE"      // replace down or allocated nodes with idle ones
+	FlagReplaceDown        = "REPLACE_DOWN" // replace down nodes (the default)
+	FlagStatic             = "STATIC"       // never replace nodes
+	FlagTimeFloat          = "TIME_FLOAT"   // the start stays a fixed time in the future
+	FlagUserDelete         = "USER_DELETE"  // its users may delete it
+	FlagWeekday            = "WEEKDAY"
+	FlagWeekend            = "WEEKEND"
+	FlagWeekly             = "WEEKLY"
 )
 
 // HasFlag reports whether the reservation has the flag.
-func (r *Reservation) Has(flag string) bool { return slices.Contains(r.Flags, flag) }
+func (r *Reservation) HasFlag(flag string) bool { return slices.Contains(r.Flags, flag) }
 
 // ConfinesJobs reports whether the reservation's jobs are restricted to its nodes and time window.
 // It returns false for a nil reservation.
-func (r *Reservation) Binds() bool { return r != nil && !r.Has(Flex) }
+func (r *Reservation) ConfinesJobs() bool { return r != nil && !r.HasFlag(FlagFlex) }
 
 // ConfinesToNodes reports whether the reservation's jobs are restricted to its nodes.
-func (r *Reservation) BindsNodes() bool { return r.Binds() && len(r.Nodes) > 0 && !r.Has(AnyNodes) }
+func (r *Reservation) ConfinesToNodes() bool {
+	return r.ConfinesJobs() && len(r.Nodes) > 0 && !r.HasFlag(FlagAnyNodes)
+}
 
 // Recurs reports whether another occurrence follows the current one.
-func (r *Reservation) Recurs() bool { return r.Every > 0 || r.Has(Weekday) || r.Has(Weekend) }
+func (r *Reservation) Recurs() bool {
+	return r.Period > 0 || r.HasFlag(FlagWeekday) || r.HasFlag(FlagWeekend)
+}
 
 // LendsTo reports whether a job without a reservation may borrow the reserved nodes until the
 // reservation's own jobs need them (--signal=R:).
@@ -85,18 +89,18 @@ func (r *Reservation) LendsTo(q *job.Request) bool {
 // At returns the reservation as seen at time now: a floating reservation is moved to its offset
 // from now, and any other is returned unchanged.
 func (r *Reservation) At(now job.Time) *Reservation {
-	if r.Float == 0 {
+	if r.FloatOffset == 0 {
 		return r
 	}
 	next := *r
-	next.Start = now + r.Float
+	next.Start = now + r.FloatOffset
 	next.End = next.Start + (r.End - r.Start)
 	return &next
 }
 
 // Overlaps reports whether the interval [start, end) overlaps an occurrence of the reservation. An
 // end of 0 means forever.
-func (r *Reservation) Covers(start, end job.Time) bool {
+func (r *Reservation) Overlaps(start, end job.Time) bool {
 	if end == 0 {
 		end = math.MaxInt64
 	}
@@ -111,10 +115,10 @@ func (r *Reservation) Occurrence(from, to job.Time) (start, end job.Time, ok boo
 	if r.Start < to && (r.End == 0 || from < r.End) {
 		return r.Start, r.End, true
 	}
-	if r.Every <= 0 || r.End == 0 || from < r.End {
+	if r.Period <= 0 || r.End == 0 || from < r.End {
 		return 0, 0, false
 	}
-	ahead := ((from-r.End)/r.Every + 1) * r.Every // to the first occurrence that ends after from
+	ahead := ((from-r.End)/r.Period + 1) * r.Period // to the first occurrence that ends after from
 	start = r.Start + ahead
 	end = r.End + ahead
 	return start, end, start < to
@@ -122,19 +126,19 @@ func (r *Reservation) Occurrence(from, to job.Time) (start, end job.Time, ok boo
 
 // Active reports whether the reservation is in effect at time now.
 func (r *Reservation) Active(now job.Time) bool {
-	return r.Float == 0 && r.Start <= now && (r.End == 0 || now < r.End)
+	return r.FloatOffset == 0 && r.Start <= now && (r.End == 0 || now < r.End)
 }
 
 // ReservedGRES is a count of one GRES name and type that a reservation holds on one node.
-type ReservedGres struct {
+type ReservedGRES struct {
 	Node job.NodeID
 	gres.Item
 }
 
 // GRESOn returns the GRES that the reservation holds on a node.
-func (r *Reservation) GresOf(id job.NodeID) gres.Spec {
+func (r *Reservation) GRESOn(id job.NodeID) gres.Spec {
 	var out gres.Spec
-	for _, g := range r.Gres {
+	for _, g := range r.GRES {
 		if g.Node == id {
 			out = append(out, g.Item)
 		}
@@ -145,8 +149,8 @@ func (r *Reservation) GresOf(id job.NodeID) gres.Spec {
 // Permits reports whether the requester passes every non-empty access list of the reservation
 // (scontrol(1), Users=, Groups=, Accounts=, QOS=). A reservation without any list permits nobody.
 // A name prefixed with "-" is denied.
-func (r *Reservation) MayUse(requester *Requester) bool {
-	if !r.Open() {
+func (r *Reservation) Permits(requester *Requester) bool {
+	if !r.HasAccessList() {
 		return false
 	}
 	return accessListAllows(r.Users, func(name string) bool { return name == requester.User }) &&
@@ -157,12 +161,12 @@ func (r *Reservation) MayUse(requester *Requester) bool {
 
 // AcceptsJobsFrom reports whether the requester may submit a job to the reservation. Root bypasses
 // the access lists. A floating reservation accepts no jobs, because it never starts.
-func (r *Reservation) Takes(requester *Requester) bool {
-	return r.Float == 0 && (requester.UID == 0 || r.MayUse(requester))
+func (r *Reservation) AcceptsJobsFrom(requester *Requester) bool {
+	return r.FloatOffset == 0 && (requester.UID == 0 || r.Permits(requester))
 }
 
 // HasAccessList reports whether the reservation names any users, groups, accounts or QOS.
-func (r *Reservation) Open() bool {
+func (r *Reservation) HasAccessList() bool {
 	return len(r.Users)+len(r.Groups)+len(r.Accounts)+len(r.QOS) > 0
 }
 
@@ -182,7 +186,7 @@ func accessListAllows(list []string, matches func(name string) bool) bool {
 }
 
 // IsMaintenance reports whether the reservation has the MAINT flag.
-func (r *Reservation) Maintenance() bool {
+func (r *Reservation) IsMaintenance() bool {
 	return slices.ContainsFunc(r.Flags, func(f string) bool { return strings.EqualFold(f, "MAINT") })
 }
 
@@ -194,5 +198,5 @@ func (r *Reservation) Excludes(other *Reservation) bool {
 	if other == nil {
 		return true
 	}
-	return other.Name != r.Name && !other.Maintenance() && (r.Maintenance() || !other.Has(Overlap))
+	return other.Name != r.Name && !other.IsMaintenance() && (r.IsMaintenance() || !other.HasFlag(FlagOverlap))
 }

@@ -23,14 +23,14 @@ type SubmitRule struct {
 	NodesOver  uint32      // matches jobs with more nodes than this; 0 matches all
 	TimeOver   job.Minutes // matches jobs with a longer time limit; 0 matches all
 
-	Refuse        string   // if set, the job is rejected with this message
+	Reject        string   // if set, the job is rejected with this message
 	SetPartitions []string // like SetAccount and SetQOS, replaces the job's value
 	SetAccount    string
 	SetQOS        string
 }
 
 // RuleInput holds the job attributes that submit rules match and modify.
-type Asked struct {
+type RuleInput struct {
 	User       string
 	Groups     []string
 	Account    string
@@ -43,13 +43,13 @@ type Asked struct {
 
 // ApplyRules applies the rules to a in order, so that each rule sees the changes made by earlier
 // ones. It returns the first rule that rejects the job, or nil.
-func ApplyRules(rules []SubmitRule, a *Asked) *SubmitRule {
+func ApplyRules(rules []SubmitRule, a *RuleInput) *SubmitRule {
 	for i := range rules {
 		r := &rules[i]
 		if !r.matches(a) {
 			continue
 		}
-		if r.Refuse != "" {
+		if r.Reject != "" {
 			return r
 		}
 		if len(r.SetPartitions) > 0 {
@@ -66,7 +66,7 @@ func ApplyRules(rules []SubmitRule, a *Asked) *SubmitRule {
 }
 
 // matches reports whether a job satisfies all conditions of the rule.
-func (r *SubmitRule) matches(a *Asked) bool {
+func (r *SubmitRule) matches(a *RuleInput) bool {
 	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && matchesAny(r.Accounts, a.Account) &&
 		matchesAny(r.Partitions, a.Partitions...) && matchesAny(r.QOS, a.QOS) &&
 		(r.Device == "" || slices.Contains(a.Devices, r.Device)) &&
@@ -80,7 +80,7 @@ func matchesAny(list []string, values ...string) bool {
 }
 
 // RequestedGRESNames returns the sorted, distinct names of the GRES in a request.
-func DevicesAsked(g *job.GresRequest) []string {
+func RequestedGRESNames(g *job.GresRequest) []string {
 	var kinds []string
 	for _, spec := range []gres.Spec{g.PerNode, g.PerJob, g.PerSocket, g.PerTask} {
 		for _, item := range spec {
@@ -96,9 +96,9 @@ func DevicesAsked(g *job.GresRequest) []string {
 // RequestedNodes returns the largest node count that a request implies through --nodes, --nodelist
 // or --ntasks-per-node. A task count alone yields 1, because its node count is not known until the
 // job starts.
-func NodesAsked(q *job.Request) uint32 {
+func RequestedNodes(q *job.Request) uint32 {
 	s := &q.Size
-	nodes := max(1, s.MinNodes, s.MaxNodes, uint32(len(q.Place.Nodes)))
+	nodes := max(1, s.MinNodes, s.MaxNodes, uint32(len(q.Placement.Nodes)))
 	if per := uint32(s.TasksPerNode); per > 0 && s.Tasks > 0 {
 		nodes = max(nodes, (s.Tasks-1)/per+1)
 	}
@@ -116,7 +116,7 @@ func (r *SubmitRule) Code(c *wire.Coder) {
 	c.String(7, &r.Device)
 	wire.Uint(c, 8, &r.NodesOver)
 	wire.Uint(c, 9, &r.TimeOver)
-	c.String(10, &r.Refuse)
+	c.String(10, &r.Reject)
 	wire.Texts(c, 11, &r.SetPartitions)
 	c.String(12, &r.SetAccount)
 	c.String(13, &r.SetQOS)

@@ -12,32 +12,32 @@ import (
 // A rule matches only if all its conditions hold.
 func TestRuleConditions(t *testing.T) {
 	whole := SubmitRule{Users: []string{"alice", "bob"}, Groups: []string{"phys"}, Accounts: []string{"a"}, Partitions: []string{"gpu"},
-		QOS: []string{"normal"}, Device: "gpu", NodesOver: 3, TimeOver: 60, Refuse: "no"}
+		QOS: []string{"normal"}, Device: "gpu", NodesOver: 3, TimeOver: 60, Reject: "no"}
 	for name, test := range map[string]struct {
-		edit func(*Asked)
+		edit func(*RuleInput)
 		want bool
 	}{
-		"all are met":        {func(*Asked) {}, true},
-		"the other user":     {func(a *Asked) { a.User = "bob" }, true},
-		"another user":       {func(a *Asked) { a.User = "carol" }, false},
-		"no such group":      {func(a *Asked) { a.Groups = []string{"users"} }, false},
-		"no group":           {func(a *Asked) { a.Groups = nil }, false},
-		"account":            {func(a *Asked) { a.Account = "b" }, false},
-		"partition":          {func(a *Asked) { a.Partitions = []string{"cpu"} }, false},
-		"one of partitions":  {func(a *Asked) { a.Partitions = []string{"cpu", "gpu"} }, true},
-		"QOS":                {func(a *Asked) { a.QOS = "high" }, false},
-		"no device":          {func(a *Asked) { a.Devices = nil }, false},
-		"no more nodes":      {func(a *Asked) { a.Nodes = 3 }, false},
-		"no longer":          {func(a *Asked) { a.Limit = 60 }, false},
-		"without time limit": {func(a *Asked) { a.Limit = job.Unlimited }, true},
+		"all are met":        {func(*RuleInput) {}, true},
+		"the other user":     {func(a *RuleInput) { a.User = "bob" }, true},
+		"another user":       {func(a *RuleInput) { a.User = "carol" }, false},
+		"no such group":      {func(a *RuleInput) { a.Groups = []string{"users"} }, false},
+		"no group":           {func(a *RuleInput) { a.Groups = nil }, false},
+		"account":            {func(a *RuleInput) { a.Account = "b" }, false},
+		"partition":          {func(a *RuleInput) { a.Partitions = []string{"cpu"} }, false},
+		"one of partitions":  {func(a *RuleInput) { a.Partitions = []string{"cpu", "gpu"} }, true},
+		"QOS":                {func(a *RuleInput) { a.QOS = "high" }, false},
+		"no device":          {func(a *RuleInput) { a.Devices = nil }, false},
+		"no more nodes":      {func(a *RuleInput) { a.Nodes = 3 }, false},
+		"no longer":          {func(a *RuleInput) { a.Limit = 60 }, false},
+		"without time limit": {func(a *RuleInput) { a.Limit = job.Unlimited }, true},
 	} {
-		a := &Asked{User: "alice", Groups: []string{"users", "phys"}, Account: "a", Partitions: []string{"gpu"}, QOS: "normal", Devices: []string{"gpu"}, Nodes: 4, Limit: 61}
+		a := &RuleInput{User: "alice", Groups: []string{"users", "phys"}, Account: "a", Partitions: []string{"gpu"}, QOS: "normal", Devices: []string{"gpu"}, Nodes: 4, Limit: 61}
 		test.edit(a)
 		if got := ApplyRules([]SubmitRule{whole}, a) != nil; got != test.want {
 			t.Errorf("%s: refused %v, want %v", name, got, test.want)
 		}
 	}
-	if ApplyRules([]SubmitRule{{Refuse: "closed"}}, &Asked{}) == nil {
+	if ApplyRules([]SubmitRule{{Reject: "closed"}}, &RuleInput{}) == nil {
 		t.Error("a rule without conditions did not match")
 	}
 }
@@ -46,28 +46,28 @@ func TestRuleConditions(t *testing.T) {
 // no rule sets are unchanged.
 func TestRulesApplyInOrder(t *testing.T) {
 	rules := []SubmitRule{
-		{Name: "early", Partitions: []string{"big"}, Refuse: "not yet"},
+		{Name: "early", Partitions: []string{"big"}, Reject: "not yet"},
 		{Name: "route", NodesOver: 1, SetPartitions: []string{"big"}},
 		{Name: "mark", Partitions: []string{"big"}, SetAccount: "large", SetQOS: "wide"},
-		{Name: "late", QOS: []string{"wide"}, Users: []string{"bob"}, Refuse: "too wide"},
-		{Name: "later", QOS: []string{"wide"}, Users: []string{"bob"}, Refuse: "again"},
+		{Name: "late", QOS: []string{"wide"}, Users: []string{"bob"}, Reject: "too wide"},
+		{Name: "later", QOS: []string{"wide"}, Users: []string{"bob"}, Reject: "again"},
 	}
-	a := &Asked{User: "alice", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
+	a := &RuleInput{User: "alice", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
 	if r := ApplyRules(rules, a); r != nil {
 		t.Fatalf("refused by %s", r.Name)
 	}
-	if want := (&Asked{User: "alice", Account: "large", QOS: "wide", Partitions: []string{"big"}, Nodes: 2}); !reflect.DeepEqual(a, want) {
+	if want := (&RuleInput{User: "alice", Account: "large", QOS: "wide", Partitions: []string{"big"}, Nodes: 2}); !reflect.DeepEqual(a, want) {
 		t.Errorf("got %+v", a)
 	}
-	a = &Asked{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
+	a = &RuleInput{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 2}
 	if r := ApplyRules(rules, a); r == nil || r.Name != "late" {
 		t.Errorf("got %+v", r)
 	}
-	a = &Asked{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 1}
+	a = &RuleInput{User: "bob", Account: "a", QOS: "normal", Partitions: []string{"main"}, Nodes: 1}
 	if r := ApplyRules(rules, a); r != nil || a.Account != "a" || a.Partitions[0] != "main" {
 		t.Errorf("job that matches no rule: %+v, %+v", r, a)
 	}
-	a = &Asked{Nodes: 2}
+	a = &RuleInput{Nodes: 2}
 	ApplyRules(rules[1:2], a)
 	a.Partitions[0] = "mine"
 	if rules[1].SetPartitions[0] != "big" {
@@ -78,7 +78,7 @@ func TestRulesApplyInOrder(t *testing.T) {
 func TestRequestedGRESNames(t *testing.T) {
 	g := &job.GresRequest{PerNode: gres.Spec{{Name: "nic", Count: 1}}, PerJob: gres.Spec{{Name: "gpu", Count: 2}},
 		PerTask: gres.Spec{{Name: "gpu", Count: 1}, {Name: "tpu", Count: 0}}, PerSocket: gres.Spec{{Name: "fpga", Count: 1}}}
-	if got := DevicesAsked(g); !reflect.DeepEqual(got, []string{"fpga", "gpu", "nic"}) {
+	if got := RequestedGRESNames(g); !reflect.DeepEqual(got, []string{"fpga", "gpu", "nic"}) {
 		t.Errorf("got %q", got)
 	}
 }
@@ -99,8 +99,8 @@ func TestRequestedNodes(t *testing.T) {
 		{job.Size{Tasks: 1<<32 - 1, TasksPerNode: 1}, nil, 1<<32 - 1},
 		{job.Size{MinNodes: 1}, []string{"n1", "n2"}, 2},
 	} {
-		q := &job.Request{Size: test.size, Place: job.Placement{Nodes: test.nodes}}
-		if got := NodesAsked(q); got != test.want {
+		q := &job.Request{Size: test.size, Placement: job.Placement{Nodes: test.nodes}}
+		if got := RequestedNodes(q); got != test.want {
 			t.Errorf("%+v %q: got %d, want %d", test.size, test.nodes, got, test.want)
 		}
 	}
@@ -108,7 +108,7 @@ func TestRequestedNodes(t *testing.T) {
 
 func TestRuleEncoding(t *testing.T) {
 	in := SubmitRule{Name: "n", Users: []string{"u"}, Groups: []string{"g"}, Accounts: []string{"a"}, Partitions: []string{"p"}, QOS: []string{"q"},
-		Device: "gpu", NodesOver: 1, TimeOver: 2, Refuse: "r", SetPartitions: []string{"s"}, SetAccount: "t", SetQOS: "v"}
+		Device: "gpu", NodesOver: 1, TimeOver: 2, Reject: "r", SetPartitions: []string{"s"}, SetAccount: "t", SetQOS: "v"}
 	var out SubmitRule
 	if err := wire.Decode(wire.Encode(nil, &in), &out); err != nil || !reflect.DeepEqual(in, out) {
 		t.Errorf("got %+v, %v", out, err)

@@ -23,44 +23,44 @@ type Topology struct {
 
 // Leaf is a leaf switch or a base block.
 type Leaf struct {
-	Name  string
-	Nodes []string // node names
-	Above []string // ancestor switches, parent first
+	Name      string
+	Nodes     []string // node names
+	Ancestors []string // ancestor switches, parent first
 }
 
 // TopologyUnit is a switch, a block or a group of blocks, with all the nodes it contains.
-type Unit struct {
-	Name  string // for a group of blocks, a host list of their names
-	Level int    // 0 for a leaf
-	Nodes []string
-	Below []string // names of the child units
+type TopologyUnit struct {
+	Name     string // for a group of blocks, a host list of their names
+	Level    int    // 0 for a leaf
+	Nodes    []string
+	Children []string // names of the child units
 }
 
 // Units returns the leaves followed by the higher switches or block groups, in ascending level.
-func (t *Topology) Units() []Unit {
-	var out []Unit
+func (t *Topology) Units() []TopologyUnit {
+	var out []TopologyUnit
 	for i := range t.Leaves {
-		out = append(out, Unit{Name: t.Leaves[i].Name, Nodes: t.Leaves[i].Nodes})
+		out = append(out, TopologyUnit{Name: t.Leaves[i].Name, Nodes: t.Leaves[i].Nodes})
 	}
 	for i := range t.Leaves {
 		below := t.Leaves[i].Name
-		for height, name := range t.Leaves[i].Above {
-			at := slices.IndexFunc(out, func(u Unit) bool { return u.Name == name })
+		for height, name := range t.Leaves[i].Ancestors {
+			at := slices.IndexFunc(out, func(u TopologyUnit) bool { return u.Name == name })
 			if at < 0 {
 				at = len(out)
-				out = append(out, Unit{Name: name})
+				out = append(out, TopologyUnit{Name: name})
 			}
 			u := &out[at]
 			u.Level = max(u.Level, height+1)
 			u.Nodes = append(u.Nodes, t.Leaves[i].Nodes...)
-			if !slices.Contains(u.Below, below) {
-				u.Below = append(u.Below, below)
+			if !slices.Contains(u.Children, below) {
+				u.Children = append(u.Children, below)
 			}
 			below = name
 		}
 	}
 	out = append(out, t.blockGroups()...)
-	slices.SortStableFunc(out, func(a, b Unit) int { return a.Level - b.Level })
+	slices.SortStableFunc(out, func(a, b TopologyUnit) int { return a.Level - b.Level })
 	return out
 }
 
@@ -81,12 +81,12 @@ func (t *Topology) Address(node string) (address, pattern string) {
 	}
 	highest := 0
 	for i := range t.Leaves {
-		highest = max(highest, len(t.Leaves[i].Above))
+		highest = max(highest, len(t.Leaves[i].Ancestors))
 	}
 	path := make([]string, highest+1)
 	if at >= 0 {
 		path[highest] = t.Leaves[at].Name
-		for _, name := range t.Leaves[at].Above {
+		for _, name := range t.Leaves[at].Ancestors {
 			path[highest-t.height(name)] = name
 		}
 	}
@@ -97,14 +97,14 @@ func (t *Topology) Address(node string) (address, pattern string) {
 func (t *Topology) height(name string) int {
 	height := 0
 	for i := range t.Leaves {
-		height = max(height, slices.Index(t.Leaves[i].Above, name)+1)
+		height = max(height, slices.Index(t.Leaves[i].Ancestors, name)+1)
 	}
 	return height
 }
 
 // Validate returns an error if a leaf is empty, a node is in two leaves, or the block sizes are
 // invalid.
-func (t *Topology) Check() error {
+func (t *Topology) Validate() error {
 	if err := t.validateSizes(); err != nil {
 		return err
 	}
@@ -125,23 +125,23 @@ func (t *Topology) Check() error {
 }
 
 // TopologyRequest describes how a job's nodes must be distributed over leaves.
-type Spread struct {
-	Nodes   int // number of nodes
-	Segment int // each leaf contributes a multiple of this; 0 means any number
-	Leaves  int // maximum number of leaves; 0 means no limit
+type TopologyRequest struct {
+	Nodes     int // number of nodes
+	Segment   int // each leaf contributes a multiple of this; 0 means any number
+	MaxLeaves int // maximum number of leaves; 0 means no limit
 }
 
 // TreeSelector chooses nodes in a switch hierarchy. It reuses its buffers between calls and is not
 // safe for concurrent use.
-type Tree struct {
+type TreeSelector struct {
 	subtrees     [][][]int // leaf indices by height and subtree; the last height is the whole tree
 	usable, take []int
 	sizes        []leafBucket // histogram indexed by number of free nodes
 }
 
 // NewTreeSelector returns a selector for the subtrees of t.
-func NewTree(t *Topology) *Tree {
-	tree := &Tree{usable: make([]int, len(t.Leaves)), take: make([]int, len(t.Leaves))}
+func NewTreeSelector(t *Topology) *TreeSelector {
+	tree := &TreeSelector{usable: make([]int, len(t.Leaves)), take: make([]int, len(t.Leaves))}
 	single := make([][]int, len(t.Leaves))
 	for i := range single {
 		single[i] = []int{i}
@@ -154,7 +154,7 @@ func NewTree(t *Topology) *Tree {
 		var parts [][]int
 		for i := range t.Leaves {
 			name := whole
-			if above := t.Leaves[i].Above; height < len(above) {
+			if above := t.Leaves[i].Ancestors; height < len(above) {
 				name = above[height]
 				more = true
 			}
@@ -175,7 +175,7 @@ func NewTree(t *Topology) *Tree {
 // the lowest subtree with enough nodes and uses as few of its leaves as possible, with a best fit
 // for the last one. Ties go to the subtree with the fewest free nodes. It returns false if the
 // nodes do not suffice within the leaf limit.
-func (t *Tree) Nearest(s Spread, free []int) ([]int, bool) {
+func (t *TreeSelector) Select(s TopologyRequest, free []int) ([]int, bool) {
 	unit := max(1, s.Segment)
 	if s.Nodes%unit != 0 {
 		return nil, false
@@ -193,7 +193,7 @@ func (t *Tree) Nearest(s Spread, free []int) ([]int, bool) {
 			}
 			leaves := t.takeFewestLeaves(s.Nodes, part)
 			cost := [2]int{leaves, all}
-			if (s.Leaves == 0 || leaves <= s.Leaves) && (best == nil || slices.Compare(cost[:], bestCost[:]) < 0) {
+			if (s.MaxLeaves == 0 || leaves <= s.MaxLeaves) && (best == nil || slices.Compare(cost[:], bestCost[:]) < 0) {
 				best = part
 				bestCost = cost
 			}
@@ -218,7 +218,7 @@ func sum(free, leaves []int) int {
 // takeFewestLeaves fills t.take for a subtree that has enough nodes and returns the number of
 // leaves used. It takes the largest leaves whole until one leaf can hold the remainder, and then
 // the smallest such leaf. Ties go to the first leaf.
-func (t *Tree) takeFewestLeaves(nodes int, part []int) (leaves int) {
+func (t *TreeSelector) takeFewestLeaves(nodes int, part []int) (leaves int) {
 	largest := 0
 	for _, i := range part {
 		largest = max(largest, t.usable[i])

@@ -14,7 +14,7 @@ func drawTree(t *rapid.T) (*Topology, []int) {
 	var free []int
 	for range rapid.IntRange(1, 8).Draw(t, "leaves") {
 		up := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "above")
-		tree.Leaves = append(tree.Leaves, Leaf{Above: []string{up, "top"}})
+		tree.Leaves = append(tree.Leaves, Leaf{Ancestors: []string{up, "top"}})
 		free = append(free, rapid.IntRange(0, 6).Draw(t, "free"))
 	}
 	return tree, free
@@ -25,8 +25,8 @@ func (t *Topology) cost(leaves []int) (height, count int) {
 	if len(leaves) <= 1 {
 		return 0, len(leaves)
 	}
-	up := t.Leaves[leaves[0]].Above[0]
-	if slices.ContainsFunc(leaves, func(i int) bool { return t.Leaves[i].Above[0] != up }) {
+	up := t.Leaves[leaves[0]].Ancestors[0]
+	if slices.ContainsFunc(leaves, func(i int) bool { return t.Leaves[i].Ancestors[0] != up }) {
 		return 2, len(leaves)
 	}
 	return 1, len(leaves)
@@ -36,7 +36,7 @@ func (t *Topology) cost(leaves []int) (height, count int) {
 func TestTreeSelector_MatchesExhaustiveSearch(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		tree, free := drawTree(rt)
-		s := Spread{Segment: rapid.SampledFrom([]int{0, 1, 2, 3}).Draw(rt, "segment"), Leaves: rapid.IntRange(0, 4).Draw(rt, "most")}
+		s := TopologyRequest{Segment: rapid.SampledFrom([]int{0, 1, 2, 3}).Draw(rt, "segment"), MaxLeaves: rapid.IntRange(0, 4).Draw(rt, "most")}
 		unit := max(1, s.Segment)
 		s.Nodes = unit * rapid.IntRange(1, 12).Draw(rt, "units")
 		best := [2]int{3, 99}
@@ -50,11 +50,11 @@ func TestTreeSelector_MatchesExhaustiveSearch(t *testing.T) {
 				}
 			}
 			h, n := tree.cost(leaves)
-			if sum >= s.Nodes && (s.Leaves == 0 || n <= s.Leaves) && (h < best[0] || h == best[0] && n < best[1]) {
+			if sum >= s.Nodes && (s.MaxLeaves == 0 || n <= s.MaxLeaves) && (h < best[0] || h == best[0] && n < best[1]) {
 				best = [2]int{h, n}
 			}
 		}
-		take, ok := NewTree(tree).Nearest(s, free)
+		take, ok := NewTreeSelector(tree).Select(s, free)
 		if ok != (best[1] < 99) {
 			rt.Fatalf("found %v %v, the best choice has height and leaves %v", take, ok, best)
 		}
@@ -80,14 +80,14 @@ func TestTreeSelector_MatchesExhaustiveSearch(t *testing.T) {
 
 func TestTopology_Validate(t *testing.T) {
 	ok := &Topology{Leaves: []Leaf{{Name: "a", Nodes: []string{"n1"}}, {Name: "b", Nodes: []string{"n2"}}}}
-	if err := ok.Check(); err != nil {
+	if err := ok.Validate(); err != nil {
 		t.Error(err)
 	}
 	for _, bad := range []*Topology{
 		{Leaves: []Leaf{{Name: "a"}}},
 		{Leaves: []Leaf{{Name: "a", Nodes: []string{"n1"}}, {Name: "b", Nodes: []string{"n1"}}}},
 	} {
-		if bad.Check() == nil {
+		if bad.Validate() == nil {
 			t.Errorf("Validate accepted %+v", bad)
 		}
 	}
@@ -96,9 +96,9 @@ func TestTopology_Validate(t *testing.T) {
 // A switch contains all nodes below it, and lower levels come first.
 func TestUnits(t *testing.T) {
 	top := Topology{Name: "default", Leaves: []Leaf{
-		{Name: "s1", Nodes: []string{"n1", "n2"}, Above: []string{"a", "top"}},
-		{Name: "s2", Nodes: []string{"n3"}, Above: []string{"a", "top"}},
-		{Name: "s3", Nodes: []string{"n4"}, Above: []string{"top"}},
+		{Name: "s1", Nodes: []string{"n1", "n2"}, Ancestors: []string{"a", "top"}},
+		{Name: "s2", Nodes: []string{"n3"}, Ancestors: []string{"a", "top"}},
+		{Name: "s3", Nodes: []string{"n4"}, Ancestors: []string{"top"}},
 	}}
 	want := "[{s1 0 [n1 n2] []} {s2 0 [n3] []} {s3 0 [n4] []} {a 1 [n1 n2 n3] [s1 s2]} {top 2 [n1 n2 n3 n4] [a s3]}]"
 	for range 2 { // Units must not modify the topology
@@ -112,8 +112,8 @@ func TestUnits(t *testing.T) {
 // missing level.
 func TestAddress(t *testing.T) {
 	tree := &Topology{Leaves: []Leaf{
-		{Name: "s1", Nodes: []string{"n1"}, Above: []string{"a", "top"}},
-		{Name: "s2", Nodes: []string{"n2"}, Above: []string{"top"}},
+		{Name: "s1", Nodes: []string{"n1"}, Ancestors: []string{"a", "top"}},
+		{Name: "s2", Nodes: []string{"n2"}, Ancestors: []string{"top"}},
 	}}
 	blocks := &Topology{Block: true, Leaves: []Leaf{{Name: "b1", Nodes: []string{"n1"}}}}
 	for _, c := range []struct {

@@ -17,7 +17,7 @@ func ofRoot(j *job.Job) {
 // the counts yet; what is barred keeps no place that others could have.
 func TestPlanKeepsToLimits(t *testing.T) {
 	w := newWorld(1, 4)
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpTRES: accounting.Amounts{{Name: "cpu", Count: 3}}}}), []string{"limits"})}
+	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 3}}}}), []string{"limits"})}
 	two := func(j *job.Job) { ofRoot(j); j.Request.Size.MinCPUs, j.Request.Size.Tasks = 2, 2 }
 	a, b := w.submit(two), w.submit(two)
 	c := w.submit(ofRoot)
@@ -30,7 +30,7 @@ func TestPlanKeepsToLimits(t *testing.T) {
 
 func TestStrangersWait(t *testing.T) {
 	w := newWorld(1, 4)
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, accounting.QOS{}), []string{"associations"})}
+	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, accounting.QOS{}), []string{"associations"})}
 	id := w.submit(func(j *job.Job) { ofRoot(j); j.Account = "other" })
 	p := w.plan()
 	wantStarts(t, p)
@@ -40,8 +40,8 @@ func TestStrangersWait(t *testing.T) {
 // The minutes that running jobs would have left bound the starts of one plan, too.
 func TestPlanKeepsToMinutesOfRunningJobs(t *testing.T) {
 	w := newWorld(1, 4)
-	q := accounting.QOS{Limits: accounting.Limits{GrpTRESRunMins: accounting.Amounts{{Name: "cpu", Count: 30}}}}
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(accounts.Book(t, q), []string{"limits"})}
+	q := accounting.QOS{Limits: accounting.Limits{GrpTRESRunMins: accounting.TRESList{{Name: "cpu", Count: 30}}}}
+	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, q), []string{"limits"})}
 	of := func(limit job.Minutes) func(*job.Job) {
 		return func(j *job.Job) { ofRoot(j); j.Request.Timing.Limit = limit }
 	}
@@ -54,17 +54,17 @@ func TestPlanKeepsToMinutesOfRunningJobs(t *testing.T) {
 // everywhere is a cluster whose partitions all have one QOS.
 type everywhere string
 
-// QOSOf implements accounting.Partitions.
-func (q everywhere) QOSOf(string) string { return string(q) }
+// QOSFor implements accounting.PartitionQOSSource.
+func (q everywhere) QOSFor(string) string { return string(q) }
 
 // The QOS of a partition bounds jobs of others, in one plan.
 func TestPlanKeepsToTheQOSOfAPartition(t *testing.T) {
 	w := newWorld(1, 4)
-	b, err := accounts.Book(t, accounting.QOS{}).With([]accounting.Change{{QOS: &accounting.QOS{Name: "p", Limits: accounting.Limits{GrpTRES: accounting.Amounts{{Name: "cpu", Count: 1}}}}}})
+	b, err := accounts.Book(t, accounting.QOS{}).With([]accounting.Change{{QOS: &accounting.QOS{Name: "p", Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 1}}}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	rules := accounting.RulesOf(b, []string{"limits"})
+	rules := accounting.NewRules(b, []string{"limits"})
 	rules.Partitions = everywhere("p")
 	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: rules}
 	first, second := w.submit(ofRoot), w.submit(ofRoot)
@@ -76,7 +76,7 @@ func TestPlanKeepsToTheQOSOfAPartition(t *testing.T) {
 // poor is a cluster in which everybody has a fair-share factor of 1/10.
 type poor struct{}
 
-// FairShare implements accounting.Fair.
+// FairShare implements accounting.FairShareSource.
 func (poor) FairShare(*accounting.Association) accounting.Fraction { return accounting.One / 10 }
 
 // Jobs of a user whose fair share is below the threshold of their QOS wait.
@@ -92,7 +92,7 @@ func TestUsageThreshold(t *testing.T) {
 		{0, accounting.AtMost(100_001), job.ReasonNone},
 	} {
 		w := newWorld(1, 4)
-		rules := accounting.RulesOf(accounts.Book(t, accounting.QOS{Flags: x.flags, UsageThreshold: x.threshold}), []string{"associations"})
+		rules := accounting.NewRules(accounts.Book(t, accounting.QOS{Flags: x.flags, UsageThreshold: x.threshold}), []string{"associations"})
 		rules.Fair = poor{}
 		w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: rules}
 		id := w.submit(ofRoot)
@@ -120,7 +120,7 @@ func TestJobsForWhichNoRoomIsKept(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			w := newWorld(2, 4)
 			w.Registry = accounts.Book(t, x.q)
-			w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(w.Registry, []string{"limits"})}
+			w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(w.Registry, []string{"limits"})}
 			w.submit(func(j *job.Job) {
 				ofRoot(j)
 				j.Request.Size.MinCPUs, j.Request.Size.Tasks, j.Request.Timing.Limit = 4, 4, 30

@@ -7,14 +7,14 @@ import (
 )
 
 // openTo tells whether a partition lets in whoever asks for what a class does.
-func openTo(p *partition.Partition, cl *Class) bool { return !p.Chooses() && takes(p, cl) }
+func openTo(p *partition.Partition, cl *Class) bool { return !p.RestrictsAccess() && takes(p, cl) }
 
 // takes tells whether a partition starts jobs of a class for those whom it admits.
 func takes(p *partition.Partition, cl *Class) bool {
-	if cl.Bad != "" || cl.Request.Place.Segment > 0 || p.Holds() != job.ReasonNone {
+	if cl.Bad != "" || cl.Request.Placement.Segment > 0 || p.StateReason() != job.ReasonNone {
 		return false
 	}
-	no, _ := p.Allows(cl.Request, partition.Waived{})
+	no, _ := p.CheckLimits(cl.Request, partition.WaivedLimits{})
 	return no == job.ReasonNone
 }
 
@@ -31,7 +31,7 @@ func (c *cycle) letsIn(w *PendingJob, e *entry) bool {
 		return true
 	}
 	p, who := &c.view.Partitions[e.in], c.view.askerOf(w.Job)
-	no, _ := p.Admits(&who)
+	no, _ := p.CheckAccess(&who)
 	if no == job.ReasonNone && e.payer != 0 && who.UID != 0 && len(p.AllowGroups) == 0 && !p.DisableRoot {
 		c.admitted[e.in].Add(int(e.payer))
 	}

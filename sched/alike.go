@@ -16,12 +16,12 @@ import (
 // takesAlike tells whether a job of a trial is placed so: whoever has t.min free on a node can be there.
 func (t *trial) takesAlike() bool {
 	n := t.need
-	if !t.anywhere || t.uneven || !t.spreads() || t.inBlocks() || n.Tasks > 0 || n.Overcommit || n.Whole || n.Alone || t.part.MaxCPUsNode > 0 ||
-		len(n.Gres.Task) > 0 || len(n.Gres.Node) > 1 || len(n.Gres.Node) == 1 && n.Gres.Node[0].Name != "gpu" {
+	if !t.anywhere || t.uneven || !t.spreads() || t.inBlocks() || n.Tasks > 0 || n.Overcommit || n.WholeNodes || n.Isolated || t.part.MaxCPUsPerNode > 0 ||
+		len(n.GRES.Task) > 0 || len(n.GRES.Node) > 1 || len(n.GRES.Node) == 1 && n.GRES.Node[0].Name != "gpu" {
 		return false
 	}
 	for h := range t.hosts {
-		if len(n.Gres.Node) > 0 && (len(h.GPUs) > 1 || h.ShardKind() >= 0) {
+		if len(n.GRES.Node) > 0 && (len(h.GPUs) > 1 || h.ShardKind() >= 0) {
 			return false // it may be of one kind, or booked for shards
 		}
 	}
@@ -29,7 +29,7 @@ func (t *trial) takesAlike() bool {
 }
 
 // placeAlike is placeByGrid for such a job, for a later stretch of time.
-func (f *finder) placeAlike(t *trial, from, to job.Time) ([]placement.Placed, bool) {
+func (f *finder) placeAlike(t *trial, from, to job.Time) ([]placement.Assignment, bool) {
 	if !f.findAble(t, from, to) {
 		return nil, false
 	}
@@ -91,7 +91,7 @@ func (f *finder) firstWithGPU(t *trial, start, end int, from, to job.Time) int {
 		has := false
 		if len(f.grid.own[node].gpus) > 0 {
 			f.line(node).least(from, to, &t.room)
-			has = f.view.Nodes[node].Host.GPUsIn(&t.room) > 0
+			has = f.view.Nodes[node].Host.CountGPUs(&t.room) > 0
 		}
 		switch {
 		case has:
@@ -113,7 +113,7 @@ func (f *finder) nearOnes(t *trial, before int) []int {
 			n.free[leaf]++
 		}
 	}
-	take, near := n.tree.Nearest(partition.Spread{Nodes: t.least}, n.free)
+	take, near := n.tree.Select(partition.TopologyRequest{Nodes: t.least}, n.free)
 	f.chosen = f.chosen[:0]
 	for node := range f.eachAble(t, 0, before) {
 		if near {

@@ -30,11 +30,11 @@ func TestAlikeIsAsByEachNode(t *testing.T) {
 			outlinesAreTrue(rt, c)
 		}
 		for range rapid.IntRange(0, 12).Draw(rt, "taken") {
-			s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 60).Draw(rt, "start"))*minute/4), placed: make([]placement.Placed, 1)}
+			s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 60).Draw(rt, "start"))*minute/4), placed: make([]placement.Assignment, 1)}
 			s.end = s.start + job.Time(rapid.IntRange(1, 60).Draw(rt, "length"))*minute/4
-			s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
+			s.placed[0].Candidate = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
 			s.placed[0].Resources = placement.Resources{Cores: rapid.IntRange(0, 4).Draw(rt, "cores"), MemoryMB: 700, Devices: []int64{rapid.Int64Range(0, 2).Draw(rt, "gpus")}}
-			if c.free(&trial{part: &w.Partitions[0], need: &placement.Requirements{Track: true}}, &s) {
+			if c.free(&trial{part: &w.Partitions[0], need: &placement.Requirements{TrackMemory: true}}, &s) {
 				c.take(&s, -1)
 			}
 		}

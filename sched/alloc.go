@@ -64,13 +64,13 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 	if t.resv != nil {
 		a.Reservation = t.resv.Name
 	}
-	if t.resv.Binds() {
-		a.Until = t.resv.End
+	if t.resv.ConfinesJobs() {
+		a.ReservationEnd = t.resv.End
 	}
 	for i := range s.placed {
 		p, share := &s.placed[i], &a.Nodes[i]
 		if i > 0 && hd.getsTheSame(&s.placed[i-1], p) {
-			n := hd.view.Nodes[p.At].Host.Node
+			n := hd.view.Nodes[p.Candidate].Host.Node
 			*share = a.Nodes[i-1]
 			share.Node, share.Name = n.ID, n.Name
 		} else {
@@ -83,15 +83,15 @@ func (hd *holdings) allocation(t *trial, s *spot) (job.Allocation, bool) {
 		a.CPUs += share.CPUs
 		a.MemoryMB += share.MemoryMB
 	}
-	accounting.Bill(&a, t.part.Billing, hd.view.Policy.Priority.Billing)
+	accounting.SetBilling(&a, t.part.Billing, hd.view.Policy.Priority.Billing)
 	a.BatchNode = a.Nodes[0].Node
 	return a, true
 }
 
 // getsTheSame tells whether a job is sure to get the same cores of two nodes, and no devices.
-func (hd *holdings) getsTheSame(a, b *placement.Placed) bool {
-	return hd.group[a.At] == hd.group[b.At] && len(hd.view.Nodes[b.At].Host.Kinds) == 0 && a.Beside == nil && b.Beside == nil &&
-		a.Tasks == b.Tasks && a.CPUs == b.CPUs && sameAmount(&a.Resources, &b.Resources) && hd.busyCores(a.At).Equal(hd.busyCores(b.At))
+func (hd *holdings) getsTheSame(a, b *placement.Assignment) bool {
+	return hd.group[a.Candidate] == hd.group[b.Candidate] && len(hd.view.Nodes[b.Candidate].Host.Kinds) == 0 && a.SharedCores == nil && b.SharedCores == nil &&
+		a.Tasks == b.Tasks && a.CPUs == b.CPUs && sameAmount(&a.Resources, &b.Resources) && hd.busyCores(a.Candidate).Equal(hd.busyCores(b.Candidate))
 }
 
 // amounts is the allocation of a later start in counts alone: it names no cores or devices.
@@ -99,56 +99,56 @@ func (v *View) amounts(t *trial, s *spot) job.Allocation {
 	a := job.Allocation{Partition: t.part.Name, Licenses: s.licenses, Nodes: make([]job.Share, 0, len(s.placed))}
 	for i := range s.placed {
 		p := &s.placed[i]
-		h := v.Nodes[p.At].Host
+		h := v.Nodes[p.Candidate].Host
 		share := job.Share{Node: h.Node.ID, CPUs: uint32(p.CPUs), MemoryMB: uint64(max(0, p.MemoryMB))}
 		for k, count := range p.Devices {
 			if k == h.ShardKind() {
-				count = h.ShardsOf(p.Devices)
+				count = h.RequestedShards(p.Devices)
 			}
 			if count > 0 {
-				share.Devices = append(share.Devices, job.DeviceShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
+				share.Gres = append(share.Gres, job.GresShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
 			}
 		}
 		a.CPUs, a.MemoryMB, a.Nodes = a.CPUs+share.CPUs, a.MemoryMB+share.MemoryMB, append(a.Nodes, share)
 	}
-	accounting.Bill(&a, t.part.Billing, v.Policy.Priority.Billing)
+	accounting.SetBilling(&a, t.part.Billing, v.Policy.Priority.Billing)
 	return a
 }
 
 // share names the cores and devices of a job on one node; spans says that it has
 // more nodes.
-func (hd *holdings) share(n *placement.Requirements, p *placement.Placed, spans bool) (job.Share, bool) {
-	node := &hd.view.Nodes[p.At]
+func (hd *holdings) share(n *placement.Requirements, p *placement.Assignment, spans bool) (job.Share, bool) {
+	node := &hd.view.Nodes[p.Candidate]
 	h := node.Host
 	s := job.Share{
 		Node: h.Node.ID, Name: h.Node.Name, CPUs: uint32(p.CPUs), MemoryMB: uint64(max(0, p.MemoryMB)),
-		Tasks: uint32(p.Tasks), Whole: (n.Whole || n.Alone) && n.Others == 0, Shared: n.Others > 0,
+		Tasks: uint32(p.Tasks), WholeNode: (n.WholeNodes || n.Isolated) && n.MaxCoreSharers == 0, Shared: n.MaxCoreSharers > 0,
 	}
-	if n.Whole && n.Tasks == 0 && n.PerNode == 0 { // the node's CPUs are all for the script's steps
+	if n.WholeNodes && n.Tasks == 0 && n.TasksPerNode == 0 { // the node's CPUs are all for the script's steps
 		s.Tasks = uint32(max(1, p.CPUs/n.CPUsPerTask))
 	}
-	busy := hd.busyCores(p.At)
+	busy := hd.busyCores(p.Candidate)
 	open := hd.openCores(h, busy, n)
 	var near bitset.Set       // cores beside the devices
 	var sockets []*bitset.Set // cores of those that the job is tied to
 	var sides []*bitset.Set   // cores near each device, if there are several tasks
-	held := hd.heldDevices(p.At)
+	held := hd.heldDevices(p.Candidate)
 	for k, count := range p.Devices {
 		if count == 0 {
 			continue
 		}
 		kind := &h.Kinds[k]
 		if k == h.ShardKind() {
-			if count = h.ShardsOf(p.Devices); count == 0 {
+			if count = h.RequestedShards(p.Devices); count == 0 {
 				continue
 			}
 		}
-		d := job.DeviceShare{Name: kind.Name, Type: kind.Type, Count: uint64(count)}
+		d := job.GresShare{Name: kind.Name, Type: kind.Type, Count: uint64(count)}
 		if kind.Index != nil {
 			free := kind.Index.Clone()
 			free.Subtract(held[k])
-			w := gres.Want{Free: free, Count: int(count), Cores: open, Need: p.Cores, Fabric: spans, CoresFirst: n.CoresNear, SocketCores: int(h.Size.CoresPerSocket)}
-			if n.CoresAny {
+			w := gres.Selection{Free: free, Count: int(count), Cores: open, NumCores: p.Cores, Fabric: spans, CoresFirst: n.EnforceBinding, SocketCores: int(h.Size.CoresPerSocket)}
+			if n.DisableBinding {
 				w.Cores = nil
 			}
 			switch k {
@@ -163,31 +163,31 @@ func (hd *holdings) share(n *placement.Requirements, p *placement.Placed, spans 
 			if d.Index == nil {
 				return s, false
 			}
-			if !n.CoresAny {
-				kind.Layout.CoresNear(d.Index, &near)
+			if !n.DisableBinding {
+				kind.Layout.AddNearbyCores(d.Index, &near)
 				if p.Tasks > 1 {
-					sides = kind.Layout.AppendSides(sides, d.Index)
+					sides = kind.Layout.AppendAffinities(sides, d.Index)
 				}
 			}
 		}
-		s.Devices = append(s.Devices, d)
+		s.Gres = append(s.Gres, d)
 	}
 	want := p.Cores
-	if n.Alone {
+	if n.Isolated {
 		want = (p.CPUs + h.Threads - 1) / h.Threads
 	}
-	if s.Whole && n.Whole {
+	if s.WholeNode && n.WholeNodes {
 		want = topCore(h, n)
 	}
-	beside := p.Beside
-	if sockets != nil && n.CoresNear { // those are idle cores of its user's node: others do as well
+	beside := p.SharedCores
+	if sockets != nil && n.EnforceBinding { // those are idle cores of its user's node: others do as well
 		want, beside = want+beside.Len(), nil
 	}
 	switch {
 	case sockets != nil:
 		near.Copy(coresOnSockets(open, &near, sockets, want))
 	case n.TasksPerSocket > 0 && p.Tasks > n.TasksPerSocket:
-		near.Copy(coresBySocket(h, open, &near, want, n.CoresPerSocket(h, p.Tasks, want)))
+		near.Copy(coresBySocket(h, open, &near, want, n.MaxCoresPerSocket(h, p.Tasks, want)))
 	case len(sides) > 1:
 		near.Copy(coresByDevice(open, &near, sides, want))
 	}
@@ -202,7 +202,7 @@ func (hd *holdings) share(n *placement.Requirements, p *placement.Placed, spans 
 // cores are set aside (--core-spec) leaves the highest.
 func topCore(h *placement.Host, n *placement.Requirements) int {
 	top := h.Cores
-	if n.Whole && n.CoreSpec > int(h.Size.CoreSpec) {
+	if n.WholeNodes && n.CoreSpec > int(h.Size.CoreSpec) {
 		top -= n.CoreSpec - int(h.Size.CoreSpec)
 	}
 	return max(0, top)
@@ -282,10 +282,10 @@ func (hd *holdings) heldDevices(node int) []*bitset.Set {
 // occupy notes the cores and devices of a start as held.
 func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 	hd.idleOwn = nil
-	hd.book(s, 1, false)                                                                                   // what it was promised it now holds
-	capped := slices.ContainsFunc(hd.view.Partitions, func(p Partition) bool { return p.MaxCPUsNode > 0 }) // else nobody asks for partCores
+	hd.book(s, 1, false)                                                                                      // what it was promised it now holds
+	capped := slices.ContainsFunc(hd.view.Partitions, func(p Partition) bool { return p.MaxCPUsPerNode > 0 }) // else nobody asks for partCores
 	for i := range a.Nodes {
-		at := s.placed[i].At
+		at := s.placed[i].Candidate
 		share := &a.Nodes[i]
 		hd.busyCores(at).Union(share.Cores)
 		if capped {
@@ -302,8 +302,8 @@ func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 			until[gpu] = max(until[gpu], s.end)
 		}
 		held := hd.heldDevices(at)
-		for k := range share.Devices {
-			hd.view.Nodes[at].Host.Keep(held, &share.Devices[k])
+		for k := range share.Gres {
+			hd.view.Nodes[at].Host.MarkHeld(held, &share.Gres[k])
 		}
 	}
 }

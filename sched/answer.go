@@ -135,7 +135,7 @@ func (f *finder) moment() uint64 { return uint64(f.round)<<32 | uint64(uint32(f.
 
 // limited is barred for an entry. Most need no look at their records.
 func (c *cycle) limited(w *PendingJob, e *entry) PendingReason {
-	if c.ledger == nil || c.ledger.Lets(c.scopes[e.in], e.payer, &e.MinUsage, e.lane.limit) {
+	if c.ledger == nil || c.ledger.QuickCheck(c.scopes[e.in], e.payer, &e.MinUsage, e.lane.limit) {
 		return PendingReason{}
 	}
 	return c.barred(w, c.view.Partitions[e.in].Name, e.lane.limit)
@@ -197,7 +197,7 @@ func (c *cycle) nothingFree(x *lane) bool {
 // fullFor gathers what tells that nothing is free for a trial. It takes more where a job may do
 // with less than it asks for, or share cores.
 func (c *cycle) fullFor(t *trial) *full {
-	if t.rows == nil || len(t.absent) > 0 || c.never(t) != nil || t.shortest != 0 || t.need.Others > 0 || t.class.Request.Reservation != "" {
+	if t.rows == nil || len(t.absent) > 0 || c.never(t) != nil || t.shortest != 0 || t.need.MaxCoreSharers > 0 || t.class.Request.Reservation != "" {
 		return &full{common: t}
 	}
 	words := t.inWords(0, 0)

@@ -30,7 +30,7 @@ func TestQuickVerdictsAreThoseOfALook(t *testing.T) {
 			w.submit(func(j *job.Job) {
 				kind(j)
 				if held {
-					j.Held = job.HeldByUser
+					j.Hold = job.HeldByUser
 				}
 			})
 		}

@@ -12,7 +12,7 @@ import (
 // its own nodes alone; each plan adds the others again.
 
 // apart tells whether jobs of a trial want leaves for themselves.
-func (t *trial) apart() bool { return t.class.Request.Place.Sharing == job.ExclusiveTopo }
+func (t *trial) apart() bool { return t.class.Request.Placement.Sharing == job.ExclusiveTopo }
 
 // idleLeaves leaves the candidates in whose leaves nothing runs, nor is to run, for a
 // stretch of time.
@@ -46,7 +46,7 @@ func (f *finder) idleLeaves(t *trial, from, to job.Time) {
 func (f *finder) fence(n *network, s *spot) {
 	var own, leaves bitset.Set
 	for i := range s.placed {
-		if at := s.placed[i].At; n.leaf[at] >= 0 {
+		if at := s.placed[i].Candidate; n.leaf[at] >= 0 {
 			own.Add(at)
 			leaves.Add(n.leaf[at])
 		}
@@ -60,7 +60,7 @@ func (f *finder) fence(n *network, s *spot) {
 					continue
 				}
 				all := placement.Resources{Cores: f.view.Nodes[i].Host.Cores}
-				rest.placed = append(rest.placed, placement.Placed{At: i, NodeShare: placement.NodeShare{Resources: all}})
+				rest.placed = append(rest.placed, placement.Assignment{Candidate: i, NodeShare: placement.NodeShare{Resources: all}})
 			}
 		}
 	}
@@ -71,8 +71,8 @@ func (f *finder) fence(n *network, s *spot) {
 func (f *finder) fenceIsFree(t *trial, s *spot) bool {
 	for i := range s.later {
 		for _, p := range s.later[i].placed {
-			f.line(p.At).least(s.start, s.end, &f.room)
-			if f.room.Cores < p.Cores || f.blocked(p.At, s.start, s.end, t) != nil {
+			f.line(p.Candidate).least(s.start, s.end, &f.room)
+			if f.room.Cores < p.Cores || f.blocked(p.Candidate, s.start, s.end, t) != nil {
 				return false
 			}
 		}
@@ -101,12 +101,12 @@ func (f *finder) fenceRunning() {
 			s := spot{start: f.now, end: holdEnd(h.Until, f.now)}
 			for x := range h.Of.Alloc.Nodes {
 				if at, known := f.placeOf(h.Of.Alloc.Nodes[x].Node); known && n.leaf[at] >= 0 {
-					s.placed = append(s.placed, placement.Placed{At: at})
+					s.placed = append(s.placed, placement.Assignment{Candidate: at})
 				}
 			}
 			f.fence(n, &s)
 			for _, x := range s.later[0].placed {
-				f.lines[x.At].change(s.start, s.end, &x.Resources, -1)
+				f.lines[x.Candidate].change(s.start, s.end, &x.Resources, -1)
 			}
 		}
 	}

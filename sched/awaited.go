@@ -33,8 +33,8 @@ func (c *cycle) awaitsVictims(p *Promise) bool {
 // followsVictims tells whether a spot begins when preempted jobs have left it. Its job looks no further: they would
 // have gone in vain.
 func (c *cycle) followsVictims(s *spot) bool {
-	return s != nil && c.view.preempts() && slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
-		return slices.ContainsFunc(c.view.Nodes[p.At].Allocs, func(h NodeAlloc) bool {
+	return s != nil && c.view.preempts() && slices.ContainsFunc(s.placed, func(p placement.Assignment) bool {
+		return slices.ContainsFunc(c.view.Nodes[p.Candidate].Allocs, func(h NodeAlloc) bool {
 			gone := holdEnd(h.Until, c.now)
 			return gone <= s.start && s.start <= gone+overdue && h.isPreempted()
 		})
@@ -52,7 +52,7 @@ func (c *cycle) isCleared(id job.ID, start job.Time) bool {
 }
 
 func (h NodeAlloc) isPreempted() bool {
-	return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted
+	return h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.FinalState == job.Preempted
 }
 
 // hasSuspended tells whether the promise of a job is due on cores of suspended ones, which is why it has no pin.
@@ -163,7 +163,7 @@ const mostPreemptingTasks = 128
 
 // preemptForTasks makes room for the tasks of an array behind the first one, which is planned.
 func (pr *preemptor) preemptForTasks(w waiter, first *spot) {
-	if w.tasks < 2 || !w.job.IsArrayRest() || !pr.mayGain(w.job.QOS, w.trial) {
+	if w.tasks < 2 || !w.job.IsArrayMeta() || !pr.mayGain(w.job.QOS, w.trial) {
 		return
 	}
 	mark := len(pr.upcoming)
@@ -215,8 +215,8 @@ func (pr *preemptor) takesLimitOfCleared(runs []limits.Run) PendingReason {
 	if ahead == nil {
 		return PendingReason{}
 	}
-	no := pr.ledger.HoldsAfter(ahead, runs)
-	if !no.Is() {
+	no := pr.ledger.CheckStartsAfter(ahead, runs)
+	if !no.Refused() {
 		return PendingReason{}
 	}
 	return PendingReason{no.Reason, "higher-priority jobs under the same limit have preempted others and are about to start (including them: " + no.Detail + ")"}

@@ -229,7 +229,7 @@ func (b *balancer) precedence(e *entry, same uint32) uint64 {
 // lengthClass is the class of a job's length in a partition.
 func (b *balancer) lengthClass(j *job.Job, p *Partition) int {
 	bounds := b.balancedClasses()
-	limit := p.Limit(j.Request)
+	limit := p.TimeLimitFor(j.Request)
 	if limit == job.Unlimited {
 		return len(bounds)
 	}

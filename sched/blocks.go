@@ -11,12 +11,12 @@ import (
 // They do not for jobs that want some nodes of each of several features: these are seldom in
 // one group of blocks. Nor do they for those whose nodes must follow each other.
 func (t *trial) inBlocks() bool {
-	return t.network != nil && t.network.blocks != nil && t.spreads() && !t.need.Contiguous && (t.class.Features == nil || len(t.class.Features.Groups) == 0)
+	return t.network != nil && t.network.blocks != nil && t.spreads() && !t.need.Contiguous && (t.class.Features == nil || len(t.class.Features.Counts) == 0)
 }
 
 // amongBlocks places on candidates as the block sizes of the network want it. As in Slurm they
 // mean nothing where no candidate is in a block.
-func (f *finder) amongBlocks(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
+func (f *finder) amongBlocks(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
 	n := t.network
 	n.count(t, need, cands)
 	if !slices.ContainsFunc(cands, func(x placement.Candidate) bool { return n.leaf[x.Index] >= 0 }) {
@@ -24,7 +24,7 @@ func (f *finder) amongBlocks(t *trial, need *placement.Requirements, cands []pla
 	}
 	nodes := max(1, need.MinNodes)
 	if segment := t.segment(nodes); segment > 0 {
-		take := n.blocks.Segments(nodes, segment, n.free)
+		take := n.blocks.SelectSegments(nodes, segment, n.free)
 		if take == nil {
 			return nil, false
 		}
@@ -57,15 +57,15 @@ func (f *finder) amongBlocks(t *trial, need *placement.Requirements, cands []pla
 func (t *trial) groupsOfBlocks(need *placement.Requirements) iter.Seq[[]int] {
 	n, nodes := t.network, max(1, need.MinNodes)
 	if need.MaxNodes != nodes || t.named {
-		return n.blocks.Around(max(nodes, t.least), t.blockSize, n.free)
+		return n.blocks.FitsAtLeast(max(nodes, t.least), t.blockSize, n.free)
 	}
-	return n.blocks.Within(nodes, n.free)
+	return n.blocks.Fits(nodes, n.free)
 }
 
 // setBlockSize bounds the group of blocks that a job may lie in whose count of nodes follows from its tasks or
 // GPUs: to the smallest size that holds it when the nodes are empty.
 func (f *finder) setBlockSize(t *trial) {
-	if !t.inBlocks() || t.class.Features == nil || t.named || t.need.Grows() || t.need.MaxNodes == t.need.MinNodes {
+	if !t.inBlocks() || t.class.Features == nil || t.named || t.need.PrefersMoreNodes() || t.need.MaxNodes == t.need.MinNodes {
 		return
 	}
 	for _, size := range t.network.Sizes {

@@ -50,9 +50,9 @@ func (t *trial) inFullestBlock() int {
 	nodes, blocks := max(1, t.need.MinNodes), 0
 	switch segment := t.segment(nodes); {
 	case segment > 0:
-		nodes, blocks = segment, n.blocks.MostBlocks(segment)
+		nodes, blocks = segment, n.blocks.MaxBlocks(segment)
 	case t.need.MaxNodes == nodes:
-		blocks = n.blocks.MostBlocks(nodes)
+		blocks = n.blocks.MaxBlocks(nodes)
 	case t.blockSize > 0:
 		nodes, blocks = t.least, t.blockSize/int(n.Sizes[0])
 	default:
@@ -89,7 +89,7 @@ func (f *finder) blocksMayHold(t *trial, from, to job.Time) bool {
 	}
 	nodes := max(1, t.need.MinNodes)
 	if segment := t.segment(nodes); segment > 0 {
-		return n.blocks.MostSegments(segment, n.free)*segment >= nodes
+		return n.blocks.MaxSegments(segment, n.free)*segment >= nodes
 	}
 	for range t.groupsOfBlocks(t.need) {
 		return true

@@ -23,7 +23,7 @@ func (f *finder) lendsTo(r *partition.Reservation, t *trial) bool {
 	if f.awaited == nil {
 		f.awaited = map[string]bool{}
 		for i := range f.view.Pending {
-			if j := f.view.Pending[i].Job; j.Request.Reservation != "" && !j.Held.Is() {
+			if j := f.view.Pending[i].Job; j.Request.Reservation != "" && !j.Hold.IsHeld() {
 				for name := range strings.SplitSeq(j.Request.Reservation, ",") {
 					f.awaited[name] = true
 				}

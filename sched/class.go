@@ -13,9 +13,9 @@ import (
 // job of a class cannot get, no other gets in the same cycle.
 type Class struct {
 	Request  *job.Request // of one of them
-	Features *partition.Features
-	Prefer   *partition.Features // of nodes that are taken first, if there are any
-	Licenses partition.Licenses
+	Features *partition.Constraint
+	Prefer   *partition.Constraint // of nodes that are taken first, if there are any
+	Licenses partition.LicenseRequest
 	Bad      string // why the request can never be met, "" if it is sound
 	// Number is another one for each class of a view, from 1 on and with few gaps, so that
 	// classes are found by it; 0: not numbered. A plan is the same without.
@@ -26,16 +26,16 @@ type Class struct {
 func NewClass(r *job.Request) *Class {
 	c := &Class{Request: r}
 	var err error
-	if c.Features, err = partition.ParseFeatures(r.Place.Constraint); err != nil {
+	if c.Features, err = partition.ParseConstraint(r.Placement.Constraint); err != nil {
 		c.Bad = err.Error()
 	}
-	if c.Prefer, err = partition.ParseFeatures(r.Place.Prefer); err != nil {
+	if c.Prefer, err = partition.ParseConstraint(r.Placement.Prefer); err != nil {
 		c.Bad = err.Error()
 	}
 	if c.Licenses, err = partition.ParseLicenses(r.Licenses); err != nil {
 		c.Bad = err.Error()
 	}
-	if r.Place.Sharing == job.ExclusiveMCS {
+	if r.Placement.Sharing == job.ExclusiveMCS {
 		c.Bad = "--exclusive=mcs is not supported; use --exclusive"
 	}
 	return c
@@ -45,13 +45,13 @@ func NewClass(r *job.Request) *Class {
 func Key(r *job.Request) string {
 	b := make([]byte, 0, 160)
 	s := &r.Size
-	flags := bit(s.Overcommit, 0) | bit(r.Place.Contiguous, 1) | bit(r.Place.Spread, 2) | bit(r.Place.MinimalN, 3) | bit(r.Stage.Any(), 4) | bit(r.Reboot, 5)
+	flags := bit(s.Overcommit, 0) | bit(r.Placement.Contiguous, 1) | bit(r.Placement.Spread, 2) | bit(r.Placement.UseMinNodes, 3) | bit(r.Staging.HasFiles(), 4) | bit(r.Reboot, 5)
 	for _, n := range [...]uint64{
 		uint64(s.MinNodes), uint64(s.MaxNodes), uint64(s.Tasks), uint64(s.CPUsPerTask), uint64(s.TasksPerNode),
 		uint64(s.TasksPerCore), uint64(s.TasksPerSocket), uint64(s.TasksPerGPU), uint64(s.MinCPUsPerNode), uint64(s.MinCPUs),
 		uint64(s.SocketsPerNode), uint64(s.CoresPerSocket), uint64(s.ThreadsPerCore), uint64(s.CoreSpec), uint64(s.ThreadSpec),
-		uint64(r.Memory.Per), r.Memory.MB, uint64(r.Gres.CPUsPerGPU), uint64(r.Place.Sharing), r.Place.TmpDiskMB, flags,
-		uint64(r.Timing.Limit), uint64(r.Timing.MinLimit), uint64(r.Place.Switches), uint64(r.Place.SwitchWait), uint64(r.Place.Segment), uint64(len(s.NodeCounts)),
+		uint64(r.Memory.Per), r.Memory.MB, uint64(r.Gres.CPUsPerGPU), uint64(r.Placement.Sharing), r.Placement.TmpDiskMB, flags,
+		uint64(r.Timing.Limit), uint64(r.Timing.MinLimit), uint64(r.Placement.Switches), uint64(r.Placement.SwitchWait), uint64(r.Placement.Segment), uint64(len(s.NodeCounts)),
 	} {
 		b = binary.AppendUvarint(b, n)
 	}
@@ -61,10 +61,10 @@ func Key(r *job.Request) string {
 	for _, spec := range [...]gres.Spec{r.Gres.PerNode, r.Gres.PerJob, r.Gres.PerSocket, r.Gres.PerTask} {
 		b = appendText(b, spec.String())
 	}
-	for _, text := range [...]string{r.Place.Constraint, r.Place.Prefer, r.Place.Hint, r.Licenses, r.Reservation, r.Gres.Flags} {
+	for _, text := range [...]string{r.Placement.Constraint, r.Placement.Prefer, r.Placement.Hint, r.Licenses, r.Reservation, r.Gres.Flags} {
 		b = appendText(b, text)
 	}
-	for _, list := range [...][]string{r.Partitions, r.Place.Nodes, r.Place.Exclude} {
+	for _, list := range [...][]string{r.Partitions, r.Placement.Nodes, r.Placement.Exclude} {
 		b = appendText(b, strings.Join(list, ","))
 	}
 	if r.Signal.Resv {

@@ -17,7 +17,7 @@ func TestKeyTellsRequestsApart(t *testing.T) {
 		"Size":      func(r *job.Request) any { return &r.Size },
 		"Memory":    func(r *job.Request) any { return &r.Memory },
 		"Gres":      func(r *job.Request) any { return &r.Gres },
-		"Placement": func(r *job.Request) any { return &r.Place },
+		"Placement": func(r *job.Request) any { return &r.Placement },
 	}
 	// What placement does not look at: display and steps.
 	skip := map[string]bool{"Bind": true, "Freq": true, "Dist": true, "MinCPUs": true, "LikelyNodes": true, "NodeText": true, "TaskText": true, "ByAdmin": true}
@@ -41,7 +41,7 @@ func TestKeyTellsRequestsApart(t *testing.T) {
 		"Licenses":    func(r *job.Request) { r.Licenses = "l" },
 		"Limit":       func(r *job.Request) { r.Timing.Limit = 1 },
 		"MinLimit":    func(r *job.Request) { r.Timing.MinLimit = 1 },
-		"Stage":       func(r *job.Request) { r.Stage.In = []string{"/data"} },
+		"Stage":       func(r *job.Request) { r.Staging.In = []string{"/data"} },
 	} {
 		r := job.Request{}
 		if f(&r); Key(&r) == base {

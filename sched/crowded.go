@@ -8,7 +8,7 @@ import "muster/job"
 // crowded tells that a job of the trial cannot start now because of the cores that are free. It is false
 // if it takes a search to know. p is the promise that the job has, nil if none.
 func (c *cycle) crowded(t *trial, task uint32, p *pin) bool {
-	if t.rows != nil || t.shortest != 0 || t.need.Others > 0 || c.view.preempts() || c.haveOwn() || p != nil && (p.isDue(c.now, task, t) || p.tasks != nil) {
+	if t.rows != nil || t.shortest != 0 || t.need.MaxCoreSharers > 0 || c.view.preempts() || c.haveOwn() || p != nil && (p.isDue(c.now, task, t) || p.tasks != nil) {
 		return false
 	}
 	if t.failed || t.after > c.now {

@@ -37,7 +37,7 @@ func (f *finder) patched(t *trial, was *spot) (spot, bool) {
 	}
 	words := t.high - t.low + 1
 	for i := 0; i < words && missing > 0; i++ {
-		word := t.low + (was.placed[0].At/64-t.low+i)%words
+		word := t.low + (was.placed[0].Candidate/64-t.low+i)%words
 		for set := f.openIn(t, word, from, to) &^ open[word]; set != 0 && missing > 0; missing-- {
 			open[word] |= 1 << lowest(&set)
 		}

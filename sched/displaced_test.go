@@ -11,7 +11,7 @@ import (
 func onNode(name string, limit job.Minutes) func(*job.Job) {
 	return func(j *job.Job) {
 		ask(4, limit)(j)
-		j.Request.Place.Nodes = []string{name}
+		j.Request.Placement.Nodes = []string{name}
 	}
 }
 

@@ -143,7 +143,7 @@ func (x *explainer) reservationsInTheWay(whys []PendingReason) (out []PendingRea
 	}
 	var usable bitset.Set
 	for _, i := range t.nodes {
-		if n := x.view.Nodes[i].Host.Node; t.need.MostNodes() > len(r.Place.Nodes) || slices.Contains(r.Place.Nodes, n.Name) {
+		if n := x.view.Nodes[i].Host.Node; t.need.MaxUsableNodes() > len(r.Placement.Nodes) || slices.Contains(r.Placement.Nodes, n.Name) {
 			usable.Add(int(n.ID))
 		}
 	}
@@ -209,7 +209,7 @@ func (x *explainer) before(out *Explanation) {
 	for _, g := range x.takings {
 		b := Before{Job: g.job, Start: g.spot.start}
 		for i := range g.spot.placed {
-			if at := g.spot.placed[i].At; t.bits[at/64]&(1<<(at%64)) != 0 {
+			if at := g.spot.placed[i].Candidate; t.bits[at/64]&(1<<(at%64)) != 0 {
 				b.Nodes++
 			}
 		}
@@ -264,11 +264,11 @@ func (x *explainer) changes(out *Explanation) {
 
 // lessMemory tries to name memory, or less of it.
 func (x *explainer) lessMemory(t *trial, add func(job.Time, string, ...any)) {
-	if !t.need.Track || len(t.kinds) == 0 {
+	if !t.need.TrackMemory || len(t.kinds) == 0 {
 		return
 	}
-	free := t.kinds[0].host.All()
-	if !t.need.Cost(t.kinds[0].host, &free, leastTasks(t.need), nil, &t.cost) {
+	free := t.kinds[0].host.Total()
+	if !t.need.ComputeShare(t.kinds[0].host, &free, leastTasks(t.need), nil, &t.cost) {
 		return
 	}
 	perNode := t.cost.MemoryMB

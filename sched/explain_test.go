@@ -17,11 +17,11 @@ func TestExplain(t *testing.T) {
 	w := newWorld(4, 8)
 	w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "spare", Nodes: []job.NodeID{4}, DefaultTime: 10}, Nodes: []int{3}})
 	w.Partitions[0].Nodes, w.Partitions[0].Partition.Nodes = []int{0, 1, 2}, []job.NodeID{1, 2, 3}
-	a := w.submit(func(j *job.Job) { ask(8, 20)(j); j.Request.Place.Nodes = []string{"n1"} })
+	a := w.submit(func(j *job.Job) { ask(8, 20)(j); j.Request.Placement.Nodes = []string{"n1"} })
 	w.apply(w.plan())
 	ahead := w.submit(func(j *job.Job) {
 		j.Request.Size = job.Size{MinNodes: 3, MaxNodes: 3}
-		j.Request.Place.Sharing = job.Exclusive
+		j.Request.Placement.Sharing = job.Exclusive
 		j.Request.Timing.Limit = 30
 	})
 	id := w.submit(ask(1, 60))
@@ -73,7 +73,7 @@ var constraints = []struct {
 	reason job.Reason
 	holds  func(*world, *job.Job) bool
 }{
-	{job.ReasonJobHeldUser, func(_ *world, j *job.Job) bool { return j.Held == job.HeldByUser }},
+	{job.ReasonJobHeldUser, func(_ *world, j *job.Job) bool { return j.Hold == job.HeldByUser }},
 	{job.ReasonDependency, func(_ *world, j *job.Job) bool { return len(j.Deps) > 0 }},
 	{job.ReasonBeginTime, func(w *world, j *job.Job) bool { return j.Request.Timing.Begin > w.now }},
 	{job.ReasonPartitionTimeLimit, func(w *world, j *job.Job) bool {
@@ -86,7 +86,7 @@ var constraints = []struct {
 	{job.ReasonResources, func(w *world, j *job.Job) bool { // no node has so many cores and so much memory free
 		for i := range w.Nodes {
 			n := &w.Nodes[i]
-			memory := n.Host.All().MemoryMB
+			memory := n.Host.Total().MemoryMB
 			for _, h := range n.Allocs {
 				memory -= h.Resources.MemoryMB
 			}
@@ -128,7 +128,7 @@ func TestReasonsAreComplete(t *testing.T) {
 			j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 1, 1
 			j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: rapid.Uint64Range(1, 3900).Draw(rt, "mem")}
 			if draw("held") {
-				j.Priority, j.Held = 0, job.HeldByUser
+				j.Priority, j.Hold = 0, job.HeldByUser
 			}
 			if draw("dependency") {
 				j.Deps = []job.Dependency{{On: 9}}
@@ -164,7 +164,7 @@ func TestReasonsAreComplete(t *testing.T) {
 func TestExplainNamesVictims(t *testing.T) {
 	w := newWorld(1, 8)
 	byQOS(w, partition.PreemptRequeue)
-	w.Policy.Preempt.Exempt = 60
+	w.Policy.Preempt.ExemptTime = 60
 	w.submit(of("low", 8))
 	w.apply(w.plan())
 	id := w.submit(of("high", 8))
@@ -178,6 +178,6 @@ func TestExplainNamesVictims(t *testing.T) {
 	says("exempt time has passed: job 1")
 	w.now += minute
 	says("about to be preempted: job 1")
-	w.Nodes[0].Allocs[0].Of.Cancel = &job.Cancel{To: job.Preempted}
+	w.Nodes[0].Allocs[0].Of.Cancel = &job.Cancel{FinalState: job.Preempted}
 	says("still terminating: job 1")
 }

@@ -16,7 +16,7 @@ func (x *explainer) victimReasons(v *Diagnosis) (whys []PendingReason) {
 		at, _ := x.placeOf(id)
 		nodes[at] = true
 		for _, h := range x.view.Nodes[at].Allocs {
-			if h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.To == job.Preempted {
+			if h.Of != nil && h.Of.Cancel != nil && h.Of.Cancel.FinalState == job.Preempted {
 				ending = append(ending, h.Job)
 			}
 		}

@@ -52,16 +52,16 @@ func (c *cycle) narrowed(j *job.Job, t *trial, s *spot) *trial {
 	if c.ledger == nil || len(s.placed) <= t.least {
 		return nil
 	}
-	payer, part := limits.PayerOf(j), *s
+	payer, part := limits.SubjectOf(j), *s
 	most := sort.Search(len(s.placed), func(n int) bool {
 		part.placed = s.placed[:n+1]
 		a := c.view.amounts(t, &part)
-		use := accounting.Judged(j.Request, accounting.UseOf(&a))
-		if t.need.Tasks > 0 && !t.need.Whole && j.Request.Size.MaxNodes == 0 { // without a range its tasks mostly take as much of fewer nodes
-			use = limits.Least(j)
+		use := accounting.EnforcedUse(j.Request, accounting.AllocationInUse(&a))
+		if t.need.Tasks > 0 && !t.need.WholeNodes && j.Request.Size.MaxNodes == 0 { // without a range its tasks mostly take as much of fewer nodes
+			use = limits.MinimumUsage(j)
 			use.Nodes = uint64(n + 1)
 		}
-		return c.ledger.Bars(&payer, &use, t.part.Name, 0).Is()
+		return c.ledger.CheckMinimum(&payer, &use, t.part.Name, 0).Refused()
 	})
 	if most < t.least || most == len(s.placed) || most == int(t.class.Request.Size.MaxNodes) {
 		return nil

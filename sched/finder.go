@@ -161,7 +161,7 @@ func (f *finder) reservations() {
 		if r = f.asOfNow(r); r.End != 0 && r.End <= f.now {
 			continue
 		}
-		f.magnetic = f.magnetic || r.Has(partition.Magnetic)
+		f.magnetic = f.magnetic || r.HasFlag(partition.FlagMagnetic)
 		if len(r.Cores) > 0 {
 			continue // see pool.go
 		}

@@ -86,9 +86,9 @@ func (m *Cache) scaleOf(v *View) scale {
 		}
 		first[m.group[i]] = i + 1
 		h := v.Nodes[i].Host
-		all := h.All()
+		all := h.Total()
 		s.own[i] = gridNode{all: int64(all.Cores), gpus: h.GPUs}
-		cores, memory, gpus = max(cores, int64(all.Cores)), max(memory, all.MemoryMB), max(gpus, h.GPUsIn(&all))
+		cores, memory, gpus = max(cores, int64(all.Cores)), max(memory, all.MemoryMB), max(gpus, h.CountGPUs(&all))
 	}
 	s.cores, s.memory, s.gpus = stairs(1, cores, 3), stairs(2000, memory, 1), stairs(1, gpus, 8)
 	s.rows = len(s.cores) + len(s.memory) + len(s.gpus) + 1

@@ -57,16 +57,16 @@ func (g *grid) lowerNow(f *finder, s *spot) {
 	last, same := loss{}, uint64(0)
 	for rest := s.placed; len(rest) > 0; {
 		p := &rest[0]
-		word, bit := p.At/64, uint64(1)<<(p.At%64)
-		for rest = rest[1:]; len(rest) > 0 && rest[0].At/64 == word && f.lines[p.At].segments == f.lines[rest[0].At].segments &&
-			f.alike(p.At, rest[0].At) && sameAmount(&p.Resources, &rest[0].Resources); rest = rest[1:] {
-			bit |= 1 << (rest[0].At % 64)
+		word, bit := p.Candidate/64, uint64(1)<<(p.Candidate%64)
+		for rest = rest[1:]; len(rest) > 0 && rest[0].Candidate/64 == word && f.lines[p.Candidate].segments == f.lines[rest[0].Candidate].segments &&
+			f.alike(p.Candidate, rest[0].Candidate) && sameAmount(&p.Resources, &rest[0].Resources); rest = rest[1:] {
+			bit |= 1 << (rest[0].Candidate % 64)
 		}
-		if *g.now.at(0, 0, word)&bit == 0 && (!f.isReserved(p.At) || *g.aside.at(0, 0, word)&bit == 0) {
+		if *g.now.at(0, 0, word)&bit == 0 && (!f.isReserved(p.Candidate) || *g.aside.at(0, 0, word)&bit == 0) {
 			continue
 		}
-		g.stretches(&f.lines[p.At], s.start, s.end, func(first, _ int, free []int64) {
-			now, had := g.levels(p.At, free, &p.Resources, -1)
+		g.stretches(&f.lines[p.Candidate], s.start, s.end, func(first, _ int, free []int64) {
+			now, had := g.levels(p.Candidate, free, &p.Resources, -1)
 			if l := (loss{word, first, had.now(), now.now()}); l != last {
 				g.lose(f, &last, same)
 				last, same = l, 0

@@ -250,9 +250,9 @@ func (g *grid) redrawNow(f *finder, node int) {
 // raiseNow puts into the sets of now what nodes have after a spot was given back to their lines.
 func (g *grid) raiseNow(f *finder, s *spot) {
 	for rest := s.placed; len(rest) > 0; {
-		node, set := rest[0].At, uint64(0)
-		for ; len(rest) > 0 && rest[0].At/64 == node/64 && f.alike(node, rest[0].At) && f.lines[node].equal(&f.lines[rest[0].At]); rest = rest[1:] {
-			set |= 1 << (rest[0].At % 64)
+		node, set := rest[0].Candidate, uint64(0)
+		for ; len(rest) > 0 && rest[0].Candidate/64 == node/64 && f.alike(node, rest[0].Candidate) && f.lines[node].equal(&f.lines[rest[0].Candidate]); rest = rest[1:] {
+			set |= 1 << (rest[0].Candidate % 64)
 		}
 		g.raise(f, node, set)
 	}

@@ -134,8 +134,8 @@ func (t *trial) standsFor(other *trial) bool {
 	if a.Reservation != b.Reservation || a.Licenses != "" && a.Licenses != b.Licenses || t.wantsDevices() && !other.wantsDevices() {
 		return false
 	}
-	if len(a.Place.Nodes) > 0 {
-		return len(b.Place.Nodes) > 0
+	if len(a.Placement.Nodes) > 0 {
+		return len(b.Placement.Nodes) > 0
 	}
 	for w := other.low; w <= other.high && t.where != other.where; w++ {
 		if other.bits[w]&^t.bits[w] != 0 {
@@ -152,7 +152,7 @@ func (t *trial) standsForAll() bool {
 }
 
 func (t *trial) wantsDevices() bool {
-	return len(t.need.Gres.Node)+len(t.need.Gres.Task)+len(t.need.Gres.Job) > 0
+	return len(t.need.GRES.Node)+len(t.need.GRES.Task)+len(t.need.GRES.Job) > 0
 }
 
 // overdraft is the steps that heads take beyond the budget.

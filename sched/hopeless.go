@@ -73,7 +73,7 @@ func (f *finder) emptyNodes(t *trial, nodes []int) []placement.Candidate {
 	for k, i := range nodes {
 		h := f.view.Nodes[i].Host
 		required := k < len(t.required) && t.required[k]
-		cands = append(cands, placement.Candidate{Host: h, Free: h.All(), Index: i, Place: f.view.Nodes[i].Place, Required: required})
+		cands = append(cands, placement.Candidate{Host: h, Free: h.Total(), Index: i, Position: f.view.Nodes[i].Place, Required: required})
 	}
 	return cands
 }
@@ -82,7 +82,7 @@ func (f *finder) emptyNodes(t *trial, nodes []int) []placement.Candidate {
 func (f *finder) fitsKinds(t *trial, most int) bool {
 	f.cands = f.empties[:0]
 	for k := range t.kinds {
-		x := placement.Candidate{Host: t.kinds[k].host, Free: t.kinds[k].host.All(), Index: t.kinds[k].first}
+		x := placement.Candidate{Host: t.kinds[k].host, Free: t.kinds[k].host.Total(), Index: t.kinds[k].first}
 		for range min(most, t.kinds[k].count) {
 			f.cands = append(f.cands, x)
 		}
@@ -98,12 +98,12 @@ func (f *finder) fitsKinds(t *trial, most int) bool {
 // matters which nodes of a kind they are. So many of each kind tell as much as all.
 func (t *trial) mostNodes() int {
 	n := t.need
-	if t.named || n.Contiguous || t.class.Request.Place.Segment > 0 || t.patient || t.inBlocks() || t.class.Features == nil {
+	if t.named || n.Contiguous || t.class.Request.Placement.Segment > 0 || t.patient || t.inBlocks() || t.class.Features == nil {
 		return 0
 	}
-	most := n.MostNodes()
-	for i := range t.class.Features.Groups {
-		most += t.class.Features.Groups[i].Count
+	most := n.MaxUsableNodes()
+	for i := range t.class.Features.Counts {
+		most += t.class.Features.Counts[i].Count
 	}
 	return most
 }

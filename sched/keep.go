@@ -55,7 +55,7 @@ func (c *cycle) simplyKept(w *PendingJob, e *entry, p *pin) bool {
 		return false
 	}
 	t, s := c.trialIn(x.of, x.of.class, int(x.part), nil), &p.kept[0]
-	if t.rows == nil || t.shortest != 0 || t.need.Others > 0 || !c.lets(w, e) || c.enoughNow(t) || c.haveOwn() || !c.free(p.trials[0], s) {
+	if t.rows == nil || t.shortest != 0 || t.need.MaxCoreSharers > 0 || !c.lets(w, e) || c.enoughNow(t) || c.haveOwn() || !c.free(p.trials[0], s) {
 		return false
 	}
 	if c.limitIsPlannedFull() || !c.planWithinLimits(s) {
@@ -248,7 +248,7 @@ func (t *trial) fingerprint() uint64 {
 	if t.print == 0 {
 		h := fnv.New64a()
 		b := append(make([]byte, 0, 256), Key(t.class.Request)...)
-		h.Write(binary.AppendUvarint(t.need.Append(b), uint64(t.limit))) // cannot fail
+		h.Write(binary.AppendUvarint(t.need.AppendKey(b), uint64(t.limit))) // cannot fail
 		t.print = max(1, h.Sum64())
 	}
 	return t.print
@@ -264,7 +264,7 @@ func (f *finder) onNodes(t *trial, p *Promise) (*trial, string) {
 	}
 	own := f.newOwn()
 	*own.need = *t.need
-	own.need.MinNodes, own.need.MaxNodes, own.need.Counts = len(nodes), len(nodes), nil
+	own.need.MinNodes, own.need.MaxNodes, own.need.NodeCounts = len(nodes), len(nodes), nil
 	own.partAt = t.partAt
 	own.from, own.round, own.class, own.part, own.resv = t, f.round, t.class, t.part, t.resv
 	own.limit, own.least, own.after, own.judged = t.limit, len(nodes), f.soonestIn(t.resv), true
@@ -290,7 +290,7 @@ func (f *finder) onNodes(t *trial, p *Promise) (*trial, string) {
 
 // soonestIn is the earliest start in a reservation, or outside of any (nil).
 func (f *finder) soonestIn(r *partition.Reservation) job.Time {
-	if r.Binds() {
+	if r.ConfinesJobs() {
 		return max(f.now, r.Start)
 	}
 	return f.now
@@ -335,7 +335,7 @@ func (c *cycle) blame(t *trial, start job.Time) string {
 				continue
 			}
 			for k := range x.spot.placed {
-				if at := x.spot.placed[k].At; own.Has(at) {
+				if at := x.spot.placed[k].Candidate; own.Has(at) {
 					return fmt.Sprintf("job %d, which is ahead of it, needs node %s", x.job, c.view.Nodes[at].Host.Node.Name)
 				}
 			}
@@ -462,7 +462,7 @@ func (c *cycle) give(id job.ID, task uint32, t *trial, s *spot) {
 func (v *View) promisedNodes(s *spot) []PromisedNode {
 	nodes := make([]PromisedNode, len(s.placed))
 	for i := range s.placed {
-		nodes[i] = PromisedNode{Node: v.Nodes[s.placed[i].At].Host.Node.ID, NodeShare: s.placed[i].NodeShare}
+		nodes[i] = PromisedNode{Node: v.Nodes[s.placed[i].Candidate].Host.Node.ID, NodeShare: s.placed[i].NodeShare}
 	}
 	return nodes
 }

@@ -57,13 +57,13 @@ func (w *PendingJob) seniority() Seniority {
 // NewJobInfo works out what follows from a record. The payer is that of the record, and
 // may be shared with others.
 func NewJobInfo(j *job.Job, payer *limits.Subject) JobInfo {
-	k := JobInfo{Subject: payer, Clear: clearFrom(j), Begin: j.Request.Timing.Begin, Least: limits.Least(j), Due: j.Request.Timing.Deadline != 0, AnyWall: j.Request.Timing.ByAdmin}
-	k.Summary = JobSummary{Clear: k.Clear, ID: j.ID, Subject: uint32(payer.Number), MinUsage: limits.GlanceOf(&k.Least), Throttle: j.Array.Limit, Array: j.Array.JobID != 0,
+	k := JobInfo{Subject: payer, Clear: clearFrom(j), Begin: j.Request.Timing.Begin, Least: limits.MinimumUsage(j), Due: j.Request.Timing.Deadline != 0, AnyWall: j.Request.Timing.ByAdmin}
+	k.Summary = JobSummary{Clear: k.Clear, ID: j.ID, Subject: uint32(payer.Number), MinUsage: limits.NewMinUsage(&k.Least), Throttle: j.Array.Throttle, Array: j.Array.JobID != 0,
 		Seniority: seniorityOf(j)}
 	if k.Clear == never {
 		k.Held = own(j, never)
 	}
-	if k.Due || j.Het.Leader != 0 || j.Request.Reservation != "" || j.Request.Place.Switches != 0 {
+	if k.Due || j.Het.Leader != 0 || j.Request.Reservation != "" || j.Request.Placement.Switches != 0 {
 		k.Summary.Clear = never
 	}
 	return k
@@ -74,7 +74,7 @@ func (w *PendingJob) known() *JobInfo {
 	if w.Info != nil {
 		return w.Info
 	}
-	payer := limits.PayerOf(w.Job)
+	payer := limits.SubjectOf(w.Job)
 	k := NewJobInfo(w.Job, &payer)
 	return &k
 }
@@ -102,7 +102,7 @@ func (w *PendingJob) own(now job.Time) []PendingReason {
 // clearFrom is when own finds nothing any more that holds a job; never if it is held,
 // depends on others, or is not known to be eligible.
 func clearFrom(j *job.Job) job.Time {
-	if j.Held != job.NotHeld || j.Priority == 0 || j.Times.Eligible == 0 || j.Flags&job.Completing != 0 || dependency(j).Reason != job.ReasonNone {
+	if j.Hold != job.NotHeld || j.Priority == 0 || j.Times.Eligible == 0 || j.Flags&job.Completing != 0 || dependency(j).Reason != job.ReasonNone {
 		return never
 	}
 	return max(j.Request.Timing.Begin, j.Times.Eligible)

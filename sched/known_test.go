@@ -16,12 +16,12 @@ func TestClearRecordsAreHeldByNothing(t *testing.T) {
 	seen := map[bool]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		j := &job.Job{Request: &job.Request{}, Priority: rapid.Uint32Range(0, 3).Draw(rt, "priority"),
-			Held:   rapid.SampledFrom([]job.Hold{job.NotHeld, job.NotHeld, job.NotHeld, job.HeldByUser, job.HeldByAdmin}).Draw(rt, "held"),
+			Hold:   rapid.SampledFrom([]job.Hold{job.NotHeld, job.NotHeld, job.NotHeld, job.HeldByUser, job.HeldByAdmin}).Draw(rt, "held"),
 			AnyDep: rapid.Bool().Draw(rt, "any")}
 		j.Times.Eligible = job.Time(rapid.IntRange(0, 5).Draw(rt, "eligible"))
 		j.Request.Timing.Begin = job.Time(rapid.IntRange(0, 5).Draw(rt, "begin"))
 		for range rapid.IntRange(0, 2).Draw(rt, "dependencies") {
-			j.Deps = append(j.Deps, job.Dependency{On: 1, State: rapid.SampledFrom([]job.DependState{job.Fulfilled, job.Fulfilled, job.FailedDep, job.Unfulfilled}).Draw(rt, "state")})
+			j.Deps = append(j.Deps, job.Dependency{On: 1, State: rapid.SampledFrom([]job.DependState{job.DependFulfilled, job.DependFulfilled, job.DependFailed, job.DependUnfulfilled}).Draw(rt, "state")})
 		}
 		if rapid.IntRange(0, 5).Draw(rt, "completing") == 0 {
 			j.Flags |= job.Completing

@@ -12,7 +12,7 @@ import (
 
 // plannedLimits is what a cycle knows of that.
 type plannedLimits struct {
-	starts limits.Planned
+	starts limits.Reservations
 	full   map[payerPart]bool
 }
 
@@ -39,7 +39,7 @@ func (c *cycle) planWithinLimits(s *spot) bool {
 		return true
 	}
 	k := c.view.Pending[e.at].known()
-	if c.plannedLimits.starts.Add(c.ledger, k.Subject, c.view.Partitions[e.in].Name, limits.Stay{Least: &k.Least, Start: s.start, End: s.end}) {
+	if c.plannedLimits.starts.Add(c.ledger, k.Subject, c.view.Partitions[e.in].Name, limits.Reservation{Usage: &k.Least, Start: s.start, End: s.end}) {
 		return true
 	}
 	put(&c.plannedLimits.full, payerPart{*k.Subject, e.part()}, true)

@@ -54,13 +54,13 @@ func (p *payerHolds) groupOf(h *NodeAlloc) *holdGroup {
 	return g
 }
 
-// endings is the limits.Running of a plan.
-func (f *finder) endings() (all []limits.Group) {
+// endings is the limits.RunningFunc of a plan.
+func (f *finder) endings() (all []limits.JobGroup) {
 	f.payerHolds.gather(f.view)
 	for _, list := range f.payerHolds.groups {
 		for _, g := range list {
 			first := g.holds[0]
-			all = append(all, limits.Group{Like: f.view.Nodes[first.node].Allocs[first.hold].Of, Ends: f.endsOf(g.holds)})
+			all = append(all, limits.JobGroup{Example: f.view.Nodes[first.node].Allocs[first.hold].Of, Ends: f.endsOf(g.holds)})
 		}
 	}
 	return all
@@ -72,7 +72,7 @@ func (f *finder) endsOf(holds []holdPlace) iter.Seq2[*job.Job, job.Time] {
 		for _, at := range holds {
 			n := &f.view.Nodes[at.node]
 			h := &n.Allocs[at.hold]
-			if h.Of.State.Active() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
+			if h.Of.State.IsActive() && firstHeld(h.Of.Alloc) == n.Host.Node.ID && !yield(h.Of, holdEnd(h.Until, f.now)) {
 				return
 			}
 		}

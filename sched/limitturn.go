@@ -60,7 +60,7 @@ type payerTrial struct {
 // limitTurn is what a waiting job will need of its limits.
 type limitTurn struct {
 	*entry
-	wants    *limits.Want
+	wants    *limits.Demand
 	from     job.Time         // it does not start before
 	saves    bool             // it waits for a budget, and keeps its turn under no other limit
 	forecast *limits.Forecast // nil: not needed yet
@@ -84,7 +84,7 @@ func (c *cycle) notedNow() *limitWaiter {
 // charge counts the start of a job, which has a run for each component, against its limits; or says why they do
 // not let it start. t is its trial if it has only one.
 func (c *cycle) charge(runs []limits.Run, t *trial) PendingReason {
-	if no := c.ledger.HoldsAll(runs); no.Is() {
+	if no := c.ledger.CheckStarts(runs); no.Refused() {
 		c.waitsUnderLimits(true, runs)
 		return PendingReason(no)
 	}
@@ -93,14 +93,14 @@ func (c *cycle) charge(runs []limits.Run, t *trial) PendingReason {
 		why = c.preemptor.takesLimitOfCleared(runs)
 	}
 	if why.Reason != job.ReasonNone {
-		put(&c.limitTurns.told, payerTrial{limits.PayerOf(runs[0].Job), t}, why)
+		put(&c.limitTurns.told, payerTrial{limits.SubjectOf(runs[0].Job), t}, why)
 		return why
 	}
 	if x := &c.limitTurns; c.notedNow() != nil { // other room was refused to it before
 		x.noted = x.noted[:len(x.noted)-1]
 	}
 	for _, r := range runs {
-		c.ledger.Started(r.Job, r.Alloc, r.Limit)
+		c.ledger.RecordStart(r.Job, r.Alloc, r.Limit)
 	}
 	return PendingReason{}
 }
@@ -108,7 +108,7 @@ func (c *cycle) charge(runs []limits.Run, t *trial) PendingReason {
 // toldOutOfTurn is the reason of a job like this one that was out of turn. It spares thousands of them the search.
 func (c *cycle) toldOutOfTurn(j *job.Job, t *trial) (why PendingReason, told bool) {
 	if c.limitTurns.told != nil && j.Request.Timing.Deadline == 0 {
-		why, told = c.limitTurns.told[payerTrial{limits.PayerOf(j), t}]
+		why, told = c.limitTurns.told[payerTrial{limits.SubjectOf(j), t}]
 	}
 	return why, told
 }
@@ -118,11 +118,11 @@ func (c *cycle) outOfLimitTurn(runs []limits.Run) PendingReason {
 	if len(c.limitTurns.noted) == 0 {
 		return PendingReason{}
 	}
-	start := c.ledger.WantOf(runs)
+	start := c.ledger.NewDemand(runs)
 	for _, r := range runs {
 		for _, count := range c.sharedBy(r.Job, nil, r.Alloc.Partition) {
 			for _, turn := range c.turnsUnder(count) {
-				if no := c.delays(turn, start); no.Is() {
+				if no := c.delays(turn, start); no.Refused() {
 					return PendingReason{no.Reason, fmt.Sprintf("it would delay job %d, which is ahead of it under the same limit (by then, with this job: %s)",
 						turn.wants.Runs[0].Job.ID, no.Detail)}
 				}
@@ -133,15 +133,15 @@ func (c *cycle) outOfLimitTurn(runs []limits.Run) PendingReason {
 }
 
 // delays tells by which limit a start would delay the job of a turn.
-func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
+func (c *cycle) delays(turn *limitTurn, start *limits.Demand) accounting.Refusal {
 	if turn.at == c.balancing.looking.at || turn.state != nil && turn.state.started {
 		return accounting.Refusal{}
 	}
-	if no := c.ledger.Outspends(start, turn.wants); no.Is() || turn.saves {
+	if no := c.ledger.CheckBudget(start, turn.wants); no.Refused() || turn.saves {
 		return no
 	}
 	if turn.forecast == nil {
-		if c.ledger.LetsBeside(turn.wants, start) {
+		if c.ledger.AllowsAfter(turn.wants, start) {
 			return accounting.Refusal{}
 		}
 		turn.forecast = c.ledger.Forecast(turn.wants.Runs, turn.from, c.endings)
@@ -152,10 +152,10 @@ func (c *cycle) delays(turn *limitTurn, start *limits.Want) accounting.Refusal {
 // sharedBy names the counts that limit a job in a partition. Its payer may be nil.
 func (c *cycle) sharedBy(j *job.Job, payer *limits.Subject, partition string) []int {
 	if payer == nil {
-		own := limits.PayerOf(j)
+		own := limits.SubjectOf(j)
 		payer = &own
 	}
-	return c.ledger.Shared(payer, partition)
+	return c.ledger.SharedBuckets(payer, partition)
 }
 
 // turnsUnder lists the turns that are kept so far under the limits on a count.
@@ -201,7 +201,7 @@ func (c *cycle) enqueue(place int) {
 // turnOf works out the turn of a waiting job; nil if it keeps none.
 func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
 	j := c.view.Pending[w.at].Job
-	owner := turnOwner{limits.PayerOf(j), w.part(), w.held}
+	owner := turnOwner{limits.SubjectOf(j), w.part(), w.held}
 	if c.limitTurns.taken[owner] {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (c *cycle) turnOf(w *limitWaiter) *limitTurn {
 		return nil
 	}
 	put(&c.limitTurns.taken, owner, true)
-	turn := &limitTurn{entry: w.entry, wants: c.ledger.WantOf(wants), from: c.now, saves: c.ledger.AwaitsDecay(wants)}
+	turn := &limitTurn{entry: w.entry, wants: c.ledger.NewDemand(wants), from: c.now, saves: c.ledger.AwaitsDecay(wants)}
 	// Others may use the limit until its planned start only if that outlives their doing so (planUnderLimit).
 	if old, next := c.committed(j.ID), c.promiseOf(j.ID); old != nil && next != nil && w.state == nil && len(wants) == 1 {
 		turn.from = max(c.now, min(old.Start, next.Start))
@@ -251,7 +251,7 @@ func (c *cycle) planUnderLimit(w *PendingJob, e *entry, p *pin, v *Diagnosis) {
 	if noted == nil || !noted.held || e.state != nil || c.promises == nil {
 		return
 	}
-	old, payer := c.promises.find(w.Job.ID), limits.PayerOf(w.Job)
+	old, payer := c.promises.find(w.Job.ID), limits.SubjectOf(w.Job)
 	if old == nil || old.started || x.kept[payer] || !c.mayPlan() || old.isSpent(w.Job) {
 		return
 	}

@@ -47,7 +47,7 @@ func (c *cycle) wants(e *entry, found []limits.Run) []limits.Run {
 		}
 		jobs, trials = append(jobs, w.Job), append(trials, t)
 	}
-	if found != nil && c.ledger.Possible(found) {
+	if found != nil && c.ledger.Feasible(found) {
 		return found
 	}
 	for _, place := range []func(*job.Job, *trial) *spot{c.onPromisedNodes, c.onEmptyNodes} {
@@ -57,10 +57,10 @@ func (c *cycle) wants(e *entry, found []limits.Run) []limits.Run {
 				runs = append(runs, c.runOf(jobs[i], t, s))
 			}
 		}
-		if len(runs) < len(trials) || !c.ledger.Possible(runs) {
+		if len(runs) < len(trials) || !c.ledger.Feasible(runs) {
 			continue
 		}
-		if found != nil && !c.ledger.HoldsAll(runs).Is() {
+		if found != nil && !c.ledger.CheckStarts(runs).Refused() {
 			return nil // where it is placed holds it, not what others have of the limit
 		}
 		return runs
@@ -104,7 +104,7 @@ func (c *cycle) onPromisedNodes(j *job.Job, t *trial) *spot {
 		if !known || len(n.Devices) != len(c.view.Nodes[at].Host.Kinds) {
 			return nil
 		}
-		s.placed = append(s.placed, placement.Placed{At: at, NodeShare: n.NodeShare})
+		s.placed = append(s.placed, placement.Assignment{Candidate: at, NodeShare: n.NodeShare})
 	}
 	return s
 }
@@ -144,7 +144,7 @@ func (f *finder) onFewest(t *trial) *spot {
 	try.need = &need
 	sort.Search(len(placed)-t.least, func(more int) bool { // the last success has the fewest
 		need.MaxNodes = t.least + more
-		need.Counts = slices.DeleteFunc(slices.Clone(t.need.Counts), func(n uint32) bool { return int(n) > need.MaxNodes })
+		need.NodeCounts = slices.DeleteFunc(slices.Clone(t.need.NodeCounts), func(n uint32) bool { return int(n) > need.MaxNodes })
 		fewer, ok := f.choose(&try)
 		if ok {
 			placed = fewer

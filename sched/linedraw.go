@@ -111,7 +111,7 @@ func (f *finder) redrawLine(i int, unowned bool) {
 
 // drawLine works out the line of one node: what is free now, and a segment for each end.
 func (f *finder) drawLine(l *line, n *Node) {
-	all := n.Host.All()
+	all := n.Host.Total()
 	l.begin(f.store, f.now, &all)
 	for i := range n.Allocs {
 		l.add(0, &n.Allocs[i].Resources, -1)

@@ -71,8 +71,8 @@ func (l *line) copy(from *line) {
 func changeAll(lines []line, s *spot, sign int) {
 	for rest := s.placed; len(rest) > 0; {
 		p, n := &rest[0], 1
-		shared := lines[p.At].segments
-		for n < len(rest) && lines[rest[n].At].segments == shared && rest[n].At > rest[n-1].At && sameAmount(&p.Resources, &rest[n].Resources) {
+		shared := lines[p.Candidate].segments
+		for n < len(rest) && lines[rest[n].Candidate].segments == shared && rest[n].Candidate > rest[n-1].Candidate && sameAmount(&p.Resources, &rest[n].Resources) {
 			n++
 		}
 		if shared != nil {
@@ -81,7 +81,7 @@ func changeAll(lines []line, s *spot, sign int) {
 			}
 			shared.apply(s.start, s.end, &p.Resources, sign)
 			for i := range n {
-				lines[rest[i].At] = line{segments: shared, changed: true}
+				lines[rest[i].Candidate] = line{segments: shared, changed: true}
 			}
 		}
 		rest = rest[n:]

@@ -27,11 +27,11 @@ func TestSharedLinesSayWhatSingleOnesDo(t *testing.T) {
 			sign := rapid.SampledFrom([]int{-1, 1}).Draw(t, "sign")
 			for _, at := range rapid.SliceOfN(rapid.IntRange(0, nodes-1), 1, nodes).Draw(t, "nodes") {
 				room := placement.Resources{Cores: rapid.IntRange(1, 2).Draw(t, "cores"), MemoryMB: 5}
-				s.placed = append(s.placed, placement.Placed{At: at, NodeShare: placement.NodeShare{Resources: room}})
+				s.placed = append(s.placed, placement.Assignment{Candidate: at, NodeShare: placement.NodeShare{Resources: room}})
 				single[at].change(s.start, s.end, &room, sign)
 			}
 			if len(s.placed) == 1 {
-				shared[s.placed[0].At].change(s.start, s.end, &s.placed[0].Resources, sign)
+				shared[s.placed[0].Candidate].change(s.start, s.end, &s.placed[0].Resources, sign)
 			} else {
 				changeAll(shared, &s, sign)
 			}

@@ -26,7 +26,7 @@ func namesSeveral(r *job.Request) bool { return strings.Contains(r.Reservation, 
 
 // draws tells whether a reservation draws a job now.
 func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
-	wanted := r.Has(partition.Magnetic)
+	wanted := r.HasFlag(partition.FlagMagnetic)
 	if names := j.Request.Reservation; names != "" {
 		wanted = namesSeveral(j.Request) && slices.Contains(strings.Split(names, ","), r.Name)
 	}
@@ -34,7 +34,7 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 		return false
 	}
 	who := c.view.askerOf(j)
-	return r.MayUse(&who) || j.Request.Reservation != "" && r.Takes(&who)
+	return r.Permits(&who) || j.Request.Reservation != "" && r.AcceptsJobsFrom(&who)
 }
 
 // drawnTest tells of entries whether some reservation draws their job. Of a payer's jobs that name none only the
@@ -42,7 +42,7 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 func (c *cycle) drawnTest() func(*entry) bool {
 	var undrawn bitset.Set // payers
 	byPayer := !slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool {
-		return r.Has(partition.Magnetic) && len(r.Groups) > 0
+		return r.HasFlag(partition.FlagMagnetic) && len(r.Groups) > 0
 	})
 	return func(e *entry) bool {
 		if !e.reserved && (!c.magnetic || undrawn.Has(int(e.payer))) {
@@ -136,7 +136,7 @@ func (c *cycle) drawTasks(w *PendingJob, magnets []*trial, p *pin, s *several) b
 	j := w.Job
 	for most, _ := c.tasks(w); s.tasks < most && !c.hasAllStarts(); {
 		task := job.NoTask
-		if j.IsArrayRest() {
+		if j.IsArrayMeta() {
 			task = nextTask(j, s.task)
 		} else if j.Array.JobID != 0 {
 			task = j.Array.Task
@@ -144,7 +144,7 @@ func (c *cycle) drawTasks(w *PendingJob, magnets []*trial, p *pin, s *several) b
 		if !c.startInMagnet(j, task, magnets, p) {
 			return false
 		}
-		if s.begin(task); !j.IsArrayRest() || nextTask(j, task) == job.NoTask {
+		if s.begin(task); !j.IsArrayMeta() || nextTask(j, task) == job.NoTask {
 			return true
 		}
 	}
@@ -177,7 +177,7 @@ func (c *cycle) roomInMagnet(task uint32, t *trial, p *pin) (spot, bool) {
 	}
 	return c.carefully(func() (spot, bool) {
 		s, ok := c.at(t, c.now, s.limit, false)
-		if !ok && t.need.Others > 0 && !t.need.CoresNear {
+		if !ok && t.need.MaxCoreSharers > 0 && !t.need.EnforceBinding {
 			return c.besideOthers(t)
 		}
 		return s, ok

@@ -198,7 +198,7 @@ func (m *Cache) knows(v *View) bool {
 		if now == was {
 			continue
 		}
-		if now.Likeness() != was.Likeness() || now.Node.Name != was.Node.Name || now.Node.ID != was.Node.ID || now.Node.Weight != was.Node.Weight {
+		if now.EquivalenceKey() != was.EquivalenceKey() || now.Node.Name != was.Node.Name || now.Node.ID != was.Node.ID || now.Node.Weight != was.Node.Weight {
 			return false
 		}
 		m.hosts[i] = now
@@ -264,8 +264,8 @@ func (f *finder) newShape(cl *Class) *shape {
 		at := f.view.partition(name)
 		if s.lanes[i] = (lane{of: s, part: int16(at)}); at >= 0 {
 			p := f.view.Partitions[at].Partition
-			s.lanes[i].open, s.lanes[i].limit = openTo(p, cl), p.Limit(cl.Request)
-			s.lanes[i].guarded = p.Chooses() && takes(p, cl) && cl.Request.Place.Sharing != job.ExclusiveTopo
+			s.lanes[i].open, s.lanes[i].limit = openTo(p, cl), p.TimeLimitFor(cl.Request)
+			s.lanes[i].guarded = p.RestrictsAccess() && takes(p, cl) && cl.Request.Placement.Sharing != job.ExclusiveTopo
 		}
 	}
 	return s

@@ -102,7 +102,7 @@ func TestAMemoryChangesNoStepsBesideAMagnet(t *testing.T) {
 	w.grid = 1
 	w.submit(ask(8, 60))
 	w.apply(w.plan())
-	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now, End: w.now + 30*minute, Nodes: []job.NodeID{2}, Users: []string{"u1"}, Flags: []string{partition.Magnetic}}}
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now, End: w.now + 30*minute, Nodes: []job.NodeID{2}, Users: []string{"u1"}, Flags: []string{partition.FlagMagnetic}}}
 	w.submit(ask(4, 10))
 	w.submit(ask(3, 10))
 	w.number(nil)

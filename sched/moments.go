@@ -120,7 +120,7 @@ func (m *moments) lastChange() job.Time {
 func (m *moments) growsUntil(start job.Time) job.Time {
 	until := never
 	for _, t := range m.trials {
-		if t.resv.Binds() && t.resv.End != 0 {
+		if t.resv.ConfinesJobs() && t.resv.End != 0 {
 			until = min(until, t.resv.End-1000) // its last second
 		}
 		end, fall := endOf(start, t.limit), never

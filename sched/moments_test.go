@@ -19,7 +19,7 @@ func TestTheEarliestStartAmongManyEnds(t *testing.T) {
 			w.submit(ask(1, job.Minutes(1+r.IntN(500))))
 		}
 		w.apply(w.plan())
-		w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 510*minute, End: w.now + 540*minute, Every: 200 * minute,
+		w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 510*minute, End: w.now + 540*minute, Period: 200 * minute,
 			Nodes: []job.NodeID{2}, Users: []string{"root"}}}
 		for range 20 {
 			w.submit(ask(uint32(1+r.IntN(nodes*cores)), job.Minutes(1+r.IntN(100))))

@@ -25,16 +25,16 @@ func (b *Budget) gridNodes() int {
 // all of its nodes instead.
 func (f *finder) onGrid(t *trial) {
 	n := t.need
-	t.anywhere = t.class.Features != nil && t.class.Features.Plain() && !t.part.LLN && !n.Contiguous && !n.Spread && !n.SocketBound() && !t.mayBorrow() &&
-		len(n.Counts) == 0 && !t.strict() && len(n.Gres.Job) == 0 && (n.Fewest || n.MaxNodes <= max(1, n.MinNodes)) && !n.PicksType(t.hosts)
+	t.anywhere = t.class.Features != nil && t.class.Features.IsPerNode() && !t.part.LLN && !n.Contiguous && !n.Spread && !n.SocketBound() && !t.mayBorrow() &&
+		len(n.NodeCounts) == 0 && !t.strict() && len(n.GRES.Job) == 0 && (n.UseMinNodes || n.MaxNodes <= max(1, n.MinNodes)) && !n.MustChooseGPUType(t.hosts)
 	t.plain = t.anywhere && !t.spreads()
-	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Place.Prefer != "" || t.high < 0 || t.apart() || n.SocketBound() || t.mayBorrow() {
+	if f.grid == nil || t.resv != nil || t.named || !t.rising || t.class.Request.Placement.Prefer != "" || t.high < 0 || t.apart() || n.SocketBound() || t.mayBorrow() {
 		return
 	}
 	g := f.grid
 	t.floor = f.floorOf(t)
-	t.floor.idle = n.Whole || n.Alone
-	t.rows = g.rowsOf(t.floor, n.Track)
+	t.floor.idle = n.WholeNodes || n.Isolated
+	t.rows = g.rowsOf(t.floor, n.TrackMemory)
 	t.alike = t.takesAlike()
 }
 
@@ -71,18 +71,18 @@ func (t *trial) measure() (least, bool) {
 	cores, memory, gpus := int64(never), int64(never), int64(never)
 	for k := range t.kinds {
 		h := t.kinds[k].host
-		free := h.All()
-		if !n.Cost(h, &free, leastTasks(n), nil, &t.cost) {
+		free := h.Total()
+		if !n.ComputeShare(h, &free, leastTasks(n), nil, &t.cost) {
 			t.uneven = true
 			return least{}, false
 		}
 		sum := int64(0)
 		for d, count := range t.cost.Devices {
-			if h.Kinds[d].Name == "gpu" && !n.Whole {
+			if h.Kinds[d].Name == "gpu" && !n.WholeNodes {
 				sum += count
 			}
 		}
-		if !n.Whole && jobGPUs(n) > 0 {
+		if !n.WholeNodes && jobGPUs(n) > 0 {
 			sum = max(sum, 1) // each node gives one of them
 		}
 		need := int64(max(t.cost.Cores, (n.MinCPUs+h.Threads-1)/h.Threads))
@@ -90,7 +90,7 @@ func (t *trial) measure() (least, bool) {
 		cores, memory, gpus = min(cores, need), min(memory, t.cost.MemoryMB), min(gpus, sum)
 	}
 	t.min = least{cores: cores, memory: memory, gpus: gpus}
-	if !n.Track {
+	if !n.TrackMemory {
 		t.min.memory = math.MinInt64 // what is free may be less than nothing
 	}
 	return least{cores: cores, memory: memory, gpus: gpus}, true
@@ -132,7 +132,7 @@ func (f *finder) enoughNow(t *trial) bool {
 // placeByGrid is place for a trial with rows: nodes that the grid or their outlines rule out are
 // not looked at, and if the first that suffice are as good as any, nor are those
 // behind them.
-func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]placement.Placed, bool) {
+func (f *finder) placeByGrid(t *trial, from, to job.Time) ([]placement.Assignment, bool) {
 	later := from > f.now
 	if later && t.alike && f.others.Empty() {
 		return f.placeAlike(t, from, to)

@@ -79,7 +79,7 @@ func TestAScanMissesNoBlock(t *testing.T) {
 			case 0:
 				r.Size = job.Size{Tasks: nodes, CPUsPerTask: 3}
 			case 1:
-				r.Size.MinNodes, r.Size.MaxNodes, r.Place.Segment = 12, 12, 4
+				r.Size.MinNodes, r.Size.MaxNodes, r.Placement.Segment = 12, 12, 4
 			}
 			tr := c.trialOf(NewClass(r), 0, nil)
 			s, ok := c.soonest(tr)
@@ -97,7 +97,7 @@ func TestAScanMissesNoBlock(t *testing.T) {
 func TestAScanMissesNothingOnManyNodes(t *testing.T) {
 	for seed := range int64(6) {
 		dice, w := rand.New(rand.NewSource(seed)), newWorld(140, 8)
-		w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 50*minute, End: w.now + 70*minute, Every: 100 * minute, Users: []string{"root"}}}
+		w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 50*minute, End: w.now + 70*minute, Period: 100 * minute, Users: []string{"root"}}}
 		for id := range job.NodeID(40) {
 			w.Reservations[0].Nodes = append(w.Reservations[0].Nodes, id+50)
 		}
@@ -115,7 +115,7 @@ func TestAScanMissesNothingOnManyNodes(t *testing.T) {
 			case 1:
 				r.Licenses = "foo:3"
 			case 2:
-				r.Place.Sharing = job.Exclusive
+				r.Placement.Sharing = job.Exclusive
 			case 3:
 				r.Memory = job.Memory{Per: job.MemoryPerCPU, MB: 700}
 			}
@@ -210,9 +210,9 @@ func TestTakingBackRestoresTheGrid(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := anyGrid(rt)
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
-		s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 5000).Draw(rt, "start"))*minute/2), placed: make([]placement.Placed, 1)}
+		s := spot{start: second(w.now + job.Time(rapid.IntRange(0, 5000).Draw(rt, "start"))*minute/2), placed: make([]placement.Assignment, 1)}
 		s.end = s.start + job.Time(rapid.IntRange(1, 5000).Draw(rt, "length"))*minute
-		s.placed[0].At = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
+		s.placed[0].Candidate = rapid.IntRange(0, len(w.Nodes)-1).Draw(rt, "node")
 		s.placed[0].Resources = placement.Resources{Cores: 1, MemoryMB: 500, Devices: []int64{1}}
 		gridIsTrue(rt, c)
 		now := slices.Clone(c.grid.now.sets)

@@ -27,7 +27,7 @@ func (f *finder) firstRoom(t *trial, node int, from, length, latest job.Time) (s
 		tasks = t.need.Tasks
 	}
 	if x.group != f.group[node]+1 || x.tasks != tasks {
-		cores, memory, known := t.need.Least(h, tasks, &t.cost)
+		cores, memory, known := t.need.MinFree(h, tasks, &t.cost)
 		*x = onHost{group: f.group[node] + 1, tasks: tasks, cores: int64(cores), memory: memory, known: known}
 	}
 	l := f.line(node)

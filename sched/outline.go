@@ -52,7 +52,7 @@ func (o *outlines) changed(node int) {
 // changedBy does so for the nodes of a spot.
 func (o *outlines) changedBy(s *spot) {
 	for i := range s.placed {
-		o.changed(s.placed[i].At)
+		o.changed(s.placed[i].Candidate)
 	}
 }
 

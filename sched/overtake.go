@@ -47,7 +47,7 @@ func (c *cycle) markOvertakers(k *promises, order []entry) {
 			continue
 		}
 		if left -= k.among(w); p.Rank != 0 {
-			s := standing{p, c.view.rankIn(w.Job, part), w.Job.IsArrayRest()}
+			s := standing{p, c.view.rankIn(w.Job, part), w.Job.IsArrayMeta()}
 			list, changed = append(list, s), changed || s.rank != p.Rank
 		}
 	}
@@ -93,7 +93,7 @@ func (c *cycle) unlessOvertaking(j *job.Job, p *pin) *pin {
 // gainsNothing tells whether a plain job could start no sooner without the promises behind it. Planned anew
 // it might even start later, since the grid rounds starts up.
 func (c *cycle) gainsNothing(j *job.Job, p *pin) bool {
-	if j.IsArrayRest() || len(p.trials) > 1 || len(j.Request.Partitions) > 1 {
+	if j.IsArrayMeta() || len(p.trials) > 1 || len(j.Request.Partitions) > 1 {
 		return false
 	}
 	t := p.trials[0].from

@@ -32,8 +32,8 @@ func (f *finder) besideOwn(j *job.Job, t *trial) (spot, bool) {
 		return spot{}, false
 	}
 	n := t.need
-	keeps := t.part.NodesForUser(t.class.Request) // others off the node, as those that are there do
-	if n.Whole || n.Alone && !keeps || n.Others > 0 || t.resv != nil || j.Owner == nil {
+	keeps := t.part.IsUserExclusive(t.class.Request) // others off the node, as those that are there do
+	if n.WholeNodes || n.Isolated && !keeps || n.MaxCoreSharers > 0 || t.resv != nil || j.Owner == nil {
 		return spot{}, false
 	}
 	f.owned = f.coresOfOwn(j.Owner.UID)
@@ -46,7 +46,7 @@ func (f *finder) besideOwn(j *job.Job, t *trial) (spot, bool) {
 		return f.besideOthers(t)
 	}
 	try, need := *t, *n
-	need.Alone = false
+	need.Isolated = false
 	try.need, try.min.cores = &need, 1
 	try.where = f.keepable(t)
 	if try.where == nil {
@@ -87,8 +87,8 @@ func (f *finder) ownUntil(node int) job.Time {
 // prolong notes that a start keeps others off its user's nodes until its end.
 func (f *finder) prolong(s *spot) {
 	for i := range s.placed {
-		if own, is := f.ownNodes[s.placed[i].At]; is {
-			f.ownNodes[s.placed[i].At] = ownNode{own.uid, max(own.until, s.end)}
+		if own, is := f.ownNodes[s.placed[i].Candidate]; is {
+			f.ownNodes[s.placed[i].Candidate] = ownNode{own.uid, max(own.until, s.end)}
 		}
 	}
 }
@@ -98,10 +98,10 @@ func (f *finder) keepWhole(s *spot) {
 	s.later = nil
 	for i := range s.placed {
 		p := &s.placed[i]
-		p.Cores, p.Beside = 0, nil // the lines have none free; which ones it gets, its CPUs say
-		if until := f.ownUntil(p.At); until < s.end {
-			all := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: f.view.Nodes[p.At].Host.Cores}}}
-			s.later = append(s.later, spot{start: until, end: s.end, placed: []placement.Placed{all}})
+		p.Cores, p.SharedCores = 0, nil // the lines have none free; which ones it gets, its CPUs say
+		if until := f.ownUntil(p.Candidate); until < s.end {
+			all := placement.Assignment{Candidate: p.Candidate, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: f.view.Nodes[p.Candidate].Host.Cores}}}
+			s.later = append(s.later, spot{start: until, end: s.end, placed: []placement.Assignment{all}})
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (f *finder) findOwnAmong(first, end int) {
 		for k := range n.Allocs {
 			h := &n.Allocs[k]
 			at := f.view.partition(h.Partition)
-			if h.Of == nil || h.Of.Owner == nil || at < 0 || !f.view.Partitions[at].NodesForUser(h.Of.Request) || h.Of.State != job.Running {
+			if h.Of == nil || h.Of.Owner == nil || at < 0 || !f.view.Partitions[at].IsUserExclusive(h.Of.Request) || h.Of.State != job.Running {
 				continue
 			}
 			if f.ownNodes == nil {
@@ -174,7 +174,7 @@ func (f *finder) findOwnAmong(first, end int) {
 			f.ownNodes[i] = ownNode{h.Of.Owner.UID, max(f.ownNodes[i].until, holdEnd(h.Until, f.now))}
 		}
 		// What is leaving keeps its cores, and nobody knows how long.
-		if slices.ContainsFunc(n.Allocs, func(h NodeAlloc) bool { return h.Of != nil && h.Of.State.Ended() }) {
+		if slices.ContainsFunc(n.Allocs, func(h NodeAlloc) bool { return h.Of != nil && h.Of.State.HasEnded() }) {
 			delete(f.ownNodes, i)
 		}
 	}

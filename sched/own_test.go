@@ -14,7 +14,7 @@ func TestJobsJoinTheirUsersOwn(t *testing.T) {
 	of := func(uid uint32, sharing job.Sharing, tasks uint32, limit job.Minutes) func(*job.Job) {
 		return func(j *job.Job) {
 			ask(tasks, limit)(j)
-			j.Owner, j.Request.Place.Sharing = &job.Owner{UID: uid, User: "u"}, sharing
+			j.Owner, j.Request.Placement.Sharing = &job.Owner{UID: uid, User: "u"}, sharing
 		}
 	}
 	first := w.submit(of(1, job.ExclusiveUser, 1, 10))
@@ -24,7 +24,7 @@ func TestJobsJoinTheirUsersOwn(t *testing.T) {
 	other, own, big := w.submit(of(2, job.ShareDefault, 1, 5)), w.submit(of(1, job.ShareDefault, 2, 5)), w.submit(of(1, job.ShareDefault, 2, 5))
 	p = w.plan()
 	wantStarts(t, p, own)
-	if s := p.Starts[0].Alloc.Nodes[0]; s.Whole || s.Cores.Len() != 2 || s.Cores.Has(0) {
+	if s := p.Starts[0].Alloc.Nodes[0]; s.WholeNode || s.Cores.Len() != 2 || s.Cores.Has(0) {
 		t.Errorf("it starts with %+v, want two cores beside the first job's", s)
 	}
 	for _, id := range []job.ID{other, big} {
@@ -40,14 +40,14 @@ func TestOwnersJoinEachOther(t *testing.T) {
 	for _, byPartition := range []bool{false, true} {
 		w := newWorld(1, 4)
 		if byPartition {
-			w.Partitions[0].OverSubscribe = partition.ForUser
+			w.Partitions[0].OverSubscribe = partition.OverSubscribeUser
 		}
 		of := func(uid uint32, tasks uint32, limit job.Minutes) func(*job.Job) {
 			return func(j *job.Job) {
 				ask(tasks, limit)(j)
 				j.Owner = &job.Owner{UID: uid, User: "u"}
 				if !byPartition {
-					j.Request.Place.Sharing = job.ExclusiveUser
+					j.Request.Placement.Sharing = job.ExclusiveUser
 				}
 			}
 		}
@@ -58,7 +58,7 @@ func TestOwnersJoinEachOther(t *testing.T) {
 		longer, other, big := w.submit(of(1, 2, 30)), w.submit(of(2, 1, 5)), w.submit(of(1, 2, 5))
 		p = w.plan()
 		wantStarts(t, p, longer)
-		if s := p.Starts[0].Alloc.Nodes[0]; !s.Whole || s.Cores.Len() != 2 || s.Cores.Has(0) {
+		if s := p.Starts[0].Alloc.Nodes[0]; !s.WholeNode || s.Cores.Len() != 2 || s.Cores.Has(0) {
 			t.Errorf("it starts with %+v, want two cores beside the first job's, and the node kept", s)
 		}
 		if v := p.verdict(other); v == nil || v.Planned < w.now+30*minute {

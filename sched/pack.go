@@ -12,7 +12,7 @@ import (
 // Packing keeps GPUs usable. The search gives a job the first node that has room; that may take
 // the last CPUs beside free GPUs, the last GPU of a type that others depend on, or a part of a GPU
 // whose rest nobody asks for. So a job that starts on a single node with GPUs is moved to the node,
-// and the GPU, where what stays free serves the jobs to come best (gres.Board, after Weng et al.,
+// and the GPU, where what stays free serves the jobs to come best (gres.Scoreboard, after Weng et al.,
 // "Beware of Fragmentation", USENIX ATC 2023). Packing decides where a job starts, never whether.
 // NPUs and their like count as GPUs of further types.
 
@@ -26,11 +26,11 @@ const (
 
 // packing is what a plan has worked out for it.
 type packing struct {
-	board *gres.Board   // nil: no job was packed yet
-	rooms []gres.RoomID // by place in view.Nodes; 0: not known
-	idle  []gres.RoomID // the same of empty nodes, by their likeness
-	room  gres.Room     // working memory
-	looks int           // at nodes
+	board *gres.Scoreboard // nil: no job was packed yet
+	rooms []gres.FreeID    // by place in view.Nodes; 0: not known
+	idle  []gres.FreeID    // the same of empty nodes, by their likeness
+	room  gres.NodeFree    // working memory
+	looks int              // at nodes
 }
 
 // changed forgets what is free on a node.
@@ -42,10 +42,10 @@ func (p *packing) changed(node int) {
 
 // packs tells whether any node of the same weight is as good to a job as the one of a spot.
 func (f *finder) packs(t *trial, s *spot) bool {
-	if f.fleet == nil || len(s.placed) != 1 || len(f.view.Nodes[s.placed[0].At].Host.Packed) == 0 {
+	if f.fleet == nil || len(s.placed) != 1 || len(f.view.Nodes[s.placed[0].Candidate].Host.Accelerators) == 0 {
 		return false
 	}
-	return !t.named && !t.need.Whole && !t.need.Alone && !t.part.LLN && t.class.Request.Place.Prefer == "" && !s.pool.hasParts() && !t.prefersReserved()
+	return !t.named && !t.need.WholeNodes && !t.need.Isolated && !t.part.LLN && t.class.Request.Placement.Prefer == "" && !s.pool.hasParts() && !t.prefersReserved()
 }
 
 // pack moves a spot that starts now to the best node, of equals the one with the fewest GPUs free.
@@ -53,17 +53,17 @@ func (f *finder) pack(t *trial, s *spot) {
 	if !f.packs(t, s) || !f.readyToPack() {
 		return
 	}
-	first := s.placed[0].At
-	scorer := f.holdings.packing.board.For(askOf(t, f.view.Nodes[first].Host, &s.placed[0].NodeShare))
-	best := scorer.In(f.roomOn(first))
+	first := s.placed[0].Candidate
+	scorer := f.holdings.packing.board.ScorerFor(askOf(t, f.view.Nodes[first].Host, &s.placed[0].NodeShare))
+	best := scorer.BestFit(f.roomOn(first))
 	if !best.Fits { // its GPUs are only counted
 		return
 	}
 	f.moveTo(t, s, first, best) // for the best of its GPUs
 	for node := range f.peersOf(t, first, s.end) {
 		f.holdings.packing.looks++
-		o := scorer.In(f.roomOn(node))
-		better := o.Fits && (o.Score > best.Score || o.Score == best.Score && f.gpusNow(node) < f.gpusNow(s.placed[0].At))
+		o := scorer.BestFit(f.roomOn(node))
+		better := o.Fits && (o.Score > best.Score || o.Score == best.Score && f.gpusNow(node) < f.gpusNow(s.placed[0].Candidate))
 		if better && f.moveTo(t, s, node, o) {
 			best = o
 		}
@@ -74,10 +74,10 @@ func (f *finder) pack(t *trial, s *spot) {
 func (f *finder) readyToPack() bool {
 	p := &f.holdings.packing
 	if p.board == nil {
-		p.board, p.rooms = gres.NewBoard(f.fleet.Mix(f.view.sample)), make([]gres.RoomID, len(f.view.Nodes))
-		p.idle = make([]gres.RoomID, f.groupCount)
+		p.board, p.rooms = gres.NewScoreboard(f.fleet.Mix(f.view.sample)), make([]gres.FreeID, len(f.view.Nodes))
+		p.idle = make([]gres.FreeID, f.groupCount)
 	}
-	return f.budget.Steps == 0 || p.looks+p.board.Judged*stepsPerJudgement < f.budget.Steps
+	return f.budget.Steps == 0 || p.looks+p.board.Evaluations*stepsPerJudgement < f.budget.Steps
 }
 
 // sample goes through the requests of the head of the queue, and through evenly spread ones of
@@ -106,7 +106,7 @@ func (v *View) sample(yield func(*job.Request) bool) {
 
 // besideGPUs are the holds of a node, if it has GPUs.
 func (n *Node) besideGPUs() []NodeAlloc {
-	if len(n.Held) == 0 || len(n.Host.Packed) == 0 {
+	if len(n.Held) == 0 || len(n.Host.Accelerators) == 0 {
 		return nil
 	}
 	return n.Allocs
@@ -133,10 +133,10 @@ func (f *finder) peersOf(t *trial, node int, to job.Time) iter.Seq[int] {
 }
 
 // moveTo moves a spot to a node, if the job has room there for all of its time.
-func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
+func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Fit) bool {
 	f.holdings.packing.looks += stepsPerJudgement
 	h := f.view.Nodes[node].Host
-	shares := h.ShardKind() >= 0 && t.need.Shards()
+	shares := h.ShardKind() >= 0 && t.need.WantsShards()
 	if f.blocked(node, s.start, s.end, t) != nil || shares && !f.mayShare(t, node, int(o.Device), s.end) {
 		return false
 	}
@@ -150,20 +150,20 @@ func (f *finder) moveTo(t *trial, s *spot, node int, o gres.Option) bool {
 		if int64(f.shardsFree(node, int(o.Device), s.start, s.end)) < p.Devices[h.ShardKind()] {
 			return false // the node cuts its GPUs into fewer shards than the first one
 		}
-		p.Shards = h.Shards.Within(int(o.Device), h.Kinds[h.ShardKind()].Index)
+		p.Shards = h.Shards.SubsetAt(int(o.Device), h.Kinds[h.ShardKind()].Index)
 	}
 	s.placed = placed
 	return true
 }
 
 // askOf is what a job takes of a node, as the board counts it.
-func askOf(t *trial, h *placement.Host, take *placement.NodeShare) gres.Ask {
-	a := gres.Ask{CPUs: int64(take.Cores * h.Threads), Count: int(h.PackedIn(&take.Resources)), Share: gres.Whole}
-	if t.need.Track {
+func askOf(t *trial, h *placement.Host, take *placement.NodeShare) gres.Demand {
+	a := gres.Demand{CPUs: int64(take.Cores * h.Threads), Count: int(h.CountAccelerators(&take.Resources)), Share: gres.WholeDevice}
+	if t.need.TrackMemory {
 		a.Memory = take.MemoryMB
 	}
 	if k := h.ShardKind(); k >= 0 && a.Count == 0 && take.Devices[k] > 0 {
-		a.Count, a.Share = 1, int(take.Devices[k])*gres.Whole/h.Shards.Per
+		a.Count, a.Share = 1, int(take.Devices[k])*gres.WholeDevice/h.Shards.PerGPU
 	}
 	return a
 }
@@ -171,11 +171,11 @@ func askOf(t *trial, h *placement.Host, take *placement.NodeShare) gres.Ask {
 // gpusNow counts the whole GPUs that are free on a node now.
 func (f *finder) gpusNow(node int) int64 {
 	f.lines[node].room(0, &f.room)
-	return f.view.Nodes[node].Host.PackedIn(&f.room)
+	return f.view.Nodes[node].Host.CountAccelerators(&f.room)
 }
 
 // roomOn is what is free on a node now.
-func (f *finder) roomOn(node int) gres.RoomID {
+func (f *finder) roomOn(node int) gres.FreeID {
 	p := &f.holdings.packing
 	if id := p.rooms[node]; id != 0 {
 		return id
@@ -191,22 +191,22 @@ func (f *finder) roomOn(node int) gres.RoomID {
 	return *id
 }
 
-func (f *finder) measureRoom(node int) gres.RoomID {
+func (f *finder) measureRoom(node int) gres.FreeID {
 	p := &f.holdings.packing
 	h := f.view.Nodes[node].Host
 	f.lines[node].room(0, &f.room)
-	p.room = gres.Room{CPUs: int64(f.room.Cores * h.Threads), Memory: f.room.MemoryMB, Type: f.gpuTypes[node], Free: p.room.Free[:0]}
+	p.room = gres.NodeFree{CPUs: int64(f.room.Cores * h.Threads), Memory: f.room.MemoryMB, Type: f.gpuTypes[node], Free: p.room.Free[:0]}
 	if !f.view.Policy.TrackMemory {
-		p.room.Memory = h.All().MemoryMB
+		p.room.Memory = h.Total().MemoryMB
 	}
 	if h.ShardKind() >= 0 {
 		for gpu := range h.Shards.GPUs {
-			p.room.Free = append(p.room.Free, int32(f.holdings.freeShards(node, gpu)*gres.Whole/h.Shards.Per))
+			p.room.Free = append(p.room.Free, int32(f.holdings.freeShards(node, gpu)*gres.WholeDevice/h.Shards.PerGPU))
 		}
 	} else {
-		for range min(h.PackedIn(&f.room), int64(len(h.Node.Gres.Devices))) {
-			p.room.Free = append(p.room.Free, gres.Whole)
+		for range min(h.CountAccelerators(&f.room), int64(len(h.Node.GRES.Devices))) {
+			p.room.Free = append(p.room.Free, gres.WholeDevice)
 		}
 	}
-	return p.board.ID(&p.room)
+	return p.board.Intern(&p.room)
 }

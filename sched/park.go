@@ -10,7 +10,7 @@ import (
 )
 
 // A job that makes room by being suspended keeps its memory and devices; only its cores can
-// be had (Share.Parked), by those who may preempt it. It goes on when all of them are free
+// be had (Share.PreemptSuspended), by those who may preempt it. It goes on when all of them are free
 // again. Lines count them for it all the time.
 
 // withParkedEnds is a view in which each suspended job holds all its nodes equally long: it goes on when the last
@@ -160,8 +160,8 @@ func (pr *preemptor) keptOn(node int, but []*victim) *bitset.Set {
 	}
 	for i := range pr.plan.Starts {
 		a := &pr.plan.Starts[i].Alloc
-		if k := a.OnNode(n.Host.Node.ID); k >= 0 {
-			out.Union(n.Host.CoresOf(&a.Nodes[k]))
+		if k := a.ShareIndex(n.Host.Node.ID); k >= 0 {
+			out.Union(n.Host.BlockedCores(&a.Nodes[k]))
 		}
 	}
 	return out
@@ -170,13 +170,13 @@ func (pr *preemptor) keptOn(node int, but []*victim) *bitset.Set {
 // coresOf are the cores that a hold keeps from others; the caller may change the set.
 func coresOf(n *Node, h *NodeAlloc) *bitset.Set {
 	if h.Share != nil {
-		return n.Host.CoresOf(h.Share)
+		return n.Host.BlockedCores(h.Share)
 	}
 	if h.Of == nil || h.Of.Alloc == nil {
 		return &bitset.Set{}
 	}
-	if k := h.Of.Alloc.OnNode(n.Host.Node.ID); k >= 0 {
-		return n.Host.CoresOf(&h.Of.Alloc.Nodes[k])
+	if k := h.Of.Alloc.ShareIndex(n.Host.Node.ID); k >= 0 {
+		return n.Host.BlockedCores(&h.Of.Alloc.Nodes[k])
 	}
 	return &bitset.Set{}
 }
@@ -246,7 +246,7 @@ func (pr *preemptor) resume() {
 		note(&pr.plan.Starts[i].Alloc)
 	}
 	for _, h := range parked {
-		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.Halted {
+		if h.Of.State != job.Suspended || h.Of.Cancel != nil || h.Of.Alloc.AdminSuspended {
 			continue
 		}
 		if !pr.preempted[cmp.Or(h.Of.Het.Leader, h.Job)] && !pr.inTheWay(h.Of, starts) {
@@ -265,10 +265,10 @@ func (pr *preemptor) inTheWay(j *job.Job, starts map[job.NodeID][]*job.Allocatio
 			continue
 		}
 		n := &pr.view.Nodes[at]
-		own := n.Host.CoresOf(s)
+		own := n.Host.BlockedCores(s)
 		meets := func(a *job.Allocation) bool {
-			k := a.OnNode(s.Node)
-			return k >= 0 && !a.Nodes[k].Released && own.Overlaps(n.Host.CoresOf(&a.Nodes[k])) && !(s.Shared && a.Nodes[k].Shared && a.Partition == j.Alloc.Partition)
+			k := a.ShareIndex(s.Node)
+			return k >= 0 && !a.Nodes[k].Released && own.Overlaps(n.Host.BlockedCores(&a.Nodes[k])) && !(s.Shared && a.Nodes[k].Shared && a.Partition == j.Alloc.Partition)
 		}
 		for k := range n.Allocs {
 			if h := &n.Allocs[k]; !h.PreemptSuspended && h.Of != nil && h.Of.Alloc != nil && meets(h.Of.Alloc) {

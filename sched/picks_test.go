@@ -25,10 +25,10 @@ func TestNodeListAsChoice(t *testing.T) {
 	} {
 		w := newWorld(4, 8)
 		if c.busy != "" {
-			w.submit(func(j *job.Job) { ask(8, 60)(j); j.Request.Place.Nodes = []string{c.busy} })
+			w.submit(func(j *job.Job) { ask(8, 60)(j); j.Request.Placement.Nodes = []string{c.busy} })
 			w.apply(w.plan())
 		}
-		id := w.submit(func(j *job.Job) { j.Request.Size, j.Request.Place.Nodes = c.size, c.named })
+		id := w.submit(func(j *job.Job) { j.Request.Size, j.Request.Placement.Nodes = c.size, c.named })
 		var got []string
 		for _, s := range w.plan().Starts {
 			if s.Job == id {

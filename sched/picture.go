@@ -80,7 +80,7 @@ func (k *keptPicture) hold(f *finder, s *spot, sign int) {
 		f.holdings.book(s, sign, true)
 	}
 	for i := range s.placed {
-		if at := s.placed[i].At; k.lines[at].segments == nil {
+		if at := s.placed[i].Candidate; k.lines[at].segments == nil {
 			k.lines[at].copy(&f.lines[at])
 		}
 	}

@@ -155,8 +155,8 @@ func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 	j, part := w.Job, e.part()
 	whys := c.rules(w, part)
 	tasks, throttled := c.tasks(w)
-	if j.IsArrayRest() {
-		tasks = min(tasks, j.Array.Waiting.Len())
+	if j.IsArrayMeta() {
+		tasks = min(tasks, j.Array.Pending.Len())
 	}
 	if tasks == 0 {
 		whys = append(whys, throttled...)
@@ -175,11 +175,11 @@ func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 	defer func() { c.waitsForSwitches = false }()
 	t := c.trialIn(e.lane.of, w.Class, part, resv)
 	task, n := e.state.begun()
-	if j.Array.JobID != 0 && !j.IsArrayRest() {
+	if j.Array.JobID != 0 && !j.IsArrayMeta() {
 		task = j.Array.Task // a task by itself: requeued, or apart for its dependency
 	}
 	for ; ; n++ {
-		if j.IsArrayRest() {
+		if j.IsArrayMeta() {
 			if task = nextTask(j, task); task == job.NoTask {
 				return Diagnosis{}, true
 			}
@@ -190,7 +190,7 @@ func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 		if why, ok := c.start(j, task, t, p); !ok {
 			return c.wait(waiter{job: j, task: task, trial: t, payer: w.payer(), pin: p, tasks: tasks - n}, why, e.state)
 		}
-		if !j.IsArrayRest() {
+		if !j.IsArrayMeta() {
 			return Diagnosis{}, true
 		}
 		e.state.begin(task)
@@ -206,7 +206,7 @@ func (c *cycle) wouldLack(w *PendingJob, part int, resv *partition.Reservation) 
 		return nil
 	}
 	t := c.trialOf(w.Class, part, resv)
-	anybody := t.need.Others == 0 // what one finds holds for all of the class
+	anybody := t.need.MaxCoreSharers == 0 // what one finds holds for all of the class
 	if t.after <= c.now && !t.failed {
 		if anybody && t.fits == c.taken {
 			return nil
@@ -234,10 +234,10 @@ func (c *cycle) foresees(j *job.Job, payer *limits.Subject, partition string) bo
 		return true
 	}
 	if payer == nil {
-		own := limits.PayerOf(j)
+		own := limits.SubjectOf(j)
 		payer = &own
 	}
-	return c.ledger.Foresees(payer, j.Priority, partition)
+	return c.ledger.MayReserve(payer, j.Priority, partition)
 }
 
 // nextTask is the lowest unstarted task after one, NoTask at the end.
@@ -246,7 +246,7 @@ func nextTask(j *job.Job, after uint32) uint32 {
 	if after != job.NoTask {
 		from = int(after) + 1
 	}
-	if i := j.Array.Waiting.Next(from); i >= 0 {
+	if i := j.Array.Pending.Next(from); i >= 0 {
 		return uint32(i)
 	}
 	return job.NoTask
@@ -256,7 +256,7 @@ func nextTask(j *job.Job, after uint32) uint32 {
 func (c *cycle) start(j *job.Job, task uint32, t *trial, p *pin) (why PendingReason, ok bool) {
 	c.keptOff = nil
 	keeps := p
-	if j.IsArrayRest() && (c.hasLostItsRoom(task, t, p) || c.fallsBehind(task, t, p)) { // for others see startAfterAll
+	if j.IsArrayMeta() && (c.hasLostItsRoom(task, t, p) || c.fallsBehind(task, t, p)) { // for others see startAfterAll
 		keeps = nil
 	}
 	if c.crowded(t, task, keeps) {
@@ -310,7 +310,7 @@ func (c *cycle) startAt(j *job.Job, task uint32, t *trial, s *spot, p *pin) (why
 	}
 	c.take(s, -1)
 	c.holdings.occupy(s, &a)
-	if t.need.Alone {
+	if t.need.Isolated {
 		c.prolong(s)
 	}
 	c.noteStart(j.ID, s, p)
@@ -437,7 +437,7 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 		return nil, false
 	}
 	n := 1
-	if j.IsArrayRest() && len(j.Request.Partitions) == 1 {
+	if j.IsArrayMeta() && len(j.Request.Partitions) == 1 {
 		n = w.tasks
 	}
 	for range n {
@@ -478,7 +478,7 @@ func (c *cycle) plannedStarts(w waiter) (first *spot, started bool) {
 // startAfterAll starts a job whose promise has moved to now. Left to the next plan it would start late, and run into
 // the promises behind it.
 func (c *cycle) startAfterAll(w *waiter, s spot) bool {
-	if w.pin == nil || w.job.IsArrayRest() {
+	if w.pin == nil || w.job.IsArrayMeta() {
 		return false
 	}
 	if _, ok := c.startAt(w.job, w.task, w.trial, &s, w.pin); !ok {
@@ -506,10 +506,10 @@ func (c *cycle) keepSpot(s *spot) *spot {
 	return &c.spots[len(c.spots)-1]
 }
 
-func (v *View) nodeIDs(placed []placement.Placed) []job.NodeID {
+func (v *View) nodeIDs(placed []placement.Assignment) []job.NodeID {
 	out := make([]job.NodeID, len(placed))
 	for i := range placed {
-		out[i] = v.Nodes[placed[i].At].Host.Node.ID
+		out[i] = v.Nodes[placed[i].Candidate].Host.Node.ID
 	}
 	return out
 }

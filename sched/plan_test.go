@@ -41,11 +41,11 @@ func TestBlockDistribution(t *testing.T) {
 // short one fills the hole.
 func TestBackfill(t *testing.T) {
 	w := newWorld(4, 8)
-	a := w.submit(func(j *job.Job) { ask(8, 5)(j); j.Request.Place.Nodes = []string{"n1"} })
+	a := w.submit(func(j *job.Job) { ask(8, 5)(j); j.Request.Placement.Nodes = []string{"n1"} })
 	w.apply(w.plan())
 	b := w.submit(func(j *job.Job) {
 		j.Request.Size = job.Size{MinNodes: 4, MaxNodes: 4}
-		j.Request.Place.Sharing = job.Exclusive
+		j.Request.Placement.Sharing = job.Exclusive
 		j.Request.Timing.Limit = 5
 	})
 	short, long := w.submit(ask(1, 1)), w.submit(ask(1, 60))
@@ -64,13 +64,13 @@ func TestReasons(t *testing.T) {
 		set  func(*world, *job.Job)
 		want job.Reason
 	}{
-		{"held by user", func(_ *world, j *job.Job) { j.Priority, j.Held = 0, job.HeldByUser }, job.ReasonJobHeldUser},
-		{"held by admin", func(_ *world, j *job.Job) { j.Priority, j.Held = 0, job.HeldByAdmin }, job.ReasonJobHeldAdmin},
+		{"held by user", func(_ *world, j *job.Job) { j.Priority, j.Hold = 0, job.HeldByUser }, job.ReasonJobHeldUser},
+		{"held by admin", func(_ *world, j *job.Job) { j.Priority, j.Hold = 0, job.HeldByAdmin }, job.ReasonJobHeldAdmin},
 		{"begin", func(w *world, j *job.Job) { j.Request.Timing.Begin = w.now + 1 }, job.ReasonBeginTime},
 		{"dependency", func(_ *world, j *job.Job) { j.Deps = []job.Dependency{{On: 9}} }, job.ReasonDependency},
-		{"failed dependency", func(_ *world, j *job.Job) { j.Deps = []job.Dependency{{On: 9, State: job.FailedDep}} }, job.ReasonDependencyNeverSatisfied},
+		{"failed dependency", func(_ *world, j *job.Job) { j.Deps = []job.Dependency{{On: 9, State: job.DependFailed}} }, job.ReasonDependencyNeverSatisfied},
 		{"any dependency still open", func(_ *world, j *job.Job) {
-			j.AnyDep, j.Deps = true, []job.Dependency{{On: 9, State: job.FailedDep}, {On: 8}}
+			j.AnyDep, j.Deps = true, []job.Dependency{{On: 9, State: job.DependFailed}, {On: 8}}
 		}, job.ReasonDependency},
 		{"partition down", func(w *world, j *job.Job) { w.Partitions[0].State = partition.PartitionDown }, job.ReasonPartitionDown},
 		{"partition inactive", func(w *world, j *job.Job) { w.Partitions[0].State = partition.PartitionInactive }, job.ReasonPartitionInactive},
@@ -78,14 +78,14 @@ func TestReasons(t *testing.T) {
 			w.Partitions[0].State, j.Request.Timing.Begin = partition.PartitionDown, w.now+1
 		}, job.ReasonPartitionDown},
 		{"held, and the partition down", func(w *world, j *job.Job) {
-			w.Partitions[0].State, j.Priority, j.Held = partition.PartitionDown, 0, job.HeldByUser
+			w.Partitions[0].State, j.Priority, j.Hold = partition.PartitionDown, 0, job.HeldByUser
 		}, job.ReasonJobHeldUser},
 		{"too long", func(w *world, j *job.Job) { w.Partitions[0].MaxTime, j.Request.Timing.Limit = 5, 6 }, job.ReasonPartitionTimeLimit},
 		{"too many nodes", func(w *world, j *job.Job) { j.Request.Size.MinNodes = 5 }, job.ReasonPartitionNodeLimit},
 		{"more nodes than allowed", func(w *world, j *job.Job) { w.Partitions[0].MaxNodes, j.Request.Size.MinNodes = 2, 3 }, job.ReasonPartitionNodeLimit},
 		{"drained node asked for", func(w *world, j *job.Job) {
-			w.node(3, func(n *partition.Node) { n.Admin = partition.NodeDrain })
-			j.Request.Place.Nodes = []string{"n4"}
+			w.node(3, func(n *partition.Node) { n.Flags = partition.NodeDrain })
+			j.Request.Placement.Nodes = []string{"n4"}
 		}, job.ReasonReqNodeNotAvail},
 		{"enough only with a node that is down", func(w *world, j *job.Job) {
 			w.node(3, func(n *partition.Node) { n.State = partition.NodeDown })
@@ -97,7 +97,7 @@ func TestReasons(t *testing.T) {
 			w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 1}}}}
 		}, job.ReasonLicenses},
 		{"node reserved for others", func(w *world, j *job.Job) {
-			j.Request.Place.Nodes = []string{"n3"}
+			j.Request.Placement.Nodes = []string{"n3"}
 			w.Reservations = []*partition.Reservation{{Name: "r", Start: 1, End: w.now + 30*minute, Nodes: []job.NodeID{3}, Users: []string{"u2"}}}
 		}, job.ReasonReqNodeNotAvail},
 		{"would run into maintenance", func(w *world, j *job.Job) {
@@ -162,7 +162,7 @@ func TestReservationIsForItsUsers(t *testing.T) {
 	p := w.plan()
 	wantStarts(t, p, id)
 	s := p.Starts[0]
-	if s.Alloc.Nodes[0].Name != "n3" || s.Alloc.Reservation != "r" || s.Alloc.Until != w.now+5*minute {
+	if s.Alloc.Nodes[0].Name != "n3" || s.Alloc.Reservation != "r" || s.Alloc.ReservationEnd != w.now+5*minute {
 		t.Fatalf("got %+v, want n3 in r for the 5 minutes that are left of it", s)
 	}
 }
@@ -172,7 +172,7 @@ func TestReservationIsForItsUsers(t *testing.T) {
 func TestReservationRecurs(t *testing.T) {
 	w := newWorld(1, 8)
 	const hour = 60 * minute
-	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + hour, End: w.now + hour + 10*minute, Every: 2 * hour, Nodes: []job.NodeID{1}, Users: []string{"nobody"}}}
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + hour, End: w.now + hour + 10*minute, Period: 2 * hour, Nodes: []job.NodeID{1}, Users: []string{"nobody"}}}
 	short := w.submit(func(j *job.Job) { j.Request.Timing.Limit = 60 })
 	long := w.submit(func(j *job.Job) { j.Request.Timing.Limit = 120 })
 	p := w.plan()
@@ -187,7 +187,7 @@ func TestReservationRecurs(t *testing.T) {
 // may not use them.
 func TestReservationFlex(t *testing.T) {
 	w := newWorld(2, 8)
-	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + minute, End: w.now + 2*minute, Nodes: []job.NodeID{1}, Users: []string{"u1"}, Flags: []string{partition.Flex}}}
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + minute, End: w.now + 2*minute, Nodes: []job.NodeID{1}, Users: []string{"u1"}, Flags: []string{partition.FlagFlex}}}
 	inside := func(j *job.Job) {
 		j.Request.Reservation, j.Request.Timing.Limit, j.Request.Size.MinNodes = "r", 60, 2
 		j.Request.Size.Tasks, j.Request.Size.MinCPUs = 2, 2
@@ -204,7 +204,7 @@ func TestReservationFlex(t *testing.T) {
 // outside of it.
 func TestReservationMagnetic(t *testing.T) {
 	w := newWorld(2, 8)
-	w.Reservations = []*partition.Reservation{{Name: "r", Start: 1, End: w.now + 60*minute, Nodes: []job.NodeID{2}, Users: []string{"u1"}, Flags: []string{partition.Magnetic}}}
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: 1, End: w.now + 60*minute, Nodes: []job.NodeID{2}, Users: []string{"u1"}, Flags: []string{partition.FlagMagnetic}}}
 	whole := func(j *job.Job) { j.Request.Size.Tasks, j.Request.Size.MinCPUs, j.Request.Timing.Limit = 8, 8, 10 }
 	drawn := w.submit(whole)
 	second := w.submit(whole)
@@ -223,13 +223,13 @@ func TestReservationMagnetic(t *testing.T) {
 func TestExclusiveTakesAllButMemory(t *testing.T) {
 	w := newWorld(2, 8)
 	id := w.submit(func(j *job.Job) {
-		j.Request.Place.Sharing = job.Exclusive
+		j.Request.Placement.Sharing = job.Exclusive
 		j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: 120}
 	})
 	p := w.plan()
 	wantStarts(t, p, id)
 	n := p.Starts[0].Alloc.Nodes[0]
-	if n.CPUs != 8 || n.MemoryMB != 120 || !n.Whole || n.Devices[0].Count != 4 || n.Cores.Len() != 8 {
+	if n.CPUs != 8 || n.MemoryMB != 120 || !n.WholeNode || n.Gres[0].Count != 4 || n.Cores.Len() != 8 {
 		t.Fatalf("share %+v", n)
 	}
 }
@@ -309,7 +309,7 @@ func TestFeatures(t *testing.T) {
 			w.Pending = nil
 			id := w.submit(func(j *job.Job) {
 				j.Request.Size.MinNodes, j.Request.Size.MaxNodes = c.nodes, c.nodes
-				j.Request.Place.Constraint = c.constraint
+				j.Request.Placement.Constraint = c.constraint
 			})
 			if got := nodesOf(w.plan(), id); !slices.Equal(got, c.want) {
 				t.Fatalf("got %v, want %v", got, c.want)
@@ -322,10 +322,10 @@ func TestPreferenceOrdersNodes(t *testing.T) {
 	w := newWorld(3, 8)
 	w.node(1, func(n *partition.Node) { n.Features = []string{"fast"} })
 	id := w.submit(func(j *job.Job) {
-		j.Request.Size.MinNodes, j.Request.Size.MaxNodes, j.Request.Place.Prefer = 1, 1, "fast"
+		j.Request.Size.MinNodes, j.Request.Size.MaxNodes, j.Request.Placement.Prefer = 1, 1, "fast"
 	})
 	wide := w.submit(func(j *job.Job) {
-		j.Request.Size.MinNodes, j.Request.Size.MaxNodes, j.Request.Place.Prefer = 3, 3, "fast"
+		j.Request.Size.MinNodes, j.Request.Size.MaxNodes, j.Request.Placement.Prefer = 3, 3, "fast"
 	})
 	p := w.plan()
 	wantStarts(t, p, id, wide)
@@ -336,7 +336,7 @@ func TestPreferenceOrdersNodes(t *testing.T) {
 
 func TestUnsupportedSharingIsNotIgnored(t *testing.T) {
 	w := newWorld(1, 8)
-	id := w.submit(func(j *job.Job) { j.Request.Place.Sharing = job.ExclusiveMCS })
+	id := w.submit(func(j *job.Job) { j.Request.Placement.Sharing = job.ExclusiveMCS })
 	p := w.plan()
 	wantStarts(t, p)
 	wantReason(t, p, id, job.ReasonBadConstraints)
@@ -346,15 +346,15 @@ func TestUnsupportedSharingIsNotIgnored(t *testing.T) {
 // than it asks for.
 func TestExclusiveOfAUser(t *testing.T) {
 	w := newWorld(2, 8)
-	alone := w.submit(func(j *job.Job) { j.Request.Place.Sharing, j.Request.Size.Tasks = job.ExclusiveUser, 2 })
+	alone := w.submit(func(j *job.Job) { j.Request.Placement.Sharing, j.Request.Size.Tasks = job.ExclusiveUser, 2 })
 	other := w.submit(func(j *job.Job) { j.Request.Size.Tasks = 1 })
-	late := w.submit(func(j *job.Job) { j.Request.Place.Sharing = job.ExclusiveUser })
+	late := w.submit(func(j *job.Job) { j.Request.Placement.Sharing = job.ExclusiveUser })
 	p := w.plan()
 	wantStarts(t, p, alone, other)
 	wantReason(t, p, late, job.ReasonResources)
 	for _, s := range p.Starts {
-		if a := &s.Alloc; s.Job == alone && (a.CPUs != 2 || a.Nodes[0].Cores.Len() != 2 || !a.Nodes[0].Whole) {
-			t.Errorf("got %d CPUs, cores %v, the node for itself: %v", a.CPUs, a.Nodes[0].Cores, a.Nodes[0].Whole)
+		if a := &s.Alloc; s.Job == alone && (a.CPUs != 2 || a.Nodes[0].Cores.Len() != 2 || !a.Nodes[0].WholeNode) {
+			t.Errorf("got %d CPUs, cores %v, the node for itself: %v", a.CPUs, a.Nodes[0].Cores, a.Nodes[0].WholeNode)
 		}
 	}
 	if slices.Equal(nodesOf(p, alone), nodesOf(p, other)) {
@@ -392,9 +392,9 @@ func TestDevices(t *testing.T) {
 			var got []uint64
 			for _, s := range p.Starts {
 				for _, n := range s.Alloc.Nodes {
-					got = append(got, n.Devices[0].Count)
-					if uint64(n.Devices[0].Index.Len()) != n.Devices[0].Count {
-						t.Errorf("%d devices have %d numbers", n.Devices[0].Count, n.Devices[0].Index.Len())
+					got = append(got, n.Gres[0].Count)
+					if uint64(n.Gres[0].Index.Len()) != n.Gres[0].Count {
+						t.Errorf("%d devices have %d numbers", n.Gres[0].Count, n.Gres[0].Index.Len())
 					}
 				}
 			}
@@ -407,7 +407,7 @@ func TestDevices(t *testing.T) {
 
 func TestMaxCPUsOfAPartitionOnANode(t *testing.T) {
 	w := newWorld(1, 8)
-	w.Partitions[0].MaxCPUsNode = 4
+	w.Partitions[0].MaxCPUsPerNode = 4
 	a, b, c := w.submit(ask(3, 10)), w.submit(ask(2, 10)), w.submit(ask(1, 10))
 	p := w.plan()
 	wantStarts(t, p, a, c)
@@ -427,10 +427,10 @@ func TestTimeMin(t *testing.T) {
 
 func TestContiguous(t *testing.T) {
 	w := newWorld(4, 8)
-	w.node(1, func(n *partition.Node) { n.Admin = partition.NodeDrain })
+	w.node(1, func(n *partition.Node) { n.Flags = partition.NodeDrain })
 	id := w.submit(func(j *job.Job) {
 		j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 2, 2
-		j.Request.Place.Contiguous = true
+		j.Request.Placement.Contiguous = true
 	})
 	if got := nodesOf(w.plan(), id); !slices.Equal(got, []string{"n3", "n4"}) {
 		t.Fatalf("got %v, want neighbours", got)
@@ -466,11 +466,11 @@ func TestLicenceAlternatives(t *testing.T) {
 
 func TestHeterogeneousJobStartsTogether(t *testing.T) {
 	w := newWorld(2, 8)
-	busy := w.submit(func(j *job.Job) { ask(8, 10)(j); j.Request.Place.Nodes = []string{"n2"} })
+	busy := w.submit(func(j *job.Job) { ask(8, 10)(j); j.Request.Placement.Nodes = []string{"n2"} })
 	w.apply(w.plan())
 	part := func(node string) Part {
 		j := &job.Job{ID: w.next, State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Array: job.Array{Task: job.NoTask},
-			Request: &job.Request{Partitions: []string{"debug"}, Place: job.Placement{Nodes: []string{node}}}}
+			Request: &job.Request{Partitions: []string{"debug"}, Placement: job.Placement{Nodes: []string{node}}}}
 		w.next++
 		return Part{j, NewClass(j.Request)}
 	}
@@ -493,9 +493,9 @@ func TestNodesOfOneModelAreFoundBehindOthers(t *testing.T) {
 		w := newWorld(4, 4)
 		w.grid = grid
 		w.node(0, func(n *partition.Node) {
-			n.Gres.Devices = slices.Clone(n.Gres.Devices)
-			for i := range n.Gres.Devices {
-				n.Gres.Devices[i].Type = "h100"
+			n.GRES.Devices = slices.Clone(n.GRES.Devices)
+			for i := range n.GRES.Devices {
+				n.GRES.Devices[i].Type = "h100"
 			}
 		})
 		id := w.submit(func(j *job.Job) {

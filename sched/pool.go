@@ -100,7 +100,7 @@ func (f *finder) fillPools() {
 		if r.End != 0 && r.End <= f.now || len(r.Cores)+len(r.Licenses) == 0 {
 			continue
 		}
-		p := &pool{flex: !r.Binds()}
+		p := &pool{flex: !r.ConfinesJobs()}
 		if f.pools == nil {
 			f.pools = map[*partition.Reservation]*pool{}
 		}
@@ -110,8 +110,8 @@ func (f *finder) fillPools() {
 		}
 		for k, count := range r.Cores {
 			if at, known := f.placeOf(r.Nodes[k]); known {
-				h, devices := f.view.Nodes[at].Host, r.GresOf(r.Nodes[k])
-				p.parts[at] = &part{left: f.keepPart(at, r, h.Reserved(int(count), devices)), bound: bindsTo(h, devices)}
+				h, devices := f.view.Nodes[at].Host, r.GRESOn(r.Nodes[k])
+				p.parts[at] = &part{left: f.keepPart(at, r, h.ResourcesFor(int(count), devices)), bound: bindsTo(h, devices)}
 			}
 		}
 		p.licenses = f.keepLicenses(r)
@@ -152,7 +152,7 @@ func (f *finder) keepPart(at int, r *partition.Reservation, all placement.Resour
 func (n *Node) idlePartOf(r placement.Resources) placement.Resources {
 	r.Cores = max(0, min(r.Cores, n.Host.Cores-n.Busy.Len()))
 	for k := range r.Devices {
-		idle := n.Host.All().Devices[k]
+		idle := n.Host.Total().Devices[k]
 		for i := range n.Allocs {
 			idle -= n.Allocs[i].Resources.Devices[k]
 		}
@@ -198,7 +198,7 @@ func (f *finder) maintenance(node int, over *partition.Reservation, from, to job
 		return start, end
 	}
 	for _, r := range f.reserved[node] {
-		if s, e, ok := r.Occurrence(from, to); ok && s < start && r.Maintenance() && r.Excludes(over) {
+		if s, e, ok := r.Occurrence(from, to); ok && s < start && r.IsMaintenance() && r.Excludes(over) {
 			start, end = s, endless(e)
 		}
 	}
@@ -209,14 +209,14 @@ func (f *finder) maintenance(node int, over *partition.Reservation, from, to job
 // is true for jobs that are not held to one.
 func (f *finder) fitsPool(t *trial) bool {
 	r := t.resv
-	if !r.Binds() || len(r.Cores) == 0 {
+	if !r.ConfinesJobs() || len(r.Cores) == 0 {
 		return true
 	}
 	idle := pool{parts: map[int]*part{}}
 	for k, id := range r.Nodes {
 		if at, known := f.placeOf(id); known {
 			h := f.view.Nodes[at].Host
-			idle.parts[at] = &part{left: h.Reserved(int(r.Cores[k]), r.GresOf(id)), bound: bindsTo(h, r.GresOf(id))}
+			idle.parts[at] = &part{left: h.ResourcesFor(int(r.Cores[k]), r.GRESOn(id)), bound: bindsTo(h, r.GRESOn(id))}
 		}
 	}
 	cands := f.emptyNodes(t, slices.Concat(t.nodes, t.missing))
@@ -260,11 +260,11 @@ func (f *finder) keepLicenses(r *partition.Reservation) []job.License {
 
 // ahead calls f for occurrences of a reservation after the next one.
 func ahead(r *partition.Reservation, f func(from, to job.Time)) {
-	if r.Every <= 0 || r.End == 0 {
+	if r.Period <= 0 || r.End == 0 {
 		return
 	}
 	for k := range job.Time(occurrencesKept) {
-		f(r.Start+(k+1)*r.Every, r.End+(k+1)*r.Every)
+		f(r.Start+(k+1)*r.Period, r.End+(k+1)*r.Period)
 	}
 }
 
@@ -322,7 +322,7 @@ func (p *pool) covers(s *spot) *pooled {
 	has := &pooled{licenses: common(p.licenses, s.licenses)}
 	if p.hasParts() {
 		for i := range s.placed {
-			has.rooms = append(has.rooms, p.parts[s.placed[i].At].covers(&s.placed[i].Resources))
+			has.rooms = append(has.rooms, p.parts[s.placed[i].Candidate].covers(&s.placed[i].Resources))
 		}
 	}
 	return has
@@ -342,7 +342,7 @@ func (p *pool) take(s *spot, sign int) *spot {
 	p.licenses, rest.licenses = less(p.licenses, s.pooled.licenses, -sign), less(s.licenses, s.pooled.licenses, 1)
 	for i := range s.pooled.rooms {
 		has, x := &s.pooled.rooms[i], &rest.placed[i]
-		if from := p.parts[x.At]; from != nil {
+		if from := p.parts[x.Candidate]; from != nil {
 			from.left, x.Resources = added(from.left, has, sign), added(x.Resources, has, -1)
 		}
 	}

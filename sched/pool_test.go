@@ -56,7 +56,7 @@ func TestReservationOfGPUs(t *testing.T) {
 	}
 	w := newWorld(1, 8)
 	w.Reservations = []*partition.Reservation{{Name: "r", Start: 1, End: w.now + 60*minute, Nodes: []job.NodeID{1}, Cores: []uint32{4}, CoreCount: 4,
-		Gres: []partition.ReservedGres{{Node: 1, Item: gres.Item{Name: "gpu", Type: "a100", Count: 3}}}, Users: []string{"u1"}}}
+		GRES: []partition.ReservedGRES{{Node: 1, Item: gres.Item{Name: "gpu", Type: "a100", Count: 3}}}, Users: []string{"u1"}}}
 	out2, out1 := w.submit(gpus(2)), w.submit(gpus(1))
 	in4, in2, more := w.submit(in(gpus(4))), w.submit(in(gpus(2))), w.submit(in(gpus(2)))
 	p := w.plan()
@@ -81,7 +81,7 @@ func TestReservationOfLicences(t *testing.T) {
 	}
 	w := newWorld(1, 8)
 	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 30*minute, End: w.now + 60*minute, Licenses: []job.License{{Name: "foo", Count: 3}},
-		Users: []string{"u1"}, Flags: []string{partition.AnyNodes}}}
+		Users: []string{"u1"}, Flags: []string{partition.FlagAnyNodes}}}
 	long, short := w.submit(licensed("foo:2", 40)), w.submit(licensed("foo:4", 20))
 	p := w.plan()
 	wantStarts(t, p, short)
@@ -101,7 +101,7 @@ func TestReservationOfLicences(t *testing.T) {
 // The start of a reservation that floats stays ahead: what ends before it may run.
 func TestReservationThatFloats(t *testing.T) {
 	w := newWorld(1, 8)
-	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now, End: w.now + 60*minute, Float: 10 * minute, Nodes: []job.NodeID{1}, Users: []string{"u2"}}}
+	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now, End: w.now + 60*minute, FloatOffset: 10 * minute, Nodes: []job.NodeID{1}, Users: []string{"u2"}}}
 	w.now += 500 * minute
 	w.submit(ask(1, 20))
 	short := w.submit(ask(1, 9))

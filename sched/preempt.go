@@ -196,7 +196,7 @@ func (v *View) haveSeveral(node int) bool {
 		if h.Share != nil {
 			return h.Share.Shared
 		}
-		k := h.Of.Alloc.OnNode(n.Host.Node.ID)
+		k := h.Of.Alloc.ShareIndex(n.Host.Node.ID)
 		return k >= 0 && h.Of.Alloc.Nodes[k].Shared
 	})
 }
@@ -209,7 +209,7 @@ func (v *View) qosNamed(name string) *accounting.QOS {
 	if v.Registry == nil || name == "" {
 		return nil
 	}
-	return v.Registry.QOSNamed(name)
+	return v.Registry.LookupQOS(name)
 }
 
 // preempt makes room for a job that cannot start now: it looks for the cheapest
@@ -254,7 +254,7 @@ func (pr *preemptor) withinLimits(j *job.Job, t *trial, s *spot) bool {
 
 // allWithinLimits is withinLimits for runs that would start together at some time. It changes them.
 func (pr *preemptor) allWithinLimits(runs []limits.Run, start job.Time) bool {
-	if pr.ledger.HoldsAfter(pr.startingBy(start), runs).Is() {
+	if pr.ledger.CheckStartsAfter(pr.startingBy(start), runs).Refused() {
 		return false
 	}
 	for i := range runs { // turns are held against starts of now

@@ -90,9 +90,9 @@ func TestWhoIsDisplaced(t *testing.T) {
 		{"a lower QOS, of higher priority, where that counts in the cluster", func(w *world, j *job.Job) { j.Priority, w.Policy.Preempt.ByPriority = 10, true }, false},
 		{"of a QOS that is never displaced", func(w *world, _ *job.Job) { w.Registry.QOS[1].PreemptMode = partition.PreemptOff }, false},
 		{"where the cluster displaces nobody", func(w *world, _ *job.Job) { w.Policy.Preempt.Type = "" }, false},
-		{"within its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.Exempt = 120 }, false},
-		{"after its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.Exempt = 60 }, true},
-		{"within that of its QOS", func(w *world, _ *job.Job) { w.Registry.QOS[1].Exempt = accounting.AtMost(120) }, false},
+		{"within its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.ExemptTime = 120 }, false},
+		{"after its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.ExemptTime = 60 }, true},
+		{"within that of its QOS", func(w *world, _ *job.Job) { w.Registry.QOS[1].PreemptExemptTime = accounting.AtMost(120) }, false},
 		{"that ends already", func(_ *world, j *job.Job) { j.Cancel = &job.Cancel{} }, false},
 		{"a component whose first one has ended", func(_ *world, j *job.Job) { j.Het.Leader = 77 }, false},
 		{"a lower tier", func(w *world, j *job.Job) {
@@ -271,7 +271,7 @@ func TestDisplacesWhereItHelps(t *testing.T) {
 	on := func(node int, qos string, tasks uint32) job.ID {
 		return w.submit(func(j *job.Job) {
 			of(qos, tasks)(j)
-			j.Request.Place.Nodes = []string{w.Nodes[node].Host.Node.Name}
+			j.Request.Placement.Nodes = []string{w.Nodes[node].Host.Node.Name}
 		})
 	}
 	for i := range hosts - 1 {
@@ -298,8 +298,8 @@ func TestSuspendedJobsGoOn(t *testing.T) {
 		id := w.submit(func(j *job.Job) { j.Request.Size.Tasks = 8 })
 		w.apply(w.plan())
 		of := w.runs[0].of
-		of.State, of.Alloc.Halted = job.Suspended, halted
-		of.Alloc.Nodes[0].Parked = true
+		of.State, of.Alloc.AdminSuspended = job.Suspended, halted
+		of.Alloc.Nodes[0].PreemptSuspended = true
 		w.Nodes[0].Allocs[0].PreemptSuspended, w.PreemptSuspended = true, 1
 		if p := w.plan(); slices.Equal(p.Resume, []job.ID{id}) == halted {
 			t.Errorf("suspended by somebody: %t; jobs %v go on", halted, p.Resume)

@@ -111,7 +111,7 @@ func (v *View) staysFor(key preemptableKey, q *accounting.QOS, x *victim) bool {
 		return key.tier <= x.tier || rule.ByPriority && key.below != 0 && x.first > key.below
 	}
 	return q == nil || slices.ContainsFunc(x.qos, func(of string) bool {
-		may, byPriority := q.MakesRoom(of, rule)
+		may, byPriority := q.CanPreempt(of, rule)
 		return !may || byPriority && key.below != 0 && x.first >= key.below
 	})
 }
@@ -135,7 +135,7 @@ func (v *View) unpreemptable() (u unpreemptable) {
 		return u
 	}
 	for _, q := range v.Registry.QOS {
-		within, _ := q.MakesRoom(q.Name, &v.Policy.Preempt)
+		within, _ := q.CanPreempt(q.Name, &v.Policy.Preempt)
 		put(&u.qos, q.Name, !within)
 	}
 	for _, q := range v.Registry.QOS {

@@ -18,7 +18,7 @@ func (w *world) components(tasks ...uint32) []*job.Job {
 		w.submit(func(j *job.Job) {
 			of("low", n)(j)
 			j.Het = job.Het{Leader: lead, Offset: uint32(i)}
-			j.Request.Place.Nodes = []string{w.Nodes[i].Host.Node.Name}
+			j.Request.Placement.Nodes = []string{w.Nodes[i].Host.Node.Name}
 			parts = append(parts, j)
 		})
 		w.apply(w.plan())
@@ -38,7 +38,7 @@ func TestAHeterogeneousJobMakesRoomAsAWhole(t *testing.T) {
 		{"a component's QOS is not in the list", func(_ *world, p *job.Job) { p.QOS = "mid" }, false, false, 0},
 		{"a component ends already", func(_ *world, p *job.Job) { p.Cancel = &job.Cancel{} }, false, false, 0},
 		{"a component is suspended", func(_ *world, p *job.Job) { p.State = job.Suspended }, false, false, 0},
-		{"a component is exempt still", func(w *world, p *job.Job) { w.Policy.Preempt.Exempt, p.Times.Start = 30, w.now }, false, false, 0},
+		{"a component is exempt still", func(w *world, p *job.Job) { w.Policy.Preempt.ExemptTime, p.Times.Start = 30, w.now }, false, false, 0},
 		{"a component may not be requeued", func(_ *world, p *job.Job) { p.Request.Requeue = false }, true, false, 0},
 		{"a component's QOS only cancels", func(w *world, p *job.Job) {
 			w.Registry.QOS[0].Preempt = []string{"low", "mid"}
@@ -99,7 +99,7 @@ func TestOthersMakeRoomForAllComponents(t *testing.T) {
 			on := [3]job.ID{}
 			for i, qos := range c.qos {
 				if qos != "" {
-					on[i] = w.submit(func(j *job.Job) { of(qos, 8)(j); j.Request.Place.Nodes = []string{w.Nodes[i].Host.Node.Name} })
+					on[i] = w.submit(func(j *job.Job) { of(qos, 8)(j); j.Request.Placement.Nodes = []string{w.Nodes[i].Host.Node.Name} })
 				}
 			}
 			w.apply(w.plan())
@@ -197,7 +197,7 @@ func TestAJobOfSeveralPartitionsDisplaces(t *testing.T) {
 			on := [2]job.ID{}
 			for i, qos := range c.qos {
 				if qos != "" {
-					on[i] = w.submit(func(j *job.Job) { of(qos, 8)(j); j.Request.Place.Nodes = []string{w.Nodes[i].Host.Node.Name} })
+					on[i] = w.submit(func(j *job.Job) { of(qos, 8)(j); j.Request.Placement.Nodes = []string{w.Nodes[i].Host.Node.Name} })
 				}
 			}
 			w.apply(w.plan())

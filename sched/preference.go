@@ -51,22 +51,22 @@ func preferencesOf(v *View) preferences {
 // byPreference puts the candidates of a trial into order. On a large cluster only jobs that name nodes
 // or that are in a reservation come here: they take them as they lie.
 func (f *finder) byPreference(t *trial) {
-	if !f.gpus || f.grid != nil || t.class.Request.Place.Prefer != "" {
+	if !f.gpus || f.grid != nil || t.class.Request.Placement.Prefer != "" {
 		return
 	}
 	slices.SortStableFunc(f.cands, func(a, b placement.Candidate) int {
-		return cmp.Or(cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight), cmp.Compare(a.Host.GPUsIn(&a.Free), b.Host.GPUsIn(&b.Free)))
+		return cmp.Or(cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight), cmp.Compare(a.Host.CountGPUs(&a.Free), b.Host.CountGPUs(&b.Free)))
 	})
 }
 
 // prefersReserved tells whether the reservation of a trial has nodes, and lets its jobs have others, too.
 func (t *trial) prefersReserved() bool {
-	return t.resv != nil && len(t.resv.Nodes) > 0 && !t.resv.BindsNodes()
+	return t.resv != nil && len(t.resv.Nodes) > 0 && !t.resv.ConfinesToNodes()
 }
 
 // chooseReservedFirst is choose within the reservation if that suffices, else with its nodes ahead of the
 // others: what its jobs leave of it nobody else can have.
-func (f *finder) chooseReservedFirst(t *trial) ([]placement.Placed, bool) {
+func (f *finder) chooseReservedFirst(t *trial) ([]placement.Assignment, bool) {
 	var reserved bitset.Set
 	for _, id := range t.resv.Nodes {
 		reserved.Add(int(id))
@@ -74,7 +74,7 @@ func (f *finder) chooseReservedFirst(t *trial) ([]placement.Placed, bool) {
 	outside := func(x placement.Candidate) bool { return !x.Required && !reserved.Has(int(x.Host.Node.ID)) }
 	all := f.cands
 	slices.SortStableFunc(all, func(a, b placement.Candidate) int { return cmp.Compare(bit(outside(a), 0), bit(outside(b), 0)) })
-	if within := slices.IndexFunc(all, outside); within > 0 && !t.need.Grows() {
+	if within := slices.IndexFunc(all, outside); within > 0 && !t.need.PrefersMoreNodes() {
 		f.cands = all[:within]
 		if placed, ok := f.choose(t); ok {
 			return placed, true
@@ -91,7 +91,7 @@ func preferred(cands []placement.Candidate) iter.Seq[int] {
 		for first := 0; first < len(cands); {
 			end, without, inOrder := first, 0, true
 			for ; end < len(cands) && cands[end].Host.Node.Weight == cands[first].Host.Node.Weight; end++ {
-				if x := &cands[end]; x.Host.GPUsIn(&x.Free) == 0 {
+				if x := &cands[end]; x.Host.CountGPUs(&x.Free) == 0 {
 					inOrder = inOrder && without == end-first
 					without++
 				}

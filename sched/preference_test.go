@@ -22,7 +22,7 @@ func TestGPUsStayFreeTogether(t *testing.T) {
 	on := func(node string, f func(*job.Job)) func(*job.Job) {
 		return func(j *job.Job) {
 			f(j)
-			j.Request.Place.Nodes = []string{node}
+			j.Request.Placement.Nodes = []string{node}
 		}
 	}
 	for _, grid := range []int{1, 1000} {

@@ -51,13 +51,13 @@ type promises struct {
 	of       map[job.ID]int // places in list
 	list     []promised     // one for each promise of the view
 	taken    []taking
-	unpinned []entry            // the rest of the queue, see pinTier
-	left     int                // promises whose job was not found yet
-	looked   []bool             // by place in view.Waiting
-	pinned   []bool             // the same: it has or had a pin
-	bettered int                // promises for which an earlier start was to be looked for
-	pins     []pin              // memory for those of list
-	placed   []placement.Placed // memory for their room
+	unpinned []entry                // the rest of the queue, see pinTier
+	left     int                    // promises whose job was not found yet
+	looked   []bool                 // by place in view.Waiting
+	pinned   []bool                 // the same: it has or had a pin
+	bettered int                    // promises for which an earlier start was to be looked for
+	pins     []pin                  // memory for those of list
+	placed   []placement.Assignment // memory for their room
 
 	planned   []plannedJob // see offerVacated
 	reordered bool         // some job has overtaken
@@ -107,10 +107,10 @@ func (k *promises) newPin() *pin {
 
 // roomFor is an empty list for so many nodes, in the memory that is there for them, if there is
 // some left.
-func (k *promises) roomFor(nodes int) []placement.Placed {
+func (k *promises) roomFor(nodes int) []placement.Assignment {
 	at := len(k.placed)
 	if at+nodes > cap(k.placed) {
-		return make([]placement.Placed, 0, nodes)
+		return make([]placement.Assignment, 0, nodes)
 	}
 	k.placed = k.placed[:at+nodes]
 	return k.placed[at : at : at+nodes]
@@ -222,7 +222,7 @@ func (c *cycle) pinTier() {
 		if p.pin != nil {
 			k.pinned[e.at] = true
 			c.kept.pins++
-			if len(p.Further) > 0 && w.Job.IsArrayRest() {
+			if len(p.Further) > 0 && w.Job.IsArrayMeta() {
 				arrays = append(arrays, w)
 			}
 		}
@@ -246,7 +246,7 @@ func (k *promises) among(w *PendingJob) int {
 
 // isSpent tells whether a promise of an array is for a task that no longer waits.
 func (p *Promise) isSpent(j *job.Job) bool {
-	return j.IsArrayRest() && !j.Array.Waiting.Has(int(p.Task))
+	return j.IsArrayMeta() && !j.Array.Pending.Has(int(p.Task))
 }
 
 // spentPin is the pin of an array whose promised task has started since: it takes no
@@ -333,7 +333,7 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 	limit := p.limitFrom(start, t.from.shortest, t.limit)
 	s := spot{start: start, limit: limit, end: t.endOf(start, limit), licenses: p.Licenses}
-	if t.resv.Binds() && endless(t.resv.End) <= start {
+	if t.resv.ConfinesJobs() && endless(t.resv.End) <= start {
 		return s, "reservation " + t.resv.Name + " ends before it"
 	}
 	s.placed = c.promises.roomFor(len(p.Nodes))
@@ -341,7 +341,7 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 		if len(p.Nodes[i].Devices) != len(c.view.Nodes[t.nodes[i]].Host.Kinds) {
 			return s, "the devices of a node were changed"
 		}
-		s.placed = append(s.placed, placement.Placed{At: t.nodes[i], NodeShare: p.Nodes[i].NodeShare})
+		s.placed = append(s.placed, placement.Assignment{Candidate: t.nodes[i], NodeShare: p.Nodes[i].NodeShare})
 	}
 	if t.apart() && t.from.network != nil {
 		c.fence(t.from.network, &s)
@@ -364,26 +364,26 @@ func (c *cycle) pinSpot(t *trial, p *Promise, start job.Time) (spot, string) {
 // goes by.
 func (f *finder) free(t *trial, s *spot) bool {
 	var room placement.Resources
-	byLines := !f.sharded && !t.need.SocketBound() && t.part.MaxCPUsNode == 0
+	byLines := !f.sharded && !t.need.SocketBound() && t.part.MaxCPUsPerNode == 0
 	for i := range s.placed {
 		p := &s.placed[i]
-		if byLines && i > 0 && p.Booked == 0 && f.sharesLine(s.placed[i-1].At, p.At) && sameAmount(&s.placed[i-1].Resources, &p.Resources) {
+		if byLines && i > 0 && p.BookedGPUs == 0 && f.sharesLine(s.placed[i-1].Candidate, p.Candidate) && sameAmount(&s.placed[i-1].Resources, &p.Resources) {
 			continue
 		}
-		if f.blocked(p.At, s.start, s.end, t) != nil {
+		if f.blocked(p.Candidate, s.start, s.end, t) != nil {
 			return false
 		}
-		f.line(p.At).least(s.start, s.end, &room)
-		if f.sharded && t.need.Shards() && !t.need.Whole && f.view.Nodes[p.At].Host.ShardKind() >= 0 {
-			f.onOneGPU(t, p.At, s.start, s.end, &room)
+		f.line(p.Candidate).least(s.start, s.end, &room)
+		if f.sharded && t.need.WantsShards() && !t.need.WholeNodes && f.view.Nodes[p.Candidate].Host.ShardKind() >= 0 {
+			f.onOneGPU(t, p.Candidate, s.start, s.end, &room)
 		}
-		if !holds(&room, &p.Resources, t.need.Track) || p.Booked != 0 && !f.bookedFree(s, p) {
+		if !holds(&room, &p.Resources, t.need.TrackMemory) || p.BookedGPUs != 0 && !f.bookedFree(s, p) {
 			return false
 		}
-		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.At].Host, f.socketRoom(t, p.At, s.start), &p.NodeShare) {
+		if t.need.SocketBound() && !t.need.FitsSockets(f.view.Nodes[p.Candidate].Host, f.socketRoom(t, p.Candidate, s.start), &p.NodeShare) {
 			return false
 		}
-		if most := int(t.part.MaxCPUsNode); most > 0 && s.start <= f.now && f.holdings.coresOf(p.At, t.part.Name)+p.Cores > most/f.view.Nodes[p.At].Host.Threads {
+		if most := int(t.part.MaxCPUsPerNode); most > 0 && s.start <= f.now && f.holdings.coresOf(p.Candidate, t.part.Name)+p.Cores > most/f.view.Nodes[p.Candidate].Host.Threads {
 			return false
 		}
 	}

@@ -90,10 +90,10 @@ func TestAPromiseIsKeptOnItsNodes(t *testing.T) {
 // does not; without the promise it does.
 func TestAnEarlierStartTakesNothingFromPromisesBehind(t *testing.T) {
 	w := newWorld(2, 4)
-	long := w.submit(func(j *job.Job) { ask(4, 60)(j); j.Request.Place.Nodes = []string{"n1"} })
-	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Place.Nodes = []string{"n2"} })
-	first := w.submit(func(j *job.Job) { ask(4, 100)(j); j.Request.Place.Exclude = []string{"n3"} })
-	second := w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Place.Nodes = []string{"n1"} })
+	long := w.submit(func(j *job.Job) { ask(4, 60)(j); j.Request.Placement.Nodes = []string{"n1"} })
+	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n2"} })
+	first := w.submit(func(j *job.Job) { ask(4, 100)(j); j.Request.Placement.Exclude = []string{"n3"} })
+	second := w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n1"} })
 	p := w.steady()
 	if at := p.promise(first); at.Nodes[0].Node != 2 {
 		t.Fatalf("job %d is promised %+v, want n2", first, at)
@@ -139,7 +139,7 @@ func TestWhatDelaysAPromise(t *testing.T) {
 			for i := range w.Pending {
 				if w.Pending[i].Job.ID == waits {
 					j := *w.Pending[i].Job
-					j.Held = job.HeldByUser
+					j.Hold = job.HeldByUser
 					w.Pending[i].Job = &j
 				}
 			}
@@ -187,7 +187,7 @@ func quietJob(t *rapid.T) func(*job.Job) {
 	return func(j *job.Job) {
 		any(j)
 		if j.Array.JobID != 0 {
-			j.Array.Limit, j.Request.Partitions = 0, []string{"debug"}
+			j.Array.Throttle, j.Request.Partitions = 0, []string{"debug"}
 		}
 	}
 }
@@ -315,7 +315,7 @@ func TestAnArrayGetsAllThatIsFreeEarly(t *testing.T) {
 	w.steady()
 	array := w.submit(func(j *job.Job) {
 		ask(1, 60)(j)
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Waiting: bitset.Range(0, 200)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 200)}
 	})
 	for range 100 {
 		w.submit(ask(1, 60))
@@ -340,12 +340,12 @@ func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
 	w := newWorld(2, 4)
 	w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
 		Nodes: []job.NodeID{1}}, Nodes: []int{0}})
-	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Place.Nodes = []string{"n1"} })
+	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n1"} })
 	w.steady()
 	array := w.submit(func(j *job.Job) {
 		ask(4, 15)(j)
 		j.Request.Partitions = []string{"short", "debug"}
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Waiting: bitset.Range(0, 3)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 3)}
 	})
 	p := w.plan()
 	wantStarts(t, p, array)

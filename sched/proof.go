@@ -32,14 +32,14 @@ func (t *trial) asks() (p proof, ok bool) {
 	if t.rows == nil && t.min.cores == 0 && !t.uneven { // only those on the grid are measured from the start
 		t.measure()
 	}
-	if t.uneven || t.named || t.resv != nil || !t.rising || !t.anywhere || t.need.Tasks > 0 && t.need.MaxNodes != 1 || len(t.class.Licenses.List) > 0 || len(t.need.Gres.Task) > 0 {
+	if t.uneven || t.named || t.resv != nil || !t.rising || !t.anywhere || t.need.Tasks > 0 && t.need.MaxNodes != 1 || len(t.class.Licenses.List) > 0 || len(t.need.GRES.Task) > 0 {
 		return p, false
 	}
-	p = proof{cores: t.min.cores, gpus: t.min.gpus, whole: t.need.Whole || t.need.Alone, least: t.least, length: t.length()}
-	if t.need.Track {
+	p = proof{cores: t.min.cores, gpus: t.min.gpus, whole: t.need.WholeNodes || t.need.Isolated, least: t.least, length: t.length()}
+	if t.need.TrackMemory {
 		p.memory = t.min.memory
 	}
-	for i, it := range t.need.Gres.Node {
+	for i, it := range t.need.GRES.Node {
 		if it.Name != "gpu" || i > 0 {
 			return p, false
 		}

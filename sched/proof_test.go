@@ -38,7 +38,7 @@ func TestSomeOfEachKindTellAsMuchAsAll(t *testing.T) {
 		c.cands = nil
 		for k, i := range tr.nodes {
 			h := c.view.Nodes[i].Host
-			c.cands = append(c.cands, placement.Candidate{Host: h, Free: h.All(), Index: i, Place: i, Required: tr.required[k]})
+			c.cands = append(c.cands, placement.Candidate{Host: h, Free: h.Total(), Index: i, Position: i, Required: tr.required[k]})
 		}
 		_, all := c.choose(tr)
 		most := tr.mostNodes()

@@ -34,25 +34,25 @@ func anyJob(t *rapid.T) func(*job.Job) {
 		}
 		switch kind {
 		case 0:
-			r.Place.Sharing = job.Exclusive
+			r.Placement.Sharing = job.Exclusive
 		case 1:
 			r.Licenses = "foo:2"
 		case 2:
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Waiting: bitset.Range(0, 5), Limit: 3}
+			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5), Throttle: 3}
 		case 3:
 			// Fewer than nodes are refused at submit (api/slurm, checkNodesOfJob).
 			r.Gres = job.GresRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
 		case 4:
-			r.Place.Nodes = []string{"n2"}
+			r.Placement.Nodes = []string{"n2"}
 		case 5:
-			r.Place.Contiguous = true
+			r.Placement.Contiguous = true
 		case 6:
 			r.Timing.MinLimit = 1
 		case 7:
 			r.Partitions = []string{"debug", "short"}
 		case 8:
 			r.Partitions = []string{"short", "debug"}
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Waiting: bitset.Range(0, 5), Limit: 4}
+			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5), Throttle: 4}
 		}
 	}
 }
@@ -150,7 +150,7 @@ func nothingTwice(t *rapid.T, w *world) {
 			sum.MemoryMB += h.Resources.MemoryMB
 			gpus += h.Resources.Devices[0]
 		}
-		all := n.Host.All()
+		all := n.Host.Total()
 		if sum.Cores > all.Cores || sum.MemoryMB > all.MemoryMB || gpus > all.Devices[0] {
 			t.Fatalf("node %s: %+v and %d GPUs are held of %+v", n.Host.Node.Name, sum, gpus, all)
 		}

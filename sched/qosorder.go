@@ -116,7 +116,7 @@ func (v *View) preemptorsOf(victim *accounting.QOS, queues []qosQueue) (places [
 		if victim == nil || q.qos == nil {
 			continue
 		}
-		if may, byPriority := q.qos.MakesRoom(victim.Name, &v.Policy.Preempt); may && !byPriority {
+		if may, byPriority := q.qos.CanPreempt(victim.Name, &v.Policy.Preempt); may && !byPriority {
 			places = append(places, q.places...)
 		}
 	}

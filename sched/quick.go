@@ -86,8 +86,8 @@ func newQuickPlan(c *cycle, order []entry) *quickPlan {
 func (k *quickPlan) keepOf(j *job.Job, part int) {
 	if i, has := k.of[j.ID]; has && part >= 0 && k.list[i].part < 0 && k.view.Partitions[part].Name == k.list[i].Partition {
 		x := &k.list[i]
-		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].Limit(j.Request))
-		if j.Request.Place.Sharing == job.ExclusiveTopo {
+		x.part, x.limit = part, x.limitFrom(max(k.now, x.Start), j.Request.Timing.MinLimit, k.view.Partitions[part].TimeLimitFor(j.Request))
+		if j.Request.Placement.Sharing == job.ExclusiveTopo {
 			x.apart = k.networkOf(&k.view.Partitions[part])
 		}
 		k.keepTasks(j, x)
@@ -126,11 +126,11 @@ func (k *quickPlan) spotOf(x *keep) {
 		return
 	}
 	start := max(x.Start, k.now)
-	x.spot = spot{start: start, end: endOf(start, x.limit), limit: x.limit, licenses: x.Licenses, placed: make([]placement.Placed, 0, len(x.Nodes))}
+	x.spot = spot{start: start, end: endOf(start, x.limit), limit: x.limit, licenses: x.Licenses, placed: make([]placement.Assignment, 0, len(x.Nodes))}
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
 		if at, known := k.placeOf(n.Node); known && len(n.Devices) == len(k.view.Nodes[at].Host.Kinds) {
-			x.spot.placed = append(x.spot.placed, placement.Placed{At: at, NodeShare: n.NodeShare})
+			x.spot.placed = append(x.spot.placed, placement.Assignment{Candidate: at, NodeShare: n.NodeShare})
 		}
 	}
 	if x.apart != nil {
@@ -169,7 +169,7 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		k.waitsForSwitches = k.patient(w.Job)
 		t := k.trialIn(e.lane.of, w.Class, part, resv)
 		k.waitsForSwitches = false
-		if t.need.Shards() && k.planned > 0 {
+		if t.need.WantsShards() && k.planned > 0 {
 			return false // it takes a complete plan to book the GPUs of those ahead
 		}
 		if k.startBesidePromises(w.Job, tasks, t, own, e.state) {
@@ -178,7 +178,7 @@ func (k *quickPlan) tryNow(e *entry) bool {
 			}
 			return true
 		}
-		if tasks > 1 && w.Job.IsArrayRest() && k.preemptor.mayGain(w.Job.QOS, t) {
+		if tasks > 1 && w.Job.IsArrayMeta() && k.preemptor.mayGain(w.Job.QOS, t) {
 			return false // its promise may not have all the room that was made for its further tasks
 		}
 		if own != nil && t.need.SocketBound() {
@@ -199,11 +199,11 @@ func (k *quickPlan) tryNow(e *entry) bool {
 // them found no room.
 func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state *several) bool {
 	task, n := state.begun()
-	if j.Array.JobID != 0 && !j.IsArrayRest() {
+	if j.Array.JobID != 0 && !j.IsArrayMeta() {
 		task = j.Array.Task
 	}
 	for ; n < tasks; n++ {
-		if j.IsArrayRest() {
+		if j.IsArrayMeta() {
 			if task = nextTask(j, task); task == job.NoTask {
 				return true
 			}
@@ -222,7 +222,7 @@ func (k *quickPlan) startTasks(j *job.Job, tasks int, t *trial, own *keep, state
 			}
 			started = k.startIn(j, task, t, &s, own)
 		}
-		if !started || !j.IsArrayRest() {
+		if !started || !j.IsArrayMeta() {
 			return true // it has started, or a limit holds it
 		}
 		state.begin(task)
@@ -258,7 +258,7 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 		return false, false
 	}
 	k.spotOf(own)
-	if len(own.spot.placed) != len(own.Nodes) || t.resv.Binds() && own.Start > k.now || !k.coresNow(t, own) || k.hasTooManySwitches(t, own.Promise) {
+	if len(own.spot.placed) != len(own.Nodes) || t.resv.ConfinesJobs() && own.Start > k.now || !k.coresNow(t, own) || k.hasTooManySwitches(t, own.Promise) {
 		return false, false
 	}
 	out := own.out
@@ -288,11 +288,11 @@ func (k *quickPlan) startPromised(j *job.Job, task uint32, t *trial, own *keep) 
 func (k *quickPlan) coresNow(t *trial, x *keep) bool {
 	for i := range x.spot.placed {
 		p := &x.spot.placed[i]
-		free := int(k.lines[p.At].free[0])
+		free := int(k.lines[p.Candidate].free[0])
 		if x.out && x.spot.start <= k.now {
 			free += p.Cores
 		}
-		if free < p.Cores || !t.mayUse(p.At) || !k.view.Nodes[p.At].Host.Node.Available() {
+		if free < p.Cores || !t.mayUse(p.Candidate) || !k.view.Nodes[p.Candidate].Host.Node.Available() {
 			return false
 		}
 	}

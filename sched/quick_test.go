@@ -48,7 +48,7 @@ func TestAQuickPlanPassesNoJobThatNeedsAPlannedStart(t *testing.T) {
 	for i := range w.Pending {
 		if w.Pending[i].Job.ID == big {
 			held := *w.Pending[i].Job
-			held.Held = job.HeldByUser
+			held.Hold = job.HeldByUser
 			w.Pending[i].Job = &held
 		}
 	}

@@ -18,7 +18,7 @@ func (c *cycle) rules(w *PendingJob, part int) []PendingReason {
 		return whys
 	}
 	p := &c.view.Partitions[part]
-	if why := c.barred(w, p.Name, p.Limit(w.Job.Request)); why.Reason != job.ReasonNone {
+	if why := c.barred(w, p.Name, p.TimeLimitFor(w.Job.Request)); why.Reason != job.ReasonNone {
 		if whys = append(whys, why); len(whys) == 1 {
 			c.waitsUnderLimits(true, nil)
 		}
@@ -30,7 +30,7 @@ func (c *cycle) rules(w *PendingJob, part int) []PendingReason {
 func (c *cycle) rulesButLimits(w *PendingJob, part int) []PendingReason {
 	j := w.Job
 	whys := w.own(c.now)
-	if (w.Info == nil || w.Info.Due) && j.Held == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
+	if (w.Info == nil || w.Info.Due) && j.Hold == job.NotHeld && c.view.late(j, part, c.now) { // Slurm does not look at held ones
 		if !slices.Contains(c.plan.Expired, j.ID) { // a job is looked at in each of its partitions
 			c.plan.Expired = append(c.plan.Expired, j.ID)
 		}
@@ -59,27 +59,27 @@ func (c *cycle) barred(w *PendingJob, partition string, limit job.Minutes) Pendi
 		if k.AnyWall {
 			limit = 0
 		}
-		return PendingReason(c.ledger.Bars(k.Subject, &k.Least, partition, limit))
+		return PendingReason(c.ledger.CheckMinimum(k.Subject, &k.Least, partition, limit))
 	}
 	if w.Job.Request.Timing.ByAdmin {
 		limit = 0
 	}
-	payer, least := limits.PayerOf(w.Job), limits.Least(w.Job)
-	return PendingReason(c.ledger.Bars(&payer, &least, partition, limit))
+	payer, least := limits.SubjectOf(w.Job), limits.MinimumUsage(w.Job)
+	return PendingReason(c.ledger.CheckMinimum(&payer, &least, partition, limit))
 }
 
 // closedTo adds what keeps a job out of a partition that does not let in all who ask for
 // the same.
 func (c *cycle) closedTo(whys []PendingReason, j *job.Job, p *Partition) []PendingReason {
-	if r := p.Holds(); r != job.ReasonNone {
+	if r := p.StateReason(); r != job.ReasonNone {
 		whys = append(whys, PendingReason{r, fmt.Sprintf("partition %s is not starting jobs", p.Name)})
 	}
-	if j.Request.Place.Sharing == job.ExclusiveTopo && c.networkOf(p) == nil {
+	if j.Request.Placement.Sharing == job.ExclusiveTopo && c.networkOf(p) == nil {
 		whys = append(whys, PendingReason{job.ReasonBadConstraints, fmt.Sprintf("--exclusive=topo requires a topology, but partition %s has none", p.Name)})
 	}
 	who := c.view.askerOf(j)
-	who.Waived = c.view.qosOf(j).Waives()
-	if r, detail := p.Permit(j.Request, &who); r != job.ReasonNone {
+	who.Waived = c.view.qosOf(j).WaivedLimits()
+	if r, detail := p.CheckJob(j.Request, &who); r != job.ReasonNone {
 		whys = append(whys, PendingReason{r, detail})
 	}
 	return whys
@@ -121,11 +121,11 @@ func beginBehindPartition(whys []PendingReason) []PendingReason {
 func own(j *job.Job, now job.Time) []PendingReason {
 	var whys []PendingReason
 	switch {
-	case j.Held != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
+	case j.Hold != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
 		whys = append(whys, PendingReason{j.Reason, j.Detail}) // held for what happened to it
-	case j.Held == job.HeldByUser:
+	case j.Hold == job.HeldByUser:
 		whys = append(whys, PendingReason{job.ReasonJobHeldUser, "held by its owner; release it with scontrol release"})
-	case j.Held == job.HeldByAdmin, j.Priority == 0:
+	case j.Hold == job.HeldByAdmin, j.Priority == 0:
 		whys = append(whys, PendingReason{job.ReasonJobHeldAdmin, "held by an administrator"})
 	}
 	if why := dependency(j); why.Reason != job.ReasonNone {
@@ -153,9 +153,9 @@ func dependency(j *job.Job) PendingReason {
 	on := job.ID(0)
 	for _, d := range j.Deps {
 		switch d.State {
-		case job.FailedDep:
+		case job.DependFailed:
 			failed++
-		case job.Fulfilled:
+		case job.DependFulfilled:
 			met++
 		default:
 			if open++; on == 0 {
@@ -185,7 +185,7 @@ func (v *View) late(j *job.Job, part int, start job.Time) bool {
 		limit = t.Limit
 	}
 	if limit == 0 && part >= 0 && v.Partitions[part].DefaultTime != 0 { // MaxTime alone gives way to the deadline
-		limit = v.Partitions[part].Limit(j.Request)
+		limit = v.Partitions[part].TimeLimitFor(j.Request)
 	}
 	return limit != job.Unlimited && start+job.Time(limit)*60000 > t.Deadline || start >= t.Deadline
 }
@@ -193,7 +193,7 @@ func (v *View) late(j *job.Job, part int, start job.Time) bool {
 // startLimit is the time limit of a job that starts in a partition, where it has room for so long.
 // One that the partition let in by its --time-min gets no more than MaxTime.
 func (v *View) startLimit(j *job.Job, p *Partition, start job.Time, room job.Minutes) job.Minutes {
-	if j.Request.Timing.MinLimit > 0 && p.MaxTime > 0 && !v.qosOf(j).Waives().Time {
+	if j.Request.Timing.MinLimit > 0 && p.MaxTime > 0 && !v.qosOf(j).WaivedLimits().Time {
 		room = min(room, p.MaxTime)
 	}
 	return byDeadline(j, start, room)
@@ -222,11 +222,11 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Pe
 		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now && !r.Recurs() {
 			continue
 		}
-		if who := c.view.askerOf(j); !r.Takes(&who) {
+		if who := c.view.askerOf(j); !r.AcceptsJobsFrom(&who) {
 			denied = r.Name
 			continue
 		}
-		if (r.Active(c.now) || r.Has(partition.Flex)) && (active == nil || r.Start < active.Start) {
+		if (r.Active(c.now) || r.HasFlag(partition.FlagFlex)) && (active == nil || r.Start < active.Start) {
 			active = r
 		}
 		if next == nil || r.Start < next.Start {

@@ -53,14 +53,14 @@ func TestOutlinesRuleOutNoRoom(t *testing.T) {
 		w := newWorld(1, 200)
 		if rapid.Bool().Draw(rt, "reserved") {
 			w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 7*minute + 1, End: w.now + 20*minute, Nodes: []job.NodeID{1},
-				Every: rapid.SampledFrom([]job.Time{0, 1440 * minute}).Draw(rt, "every")}}
+				Period: rapid.SampledFrom([]job.Time{0, 1440 * minute}).Draw(rt, "every")}}
 		}
 		c := newCycle(&w.View, w.now, Budget{GridNodes: 1})
 		length := rapid.Custom(func(t *rapid.T) job.Time {
 			return job.Time(rapid.OneOf(rapid.IntRange(1, 600), rapid.IntRange(1, 8_000_000)).Draw(t, "seconds")) * 1000
 		})
 		for range 6 {
-			s := spot{start: w.now + length.Draw(rt, "start") - 1000, placed: make([]placement.Placed, 1)}
+			s := spot{start: w.now + length.Draw(rt, "start") - 1000, placed: make([]placement.Assignment, 1)}
 			s.end, s.placed[0].Cores = s.start+length.Draw(rt, "length"), rapid.IntRange(1, 200).Draw(rt, "taken")
 			c.take(&s, rapid.SampledFrom([]int{-1, -1, 1}).Draw(rt, "sign"))
 			tr := &trial{limit: job.Minutes(1 + length.Draw(rt, "wanted")/minute), min: least{cores: rapid.Int64Range(1, 200).Draw(rt, "cores")}}

@@ -11,7 +11,7 @@ import (
 type spot struct {
 	start, end job.Time
 	limit      job.Minutes
-	placed     []placement.Placed
+	placed     []placement.Assignment
 	licenses   []job.License
 	later      []spot  // what it takes besides, once others are gone
 	pool       *pool   // what its reservation keeps for it; nil: nothing
@@ -25,7 +25,7 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 		s.pool = f.poolOf(t)
 	}
 	s.end = t.endOf(start, limit)
-	if t.resv.Binds() && t.resv.End != 0 && (start < t.resv.Start || t.resv.End <= start) {
+	if t.resv.ConfinesJobs() && t.resv.End != 0 && (start < t.resv.Start || t.resv.End <= start) {
 		return s, false
 	}
 	var ok bool
@@ -46,7 +46,7 @@ func (f *finder) at(t *trial, start job.Time, limit job.Minutes, ignoreResv bool
 
 // endOf is when a job of the trial ends at the latest: by its limit, or with its reservation.
 func (t *trial) endOf(start job.Time, limit job.Minutes) job.Time {
-	if t.resv.Binds() {
+	if t.resv.ConfinesJobs() {
 		return min(endOf(start, limit), endless(t.resv.End))
 	}
 	return endOf(start, limit)
@@ -97,7 +97,7 @@ func (f *finder) licensesAt(t *trial, from, to job.Time) ([]job.License, bool) {
 // soonest finds the earliest placement of a job of the trial, not before t.after.
 // It is false when there is none within the steps allowed.
 func (f *finder) soonest(t *trial) (spot, bool) {
-	if len(t.nodes) < t.least || len(t.absent) > 0 || f.poolOf(t).hasParts() && t.resv.Binds() || f.never(t) != nil {
+	if len(t.nodes) < t.least || len(t.absent) > 0 || f.poolOf(t).hasParts() && t.resv.ConfinesJobs() || f.never(t) != nil {
 		return spot{}, false
 	}
 	if t.rows != nil {

@@ -39,9 +39,9 @@ func sharedGPU(h *placement.Host, s *job.Share) int {
 	if h.ShardKind() < 0 {
 		return -1
 	}
-	for i := range s.Devices {
-		if d := &s.Devices[i]; d.Name == gres.Shard && !d.Index.Empty() {
-			if gpu := d.Index.Next(0) / h.Shards.Per; gpu < len(h.Shards.GPUs) {
+	for i := range s.Gres {
+		if d := &s.Gres[i]; d.Name == gres.Shard && !d.Index.Empty() {
+			if gpu := d.Index.Next(0) / h.Shards.PerGPU; gpu < len(h.Shards.GPUs) {
 				return gpu
 			}
 		}
@@ -52,7 +52,7 @@ func sharedGPU(h *placement.Host, s *job.Share) int {
 // freeShards counts the shards of a GPU that no job holds now.
 func (hd *holdings) freeShards(node, gpu int) int {
 	h := hd.view.Nodes[node].Host
-	return h.Shards.Per - h.Shards.On(gpu, hd.heldOf(node, h.ShardKind()))
+	return h.Shards.PerGPU - h.Shards.CountAt(gpu, hd.heldOf(node, h.ShardKind()))
 }
 
 // mayShare tells whether a job of a trial may have shards of a GPU from now up to a time: nobody
@@ -63,7 +63,7 @@ func (f *finder) mayShare(t *trial, node, gpu int, to job.Time) bool {
 		return true
 	}
 	f.line(node).least(from, to, &f.room)
-	return f.room.Devices[f.view.Nodes[node].Host.KindOfShared(gpu)] > 0
+	return f.room.Devices[f.view.Nodes[node].Host.KindOfShardedGPU(gpu)] > 0
 }
 
 // onOneGPU bounds the shards that are free over a stretch of time by those of one GPU.
@@ -80,7 +80,7 @@ func (f *finder) onOneGPU(t *trial, node int, from, to job.Time, free *placement
 
 // takesShards tells whether a spot has shards, or GPUs that are cut into some.
 func (f *finder) takesShards(s *spot) bool {
-	return slices.ContainsFunc(s.placed, func(p placement.Placed) bool { return f.view.shardsEach(&p) > 0 })
+	return slices.ContainsFunc(s.placed, func(p placement.Assignment) bool { return f.view.shardsEach(&p) > 0 })
 }
 
 // offerShards notes on each node of a spot that starts now which shards it may get, or the GPUs of which,
@@ -94,26 +94,26 @@ func (f *finder) offerShards(t *trial, s *spot) {
 }
 
 // offerShardsOn does so for one node, and tells whether these are enough.
-func (f *finder) offerShardsOn(t *trial, s *spot, p *placement.Placed) bool {
-	h := f.view.Nodes[p.At].Host
+func (f *finder) offerShardsOn(t *trial, s *spot, p *placement.Assignment) bool {
+	h := f.view.Nodes[p.Candidate].Host
 	p.Shards = &bitset.Set{}
 	for gpu := range h.Shards.GPUs {
-		enough := t.need.Whole || f.shardsFree(p.At, gpu, s.start, s.end) >= f.view.shardsEach(p)
-		if enough && f.mayShare(t, p.At, gpu, s.end) {
-			p.Shards.AddRange(gpu*h.Shards.Per, (gpu+1)*h.Shards.Per)
+		enough := t.need.WholeNodes || f.shardsFree(p.Candidate, gpu, s.start, s.end) >= f.view.shardsEach(p)
+		if enough && f.mayShare(t, p.Candidate, gpu, s.end) {
+			p.Shards.AddRange(gpu*h.Shards.PerGPU, (gpu+1)*h.Shards.PerGPU)
 		}
 	}
 	return int64(p.Shards.Len()) >= p.Devices[h.ShardKind()]
 }
 
 // offeredGPUs are those of the free devices of a kind that no planned start needs, if they suffice; else all.
-func offeredGPUs(h *placement.Host, p *placement.Placed, kind int, free *bitset.Set) *bitset.Set {
+func offeredGPUs(h *placement.Host, p *placement.Assignment, kind int, free *bitset.Set) *bitset.Set {
 	if p.Shards == nil || !slices.Contains(h.GPUs, kind) {
 		return free
 	}
 	offered := free.Clone()
 	for gpu, index := range h.Shards.GPUs {
-		if h.Shards.On(gpu, p.Shards) == 0 {
+		if h.Shards.CountAt(gpu, p.Shards) == 0 {
 			offered.Remove(index)
 		}
 	}
@@ -124,8 +124,8 @@ func offeredGPUs(h *placement.Host, p *placement.Placed, kind int, free *bitset.
 }
 
 // shards chooses some of those that are free. It changes free.
-func (hd *holdings) shards(p *placement.Placed, free *bitset.Set, count int) *bitset.Set {
-	h := hd.view.Nodes[p.At].Host
+func (hd *holdings) shards(p *placement.Assignment, free *bitset.Set, count int) *bitset.Set {
+	h := hd.view.Nodes[p.Candidate].Host
 	if p.Shards != nil {
 		free.Intersect(p.Shards)
 	}
@@ -133,13 +133,13 @@ func (hd *holdings) shards(p *placement.Placed, free *bitset.Set, count int) *bi
 }
 
 // openGPU has a start take the GPU of which it gets shards, for as long as it outlasts the others there.
-func (hd *holdings) openGPU(s *spot, p *placement.Placed, share *job.Share) {
-	h := hd.view.Nodes[p.At].Host
+func (hd *holdings) openGPU(s *spot, p *placement.Assignment, share *job.Share) {
+	h := hd.view.Nodes[p.Candidate].Host
 	gpu := sharedGPU(h, share)
-	if gpu < 0 || hd.sharedUntil(p.At)[gpu] >= s.end {
+	if gpu < 0 || hd.sharedUntil(p.Candidate)[gpu] >= s.end {
 		return
 	}
-	one := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Devices: make([]int64, len(h.Kinds))}}}
-	one.Devices[h.KindOfShared(gpu)] = 1
-	s.later = append(s.later, spot{start: hd.sharedUntil(p.At)[gpu], end: s.end, placed: []placement.Placed{one}})
+	one := placement.Assignment{Candidate: p.Candidate, NodeShare: placement.NodeShare{Resources: placement.Resources{Devices: make([]int64, len(h.Kinds))}}}
+	one.Devices[h.KindOfShardedGPU(gpu)] = 1
+	s.later = append(s.later, spot{start: hd.sharedUntil(p.Candidate)[gpu], end: s.end, placed: []placement.Assignment{one}})
 }

@@ -30,10 +30,10 @@ type booking struct {
 }
 
 // shardsEach is how many shards a placement takes of each of its GPUs; 0 if none.
-func (v *View) shardsEach(p *placement.Placed) int {
-	h := v.Nodes[p.At].Host
+func (v *View) shardsEach(p *placement.Assignment) int {
+	h := v.Nodes[p.Candidate].Host
 	if kind := h.ShardKind(); kind >= 0 && kind < len(p.Devices) {
-		return min(h.Shards.Per, int(p.Devices[kind]))
+		return min(h.Shards.PerGPU, int(p.Devices[kind]))
 	}
 	return 0
 }
@@ -71,7 +71,7 @@ func (f *finder) shardsNotHeld(node, gpu int, at job.Time) int {
 		return f.holdings.freeShards(node, gpu)
 	}
 	n := &f.view.Nodes[node]
-	free := n.Host.Shards.Per
+	free := n.Host.Shards.PerGPU
 	for _, list := range [...][]NodeAlloc{n.Allocs, f.holdings.begun[node]} {
 		for i := range list {
 			if _, devices := f.stillHas(&list[i], at); devices {
@@ -91,7 +91,7 @@ func (f *finder) onWholeGPUs(node int, from, to job.Time, free *placement.Resour
 	for _, kind := range h.GPUs {
 		whole := int64(h.Kinds[kind].Index.Len())
 		for gpu, index := range h.Shards.GPUs {
-			if free.Devices[kind] > 0 && h.Kinds[kind].Index.Has(index) && f.shardsFree(node, gpu, from, to) < h.Shards.Per {
+			if free.Devices[kind] > 0 && h.Kinds[kind].Index.Has(index) && f.shardsFree(node, gpu, from, to) < h.Shards.PerGPU {
 				whole--
 			}
 		}
@@ -100,10 +100,10 @@ func (f *finder) onWholeGPUs(node int, from, to job.Time, free *placement.Resour
 }
 
 // bookedFree tells whether the GPUs that a placement names have room for it.
-func (f *finder) bookedFree(s *spot, p *placement.Placed) bool {
-	gpus := len(f.view.Nodes[p.At].Host.Shards.GPUs)
-	for set := p.Booked; set != 0; {
-		if gpu := lowest(&set); gpu >= gpus || f.shardsFree(p.At, gpu, s.start, s.end) < f.view.shardsEach(p) {
+func (f *finder) bookedFree(s *spot, p *placement.Assignment) bool {
+	gpus := len(f.view.Nodes[p.Candidate].Host.Shards.GPUs)
+	for set := p.BookedGPUs; set != 0; {
+		if gpu := lowest(&set); gpu >= gpus || f.shardsFree(p.Candidate, gpu, s.start, s.end) < f.view.shardsEach(p) {
 			return false
 		}
 	}
@@ -114,14 +114,14 @@ func (f *finder) bookedFree(s *spot, p *placement.Placed) bool {
 func (hd *holdings) book(s *spot, sign int, pinned bool) {
 	for i := range s.placed {
 		p := &s.placed[i]
-		if p.Booked == 0 {
+		if p.BookedGPUs == 0 {
 			continue
 		}
-		list, b := hd.booked[p.At], booking{s.start, s.end, p.Booked, hd.view.shardsEach(p), pinned}
+		list, b := hd.booked[p.Candidate], booking{s.start, s.end, p.BookedGPUs, hd.view.shardsEach(p), pinned}
 		if sign < 0 {
-			put(&hd.booked, p.At, append(list, b))
+			put(&hd.booked, p.Candidate, append(list, b))
 		} else if k := slices.Index(list, b); k >= 0 {
-			hd.booked[p.At] = slices.Delete(list, k, k+1)
+			hd.booked[p.Candidate] = slices.Delete(list, k, k+1)
 		}
 	}
 }
@@ -130,16 +130,16 @@ func (hd *holdings) book(s *spot, sign int, pinned bool) {
 func (f *finder) nameGPUs(s *spot) {
 	for i := range s.placed {
 		p, ahead := &s.placed[i], 0
-		for _, b := range f.holdings.booked[p.At] {
+		for _, b := range f.holdings.booked[p.Candidate] {
 			if !b.pinned {
 				ahead++
 			}
 		}
 		if ahead >= mostBooked {
-			p.Booked = 0
-		} else if p.Booked == 0 && f.view.shardsEach(p) > 0 {
+			p.BookedGPUs = 0
+		} else if p.BookedGPUs == 0 && f.view.shardsEach(p) > 0 {
 			f.sparingPromises(func() (enough bool) {
-				p.Booked, enough = f.chooseGPUs(s, p)
+				p.BookedGPUs, enough = f.chooseGPUs(s, p)
 				return enough
 			})
 		}
@@ -158,12 +158,12 @@ func (f *finder) sparingPromises(try func() bool) {
 
 // chooseGPUs chooses the GPUs of a planned start on one node, as many as there are. Several of a kind are chosen by
 // their links; else the fullest that suffice, then and now, which leaves the most to backfill.
-func (f *finder) chooseGPUs(s *spot, p *placement.Placed) (gpus uint64, enough bool) {
-	h := f.view.Nodes[p.At].Host
+func (f *finder) chooseGPUs(s *spot, p *placement.Assignment) (gpus uint64, enough bool) {
+	h := f.view.Nodes[p.Candidate].Host
 	free := make([]int, min(mostBookedGPUs, len(h.Shards.GPUs)))
 	var able []int
 	for gpu := range free {
-		if free[gpu] = f.shardsFree(p.At, gpu, s.start, s.end); free[gpu] >= f.view.shardsEach(p) {
+		if free[gpu] = f.shardsFree(p.Candidate, gpu, s.start, s.end); free[gpu] >= f.view.shardsEach(p) {
 			able = append(able, gpu)
 		}
 	}
@@ -171,9 +171,9 @@ func (f *finder) chooseGPUs(s *spot, p *placement.Placed) (gpus uint64, enough b
 		return 0, false
 	}
 	slices.SortStableFunc(able, func(a, b int) int {
-		return cmp.Or(free[a]-free[b], f.holdings.freeShards(p.At, a)-f.holdings.freeShards(p.At, b))
+		return cmp.Or(free[a]-free[b], f.holdings.freeShards(p.Candidate, a)-f.holdings.freeShards(p.Candidate, b))
 	})
-	if h.GPUsIn(&p.Resources) == 0 {
+	if h.CountGPUs(&p.Resources) == 0 {
 		return 1 << able[0], true
 	}
 	for _, kind := range h.GPUs {
@@ -181,12 +181,12 @@ func (f *finder) chooseGPUs(s *spot, p *placement.Placed) (gpus uint64, enough b
 			gpus |= 1 << gpu
 		}
 	}
-	return gpus, int64(bits.OnesCount64(gpus)) == h.GPUsIn(&p.Resources)
+	return gpus, int64(bits.OnesCount64(gpus)) == h.CountGPUs(&p.Resources)
 }
 
 // bestLinked chooses up to so many GPUs of a kind from some, of which the first are preferred.
 func bestLinked(h *placement.Host, kind int, gpus []int, count int) []int {
-	gpus = slices.DeleteFunc(slices.Clone(gpus), func(gpu int) bool { return h.KindOfShared(gpu) != kind })
+	gpus = slices.DeleteFunc(slices.Clone(gpus), func(gpu int) bool { return h.KindOfShardedGPU(gpu) != kind })
 	if count < 2 || count >= len(gpus) {
 		return gpus[:min(count, len(gpus))]
 	}
@@ -194,6 +194,6 @@ func bestLinked(h *placement.Host, kind int, gpus []int, count int) []int {
 	for _, gpu := range gpus {
 		free.Add(h.Shards.GPUs[gpu])
 	}
-	best := h.Kinds[kind].Layout.Choose(&gres.Want{Free: free, Count: count})
+	best := h.Kinds[kind].Layout.Choose(&gres.Selection{Free: free, Count: count})
 	return slices.DeleteFunc(gpus, func(gpu int) bool { return !best.Has(h.Shards.GPUs[gpu]) })
 }

@@ -45,7 +45,7 @@ type lent struct {
 func (c *cycle) spotNow(task uint32, t *trial, p *pin) (spot, bool) {
 	failed := t.failed
 	s, fits := c.roomNow(task, t, p)
-	if fits || failed || t.need.Others == 0 || t.need.CoresNear || t.after > c.now {
+	if fits || failed || t.need.MaxCoreSharers == 0 || t.need.EnforceBinding || t.after > c.now {
 		return s, fits
 	}
 	if p == nil {
@@ -96,20 +96,20 @@ func (f *finder) joinable(t *trial) (nodes []int, required []bool) {
 // shareOn chooses the cores of others that a job has on one of its nodes: as few as will do,
 // those that are held longest first. What it has of them when the others are gone is taken
 // then.
-func (f *finder) shareOn(t *trial, s *spot, p *placement.Placed) {
+func (f *finder) shareOn(t *trial, s *spot, p *placement.Assignment) {
 	var room placement.Resources
-	f.line(p.At).least(s.start, s.end, &room)
+	f.line(p.Candidate).least(s.start, s.end, &room)
 	own := max(0, min(p.Cores, room.Cores))
-	list := f.coresBeside(p.At, t)[:p.Cores-own]
-	p.Cores, p.Beside = own, &bitset.Set{}
+	list := f.coresBeside(p.Candidate, t)[:p.Cores-own]
+	p.Cores, p.SharedCores = own, &bitset.Set{}
 	for i, x := range list {
-		switch p.Beside.Add(x.core); {
+		switch p.SharedCores.Add(x.core); {
 		case x.until >= s.end:
 		case i > 0 && x.until == list[i-1].until:
 			s.later[len(s.later)-1].placed[0].Cores++
 		default:
-			one := placement.Placed{At: p.At, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: 1}}}
-			s.later = append(s.later, spot{start: x.until, end: s.end, placed: []placement.Placed{one}})
+			one := placement.Assignment{Candidate: p.Candidate, NodeShare: placement.NodeShare{Resources: placement.Resources{Cores: 1}}}
+			s.later = append(s.later, spot{start: x.until, end: s.end, placed: []placement.Assignment{one}})
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (hd *holdings) findLent(node int, t *trial) []lent {
 	if len(lenders) == 0 {
 		return nil
 	}
-	if slices.EqualFunc(lenders, hd.lastLent.by, lender.equal) && hd.lastLent.others == t.need.Others && hd.lastLent.of == hd.view.Nodes[node].Host.Cores {
+	if slices.EqualFunc(lenders, hd.lastLent.by, lender.equal) && hd.lastLent.others == t.need.MaxCoreSharers && hd.lastLent.of == hd.view.Nodes[node].Host.Cores {
 		return hd.lastLent.cores // the nodes of a wide job
 	}
 	cores := hd.view.Nodes[node].Host.Cores
@@ -170,9 +170,9 @@ func (hd *holdings) findLent(node int, t *trial) []lent {
 			}
 		}
 	}
-	out = slices.DeleteFunc(out, func(x lent) bool { return x.until == 0 || jobs[x.core] > t.need.Others })
+	out = slices.DeleteFunc(out, func(x lent) bool { return x.until == 0 || jobs[x.core] > t.need.MaxCoreSharers })
 	slices.SortStableFunc(out, func(a, b lent) int { return cmp.Compare(b.until, a.until) })
-	hd.lastLent = lending{lenders, t.need.Others, cores, out}
+	hd.lastLent = lending{lenders, t.need.MaxCoreSharers, cores, out}
 	return out
 }
 

@@ -72,7 +72,7 @@ func TestOnlyWhoAsksSharesWithYes(t *testing.T) {
 	w.Partitions[1].OverSubscribe = "YES:2"
 	asks := func(j *job.Job) {
 		shared(4, 10)(j)
-		j.Request.Place.Sharing = job.Oversubscribe
+		j.Request.Placement.Sharing = job.Oversubscribe
 	}
 	first := w.submit(asks)
 	w.submit(shared(1, 10))

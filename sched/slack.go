@@ -55,7 +55,7 @@ func (f *finder) hasSlack(j *job.Job, t *trial, p *Promise) bool {
 // leastCPUs is about how many CPUs a job of a trial will hold, at least 1.
 func (f *finder) leastCPUs(t *trial) uint64 {
 	cpus := max(1, uint64(t.class.Request.Size.MinCPUs))
-	if t.need.Whole && len(t.nodes) > 0 {
+	if t.need.WholeNodes && len(t.nodes) > 0 {
 		cpus = max(cpus, uint64(t.least)*uint64(f.view.Nodes[t.nodes[0]].Host.Size.CPUs))
 	}
 	return cpus

@@ -20,8 +20,8 @@ type socketClaim struct {
 // claimSockets notes a planned start that is tied to sockets.
 func (c *cycle) claimSockets(id job.ID, t *trial, s *spot) {
 	for i := range s.placed {
-		if p := &s.placed[i]; t.need.SocketBoundOn(c.view.Nodes[p.At].Host) {
-			put(&c.socketClaims, p.At, append(c.socketClaims[p.At], socketClaim{id, p.At, t, s.start, &p.NodeShare}))
+		if p := &s.placed[i]; t.need.SocketBoundOn(c.view.Nodes[p.Candidate].Host) {
+			put(&c.socketClaims, p.Candidate, append(c.socketClaims[p.Candidate], socketClaim{id, p.Candidate, t, s.start, &p.NodeShare}))
 		}
 	}
 }
@@ -31,12 +31,12 @@ func (c *cycle) claimSockets(id job.ID, t *trial, s *spot) {
 func (c *cycle) takesSockets(id job.ID, t *trial, s *spot, a *job.Allocation) PendingReason {
 	for i := 0; c.socketClaims != nil && i < len(s.placed); i++ {
 		p := &s.placed[i]
-		x := c.brokenClaim(id, p.At, &a.Nodes[i], s.end)
+		x := c.brokenClaim(id, p.Candidate, &a.Nodes[i], s.end)
 		if x == nil {
 			continue
 		}
 		other, ok := c.shareBeside(x, t, p, len(s.placed) > 1)
-		if !ok || c.brokenClaim(id, p.At, &other, s.end) != nil {
+		if !ok || c.brokenClaim(id, p.Candidate, &other, s.end) != nil {
 			c.keptOff = x
 			return PendingReason{job.ReasonPriority, fmt.Sprintf("job %d, which is ahead of it, needs the same socket of node %s", x.job, a.Nodes[i].Name)}
 		}
@@ -66,20 +66,20 @@ func (c *cycle) brokenClaim(id job.ID, node int, share *job.Share, end job.Time)
 
 // shareBeside names the cores and devices of a job as if those were held that a claim needs. The claim gets first
 // what is held now anyway.
-func (c *cycle) shareBeside(x *socketClaim, t *trial, p *placement.Placed, spans bool) (job.Share, bool) {
-	if t.need.Shards() || t.need.TasksBound { // its GPU is booked already, or other cores may lie on too few sockets
+func (c *cycle) shareBeside(x *socketClaim, t *trial, p *placement.Assignment, spans bool) (job.Share, bool) {
+	if t.need.WantsShards() || t.need.TasksBound { // its GPU is booked already, or other cores may lie on too few sockets
 		return job.Share{}, false
 	}
-	hd, h, need := &c.holdings, c.view.Nodes[p.At].Host, x.trial.need
+	hd, h, need := &c.holdings, c.view.Nodes[p.Candidate].Host, x.trial.need
 	kind := need.BoundKind(h, x.take)
 	if kind < 0 { // the claim is for tasks per socket
 		return job.Share{}, false
 	}
-	cores, gpus := hd.busyCores(p.At), hd.heldDevices(p.At)[kind]
+	cores, gpus := hd.busyCores(p.Candidate), hd.heldDevices(p.Candidate)[kind]
 	defer cores.Copy(cores.Clone())
 	defer gpus.Copy(gpus.Clone())
-	busy, held := c.inUseAt(p.At, x.start)
-	counts, _ := need.DealToSockets(h, h.SocketRoom(busy, held), x.take)
+	busy, held := c.inUseAt(p.Candidate, x.start)
+	counts, _ := need.DistributeToSockets(h, h.FreeBySocket(busy, held), x.take)
 	var sockets []*bitset.Set
 	for i, socket := range h.Sockets {
 		if counts[i] > 0 {
@@ -89,7 +89,7 @@ func (c *cycle) shareBeside(x *socketClaim, t *trial, p *placement.Placed, spans
 			sockets = append(sockets, socket.Cores)
 		}
 	}
-	if need.CoresNear {
+	if need.EnforceBinding {
 		cores.Union(coresOnSockets(hd.openCores(h, busy, need), cores, sockets, (x.take.CPUs+h.Threads-1)/h.Threads))
 	}
 	return hd.share(t.need, p, spans)

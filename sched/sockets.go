@@ -15,7 +15,7 @@ import (
 
 // socketRoom is what running jobs and this plan's starts leave free of a node's sockets from some
 // time on; nil if that does not matter to the trial.
-func (f *finder) socketRoom(t *trial, node int, from job.Time) *placement.SocketRoom {
+func (f *finder) socketRoom(t *trial, node int, from job.Time) *placement.SocketResources {
 	n := &f.view.Nodes[node]
 	if !t.need.SocketBound() || !t.need.SocketBoundOn(n.Host) {
 		return nil
@@ -23,13 +23,13 @@ func (f *finder) socketRoom(t *trial, node int, from job.Time) *placement.Socket
 	if n.Host.Sockets == nil && !f.holdings.allBegun {
 		f.noteAllBegun()
 	}
-	return n.Host.SocketRoom(f.inUseAt(node, from))
+	return n.Host.FreeBySocket(f.inUseAt(node, from))
 }
 
 // inUseAt are the cores of a node, and its devices by kind, that these still have at some time.
 func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bitset.Set) {
 	n := &f.view.Nodes[node]
-	busy, held = &bitset.Set{}, n.Host.NoDevices()
+	busy, held = &bitset.Set{}, n.Host.NewDeviceSets()
 	for _, list := range [...][]NodeAlloc{n.Allocs, f.holdings.begun[node]} {
 		for i := range list {
 			h := &list[i]
@@ -40,8 +40,8 @@ func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bit
 			if cores {
 				busy.Union(h.Share.Cores)
 			}
-			for k := range h.Share.Devices {
-				n.Host.Keep(held, &h.Share.Devices[k])
+			for k := range h.Share.Gres {
+				n.Host.MarkHeld(held, &h.Share.Gres[k])
 			}
 		}
 	}
@@ -109,8 +109,8 @@ func (f *finder) noteAllBegun() {
 // anew when it starts.
 func (f *finder) guardSockets(t *trial, s *spot) {
 	for i := range s.placed {
-		if p := &s.placed[i]; t.need.BoundKind(f.view.Nodes[p.At].Host, &p.NodeShare) >= 0 {
-			f.line(p.At).least(s.start, s.end, &t.room)
+		if p := &s.placed[i]; t.need.BoundKind(f.view.Nodes[p.Candidate].Host, &p.NodeShare) >= 0 {
+			f.line(p.Candidate).least(s.start, s.end, &t.room)
 			p.Cores = max(p.Cores, t.room.Cores)
 		}
 	}
@@ -118,8 +118,8 @@ func (f *finder) guardSockets(t *trial, s *spot) {
 
 // guarded tells whether guardSockets may have made a planned start larger than its job.
 func (f *finder) guarded(t *trial, s *spot) bool {
-	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
-		return t.need.BoundKind(f.view.Nodes[p.At].Host, &p.NodeShare) >= 0
+	return t.need.SocketBound() && slices.ContainsFunc(s.placed, func(p placement.Assignment) bool {
+		return t.need.BoundKind(f.view.Nodes[p.Candidate].Host, &p.NodeShare) >= 0
 	})
 }
 
@@ -127,7 +127,7 @@ func (f *finder) guarded(t *trial, s *spot) bool {
 func (f *finder) socketsTaken(t *trial, s *spot) string {
 	for i := range s.placed {
 		p := &s.placed[i]
-		if h := f.view.Nodes[p.At].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.At, s.start), &p.NodeShare) {
+		if h := f.view.Nodes[p.Candidate].Host; !t.need.FitsSockets(h, f.socketRoom(t, p.Candidate, s.start), &p.NodeShare) {
 			return "running jobs occupy the sockets of node " + h.Node.Name + " that it needs"
 		}
 	}
@@ -136,9 +136,9 @@ func (f *finder) socketsTaken(t *trial, s *spot) string {
 
 // gpusOnSockets chooses the GPUs of a job that is tied to sockets, and lists the cores of each of
 // these sockets. It is nil if they have no room.
-func (hd *holdings) gpusOnSockets(n *placement.Requirements, p *placement.Placed, w gres.Want) (gpus *bitset.Set, cores []*bitset.Set) {
-	h := hd.view.Nodes[p.At].Host
-	counts, ok := n.DealToSockets(h, h.SocketRoom(hd.busyCores(p.At), hd.heldDevices(p.At)), &p.NodeShare)
+func (hd *holdings) gpusOnSockets(n *placement.Requirements, p *placement.Assignment, w gres.Selection) (gpus *bitset.Set, cores []*bitset.Set) {
+	h := hd.view.Nodes[p.Candidate].Host
+	counts, ok := n.DistributeToSockets(h, h.FreeBySocket(hd.busyCores(p.Candidate), hd.heldDevices(p.Candidate)), &p.NodeShare)
 	if !ok {
 		return nil, nil
 	}

@@ -16,12 +16,12 @@ const defaultSwitchWait = 300
 
 // switchWaitEnd is when a job stops waiting for its switches.
 func switchWaitEnd(j *job.Job) job.Time {
-	return j.Times.Eligible + cmp.Or(job.Time(j.Request.Place.SwitchWait), defaultSwitchWait)*1000
+	return j.Times.Eligible + cmp.Or(job.Time(j.Request.Placement.SwitchWait), defaultSwitchWait)*1000
 }
 
 // patient tells whether a job still waits for the switches that it wants.
 func (f *finder) patient(j *job.Job) bool {
-	if j.Request.Place.Switches == 0 {
+	if j.Request.Placement.Switches == 0 {
 		return false
 	}
 	over := switchWaitEnd(j)
@@ -40,7 +40,7 @@ func (f *finder) hasTooManySwitches(t *trial, p *Promise) bool {
 			leaves.Add(t.network.leaf[at] + 1) // from -1 on
 		}
 	}
-	return leaves.Len() > int(t.class.Request.Place.Switches)
+	return leaves.Len() > int(t.class.Request.Placement.Switches)
 }
 
 // orOnAnySwitches returns the spot that was found for a job, if any was, or an earlier one after its wait and not

@@ -16,7 +16,7 @@ func TestAStartIsPlannedForAfterTheWaitForSwitches(t *testing.T) {
 		over := w.now + 10*minute
 		id := w.submit(func(j *job.Job) {
 			whole(4+uint32(i/2), 10)(j)
-			j.Request.Place.Switches, j.Request.Place.SwitchWait, j.Times.Eligible = 1, 600, w.now
+			j.Request.Placement.Switches, j.Request.Placement.SwitchWait, j.Times.Eligible = 1, 600, w.now
 		})
 		w.submit(whole(6, 30))
 		for ; w.now < over; w.now += 5 * minute {

@@ -167,7 +167,7 @@ func (c *cycle) giveFurther(j *job.Job, t *trial, spots []spot) {
 
 // keepTasks adds the further tasks of a promise to what a quick plan keeps.
 func (k *quickPlan) keepTasks(j *job.Job, first *keep) {
-	least, full := j.Request.Timing.MinLimit, k.view.Partitions[first.part].Limit(j.Request)
+	least, full := j.Request.Timing.MinLimit, k.view.Partitions[first.part].TimeLimitFor(j.Request)
 	for i := range first.Further {
 		if p := &first.Further[i]; !p.isSpent(j) || p.Start > k.now {
 			first.tasks = append(first.tasks, keep{Promise: p, part: first.part, apart: first.apart, limit: p.limitFrom(max(k.now, p.Start), least, full)})

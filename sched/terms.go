@@ -22,8 +22,8 @@ func (v *View) preemption(j *job.Job, part int) (mode partition.PreemptMode, exe
 func PreemptionOf(policy *partition.Policy, book *accounting.Registry, j *job.Job, p *partition.Partition) (mode partition.PreemptMode, exempt, grace uint32) {
 	var own, ofPartition *accounting.QOS
 	if book != nil {
-		if own = book.QOSNamed(j.QOS); p != nil {
-			ofPartition = book.QOSNamed(p.QOS)
+		if own = book.LookupQOS(j.QOS); p != nil {
+			ofPartition = book.LookupQOS(p.QOS)
 		}
 	}
 	mode = policy.Preempt.Mode
@@ -37,7 +37,7 @@ func PreemptionOf(policy *partition.Policy, book *accounting.Registry, j *job.Jo
 	if mode == partition.PreemptSuspend {
 		grace = 0 // it loses nothing
 	}
-	return mode, exemptTime(own, ofPartition, policy.Preempt.Exempt), grace
+	return mode, exemptTime(own, ofPartition, policy.Preempt.ExemptTime), grace
 }
 
 // exemptTime is the first that is set: of the partition's QOS, of the job's (the other way round with
@@ -51,7 +51,7 @@ func exemptTime(own, ofPartition *accounting.QOS, ofCluster uint32) uint32 {
 		if q == nil {
 			continue
 		}
-		if n, ok := q.Exempt.Get(); ok {
+		if n, ok := q.PreemptExemptTime.Get(); ok {
 			return uint32(min(n, 1<<31))
 		}
 	}

@@ -14,7 +14,7 @@ type throttles struct {
 
 // add counts a task that starts, or for which room is kept.
 func (x *throttles) add(j *job.Job) {
-	if j.Array.Limit > 0 && (j.IsArrayRest() || x.ofRecord[j.ID] == 0) { // it may be planned in several partitions
+	if j.Array.Throttle > 0 && (j.IsArrayMeta() || x.ofRecord[j.ID] == 0) { // it may be planned in several partitions
 		put(&x.ofArray, j.Array.JobID, x.ofArray[j.Array.JobID]+1)
 		put(&x.ofRecord, j.ID, x.ofRecord[j.ID]+1)
 	}
@@ -27,18 +27,18 @@ func (x *throttles) others(j *job.Job) int { return x.ofArray[j.Array.JobID] - x
 // for.
 func (c *cycle) tasks(w *PendingJob) (int, []PendingReason) {
 	j := w.Job
-	if j.Array.Limit == 0 {
+	if j.Array.Throttle == 0 {
 		return 1 << 30, nil
 	}
 	ahead := c.throttles.others(j)
-	left := int(j.Array.Limit) - int(w.Active) - ahead
-	if !j.IsArrayRest() { // a requeued task
+	left := int(j.Array.Throttle) - int(w.Active) - ahead
+	if !j.IsArrayMeta() { // a requeued task
 		left = min(left, 1)
 	}
 	verb := "are running"
 	if ahead > 0 {
 		verb = "are running or ahead of it"
 	}
-	why := PendingReason{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, and at most %d may run at once", max(w.Active, j.Array.Limit), verb, j.Array.Limit)}
+	why := PendingReason{job.ReasonJobArrayTaskLimit, fmt.Sprintf("%d tasks %s, and at most %d may run at once", max(w.Active, j.Array.Throttle), verb, j.Array.Throttle)}
 	return max(0, left), []PendingReason{why}
 }

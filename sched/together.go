@@ -134,7 +134,7 @@ func (c *cycle) allInOrder(trials []*trial, order []int, start job.Time) (spots 
 // keepOff keeps the components that are still to be placed off the nodes of one.
 func (c *cycle) keepOff(s *spot) {
 	for _, x := range s.placed {
-		c.others.Add(x.At)
+		c.others.Add(x.Candidate)
 	}
 }
 

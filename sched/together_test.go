@@ -25,7 +25,7 @@ func (w *world) together(requests ...func(*job.Job)) []Part {
 // one that may use any node leaves those to another that can use no others.
 func TestComponentsHaveNodesOfTheirOwn(t *testing.T) {
 	named := func(node string) func(*job.Job) {
-		return func(j *job.Job) { j.Request.Place.Nodes = []string{node} }
+		return func(j *job.Job) { j.Request.Placement.Nodes = []string{node} }
 	}
 	for _, grid := range []int{0, 1} {
 		for _, c := range []struct {

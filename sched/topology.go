@@ -10,9 +10,9 @@ import (
 // network is a topology with the nodes of the view in it.
 type network struct {
 	*partition.Topology
-	tree   *partition.Tree
-	blocks *partition.Blocks // nil: no block sizes are enforced
-	leaf   []int             // of each node, -1 if it is in none
+	tree   *partition.TreeSelector
+	blocks *partition.BlockSelector // nil: no block sizes are enforced
+	leaf   []int                    // of each node, -1 if it is in none
 	leafSets
 	near
 }
@@ -35,7 +35,7 @@ func (f *finder) networkOf(p *Partition) *network {
 	var n *network
 	for _, t := range f.view.Topologies {
 		if t.Name == p.Topology {
-			n = &network{Topology: t, tree: partition.NewTree(t), blocks: partition.NewBlocks(t), leaf: f.leaves(t)}
+			n = &network{Topology: t, tree: partition.NewTreeSelector(t), blocks: partition.NewBlockSelector(t), leaf: f.leaves(t)}
 			n.free, n.must = make([]int, len(t.Leaves)), make([]bool, len(t.Leaves))
 			n.leafSets = newLeafSets(len(t.Leaves), n.leaf)
 		}
@@ -71,7 +71,7 @@ func (t *trial) spreads() bool {
 
 // strict tells whether a trial has no room where its nodes would not be near each other.
 func (t *trial) strict() bool {
-	p := &t.class.Request.Place
+	p := &t.class.Request.Placement
 	return t.network != nil && (t.segment(1) > 0 || t.patient && p.Switches > 0 || t.apart() || t.inBlocks())
 }
 
@@ -81,13 +81,13 @@ func (t *trial) segment(nodes int) int {
 	if t.network == nil || !t.network.Block {
 		return 0
 	}
-	return min(int(t.class.Request.Place.Segment), nodes)
+	return min(int(t.class.Request.Placement.Segment), nodes)
 }
 
 // near places on candidates that are near each other, of the preferred ones if these suffice:
 // as in Slurm the weight of nodes goes before their network.
-func (f *finder) near(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
-	if !t.named && len(t.class.Features.Groups) == 0 && t.class.Request.Place.Prefer == "" { // else some candidates must not be left out
+func (f *finder) near(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
+	if !t.named && len(t.class.Features.Counts) == 0 && t.class.Request.Placement.Prefer == "" { // else some candidates must not be left out
 		for n := range preferred(cands) {
 			if n < t.least {
 				continue
@@ -110,18 +110,18 @@ func (f *finder) near(t *trial, need *placement.Requirements, cands []placement.
 
 // nearAmong places on candidates that are near each other. Without demands on the
 // network a job that nothing near suffices for gets what there is.
-func (f *finder) nearAmong(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
+func (f *finder) nearAmong(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
 	if t.inBlocks() {
 		return f.amongBlocks(t, need, cands)
 	}
 	n := t.network
-	s := partition.Spread{Nodes: max(1, need.MinNodes)}
+	s := partition.TopologyRequest{Nodes: max(1, need.MinNodes)}
 	s.Segment = t.segment(s.Nodes)
 	if t.patient {
-		s.Leaves = int(t.class.Request.Place.Switches)
+		s.MaxLeaves = int(t.class.Request.Placement.Switches)
 	}
 	n.count(t, need, cands)
-	if !need.Grows() || s.Segment > 0 {
+	if !need.PrefersMoreNodes() || s.Segment > 0 {
 		if placed, ok := f.nearest(n, s, need, cands); ok || s.Segment > 0 {
 			return placed, ok
 		}
@@ -131,18 +131,18 @@ func (f *finder) nearAmong(t *trial, need *placement.Requirements, cands []place
 	if !ok || len(anywhere) == 1 {
 		return anywhere, ok
 	}
-	if need.Grows() && s.Leaves == 0 {
+	if need.PrefersMoreNodes() && s.MaxLeaves == 0 {
 		s.Nodes = len(anywhere)
 	}
-	if placed, ok := f.inFewLeaves(t, s, need, cands); ok || s.Leaves > 0 {
+	if placed, ok := f.inFewLeaves(t, s, need, cands); ok || s.MaxLeaves > 0 {
 		return placed, ok
 	}
 	return n.order(anywhere), true
 }
 
 // nearest places on just as many candidates as a spread says.
-func (f *finder) nearest(n *network, s partition.Spread, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
-	take, ok := n.tree.Nearest(s, n.free)
+func (f *finder) nearest(n *network, s partition.TopologyRequest, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
+	take, ok := n.tree.Select(s, n.free)
 	if !ok {
 		return nil, false
 	}
@@ -152,7 +152,7 @@ func (f *finder) nearest(n *network, s partition.Spread, need *placement.Require
 
 // inFewLeaves places on at least s.Nodes nodes: in the smallest leaf that suffices, else in the
 // nearest leaves for more and more nodes.
-func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
+func (f *finder) inFewLeaves(t *trial, s partition.TopologyRequest, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
 	s.Nodes = max(s.Nodes, t.least)
 	n, least := t.network, s.Nodes
 	for _, leaf := range n.byLeaf(cands) {
@@ -165,7 +165,7 @@ func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *placement.Requi
 		s.Nodes = len(leaf) + 1
 	}
 	for {
-		take, ok := n.tree.Nearest(s, n.free)
+		take, ok := n.tree.Select(s, n.free)
 		if !ok {
 			return nil, false
 		}
@@ -173,7 +173,7 @@ func (f *finder) inFewLeaves(t *trial, s partition.Spread, need *placement.Requi
 		if placed, ok := f.put(need, n.within(cands, take)); ok && len(placed) >= least {
 			return n.order(placed), true
 		}
-		if s.Nodes = offered + 1; s.Leaves == 0 {
+		if s.Nodes = offered + 1; s.MaxLeaves == 0 {
 			s.Nodes += offered / 8 // in strides, so that a large job takes few tries
 		}
 	}
@@ -261,7 +261,7 @@ func (n *network) within(cands []placement.Candidate, take []int) []placement.Ca
 
 // order puts the nodes of a placement, and so the ranks of the job, in the order of
 // the network.
-func (n *network) order(placed []placement.Placed) []placement.Placed {
-	slices.SortStableFunc(placed, func(a, b placement.Placed) int { return n.leaf[a.At] - n.leaf[b.At] })
+func (n *network) order(placed []placement.Assignment) []placement.Assignment {
+	slices.SortStableFunc(placed, func(a, b placement.Assignment) int { return n.leaf[a.Candidate] - n.leaf[b.Candidate] })
 	return placed
 }

@@ -14,14 +14,14 @@ func inBlocks(w *world, size int, block bool) {
 	t := &partition.Topology{Name: "net", Block: block}
 	for i := range w.Nodes {
 		if i%size == 0 {
-			t.Leaves = append(t.Leaves, partition.Leaf{Name: fmt.Sprintf("s%d", i/size), Above: []string{fmt.Sprintf("up%d", i/size/2), "top"}})
+			t.Leaves = append(t.Leaves, partition.Leaf{Name: fmt.Sprintf("s%d", i/size), Ancestors: []string{fmt.Sprintf("up%d", i/size/2), "top"}})
 		}
 		l := &t.Leaves[len(t.Leaves)-1]
 		l.Nodes = append(l.Nodes, w.Nodes[i].Host.Node.Name)
 	}
 	if block {
 		for i := range t.Leaves {
-			t.Leaves[i].Above = nil
+			t.Leaves[i].Ancestors = nil
 		}
 	}
 	w.Topologies = []*partition.Topology{t}
@@ -32,7 +32,7 @@ func inBlocks(w *world, size int, block bool) {
 func whole(nodes uint32, limit job.Minutes) func(*job.Job) {
 	return func(j *job.Job) {
 		j.Request.Size.MinNodes, j.Request.Size.MaxNodes = nodes, nodes
-		j.Request.Place.Sharing = job.Exclusive
+		j.Request.Placement.Sharing = job.Exclusive
 		j.Request.Timing.Limit = limit
 	}
 }
@@ -40,7 +40,7 @@ func whole(nodes uint32, limit job.Minutes) func(*job.Job) {
 // busy holds some nodes for an hour.
 func (w *world) busy(names ...string) {
 	for _, n := range names {
-		w.submit(func(j *job.Job) { whole(1, 60)(j); j.Request.Place.Nodes = []string{n} })
+		w.submit(func(j *job.Job) { whole(1, 60)(j); j.Request.Placement.Nodes = []string{n} })
 	}
 	w.apply(w.plan())
 	w.Pending = nil
@@ -57,16 +57,16 @@ func TestPlacesNearEachOther(t *testing.T) {
 		{"in the leaf that it fills best", []string{"n1", "n5", "n6"}, false, whole(2, 10), []string{"n7", "n8"}},
 		{"below one switch", []string{"n1", "n2", "n5", "n6"}, false, whole(5, 10), []string{"n9", "n10", "n11", "n12", "n13"}},
 		{"in the fewest leaves", []string{"n2", "n3", "n9", "n10", "n11"}, false, whole(6, 10), []string{"n1", "n4", "n5", "n6", "n7", "n8"}},
-		{"in segments", []string{"n1", "n5", "n9"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Place.Segment = 2 }, []string{"n13", "n14", "n15", "n16"}},
-		{"in whole segments only", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(6, 10)(j); j.Request.Place.Segment = 2 }, []string{"n2", "n3", "n6", "n7", "n10", "n11"}},
-		{"not in parts of segments", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Place.Segment = 4 }, nil},
-		{"not on more switches than wanted", []string{"n1", "n5", "n9", "n13"}, false, func(j *job.Job) { whole(4, 10)(j); j.Request.Place.Switches = 1 }, nil},
+		{"in segments", []string{"n1", "n5", "n9"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Segment = 2 }, []string{"n13", "n14", "n15", "n16"}},
+		{"in whole segments only", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(6, 10)(j); j.Request.Placement.Segment = 2 }, []string{"n2", "n3", "n6", "n7", "n10", "n11"}},
+		{"not in parts of segments", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Segment = 4 }, nil},
+		{"not on more switches than wanted", []string{"n1", "n5", "n9", "n13"}, false, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Switches = 1 }, nil},
 		{"on more after the wait", []string{"n1", "n5", "n9", "n13"}, false, func(j *job.Job) {
 			whole(4, 10)(j)
-			j.Request.Place.Switches, j.Request.Place.SwitchWait = 1, 60
+			j.Request.Placement.Switches, j.Request.Placement.SwitchWait = 1, 60
 			j.Times.Eligible = 1
 		}, []string{"n2", "n3", "n4", "n6"}},
-		{"with the nodes that it names", nil, false, func(j *job.Job) { whole(2, 10)(j); j.Request.Place.Nodes = []string{"n6"} }, []string{"n5", "n6"}},
+		{"with the nodes that it names", nil, false, func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Nodes = []string{"n6"} }, []string{"n5", "n6"}},
 	} {
 		for _, grid := range []int{0, 1} {
 			t.Run(fmt.Sprint(c.name, grid), func(t *testing.T) {
@@ -103,8 +103,8 @@ func TestEnforcedBlockSizes(t *testing.T) {
 		{"not in two of different groups", []string{"n1", "n13"}, whole(8, 10), nil},
 		{"tasks in one block", []string{"n1", "n5", "n6"}, ask(11, 10), []string{"n2", "n3", "n4"}},
 		{"tasks in a group", nil, ask(20, 10), []string{"n1", "n2", "n3", "n4", "n5"}},
-		{"with the node that it names", []string{"n5"}, func(j *job.Job) { whole(2, 10)(j); j.Request.Place.Nodes = []string{"n6"} }, []string{"n6", "n7"}},
-		{"segments that are a group each", nil, func(j *job.Job) { whole(12, 10)(j); j.Request.Place.Segment = 6 }, []string{"n1", "n2", "n3", "n4", "n5", "n6", "n9", "n10", "n11", "n12", "n13", "n14"}},
+		{"with the node that it names", []string{"n5"}, func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Nodes = []string{"n6"} }, []string{"n6", "n7"}},
+		{"segments that are a group each", nil, func(j *job.Job) { whole(12, 10)(j); j.Request.Placement.Segment = 6 }, []string{"n1", "n2", "n3", "n4", "n5", "n6", "n9", "n10", "n11", "n12", "n13", "n14"}},
 		{"one node anywhere", []string{"n1"}, whole(1, 10), []string{"n2"}},
 	} {
 		for _, grid := range []int{0, 1} {
@@ -151,7 +151,7 @@ func TestRanksFollowTheNetwork(t *testing.T) {
 // A segment means nothing where there are no blocks.
 func TestSegmentsWithoutBlocks(t *testing.T) {
 	w := newWorld(4, 4)
-	id := w.submit(func(j *job.Job) { whole(2, 10)(j); j.Request.Place.Segment = 2 })
+	id := w.submit(func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Segment = 2 })
 	wantStarts(t, w.plan(), id)
 }
 
@@ -164,7 +164,7 @@ func TestLeavesOfTheirOwn(t *testing.T) {
 	apart := func(nodes uint32) func(*job.Job) {
 		return func(j *job.Job) {
 			whole(nodes, 30)(j)
-			j.Request.Place.Sharing = job.ExclusiveTopo
+			j.Request.Placement.Sharing = job.ExclusiveTopo
 		}
 	}
 	first, second := w.submit(apart(2)), w.submit(apart(5))
@@ -201,7 +201,7 @@ func TestNetworkOfPreferredNodes(t *testing.T) {
 		}, []string{"n2", "n3"}},
 		{"it has GPUs", func(i int, n *partition.Node) {
 			if i < 4 {
-				n.Gres.Devices = nil
+				n.GRES.Devices = nil
 			}
 		}, []string{"n2", "n3"}},
 	} {
@@ -236,7 +236,7 @@ func TestBlockSizesDoNotBindContiguousJobs(t *testing.T) {
 			w.submit(onNode(name, 60))
 		}
 		w.apply(w.plan())
-		w.submit(func(j *job.Job) { whole(4, 10)(j); j.Request.Place.Contiguous = true })
+		w.submit(func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Contiguous = true })
 		starts[grid] = len(w.plan().Starts)
 	}
 	if starts != [2]int{1, 1} {

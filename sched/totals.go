@@ -16,7 +16,7 @@ type extent struct {
 type totals struct{ cores, gpus int64 }
 
 // jobGPUs is how many GPUs a need asks for by job, cut so that sums cannot overflow.
-func jobGPUs(n *placement.Requirements) int64 { return int64(min(n.Gres.Job.Count("gpu"), 1<<30)) }
+func jobGPUs(n *placement.Requirements) int64 { return int64(min(n.GRES.Job.Count("gpu"), 1<<30)) }
 
 // setTotals works out the totals of such a trial, and raises its fewest nodes to what it takes of the largest.
 func (t *trial) setTotals() {
@@ -26,11 +26,11 @@ func (t *trial) setTotals() {
 	}
 	tasks, gpus, threads := 1, 1, 1 // the most of one node
 	for h := range t.hosts {
-		all := h.All()
-		tasks, gpus, threads = max(tasks, n.Capacity(h, &all, n.Tasks, &t.cost)), max(gpus, int(h.GPUsIn(&all))), max(threads, h.Threads)
+		all := h.Total()
+		tasks, gpus, threads = max(tasks, n.Capacity(h, &all, n.Tasks, &t.cost)), max(gpus, int(h.CountGPUs(&all))), max(threads, h.Threads)
 	}
 	t.least = max(t.least, (n.Tasks+tasks-1)/tasks, (int(jobGPUs(n))+gpus-1)/gpus)
-	t.totals.gpus = max(jobGPUs(n), int64(n.Tasks)*int64(min(n.Gres.Task.Count("gpu"), 1<<16)))
+	t.totals.gpus = max(jobGPUs(n), int64(n.Tasks)*int64(min(n.GRES.Task.Count("gpu"), 1<<16)))
 	if !n.Overcommit {
 		t.totals.cores = int64(n.Tasks * n.CPUsPerTask / threads)
 	}
@@ -41,7 +41,7 @@ func (t *trial) setTotals() {
 func (t *trial) withEvenShare(cands []placement.Candidate) (roomy []placement.Candidate) {
 	tasks, gpus := (t.need.Tasks+t.least-1)/t.least, (int(jobGPUs(t.need))+t.least-1)/t.least
 	for k := range cands {
-		if x := &cands[k]; x.Required || int(x.Host.GPUsIn(&x.Free)) >= gpus && t.need.Capacity(x.Host, &x.Free, tasks, &t.cost) >= tasks {
+		if x := &cands[k]; x.Required || int(x.Host.CountGPUs(&x.Free)) >= gpus && t.need.Capacity(x.Host, &x.Free, tasks, &t.cost) >= tasks {
 			roomy = append(roomy, *x)
 		}
 	}

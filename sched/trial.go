@@ -107,9 +107,9 @@ func (f *finder) trialIn(x *shape, cl *Class, part int, resv *partition.Reservat
 func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *trial {
 	p := &f.view.Partitions[part]
 	t := &trial{class: cl, part: p, resv: resv, round: f.round, after: f.soonestIn(resv), need: placement.NewRequirements(cl.Request, p.Partition, f.view.Policy)}
-	t.limit, t.shortest, t.open = p.Limit(cl.Request), cl.Request.Timing.MinLimit, openTo(p.Partition, cl)
+	t.limit, t.shortest, t.open = p.TimeLimitFor(cl.Request), cl.Request.Timing.MinLimit, openTo(p.Partition, cl)
 	t.network, t.patient = f.networkOf(p), f.waitsForSwitches
-	if r := cl.Request; len(r.Partitions) > 1 && partition.TakesNodes(r, p.MinNodes) { // a single one's was seen to at submission
+	if r := cl.Request; len(r.Partitions) > 1 && partition.GrowsToMinNodes(r, p.MinNodes) { // a single one's was seen to at submission
 		t.need.MinNodes = max(t.need.MinNodes, int(p.MinNodes))
 	}
 	t.need.MaxNodes = capNodes(t.need, p)
@@ -120,8 +120,8 @@ func (f *finder) newTrial(cl *Class, part int, resv *partition.Reservation) *tri
 	}
 	t.failed = len(t.absent) > 0
 	t.least = max(1, t.need.MinNodes)
-	if len(t.need.Counts) > 0 {
-		t.least = int(t.need.Counts[0])
+	if len(t.need.NodeCounts) > 0 {
+		t.least = int(t.need.NodeCounts[0])
 	}
 	t.setTotals()
 	f.setBlockSize(t)
@@ -141,7 +141,7 @@ func capNodes(n *placement.Requirements, p *Partition) int {
 }
 
 // place tries to place a job of the trial over a stretch of time.
-func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]placement.Placed, bool) {
+func (f *finder) place(t *trial, from, to job.Time, ignoreResv bool) ([]placement.Assignment, bool) {
 	f.cands = f.cands[:0]
 	if t.rows != nil && !ignoreResv {
 		return f.placeByGrid(t, from, to)
@@ -213,8 +213,8 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 		f.cands = append(f.cands, placement.Candidate{})
 	}
 	x := &f.cands[n]
-	x.Host, x.Index, x.Place, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
-	x.Kind = f.group[node] + 1
+	x.Host, x.Index, x.Position, x.Required = f.view.Nodes[node].Host, node, f.view.Nodes[node].Place, required
+	x.Class = f.group[node] + 1
 	f.line(node).least(from, to, &x.Free)
 	x.Free.Sockets = f.socketRoom(t, node, from)
 	// A claim takes what running jobs still hold, and a promise that is about to move may be counted twice.
@@ -222,9 +222,9 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	for k, n := range x.Free.Devices {
 		x.Free.Devices[k] = max(0, n)
 	}
-	if x.Host.ShardKind() >= 0 && t.need.Shards() && !t.need.Whole {
+	if x.Host.ShardKind() >= 0 && t.need.WantsShards() && !t.need.WholeNodes {
 		f.onOneGPU(t, node, from, to, &x.Free)
-	} else if f.sharded && len(t.need.Gres.Node)+len(t.need.Gres.Task)+len(t.need.Gres.Job) > 0 {
+	} else if f.sharded && len(t.need.GRES.Node)+len(t.need.GRES.Task)+len(t.need.GRES.Job) > 0 {
 		f.onWholeGPUs(node, from, to, &x.Free)
 	}
 	if p := f.poolOf(t); p.hasParts() && (from <= f.now || !p.flex) {
@@ -233,20 +233,20 @@ func (f *finder) addCandidate(t *trial, node int, required bool, from, to job.Ti
 	if f.joining {
 		x.Free.Cores = f.coresWithOthers(node, t, to)
 	}
-	if most := int(t.part.MaxCPUsNode); most > 0 {
+	if most := int(t.part.MaxCPUsPerNode); most > 0 {
 		x.Free.Cores = min(x.Free.Cores, max(0, most/x.Host.Threads-f.holdings.coresOf(node, t.part.Name)))
 	}
 	return x
 }
 
-// choose places on the candidates, with the class's features. Placed.At is a
+// choose places on the candidates, with the class's features. Placed.Candidate is a
 // place in view.Nodes then.
-func (f *finder) choose(t *trial) ([]placement.Placed, bool) {
+func (f *finder) choose(t *trial) ([]placement.Assignment, bool) {
 	want := t.class.Features
 	if t.part.LLN {
 		slices.SortStableFunc(f.cands, func(a, b placement.Candidate) int { return b.Free.Cores - a.Free.Cores })
 	}
-	if want.Plain() {
+	if want.IsPerNode() {
 		return f.lay(t, t.need, f.cands)
 	}
 	for i := range want.Any {
@@ -258,20 +258,20 @@ func (f *finder) choose(t *trial) ([]placement.Placed, bool) {
 }
 
 // lay places with regard to the network, if there is one.
-func (f *finder) lay(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
+func (f *finder) lay(t *trial, need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
 	if t.spreads() && !need.Contiguous {
 		return f.near(t, need, cands)
 	}
 	return f.put(need, cands)
 }
 
-func (f *finder) put(need *placement.Requirements, cands []placement.Candidate) ([]placement.Placed, bool) {
+func (f *finder) put(need *placement.Requirements, cands []placement.Candidate) ([]placement.Assignment, bool) {
 	placed, _, ok := f.placer.Place(need, cands)
 	if !ok {
 		return nil, false
 	}
 	for i := range placed { // they are in the order of the cluster file
-		placed[i].At = cands[placed[i].At].Index
+		placed[i].Candidate = cands[placed[i].Candidate].Index
 	}
 	return placed, true
 }

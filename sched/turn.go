@@ -20,13 +20,13 @@ import (
 //     start there only if they end no later than those that run (as in EASY; Lifka, JSSPP 1995).
 
 // someday is the horizon without a grid: past all time limits, and before never.
-const someday = limits.Someday
+const someday = limits.FarFuture
 
 // turn is kept for the first job without a planned start in a partition and reservation.
 type turn struct {
 	job   job.ID
 	trial *trial
-	claim []placement.Placed
+	claim []placement.Assignment
 	until job.Time // jobs behind it must have ended by then
 }
 
@@ -61,10 +61,10 @@ func (c *cycle) keepTurn(j *job.Job, trials ...*trial) {
 	c.waitsUnderLimits(false, nil)
 	for i, t := range trials {
 		x := turn{job: j.ID, trial: t, until: never}
-		if t.resv != nil || t.part.MaxCPUsNode > 0 {
+		if t.resv != nil || t.part.MaxCPUsPerNode > 0 {
 			x.until = c.lastEndBeside(t)
 		}
-		if !t.resv.Binds() {
+		if !t.resv.ConfinesJobs() {
 			x.claim = claims[i].placed
 			c.take(&claims[i], -1)
 			c.noteTaking(j.ID, &claims[i], nil)
@@ -97,7 +97,7 @@ func (f *finder) claim(t *trial) (s spot, ok bool) {
 	}
 	for i := range s.placed { // the same of each: which node gets the small rest changes from plan to plan
 		p := &s.placed[i]
-		p.Cores = max(p.Cores, min(int(most.cores), f.view.Nodes[p.At].Host.Cores))
+		p.Cores = max(p.Cores, min(int(most.cores), f.view.Nodes[p.Candidate].Host.Cores))
 	}
 	if t.apart() && t.network != nil {
 		f.fence(t.network, &s)
@@ -124,20 +124,20 @@ func (f *finder) offerEmpty(t *trial, at job.Time, first int) {
 		}
 		x := f.addCandidate(t, i, t.required[k], at, never)
 		devices := x.Free.Devices[:0]
-		x.Free = x.Host.All()
+		x.Free = x.Host.Total()
 		x.Free.Devices = append(devices, x.Free.Devices...)
-		if most := int(t.part.MaxCPUsNode); most > 0 {
+		if most := int(t.part.MaxCPUsPerNode); most > 0 {
 			x.Free.Cores = min(x.Free.Cores, most/x.Host.Threads)
 		}
 	}
 }
 
 // largest is the most of each resource that a placement takes of one node.
-func (f *finder) largest(placed []placement.Placed) (most least) {
+func (f *finder) largest(placed []placement.Assignment) (most least) {
 	for i := range placed {
 		p := &placed[i]
 		most.cores, most.memory = max(most.cores, int64(p.Cores)), max(most.memory, p.MemoryMB)
-		most.gpus = max(most.gpus, f.view.Nodes[p.At].Host.GPUsIn(&p.Resources))
+		most.gpus = max(most.gpus, f.view.Nodes[p.Candidate].Host.CountGPUs(&p.Resources))
 	}
 	return most
 }
@@ -146,7 +146,7 @@ func (f *finder) largest(placed []placement.Placed) (most least) {
 func (f *finder) lacks(node int, from job.Time, want *least) int64 {
 	part := func(has, wants int64) int64 { return max(0, wants-has) * 1000 / max(1, wants) }
 	f.keptLine(node).least(from, never, &f.room)
-	return part(int64(f.room.Cores), want.cores) + part(f.room.MemoryMB, want.memory) + part(f.view.Nodes[node].Host.GPUsIn(&f.room), want.gpus)
+	return part(int64(f.room.Cores), want.cores) + part(f.room.MemoryMB, want.memory) + part(f.view.Nodes[node].Host.CountGPUs(&f.room), want.gpus)
 }
 
 // lastEndBeside is when the jobs have ended that run in the reservation of a trial, or else in its partition; never
@@ -183,10 +183,10 @@ func (c *cycle) outOfTurn(t *trial, s *spot) PendingReason {
 // isJoinedBy tells whether a start shares cores or a GPU with running jobs where these are claimed. Lines do
 // not keep it from that: it takes nothing that is free.
 func (x *turn) isJoinedBy(t *trial, s *spot) bool {
-	return slices.ContainsFunc(s.placed, func(p placement.Placed) bool {
-		cores := p.Cores == 0 || !p.Beside.Empty()
-		return (cores || t.need.Shards()) && slices.ContainsFunc(x.claim, func(q placement.Placed) bool {
-			return q.At == p.At && (cores || len(q.Devices) > 0 && slices.Max(q.Devices) > 0)
+	return slices.ContainsFunc(s.placed, func(p placement.Assignment) bool {
+		cores := p.Cores == 0 || !p.SharedCores.Empty()
+		return (cores || t.need.WantsShards()) && slices.ContainsFunc(x.claim, func(q placement.Assignment) bool {
+			return q.Candidate == p.Candidate && (cores || len(q.Devices) > 0 && slices.Max(q.Devices) > 0)
 		})
 	})
 }

@@ -29,10 +29,10 @@ func (c *cycle) mayLookAgain(first *spot, further []spot, in ...waiter) {
 	}
 	e := c.balancing.looking
 	x := plannedJob{entry: e, pin: in[0].pin, spots: append([]spot{*first}, further...), tasks: 1}
-	if w := &c.view.Pending[e.at]; w.Job.IsArrayRest() {
+	if w := &c.view.Pending[e.at]; w.Job.IsArrayMeta() {
 		if x.tasks = in[0].tasks; e.state != nil {
 			allowed, _ := c.tasks(w)
-			x.tasks = min(allowed, w.Job.Array.Waiting.Len()) - e.state.tasks
+			x.tasks = min(allowed, w.Job.Array.Pending.Len()) - e.state.tasks
 		}
 	}
 	for _, w := range in {
@@ -131,7 +131,7 @@ func (c *cycle) startTasksInstead(w *PendingJob, x *plannedJob) bool {
 			planned = t
 		}
 		for x.tasks > 0 && !c.hasAllStarts() && c.startInVacated(j, task, t, x.pin) {
-			if x.tasks--; j.IsArrayRest() {
+			if x.tasks--; j.IsArrayMeta() {
 				task = nextTask(j, task)
 			}
 		}
@@ -139,7 +139,7 @@ func (c *cycle) startTasksInstead(w *PendingJob, x *plannedJob) bool {
 	switch {
 	case x.tasks == before:
 		return false
-	case j.IsArrayRest() && task != job.NoTask:
+	case j.IsArrayMeta() && task != job.NoTask:
 		c.planRest(w, x, task, planned)
 	default:
 		c.dropVerdict(j.ID)

@@ -77,7 +77,7 @@ func inTheWay(some []*victim, fits func([]*victim) (spot, bool)) []*victim {
 // addNodes adds all nodes of which a spot takes something to a set.
 func (s *spot) addNodes(to *bitset.Set) {
 	for i := range s.placed {
-		to.Add(s.placed[i].At)
+		to.Add(s.placed[i].Candidate)
 	}
 	for i := range s.later {
 		s.later[i].addNodes(to)

@@ -10,7 +10,7 @@ import (
 func TestAPlanSaysWhenTheClockChangesIt(t *testing.T) {
 	w := newWorld(1, 8)
 	byQOS(w, partition.PreemptRequeue)
-	w.Policy.Preempt.Exempt = 90
+	w.Policy.Preempt.ExemptTime = 90
 	w.submit(of("low", 8))
 	w.apply(w.plan())
 	wakes := func(why string, want job.Time) {
@@ -28,7 +28,7 @@ func TestAPlanSaysWhenTheClockChangesIt(t *testing.T) {
 	wakes("exempt time", w.now+90_000)
 	w.submit(func(j *job.Job) {
 		of("low", 8)(j)
-		j.Times.Eligible, j.Request.Place.Switches, j.Request.Place.SwitchWait = w.now, 1, 30
+		j.Times.Eligible, j.Request.Placement.Switches, j.Request.Placement.SwitchWait = w.now, 1, 30
 	})
 	wakes("--switches", w.now+30_000)
 	w.Reservations = []*partition.Reservation{{Name: "r", Start: w.now + 7000}}

@@ -76,7 +76,7 @@ func (m *Cache) groups(v *View) {
 	known := map[string]int32{}
 	last := "" // most are like the one before
 	for i := range v.Nodes {
-		like := v.Nodes[i].Host.Likeness()
+		like := v.Nodes[i].Host.EquivalenceKey()
 		if i > 0 && like == last {
 			m.group[i] = m.group[i-1]
 			continue
@@ -95,12 +95,12 @@ func (m *Cache) groups(v *View) {
 // whereOf finds or makes the part of a partition that a class may use. most is the most nodes
 // that it can have, 0: any number.
 func (f *finder) whereOf(cl *Class, part int, resv *partition.Reservation, most int) *where {
-	p := &cl.Request.Place
+	p := &cl.Request.Placement
 	s := &cl.Request.Size
 	key := whereKey{
 		part: part, resv: resv, constraint: p.Constraint, prefer: p.Prefer, nodes: strings.Join(p.Nodes, ","), exclude: strings.Join(p.Exclude, ","),
-		sockets: s.SocketsPerNode, cores: s.CoresPerSocket, threads: s.ThreadsPerCore, tmpMB: p.TmpDiskMB, sharing: p.Sharing, picks: placement.PicksNodes(cl.Request),
-		stages: cl.Request.Stage.Any(),
+		sockets: s.SocketsPerNode, cores: s.CoresPerSocket, threads: s.ThreadsPerCore, tmpMB: p.TmpDiskMB, sharing: p.Sharing, picks: placement.ChoosesFromNodelist(cl.Request),
+		stages: cl.Request.Staging.HasFiles(),
 	}
 	key.only = len(p.Nodes) > 0 && (key.picks || most > 0 && most <= len(p.Nodes))
 	if w := f.wheres[key]; w != nil {
@@ -127,9 +127,9 @@ const (
 // have none but those that it names.
 func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only bool) {
 	r := cl.Request
-	fit, bound := make([]uint8, f.groupCount), resv.BindsNodes()
-	found, picks := map[string]bool{}, placement.PicksNodes(r)
-	excluded, listed, reserved := f.placesOf(r.Place.Exclude), f.placesOf(r.Place.Nodes), &bitset.Set{}
+	fit, bound := make([]uint8, f.groupCount), resv.ConfinesToNodes()
+	found, picks := map[string]bool{}, placement.ChoosesFromNodelist(r)
+	excluded, listed, reserved := f.placesOf(r.Placement.Exclude), f.placesOf(r.Placement.Nodes), &bitset.Set{}
 	for k := 0; bound && k < len(resv.Nodes); k++ {
 		if i, known := f.placeOf(resv.Nodes[k]); known {
 			reserved.Add(i)
@@ -144,7 +144,7 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 		g := &fit[f.group[i]]
 		if *g == groupUnknown {
 			*g = groupUnfit
-			if placement.Suits(r, h) && cl.Features != nil && meetsAny(cl.Features, h.Node.FeaturesOf()) {
+			if placement.Suits(r, h) && cl.Features != nil && meetsAny(cl.Features, h.Node.ActiveFeatures()) {
 				if *g = groupFit; !h.Node.Available() {
 					*g = groupUnavailable
 				}
@@ -165,24 +165,24 @@ func (f *finder) usable(w *where, cl *Class, resv *partition.Reservation, only b
 		w.nodes = append(w.nodes, i)
 		w.required = append(w.required, wanted)
 	}
-	for _, name := range r.Place.Nodes {
+	for _, name := range r.Placement.Nodes {
 		if !picks && !found[name] {
 			w.absent, found[name] = append(w.absent, name), true
 		}
 	}
-	if r.Place.Prefer != "" && cl.Prefer != nil {
+	if r.Placement.Prefer != "" && cl.Prefer != nil {
 		f.preferred(w, cl.Prefer)
 	}
 }
 
 // preferred puts the nodes that --prefer names first; the order among them, and
 // among the others, stays.
-func (f *finder) preferred(w *where, features *partition.Features) {
+func (f *finder) preferred(w *where, features *partition.Constraint) {
 	var nodes []int
 	var required []bool
 	for _, first := range []bool{true, false} {
 		for k, i := range w.nodes {
-			if meetsAny(features, f.view.Nodes[i].Host.Node.FeaturesOf()) == first {
+			if meetsAny(features, f.view.Nodes[i].Host.Node.ActiveFeatures()) == first {
 				nodes, required = append(nodes, i), append(required, w.required[k])
 			}
 		}
@@ -191,7 +191,7 @@ func (f *finder) preferred(w *where, features *partition.Features) {
 }
 
 // meetsAny tells whether a node could be part of some placement.
-func meetsAny(f *partition.Features, has []string) bool {
+func meetsAny(f *partition.Constraint, has []string) bool {
 	return slices.ContainsFunc(f.Any, func(e partition.Expr) bool { return e.Matches(has) })
 }
 
@@ -223,7 +223,7 @@ func (w *where) able(f *finder, n *placement.Requirements) *where {
 	name := make([]byte, len(w.kinds))
 	none := true
 	for k := range w.kinds {
-		free := w.kinds[k].host.All()
+		free := w.kinds[k].host.Total()
 		if n.Capacity(w.kinds[k].host, &free, least, &cost) < least {
 			name[k], none = 1, false
 		}
@@ -257,7 +257,7 @@ func (w *where) able(f *finder, n *placement.Requirements) *where {
 func leastTasks(n *placement.Requirements) int {
 	switch {
 	case n.Tasks == 0:
-		return max(1, n.PerNode)
+		return max(1, n.TasksPerNode)
 	case n.MaxNodes == 1:
 		return n.Tasks
 	}

@@ -110,7 +110,7 @@ func (r *reasons) keptForOthers(t *trial, end job.Time) PendingReason {
 	for _, i := range t.nodes {
 		switch resv := r.blocked(i, r.now, end, t); {
 		case resv == nil:
-		case resv.Maintenance():
+		case resv.IsMaintenance():
 			return PendingReason{job.ReasonReqNodeNotAvail, "Reserved for maintenance"}
 		default:
 			return PendingReason{job.ReasonReqNodeNotAvail, "May be reserved for other job"}
@@ -132,7 +132,7 @@ func (r *reasons) onlyReserved(t *trial, end job.Time) bool {
 		_, ok := r.place(t, r.now, end, true)
 		return ok
 	}
-	if len(t.class.Features.Groups) == 0 && len(t.class.Features.Any) == 1 {
+	if len(t.class.Features.Counts) == 0 && len(t.class.Features.Any) == 1 {
 		// Most often none of the nodes kept for others has room: then the rest need
 		// not be looked at.
 		r.cands = r.cands[:0]
@@ -215,7 +215,7 @@ func (r *reasons) room(t *trial, end job.Time) (free, cpus int) {
 			pool.lend(i, &t.room)
 		}
 		t.room.Sockets = r.socketRoom(t, i, r.now)
-		if jobGPUs(n) > 0 && h.GPUsIn(&t.room) <= 0 {
+		if jobGPUs(n) > 0 && h.CountGPUs(&t.room) <= 0 {
 			continue
 		}
 		if r.blocked(i, r.now, end, t) == nil && n.Capacity(h, &t.room, least, &t.cost) >= least {
@@ -232,7 +232,7 @@ func (t *trial) lack(free, cpus int) string {
 	n := t.need
 	least := leastTasks(n)
 	switch {
-	case n.Whole || n.Alone:
+	case n.WholeNodes || n.Isolated:
 		return "needs " + count(t.least, "node") + " without other jobs; " + strconv.Itoa(free) + " are free"
 	case n.Tasks > 0 && n.MinNodes <= 1 && n.MaxNodes != 1:
 		return "needs " + count(n.Tasks, "task") + " of " + count(n.CPUsPerTask, "CPU") + besidesCPUs(n) + "; " + strconv.Itoa(free) +
@@ -240,7 +240,7 @@ func (t *trial) lack(free, cpus int) string {
 	}
 	tasks := least
 	if n.MinNodes > 1 {
-		tasks = max(1, n.PerNode)
+		tasks = max(1, n.TasksPerNode)
 	}
 	return "needs " + count(t.least, "node") + " with " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
 		"; " + strconv.Itoa(free) + " can run part of it now"
@@ -274,10 +274,10 @@ func (t *trial) nearness() string {
 // besidesCPUs lists what else a job needs of its nodes, each behind a comma.
 func besidesCPUs(n *placement.Requirements) string {
 	text := ""
-	if n.Track {
+	if n.TrackMemory {
 		text = memoryInWords(n.Memory)
 	}
-	for i, list := range [...]gres.Spec{n.Gres.Node, n.Gres.Task, n.Gres.Job} {
+	for i, list := range [...]gres.Spec{n.GRES.Node, n.GRES.Task, n.GRES.Job} {
 		if len(list) > 0 {
 			text += ", " + list.String() + [...]string{" on each node", " for each task", " in total"}[i]
 		}
@@ -291,7 +291,7 @@ func besidesCPUs(n *placement.Requirements) string {
 	if n.TasksPerSocket > 0 {
 		text += ", at most " + count(n.TasksPerSocket, "task") + " on each socket"
 	}
-	if n.CoresNear {
+	if n.EnforceBinding {
 		text += ", cores on the sockets of its GPUs"
 	}
 	return text

@@ -40,10 +40,10 @@ func newWorld(nodes, cores int) *world {
 	for i := range nodes {
 		n := &partition.Node{
 			ID: job.NodeID(i + 1), Name: fmt.Sprintf("n%d", i+1), State: partition.NodeUp,
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(cores), MemoryMB: 4000},
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(cores), MemoryMB: 4000},
 		}
 		for g := range 4 {
-			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g, File: "/dev/null"})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g, File: "/dev/null"})
 		}
 		w.Nodes = append(w.Nodes, Node{Host: placement.NewHost(n), Busy: &bitset.Set{}, Place: i})
 		p.Nodes = append(p.Nodes, n.ID)
@@ -104,10 +104,10 @@ func (w *world) run(s Start) {
 	at := slices.IndexFunc(w.Pending, func(x PendingJob) bool { return x.Job.ID == s.Job })
 	x := &w.Pending[at]
 	of := x.Job
-	if x.Job.IsArrayRest() && x.Job.Array.Waiting.Len() > 1 {
+	if x.Job.IsArrayMeta() && x.Job.Array.Pending.Len() > 1 {
 		j := *x.Job
-		j.Array.Waiting = j.Array.Waiting.Clone()
-		j.Array.Waiting.Remove(int(s.Task))
+		j.Array.Pending = j.Array.Pending.Clone()
+		j.Array.Pending.Remove(int(s.Task))
 		x.Job = &j
 		x.Active++
 	} else {
@@ -117,7 +117,7 @@ func (w *world) run(s Start) {
 	if s.Limit != job.Unlimited {
 		until = w.now + job.Time(s.Limit)*minute
 	}
-	if of.IsArrayRest() {
+	if of.IsArrayMeta() {
 		task := *of
 		of = &task
 	}
@@ -130,7 +130,7 @@ func (w *world) hold(s *ran) {
 	for i := range s.Alloc.Nodes {
 		share := &s.Alloc.Nodes[i]
 		n := &w.Nodes[share.Node-1]
-		n.Allocs = append(slices.Clone(n.Allocs), NodeAlloc{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Resources: n.Host.Of(share), Apart: s.of.Request.Place.Sharing == job.ExclusiveTopo})
+		n.Allocs = append(slices.Clone(n.Allocs), NodeAlloc{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Resources: n.Host.ResourcesOf(share), Apart: s.of.Request.Placement.Sharing == job.ExclusiveTopo})
 		n.hold(share)
 	}
 	if len(s.Alloc.Licenses) > 0 {
@@ -182,7 +182,7 @@ func (n *Node) hold(share *job.Share) {
 		if k < len(n.Held) {
 			held[k].Union(n.Held[k])
 		}
-		for _, d := range share.Devices {
+		for _, d := range share.Gres {
 			if d.Name == n.Host.Kinds[k].Name && d.Type == n.Host.Kinds[k].Type {
 				held[k].Union(d.Index)
 			}

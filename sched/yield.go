@@ -122,7 +122,7 @@ func (pr *preemptor) tasksWithout(t *trial, node int, gone []held, want int) int
 	for _, h := range gone {
 		ready = max(ready, h.ends)
 	}
-	if len(gone) > 0 && (gone[0].several || t.need.SocketBound() || pr.sharded && t.need.Shards()) { // it matters which cores or GPUs they have
+	if len(gone) > 0 && (gone[0].several || t.need.SocketBound() || pr.sharded && t.need.WantsShards()) { // it matters which cores or GPUs they have
 		list := make([]*victim, len(gone))
 		for i, h := range gone {
 			here := *h.victim // on this node alone: it may have thousands

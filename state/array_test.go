@@ -29,9 +29,9 @@ func (h *harness) startTask(array job.ID, task uint32, node string) job.ID {
 // tasks returns the records of an array as "STATE:indices" strings.
 func (h *harness) tasks(array job.ID) []string {
 	var out []string
-	for j := range h.m.Snapshot().Array(array) {
-		if j.Array.Waiting != nil {
-			out = append(out, fmt.Sprintf("%s:%v", j.State, j.Array.Waiting.Slice()))
+	for j := range h.m.Snapshot().ArrayJobs(array) {
+		if j.Array.Pending != nil {
+			out = append(out, fmt.Sprintf("%s:%v", j.State, j.Array.Pending.Slice()))
 		} else {
 			out = append(out, fmt.Sprintf("%s:%d", j.State, j.Array.Task))
 		}
@@ -58,7 +58,7 @@ func TestArray_JobIDs(t *testing.T) {
 		t.Errorf("tasks 1, 2 and 9 of array %d have ids %d, %d and %d", a, one, two, nine)
 	}
 	h.wantTasks(a, "RUNNING:1", "RUNNING:2", "RUNNING:9")
-	if j := h.m.Snapshot().ArrayTask(a, 9); j.ID != a || j.Array.Waiting != nil {
+	if j := h.m.Snapshot().ArrayTask(a, 9); j.ID != a || j.Array.Pending != nil {
 		t.Errorf("task 9 is %+v", j)
 	}
 	if h.m.Snapshot().ArrayTask(a, 3) != nil {
@@ -66,15 +66,15 @@ func TestArray_JobIDs(t *testing.T) {
 	}
 	h.exit(one, 0)
 	h.exit(two, 1)
-	want := ArrayUse{ID: a, Active: 1, Good: 1, Bad: 1, LastEnd: h.now - 1000}
-	if u := h.m.Snapshot().ArrayUse(a); u != want {
+	want := ArrayCounts{ID: a, Active: 1, Completed: 1, Failed: 1, LastEnd: h.now - 1000}
+	if u := h.m.Snapshot().ArrayCounts(a); u != want {
 		t.Errorf("counts %+v, want %+v", u, want)
 	}
 }
 
 func TestArray_Throttle(t *testing.T) {
 	h := newHarness(t)
-	a := h.submitArray(func(n *NewJob) { n.Limit = 1 }, 0, 1)
+	a := h.submitArray(func(n *NewJob) { n.Throttle = 1 }, 0, 1)
 	id := h.startTask(a, 0, "n1")
 	h.mustFail(NoLongerFits, h.startCmd(a, 1, 0, "n2"))
 	two := uint32(2)
@@ -98,12 +98,12 @@ func TestArray_CancelTasks(t *testing.T) {
 	}
 	h.cancel(Target{Job: a})
 	h.exit(h.m.Snapshot().ArrayTask(a, 1).ID, 0)
-	if u := h.m.Snapshot().ArrayUse(a); u.Bad != 5 || !u.isFinished() {
+	if u := h.m.Snapshot().ArrayCounts(a); u.Failed != 5 || !u.isFinished() {
 		t.Errorf("counts %+v", u)
 	}
 	ends := 0
 	for _, j := range h.m.Snapshot().OutboxJobs(0) {
-		ends += max(1, j.Array.Waiting.Len())
+		ends += max(1, j.Array.Pending.Len())
 	}
 	if ends != 5 {
 		t.Errorf("%d ends of tasks were recorded, want 5", ends)
@@ -114,12 +114,12 @@ func TestArray_HoldOneTask(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 1, 2, 3)
 	held, none := job.HeldByUser, job.NotHeld
-	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Held: &held})
+	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Hold: &held})
 	h.wantTasks(a, "PENDING:2", "PENDING:[1 3]")
 	two := h.m.Snapshot().ArrayTask(a, 2)
 	h.wantState(two.ID, job.Pending, job.ReasonJobHeldUser)
 	h.wantState(a, job.Pending, job.ReasonNone)
-	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Held: &none})
+	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Hold: &none})
 	h.must(h.startCmd(two.ID, 2, 0, "n1"))
 }
 
@@ -129,8 +129,8 @@ func TestArray_RejectedUpdateKeepsTasks(t *testing.T) {
 	a := h.submitArray(nil, 1, 2, 3)
 	zero := uint32(0)
 	h.mustFail(Invalid, &Update{Target: Target{Job: a, Tasks: bitset.Of(1, 2)}, Priority: &zero})
-	if u := h.m.Snapshot().ArrayUse(a); u.Waiting != 3 {
-		t.Errorf("%d tasks are left, want 3: %v", u.Waiting, h.tasks(a))
+	if u := h.m.Snapshot().ArrayCounts(a); u.Pending != 3 {
+		t.Errorf("%d tasks are left, want 3: %v", u.Pending, h.tasks(a))
 	}
 }
 
@@ -140,7 +140,7 @@ func TestArray_PurgedAsWhole(t *testing.T) {
 	one := h.startTask(a, 0, "n1")
 	h.exit(one, 0)
 	_, next := h.m.Snapshot().OutboxRange()
-	h.must(&OutboxDone{Through: next - 1})
+	h.must(&AckOutbox{Through: next - 1})
 	if res := h.do(&Purge{Jobs: []job.ID{one}}); len(res.Skipped) != 1 {
 		t.Fatalf("purged a task while another is pending: %+v", res)
 	}
@@ -148,7 +148,7 @@ func TestArray_PurgedAsWhole(t *testing.T) {
 		t.Errorf("%d records are purgeable, want 0", n)
 	}
 	h.cancel(Target{Job: a})
-	h.must(&OutboxDone{Through: next})
+	h.must(&AckOutbox{Through: next})
 	got := slices.Collect(h.m.Snapshot().FinishedBefore(h.now + 1))
 	if len(got) != 1 || got[0].ID != a {
 		t.Fatalf("purgeable records = %v, want only the array", got)

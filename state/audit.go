@@ -26,15 +26,15 @@ type auditor struct {
 // beginAudit captures the objects that c is about to change. It returns nil if the command is not
 // audited.
 func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
-	if e.Asked == "" {
+	if e.AuditText == "" {
 		return nil
 	}
 	a := &auditor{
-		text: accounting.Brief(e.Asked, accounting.MaxAsked), command: c, jobs: map[job.ID]*job.Job{},
+		text: accounting.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c, jobs: map[job.ID]*job.Job{},
 		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
 	}
 	for _, name := range auditNodes(c) {
-		a.nodes = append(a.nodes, m.work.NodeNamed(name))
+		a.nodes = append(a.nodes, m.work.NodeByName(name))
 	}
 	for _, t := range auditTargets(c) {
 		for _, id := range m.targetIDs(t) {
@@ -54,7 +54,7 @@ func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
 // auditNodes returns the names of the nodes that c modifies.
 func auditNodes(c Command) []string {
 	switch c := c.(type) {
-	case *NodeAdmin:
+	case *UpdateNodes:
 		return c.Names
 	case *Reboot:
 		return c.Names
@@ -65,7 +65,7 @@ func auditNodes(c Command) []string {
 // auditTargets returns the jobs that c modifies.
 func auditTargets(c Command) []Target {
 	switch c := c.(type) {
-	case *End:
+	case *Terminate:
 		return c.Targets
 	case *Requeue:
 		return c.Targets
@@ -80,19 +80,19 @@ func auditTargets(c Command) []Target {
 // finish returns the audit record of the applied command, or nil if the command failed without
 // changing anything.
 func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
-	out := &accounting.Audit{At: m.work.now, UID: m.actor.UID, User: m.actor.User, Host: m.actor.Host, Asked: a.text}
+	out := &accounting.Audit{At: m.work.now, UID: m.actor.UID, User: m.actor.User, Host: m.actor.Host, Request: a.text}
 	switch c := a.command.(type) {
-	case *NodeAdmin, *Reboot:
+	case *UpdateNodes, *Reboot:
 		a.addNodes(m, out, auditNodes(c))
-	case *Partition:
+	case *SetPartition:
 		old := findPartition(a.partitions, c.Value.Name)
 		a.addObject(out, accounting.AuditPartition, c.Value.Name, auditfields.Partition(old), auditfields.Partition(m.work.Partition(c.Value.Name)))
-	case *Reservation:
+	case *SetReservation:
 		old := findReservation(a.reservations, c.Value.Name)
 		a.addObject(out, accounting.AuditReservation, c.Value.Name, m.reservationFields(old), m.reservationFields(m.work.Reservation(c.Value.Name)))
 	case *Configure:
 		a.addConfiguration(out, m.work.Configuration())
-	case *Accounting:
+	case *UpdateRegistry:
 		a.addRegistry(out, c.Changes, m.work.registry)
 	case *ChangeTrust:
 		a.addTrust(out, c, m.work.trust)
@@ -114,7 +114,7 @@ func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
 // recordAudit appends an audit record to the outbox. It ignores nil.
 func (m *Machine) recordAudit(a *accounting.Audit) {
 	if a != nil {
-		m.appendOutbox(&outboxRow{audit: a, hash: m.hasher.hashRecord(tableAudits, m.work.counters.Out, a)})
+		m.appendOutbox(&outboxRow{audit: a, hash: m.hasher.hashRecord(tableAudits, m.work.counters.Outbox, a)})
 	}
 }
 
@@ -155,25 +155,25 @@ func (m *Machine) reservationFields(v *partition.Reservation) []auditfields.Fiel
 func (a *auditor) addObject(out *accounting.Audit, kind accounting.AuditKind, name string, before, after []auditfields.Field) {
 	p := accounting.AuditPart{Kind: kind}
 	p.SetObjects(name, 1)
-	auditfields.Compare(&p, before, after)
+	auditfields.Diff(&p, before, after)
 	out.Add(p)
 }
 
 // addNodes adds the changes to the named nodes, grouping nodes with identical changes.
 func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
-	g := auditfields.NewGroups(accounting.AuditNode)
+	g := auditfields.NewGrouper(accounting.AuditNode)
 	for i, name := range names {
 		if a.nodes[i] != nil {
-			g.Add(name, auditfields.Node(a.nodes[i]), auditfields.Node(m.work.NodeNamed(name)))
+			g.Add(name, auditfields.Node(a.nodes[i]), auditfields.Node(m.work.NodeByName(name)))
 		}
 	}
-	g.Put(out)
+	g.AppendTo(out)
 }
 
 // addJobs adds the changes to the given jobs. A record that was split off an array is compared
 // with the array's previous meta record.
 func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
-	g := auditfields.NewGroups(accounting.AuditJob)
+	g := auditfields.NewGrouper(accounting.AuditJob)
 	for _, id := range ids {
 		after := m.work.Job(id)
 		if after == nil {
@@ -183,9 +183,9 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 		if before == nil {
 			before = a.jobs[after.Array.JobID]
 		}
-		g.Add(auditfields.JobName(after), auditfields.Job(before), auditfields.Job(after))
+		g.Add(auditfields.FormatJobID(after), auditfields.Job(before), auditfields.Job(after))
 	}
-	g.Put(out)
+	g.AppendTo(out)
 }
 
 // addConfiguration adds the settings of cluster.toml that were added, removed or changed, each
@@ -193,9 +193,9 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 func (a *auditor) addConfiguration(out *accounting.Audit, updated Configuration) {
 	p := accounting.AuditPart{Kind: accounting.AuditConfiguration}
 	p.SetObjects("cluster file", 1)
-	p.Note("Serial", auditfields.Number(a.config.Serial), auditfields.Number(updated.Serial))
-	old := auditfields.ClusterFile(a.config.Source)
-	current := auditfields.ClusterFile(updated.Source)
+	p.AddChange("Serial", auditfields.FormatUint(a.config.Serial), auditfields.FormatUint(updated.Serial))
+	old := auditfields.Config(a.config.Source)
+	current := auditfields.Config(updated.Source)
 	var added []auditfields.Field
 	for _, f := range current {
 		if at := slices.Index(old, f); at >= 0 {
@@ -210,10 +210,10 @@ func (a *auditor) addConfiguration(out *accounting.Audit, updated Configuration)
 			after = added[at].Value
 			added = slices.Delete(added, at, at+1)
 		}
-		p.Note(f.Name, f.Value, after)
+		p.AddChange(f.Name, f.Value, after)
 	}
 	for _, f := range added {
-		p.Note(f.Name, "", f.Value)
+		p.AddChange(f.Name, "", f.Value)
 	}
 	out.Add(p)
 }
@@ -234,29 +234,29 @@ func (a *auditor) addRegistry(out *accounting.Audit, changes []accounting.Change
 				auditfields.Association(a.registry.Assoc(v.Account, v.User, v.Partition)), auditfields.Association(updated.Assoc(v.Account, v.User, v.Partition)))
 		case c.QOS != nil:
 			name := c.QOS.Name
-			a.addObject(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.QOSNamed(name)), auditfields.QOS(updated.QOSNamed(name)))
+			a.addObject(out, accounting.AuditQOS, name, auditfields.QOS(a.registry.LookupQOS(name)), auditfields.QOS(updated.LookupQOS(name)))
 		}
 	}
 }
 
 // addTrust adds the change to the join token or certificate revocation that c refers to.
 func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust) {
-	id := c.Drop
+	id := c.Delete
 	switch {
-	case c.Make != nil:
-		id = c.Make.ID
+	case c.Create != nil:
+		id = c.Create.ID
 	case c.Use != nil:
 		id = c.Use.ID
 	case c.Revoke != nil:
 		role, name := c.Revoke.Role, c.Revoke.Name
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(name, 1)
-		p.Note("Role", "", role)
-		p.Note("RevokedThrough", auditfields.Time(max(a.trust.RevokedThrough(role, name), 0)), auditfields.Time(updated.RevokedThrough(role, name)))
+		p.AddChange("Role", "", role)
+		p.AddChange("RevokedThrough", auditfields.FormatTime(max(a.trust.RevokedThrough(role, name), 0)), auditfields.FormatTime(updated.RevokedThrough(role, name)))
 		out.Add(p)
 		return
 	}
-	a.addObject(out, accounting.AuditToken, auditfields.Number(id), tokenFields(a.trust.Token(id)), tokenFields(updated.Token(id)))
+	a.addObject(out, accounting.AuditToken, auditfields.FormatUint(id), tokenFields(a.trust.Token(id)), tokenFields(updated.Token(id)))
 }
 
 // tokenFields returns the audited fields of a join token, which exclude the hash of its secret.
@@ -267,9 +267,9 @@ func tokenFields(t *JoinToken) []auditfields.Field {
 	return []auditfields.Field{
 		{Name: "Role", Value: t.Role},
 		{Name: "Names", Value: t.Names},
-		{Name: "Subnets", Value: auditfields.List(t.Subnets)},
-		{Name: "Uses", Value: auditfields.Number(t.Uses)},
-		{Name: "Used", Value: auditfields.Number(t.Used)},
-		{Name: "Expires", Value: auditfields.Time(t.Expires)},
+		{Name: "Subnets", Value: auditfields.FormatList(t.Subnets)},
+		{Name: "Uses", Value: auditfields.FormatUint(t.MaxUses)},
+		{Name: "Used", Value: auditfields.FormatUint(t.Used)},
+		{Name: "Expires", Value: auditfields.FormatTime(t.Expires)},
 	}
 }

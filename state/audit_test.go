@@ -27,7 +27,7 @@ func (h *harness) audits() []string {
 	var out []string
 	for _, r := range h.m.Snapshot().Outbox(0) {
 		if a := r.Audit; a != nil {
-			line := fmt.Sprintf("%s@%s %s:", a.User, a.Host, a.Asked)
+			line := fmt.Sprintf("%s@%s %s:", a.User, a.Host, a.Request)
 			for _, p := range a.Parts {
 				line += fmt.Sprintf(" %s %s", p.Kind, p.Objects)
 				for _, c := range p.Changes {
@@ -52,9 +52,9 @@ func (h *harness) wantAudits(want ...string) {
 func TestAudit_Nodes(t *testing.T) {
 	h := newHarness(t)
 	reason := "disk"
-	h.must(&NodeAdmin{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // not audited
-	h.doAudited("drain", &NodeAdmin{Names: []string{"n1", "n2", "n3"}, State: "DRAIN", Reason: &reason})
-	if res := h.doAudited("unknown", &NodeAdmin{Names: []string{"n9"}, State: "DRAIN", Reason: &reason}); res.Code != NoSuchNode {
+	h.must(&UpdateNodes{Names: []string{"n3"}, State: "DRAIN", Reason: &reason}) // not audited
+	h.doAudited("drain", &UpdateNodes{Names: []string{"n1", "n2", "n3"}, State: "DRAIN", Reason: &reason})
+	if res := h.doAudited("unknown", &UpdateNodes{Names: []string{"n9"}, State: "DRAIN", Reason: &reason}); res.Code != NoSuchNode {
 		t.Errorf("unknown node: %+v", res)
 	}
 	h.wantAudits("user@login drain: node n[1-2] State=UP>UP+DRAIN Reason=>disk node n3")
@@ -63,13 +63,13 @@ func TestAudit_Nodes(t *testing.T) {
 // The changes that a request made before it failed are audited.
 func TestAudit_PartialFailure(t *testing.T) {
 	h := newHarness(t)
-	h.doAudited("features", &NodeAdmin{Names: []string{"n1"}, Features: []string{"a"}, SetFeat: true})
-	res := h.doAudited("active", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
+	h.doAudited("features", &UpdateNodes{Names: []string{"n1"}, Features: []string{"a"}, SetFeatures: true})
+	res := h.doAudited("active", &UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
 	if res.Code != Invalid {
 		t.Fatalf("got %+v", res)
 	}
-	h.doAudited("weights", &NodeAdmin{Names: []string{"n1"}, Features: []string{}, SetActive: true})
-	res = h.doAudited("both", &NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
+	h.doAudited("weights", &UpdateNodes{Names: []string{"n1"}, Features: []string{}, SetActive: true})
+	res = h.doAudited("both", &UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
 	if res.Code != Invalid {
 		t.Fatalf("got %+v", res)
 	}
@@ -91,14 +91,14 @@ func TestAudit_Jobs(t *testing.T) {
 	h.start(running, "n1")
 	held := job.HeldByAdmin
 	priority := uint32(7)
-	h.doAudited("hold", &Update{Target: Target{Job: id}, Held: &held})
+	h.doAudited("hold", &Update{Target: Target{Job: id}, Hold: &held})
 	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: bitset.Of(2)}, Priority: &priority})
 	request := *h.job(id).Request
 	request.Name = "other"
 	request.Timing.Limit = 90
 	h.doAudited("name", &Update{Target: Target{Job: id}, Request: &request})
 	h.doAudited("stop", &Suspend{Targets: []Target{{Job: running}}})
-	h.doAudited("end", &End{Targets: []Target{{Job: id}, {Job: running}, {Job: 99}}, To: job.Cancelled})
+	h.doAudited("end", &Terminate{Targets: []Target{{Job: id}, {Job: running}, {Job: 99}}, FinalState: job.Cancelled})
 	got := strings.Join(h.audits(), "\n")
 	for _, want := range []string{
 		fmt.Sprintf("hold: job %d Held=no>by administrator", id),
@@ -119,13 +119,13 @@ func TestAudit_Jobs(t *testing.T) {
 
 func TestAudit_OtherObjects(t *testing.T) {
 	h := newHarness(t)
-	h.doAudited("create", &Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: h.now, End: h.now + 60_000, Users: []string{"u"}}})
-	h.doAudited("delete", &Reservation{Delete: true, Value: partition.Reservation{Name: "r"}})
+	h.doAudited("create", &SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: h.now, End: h.now + 60_000, Users: []string{"u"}}})
+	h.doAudited("delete", &SetReservation{Delete: true, Value: partition.Reservation{Name: "r"}})
 	p := *h.m.Snapshot().Partition("main")
 	p.State = partition.PartitionDown
-	h.doAudited("down", &Partition{Value: p})
-	h.doAudited("user", &Accounting{Seen: h.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
-		{User: &accounting.User{Name: "root", Default: "root", Admin: accounting.Operator}}}})
+	h.doAudited("down", &SetPartition{Value: p})
+	h.doAudited("user", &UpdateRegistry{BaseSerial: h.m.Snapshot().Registry().Serial, Changes: []accounting.Change{
+		{User: &accounting.User{Name: "root", DefaultAccount: "root", Admin: accounting.Operator}}}})
 	cluster := testCluster("n1", "n2", "n3")
 	cluster.Source = "[policy]\n# a comment\norder = \"fifo\"\n"
 	h.doAudited("apply", &Configure{Cluster: cluster})
@@ -147,11 +147,11 @@ func TestAudit_OtherObjects(t *testing.T) {
 func TestAudit_RetryRecordedOnce(t *testing.T) {
 	h := newHarness(t)
 	weight := uint32(3)
-	e := NewEnvelope(&NodeAdmin{Names: []string{"n1"}, Weight: &weight}, h.actor, RequestID{1})
-	e.Asked = "weight"
-	e.FirstTry = h.now
+	e := NewEnvelope(&UpdateNodes{Names: []string{"n1"}, Weight: &weight}, h.actor, RequestID{1})
+	e.AuditText = "weight"
+	e.FirstSent = h.now
 	h.apply(e)
-	if res := h.apply(e)[0]; !res.Repeated {
+	if res := h.apply(e)[0]; !res.Duplicate {
 		t.Fatalf("got %+v", res)
 	}
 	if got := h.audits(); len(got) != 1 {
@@ -170,18 +170,18 @@ func TestAudit_BoundedSize(t *testing.T) {
 	h.must(&Configure{Cluster: testCluster(names...)})
 	for i, name := range names[:200] { // 200 distinct changes
 		reason := fmt.Sprint("reason ", i)
-		h.must(&NodeAdmin{Names: []string{name}, Reason: &reason})
+		h.must(&UpdateNodes{Names: []string{name}, Reason: &reason})
 	}
 	comment := strings.Repeat("ä", 5000)
 	hash := h.m.Snapshot().Hash()
-	h.doAudited(strings.Repeat("ü", 5000), &NodeAdmin{Names: names, State: "RESUME", Comment: &comment})
+	h.doAudited(strings.Repeat("ü", 5000), &UpdateNodes{Names: names, State: "RESUME", Comment: &comment})
 	if h.m.Snapshot().Hash() == hash {
 		t.Error("the hash has not changed")
 	}
 	_, next := h.m.Snapshot().OutboxRange()
 	for n, r := range h.m.Snapshot().Outbox(next - 1) {
 		a := r.Audit
-		if a == nil || len(a.Parts) != accounting.MaxAuditParts || len(a.Asked) > accounting.MaxAsked {
+		if a == nil || len(a.Parts) != accounting.MaxAuditParts || len(a.Request) > accounting.MaxAuditRequestBytes {
 			t.Fatalf("record %d: %+v", n, r)
 		}
 		count := uint32(0)
@@ -218,13 +218,13 @@ func TestAudit_BoundedSize(t *testing.T) {
 // Every stage of a token's life is audited, without its secret.
 func TestAudit_Tokens(t *testing.T) {
 	h := newHarness(t)
-	token := &JoinToken{ID: 5, Hash: []byte("hash"), Role: "compute", Names: "n[1-2]", Uses: 2, Expires: h.now + 3_600_000}
-	h.doAudited("make", &ChangeTrust{Make: token})
+	token := &JoinToken{ID: 5, Hash: []byte("hash"), Role: "compute", Names: "n[1-2]", MaxUses: 2, Expires: h.now + 3_600_000}
+	h.doAudited("make", &ChangeTrust{Create: token})
 	h.doAudited("join", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("hash"), Name: "n1"}})
 	h.doAudited("wrong", &ChangeTrust{Use: &TokenUse{ID: 5, Hash: []byte("other"), Name: "n2"}})
-	h.doAudited("drop", &ChangeTrust{Drop: 5})
+	h.doAudited("drop", &ChangeTrust{Delete: 5})
 	h.doAudited("revoke", &ChangeTrust{Revoke: &Revocation{Role: "compute", Name: "n1", Through: testStart}})
-	expires := auditfields.Time(token.Expires)
+	expires := auditfields.FormatTime(token.Expires)
 	h.wantAudits(
 		"user@login make: token 5 Role=>compute Names=>n[1-2] Uses=>2 Used=>0 Expires=>"+expires,
 		"user@login join: token 5 Used=0>1",

@@ -28,7 +28,7 @@ type batchedAlloc struct {
 
 // tryBatchReport batches a report that affects only one share of a job. It returns false for any
 // other report, which the caller must apply after flushBatched.
-func (m *Machine) tryBatchReport(c *Report) bool {
+func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	j := m.work.Job(c.Job)
 	if j == nil || j.Attempt != c.Attempt {
 		return false
@@ -36,7 +36,7 @@ func (m *Machine) tryBatchReport(c *Report) bool {
 	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
-	n := m.work.NodeNamed(c.Node)
+	n := m.work.NodeByName(c.Node)
 	if n == nil || c.BootID != "" && c.BootID != n.BootID {
 		return false
 	}
@@ -47,11 +47,11 @@ func (m *Machine) tryBatchReport(c *Report) bool {
 }
 
 // isCompleting reports whether a job has ended and is waiting for its nodes to clean up.
-func isCompleting(j *job.Job) bool { return !j.State.Active() && j.Flags&job.Completing != 0 }
+func isCompleting(j *job.Job) bool { return !j.State.IsActive() && j.Flags&job.Completing != 0 }
 
 // tryBatchRelease batches a report for a completing job, unless it comes from the job's last node
 // or reports the exit of the batch script.
-func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *Report) bool {
+func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	scriptExited := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
 	roundsEnergy := c.Joules > 0 && m.roundsUsage(j)
 	if !isCompleting(j) || scriptExited || roundsEnergy {
@@ -64,8 +64,8 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *Report) bool
 	if !isHeld || b.unreleased == 1 || overflows {
 		return false
 	}
-	if c.Drain != "" {
-		m.drainAfterFailure(n, c.Drain)
+	if c.DrainReason != "" {
+		m.drainAfterFailure(n, c.DrainReason)
 	}
 	if c.Released || c.Failed {
 		s.Released = true
@@ -77,10 +77,10 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *Report) bool
 
 // tryBatchStaged batches a stage-in report, provided that other nodes of the job are still
 // staging.
-func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *Report) bool {
+func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	reportsEnd := c.Ended || c.Failed || c.TimedOut || c.Released
-	isRunning := j.State.Active() && !j.Alloc.Booting
-	if !isRunning || reportsEnd || c.Drain != "" {
+	isRunning := j.State.IsActive() && !j.Alloc.Booting
+	if !isRunning || reportsEnd || c.DrainReason != "" {
 		return false
 	}
 	b := m.batchFor(j)
@@ -114,7 +114,7 @@ func (m *Machine) tryBatchLoss(j *job.Job, n *partition.Node, cleanedUp bool) bo
 // roundsUsage reports whether the job's QOS has a fractional usage factor, in which case charging
 // a sum can round differently from charging its parts.
 func (m *Machine) roundsUsage(j *job.Job) bool {
-	q := m.work.registry.QOSNamed(j.QOS)
+	q := m.work.registry.LookupQOS(j.QOS)
 	if q == nil {
 		return false
 	}
@@ -134,13 +134,13 @@ func (m *Machine) batchFor(j *job.Job) *batchedAlloc {
 	}
 	next := *j.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
-	m.batched = append(m.batched, batchedAlloc{job: j.ID, alloc: &next, unreleased: next.Unreleased()})
+	m.batched = append(m.batched, batchedAlloc{job: j.ID, alloc: &next, unreleased: next.UnreleasedCount()})
 	return &m.batched[len(m.batched)-1]
 }
 
 // shareOn returns the share on the given node, or nil if there is none.
 func (b *batchedAlloc) shareOn(id job.NodeID) *job.Share {
-	if at := b.alloc.OnNode(id); at >= 0 {
+	if at := b.alloc.ShareIndex(id); at >= 0 {
 		return &b.alloc.Nodes[at]
 	}
 	return nil

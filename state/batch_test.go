@@ -37,7 +37,7 @@ func newWideJobHarness(t *testing.T, q accounting.QOS, nodes, jobs int) (h *harn
 func (h *harness) startStaging(names []string) job.ID {
 	id := h.submit(func(n *NewJob) {
 		withQOS(n)
-		n.Request.Stage.In = []string{"/data"}
+		n.Request.Staging.In = []string{"/data"}
 	})
 	h.must(h.startCmd(id, job.NoTask, 3, names...))
 	return id
@@ -61,14 +61,14 @@ func TestBatching_ReportsMatchUnbatched(t *testing.T) {
 			var reports []Envelope
 			for range 20 {
 				id := ids[rng.Intn(len(ids))]
-				r := &Report{Job: id, Attempt: single.job(id).Attempt, Node: names[rng.Intn(len(names))],
+				r := &AttemptReport{Job: id, Attempt: single.job(id).Attempt, Node: names[rng.Intn(len(names))],
 					Released: !rarely(), Ended: rarely(), TimedOut: rarely(), Failed: rarely(), Joules: uint64(rng.Intn(3))}
 				r.Result.ExitCode = uint32(rng.Intn(3))
 				if rarely() {
-					r.Drain = "epilog"
+					r.DrainReason = "epilog"
 				}
 				if id == ids[3] && rng.Intn(30) > 0 {
-					r = &Report{Job: id, Attempt: r.Attempt, Node: r.Node, Staged: true}
+					r = &AttemptReport{Job: id, Attempt: r.Attempt, Node: r.Node, Staged: true}
 				}
 				if rarely() {
 					r.BootID = "boot0"
@@ -107,7 +107,7 @@ func TestBatching_ReleaseAllocations(t *testing.T) {
 	h, ids, names := newWideJobHarness(t, accounting.QOS{}, nodes, 1)
 	var reports []Envelope
 	for _, name := range names {
-		reports = append(reports, NewEnvelope(&Report{Job: ids[0], Attempt: h.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
+		reports = append(reports, NewEnvelope(&AttemptReport{Job: ids[0], Attempt: h.job(ids[0]).Attempt, Node: name, Released: true}, Actor{}, RequestID{}))
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -116,7 +116,7 @@ func TestBatching_ReleaseAllocations(t *testing.T) {
 	if each := (after.TotalAlloc - before.TotalAlloc) / nodes; each > 10_000 {
 		t.Errorf("each report allocates %d bytes", each)
 	}
-	if !h.job(ids[0]).Terminal() {
+	if !h.job(ids[0]).IsTerminal() {
 		t.Error("the job is still completing")
 	}
 }
@@ -130,7 +130,7 @@ func TestBatching_NodeLossesMatchUnbatched(t *testing.T) {
 		rng := rand.New(rand.NewSource(seed))
 		for range 4 {
 			for range 10 {
-				n := single.m.work.NodeNamed(names[rng.Intn(len(names))])
+				n := single.m.work.NodeByName(names[rng.Intn(len(names))])
 				gone := rng.Intn(4) > 0
 				batched.m.evictJobs(n, gone)
 				for _, id := range single.m.jobsOn(n.ID) {
@@ -162,17 +162,17 @@ func TestBatching_StageAndFailureAllocations(t *testing.T) {
 	var staged, failed []Envelope
 	lost := &NodeUnresponsive{Down: true}
 	for i, name := range names {
-		staged = append(staged, NewEnvelope(&Report{Job: id, Node: name, Staged: true}, Actor{}, RequestID{}))
+		staged = append(staged, NewEnvelope(&AttemptReport{Job: id, Node: name, Staged: true}, Actor{}, RequestID{}))
 		if i%2 == 0 {
-			failed = append(failed, NewEnvelope(&Report{Job: id, Node: name, Failed: true, Drain: "prolog"}, Actor{}, RequestID{}))
+			failed = append(failed, NewEnvelope(&AttemptReport{Job: id, Node: name, Failed: true, DrainReason: "prolog"}, Actor{}, RequestID{}))
 		} else {
-			lost.Nodes = append(lost.Nodes, h.m.Snapshot().NodeNamed(name).ID)
+			lost.Nodes = append(lost.Nodes, h.m.Snapshot().NodeByName(name).ID)
 		}
 	}
 	check("has staged", nodes, staged...)
 	check("fails", nodes/2, failed...)
 	check("is lost", nodes/2, NewEnvelope(lost, Actor{}, RequestID{}))
-	if h.job(id).Alloc.Held() {
+	if h.job(id).Alloc.HoldsNodes() {
 		t.Error("the job still holds nodes")
 	}
 }

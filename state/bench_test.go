@@ -59,7 +59,7 @@ var benchMachine = sync.OnceValue(func() *Machine {
 	c := testCluster()
 	for i := range 64 {
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}})
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}})
 	}
 	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	for i := range 64 {
@@ -67,7 +67,7 @@ var benchMachine = sync.OnceValue(func() *Machine {
 	}
 	for i := 0; i < benchJobs; i += 100 {
 		submit := make([]Envelope, 0, 100)
-		cancel := &End{To: job.Cancelled}
+		cancel := &Terminate{FinalState: job.Cancelled}
 		for k := range 100 {
 			submit = append(submit, NewEnvelope(&Submit{Jobs: []NewJob{benchJob(i + k)}}, Actor{}, RequestID{}))
 			if k%10 != 0 {
@@ -77,7 +77,7 @@ var benchMachine = sync.OnceValue(func() *Machine {
 		applyEnvelopes(m, submit...)
 		applyEnvelopes(m, NewEnvelope(cancel, Actor{}, RequestID{}))
 		_, next := m.Snapshot().OutboxRange()
-		applyEnvelopes(m, NewEnvelope(&OutboxDone{Through: next - 1}, Actor{}, RequestID{}))
+		applyEnvelopes(m, NewEnvelope(&AckOutbox{Through: next - 1}, Actor{}, RequestID{}))
 	}
 	return m
 })
@@ -115,7 +115,7 @@ func BenchmarkApply(b *testing.B) {
 		for i, coded := range log {
 			log[i] = nil
 			for _, res := range applyEncoded(m, coded) {
-				if res.Code != OK || res.Repeated {
+				if res.Code != OK || res.Duplicate {
 					b.Fatalf("entry %d: %+v", i, res)
 				}
 			}
@@ -131,14 +131,14 @@ func benchRound(r *Snapshot, round int) (log [][]byte) {
 		k := round*benchBatch + i
 		id := r.counters.Job + job.ID(k)
 		j := benchJob(k)
-		n := r.NodeNamed(fmt.Sprintf("n%d", i+1))
+		n := r.NodeByName(fmt.Sprintf("n%d", i+1))
 		submits = append(submits, NewEnvelope(&Submit{Jobs: []NewJob{j}}, Actor{UID: j.Owner.UID}, RequestID(benchHash("request", int(id)))))
 		starts = append(starts, NewEnvelope(&Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{
 			Partition: "main", CPUs: 1, BatchNode: n.ID,
 			Nodes: []job.Share{{Node: n.ID, Name: n.Name, CPUs: 1, Tasks: 1, MemoryMB: 100, Cores: bitset.Of(0)}}}}, Actor{}, RequestID{}))
-		ends = append(ends, NewEnvelope(&Report{Job: id, Node: n.Name, Ended: true, Released: true}, Actor{}, RequestID{}))
+		ends = append(ends, NewEnvelope(&AttemptReport{Job: id, Node: n.Name, Ended: true, Released: true}, Actor{}, RequestID{}))
 	}
-	written := NewEnvelope(&OutboxDone{Through: r.counters.Out + uint64((round+1)*benchBatch) - 1}, Actor{}, RequestID{})
+	written := NewEnvelope(&AckOutbox{Through: r.counters.Outbox + uint64((round+1)*benchBatch) - 1}, Actor{}, RequestID{})
 	for i, list := range [][]Envelope{submits, starts, ends, {written}} {
 		log = append(log, (&Entry{Now: r.Now() + job.Time(40*round+10*i), Commands: list}).Encode(nil))
 	}
@@ -204,7 +204,7 @@ func BenchmarkRestore(b *testing.B) {
 	b.ResetTimer()
 	reportCPU(b, "restore", float64(b.N), func() {
 		for range b.N {
-			if err := New().RestoreTogether(bytes.NewReader(buf.Bytes()), runConcurrently); err != nil {
+			if err := New().RestoreParallel(bytes.NewReader(buf.Bytes()), runConcurrently); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -217,7 +217,7 @@ func BenchmarkDiff(b *testing.B) {
 	old := m.Snapshot()
 	var list []Envelope
 	for i := range benchBatch {
-		list = append(list, NewEnvelope(&Reprioritize{List: []Priority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
+		list = append(list, NewEnvelope(&Reprioritize{List: []JobPriority{{Job: job.ID(1 + i*10_000), Priority: uint32(5 + i)}}}, Actor{}, RequestID{}))
 	}
 	applyEnvelopes(m, list...)
 	b.ResetTimer()
@@ -237,7 +237,7 @@ func BenchmarkDiff(b *testing.B) {
 func BenchmarkHugeArray(b *testing.B) {
 	m := New()
 	c := testCluster()
-	c.Nodes = []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}}}
+	c.Nodes = []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 64, CPUs: 64, MemoryMB: 1 << 20}}}
 	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	n := benchJob(0)
@@ -257,7 +257,7 @@ func BenchmarkHugeArray(b *testing.B) {
 			if r.Code != OK {
 				b.Fatal(r.Text)
 			}
-			ends = append(ends, NewEnvelope(&Report{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
+			ends = append(ends, NewEnvelope(&AttemptReport{Job: r.Jobs[0], Node: "n1", Ended: true, Released: true}, Actor{}, RequestID{}))
 		}
 		applyEnvelopes(m, ends...)
 	}

@@ -17,7 +17,7 @@ type accountUsageCache struct {
 func (t *tables) invalidateAccountUsage() { t.work.accountUsage = &accountUsageCache{} }
 
 // SubtreeUsage returns the total usage of an account and all its descendants.
-func (s *Snapshot) UsageBelow(account string) *accounting.Usage {
+func (s *Snapshot) SubtreeUsage(account string) *accounting.Usage {
 	c := s.accountUsage
 	c.once.Do(func() {
 		c.sums = map[string]*accounting.Usage{}
@@ -25,7 +25,7 @@ func (s *Snapshot) UsageBelow(account string) *accounting.Usage {
 			if u.User == "" {
 				continue // usage of a QOS, not of an association
 			}
-			for a := s.registry.Assoc(u.Account, "", ""); a != nil; a = s.registry.Above(a) {
+			for a := s.registry.Assoc(u.Account, "", ""); a != nil; a = s.registry.ParentAssoc(a) {
 				if c.sums[a.Account] == nil {
 					c.sums[a.Account] = &accounting.Usage{}
 				}

@@ -44,7 +44,7 @@ func (s *Snapshot) FairShares() interface {
 func (s *fairShareCache) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}
-		for _, share := range accounting.SharesOf(s.registry, &Snapshot{usage: s.usage}, s.priority) {
+		for _, share := range accounting.ComputeShares(s.registry, &Snapshot{usage: s.usage}, s.priority) {
 			s.factors[share.Assoc] = share.Factor
 		}
 	})

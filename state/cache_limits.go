@@ -22,18 +22,18 @@ func (t *tables) invalidateAbsoluteLimits() { t.work.absoluteLimits = &absoluteL
 // effectiveRegistry returns the registry that limits are enforced from, in which all limits are
 // absolute.
 func (s *Snapshot) effectiveRegistry() *accounting.Registry {
-	if !s.registry.Relative() {
+	if !s.registry.HasRelativeQOS() {
 		return s.registry
 	}
 	c := s.absoluteLimits
-	c.once.Do(func() { c.registry = s.registry.Absolute(s.relativeLimitBase) })
+	c.once.Do(func() { c.registry = s.registry.ResolveRelative(s.relativeLimitBase) })
 	return c.registry
 }
 
 // relativeLimitBase returns the TRES that the relative limits of a QOS refer to: those of the
 // partition that uses the QOS, or else of the whole cluster. Billing is taken to equal the CPU
 // count.
-func (s *Snapshot) relativeLimitBase(qos string) accounting.Amounts {
+func (s *Snapshot) relativeLimitBase(qos string) accounting.TRESList {
 	nodes := s.order
 	for _, p := range s.partitions {
 		if p.QOS == qos {
@@ -44,14 +44,14 @@ func (s *Snapshot) relativeLimitBase(qos string) accounting.Amounts {
 	return s.totalTRES(nodes)
 }
 
-func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.Amounts {
-	var total accounting.Amounts
+func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.TRESList {
+	var total accounting.TRESList
 	for _, id := range nodes {
 		n := s.Node(id)
 		if n == nil {
 			continue
 		}
-		for _, a := range NodeHas(n) {
+		for _, a := range NodeTRES(n) {
 			have, _ := total.Get(a.Name)
 			total = total.With(a.Name, have+a.Count)
 		}
@@ -62,5 +62,5 @@ func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.Amounts {
 
 // sameSize reports whether two versions of a node have the same CPUs, memory and GRES.
 func sameSize(a, b *partition.Node) bool {
-	return a.Declared.CPUs == b.Declared.CPUs && a.Declared.MemoryMB == b.Declared.MemoryMB && sameDevices(&a.Gres, &b.Gres)
+	return a.Declared.CPUs == b.Declared.CPUs && a.Declared.MemoryMB == b.Declared.MemoryMB && sameDevices(&a.GRES, &b.GRES)
 }

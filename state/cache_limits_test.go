@@ -12,7 +12,7 @@ import (
 // Relative QOS limits are percentages of the cluster, or of the partition that uses the QOS. A
 // restored replica enforces the same limits.
 func TestRelativeLimits(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{Flags: accounting.Relative, Limits: accounting.Limits{GrpTRES: accounting.Amounts{{Name: "cpu", Count: 13}}}}, accounting.Limits{})
+	h := newAccountingHarness(t, accounting.QOS{Flags: accounting.Relative, Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 13}}}}, accounting.Limits{})
 	a := h.submit(withQOS)
 	b := h.submit(withQOS)
 	c := h.submit(withQOS)
@@ -35,11 +35,11 @@ func TestRelativeLimits(t *testing.T) {
 	p.QOS = "q"
 	p.Nodes = p.Nodes[:1]
 	p.NodeList = "n1"
-	h.must(&Partition{Value: p})
-	if got, _ := h.m.Snapshot().Rules().Book.QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 0 {
+	h.must(&SetPartition{Value: p})
+	if got, _ := h.m.Snapshot().Rules().Registry.LookupQOS("q").Limits.GrpTRES.Get("cpu"); got != 0 {
 		t.Errorf("13%% of the four CPUs of a partition are %d, want 0", got)
 	}
-	if got, _ := h.m.Snapshot().Registry().QOSNamed("q").Limits.GrpTRES.Get("cpu"); got != 13 {
+	if got, _ := h.m.Snapshot().Registry().LookupQOS("q").Limits.GrpTRES.Get("cpu"); got != 13 {
 		t.Errorf("stored limit = %d, want 13", got)
 	}
 }

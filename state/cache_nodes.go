@@ -15,24 +15,24 @@ import (
 // until a relevant attribute of a node or partition changes.
 type nodeCache struct {
 	mu       sync.Mutex
-	kinds    map[*partition.Partition][]placement.Kind
+	kinds    map[*partition.Partition][]placement.NodeClass
 	features map[string]bool
 	devices  map[string]bool
 }
 
 // invalidateNodeCache replaces the node cache with an empty one.
 func (t *tables) invalidateNodeCache() {
-	t.work.nodeCache = &nodeCache{kinds: map[*partition.Partition][]placement.Kind{}}
+	t.work.nodeCache = &nodeCache{kinds: map[*partition.Partition][]placement.NodeClass{}}
 }
 
 // NodeKinds groups the nodes of a partition by kind. p must belong to this snapshot.
-func (s *Snapshot) Kinds(p *partition.Partition) []placement.Kind {
+func (s *Snapshot) NodeKinds(p *partition.Partition) []placement.NodeClass {
 	c := s.nodeCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kinds, found := c.kinds[p]
 	if !found {
-		kinds = placement.KindsOf(s.nodesByID(p.Nodes))
+		kinds = placement.ClassifyNodes(s.nodesByID(p.Nodes))
 		c.kinds[p] = kinds
 	}
 	return kinds
@@ -52,7 +52,7 @@ func (s *Snapshot) nodesByID(ids []job.NodeID) iter.Seq[*partition.Node] {
 func (s *Snapshot) HasFeature(name string) bool { return s.loadNodeCache().features[name] }
 
 // HasGres reports whether any node has a GRES with the given name.
-func (s *Snapshot) HasDevices(name string) bool { return s.loadNodeCache().devices[name] }
+func (s *Snapshot) HasGres(name string) bool { return s.loadNodeCache().devices[name] }
 
 // loadNodeCache returns the node cache with its feature and GRES names filled in.
 func (s *Snapshot) loadNodeCache() *nodeCache {
@@ -68,10 +68,10 @@ func (s *Snapshot) loadNodeCache() *nodeCache {
 		for _, f := range n.Features {
 			c.features[f] = true
 		}
-		for _, d := range n.Gres.Devices {
+		for _, d := range n.GRES.Devices {
 			c.devices[d.Name] = true
 		}
-		for _, d := range n.Gres.Counts {
+		for _, d := range n.GRES.Counts {
 			c.devices[d.Name] = true
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Snapshot) loadNodeCache() *nodeCache {
 // sameKind reports whether two versions of a node agree in every attribute that nodeCache depends
 // on.
 func sameKind(a, b *partition.Node) bool {
-	sameHardware := a.Declared == b.Declared && a.Found == b.Found && a.Scratch == b.Scratch
-	sameFeatures := slices.Equal(a.Features, b.Features) && slices.Equal(a.FeaturesOf(), b.FeaturesOf())
-	return sameHardware && sameFeatures && sameDevices(&a.Gres, &b.Gres)
+	sameHardware := a.Declared == b.Declared && a.Reported == b.Reported && a.Scratch == b.Scratch
+	sameFeatures := slices.Equal(a.Features, b.Features) && slices.Equal(a.ActiveFeatures(), b.ActiveFeatures())
+	return sameHardware && sameFeatures && sameDevices(&a.GRES, &b.GRES)
 }

@@ -19,7 +19,7 @@ type Changes struct {
 // record, or nil if there was none.
 type JobChange struct {
 	ID  job.ID
-	Was *job.Job
+	Old *job.Job
 }
 
 // ChangesSince returns the differences from an older snapshot.

@@ -8,16 +8,16 @@ import (
 // StartAccrual lets pending jobs start to accrue age priority after a limit on accruing jobs
 // (GrpJobsAccrue in sacctmgr(1)) prevented that when they became eligible. Jobs that are still
 // over the limit are skipped.
-type Age struct{ Jobs []job.ID }
+type StartAccrual struct{ Jobs []job.ID }
 
 // Kind implements Command.
-func (*Age) Kind() Kind { return KindAge }
+func (*StartAccrual) Kind() Kind { return KindStartAccrual }
 
-func (c *Age) apply(m *Machine) Result {
+func (c *StartAccrual) apply(m *Machine) Result {
 	res := Result{}
 	for _, id := range c.Jobs {
 		r := m.edit(id)
-		if r == nil || !r.WaitsForAge(m.work.now) {
+		if r == nil || !r.AwaitsAccrual(m.work.now) {
 			res.Skipped = append(res.Skipped, Skip{Job: id, Code: WrongState, Text: "job is not pending, not eligible, or already accruing age priority"})
 			continue
 		}
@@ -44,19 +44,19 @@ func (m *Machine) startAccrual(r *jobRow) {
 
 // capAccrual lets at most headroom tasks of the row accrue age priority, if limited is set.
 func (r *jobRow) capAccrual(headroom uint64, limited bool) {
-	r.Array.Aging = 0
+	r.Array.Accruing = 0
 	switch {
 	case limited && headroom == 0:
 		r.Times.Accrue = 0
 	case limited && headroom < uint64(r.countTasks()):
-		r.Array.Aging = uint32(headroom)
+		r.Array.Accruing = uint32(headroom)
 	}
 }
 
 // accrualHeadroom returns how many more jobs with the association and QOS of r may accrue age
 // priority. limited is false if no limit applies.
 func (m *Machine) accrualHeadroom(r *jobRow) (headroom uint64, limited bool) {
-	if !m.work.Enforces() {
+	if !m.work.EnforcesAccounting() {
 		return 0, false
 	}
 	rules := m.work.Rules()
@@ -67,7 +67,7 @@ func (m *Machine) accrualHeadroom(r *jobRow) (headroom uint64, limited bool) {
 	if len(r.Request.Partitions) > 0 {
 		req.Partition = r.Request.Partitions[0]
 	}
-	return rules.Accrues(&m.work, &req)
+	return rules.AccrueSlots(&m.work, &req)
 }
 
 // recheckAccrual reapplies the limits on accruing jobs after the account or QOS of r has changed.
@@ -89,8 +89,8 @@ func accruingCount(r *jobRow) uint64 {
 	switch {
 	case r.Times.Accrue == 0:
 		return 0
-	case r.Array.Aging > 0:
-		return uint64(min(r.Array.Aging, max(1, r.tasks)))
+	case r.Array.Accruing > 0:
+		return uint64(min(r.Array.Accruing, max(1, r.tasks)))
 	}
 	return uint64(max(1, r.tasks))
 }
@@ -98,15 +98,15 @@ func accruingCount(r *jobRow) uint64 {
 // splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
 // split off, and left, which holds the remainder. Accruing tasks are split off first.
 func splitAccrual(part, left *jobRow, n uint32) {
-	all := left.Array.Aging
+	all := left.Array.Accruing
 	if all == 0 {
 		return
 	}
-	part.Array.Aging, left.Array.Aging = 0, all-min(all, n)
+	part.Array.Accruing, left.Array.Accruing = 0, all-min(all, n)
 	if all < n {
-		part.Array.Aging = all
+		part.Array.Accruing = all
 	}
-	if left.Array.Aging == 0 {
+	if left.Array.Accruing == 0 {
 		left.Times.Accrue = 0
 	}
 }

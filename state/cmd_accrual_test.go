@@ -11,10 +11,10 @@ import (
 // Jobs beyond the accrue limit accrue no age priority until others make way. In an array, only as
 // many tasks accrue as the limit allows.
 func TestStartAccrual_RespectsLimit(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.Part{JobsAccrue: accounting.AtMost(2)}}, accounting.Limits{})
+	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.MemberLimits{JobsAccrue: accounting.AtMost(2)}}, accounting.Limits{})
 	accruing := func(want uint64) {
 		t.Helper()
-		u := h.m.Snapshot().Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"})
+		u := h.m.Snapshot().InUse(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"})
 		if u.Accruing != want {
 			t.Errorf("%d jobs are accruing, want %d", u.Accruing, want)
 		}
@@ -32,12 +32,12 @@ func TestStartAccrual_RespectsLimit(t *testing.T) {
 	since(third, 0)
 	accruing(2)
 	h.now += 60_000
-	if res := h.do(&Age{Jobs: []job.ID{second, third}}); len(res.Skipped) != 2 {
+	if res := h.do(&StartAccrual{Jobs: []job.ID{second, third}}); len(res.Skipped) != 2 {
 		t.Errorf("at the limit: got %+v, want 2 skips", res)
 	}
 	h.start(first, "n1")
 	accruing(1)
-	h.must(&Age{Jobs: []job.ID{third}})
+	h.must(&StartAccrual{Jobs: []job.ID{third}})
 	began := h.now
 	since(third, began)
 	h.cancel(Target{Job: second})
@@ -55,7 +55,7 @@ func TestStartAccrual_RespectsLimit(t *testing.T) {
 	h.must(&Update{Target: Target{Job: third}, QOS: &normal})
 	since(third, began)
 	accruing(0)
-	h.must(&Age{Jobs: []job.ID{array}})
+	h.must(&StartAccrual{Jobs: []job.ID{array}})
 	accruing(2)
 }
 
@@ -63,10 +63,10 @@ func TestUpdate_ResetAccrueTime(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.now += 60_000
-	h.must(&Update{Target: Target{Job: id}, AgeAnew: true})
+	h.must(&Update{Target: Target{Job: id}, ResetAccrueTime: true})
 	if got := h.job(id).Times.Accrue; got != h.now {
 		t.Errorf("accrue time = %d, want %d", got, h.now)
 	}
 	h.start(id, "n1")
-	h.mustFail(WrongState, &Update{Target: Target{Job: id}, AgeAnew: true})
+	h.mustFail(WrongState, &Update{Target: Target{Job: id}, ResetAccrueTime: true})
 }

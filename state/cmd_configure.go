@@ -21,10 +21,10 @@ import (
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
 // ConfigConflict.Fenced).
 type Configure struct {
-	Cluster partition.Cluster
-	Base    uint64 // serial of the configuration that was edited; 0 skips the check
-	Force   bool
-	Undo    uint64 // serial of the earlier configuration being restored, or 0
+	Cluster    partition.Cluster
+	BaseSerial uint64 // serial of the configuration that was edited; 0 skips the check
+	Force      bool
+	RollbackTo uint64 // serial of the earlier configuration being restored, or 0
 }
 
 // Kind implements Command.
@@ -32,14 +32,14 @@ func (*Configure) Kind() Kind { return KindConfigure }
 
 // apply validates the new configuration and installs it atomically.
 func (c *Configure) apply(m *Machine) Result {
-	if serial := m.work.Configuration().Serial; c.Base != 0 && c.Base != serial {
-		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is now version %d, but this change is based on version %d", serial, c.Base)}
+	if serial := m.work.Configuration().Serial; c.BaseSerial != 0 && c.BaseSerial != serial {
+		return Result{Code: Conflict, Text: fmt.Sprintf("the configuration is now version %d, but this change is based on version %d", serial, c.BaseSerial)}
 	}
 	if reason := validateCluster(&c.Cluster); reason != "" {
 		return Result{Code: Invalid, Text: reason}
 	}
-	jobs, reservations := m.work.Losses(&c.Cluster)
-	fenced := slices.ContainsFunc(jobs, func(l Loss) bool { return l.Fenced })
+	jobs, reservations := m.work.ConfigConflicts(&c.Cluster)
+	fenced := slices.ContainsFunc(jobs, func(l ConfigConflict) bool { return l.Fenced })
 	if fenced || len(jobs)+len(reservations) > 0 && !c.Force {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations)}
 	}
@@ -49,7 +49,7 @@ func (c *Configure) apply(m *Machine) Result {
 	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, &c.Cluster)
 	m.work.hash.add(m.work.clusterHash)
 	if m.work.registry.Serial == 0 {
-		m.setRegistry(accounting.Initial())
+		m.setRegistry(accounting.NewRegistry())
 	}
 	for _, name := range reservations {
 		m.recordReservationEvent(m.work.Reservation(name)) // while the reservation still has all its nodes
@@ -129,7 +129,7 @@ func expandNodes(c *partition.Cluster, p *partition.Partition) ([]string, string
 
 // configureNodes updates the node table to match the new configuration c. Existing nodes keep
 // their ID and state. The jobs in conflicts no longer fit and are failed.
-func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Loss) {
+func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []ConfigConflict) {
 	oldDefs := make(map[string]*partition.Node, len(before.Nodes))
 	for i := range before.Nodes {
 		oldDefs[before.Nodes[i].Name] = &before.Nodes[i]
@@ -138,7 +138,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Loss)
 	order := make([]job.NodeID, 0, len(c.Nodes))
 	for i := range c.Nodes {
 		n := c.Nodes[i]
-		if old := m.work.NodeNamed(n.Name); old != nil {
+		if old := m.work.NodeByName(n.Name); old != nil {
 			n = reconfigureNode(old, oldDefs[n.Name], &n)
 		} else {
 			n.ID = m.work.counters.Node
@@ -149,9 +149,9 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Loss)
 		m.putNode(n)
 	}
 	for _, l := range conflicts {
-		n := m.work.NodeNamed(l.Node)
+		n := m.work.NodeByName(l.Node)
 		r := m.edit(l.Job)
-		if keep[n.ID] && r.State.Active() { // the node reports later when it has cleaned up
+		if keep[n.ID] && r.State.IsActive() { // the node reports later when it has cleaned up
 			m.failOnNode(r, n)
 			m.finish(r)
 		}
@@ -197,7 +197,7 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Scratch = def.Scratch
 	keepReported := oldDef != nil && old.BootID != ""
 	if !keepReported || !sameGres(oldDef, def) {
-		n.Gres = reconfigureGres(old, def)
+		n.GRES = reconfigureGres(old, def)
 	}
 	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
 		n.Address = def.Address
@@ -208,16 +208,16 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 // reconfigureGres returns the GRES inventory of a node whose GRES definition has changed.
 func reconfigureGres(old, def *partition.Node) gres.Inventory {
 	switch {
-	case len(def.Gres.Devices)+len(def.Gres.Counts) > 0 && old.BootID != "":
-		return def.Gres.With(&old.Gres)
-	case old.Gres.Found && old.BootID != "":
-		return def.Gres.With(&old.Gres) // none configured; keep what the node detected
+	case len(def.GRES.Devices)+len(def.GRES.Counts) > 0 && old.BootID != "":
+		return def.GRES.Merge(&old.GRES)
+	case old.GRES.Detected && old.BootID != "":
+		return def.GRES.Merge(&old.GRES) // none configured; keep what the node detected
 	}
-	return def.Gres
+	return def.GRES
 }
 
 func sameGres(a, b *partition.Node) bool {
-	return bytes.Equal(wire.Encode(nil, &a.Gres), wire.Encode(nil, &b.Gres))
+	return bytes.Equal(wire.Encode(nil, &a.GRES), wire.Encode(nil, &b.GRES))
 }
 
 // configurePartitions replaces all partitions with those of the configuration c.
@@ -286,9 +286,9 @@ const staleConfigReason = "Configuration not applied"
 // SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
 // have caught up. A node with a stale configuration gets no new jobs.
 type SetNodeConfigStatus struct {
-	Serial uint64       // the command fails with Stale if this is not the current serial
-	Behind []job.NodeID // nodes that have not applied the configuration
-	Follow []job.NodeID // nodes that have applied it
+	Serial  uint64       // the command fails with Stale if this is not the current serial
+	Stale   []job.NodeID // nodes that have not applied the configuration
+	Current []job.NodeID // nodes that have applied it
 }
 
 // Kind implements Command.
@@ -302,11 +302,11 @@ func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 	mark := func(list []job.NodeID, stale bool) {
 		for _, id := range list {
 			old := m.work.Node(id)
-			if old == nil || stale == (old.Admin&partition.NodeConfigStale != 0) {
+			if old == nil || stale == (old.Flags&partition.NodeConfigStale != 0) {
 				continue
 			}
 			n := *old
-			n.Admin ^= partition.NodeConfigStale
+			n.Flags ^= partition.NodeConfigStale
 			switch {
 			case stale && n.Reason == "":
 				m.setNodeReason(&n, staleConfigReason, "slurm")
@@ -316,7 +316,7 @@ func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 			m.putNode(n)
 		}
 	}
-	mark(c.Behind, true)
-	mark(c.Follow, false)
+	mark(c.Stale, true)
+	mark(c.Current, false)
 	return Result{}
 }

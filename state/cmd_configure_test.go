@@ -37,7 +37,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			n.Declared.CoresPerSocket = 2
 		}), "sockets, cores or threads would change"},
 		"cores reserved for the system": {clusterWith(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
-		"no such device":                {clusterWith(func(n *partition.Node) { n.Gres.Devices = n.Gres.Devices[:1] }), "jobs hold GRES gpu"},
+		"no such device":                {clusterWith(func(n *partition.Node) { n.GRES.Devices = n.GRES.Devices[:1] }), "jobs hold GRES gpu"},
 		"other weight":                  {clusterWith(func(n *partition.Node) { n.Weight = 7 }), ""},
 		"node removed":                  {testCluster("n2", "n3", "n4"), "the node would be removed"},
 		"others removed":                {testCluster("n1"), ""},
@@ -46,7 +46,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			h := newHarness(t)
 			id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
 			start := h.startCmd(id, job.NoTask, 0, "n1")
-			start.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
+			start.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
 			h.must(start)
 			res := h.do(&Configure{Cluster: c.file})
 			if c.wantErr == "" {
@@ -107,9 +107,9 @@ func TestConfigure_ForceKeepsNodeOfFencedJob(t *testing.T) {
 func TestConfigure_ReservedNodeRequiresForce(t *testing.T) {
 	h := newHarness(t)
 	for name, nodes := range map[string][]job.NodeID{"both": {1, 4}, "gone": {4}, "other": {2}} {
-		h.must(&Reservation{Create: true, Value: partition.Reservation{Name: name, Start: 1, Nodes: nodes}})
+		h.must(&SetReservation{Create: true, Value: partition.Reservation{Name: name, Start: 1, Nodes: nodes}})
 	}
-	h.must(&Reservation{Create: true, Value: partition.Reservation{Name: "cores", Start: 1, Nodes: []job.NodeID{4, 2}, Cores: []uint32{1, 2}, CoreCount: 3}})
+	h.must(&SetReservation{Create: true, Value: partition.Reservation{Name: "cores", Start: 1, Nodes: []job.NodeID{4, 2}, Cores: []uint32{1, 2}, CoreCount: 3}})
 	next := &Configure{Cluster: testCluster("n1", "n2", "n3")}
 	if res := h.do(next); res.Code != InUse || !strings.Contains(res.Text, "reservation both") || !strings.Contains(res.Text, "reservation gone") {
 		t.Fatalf("got %+v, want InUse naming both reservations", res)
@@ -130,19 +130,19 @@ func TestConfigure_ReservedNodeRequiresForce(t *testing.T) {
 func TestConfigure_KeepsReportedValues(t *testing.T) {
 	h := newHarness(t)
 	found := partition.Node{}
-	found.Gres.Devices = slices.Clone(testCluster("n1").Nodes[0].Gres.Devices)
-	found.Gres.Devices[0].File = "/dev/gpu0"
+	found.GRES.Devices = slices.Clone(testCluster("n1").Nodes[0].GRES.Devices)
+	found.GRES.Devices[0].File = "/dev/gpu0"
 	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Address: []string{"10.0.0.1"}, Gres: found})
 	h.must(&Configure{Cluster: clusterWith(func(n *partition.Node) { n.Weight = 3 })})
 	n := h.node("n1")
-	if n.Weight != 3 || len(n.Gres.Devices) != 2 || n.Gres.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.1"}) {
+	if n.Weight != 3 || len(n.GRES.Devices) != 2 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.1"}) {
 		t.Errorf("after changing the weight: %+v", n)
 	}
 	h.must(&Configure{Cluster: clusterWith(func(n *partition.Node) {
-		n.Gres.Devices = n.Gres.Devices[:1]
+		n.GRES.Devices = n.GRES.Devices[:1]
 		n.Address = []string{"10.0.0.9"}
 	})})
-	if n := h.node("n1"); len(n.Gres.Devices) != 1 || n.Gres.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9"}) {
+	if n := h.node("n1"); len(n.GRES.Devices) != 1 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9"}) {
 		t.Errorf("after changing the devices: %+v", n)
 	}
 }
@@ -154,11 +154,11 @@ func TestConfigure_History(t *testing.T) {
 		c.Source = s
 		return c
 	}
-	h.must(&Configure{Cluster: text("second"), Base: 1})
-	h.mustFail(Conflict, &Configure{Cluster: text("late"), Base: 1})
-	h.must(&Configure{Cluster: text("third"), Base: 2, Undo: 1, Force: true})
+	h.must(&Configure{Cluster: text("second"), BaseSerial: 1})
+	h.mustFail(Conflict, &Configure{Cluster: text("late"), BaseSerial: 1})
+	h.must(&Configure{Cluster: text("third"), BaseSerial: 2, RollbackTo: 1, Force: true})
 	got := h.m.Snapshot().Configuration()
-	want := Configuration{Serial: 3, At: h.now, By: h.actor, Forced: true, Undo: 1, Source: "third"}
+	want := Configuration{Serial: 3, At: h.now, By: h.actor, Forced: true, RollbackTo: 1, Source: "third"}
 	if got != want {
 		t.Errorf("current configuration = %+v, want %+v", got, want)
 	}
@@ -179,16 +179,16 @@ func TestSetNodeConfigStatus_StaleNodeGetsNoJobs(t *testing.T) {
 	running := h.submit(nil)
 	h.start(running, "n1")
 	h.must(&Configure{Cluster: testCluster("n1", "n2")})
-	h.mustFail(Stale, &SetNodeConfigStatus{Serial: 1, Behind: []job.NodeID{n1}})
-	h.must(&SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{n1, 99}})
+	h.mustFail(Stale, &SetNodeConfigStatus{Serial: 1, Stale: []job.NodeID{n1}})
+	h.must(&SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{n1, 99}})
 	h.wantState(running, job.Running, job.ReasonNone)
 	id := h.submit(nil)
 	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 1, "n1"))
 	h.register("n1", "boot1", AttemptID{Job: running})
 	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 1, "n1"))
-	h.must(&SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{n2}, Follow: []job.NodeID{n1}})
+	h.must(&SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{n2}, Current: []job.NodeID{n1}})
 	h.must(h.startCmd(id, job.NoTask, 1, "n1"))
-	if n := h.node("n2"); n.Admin&partition.NodeConfigStale == 0 || n.Reason != staleConfigReason {
+	if n := h.node("n2"); n.Flags&partition.NodeConfigStale == 0 || n.Reason != staleConfigReason {
 		t.Errorf("n2 is not marked as stale: %+v", n)
 	}
 	if n := h.node("n1"); n.Reason != "" {

@@ -23,7 +23,7 @@ func (c *SetCrontab) apply(m *Machine) Result {
 		}
 	}
 	var old []job.ID
-	for j := range m.work.JobsOfUser(c.Table.UID) {
+	for j := range m.work.JobsByUser(c.Table.UID) {
 		if j.Request.Cron.Spec != "" {
 			old = append(old, j.ID)
 		}
@@ -71,7 +71,7 @@ func (m *Machine) disableCronEntry(r *jobRow) {
 		return
 	}
 	lines := strings.Split(t.Text, "\n")
-	for n := cron.First; n <= cron.Last && int(n) < len(lines); n++ {
+	for n := cron.FirstLine; n <= cron.LastLine && int(n) < len(lines); n++ {
 		lines[n] = cronDisabledPrefix + lines[n]
 	}
 	m.putCrontab(Crontab{UID: t.UID, Text: strings.Join(lines, "\n")})

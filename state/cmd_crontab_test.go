@@ -9,7 +9,7 @@ import (
 // cronEntry returns the job for a crontab entry on lines first to last.
 func cronEntry(first, last uint32) NewJob {
 	n := newJob()
-	n.Request.Cron = job.Cron{Spec: "@daily", First: first, Last: last}
+	n.Request.Cron = job.Cron{Spec: "@daily", FirstLine: first, LastLine: last}
 	n.Request.Timing.Begin = testStart + 1_000_000_000
 	return n
 }
@@ -88,7 +88,7 @@ func TestCrontab_RecursAfterTimeout(t *testing.T) {
 	h.now += 1_000_000_000
 	h.must(&Tick{})
 	h.start(ids[0], "n1")
-	h.must(&End{Targets: []Target{{Job: ids[0]}}, To: job.Timeout})
+	h.must(&Terminate{Targets: []Target{{Job: ids[0]}}, FinalState: job.Timeout})
 	h.exit(ids[0], 0)
 	h.must(&Requeue{Targets: []Target{{Job: ids[0]}}, Begin: h.now + 5_000_000})
 	h.wantState(ids[0], job.Pending, job.ReasonBeginTime)

@@ -14,7 +14,7 @@ const maxImportedID = 1<<26 - 1
 // ImportJobs imports jobs that ended under another workload manager. They are written only to the
 // ledger, as if they had ended here. The sender must ensure that none was imported before. New
 // jobs get higher IDs than the imported ones.
-type Import struct {
+type ImportJobs struct {
 	Jobs []job.Job
 	// Charge adds the jobs' usage, decayed by its age, to fair share and to the limits on used
 	// minutes.
@@ -24,10 +24,10 @@ type Import struct {
 }
 
 // Kind implements Command.
-func (*Import) Kind() Kind { return KindImport }
+func (*ImportJobs) Kind() Kind { return KindImportJobs }
 
 // apply imports all jobs and events, or none if one is invalid.
-func (c *Import) apply(m *Machine) Result {
+func (c *ImportJobs) apply(m *Machine) Result {
 	for i := range c.Jobs {
 		if reason := m.validateImport(&c.Jobs[i]); reason != "" {
 			return Result{Code: Invalid, Text: fmt.Sprintf("job %d: %s", c.Jobs[i].ID, reason)}
@@ -73,7 +73,7 @@ func (m *Machine) validateImport(j *job.Job) string {
 		return fmt.Sprintf("job id is not between 1 and %d", maxImportedID)
 	case j.Owner == nil || j.Request == nil:
 		return "record has no owner or request"
-	case !j.State.Ended() || j.Flags&^(job.Requeued|job.Resizing) != 0:
+	case !j.State.HasEnded() || j.Flags&^(job.Requeued|job.Resizing) != 0:
 		return "job has not ended"
 	case j.Times.End == 0 || j.Times.End > m.work.now || j.Times.Start > j.Times.End:
 		return "end time is not between the start time and now"

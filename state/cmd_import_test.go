@@ -27,7 +27,7 @@ func TestImportJobs(t *testing.T) {
 	h.now += 1e12
 	h.must(&Tick{})
 	_, next := h.m.Snapshot().OutboxRange()
-	h.must(&Import{Jobs: []job.Job{h.foreignJob(4000, 1000, 0), h.foreignJob(30, 1000, halfLife)}, Charge: true})
+	h.must(&ImportJobs{Jobs: []job.Job{h.foreignJob(4000, 1000, 0), h.foreignJob(30, 1000, halfLife)}, Charge: true})
 	var ids []job.ID
 	for _, j := range h.m.Snapshot().OutboxJobs(next) {
 		if !j.Imported || j.SLUID == 0 {
@@ -45,7 +45,7 @@ func TestImportJobs(t *testing.T) {
 		t.Errorf("the next job is %d", id)
 	}
 	before := h.assocUsage()
-	h.must(&Import{Jobs: []job.Job{h.foreignJob(31, 1000, 0)}})
+	h.must(&ImportJobs{Jobs: []job.Job{h.foreignJob(31, 1000, 0)}})
 	if h.assocUsage() != before {
 		t.Error("import without Charge changed the usage")
 	}
@@ -64,7 +64,7 @@ func TestImportJobs_RejectsInvalidRecords(t *testing.T) {
 		bad := h.foreignJob(12, 5, 5)
 		corrupt(&bad)
 		_, next := h.m.Snapshot().OutboxRange()
-		res := h.apply(NewEnvelope(&Import{Jobs: []job.Job{h.foreignJob(11, 5, 5), bad}}, h.actor, RequestID{}))[0]
+		res := h.apply(NewEnvelope(&ImportJobs{Jobs: []job.Job{h.foreignJob(11, 5, 5), bad}}, h.actor, RequestID{}))[0]
 		if _, now := h.m.Snapshot().OutboxRange(); res.Code != Invalid || !strings.Contains(res.Text, name) || now != next {
 			t.Errorf("%s: %+v, %d records", name, res, now-next)
 		}

@@ -12,13 +12,13 @@ import (
 
 // AckOutbox removes the outbox records numbered up to and including Through, once all voters have
 // written them to their ledgers.
-type OutboxDone struct{ Through uint64 }
+type AckOutbox struct{ Through uint64 }
 
 // Kind implements Command.
-func (*OutboxDone) Kind() Kind { return KindOutboxDone }
+func (*AckOutbox) Kind() Kind { return KindAckOutbox }
 
 // apply removes the acknowledged records. Outbox numbers are contiguous.
-func (c *OutboxDone) apply(m *Machine) Result {
+func (c *AckOutbox) apply(m *Machine) Result {
 	first, next := m.work.OutboxRange()
 	for n := first; n < next && n <= c.Through; n++ {
 		row := m.work.outbox.Get(n)
@@ -39,12 +39,12 @@ type AmendHistory struct{ accounting.Correction }
 func (*AmendHistory) Kind() Kind { return KindAmendHistory }
 
 func (c *AmendHistory) apply(m *Machine) Result {
-	if n := len(c.Of); n == 0 || n > accounting.MaxCorrected {
-		return Result{Code: Invalid, Text: fmt.Sprintf("a correction must cover 1 to %d records, got %d", accounting.MaxCorrected, n)}
+	if n := len(c.Attempts); n == 0 || n > accounting.MaxCorrectedAttempts {
+		return Result{Code: Invalid, Text: fmt.Sprintf("a correction must cover 1 to %d records, got %d", accounting.MaxCorrectedAttempts, n)}
 	}
 	correction := c.Correction
 	correction.At = m.work.now
-	m.appendOutbox(&outboxRow{correction: &correction, hash: m.hasher.hashRecord(tableCorrections, m.work.counters.Out, &correction)})
+	m.appendOutbox(&outboxRow{correction: &correction, hash: m.hasher.hashRecord(tableCorrections, m.work.counters.Outbox, &correction)})
 	return Result{}
 }
 
@@ -52,7 +52,7 @@ func (c *AmendHistory) apply(m *Machine) Result {
 // values remain in the original ledger records.
 func (c *AmendHistory) auditPart() accounting.AuditPart {
 	var ids []job.ID
-	for _, a := range c.Of {
+	for _, a := range c.Attempts {
 		ids = append(ids, a.ID)
 	}
 	slices.Sort(ids)
@@ -68,7 +68,7 @@ func (c *AmendHistory) auditPart() accounting.AuditPart {
 		to   *string
 	}{{"Comment", c.Comment}, {"AdminComment", c.AdminComment}, {"SystemComment", c.SystemComment}, {"Extra", c.Extra}, {"WCKey", c.WCKey}} {
 		if x.to != nil {
-			p.Changes = append(p.Changes, accounting.AuditChange{Field: x.name, After: accounting.Brief(*x.to, 256)})
+			p.Changes = append(p.Changes, accounting.AuditChange{Field: x.name, After: accounting.Truncate(*x.to, 256)})
 		}
 	}
 	for _, a := range c.TRES {
@@ -82,21 +82,21 @@ func (c *AmendHistory) auditPart() accounting.AuditPart {
 
 // SetRetention sets the end times from which the ledgers keep each kind of record. The cutoffs
 // only move forward, so records that an earlier command dropped do not return.
-type Retain struct{ From accounting.Kept }
+type SetRetention struct{ From accounting.Retention }
 
 // Kind implements Command.
-func (*Retain) Kind() Kind { return KindRetain }
+func (*SetRetention) Kind() Kind { return KindSetRetention }
 
-func (c *Retain) apply(m *Machine) Result {
+func (c *SetRetention) apply(m *Machine) Result {
 	if from := &c.From; max(from.Jobs, from.Steps, from.Events, from.Usage) > m.work.now {
 		return Result{Code: Invalid, Text: "retention cutoff is in the future"}
 	}
-	m.work.counters.Kept.Raise(c.From)
+	m.work.counters.Retention.Advance(c.From)
 	return Result{}
 }
 
 // Retention returns the current retention cutoffs of the ledgers.
-func (s *Snapshot) Kept() accounting.Kept { return s.counters.Kept }
+func (s *Snapshot) Retention() accounting.Retention { return s.counters.Retention }
 
 // SetJobCompCursor stores the number of the first outbox record that has not been passed to the
 // job completion program (partition.Policy.CompletionProgram). 0 means that no such program is
@@ -107,9 +107,9 @@ type SetJobCompCursor struct{ Next uint64 }
 func (*SetJobCompCursor) Kind() Kind { return KindSetJobCompCursor }
 
 func (c *SetJobCompCursor) apply(m *Machine) Result {
-	m.work.counters.TellNext = c.Next
+	m.work.counters.JobCompCursor = c.Next
 	return Result{}
 }
 
 // JobCompCursor returns the value stored by the last SetJobCompCursor.
-func (s *Snapshot) TellNext() uint64 { return s.counters.TellNext }
+func (s *Snapshot) JobCompCursor() uint64 { return s.counters.JobCompCursor }

@@ -4,7 +4,7 @@ import "muster/job"
 
 // QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
 // events are cleared from the job's request so that each is sent only once.
-type MailDue struct{ List []LimitMail }
+type QueueLimitMail struct{ List []LimitMail }
 
 // LimitMail names an attempt and the events of job.MailTimeLimitMask that are due for it.
 type LimitMail struct {
@@ -14,14 +14,14 @@ type LimitMail struct {
 }
 
 // Kind implements Command.
-func (*MailDue) Kind() Kind { return KindMailDue }
+func (*QueueLimitMail) Kind() Kind { return KindQueueLimitMail }
 
-func (c *MailDue) apply(m *Machine) Result {
+func (c *QueueLimitMail) apply(m *Machine) Result {
 	res := Result{}
 	for _, l := range c.List {
 		r := m.edit(l.Job)
-		isRunning := r != nil && r.Attempt == l.Attempt && r.State.Active()
-		if !isRunning || r.Request.Mail.Types&l.Events&job.MailLimits == 0 {
+		isRunning := r != nil && r.Attempt == l.Attempt && r.State.IsActive()
+		if !isRunning || r.Request.Mail.Types&l.Events&job.MailTimeLimitMask == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: l.Job, Code: Stale, Text: "job is not running, or these mails were already sent"})
 			continue
 		}
@@ -31,7 +31,7 @@ func (c *MailDue) apply(m *Machine) Result {
 			}
 		}
 		req := *r.Request
-		req.Mail.Types &^= l.Events & job.MailLimits
+		req.Mail.Types &^= l.Events & job.MailTimeLimitMask
 		r.Request = &req
 		m.put(r)
 		res.Jobs = append(res.Jobs, r.ID)
@@ -40,12 +40,12 @@ func (c *MailDue) apply(m *Machine) Result {
 }
 
 // AckMail removes mails from the queue after they were sent or given up on.
-type MailDone struct{ Numbers []uint64 }
+type AckMail struct{ Numbers []uint64 }
 
 // Kind implements Command.
-func (*MailDone) Kind() Kind { return KindMailDone }
+func (*AckMail) Kind() Kind { return KindAckMail }
 
-func (c *MailDone) apply(m *Machine) Result {
+func (c *AckMail) apply(m *Machine) Result {
 	for _, n := range c.Numbers {
 		if row := m.work.mails.Get(n); row != nil {
 			m.work.hash.sub(row.hash)

@@ -24,7 +24,7 @@ type NodeRegister struct {
 	HostName string
 	OS, Arch string
 	Version  string
-	Found    partition.Shape
+	Found    partition.Hardware
 	Gres     partition.Node // only the Gres field is used
 	Running  []AttemptID    // attempts that are still present on the node
 	Problem  string         // why the node must not run jobs; "" if it is healthy
@@ -43,7 +43,7 @@ func (*NodeRegister) Kind() Kind { return KindNodeRegister }
 // rebooted or lost its journal, that includes running attempts; otherwise only those that had
 // already ended and were awaiting cleanup.
 func (c *NodeRegister) apply(m *Machine) Result {
-	old := m.work.NodeNamed(c.Name)
+	old := m.work.NodeByName(c.Name)
 	if old == nil {
 		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not defined in the configuration", c.Name)}
 	}
@@ -60,20 +60,20 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.OS = c.OS
 	n.Arch = c.Arch
 	n.Version = c.Version
-	n.Found = c.Found
-	n.Gres = n.Gres.With(&c.Gres.Gres)
+	n.Reported = c.Found
+	n.GRES = n.GRES.Merge(&c.Gres.GRES)
 	n.LastSeen = m.work.now
 	if booted {
 		m.completeReboot(&n)
 	}
 	m.markResponding(&n)
-	wasInvalid := n.Admin&partition.NodeInvalidReg != 0
+	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
 	switch {
 	case c.Problem != "":
-		n.Admin |= partition.NodeInvalidReg
+		n.Flags |= partition.NodeInvalidReg
 		m.setNodeReason(&n, c.Problem, "")
 	case wasInvalid:
-		n.Admin &^= partition.NodeInvalidReg
+		n.Flags &^= partition.NodeInvalidReg
 		m.setNodeReason(&n, "", "")
 	}
 	m.putNode(n)
@@ -83,13 +83,13 @@ func (c *NodeRegister) apply(m *Machine) Result {
 
 // markResponding returns a responding node to service, unless an administrator took it down.
 func (m *Machine) markResponding(n *partition.Node) {
-	n.Admin &^= partition.NodeNotResponding
+	n.Flags &^= partition.NodeNotResponding
 	switch {
 	case n.State == partition.NodeUnknown:
 		n.State = partition.NodeUp
-	case n.State == partition.NodeDown && n.Admin&partition.NodeLost != 0:
+	case n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0:
 		n.State = partition.NodeUp
-		n.Admin &^= partition.NodeLost
+		n.Flags &^= partition.NodeLost
 		m.setNodeReason(n, "", "")
 	}
 }
@@ -102,12 +102,12 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostSta
 		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
 			continue
 		}
-		if r.Alloc.Booting && r.State.Active() && r.Cancel == nil {
+		if r.Alloc.Booting && r.State.IsActive() && r.Cancel == nil {
 			m.finishConfiguring(r)
 			m.put(r)
 			continue
 		}
-		if lostState || r.State.Ended() {
+		if lostState || r.State.HasEnded() {
 			m.loseShare(r, n, true)
 		}
 	}
@@ -117,17 +117,17 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostSta
 // that node. cleanedUp means that nothing of the job can still be running there, so the share is
 // released at once. That is always the case while the job's nodes are booting.
 func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
-	at := r.Alloc.OnNode(n.ID)
+	at := r.Alloc.ShareIndex(n.ID)
 	cleanedUp = cleanedUp || r.Alloc.Booting
 	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
-	if r.State.Active() {
+	if r.State.IsActive() {
 		isLeaving := r.Alloc.Nodes[at].Leaving
 		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
-		if isLeaving || survives && r.Alloc.Unreleased() > 1 {
+		if isLeaving || survives && r.Alloc.UnreleasedCount() > 1 {
 			if !isLeaving { // the node kills whatever is left of the job there
 				m.removeNodes(r, true, func(id job.NodeID) bool { return id == n.ID })
 			}
-			at = r.Alloc.OnNode(n.ID)
+			at = r.Alloc.ShareIndex(n.ID)
 			if cleanedUp && at >= 0 {
 				r.Alloc = releaseShare(r.Alloc, at)
 				m.finishConfiguring(r)
@@ -147,7 +147,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 // if it allows that.
 func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
-	r.End.FailedNode = n.Name
+	r.Result.FailedNode = n.Name
 	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
 		r.Flags |= job.Requeued
 	}
@@ -156,13 +156,13 @@ func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
 // NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
 // end as NODE_FAIL or are requeued.
 type NodeUnresponsive struct {
-	Nodes  []job.NodeID
-	Down   bool
-	Heard  bool // the nodes respond again; clears the mark
-	Reason string
+	Nodes      []job.NodeID
+	Down       bool
+	Responding bool // the nodes respond again; clears the mark
+	Reason     string
 	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
 	// lease is at most this many seconds. The nodes have frozen those attempts by now.
-	LeaseOver uint32
+	ExpiredLease uint32
 }
 
 // Kind implements Command.
@@ -175,20 +175,20 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			continue
 		}
 		n := *old
-		if c.LeaseOver != 0 {
-			m.expireLeases(&n, c.LeaseOver)
+		if c.ExpiredLease != 0 {
+			m.expireLeases(&n, c.ExpiredLease)
 			continue
 		}
-		if c.Heard {
+		if c.Responding {
 			m.markResponding(&n)
 			m.putNode(n)
 			continue
 		}
-		n.Admin |= partition.NodeNotResponding
+		n.Flags |= partition.NodeNotResponding
 		wasDown := n.State == partition.NodeDown
 		if c.Down && !wasDown && n.State != partition.NodeFuture {
 			n.State = partition.NodeDown
-			n.Admin |= partition.NodeLost
+			n.Flags |= partition.NodeLost
 			if n.Reason == "" {
 				m.setNodeReason(&n, notRespondingReason, "slurm")
 			}
@@ -238,15 +238,15 @@ func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
 }
 
 // UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
-type NodeAdmin struct {
-	Names    []string
-	State    string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
-	Reason   *string
-	Weight   *uint32
-	Features []string // available features with SetFeatures, otherwise active features
-	SetFeat  bool
-	Comment  *string
-	Extra    *string
+type UpdateNodes struct {
+	Names       []string
+	State       string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
+	Reason      *string
+	Weight      *uint32
+	Features    []string // available features with SetFeatures, otherwise active features
+	SetFeatures bool
+	Comment     *string
+	Extra       *string
 	// SetActive sets the active features: the subset of available features that jobs may request.
 	// They are taken from Active if SetFeatures is also set, and from Features otherwise.
 	SetActive bool
@@ -254,17 +254,17 @@ type NodeAdmin struct {
 }
 
 // Kind implements Command.
-func (*NodeAdmin) Kind() Kind { return KindNodeAdmin }
+func (*UpdateNodes) Kind() Kind { return KindUpdateNodes }
 
 // apply updates the named nodes. If any name is unknown, no node is changed.
-func (c *NodeAdmin) apply(m *Machine) Result {
+func (c *UpdateNodes) apply(m *Machine) Result {
 	for _, name := range c.Names {
-		if m.work.NodeNamed(name) == nil {
+		if m.work.NodeByName(name) == nil {
 			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
 		}
 	}
 	for _, name := range c.Names {
-		n := *m.work.NodeNamed(name)
+		n := *m.work.NodeByName(name)
 		booting := m.isRebooting(n.ID)
 		if reason := m.updateNode(&n, c); reason != "" {
 			return Result{Code: Invalid, Text: reason}
@@ -274,14 +274,14 @@ func (c *NodeAdmin) apply(m *Machine) Result {
 			m.stopWaitingForBoot(n.ID)
 		}
 		if c.State == "DOWN" {
-			m.evictJobs(&n, n.Admin&partition.NodeNotResponding != 0)
+			m.evictJobs(&n, n.Flags&partition.NodeNotResponding != 0)
 		}
 	}
 	return Result{}
 }
 
 // updateNode applies c to one node record. It returns an error text, or "" on success.
-func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
+func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 	if c.Reason != nil {
 		m.setNodeReason(n, *c.Reason, m.actor.User)
 	}
@@ -289,13 +289,13 @@ func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
 	case "":
 	case "DOWN":
 		n.State = partition.NodeDown
-		n.Admin &^= partition.NodeLost
+		n.Flags &^= partition.NodeLost
 	case "DRAIN":
-		n.Admin |= partition.NodeDrain
+		n.Flags |= partition.NodeDrain
 	case "FAIL":
-		n.Admin |= partition.NodeFail
+		n.Flags |= partition.NodeFail
 	case "UNDRAIN":
-		n.Admin &^= partition.NodeDrain | partition.NodeFail
+		n.Flags &^= partition.NodeDrain | partition.NodeFail
 		if n.State != partition.NodeDown {
 			m.setNodeReason(n, "", "") // the reason no longer applies
 		}
@@ -314,15 +314,15 @@ func (m *Machine) updateNode(n *partition.Node, c *NodeAdmin) string {
 		n.Weight = *c.Weight
 	}
 	switch {
-	case c.SetFeat && c.SetActive:
+	case c.SetFeatures && c.SetActive:
 		if !isSubset(c.Active, c.Features) {
 			return "Active features not subset of available features"
 		}
 		n.Features = c.Features
 		n.Active = c.Active
-	case c.SetFeat && !isSubset(n.Active, c.Features), c.SetActive && !isSubset(c.Features, n.Features):
+	case c.SetFeatures && !isSubset(n.Active, c.Features), c.SetActive && !isSubset(c.Features, n.Features):
 		return "Active features not subset of available features"
-	case c.SetFeat:
+	case c.SetFeatures:
 		n.Features = c.Features
 		n.Active = slices.Clone(c.Features)
 	case c.SetActive:
@@ -344,7 +344,7 @@ func isSubset(list, all []string) bool {
 
 // resumeNode returns a node to service and clears its drain, fail and reboot flags.
 func (m *Machine) resumeNode(n *partition.Node) {
-	n.Admin &^= partition.NodeDrain | partition.NodeFail | partition.NodeLost | partition.NodeRebootRequested | partition.NodeRebootIssued
+	n.Flags &^= partition.NodeDrain | partition.NodeFail | partition.NodeLost | partition.NodeRebootRequested | partition.NodeRebootIssued
 	n.Reboot = partition.Reboot{}
 	if n.State == partition.NodeDown || n.State == partition.NodeFuture {
 		n.State = partition.NodeUp
@@ -370,7 +370,7 @@ func (m *Machine) setNodeReason(n *partition.Node, reason, by string) {
 // jobsOn returns the IDs of the jobs on a node as a slice, so that the caller can modify them.
 func (m *Machine) jobsOn(id job.NodeID) []job.ID {
 	var ids []job.ID
-	for j := range m.work.OnNode(id) {
+	for j := range m.work.JobsOnNode(id) {
 		ids = append(ids, j.ID)
 	}
 	return ids

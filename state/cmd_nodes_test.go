@@ -8,7 +8,7 @@ import (
 	"muster/partition"
 )
 
-func (h *harness) node(name string) *partition.Node { return h.m.Snapshot().NodeNamed(name) }
+func (h *harness) node(name string) *partition.Node { return h.m.Snapshot().NodeByName(name) }
 
 // When a node registers with a new boot ID, the attempts that it no longer lists end exactly once,
 // and the others keep running.
@@ -22,20 +22,20 @@ func TestNodeRegister_AfterReboot(t *testing.T) {
 	h.must(h.startCmd(kept, job.NoTask, 2, "n1"))
 	h.register("n1", "boot2", AttemptID{Job: kept})
 	h.wantState(no, job.NodeFail, job.ReasonNodeDown)
-	if j := h.job(no); !j.Terminal() || j.End.FailedNode != "n1" {
+	if j := h.job(no); !j.IsTerminal() || j.Result.FailedNode != "n1" {
 		t.Errorf("the job that may not be requeued: %+v", j)
 	}
 	h.wantState(kept, job.Running, job.ReasonNone)
 	if j := h.job(again); j.State != job.NodeFail || j.Flags&job.Requeued == 0 || j.Flags&job.Completing == 0 {
-		t.Errorf("the job that n2 still holds: %s", job.Word(j.State, j.Flags, false))
+		t.Errorf("the job that n2 still holds: %s", job.StateName(j.State, j.Flags, false))
 	}
-	h.must(&Report{Job: again, Node: "n2", Released: true})
+	h.must(&AttemptReport{Job: again, Node: "n2", Released: true})
 	h.wantState(again, job.Pending, job.ReasonNone)
 	if h.job(again).Attempt != 1 {
 		t.Errorf("attempt %d, want 1", h.job(again).Attempt)
 	}
 	h.register("n1", "boot2", AttemptID{Job: kept})
-	h.mustFail(Stale, &Report{Job: kept, Node: "n1", BootID: "boot1", Ended: true, Released: true})
+	h.mustFail(Stale, &AttemptReport{Job: kept, Node: "n1", BootID: "boot1", Ended: true, Released: true})
 	for _, id := range []job.ID{again, no} {
 		if n := len(h.ends(id)); n != 1 {
 			t.Errorf("job %d has %d ends", id, n)
@@ -74,15 +74,15 @@ func TestNodeUnresponsive(t *testing.T) {
 	if j := h.job(stays); len(j.Alloc.Nodes) != 1 || j.Alloc.CPUs != 1 || j.Times.Resized != h.now {
 		t.Errorf("a --no-kill job has %+v after the loss of a node", j.Alloc)
 	}
-	if j := h.job(fenced); j.State != job.NodeFail || !j.Alloc.Held() {
-		t.Errorf("in the fenced partition: %s", job.Word(j.State, j.Flags, false))
+	if j := h.job(fenced); j.State != job.NodeFail || !j.Alloc.HoldsNodes() {
+		t.Errorf("in the fenced partition: %s", job.StateName(j.State, j.Flags, false))
 	}
 	if n := h.node("n1"); n.State != partition.NodeDown || n.Reason != notRespondingReason {
 		t.Errorf("node: %+v", n)
 	}
 	h.register("n1", "boot1") // the node returns without any attempts
 	h.wantState(fenced, job.Pending, job.ReasonNone)
-	if n := h.node("n1"); n.State != partition.NodeUp || n.Admin != 0 || n.Reason != "" {
+	if n := h.node("n1"); n.State != partition.NodeUp || n.Flags != 0 || n.Reason != "" {
 		t.Errorf("node after its return: %+v", n)
 	}
 }
@@ -110,7 +110,7 @@ func TestNodeUnresponsive_LeaseExpiry(t *testing.T) {
 	h.must(&Configure{Cluster: c})
 	longer := start(true, 3)
 	n1 := h.node("n1").ID
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, LeaseOver: 20})
+	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, ExpiredLease: 20})
 	h.wantState(leased, job.Pending, job.ReasonNone)
 	for _, id := range []job.ID{stays, plain, longer} {
 		h.wantState(id, job.Running, job.ReasonNone)
@@ -119,12 +119,12 @@ func TestNodeUnresponsive_LeaseExpiry(t *testing.T) {
 		t.Errorf("%d CPUs of the node are allocated, want 3 after releasing the expired job", got)
 	}
 	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
-	if j := h.job(longer); !j.Alloc.Held() {
+	if j := h.job(longer); !j.Alloc.HoldsNodes() {
 		t.Error("setting the node down released a job whose lease had not expired")
 	}
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, LeaseOver: 60})
+	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, ExpiredLease: 60})
 	h.wantState(longer, job.Pending, job.ReasonNone)
-	if j := h.job(stays); !j.Alloc.Held() {
+	if j := h.job(stays); !j.Alloc.HoldsNodes() {
 		t.Error("a job that cannot be requeued has no lease, but was released")
 	}
 }
@@ -136,12 +136,12 @@ func TestUpdateNodes_Down(t *testing.T) {
 	h.must(h.startCmd(a, job.NoTask, 0, "n3"))
 	h.must(h.startCmd(b, job.NoTask, 1, "n3"))
 	reason := "test"
-	h.must(&NodeAdmin{Names: []string{"n3"}, State: "DOWN", Reason: &reason})
+	h.must(&UpdateNodes{Names: []string{"n3"}, State: "DOWN", Reason: &reason})
 	if n := h.node("n3"); n.State != partition.NodeDown || n.Reason != "test" || n.ReasonBy != "user" {
 		t.Errorf("down: %+v", n)
 	}
 	for _, id := range []job.ID{a, b} { // the node is responding and cleans up
-		h.must(&Report{Job: id, Node: "n3", Ended: true, Released: true, Result: job.Result{Signal: 9}})
+		h.must(&AttemptReport{Job: id, Node: "n3", Ended: true, Released: true, Result: job.Result{Signal: 9}})
 	}
 	h.wantState(a, job.NodeFail, job.ReasonNodeDown)
 	h.wantState(b, job.Pending, job.ReasonNone)
@@ -149,10 +149,10 @@ func TestUpdateNodes_Down(t *testing.T) {
 	if n := h.node("n3"); n.State != partition.NodeDown {
 		t.Error("a node that an admin set down returned by itself")
 	}
-	h.must(&NodeAdmin{Names: []string{"n3"}, State: "RESUME"})
+	h.must(&UpdateNodes{Names: []string{"n3"}, State: "RESUME"})
 	h.start(b, "n3")
-	h.mustFail(NoSuchNode, &NodeAdmin{Names: []string{"n3", "n9"}, State: "DOWN"})
-	h.mustFail(Invalid, &NodeAdmin{Names: []string{"n3"}, State: "SIDEWAYS"})
+	h.mustFail(NoSuchNode, &UpdateNodes{Names: []string{"n3", "n9"}, State: "DOWN"})
+	h.mustFail(Invalid, &UpdateNodes{Names: []string{"n3"}, State: "SIDEWAYS"})
 	h.wantState(b, job.Running, job.ReasonNone)
 }
 
@@ -161,7 +161,7 @@ func TestNodeUnresponsive_AlreadyDown(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.start(id, "n1")
-	h.must(&NodeAdmin{Names: []string{"n1"}, State: "DOWN"})
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "DOWN"})
 	if h.job(id).Flags&job.Completing == 0 {
 		t.Error("job was released before the node reported cleanup")
 	}
@@ -195,7 +195,7 @@ func TestNodeRegister_ProblemBlocksJobs(t *testing.T) {
 	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Problem: "Low RealMemory"})
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n1"))
 	h.register("n1", "boot1")
-	if n := h.node("n1"); n.Admin != 0 || n.Reason != "" {
+	if n := h.node("n1"); n.Flags != 0 || n.Reason != "" {
 		t.Errorf("after a good registration: %+v", n)
 	}
 }
@@ -205,11 +205,11 @@ func TestUpdateNodes_UndrainClearsReason(t *testing.T) {
 	for also, want := range map[string]string{"": "", "DOWN": "disk", "FAIL": ""} {
 		h := newHarness(t)
 		reason := "disk"
-		h.must(&NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+		h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
 		if also != "" {
-			h.must(&NodeAdmin{Names: []string{"n1"}, State: also})
+			h.must(&UpdateNodes{Names: []string{"n1"}, State: also})
 		}
-		h.must(&NodeAdmin{Names: []string{"n1"}, State: "UNDRAIN"})
+		h.must(&UpdateNodes{Names: []string{"n1"}, State: "UNDRAIN"})
 		if got := h.node("n1").Reason; got != want {
 			t.Errorf("also %q: reason %q, want %q", also, got, want)
 		}

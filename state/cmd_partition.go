@@ -10,16 +10,16 @@ import (
 
 // SetPartition creates, replaces or deletes a partition (scontrol create, update or delete
 // PartitionName=). The change lasts until the next Configure.
-type Partition struct {
+type SetPartition struct {
 	Value  partition.Partition
 	Create bool // fail if the name is taken
 	Delete bool // fail if a job is pending or running in the partition
 }
 
 // Kind implements Command.
-func (*Partition) Kind() Kind { return KindPartition }
+func (*SetPartition) Kind() Kind { return KindSetPartition }
 
-func (c *Partition) apply(m *Machine) Result {
+func (c *SetPartition) apply(m *Machine) Result {
 	p := c.Value
 	if p.Name == "" {
 		return Result{Code: Invalid, Text: "partition name is required"}
@@ -62,7 +62,7 @@ func (c *Partition) apply(m *Machine) Result {
 func (m *Machine) nodeIDs(names []string) []job.NodeID {
 	var ids []job.NodeID
 	for _, name := range names {
-		if n := m.work.NodeNamed(name); n != nil {
+		if n := m.work.NodeByName(name); n != nil {
 			ids = append(ids, n.ID)
 		}
 	}
@@ -92,7 +92,7 @@ func (m *Machine) setDefaultPartition(name string) {
 // isPartitionInUse reports whether any unfinished job requests or runs in the named partition.
 func (m *Machine) isPartitionInUse(name string) bool {
 	for j := range m.work.Jobs() {
-		if j.Terminal() {
+		if j.IsTerminal() {
 			continue
 		}
 		runsThere := j.Alloc != nil && j.Alloc.Partition == name

@@ -17,19 +17,19 @@ func TestSetPartition_CreateAndDelete(t *testing.T) {
 		}
 		return out
 	}
-	extra := &Partition{Value: partition.Partition{Name: "extra", NodeList: "n2"}, Create: true}
+	extra := &SetPartition{Value: partition.Partition{Name: "extra", NodeList: "n2"}, Create: true}
 	h.must(extra)
 	h.mustFail(Exists, extra)
 	if got := names(); !slices.Equal(got, []string{"main", "fenced", "extra"}) {
 		t.Fatalf("after the creation: %v", got)
 	}
-	if p := h.m.Snapshot().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != h.m.Snapshot().NodeNamed("n2").ID {
+	if p := h.m.Snapshot().Partition("extra"); len(p.Nodes) != 1 || p.Nodes[0] != h.m.Snapshot().NodeByName("n2").ID {
 		t.Errorf("its nodes: %v", p.Nodes)
 	}
 	again := mustRestore(t, encodeSnapshot(t, h.m.Snapshot()))
 	checkSameSnapshots(t, h.m.Snapshot(), again.Snapshot())
 	id := h.submit(func(n *NewJob) { n.Request.Partitions = []string{"main", "extra"} })
-	gone := &Partition{Value: partition.Partition{Name: "extra"}, Delete: true}
+	gone := &SetPartition{Value: partition.Partition{Name: "extra"}, Delete: true}
 	h.mustFail(InUse, gone)
 	h.cancel(Target{Job: id})
 	h.must(gone)
@@ -43,7 +43,7 @@ func TestSetPartition_CreateAndDelete(t *testing.T) {
 // A job that is cancelled while pending keeps its pending reason.
 func TestTerminate_KeepsPendingReason(t *testing.T) {
 	h := newHarness(t)
-	heldJob := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+	heldJob := h.submit(func(n *NewJob) { n.Hold = job.HeldByUser })
 	later := h.submit(func(n *NewJob) { n.Request.Timing.Begin = h.now + 1_000_000 })
 	free := h.submit(nil)
 	h.cancel(Target{Job: heldJob}, Target{Job: later}, Target{Job: free})

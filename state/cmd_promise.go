@@ -12,26 +12,26 @@ const maxDelays = 8
 
 // UpdatePromises changes the set of promises, the committed backfill reservations. It lists only
 // the differences from the current set.
-type Promise struct {
-	Set     []Planned
+type UpdatePromises struct {
+	Set     []PromisedStart
 	Drop    []job.ID
-	Delayed []Delayed
+	Delayed []PromiseDelay
 }
 
 // PromiseDelay reports that a promise cannot be kept, for a cause external to the scheduler. To is
 // the new promised start, or 0 if there is none yet.
-type Delayed struct {
+type PromiseDelay struct {
 	Job      job.ID
 	From, To job.Time
 	Cause    string
 }
 
 // Kind implements Command.
-func (*Promise) Kind() Kind { return KindPromise }
+func (*UpdatePromises) Kind() Kind { return KindUpdatePromises }
 
 // apply updates the promises. It skips jobs that are no longer pending, since the scheduler may
 // have worked on an older snapshot.
-func (c *Promise) apply(m *Machine) Result {
+func (c *UpdatePromises) apply(m *Machine) Result {
 	res := Result{}
 	for _, id := range c.Drop {
 		m.deletePromise(id)

@@ -10,10 +10,10 @@ import (
 	"muster/job"
 )
 
-func newPromise(id job.ID, start job.Time, nodes ...job.NodeID) Planned {
-	p := Planned{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 7}
+func newPromise(id job.ID, start job.Time, nodes ...job.NodeID) PromisedStart {
+	p := PromisedStart{Job: id, Task: job.NoTask, Start: start, Partition: "main", Fingerprint: 7}
 	for _, n := range nodes {
-		p.Nodes = append(p.Nodes, PlannedShare{Node: n, Tasks: 1, CPUs: 2, Cores: 1, MemoryMB: 100, Devices: []uint64{0, 1}})
+		p.Nodes = append(p.Nodes, PromisedShare{Node: n, Tasks: 1, CPUs: 2, Cores: 1, MemoryMB: 100, Gres: []uint64{0, 1}})
 	}
 	return p
 }
@@ -31,13 +31,13 @@ func TestUpdatePromises_Incremental(t *testing.T) {
 	a := h.submit(nil)
 	b := h.submit(nil)
 	c := h.submit(nil)
-	h.must(&Promise{Set: []Planned{newPromise(c, 30, 3), newPromise(a, 10, 1)}})
+	h.must(&UpdatePromises{Set: []PromisedStart{newPromise(c, 30, 3), newPromise(a, 10, 1)}})
 	old := h.m.Snapshot()
-	h.must(&Promise{Set: []Planned{newPromise(b, 20, 2), newPromise(c, 25, 2, 3)}, Drop: []job.ID{a}})
+	h.must(&UpdatePromises{Set: []PromisedStart{newPromise(b, 20, 2), newPromise(c, 25, 2, 3)}, Drop: []job.ID{a}})
 	if got, want := fmt.Sprint(promisedStarts(h.m.Snapshot())), fmt.Sprint(map[job.ID]job.Time{b: 20, c: 25}); got != want {
 		t.Errorf("promises = %s, want %s", got, want)
 	}
-	if p := h.m.Snapshot().PromiseOf(c); p == nil || !reflect.DeepEqual(*p, newPromise(c, 25, 2, 3)) {
+	if p := h.m.Snapshot().PromiseFor(c); p == nil || !reflect.DeepEqual(*p, newPromise(c, 25, 2, 3)) {
 		t.Errorf("the promise of job %d is %+v", c, p)
 	}
 	if got, want := fmt.Sprint(promisedStarts(old)), fmt.Sprint(map[job.ID]job.Time{a: 10, c: 30}); got != want {
@@ -53,13 +53,13 @@ func TestPromises_OnlyForPendingJobs(t *testing.T) {
 	runs := h.submit(nil)
 	cancelled := h.submit(nil)
 	waits := h.submit(nil)
-	h.must(&Promise{Set: []Planned{newPromise(runs, 10, 1), newPromise(cancelled, 10, 2), newPromise(waits, 10, 3)}})
+	h.must(&UpdatePromises{Set: []PromisedStart{newPromise(runs, 10, 1), newPromise(cancelled, 10, 2), newPromise(waits, 10, 3)}})
 	h.start(runs, "n1")
-	h.must(&End{Targets: []Target{{Job: cancelled}}, To: job.Cancelled})
+	h.must(&Terminate{Targets: []Target{{Job: cancelled}}, FinalState: job.Cancelled})
 	if got := promisedStarts(h.m.Snapshot()); len(got) != 1 || got[waits] != 10 {
 		t.Errorf("promises = %v, want only that of job %d", got, waits)
 	}
-	res := h.do(&Promise{Set: []Planned{newPromise(runs, 20, 1), newPromise(999, 20, 1)}, Delayed: []Delayed{{Job: runs}}})
+	res := h.do(&UpdatePromises{Set: []PromisedStart{newPromise(runs, 20, 1), newPromise(999, 20, 1)}, Delayed: []PromiseDelay{{Job: runs}}})
 	if len(res.Skipped) != 3 || len(h.m.Snapshot().Promises()) != 1 {
 		t.Errorf("promises for jobs that are not pending: got %+v, want 3 skips", res)
 	}
@@ -69,7 +69,7 @@ func TestUpdatePromises_RecordsDelays(t *testing.T) {
 	h := newHarness(t)
 	a := h.submit(nil)
 	for i := range job.Time(maxDelays + 2) {
-		h.must(&Promise{Delayed: []Delayed{{Job: a, From: i, To: i + 1, Cause: "node n2 is down"}}, Set: []Planned{newPromise(a, i+1, 1)}})
+		h.must(&UpdatePromises{Delayed: []PromiseDelay{{Job: a, From: i, To: i + 1, Cause: "node n2 is down"}}, Set: []PromisedStart{newPromise(a, i+1, 1)}})
 	}
 	list := h.m.Snapshot().Job(a).Delays
 	if len(list) != maxDelays {
@@ -83,7 +83,7 @@ func TestUpdatePromises_RecordsDelays(t *testing.T) {
 
 func TestPromises_Bounded(t *testing.T) {
 	h := newHarness(t)
-	p := &Promise{}
+	p := &UpdatePromises{}
 	for range MaxPromises + 1 {
 		p.Set = append(p.Set, newPromise(h.submit(nil), 10, 1))
 	}
@@ -107,13 +107,13 @@ func TestPromises_MatchModel(t *testing.T) {
 			id := rapid.SampledFrom(ids).Draw(t, "job")
 			switch at := job.Time(rapid.IntRange(1, 99).Draw(t, "at")); rapid.IntRange(0, 3).Draw(t, "what") {
 			case 0:
-				h.do(&Promise{Drop: []job.ID{id}})
+				h.do(&UpdatePromises{Drop: []job.ID{id}})
 				delete(model, id)
 			case 1:
-				h.do(&End{Targets: []Target{{Job: id}}, To: job.Cancelled})
+				h.do(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Cancelled})
 				delete(model, id)
 			default:
-				h.do(&Promise{Set: []Planned{newPromise(id, at, 1)}})
+				h.do(&UpdatePromises{Set: []PromisedStart{newPromise(id, at, 1)}})
 				if h.m.Snapshot().Job(id).State == job.Pending {
 					model[id] = at
 				}

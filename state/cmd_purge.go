@@ -48,11 +48,11 @@ func (c *Purge) apply(m *Machine) Result {
 // checkPurge returns why a job must stay in memory, or "" if it can be purged.
 func (m *Machine) checkPurge(r *jobRow) string {
 	first, _ := m.work.OutboxRange()
-	use := m.work.ArrayUse(r.Array.JobID)
+	use := m.work.ArrayCounts(r.Array.JobID)
 	switch {
-	case !r.Terminal():
+	case !r.IsTerminal():
 		return "the job has not ended"
-	case r.Array.JobID != 0 && use.Waiting+use.Active > 0:
+	case r.Array.JobID != 0 && use.Pending+use.Active > 0:
 		return "other tasks of the array have not ended"
 	case r.lastOutbox >= first:
 		return "the job's record is not yet in every voter's ledger"
@@ -66,7 +66,7 @@ func (m *Machine) purgeableTasks(r *jobRow, limit int) []*jobRow {
 	first, _ := m.work.OutboxRange()
 	var list []*jobRow
 	var arrayRow *jobRow
-	for j := range m.work.Array(r.Array.JobID) {
+	for j := range m.work.ArrayJobs(r.Array.JobID) {
 		task := m.work.jobs.Get(uint64(j.ID))
 		switch {
 		case task.lastOutbox >= first:

@@ -19,7 +19,7 @@ type Reboot struct {
 	Down   bool     // leave the nodes DOWN afterwards
 	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
 	// nodes that did not come back in time.
-	Issue, Late []job.NodeID
+	Issue, TimedOut []job.NodeID
 }
 
 // Kind implements Command.
@@ -27,23 +27,23 @@ func (*Reboot) Kind() Kind { return KindReboot }
 
 func (c *Reboot) apply(m *Machine) Result {
 	for _, name := range c.Names {
-		if m.work.NodeNamed(name) == nil {
+		if m.work.NodeByName(name) == nil {
 			return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s is not known", name)}
 		}
 	}
 	for _, name := range c.Names {
-		if n := *m.work.NodeNamed(name); Reboots(&n, c.Force) {
+		if n := *m.work.NodeByName(name); CanReboot(&n, c.Force) {
 			m.requestReboot(&n, c)
 		}
 	}
 	m.flushBatched()
 	for _, id := range c.Issue {
-		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootRequested != 0 && len(m.jobsOn(id)) == 0 {
+		if n := m.work.Node(id); n != nil && n.Flags&partition.NodeRebootRequested != 0 && len(m.jobsOn(id)) == 0 {
 			m.issueReboot(*n)
 		}
 	}
-	for _, id := range c.Late {
-		if n := m.work.Node(id); n != nil && n.Admin&partition.NodeRebootIssued != 0 {
+	for _, id := range c.TimedOut {
+		if n := m.work.Node(id); n != nil && n.Flags&partition.NodeRebootIssued != 0 {
 			m.failReboot(*n)
 		}
 	}
@@ -52,20 +52,20 @@ func (c *Reboot) apply(m *Machine) Result {
 
 // CanReboot reports whether a reboot of the node may be requested. FUTURE nodes cannot be
 // rebooted, and a node with a reboot already requested or issued requires force.
-func Reboots(n *partition.Node, force bool) bool {
-	return n.State != partition.NodeFuture && (force || n.Admin&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0)
+func CanReboot(n *partition.Node, force bool) bool {
+	return n.State != partition.NodeFuture && (force || n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) == 0)
 }
 
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
 func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
-	n.Admin = n.Admin&^partition.NodeRebootIssued | partition.NodeRebootRequested
+	n.Flags = n.Flags&^partition.NodeRebootIssued | partition.NodeRebootRequested
 	n.Reboot = partition.Reboot{Resume: c.Resume, Down: c.Down, Drained: n.Reboot.Drained}
 	if c.Reason != "" {
 		m.setNodeReason(n, c.Reason, m.actor.User)
 	}
 	if c.ASAP || c.Force {
-		n.Reboot.Drained = n.Reboot.Drained || n.Admin&partition.NodeDrain == 0
-		n.Admin |= partition.NodeDrain
+		n.Reboot.Drained = n.Reboot.Drained || n.Flags&partition.NodeDrain == 0
+		n.Flags |= partition.NodeDrain
 		if n.Reason == "" {
 			m.setNodeReason(n, "Reboot ASAP", m.actor.User)
 		}
@@ -75,14 +75,14 @@ func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
 	}
 	m.putNode(*n)
 	if c.Force {
-		m.evictJobs(n, n.Admin&partition.NodeNotResponding != 0)
+		m.evictJobs(n, n.Flags&partition.NodeNotResponding != 0)
 	}
 }
 
 // issueReboot sets an idle node DOWN and marks its reboot as issued, which makes its noded reboot
 // it.
 func (m *Machine) issueReboot(n partition.Node) {
-	n.Admin = n.Admin&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
+	n.Flags = n.Flags&^(partition.NodeRebootRequested|partition.NodeLost) | partition.NodeRebootIssued
 	n.State = partition.NodeDown
 	n.Reboot.Issued = m.work.now
 	m.appendNodeReason(&n, "reboot issued")
@@ -91,7 +91,7 @@ func (m *Machine) issueReboot(n partition.Node) {
 
 // failReboot sets a node DOWN that did not come back from a reboot in time, and evicts its jobs.
 func (m *Machine) failReboot(n partition.Node) {
-	n.Admin &^= partition.NodeRebootIssued
+	n.Flags &^= partition.NodeRebootIssued
 	n.State = partition.NodeDown
 	n.Reboot = partition.Reboot{}
 	m.appendNodeReason(&n, "reboot timed out")
@@ -102,14 +102,14 @@ func (m *Machine) failReboot(n partition.Node) {
 // completeReboot finishes a requested or issued reboot when the node registers with a new boot ID.
 func (m *Machine) completeReboot(n *partition.Node) {
 	const reboot = partition.NodeRebootRequested | partition.NodeRebootIssued
-	if n.Admin&reboot == 0 {
+	if n.Flags&reboot == 0 {
 		return
 	}
 	request := n.Reboot
-	n.Admin &^= reboot
+	n.Flags &^= reboot
 	n.Reboot = partition.Reboot{}
 	if request.Drained || request.Resume || request.Down {
-		n.Admin &^= partition.NodeDrain
+		n.Flags &^= partition.NodeDrain
 	}
 	switch {
 	case request.Down:
@@ -119,7 +119,7 @@ func (m *Machine) completeReboot(n *partition.Node) {
 	case n.State == partition.NodeDown:
 		n.State = partition.NodeUp
 	}
-	if n.Admin&(partition.NodeDrain|partition.NodeFail) == 0 {
+	if n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 {
 		m.setNodeReason(n, "", "")
 	}
 }
@@ -128,14 +128,14 @@ func (m *Machine) completeReboot(n *partition.Node) {
 // or "" on success.
 func (m *Machine) cancelReboot(n *partition.Node) string {
 	switch {
-	case n.Admin&partition.NodeRebootIssued != 0:
+	case n.Flags&partition.NodeRebootIssued != 0:
 		return "Reboot already in progress"
-	case n.Admin&partition.NodeRebootRequested == 0:
+	case n.Flags&partition.NodeRebootRequested == 0:
 		return "Invalid node state specified" // Slurm's text when no reboot is pending
 	}
-	n.Admin &^= partition.NodeRebootRequested
+	n.Flags &^= partition.NodeRebootRequested
 	if n.Reboot.Drained {
-		n.Admin &^= partition.NodeDrain
+		n.Flags &^= partition.NodeDrain
 		m.setNodeReason(n, "", "")
 	}
 	n.Reboot = partition.Reboot{}
@@ -158,7 +158,7 @@ func (m *Machine) appendNodeReason(n *partition.Node, text string) {
 func (m *Machine) rebootForJob(r *jobRow) {
 	for i := range r.Alloc.Nodes {
 		n := *m.work.Node(r.Alloc.Nodes[i].Node)
-		n.Admin = n.Admin&^partition.NodeRebootRequested | partition.NodeRebootIssued
+		n.Flags = n.Flags&^partition.NodeRebootRequested | partition.NodeRebootIssued
 		n.Reboot.Issued = m.work.now
 		m.putNode(n)
 	}

@@ -41,7 +41,7 @@ func TestReboot(t *testing.T) {
 		h.start(id, "n1")
 		if c.drained {
 			reason := "disk"
-			h.must(&NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+			h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
 		}
 		c.ask.Names = []string{"n1"}
 		h.must(&c.ask)
@@ -66,7 +66,7 @@ func TestReboot(t *testing.T) {
 func TestReboot_CancelAndTimeout(t *testing.T) {
 	h := newHarness(t)
 	h.must(&Reboot{Names: []string{"n1", "n2"}, ASAP: true})
-	cancel := func(name string) *NodeAdmin { return &NodeAdmin{Names: []string{name}, State: "CANCEL_REBOOT"} }
+	cancel := func(name string) *UpdateNodes { return &UpdateNodes{Names: []string{name}, State: "CANCEL_REBOOT"} }
 	h.must(cancel("n1"))
 	if got := h.condition("n1"); got != "UP" {
 		t.Errorf("after CANCEL_REBOOT: %s, want UP", got)
@@ -77,7 +77,7 @@ func TestReboot_CancelAndTimeout(t *testing.T) {
 		t.Error("n1 reboots although the request was cancelled")
 	}
 	h.mustFail(Invalid, cancel("n2"))
-	h.must(&Reboot{Late: []job.NodeID{n2}})
+	h.must(&Reboot{TimedOut: []job.NodeID{n2}})
 	if got, want := h.condition("n2"), "DOWN+DRAIN Reboot ASAP : reboot issued : reboot timed out"; got != want {
 		t.Errorf("after the timeout: %s, want %s", got, want)
 	}
@@ -93,16 +93,16 @@ func TestReboot_Force(t *testing.T) {
 	h.must(h.startCmd(stays, job.NoTask, 1, "n2", "n1"))
 	h.must(&Reboot{Names: []string{"n1"}, Force: true})
 	if j := h.job(id); j.Flags&job.Requeued == 0 {
-		t.Errorf("the job is %s", job.Word(j.State, j.Flags, false))
+		t.Errorf("the job is %s", job.StateName(j.State, j.Flags, false))
 	}
 	if j := h.job(stays); j.State != job.Running || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != 1 {
-		t.Errorf("with --no-kill it is %s and has %+v", job.Word(j.State, j.Flags, false), j.Alloc)
+		t.Errorf("with --no-kill it is %s and has %+v", job.StateName(j.State, j.Flags, false), j.Alloc)
 	}
 	for _, j := range []job.ID{id, stays} {
-		h.must(&Report{Job: j, Node: "n1", Released: true})
+		h.must(&AttemptReport{Job: j, Node: "n1", Released: true})
 	}
 	h.must(&Reboot{Issue: []job.NodeID{1}})
-	if got := h.node("n1").Admin & partition.NodeRebootIssued; got == 0 {
+	if got := h.node("n1").Flags & partition.NodeRebootIssued; got == 0 {
 		t.Error("reboot of n1 was not issued although it is idle")
 	}
 }
@@ -113,15 +113,15 @@ func TestRebootJob_RequiresIdleNodes(t *testing.T) {
 	h := newHarness(t)
 	other := h.submit(nil)
 	h.start(other, "n1")
-	h.must(&Suspend{Targets: []Target{{Job: other}}, Displaced: true})
+	h.must(&Suspend{Targets: []Target{{Job: other}}, Preempt: true})
 	id := h.submit(func(n *NewJob) { n.Request.Reboot = true })
 	s := h.startCmd(id, job.NoTask, 0, "n1")
-	s.Alloc.Nodes[0].Whole = true
+	s.Alloc.Nodes[0].WholeNode = true
 	h.mustFail(NoLongerFits, s)
 	s = h.startCmd(id, job.NoTask, 0, "n2")
 	s.Alloc.Partition = "fenced"
 	h.must(s)
-	h.must(&Reboot{Late: []job.NodeID{2}})
+	h.must(&Reboot{TimedOut: []job.NodeID{2}})
 	h.wantState(id, job.Pending, job.ReasonNone)
 }
 
@@ -136,16 +136,16 @@ func TestReboot_RequestedTwice(t *testing.T) {
 	if got := h.condition("n1"); got != "UP" {
 		t.Errorf("after the boot n1 is %s", got)
 	}
-	h.mustFail(Invalid, &NodeAdmin{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
+	h.mustFail(Invalid, &UpdateNodes{Names: []string{"n1"}, State: "CANCEL_REBOOT"})
 }
 
 // A --no-kill job stops waiting for a node's reboot when it loses or gives up the node, or when an
 // administrator resumes it.
 func TestRebootJob_IgnoresLostNode(t *testing.T) {
 	for what, c := range map[string]Command{
-		"late":    &Reboot{Late: []job.NodeID{2}},
-		"resumed": &NodeAdmin{Names: []string{"n2"}, State: "RESUME"},
-		"left":    &Update{Target: Target{Job: 1}, Keep: []job.NodeID{1}, Split: true},
+		"late":    &Reboot{TimedOut: []job.NodeID{2}},
+		"resumed": &UpdateNodes{Names: []string{"n2"}, State: "RESUME"},
+		"left":    &Update{Target: Target{Job: 1}, KeepNodes: []job.NodeID{1}, Split: true},
 	} {
 		h := newHarness(t)
 		id := h.submit(func(n *NewJob) {
@@ -158,8 +158,8 @@ func TestRebootJob_IgnoresLostNode(t *testing.T) {
 		if len(h.ends(id)) != 0 {
 			t.Errorf("%s: an accounting record was written before the job started", what)
 		}
-		if j := h.job(id); j.Alloc.Booting || job.Word(j.State, j.Flags, true) != "R" || j.Times.Start != h.now {
-			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.Word(j.State, j.Flags, true), h.now-j.Times.Start, j.Alloc.Booting)
+		if j := h.job(id); j.Alloc.Booting || job.StateName(j.State, j.Flags, true) != "R" || j.Times.Start != h.now {
+			t.Errorf("%s: the job is %s, started %d ms ago, booting: %t", what, job.StateName(j.State, j.Flags, true), h.now-j.Times.Start, j.Alloc.Booting)
 		}
 	}
 }
@@ -202,26 +202,26 @@ func TestRebootJob(t *testing.T) {
 	h.register("n1", "boot2")
 	j := h.job(id)
 	if j.Flags&job.Configuring == 0 || h.condition("n1") != "UP" || h.condition("n2") != "UP+REBOOT_ISSUED" {
-		t.Fatalf("one of two nodes has booted: job %s, n1 %s, n2 %s", job.Word(j.State, j.Flags, false), h.condition("n1"), h.condition("n2"))
+		t.Fatalf("one of two nodes has booted: job %s, n1 %s, n2 %s", job.StateName(j.State, j.Flags, false), h.condition("n1"), h.condition("n2"))
 	}
-	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
+	h.mustFail(StepMustWait, &StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
 	h.register("n2", "boot2")
 	j = h.job(id)
 	if j.Flags != 0 || j.State != job.Running || j.Times.Start != h.now || j.Times.LimitEnd != h.now+10*60_000 {
-		t.Fatalf("all nodes have booted: job %s, times %+v", job.Word(j.State, j.Flags, false), j.Times)
+		t.Fatalf("all nodes have booted: job %s, times %+v", job.StateName(j.State, j.Flags, false), j.Times)
 	}
 	h.exit(id, 0)
 
 	late := h.submit(boots)
 	h.start(late, "n1")
-	h.must(&Reboot{Late: []job.NodeID{h.node("n1").ID}})
+	h.must(&Reboot{TimedOut: []job.NodeID{h.node("n1").ID}})
 	h.wantState(late, job.Pending, job.ReasonNone)
 
 	gone := h.submit(boots)
 	h.start(gone, "n2")
 	h.cancel(Target{Job: gone})
-	if j := h.job(gone); !j.Terminal() || j.State != job.Cancelled {
-		t.Errorf("cancelled while its node boots: %s", job.Word(j.State, j.Flags, false))
+	if j := h.job(gone); !j.IsTerminal() || j.State != job.Cancelled {
+		t.Errorf("cancelled while its node boots: %s", job.StateName(j.State, j.Flags, false))
 	}
 	h.register("n2", "boot3")
 
@@ -229,5 +229,5 @@ func TestRebootJob(t *testing.T) {
 	h.start(again, "n2")
 	h.must(&Requeue{Targets: []Target{{Job: again}}})
 	h.wantState(again, job.Pending, job.ReasonNone)
-	h.must(&End{Targets: []Target{{Job: again}}, To: job.Cancelled})
+	h.must(&Terminate{Targets: []Target{{Job: again}}, FinalState: job.Cancelled})
 }

@@ -3,20 +3,20 @@ package state
 import "muster/accounting"
 
 // UpdateRegistry changes accounts, users, associations and QOS, as sacctmgr(1) does.
-type Accounting struct {
+type UpdateRegistry struct {
 	// BaseSerial is the serial number of the registry that Changes were computed from. If the
 	// registry has changed since, the command fails with Conflict and must be recomputed.
-	Seen    uint64
-	Changes []accounting.Change
+	BaseSerial uint64
+	Changes    []accounting.Change
 }
 
 // Kind implements Command.
-func (*Accounting) Kind() Kind { return KindAccounting }
+func (*UpdateRegistry) Kind() Kind { return KindUpdateRegistry }
 
 // apply replaces the registry, then updates the stored usage and the fair shares to match.
-func (c *Accounting) apply(m *Machine) Result {
+func (c *UpdateRegistry) apply(m *Machine) Result {
 	old := m.work.registry
-	if c.Seen != old.Serial {
+	if c.BaseSerial != old.Serial {
 		return Result{Code: Conflict, Text: "accounts were modified concurrently; retry"}
 	}
 	next, err := old.With(c.Changes)
@@ -28,13 +28,13 @@ func (c *Accounting) apply(m *Machine) Result {
 	}
 	m.setRegistry(next)
 	for i := range c.Changes {
-		if a := c.Changes[i].Assoc; a != nil && c.Changes[i].Was != "" {
-			m.inheritUsage(a, c.Changes[i].Was)
+		if a := c.Changes[i].Assoc; a != nil && c.Changes[i].RenamedFrom != "" {
+			m.inheritUsage(a, c.Changes[i].RenamedFrom)
 		}
 	}
 	m.pruneUsage()
 	for i := range c.Changes {
-		if c.Changes[i].Forget {
+		if c.Changes[i].ResetUsage {
 			m.resetUsageFor(&c.Changes[i])
 		}
 	}
@@ -51,14 +51,14 @@ func (m *Machine) checkDeletable(changes []accounting.Change) string {
 		case c.Assoc != nil && c.Assoc.User != "":
 			key := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
 			if c.Assoc.Partition != "" {
-				key.Kind = accounting.HeldByPart
+				key.Kind = accounting.HeldByPartition
 				key.Partition = c.Assoc.Partition
 			}
-			if u := m.work.Use(key); !u.Empty() {
+			if u := m.work.InUse(key); !u.IsEmpty() {
 				return "Job(s) active, cancel job(s) before remove: " + c.Assoc.String()
 			}
 		case c.QOS != nil:
-			if u := m.work.Use(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.Empty() {
+			if u := m.work.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: c.QOS.Name}); !u.IsEmpty() {
 				return "Job(s) active, cancel job(s) before remove: QOS " + c.QOS.Name
 			}
 		}

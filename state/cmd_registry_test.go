@@ -22,21 +22,21 @@ func newAccountingHarness(t tester, q accounting.QOS, l accounting.Limits) *harn
 	h.must(h.registryUpdate(
 		accounting.Change{QOS: &q}, accounting.Change{Account: &accounting.Account{Name: "acct"}},
 		accounting.Change{Assoc: &accounting.Association{Account: "acct", Parent: "root", Shares: 1}},
-		accounting.Change{User: &accounting.User{Name: "user", Default: "acct"}},
+		accounting.Change{User: &accounting.User{Name: "user", DefaultAccount: "acct"}},
 		accounting.Change{Assoc: &accounting.Association{Account: "acct", User: "user", QOS: []string{"+q"}, Limits: l}},
 	))
 	return h
 }
 
-func (h *harness) registryUpdate(list ...accounting.Change) *Accounting {
-	return &Accounting{Seen: h.m.Snapshot().Registry().Serial, Changes: list}
+func (h *harness) registryUpdate(list ...accounting.Change) *UpdateRegistry {
+	return &UpdateRegistry{BaseSerial: h.m.Snapshot().Registry().Serial, Changes: list}
 }
 
 func withQOS(n *NewJob) { n.QOS = "q" }
 
 // Two starts of one plan are each within the limit, but applying both would exceed it.
 func TestStart_BurstCannotExceedLimit(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.Part{Jobs: accounting.AtMost(1)}}, accounting.Limits{})
+	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.MemberLimits{Jobs: accounting.AtMost(1)}}, accounting.Limits{})
 	a := h.submit(withQOS)
 	b := h.submit(withQOS)
 	res := h.apply(NewEnvelope(h.startCmd(a, job.NoTask, 0, "n1"), h.actor, RequestID{}), NewEnvelope(h.startCmd(b, job.NoTask, 0, "n2"), h.actor, RequestID{}))
@@ -50,7 +50,7 @@ func TestStart_BurstCannotExceedLimit(t *testing.T) {
 // The limit on remaining run minutes holds across a burst of starts. A job's remaining minutes
 // shrink as it runs, stay constant while it is suspended, and are freed when it ends.
 func TestStart_EnforcesRunMinutes(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.Part{TRESRunMins: accounting.Amounts{{Name: "cpu", Count: 30}}}}, accounting.Limits{})
+	h := newAccountingHarness(t, accounting.QOS{PerUser: accounting.MemberLimits{TRESRunMins: accounting.TRESList{{Name: "cpu", Count: 30}}}}, accounting.Limits{})
 	limit := job.Minutes(20)
 	twenty := func(n *NewJob) {
 		n.QOS = "q"
@@ -84,11 +84,11 @@ func TestStart_EnforcesRunMinutes(t *testing.T) {
 // Jobs count against their partition's QOS, including after that QOS is changed.
 func TestInUse_CountsPartitionQOS(t *testing.T) {
 	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
-	h.must(h.registryUpdate(accounting.Change{QOS: &accounting.QOS{Name: "p", PerUser: accounting.Part{Jobs: accounting.AtMost(1)}, Limits: accounting.Limits{GrpSubmit: accounting.AtMost(3)}}}))
+	h.must(h.registryUpdate(accounting.Change{QOS: &accounting.QOS{Name: "p", PerUser: accounting.MemberLimits{Jobs: accounting.AtMost(1)}, Limits: accounting.Limits{GrpSubmit: accounting.AtMost(3)}}}))
 	set := func(qos string) {
 		p := *h.m.Snapshot().Partition("main")
 		p.QOS = qos
-		h.must(&Partition{Value: p})
+		h.must(&SetPartition{Value: p})
 	}
 	a := h.submit(withQOS)
 	b := h.submit(withQOS)
@@ -104,13 +104,13 @@ func TestInUse_CountsPartitionQOS(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "p", User: "user"}
-	if got, want := again.Snapshot().Use(key), h.m.Snapshot().Use(key); !reflect.DeepEqual(got, want) || want.Jobs != 1 || want.Submitted != 3 {
+	if got, want := again.Snapshot().InUse(key), h.m.Snapshot().InUse(key); !reflect.DeepEqual(got, want) || want.Jobs != 1 || want.Submitted != 3 {
 		t.Errorf("restored %+v, want %+v", got, want)
 	}
 	h.exit(a, 0)
 	h.must(h.startCmd(b, job.NoTask, 0, "n2"))
 	set("")
-	if got := h.m.Snapshot().Use(key); !got.Empty() {
+	if got := h.m.Snapshot().InUse(key); !got.IsEmpty() {
 		t.Errorf("partition no longer has the QOS, but its in-use count is %+v", got)
 	}
 }
@@ -160,12 +160,12 @@ func TestRegistry_SurvivesRestore(t *testing.T) {
 		t.Errorf("got %d in-use rows, want %d", again.Snapshot().inUse.Len(), r.inUse.Len())
 	}
 	r.inUse.Scan(func(h *inUseRow) bool {
-		if got := again.Snapshot().Use(h.key); !reflect.DeepEqual(got, h.use) {
+		if got := again.Snapshot().InUse(h.key); !reflect.DeepEqual(got, h.use) {
 			t.Errorf("%+v: restored %+v, want %+v", h.key, got, h.use)
 		}
 		return true
 	})
-	if u := r.Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"}); u.Jobs != 2 || u.Submitted != 10 || u.CPUs != 3 || u.Nodes != 3 {
+	if u := r.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: "q", User: "user"}); u.Jobs != 2 || u.Submitted != 10 || u.CPUs != 3 || u.Nodes != 3 {
 		t.Errorf("got %+v", u)
 	}
 }
@@ -173,7 +173,7 @@ func TestRegistry_SurvivesRestore(t *testing.T) {
 func TestUpdateRegistry(t *testing.T) {
 	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
 	before := h.m.Snapshot().Hash()
-	stale := &Accounting{Seen: h.m.Snapshot().Registry().Serial - 1, Changes: []accounting.Change{{QOS: &accounting.QOS{Name: "x"}}}}
+	stale := &UpdateRegistry{BaseSerial: h.m.Snapshot().Registry().Serial - 1, Changes: []accounting.Change{{QOS: &accounting.QOS{Name: "x"}}}}
 	h.mustFail(Conflict, stale)
 	h.mustFail(Invalid, h.registryUpdate(accounting.Change{Assoc: &accounting.Association{Account: "nope", User: "user"}}))
 	if h.m.Snapshot().Hash() != before {
@@ -198,7 +198,7 @@ func TestReprioritize_SkipsFixedPriority(t *testing.T) {
 	id := h.submit(nil)
 	p := uint32(500)
 	h.must(&Update{Target: Target{Job: id}, Priority: &p})
-	if res := h.do(&Reprioritize{List: []Priority{{Job: id, Priority: 9}}}); len(res.Skipped) != 1 || h.job(id).Priority != 500 {
+	if res := h.do(&Reprioritize{List: []JobPriority{{Job: id, Priority: 9}}}); len(res.Skipped) != 1 || h.job(id).Priority != 500 {
 		t.Errorf("priority %d, %+v", h.job(id).Priority, res)
 	}
 }
@@ -208,7 +208,7 @@ func TestUpdateRegistry_RenameKeepsUsage(t *testing.T) {
 	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
 	id := h.submit(withQOS)
 	h.start(id, "n1")
-	rename := func(from, to string) *Accounting {
+	rename := func(from, to string) *UpdateRegistry {
 		b := h.m.Snapshot().Registry()
 		old := b.Assoc("acct", from, "")
 		next := *old
@@ -216,7 +216,7 @@ func TestUpdateRegistry_RenameKeepsUsage(t *testing.T) {
 		next.User = to
 		user.Name = to
 		return h.registryUpdate(accounting.Change{Delete: true, User: b.User(from)}, accounting.Change{User: &user},
-			accounting.Change{Delete: true, Assoc: old}, accounting.Change{Assoc: &next, Was: from})
+			accounting.Change{Delete: true, Assoc: old}, accounting.Change{Assoc: &next, RenamedFrom: from})
 	}
 	if res := h.apply(NewEnvelope(rename("user", "other"), h.actor, RequestID{})); res[0].Code != InUse {
 		t.Fatalf("renamed a user with a running job: %+v", res[0])
@@ -224,7 +224,7 @@ func TestUpdateRegistry_RenameKeepsUsage(t *testing.T) {
 	h.now += 100_000
 	h.exit(id, 0)
 	used := h.m.Snapshot().Usage("acct", "user", "", "")
-	if used.Empty() {
+	if used.IsZero() {
 		t.Fatal("the job was not charged")
 	}
 	h.must(rename("user", "other"))
@@ -233,7 +233,7 @@ func TestUpdateRegistry_RenameKeepsUsage(t *testing.T) {
 	if !reflect.DeepEqual(now, used.Clone()) {
 		t.Errorf("usage after the rename = %+v, want %+v", now, used)
 	}
-	if left := h.m.Snapshot().Usage("acct", "user", "", ""); !left.Empty() {
+	if left := h.m.Snapshot().Usage("acct", "user", "", ""); !left.IsZero() {
 		t.Errorf("old user name still has usage %+v", left)
 	}
 }

@@ -15,7 +15,7 @@ const oomSignal = 125
 
 // AttemptReport is a node's report on an attempt, for example that the batch script has exited or
 // that cleanup is complete.
-type Report struct {
+type AttemptReport struct {
 	Job     job.ID
 	Attempt uint32
 	Node    string
@@ -37,9 +37,9 @@ type Report struct {
 	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
 	// which are ahead of state time after all controllers were paused. 0 means the current state
 	// time.
-	Latest job.Time
+	NotAfter job.Time
 	// DrainReason, if set, drains the node because its prolog or epilog failed.
-	Drain string
+	DrainReason string
 	// Staged is set once the node has staged in the job's data.
 	Staged bool
 	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
@@ -47,13 +47,13 @@ type Report struct {
 }
 
 // Kind implements Command.
-func (*Report) Kind() Kind { return KindReport }
+func (*AttemptReport) Kind() Kind { return KindAttemptReport }
 
 // apply processes the report. A report about an earlier attempt or an earlier boot of the node
 // changes nothing.
-func (c *Report) apply(m *Machine) Result {
+func (c *AttemptReport) apply(m *Machine) Result {
 	r := m.edit(c.Job)
-	n := m.work.NodeNamed(c.Node)
+	n := m.work.NodeByName(c.Node)
 	switch {
 	case r == nil:
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not known", c.Job)}
@@ -64,16 +64,16 @@ func (c *Report) apply(m *Machine) Result {
 	case c.BootID != "" && c.BootID != n.BootID:
 		return Result{Code: Stale, Text: fmt.Sprintf("report is from an earlier boot of node %s", c.Node)}
 	}
-	at := r.Alloc.OnNode(n.ID)
+	at := r.Alloc.ShareIndex(n.ID)
 	if at < 0 || r.Alloc.Nodes[at].Released {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
 	}
-	if c.Drain != "" {
-		m.drainAfterFailure(n, c.Drain)
+	if c.DrainReason != "" {
+		m.drainAfterFailure(n, c.DrainReason)
 	}
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	switch {
-	case r.State.Active() && !r.Alloc.Nodes[at].Leaving:
+	case r.State.IsActive() && !r.Alloc.Nodes[at].Leaving:
 		m.endFromReport(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
@@ -86,7 +86,7 @@ func (c *Report) apply(m *Machine) Result {
 		r.Alloc = markStaged(r.Alloc, at)
 	}
 	m.finishConfiguring(r)
-	if r.State.Active() {
+	if r.State.IsActive() {
 		m.put(r)
 	} else {
 		m.finish(r)
@@ -97,20 +97,20 @@ func (c *Report) apply(m *Machine) Result {
 // drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
 // Epilog). A node that is already drained keeps its reason.
 func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
-	if old.Admin&partition.NodeDrain != 0 {
+	if old.Flags&partition.NodeDrain != 0 {
 		return
 	}
 	n := *old
-	n.Admin |= partition.NodeDrain
+	n.Flags |= partition.NodeDrain
 	m.setNodeReason(&n, reason, "root")
 	m.putNode(n)
 }
 
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
-func (m *Machine) endFromReport(r *jobRow, c *Report, batch bool) {
+func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	at := c.At
-	if latest := max(m.work.now, c.Latest); at < r.Times.Start || at > latest {
+	if latest := max(m.work.now, c.NotAfter); at < r.Times.Start || at > latest {
 		at = m.work.now
 	}
 	switch {
@@ -120,7 +120,7 @@ func (m *Machine) endFromReport(r *jobRow, c *Report, batch bool) {
 		m.endExited(r, c, at)
 	case c.TimedOut && !c.Ended && !c.Released:
 		m.endTimedOut(r, at)
-	case c.Released && (batch || r.Alloc.Unreleased() == 1):
+	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	}
@@ -130,14 +130,14 @@ func (m *Machine) endFromReport(r *jobRow, c *Report, batch bool) {
 // node reports the script's exit status later.
 func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 	if r.Cancel == nil {
-		r.Cancel = &job.Cancel{At: m.work.now, To: job.Timeout, Reason: job.ReasonTimeLimit}
+		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Timeout, Reason: job.ReasonTimeLimit}
 		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, at)
 	}
 }
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed
 // termination request takes precedence.
-func (m *Machine) endExited(r *jobRow, c *Report, at job.Time) {
+func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 	state, reason := job.Completed, job.ReasonNone
 	res := c.Result
 	switch {
@@ -156,7 +156,7 @@ func (m *Machine) endExited(r *jobRow, c *Report, at job.Time) {
 		state = job.Failed
 		reason = job.ReasonNonZeroExitCode
 	}
-	r.LaunchFails = 0
+	r.LaunchFailures = 0
 	m.endAttempt(r, state, reason, at)
 	r.setScriptResult(res)
 }
@@ -164,27 +164,27 @@ func (m *Machine) endExited(r *jobRow, c *Report, at job.Time) {
 // setScriptResult stores the exit status and usage of the batch script of an ended attempt,
 // keeping the other fields of its result.
 func (r *jobRow) setScriptResult(res job.Result) {
-	res.By = r.End.By
-	res.ByUser = r.End.ByUser
-	res.FailedNode = r.End.FailedNode
-	res.Derived = r.End.Derived
-	res.DerivedSig = r.End.DerivedSig
-	r.End = res
+	res.CancelledBy = r.Result.CancelledBy
+	res.UserCancelled = r.Result.UserCancelled
+	res.FailedNode = r.Result.FailedNode
+	res.DerivedExitCode = r.Result.DerivedExitCode
+	res.DerivedSignal = r.Result.DerivedSignal
+	r.Result = res
 }
 
 // endLaunchFailed ends an attempt that could not be launched. A requeueable job is requeued, and
 // held after maxLaunchFailures attempts; any other job fails.
-func (m *Machine) endLaunchFailed(r *jobRow, c *Report, at job.Time) {
-	r.LaunchFails = min(r.LaunchFails+1, maxLaunchFailures)
-	if c.Drain != "" { // the prolog failed, so hold the job at once
-		r.LaunchFails = maxLaunchFailures
+func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
+	r.LaunchFailures = min(r.LaunchFailures+1, maxLaunchFailures)
+	if c.DrainReason != "" { // the prolog failed, so hold the job at once
+		r.LaunchFailures = maxLaunchFailures
 	}
 	r.Detail = c.Detail
 	m.endAttempt(r, job.Failed, job.ReasonJobLaunchFailure, at)
 	if r.Flags&requeueFlags == 0 && r.State == job.Failed && isRequeueable(r) {
 		r.Flags |= job.Requeued | job.LaunchFailed
 	}
-	r.End.FailedNode = c.Node
-	r.End.SystemComment = c.Detail
-	r.End.ExitCode = 1
+	r.Result.FailedNode = c.Node
+	r.Result.SystemComment = c.Detail
+	r.Result.ExitCode = 1
 }

@@ -7,10 +7,10 @@ import (
 )
 
 // Reprioritize stores recomputed priorities of pending jobs.
-type Reprioritize struct{ List []Priority }
+type Reprioritize struct{ List []JobPriority }
 
 // JobPriority is the new priority of a pending job.
-type Priority struct {
+type JobPriority struct {
 	Job      job.ID
 	Priority uint32
 	Offsets  []uint32 // see job.Job.PriorityOffsets
@@ -27,7 +27,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 	res := Result{}
 	for _, p := range c.List {
 		r := m.work.jobs.Get(uint64(p.Job))
-		isAdjustable := r != nil && r.State == job.Pending && !r.Held.Is() && !r.FixedPriority
+		isAdjustable := r != nil && r.State == job.Pending && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue

@@ -37,28 +37,28 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	switch {
 	case c.Special:
 		flags = job.SpecialExit
-	case c.Hold.Is():
+	case c.Hold.IsHeld():
 		flags = job.RequeueHold
 	}
 	switch {
 	case r.Request.Interactive:
-		return newSkip(r, NoBatch, "has no batch script")
+		return newSkip(r, NotBatchJob, "has no batch script")
 	case !r.Request.Requeue:
 		return newSkip(r, NotRequeueable, "may not be requeued")
 	case r.State == job.Pending && flags == job.Requeued:
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
-	case r.Array.Waiting != nil:
+	case r.Array.Pending != nil:
 		return newSkip(r, WrongState, "consists of array tasks that never ran")
-	case r.State.Active():
+	case r.State.IsActive():
 		if r.Cancel != nil && r.Cancel.Flags&requeueFlags == 0 {
 			return newSkip(r, WrongState, "is being terminated")
 		}
-		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: job.Cancelled, Flags: flags}
+		r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: job.Cancelled, Flags: flags}
 		deferBegin(r, c.Begin)
 		m.putCancelled(r)
-	case !r.Terminal():
+	case !r.IsTerminal():
 		r.Flags = r.Flags&^requeueFlags | flags
 		deferBegin(r, c.Begin)
 		m.put(r)
@@ -81,7 +81,7 @@ func deferBegin(r *jobRow, begin job.Time) {
 
 // holdRequeued handles a requeue with hold of a job that is already pending.
 func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
-	r.Held = job.HeldByUser
+	r.Hold = job.HeldByUser
 	r.Priority = 0
 	r.Detail = "job requeued in held state"
 	if c.Special {

@@ -10,19 +10,19 @@ import (
 )
 
 // SetReservation creates, replaces or deletes a reservation.
-type Reservation struct {
+type SetReservation struct {
 	Delete bool
 	Create bool // fail if the name is taken
 	Value  partition.Reservation
 	// HoldJobs, with Delete, removes the reservation from the requests of pending jobs and holds
 	// those jobs, unless the reservation has the flag NO_HOLD_JOBS_AFTER_END.
-	Hold bool
+	HoldJobs bool
 }
 
 // Kind implements Command.
-func (*Reservation) Kind() Kind { return KindReservation }
+func (*SetReservation) Kind() Kind { return KindSetReservation }
 
-func (c *Reservation) apply(m *Machine) Result {
+func (c *SetReservation) apply(m *Machine) Result {
 	list := slices.Clone(m.work.reservations)
 	at, found := slices.BinarySearchFunc(list, c.Value.Name, func(v *reservationRow, n string) int { return strings.Compare(v.Name, n) })
 	switch {
@@ -52,9 +52,9 @@ func (c *Reservation) apply(m *Machine) Result {
 	}
 	m.work.reservations = list
 	switch {
-	case c.Delete && c.Hold:
+	case c.Delete && c.HoldJobs:
 		m.detachAndHoldJobs(&c.Value)
-	case c.Delete && c.Value.Has(partition.NoHoldJobsAfter):
+	case c.Delete && c.Value.HasFlag(partition.FlagNoHoldJobsAfterEnd):
 		m.detachJobs(c.Value.Name)
 	case !c.Delete && found:
 		m.updateReservationEnd(&c.Value)
@@ -65,11 +65,11 @@ func (c *Reservation) apply(m *Machine) Result {
 // capAtReservationEnd lowers the attempt's LimitEnd to the end of its reservation, if that is
 // earlier.
 func (r *jobRow) capAtReservationEnd() {
-	if r.Alloc == nil || r.Alloc.Until == 0 {
+	if r.Alloc == nil || r.Alloc.ReservationEnd == 0 {
 		return
 	}
-	if t := &r.Times; t.LimitEnd == 0 || t.LimitEnd > r.Alloc.Until {
-		t.LimitEnd = r.Alloc.Until
+	if t := &r.Times; t.LimitEnd == 0 || t.LimitEnd > r.Alloc.ReservationEnd {
+		t.LimitEnd = r.Alloc.ReservationEnd
 	}
 }
 
@@ -77,26 +77,26 @@ func (r *jobRow) capAtReservationEnd() {
 // started in an occurrence that is already over are not changed.
 func (m *Machine) updateReservationEnd(v *partition.Reservation) {
 	now, until := m.work.now, v.End
-	if !v.Binds() {
+	if !v.ConfinesJobs() {
 		until = 0
 	} else if v.Start > now { // the rest of the current occurrence was skipped
 		until = now
 	}
 	var ids []job.ID
-	for j := range m.work.Holding() {
+	for j := range m.work.AllocatedJobs() {
 		a := j.Alloc
-		inOccurrence := a.Reservation == v.Name && a.Until > now
-		if inOccurrence && a.Until != until && j.State.Active() {
+		inOccurrence := a.Reservation == v.Name && a.ReservationEnd > now
+		if inOccurrence && a.ReservationEnd != until && j.State.IsActive() {
 			ids = append(ids, j.ID)
 		}
 	}
 	for _, id := range ids {
 		r := m.edit(id)
-		if r.Times.LimitEnd == r.Alloc.Until { // otherwise the job's own limit expires first
-			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.Suspended())
+		if r.Times.LimitEnd == r.Alloc.ReservationEnd { // otherwise the job's own limit expires first
+			r.Times.LimitEnd = limitEnd(r.Times.Start, r.Times.Limit, r.Times.TotalSuspended())
 		}
 		alloc := *r.Alloc
-		alloc.Until = until
+		alloc.ReservationEnd = until
 		r.Alloc = &alloc
 		r.capAtReservationEnd()
 		m.put(r)
@@ -108,7 +108,7 @@ func (m *Machine) updateReservationEnd(v *partition.Reservation) {
 // NO_HOLD_JOBS_AFTER).
 func (m *Machine) detachAndHoldJobs(v *partition.Reservation) {
 	var ids []job.ID
-	for j := range m.work.Waiting() {
+	for j := range m.work.PendingJobs() {
 		if names := j.Request.Reservation; names != "" && slices.Contains(strings.Split(names, ","), v.Name) {
 			ids = append(ids, j.ID)
 		}
@@ -119,8 +119,8 @@ func (m *Machine) detachAndHoldJobs(v *partition.Reservation) {
 		others := slices.DeleteFunc(strings.Split(req.Reservation, ","), func(name string) bool { return name == v.Name })
 		req.Reservation = strings.Join(others, ",")
 		r.Request = &req
-		if len(others) == 0 && !v.Has(partition.NoHoldJobsAfter) && !r.Held.Is() {
-			r.Held = job.HeldByUser
+		if len(others) == 0 && !v.HasFlag(partition.FlagNoHoldJobsAfterEnd) && !r.Hold.IsHeld() {
+			r.Hold = job.HeldByUser
 			r.Priority = 0
 			r.Reason = job.ReasonReservationDeleted
 			r.Detail = "Reservation " + v.Name + " was deleted"
@@ -133,7 +133,7 @@ func (m *Machine) detachAndHoldJobs(v *partition.Reservation) {
 // without holding them. It serves SetReservation commands that do not set HoldJobs.
 func (m *Machine) detachJobs(name string) {
 	var ids []job.ID
-	for j := range m.work.Waiting() {
+	for j := range m.work.PendingJobs() {
 		if j.Request.Reservation == name {
 			ids = append(ids, j.ID)
 		}

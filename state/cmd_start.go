@@ -13,11 +13,11 @@ import (
 // Start allocates resources to a pending job. The allocation is validated against the current
 // state, and the command fails with NoLongerFits if it is no longer possible.
 type Start struct {
-	Job   job.ID
-	Task  uint32 // array index to start; job.NoTask for an ordinary job
-	Alloc job.Allocation
-	Limit job.Minutes
-	Waits *job.Waits // why the job was pending; nil if it did not wait or is unknown
+	Job       job.ID
+	Task      uint32 // array index to start; job.NoTask for an ordinary job
+	Alloc     job.Allocation
+	Limit     job.Minutes
+	WaitTimes *job.WaitTimes // why the job was pending; nil if it did not wait or is unknown
 }
 
 // Kind implements Command.
@@ -62,7 +62,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 	res := Result{}
 	for i, r := range rows {
 		var started *jobRow
-		if r.Array.Waiting != nil {
+		if r.Array.Pending != nil {
 			started = m.splitOff(r, bitset.Of(int(list[i].Task)))
 		} else {
 			started = m.edit(r.ID)
@@ -97,18 +97,18 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	}
 	r.Reason = job.ReasonNone
 	r.Detail = ""
-	r.Waits = c.Waits
-	r.End = job.Result{}
+	r.WaitTimes = c.WaitTimes
+	r.Result = job.Result{}
 	r.Steps = nil
 	r.StepSeq = 0
 	r.Times.Start = m.work.now
 	r.Times.Limit = c.Limit
 	r.Times.Suspend = 0
-	r.Times.PreSusp = 0
+	r.Times.PreSuspend = 0
 	r.Times.End = 0
 	r.Times.Planned = 0
 	r.Times.LimitEnd = limitEnd(m.work.now, c.Limit, 0)
-	if r.Request.Timing.NoTime {
+	if r.Request.Timing.ZeroLimit {
 		r.Times.Limit = 0
 		r.Times.LimitEnd = m.work.now
 	}
@@ -192,13 +192,13 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 	switch {
 	case r.State != job.Pending:
 		return "it is " + r.State.String()
-	case r.Held.Is() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
+	case r.Hold.IsHeld() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
 		return "it is held, or waits for its begin time or for other jobs"
-	case r.Array.Waiting != nil && !r.Array.Waiting.Has(int(c.Task)):
+	case r.Array.Pending != nil && !r.Array.Pending.Has(int(c.Task)):
 		return fmt.Sprintf("task %d is not pending in this record", c.Task)
-	case r.Array.Waiting == nil && c.Task != r.Array.Task:
+	case r.Array.Pending == nil && c.Task != r.Array.Task:
 		return fmt.Sprintf("record is array task %d, not %d", r.Array.Task, c.Task)
-	case r.Array.Limit > 0 && m.work.ArrayUse(r.Array.JobID).Active >= r.Array.Limit:
+	case r.Array.Throttle > 0 && m.work.ArrayCounts(r.Array.JobID).Active >= r.Array.Throttle:
 		return "array task throttle reached"
 	case len(c.Alloc.Nodes) == 0:
 		return "allocation has no nodes"
@@ -220,7 +220,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		return reason
 	}
 	var seen bitset.Set
-	maxSharers := p.SharersOf(r.Request)
+	maxSharers := p.JobsPerCoreFor(r.Request)
 	for i := range c.Alloc.Nodes {
 		s := &c.Alloc.Nodes[i]
 		if len(c.Alloc.Nodes) > 1 {
@@ -232,7 +232,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		if !p.members.Has(int(s.Node)) {
 			return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
 		}
-		userExclusive := (!s.Whole || p.NodesForUser(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
+		userExclusive := (!s.WholeNode || p.IsUserExclusive(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
 		if reason := m.checkShare(s, p.Name, maxSharers, userExclusive); reason != "" {
 			return "node " + s.Name + ": " + reason
 		}
@@ -251,7 +251,7 @@ func (m *Machine) checkReservations(q *job.Request, c *Start) string {
 	for _, v := range m.work.reservations {
 		isActive := v.Active(m.work.now)
 		isOwn := v.Name == c.Alloc.Reservation
-		if isOwn && !isActive && v.Binds() {
+		if isOwn && !isActive && v.ConfinesJobs() {
 			return fmt.Sprintf("reservation %s is not active", v.Name)
 		}
 		if !isOwn && !(isActive && v.excludesJob(q, requested)) {
@@ -260,7 +260,7 @@ func (m *Machine) checkReservations(q *job.Request, c *Start) string {
 		for i := range c.Alloc.Nodes {
 			s := &c.Alloc.Nodes[i]
 			inside := v.members.Has(int(s.Node))
-			leavesOwn := isOwn && !inside && v.BindsNodes()
+			leavesOwn := isOwn && !inside && v.ConfinesToNodes()
 			// Reservations of individual cores are enforced by the scheduler.
 			entersOther := !isOwn && inside && len(v.Cores) == 0
 			if leavesOwn || entersOther {
@@ -309,8 +309,8 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	if userExclusive { // only this user's jobs are there, so exclusivity does not apply
 		relaxedUse := *u
 		relaxedShare := *s
-		relaxedUse.Whole = 0
-		relaxedShare.Whole = false
+		relaxedUse.WholeNode = 0
+		relaxedShare.WholeNode = false
 		u = &relaxedUse
 		s = &relaxedShare
 	}
@@ -323,9 +323,9 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}
-	for i := range s.Devices {
-		if !isGresAvailable(n, u, &s.Devices[i]) {
-			return "device " + s.Devices[i].Name + " is held or does not exist"
+	for i := range s.Gres {
+		if !isGresAvailable(n, u, &s.Gres[i]) {
+			return "device " + s.Gres[i].Name + " is held or does not exist"
 		}
 	}
 	return ""
@@ -333,17 +333,17 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 
 // isGresAvailable reports whether the GRES share d is free on node n. GRES with device files are
 // checked by index, others by count.
-func isGresAvailable(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
+func isGresAvailable(n *partition.Node, u *NodeUse, d *job.GresShare) bool {
 	if d.Index == nil {
 		total := uint64(0)
 		held := uint64(0)
-		for _, c := range n.Gres.Counts {
+		for _, c := range n.GRES.Counts {
 			if c.Name == d.Name && c.Type == d.Type {
 				total += c.Count
 			}
 		}
 		if at, ok := u.findGres(d.Name, d.Type); ok {
-			held = u.Devices[at].Count
+			held = u.Gres[at].Count
 		}
 		return held+d.Count <= total
 	}
@@ -351,19 +351,19 @@ func isGresAvailable(n *partition.Node, u *NodeUse, d *job.DeviceShare) bool {
 		return false
 	}
 	available := bitset.Of()
-	shards := n.Gres.Shards()
+	shards := n.GRES.Shards()
 	if d.Name == gres.Shard {
 		available = shards.All()
 	}
-	for _, dev := range n.Gres.Devices {
+	for _, dev := range n.GRES.Devices {
 		if dev.Name == d.Name {
 			available.Add(dev.Index)
 		}
 	}
-	for i := range u.Devices {
-		if u.Devices[i].Name == d.Name {
-			available.Subtract(u.Devices[i].Index)
-		} else if other, blocked := shards.Bars(u.Devices[i].Name, u.Devices[i].Index); other == d.Name {
+	for i := range u.Gres {
+		if u.Gres[i].Name == d.Name {
+			available.Subtract(u.Gres[i].Index)
+		} else if other, blocked := shards.Blocked(u.Gres[i].Name, u.Gres[i].Index); other == d.Name {
 			available.Subtract(blocked)
 		}
 	}
@@ -383,16 +383,16 @@ func (v *reservationRow) excludesJob(q *job.Request, own *partition.Reservation)
 // allow it. The scheduler has made the same check; this one catches several starts of one plan
 // that together exceed a limit, and changes made since the plan was computed.
 func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
-	if !m.work.Enforces() {
+	if !m.work.EnforcesAccounting() {
 		return ""
 	}
 	rules := m.work.Rules()
-	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, Granted: r.Request.QOSByAdmin,
-		Want: accounting.Judged(r.Request, accounting.UseOf(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
+	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, QOSGranted: r.Request.QOSByAdmin,
+		Want: accounting.EnforcedUse(r.Request, accounting.AllocationInUse(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
 	if r.Request.Timing.ByAdmin {
 		req.Wall = 0
 	}
-	if denial := rules.Start(&m.work, &req); denial.Is() {
+	if denial := rules.CheckStart(&m.work, &req); denial.Refused() {
 		return denial.Reason.String() + ": " + denial.Detail
 	}
 	return ""
@@ -401,16 +401,16 @@ func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
 // isExclusiveToUser reports whether the node is allocated exclusively and every job that holds it
 // exclusively is an --exclusive=user job of owner. Other jobs of that user may then run there.
 func (m *Machine) isExclusiveToUser(id job.NodeID, owner *job.Owner) bool {
-	if u := m.work.NodeUse(id); u == nil || u.Whole+u.Parked == 0 {
+	if u := m.work.NodeUse(id); u == nil || u.WholeNode+u.PreemptSuspended == 0 {
 		return false // no job holds the node exclusively
 	}
 	found := false
-	for j := range m.work.OnNode(id) {
-		at := j.Alloc.OnNode(id)
-		if at < 0 || !j.Alloc.Nodes[at].Whole {
+	for j := range m.work.JobsOnNode(id) {
+		at := j.Alloc.ShareIndex(id)
+		if at < 0 || !j.Alloc.Nodes[at].WholeNode {
 			continue
 		}
-		if p := m.work.partition(j.Alloc.Partition); p == nil || !p.NodesForUser(j.Request) || j.Owner.UID != owner.UID {
+		if p := m.work.partition(j.Alloc.Partition); p == nil || !p.IsUserExclusive(j.Request) || j.Owner.UID != owner.UID {
 			return false
 		}
 		found = true

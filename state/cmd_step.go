@@ -18,17 +18,17 @@ const (
 // when the command is applied. With KeepID the given ID is used, so that all components of a
 // heterogeneous step share one.
 type StepCreate struct {
-	Job      job.ID
-	Attempt  uint32
-	Step     job.Step
-	Numbered bool
+	Job     job.ID
+	Attempt uint32
+	Step    job.Step
+	KeepID  bool
 	// EvenInGrace allows the step during the job's grace time. Log entries that predate this field
 	// leave it unset.
 	EvenInGrace bool
 }
 
 // Kind implements Command.
-func (*StepCreate) Kind() Kind { return KindStep }
+func (*StepCreate) Kind() Kind { return KindStepCreate }
 
 // apply assigns the step its ID and its part of the job's resources.
 func (c *StepCreate) apply(m *Machine) Result {
@@ -46,27 +46,27 @@ func (c *StepCreate) apply(m *Machine) Result {
 	if res := r.checkNewStep(c); res.Code != OK {
 		return res
 	}
-	capacities := r.RoomsForStep(setof.List(c.Step.Nodes))
+	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
 		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not allocated to the job", n)}
 		}
 		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
-			return Result{Code: StepWaits, Text: "node " + capacity.Share.Name + ": " + reason}
+			return Result{Code: StepMustWait, Text: "node " + capacity.Share.Name + ": " + reason}
 		}
 	}
-	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.PortsOn(c.Step.Nodes), c.Step.Ports.Overlaps) {
-		return Result{Code: StepWaits, Text: "ports " + c.Step.Ports.String() + " are reserved by another step"}
+	if c.Step.Ports.Count > 0 && slices.ContainsFunc(m.work.ReservedPorts(c.Step.Nodes), c.Step.Ports.Overlaps) {
+		return Result{Code: StepMustWait, Text: "ports " + c.Step.Ports.String() + " are reserved by another step"}
 	}
 	s := c.Step
-	if !c.Numbered {
+	if !c.KeepID {
 		s.ID = m.nextStepID(r)
 	}
 	s.State = job.Running
 	s.Start = m.work.now
 	s.End = 0
-	s.Suspended = -r.Times.Suspended()
+	s.Suspended = -r.Times.TotalSuspended()
 	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
 	r.Steps = append(slices.Clip(r.Steps), s)
 	m.put(r)
@@ -75,19 +75,19 @@ func (c *StepCreate) apply(m *Machine) Result {
 
 // isClosedToSteps reports whether a termination request keeps the job from creating steps.
 func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
-	return r.Cancel != nil && !(allowInGrace && r.InGrace())
+	return r.Cancel != nil && !(allowInGrace && r.InGraceTime())
 }
 
 // checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
 func (r *jobRow) checkNewStep(c *StepCreate) Result {
 	switch {
-	case c.Numbered && r.hasStep(c.Step.ID):
+	case c.KeepID && r.hasStep(c.Step.ID):
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d already has a step %d", c.Job, c.Step.ID)}
 	case r.Alloc.Booting:
-		return Result{Code: StepWaits, Text: fmt.Sprintf("the nodes of job %d are still rebooting", c.Job)}
+		return Result{Code: StepMustWait, Text: fmt.Sprintf("the nodes of job %d are still rebooting", c.Job)}
 	case len(r.Steps) >= maxRunningSteps:
-		return Result{Code: StepWaits, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
-	case c.Numbered && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
+		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
+	case c.KeepID && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
 		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is not a component of a heterogeneous step", c.Job, c.Step.ID)}
 	}
 	return Result{}
@@ -109,7 +109,7 @@ func (m *Machine) nextStepID(r *jobRow) job.StepID {
 
 // checkStepPart returns why part p of a step does not fit the free capacity of a node, or "" if it
 // fits.
-func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string {
+func checkStepPart(capacity *job.StepCapacity, p *job.StepPart, overlap bool) string {
 	share := capacity.Share
 	cpus := capacity.CPUs
 	memory := capacity.MemoryMB
@@ -130,7 +130,7 @@ func checkStepPart(capacity *job.StepRoom, p *job.StepPart, overlap bool) string
 	case !others.Empty():
 		return "cores are in use by other steps"
 	}
-	for _, d := range p.Devices {
+	for _, d := range p.Gres {
 		if d.Index == nil || overlap {
 			continue
 		}
@@ -154,7 +154,7 @@ type StepEnd struct {
 	Signal   uint8
 	Usage    job.Usage
 	At       job.Time
-	Ranges   []job.UseRange // see job.Step.Ranges
+	Ranges   []job.UsageRange // see job.Step.Ranges
 }
 
 // Kind implements Command.
@@ -166,7 +166,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && s.Active() })
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && s.IsActive() })
 	if at < 0 {
 		return Result{Code: Stale, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
@@ -178,7 +178,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Ranges = c.Ranges
 	setStepEnd(r, s, min(c.At, m.work.now))
 	switch {
-	case s.Late:
+	case s.TimedOut:
 		s.State = job.Timeout
 	case c.Signal == oomSignal:
 		s.State = job.OutOfMemory
@@ -189,7 +189,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	default:
 		s.State = job.Completed
 	}
-	if r.State.Active() {
+	if r.State.IsActive() {
 		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
 		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
 	} else {
@@ -203,7 +203,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 // setStepEnd sets the end time of a step and the total time it was suspended.
 func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
 	s.End = max(at, s.Start)
-	s.Suspended += r.Times.Suspended()
+	s.Suspended += r.Times.TotalSuspended()
 	if r.State == job.Suspended {
 		s.Suspended += max(0, s.End-r.Times.Suspend)
 	}
@@ -212,10 +212,10 @@ func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
 // StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it
 // records that the step reached its time limit instead.
 type StepCancel struct {
-	Job     job.ID
-	Attempt uint32
-	Step    job.StepID
-	Late    bool
+	Job      job.ID
+	Attempt  uint32
+	Step     job.StepID
+	TimedOut bool
 }
 
 // Kind implements Command.
@@ -227,14 +227,14 @@ func (c *StepCancel) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
 	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
-	if at < 0 || !r.State.Active() {
+	if at < 0 || !r.State.IsActive() {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
 	r.Steps = slices.Clone(r.Steps)
-	if c.Late {
-		r.Steps[at].Late = true
+	if c.TimedOut {
+		r.Steps[at].TimedOut = true
 	} else {
-		r.Steps[at].By, r.Steps[at].ByUser = m.actor.UID, true
+		r.Steps[at].CancelledBy, r.Steps[at].UserCancelled = m.actor.UID, true
 	}
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}}
@@ -242,27 +242,27 @@ func (c *StepCancel) apply(m *Machine) Result {
 
 // SetStepLimit changes the time limit of a running step. It fails with Conflict if the current
 // limit is not OldLimit.
-type StepLimit struct {
-	Job        job.ID
-	Attempt    uint32
-	Step       job.StepID
-	Was, Limit job.Minutes
+type SetStepLimit struct {
+	Job             job.ID
+	Attempt         uint32
+	Step            job.StepID
+	OldLimit, Limit job.Minutes
 }
 
 // Kind implements Command.
-func (*StepLimit) Kind() Kind { return KindStepLimit }
+func (*SetStepLimit) Kind() Kind { return KindSetStepLimit }
 
 // apply changes the step's time limit. The job's own limit still applies.
-func (c *StepLimit) apply(m *Machine) Result {
+func (c *SetStepLimit) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
 	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step })
 	switch {
-	case at < 0 || !r.State.Active():
+	case at < 0 || !r.State.IsActive():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
-	case r.Steps[at].Limit != c.Was:
+	case r.Steps[at].Limit != c.OldLimit:
 		return Result{Code: Conflict, Text: fmt.Sprintf("time limit of step %d.%d was changed concurrently", c.Job, c.Step)}
 	}
 	r.Steps = slices.Clone(r.Steps)
@@ -272,7 +272,7 @@ func (c *StepLimit) apply(m *Machine) Result {
 }
 
 // CompleteAllocation ends an allocation without a batch script when its salloc or srun exits.
-type Complete struct {
+type CompleteAllocation struct {
 	Job      job.ID
 	Attempt  uint32
 	ExitCode uint32
@@ -280,14 +280,14 @@ type Complete struct {
 }
 
 // Kind implements Command.
-func (*Complete) Kind() Kind { return KindComplete }
+func (*CompleteAllocation) Kind() Kind { return KindCompleteAllocation }
 
-func (c *Complete) apply(m *Machine) Result {
+func (c *CompleteAllocation) apply(m *Machine) Result {
 	r := m.edit(c.Job)
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case r.Attempt != c.Attempt || r.State.Ended():
+	case r.Attempt != c.Attempt || r.State.HasEnded():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d has already ended", c.Job)}
 	case !r.Request.Interactive:
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d is a batch job and ends when its script exits", c.Job)}
@@ -305,8 +305,8 @@ func (c *Complete) apply(m *Machine) Result {
 		reason = job.ReasonNonZeroExitCode
 	}
 	m.endAttempt(r, state, reason, m.work.now)
-	r.End.ExitCode = c.ExitCode
-	r.End.Signal = c.Signal
+	r.Result.ExitCode = c.ExitCode
+	r.Result.Signal = c.Signal
 	m.finish(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }

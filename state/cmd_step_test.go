@@ -11,9 +11,9 @@ import (
 func stepOn(h *harness, node string, cpus uint32, gpus ...int) job.Step {
 	p := job.StepPart{CPUs: cpus, Tasks: 1}
 	if len(gpus) > 0 {
-		p.Devices = []job.DeviceShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
+		p.Gres = []job.GresShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
 	}
-	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{h.m.Snapshot().NodeNamed(node).ID}, Parts: []job.StepPart{p}}
+	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{h.m.Snapshot().NodeByName(node).ID}, Parts: []job.StepPart{p}}
 }
 
 // Cancelling a single step records who cancelled it.
@@ -25,7 +25,7 @@ func TestStepCancel_RecordsUser(t *testing.T) {
 	h.actor.UID = 77
 	h.must(&StepCancel{Job: id, Step: step})
 	h.must(&StepEnd{Job: id, Step: step, Signal: 9})
-	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Cancelled || !s.ByUser || s.By != 77 {
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Cancelled || !s.UserCancelled || s.CancelledBy != 77 {
 		t.Errorf("step: %+v", s)
 	}
 	h.mustFail(AlreadyDone, &StepCancel{Job: id, Step: step})
@@ -42,17 +42,17 @@ func TestStep_TimeLimit(t *testing.T) {
 		s.Limit = 5
 		h.must(&StepCreate{Job: id, Step: s})
 	}
-	h.must(&StepLimit{Job: id, Step: 1, Was: 5, Limit: 7})
-	h.mustFail(Conflict, &StepLimit{Job: id, Step: 1, Was: 5, Limit: 8})
+	h.must(&SetStepLimit{Job: id, Step: 1, OldLimit: 5, Limit: 7})
+	h.mustFail(Conflict, &SetStepLimit{Job: id, Step: 1, OldLimit: 5, Limit: 8})
 	if s := h.job(id).Steps; s[0].Limit != 5 || s[1].Limit != 7 {
 		t.Errorf("limits are %d and %d, want 5 and 7", s[0].Limit, s[1].Limit)
 	}
-	h.must(&StepCancel{Job: id, Step: 0, Late: true})
+	h.must(&StepCancel{Job: id, Step: 0, TimedOut: true})
 	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 1})
-	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Timeout || s.ByUser {
+	if s := h.m.Snapshot().WithSteps(h.job(id)).Steps[0]; s.State != job.Timeout || s.UserCancelled {
 		t.Errorf("step: %+v", s)
 	}
-	h.mustFail(AlreadyDone, &StepLimit{Job: id, Step: 0, Was: 5, Limit: 7})
+	h.mustFail(AlreadyDone, &SetStepLimit{Job: id, Step: 0, OldLimit: 5, Limit: 7})
 }
 
 // A step is suspended along with its job. Suspensions before the step started do not count.
@@ -89,8 +89,8 @@ func TestStep_SharesJobResources(t *testing.T) {
 	if got := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}).Step; got != 0 {
 		t.Fatalf("the first step is %d, want 0", got)
 	}
-	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
-	h.mustFail(StepWaits, &StepCreate{Job: id, Step: stepOn(h, "n1", 0, 0)}) // the job was not allocated that GPU
+	h.mustFail(StepMustWait, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+	h.mustFail(StepMustWait, &StepCreate{Job: id, Step: stepOn(h, "n1", 0, 0)}) // the job was not allocated that GPU
 	over := stepOn(h, "n1", 1)
 	over.Overlap = true
 	if got := h.must(&StepCreate{Job: id, Step: over}).Step; got != 1 {
@@ -109,8 +109,8 @@ func TestStep_SharesJobResources(t *testing.T) {
 			t.Errorf("step %d is %s and ended at %d, want %s with an end", s.ID, s.State, s.End, want[i])
 		}
 	}
-	if j.State != job.Completed || j.End.ExitCode != 0 || j.End.Derived != 3 || j.End.DerivedSig != 0 {
-		t.Errorf("the job is %s with %+v, want COMPLETED, 0 and derived 3:0", j.State, j.End)
+	if j.State != job.Completed || j.Result.ExitCode != 0 || j.Result.DerivedExitCode != 3 || j.Result.DerivedSignal != 0 {
+		t.Errorf("the job is %s with %+v, want COMPLETED, 0 and derived 3:0", j.State, j.Result)
 	}
 	h.mustFail(WrongState, &StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 }
@@ -122,7 +122,7 @@ func TestStepCreate_MustWaitIsNotStored(t *testing.T) {
 	h.start(id, "n1")
 	h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 	again := NewEnvelope(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}, Actor{UID: 1000}, RequestID{7})
-	if r := h.apply(again)[0]; r.Code != StepWaits {
+	if r := h.apply(again)[0]; r.Code != StepMustWait {
 		t.Fatalf("code = %d, want StepMustWait", r.Code)
 	}
 	h.must(&StepEnd{Job: id, Step: 0})
@@ -144,9 +144,9 @@ func TestCompleteAllocation(t *testing.T) {
 	}
 	batch := h.submit(nil)
 	h.start(batch, "n2")
-	h.mustFail(WrongState, &Complete{Job: batch})
+	h.mustFail(WrongState, &CompleteAllocation{Job: batch})
 	pending := h.submit(interactive)
-	h.must(&Complete{Job: pending, Signal: 9})
+	h.must(&CompleteAllocation{Job: pending, Signal: 9})
 	h.wantState(pending, job.Cancelled, job.ReasonNone)
 	for _, c := range []struct {
 		code   uint32
@@ -156,15 +156,15 @@ func TestCompleteAllocation(t *testing.T) {
 		id := h.submit(interactive)
 		h.start(id, "n1")
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
-		h.must(&Complete{Job: id, ExitCode: c.code})
+		h.must(&CompleteAllocation{Job: id, ExitCode: c.code})
 		h.wantState(id, c.state, c.reason)
-		if j := h.job(id); j.Flags&job.Completing == 0 || j.End.ExitCode != c.code || !j.Steps[0].Active() {
-			t.Errorf("job %d: %+v, want completing with code %d and its step running", id, j.End, c.code)
+		if j := h.job(id); j.Flags&job.Completing == 0 || j.Result.ExitCode != c.code || !j.Steps[0].IsActive() {
+			t.Errorf("job %d: %+v, want completing with code %d and its step running", id, j.Result, c.code)
 		}
-		h.mustFail(AlreadyDone, &Complete{Job: id})
-		h.must(&Report{Job: id, Node: "n1", Released: true, At: h.now})
+		h.mustFail(AlreadyDone, &CompleteAllocation{Job: id})
+		h.must(&AttemptReport{Job: id, Node: "n1", Released: true, At: h.now})
 		if j := h.job(id); j.Flags&job.Completing != 0 || j.State != c.state {
-			t.Errorf("job %d is %s after its node was released", id, job.Word(j.State, j.Flags, false))
+			t.Errorf("job %d is %s after its node was released", id, job.StateName(j.State, j.Flags, false))
 		}
 	}
 }
@@ -178,9 +178,9 @@ func TestStep_OutlivesScript(t *testing.T) {
 	for range 2 {
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
 	}
-	h.must(&Report{Job: id, Node: "n1", Ended: true, At: h.now})
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, At: h.now})
 	h.must(&StepEnd{Job: id, Step: 0, ExitCode: 3, Usage: job.Usage{UserUS: 5}, At: h.now + 1000})
-	h.must(&Report{Job: id, Node: "n1", Released: true, At: h.now})
+	h.must(&AttemptReport{Job: id, Node: "n1", Released: true, At: h.now})
 	j := h.job(id)
 	if s := j.Steps[0]; s.State != job.Failed || s.ExitCode != 3 || s.Usage.UserUS != 5 || s.End <= j.Times.End {
 		t.Errorf("step that reported its result = %+v", s)
@@ -188,8 +188,8 @@ func TestStep_OutlivesScript(t *testing.T) {
 	if s := j.Steps[1]; s.State != job.Cancelled || s.Signal != signalTerm {
 		t.Errorf("step that did not report = %+v", s)
 	}
-	if j.End.Derived != 0 || j.End.DerivedSig != 0 {
-		t.Errorf("derived exit code %d:%d, want none: the job had ended", j.End.Derived, j.End.DerivedSig)
+	if j.Result.DerivedExitCode != 0 || j.Result.DerivedSignal != 0 {
+		t.Errorf("derived exit code %d:%d, want none: the job had ended", j.Result.DerivedExitCode, j.Result.DerivedSignal)
 	}
 }
 
@@ -203,8 +203,8 @@ func TestStep_KilledBySignal(t *testing.T) {
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
 		h.must(&StepEnd{Job: id, Step: 0, Signal: sig})
 		h.exit(id, 0)
-		if j := h.job(id); j.Steps[0].State != job.Cancelled || j.End.DerivedSig != sig {
-			t.Errorf("signal %d: the step is %s, the job's derived signal %d", sig, j.Steps[0].State, j.End.DerivedSig)
+		if j := h.job(id); j.Steps[0].State != job.Cancelled || j.Result.DerivedSignal != sig {
+			t.Errorf("signal %d: the step is %s, the job's derived signal %d", sig, j.Steps[0].State, j.Result.DerivedSignal)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func TestStep_PortsAreExclusive(t *testing.T) {
 	b := reserve("n1", 2001)
 	h.must(a)
 	h.must(reserve("n2", 2000))
-	h.mustFail(StepWaits, b)
+	h.mustFail(StepMustWait, b)
 	h.must(&StepEnd{Job: a.Job})
 	h.must(b)
 }

@@ -20,12 +20,12 @@ type NewJob struct {
 	Request         job.Request
 	Account         string
 	QOS             string
-	Held            job.Hold
+	Hold            job.Hold
 	Priority        uint32
-	Fixed           bool        // Priority was requested explicitly and is never recomputed
+	FixedPriority   bool        // Priority was requested explicitly and is never recomputed
 	Tasks           *bitset.Set // array indices; nil if the job is not an array
 	Range           string      // array indices as written, for display
-	Limit           uint32      // maximum number of simultaneous array tasks
+	Throttle        uint32      // maximum number of simultaneous array tasks
 	Bounds          job.ArrayBounds
 	Deps            []job.Dependency
 	AnyDep          bool
@@ -69,7 +69,7 @@ func (c *Submit) apply(m *Machine) Result {
 // checkSubmitLimits returns why the accounting rules reject the new jobs, or "" if they accept
 // them.
 func (m *Machine) checkSubmitLimits(jobs []NewJob) string {
-	if !m.work.Enforces() {
+	if !m.work.EnforcesAccounting() {
 		return ""
 	}
 	rules := m.work.Rules()
@@ -86,7 +86,7 @@ func (m *Machine) checkSubmitLimits(jobs []NewJob) string {
 			req.Want.Submitted = uint64(len(jobs))
 		}
 		for _, req.Partition = range n.Request.Partitions {
-			if denial := rules.Queue(&m.work, &req); denial.Is() {
+			if denial := rules.CheckSubmit(&m.work, &req); denial.Refused() {
 				return denial.Reason.String() + ": " + denial.Detail
 			}
 		}
@@ -98,18 +98,18 @@ func (m *Machine) checkSubmitLimits(jobs []NewJob) string {
 func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	r := m.rowPool.get()
 	*r = jobRow{epoch: m.epoch, Job: job.Job{
-		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Held: n.Held,
+		ID: id, Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: n.Priority, Hold: n.Hold,
 		Array: job.Array{Task: job.NoTask}, Deps: n.Deps, AnyDep: n.AnyDep,
-		FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
+		FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS, SLUID: m.nextSLUID(),
 		Times: job.Times{Submit: m.work.now, Limit: n.Request.Timing.Limit},
 	}}
 	if n.Tasks != nil {
 		bounds := n.Bounds
-		r.Array = job.Array{JobID: id, Task: job.NoTask, Waiting: n.Tasks, Range: n.Range, Limit: n.Limit, Bounds: &bounds}
+		r.Array = job.Array{JobID: id, Task: job.NoTask, Pending: n.Tasks, Range: n.Range, Throttle: n.Throttle, Bounds: &bounds}
 		r.pendingEpoch = m.epoch
 	}
 	switch {
-	case r.Held.Is():
+	case r.Hold.IsHeld():
 		r.Priority = 0
 	case r.Priority == 0:
 		r.Priority = m.nextPriority()
@@ -119,14 +119,14 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 
 // enqueue evaluates the dependencies of a new row and stores it.
 func (m *Machine) enqueue(r *jobRow) {
-	hasAfterCorr := r.Array.Waiting != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
-		return d.Kind == job.DependAfterCorr && d.State == job.Unfulfilled
+	hasAfterCorr := r.Array.Pending != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
+		return d.Kind == job.DependAfterCorr && d.State == job.DependUnfulfilled
 	})
 	if hasAfterCorr {
 		m.putPending(r)
 		m.splitAllCorresponding(r.ID)
 		r = m.edit(r.ID)
-		if r.State != job.Pending || r.Array.Waiting == nil {
+		if r.State != job.Pending || r.Array.Pending == nil {
 			return // all its tasks were split off
 		}
 	}
@@ -138,10 +138,10 @@ func (m *Machine) enqueue(r *jobRow) {
 
 // DraftJob returns the record that n would get if it were submitted now as an ordinary job without
 // hold or dependencies. It does not change the state.
-func (s *Snapshot) Draft(n *NewJob, now job.Time) *job.Job {
+func (s *Snapshot) DraftJob(n *NewJob, now job.Time) *job.Job {
 	j := &job.Job{
-		ID: s.NextJob(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
-		Array: job.Array{Task: job.NoTask}, FixedPriority: n.Fixed, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
+		ID: s.NextJobID(), Owner: &n.Owner, Request: &n.Request, State: job.Pending, Priority: max(n.Priority, 1),
+		Array: job.Array{Task: job.NoTask}, FixedPriority: n.FixedPriority, PriorityOffsets: n.PriorityOffsets, Account: n.Account, QOS: n.QOS,
 		Times: job.Times{Submit: now, Eligible: max(now, n.Request.Timing.Begin), Limit: n.Request.Timing.Limit},
 	}
 	for s.Job(j.ID) != nil { // IDs have wrapped around

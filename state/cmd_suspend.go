@@ -13,7 +13,7 @@ type Suspend struct {
 	// Preempt marks a suspension by preemption, which lets other jobs use the cores. Combined with
 	// Resume it means that the preemptors have ended; the jobs resume unless they were also
 	// suspended explicitly.
-	Displaced bool
+	Preempt bool
 }
 
 // Kind implements Command.
@@ -24,7 +24,7 @@ func (*Suspend) Kind() Kind { return KindSuspend }
 func (c *Suspend) apply(m *Machine) Result {
 	res := Result{}
 	for _, t := range c.Targets {
-		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Displaced) })
+		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Preempt) })
 	}
 	return res.summarize()
 }
@@ -37,7 +37,7 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 	switch {
 	case preempt && r.Cancel != nil:
 		return newSkip(r, AlreadyDone, "is being terminated")
-	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.Halted):
+	case resumesPreempted && (!r.isPreemptSuspended() || r.Alloc.AdminSuspended):
 		return newSkip(r, WrongState, "was suspended explicitly")
 	case resume && r.State == job.Suspended:
 		if r.isPreemptSuspended() {
@@ -55,17 +55,17 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 		t.Suspend = now
 	case !resume && r.State == job.Running:
 		r.State = job.Suspended
-		t.PreSusp += now - max(t.Suspend, t.Start)
+		t.PreSuspend += now - max(t.Suspend, t.Start)
 		t.Suspend = now
 		if preempt {
 			r.setPreemptSuspended(true)
 		}
 	case !resume && r.State == job.Suspended:
-		m.setAdminSuspended(r, !preempt && r.isPreemptSuspended() || r.Alloc.Halted)
+		m.setAdminSuspended(r, !preempt && r.isPreemptSuspended() || r.Alloc.AdminSuspended)
 		return nil
 	case r.State == job.Pending:
 		return newSkip(r, WrongState, "is waiting")
-	case r.State.Ended():
+	case r.State.HasEnded():
 		return newSkip(r, AlreadyDone, "has already ended")
 	default:
 		return newSkip(r, WrongState, "is %s", r.State)
@@ -77,7 +77,7 @@ func (m *Machine) suspendJob(r *jobRow, resume, preempt bool) *Skip {
 // isPreemptSuspended reports whether the job is suspended by preemption, so that other jobs may
 // use its cores.
 func (r *jobRow) isPreemptSuspended() bool {
-	return r.Alloc != nil && len(r.Alloc.Nodes) > 0 && r.Alloc.Nodes[0].Parked
+	return r.Alloc != nil && len(r.Alloc.Nodes) > 0 && r.Alloc.Nodes[0].PreemptSuspended
 }
 
 // setPreemptSuspended makes the cores of a suspended job available to other jobs, or reclaims them
@@ -85,20 +85,20 @@ func (r *jobRow) isPreemptSuspended() bool {
 func (r *jobRow) setPreemptSuspended(suspended bool) {
 	next := *r.Alloc
 	next.Nodes = slices.Clone(next.Nodes)
-	next.Halted = false
+	next.AdminSuspended = false
 	for i := range next.Nodes {
-		next.Nodes[i].Parked = suspended
+		next.Nodes[i].PreemptSuspended = suspended
 	}
 	r.Alloc = &next
 }
 
 // setAdminSuspended sets Allocation.AdminSuspended and stores the row if that changes it.
 func (m *Machine) setAdminSuspended(r *jobRow, suspended bool) {
-	if r.Alloc.Halted == suspended {
+	if r.Alloc.AdminSuspended == suspended {
 		return
 	}
 	next := *r.Alloc
-	next.Halted = suspended
+	next.AdminSuspended = suspended
 	r.Alloc = &next
 	m.put(r)
 }
@@ -107,7 +107,7 @@ func (m *Machine) setAdminSuspended(r *jobRow, suspended bool) {
 func (m *Machine) checkResume(r *jobRow) string {
 	maxSharers := 1
 	if p := m.work.partition(r.Alloc.Partition); p != nil {
-		maxSharers = p.SharersOf(r.Request)
+		maxSharers = p.JobsPerCoreFor(r.Request)
 	}
 	for i := range r.Alloc.Nodes {
 		s := r.Alloc.Nodes[i]

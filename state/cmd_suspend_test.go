@@ -14,8 +14,8 @@ func TestSuspend_PreemptionAndExplicit(t *testing.T) {
 	other := h.submit(nil)
 	h.start(id, "n1")
 	targets := []Target{{Job: id}}
-	preempt := &Suspend{Targets: targets, Displaced: true}
-	endPreemption := &Suspend{Targets: targets, Resume: true, Displaced: true}
+	preempt := &Suspend{Targets: targets, Preempt: true}
+	endPreemption := &Suspend{Targets: targets, Resume: true, Preempt: true}
 	suspend := &Suspend{Targets: targets}
 	resume := &Suspend{Targets: targets, Resume: true}
 	refused := func(what string, c Command) {

@@ -8,28 +8,28 @@ import (
 // Terminate ends jobs. Pending jobs end immediately; running jobs are killed by their nodes.
 // FinalState is Cancelled, Timeout, Deadline, Preempted or NodeFail, and Flags may contain
 // Requeued or RequeueHold.
-type End struct {
-	Targets []Target
-	To      job.State
-	Flags   job.Flag
-	Reason  job.Reason
-	Detail  string
-	Attempt *uint32 // if set, apply only to this attempt; used by the controller itself
-	Grace   uint32  // seconds between the warning signal and SIGKILL; 0 means KillWait
+type Terminate struct {
+	Targets    []Target
+	FinalState job.State
+	Flags      job.Flag
+	Reason     job.Reason
+	Detail     string
+	Attempt    *uint32 // if set, apply only to this attempt; used by the controller itself
+	Grace      uint32  // seconds between the warning signal and SIGKILL; 0 means KillWait
 	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
 	// termination request stands.
 	EvenInGrace bool
 }
 
 // Kind implements Command.
-func (*End) Kind() Kind { return KindEnd }
+func (*Terminate) Kind() Kind { return KindTerminate }
 
 // apply ends the targeted jobs. Running jobs become COMPLETING: their nodes are told to kill them,
 // and each share stays allocated until its node has cleaned up.
-func (c *End) apply(m *Machine) Result {
+func (c *Terminate) apply(m *Machine) Result {
 	res := Result{}
 	list := c.Targets
-	if faults.On(faults.Unsorted) {
+	if faults.Enabled(faults.Unsorted) {
 		list = shuffleTargets(list)
 	}
 	for _, t := range list {
@@ -39,31 +39,31 @@ func (c *End) apply(m *Machine) Result {
 }
 
 // terminateJob applies c to one job, or returns why the job was skipped.
-func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
-	if !c.To.Ended() || c.To == job.Completed {
-		return newSkip(r, Invalid, "cannot be terminated with state %s", c.To)
+func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
+	if !c.FinalState.HasEnded() || c.FinalState == job.Completed {
+		return newSkip(r, Invalid, "cannot be terminated with state %s", c.FinalState)
 	}
 	if c.Attempt != nil && *c.Attempt != r.Attempt {
 		return newSkip(r, Stale, "is at a different attempt")
 	}
-	if c.To == job.Cancelled && c.Flags&requeueFlags == 0 && r.Request.Cron.Spec != "" {
+	if c.FinalState == job.Cancelled && c.Flags&requeueFlags == 0 && r.Request.Cron.Spec != "" {
 		m.disableCronEntry(r)
 		m.put(r)
 		r = m.edit(r.ID)
 	}
 	switch {
-	case r.Terminal():
+	case r.IsTerminal():
 		return newSkip(r, AlreadyDone, "has already ended")
 	case r.State == job.Pending && c.Flags&requeueFlags != 0:
 		return newSkip(r, WrongState, "is not running")
-	case r.State == job.Pending && !r.State.CanBecome(c.To):
-		return newSkip(r, WrongState, "is pending and cannot end as %s", c.To)
+	case r.State == job.Pending && !r.State.CanTransitionTo(c.FinalState):
+		return newSkip(r, WrongState, "is pending and cannot end as %s", c.FinalState)
 	case r.State == job.Pending:
 		if c.Detail != "" {
 			r.Detail = c.Detail
 		}
-		m.endPending(r, c.To, c.Reason, true)
-	case r.State.Active():
+		m.endPending(r, c.FinalState, c.Reason, true)
+	case r.State.IsActive():
 		m.requestCancel(r, c)
 	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
 		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
@@ -77,15 +77,15 @@ func (m *Machine) terminateJob(r *jobRow, c *End) *Skip {
 // requestCancel records a termination request on a running attempt. The first request wins, with
 // two exceptions: a request without requeue overrides one with requeue, and EvenInGrace cuts a
 // grace time short.
-func (m *Machine) requestCancel(r *jobRow, c *End) {
+func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 	if old := r.Cancel; old != nil {
-		cutsGrace := c.EvenInGrace && r.InGrace()
+		cutsGrace := c.EvenInGrace && r.InGraceTime()
 		dropsRequeue := old.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0
 		if !cutsGrace && !dropsRequeue {
 			return
 		}
 	}
-	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, To: c.To, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
 	if c.Detail != "" {
 		r.Detail = c.Detail
 	}
@@ -100,7 +100,7 @@ func (m *Machine) putCancelled(r *jobRow) {
 		m.put(r)
 		return
 	}
-	m.endAttempt(r, r.Cancel.To, r.Cancel.Reason, m.work.now)
+	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, m.work.now)
 	if r.Alloc.Booting {
 		for at := range r.Alloc.Nodes {
 			r.Alloc = releaseShare(r.Alloc, at)

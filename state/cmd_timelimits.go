@@ -7,10 +7,10 @@ import (
 
 // SetTimeLimits updates the time limits of pending jobs that did not request one, after a change
 // to accounts, QOS or partitions has changed their default.
-type SetTimeLimits struct{ List []NewLimit }
+type SetTimeLimits struct{ List []JobTimeLimit }
 
 // JobTimeLimit is the new time limit of a job. A Limit of 0 selects the partition's default.
-type NewLimit struct {
+type JobTimeLimit struct {
 	Job   job.ID
 	Limit job.Minutes
 }
@@ -40,7 +40,7 @@ func (c *SetTimeLimits) apply(m *Machine) Result {
 // DefaultTimeLimit returns the time limit that the accounting rules give a job that requests none.
 // It returns 0 if no accounting limit on time applies or one of the job's partitions has a default
 // time.
-func (s *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
+func (s *Snapshot) DefaultTimeLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
 	shortest := job.Minutes(0)
 	maxTime := job.Unlimited
 	for _, k.Partition = range q.Partitions {
@@ -48,7 +48,7 @@ func (s *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accou
 		if p == nil || p.DefaultTime != 0 {
 			return 0
 		}
-		if n := rules.DefaultWall(&k); n != 0 && (shortest == 0 || n < shortest) {
+		if n := rules.DefaultTimeLimit(&k); n != 0 && (shortest == 0 || n < shortest) {
 			shortest = n
 		}
 		if p.MaxTime != 0 {
@@ -60,20 +60,20 @@ func (s *Snapshot) DefaultLimit(rules *accounting.Rules, q *job.Request, k accou
 
 // OutdatedTimeLimits returns new limits for the pending jobs whose default time limit differs from
 // the one they would get if submitted now.
-func (s *Snapshot) Limits() []NewLimit {
+func (s *Snapshot) OutdatedTimeLimits() []JobTimeLimit {
 	rules := s.Rules()
 	if !rules.Limits {
 		return nil
 	}
-	var out []NewLimit
-	for j := range s.Waiting() {
+	var out []JobTimeLimit
+	for j := range s.PendingJobs() {
 		t := &j.Request.Timing
 		if hasExplicitLimit(j.Request) {
 			continue
 		}
-		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.AskedBy(j.Request)}
-		if n := s.DefaultLimit(rules, j.Request, k); n != t.Limit {
-			out = append(out, NewLimit{Job: j.ID, Limit: n})
+		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.MinRequested(j.Request)}
+		if n := s.DefaultTimeLimit(rules, j.Request, k); n != t.Limit {
+			out = append(out, JobTimeLimit{Job: j.ID, Limit: n})
 		}
 	}
 	return out

@@ -8,8 +8,8 @@ import (
 // ChangeTrust creates, deletes or uses a join token, or revokes certificates. Exactly one field is
 // set.
 type ChangeTrust struct {
-	Make   *JoinToken
-	Drop   uint64 // token ID
+	Create *JoinToken
+	Delete uint64 // token ID
 	Use    *TokenUse
 	Revoke *Revocation
 }
@@ -29,28 +29,28 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 	next := &Trust{Tokens: slices.Clone(m.work.trust.Tokens), Revocations: m.work.trust.Revocations}
 	if c.Use != nil {
 		token := next.Token(c.Use.ID)
-		if reason := token.Refuses(c.Use.Hash, m.work.now); reason != "" {
+		if reason := token.RejectReason(c.Use.Hash, m.work.now); reason != "" {
 			return Result{Code: Invalid, Text: reason}
 		}
 		token.Used++
 	}
 	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return m.work.now >= t.Expires })
 	switch {
-	case c.Make != nil:
-		at, found := next.findToken(c.Make.ID)
+	case c.Create != nil:
+		at, found := next.findToken(c.Create.ID)
 		switch {
 		case found:
 			return Result{Code: Exists, Text: "a token with this ID already exists"}
 		case len(next.Tokens) >= maxTokens:
 			return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d tokens reached; delete unused tokens", maxTokens)}
 		}
-		token := *c.Make
-		token.Made = m.work.now
+		token := *c.Create
+		token.Created = m.work.now
 		token.Used = 0
-		token.By = m.actor.User
+		token.CreatedBy = m.actor.User
 		next.Tokens = slices.Insert(next.Tokens, at, token)
-	case c.Drop != 0:
-		at, found := next.findToken(c.Drop)
+	case c.Delete != 0:
+		at, found := next.findToken(c.Delete)
 		if !found {
 			return Result{Code: Invalid, Text: "there is no such token; it may have run out"}
 		}

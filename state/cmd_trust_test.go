@@ -15,8 +15,8 @@ func TestChangeTrust_Tokens(t *testing.T) {
 		return &ChangeTrust{Use: &TokenUse{ID: id, Hash: hash, Name: "n1"}}
 	}
 	h.mustFail(Invalid, use(7, secret))
-	h.must(&ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Role: "compute", Uses: 2, Expires: h.now + 3_600_000}})
-	h.mustFail(Exists, &ChangeTrust{Make: &JoinToken{ID: 7, Hash: secret, Expires: h.now + 3_600_000}})
+	h.must(&ChangeTrust{Create: &JoinToken{ID: 7, Hash: secret, Role: "compute", MaxUses: 2, Expires: h.now + 3_600_000}})
+	h.mustFail(Exists, &ChangeTrust{Create: &JoinToken{ID: 7, Hash: secret, Expires: h.now + 3_600_000}})
 	h.mustFail(Invalid, use(7, []byte("another")))
 	again := NewEnvelope(use(7, secret), h.actor, RequestID{1})
 	for range 2 {
@@ -30,16 +30,16 @@ func TestChangeTrust_Tokens(t *testing.T) {
 	h.must(use(7, secret))
 	h.mustFail(Invalid, use(7, secret)) // no uses left
 
-	h.must(&ChangeTrust{Make: &JoinToken{ID: 8, Hash: secret, Role: "compute", Expires: h.now + 10_000}})
+	h.must(&ChangeTrust{Create: &JoinToken{ID: 8, Hash: secret, Role: "compute", Expires: h.now + 10_000}})
 	h.must(use(8, secret))
 	h.now += 10_000
 	h.mustFail(Invalid, use(8, secret))
-	h.must(&ChangeTrust{Make: &JoinToken{ID: 9, Hash: secret, Expires: h.now + 3_600_000}})
+	h.must(&ChangeTrust{Create: &JoinToken{ID: 9, Hash: secret, Expires: h.now + 3_600_000}})
 	if h.m.Snapshot().Trust().Token(8) != nil {
 		t.Error("expired token was not dropped by the next change")
 	}
-	h.must(&ChangeTrust{Drop: 9})
-	h.mustFail(Invalid, &ChangeTrust{Drop: 9})
+	h.must(&ChangeTrust{Delete: 9})
+	h.mustFail(Invalid, &ChangeTrust{Delete: 9})
 	h.mustFail(Invalid, use(9, secret))
 }
 
@@ -57,7 +57,7 @@ func TestChangeTrust_Revocations(t *testing.T) {
 		{"compute", "n2", 0, true}, {"compute", "n2", 500, true}, {"compute", "n2", 501, false},
 		{"login", "n2", 0, false}, {"compute", "n1", 900, true}, {"compute", "n3", 0, false},
 	} {
-		if got := h.m.Snapshot().Trust().Revoked(x.role, x.name, x.made); got != x.want {
+		if got := h.m.Snapshot().Trust().IsRevoked(x.role, x.name, x.made); got != x.want {
 			t.Errorf("IsRevoked(%s, %s, %d) = %v", x.role, x.name, x.made, got)
 		}
 	}

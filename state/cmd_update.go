@@ -4,24 +4,24 @@ import "muster/job"
 
 // Update modifies a job. Nil and zero fields leave the job unchanged.
 type Update struct {
-	Target   Target
-	Request  *job.Request
-	Held     *job.Hold
-	Priority *uint32
-	Deps     *Dependencies
-	Limit    *job.Minutes // new time limit
-	Throttle *uint32      // maximum number of simultaneous array tasks
-	Account  *string
-	QOS      *string
-	Comment  *string      // other texts, such as the admin comment, are set through Request
-	Notice   *string      // message for a running job (scontrol notify)
-	Keep     []job.NodeID // shrink a running job to these nodes
-	Split    bool         // with KeepNodes, write an accounting record for the old size
-	AgeAnew  bool         // restart the age priority of a pending job
-	Stopped  job.Tri      // Yes after SIGSTOP was sent to the job, No after SIGCONT
+	Target          Target
+	Request         *job.Request
+	Hold            *job.Hold
+	Priority        *uint32
+	Deps            *Dependencies
+	Limit           *job.Minutes // new time limit
+	Throttle        *uint32      // maximum number of simultaneous array tasks
+	Account         *string
+	QOS             *string
+	Comment         *string      // other texts, such as the admin comment, are set through Request
+	Notice          *string      // message for a running job (scontrol notify)
+	KeepNodes       []job.NodeID // shrink a running job to these nodes
+	Split           bool         // with KeepNodes, write an accounting record for the old size
+	ResetAccrueTime bool         // restart the age priority of a pending job
+	Stopped         job.TriState // Yes after SIGSTOP was sent to the job, No after SIGCONT
 	// SetLicenses replaces the licenses that a running job holds with Licenses.
-	Relicense bool
-	Licenses  []job.License
+	SetLicenses bool
+	Licenses    []job.License
 }
 
 // Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
@@ -43,26 +43,26 @@ func (c *Update) apply(m *Machine) Result {
 func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	pending := r.State == job.Pending
 	switch {
-	case r.Terminal():
+	case r.IsTerminal():
 		return newSkip(r, AlreadyDone, "has already ended")
-	case c.Notice != nil && !r.State.Active():
+	case c.Notice != nil && !r.State.IsActive():
 		return newSkip(r, WrongState, "is not running")
-	case !pending && (c.Deps != nil || c.AgeAnew):
+	case !pending && (c.Deps != nil || c.ResetAccrueTime):
 		return newSkip(r, WrongState, "is no longer pending execution")
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}
-	if c.Relicense {
+	if c.SetLicenses {
 		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {
 			return skip
 		}
 	}
-	if len(c.Keep) > 0 {
-		if skip := m.shrinkJob(r, c.Keep, c.Split); skip != nil {
+	if len(c.KeepNodes) > 0 {
+		if skip := m.shrinkJob(r, c.KeepNodes, c.Split); skip != nil {
 			return skip
 		}
 	}
-	if c.Relicense {
+	if c.SetLicenses {
 		m.setLicenses(r, c.Licenses)
 	}
 	if c.Request != nil {
@@ -94,7 +94,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		r.Flags &^= job.Stopped
 	}
 	if c.Throttle != nil {
-		r.Array.Limit = *c.Throttle
+		r.Array.Throttle = *c.Throttle
 	}
 	m.updateLimit(r, c)
 	m.updateHold(r, c)
@@ -109,7 +109,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	if c.Account != nil || c.QOS != nil {
 		m.recheckAccrual(r)
 	}
-	if c.AgeAnew && r.Times.Accrue != 0 {
+	if c.ResetAccrueTime && r.Times.Accrue != 0 {
 		r.Times.Accrue = m.work.now
 	}
 	m.updateDependencies(r)
@@ -129,7 +129,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 		r.Request = &req
 		return
 	}
-	r.Times.LimitEnd = limitEnd(r.Times.Start, *c.Limit, r.Times.Suspended())
+	r.Times.LimitEnd = limitEnd(r.Times.Start, *c.Limit, r.Times.TotalSuspended())
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}
@@ -140,26 +140,26 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 // stop it, but keeps it pending if it is requeued (scontrol(1), hold).
 func (m *Machine) updateHold(r *jobRow, c *Update) {
 	switch {
-	case c.Held != nil && c.Held.Is():
-		r.Held = *c.Held
+	case c.Hold != nil && c.Hold.IsHeld():
+		r.Hold = *c.Hold
 		r.Priority = 0
 		r.Detail = ""
-	case c.Held != nil && r.Held.Is():
-		r.Held = job.NotHeld
+	case c.Hold != nil && r.Hold.IsHeld():
+		r.Hold = job.NotHeld
 		r.Detail = ""
-		r.LaunchFails = 0
+		r.LaunchFailures = 0
 		r.Flags &^= job.SpecialExit
 		r.Priority = 0
 		r.FixedPriority = false
 	}
-	if c.Held != nil && r.State != job.Pending {
-		r.Reason = holdReason(r.Held)
+	if c.Hold != nil && r.State != job.Pending {
+		r.Reason = holdReason(r.Hold)
 	}
-	if c.Priority != nil && !r.Held.Is() {
+	if c.Priority != nil && !r.Hold.IsHeld() {
 		r.Priority = *c.Priority
 		r.FixedPriority = true
 	}
-	if !r.Held.Is() && r.Priority == 0 {
+	if !r.Hold.IsHeld() && r.Priority == 0 {
 		r.Priority = m.nextPriority()
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // DecayUsage updates the usage of associations and QOS. It is sent once per priority.calc_period:
 // past usage decays, and the usage of running jobs since the previous update is added.
-type Decay struct {
+type DecayUsage struct {
 	// Reset is the most recent time at which usage was scheduled to be reset
 	// (PriorityUsageResetPeriod), computed in the cluster's time zone, or 0 for never. Usage is
 	// cleared when Reset is later than in the previous command.
@@ -15,10 +15,10 @@ type Decay struct {
 }
 
 // Kind implements Command.
-func (*Decay) Kind() Kind { return KindDecay }
+func (*DecayUsage) Kind() Kind { return KindDecayUsage }
 
 // apply resets, decays and adds usage, in the same order as Slurm's priority/multifactor.
-func (c *Decay) apply(m *Machine) Result {
+func (c *DecayUsage) apply(m *Machine) Result {
 	count := &m.work.counters
 	if c.Reset > count.UsageReset {
 		if count.UsageReset != 0 {
@@ -29,10 +29,10 @@ func (c *Decay) apply(m *Machine) Result {
 	halfLife := m.work.cluster.Policy.Priority.HalfLife
 	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
 	if from, to := count.UsageAt, m.work.now; from != 0 && to > from {
-		batch.decay(accounting.DecayOver(halfLife, uint64(to.Unix()-from.Unix())))
+		batch.decay(accounting.DecayFactor(halfLife, uint64(to.Unix()-from.Unix())))
 	}
-	for j := range m.work.Holding() {
-		if j.State.Active() {
+	for j := range m.work.AllocatedJobs() {
+		if j.State.IsActive() {
 			batch.charge(j, j.Alloc, max(j.Times.Start, count.UsageAt), m.work.now)
 		}
 	}

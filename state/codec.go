@@ -12,17 +12,17 @@ func (e *Entry) Code(c *wire.Coder) {
 // Code implements wire.Message.
 func (b *Blob) Code(c *wire.Coder) {
 	c.Fixed(1, b.Hash[:])
-	c.Part(2, &b.Data)
+	c.BytesNoCopy(2, &b.Data)
 }
 
 // Code implements wire.Message.
 func (e *Envelope) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &e.Kind)
-	c.Part(2, &e.Body)
-	wire.Struct(c, 3, &e.By)
-	c.Fixed(4, e.Request[:])
-	wire.Int(c, 5, &e.FirstTry)
-	c.String(6, &e.Asked)
+	c.BytesNoCopy(2, &e.Body)
+	wire.Struct(c, 3, &e.Actor)
+	c.Fixed(4, e.RequestID[:])
+	wire.Int(c, 5, &e.FirstSent)
+	c.String(6, &e.AuditText)
 }
 
 // Code implements wire.Message.
@@ -35,9 +35,9 @@ func (a *Actor) Code(c *wire.Coder) {
 // Code implements wire.Message.
 func (v *Configure) Code(c *wire.Coder) {
 	wire.Struct(c, 1, &v.Cluster)
-	c.Uint64(2, &v.Base)
+	c.Uint64(2, &v.BaseSerial)
 	c.Bool(3, &v.Force)
-	c.Uint64(4, &v.Undo)
+	c.Uint64(4, &v.RollbackTo)
 }
 
 // Code implements wire.Message.
@@ -51,16 +51,16 @@ func (n *NewJob) Code(c *wire.Coder) {
 	wire.Struct(c, 2, &n.Request)
 	c.String(3, &n.Account)
 	c.String(4, &n.QOS)
-	wire.Uint(c, 5, &n.Held)
+	wire.Uint(c, 5, &n.Hold)
 	wire.Uint(c, 6, &n.Priority)
 	wire.Pointer(c, 7, &n.Tasks)
 	c.String(8, &n.Range)
-	wire.Uint(c, 9, &n.Limit)
+	wire.Uint(c, 9, &n.Throttle)
 	wire.Struct(c, 10, &n.Bounds)
 	wire.Slice(c, 11, &n.Deps)
 	c.Bool(12, &n.AnyDep)
 	// Field 13 is reserved; it was Start, which was never used.
-	c.Bool(14, &n.Fixed)
+	c.Bool(14, &n.FixedPriority)
 	wire.Ints(c, 15, &n.PriorityOffsets)
 }
 
@@ -68,13 +68,13 @@ func (n *NewJob) Code(c *wire.Coder) {
 func (t *Target) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &t.Job)
 	wire.Pointer(c, 2, &t.Tasks)
-	c.Bool(3, &t.Alone)
+	c.Bool(3, &t.ComponentOnly)
 }
 
 // Code implements wire.Message.
-func (e *End) Code(c *wire.Coder) {
+func (e *Terminate) Code(c *wire.Coder) {
 	wire.Slice(c, 1, &e.Targets)
-	wire.Uint(c, 2, &e.To)
+	wire.Uint(c, 2, &e.FinalState)
 	wire.Uint(c, 3, &e.Flags)
 	wire.Uint(c, 4, &e.Reason)
 	c.String(5, &e.Detail)
@@ -87,7 +87,7 @@ func (e *End) Code(c *wire.Coder) {
 func (u *Update) Code(c *wire.Coder) {
 	wire.Struct(c, 1, &u.Target)
 	wire.Pointer(c, 2, &u.Request)
-	wire.OptUint(c, 3, &u.Held)
+	wire.OptUint(c, 3, &u.Hold)
 	wire.OptUint(c, 4, &u.Priority)
 	wire.Pointer(c, 5, &u.Deps)
 	wire.OptUint(c, 6, &u.Limit)
@@ -96,11 +96,11 @@ func (u *Update) Code(c *wire.Coder) {
 	wire.OptString(c, 9, &u.QOS)
 	wire.OptString(c, 10, &u.Comment)
 	wire.OptString(c, 11, &u.Notice)
-	wire.Ints(c, 12, &u.Keep)
-	c.Bool(13, &u.AgeAnew)
+	wire.Ints(c, 12, &u.KeepNodes)
+	c.Bool(13, &u.ResetAccrueTime)
 	c.Bool(14, &u.Split)
 	wire.Uint(c, 15, &u.Stopped)
-	c.Bool(16, &u.Relicense)
+	c.Bool(16, &u.SetLicenses)
 	wire.Slice(c, 17, &u.Licenses)
 }
 
@@ -123,7 +123,7 @@ func (r *Requeue) Code(c *wire.Coder) {
 func (s *Suspend) Code(c *wire.Coder) {
 	wire.Slice(c, 1, &s.Targets)
 	c.Bool(2, &s.Resume)
-	c.Bool(3, &s.Displaced)
+	c.Bool(3, &s.Preempt)
 }
 
 // Code implements wire.Message.
@@ -132,7 +132,7 @@ func (s *Start) Code(c *wire.Coder) {
 	wire.Uint(c, 2, &s.Task)
 	wire.Struct(c, 3, &s.Alloc)
 	wire.Uint(c, 4, &s.Limit)
-	wire.Pointer(c, 5, &s.Waits)
+	wire.Pointer(c, 5, &s.WaitTimes)
 }
 
 // Code implements wire.Message.
@@ -169,19 +169,19 @@ func (a *AttemptID) Code(c *wire.Coder) {
 func (n *NodeUnresponsive) Code(c *wire.Coder) {
 	wire.Ints(c, 1, &n.Nodes)
 	c.Bool(2, &n.Down)
-	c.Bool(3, &n.Heard)
+	c.Bool(3, &n.Responding)
 	c.String(4, &n.Reason)
-	wire.Uint(c, 5, &n.LeaseOver)
+	wire.Uint(c, 5, &n.ExpiredLease)
 }
 
 // Code implements wire.Message.
-func (n *NodeAdmin) Code(c *wire.Coder) {
+func (n *UpdateNodes) Code(c *wire.Coder) {
 	wire.Texts(c, 1, &n.Names)
 	c.String(2, &n.State)
 	wire.OptString(c, 3, &n.Reason)
 	wire.OptUint(c, 4, &n.Weight)
 	wire.Texts(c, 5, &n.Features)
-	c.Bool(6, &n.SetFeat)
+	c.Bool(6, &n.SetFeatures)
 	wire.OptString(c, 7, &n.Comment)
 	wire.OptString(c, 8, &n.Extra)
 	c.Bool(9, &n.SetActive)
@@ -197,11 +197,11 @@ func (r *Reboot) Code(c *wire.Coder) {
 	c.Bool(5, &r.Resume)
 	c.Bool(6, &r.Down)
 	wire.Ints(c, 7, &r.Issue)
-	wire.Ints(c, 8, &r.Late)
+	wire.Ints(c, 8, &r.TimedOut)
 }
 
 // Code implements wire.Message.
-func (r *Report) Code(c *wire.Coder) {
+func (r *AttemptReport) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &r.Job)
 	wire.Uint(c, 2, &r.Attempt)
 	c.String(3, &r.Node)
@@ -214,8 +214,8 @@ func (r *Report) Code(c *wire.Coder) {
 	c.Bool(10, &r.Failed)
 	c.String(11, &r.Detail)
 	wire.Int(c, 12, &r.At)
-	wire.Int(c, 13, &r.Latest)
-	c.String(14, &r.Drain)
+	wire.Int(c, 13, &r.NotAfter)
+	c.String(14, &r.DrainReason)
 	c.Bool(15, &r.Staged)
 	c.Uint64(16, &r.Joules)
 }
@@ -230,20 +230,20 @@ func (p *Purge) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (o *OutboxDone) Code(c *wire.Coder) {
+func (o *AckOutbox) Code(c *wire.Coder) {
 	c.Uint64(1, &o.Through)
 }
 
 // Code implements wire.Message.
-func (r *Reservation) Code(c *wire.Coder) {
+func (r *SetReservation) Code(c *wire.Coder) {
 	c.Bool(1, &r.Delete)
 	c.Bool(2, &r.Create)
 	wire.Struct(c, 3, &r.Value)
-	c.Bool(4, &r.Hold)
+	c.Bool(4, &r.HoldJobs)
 }
 
 // Code implements wire.Message.
-func (p *Partition) Code(c *wire.Coder) {
+func (p *SetPartition) Code(c *wire.Coder) {
 	wire.Struct(c, 1, &p.Value)
 	c.Bool(2, &p.Create)
 	c.Bool(3, &p.Delete)
@@ -255,7 +255,7 @@ func (r *Reprioritize) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (p *Priority) Code(c *wire.Coder) {
+func (p *JobPriority) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Job)
 	wire.Uint(c, 2, &p.Priority)
 	c.Bool(3, &p.SetNice)
@@ -264,8 +264,8 @@ func (p *Priority) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (a *Accounting) Code(c *wire.Coder) {
-	c.Uint64(1, &a.Seen)
+func (a *UpdateRegistry) Code(c *wire.Coder) {
+	c.Uint64(1, &a.BaseSerial)
 	wire.Slice(c, 2, &a.Changes)
 }
 
@@ -276,7 +276,7 @@ func (r *registryRecord) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (a *Age) Code(c *wire.Coder) { wire.Ints(c, 1, &a.Jobs) }
+func (a *StartAccrual) Code(c *wire.Coder) { wire.Ints(c, 1, &a.Jobs) }
 
 // Code implements wire.Message.
 func (a *resultRow) Code(c *wire.Coder) {
@@ -319,15 +319,15 @@ func (v *Configuration) Code(c *wire.Coder) {
 	wire.Int(c, 2, &v.At)
 	wire.Struct(c, 3, &v.By)
 	c.Bool(4, &v.Forced)
-	c.Uint64(5, &v.Undo)
+	c.Uint64(5, &v.RollbackTo)
 	c.String(6, &v.Source)
 }
 
 // Code implements wire.Message.
 func (f *SetNodeConfigStatus) Code(c *wire.Coder) {
 	c.Uint64(1, &f.Serial)
-	wire.Ints(c, 2, &f.Behind)
-	wire.Ints(c, 3, &f.Follow)
+	wire.Ints(c, 2, &f.Stale)
+	wire.Ints(c, 3, &f.Current)
 }
 
 // Code implements wire.Message.
@@ -346,14 +346,14 @@ func (s *SetCrontab) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (i *Import) Code(c *wire.Coder) {
+func (i *ImportJobs) Code(c *wire.Coder) {
 	wire.Slice(c, 1, &i.Jobs)
 	c.Bool(2, &i.Charge)
 	wire.Slice(c, 3, &i.Events)
 }
 
 // Code implements wire.Message.
-func (d *MailDue) Code(c *wire.Coder) { wire.Slice(c, 1, &d.List) }
+func (d *QueueLimitMail) Code(c *wire.Coder) { wire.Slice(c, 1, &d.List) }
 
 // Code implements wire.Message.
 func (l *LimitMail) Code(c *wire.Coder) {
@@ -363,32 +363,32 @@ func (l *LimitMail) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (d *MailDone) Code(c *wire.Coder) { wire.Ints(c, 1, &d.Numbers) }
+func (d *AckMail) Code(c *wire.Coder) { wire.Ints(c, 1, &d.Numbers) }
 
 // Code implements wire.Message.
-func (p *Promise) Code(c *wire.Coder) {
+func (p *UpdatePromises) Code(c *wire.Coder) {
 	wire.Slice(c, 1, &p.Set)
 	wire.Ints(c, 2, &p.Drop)
 	wire.Slice(c, 3, &p.Delayed)
 }
 
 // Code implements wire.Message.
-func (p *Planned) Code(c *wire.Coder) {
+func (p *PromisedStart) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Job)
 	wire.Int(c, 2, &p.Start)
 	wire.Slice(c, 3, &p.Nodes)
 	wire.Uint(c, 4, &p.Task)
 	c.String(5, &p.Partition)
 	wire.Slice(c, 6, &p.Licenses)
-	c.Uint64(7, &p.Shape)
+	c.Uint64(7, &p.Fingerprint)
 	wire.Uint(c, 8, &p.Limit)
 	c.Uint64(9, &p.Rank)
-	wire.Slice(c, 10, &p.Further)
-	c.Bool(11, &p.Cleared)
+	wire.Slice(c, 10, &p.NextTasks)
+	c.Bool(11, &p.HasPreempted)
 }
 
 // Code implements wire.Message.
-func (p *PlannedTask) Code(c *wire.Coder) {
+func (p *PromisedTask) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &p.Task)
 	wire.Int(c, 2, &p.Start)
 	wire.Slice(c, 3, &p.Nodes)
@@ -397,18 +397,18 @@ func (p *PlannedTask) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (s *PlannedShare) Code(c *wire.Coder) {
+func (s *PromisedShare) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Node)
 	wire.Uint(c, 2, &s.Tasks)
 	wire.Uint(c, 3, &s.CPUs)
 	wire.Uint(c, 4, &s.Cores)
 	c.Uint64(5, &s.MemoryMB)
-	wire.Ints(c, 6, &s.Devices)
+	wire.Ints(c, 6, &s.Gres)
 	c.Uint64(7, &s.Booked)
 }
 
 // Code implements wire.Message.
-func (d *Delayed) Code(c *wire.Coder) {
+func (d *PromiseDelay) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &d.Job)
 	wire.Int(c, 2, &d.From)
 	wire.Int(c, 3, &d.To)
@@ -419,13 +419,13 @@ func (d *Delayed) Code(c *wire.Coder) {
 func (r *SetTimeLimits) Code(c *wire.Coder) { wire.Slice(c, 1, &r.List) }
 
 // Code implements wire.Message.
-func (n *NewLimit) Code(c *wire.Coder) {
+func (n *JobTimeLimit) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &n.Job)
 	wire.Uint(c, 2, &n.Limit)
 }
 
 // Code implements wire.Message.
-func (r *Retain) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
+func (r *SetRetention) Code(c *wire.Coder) { wire.Struct(c, 1, &r.From) }
 
 // Code implements wire.Message.
 func (h *snapshotHeader) Code(c *wire.Coder) {
@@ -443,16 +443,16 @@ func (n *counters) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &n.Job)
 	wire.Uint(c, 2, &n.Node)
 	c.Uint64(3, &n.SLUID)
-	c.Uint64(4, &n.Out)
-	c.Uint64(5, &n.Answer)
+	c.Uint64(4, &n.Outbox)
+	c.Uint64(5, &n.Result)
 	wire.Uint(c, 6, &n.Priority)
 	wire.Uint(c, 7, &n.Version)
 	c.Uint64(8, &n.Mail)
-	c.Uint64(9, &n.MailLost)
+	c.Uint64(9, &n.MailDropped)
 	wire.Int(c, 10, &n.UsageAt)
 	wire.Int(c, 11, &n.UsageReset)
-	c.Uint64(12, &n.TellNext)
-	wire.Struct(c, 13, &n.Kept)
+	c.Uint64(12, &n.JobCompCursor)
+	wire.Struct(c, 13, &n.Retention)
 }
 
 // Code implements wire.Message.
@@ -460,7 +460,7 @@ func (s *StepCreate) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Job)
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Struct(c, 3, &s.Step)
-	c.Bool(4, &s.Numbered)
+	c.Bool(4, &s.KeepID)
 	c.Bool(5, &s.EvenInGrace)
 }
 
@@ -481,20 +481,20 @@ func (s *StepCancel) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Job)
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Uint(c, 3, &s.Step)
-	c.Bool(4, &s.Late)
+	c.Bool(4, &s.TimedOut)
 }
 
 // Code implements wire.Message.
-func (s *StepLimit) Code(c *wire.Coder) {
+func (s *SetStepLimit) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Job)
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Uint(c, 3, &s.Step)
-	wire.Uint(c, 4, &s.Was)
+	wire.Uint(c, 4, &s.OldLimit)
 	wire.Uint(c, 5, &s.Limit)
 }
 
 // Code implements wire.Message.
-func (s *Complete) Code(c *wire.Coder) {
+func (s *CompleteAllocation) Code(c *wire.Coder) {
 	wire.Uint(c, 1, &s.Job)
 	wire.Uint(c, 2, &s.Attempt)
 	wire.Uint(c, 3, &s.ExitCode)
@@ -517,11 +517,11 @@ func (t *JoinToken) Code(c *wire.Coder) {
 	c.String(3, &t.Role)
 	c.String(4, &t.Names)
 	wire.Texts(c, 5, &t.Subnets)
-	wire.Uint(c, 6, &t.Uses)
+	wire.Uint(c, 6, &t.MaxUses)
 	wire.Uint(c, 7, &t.Used)
-	wire.Int(c, 8, &t.Made)
+	wire.Int(c, 8, &t.Created)
 	wire.Int(c, 9, &t.Expires)
-	c.String(10, &t.By)
+	c.String(10, &t.CreatedBy)
 }
 
 // Code implements wire.Message.
@@ -533,8 +533,8 @@ func (r *Revocation) Code(c *wire.Coder) {
 
 // Code implements wire.Message.
 func (t *ChangeTrust) Code(c *wire.Coder) {
-	wire.Pointer(c, 1, &t.Make)
-	c.Uint64(2, &t.Drop)
+	wire.Pointer(c, 1, &t.Create)
+	c.Uint64(2, &t.Delete)
 	wire.Pointer(c, 3, &t.Use)
 	wire.Pointer(c, 4, &t.Revoke)
 }
@@ -547,4 +547,4 @@ func (u *TokenUse) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (d *Decay) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }
+func (d *DecayUsage) Code(c *wire.Coder) { wire.Int(c, 1, &d.Reset) }

@@ -12,7 +12,7 @@ import (
 func TestCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
 		new(Entry), new(Blob), new(Envelope), new(Actor), new(NewJob), new(Target), new(Dependencies),
-		new(AttemptID), new(Planned), new(PlannedShare), new(Delayed), new(Priority),
+		new(AttemptID), new(PromisedStart), new(PromisedShare), new(PromiseDelay), new(JobPriority),
 	} {
 		wiretest.RoundTrip(t, m)
 	}
@@ -40,7 +40,7 @@ func TestCommandKinds(t *testing.T) {
 }
 
 func TestEntryRoundTrip(t *testing.T) {
-	in := &Entry{Now: 5, Commands: []Envelope{NewEnvelope(&OutboxDone{Through: 7}, Actor{UID: 3, User: "u"}, RequestID{1})}}
+	in := &Entry{Now: 5, Commands: []Envelope{NewEnvelope(&AckOutbox{Through: 7}, Actor{UID: 3, User: "u"}, RequestID{1})}}
 	out, err := DecodeEntry(in.Encode(nil))
 	if err != nil {
 		t.Fatal(err)
@@ -48,23 +48,23 @@ func TestEntryRoundTrip(t *testing.T) {
 	if !reflect.DeepEqual(in, out) {
 		t.Errorf("got %+v, want %+v", out, in)
 	}
-	c, err := out.Commands[0].Open()
-	if err != nil || c.(*OutboxDone).Through != 7 {
+	c, err := out.Commands[0].Decode()
+	if err != nil || c.(*AckOutbox).Through != 7 {
 		t.Errorf("opened %+v, %v", c, err)
 	}
 }
 
 func TestDecode_RejectsUnsupportedAndCorrupt(t *testing.T) {
-	if _, err := DecodeEntry([]byte{99}); !errors.Is(err, ErrUnknown) {
+	if _, err := DecodeEntry([]byte{99}); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("format 99: %v", err)
 	}
 	if _, err := DecodeEntry(nil); !errors.Is(err, wire.ErrCorrupt) {
 		t.Errorf("empty: %v", err)
 	}
-	if _, err := (&Envelope{Kind: 999}).Open(); !errors.Is(err, ErrUnknown) {
+	if _, err := (&Envelope{Kind: 999}).Decode(); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("kind 999: %v", err)
 	}
-	if _, err := (&Envelope{Kind: KindSubmit, Body: []byte{0xff}}).Open(); !errors.Is(err, wire.ErrCorrupt) {
+	if _, err := (&Envelope{Kind: KindSubmit, Body: []byte{0xff}}).Decode(); !errors.Is(err, wire.ErrCorrupt) {
 		t.Errorf("bad body: %v", err)
 	}
 }

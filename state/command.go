@@ -21,42 +21,42 @@ type Kind uint16
 const (
 	KindConfigure Kind = iota + 1
 	KindSubmit
-	KindEnd
+	KindTerminate
 	KindUpdate
 	KindRequeue
 	KindSuspend
 	KindStart
 	KindNodeRegister
 	KindNodeUnresponsive
-	KindNodeAdmin
-	KindReport
+	KindUpdateNodes
+	KindAttemptReport
 	KindTick
 	KindPurge
-	KindOutboxDone
-	KindPromise
-	KindReservation
-	KindPartition
-	KindStep
+	KindAckOutbox
+	KindUpdatePromises
+	KindSetReservation
+	KindSetPartition
+	KindStepCreate
 	KindReprioritize
-	KindAccounting
+	KindUpdateRegistry
 	_ // 21 is reserved; it was a license command that was never used
 	KindStepEnd
-	KindComplete
+	KindCompleteAllocation
 	KindStartHet
-	KindMailDue
-	KindMailDone
+	KindQueueLimitMail
+	KindAckMail
 	KindSetCrontab
-	KindDecay
+	KindDecayUsage
 	KindSetNodeConfigStatus
 	KindChangeTrust
 	KindAuditEvent
-	KindImport
+	KindImportJobs
 	KindSetJobCompCursor
-	KindAge
-	KindRetain
+	KindStartAccrual
+	KindSetRetention
 	KindReboot
 	KindStepCancel
-	KindStepLimit
+	KindSetStepLimit
 	KindAmendHistory
 	KindSetTimeLimits
 )
@@ -65,41 +65,41 @@ const (
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
 	KindSubmit:              func() Command { return new(Submit) },
-	KindEnd:                 func() Command { return new(End) },
+	KindTerminate:           func() Command { return new(Terminate) },
 	KindUpdate:              func() Command { return new(Update) },
 	KindRequeue:             func() Command { return new(Requeue) },
 	KindSuspend:             func() Command { return new(Suspend) },
 	KindStart:               func() Command { return new(Start) },
 	KindNodeRegister:        func() Command { return new(NodeRegister) },
 	KindNodeUnresponsive:    func() Command { return new(NodeUnresponsive) },
-	KindNodeAdmin:           func() Command { return new(NodeAdmin) },
-	KindReport:              func() Command { return new(Report) },
+	KindUpdateNodes:         func() Command { return new(UpdateNodes) },
+	KindAttemptReport:       func() Command { return new(AttemptReport) },
 	KindTick:                func() Command { return new(Tick) },
 	KindPurge:               func() Command { return new(Purge) },
-	KindOutboxDone:          func() Command { return new(OutboxDone) },
-	KindPromise:             func() Command { return new(Promise) },
-	KindReservation:         func() Command { return new(Reservation) },
-	KindPartition:           func() Command { return new(Partition) },
-	KindStep:                func() Command { return new(StepCreate) },
+	KindAckOutbox:           func() Command { return new(AckOutbox) },
+	KindUpdatePromises:      func() Command { return new(UpdatePromises) },
+	KindSetReservation:      func() Command { return new(SetReservation) },
+	KindSetPartition:        func() Command { return new(SetPartition) },
+	KindStepCreate:          func() Command { return new(StepCreate) },
 	KindReprioritize:        func() Command { return new(Reprioritize) },
-	KindAccounting:          func() Command { return new(Accounting) },
+	KindUpdateRegistry:      func() Command { return new(UpdateRegistry) },
 	KindStepEnd:             func() Command { return new(StepEnd) },
-	KindComplete:            func() Command { return new(Complete) },
+	KindCompleteAllocation:  func() Command { return new(CompleteAllocation) },
 	KindStartHet:            func() Command { return new(StartHet) },
-	KindMailDue:             func() Command { return new(MailDue) },
-	KindMailDone:            func() Command { return new(MailDone) },
+	KindQueueLimitMail:      func() Command { return new(QueueLimitMail) },
+	KindAckMail:             func() Command { return new(AckMail) },
 	KindSetCrontab:          func() Command { return new(SetCrontab) },
-	KindDecay:               func() Command { return new(Decay) },
+	KindDecayUsage:          func() Command { return new(DecayUsage) },
 	KindSetNodeConfigStatus: func() Command { return new(SetNodeConfigStatus) },
 	KindChangeTrust:         func() Command { return new(ChangeTrust) },
 	KindAuditEvent:          func() Command { return new(AuditEvent) },
-	KindImport:              func() Command { return new(Import) },
+	KindImportJobs:          func() Command { return new(ImportJobs) },
 	KindSetJobCompCursor:    func() Command { return new(SetJobCompCursor) },
-	KindAge:                 func() Command { return new(Age) },
-	KindRetain:              func() Command { return new(Retain) },
+	KindStartAccrual:        func() Command { return new(StartAccrual) },
+	KindSetRetention:        func() Command { return new(SetRetention) },
 	KindReboot:              func() Command { return new(Reboot) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
-	KindStepLimit:           func() Command { return new(StepLimit) },
+	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },
 	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },
 }
@@ -123,7 +123,7 @@ type Result struct {
 	// Step is the ID that StepCreate assigned.
 	Step job.StepID
 	// Duplicate is set if the request had already been applied and this is its stored result.
-	Repeated bool
+	Duplicate bool
 }
 
 // Skip explains why one target of a command was not changed.
@@ -151,9 +151,9 @@ const (
 	TooOld         // a retry that is older than the deduplication window
 	Exists
 	InUse
-	Invalid   // see Result.Text
-	StepWaits // other steps hold the resources; not stored for deduplication
-	NoBatch   // requires a batch job
-	Conflict  // based on outdated state; not stored for deduplication
-	OverLimit // an accounting limit would be exceeded
+	Invalid      // see Result.Text
+	StepMustWait // other steps hold the resources; not stored for deduplication
+	NotBatchJob  // requires a batch job
+	Conflict     // based on outdated state; not stored for deduplication
+	OverLimit    // an accounting limit would be exceeded
 )

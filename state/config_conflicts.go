@@ -11,10 +11,10 @@ import (
 )
 
 // ConfigConflict is a running job that would no longer fit under a new configuration.
-type Loss struct {
-	Job  job.ID
-	Node string
-	Why  string
+type ConfigConflict struct {
+	Job    job.ID
+	Node   string
+	Reason string
 	// Fenced is set if the job's node would be removed and its partition guarantees that two
 	// attempts never run at once. That cannot be verified for a removed node, so Force does not
 	// override the conflict.
@@ -23,7 +23,7 @@ type Loss struct {
 
 // ConfigConflicts returns what forcing the configuration c would break: the running jobs that
 // would end, in the current order of their nodes, and the reservations that would lose a node.
-func (s *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []string) {
+func (s *Snapshot) ConfigConflicts(c *partition.Cluster) (jobs []ConfigConflict, reservations []string) {
 	next := make(map[string]*partition.Node, len(c.Nodes))
 	for i := range c.Nodes {
 		next[c.Nodes[i].Name] = &c.Nodes[i]
@@ -38,11 +38,11 @@ func (s *Snapshot) Losses(c *partition.Cluster) (jobs []Loss, reservations []str
 		if reason == "" {
 			continue
 		}
-		for j := range s.OnNode(n.ID) {
+		for j := range s.JobsOnNode(n.ID) {
 			p := s.Partition(j.Alloc.Partition)
 			fenced := def == nil && p != nil && p.Fence != partition.FenceTimeout
-			if j.State.Active() || fenced {
-				jobs = append(jobs, Loss{Job: j.ID, Node: n.Name, Why: reason, Fenced: fenced})
+			if j.State.IsActive() || fenced {
+				jobs = append(jobs, ConfigConflict{Job: j.ID, Node: n.Name, Reason: reason, Fenced: fenced})
 			}
 		}
 	}
@@ -78,9 +78,9 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
 	}
 	none := &NodeUse{}
-	for i := range u.Devices {
-		d := &u.Devices[i]
-		if !isGresAvailable(&after, none, &job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
+	for i := range u.Gres {
+		d := &u.Gres[i]
+		if !isGresAvailable(&after, none, &job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
 			return "jobs hold GRES " + d.Name + " that the node would not have"
 		}
 	}
@@ -99,7 +99,7 @@ func (s *Snapshot) nodeDefinition(name string) *partition.Node {
 
 // describeConflicts returns the error text for a configuration that is rejected because of
 // conflicts.
-func describeConflicts(jobs []Loss, reservations []string) string {
+func describeConflicts(jobs []ConfigConflict, reservations []string) string {
 	const maxListed = 10
 	var parts []string
 	for i, l := range jobs {
@@ -107,7 +107,7 @@ func describeConflicts(jobs []Loss, reservations []string) string {
 			parts = append(parts, fmt.Sprintf("and %d more", len(jobs)-maxListed))
 			break
 		}
-		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)
+		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Reason)
 		if l.Fenced {
 			text += ", and its partition is fenced: cancel the job and wait for it to end"
 		}

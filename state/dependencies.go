@@ -24,7 +24,7 @@ func dependencyKey(j *job.Job, d *job.Dependency) uint64 {
 // appendDependencies appends a byDepend entry for each job that the pending job j is waiting for.
 func appendDependencies(dst []indexEntry, j *job.Job) []indexEntry {
 	for i := range j.Deps {
-		if d := &j.Deps[i]; d.State == job.Unfulfilled && d.Due == 0 {
+		if d := &j.Deps[i]; d.State == job.DependUnfulfilled && d.Due == 0 {
 			e := indexEntry{byDepend, indexKey{dependencyKey(j, d), uint64(j.ID)}}
 			if !slices.Contains(dst[max(len(dst)-i, 0):], e) {
 				dst = append(dst, e)
@@ -43,7 +43,7 @@ func nextDueTime(j *job.Job) job.Time {
 	}
 	for i := range j.Deps {
 		d := &j.Deps[i]
-		isDelayed := d.State == job.Unfulfilled && d.Due != 0
+		isDelayed := d.State == job.DependUnfulfilled && d.Due != 0
 		if isDelayed && (t == 0 || d.Due < t) {
 			t = d.Due
 		}
@@ -54,23 +54,23 @@ func nextDueTime(j *job.Job) job.Time {
 // dependencyOutcome returns the combined state of all dependencies of a job.
 func dependencyOutcome(j *job.Job) job.DependState {
 	if len(j.Deps) == 0 {
-		return job.Fulfilled
+		return job.DependFulfilled
 	}
 	var count [3]int
 	for i := range j.Deps {
 		count[j.Deps[i].State]++
 	}
 	switch {
-	case j.AnyDep && count[job.Fulfilled] > 0:
-		return job.Fulfilled
-	case j.AnyDep && count[job.FailedDep] == len(j.Deps):
-		return job.FailedDep
-	case !j.AnyDep && count[job.FailedDep] > 0:
-		return job.FailedDep
-	case !j.AnyDep && count[job.Fulfilled] == len(j.Deps):
-		return job.Fulfilled
+	case j.AnyDep && count[job.DependFulfilled] > 0:
+		return job.DependFulfilled
+	case j.AnyDep && count[job.DependFailed] == len(j.Deps):
+		return job.DependFailed
+	case !j.AnyDep && count[job.DependFailed] > 0:
+		return job.DependFailed
+	case !j.AnyDep && count[job.DependFulfilled] == len(j.Deps):
+		return job.DependFulfilled
 	}
-	return job.Unfulfilled
+	return job.DependUnfulfilled
 }
 
 // updateDependencies reevaluates the unfulfilled dependencies of a pending job. A failed
@@ -78,7 +78,7 @@ func dependencyOutcome(j *job.Job) job.DependState {
 func (m *Machine) updateDependencies(r *jobRow) {
 	deps := slices.Clone(r.Deps)
 	for i := range deps {
-		if deps[i].State == job.Unfulfilled {
+		if deps[i].State == job.DependUnfulfilled {
 			deps[i].State = m.evalDependency(r, &deps[i])
 		}
 	}
@@ -107,19 +107,19 @@ func (m *Machine) evalDependency(r *jobRow, d *job.Dependency) job.DependState {
 		return m.evalAfter(d, !found || t.pending == 0, t.start)
 	case job.DependAfterAny, job.DependAfterBurstBuffer:
 		if !found || t.isFinished() {
-			return job.Fulfilled
+			return job.DependFulfilled
 		}
-		return job.Unfulfilled
+		return job.DependUnfulfilled
 	}
 	switch {
 	case !found:
-		return job.FailedDep
+		return job.DependFailed
 	case !t.isFinished():
-		return job.Unfulfilled
+		return job.DependUnfulfilled
 	case (t.failed == 0) == (d.Kind != job.DependAfterNotOK):
-		return job.Fulfilled
+		return job.DependFulfilled
 	}
-	return job.FailedDep
+	return job.DependFailed
 }
 
 // evalAfter evaluates an "after" dependency. The delay counts from the start of the last job
@@ -128,7 +128,7 @@ func (m *Machine) evalDependency(r *jobRow, d *job.Dependency) job.DependState {
 func (m *Machine) evalAfter(d *job.Dependency, started bool, start job.Time) job.DependState {
 	if d.Due == 0 {
 		if !started {
-			return job.Unfulfilled
+			return job.DependUnfulfilled
 		}
 		if start == 0 {
 			start = m.work.now
@@ -136,9 +136,9 @@ func (m *Machine) evalAfter(d *job.Dependency, started bool, start job.Time) job
 		d.Due = start + job.Time(d.Delay)*60_000
 	}
 	if m.work.now < d.Due {
-		return job.Unfulfilled
+		return job.DependUnfulfilled
 	}
-	return job.Fulfilled
+	return job.DependFulfilled
 }
 
 // evalSingleton evaluates a singleton dependency. It is fulfilled if no other job with the same
@@ -147,7 +147,7 @@ func (m *Machine) evalAfter(d *job.Dependency, started bool, start job.Time) job
 func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 	name := nameHash(r.Request.Name, false)
 	from := indexKey{name, uint64(r.Owner.UID) << 32}
-	res := job.Fulfilled
+	res := job.DependFulfilled
 	m.work.jobIndex(byName).Ascend(from, func(k indexKey) bool {
 		if k.a != name || uint32(k.b>>32) != r.Owner.UID {
 			return false
@@ -158,7 +158,7 @@ func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 		sameJob := o.ID == r.ID || sameArray || sameHetJob
 		goesFirst := o.State != job.Pending || o.SLUID < r.SLUID
 		if !sameJob && goesFirst && o.Request.Name == r.Request.Name {
-			res = job.Unfulfilled
+			res = job.DependUnfulfilled
 			return false
 		}
 		return true
@@ -170,13 +170,13 @@ func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 // none of them is in memory.
 func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCounts, found bool) {
 	task := d.Task
-	array := m.work.ArrayUse(d.On)
+	array := m.work.ArrayCounts(d.On)
 	isArray := array.total() > 0
 	if d.Kind == job.DependAfterCorr && isArray && r.Array.JobID != 0 {
 		task = r.Array.Task
-		if r.Array.Waiting != nil {
+		if r.Array.Pending != nil {
 			// splitCorresponding decides task by task; only tasks without a counterpart fail here.
-			hasCounterpart := m.work.ArrayTask(d.On, uint32(r.Array.Waiting.Next(0))) != nil
+			hasCounterpart := m.work.ArrayTask(d.On, uint32(r.Array.Pending.Next(0))) != nil
 			return dependencyCounts{pending: 1}, hasCounterpart || !array.isFinished()
 		}
 	}
@@ -189,7 +189,7 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 		t.add(o)
 		return t, true
 	case isArray:
-		return dependencyCounts{pending: array.Waiting, active: array.Active, completed: array.Good, failed: array.Bad}, true
+		return dependencyCounts{pending: array.Pending, active: array.Active, completed: array.Completed, failed: array.Failed}, true
 	}
 	o := m.work.Job(d.On)
 	if o == nil {
@@ -215,7 +215,7 @@ func (t *dependencyCounts) add(o *job.Job) {
 	switch {
 	case o.State == job.Pending:
 		t.pending++
-	case !o.Terminal():
+	case !o.IsTerminal():
 		t.active++
 	case o.State == job.Completed:
 		t.completed++
@@ -246,7 +246,7 @@ func (m *Machine) wakeDependents(o *jobRow) {
 			m.reevaluate(id, o)
 		}
 	}
-	if o.Terminal() {
+	if o.IsTerminal() {
 		// Only the earliest singleton matters: it either becomes eligible or blocks the others.
 		if ids := m.dependents(singletonKey(&o.Job)); len(ids) > 0 {
 			m.reevaluate(m.firstSubmitted(ids), o)
@@ -278,9 +278,9 @@ func (m *Machine) reevaluate(id job.ID, o *jobRow) {
 	if r == nil || r.State != job.Pending {
 		return
 	}
-	if r.Array.Waiting != nil && o.Array.JobID != 0 && m.splitCorresponding(r, o) {
+	if r.Array.Pending != nil && o.Array.JobID != 0 && m.splitCorresponding(r, o) {
 		r = m.edit(id)
-		if r.State != job.Pending || r.Array.Waiting == nil {
+		if r.State != job.Pending || r.Array.Pending == nil {
 			return // no pending tasks are left in the array
 		}
 	}
@@ -291,7 +291,7 @@ func (m *Machine) reevaluate(id job.ID, o *jobRow) {
 // splitCorresponding resolves aftercorr dependencies on the finished record o. It splits the tasks
 // with the same indices as o off the pending array r, and reports whether there were any.
 func (m *Machine) splitCorresponding(r *jobRow, o *jobRow) bool {
-	if !o.Terminal() {
+	if !o.IsTerminal() {
 		return false
 	}
 	corr := func(d job.Dependency) bool { return d.Kind == job.DependAfterCorr && d.On == o.Array.JobID }
@@ -299,12 +299,12 @@ func (m *Machine) splitCorresponding(r *jobRow, o *jobRow) bool {
 		return false
 	}
 	tasks := bitset.Of()
-	if o.Array.Waiting != nil {
-		tasks = o.Array.Waiting.Clone()
+	if o.Array.Pending != nil {
+		tasks = o.Array.Pending.Clone()
 	} else {
 		tasks.Add(int(o.Array.Task))
 	}
-	tasks.Intersect(r.Array.Waiting)
+	tasks.Intersect(r.Array.Pending)
 	if tasks.Empty() {
 		return false
 	}
@@ -312,11 +312,11 @@ func (m *Machine) splitCorresponding(r *jobRow, o *jobRow) bool {
 	part.Deps = slices.Clone(part.Deps)
 	for i := range part.Deps {
 		switch d := &part.Deps[i]; {
-		case !corr(*d) || d.State != job.Unfulfilled:
+		case !corr(*d) || d.State != job.DependUnfulfilled:
 		case o.State == job.Completed:
-			d.State = job.Fulfilled
+			d.State = job.DependFulfilled
 		default:
-			d.State = job.FailedDep
+			d.State = job.DependFailed
 		}
 	}
 	m.updateDependencies(part)
@@ -332,13 +332,13 @@ func (m *Machine) splitAllCorresponding(id job.ID) {
 			continue
 		}
 		var finishedIDs []job.ID
-		for o := range m.work.Array(d.On) {
-			if o.Terminal() {
+		for o := range m.work.ArrayJobs(d.On) {
+			if o.IsTerminal() {
 				finishedIDs = append(finishedIDs, o.ID)
 			}
 		}
 		for _, on := range finishedIDs {
-			if r := m.work.jobs.Get(uint64(id)); r.State == job.Pending && r.Array.Waiting != nil {
+			if r := m.work.jobs.Get(uint64(id)); r.State == job.Pending && r.Array.Pending != nil {
 				m.splitCorresponding(r, m.work.jobs.Get(uint64(on)))
 			}
 		}

@@ -94,17 +94,17 @@ func TestDependency_KillOnInvalid(t *testing.T) {
 		on := last
 		last = h.submit(func(n *NewJob) {
 			withDependency(job.DependAfterOK, on)(n)
-			n.Request.KillOnDep = job.Yes
+			n.Request.KillOnInvalidDep = job.Yes
 		})
 	}
 	h.cancel(Target{Job: first})
 	h.wantState(last, job.Cancelled, job.ReasonDependencyNeverSatisfied)
-	if n := len(slices.Collect(h.m.Snapshot().Waiting())); n != 0 {
+	if n := len(slices.Collect(h.m.Snapshot().PendingJobs())); n != 0 {
 		t.Errorf("%d jobs are still pending, want 0", n)
 	}
 	at := h.submit(func(n *NewJob) {
 		withDependency(job.DependAfterOK, first)(n)
-		n.Request.KillOnDep = job.Yes
+		n.Request.KillOnInvalidDep = job.Yes
 	})
 	h.wantState(at, job.Cancelled, job.ReasonDependencyNeverSatisfied)
 	if got := h.ends(at); len(got) != 1 {
@@ -198,8 +198,8 @@ func TestDependency_AfterCorrOnCancelledTasks(t *testing.T) {
 	h.cancel(Target{Job: a, Tasks: bitset.Of(0, 1)})
 	h.wantState(h.m.Snapshot().ArrayTask(x, 0).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
 	h.wantState(h.m.Snapshot().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
-	if u := h.m.Snapshot().ArrayUse(x); u.Waiting != 3 {
-		t.Errorf("%d tasks are pending, want 3", u.Waiting)
+	if u := h.m.Snapshot().ArrayCounts(x); u.Pending != 3 {
+		t.Errorf("%d tasks are pending, want 3", u.Pending)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 // ErrUnsupported is wrapped by errors about entries, commands and snapshot files that were written
 // by a newer version of the program.
-var ErrUnknown = errors.New("state: not supported by this version of the program")
+var ErrUnsupported = errors.New("state: not supported by this version of the program")
 
 // entryFormat is the format version, stored in the first byte of every Raft log entry.
 const entryFormat = 1
@@ -34,14 +34,14 @@ type Blob struct {
 
 // Envelope is an encoded command together with its sender and request metadata.
 type Envelope struct {
-	Kind     Kind
-	Body     []byte // the wire-encoded command
-	By       Actor
-	Request  RequestID // zero disables deduplication, as for the daemons' own commands
-	FirstTry job.Time  // when the client first sent the request, by the leader's clock
+	Kind      Kind
+	Body      []byte // the wire-encoded command
+	Actor     Actor
+	RequestID RequestID // zero disables deduplication, as for the daemons' own commands
+	FirstSent job.Time  // when the client first sent the request, by the leader's clock
 	// AuditText describes the user's request for the audit log. If it is empty, the command is not
 	// audited. Text beyond the audit log's length limit is truncated.
-	Asked string
+	AuditText string
 }
 
 // RequestID identifies a client request for deduplication. The client generates it at random and
@@ -66,7 +66,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 		return nil, fmt.Errorf("%w: empty entry", wire.ErrCorrupt)
 	}
 	if b[0] != entryFormat {
-		return nil, fmt.Errorf("%w: entry format %d (supported: %d); upgrade this controller", ErrUnknown, b[0], entryFormat)
+		return nil, fmt.Errorf("%w: entry format %d (supported: %d); upgrade this controller", ErrUnsupported, b[0], entryFormat)
 	}
 	e := new(Entry)
 	if err := wire.Decode(b[1:], e); err != nil {
@@ -77,16 +77,16 @@ func DecodeEntry(b []byte) (*Entry, error) {
 
 // NewEnvelope encodes c into an envelope. The caller sets FirstSent if needed.
 func NewEnvelope(c Command, by Actor, req RequestID) Envelope {
-	return Envelope{Kind: c.Kind(), Body: wire.Encode(nil, c), By: by, Request: req}
+	return Envelope{Kind: c.Kind(), Body: wire.Encode(nil, c), Actor: by, RequestID: req}
 }
 
 // Decode decodes the command in the envelope.
-func (e *Envelope) Open() (Command, error) { return e.decode(&wire.Coder{}) }
+func (e *Envelope) Decode() (Command, error) { return e.decode(&wire.Coder{}) }
 
 func (e *Envelope) decode(decoder *wire.Coder) (Command, error) {
 	c := newCommand(e.Kind)
 	if c == nil {
-		return nil, fmt.Errorf("%w: command kind %d; upgrade this controller", ErrUnknown, e.Kind)
+		return nil, fmt.Errorf("%w: command kind %d; upgrade this controller", ErrUnsupported, e.Kind)
 	}
 	if err := decoder.Next(e.Body, c); err != nil {
 		return nil, fmt.Errorf("decode command of kind %d: %w", e.Kind, err)

@@ -53,8 +53,8 @@ func testCluster(names ...string) partition.Cluster {
 	for _, n := range names {
 		c.Nodes = append(c.Nodes, partition.Node{
 			Name:     n,
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 8000},
-			Gres: gres.Inventory{
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 8000},
+			GRES: gres.Inventory{
 				Devices: []gres.Device{{Name: "gpu", Type: "a100", Index: 0}, {Name: "gpu", Type: "a100", Index: 1}},
 				Counts:  []gres.Item{{Name: "scratch", Count: 10}},
 			},
@@ -67,7 +67,7 @@ func testCluster(names ...string) partition.Cluster {
 func (h *harness) do(c Command) Result {
 	h.t.Helper()
 	e := NewEnvelope(c, h.actor, RequestID{})
-	e.Asked = h.auditText
+	e.AuditText = h.auditText
 	return h.apply(e)[0]
 }
 
@@ -131,7 +131,7 @@ func (h *harness) startCmd(id job.ID, task uint32, core int, nodes ...string) *S
 	h.t.Helper()
 	a := job.Allocation{Partition: "main"}
 	for _, name := range nodes {
-		n := h.m.Snapshot().NodeNamed(name)
+		n := h.m.Snapshot().NodeByName(name)
 		a.Nodes = append(a.Nodes, job.Share{Node: n.ID, Name: name, CPUs: 1, Tasks: 1, MemoryMB: 100, Cores: bitset.Of(core)})
 		a.CPUs++
 		a.MemoryMB += 100
@@ -151,7 +151,7 @@ func (h *harness) exit(id job.ID, code uint32) {
 	h.t.Helper()
 	j := h.job(id)
 	for _, s := range j.Alloc.Nodes {
-		r := &Report{Job: id, Attempt: j.Attempt, Node: s.Name, Released: true, At: h.now}
+		r := &AttemptReport{Job: id, Attempt: j.Attempt, Node: s.Name, Released: true, At: h.now}
 		if s.Node == j.Alloc.BatchNode {
 			r.Ended = true
 			r.Result.ExitCode = code
@@ -173,7 +173,7 @@ func (h *harness) job(id job.ID) *job.Job {
 func (h *harness) wantState(id job.ID, s job.State, r job.Reason) {
 	h.t.Helper()
 	if j := h.job(id); j.State != s || j.Reason != r {
-		h.t.Fatalf("job %d is %s with reason %s, want %s with %s", id, job.Word(j.State, j.Flags, false), j.Reason, s, r)
+		h.t.Fatalf("job %d is %s with reason %s, want %s with %s", id, job.StateName(j.State, j.Flags, false), j.Reason, s, r)
 	}
 }
 
@@ -189,7 +189,7 @@ func (h *harness) ends(id job.ID) []string {
 }
 
 func (h *harness) cancel(targets ...Target) Result {
-	return h.do(&End{Targets: targets, To: job.Cancelled})
+	return h.do(&Terminate{Targets: targets, FinalState: job.Cancelled})
 }
 
 var _ tester = (*testing.T)(nil)

@@ -40,7 +40,7 @@ func TestHetJob_StartsTogether(t *testing.T) {
 		h.wantState(id, job.Running, job.ReasonNone)
 	}
 	r := h.m.Snapshot()
-	if u := r.NodeUse(r.NodeNamed("n1").ID); u.Jobs != 3 || u.CPUs != 3 || u.MemoryMB != 300 {
+	if u := r.NodeUse(r.NodeByName("n1").ID); u.Jobs != 3 || u.CPUs != 3 || u.MemoryMB != 300 {
 		t.Errorf("use of n1: %+v", u)
 	}
 }
@@ -56,7 +56,7 @@ func TestHetJob_CheckedTogether(t *testing.T) {
 		"memory": func(_ *harness, c *StartHet) {
 			c.Components[0].Alloc.Nodes[0].MemoryMB, c.Components[1].Alloc.Nodes[0].MemoryMB = 4000, 4001
 		},
-		"whole node": func(_ *harness, c *StartHet) { c.Components[1].Alloc.Nodes[0].Whole = true },
+		"whole node": func(_ *harness, c *StartHet) { c.Components[1].Alloc.Nodes[0].WholeNode = true },
 		"licenses": func(_ *harness, c *StartHet) {
 			for i := range c.Components {
 				c.Components[i].Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
@@ -64,7 +64,7 @@ func TestHetJob_CheckedTogether(t *testing.T) {
 		},
 		"device": func(_ *harness, c *StartHet) {
 			for i := range c.Components {
-				c.Components[i].Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)}}
+				c.Components[i].Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)}}
 			}
 		},
 		"named twice": func(_ *harness, c *StartHet) { c.Components[1].Job = c.Components[0].Job },
@@ -75,7 +75,7 @@ func TestHetJob_CheckedTogether(t *testing.T) {
 		},
 		"second held": func(h *harness, c *StartHet) {
 			held := job.HeldByUser
-			h.must(&Update{Target: Target{Job: c.Components[1].Job}, Held: &held})
+			h.must(&Update{Target: Target{Job: c.Components[1].Job}, Hold: &held})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestHetJob_CheckedTogether(t *testing.T) {
 			f(h, c)
 			h.mustFail(NoLongerFits, c)
 			r := h.m.Snapshot()
-			if u := r.NodeUse(r.NodeNamed("n1").ID); u != nil || r.LicenseUse("lic") != 0 {
+			if u := r.NodeUse(r.NodeByName("n1").ID); u != nil || r.LicenseUse("lic") != 0 {
 				t.Errorf("after the rejection n1 has use %+v and %d licenses are in use", u, r.LicenseUse("lic"))
 			}
 			for _, id := range ids {
@@ -142,8 +142,8 @@ func TestHetJob_EndsWithLeader(t *testing.T) {
 	h.exit(ids[0], 3)
 	for _, id := range ids {
 		j := h.job(id)
-		if j.State != job.Failed || j.End.ExitCode != 3 || j.Times.End == 0 {
-			t.Errorf("component %d is %s with %+v, want FAILED with exit code 3", j.Het.Offset, j.State, j.End)
+		if j.State != job.Failed || j.Result.ExitCode != 3 || j.Times.End == 0 {
+			t.Errorf("component %d is %s with %+v, want FAILED with exit code 3", j.Het.Offset, j.State, j.Result)
 		}
 	}
 }
@@ -160,15 +160,15 @@ func TestHetJob_RequeuedTogether(t *testing.T) {
 				c.Components = append(c.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
 			h.must(c)
-			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeNamed(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
+			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName(nodes[lost]).ID}, Down: true, Reason: "Not responding"})
 			for i, id := range ids {
 				if i == lost {
 					continue
 				}
-				if j := h.job(id); j.State.Active() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
+				if j := h.job(id); j.State.IsActive() && (j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0) {
 					t.Errorf("component %d is still running: %+v", i, j)
 				}
-				h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
+				h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: nodes[i], Ended: true, Released: true})
 			}
 			for i, id := range ids {
 				if j := h.job(id); j.State != job.Pending || j.Attempt != 1 {
@@ -211,14 +211,14 @@ func TestHetJob_PreemptedTogether(t *testing.T) {
 			}
 			h.must(start)
 			attempt := uint32(0)
-			h.must(&End{Targets: []Target{{Job: ids[0]}}, To: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
+			h.must(&Terminate{Targets: []Target{{Job: ids[0]}}, FinalState: job.Preempted, Flags: c.flags, Attempt: &attempt, Grace: 30})
 			for i, id := range ids {
-				if k := h.job(id).Cancel; k == nil || k.To != job.Preempted || k.Grace != 30 {
+				if k := h.job(id).Cancel; k == nil || k.FinalState != job.Preempted || k.Grace != 30 {
 					t.Fatalf("component %d has termination request %+v, want Preempted with 30 s grace", i, k)
 				}
 			}
 			for i := len(ids) - 1; i >= 0; i-- {
-				h.must(&Report{Job: ids[i], Attempt: 0, Node: nodes[i], Ended: true, Released: true})
+				h.must(&AttemptReport{Job: ids[i], Attempt: 0, Node: nodes[i], Ended: true, Released: true})
 			}
 			for i, id := range ids {
 				if j := h.job(id); j.State != c.want {

@@ -15,7 +15,7 @@ func TestHetStep_SharesOneID(t *testing.T) {
 	begin := func(i int, number job.StepID, numbered bool) *StepCreate {
 		s := stepOn(h, "n1", 0)
 		s.ID = number
-		return &StepCreate{Job: ids[i], Step: s, Numbered: numbered}
+		return &StepCreate{Job: ids[i], Step: s, KeepID: numbered}
 	}
 	for want := range job.StepID(2) {
 		if got := h.must(begin(1, 0, false)).Step; got != want {
@@ -36,7 +36,7 @@ func TestHetStep_SharesOneID(t *testing.T) {
 	}
 	plain := h.submit(nil)
 	h.start(plain, "n2")
-	h.mustFail(Invalid, &StepCreate{Job: plain, Step: stepOn(h, "n2", 0), Numbered: true})
+	h.mustFail(Invalid, &StepCreate{Job: plain, Step: stepOn(h, "n2", 0), KeepID: true})
 }
 
 // A core belongs to one step at a time, unless the steps use --overlap.
@@ -48,7 +48,7 @@ func TestStep_HoldsCores(t *testing.T) {
 	s := stepOn(h, "n1", 0)
 	s.Parts[0].Cores = core
 	h.must(&StepCreate{Job: id, Step: s})
-	h.mustFail(StepWaits, &StepCreate{Job: id, Step: s})
+	h.mustFail(StepMustWait, &StepCreate{Job: id, Step: s})
 	s.Overlap = true
 	h.must(&StepCreate{Job: id, Step: s})
 	h.must(&StepEnd{Job: id, Step: 0})

@@ -17,7 +17,7 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 	t.Helper()
 	type derived struct {
 		Uses     map[uint64]NodeUse
-		Arrays   map[uint64]ArrayUse
+		Arrays   map[uint64]ArrayCounts
 		Licenses []job.License
 		Blobs    map[job.Hash]int32
 		Names    []nodeName
@@ -25,7 +25,7 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 		Held     []string
 	}
 	of := func(r *Snapshot) derived {
-		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayUse{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, Blobs: r.blobs.refs}
+		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayCounts{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, Blobs: r.blobs.refs}
 		for n, u := range r.uses.All() {
 			d.Uses[n] = normalizeUse(*u)
 		}
@@ -55,8 +55,8 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 func normalizeUse(u NodeUse) NodeUse {
 	u.Cores = bitset.Of(u.Cores.Slice()...)
 	u.epoch = 0
-	if len(u.Devices) == 0 {
-		u.Devices = nil
+	if len(u.Gres) == 0 {
+		u.Gres = nil
 	}
 	return u
 }
@@ -74,8 +74,8 @@ func checkInvariants(t tester, r *Snapshot) {
 	for n := range r.Nodes() {
 		cpus += uint64(n.Size().CPUs)
 	}
-	if cpus != r.CPUs() {
-		t.Fatalf("nodes have %d CPUs, but the snapshot's total is %d", cpus, r.CPUs())
+	if cpus != r.TotalCPUs() {
+		t.Fatalf("nodes have %d CPUs, but the snapshot's total is %d", cpus, r.TotalCPUs())
 	}
 	tasks := map[job.ID]uint32{}
 	for j := range r.Jobs() {
@@ -97,14 +97,14 @@ func checkInvariants(t tester, r *Snapshot) {
 				cores[s.Node] = bitset.Of()
 				devices[s.Node] = bitset.Of()
 			}
-			if !s.Parked {
+			if !s.PreemptSuspended {
 				if cores[s.Node].Overlaps(s.Cores) {
 					t.Fatalf("job %d holds cores of node %d that another job holds", j.ID, s.Node)
 				}
 				cores[s.Node].Union(s.Cores)
 			}
 			memory[s.Node] += s.MemoryMB
-			for _, d := range s.Devices {
+			for _, d := range s.Gres {
 				if d.Index == nil {
 					counts[s.Node] += d.Count
 					continue
@@ -115,7 +115,7 @@ func checkInvariants(t tester, r *Snapshot) {
 				devices[s.Node].Union(d.Index)
 			}
 		}
-		if j.Alloc.Held() {
+		if j.Alloc.HoldsNodes() {
 			for _, l := range j.Alloc.Licenses {
 				licenses[l.Name] += l.Count
 			}
@@ -139,7 +139,7 @@ func checkInvariants(t tester, r *Snapshot) {
 		}
 	}
 	for id, n := range tasks {
-		if u := r.ArrayUse(id); u.total() != n {
+		if u := r.ArrayCounts(id); u.total() != n {
 			t.Fatalf("array %d has %d tasks, counted as %+v", id, n, u)
 		}
 	}
@@ -163,10 +163,10 @@ func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 		if s.Released || s.Leaving {
 			return false
 		}
-		return s.Staging || j.Alloc.Booting && r.Node(s.Node).Admin&partition.NodeRebootIssued != 0
+		return s.Staging || j.Alloc.Booting && r.Node(s.Node).Flags&partition.NodeRebootIssued != 0
 	})
-	if is := j.Flags&job.Configuring != 0; is && !j.State.Active() || j.State.Active() && is != waits {
-		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.Word(j.State, j.Flags, false), waits)
+	if is := j.Flags&job.Configuring != 0; is && !j.State.IsActive() || j.State.IsActive() && is != waits {
+		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.StateName(j.State, j.Flags, false), waits)
 	}
 }
 
@@ -174,15 +174,15 @@ func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 func checkRecord(t tester, j *job.Job) {
 	t.Helper()
 	switch {
-	case j.State.Active() && !j.Alloc.Held():
+	case j.State.IsActive() && !j.Alloc.HoldsNodes():
 		t.Fatalf("job %d is %s and holds nothing", j.ID, j.State)
-	case j.State == job.Pending && j.Alloc.Held():
+	case j.State == job.Pending && j.Alloc.HoldsNodes():
 		t.Fatalf("job %d is pending but holds nodes", j.ID)
-	case j.Terminal() && (j.Alloc.Held() || j.Times.End == 0 || j.Cancel != nil):
+	case j.IsTerminal() && (j.Alloc.HoldsNodes() || j.Times.End == 0 || j.Cancel != nil):
 		t.Fatalf("terminal job %d is inconsistent: %+v", j.ID, j)
 	case j.Times.Resized != 0 && j.Times.Resized < j.Times.Start:
 		t.Fatalf("job %d was resized before it started: %+v", j.ID, j.Times)
-	case (j.Priority == 0) != j.Held.Is() && j.State == job.Pending:
-		t.Fatalf("job %d has priority %d and hold %d", j.ID, j.Priority, j.Held)
+	case (j.Priority == 0) != j.Hold.IsHeld() && j.State == job.Pending:
+		t.Fatalf("job %d has priority %d and hold %d", j.ID, j.Priority, j.Hold)
 	}
 }

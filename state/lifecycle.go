@@ -15,15 +15,15 @@ func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Inte
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.
 func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
-	r.End = job.Result{}
+	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
 	if c := r.Cancel; c != nil {
-		state = c.To
+		state = c.FinalState
 		reason = c.Reason
 		r.Flags |= c.Flags & requeueFlags
 		if state == job.Cancelled {
-			r.End.By = c.By
-			r.End.ByUser = true
+			r.Result.CancelledBy = c.By
+			r.Result.UserCancelled = true
 		}
 	}
 	if r.State == job.Suspended {
@@ -53,7 +53,7 @@ func releaseShare(a *job.Allocation, at int) *job.Allocation {
 // dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
 func (m *Machine) putPending(r *jobRow) {
 	outcome := dependencyOutcome(&r.Job)
-	if outcome == job.FailedDep && r.Request.KillOnDep == job.Yes {
+	if outcome == job.DependFailed && r.Request.KillOnInvalidDep == job.Yes {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {
 			m.put(r) // every attempt must first be stored as pending
 			r = m.edit(r.ID)
@@ -76,7 +76,7 @@ func (m *Machine) putPending(r *jobRow) {
 	}
 	if reason != r.Reason && (reason != job.ReasonNone || isIneligibleReason(r.Reason)) {
 		r.Reason = reason
-		if !r.Held.Is() {
+		if !r.Hold.IsHeld() {
 			r.Detail = ""
 		}
 	}
@@ -87,15 +87,15 @@ func (m *Machine) putPending(r *jobRow) {
 // eligible, or ReasonNone.
 func (m *Machine) ineligibleReason(r *jobRow, outcome job.DependState) job.Reason {
 	switch {
-	case r.Held == job.HeldByUser && r.LaunchFails >= maxLaunchFailures:
+	case r.Hold == job.HeldByUser && r.LaunchFailures >= maxLaunchFailures:
 		return job.ReasonJobLaunchFailure
-	case r.Held == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
+	case r.Hold == job.HeldByUser && r.Reason == job.ReasonReservationDeleted && r.Detail != "":
 		return r.Reason
-	case r.Held.Is():
-		return holdReason(r.Held)
-	case outcome == job.FailedDep:
+	case r.Hold.IsHeld():
+		return holdReason(r.Hold)
+	case outcome == job.DependFailed:
 		return job.ReasonDependencyNeverSatisfied
-	case outcome == job.Unfulfilled:
+	case outcome == job.DependUnfulfilled:
 		return job.ReasonDependency
 	case r.Request.Timing.Begin > m.work.now:
 		return job.ReasonBeginTime
@@ -134,10 +134,10 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 	}
 	r.Flags &^= job.SpecialExit
 	r.Times.End = m.work.now
-	r.End = job.Result{}
+	r.Result = job.Result{}
 	if byUser && to == job.Cancelled {
-		r.End.By = m.actor.UID
-		r.End.ByUser = true
+		r.Result.CancelledBy = m.actor.UID
+		r.Result.UserCancelled = true
 	}
 	m.finish(r)
 }
@@ -147,7 +147,7 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 // that.
 func (m *Machine) finish(r *jobRow) {
 	m.endComponents(r)
-	if r.Alloc.Held() {
+	if r.Alloc.HoldsNodes() {
 		r.Flags |= job.Completing
 		m.put(r)
 		return
@@ -175,7 +175,7 @@ func (m *Machine) endComponents(leader *jobRow) {
 	}
 	for _, id := range leader.Het.IDs[1:] {
 		r := m.edit(id)
-		if r == nil || !r.State.Active() {
+		if r == nil || !r.State.IsActive() {
 			continue
 		}
 		r.Flags |= leader.Flags & requeueFlags
@@ -184,8 +184,8 @@ func (m *Machine) endComponents(leader *jobRow) {
 			r.Cancel = &cancel
 		}
 		m.endAttempt(r, leader.State, leader.Reason, leader.Times.End)
-		r.End.ExitCode = leader.End.ExitCode
-		r.End.Signal = leader.End.Signal
+		r.Result.ExitCode = leader.Result.ExitCode
+		r.Result.Signal = leader.Result.Signal
 		m.finish(r)
 	}
 }
@@ -211,12 +211,12 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.Cancel = nil
 	r.Steps = nil
 	r.StepSeq = 0
-	r.Waits = nil
+	r.WaitTimes = nil
 	comment := ""
-	if r.LaunchFails > 0 {
-		comment = r.End.SystemComment
+	if r.LaunchFailures > 0 {
+		comment = r.Result.SystemComment
 	}
-	r.End = job.Result{SystemComment: comment}
+	r.Result = job.Result{SystemComment: comment}
 	r.SLUID = m.nextSLUID()
 	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	r.Reason = job.ReasonNone
@@ -225,17 +225,17 @@ func (m *Machine) returnToQueue(r *jobRow) {
 		r.Flags = job.SpecialExit
 	}
 	switch {
-	case r.LaunchFails >= maxLaunchFailures:
-		r.Held = job.HeldByUser
+	case r.LaunchFailures >= maxLaunchFailures:
+		r.Hold = job.HeldByUser
 		r.Detail = "launch failed requeued held"
 	case special:
-		r.Held = job.HeldByUser
+		r.Hold = job.HeldByUser
 		r.Detail = "job requeued in held state"
 	case held:
-		r.Held = job.HeldByUser
+		r.Hold = job.HeldByUser
 		r.Detail = "job requeued in held state"
 	}
-	if r.Held.Is() {
+	if r.Hold.IsHeld() {
 		r.Priority = 0
 	} else if r.Priority == 0 {
 		r.Priority = m.nextPriority()
@@ -257,12 +257,12 @@ func (m *Machine) requeueComponents(requeued *jobRow) {
 		if r == nil || id == requeued.ID || r.State == job.Pending {
 			continue
 		}
-		isCompleting := r.State.Ended() && !r.Terminal()
+		isCompleting := r.State.HasEnded() && !r.IsTerminal()
 		switch {
-		case r.State.Active() && r.Cancel == nil:
-			r.Cancel = &job.Cancel{At: m.work.now, To: job.Cancelled, Flags: job.Requeued}
+		case r.State.IsActive() && r.Cancel == nil:
+			r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Cancelled, Flags: job.Requeued}
 			m.putCancelled(r)
-		case r.Terminal() && r.Attempt < requeued.Attempt && r.State != job.Cancelled:
+		case r.IsTerminal() && r.Attempt < requeued.Attempt && r.State != job.Cancelled:
 			r.Flags |= job.Requeued
 			m.returnToQueue(r)
 		case isCompleting && r.Flags&requeueFlags == 0 && r.State != job.Cancelled:

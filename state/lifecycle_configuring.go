@@ -11,7 +11,7 @@ import (
 // have rebooted (Allocation.Booting) and staged in their data. Nodes that the job has lost are not
 // waited for. The caller stores the row.
 func (m *Machine) finishConfiguring(r *jobRow) {
-	if r.Flags&job.Configuring == 0 || !r.State.Active() {
+	if r.Flags&job.Configuring == 0 || !r.State.IsActive() {
 		return
 	}
 	if r.Alloc.Booting {
@@ -49,7 +49,7 @@ func anyShare(a *job.Allocation, match func(*job.Share) bool) bool {
 // isRebooting reports whether a reboot of the node has been issued and has not completed.
 func (m *Machine) isRebooting(id job.NodeID) bool {
 	n := m.work.Node(id)
-	return n != nil && n.Admin&partition.NodeRebootIssued != 0
+	return n != nil && n.Flags&partition.NodeRebootIssued != 0
 }
 
 // finishBoot starts an attempt whose nodes have all rebooted. The nodes are in contact with the
@@ -68,7 +68,7 @@ func (m *Machine) finishBoot(r *jobRow) {
 func (r *jobRow) restartClock(now job.Time) {
 	t := &r.Times
 	t.Start = now
-	t.PreSusp = 0
+	t.PreSuspend = 0
 	t.Suspend = 0
 	if r.State == job.Suspended {
 		t.Suspend = now
@@ -81,7 +81,7 @@ func (r *jobRow) restartClock(now job.Time) {
 // have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
 // an estimate.
 func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
-	if len(r.Request.Stage.In) == 0 {
+	if len(r.Request.Staging.In) == 0 {
 		return
 	}
 	r.Flags |= job.Configuring
@@ -89,7 +89,7 @@ func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
 		alloc.Nodes[i].Staging = true
 	}
 	if r.Times.LimitEnd != 0 {
-		r.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTime) * 1000
+		r.Times.LimitEnd += job.Time(m.work.cluster.Scratch.CopyTimeout) * 1000
 		r.capAtReservationEnd()
 	}
 }

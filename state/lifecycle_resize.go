@@ -41,11 +41,11 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 			staying++
 		}
 	}
-	if staying == 0 || next.Nodes[max(0, old.OnNode(old.BatchNode))].Leaving {
+	if staying == 0 || next.Nodes[max(0, old.ShareIndex(old.BatchNode))].Leaving {
 		return false
 	}
 	if p := m.work.Partition(old.Partition); p != nil {
-		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
+		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
 		m.chargeResize(r, &next, split)
@@ -116,7 +116,7 @@ func (m *Machine) setLicenses(r *jobRow, list []job.License) {
 	next := *r.Alloc
 	next.Licenses = list
 	if p := m.work.Partition(next.Partition); p != nil {
-		accounting.Bill(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
+		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
 	}
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
 		m.chargeResize(r, &next, false)

@@ -13,7 +13,7 @@ func TestJobLifecycle(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.wantState(id, job.Pending, job.ReasonNone)
-	if got := slices.Collect(h.m.Snapshot().Waiting()); len(got) != 1 || got[0].ID != id {
+	if got := slices.Collect(h.m.Snapshot().PendingJobs()); len(got) != 1 || got[0].ID != id {
 		t.Fatalf("the queue holds %v", got)
 	}
 	h.start(id, "n1", "n2")
@@ -21,23 +21,23 @@ func TestJobLifecycle(t *testing.T) {
 	if j := h.job(id); j.State != job.Running || j.Times.LimitEnd != j.Times.Start+600_000 {
 		t.Errorf("started: %s, limit ends %d after the start", j.State, j.Times.LimitEnd-j.Times.Start)
 	}
-	if u := r.NodeUse(r.NodeNamed("n2").ID); u == nil || u.Jobs != 1 || u.CPUs != 1 || !u.Cores.Has(0) || u.MemoryMB != 100 {
+	if u := r.NodeUse(r.NodeByName("n2").ID); u == nil || u.Jobs != 1 || u.CPUs != 1 || !u.Cores.Has(0) || u.MemoryMB != 100 {
 		t.Errorf("use of n2: %+v", u)
 	}
-	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, Result: job.Result{ExitCode: 3}})
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, Result: job.Result{ExitCode: 3}})
 	j := h.job(id)
-	if j.State != job.Failed || j.Reason != job.ReasonNonZeroExitCode || j.Flags&job.Completing == 0 || j.End.ExitCode != 3 {
+	if j.State != job.Failed || j.Reason != job.ReasonNonZeroExitCode || j.Flags&job.Completing == 0 || j.Result.ExitCode != 3 {
 		t.Fatalf("after the end: %+v", j)
 	}
 	if n := len(h.ends(id)); n != 0 {
 		t.Errorf("%d records in the outbox before n2 is released", n)
 	}
-	h.must(&Report{Job: id, Node: "n2", Released: true})
-	if !h.job(id).Terminal() || !slices.Equal(h.ends(id), []string{"FAILED"}) {
+	h.must(&AttemptReport{Job: id, Node: "n2", Released: true})
+	if !h.job(id).IsTerminal() || !slices.Equal(h.ends(id), []string{"FAILED"}) {
 		t.Errorf("after release: %v, outbox %v", h.job(id), h.ends(id))
 	}
-	h.mustFail(Stale, &Report{Job: id, Node: "n2", Released: true})
-	if r := h.m.Snapshot(); r.NodeUse(r.NodeNamed("n1").ID) != nil || r.NodeUse(r.NodeNamed("n2").ID) != nil {
+	h.mustFail(Stale, &AttemptReport{Job: id, Node: "n2", Released: true})
+	if r := h.m.Snapshot(); r.NodeUse(r.NodeByName("n1").ID) != nil || r.NodeUse(r.NodeByName("n2").ID) != nil {
 		t.Error("nodes are still held")
 	}
 }
@@ -45,22 +45,22 @@ func TestJobLifecycle(t *testing.T) {
 // The end state of an attempt follows from the node's report and from any termination request.
 func TestEndStates(t *testing.T) {
 	for name, c := range map[string]struct {
-		report    Report
-		terminate *End
+		report    AttemptReport
+		terminate *Terminate
 		state     job.State
 		reason    job.Reason
 		code      uint32
 		signal    uint8
 	}{
-		"success":             {Report{}, nil, job.Completed, job.ReasonNone, 0, 0},
-		"code":                {Report{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
-		"signal":              {Report{Result: job.Result{Signal: 9}}, nil, job.Failed, job.ReasonRaisedSignal, 0, 9},
-		"out of memory":       {Report{OOM: true, Result: job.Result{ExitCode: 1}}, nil, job.OutOfMemory, job.ReasonOutOfMemory, 0, 125},
-		"time limit, by node": {Report{TimedOut: true, Result: job.Result{Signal: 9}}, nil, job.Timeout, job.ReasonTimeLimit, 0, 9},
-		"time limit, by controller": {Report{}, &End{To: job.Timeout, Reason: job.ReasonTimeLimit},
+		"success":             {AttemptReport{}, nil, job.Completed, job.ReasonNone, 0, 0},
+		"code":                {AttemptReport{Result: job.Result{ExitCode: 200}}, nil, job.Failed, job.ReasonNonZeroExitCode, 200, 0},
+		"signal":              {AttemptReport{Result: job.Result{Signal: 9}}, nil, job.Failed, job.ReasonRaisedSignal, 0, 9},
+		"out of memory":       {AttemptReport{OOM: true, Result: job.Result{ExitCode: 1}}, nil, job.OutOfMemory, job.ReasonOutOfMemory, 0, 125},
+		"time limit, by node": {AttemptReport{TimedOut: true, Result: job.Result{Signal: 9}}, nil, job.Timeout, job.ReasonTimeLimit, 0, 9},
+		"time limit, by controller": {AttemptReport{}, &Terminate{FinalState: job.Timeout, Reason: job.ReasonTimeLimit},
 			job.Timeout, job.ReasonTimeLimit, 0, 0},
-		"cancelled": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Cancelled}, job.Cancelled, job.ReasonNone, 0, 15},
-		"preempted": {Report{Result: job.Result{Signal: 15}}, &End{To: job.Preempted}, job.Preempted, job.ReasonNone, 0, 15},
+		"cancelled": {AttemptReport{Result: job.Result{Signal: 15}}, &Terminate{FinalState: job.Cancelled}, job.Cancelled, job.ReasonNone, 0, 15},
+		"preempted": {AttemptReport{Result: job.Result{Signal: 15}}, &Terminate{FinalState: job.Preempted}, job.Preempted, job.ReasonNone, 0, 15},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness(t)
@@ -79,7 +79,7 @@ func TestEndStates(t *testing.T) {
 			c.report.Released = true
 			h.must(&c.report)
 			h.wantState(id, c.state, c.reason)
-			if e := h.job(id).End; e.ExitCode != c.code || e.Signal != c.signal || e.ByUser != (c.state == job.Cancelled) {
+			if e := h.job(id).Result; e.ExitCode != c.code || e.Signal != c.signal || e.UserCancelled != (c.state == job.Cancelled) {
 				t.Errorf("ended with %+v, want code %d signal %d", e, c.code, c.signal)
 			}
 		})
@@ -95,7 +95,7 @@ func TestReport_TimeoutEndsJobImmediately(t *testing.T) {
 	for range 2 {
 		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)})
 	}
-	h.must(&Report{Job: id, Node: "n1", TimedOut: true})
+	h.must(&AttemptReport{Job: id, Node: "n1", TimedOut: true})
 	if j := h.job(id); j.State != job.Timeout || j.Flags != job.Completing || j.Reason != job.ReasonTimeLimit {
 		t.Errorf("after the limit: %+v", j)
 	}
@@ -103,9 +103,9 @@ func TestReport_TimeoutEndsJobImmediately(t *testing.T) {
 	if n := len(h.ends(id)); n != 0 {
 		t.Errorf("%d records in the outbox before the node is released", n)
 	}
-	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, TimedOut: true, Result: job.Result{Signal: 9, Usage: job.Usage{MaxRSSKB: 7}}})
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, TimedOut: true, Result: job.Result{Signal: 9, Usage: job.Usage{MaxRSSKB: 7}}})
 	j := h.job(id)
-	if !j.Terminal() || j.State != job.Timeout || j.End.Signal != 9 || j.End.Usage.MaxRSSKB != 7 {
+	if !j.IsTerminal() || j.State != job.Timeout || j.Result.Signal != 9 || j.Result.Usage.MaxRSSKB != 7 {
 		t.Errorf("after its end: %+v", j)
 	}
 	if s := j.Steps; s[0].Signal != 9 || s[0].Usage.MaxRSSKB != 5 || s[1].State != job.Cancelled || s[1].Signal != 15 {
@@ -117,11 +117,11 @@ func TestStart_RejectsInvalidAllocations(t *testing.T) {
 	h := newHarness(t)
 	first := h.submit(nil)
 	gpu := h.startCmd(first, job.NoTask, 0, "n1")
-	gpu.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)},
+	gpu.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)},
 		{Name: "scratch", Count: 8}}
 	gpu.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
 	h.must(gpu)
-	h.must(&NodeAdmin{Names: []string{"n4"}, State: "DRAIN"})
+	h.must(&UpdateNodes{Names: []string{"n4"}, State: "DRAIN"})
 	id := h.submit(nil)
 	for name, f := range map[string]func(*Start){
 		"core held":    func(s *Start) { s.Alloc.Nodes[0].Cores = bitset.Of(0) },
@@ -129,14 +129,14 @@ func TestStart_RejectsInvalidAllocations(t *testing.T) {
 		"no core":      func(s *Start) { s.Alloc.Nodes[0].Cores = nil },
 		"CPUs":         func(s *Start) { s.Alloc.Nodes[0].CPUs = 4 },
 		"memory":       func(s *Start) { s.Alloc.Nodes[0].MemoryMB = 7901 },
-		"whole":        func(s *Start) { s.Alloc.Nodes[0].Whole = true },
+		"whole":        func(s *Start) { s.Alloc.Nodes[0].WholeNode = true },
 		"device held": func(s *Start) {
-			s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
 		},
 		"no such device": func(s *Start) {
-			s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
+			s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
 		},
-		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].Devices = []job.DeviceShare{{Name: "scratch", Count: 3}} },
+		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "scratch", Count: 3}} },
 		"licenses":                       func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}} },
 		"unknown license":                func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "other", Count: 1}} },
 		"drained node":                   func(s *Start) { *s = *h.startCmd(id, job.NoTask, 1, "n4") },
@@ -162,7 +162,7 @@ func TestTerminate_PendingJob(t *testing.T) {
 	id := h.submit(nil)
 	h.cancel(Target{Job: id})
 	h.wantState(id, job.Cancelled, job.ReasonNone)
-	if e := h.job(id).End; !e.ByUser || e.By != 1000 {
+	if e := h.job(id).Result; !e.UserCancelled || e.CancelledBy != 1000 {
 		t.Errorf("cancelled by %+v", e)
 	}
 	if res := h.cancel(Target{Job: id}); res.Code != AlreadyDone {
@@ -178,11 +178,11 @@ func TestTerminate_PendingJob(t *testing.T) {
 
 func TestHoldReleaseAndBegin(t *testing.T) {
 	h := newHarness(t)
-	id := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+	id := h.submit(func(n *NewJob) { n.Hold = job.HeldByUser })
 	h.wantState(id, job.Pending, job.ReasonJobHeldUser)
 	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 0, "n1"))
 	none := job.NotHeld
-	h.must(&Update{Target: Target{Job: id}, Held: &none})
+	h.must(&Update{Target: Target{Job: id}, Hold: &none})
 	h.wantState(id, job.Pending, job.ReasonNone)
 	if j := h.job(id); j.Priority == 0 || j.Times.Eligible == 0 {
 		t.Errorf("released: priority %d, eligible %d", j.Priority, j.Times.Eligible)
@@ -211,7 +211,7 @@ func TestRequeue(t *testing.T) {
 		t.Errorf("recorded %v, want one end", got)
 	}
 	h.start(id, "n1")
-	h.mustFail(Stale, &Report{Job: id, Attempt: 0, Node: "n1", Ended: true, Released: true})
+	h.mustFail(Stale, &AttemptReport{Job: id, Attempt: 0, Node: "n1", Ended: true, Released: true})
 	h.exit(id, 0)
 	h.must(&Requeue{Targets: []Target{{Job: id}}, Hold: job.HeldByUser})
 	h.wantState(id, job.Pending, job.ReasonJobHeldUser)
@@ -252,7 +252,7 @@ func TestTerminate_OverridesRequeue(t *testing.T) {
 	h.cancel(Target{Job: id})
 	h.exit(id, 0)
 	h.wantState(id, job.Cancelled, job.ReasonNone)
-	if !h.job(id).Terminal() {
+	if !h.job(id).IsTerminal() {
 		t.Error("cancelled job would still be requeued")
 	}
 }
@@ -262,14 +262,14 @@ func TestLaunchFailures(t *testing.T) {
 	id := h.submit(nil)
 	for i := range uint32(3) {
 		h.start(id, "n1")
-		h.must(&Report{Job: id, Attempt: i, Node: "n1", Failed: true, Released: true, Detail: "no script"})
+		h.must(&AttemptReport{Job: id, Attempt: i, Node: "n1", Failed: true, Released: true, Detail: "no script"})
 	}
 	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
-	if j := h.job(id); !j.Held.Is() || j.Detail != "launch failed requeued held" || j.Attempt != 3 {
+	if j := h.job(id); !j.Hold.IsHeld() || j.Detail != "launch failed requeued held" || j.Attempt != 3 {
 		t.Errorf("after three failures: %+v", j)
 	}
 	none := job.NotHeld
-	h.must(&Update{Target: Target{Job: id}, Held: &none})
+	h.must(&Update{Target: Target{Job: id}, Hold: &none})
 	h.start(id, "n1")
 	h.exit(id, 0)
 	h.wantState(id, job.Completed, job.ReasonNone)
@@ -284,21 +284,21 @@ func TestPrologFailure(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	h.start(id, "n1")
-	h.must(&Report{Job: id, Node: "n1", Failed: true, Released: true, Detail: "prolog failed", Drain: "Prolog error"})
+	h.must(&AttemptReport{Job: id, Node: "n1", Failed: true, Released: true, Detail: "prolog failed", DrainReason: "Prolog error"})
 	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
-	if j := h.job(id); !j.Held.Is() {
+	if j := h.job(id); !j.Hold.IsHeld() {
 		t.Errorf("the job is not held: %+v", j)
 	}
 	n := h.node("n1")
-	if n.Admin&partition.NodeDrain == 0 || n.Reason != "Prolog error" || n.ReasonBy != "root" {
-		t.Errorf("the node is not drained: %v %q by %q", n.Admin, n.Reason, n.ReasonBy)
+	if n.Flags&partition.NodeDrain == 0 || n.Reason != "Prolog error" || n.ReasonBy != "root" {
+		t.Errorf("the node is not drained: %v %q by %q", n.Flags, n.Reason, n.ReasonBy)
 	}
 	other := h.submit(nil)
 	h.start(other, "n2")
 	drain := "disk is replaced"
-	h.must(&NodeAdmin{Names: []string{"n2"}, State: "DRAIN", Reason: &drain})
-	h.must(&Report{Job: other, Node: "n2", Ended: true})
-	h.must(&Report{Job: other, Node: "n2", Released: true, Drain: "Epilog error"})
+	h.must(&UpdateNodes{Names: []string{"n2"}, State: "DRAIN", Reason: &drain})
+	h.must(&AttemptReport{Job: other, Node: "n2", Ended: true})
+	h.must(&AttemptReport{Job: other, Node: "n2", Released: true, DrainReason: "Epilog error"})
 	if n := h.node("n2"); n.Reason != drain {
 		t.Errorf("the admin's reason became %q", n.Reason)
 	}
@@ -330,11 +330,11 @@ func TestSuspend_ExtendsTimeLimit(t *testing.T) {
 func TestApply_DeduplicatesRequests(t *testing.T) {
 	h := newHarness(t)
 	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{7})
-	e.FirstTry = h.now
+	e.FirstSent = h.now
 	first := h.apply(e)[0]
 	again := h.apply(e, e)
 	for _, res := range again {
-		if !res.Repeated || !slices.Equal(res.Jobs, first.Jobs) {
+		if !res.Duplicate || !slices.Equal(res.Jobs, first.Jobs) {
 			t.Errorf("a retry got %+v, want job %v again", res, first.Jobs)
 		}
 	}
@@ -360,13 +360,13 @@ func TestPurge_WaitsForLedger(t *testing.T) {
 	if res := h.do(&Purge{Jobs: []job.ID{id}}); len(res.Skipped) != 1 || res.Skipped[0].Code != InUse {
 		t.Errorf("purged before the ledger had it: %+v", res)
 	}
-	if h.m.Snapshot().Blob(job.Hash{1}) != 1 {
+	if h.m.Snapshot().BlobRefs(job.Hash{1}) != 1 {
 		t.Error("the script's blob is not counted")
 	}
 	_, next := h.m.Snapshot().OutboxRange()
-	h.must(&OutboxDone{Through: next - 1})
+	h.must(&AckOutbox{Through: next - 1})
 	h.must(&Purge{Jobs: []job.ID{id}})
-	if h.m.Snapshot().Job(id) != nil || h.m.Snapshot().Blob(job.Hash{1}) != 0 {
+	if h.m.Snapshot().Job(id) != nil || h.m.Snapshot().BlobRefs(job.Hash{1}) != 0 {
 		t.Error("job or blob still in memory")
 	}
 	if next := h.submit(nil); next != id+1 {
@@ -377,19 +377,19 @@ func TestPurge_WaitsForLedger(t *testing.T) {
 func TestReservationsAndPartitions(t *testing.T) {
 	h := newHarness(t)
 	r := h.m.Snapshot()
-	v := partition.Reservation{Name: "res", Start: h.now, End: h.now + 3600_000, Nodes: []job.NodeID{r.NodeNamed("n1").ID}}
-	h.must(&Reservation{Create: true, Value: v})
-	h.mustFail(Exists, &Reservation{Create: true, Value: v})
+	v := partition.Reservation{Name: "res", Start: h.now, End: h.now + 3600_000, Nodes: []job.NodeID{r.NodeByName("n1").ID}}
+	h.must(&SetReservation{Create: true, Value: v})
+	h.mustFail(Exists, &SetReservation{Create: true, Value: v})
 	id := h.submit(nil)
 	h.mustFail(NoLongerFits, h.startCmd(id, job.NoTask, 0, "n1"))
 	in := h.startCmd(id, job.NoTask, 0, "n1")
 	in.Alloc.Reservation = "res"
 	h.must(in)
-	h.must(&Reservation{Delete: true, Value: partition.Reservation{Name: "res"}})
-	h.mustFail(NoSuchReservation, &Reservation{Delete: true, Value: partition.Reservation{Name: "res"}})
+	h.must(&SetReservation{Delete: true, Value: partition.Reservation{Name: "res"}})
+	h.mustFail(NoSuchReservation, &SetReservation{Delete: true, Value: partition.Reservation{Name: "res"}})
 	p := *r.Partition("main")
 	p.State = partition.PartitionDown
-	h.must(&Partition{Value: p})
+	h.must(&SetPartition{Value: p})
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n2"))
 }
 
@@ -411,9 +411,9 @@ func TestReport_KeepsEndTimeFromControllerPause(t *testing.T) {
 			id := h.submit(nil)
 			h.start(id, "n1")
 			start := h.job(id).Times.Start
-			r := &Report{Job: id, Node: "n1", Ended: true, Released: true, At: start + c.at}
+			r := &AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: start + c.at}
 			if c.latest != 0 {
-				r.Latest = start + c.latest
+				r.NotAfter = start + c.latest
 			}
 			h.must(r)
 			want := start + c.wanted

@@ -45,7 +45,7 @@ func (m *Machine) reset() {
 		usage:    btree.NewBTreeGOptions((*usageRow).less, btree.Options{NoLocks: true}),
 		blobs:    newBlobCounts(0),
 		indices:  newIndices(),
-		counters: counters{Job: 1, Node: 1, SLUID: 1, Out: 1, Answer: 1, Priority: firstPriority, Version: 1},
+		counters: counters{Job: 1, Node: 1, SLUID: 1, Outbox: 1, Result: 1, Priority: firstPriority, Version: 1},
 	}
 	m.epoch++
 	m.decoder.Intern = new(stringCache).intern
@@ -108,21 +108,21 @@ func (m *Machine) advance(index uint64, now job.Time) {
 // applyDeduplicated executes a command, or returns the stored result if the same request was
 // already applied.
 func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
-	if e.Request == (RequestID{}) {
+	if e.RequestID == (RequestID{}) {
 		return m.execute(e, c)
 	}
-	if n, ok := m.resultKeys[e.Request]; ok {
+	if n, ok := m.resultKeys[e.RequestID]; ok {
 		res := m.work.results.Get(n).result
-		res.Repeated = true
+		res.Duplicate = true
 		return res
 	}
-	if e.FirstTry != 0 && e.FirstTry < m.work.now-dedupWindow {
+	if e.FirstSent != 0 && e.FirstSent < m.work.now-dedupWindow {
 		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
 	}
 	res := m.execute(e, c)
 	// The client retries these outcomes under the same request ID, so they must not be stored.
-	if res.Code != StepWaits && res.Code != Conflict {
-		m.storeResult(e.Request, res)
+	if res.Code != StepMustWait && res.Code != Conflict {
+		m.storeResult(e.RequestID, res)
 	}
 	return res
 }
@@ -130,9 +130,9 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 // execute applies one command, audits it if requested, and reevaluates the jobs that depend on the
 // jobs it started or ended.
 func (m *Machine) execute(e *Envelope, c Command) Result {
-	m.actor = e.By
+	m.actor = e.Actor
 	m.transitionErr = nil
-	if r, ok := c.(*Report); ok && e.Asked == "" && m.tryBatchReport(r) {
+	if r, ok := c.(*AttemptReport); ok && e.AuditText == "" && m.tryBatchReport(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}
 	m.flushBatched()

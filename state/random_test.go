@@ -31,7 +31,7 @@ func TestRandomCommands(t *testing.T) {
 			c := g.command()
 			env := NewEnvelope(c, g.h.actor, RequestID{})
 			if rapid.IntRange(0, 3).Draw(rt, "by a client") == 0 {
-				env.Request = RequestID{byte(rapid.IntRange(1, 9).Draw(rt, "request"))}
+				env.RequestID = RequestID{byte(rapid.IntRange(1, 9).Draw(rt, "request"))}
 			}
 			res := g.h.apply(env)[0]
 			if strings.Contains(res.Text, "internal error") {
@@ -79,11 +79,11 @@ func (g *generator) command() Command {
 		return g.reportCmd()
 	case 13:
 		to := []job.State{job.Cancelled, job.Timeout, job.Preempted, job.Deadline}[g.pick("to", 4)]
-		return &End{Targets: []Target{g.target()}, To: to, Flags: job.Flag(g.pick("requeue", 2)) * job.Requeued}
+		return &Terminate{Targets: []Target{g.target()}, FinalState: to, Flags: job.Flag(g.pick("requeue", 2)) * job.Requeued}
 	case 14:
 		return &Requeue{Targets: []Target{g.target()}, Hold: job.Hold(g.pick("hold", 2)), Special: g.pick("special", 4) == 0}
 	case 15:
-		return &Suspend{Targets: []Target{g.target()}, Resume: g.pick("resume", 2) == 0, Displaced: g.pick("displaced", 2) == 0}
+		return &Suspend{Targets: []Target{g.target()}, Resume: g.pick("resume", 2) == 0, Preempt: g.pick("displaced", 2) == 0}
 	case 16:
 		return g.updateCmd()
 	case 17, 18:
@@ -99,19 +99,19 @@ func (g *generator) submitCmd() Command {
 	n.Owner.UID = uint32(1000 + g.pick("uid", 2))
 	n.Request.Requeue = g.pick("may requeue", 3) > 0
 	n.Request.NoKill = g.pick("no kill", 4) == 0
-	n.Request.KillOnDep = job.Tri(g.pick("kill", 3))
+	n.Request.KillOnInvalidDep = job.TriState(g.pick("kill", 3))
 	n.Request.Batch.Script[0] = byte(1 + g.pick("script", 3))
-	n.Held = job.Hold(g.pick("held", 4) / 3)
+	n.Hold = job.Hold(g.pick("held", 4) / 3)
 	n.Request.Mail.Types = []uint32{0, ^uint32(0), ^job.MailArrayTasks}[g.pick("mail", 3)]
 	if g.pick("begin", 8) == 0 {
 		n.Request.Timing.Begin = g.h.now + 3000
 	}
 	n.Request.Reboot = g.pick("reboot", 6) == 0
 	if g.pick("stage", 6) == 0 {
-		n.Request.Stage.In = []string{"/data"}
+		n.Request.Staging.In = []string{"/data"}
 	}
 	if g.pick("array", 3) == 0 {
-		n.Tasks, n.Limit = g.tasks(), uint32(g.pick("throttle", 3))
+		n.Tasks, n.Throttle = g.tasks(), uint32(g.pick("throttle", 3))
 	}
 	for range g.pick("dependencies", 3) {
 		d := job.Dependency{Kind: job.DependKind(1 + g.pick("kind", 6)), On: g.anyJob(), Task: job.NoTask}
@@ -137,8 +137,8 @@ func (g *generator) startCmd() Command {
 	task := job.NoTask
 	if j := g.h.m.Snapshot().Job(id); j != nil && j.Array.JobID != 0 {
 		task = j.Array.Task
-		if j.Array.Waiting != nil {
-			task = uint32(j.Array.Waiting.Next(0))
+		if j.Array.Pending != nil {
+			task = uint32(j.Array.Pending.Next(0))
 		}
 	}
 	nodes := []string{g.node()}
@@ -146,7 +146,7 @@ func (g *generator) startCmd() Command {
 		nodes = append(nodes, other)
 	}
 	for _, n := range nodes {
-		if g.h.m.Snapshot().NodeNamed(n) == nil {
+		if g.h.m.Snapshot().NodeByName(n) == nil {
 			return &Tick{}
 		}
 	}
@@ -156,13 +156,13 @@ func (g *generator) startCmd() Command {
 	sh.MemoryMB = uint64(1000 * g.pick("GB", 9))
 	switch g.pick("extra", 6) {
 	case 0:
-		sh.Devices = []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(g.pick("gpu", 3))}}
+		sh.Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(g.pick("gpu", 3))}}
 	case 1:
-		sh.Devices = []job.DeviceShare{{Name: "scratch", Count: uint64(1 + g.pick("scratch", 8))}}
+		sh.Gres = []job.GresShare{{Name: "scratch", Count: uint64(1 + g.pick("scratch", 8))}}
 	case 2:
 		s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(1 + g.pick("licenses", 3))}}
 	case 3:
-		sh.Whole = true
+		sh.WholeNode = true
 	}
 	if j := g.h.m.Snapshot().Job(id); j != nil && len(j.Het.IDs) > 0 {
 		all := &StartHet{}
@@ -180,7 +180,7 @@ func (g *generator) startCmd() Command {
 }
 
 func (g *generator) reportCmd() Command {
-	c := &Report{Job: g.anyJob(), Node: g.node(), Ended: g.pick("ended", 3) > 0, Released: g.pick("released", 3) > 0,
+	c := &AttemptReport{Job: g.anyJob(), Node: g.node(), Ended: g.pick("ended", 3) > 0, Released: g.pick("released", 3) > 0,
 		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, At: g.h.now}
 	if g.pick("staged", 3) == 0 {
 		c.Ended = false
@@ -188,7 +188,7 @@ func (g *generator) reportCmd() Command {
 		c.Failed = false
 		c.Staged = true
 	}
-	for j := range g.h.m.Snapshot().Holding() {
+	for j := range g.h.m.Snapshot().AllocatedJobs() {
 		if g.pick("this one", 2) == 0 {
 			c.Job = j.ID
 			c.Attempt = j.Attempt
@@ -203,30 +203,30 @@ func (g *generator) updateCmd() Command {
 	c := &Update{Target: g.target()}
 	switch g.pick("part", 7) {
 	case 6:
-		for j := range g.h.m.Snapshot().Holding() {
+		for j := range g.h.m.Snapshot().AllocatedJobs() {
 			c.Target = Target{Job: j.ID}
-			c.Relicense = true
+			c.SetLicenses = true
 			c.Licenses = nil
 			if n := g.pick("licenses", 4); n > 0 {
 				c.Licenses = []job.License{{Name: "lic", Count: uint32(n)}}
 			}
 		}
 	case 5:
-		for j := range g.h.m.Snapshot().Holding() {
+		for j := range g.h.m.Snapshot().AllocatedJobs() {
 			if g.pick("this one", 2) == 0 {
 				c.Target = Target{Job: j.ID}
-				c.Keep = nil
+				c.KeepNodes = nil
 				c.Split = g.pick("split", 2) == 0
 				for _, s := range j.Alloc.Nodes {
 					if g.pick("kept", 3) > 0 {
-						c.Keep = append(c.Keep, s.Node)
+						c.KeepNodes = append(c.KeepNodes, s.Node)
 					}
 				}
 			}
 		}
 	case 0, 1:
 		h := job.Hold(g.pick("hold", 2))
-		c.Held = &h
+		c.Hold = &h
 	case 2:
 		v := uint32(1 + g.pick("priority", 100))
 		c.Priority = &v
@@ -242,7 +242,7 @@ func (g *generator) updateCmd() Command {
 func (g *generator) nodeCmd() Command {
 	r := g.h.m.Snapshot()
 	name := g.node()
-	n := r.NodeNamed(name)
+	n := r.NodeByName(name)
 	if n == nil {
 		return &Tick{}
 	}
@@ -251,7 +251,7 @@ func (g *generator) nodeCmd() Command {
 		return &Reboot{Names: []string{name}, ASAP: g.pick("asap", 2) == 0, Force: g.pick("by force", 3) == 0, Down: g.pick("stays down", 3) == 0}
 	case 6:
 		if g.pick("late", 3) == 0 {
-			return &Reboot{Late: []job.NodeID{n.ID}}
+			return &Reboot{TimedOut: []job.NodeID{n.ID}}
 		}
 		return &Reboot{Issue: []job.NodeID{n.ID}}
 	case 0:
@@ -259,7 +259,7 @@ func (g *generator) nodeCmd() Command {
 		return &NodeRegister{Name: name, BootID: string(rune('a' + g.boots)), Journal: "j"}
 	case 1:
 		c := &NodeRegister{Name: name, BootID: n.BootID, Journal: n.Journal}
-		for j := range r.OnNode(n.ID) {
+		for j := range r.JobsOnNode(n.ID) {
 			if g.pick("listed", 2) == 0 {
 				c.Running = append(c.Running, AttemptID{j.ID, j.Attempt})
 			}
@@ -268,9 +268,9 @@ func (g *generator) nodeCmd() Command {
 	case 2:
 		return &NodeUnresponsive{Nodes: []job.NodeID{n.ID}, Down: g.pick("down", 2) == 0}
 	case 3:
-		return &NodeUnresponsive{Nodes: []job.NodeID{n.ID}, Heard: true}
+		return &NodeUnresponsive{Nodes: []job.NodeID{n.ID}, Responding: true}
 	}
-	return &NodeAdmin{Names: []string{name}, State: []string{"DOWN", "DRAIN", "RESUME", "CANCEL_REBOOT"}[g.pick("state", 4)]}
+	return &UpdateNodes{Names: []string{name}, State: []string{"DOWN", "DRAIN", "RESUME", "CANCEL_REBOOT"}[g.pick("state", 4)]}
 }
 
 // trustCmd returns a command that creates, uses or deletes a token, or revokes certificates.
@@ -279,13 +279,13 @@ func (g *generator) trustCmd() Command {
 	name := []string{"n1", "n2"}[g.pick("name", 2)]
 	switch g.pick("trust", 4) {
 	case 0:
-		return &ChangeTrust{Drop: id}
+		return &ChangeTrust{Delete: id}
 	case 1:
 		return &ChangeTrust{Use: &TokenUse{ID: id, Hash: []byte{byte(g.pick("secret", 2))}, Name: name}}
 	case 2:
 		return &ChangeTrust{Revoke: &Revocation{Role: "compute", Name: name, Through: g.h.now}}
 	}
-	return &ChangeTrust{Make: &JoinToken{ID: id, Hash: []byte{0}, Role: "compute", Uses: uint32(g.pick("uses", 3)), Expires: g.h.now + job.Time(1000*g.pick("lifetime", 200))}}
+	return &ChangeTrust{Create: &JoinToken{ID: id, Hash: []byte{0}, Role: "compute", MaxUses: uint32(g.pick("uses", 3)), Expires: g.h.now + job.Time(1000*g.pick("lifetime", 200))}}
 }
 
 func (g *generator) housekeepingCmd() Command {
@@ -294,7 +294,7 @@ func (g *generator) housekeepingCmd() Command {
 		return g.trustCmd()
 	case 0:
 		_, next := g.h.m.Snapshot().OutboxRange()
-		return &OutboxDone{Through: next - uint64(1+g.pick("behind", 2))}
+		return &AckOutbox{Through: next - uint64(1+g.pick("behind", 2))}
 	case 1:
 		c := &Purge{}
 		for j := range g.h.m.Snapshot().FinishedBefore(g.h.now) {
@@ -306,15 +306,15 @@ func (g *generator) housekeepingCmd() Command {
 		for range g.pick("entries", 3) {
 			n := newJob()
 			n.Owner.UID = c.Table.UID
-			n.Request.Cron = job.Cron{Spec: "@daily", First: uint32(g.pick("first", 2)), Last: uint32(g.pick("last", 2))}
+			n.Request.Cron = job.Cron{Spec: "@daily", FirstLine: uint32(g.pick("first", 2)), LastLine: uint32(g.pick("last", 2))}
 			c.Jobs = append(c.Jobs, n)
 		}
 		return c
 	case 2:
 		if g.pick("age", 2) == 0 {
-			return &Age{Jobs: []job.ID{g.anyJob()}}
+			return &StartAccrual{Jobs: []job.ID{g.anyJob()}}
 		}
-		return &Reprioritize{List: []Priority{{Job: g.anyJob(), Priority: uint32(g.pick("priority", 50))}}}
+		return &Reprioritize{List: []JobPriority{{Job: g.anyJob(), Priority: uint32(g.pick("priority", 50))}}}
 	case 3:
 		if g.pick("rare", 3) == 0 {
 			return g.configureCmd()
@@ -325,7 +325,7 @@ func (g *generator) housekeepingCmd() Command {
 	case 0, 1:
 		return g.mailCmd()
 	case 2:
-		return &Decay{Reset: testStart + g.h.now/3_600_000*3_600_000}
+		return &DecayUsage{Reset: testStart + g.h.now/3_600_000*3_600_000}
 	}
 	return &Tick{}
 }
@@ -342,7 +342,7 @@ func (g *generator) configureCmd() Command {
 			n.Declared.Sockets = 2
 			n.Declared.CoresPerSocket = 2
 		case 2:
-			n.Gres.Devices = n.Gres.Devices[:1]
+			n.GRES.Devices = n.GRES.Devices[:1]
 		}
 	}
 	return c
@@ -350,7 +350,7 @@ func (g *generator) configureCmd() Command {
 
 // mailCmd returns a command that acknowledges queued mails or queues time limit mails.
 func (g *generator) mailCmd() Command {
-	done := &MailDone{}
+	done := &AckMail{}
 	for n := range g.h.m.Snapshot().Mails() {
 		if g.pick("sent", 2) == 0 {
 			done.Numbers = append(done.Numbers, n)
@@ -359,7 +359,7 @@ func (g *generator) mailCmd() Command {
 	if len(done.Numbers) > 0 {
 		return done
 	}
-	return &MailDue{List: []LimitMail{{Job: g.anyJob(), Events: uint32(g.pick("events", 1<<11))}}}
+	return &QueueLimitMail{List: []LimitMail{{Job: g.anyJob(), Events: uint32(g.pick("events", 1<<11))}}}
 }
 
 // checkEnds checks the new job records in the outbox and counts them.
@@ -374,8 +374,8 @@ func (g *generator) checkEnds() {
 		if g.ends[k] > 1 {
 			g.Fatalf("attempt %d of job %d ended twice", j.Attempt, j.ID)
 		}
-		if !j.State.Ended() || j.Alloc.Held() {
-			g.Fatalf("outbox %d holds %s", n, job.Word(j.State, j.Flags, false))
+		if !j.State.HasEnded() || j.Alloc.HoldsNodes() {
+			g.Fatalf("outbox %d holds %s", n, job.StateName(j.State, j.Flags, false))
 		}
 	}
 }
@@ -384,7 +384,7 @@ func (g *generator) checkEnds() {
 func (g *generator) checkTerminal() {
 	for j := range g.h.m.Snapshot().Jobs() {
 		over := j.Attempt
-		if j.Terminal() {
+		if j.IsTerminal() {
 			over++
 		}
 		for a := range over {

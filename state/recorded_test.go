@@ -39,7 +39,7 @@ func generateStreams(t *testing.T) []stream {
 		for i := range 120 {
 			env := NewEnvelope(g.command(), g.h.actor, RequestID{})
 			if i%4 == 0 {
-				env.Request = RequestID{byte(1 + i%9)}
+				env.RequestID = RequestID{byte(1 + i%9)}
 			}
 			g.h.apply(env)
 		}

@@ -19,15 +19,15 @@ func TestUpdate_ShrinksJob(t *testing.T) {
 	h.must(start)
 	n1 := start.Alloc.Nodes[0].Node
 	n2 := start.Alloc.Nodes[1].Node
-	if res := h.do(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n2}}); res.Code != Invalid {
+	if res := h.do(&Update{Target: Target{Job: id}, KeepNodes: []job.NodeID{n2}}); res.Code != Invalid {
 		t.Errorf("giving up the batch node: got %v, want Invalid", res)
 	}
-	h.must(&Update{Target: Target{Job: id}, Keep: []job.NodeID{n1}, Split: true})
+	h.must(&Update{Target: Target{Job: id}, KeepNodes: []job.NodeID{n1}, Split: true})
 	j := h.m.Snapshot().Job(id)
 	if len(j.Alloc.Nodes) != 2 || !j.Alloc.Nodes[1].Leaving || j.Alloc.CPUs != j.Alloc.Nodes[0].CPUs || h.m.Snapshot().NodeUse(n2) == nil {
 		t.Errorf("allocation before the node reported cleanup: %+v", j.Alloc)
 	}
-	h.must(&Report{Job: id, Attempt: j.Attempt, Node: "n2", Released: true, At: h.now})
+	h.must(&AttemptReport{Job: id, Attempt: j.Attempt, Node: "n2", Released: true, At: h.now})
 	j = h.m.Snapshot().Job(id)
 	if j.State != job.Running || len(j.Alloc.Nodes) != 1 || h.m.Snapshot().NodeUse(n2) != nil {
 		t.Errorf("after cleanup the job is %s with %+v", j.State, j.Alloc)

@@ -11,7 +11,7 @@ import (
 // skips the work that only replication needs: commands are not encoded, the state is modified in
 // place instead of being published after each entry, and the hash is computed on demand. It is not
 // safe for concurrent use.
-type Simulated struct {
+type SimMachine struct {
 	m                 *Machine
 	envelope          Envelope // empty envelope, as used for the daemons' own commands
 	dirty             bool     // the state has changed since the last published snapshot
@@ -20,8 +20,8 @@ type Simulated struct {
 }
 
 // NewSimMachine wraps m, which the caller must not use afterwards.
-func NewSimulated(m *Machine) *Simulated {
-	s := &Simulated{m: m}
+func NewSimMachine(m *Machine) *SimMachine {
+	s := &SimMachine{m: m}
 	m.changes = &s.pending
 	m.work.indices = indices{} // built on demand; see Snapshot.jobIndex
 	s.syncInUseTracking()
@@ -30,11 +30,13 @@ func NewSimulated(m *Machine) *Simulated {
 
 // Apply applies commands as one entry sent by a daemon. The machine takes ownership of everything
 // the commands point to. The results are valid until the next call.
-func (s *Simulated) Do(now job.Time, list []Command) []Result { return s.DoAfter(now, nil, list) }
+func (s *SimMachine) Apply(now job.Time, list []Command) []Result {
+	return s.ApplyWithEnds(now, nil, list)
+}
 
 // ApplyWithEnds is like Apply but first ends the given attempts. It returns results only for the
 // commands.
-func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Result {
+func (s *SimMachine) ApplyWithEnds(now job.Time, ends []AttemptEnd, list []Command) []Result {
 	m := s.m
 	m.advance(m.work.index+1, now)
 	for _, e := range ends {
@@ -54,20 +56,20 @@ func (s *Simulated) DoAfter(now job.Time, ends []Finished, list []Command) []Res
 }
 
 // syncInUseTracking maintains the in-use counts only while accounting rules are enforced.
-func (s *Simulated) syncInUseTracking() {
+func (s *SimMachine) syncInUseTracking() {
 	wasSkipped := s.m.skipInUse
-	s.m.skipInUse = !s.m.work.Enforces()
+	s.m.skipInUse = !s.m.work.EnforcesAccounting()
 	if wasSkipped && !s.m.skipInUse {
 		s.m.rebuildInUse()
 	}
 }
 
 // Current returns the working state. It is modified by the next Apply, and its hash is not valid.
-func (s *Simulated) Present() *Snapshot { return &s.m.work }
+func (s *SimMachine) Current() *Snapshot { return &s.m.work }
 
 // Changes returns the changes since the previous call. The result, including the replaced job
 // records in it, is valid until the next call.
-func (s *Simulated) Changes() Changes {
+func (s *SimMachine) Changes() Changes {
 	s.m.rowPool.rotate()
 	s.pending.normalize()
 	s.pending, s.reported = Changes{Nodes: s.reported.Nodes[:0], Jobs: s.reported.Jobs[:0]}, s.pending
@@ -76,7 +78,7 @@ func (s *Simulated) Changes() Changes {
 
 // ChangedJobs yields the current records of the jobs that the next call to Changes will report, in
 // no particular order and possibly with duplicates.
-func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
+func (s *SimMachine) ChangedJobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, c := range s.pending.Jobs {
 			if j := s.m.work.Job(c.ID); j != nil && !yield(j) {
@@ -87,7 +89,7 @@ func (s *Simulated) ChangedJobs() iter.Seq[*job.Job] {
 }
 
 // Snapshot publishes and returns an immutable snapshot of the current state, with a valid hash.
-func (s *Simulated) Snapshot() *Snapshot {
+func (s *SimMachine) Snapshot() *Snapshot {
 	if s.dirty {
 		s.dirty = false
 		s.m.updateHash()
@@ -101,7 +103,7 @@ func (s *Simulated) Snapshot() *Snapshot {
 
 // AttemptEnd stands for the reports from all remaining nodes of an attempt that the script has
 // exited and cleanup is complete.
-type Finished struct {
+type AttemptEnd struct {
 	Job      job.ID
 	Attempt  uint32
 	TimedOut bool
@@ -109,21 +111,21 @@ type Finished struct {
 
 // endAttempt has the same effect as the reports that e stands for. For an ordinary running job it
 // stores a single new record instead of one per node.
-func (s *Simulated) endAttempt(e Finished, now job.Time) {
+func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 	m := s.m
 	j := m.work.Job(e.Job)
 	if j == nil || j.Attempt != e.Attempt || j.Alloc == nil {
 		return
 	}
 	a := j.Alloc
-	c := Report{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
-	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.OnNode(a.BatchNode) >= 0
+	c := AttemptReport{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
+	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.ShareIndex(a.BatchNode) >= 0
 	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
 		s.reportEach(a, c)
 		return
 	}
 	m.flushBatched()
-	m.actor = s.envelope.By
+	m.actor = s.envelope.Actor
 	m.transitionErr = nil
 	r := m.edit(e.Job)
 	next := *a
@@ -139,7 +141,7 @@ func (s *Simulated) endAttempt(e Finished, now job.Time) {
 }
 
 // reportEach applies the report c once for each unreleased node of a.
-func (s *Simulated) reportEach(a *job.Allocation, c Report) {
+func (s *SimMachine) reportEach(a *job.Allocation, c AttemptReport) {
 	for i := range a.Nodes {
 		if n := &a.Nodes[i]; !n.Released {
 			c.Node = n.Name

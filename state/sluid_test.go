@@ -13,12 +13,12 @@ func TestSLUIDFinder_ManyLookups(t *testing.T) {
 	const jobs, rounds = 5_000, 50
 	ids := map[uint64]job.ID{}
 	for range jobs {
-		id := h.submit(func(n *NewJob) { n.Held = job.HeldByUser })
+		id := h.submit(func(n *NewJob) { n.Hold = job.HeldByUser })
 		ids[h.job(id).SLUID] = id
 	}
 	snap := h.m.Snapshot()
 	begun := time.Now()
-	var s SLUIDs
+	var s SLUIDFinder
 	for range rounds {
 		for sluid, id := range ids {
 			if j := s.Job(snap, sluid); j == nil || j.ID != id {

@@ -33,7 +33,7 @@ type Snapshot struct {
 	nodes          paged.Table[nodeRow]
 	cpus           uint64 // total over all nodes
 	uses           paged.Table[NodeUse]
-	arrays         paged.Table[ArrayUse]
+	arrays         paged.Table[ArrayCounts]
 	outbox         paged.Table[outboxRow]
 	results        paged.Table[resultRow]
 	mails          paged.Table[mailRow]
@@ -56,7 +56,7 @@ type nodeName struct {
 }
 
 // NextJobID returns the ID that the next submitted job will get.
-func (s *Snapshot) NextJob() job.ID { return s.counters.Job }
+func (s *Snapshot) NextJobID() job.ID { return s.counters.Job }
 
 // Index returns the Raft index of the last applied entry.
 func (s *Snapshot) Index() uint64 { return s.index }
@@ -84,14 +84,14 @@ func (s *Snapshot) Job(id job.ID) *job.Job {
 // SLUIDFinder looks up jobs by SLUID for the duration of one RPC. There is no SLUID index: the
 // first lookup scans the job table and the second builds a map, so any number of lookups costs at
 // most two scans. The zero value is ready to use.
-type SLUIDs struct {
+type SLUIDFinder struct {
 	scanned bool
 	all     map[uint64]*job.Job // built on the second lookup
 }
 
 // Job returns the job with the given SLUID, or nil if there is none. Every call must pass the same
 // snapshot.
-func (f *SLUIDs) Job(r *Snapshot, id uint64) *job.Job {
+func (f *SLUIDFinder) Job(r *Snapshot, id uint64) *job.Job {
 	if !f.scanned {
 		f.scanned = true
 		for j := range r.Jobs() {
@@ -138,7 +138,7 @@ func (s *Snapshot) jobsForKeys(keys iter.Seq[indexKey]) iter.Seq[*job.Job] {
 // ArrayJobs yields the records of an array: individual tasks in ascending index order, then the
 // meta records of tasks that have not started. There can be several meta records if parts of the
 // array were held, updated or cancelled separately.
-func (s *Snapshot) Array(id job.ID) iter.Seq[*job.Job] {
+func (s *Snapshot) ArrayJobs(id job.ID) iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysEqual(byArray, uint64(id)))
 }
 
@@ -161,7 +161,7 @@ func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 		if k.a != from.a {
 			return false
 		}
-		if j := s.Job(k.jobID()); j.Array.Waiting.Has(int(task)) {
+		if j := s.Job(k.jobID()); j.Array.Pending.Has(int(task)) {
 			found = j
 		}
 		return found == nil
@@ -170,12 +170,12 @@ func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 }
 
 // JobsByUser yields a user's job records in ascending ID order.
-func (s *Snapshot) JobsOfUser(uid uint32) iter.Seq[*job.Job] {
+func (s *Snapshot) JobsByUser(uid uint32) iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysEqual(byUser, uint64(uid)))
 }
 
 // JobsByName yields the job records of all users that have the given name, unfinished jobs first.
-func (s *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
+func (s *Snapshot) JobsByName(name string) iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		for _, terminal := range []bool{false, true} {
 			for j := range s.jobsForKeys(s.keysEqual(byName, nameHash(name, terminal))) {
@@ -188,20 +188,20 @@ func (s *Snapshot) JobsNamed(name string) iter.Seq[*job.Job] {
 }
 
 // PendingJobs yields the pending jobs by descending priority, then ascending ID.
-func (s *Snapshot) Waiting() iter.Seq[*job.Job] {
+func (s *Snapshot) PendingJobs() iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysBelow(byQueue, 1<<32))
 }
 
 // PendingCount returns the number of pending records. An array meta record counts once.
-func (s *Snapshot) WaitingCount() int { return s.jobIndex(byQueue).Len() }
+func (s *Snapshot) PendingCount() int { return s.jobIndex(byQueue).Len() }
 
 // JobsOnNode yields the jobs that hold resources on a node, in ascending ID order.
-func (s *Snapshot) OnNode(n job.NodeID) iter.Seq[*job.Job] {
+func (s *Snapshot) JobsOnNode(n job.NodeID) iter.Seq[*job.Job] {
 	return s.jobsForKeys(s.keysEqual(byNode, uint64(n)))
 }
 
 // AllocatedJobs yields the jobs that hold resources on any node, in ascending ID order.
-func (s *Snapshot) Holding() iter.Seq[*job.Job] {
+func (s *Snapshot) AllocatedJobs() iter.Seq[*job.Job] {
 	return func(yield func(*job.Job) bool) {
 		s.jobIndex(byAllocated).Scan(func(k indexKey) bool { return yield(s.Job(job.ID(k.a))) })
 	}
@@ -227,7 +227,7 @@ func (s *Snapshot) Node(id job.NodeID) *partition.Node {
 }
 
 // NodeByName returns the node with the given name, or nil if there is none.
-func (s *Snapshot) NodeNamed(name string) *partition.Node {
+func (s *Snapshot) NodeByName(name string) *partition.Node {
 	i, ok := slices.BinarySearchFunc(s.names, name, func(n nodeName, target string) int { return strings.Compare(n.name, target) })
 	if !ok {
 		return nil
@@ -236,7 +236,7 @@ func (s *Snapshot) NodeNamed(name string) *partition.Node {
 }
 
 // TotalCPUs returns the number of CPUs of all nodes.
-func (s *Snapshot) CPUs() uint64 { return s.cpus }
+func (s *Snapshot) TotalCPUs() uint64 { return s.cpus }
 
 // Nodes yields all nodes in the order of cluster.toml.
 func (s *Snapshot) Nodes() iter.Seq[*partition.Node] {
@@ -253,17 +253,17 @@ func (s *Snapshot) Nodes() iter.Seq[*partition.Node] {
 func (s *Snapshot) NodeUse(id job.NodeID) *NodeUse { return s.uses.Get(uint64(id)) }
 
 // IsPending reports whether the job exists and is pending.
-func (s *Snapshot) Waits(id job.ID) bool {
+func (s *Snapshot) IsPending(id job.ID) bool {
 	j := s.Job(id)
 	return j != nil && j.State == job.Pending
 }
 
 // ArrayCounts returns the task counts of an array, or the zero value if there is no such array.
-func (s *Snapshot) ArrayUse(id job.ID) ArrayUse {
+func (s *Snapshot) ArrayCounts(id job.ID) ArrayCounts {
 	if u := s.arrays.Get(uint64(id)); u != nil {
 		return *u
 	}
-	return ArrayUse{}
+	return ArrayCounts{}
 }
 
 // LicenseUse returns how many licenses of the given name jobs hold.
@@ -327,7 +327,7 @@ func (s *Snapshot) Reservations() iter.Seq[*partition.Reservation] {
 
 // BlobRefs returns how many distinct job requests refer to a blob; at 0 the blob may be deleted.
 // The count reflects the last applied command, which may be newer than this snapshot.
-func (s *Snapshot) Blob(h job.Hash) int { return s.blobs.get(h) }
+func (s *Snapshot) BlobRefs(h job.Hash) int { return s.blobs.get(h) }
 
 // Outbox yields the outbox records with their sequence numbers, starting at from. The outbox holds
 // accounting records until all voters have written them to their ledgers.
@@ -374,7 +374,7 @@ func (s *Snapshot) Corrections(from uint64) accounting.Corrections {
 // OutboxRange returns the sequence number of the oldest outbox record and the next number to be
 // assigned.
 func (s *Snapshot) OutboxRange() (first, next uint64) {
-	return s.counters.Out - uint64(s.outbox.Len()), s.counters.Out
+	return s.counters.Outbox - uint64(s.outbox.Len()), s.counters.Outbox
 }
 
 // Mails yields the queued mails with their sequence numbers, oldest first.
@@ -389,7 +389,7 @@ func (s *Snapshot) Mails() iter.Seq2[uint64, *job.MailEvent] {
 }
 
 // DroppedMails returns the number of mails dropped because the queue was full.
-func (s *Snapshot) MailsLost() uint64 { return s.counters.MailLost }
+func (s *Snapshot) DroppedMails() uint64 { return s.counters.MailDropped }
 
 // DiffJobs yields, in ascending order, the IDs of the jobs whose record differs from that in old.
 // If old is nil, it yields all jobs. Pages that both snapshots share are skipped.

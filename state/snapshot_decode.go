@@ -217,7 +217,7 @@ func (d *jobDecoder) decodeRow(s *section, table byte, key uint64, b []byte) (*j
 	request, k := binary.Uvarint(b[max(n, 0):])
 	isMalformed := n <= 0 || k <= 0
 	if isMalformed || owner >= uint64(len(s.owners)) || request >= uint64(len(s.requests)) {
-		return nil, fmt.Errorf("%w: job refers to an unknown owner or request", ErrDamaged)
+		return nil, fmt.Errorf("%w: job refers to an unknown owner or request", ErrCorruptSnapshot)
 	}
 	b = b[n+k:]
 	s.owners[owner].refs++

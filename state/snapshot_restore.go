@@ -15,7 +15,7 @@ import (
 )
 
 // ErrCorruptSnapshot is wrapped by errors about a snapshot file that is truncated or corrupt.
-var ErrDamaged = errors.New("state: snapshot is corrupt")
+var ErrCorruptSnapshot = errors.New("state: snapshot is corrupt")
 
 // maxSectionSize bounds the memory that a corrupt length field can make the reader allocate.
 const maxSectionSize = 1 << 28
@@ -38,10 +38,10 @@ type restorer struct {
 
 // Restore replaces the machine's state with the contents of a snapshot file. It verifies all
 // checksums and the state hash first; on error the machine is unchanged.
-func (m *Machine) Restore(r io.Reader) error { return m.RestoreTogether(r, runSequentially) }
+func (m *Machine) Restore(r io.Reader) error { return m.RestoreParallel(r, runSequentially) }
 
 // RestoreParallel is like Restore but uses parallel to run independent work concurrently.
-func (m *Machine) RestoreTogether(r io.Reader, parallel ParallelFunc) error {
+func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
 	s := &restorer{m: &Machine{}, parallel: parallel}
 	s.m.reset()
 	s.decoders.init()
@@ -65,7 +65,7 @@ func (m *Machine) RestoreTogether(r io.Reader, parallel ParallelFunc) error {
 func (s *restorer) read(r io.Reader) error {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != snapshotMagic {
-		return fmt.Errorf("%w: bad magic number", ErrDamaged)
+		return fmt.Errorf("%w: bad magic number", ErrCorruptSnapshot)
 	}
 	for n := 0; ; n++ {
 		next := s.decoders.getSection()
@@ -75,7 +75,7 @@ func (s *restorer) read(r io.Reader) error {
 		case err == io.EOF && s.ended:
 			return nil
 		case err == io.EOF:
-			err = fmt.Errorf("%w: missing end marker", ErrDamaged)
+			err = fmt.Errorf("%w: missing end marker", ErrCorruptSnapshot)
 		case err == nil:
 			err = s.handleSection(next)
 		}
@@ -103,10 +103,10 @@ func (s *restorer) handleSection(next *section) error {
 	defer s.decoders.putSection(next)
 	return next.forEachRecord(func(table byte, record []byte) error {
 		if s.ended {
-			return fmt.Errorf("%w: records after the end marker", ErrDamaged)
+			return fmt.Errorf("%w: records after the end marker", ErrCorruptSnapshot)
 		}
 		if (s.head.format == 0) != (table == tableHeader) {
-			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrDamaged)
+			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrCorruptSnapshot)
 		}
 		if s.head.format == 1 && isJobTable(table) {
 			return s.loadFormat1Job(table, record)
@@ -168,7 +168,7 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 		return nil
 	case tablePromises:
 		row := &promiseRow{}
-		if err := wire.Decode(b, &row.Planned); err != nil {
+		if err := wire.Decode(b, &row.PromisedStart); err != nil {
 			return err
 		}
 		row.hash = s.addToHash(table, uint64(row.Job), b)
@@ -237,7 +237,7 @@ func (s *restorer) loadNumbered(table byte, b []byte) error {
 }
 
 func errUnknownTable(table byte) error {
-	return fmt.Errorf("%w: snapshot table %d; upgrade this controller", ErrUnknown, table)
+	return fmt.Errorf("%w: snapshot table %d; upgrade this controller", ErrUnsupported, table)
 }
 
 func (s *restorer) loadHeader(b []byte) error {
@@ -245,7 +245,7 @@ func (s *restorer) loadHeader(b []byte) error {
 		return err
 	}
 	if s.head.format == 0 || s.head.format > snapshotFormat {
-		return fmt.Errorf("%w: snapshot format %d (supported: %d); upgrade this controller", ErrUnknown, s.head.format, snapshotFormat)
+		return fmt.Errorf("%w: snapshot format %d (supported: %d); upgrade this controller", ErrUnsupported, s.head.format, snapshotFormat)
 	}
 	w := &s.m.work
 	w.index = s.head.index
@@ -264,13 +264,13 @@ func (s *restorer) loadEnd(b []byte) error {
 	s.ended = true
 	switch {
 	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
-		return fmt.Errorf("%w: state hash of the records does not match the header", ErrDamaged)
+		return fmt.Errorf("%w: state hash of the records does not match the header", ErrCorruptSnapshot)
 	case uint64(s.m.work.jobs.Len()) != s.head.jobs:
-		return fmt.Errorf("%w: found %d jobs, header says %d", ErrDamaged, s.m.work.jobs.Len(), s.head.jobs)
+		return fmt.Errorf("%w: found %d jobs, header says %d", ErrCorruptSnapshot, s.m.work.jobs.Len(), s.head.jobs)
 	}
 	for _, id := range s.m.work.order {
 		if s.m.work.Node(id) == nil {
-			return fmt.Errorf("%w: node %d is missing", ErrDamaged, id)
+			return fmt.Errorf("%w: node %d is missing", ErrCorruptSnapshot, id)
 		}
 	}
 	return nil
@@ -322,11 +322,11 @@ func (s *restorer) addJob(r *jobRow) {
 	}
 	u := m.work.arrays.Get(uint64(r.Array.JobID))
 	if u == nil {
-		u = &ArrayUse{ID: r.Array.JobID}
+		u = &ArrayCounts{ID: r.Array.JobID}
 		m.work.arrays.Set(m.epoch, uint64(u.ID), u)
 	}
 	*u.counterFor(&r.Job) += r.tasks
-	if r.Terminal() {
+	if r.IsTerminal() {
 		u.LastEnd = max(u.LastEnd, r.Times.End)
 	}
 }
@@ -382,7 +382,7 @@ func (s *restorer) addToHash(table byte, k uint64, b []byte) Hash {
 
 // readRegistry restores a record written by writeRegistry.
 func (s *restorer) readRegistry(b []byte) error {
-	all := &Accounting{}
+	all := &UpdateRegistry{}
 	if err := wire.Decode(b, all); err != nil {
 		return err
 	}
@@ -391,7 +391,7 @@ func (s *restorer) readRegistry(b []byte) error {
 	if err != nil {
 		return err
 	}
-	next.Serial = all.Seen
+	next.Serial = all.BaseSerial
 	m := s.m
 	m.work.registry = next
 	s.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))

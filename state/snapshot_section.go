@@ -40,18 +40,18 @@ func (s *section) read(r io.Reader) error {
 		if err == io.EOF {
 			return err
 		}
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: %w", ErrCorruptSnapshot, err)
 	}
 	size := binary.LittleEndian.Uint32(head[:4])
 	if size == 0 || size > maxSectionSize {
-		return fmt.Errorf("%w: invalid section size of %d bytes", ErrDamaged, size)
+		return fmt.Errorf("%w: invalid section size of %d bytes", ErrCorruptSnapshot, size)
 	}
 	s.bytes = slices.Grow(s.bytes[:0], int(size))[:size]
 	if _, err := io.ReadFull(r, s.bytes); err != nil {
-		return fmt.Errorf("%w: truncated section: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: truncated section: %w", ErrCorruptSnapshot, err)
 	}
 	if crc32.Checksum(s.bytes, crcTable) != binary.LittleEndian.Uint32(head[4:]) {
-		return fmt.Errorf("%w: checksum mismatch", ErrDamaged)
+		return fmt.Errorf("%w: checksum mismatch", ErrCorruptSnapshot)
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s *section) forEachRecord(f func(table byte, record []byte) error) error {
 		table := b[0]
 		size, n := binary.Uvarint(b[1:])
 		if n <= 0 || size > uint64(len(b)-1-n) {
-			return fmt.Errorf("%w: record extends past the end of its section", ErrDamaged)
+			return fmt.Errorf("%w: record extends past the end of its section", ErrCorruptSnapshot)
 		}
 		record := b[1+n : 1+n+int(size)]
 		b = b[1+n+int(size):]

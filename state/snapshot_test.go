@@ -38,9 +38,9 @@ func newPopulatedHarness(t tester) *harness {
 	h.must(h.startCmd(arr, 0, 1, "n1"))
 	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{9})
 	h.apply(e)
-	h.apply(NewEnvelope(&End{Targets: []Target{{Job: 99}, {Job: a}}, To: job.Cancelled}, h.actor, RequestID{8}))
-	h.must(&Promise{Set: []Planned{{Job: h.submit(nil), Task: job.NoTask, Start: h.now, Partition: "debug", Nodes: []PlannedShare{{Node: 1, CPUs: 2, Devices: []uint64{1}}}}}})
-	h.must(&Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
+	h.apply(NewEnvelope(&Terminate{Targets: []Target{{Job: 99}, {Job: a}}, FinalState: job.Cancelled}, h.actor, RequestID{8}))
+	h.must(&UpdatePromises{Set: []PromisedStart{{Job: h.submit(nil), Task: job.NoTask, Start: h.now, Partition: "debug", Nodes: []PromisedShare{{Node: 1, CPUs: 2, Gres: []uint64{1}}}}}})
+	h.must(&SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
 	return h
 }
 
@@ -73,7 +73,7 @@ func encodeSnapshot(t tester, r *Snapshot) []byte {
 func mustRestore(t tester, b []byte) *Machine {
 	t.Helper()
 	m := New()
-	if err := m.RestoreTogether(bytes.NewReader(b), runConcurrently); err != nil {
+	if err := m.RestoreParallel(bytes.NewReader(b), runConcurrently); err != nil {
 		t.Fatalf("%v", err)
 	}
 	return m
@@ -152,7 +152,7 @@ func TestRestore_DetectsCorruption(t *testing.T) {
 		try(good[:i], "truncation", i)
 	}
 	try(append(bytes.Clone(good), 0), "trailing byte", len(good))
-	if err := m.Restore(bytes.NewReader(good[:len(good)-1])); !errors.Is(err, ErrDamaged) {
+	if err := m.Restore(bytes.NewReader(good[:len(good)-1])); !errors.Is(err, ErrCorruptSnapshot) {
 		t.Errorf("truncated snapshot: got %v, want ErrCorruptSnapshot", err)
 	}
 }

@@ -100,7 +100,7 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 		sw.putNumbered(tableMails, n, &row.event)
 	}
 	for _, p := range s.promises {
-		sw.put(tablePromises, &p.Planned)
+		sw.put(tablePromises, &p.PromisedStart)
 	}
 	sw.record = append(sw.record[:0], s.hash[:]...)
 	sw.endRecord(tableEnd)

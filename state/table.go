@@ -94,7 +94,7 @@ func (t *tables) put(r *jobRow) bool {
 	t.work.jobs.Set(t.epoch, uint64(r.ID), r)
 	t.changes.addJob(r.ID, before)
 	t.retireRow(old)
-	ended := r.Terminal() && (before == nil || !before.Terminal())
+	ended := r.IsTerminal() && (before == nil || !before.IsTerminal())
 	if before != nil && before.State == job.Pending && r.State != job.Pending {
 		t.deletePromise(r.ID)
 	}
@@ -157,8 +157,8 @@ func (r *jobRow) countTasks() uint32 {
 	switch {
 	case r.Array.JobID == 0:
 		return 0
-	case r.Array.Waiting != nil:
-		return uint32(r.Array.Waiting.Len())
+	case r.Array.Pending != nil:
+		return uint32(r.Array.Pending.Len())
 	}
 	return 1
 }
@@ -172,20 +172,20 @@ func (t *tables) splitOff(meta *jobRow, tasks *bitset.Set) *jobRow {
 	if n < meta.tasks {
 		left := t.edit(meta.ID)
 		if left.pendingEpoch != t.epoch {
-			left.Array.Waiting = left.Array.Waiting.Clone()
+			left.Array.Pending = left.Array.Pending.Clone()
 			left.pendingEpoch = t.epoch
 		}
-		left.Array.Waiting.Subtract(tasks)
+		left.Array.Pending.Subtract(tasks)
 		splitAccrual(part, left, n)
 		t.put(left)
 		part.ID = t.nextJobID()
 		part.SLUID = t.nextSLUID()
 	}
-	part.Array.Waiting = nil
+	part.Array.Pending = nil
 	if n == 1 {
 		part.Array.Task = uint32(tasks.Max())
 	} else {
-		part.Array.Waiting = tasks.Clone()
+		part.Array.Pending = tasks.Clone()
 		part.pendingEpoch = t.epoch
 	}
 	part.hashed = false

@@ -4,12 +4,12 @@ import "muster/job"
 
 // ArrayCounts counts the tasks of an array by progress, so that throttles and dependencies need
 // not visit every task. It is derived from the job table.
-type ArrayUse struct {
-	ID      job.ID
-	Waiting uint32 // not started, whether in a meta record or in their own
-	Active  uint32 // running, suspended or completing
-	Good    uint32 // ended as COMPLETED
-	Bad     uint32 // ended in any other state
+type ArrayCounts struct {
+	ID        job.ID
+	Pending   uint32 // not started, whether in a meta record or in their own
+	Active    uint32 // running, suspended or completing
+	Completed uint32 // ended as COMPLETED
+	Failed    uint32 // ended in any other state
 	// LastEnd is the latest end time of any task so far.
 	LastEnd job.Time
 }
@@ -24,7 +24,7 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 	if r.Array.JobID == 0 {
 		return
 	}
-	u := t.work.ArrayUse(r.Array.JobID)
+	u := t.work.ArrayCounts(r.Array.JobID)
 	u.ID = r.Array.JobID
 	if u.isFinished() {
 		t.work.indices.delete(byFinish, u.finishKey())
@@ -34,7 +34,7 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 	}
 	if updated != nil {
 		*u.counterFor(&updated.Job) += updated.tasks
-		if updated.Terminal() {
+		if updated.IsTerminal() {
 			u.LastEnd = max(u.LastEnd, updated.Times.End)
 		}
 	}
@@ -49,23 +49,23 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 }
 
 // total returns the number of tasks in memory.
-func (u *ArrayUse) total() uint32 { return u.Waiting + u.Active + u.Good + u.Bad }
+func (u *ArrayCounts) total() uint32 { return u.Pending + u.Active + u.Completed + u.Failed }
 
 // isFinished reports whether the array has tasks and all of them are terminal.
-func (u *ArrayUse) isFinished() bool { return u.Waiting+u.Active == 0 && u.Good+u.Bad > 0 }
+func (u *ArrayCounts) isFinished() bool { return u.Pending+u.Active == 0 && u.Completed+u.Failed > 0 }
 
 // finishKey returns the byFinish key of a finished array.
-func (u *ArrayUse) finishKey() indexKey { return indexKey{uint64(u.LastEnd), uint64(u.ID)} }
+func (u *ArrayCounts) finishKey() indexKey { return indexKey{uint64(u.LastEnd), uint64(u.ID)} }
 
 // counterFor returns the counter that a record of the array contributes to.
-func (u *ArrayUse) counterFor(j *job.Job) *uint32 {
+func (u *ArrayCounts) counterFor(j *job.Job) *uint32 {
 	switch {
 	case j.State == job.Pending:
-		return &u.Waiting
-	case !j.Terminal():
+		return &u.Pending
+	case !j.IsTerminal():
 		return &u.Active
 	case j.State == job.Completed:
-		return &u.Good
+		return &u.Completed
 	}
-	return &u.Bad
+	return &u.Failed
 }

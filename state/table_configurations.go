@@ -12,12 +12,12 @@ const MaxConfigurations = 32
 
 // Configuration is one version of cluster.toml in the configuration history.
 type Configuration struct {
-	Serial uint64   // version number, starting at 1
-	At     job.Time // when it took effect
-	By     Actor
-	Forced bool   // applied with Force, which may have ended jobs
-	Undo   uint64 // serial of the earlier version that it restores, or 0
-	Source string // text of cluster.toml
+	Serial     uint64   // version number, starting at 1
+	At         job.Time // when it took effect
+	By         Actor
+	Forced     bool   // applied with Force, which may have ended jobs
+	RollbackTo uint64 // serial of the earlier version that it restores, or 0
+	Source     string // text of cluster.toml
 }
 
 // configurationRow is an immutable Configuration with its hash.
@@ -49,7 +49,7 @@ func (s *Snapshot) Configuration() Configuration {
 func (m *Machine) recordConfiguration(c *Configure) {
 	row := &configurationRow{Configuration: Configuration{
 		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
-		Forced: c.Force, Undo: c.Undo, Source: c.Cluster.Source,
+		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
 	}}
 	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
 	m.work.hash.add(row.hash)

@@ -16,13 +16,13 @@ import (
 
 // addCores adds the cores of a share that belongs to a job in partition part.
 func (u *NodeUse) addCores(s *job.Share, part string) {
-	if s.Parked {
-		u.Parked++
+	if s.PreemptSuspended {
+		u.PreemptSuspended++
 		return
 	}
 	u.CPUs += s.CPUs
-	if s.Whole {
-		u.Whole++
+	if s.WholeNode {
+		u.WholeNode++
 	}
 	u.Cores.Union(s.Cores)
 	if s.Shared {
@@ -32,13 +32,13 @@ func (u *NodeUse) addCores(s *job.Share, part string) {
 
 // removeCores reverses addCores.
 func (u *NodeUse) removeCores(s *job.Share, part string) {
-	if s.Parked {
-		u.Parked--
+	if s.PreemptSuspended {
+		u.PreemptSuspended--
 		return
 	}
 	u.CPUs -= s.CPUs
-	if s.Whole {
-		u.Whole--
+	if s.WholeNode {
+		u.WholeNode--
 	}
 	if s.Shared {
 		u.Cores.Subtract(u.removeSharer(part, s.Cores))
@@ -49,9 +49,9 @@ func (u *NodeUse) removeCores(s *job.Share, part string) {
 
 // checkCores returns why a job in partition part cannot have the cores of share s on a node of the
 // given size, or "" if it can. maxSharers is how many jobs may run on one core.
-func (u *NodeUse) checkCores(s *job.Share, part string, maxSharers int, size *partition.Shape) string {
+func (u *NodeUse) checkCores(s *job.Share, part string, maxSharers int, size *partition.Hardware) string {
 	switch {
-	case u.Whole > 0 || s.Whole && u.Jobs > u.Parked:
+	case u.WholeNode > 0 || s.WholeNode && u.Jobs > u.PreemptSuspended:
 		return "exclusive use conflicts with another job"
 	case s.Shared && maxSharers < 2:
 		return "partition " + part + " does not allow oversubscription"

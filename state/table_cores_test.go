@@ -21,7 +21,7 @@ func TestStart_OverSubscribe(t *testing.T) {
 		id := h.submit(func(n *NewJob) {
 			n.Request.Partitions = []string{part}
 			if asks {
-				n.Request.Place.Sharing = job.Oversubscribe
+				n.Request.Placement.Sharing = job.Oversubscribe
 			}
 		})
 		s := h.startCmd(id, job.NoTask, 0, "n1")
@@ -83,9 +83,9 @@ func TestStart_OverSubscribe(t *testing.T) {
 // A node allocated with --exclusive=user accepts further jobs of that user only.
 func TestStart_ExclusiveUser(t *testing.T) {
 	h := newHarness(t)
-	first := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
+	first := h.submit(func(n *NewJob) { n.Request.Placement.Sharing = job.ExclusiveUser })
 	start := h.startCmd(first, job.NoTask, 0, "n1")
-	start.Alloc.Nodes[0].Whole = true
+	start.Alloc.Nodes[0].WholeNode = true
 	h.must(start)
 	own := h.submit(nil)
 	other := h.submit(func(n *NewJob) {
@@ -95,13 +95,13 @@ func TestStart_ExclusiveUser(t *testing.T) {
 	h.mustFail(NoLongerFits, h.startCmd(other, job.NoTask, 1, "n1"))
 	h.mustFail(NoLongerFits, h.startCmd(own, job.NoTask, 0, "n1")) // the first job's core
 	h.must(h.startCmd(own, job.NoTask, 1, "n1"))
-	second := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.ExclusiveUser })
+	second := h.submit(func(n *NewJob) { n.Request.Placement.Sharing = job.ExclusiveUser })
 	start = h.startCmd(second, job.NoTask, 2, "n1")
-	start.Alloc.Nodes[0].Whole = true
+	start.Alloc.Nodes[0].WholeNode = true
 	h.must(start)
-	all := h.submit(func(n *NewJob) { n.Request.Place.Sharing = job.Exclusive })
+	all := h.submit(func(n *NewJob) { n.Request.Placement.Sharing = job.Exclusive })
 	start = h.startCmd(all, job.NoTask, 3, "n1")
-	start.Alloc.Nodes[0].Whole = true
+	start.Alloc.Nodes[0].WholeNode = true
 	h.mustFail(NoLongerFits, start)
 	h.exit(first, 0)
 	h.mustFail(NoLongerFits, h.startCmd(other, job.NoTask, 0, "n1"))

@@ -23,7 +23,7 @@ func (t *tables) trackNodeCondition(old, updated *partition.Node) {
 
 // recordNodeEvent records the interval from n.Since until now as an accounting event.
 func (t *tables) recordNodeEvent(n *partition.Node) {
-	if e := NodeStretch(n, t.work.now); e != nil {
+	if e := NodeEvent(n, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
 }
@@ -31,15 +31,15 @@ func (t *tables) recordNodeEvent(n *partition.Node) {
 // NodeEvent returns the accounting event for a node's current condition, as if that condition
 // ended at time to. It returns nil if the node is not yet part of the cluster or the interval is
 // empty.
-func NodeStretch(n *partition.Node, to job.Time) *accounting.Event {
+func NodeEvent(n *partition.Node, to job.Time) *accounting.Event {
 	kind := nodeCondition(n)
 	if kind == 0 || n.Since >= to {
 		return nil
 	}
-	e := &accounting.Event{Kind: kind, Name: n.Name, From: n.Since, To: to, Has: NodeHas(n)}
+	e := &accounting.Event{Kind: kind, Name: n.Name, From: n.Since, To: to, TRES: NodeTRES(n)}
 	if kind != accounting.NodeInService {
 		e.Reason = n.Reason
-		e.By = n.ReasonBy
+		e.User = n.ReasonBy
 	}
 	return e
 }
@@ -50,9 +50,9 @@ func nodeCondition(n *partition.Node) accounting.EventKind {
 	switch {
 	case n.State == partition.NodeUnknown || n.State == partition.NodeFuture:
 		return 0
-	case n.State == partition.NodeDown || n.Admin&partition.NodeInvalidReg != 0:
+	case n.State == partition.NodeDown || n.Flags&partition.NodeInvalidReg != 0:
 		return accounting.NodeDown
-	case n.Admin&(partition.NodeDrain|partition.NodeFail) != 0:
+	case n.Flags&(partition.NodeDrain|partition.NodeFail) != 0:
 		return accounting.NodeDrained
 	}
 	return accounting.NodeInService
@@ -73,8 +73,8 @@ func sameDevices(a, b *gres.Inventory) bool {
 }
 
 // NodeTRES returns the size of a node in trackable resources (TRES).
-func NodeHas(n *partition.Node) accounting.Amounts {
-	var tres accounting.Amounts
+func NodeTRES(n *partition.Node) accounting.TRESList {
+	var tres accounting.TRESList
 	add := func(name string, count uint64) {
 		have, _ := tres.Get(name)
 		tres = tres.With(name, have+count)
@@ -82,7 +82,7 @@ func NodeHas(n *partition.Node) accounting.Amounts {
 	add("cpu", uint64(n.Declared.CPUs))
 	add("mem", n.Declared.MemoryMB)
 	add("node", 1)
-	for _, k := range n.Gres.Kinds() {
+	for _, k := range n.GRES.Kinds() {
 		add("gres/"+k.Name, k.Total)
 		if k.Type != "" {
 			add("gres/"+k.Name+":"+k.Type, k.Total)
@@ -94,7 +94,7 @@ func NodeHas(n *partition.Node) accounting.Amounts {
 // recordReservationEvent records the interval during which a reservation was in effect in its
 // current form, up to now.
 func (t *tables) recordReservationEvent(v *partition.Reservation) {
-	if e := t.work.ReservationStretch(v, t.work.now); e != nil {
+	if e := t.work.ReservationEvent(v, t.work.now); e != nil {
 		t.recordEvent(e)
 	}
 }
@@ -102,8 +102,8 @@ func (t *tables) recordReservationEvent(v *partition.Reservation) {
 // continuesInterval reports whether an updated reservation holds the same resources as before and
 // has not ended, so that its accounting interval continues.
 func continuesInterval(old, changed *partition.Reservation, now job.Time) bool {
-	isOngoing := func(v *partition.Reservation) bool { return v.Float == 0 && (v.End == 0 || v.End > now) }
-	sameTerms := old.Start == changed.Start && old.Maintenance() == changed.Maintenance()
+	isOngoing := func(v *partition.Reservation) bool { return v.FloatOffset == 0 && (v.End == 0 || v.End > now) }
+	sameTerms := old.Start == changed.Start && old.IsMaintenance() == changed.IsMaintenance()
 	sameResources := slices.Equal(old.Nodes, changed.Nodes) &&
 		slices.Equal(old.Cores, changed.Cores) &&
 		slices.Equal(old.Licenses, changed.Licenses)
@@ -112,15 +112,15 @@ func continuesInterval(old, changed *partition.Reservation, now job.Time) bool {
 
 // ReservationEvent returns the accounting event for a reservation, as if it were changed or
 // deleted at time to. It returns nil if the reservation has not started by then.
-func (s *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *accounting.Event {
+func (s *Snapshot) ReservationEvent(v *partition.Reservation, to job.Time) *accounting.Event {
 	from := max(v.Start, v.Since)
 	if v.End != 0 {
 		to = min(to, v.End)
 	}
-	if from >= to || v.Float != 0 { // a floating reservation never starts
+	if from >= to || v.FloatOffset != 0 { // a floating reservation never starts
 		return nil
 	}
-	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, By: v.CreatedBy, Maint: v.Maintenance()}
+	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, User: v.CreatedBy, Maint: v.IsMaintenance()}
 	for i, id := range v.Nodes {
 		n := s.Node(id)
 		if n == nil {
@@ -128,23 +128,23 @@ func (s *Snapshot) ReservationStretch(v *partition.Reservation, to job.Time) *ac
 		}
 		e.Nodes = append(e.Nodes, n.Name)
 		if i < len(v.Cores) {
-			have, _ := e.Has.Get("cpu")
-			e.Has = e.Has.With("cpu", have+uint64(v.Cores[i])*uint64(max(1, n.Declared.ThreadsPerCore)))
+			have, _ := e.TRES.Get("cpu")
+			e.TRES = e.TRES.With("cpu", have+uint64(v.Cores[i])*uint64(max(1, n.Declared.ThreadsPerCore)))
 			continue
 		}
-		for _, a := range NodeHas(n) {
-			have, _ := e.Has.Get(a.Name)
-			e.Has = e.Has.With(a.Name, have+a.Count)
+		for _, a := range NodeTRES(n) {
+			have, _ := e.TRES.Get(a.Name)
+			e.TRES = e.TRES.With(a.Name, have+a.Count)
 		}
 	}
 	for _, l := range v.Licenses {
-		e.Has = e.Has.With("license/"+l.Name, uint64(l.Count))
+		e.TRES = e.TRES.With("license/"+l.Name, uint64(l.Count))
 	}
 	return e
 }
 
 // recordEvent appends an accounting event to the outbox.
 func (t *tables) recordEvent(e *accounting.Event) {
-	n := t.work.counters.Out
+	n := t.work.counters.Outbox
 	t.appendOutbox(&outboxRow{event: e, hash: t.hasher.hashRecord(tableEvents, n, e)})
 }

@@ -16,8 +16,8 @@ func (h *harness) events(name string) []string {
 	var out []string
 	for _, r := range h.m.Snapshot().Outbox(0) {
 		if e := r.Event; e != nil && e.Name == name {
-			cpus, _ := e.Has.Get("cpu")
-			out = append(out, fmt.Sprintf("%s %d cpus %d ms %s %s", e.Kind, cpus, e.To-e.From, e.Reason, e.By))
+			cpus, _ := e.TRES.Get("cpu")
+			out = append(out, fmt.Sprintf("%s %d cpus %d ms %s %s", e.Kind, cpus, e.To-e.From, e.Reason, e.User))
 		}
 	}
 	return out
@@ -40,11 +40,11 @@ func TestNodeEvents(t *testing.T) {
 	if since == 0 || len(h.events("n1")) != 0 {
 		t.Fatalf("since %d, events %q", since, h.events("n1"))
 	}
-	h.mustAfter(5000, &NodeAdmin{Names: []string{"n1"}, Comment: stringPtr("a comment")})
-	h.mustAfter(5000, &NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: stringPtr("fan")})
-	h.mustAfter(5000, &NodeAdmin{Names: []string{"n1"}, Reason: stringPtr("fan and disk")})
-	h.mustAfter(5000, &NodeAdmin{Names: []string{"n1"}, State: "DOWN"})
-	h.mustAfter(5000, &NodeAdmin{Names: []string{"n1"}, State: "RESUME"})
+	h.mustAfter(5000, &UpdateNodes{Names: []string{"n1"}, Comment: stringPtr("a comment")})
+	h.mustAfter(5000, &UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: stringPtr("fan")})
+	h.mustAfter(5000, &UpdateNodes{Names: []string{"n1"}, Reason: stringPtr("fan and disk")})
+	h.mustAfter(5000, &UpdateNodes{Names: []string{"n1"}, State: "DOWN"})
+	h.mustAfter(5000, &UpdateNodes{Names: []string{"n1"}, State: "RESUME"})
 	var kinds []string
 	for _, r := range h.m.Snapshot().Outbox(0) {
 		e := r.Event
@@ -63,7 +63,7 @@ func TestNodeEvents(t *testing.T) {
 	if now := h.node("n1").Since; now != since {
 		t.Errorf("current interval begins at %d, want %d", now, since)
 	}
-	if e := NodeStretch(h.node("n1"), since+1); e == nil || e.Kind.String() != "UP" {
+	if e := NodeEvent(h.node("n1"), since+1); e == nil || e.Kind.String() != "UP" {
 		t.Errorf("event of the current interval = %+v, want UP", e)
 	}
 }
@@ -84,25 +84,25 @@ func TestReservationEvents(t *testing.T) {
 	n1 := h.node("n1").ID
 	n2 := h.node("n2").ID
 	v := partition.Reservation{Name: "r", Start: h.now + 10_000, End: h.now + 100_000, Nodes: []job.NodeID{n1}, CreatedBy: "root"}
-	h.mustAfter(1000, &Reservation{Create: true, Value: v})
+	h.mustAfter(1000, &SetReservation{Create: true, Value: v})
 	v.Nodes = []job.NodeID{n1, n2}
-	h.mustAfter(1000, &Reservation{Value: v}) // not started yet
+	h.mustAfter(1000, &SetReservation{Value: v}) // not started yet
 	if got := h.events("r"); len(got) != 0 {
 		t.Errorf("before its start: %q", got)
 	}
 	h.now = v.Start + 5000
 	v.Nodes = []job.NodeID{n2}
-	h.must(&Reservation{Value: v})
+	h.must(&SetReservation{Value: v})
 	// This update keeps the same resources, so the interval continues.
 	v.End = v.End - 1000
 	v.Users = []string{"bob"}
-	h.must(&Reservation{Value: v})
+	h.must(&SetReservation{Value: v})
 	h.now = v.End + 50_000
-	h.must(&Reservation{Delete: true, Value: v})
+	h.must(&SetReservation{Delete: true, Value: v})
 	var got []string
 	for _, r := range h.m.Snapshot().Outbox(0) {
 		if e := r.Event; e != nil && e.Name == "r" {
-			got = append(got, fmt.Sprintf("%t %v %s", e.From >= v.Start && e.To <= v.End, e.Nodes, e.By))
+			got = append(got, fmt.Sprintf("%t %v %s", e.From >= v.Start && e.To <= v.End, e.Nodes, e.User))
 			v.Start = e.To
 		}
 	}
@@ -131,17 +131,17 @@ func TestReservationEvents_CoresAndFloating(t *testing.T) {
 	c.Nodes[0].Declared.ThreadsPerCore, c.Nodes[0].Declared.CPUs = 2, 8
 	h.must(&Configure{Cluster: c})
 	v := partition.Reservation{Name: "cores", Start: h.now, End: h.now + 60_000, Nodes: []job.NodeID{1, 2}, Cores: []uint32{3, 1}, CoreCount: 4}
-	h.must(&Reservation{Create: true, Value: v})
+	h.must(&SetReservation{Create: true, Value: v})
 	v.Name = "ahead"
-	v.Float = 1000
-	h.must(&Reservation{Create: true, Value: v})
+	v.FloatOffset = 1000
+	h.must(&SetReservation{Create: true, Value: v})
 	h.now += 3600_000
 	r := h.m.Snapshot()
-	e := r.ReservationStretch(r.Reservation("cores"), h.now)
-	if n, _ := e.Has.Get("cpu"); n != 7 || len(e.Has) != 1 {
-		t.Errorf("got TRES %v, want 7 CPUs for three 2-thread cores and one 1-thread core", e.Has)
+	e := r.ReservationEvent(r.Reservation("cores"), h.now)
+	if n, _ := e.TRES.Get("cpu"); n != 7 || len(e.TRES) != 1 {
+		t.Errorf("got TRES %v, want 7 CPUs for three 2-thread cores and one 1-thread core", e.TRES)
 	}
-	if e := r.ReservationStretch(r.Reservation("ahead"), h.now); e != nil {
+	if e := r.ReservationEvent(r.Reservation("ahead"), h.now); e != nil {
 		t.Errorf("floating reservation has an event: %+v", e)
 	}
 }
@@ -151,7 +151,7 @@ func TestReservationEvents_CoresAndFloating(t *testing.T) {
 func TestReservationEvents_RemovedNodes(t *testing.T) {
 	h := newHarness(t)
 	for name, nodes := range map[string][]job.NodeID{"gone": {4}, "less": {1, 4}} {
-		h.must(&Reservation{Create: true, Value: partition.Reservation{Name: name, Start: 1, Nodes: nodes, NodeList: "n[1,4]"}})
+		h.must(&SetReservation{Create: true, Value: partition.Reservation{Name: name, Start: 1, Nodes: nodes, NodeList: "n[1,4]"}})
 	}
 	h.mustAfter(5000, &Configure{Cluster: testCluster("n1", "n2", "n3"), Force: true})
 	less := h.m.Snapshot().Reservation("less")

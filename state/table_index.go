@@ -145,7 +145,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 	id := uint64(j.ID)
 	add := func(k indexKind, a, b uint64) { dst = append(dst, indexEntry{k, indexKey{a, b}}) }
 	add(byUser, uint64(j.Owner.UID), id)
-	add(byName, nameHash(j.Request.Name, j.Terminal()), uint64(j.Owner.UID)<<32|id)
+	add(byName, nameHash(j.Request.Name, j.IsTerminal()), uint64(j.Owner.UID)<<32|id)
 	if j.Array.JobID != 0 {
 		add(byArray, uint64(j.Array.JobID), uint64(j.Array.Task)<<32|id)
 	}
@@ -182,7 +182,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 // true for terminal jobs outside arrays. An array is indexed under its own ID once all its tasks
 // are terminal; see ArrayCounts.finishKey.
 func finishKey(j *job.Job) (indexKey, bool) {
-	return indexKey{uint64(j.Times.End), uint64(j.ID)}, j.Array.JobID == 0 && j.Terminal()
+	return indexKey{uint64(j.Times.End), uint64(j.ID)}, j.Array.JobID == 0 && j.IsTerminal()
 }
 
 // update replaces the entries of an old record with those of a new one. Both lists must be sorted.

@@ -26,7 +26,7 @@ func (h *inUseRow) less(o *inUseRow) bool { return h.key.Compare(&o.key) < 0 }
 
 // InUse returns the jobs and resources that currently count against an association, account or QOS.
 // On the working snapshot, the result is valid only until the next change.
-func (s *Snapshot) Use(key accounting.UsageKey) accounting.InUse {
+func (s *Snapshot) InUse(key accounting.UsageKey) accounting.InUse {
 	if row, ok := s.inUse.Get(&inUseRow{key: key}); ok {
 		return row.use
 	}
@@ -35,16 +35,16 @@ func (s *Snapshot) Use(key accounting.UsageKey) accounting.InUse {
 
 // SubtreeInUse returns the jobs and resources that currently count against an account and all its
 // descendants. It scans the accounts that have jobs, which are few even in a large cluster.
-func (s *Snapshot) Below(account string) accounting.InUse {
-	if !slices.ContainsFunc(s.registry.Below(account), func(a *accounting.Association) bool { return a.User == "" }) {
-		return s.Use(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
+func (s *Snapshot) SubtreeInUse(account string) accounting.InUse {
+	if !slices.ContainsFunc(s.registry.Children(account), func(a *accounting.Association) bool { return a.User == "" }) {
+		return s.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
 	}
 	var sum accounting.InUse
 	s.inUse.Ascend(&inUseRow{key: accounting.UsageKey{Kind: accounting.HeldByAccount}}, func(row *inUseRow) bool {
 		if row.key.Kind != accounting.HeldByAccount {
 			return false
 		}
-		if s.registry.Within(row.key.Account, account) {
+		if s.registry.IsWithin(row.key.Account, account) {
 			sum.Add(&row.use)
 		}
 		return true
@@ -78,7 +78,7 @@ type jobLoad struct {
 
 // newJobLoad returns the load of a job row. It is zero for a job that has ended.
 func newJobLoad(r *jobRow) jobLoad {
-	active := r.State.Active()
+	active := r.State.IsActive()
 	if r.State != job.Pending && !active {
 		return jobLoad{}
 	}
@@ -90,7 +90,7 @@ func newJobLoad(r *jobRow) jobLoad {
 	}
 	load.alloc = r.Alloc
 	load.limitEnd = r.Times.LimitEnd
-	load.timedOut = r.Cancel != nil && r.Cancel.To == job.Timeout
+	load.timedOut = r.Cancel != nil && r.Cancel.FinalState == job.Timeout
 	load.suspended = r.State == job.Suspended
 	if load.suspended && load.limitEnd != 0 {
 		load.secondsLeft = uint64(max(0, (load.limitEnd - r.Times.Suspend).Unix()))
@@ -101,11 +101,11 @@ func newJobLoad(r *jobRow) jobLoad {
 func (l *jobLoad) inUse() accounting.InUse {
 	use := accounting.InUse{}
 	if l.alloc != nil {
-		use = accounting.UseOf(l.alloc)
+		use = accounting.AllocationInUse(l.alloc)
 		switch {
 		case l.timedOut:
 		case l.suspended && l.limitEnd != 0:
-			use = use.Stopped(l.secondsLeft)
+			use = use.Suspended(l.secondsLeft)
 		default:
 			use = use.EndingAt(l.limitEnd)
 		}
@@ -143,13 +143,13 @@ func (t *tables) updateInUse(old, updated *jobRow) {
 // adjustInUse subtracts removed from, and adds added to, every count that the scope belongs to.
 // Either may be empty.
 func (t *tables) adjustInUse(scope limitScope, removed, added *accounting.InUse) {
-	if removed.Empty() && added.Empty() {
+	if removed.IsEmpty() && added.IsEmpty() {
 		return
 	}
 	for _, row := range t.mutableInUseRows(scope) {
 		row.use.Remove(removed)
 		row.use.Add(added)
-		if row.use.Empty() {
+		if row.use.IsEmpty() {
 			t.work.inUse.Delete(row)
 			t.lastScope.epoch = 0
 		}
@@ -171,7 +171,7 @@ func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
 		return last.rows
 	}
 	*last = scopeRows{limitScope: scope, rows: last.rows[:0], epoch: t.epoch}
-	for key := range accounting.Holders(scope.account, scope.user, scope.partition(), scope.qos, t.partitionQOS(scope.partitions)) {
+	for key := range accounting.UsageKeys(scope.account, scope.user, scope.partition(), scope.qos, t.partitionQOS(scope.partitions)) {
 		row := &inUseRow{key: key, epoch: t.epoch}
 		if old, ok := t.work.inUse.Set(row); ok { // most rows must be replaced, so look up and insert in one search
 			row.use = old.use
@@ -187,11 +187,11 @@ func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
 // partitionQOS returns the distinct QOS of the given partitions. Both lists are comma-separated.
 func (t *tables) partitionQOS(partitions string) string {
 	if !strings.Contains(partitions, ",") {
-		return t.work.QOSOf(partitions)
+		return t.work.QOSFor(partitions)
 	}
 	var out []string
 	for name := range strings.SplitSeq(partitions, ",") {
-		if q := t.work.QOSOf(name); q != "" && !slices.Contains(out, q) {
+		if q := t.work.QOSFor(name); q != "" && !slices.Contains(out, q) {
 			out = append(out, q)
 		}
 	}
@@ -199,7 +199,7 @@ func (t *tables) partitionQOS(partitions string) string {
 }
 
 // QOSFor returns the name of a partition's QOS, or "" if it has none.
-func (s *Snapshot) QOSOf(partition string) string {
+func (s *Snapshot) QOSFor(partition string) string {
 	if p := s.partition(partition); p != nil {
 		return p.QOS
 	}

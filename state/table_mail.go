@@ -35,16 +35,16 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 		t.queueJobMail(r, job.MailInvalidDepend)
 	}
 	requeued := r.Flags&requeueFlags != 0
-	if !before.State.Ended() && r.State.Ended() {
+	if !before.State.HasEnded() && r.State.HasEnded() {
 		switch {
-		case types&job.MailFail != 0 && r.State.Failure() && !(requeued && r.State == job.Preempted):
+		case types&job.MailFail != 0 && r.State.IsFailure() && !(requeued && r.State == job.Preempted):
 			t.queueJobMail(r, job.MailFail)
 		case !requeued:
 			t.queueJobMail(r, job.MailEnd)
 		}
 	}
-	markedForRequeue := r.State.Ended() && requeued && before.Flags&requeueFlags == 0
-	requeuedAfterEnd := before.Terminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
+	markedForRequeue := r.State.HasEnded() && requeued && before.Flags&requeueFlags == 0
+	requeuedAfterEnd := before.IsTerminal() && r.State == job.Pending && r.Request.Cron.Spec == ""
 	if markedForRequeue || requeuedAfterEnd {
 		t.queueJobMail(r, job.MailRequeue)
 	}
@@ -58,15 +58,15 @@ func dependencyJustFailed(before, after *job.Job) bool {
 // queueArrayMail is queueTransitionMail for an array that sends mail as a whole: once when its
 // first task starts, and once when all tasks are terminal.
 func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
-	u := t.work.ArrayUse(r.Array.JobID)
-	isFirstTask := u.Active == 1 && u.Good+u.Bad == 0
+	u := t.work.ArrayCounts(r.Array.JobID)
+	isFirstTask := u.Active == 1 && u.Completed+u.Failed == 0
 	switch {
 	case before.State == job.Pending && r.State == job.Running && isFirstTask:
 		t.queueJobMail(r, job.MailBegin)
 	case r.State == job.Pending && dependencyJustFailed(before, &r.Job):
 		t.queueJobMail(r, job.MailInvalidDepend)
 	}
-	if before.Terminal() || !r.Terminal() || !u.isFinished() {
+	if before.IsTerminal() || !r.IsTerminal() || !u.isFinished() {
 		return
 	}
 	arrayRow := t.work.jobs.Get(uint64(r.Array.JobID))
@@ -74,18 +74,18 @@ func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 		arrayRow = r
 	}
 	e := newMailEvent(arrayRow, 0)
-	e.Low = ^uint32(0)
-	for j := range t.work.Array(r.Array.JobID) {
+	e.MinStatus = ^uint32(0)
+	for j := range t.work.ArrayJobs(r.Array.JobID) {
 		status := exitStatus(j)
-		e.Low = min(e.Low, status)
-		e.High = max(e.High, status)
+		e.MinStatus = min(e.MinStatus, status)
+		e.MaxStatus = max(e.MaxStatus, status)
 		e.Requeued = e.Requeued || j.Attempt > 0
 	}
 	types := r.Request.Mail.Types
 	if e.Requeued {
 		t.queueMail(types, e, job.MailRequeue)
 	}
-	if types&job.MailFail != 0 && e.High >= 256 && e.High%256 == 0 {
+	if types&job.MailFail != 0 && e.MaxStatus >= 256 && e.MaxStatus%256 == 0 {
 		t.queueMail(types, e, job.MailFail)
 		return
 	}
@@ -95,8 +95,8 @@ func (t *tables) queueArrayMail(before *job.Job, r *jobRow) {
 // exitStatus returns the exit status of a task as code*256+signal. A task that did not run to
 // completion counts as killed, so that its array is not reported as a success.
 func exitStatus(j *job.Job) uint32 {
-	status := j.End.ExitCode*256 + uint32(j.End.Signal)
-	if j.State.ByController() {
+	status := j.Result.ExitCode*256 + uint32(j.Result.Signal)
+	if j.State.EndedByController() {
 		status = 0
 	}
 	if status == 0 && j.State != job.Completed {
@@ -109,7 +109,7 @@ func exitStatus(j *job.Job) uint32 {
 func newMailEvent(r *jobRow, eventType uint32) job.MailEvent {
 	e := job.MailEvent{
 		Event: eventType, Job: r.ID, Array: r.Array.JobID, Task: r.Array.Task,
-		Name: r.Request.Name, Owner: r.Owner.User, User: r.Request.Mail.User, State: r.State,
+		Name: r.Request.Name, Owner: r.Owner.User, Recipient: r.Request.Mail.User, State: r.State,
 		Summary: r.Array.JobID != 0 && r.Request.Mail.Types&job.MailArrayTasks == 0,
 	}
 	if e.Summary {
@@ -124,19 +124,19 @@ func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
 	times := &r.Times
 	switch {
 	case eventType == job.MailBegin:
-		e.Timed = true
+		e.HasSeconds = true
 		e.Seconds = toSeconds(times.Start - times.Submit)
-	case eventType&job.MailLimits != 0:
-		e.Timed, e.Seconds = true, toSeconds(t.work.now-times.Start-times.Suspended())
+	case eventType&job.MailTimeLimitMask != 0:
+		e.HasSeconds, e.Seconds = true, toSeconds(t.work.now-times.Start-times.TotalSuspended())
 	case eventType == job.MailInvalidDepend:
 	case times.Start != 0 && times.End != 0:
-		e.Timed, e.Seconds = true, toSeconds(times.End-times.Start-times.Suspended())
+		e.HasSeconds, e.Seconds = true, toSeconds(times.End-times.Start-times.TotalSuspended())
 	}
-	e.Low = r.End.ExitCode*256 + uint32(r.End.Signal)
-	if r.State.ByController() {
-		e.Low = 0
+	e.MinStatus = r.Result.ExitCode*256 + uint32(r.Result.Signal)
+	if r.State.EndedByController() {
+		e.MinStatus = 0
 	}
-	e.High = e.Low
+	e.MaxStatus = e.MinStatus
 	t.queueMail(r.Request.Mail.Types, e, eventType)
 }
 
@@ -150,7 +150,7 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
 		return
 	}
 	if t.work.mails.Len() >= maxQueuedMails {
-		t.work.counters.MailLost++
+		t.work.counters.MailDropped++
 		return
 	}
 	e.Event = eventType

@@ -9,7 +9,7 @@ import (
 	"muster/job"
 )
 
-const allMails = job.MailInvalidDepend | job.MailBegin | job.MailEnd | job.MailFail | job.MailRequeue | job.MailLimits
+const allMails = job.MailInvalidDepend | job.MailBegin | job.MailEnd | job.MailFail | job.MailRequeue | job.MailTimeLimitMask
 
 // mails returns the queued mails as strings, oldest first.
 func (h *harness) mails() []string {
@@ -19,12 +19,12 @@ func (h *harness) mails() []string {
 	for _, e := range h.m.Snapshot().Mails() {
 		text := fmt.Sprintf("%s %d", names[e.Event], e.Job)
 		if e.Event == job.MailEnd || e.Event == job.MailFail {
-			text += fmt.Sprintf(" %s %d-%d", e.State, e.Low, e.High)
+			text += fmt.Sprintf(" %s %d-%d", e.State, e.MinStatus, e.MaxStatus)
 		}
 		if e.Summary {
 			text += " summary"
 		}
-		if e.Timed {
+		if e.HasSeconds {
 			text += fmt.Sprintf(" %ds", e.Seconds)
 		}
 		out = append(out, text)
@@ -49,7 +49,7 @@ func TestMail_JobEvents(t *testing.T) {
 	end := func(to job.State, flags job.Flag) func(*harness, job.ID) {
 		return func(h *harness, id job.ID) {
 			h.start(id, "n1")
-			h.must(&End{Targets: []Target{{Job: id}}, To: to, Flags: flags})
+			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: to, Flags: flags})
 			h.exit(id, 5)
 		}
 	}
@@ -102,12 +102,12 @@ func TestMail_JobEvents(t *testing.T) {
 // A dependency that can never be satisfied triggers mail, whether or not the job is then
 // cancelled.
 func TestMail_InvalidDependency(t *testing.T) {
-	for _, kill := range []job.Tri{job.No, job.Yes} {
+	for _, kill := range []job.TriState{job.No, job.Yes} {
 		h := newHarness(t)
 		first := h.submit(nil)
 		h.submit(func(n *NewJob) {
 			n.Request.Mail.Types = job.MailInvalidDepend
-			n.Request.KillOnDep = kill
+			n.Request.KillOnInvalidDep = kill
 			n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: first, Task: job.NoTask}}
 		})
 		h.wantMails()
@@ -122,9 +122,9 @@ func TestMail_TimeLimits(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(withMail(job.MailTimeLimit50 | job.MailTimeLimit90))
 	h.start(id, "n1")
-	all := &MailDue{List: []LimitMail{{Job: id, Events: job.MailLimits}}}
+	all := &QueueLimitMail{List: []LimitMail{{Job: id, Events: job.MailTimeLimitMask}}}
 	h.now += 300_000
-	h.must(&MailDue{List: []LimitMail{{Job: id, Events: job.MailTimeLimit50 | job.MailTimeLimit80}}})
+	h.must(&QueueLimitMail{List: []LimitMail{{Job: id, Events: job.MailTimeLimit50 | job.MailTimeLimit80}}})
 	h.wantMails("50 1 301s")
 	if got := h.job(id).Request.Mail.Types; got != job.MailTimeLimit90 {
 		t.Errorf("mail types after the first mail: %b", got)
@@ -134,7 +134,7 @@ func TestMail_TimeLimits(t *testing.T) {
 	if res := h.do(all); len(res.Skipped) != 1 {
 		t.Errorf("the third time: %+v", res)
 	}
-	if res := h.do(&MailDue{List: []LimitMail{{Job: 99, Events: job.MailLimits}}}); len(res.Skipped) != 1 {
+	if res := h.do(&QueueLimitMail{List: []LimitMail{{Job: 99, Events: job.MailTimeLimitMask}}}); len(res.Skipped) != 1 {
 		t.Errorf("unknown job: got %+v, want 1 skip", res)
 	}
 }
@@ -213,16 +213,16 @@ func TestMail_Queue(t *testing.T) {
 	if !slices.Equal(numbers, []uint64{1, 2, 3}) {
 		t.Fatalf("numbers after a restore: %v", numbers)
 	}
-	h.must(&MailDone{Numbers: []uint64{2, 77}})
+	h.must(&AckMail{Numbers: []uint64{2, 77}})
 	h.wantMails("end 1 CANCELLED 0-0", "end 3 CANCELLED 0-0")
-	h.must(&MailDone{Numbers: []uint64{1, 3}})
+	h.must(&AckMail{Numbers: []uint64{1, 3}})
 	h.wantMails()
 	m := h.m
 	for n := range uint64(maxQueuedMails + 5) {
 		m.queueMail(job.MailEnd, job.MailEvent{Job: job.ID(n)}, job.MailEnd)
 	}
-	if m.work.mails.Len() != maxQueuedMails || m.work.counters.MailLost != 5 {
-		t.Errorf("%d mails are queued and %d were dropped", m.work.mails.Len(), m.work.counters.MailLost)
+	if m.work.mails.Len() != maxQueuedMails || m.work.counters.MailDropped != 5 {
+		t.Errorf("%d mails are queued and %d were dropped", m.work.mails.Len(), m.work.counters.MailDropped)
 	}
 }
 

@@ -37,14 +37,14 @@ func (t *tables) putNode(n partition.Node) {
 // NodeUse is the total of the unreleased shares that running, suspended and completing jobs hold
 // on one node. It is derived from the job table and immutable once published.
 type NodeUse struct {
-	Cores    *bitset.Set // allocated cores; never nil
-	CPUs     uint32      // allocated CPUs; a shared core counts once per job
-	MemoryMB uint64
-	Devices  []DeviceUse // sorted by name, then type
-	Jobs     uint32      // number of jobs on the node
-	Whole    uint32      // number of jobs that hold the node exclusively
-	Parked   uint32      // number of jobs suspended by preemption; their cores are not counted
-	Shared   []SharedUse // oversubscribed cores, sorted by partition name
+	Cores            *bitset.Set // allocated cores; never nil
+	CPUs             uint32      // allocated CPUs; a shared core counts once per job
+	MemoryMB         uint64
+	Gres             []GresUse   // sorted by name, then type
+	Jobs             uint32      // number of jobs on the node
+	WholeNode        uint32      // number of jobs that hold the node exclusively
+	PreemptSuspended uint32      // number of jobs suspended by preemption; their cores are not counted
+	Shared           []SharedUse // oversubscribed cores, sorted by partition name
 
 	epoch paged.Epoch // epoch that created the value and may modify it in place
 }
@@ -58,7 +58,7 @@ type SharedUse struct {
 
 // BusyCPUs returns the number of allocated CPUs on a node of the given size, counting shared CPUs
 // once.
-func (u *NodeUse) BusyCPUs(size *partition.Shape) uint32 {
+func (u *NodeUse) BusyCPUs(size *partition.Hardware) uint32 {
 	if len(u.Shared) == 0 {
 		return u.CPUs
 	}
@@ -66,7 +66,7 @@ func (u *NodeUse) BusyCPUs(size *partition.Shape) uint32 {
 }
 
 // GresUse is the amount of one GRES that jobs hold on a node.
-type DeviceUse struct {
+type GresUse struct {
 	Name, Type string
 	Count      uint64
 	Index      *bitset.Set // allocated device indices; nil for a GRES without device files
@@ -91,8 +91,8 @@ func (t *tables) updateAllocated(old, updated *job.Job) {
 	for s := range sharesOnlyIn(after, before) {
 		t.addShare(s, after.Partition)
 	}
-	held := before.Held()
-	holds := after.Held()
+	held := before.HoldsNodes()
+	holds := after.HoldsNodes()
 	if held && holds && slices.Equal(before.Licenses, after.Licenses) {
 		return
 	}
@@ -129,7 +129,7 @@ func holdsShareAt(a *job.Allocation, i int, s *job.Share) bool {
 		return false
 	}
 	other := &a.Nodes[i]
-	return other.Node == s.Node && !other.Released && other.Parked == s.Parked
+	return other.Node == s.Node && !other.Released && other.PreemptSuspended == s.PreemptSuspended
 }
 
 // addShare adds the share of a job in partition part to the NodeUse of its node.
@@ -138,13 +138,13 @@ func (t *tables) addShare(s *job.Share, part string) {
 	u.Jobs++
 	u.MemoryMB += s.MemoryMB
 	u.addCores(s, part)
-	for i := range s.Devices {
-		d := &s.Devices[i]
+	for i := range s.Gres {
+		d := &s.Gres[i]
 		at, ok := u.findGres(d.Name, d.Type)
 		if !ok {
-			u.Devices = slices.Insert(u.Devices, at, DeviceUse{Name: d.Name, Type: d.Type})
+			u.Gres = slices.Insert(u.Gres, at, GresUse{Name: d.Name, Type: d.Type})
 		}
-		use := &u.Devices[at]
+		use := &u.Gres[at]
 		use.Count += d.Count
 		if d.Index != nil {
 			use.Index = use.Index.Clone()
@@ -160,17 +160,17 @@ func (t *tables) removeShare(s *job.Share, part string) {
 	u.Jobs--
 	u.MemoryMB -= s.MemoryMB
 	u.removeCores(s, part)
-	for i := range s.Devices {
-		d := &s.Devices[i]
+	for i := range s.Gres {
+		d := &s.Gres[i]
 		at, _ := u.findGres(d.Name, d.Type)
-		use := &u.Devices[at]
+		use := &u.Gres[at]
 		use.Count -= d.Count
 		if d.Index != nil {
 			use.Index = use.Index.Clone()
 			use.Index.Subtract(d.Index)
 		}
 		if use.Count == 0 {
-			u.Devices = slices.Delete(u.Devices, at, at+1)
+			u.Gres = slices.Delete(u.Gres, at, at+1)
 		}
 	}
 	if u.Jobs == 0 {
@@ -197,7 +197,7 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 	u := &NodeUse{}
 	if old != nil {
 		*u = *old
-		u.Devices = slices.Clone(old.Devices)
+		u.Gres = slices.Clone(old.Gres)
 	}
 	u.Cores = u.Cores.Clone()
 	u.epoch = t.epoch
@@ -207,7 +207,7 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 // findGres returns the index of a GRES in the sorted list, or the index to insert it at, and
 // whether it was found.
 func (u *NodeUse) findGres(name, typ string) (int, bool) {
-	return slices.BinarySearchFunc(u.Devices, DeviceUse{Name: name, Type: typ}, func(a, b DeviceUse) int {
+	return slices.BinarySearchFunc(u.Gres, GresUse{Name: name, Type: typ}, func(a, b GresUse) int {
 		if c := strings.Compare(a.Name, b.Name); c != 0 {
 			return c
 		}

@@ -3,16 +3,16 @@ package state
 // appendOutbox appends a row to the outbox. Its hash must have been computed for the next outbox
 // number.
 func (t *tables) appendOutbox(row *outboxRow) {
-	n := t.work.counters.Out
-	t.work.counters.Out++
+	n := t.work.counters.Outbox
+	t.work.counters.Outbox++
 	t.work.hash.add(row.hash)
 	t.work.outbox.Set(t.epoch, n, row)
 }
 
 // recordAttempt appends the record of an ended attempt to the outbox.
 func (t *tables) recordAttempt(r *jobRow) {
-	n := t.work.counters.Out
-	t.work.counters.Out++
+	n := t.work.counters.Outbox
+	t.work.counters.Outbox++
 	r.lastOutbox = n
 	t.addRefs(r)
 	t.work.outbox.Set(t.epoch, n, &outboxRow{job: r})

@@ -12,61 +12,61 @@ const MaxPromises = 1000
 
 // PromisedStart is a promise: the start time and resources reserved for a pending job or array
 // task.
-type Planned struct {
+type PromisedStart struct {
 	Job       job.ID
 	Task      uint32 // array index; job.NoTask for an ordinary job
 	Start     job.Time
 	Partition string
-	Nodes     []PlannedShare
+	Nodes     []PromisedShare
 	Licenses  []job.License
 	// Fingerprint identifies the request and rules that Nodes was computed from. The scheduler
 	// discards a promise whose fingerprint no longer matches.
-	Shape uint64
-	Limit job.Minutes // reduced time limit of a --time-min job, or 0
+	Fingerprint uint64
+	Limit       job.Minutes // reduced time limit of a --time-min job, or 0
 	// Rank is the job's priority tier and priority when the promise was made. The scheduler uses
 	// it to detect jobs that have overtaken this one since.
-	Rank    uint64
-	Cleared bool // jobs were preempted for this start
+	Rank         uint64
+	HasPreempted bool // jobs were preempted for this start
 	// NextTasks holds the planned starts of the following tasks of an array.
-	Further []PlannedTask
+	NextTasks []PromisedTask
 }
 
 // PromisedTask holds the fields of PromisedStart that differ between the tasks of an array.
-type PlannedTask struct {
+type PromisedTask struct {
 	Task     uint32
 	Start    job.Time
-	Nodes    []PlannedShare
+	Nodes    []PromisedShare
 	Licenses []job.License
 	Limit    job.Minutes
 }
 
 // PromisedShare is the part of a promise that lies on one node. It counts cores and GRES but does
 // not identify them.
-type PlannedShare struct {
+type PromisedShare struct {
 	Node     job.NodeID
 	Tasks    uint32
 	CPUs     uint32
 	Cores    uint32
 	MemoryMB uint64
-	Devices  []uint64 // counts, indexed by the node's GRES kinds
+	Gres     []uint64 // counts, indexed by the node's GRES kinds
 	Booked   uint64   // see placement.NodeShare
 }
 
 // promiseRow is a promise with its hash.
 type promiseRow struct {
-	Planned
+	PromisedStart
 	hash Hash
 }
 
 func (p *promiseRow) compare(id job.ID) int { return cmp.Compare(p.Job, id) }
 
 // setPromise adds or replaces a promise. It returns false if the list is full.
-func (t *tables) setPromise(p *Planned) bool {
+func (t *tables) setPromise(p *PromisedStart) bool {
 	at, found := slices.BinarySearchFunc(t.work.promises, p.Job, (*promiseRow).compare)
 	if !found && len(t.work.promises) >= MaxPromises {
 		return false
 	}
-	row := &promiseRow{Planned: *p}
+	row := &promiseRow{PromisedStart: *p}
 	t.unsharePromises()
 	if found {
 		t.work.hash.sub(t.work.promises[at].hash)
@@ -82,7 +82,7 @@ func (t *tables) setPromise(p *Planned) bool {
 func (t *tables) hashPromises() {
 	for _, row := range t.work.promises {
 		if row.hash == (Hash{}) {
-			row.hash = t.hasher.hashRecord(tablePromises, uint64(row.Job), &row.Planned)
+			row.hash = t.hasher.hashRecord(tablePromises, uint64(row.Job), &row.PromisedStart)
 			t.work.hash.add(row.hash)
 		}
 	}
@@ -111,10 +111,10 @@ func (t *tables) unsharePromises() {
 
 // Promises returns the promises of pending jobs, sorted by job ID. The caller must not modify
 // them.
-func (s *Snapshot) Promises() []*Planned {
-	out := make([]*Planned, len(s.promises))
+func (s *Snapshot) Promises() []*PromisedStart {
+	out := make([]*PromisedStart, len(s.promises))
 	for i, p := range s.promises {
-		out[i] = &p.Planned
+		out[i] = &p.PromisedStart
 	}
 	return out
 }
@@ -123,9 +123,9 @@ func (s *Snapshot) Promises() []*Planned {
 func (s *Snapshot) PromiseCount() int { return len(s.promises) }
 
 // PromiseFor returns the promise of a job, or nil if it has none.
-func (s *Snapshot) PromiseOf(id job.ID) *Planned {
+func (s *Snapshot) PromiseFor(id job.ID) *PromisedStart {
 	if at, found := slices.BinarySearchFunc(s.promises, id, (*promiseRow).compare); found {
-		return &s.promises[at].Planned
+		return &s.promises[at].PromisedStart
 	}
 	return nil
 }

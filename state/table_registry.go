@@ -12,13 +12,13 @@ func (s *Snapshot) Registry() *accounting.Registry { return s.registry }
 
 // EnforcesAccounting reports whether policy.enforce is set in the configuration. If it is not, the
 // accounting rules admit every job.
-func (s *Snapshot) Enforces() bool { return len(s.cluster.Policy.Enforce) > 0 }
+func (s *Snapshot) EnforcesAccounting() bool { return len(s.cluster.Policy.Enforce) > 0 }
 
 // Rules returns the accounting rules that the configuration enforces, based on the registry and
 // usage of this snapshot.
 func (s *Snapshot) Rules() *accounting.Rules {
-	rules := accounting.RulesOf(s.effectiveRegistry(), s.cluster.Policy.Enforce)
-	rules.Used = s
+	rules := accounting.NewRules(s.effectiveRegistry(), s.cluster.Policy.Enforce)
+	rules.Usage = s
 	rules.Decays = s.cluster.Policy.Priority.HalfLife > 0
 	if slices.ContainsFunc(s.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
 		rules.Partitions = s
@@ -56,8 +56,8 @@ func (m *Machine) setRegistry(next *accounting.Registry) {
 }
 
 // serialRecord returns the record under which the registry's serial number is hashed and stored.
-func serialRecord(registry *accounting.Registry) *Accounting {
-	return &Accounting{Seen: registry.Serial}
+func serialRecord(registry *accounting.Registry) *UpdateRegistry {
+	return &UpdateRegistry{BaseSerial: registry.Serial}
 }
 
 // registryRecords returns all records of a registry, ordered by kind and name.

@@ -12,8 +12,8 @@ type resultRow struct {
 
 // storeResult records the result of a client request so that retries can be deduplicated.
 func (m *Machine) storeResult(id RequestID, res Result) {
-	n := m.work.counters.Answer
-	m.work.counters.Answer++
+	n := m.work.counters.Result
+	m.work.counters.Result++
 	a := &resultRow{id: id, at: m.work.now, result: res}
 	a.hash = m.hasher.hashRecord(tableResults, n, a)
 	m.work.hash.add(a.hash)
@@ -23,8 +23,8 @@ func (m *Machine) storeResult(id RequestID, res Result) {
 
 // LookupResult returns the stored result of a request that was applied at or after since. It scans
 // the stored results linearly, newest first.
-func (s *Snapshot) Answered(id RequestID, since job.Time) (Result, bool) {
-	for n := s.counters.Answer; n > 0; n-- {
+func (s *Snapshot) LookupResult(id RequestID, since job.Time) (Result, bool) {
+	for n := s.counters.Result; n > 0; n-- {
 		a := s.results.Get(n - 1)
 		if a == nil || a.at < since {
 			break

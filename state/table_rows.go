@@ -63,21 +63,21 @@ type reservationRow struct {
 
 // counters holds the sequence counters and other scalar values of the state.
 type counters struct {
-	Job      job.ID     // next job ID
-	Node     job.NodeID // next node ID
-	SLUID    uint64     // next SLUID
-	Out      uint64     // next outbox number, starting at 1
-	Answer   uint64     // next key in the results table
-	Priority uint32     // next default job priority; counts down
-	Version  uint32     // cluster version
-	Mail     uint64     // number of the most recently queued mail
-	MailLost uint64     // mails dropped because the queue was full
+	Job         job.ID     // next job ID
+	Node        job.NodeID // next node ID
+	SLUID       uint64     // next SLUID
+	Outbox      uint64     // next outbox number, starting at 1
+	Result      uint64     // next key in the results table
+	Priority    uint32     // next default job priority; counts down
+	Version     uint32     // cluster version
+	Mail        uint64     // number of the most recently queued mail
+	MailDropped uint64     // mails dropped because the queue was full
 
-	UsageAt    job.Time // time up to which running jobs have been charged
-	UsageReset job.Time // most recent scheduled usage reset
-	TellNext   uint64   // see SetJobCompCursor
+	UsageAt       job.Time // time up to which running jobs have been charged
+	UsageReset    job.Time // most recent scheduled usage reset
+	JobCompCursor uint64   // see SetJobCompCursor
 
-	Kept accounting.Kept // retention cutoffs of the ledgers
+	Retention accounting.Retention // retention cutoffs of the ledgers
 }
 
 // firstPriority is the value from which default job priorities count down, as in Slurm.

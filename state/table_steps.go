@@ -86,7 +86,7 @@ func (r *jobRow) hasStep(id job.StepID) bool {
 // proportional to the number of steps.
 func (s *Snapshot) WithSteps(j *job.Job) *job.Job {
 	row := s.jobs.Get(uint64(j.ID))
-	if row == nil || row.endedSteps == nil || !j.State.Active() {
+	if row == nil || row.endedSteps == nil || !j.State.IsActive() {
 		return j
 	}
 	all := *j
@@ -114,11 +114,11 @@ func (s *Snapshot) LastStep(id job.ID) *job.Step {
 
 // ReservedPorts returns the port ranges that running steps of any job have reserved on the given
 // nodes.
-func (s *Snapshot) PortsOn(nodes []job.NodeID) (held []job.Ports) {
+func (s *Snapshot) ReservedPorts(nodes []job.NodeID) (held []job.Ports) {
 	for _, n := range nodes {
-		for j := range s.OnNode(n) {
+		for j := range s.JobsOnNode(n) {
 			for i := range j.Steps {
-				if step := &j.Steps[i]; step.Ports.Count > 0 && step.Active() && slices.Contains(step.Nodes, n) {
+				if step := &j.Steps[i]; step.Ports.Count > 0 && step.IsActive() && slices.Contains(step.Nodes, n) {
 					held = append(held, step.Ports)
 				}
 			}
@@ -137,7 +137,7 @@ func closeSteps(r *jobRow, at job.Time) {
 	r.Steps = slices.Clone(r.allSteps())
 	r.endedSteps = nil
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.Active() && !r.Alloc.Held() {
+		if s := &r.Steps[i]; s.IsActive() && !r.Alloc.HoldsNodes() {
 			s.State = job.Cancelled
 			s.Signal = signalTerm
 			setStepEnd(r, s, at)
@@ -151,10 +151,10 @@ func deriveExitCode(r *jobRow) {
 	terminated := r.Cancel != nil || r.State == job.Timeout
 	for i := range r.Steps {
 		s := &r.Steps[i]
-		higherSignal := s.ExitCode == r.End.Derived && s.Signal > r.End.DerivedSig && !terminated
-		if !s.Active() && (s.ExitCode > r.End.Derived || higherSignal) {
-			r.End.Derived = s.ExitCode
-			r.End.DerivedSig = s.Signal
+		higherSignal := s.ExitCode == r.Result.DerivedExitCode && s.Signal > r.Result.DerivedSignal && !terminated
+		if !s.IsActive() && (s.ExitCode > r.Result.DerivedExitCode || higherSignal) {
+			r.Result.DerivedExitCode = s.ExitCode
+			r.Result.DerivedSignal = s.Signal
 		}
 	}
 }

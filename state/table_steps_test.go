@@ -9,8 +9,8 @@ import (
 
 // stepCmd returns a command that creates, ends or cancels a step of a random running job.
 func (g *generator) stepCmd() Command {
-	for j := range g.h.m.Snapshot().Holding() {
-		if !j.State.Active() || g.pick("this job", 2) == 0 {
+	for j := range g.h.m.Snapshot().AllocatedJobs() {
+		if !j.State.IsActive() || g.pick("this job", 2) == 0 {
 			continue
 		}
 		step := job.StepID(g.pick("step", int(j.StepSeq)+1))
@@ -33,7 +33,7 @@ func (g *generator) stepCmd() Command {
 func checkSteps(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	steps := r.WithSteps(j).Steps
-	ending := j.Alloc.Held() // steps may still report their results
+	ending := j.Alloc.HoldsNodes() // steps may still report their results
 	for id := range job.StepID(j.StepSeq) {
 		if len(steps) == 0 || steps[0].ID != id {
 			if id+1 == job.StepID(j.StepSeq) || !belongsToOtherComponent(r, j, id) {
@@ -41,7 +41,7 @@ func checkSteps(t tester, r *Snapshot, j *job.Job) {
 			}
 			continue
 		}
-		if steps[0].Active() && !j.State.Active() && !ending {
+		if steps[0].IsActive() && !j.State.IsActive() && !ending {
 			t.Fatalf("job %d is %s, its step %d is %s", j.ID, j.State, id, steps[0].State)
 		}
 		steps = steps[1:]

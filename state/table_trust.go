@@ -18,16 +18,16 @@ type Trust struct {
 
 // JoinToken authorizes hosts to obtain certificates.
 type JoinToken struct {
-	ID      uint64
-	Hash    []byte   // hash of the secret; the secret itself is not stored
-	Role    string   // role of the certificates it issues
-	Names   string   // host list that the certificate's name must be in; "" allows any
-	Subnets []string // allowed source subnets, such as 10.1.0.0/16; empty allows any
-	Uses    uint32   // 0 means unlimited
-	Used    uint32
-	Made    job.Time
-	Expires job.Time
-	By      string // user name
+	ID        uint64
+	Hash      []byte   // hash of the secret; the secret itself is not stored
+	Role      string   // role of the certificates it issues
+	Names     string   // host list that the certificate's name must be in; "" allows any
+	Subnets   []string // allowed source subnets, such as 10.1.0.0/16; empty allows any
+	MaxUses   uint32   // 0 means unlimited
+	Used      uint32
+	Created   job.Time
+	Expires   job.Time
+	CreatedBy string // user name
 }
 
 // Revocation invalidates the certificates of a daemon that were issued at or before Through.
@@ -67,7 +67,7 @@ func (t *Trust) RevokedThrough(role, name string) job.Time {
 }
 
 // IsRevoked reports whether a daemon's certificate with the given issue time is revoked.
-func (t *Trust) Revoked(role, name string, issued job.Time) bool {
+func (t *Trust) IsRevoked(role, name string, issued job.Time) bool {
 	return issued <= t.RevokedThrough(role, name)
 }
 
@@ -79,7 +79,7 @@ func (t *Trust) findRevocation(role, name string) (at int, found bool) {
 
 // RejectReason returns why the token cannot be used at time now with the given secret hash, or ""
 // if it can. A nil token is rejected as unknown.
-func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
+func (t *JoinToken) RejectReason(hash []byte, now job.Time) string {
 	switch {
 	case t == nil:
 		return "unknown token: it was deleted or has expired"
@@ -87,7 +87,7 @@ func (t *JoinToken) Refuses(hash []byte, now job.Time) string {
 		return "unknown token: the secret does not match"
 	case now >= t.Expires:
 		return "the token has expired"
-	case t.Uses > 0 && t.Used >= t.Uses:
+	case t.MaxUses > 0 && t.Used >= t.MaxUses:
 		return fmt.Sprintf("the token has reached its use limit of %d", t.Used)
 	}
 	return ""

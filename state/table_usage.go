@@ -62,7 +62,7 @@ func (t *tables) resetUsageFor(c *accounting.Change) {
 		case c.Assoc.User != "":
 			return row.Account == c.Assoc.Account && row.User == c.Assoc.User && row.Partition == c.Assoc.Partition
 		}
-		return registry.Within(row.Account, c.Assoc.Account)
+		return registry.IsWithin(row.Account, c.Assoc.Account)
 	})
 }
 
@@ -86,7 +86,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 	if old == nil || old.Alloc == nil {
 		return
 	}
-	ended := old.State.Active() && !updated.State.Active()
+	ended := old.State.IsActive() && !updated.State.IsActive()
 	consumed := updated.Alloc != nil && updated.Alloc.Joules > old.Alloc.Joules
 	if !ended && !consumed || !t.isCharged(&old.Job, old.Alloc.Partition) {
 		return
@@ -96,7 +96,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 		batch.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(updated.Times.End, old.Times.Start))
 	}
 	if consumed { // a node was released, with or after the end of the attempt
-		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.UsageOfEnergy(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
+		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.EnergyUsage(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
 	}
 	batch.flush()
 }
@@ -104,7 +104,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 // isCharged reports whether the job has an association or QOS to charge its usage to.
 func (t *tables) isCharged(j *job.Job, partition string) bool {
 	registry := t.work.registry
-	return registry.Of(j.Account, j.Owner.User, partition) != nil || registry.QOSNamed(j.QOS) != nil || registry.QOSNamed(t.work.QOSOf(partition)) != nil
+	return registry.AssocForJob(j.Account, j.Owner.User, partition) != nil || registry.LookupQOS(j.QOS) != nil || registry.LookupQOS(t.work.QOSFor(partition)) != nil
 }
 
 // usageBatch accumulates usage changes so that each row is written only once.
@@ -131,9 +131,9 @@ func (b *usageBatch) decay(f accounting.Fraction) {
 		return
 	}
 	b.tables.work.usage.Scan(func(row *usageRow) bool {
-		if q := b.tables.work.registry.QOSNamed(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
+		if q := b.tables.work.registry.LookupQOS(row.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
 			u := b.get(usageKey{row.Account, row.User, row.Partition, row.QOS})
-			u.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
+			u.Transform(func(s accounting.TRESSeconds) accounting.TRESSeconds { return s.Scale(f) })
 		}
 		return true
 	})
@@ -152,22 +152,22 @@ func (b *usageBatch) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
 	if seconds == 0 {
 		return
 	}
-	b.accumulate(j, a.Partition, accounting.UsageOver(a, uint64(seconds)), uint64(seconds), combine)
+	b.accumulate(j, a.Partition, accounting.AllocationUsage(a, uint64(seconds)), uint64(seconds), combine)
 }
 
 // accumulate scales the usage of the past seconds by the QOS usage factor, decays it, and merges
 // it into the totals with combine.
 func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.Usage, seconds uint64, combine func(sum, with *accounting.Usage)) {
 	registry := b.tables.work.registry
-	if q := registry.QOSNamed(j.QOS); q != nil {
+	if q := registry.LookupQOS(j.QOS); q != nil {
 		if factor, ok := q.UsageFactor.Get(); ok {
-			usage.Each(func(s accounting.Spent) accounting.Spent { return s.Thousandths(factor) })
+			usage.Transform(func(s accounting.TRESSeconds) accounting.TRESSeconds { return s.MulThousandths(factor) })
 		}
 	}
 	decayed := usage.Clone()
-	f := accounting.DecayOver(b.halfLife, seconds+b.ageSeconds)
-	decayed.Each(func(s accounting.Spent) accounting.Spent { return s.Scale(f) })
-	if assoc := registry.Of(j.Account, j.Owner.User, partition); assoc != nil {
+	f := accounting.DecayFactor(b.halfLife, seconds+b.ageSeconds)
+	decayed.Transform(func(s accounting.TRESSeconds) accounting.TRESSeconds { return s.Scale(f) })
+	if assoc := registry.AssocForJob(j.Account, j.Owner.User, partition); assoc != nil {
 		combine(b.get(usageKey{account: assoc.Account, user: assoc.User, partition: assoc.Partition}), decayed)
 	}
 	names := [2]string{j.QOS}
@@ -175,7 +175,7 @@ func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.U
 		names[1] = p.QOS
 	}
 	for _, name := range names {
-		switch q := registry.QOSNamed(name); {
+		switch q := registry.LookupQOS(name); {
 		case q == nil:
 		case q.Flags.Has(accounting.NoDecay):
 			combine(b.get(usageKey{qos: name}), &usage)
@@ -205,7 +205,7 @@ func (t *tables) setUsage(u *accounting.Usage, drop bool) {
 	if old, ok := t.work.usage.Get(row); ok {
 		t.work.hash.sub(old.hash)
 	}
-	if drop || u.Empty() {
+	if drop || u.IsZero() {
 		t.work.usage.Delete(row)
 		return
 	}
@@ -226,7 +226,7 @@ func (t *tables) pruneUsage() {
 	registry := t.work.registry
 	t.deleteUsage(func(row *usageRow) bool {
 		if row.QOS != "" {
-			return registry.QOSNamed(row.QOS) == nil
+			return registry.LookupQOS(row.QOS) == nil
 		}
 		return registry.Assoc(row.Account, row.User, row.Partition) == nil
 	})

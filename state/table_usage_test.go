@@ -24,16 +24,16 @@ func newUsageHarness(t tester, halfLife uint32, q accounting.QOS) *harness {
 	h.must(h.registryUpdate(
 		accounting.Change{QOS: &q}, accounting.Change{Account: &accounting.Account{Name: "acct"}},
 		accounting.Change{Assoc: &accounting.Association{Account: "acct", Parent: "root", Shares: 1}},
-		accounting.Change{User: &accounting.User{Name: "user", Default: "acct"}},
+		accounting.Change{User: &accounting.User{Name: "user", DefaultAccount: "acct"}},
 		accounting.Change{Assoc: &accounting.Association{Account: "acct", User: "user", Shares: 1}},
 	))
 	return h
 }
 
 func (h *harness) assocUsage() uint64 {
-	return h.m.Snapshot().Usage("acct", "user", "", "").Raw.Whole()
+	return h.m.Snapshot().Usage("acct", "user", "", "").Raw.Seconds()
 }
-func (h *harness) qosUsage() uint64 { return h.m.Snapshot().Usage("", "", "", "q").Raw.Whole() }
+func (h *harness) qosUsage() uint64 { return h.m.Snapshot().Usage("", "", "", "q").Raw.Seconds() }
 func (h *harness) wait(ms int64)    { h.now += job.Time(ms) }
 
 // run starts a one-CPU job with the given billing value and returns its ID.
@@ -59,12 +59,12 @@ func TestUsage_EqualsRunTime(t *testing.T) {
 	h := newUsageHarness(t, 0, accounting.QOS{})
 	id := h.run("n1", 3)
 	h.wait(10_500)
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	if r := h.m.Snapshot(); h.assocUsage() != 3*uint64(r.UsageAt().Unix()-h.job(id).Times.Start.Unix()) {
 		t.Errorf("usage of a running job = %d", h.assocUsage())
 	}
 	h.wait(7_300)
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	h.wait(900)
 	h.exit(id, 0)
 	want := 3 * elapsed(h.job(id))
@@ -72,12 +72,12 @@ func TestUsage_EqualsRunTime(t *testing.T) {
 		t.Errorf("association usage = %d, QOS usage = %d, want %d", h.assocUsage(), h.qosUsage(), want)
 	}
 	h.wait(50_000)
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	if h.assocUsage() != want {
 		t.Errorf("a job is charged after its end: %d", h.assocUsage())
 	}
 	u := h.m.Snapshot().Usage("acct", "user", "", "")
-	if u.Get("cpu").Whole() != elapsed(h.job(id)) || u.Get("mem").Whole() != 100*elapsed(h.job(id)) || u.Wall.Whole() != elapsed(h.job(id)) {
+	if u.Get("cpu").Seconds() != elapsed(h.job(id)) || u.Get("mem").Seconds() != 100*elapsed(h.job(id)) || u.Wall.Seconds() != elapsed(h.job(id)) {
 		t.Errorf("usage by TRES = %+v", u)
 	}
 }
@@ -89,8 +89,8 @@ func TestUsage_RefundsLateEnd(t *testing.T) {
 	h.wait(5000)
 	end := h.now
 	h.wait(60_000)
-	h.must(&Decay{})
-	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, At: end})
+	h.must(&DecayUsage{})
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: end})
 	if want := 2 * elapsed(h.job(id)); h.assocUsage() != want || elapsed(h.job(id)) > 10 {
 		t.Errorf("got %d, want %d", h.assocUsage(), want)
 	}
@@ -102,7 +102,7 @@ func TestUsage_ChargesAllAttempts(t *testing.T) {
 	id := h.run("n1", 1)
 	h.wait(9000)
 	h.must(&Requeue{Targets: []Target{{Job: id}}})
-	h.must(&Report{Job: id, Node: "n1", Ended: true, Released: true, At: h.now})
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: h.now})
 	first := h.assocUsage()
 	if first < 9 {
 		t.Fatalf("the first attempt: %d", first)
@@ -121,7 +121,7 @@ func TestUsage_ChargesAllAttempts(t *testing.T) {
 
 func TestUsage_QOSFactorAndNoDecay(t *testing.T) {
 	h := newUsageHarness(t, 100, accounting.QOS{UsageFactor: accounting.AtMost(2500), Flags: accounting.NoDecay})
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	before := h.m.Snapshot().UsageAt()
 	id := h.run("n1", 4)
 	h.wait(20_000)
@@ -131,7 +131,7 @@ func TestUsage_QOSFactorAndNoDecay(t *testing.T) {
 		t.Errorf("by a factor of 2.5: %d, want %d", h.qosUsage(), want)
 	}
 	h.wait(100_000)
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	if h.qosUsage() != want {
 		t.Errorf("NoDecay: %d, want %d", h.qosUsage(), want)
 	}
@@ -146,16 +146,16 @@ func TestUsage_PeriodicReset(t *testing.T) {
 	h := newUsageHarness(t, 0, accounting.QOS{})
 	h.exitAfter(h.run("n1", 1000), 5000)
 	day := job.Time(86_400_000)
-	h.must(&Decay{Reset: testStart})
+	h.must(&DecayUsage{Reset: testStart})
 	if h.assocUsage() == 0 {
 		t.Fatal("the first reset period cleared earlier usage")
 	}
-	h.must(&Decay{Reset: testStart})
+	h.must(&DecayUsage{Reset: testStart})
 	if h.assocUsage() == 0 {
 		t.Fatal("usage was cleared within the same reset period")
 	}
 	h.wait(int64(day))
-	h.must(&Decay{Reset: testStart + day})
+	h.must(&DecayUsage{Reset: testStart + day})
 	if h.assocUsage() != 0 || h.qosUsage() != 0 {
 		t.Errorf("after the reset: association usage = %d, QOS usage = %d, want 0", h.assocUsage(), h.qosUsage())
 	}
@@ -177,18 +177,18 @@ func TestUsage_AccountTotals(t *testing.T) {
 		r := h.m.Snapshot()
 		own := r.Usage("acct", "user", "", "")
 		for _, account := range []string{"acct", accounting.RootAccount} {
-			if sum := r.UsageBelow(account); sum.Raw != own.Raw || sum.Wall != own.Wall {
+			if sum := r.SubtreeUsage(account); sum.Raw != own.Raw || sum.Wall != own.Wall {
 				t.Errorf("%s has used %v, its user %v", account, sum.Raw, own.Raw)
 			}
 		}
-		return own.Raw.Whole()
+		return own.Raw.Seconds()
 	}
 	before := same()
 	for range 3 {
 		id := h.run("n1", 1000)
 		r := h.m.Snapshot()
 		for _, account := range []string{"acct", accounting.RootAccount} {
-			if got, want := r.Below(account), r.Registry().SumOf(r, account); got.CPUs == 0 || !reflect.DeepEqual(got, want) {
+			if got, want := r.SubtreeInUse(account), r.Registry().SubtreeInUse(r, account); got.CPUs == 0 || !reflect.DeepEqual(got, want) {
 				t.Errorf("%s has %+v, want %+v", account, got, want)
 			}
 		}
@@ -199,7 +199,7 @@ func TestUsage_AccountTotals(t *testing.T) {
 		}
 		before = now
 	}
-	h.must(h.registryUpdate(accounting.Change{Forget: true, Assoc: h.m.Snapshot().Registry().Assoc("acct", "", "")}))
+	h.must(h.registryUpdate(accounting.Change{ResetUsage: true, Assoc: h.m.Snapshot().Registry().Assoc("acct", "", "")}))
 	if n := same(); n != 0 {
 		t.Errorf("usage after the reset = %d, want 0", n)
 	}
@@ -220,11 +220,11 @@ func TestUsage_ManualReset(t *testing.T) {
 		h.exitAfter(h.run("n1", 1000), 5000)
 		registry := h.m.Snapshot().Registry()
 		if x.what.QOS != nil {
-			x.what.QOS = registry.QOSNamed("q")
+			x.what.QOS = registry.LookupQOS("q")
 		} else {
 			x.what.Assoc = registry.Assoc(x.what.Assoc.Account, x.what.Assoc.User, "")
 		}
-		x.what.Forget = true
+		x.what.ResetUsage = true
 		h.must(h.registryUpdate(x.what))
 		if (h.assocUsage() != 0) != x.assoc || (h.qosUsage() != 0) != x.ofQOS {
 			t.Errorf("%+v: the association is left with %d, the QOS with %d", x.what, h.assocUsage(), h.qosUsage())
@@ -292,7 +292,7 @@ func TestUsage_MatchesModel(t *testing.T) {
 					delete(l.running, id)
 				}
 			case 2:
-				h.must(&Decay{})
+				h.must(&DecayUsage{})
 				l.decay(h)
 			case 3:
 				var b bytes.Buffer
@@ -318,7 +318,7 @@ func TestUsage_MatchesModel(t *testing.T) {
 func TestUsage_NoDriftOverYears(t *testing.T) {
 	const halfLife, period, billing = 30 * 86_400, 300_000, 1 << 40
 	h := newUsageHarness(t, halfLife, accounting.QOS{})
-	h.must(&Decay{})
+	h.must(&DecayUsage{})
 	id := h.run("n1", billing)
 	h.wait(100_000)
 	h.exit(id, 0)
@@ -327,7 +327,7 @@ func TestUsage_NoDriftOverYears(t *testing.T) {
 	before, from := l.raw, l.at
 	for h.now < testStart+2*365*86_400_000 {
 		h.wait(period)
-		h.must(&Decay{})
+		h.must(&DecayUsage{})
 	}
 	n := float64(h.m.Snapshot().UsageAt().Unix() - from.Unix())
 	want := before * math.Pow(l.perSecond, n)
@@ -339,13 +339,13 @@ func TestUsage_NoDriftOverYears(t *testing.T) {
 // Energy is charged when a node is released, and blocks further starts once the association's
 // limit is reached. One TRES minute of energy is 60 J.
 func TestUsage_Energy(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.Amounts{{Name: "energy", Count: 10}}})
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.TRESList{{Name: "energy", Count: 10}}})
 	run := func(joules uint64) {
 		id := h.submit(withQOS)
 		h.start(id, "n1")
 		h.wait(5_000)
-		h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Ended: true, At: h.now})
-		h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Released: true, Joules: joules, At: h.now})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Ended: true, At: h.now})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Released: true, Joules: joules, At: h.now})
 		if got := h.job(id).Alloc.Joules; got != joules {
 			t.Errorf("the record has %d J, want %d", got, joules)
 		}
@@ -353,7 +353,7 @@ func TestUsage_Energy(t *testing.T) {
 	run(599)
 	run(0) // 599 J is below the limit of ten minutes
 	run(1)
-	if got := h.m.Snapshot().Usage("acct", "user", "", "").Get("energy").Whole(); got != 600 {
+	if got := h.m.Snapshot().Usage("acct", "user", "", "").Get("energy").Seconds(); got != 600 {
 		t.Errorf("%d J were charged, want 600", got)
 	}
 	res := h.do(h.startCmd(h.submit(withQOS), job.NoTask, 0, "n1"))
@@ -364,7 +364,7 @@ func TestUsage_Energy(t *testing.T) {
 
 // Apply rejects a start once the association has used up its TRES minutes.
 func TestUsage_ExhaustedMinutesBlockStart(t *testing.T) {
-	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.Amounts{{Name: "cpu", Count: 1}}})
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{GrpTRESMins: accounting.TRESList{{Name: "cpu", Count: 1}}})
 	id := h.submit(withQOS)
 	h.start(id, "n1")
 	h.exitAfter(id, 70_000)

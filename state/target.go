@@ -9,9 +9,9 @@ import (
 
 // Target selects a job, a whole array, or some tasks of an array.
 type Target struct {
-	Job   job.ID
-	Tasks *bitset.Set // array indices; nil selects the whole job or array
-	Alone bool        // select only this component of a heterogeneous job
+	Job           job.ID
+	Tasks         *bitset.Set // array indices; nil selects the whole job or array
+	ComponentOnly bool        // select only this component of a heterogeneous job
 }
 
 // forEachTarget calls f with a mutable copy of each record that t selects: array tasks in
@@ -26,7 +26,7 @@ func (m *Machine) forEachTarget(res *Result, t Target, f func(r *jobRow) *Skip) 
 	}
 	for _, id := range ids {
 		r := m.edit(id)
-		if t.Tasks != nil && r.Array.Waiting != nil && r.State == job.Pending {
+		if t.Tasks != nil && r.Array.Pending != nil && r.State == job.Pending {
 			r = m.splitTarget(r, t.Tasks)
 		}
 		if skip := f(r); skip != nil {
@@ -39,7 +39,7 @@ func (m *Machine) forEachTarget(res *Result, t Target, f func(r *jobRow) *Skip) 
 
 // splitTarget splits the selected tasks off a meta record and returns a mutable row for them.
 func (m *Machine) splitTarget(meta *jobRow, tasks *bitset.Set) *jobRow {
-	selected := meta.Array.Waiting.Clone()
+	selected := meta.Array.Pending.Clone()
 	selected.Intersect(tasks)
 	part := m.splitOff(meta, selected)
 	if part.ID != meta.ID {
@@ -53,11 +53,11 @@ func (m *Machine) splitTarget(meta *jobRow, tasks *bitset.Set) *jobRow {
 // and the ID of a heterogeneous job's leader selects all components unless ComponentOnly is set.
 func (m *Machine) targetIDs(t Target) []job.ID {
 	var ids []job.ID
-	for j := range m.work.Array(t.Job) {
+	for j := range m.work.ArrayJobs(t.Job) {
 		switch {
 		case t.Tasks == nil,
-			j.Array.Waiting == nil && t.Tasks.Has(int(j.Array.Task)),
-			j.Array.Waiting != nil && j.Array.Waiting.Overlaps(t.Tasks):
+			j.Array.Pending == nil && t.Tasks.Has(int(j.Array.Task)),
+			j.Array.Pending != nil && j.Array.Pending.Overlaps(t.Tasks):
 			ids = append(ids, j.ID)
 		}
 	}
@@ -68,7 +68,7 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 	if j == nil || t.Tasks != nil {
 		return nil
 	}
-	if len(j.Het.IDs) > 0 && !t.Alone {
+	if len(j.Het.IDs) > 0 && !t.ComponentOnly {
 		for _, id := range j.Het.IDs {
 			if m.work.Job(id) != nil {
 				ids = append(ids, id)

@@ -27,7 +27,7 @@ func TestUsage_MatchesSlurm(t *testing.T) {
 	users := map[string]uint32{"physics": 5, "optics": 3, "chem": 3}
 	for _, a := range []accounting.Association{{Account: "physics", Parent: "root", Shares: 40}, {Account: "optics", Parent: "physics", Shares: 3}, {Account: "chem", Parent: "root", Shares: 20}} {
 		h.must(h.registryUpdate(accounting.Change{Account: &accounting.Account{Name: a.Account}}, accounting.Change{Assoc: &a},
-			accounting.Change{User: &accounting.User{Name: "user", Default: "physics"}},
+			accounting.Change{User: &accounting.User{Name: "user", DefaultAccount: "physics"}},
 			accounting.Change{Assoc: &accounting.Association{Account: a.Account, User: "user", Shares: users[a.Account]}}))
 	}
 	ids := map[string]job.ID{}
@@ -51,10 +51,10 @@ func TestUsage_MatchesSlurm(t *testing.T) {
 		case "end":
 			id := ids[f[2]]
 			node := h.job(id).Alloc.Nodes[0].Name
-			h.must(&Report{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
+			h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: node, Ended: true, Released: true, At: job.Time(at * 1000)})
 		case "pass":
 			h.now -= 1000
-			h.must(&Decay{})
+			h.must(&DecayUsage{})
 		case "share":
 			compared++
 			compareShare(t, h.m.Snapshot(), f[1:])
@@ -78,7 +78,7 @@ func (h *harness) submitAt(account string) job.ID {
 // RawUsage, NormUsage, EffectvUsage, FairShare and LevelFS. "-" marks an absent value.
 func compareShare(t *testing.T, r *Snapshot, f []string) {
 	t.Helper()
-	for _, s := range accounting.SharesOf(r.Registry(), r, &r.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(r.Registry(), r, &r.Cluster().Policy.Priority) {
 		user := s.Assoc.User
 		if user == "" {
 			user = "-"
@@ -93,7 +93,7 @@ func compareShare(t *testing.T, r *Snapshot, f []string) {
 			v, _ := x.Float64()
 			return v
 		}
-		got := []float64{float64(s.Used.Raw.Whole()), value(s.Normal), value(s.Effective), 0, value(s.Level)}
+		got := []float64{float64(s.Usage.Raw.Seconds()), value(s.NormUsage), value(s.EffectiveUsage), 0, value(s.LevelFS)}
 		if s.Users > 0 {
 			got[3] = float64(s.Rank) / float64(s.Users)
 		}

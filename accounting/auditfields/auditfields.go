@@ -19,7 +19,7 @@ type Field struct{ Name, Value string }
 
 // Diff records in p the differences between two field lists of the same object. oldFields is empty
 // if the object was created, and newFields is empty if it was deleted.
-func Compare(p *accounting.AuditPart, oldFields, newFields []Field) {
+func Diff(p *accounting.AuditPart, oldFields, newFields []Field) {
 	for i := range max(len(oldFields), len(newFields)) {
 		var before, after Field
 		if i < len(oldFields) {
@@ -28,13 +28,13 @@ func Compare(p *accounting.AuditPart, oldFields, newFields []Field) {
 		if i < len(newFields) {
 			after = newFields[i]
 		}
-		p.Note(max(before.Name, after.Name), before.Value, after.Value)
+		p.AddChange(max(before.Name, after.Name), before.Value, after.Value)
 	}
 }
 
 // Config returns one field per setting in the text of a cluster.toml, skipping blank lines and
 // comments. Each is named "table.key" and holds the text after the equals sign.
-func ClusterFile(text string) []Field {
+func Config(text string) []Field {
 	var out []Field
 	table := ""
 	for line := range strings.Lines(text) {

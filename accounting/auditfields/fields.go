@@ -12,24 +12,24 @@ import (
 
 // FormatJobID returns the ID of a job as users see it: "123" for an ordinary job or an array meta
 // record, and "123_4" for a single array task.
-func JobName(j *job.Job) string {
+func FormatJobID(j *job.Job) string {
 	switch {
 	case j.Array.JobID == 0:
-		return Number(j.ID)
+		return FormatUint(j.ID)
 	case j.Array.Task == job.NoTask:
-		return Number(j.Array.JobID)
+		return FormatUint(j.Array.JobID)
 	}
-	return Number(j.Array.JobID) + "_" + Number(j.Array.Task)
+	return FormatUint(j.Array.JobID) + "_" + FormatUint(j.Array.Task)
 }
 
 // FormatUint formats n in decimal.
-func Number[T ~uint8 | ~uint16 | ~uint32 | ~uint64](n T) string {
+func FormatUint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](n T) string {
 	return strconv.FormatUint(uint64(n), 10)
 }
 
 func formatBound(b accounting.Bound) string {
 	if n, ok := b.Get(); ok {
-		return Number(n)
+		return FormatUint(n)
 	}
 	return ""
 }
@@ -42,11 +42,11 @@ func formatBool(b bool) string {
 }
 
 // FormatList joins names with commas.
-func List(names []string) string { return strings.Join(names, ",") }
+func FormatList(names []string) string { return strings.Join(names, ",") }
 
 // FormatTime formats t in UTC, so that the result does not depend on the replica's time zone. It
 // returns "" for 0.
-func Time(t job.Time) string {
+func FormatTime(t job.Time) string {
 	if t == 0 {
 		return ""
 	}
@@ -57,15 +57,15 @@ func formatMinutes(m job.Minutes) string {
 	if m == job.Unlimited {
 		return "UNLIMITED"
 	}
-	return Number(m)
+	return FormatUint(m)
 }
 
-func formatTRES(l accounting.Amounts) string {
+func formatTRES(l accounting.TRESList) string {
 	var out []string
 	for _, a := range l {
-		out = append(out, a.Name+"="+Number(a.Count))
+		out = append(out, a.Name+"="+FormatUint(a.Count))
 	}
-	return List(out)
+	return FormatList(out)
 }
 
 func formatMemory(m job.Memory) string {
@@ -73,7 +73,7 @@ func formatMemory(m job.Memory) string {
 	if per == "" {
 		return ""
 	}
-	return Number(m.MB) + per
+	return FormatUint(m.MB) + per
 }
 
 // Node returns the audited fields of a node.
@@ -90,13 +90,13 @@ func Node(n *partition.Node) []Field {
 		{partition.NodeRebootRequested, "REBOOT_REQUESTED"}, {partition.NodeRebootIssued, "REBOOT_ISSUED"}, {partition.NodeInvalidReg, "INVALID_REG"},
 	}
 	for _, f := range flags {
-		if n.Admin&f.flag != 0 {
+		if n.Flags&f.flag != 0 {
 			state += "+" + f.word
 		}
 	}
 	return []Field{
-		{"State", state}, {"Reason", n.Reason}, {"Weight", Number(n.Weight)}, {"AvailableFeatures", List(n.Features)},
-		{"ActiveFeatures", List(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
+		{"State", state}, {"Reason", n.Reason}, {"Weight", FormatUint(n.Weight)}, {"AvailableFeatures", FormatList(n.Features)},
+		{"ActiveFeatures", FormatList(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
 	}
 }
 
@@ -109,18 +109,18 @@ func Partition(p *partition.Partition) []Field {
 	fence := [...]string{"timeout", "proof", "lease"}[min(p.Fence, partition.FenceLease)]
 	var weights []string
 	for _, w := range p.Billing {
-		weights = append(weights, w.TRES+"="+Number(w.Weight))
+		weights = append(weights, w.TRES+"="+FormatUint(w.Weight))
 	}
 	return []Field{
 		{"Nodes", p.NodeList}, {"State", state}, {"Default", formatBool(p.Default)}, {"MaxTime", formatMinutes(p.MaxTime)},
-		{"DefaultTime", formatMinutes(p.DefaultTime)}, {"MaxNodes", Number(p.MaxNodes)}, {"MinNodes", Number(p.MinNodes)},
-		{"PriorityTier", Number(p.PriorityTier)}, {"PriorityJobFactor", Number(p.JobFactor)}, {"DefMem", formatMemory(p.DefMemory)},
-		{"MaxMem", formatMemory(p.MaxMemory)}, {"MaxCPUsPerNode", Number(p.MaxCPUsNode)}, {"OverSubscribe", p.OverSubscribe},
-		{"AllowAccounts", List(p.AllowAccounts)}, {"DenyAccounts", List(p.DenyAccounts)}, {"AllowGroups", List(p.AllowGroups)},
-		{"AllowQos", List(p.AllowQOS)}, {"DenyQos", List(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
+		{"DefaultTime", formatMinutes(p.DefaultTime)}, {"MaxNodes", FormatUint(p.MaxNodes)}, {"MinNodes", FormatUint(p.MinNodes)},
+		{"PriorityTier", FormatUint(p.PriorityTier)}, {"PriorityJobFactor", FormatUint(p.JobFactor)}, {"DefMem", formatMemory(p.DefMemory)},
+		{"MaxMem", formatMemory(p.MaxMemory)}, {"MaxCPUsPerNode", FormatUint(p.MaxCPUsPerNode)}, {"OverSubscribe", p.OverSubscribe},
+		{"AllowAccounts", FormatList(p.AllowAccounts)}, {"DenyAccounts", FormatList(p.DenyAccounts)}, {"AllowGroups", FormatList(p.AllowGroups)},
+		{"AllowQos", FormatList(p.AllowQOS)}, {"DenyQos", FormatList(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
 		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
-		{"PreemptMode", p.PreemptMode}, {"GraceTime", Number(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
-		{"TRESBillingWeights", List(weights)}, {"Topology", p.Topology},
+		{"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
+		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology},
 	}
 }
 
@@ -131,16 +131,16 @@ func Reservation(r *partition.Reservation, nodes []string) []Field {
 	}
 	var licenses []string
 	for _, l := range r.Licenses {
-		licenses = append(licenses, l.Name+":"+Number(l.Count))
+		licenses = append(licenses, l.Name+":"+FormatUint(l.Count))
 	}
 	delay := ""
 	if r.MaxStartDelay > 0 {
-		delay = Number(r.MaxStartDelay) + "s"
+		delay = FormatUint(r.MaxStartDelay) + "s"
 	}
 	return []Field{
-		{"StartTime", Time(r.Start)}, {"EndTime", Time(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", List(r.Users)},
-		{"Accounts", List(r.Accounts)}, {"Groups", List(r.Groups)}, {"QOS", List(r.QOS)}, {"PartitionName", r.Partition},
-		{"Flags", List(r.Flags)}, {"Features", r.Features}, {"CoreCnt", Number(r.CoreCount)}, {"Licenses", List(licenses)}, {"Comment", r.Comment},
+		{"StartTime", FormatTime(r.Start)}, {"EndTime", FormatTime(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", FormatList(r.Users)},
+		{"Accounts", FormatList(r.Accounts)}, {"Groups", FormatList(r.Groups)}, {"QOS", FormatList(r.QOS)}, {"PartitionName", r.Partition},
+		{"Flags", FormatList(r.Flags)}, {"Features", r.Features}, {"CoreCnt", FormatUint(r.CoreCount)}, {"Licenses", FormatList(licenses)}, {"Comment", r.Comment},
 		{"MaxStartDelay", delay},
 	}
 }
@@ -154,20 +154,20 @@ func Job(j *job.Job) []Field {
 }
 
 func jobStateFields(j *job.Job) []Field {
-	held := [...]string{"no", "by user", "by administrator"}[min(j.Held, job.HeldByAdmin)]
+	held := [...]string{"no", "by user", "by administrator"}[min(j.Hold, job.HeldByAdmin)]
 	ending := ""
 	if j.Cancel != nil {
-		ending = job.Word(j.Cancel.To, j.Cancel.Flags, false)
+		ending = job.StateName(j.Cancel.FinalState, j.Cancel.Flags, false)
 	}
 	deps := ""
 	for i := range j.Deps {
 		d := &j.Deps[i]
-		deps += Number(uint8(d.Kind)) + ":" + Number(d.On) + ":" + Number(d.Task) + " "
+		deps += FormatUint(uint8(d.Kind)) + ":" + FormatUint(d.On) + ":" + FormatUint(d.Task) + " "
 	}
 	return []Field{
-		{"JobState", job.Word(j.State, j.Flags, false)}, {"Ending", ending}, {"Held", held}, {"Priority", fixedPriority(j)},
+		{"JobState", job.StateName(j.State, j.Flags, false)}, {"Ending", ending}, {"Held", held}, {"Priority", fixedPriority(j)},
 		{"TimeLimit", formatMinutes(max(j.Times.Limit, j.Request.Timing.Limit))}, {"Account", j.Account}, {"QOS", j.QOS},
-		{"ArrayTaskThrottle", Number(j.Array.Limit)}, {"Dependencies", strings.TrimSpace(deps)},
+		{"ArrayTaskThrottle", FormatUint(j.Array.Throttle)}, {"Dependencies", strings.TrimSpace(deps)},
 	}
 }
 
@@ -175,7 +175,7 @@ func jobStateFields(j *job.Job) []Field {
 // priorities change constantly and are not audited.
 func fixedPriority(j *job.Job) string {
 	if j.FixedPriority {
-		return Number(j.Priority)
+		return FormatUint(j.Priority)
 	}
 	return ""
 }
@@ -183,23 +183,23 @@ func fixedPriority(j *job.Job) string {
 func requestFields(r *job.Request) []Field {
 	begin := ""
 	if r.Timing.Begin != 0 {
-		begin = Time(r.Timing.Begin)
+		begin = FormatTime(r.Timing.Begin)
 	}
 	s := &r.Size
-	p := &r.Place
+	p := &r.Placement
 	return []Field{
-		{"JobName", r.Name}, {"Partition", List(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
+		{"JobName", r.Name}, {"Partition", FormatList(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
 		{"AdminComment", r.AdminComment}, {"Extra", r.Extra}, {"ReservationName", r.Reservation}, {"Licenses", r.Licenses},
-		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", Number(r.SitePriority)}, {"Requeue", formatBool(r.Requeue)},
-		{"NumNodes", Number(s.MinNodes) + "-" + Number(s.MaxNodes)}, {"NumTasks", Number(s.Tasks)}, {"CPUs/Task", Number(s.CPUsPerTask)},
-		{"NtasksPerNode", Number(s.TasksPerNode)}, {"MinCPUsNode", Number(s.MinCPUsPerNode)}, {"CoreSpec", Number(s.CoreSpec)},
-		{"ThreadSpec", Number(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", Number(p.TmpDiskMB)},
+		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", FormatUint(r.SitePriority)}, {"Requeue", formatBool(r.Requeue)},
+		{"NumNodes", FormatUint(s.MinNodes) + "-" + FormatUint(s.MaxNodes)}, {"NumTasks", FormatUint(s.Tasks)}, {"CPUs/Task", FormatUint(s.CPUsPerTask)},
+		{"NtasksPerNode", FormatUint(s.TasksPerNode)}, {"MinCPUsNode", FormatUint(s.MinCPUsPerNode)}, {"CoreSpec", FormatUint(s.CoreSpec)},
+		{"ThreadSpec", FormatUint(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", FormatUint(p.TmpDiskMB)},
 		{"TresPerNode", r.Gres.PerNode.String()}, {"TresPerJob", r.Gres.PerJob.String()}, {"TresPerTask", r.Gres.PerTask.String()},
 		{"Features", p.Constraint}, {"Prefer", p.Prefer}, {"ReqNodeList", hostlist.Compress(p.Nodes)}, {"ExcNodeList", hostlist.Compress(p.Exclude)},
-		{"OverSubscribe", Number(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", Number(p.Switches)},
-		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", Time(r.Timing.Deadline)},
+		{"OverSubscribe", FormatUint(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", FormatUint(p.Switches)},
+		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", FormatTime(r.Timing.Deadline)},
 		{"StdIn", r.Batch.Stdin}, {"StdOut", r.Batch.Stdout}, {"StdErr", r.Batch.Stderr}, {"WorkDir", r.Batch.WorkDir},
-		{"MailType", Number(r.Mail.Types)}, {"MailUser", r.Mail.User},
+		{"MailType", FormatUint(r.Mail.Types)}, {"MailUser", r.Mail.User},
 	}
 }
 
@@ -209,12 +209,12 @@ func Account(a *accounting.Account) []Field {
 		return nil
 	}
 	usersCoordinate := ""
-	if a.UsersCoordinate {
+	if a.UsersAreCoords {
 		usersCoordinate = "yes"
 	}
 	return []Field{
 		{"Name", a.Name}, {"Description", a.Description}, {"Organization", a.Organization},
-		{"Coordinators", List(a.Coordinators)}, {"UsersCoordinate", usersCoordinate},
+		{"Coordinators", FormatList(a.Coordinators)}, {"UsersCoordinate", usersCoordinate},
 	}
 }
 
@@ -224,8 +224,8 @@ func User(u *accounting.User) []Field {
 		return nil
 	}
 	return []Field{
-		{"Name", u.Name}, {"DefaultAccount", u.Default}, {"AdminLevel", u.Admin.String()},
-		{"WCKeys", List(u.WCKeys)}, {"DefaultWCKey", u.DefaultWCKey},
+		{"Name", u.Name}, {"DefaultAccount", u.DefaultAccount}, {"AdminLevel", u.Admin.String()},
+		{"WCKeys", FormatList(u.WCKeys)}, {"DefaultWCKey", u.DefaultWCKey},
 	}
 }
 
@@ -235,8 +235,8 @@ func Association(a *accounting.Association) []Field {
 		return nil
 	}
 	return append([]Field{
-		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", Number(a.Shares)},
-		{"Priority", formatBound(a.Priority)}, {"QOS", List(a.QOS)}, {"DefaultQOS", a.Default},
+		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", FormatUint(a.Shares)},
+		{"Priority", formatBound(a.Priority)}, {"QOS", FormatList(a.QOS)}, {"DefaultQOS", a.DefaultQOS},
 	}, limitFields(&a.Limits)...)
 }
 
@@ -250,7 +250,7 @@ func limitFields(l *accounting.Limits) []Field {
 	}
 }
 
-func scopedLimitFields(scope string, p *accounting.Part) []Field {
+func scopedLimitFields(scope string, p *accounting.MemberLimits) []Field {
 	return []Field{
 		{"MaxJobs" + scope, formatBound(p.Jobs)}, {"MaxSubmit" + scope, formatBound(p.Submit)}, {"MaxTRES" + scope, formatTRES(p.TRES)},
 		{"MaxTRESRunMins" + scope, formatTRES(p.TRESRunMins)}, {"MaxJobsAccrue" + scope, formatBound(p.JobsAccrue)},
@@ -263,10 +263,10 @@ func QOS(q *accounting.QOS) []Field {
 		return nil
 	}
 	out := []Field{
-		{"Name", q.Name}, {"Description", q.Description}, {"Priority", Number(q.Priority)}, {"Flags", q.Flags.String()},
+		{"Name", q.Name}, {"Description", q.Description}, {"Priority", FormatUint(q.Priority)}, {"Flags", q.Flags.String()},
 		{"UsageFactor", formatBound(q.UsageFactor)}, {"LimitFactor", formatBound(q.LimitFactor)}, {"UsageThreshold", formatBound(q.UsageThreshold)}, {"MinTRES", formatTRES(q.MinTRES)},
-		{"Preempt", List(q.Preempt)}, {"PreemptMode", q.PreemptText()}, {"GraceTime", Number(q.GraceTime)},
-		{"PreemptExemptTime", formatBound(q.Exempt)},
+		{"Preempt", FormatList(q.Preempt)}, {"PreemptMode", q.PreemptModeString()}, {"GraceTime", FormatUint(q.GraceTime)},
+		{"PreemptExemptTime", formatBound(q.PreemptExemptTime)},
 	}
 	out = append(out, limitFields(&q.Limits)...)
 	out = append(out, scopedLimitFields("PerUser", &q.PerUser)...)

@@ -9,7 +9,7 @@ import (
 
 // Grouper merges objects that have identical changes into one audit part. Parts keep the order in
 // which they were first added.
-type Groups struct {
+type Grouper struct {
 	kind  accounting.AuditKind
 	index map[string]int // index into parts, keyed by the encoded changes
 	parts []accounting.AuditPart
@@ -17,14 +17,14 @@ type Groups struct {
 }
 
 // NewGrouper returns an empty Grouper for objects of the given kind.
-func NewGroups(kind accounting.AuditKind) *Groups {
-	return &Groups{kind: kind, index: map[string]int{}}
+func NewGrouper(kind accounting.AuditKind) *Grouper {
+	return &Grouper{kind: kind, index: map[string]int{}}
 }
 
 // Add adds the named object, given its fields before and after the change.
-func (g *Groups) Add(name string, oldFields, newFields []Field) {
+func (g *Grouper) Add(name string, oldFields, newFields []Field) {
 	p := accounting.AuditPart{Kind: g.kind}
-	Compare(&p, oldFields, newFields)
+	Diff(&p, oldFields, newFields)
 	var key strings.Builder
 	for _, c := range p.Changes {
 		key.WriteString(c.Field + "\x00" + c.Before + "\x00" + c.After + "\x00")
@@ -41,14 +41,14 @@ func (g *Groups) Add(name string, oldFields, newFields []Field) {
 
 // AppendTo adds the groups to an audit record. Groups beyond accounting.MaxAuditParts are merged
 // into a final part that names the objects but omits their changes.
-func (g *Groups) Put(out *accounting.Audit) {
+func (g *Grouper) AppendTo(out *accounting.Audit) {
 	for i := range g.parts {
 		if i == accounting.MaxAuditParts-1 && len(g.parts) > accounting.MaxAuditParts {
 			var names []string
 			for _, more := range g.names[i:] {
 				names = append(names, more...)
 			}
-			rest := accounting.AuditPart{Kind: g.kind, Left: uint32(len(names))}
+			rest := accounting.AuditPart{Kind: g.kind, Omitted: uint32(len(names))}
 			rest.SetObjects(hostlist.Compress(names), len(names))
 			out.Add(rest)
 			return

@@ -55,7 +55,7 @@ func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, erro
 	c := completion{
 		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt,
 		User: j.Owner.User, UID: j.Owner.UID, Account: j.Account, QOS: j.QOS,
-		State: job.Word(j.State, 0, false), ExitCode: j.End.ExitCode, Signal: j.End.Signal, FailedNode: j.End.FailedNode,
+		State: job.StateName(j.State, 0, false), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal, FailedNode: j.Result.FailedNode,
 		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.Start.Unix(), End: j.Times.End.Unix(),
 	}
 	if a := &j.Array; a.JobID != 0 {
@@ -100,7 +100,7 @@ func (c *completion) setAllocation(a *job.Allocation) {
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
 		names = append(names, n.Name)
-		for _, d := range n.Devices {
+		for _, d := range n.Gres {
 			if c.Gres == nil {
 				c.Gres = make(map[string]uint64)
 			}
@@ -119,8 +119,8 @@ func (c *completion) setAllocation(a *job.Allocation) {
 
 // setUsage sums the measured usage of the batch script and the steps.
 func (c *completion) setUsage(j *job.Job) {
-	micros := j.End.Usage.UserUS + j.End.Usage.SystemUS
-	peak := j.End.Usage.MaxRSSKB
+	micros := j.Result.Usage.UserUS + j.Result.Usage.SystemUS
+	peak := j.Result.Usage.MaxRSSKB
 	for i := range j.Steps {
 		if j.Steps[i].ID == job.BatchStep {
 			continue // already in End.Usage

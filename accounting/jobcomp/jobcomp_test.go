@@ -13,10 +13,10 @@ func TestAppend(t *testing.T) {
 	j := &job.Job{
 		ID: 9, State: job.Failed, Attempt: 2, Account: "phys", QOS: "normal", Owner: &job.Owner{User: "alice", UID: 1001},
 		Request: &job.Request{Name: "a \"b\"\n", Partitions: []string{"gpu"}, Comment: "x", Batch: job.Batch{WorkDir: "/w"}},
-		Array:   job.Array{JobID: 7, Task: 0}, End: job.Result{ExitCode: 3, Usage: job.Usage{UserUS: 1_500_000, MaxRSSKB: 10}},
+		Array:   job.Array{JobID: 7, Task: 0}, Result: job.Result{ExitCode: 3, Usage: job.Usage{UserUS: 1_500_000, MaxRSSKB: 10}},
 		Alloc: &job.Allocation{CPUs: 8, MemoryMB: 100, Nodes: []job.Share{
-			{Name: "n1", Devices: []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 2}}},
-			{Name: "n2", Devices: []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 1}}},
+			{Name: "n1", Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 2}}},
+			{Name: "n2", Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 1}}},
 		}},
 		Steps: []job.Step{{ID: 0, Usage: job.Usage{SystemUS: 500_000, MaxRSSKB: 40}}, {ID: job.BatchStep, Usage: job.Usage{UserUS: 99_000_000}}},
 	}

@@ -16,11 +16,11 @@ import (
 func TestAudits(t *testing.T) {
 	dir := t.TempDir()
 	l := openLedger(t, dir)
-	var list []Numbered
+	var list []NumberedRecord
 	for i := 1; i <= 120; i++ {
 		r := testRecord(i)
 		if i%10 == 0 {
-			r = Numbered{uint64(i), accounting.Record{Audit: &accounting.Audit{At: december + job.Time(i-60)*1000, User: "admin", Asked: fmt.Sprint(i)}}}
+			r = NumberedRecord{uint64(i), accounting.Record{Audit: &accounting.Audit{At: december + job.Time(i-60)*1000, User: "admin", Request: fmt.Sprint(i)}}}
 		}
 		r.Number = uint64(i)
 		list = append(list, r)
@@ -33,10 +33,10 @@ func TestAudits(t *testing.T) {
 	requests := func(l *Ledger, from, to job.Time) []string {
 		var out []string
 		err := l.Audits(context.Background(), from, to, func(n uint64, a *accounting.Audit) bool {
-			if fmt.Sprint(n) != a.Asked {
+			if fmt.Sprint(n) != a.Request {
 				t.Errorf("record %d: got %+v", n, a)
 			}
-			out = append(out, a.Asked)
+			out = append(out, a.Request)
 			return len(out) < 12
 		})
 		if err != nil {
@@ -59,10 +59,10 @@ func TestAudits(t *testing.T) {
 		}); err != nil || jobs != 108 {
 			t.Errorf("%d jobs, %v", jobs, err)
 		}
-		if err := l.Check(); err != nil {
+		if err := l.Verify(); err != nil {
 			t.Error(err)
 		}
-		if more, err := l.Roll(context.Background(), time.UTC); err != nil || more {
+		if more, err := l.RollUp(context.Background(), time.UTC); err != nil || more {
 			t.Errorf("RollUp: more %v, err %v", more, err)
 		}
 	}

@@ -32,13 +32,13 @@ const (
 // Through.
 type mergedCorrection struct {
 	Through uint64
-	accounting.Corrected
+	accounting.CorrectedFields
 }
 
 // Code implements wire.Message.
 func (h *mergedCorrection) Code(c *wire.Coder) {
 	c.Uint64(1, &h.Through)
-	wire.Struct(c, 2, &h.Corrected)
+	wire.Struct(c, 2, &h.CorrectedFields)
 }
 
 func attemptKey(a accounting.Attempt) []byte {
@@ -49,11 +49,11 @@ func attemptKey(a accounting.Attempt) []byte {
 type correctionCache struct {
 	mu     sync.RWMutex
 	onDisk bool // the rollup file holds corrections too
-	recent []Numbered
+	recent []NumberedRecord
 	merged accounting.Corrections // recent, merged by attempt
 }
 
-func (c *correctionCache) add(list []Numbered) {
+func (c *correctionCache) add(list []NumberedRecord) {
 	for _, r := range list {
 		if r.Correction == nil {
 			continue
@@ -89,7 +89,7 @@ func (c *correctionCache) dropThrough(through uint64) {
 
 // lookup returns the cached correction of an attempt, whether there is one, and whether the rollup
 // file must be consulted as well.
-func (c *correctionCache) lookup(a accounting.Attempt) (fields accounting.Corrected, found, onDisk bool) {
+func (c *correctionCache) lookup(a accounting.Attempt) (fields accounting.CorrectedFields, found, onDisk bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	fields, found = c.merged[a]
@@ -112,7 +112,7 @@ func (l *Ledger) loadCorrections() error {
 		return err
 	}
 	for _, s := range l.segments {
-		if header := s.packed.Load(); s.currentMeta().Last <= through || header != nil && !header.Corrects {
+		if header := s.packed.Load(); s.currentMeta().Last <= through || header != nil && !header.HasCorrections {
 			continue
 		}
 		numbers, err := s.numbersIn(bucketCorrection)
@@ -131,7 +131,7 @@ func (l *Ledger) loadCorrections() error {
 			if err != nil {
 				return err
 			}
-			l.corrections.add([]Numbered{{Number: n, Record: r}})
+			l.corrections.add([]NumberedRecord{{Number: n, Record: r}})
 		}
 	}
 	return nil
@@ -145,7 +145,7 @@ func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 		err := l.rollups.View(func(tx *bolt.Tx) error {
 			before, err := readMergedCorrection(tx, a)
 			if err == nil && before.Through != 0 {
-				fields = fields.Over(before.Corrected)
+				fields = fields.Overlay(before.CorrectedFields)
 				found = true
 			}
 			return err
@@ -157,7 +157,7 @@ func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 	if !found {
 		return j, nil
 	}
-	return fields.Job(j), nil
+	return fields.Apply(j), nil
 }
 
 func readMergedCorrection(tx *bolt.Tx, a accounting.Attempt) (mergedCorrection, error) {
@@ -174,7 +174,7 @@ func readMergedCorrection(tx *bolt.Tx, a accounting.Attempt) (mergedCorrection, 
 
 // putCorrections merges corrections into the rollup file. It skips those already merged, which
 // happens when the rollups are rebuilt.
-func putCorrections(tx *bolt.Tx, list []Numbered) error {
+func putCorrections(tx *bolt.Tx, list []NumberedRecord) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -183,7 +183,7 @@ func putCorrections(tx *bolt.Tx, list []Numbered) error {
 		return err
 	}
 	for _, r := range list {
-		for _, a := range r.Correction.Of {
+		for _, a := range r.Correction.Attempts {
 			h, err := readMergedCorrection(tx, a)
 			if err != nil {
 				return err
@@ -191,7 +191,7 @@ func putCorrections(tx *bolt.Tx, list []Numbered) error {
 			if h.Through >= r.Number {
 				continue
 			}
-			h = mergedCorrection{Through: r.Number, Corrected: r.Correction.Over(h.Corrected)}
+			h = mergedCorrection{Through: r.Number, CorrectedFields: r.Correction.Overlay(h.CorrectedFields)}
 			if err := b.Put(attemptKey(a), wire.Encode(nil, &h)); err != nil {
 				return err
 			}
@@ -206,7 +206,7 @@ type rollupAdjuster struct {
 	batch  *rollup.Batch
 	// summed holds, for each adjusted attempt, the corrections that the rollups reflect once the
 	// batch is written.
-	summed map[accounting.Attempt]accounting.Corrected
+	summed map[accounting.Attempt]accounting.CorrectedFields
 }
 
 // apply replaces the usage of the corrected jobs in the batch.
@@ -214,10 +214,10 @@ func (adj *rollupAdjuster) apply(c *accounting.Correction) error {
 	if c.WCKey == nil && len(c.TRES) == 0 {
 		return nil
 	}
-	relevant := accounting.Corrected{WCKey: c.WCKey, TRES: c.TRES}
+	relevant := accounting.CorrectedFields{WCKey: c.WCKey, TRES: c.TRES}
 	wanted := map[accounting.Attempt]bool{}
 	var ids []job.ID
-	for _, a := range c.Of {
+	for _, a := range c.Attempts {
 		wanted[a] = true
 		ids = append(ids, a.ID)
 	}
@@ -230,15 +230,15 @@ func (adj *rollupAdjuster) apply(c *accounting.Correction) error {
 		if err != nil {
 			return err
 		}
-		next := relevant.Over(old)
-		adj.batch.Replace(old.Job(j), next.Job(j))
+		next := relevant.Overlay(old)
+		adj.batch.Replace(old.Apply(j), next.Apply(j))
 		adj.summed[a] = next
 		return nil
 	})
 }
 
 // reflected returns the corrections of an attempt that the rollups already reflect.
-func (adj *rollupAdjuster) reflected(a accounting.Attempt) (old accounting.Corrected, err error) {
+func (adj *rollupAdjuster) reflected(a accounting.Attempt) (old accounting.CorrectedFields, err error) {
 	if old, ok := adj.summed[a]; ok {
 		return old, nil
 	}

@@ -30,7 +30,7 @@ func dayEntries(n uint64, r *accounting.Record) []dayEntry {
 		return nil
 	}
 	var out []dayEntry
-	for day := nextDay(j.Times.Came()); day <= j.Times.End.Unix(); day += daySeconds {
+	for day := nextDay(j.Times.Earliest()); day <= j.Times.End.Unix(); day += daySeconds {
 		out = append(out, dayEntry{append(uint64Key(uint64(day)), uint64Key(n)...), append(idKey(job.ID(j.Owner.UID)), j.Owner.User...)})
 	}
 	return out
@@ -54,13 +54,13 @@ func putDayEntries(tx *bolt.Tx, list []dayEntry) error {
 // [from, to), until f returns false. A bound of 0 is open. f may also receive jobs outside the
 // interval, so callers must filter. If users (names or UIDs) is not empty, other users' jobs may
 // be skipped.
-func (l *Ledger) During(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
+func (l *Ledger) JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
 	return l.scanDuring(ctx, from, to, users, l.jobVisitor(f))
 }
 
 // JobsOnNodes is like JobsDuring for jobs that ran on any of the given nodes. It skips records
 // whose bytes contain none of the names, because decoding dominates the cost.
-func (l *Ledger) On(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
+func (l *Ledger) JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
 	visit := l.jobVisitor(f)
 	return l.scanDuring(ctx, from, to, nil, func(n uint64, record []byte) (bool, error) {
 		if len(nodes) <= maxScannedNames && !slices.ContainsFunc(nodes, func(name string) bool { return bytes.Contains(record, []byte(name)) }) {
@@ -105,9 +105,9 @@ func (l *Ledger) scanDuring(ctx context.Context, from, to job.Time, users []stri
 // scanUnindexed visits the records numbered first through last whose jobs ended at or after day.
 func (l *Ledger) scanUnindexed(ctx context.Context, first, last uint64, day int64, f visitor) error {
 	more := true
-	return l.Encoded(ctx, first, last, func(first uint64, records [][]byte) error {
+	return l.ReadEncoded(ctx, first, last, func(first uint64, records [][]byte) error {
 		for i, b := range records {
-			end, err := accounting.JobEnd(b)
+			end, err := accounting.DecodeJobEnd(b)
 			if err == nil && more && end.Unix() >= day {
 				more, err = f(first+uint64(i), b)
 			}
@@ -144,7 +144,7 @@ func (l *Ledger) activeAt(day int64, users []string) (numbers []uint64, through 
 
 // JobsByNumber calls f for the jobs with the given record numbers, which must be ascending, until
 // f returns false.
-func (l *Ledger) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	return l.scanByNumber(ctx, numbers, l.jobVisitor(f))
 }
 

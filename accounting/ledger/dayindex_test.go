@@ -34,7 +34,7 @@ func TestJobsDuring_MatchesRecords(t *testing.T) {
 				rt.Fatal(err)
 			}
 			if i+1 == rolled {
-				if _, err := l.Roll(context.Background(), time.UTC); err != nil {
+				if _, err := l.RollUp(context.Background(), time.UTC); err != nil {
 					rt.Fatal(err)
 				}
 			}
@@ -44,10 +44,10 @@ func TestJobsDuring_MatchesRecords(t *testing.T) {
 				rt.Fatal(err)
 			}
 		}
-		kept := accounting.Kept{}
+		kept := accounting.Retention{}
 		if rapid.Bool().Draw(rt, "some are deleted") {
 			kept.Jobs = month(rapid.SampledFrom([]time.Month{4, 5, 11}).Draw(rt, "from this month on they are kept"))
-			l.Keep(kept)
+			l.SetRetention(kept)
 			if err := l.Purge(context.Background(), time.UTC); err != nil {
 				rt.Fatal(err)
 			}
@@ -64,10 +64,10 @@ func TestJobsDuring_MatchesRecords(t *testing.T) {
 		users := rapid.SampledFrom([][]string{nil, {"ann"}, {"7"}, {"nobody"}}).Draw(rt, "users")
 		wanted := func(j *job.Job) bool {
 			known := len(users) == 0 || slices.Contains(users, j.Owner.User) || slices.Contains(users, "7")
-			return known && j.Times.Came() < to && j.Times.End >= max(from, kept.Jobs)
+			return known && j.Times.Earliest() < to && j.Times.End >= max(from, kept.Jobs)
 		}
 		var got, want []job.ID
-		err = l.During(context.Background(), from, to, users, func(_ uint64, j *job.Job) bool {
+		err = l.JobsDuring(context.Background(), from, to, users, func(_ uint64, j *job.Job) bool {
 			if wanted(j) {
 				got = append(got, j.ID)
 			}
@@ -92,21 +92,21 @@ func TestJobsDuring_MatchesRecords(t *testing.T) {
 func TestJobsDuring_UsesDayIndex(t *testing.T) {
 	l := openLedger(t, t.TempDir())
 	const jobs, day = 3000, job.Time(daySeconds * 1000)
-	var list []Numbered
+	var list []NumberedRecord
 	for n := uint64(1); n <= jobs; n++ { // three a day
 		end := job.Time(1_700_006_400_000) + job.Time(n)*day/3
-		list = append(list, Numbered{n, accounting.Record{Job: &job.Job{ID: job.ID(n), State: job.Completed, Owner: &job.Owner{User: "ann"}, Request: &job.Request{},
+		list = append(list, NumberedRecord{n, accounting.Record{Job: &job.Job{ID: job.ID(n), State: job.Completed, Owner: &job.Owner{User: "ann"}, Request: &job.Request{},
 			Times: job.Times{Submit: end - day, Eligible: end - day, Start: end - day/2, End: end}}}})
 	}
 	if err := l.Append(jobs, list); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Roll(context.Background(), time.UTC); err != nil {
+	if _, err := l.RollUp(context.Background(), time.UTC); err != nil {
 		t.Fatal(err)
 	}
 	from := list[9].Job.Times.End
 	read := 0
-	if err := l.During(context.Background(), from, from+day, nil, func(uint64, *job.Job) bool {
+	if err := l.JobsDuring(context.Background(), from, from+day, nil, func(uint64, *job.Job) bool {
 		read++
 		return true
 	}); err != nil {
@@ -120,7 +120,7 @@ func TestJobsDuring_UsesDayIndex(t *testing.T) {
 // Jobs are found by node name, both below and above maxScannedNames.
 func TestJobsOnNodes(t *testing.T) {
 	l := openLedger(t, t.TempDir())
-	var list []Numbered
+	var list []NumberedRecord
 	for n, nodes := range [][]string{{"n1"}, {"n2"}, {"n3", "n1"}, nil} {
 		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Owner: &job.Owner{}, Request: &job.Request{}, Times: job.Times{Submit: december, Start: december, End: december + 1000}}
 		if nodes != nil {
@@ -129,7 +129,7 @@ func TestJobsOnNodes(t *testing.T) {
 		for _, name := range nodes {
 			j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Name: name})
 		}
-		list = append(list, Numbered{uint64(n + 1), accounting.Record{Job: j}})
+		list = append(list, NumberedRecord{uint64(n + 1), accounting.Record{Job: j}})
 	}
 	if err := l.Append(4, list); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func TestJobsOnNodes(t *testing.T) {
 		want  []job.ID
 	}{{[]string{"n1"}, []job.ID{1, 3}}, {[]string{"n2", "n3"}, []job.ID{2, 3}}, {[]string{"n9"}, nil}, {slices.Repeat([]string{"n9"}, maxScannedNames+1), []job.ID{1, 2, 3, 4}}} {
 		var got []job.ID
-		err := l.On(t.Context(), c.names, december, december+9000, func(_ uint64, j *job.Job) bool {
+		err := l.JobsOnNodes(t.Context(), c.names, december, december+9000, func(_ uint64, j *job.Job) bool {
 			got = append(got, j.ID)
 			return true
 		})

@@ -23,7 +23,7 @@ const (
 	largeSeconds  = 2 * 365 * 86400
 )
 
-func largeJob(n, of int) Numbered {
+func largeJob(n, of int) NumberedRecord {
 	end := job.Time(largeFrom+int64(n)*largeSeconds/int64(of)) * 1000
 	user := n * 7919 % largeUsers
 	ran := job.Time(60+n%7200) * 1000
@@ -36,8 +36,8 @@ func largeJob(n, of int) Numbered {
 		Alloc: &job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 8000, Billing: 4,
 			Nodes: []job.Share{{Node: job.NodeID(1 + n%500), Name: fmt.Sprint("n", 1+n%500), CPUs: 4, MemoryMB: 8000}}},
 	}
-	j.End.Usage = job.Usage{UserUS: uint64(ran) * 3000, MaxRSSKB: 4 << 20}
-	return Numbered{Number: uint64(n), Record: accounting.Record{Job: j}}
+	j.Result.Usage = job.Usage{UserUS: uint64(ran) * 3000, MaxRSSKB: 4 << 20}
+	return NumberedRecord{Number: uint64(n), Record: accounting.Record{Job: j}}
 }
 
 // largeLedger builds the ledger, resuming where a previous run stopped.
@@ -58,7 +58,7 @@ func largeLedger(b *testing.B) (*Ledger, int) {
 	begun := time.Now()
 	first := int(l.Last()) + 1
 	for n := first; n <= jobs; {
-		var list []Numbered
+		var list []NumberedRecord
 		for ; n <= jobs && len(list) < 20_000; n++ {
 			list = append(list, largeJob(n, jobs))
 		}
@@ -99,13 +99,13 @@ func BenchmarkLargeUsage(b *testing.B) {
 	l, _ := largeLedger(b)
 	for more := true; more; {
 		var err error
-		if more, err = l.Roll(context.Background(), time.UTC); err != nil {
+		if more, err = l.RollUp(context.Background(), time.UTC); err != nil {
 			b.Fatal(err)
 		}
 	}
 	keys := 0
 	for b.Loop() {
-		u, _, err := l.Use(context.Background(), time.UTC, largeFrom, largeFrom+31*86400)
+		u, _, err := l.Usage(context.Background(), time.UTC, largeFrom, largeFrom+31*86400)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func BenchmarkLargeMonth(b *testing.B) {
 	found := 0
 	for b.Loop() {
 		found = 0
-		err := l.During(context.Background(), largeFrom*1000, (largeFrom+31*86400)*1000, nil, func(uint64, *job.Job) bool {
+		err := l.JobsDuring(context.Background(), largeFrom*1000, (largeFrom+31*86400)*1000, nil, func(uint64, *job.Job) bool {
 			found++
 			return true
 		})

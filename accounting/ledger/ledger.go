@@ -30,7 +30,7 @@ import (
 var ErrGap = errors.New("records are missing")
 
 // NumberedRecord is a history record with its outbox number.
-type Numbered struct {
+type NumberedRecord struct {
 	Number uint64 // starts at 1
 	accounting.Record
 }
@@ -38,7 +38,7 @@ type Numbered struct {
 // Ledger is the job history of one replica. It is safe for concurrent use.
 type Ledger struct {
 	dir       string
-	retention atomic.Pointer[accounting.Kept]
+	retention atomic.Pointer[accounting.Retention]
 	appendMu  sync.Mutex // serializes Append
 
 	rollupMu sync.Mutex // serializes writes to the rollup file
@@ -58,7 +58,7 @@ func Open(dir string) (*Ledger, error) {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}
 	l := &Ledger{dir: dir}
-	l.retention.Store(&accounting.Kept{})
+	l.retention.Store(&accounting.Retention{})
 	months, packed, err := scanDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
@@ -107,7 +107,7 @@ func (l *Ledger) Last() uint64 {
 // records that the ledger already has, so a batch may be repeated after a crash or an error. The
 // rest must be consecutive from Last+1 to through, or Append returns ErrGap. After an error a
 // prefix of the batch may have been written; Last shows how much.
-func (l *Ledger) Append(through uint64, records []Numbered) error {
+func (l *Ledger) Append(through uint64, records []NumberedRecord) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	last := l.Last()
@@ -138,7 +138,7 @@ func (l *Ledger) Append(through uint64, records []Numbered) error {
 	return nil
 }
 
-func checkContiguous(last, through uint64, records []Numbered) error {
+func checkContiguous(last, through uint64, records []NumberedRecord) error {
 	next := last + 1
 	for _, r := range records {
 		if r.Number != next {
@@ -158,7 +158,7 @@ func checkContiguous(last, through uint64, records []Numbered) error {
 // segmentFor returns the last segment, or creates a new one if the record ended in a later month.
 // A late record from an earlier month goes into the last segment, so that each segment holds
 // consecutive numbers.
-func (l *Ledger) segmentFor(r Numbered) (*segment, error) {
+func (l *Ledger) segmentFor(r NumberedRecord) (*segment, error) {
 	month := recordMonth(&r.Record)
 	if n := len(l.segments); n > 0 && month <= l.segments[n-1].month {
 		return l.segments[n-1], nil
@@ -180,7 +180,7 @@ const monthFormat = "2006-01"
 
 // Verify rereads every record and compares it with the segment checksums. The error names the
 // damaged segment.
-func (l *Ledger) Check() error {
+func (l *Ledger) Verify() error {
 	for _, s := range l.currentSegments() {
 		if err := s.verify(); err != nil {
 			return err
@@ -191,18 +191,18 @@ func (l *Ledger) Check() error {
 
 // Checksum identifies the contents of one segment. Replicas with the same records have the same
 // checksums.
-type Sum struct {
+type Checksum struct {
 	Month       string // such as "2026-07"
 	First, Last uint64 // record numbers; Last < First if the segment is empty
 	Hash        [32]byte
 }
 
 // Checksums returns the checksum of each segment, oldest month first.
-func (l *Ledger) Sums() []Sum {
-	var sums []Sum
+func (l *Ledger) Checksums() []Checksum {
+	var sums []Checksum
 	for _, s := range l.currentSegments() {
 		m := s.currentMeta()
-		sums = append(sums, Sum{s.month, m.Before + 1, m.Last, m.Hash})
+		sums = append(sums, Checksum{s.month, m.Before + 1, m.Last, m.Hash})
 	}
 	return sums
 }
@@ -218,7 +218,7 @@ func (l *Ledger) currentSegments() []*segment {
 func Decode(b []byte) (accounting.Record, error) {
 	var r accounting.Record
 	err := wire.Decode(b, &r)
-	if err == nil && !r.Whole() {
+	if err == nil && !r.IsValid() {
 		err = errors.New("exactly one field must be set")
 	}
 	if err != nil {

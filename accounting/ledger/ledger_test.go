@@ -21,11 +21,11 @@ import (
 )
 
 // december is one minute before the start of December 2026.
-var december = job.TimeOf(time.Date(2026, 11, 30, 23, 59, 0, 0, time.UTC))
+var december = job.NewTime(time.Date(2026, 11, 30, 23, 59, 0, 0, time.UTC))
 
 // testRecord returns the n-th record. Jobs end one second apart, and every three form an array.
-func testRecord(n int) Numbered {
-	return Numbered{uint64(n), accounting.Record{Job: &job.Job{
+func testRecord(n int) NumberedRecord {
+	return NumberedRecord{uint64(n), accounting.Record{Job: &job.Job{
 		ID:      job.ID(1000 + n),
 		Array:   job.Array{JobID: job.ID(1000 + n/3*3), Task: uint32(n % 3)},
 		State:   job.Completed,
@@ -35,8 +35,8 @@ func testRecord(n int) Numbered {
 	}}}
 }
 
-func testRecords(from, to int) []Numbered {
-	var out []Numbered
+func testRecords(from, to int) []NumberedRecord {
+	var out []NumberedRecord
 	for n := from; n <= to; n++ {
 		out = append(out, testRecord(n))
 	}
@@ -106,7 +106,7 @@ func TestReadBack(t *testing.T) {
 		if got := readNumbers(t, l, 0, 0, 1060); !reflect.DeepEqual(got, []int{60, 61, 62}) {
 			t.Errorf("by array: %v", got)
 		}
-		if err := l.Check(); err != nil {
+		if err := l.Verify(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -119,14 +119,14 @@ func TestReadBack(t *testing.T) {
 		t.Errorf("Last is %d after reopening", l.Last())
 	}
 	check(l)
-	if sums := l.Sums(); len(sums) != 2 || sums[0].Month != "2026-11" || sums[0].Last != 59 || sums[1].First != 60 || sums[1].Last != 1000 {
+	if sums := l.Checksums(); len(sums) != 2 || sums[0].Month != "2026-11" || sums[0].Last != 59 || sums[1].First != 60 || sums[1].Last != 1000 {
 		t.Errorf("segments: %+v", sums)
 	}
 }
 
 func TestJobs_OrderOfLateRecords(t *testing.T) {
 	l := openLedger(t, t.TempDir())
-	late := []Numbered{testRecord(100), testRecord(5), testRecord(101), testRecord(3)}
+	late := []NumberedRecord{testRecord(100), testRecord(5), testRecord(101), testRecord(3)}
 	for i := range late {
 		late[i].Number = uint64(i + 1)
 	}
@@ -146,7 +146,7 @@ func TestJobs_OneRecordPerAttempt(t *testing.T) {
 	l := openLedger(t, t.TempDir())
 	again := testRecord(1)
 	again.Number = 2
-	if err := l.Append(2, []Numbered{testRecord(1), again}); err != nil {
+	if err := l.Append(2, []NumberedRecord{testRecord(1), again}); err != nil {
 		t.Fatal(err)
 	}
 	if got := readNumbers(t, l, 0, 0, 1001); !reflect.DeepEqual(got, []int{1, 1}) {
@@ -165,12 +165,12 @@ func TestAppend_DuplicatesAndGaps(t *testing.T) {
 	}
 	for _, c := range []struct {
 		through uint64
-		batch   []Numbered
+		batch   []NumberedRecord
 	}{
 		{130, testRecords(122, 130)},
 		{130, testRecords(121, 129)},
 		{130, nil},
-		{122, []Numbered{testRecord(121), testRecord(121)}},
+		{122, []NumberedRecord{testRecord(121), testRecord(121)}},
 	} {
 		if err := l.Append(c.through, c.batch); !errors.Is(err, ErrGap) {
 			t.Errorf("through %d: got %v, want ErrGap", c.through, err)
@@ -190,11 +190,11 @@ func TestChecksums_IndependentOfBatching(t *testing.T) {
 	b := openLedger(t, t.TempDir())
 	fill(t, a, 1, 300, 7)
 	fill(t, b, 1, 300, 120)
-	if !reflect.DeepEqual(a.Sums(), b.Sums()) {
-		t.Errorf("%x\n%x", a.Sums(), b.Sums())
+	if !reflect.DeepEqual(a.Checksums(), b.Checksums()) {
+		t.Errorf("%x\n%x", a.Checksums(), b.Checksums())
 	}
 	fill(t, b, 301, 301, 1)
-	if reflect.DeepEqual(a.Sums(), b.Sums()) {
+	if reflect.DeepEqual(a.Checksums(), b.Checksums()) {
 		t.Error("checksums are still equal after an extra record")
 	}
 }
@@ -208,14 +208,14 @@ func TestReadEncoded_CopyIsIdentical(t *testing.T) {
 	fill(t, b, 1, 7, 7)
 	copied := func(through uint64) {
 		t.Helper()
-		err := a.Encoded(context.Background(), b.Last()+1, through, func(first uint64, encoded [][]byte) error {
-			var list []Numbered
+		err := a.ReadEncoded(context.Background(), b.Last()+1, through, func(first uint64, encoded [][]byte) error {
+			var list []NumberedRecord
 			for i, r := range encoded {
 				rec, err := Decode(r)
 				if err != nil {
 					return err
 				}
-				list = append(list, Numbered{first + uint64(i), rec})
+				list = append(list, NumberedRecord{first + uint64(i), rec})
 			}
 			return b.Append(first+uint64(len(list))-1, list)
 		})
@@ -228,14 +228,14 @@ func TestReadEncoded_CopyIsIdentical(t *testing.T) {
 		t.Errorf("copied through %d, want 100", b.Last())
 	}
 	copied(n + 5) // beyond the last record
-	if !reflect.DeepEqual(a.Sums(), b.Sums()) {
-		t.Errorf("%x\n%x", a.Sums(), b.Sums())
+	if !reflect.DeepEqual(a.Checksums(), b.Checksums()) {
+		t.Errorf("%x\n%x", a.Checksums(), b.Checksums())
 	}
-	if err := b.Check(); err != nil {
+	if err := b.Verify(); err != nil {
 		t.Error(err)
 	}
 	stop := errors.New("enough")
-	if err := a.Encoded(context.Background(), 1, n, func(uint64, [][]byte) error { return stop }); !errors.Is(err, stop) {
+	if err := a.ReadEncoded(context.Background(), 1, n, func(uint64, [][]byte) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("got %v, want the callback's error", err)
 	}
 }
@@ -277,7 +277,7 @@ func TestVerify_DetectsCorruption(t *testing.T) {
 			if err := l.segments[0].db.Update(change); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Check(); err == nil || !strings.Contains(err.Error(), "2026-11") {
+			if err := l.Verify(); err == nil || !strings.Contains(err.Error(), "2026-11") {
 				t.Errorf("got %v", err)
 			}
 			if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { return true }); err == nil {
@@ -329,7 +329,7 @@ func TestHundredThousandRecords(t *testing.T) {
 	if count != n || l.Last() != n {
 		t.Errorf("%d records, last %d", count, l.Last())
 	}
-	if err := l.Check(); err != nil {
+	if err := l.Verify(); err != nil {
 		t.Error(err)
 	}
 }
@@ -370,7 +370,7 @@ func TestCrash(t *testing.T) {
 		if got := readNumbers(t, l, 0, 0); len(got) != int(l.Last()) {
 			t.Fatalf("round %d: %d records, last number %d", round, len(got), l.Last())
 		}
-		if err := l.Check(); err != nil {
+		if err := l.Verify(); err != nil {
 			t.Fatal(err)
 		}
 		l.Close()
@@ -414,8 +414,8 @@ func TestWarm(t *testing.T) {
 		t.Error(err)
 	}
 	fill(t, l, 1, 500, 60)
-	before := l.Sums()
-	if err := l.Warm(t.Context()); err != nil || !slices.Equal(l.Sums(), before) {
-		t.Errorf("%v: %v, want %v", err, l.Sums(), before)
+	before := l.Checksums()
+	if err := l.Warm(t.Context()); err != nil || !slices.Equal(l.Checksums(), before) {
+		t.Errorf("%v: %v, want %v", err, l.Checksums(), before)
 	}
 }

@@ -34,8 +34,8 @@ type packedHeader struct {
 	Meta     segmentMeta
 	FirstEnd job.Time // earliest job end time; 0 if there are no jobs
 	// LowID and HighID bound the job and array IDs in the segment.
-	LowID, HighID job.ID
-	Corrects      bool
+	LowID, HighID  job.ID
+	HasCorrections bool
 }
 
 // Code implements wire.Message.
@@ -44,12 +44,12 @@ func (h *packedHeader) Code(c *wire.Coder) {
 	wire.Int(c, 2, &h.FirstEnd)
 	wire.Uint(c, 3, &h.LowID)
 	wire.Uint(c, 4, &h.HighID)
-	c.Bool(5, &h.Corrects)
+	c.Bool(5, &h.HasCorrections)
 }
 
 // buildHeader computes the packedHeader from an open segment file.
 func buildHeader(tx *bolt.Tx, meta *segmentMeta) *packedHeader {
-	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, Corrects: tx.Bucket([]byte(bucketCorrection)) != nil}
+	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, HasCorrections: tx.Bucket([]byte(bucketCorrection)) != nil}
 	if k, _ := tx.Bucket([]byte(bucketEnd)).Cursor().First(); k != nil {
 		h.FirstEnd = job.Time(binary.BigEndian.Uint64(k))
 	}
@@ -82,7 +82,7 @@ func (l *Ledger) Pack(ctx context.Context, before string) error {
 
 // EvictUnpacked removes the temporary copies of packed segments that have not been read since the
 // previous call.
-func (l *Ledger) PutAway() error {
+func (l *Ledger) EvictUnpacked() error {
 	var errs []error
 	for _, s := range l.currentSegments() {
 		if s.isPacked() && !s.recentlyRead.Swap(false) {

@@ -24,7 +24,7 @@ func TestPackedMonths(t *testing.T) {
 	dir := t.TempDir()
 	l := openLedger(t, dir)
 	fill(t, l, 1, 1000, 70)
-	sums := l.Sums()
+	sums := l.Checksums()
 	all := readNumbers(t, l, 0, 0)
 	if err := l.Pack(context.Background(), "2027-06"); err != nil {
 		t.Fatal(err)
@@ -49,14 +49,14 @@ func TestPackedMonths(t *testing.T) {
 		if got := readNumbers(t, l, 0, 0); !slices.Equal(got, all) {
 			t.Errorf("%d records, want %d", len(got), len(all))
 		}
-		if got := l.Sums(); !slices.Equal(got, sums) {
+		if got := l.Checksums(); !slices.Equal(got, sums) {
 			t.Errorf("sums %v, want %v", got, sums)
 		}
-		if err := l.Check(); err != nil {
+		if err := l.Verify(); err != nil {
 			t.Error(err)
 		}
 		for _, stays := range []bool{true, false} { // read since the previous call, then not
-			if err := l.PutAway(); err != nil || exists(unpacked) != stays {
+			if err := l.EvictUnpacked(); err != nil || exists(unpacked) != stays {
 				t.Errorf("EvictUnpacked: err %v, unpacked copy exists: %t, want %t", err, exists(unpacked), stays)
 			}
 		}
@@ -112,7 +112,7 @@ func TestPack_ConcurrentReaders(t *testing.T) {
 		t.Error(err)
 	}
 	for range 20 {
-		if err := l.PutAway(); err != nil {
+		if err := l.EvictUnpacked(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestPack_InterruptedOrCorrupt(t *testing.T) {
 	if err := os.WriteFile(packed, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := openLedger(t, dir).Check(); err == nil || !strings.Contains(err.Error(), "2026-11") {
+	if err := openLedger(t, dir).Verify(); err == nil || !strings.Contains(err.Error(), "2026-11") {
 		t.Errorf("a damaged packed file: %v, want an error that names its month", err)
 	}
 }

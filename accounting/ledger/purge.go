@@ -19,7 +19,7 @@ const tmpPurgeFile = "purge.new"
 
 // SetRetention sets the retention cutoffs. Queries hide older records immediately; Purge deletes
 // them.
-func (l *Ledger) Keep(k accounting.Kept) {
+func (l *Ledger) SetRetention(k accounting.Retention) {
 	if *l.retention.Load() != k {
 		l.retention.Store(&k)
 	}
@@ -29,7 +29,7 @@ func (l *Ledger) Keep(k accounting.Kept) {
 // never touches the last segment, which is still appended to. Like Pack, it throttles itself.
 func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
 	retention := *l.retention.Load()
-	if retention == (accounting.Kept{}) {
+	if retention == (accounting.Retention{}) {
 		return nil
 	}
 	if err := l.trimRollups(retention, zone); err != nil {
@@ -49,7 +49,7 @@ func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
 }
 
 // needsPurge reports whether the segment may hold data that is past retention.
-func (s *segment) needsPurge(k accounting.Kept) (bool, error) {
+func (s *segment) needsPurge(k accounting.Retention) (bool, error) {
 	begin, err := time.Parse(monthFormat, s.month)
 	if err != nil {
 		return false, err
@@ -57,7 +57,7 @@ func (s *segment) needsPurge(k accounting.Kept) (bool, error) {
 	meta := s.currentMeta()
 	first := job.Time(begin.UnixMilli())
 	end := job.Time(begin.AddDate(0, 1, 0).UnixMilli())
-	if !k.Reduces(meta.Kept, 0, end) {
+	if !k.PurgesMore(meta.Retention, 0, end) {
 		return false, nil // decided without opening the file
 	}
 	header := s.packed.Load()
@@ -70,11 +70,11 @@ func (s *segment) needsPurge(k accounting.Kept) (bool, error) {
 	if err == nil && header.FirstEnd != 0 {
 		first = min(first, header.FirstEnd)
 	}
-	return k.Reduces(meta.Kept, first, end), err
+	return k.PurgesMore(meta.Retention, first, end), err
 }
 
 // purgeSegment rewrites a segment with only the retained part of each record.
-func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Kept) error {
+func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Retention) error {
 	path := filepath.Join(s.dir, tmpPurgeFile)
 	if err := removeIfExists(path); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Kept
 		return err
 	}
 	old := s.currentMeta()
-	meta := segmentMeta{Version: segmentVersion, Before: old.Before, Last: old.Before, Kept: k}
+	meta := segmentMeta{Version: segmentVersion, Before: old.Before, Last: old.Before, Retention: k}
 	err = initSegment(db, &meta)
 	for err == nil && meta.Last < old.Last {
 		start := time.Now()
@@ -104,32 +104,32 @@ func (l *Ledger) reduceBatch(s *segment, db *bolt.DB, meta *segmentMeta, last ui
 	if err != nil {
 		return err
 	}
-	list := make([]Numbered, len(encoded))
+	list := make([]NumberedRecord, len(encoded))
 	for i, b := range encoded {
 		r, err := Decode(b)
 		if err != nil {
 			return err
 		}
 		// Apply corrections first, so that rollups can be rebuilt from the reduced record.
-		if r.Job != nil && r.Job.Times.End < meta.Kept.Jobs {
+		if r.Job != nil && r.Job.Times.End < meta.Retention.Jobs {
 			if r.Job, err = l.applyCorrections(r.Job); err != nil {
 				return err
 			}
 		}
-		list[i] = Numbered{Number: meta.Last + 1 + uint64(i), Record: meta.Kept.Reduce(&r)}
+		list[i] = NumberedRecord{Number: meta.Last + 1 + uint64(i), Record: meta.Retention.Reduce(&r)}
 	}
 	return db.Update(func(tx *bolt.Tx) error { return putRecords(tx, meta, list) })
 }
 
 // trimRollups deletes rollups, events and day index entries that are past retention.
-func (l *Ledger) trimRollups(k accounting.Kept, zone *time.Location) error {
+func (l *Ledger) trimRollups(k accounting.Retention, zone *time.Location) error {
 	l.rollupMu.Lock()
 	defer l.rollupMu.Unlock()
 	if _, err := l.prepareRollups(zone); err != nil {
 		return err
 	}
 	err := l.rollups.Update(func(tx *bolt.Tx) error {
-		from := uint64Key(uint64(k.UsageFrom(zone)))
+		from := uint64Key(uint64(k.UsageStart(zone)))
 		for _, g := range rollup.Grains() {
 			if err := deleteBefore(tx.Bucket(grainBucket(g)), from); err != nil {
 				return err

@@ -14,7 +14,7 @@ import (
 	"muster/job"
 )
 
-func month(m time.Month) job.Time { return job.TimeOf(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
+func month(m time.Month) job.Time { return job.NewTime(time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)) }
 
 // Purged jobs disappear from queries but remain in the rollups, even in rebuilt ones and on a
 // replica that copied the purged records. All replicas end up with identical segments, regardless
@@ -26,21 +26,21 @@ func TestPurge(t *testing.T) {
 	}
 	const begin, end = 1772323200, 1796083200 // March to December 2026
 	for seed := range 6 {
-		list := rapid.Custom(func(t *rapid.T) []Numbered { return randomHistory(t, begin, end) }).Example(seed)
-		list = append(list, Numbered{uint64(len(list) + 1), accounting.Record{Audit: &accounting.Audit{At: month(12) + 40*86_400_000}}}) // starts the last segment
+		list := rapid.Custom(func(t *rapid.T) []NumberedRecord { return randomHistory(t, begin, end) }).Example(seed)
+		list = append(list, NumberedRecord{uint64(len(list) + 1), accounting.Record{Audit: &accounting.Audit{At: month(12) + 40*86_400_000}}}) // starts the last segment
 		for i := range list {
 			if j := list[i].Job; j != nil {
 				j.Steps = []job.Step{{ID: 0, Usage: job.Usage{UserUS: 5_000_000, MaxRSSKB: 9000}}}
 			}
 		}
-		want := accounting.Kept{Jobs: month(11), Steps: month(12), Events: month(5)}
+		want := accounting.Retention{Jobs: month(11), Steps: month(12), Events: month(5)}
 		if seed%3 == 0 {
 			want.Usage = month(4)
 		}
 		ledgers := []*Ledger{openLedger(t, t.TempDir()), openLedger(t, t.TempDir()), openLedger(t, t.TempDir())}
-		purge := func(l *Ledger, k accounting.Kept) {
+		purge := func(l *Ledger, k accounting.Retention) {
 			t.Helper()
-			l.Keep(k)
+			l.SetRetention(k)
 			if err := l.Purge(t.Context(), berlin); err != nil {
 				t.Fatal(err)
 			}
@@ -51,48 +51,48 @@ func TestPurge(t *testing.T) {
 			}
 		}
 		for more := true; more; {
-			if more, err = ledgers[0].Roll(t.Context(), berlin); err != nil {
+			if more, err = ledgers[0].RollUp(t.Context(), berlin); err != nil {
 				t.Fatal(err)
 			}
 		}
 		purge(ledgers[0], want)
-		purge(ledgers[1], accounting.Kept{Jobs: month(4), Events: month(4)})
+		purge(ledgers[1], accounting.Retention{Jobs: month(4), Events: month(4)})
 		purge(ledgers[1], want)
 		joining := func(first uint64, records [][]byte) error {
-			var part []Numbered
+			var part []NumberedRecord
 			for i, b := range records {
 				r, err := Decode(b)
 				if err != nil {
 					return err
 				}
-				part = append(part, Numbered{first + uint64(i), r})
+				part = append(part, NumberedRecord{first + uint64(i), r})
 			}
 			return ledgers[2].Append(first+uint64(len(part))-1, part)
 		}
-		if err := ledgers[0].Encoded(t.Context(), 1, uint64(len(list)), joining); err != nil {
+		if err := ledgers[0].ReadEncoded(t.Context(), 1, uint64(len(list)), joining); err != nil {
 			t.Fatal(err)
 		}
 		purge(ledgers[2], want)
 		for i, l := range ledgers {
-			if got := l.Sums(); !slices.Equal(got, ledgers[0].Sums()) {
-				t.Errorf("seed %d, ledger %d: %x, want %x", seed, i, got, ledgers[0].Sums())
+			if got := l.Checksums(); !slices.Equal(got, ledgers[0].Checksums()) {
+				t.Errorf("seed %d, ledger %d: %x, want %x", seed, i, got, ledgers[0].Checksums())
 			}
-			if err := l.Check(); err != nil {
+			if err := l.Verify(); err != nil {
 				t.Error(err)
 			}
 			checkRetained(t, l, list, want)
 			for more := true; more; {
-				if more, err = l.Roll(t.Context(), berlin); err != nil {
+				if more, err = l.RollUp(t.Context(), berlin); err != nil {
 					t.Fatal(err)
 				}
 			}
-			checkUsage(t, l, list, berlin, max(begin, want.UsageFrom(berlin)), end)
+			checkUsage(t, l, list, berlin, max(begin, want.UsageStart(berlin)), end)
 		}
 	}
 }
 
 // checkRetained verifies that queries return exactly the retained jobs and steps.
-func checkRetained(t *testing.T, l *Ledger, list []Numbered, k accounting.Kept) {
+func checkRetained(t *testing.T, l *Ledger, list []NumberedRecord, k accounting.Retention) {
 	t.Helper()
 	var want, got, byID []job.ID
 	ids := []job.ID{}
@@ -130,7 +130,7 @@ func TestPurge_SkipsUnaffectedSegments(t *testing.T) {
 	dir := t.TempDir()
 	l := openLedger(t, dir)
 	fill(t, l, 1, 300, 300) // November and December
-	l.Keep(accounting.Kept{Jobs: december + 86_400_000})
+	l.SetRetention(accounting.Retention{Jobs: december + 86_400_000})
 	for range 2 {
 		if err := l.Purge(context.Background(), time.UTC); err != nil {
 			t.Fatal(err)
@@ -157,20 +157,20 @@ func TestPurge_SkipsUnaffectedSegments(t *testing.T) {
 // Node events are reported while they are retained, even if the usage of that period is not.
 func TestEventsOutliveUsage(t *testing.T) {
 	l := openLedger(t, t.TempDir())
-	e := &accounting.Event{Kind: accounting.NodeDown, Name: "n1", From: month(5), To: month(6), Has: accounting.Amounts{{Name: "cpu", Count: 8}}}
-	if err := l.Append(1, []Numbered{{1, accounting.Record{Event: e}}}); err != nil {
+	e := &accounting.Event{Kind: accounting.NodeDown, Name: "n1", From: month(5), To: month(6), TRES: accounting.TRESList{{Name: "cpu", Count: 8}}}
+	if err := l.Append(1, []NumberedRecord{{1, accounting.Record{Event: e}}}); err != nil {
 		t.Fatal(err)
 	}
-	l.Keep(accounting.Kept{Usage: month(11)})
+	l.SetRetention(accounting.Retention{Usage: month(11)})
 	for _, summed := range []bool{false, true} {
-		u, _, err := l.Use(t.Context(), time.UTC, month(4).Unix(), month(12).Unix())
+		u, _, err := l.Usage(t.Context(), time.UTC, month(4).Unix(), month(12).Unix())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(u.Events) != 1 || u.Parts("cpu").Reported != 0 {
-			t.Errorf("rolled up: %t; got events %v and expired usage %+v", summed, u.Events, u.Parts("cpu"))
+		if len(u.Events) != 1 || u.Utilization("cpu").Reported != 0 {
+			t.Errorf("rolled up: %t; got events %v and expired usage %+v", summed, u.Events, u.Utilization("cpu"))
 		}
-		if _, err := l.Roll(t.Context(), time.UTC); err != nil {
+		if _, err := l.RollUp(t.Context(), time.UTC); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -102,7 +102,7 @@ const (
 // ReadEncoded calls f with consecutive batches of the encoded records numbered from to through, as
 // far as they exist. first is the number of the batch's first record. An error from f stops the
 // iteration and is returned.
-func (l *Ledger) Encoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
+func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
 	from = max(from, 1)
 	for _, s := range l.currentSegments() {
 		for last := min(through, s.currentMeta().Last); from <= last; {

@@ -69,7 +69,7 @@ func readRollupMeta(tx *bolt.Tx) (rollupMeta, error) {
 
 // ErrRollupBehind is wrapped by the error from Usage while too many records are waiting to be
 // rolled up.
-var ErrRolling = errors.New("usage rollups are still being built")
+var ErrRollupBehind = errors.New("usage rollups are still being built")
 
 const (
 	// rollupBatchSize is the number of records rolled up per transaction.
@@ -81,7 +81,7 @@ const (
 
 // RollUp adds the next batch of records to the rollups and reports whether more remain. Rollups
 // built for a different time zone are discarded and rebuilt.
-func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err error) {
+func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, err error) {
 	l.rollupMu.Lock()
 	defer l.rollupMu.Unlock()
 	meta, err := l.prepareRollups(zone)
@@ -96,7 +96,7 @@ func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err 
 	retention := *l.retention.Load()
 	events := map[uint64]*accounting.Event{}
 	days := []dayEntry(nil)
-	var corrections []Numbered
+	var corrections []NumberedRecord
 	through := min(last, meta.Through+rollupBatchSize)
 	err = l.forEachRecord(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
 		batch.Add(r)
@@ -105,17 +105,17 @@ func (l *Ledger) Roll(ctx context.Context, zone *time.Location) (more bool, err 
 			events[n] = r.Event
 		}
 		if r.Correction != nil {
-			corrections = append(corrections, Numbered{Number: n, Record: *r})
+			corrections = append(corrections, NumberedRecord{Number: n, Record: *r})
 		}
 	})
-	adjuster := &rollupAdjuster{ledger: l, batch: batch, summed: map[accounting.Attempt]accounting.Corrected{}}
+	adjuster := &rollupAdjuster{ledger: l, batch: batch, summed: map[accounting.Attempt]accounting.CorrectedFields{}}
 	for i := 0; err == nil && i < len(corrections); i++ {
 		err = adjuster.apply(corrections[i].Correction)
 	}
 	if err != nil {
 		return false, err
 	}
-	batch.Leave(retention.UsageFrom(zone))
+	batch.DropBefore(retention.UsageStart(zone))
 	meta.Through = through
 	err = l.rollups.Update(func(tx *bolt.Tx) error {
 		return errors.Join(putBatch(tx, &meta, batch, events), putDayEntries(tx, days), putCorrections(tx, corrections), adjuster.put(tx))
@@ -175,12 +175,12 @@ func putRollupMeta(tx *bolt.Tx, m *rollupMeta) error {
 type keyedSum struct {
 	grain rollup.Grain
 	key   []byte
-	sum   *rollup.Sum
+	sum   *rollup.Totals
 }
 
 // sortedSums returns the sums in key order. bbolt shifts a page's contents for every key that is
 // not inserted at its end, so sorted inserts are much faster.
-func sortedSums(sums map[rollup.Slot]*rollup.Sum) []keyedSum {
+func sortedSums(sums map[rollup.Slot]*rollup.Totals) []keyedSum {
 	list := make([]keyedSum, 0, len(sums))
 	for slot, sum := range sums {
 		list = append(list, keyedSum{slot.Grain, wire.Encode(uint64Key(uint64(slot.Start)), &slot.Key), sum})
@@ -191,19 +191,19 @@ func sortedSums(sums map[rollup.Slot]*rollup.Sum) []keyedSum {
 
 // putBatch adds a batch and its events to the stored rollups.
 func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uint64]*accounting.Event) error {
-	for _, s := range sortedSums(batch.Sums) {
+	for _, s := range sortedSums(batch.Totals) {
 		b := tx.Bucket(grainBucket(s.grain))
 		key := s.key
 		sum := s.sum
 		b.FillPercent = 0.9 // nearly all keys are appended
 		if old := b.Get(key); old != nil {
-			var have rollup.Sum
+			var have rollup.Totals
 			if err := wire.Decode(old, &have); err != nil {
 				return err
 			}
 			sum.Add(&have)
 		}
-		if sum.Empty() { // corrections moved all its usage to other keys
+		if sum.IsZero() { // corrections moved all its usage to other keys
 			if err := b.Delete(key); err != nil {
 				return err
 			}
@@ -216,7 +216,7 @@ func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uin
 	b := tx.Bucket([]byte(bucketCluster))
 	for start, hour := range batch.Hours {
 		if old := b.Get(uint64Key(uint64(start))); old != nil {
-			var have rollup.Cluster
+			var have rollup.ClusterTotals
 			if err := wire.Decode(old, &have); err != nil {
 				return err
 			}
@@ -237,7 +237,7 @@ func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uin
 
 // forEachRecord decodes the records numbered from to through and passes each to f.
 func (l *Ledger) forEachRecord(ctx context.Context, from, through uint64, f func(n uint64, r *accounting.Record)) error {
-	return l.Encoded(ctx, from, through, func(first uint64, list [][]byte) error {
+	return l.ReadEncoded(ctx, from, through, func(first uint64, list [][]byte) error {
 		for i, b := range list {
 			r, err := Decode(b)
 			if err != nil {
@@ -251,11 +251,11 @@ func (l *Ledger) forEachRecord(ctx context.Context, from, through uint64, f func
 
 // Usage returns the usage between two times in Unix seconds, widened to whole hours in zone.
 // through is the number of the last record included.
-func (l *Ledger) Use(ctx context.Context, zone *time.Location, from, to int64) (u *rollup.Use, through uint64, err error) {
+func (l *Ledger) Usage(ctx context.Context, zone *time.Location, from, to int64) (u *rollup.Report, through uint64, err error) {
 	retention := *l.retention.Load()
 	last := l.Last()
-	u = rollup.NewUse(rollup.Calendar{Zone: zone}, from, to)
-	u.Begin = max(u.From, retention.UsageFrom(zone))
+	u = rollup.NewReport(rollup.Calendar{Zone: zone}, from, to)
+	u.Begin = max(u.From, retention.UsageStart(zone))
 	var meta rollupMeta
 	err = l.rollups.View(func(tx *bolt.Tx) error {
 		if meta, err = readRollupMeta(tx); err != nil {
@@ -265,14 +265,14 @@ func (l *Ledger) Use(ctx context.Context, zone *time.Location, from, to int64) (
 			meta.Through = 0 // built for another zone, so unusable
 		}
 		if last > meta.Through+maxRollupLag {
-			return fmt.Errorf("%w: %d of %d records processed", ErrRolling, meta.Through, last)
+			return fmt.Errorf("%w: %d of %d records processed", ErrRollupBehind, meta.Through, last)
 		}
 		if meta.Through == 0 {
 			return nil
 		}
-		sums := &sumReader{tx: tx, report: u, byKey: map[string]*rollup.Sum{}, names: map[string]string{}}
+		sums := &sumReader{tx: tx, report: u, byKey: map[string]*rollup.Totals{}, names: map[string]string{}}
 		sums.coder.Intern = sums.intern
-		if err := u.Cover(sums.addPeriod); err != nil {
+		if err := u.EachPeriod(sums.addPeriod); err != nil {
 			return err
 		}
 		return errors.Join(addHours(tx, u), addEvents(tx, u, retention.Events))
@@ -288,11 +288,11 @@ func (l *Ledger) Use(ctx context.Context, zone *time.Location, from, to int64) (
 // day covers about 100,000 values, so each key is decoded only once and names are interned.
 type sumReader struct {
 	tx      *bolt.Tx
-	report  *rollup.Use
-	byKey   map[string]*rollup.Sum // by encoded key
+	report  *rollup.Report
+	byKey   map[string]*rollup.Totals // by encoded key
 	names   map[string]string
 	coder   wire.Coder
-	scratch rollup.Sum
+	scratch rollup.Totals
 }
 
 // addPeriod adds the rollups of one hour, day or month.
@@ -307,14 +307,14 @@ func (r *sumReader) addPeriod(g rollup.Grain, start int64) error {
 			if err := wire.Decode(k, &key); err != nil {
 				return err
 			}
-			to = r.report.Of(key)
+			to = r.report.TotalsFor(key)
 			r.byKey[string(k)] = to
 		}
-		r.scratch = rollup.Sum{Held: r.scratch.Held[:0]}
+		r.scratch = rollup.Totals{Allocated: r.scratch.Allocated[:0]}
 		if err := r.coder.Next(v, &r.scratch); err != nil {
 			return err
 		}
-		r.report.Take(start, to, &r.scratch)
+		r.report.AddPeriod(start, to, &r.scratch)
 	}
 	return nil
 }
@@ -328,20 +328,20 @@ func (r *sumReader) intern(b []byte) string {
 	return name
 }
 
-func addHours(tx *bolt.Tx, u *rollup.Use) error {
+func addHours(tx *bolt.Tx, u *rollup.Report) error {
 	c := tx.Bucket([]byte(bucketCluster)).Cursor()
 	for k, v := c.Seek(uint64Key(uint64(u.Begin))); k != nil && int64(binary.BigEndian.Uint64(k)) < u.To; k, v = c.Next() {
-		var hour rollup.Cluster
+		var hour rollup.ClusterTotals
 		if err := wire.Decode(v, &hour); err != nil {
 			return err
 		}
-		u.TakeHour(int64(binary.BigEndian.Uint64(k)), &hour)
+		u.AddHour(int64(binary.BigEndian.Uint64(k)), &hour)
 	}
 	return nil
 }
 
 // addEvents adds the retained events that overlap the report's interval.
-func addEvents(tx *bolt.Tx, u *rollup.Use, cutoff job.Time) error {
+func addEvents(tx *bolt.Tx, u *rollup.Report, cutoff job.Time) error {
 	c := tx.Bucket([]byte(bucketEvent)).Cursor()
 	for k, v := c.Seek(uint64Key(uint64(max(u.From*1000, int64(cutoff))))); k != nil; k, v = c.Next() {
 		var e accounting.Event

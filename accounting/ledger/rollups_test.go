@@ -21,8 +21,8 @@ import (
 // randomHistory generates records whose jobs cross hour, day and month boundaries and both DST
 // changes of a year. One user disappears and an account is renamed halfway; usage must stay with
 // the names that the jobs had.
-func randomHistory(t *rapid.T, from, to int64) []Numbered {
-	var out []Numbered
+func randomHistory(t *rapid.T, from, to int64) []NumberedRecord {
+	var out []NumberedRecord
 	at := func(name string) int64 {
 		edges := []int64{from, 1774746000 /* 2026-03-29 01:00 UTC */, 1792890000 /* 2026-10-25 01:00 UTC */, 1777586400 /* May 1st in Berlin */}
 		return rapid.SampledFrom(edges).Draw(t, name+" near") + rapid.Int64Range(0, 9000).Draw(t, name)
@@ -31,8 +31,8 @@ func randomHistory(t *rapid.T, from, to int64) []Numbered {
 		if rapid.IntRange(0, 4).Draw(t, "event") == 0 {
 			start := at("from")
 			e := &accounting.Event{Kind: accounting.EventKind(rapid.IntRange(1, 4).Draw(t, "kind")), Name: "n1", From: job.Time(start * 1000),
-				To: job.Time(1000 * (start + rapid.Int64Range(1, 200_000).Draw(t, "length"))), Has: accounting.Amounts{{Name: "cpu", Count: 8}}, Maint: true}
-			out = append(out, Numbered{uint64(n + 1), accounting.Record{Event: e}})
+				To: job.Time(1000 * (start + rapid.Int64Range(1, 200_000).Draw(t, "length"))), TRES: accounting.TRESList{{Name: "cpu", Count: 8}}, Maint: true}
+			out = append(out, NumberedRecord{uint64(n + 1), accounting.Record{Event: e}})
 			continue
 		}
 		eligible := at("eligible")
@@ -49,9 +49,9 @@ func randomHistory(t *rapid.T, from, to int64) []Numbered {
 			Request: &job.Request{WCKey: rapid.SampledFrom([]string{"", "w"}).Draw(t, "wckey")},
 			// Milliseconds must be ignored: as in Slurm, accounting uses whole seconds.
 			Times: job.Times{Eligible: job.Time(eligible*1000 + 999), Start: job.Time(start*1000 + 1), End: job.Time(end*1000 + 500)},
-			Alloc: &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Billing: 3, Joules: rapid.Uint64Range(0, 1e15).Draw(t, "joules"), Nodes: []job.Share{{Devices: []job.DeviceShare{{Name: "gpu", Type: "a100", Count: 2}}}}},
+			Alloc: &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Billing: 3, Joules: rapid.Uint64Range(0, 1e15).Draw(t, "joules"), Nodes: []job.Share{{Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 2}}}}},
 		}
-		out = append(out, Numbered{uint64(n + 1), accounting.Record{Job: j}})
+		out = append(out, NumberedRecord{uint64(n + 1), accounting.Record{Job: j}})
 	}
 	return out
 }
@@ -60,10 +60,10 @@ func randomHistory(t *rapid.T, from, to int64) []Numbered {
 func overlap(a, b, from, to int64) uint64 { return uint64(max(0, min(b, to)-max(a, from))) }
 
 // bruteForceUsage computes a key's usage of a resource directly from the records.
-func bruteForceUsage(list []Numbered, k rollup.Key, resource string, from, to int64) uint64 {
+func bruteForceUsage(list []NumberedRecord, k rollup.Key, resource string, from, to int64) uint64 {
 	sum := uint64(0)
 	for _, r := range list {
-		if r.Job == nil || rollup.KeyOf(r.Job) != k {
+		if r.Job == nil || rollup.KeyFor(r.Job) != k {
 			continue
 		}
 		n := map[string]uint64{"cpu": uint64(r.Job.Alloc.CPUs), "mem": 100, "node": 1, "billing": 3, "gres/gpu": 2, "gres/gpu:a100": 2}[resource]
@@ -111,7 +111,7 @@ func TestUsage_MatchesRecords(t *testing.T) {
 				rt.Fatal(err)
 			}
 			if i < rolled && rapid.Bool().Draw(rt, "sum up now") || i+1 == rolled {
-				if more, err := l.Roll(context.Background(), berlin); err != nil || more {
+				if more, err := l.RollUp(context.Background(), berlin); err != nil || more {
 					rt.Fatal(more, err)
 				}
 			}
@@ -122,7 +122,7 @@ func TestUsage_MatchesRecords(t *testing.T) {
 		case 2: // rollup file lost
 			l = reopen(rt, l, dir, true)
 		case 3: // previously built for another zone
-			if _, err := l.Roll(context.Background(), time.UTC); err != nil {
+			if _, err := l.RollUp(context.Background(), time.UTC); err != nil {
 				rt.Fatal(err)
 			}
 		}
@@ -144,8 +144,8 @@ func reopen(t *rapid.T, l *Ledger, dir string, lost bool) *Ledger {
 	return l
 }
 
-func checkUsage(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, from, to int64) {
-	u, through, err := l.Use(context.Background(), zone, from, to)
+func checkUsage(t rapid.TB, l *Ledger, list []NumberedRecord, zone *time.Location, from, to int64) {
+	u, through, err := l.Usage(context.Background(), zone, from, to)
 	if err != nil || through != uint64(len(list)) {
 		t.Fatal(through, err)
 	}
@@ -157,7 +157,7 @@ func checkUsage(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, fro
 	ran := map[rollup.Key]uint64{}
 	for _, r := range list {
 		if r.Job != nil {
-			k := rollup.KeyOf(r.Job)
+			k := rollup.KeyFor(r.Job)
 			keys[k] = true
 			if e := r.Job.Times.End.Unix(); e >= u.From && e < u.To {
 				ended[k]++
@@ -168,23 +168,23 @@ func checkUsage(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, fro
 		}
 	}
 	for k := range keys {
-		sum := u.Sums[k]
+		sum := u.Totals[k]
 		if sum == nil {
-			sum = &rollup.Sum{}
+			sum = &rollup.Totals{}
 		}
 		for _, resource := range []string{"cpu", "mem", "node", "billing", "gres/gpu", "gres/gpu:a100", "energy"} {
-			if got, _ := sum.Held.Get(resource); got != bruteForceUsage(list, k, resource, u.From, u.To) {
+			if got, _ := sum.Allocated.Get(resource); got != bruteForceUsage(list, k, resource, u.From, u.To) {
 				t.Fatalf("%+v held %d of %s, want %d", k, got, resource, bruteForceUsage(list, k, resource, u.From, u.To))
 			}
 		}
-		if sum.Done.Jobs != ended[k] {
-			t.Fatalf("%+v: %d jobs ended, want %d", k, sum.Done.Jobs, ended[k])
+		if sum.Finished.Jobs != ended[k] {
+			t.Fatalf("%+v: %d jobs ended, want %d", k, sum.Finished.Jobs, ended[k])
 		}
-		if sum.Begun+sum.Before != ran[k] {
-			t.Fatalf("%+v: %d jobs started and %d were already running, want %d in total", k, sum.Begun, sum.Before, ran[k])
+		if sum.Started+sum.AlreadyRunning != ran[k] {
+			t.Fatalf("%+v: %d jobs started and %d were already running, want %d in total", k, sum.Started, sum.AlreadyRunning, ran[k])
 		}
 	}
-	for k := range maps.Keys(u.Sums) {
+	for k := range maps.Keys(u.Totals) {
 		if !keys[k] {
 			t.Fatalf("unexpected key %+v", k)
 		}
@@ -198,7 +198,7 @@ func checkUsage(t rapid.TB, l *Ledger, list []Numbered, zone *time.Location, fro
 			reported += 8 * overlap(r.Event.From.Unix(), r.Event.To.Unix(), u.From, u.To)
 		}
 	}
-	p := u.Parts("cpu")
+	p := u.Utilization("cpu")
 	if p.Allocated != allocated || p.Reported < max(reported, allocated) || p.Allocated+p.Down+p.PlannedDown+p.Idle+p.Planned != p.Reported {
 		t.Fatalf("cluster utilization %+v; want %d allocated and at least %d reported", p, allocated, reported)
 	}

@@ -45,7 +45,7 @@ type segmentMeta struct {
 	// key and the record.
 	Hash [32]byte
 	// Retention holds the cutoffs with which the segment was last purged.
-	Kept accounting.Kept
+	Retention accounting.Retention
 }
 
 // Code implements wire.Message.
@@ -54,7 +54,7 @@ func (m *segmentMeta) Code(c *wire.Coder) {
 	c.Uint64(2, &m.Before)
 	c.Uint64(3, &m.Last)
 	c.Fixed(4, m.Hash[:])
-	wire.Struct(c, 5, &m.Kept)
+	wire.Struct(c, 5, &m.Retention)
 }
 
 // chainHash extends the hash chain by one record.
@@ -155,7 +155,7 @@ func (s *segment) currentMeta() segmentMeta {
 }
 
 // append writes records in one transaction.
-func (s *segment) append(records []Numbered) error {
+func (s *segment) append(records []NumberedRecord) error {
 	meta := s.currentMeta()
 	err := s.db.Update(func(tx *bolt.Tx) error { return putRecords(tx, &meta, records) })
 	if err != nil {
@@ -168,7 +168,7 @@ func (s *segment) append(records []Numbered) error {
 }
 
 // putRecords appends records and updates meta, both in memory and on disk.
-func putRecords(tx *bolt.Tx, meta *segmentMeta, records []Numbered) error {
+func putRecords(tx *bolt.Tx, meta *segmentMeta, records []NumberedRecord) error {
 	for _, r := range records {
 		key := uint64Key(r.Number)
 		value := wire.Encode(nil, &r.Record)

@@ -17,13 +17,13 @@ type Slot struct {
 // Batch accumulates the contribution of a set of records to the rollups.
 type Batch struct {
 	Calendar Calendar
-	Sums     map[Slot]*Sum
-	Hours    map[int64]*Cluster // keyed by the start of the hour
+	Totals   map[Slot]*Totals
+	Hours    map[int64]*ClusterTotals // keyed by the start of the hour
 }
 
 // NewBatch returns an empty batch.
 func NewBatch(c Calendar) *Batch {
-	return &Batch{Calendar: c, Sums: map[Slot]*Sum{}, Hours: map[int64]*Cluster{}}
+	return &Batch{Calendar: c, Totals: map[Slot]*Totals{}, Hours: map[int64]*ClusterTotals{}}
 }
 
 // Add adds a ledger record. It is not idempotent: each record must be added to the rollups exactly
@@ -33,28 +33,28 @@ func (b *Batch) Add(r *accounting.Record) {
 		b.eachPeriod(Hour, e.From.Unix(), e.To.Unix(), func(start int64, seconds uint64) { b.hourTotals(start).addEvent(e, seconds) })
 		return
 	}
-	j := r.Counted()
+	j := r.JobForUsage()
 	if j == nil {
 		return // the record carries no usage
 	}
 	b.addWait(j, 0)
-	from, to := Runs(j, 0)
+	from, to := RunInterval(j, 0)
 	if from >= to && j.Alloc == nil {
 		return // the job never ran
 	}
-	held := HeldBy(j.Alloc)
-	key := KeyOf(j)
+	held := AllocatedTRES(j.Alloc)
+	key := KeyFor(j)
 	consumed := newEnergy(j, from, to)
 	for _, g := range Grains() {
 		b.eachPeriod(g, from, to, func(start int64, seconds uint64) {
 			sum := b.totalsFor(Slot{g, start, key})
-			addAll(&sum.Held, held, seconds)
+			addAll(&sum.Allocated, held, seconds)
 			sum.countAttempt(start <= from)
 		})
 		b.eachPeriod(g, consumed.from, consumed.to, func(start int64, seconds uint64) {
-			consumed.add(&b.totalsFor(Slot{g, start, key}).Held, start, seconds)
+			consumed.add(&b.totalsFor(Slot{g, start, key}).Allocated, start, seconds)
 		})
-		done := &Sum{Done: DoneOf(j)}
+		done := &Totals{Finished: StatsFor(j)}
 		b.totalsFor(Slot{g, b.Calendar.Start(g, j.Times.End.Unix()), key}).Add(done)
 	}
 	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addAll(&b.hourTotals(start).Allocated, held, seconds) })
@@ -67,7 +67,7 @@ func (b *Batch) Replace(oldJob, newJob *job.Job) {
 	b.Add(&accounting.Record{Job: newJob})
 	old := NewBatch(b.Calendar)
 	old.Add(&accounting.Record{Job: oldJob})
-	for slot, sum := range old.Sums {
+	for slot, sum := range old.Totals {
 		b.totalsFor(slot).Add(sum.negated())
 	}
 	for start, hour := range old.Hours {
@@ -76,15 +76,15 @@ func (b *Batch) Replace(oldJob, newJob *job.Job) {
 }
 
 // DropBefore removes the periods that start before the given Unix time.
-func (b *Batch) Leave(before int64) {
-	maps.DeleteFunc(b.Sums, func(s Slot, _ *Sum) bool { return s.Start < before })
-	maps.DeleteFunc(b.Hours, func(start int64, _ *Cluster) bool { return start < before })
+func (b *Batch) DropBefore(before int64) {
+	maps.DeleteFunc(b.Totals, func(s Slot, _ *Totals) bool { return s.Start < before })
+	maps.DeleteFunc(b.Hours, func(start int64, _ *ClusterTotals) bool { return start < before })
 }
 
 // addWait adds a job's wait time to the hourly cluster totals.
 func (b *Batch) addWait(j *job.Job, now int64) {
 	from, to, cpus := waitInterval(j, now)
-	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addTRES(&b.hourTotals(start).Wanted, "cpu", cpus*seconds) })
+	b.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { addTRES(&b.hourTotals(start).Pending, "cpu", cpus*seconds) })
 }
 
 // eachPeriod splits [from, to) at period boundaries and calls f with each period's start and the
@@ -98,16 +98,16 @@ func (b *Batch) eachPeriod(g Grain, from, to int64, f func(start int64, seconds 
 	}
 }
 
-func (b *Batch) totalsFor(s Slot) *Sum {
-	if b.Sums[s] == nil {
-		b.Sums[s] = &Sum{}
+func (b *Batch) totalsFor(s Slot) *Totals {
+	if b.Totals[s] == nil {
+		b.Totals[s] = &Totals{}
 	}
-	return b.Sums[s]
+	return b.Totals[s]
 }
 
-func (b *Batch) hourTotals(start int64) *Cluster {
+func (b *Batch) hourTotals(start int64) *ClusterTotals {
 	if b.Hours[start] == nil {
-		b.Hours[start] = &Cluster{}
+		b.Hours[start] = &ClusterTotals{}
 	}
 	return b.Hours[start]
 }

@@ -10,27 +10,27 @@ import (
 
 // ClusterTotals holds the cluster's capacity and its use over one or more hours, in
 // resource-seconds.
-type Cluster struct {
-	Reported  accounting.Amounts // capacity of all registered nodes
-	Allocated accounting.Amounts
-	Down      accounting.Amounts // nodes down or drained
-	Maint     accounting.Amounts // reservations with the MAINT flag
-	Wanted    accounting.Amounts // CPUs requested by eligible pending jobs
+type ClusterTotals struct {
+	Reported  accounting.TRESList // capacity of all registered nodes
+	Allocated accounting.TRESList
+	Down      accounting.TRESList // nodes down or drained
+	Maint     accounting.TRESList // reservations with the MAINT flag
+	Pending   accounting.TRESList // CPUs requested by eligible pending jobs
 }
 
 // Code implements wire.Message.
-func (u *Cluster) Code(c *wire.Coder) {
+func (u *ClusterTotals) Code(c *wire.Coder) {
 	for i, l := range u.lists() {
-		wire.Slice(c, i+1, (*[]accounting.Amount)(l))
+		wire.Slice(c, i+1, (*[]accounting.TRESCount)(l))
 	}
 }
 
-func (c *Cluster) lists() []*accounting.Amounts {
-	return []*accounting.Amounts{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Wanted}
+func (c *ClusterTotals) lists() []*accounting.TRESList {
+	return []*accounting.TRESList{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Pending}
 }
 
 // Add adds o to the totals.
-func (c *Cluster) Add(o *Cluster) {
+func (c *ClusterTotals) Add(o *ClusterTotals) {
 	dst := c.lists()
 	src := o.lists()
 	for i := range dst {
@@ -39,8 +39,8 @@ func (c *Cluster) Add(o *Cluster) {
 }
 
 // negated returns totals that cancel these when added.
-func (c *Cluster) negated() *Cluster {
-	out := &Cluster{}
+func (c *ClusterTotals) negated() *ClusterTotals {
+	out := &ClusterTotals{}
 	to := out.lists()
 	for i, l := range c.lists() {
 		*to[i] = negateTRES(*l)
@@ -50,55 +50,55 @@ func (c *Cluster) negated() *Cluster {
 
 // Utilization breaks down the capacity of one resource, in resource-seconds. Work on draining
 // nodes counts as Allocated. Idle and Planned make up the remainder.
-type Parts struct {
+type Utilization struct {
 	Allocated, Down, PlannedDown, Idle, Planned, Reported uint64
-	Over                                                  uint64 // pending demand in excess of the idle capacity
+	Overcommitted                                         uint64 // pending demand in excess of the idle capacity
 }
 
 // Utilization breaks down one hour (sreport(1), cluster Utilization). The parts add up to
 // Reported. Where they overlap, as on a drained node that still runs jobs, Allocated takes
 // precedence over Down.
-func (c *Cluster) PartsOf(resource string) Parts {
-	get := func(l accounting.Amounts) uint64 {
+func (c *ClusterTotals) Utilization(resource string) Utilization {
+	get := func(l accounting.TRESList) uint64 {
 		n, _ := l.Get(resource)
 		return n
 	}
-	p := Parts{Reported: get(c.Reported), Allocated: get(c.Allocated)}
+	p := Utilization{Reported: get(c.Reported), Allocated: get(c.Allocated)}
 	left := p.Reported - min(p.Reported, p.Allocated)
 	p.Down = min(left, get(c.Down))
 	left -= p.Down
 	p.PlannedDown = min(left, get(c.Maint))
 	left -= p.PlannedDown
-	p.Planned = min(left, get(c.Wanted))
-	p.Over = get(c.Wanted) - p.Planned
+	p.Planned = min(left, get(c.Pending))
+	p.Overcommitted = get(c.Pending) - p.Planned
 	p.Idle = left - p.Planned
 	p.Reported = max(p.Reported, p.Allocated)
 	return p
 }
 
 // Add returns the field-wise sum of p and o.
-func (p Parts) Plus(o Parts) Parts {
-	return Parts{
-		Allocated:   p.Allocated + o.Allocated,
-		Down:        p.Down + o.Down,
-		PlannedDown: p.PlannedDown + o.PlannedDown,
-		Idle:        p.Idle + o.Idle,
-		Planned:     p.Planned + o.Planned,
-		Reported:    p.Reported + o.Reported,
-		Over:        p.Over + o.Over,
+func (p Utilization) Add(o Utilization) Utilization {
+	return Utilization{
+		Allocated:     p.Allocated + o.Allocated,
+		Down:          p.Down + o.Down,
+		PlannedDown:   p.PlannedDown + o.PlannedDown,
+		Idle:          p.Idle + o.Idle,
+		Planned:       p.Planned + o.Planned,
+		Reported:      p.Reported + o.Reported,
+		Overcommitted: p.Overcommitted + o.Overcommitted,
 	}
 }
 
 // addEvent adds the given number of seconds of an event, all within one hour.
-func (c *Cluster) addEvent(e *accounting.Event, seconds uint64) {
+func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 	switch {
 	case e.Kind == accounting.Reserved && e.Maint:
-		addAll(&c.Maint, e.Has, seconds)
+		addAll(&c.Maint, e.TRES, seconds)
 	case e.Kind == accounting.Reserved:
 	default:
-		addAll(&c.Reported, e.Has, seconds)
+		addAll(&c.Reported, e.TRES, seconds)
 		if e.Kind != accounting.NodeInService {
-			addAll(&c.Down, e.Has, seconds)
+			addAll(&c.Down, e.TRES, seconds)
 		}
 	}
 }
@@ -121,19 +121,19 @@ func waitInterval(j *job.Job, now int64) (from, to int64, cpus uint64) {
 	if j.Alloc != nil && j.State != job.Pending {
 		cpus = uint64(j.Alloc.CPUs)
 	}
-	if j.Array.Waiting != nil {
-		cpus *= uint64(j.Array.Waiting.Len())
+	if j.Array.Pending != nil {
+		cpus *= uint64(j.Array.Pending.Len())
 	}
 	return from, to, cpus
 }
 
 // RunInterval returns the interval, in Unix seconds, during which an attempt held its allocation
 // at its current size. from >= to if it never ran.
-func Runs(j *job.Job, now int64) (from, to int64) {
+func RunInterval(j *job.Job, now int64) (from, to int64) {
 	if j.Alloc == nil || j.State == job.Pending || j.Times.Start == 0 {
 		return 0, 0
 	}
-	if j.State.Ended() {
+	if j.State.HasEnded() {
 		now = j.Times.End.Unix()
 	}
 	return cmp.Or(j.Times.Resized, j.Times.Start).Unix(), now

@@ -23,7 +23,7 @@ func newEnergy(j *job.Job, from, to int64) energy {
 
 // add adds the share of the given seconds to l. The shares of all seconds add up to exactly the
 // total.
-func (e energy) add(l *accounting.Amounts, from int64, seconds uint64) {
+func (e energy) add(l *accounting.TRESList, from int64, seconds uint64) {
 	before := uint64(max(from, e.from) - e.from)
 	addTRES(l, accounting.Energy, e.consumedBy(before+seconds)-e.consumedBy(before))
 }

@@ -38,77 +38,77 @@ func (k Key) Compare(o Key) int {
 }
 
 // Totals is the usage of the jobs of one Key in a period.
-type Sum struct {
-	Held accounting.Amounts // resource-seconds per TRES; memory in MB-seconds
-	Done Done               // attempts that ended in the period
+type Totals struct {
+	Allocated accounting.TRESList // resource-seconds per TRES; memory in MB-seconds
+	Finished  JobStats            // attempts that ended in the period
 	// Started and AlreadyRunning count the attempts that ran for at least a second in the period:
 	// those that started in it and those that started earlier. A resize starts a new attempt.
-	Begun, Before uint64
+	Started, AlreadyRunning uint64
 }
 
 // JobStats summarizes finished attempts over their whole lifetime.
-type Done struct {
+type JobStats struct {
 	Jobs, Failed     uint64 // all attempts, and those that did not end as COMPLETED
 	Waited           uint64 // seconds spent eligible but pending
 	Wall             uint64 // seconds from start to end
 	CPUHeld, CPUUsed uint64 // CPU-seconds
 	MemHeld, MemUsed uint64 // MB-seconds; MemUsed assumes peak use throughout
 
-	// Breakdown of Waited by cause (job.Waits). The cause of the remainder is unknown.
+	// Breakdown of Waited by cause (job.WaitTimes). The cause of the remainder is unknown.
 	ForPriority, ForResources, ForUnavailable, ForLimits uint64
 }
 
 // Code implements wire.Message.
-func (s *Sum) Code(c *wire.Coder) {
-	wire.Slice(c, 1, (*[]accounting.Amount)(&s.Held))
-	wire.Struct(c, 2, &s.Done)
-	c.Uint64(3, &s.Begun)
-	c.Uint64(4, &s.Before)
+func (s *Totals) Code(c *wire.Coder) {
+	wire.Slice(c, 1, (*[]accounting.TRESCount)(&s.Allocated))
+	wire.Struct(c, 2, &s.Finished)
+	c.Uint64(3, &s.Started)
+	c.Uint64(4, &s.AlreadyRunning)
 }
 
 // Code implements wire.Message.
-func (d *Done) Code(c *wire.Coder) {
+func (d *JobStats) Code(c *wire.Coder) {
 	for i, v := range d.fields() {
 		c.Uint64(i+1, v)
 	}
 }
 
-func (d *Done) fields() []*uint64 {
+func (d *JobStats) fields() []*uint64 {
 	return []*uint64{&d.Jobs, &d.Failed, &d.Waited, &d.Wall, &d.CPUHeld, &d.CPUUsed, &d.MemHeld, &d.MemUsed,
 		&d.ForPriority, &d.ForResources, &d.ForUnavailable, &d.ForLimits}
 }
 
 // Add adds o to s.
-func (s *Sum) Add(o *Sum) {
-	addAll(&s.Held, o.Held, 1)
-	dst := s.Done.fields()
-	src := o.Done.fields()
+func (s *Totals) Add(o *Totals) {
+	addAll(&s.Allocated, o.Allocated, 1)
+	dst := s.Finished.fields()
+	src := o.Finished.fields()
 	for i := range dst {
 		*dst[i] += *src[i]
 	}
-	s.Begun += o.Begun
-	s.Before += o.Before
+	s.Started += o.Started
+	s.AlreadyRunning += o.AlreadyRunning
 }
 
 // countAttempt counts an attempt that ran in the period.
-func (s *Sum) countAttempt(started bool) {
+func (s *Totals) countAttempt(started bool) {
 	if started {
-		s.Begun++
+		s.Started++
 	} else {
-		s.Before++
+		s.AlreadyRunning++
 	}
 }
 
 // negated returns totals that cancel s when added.
-func (s *Sum) negated() *Sum {
-	out := &Sum{Held: negateTRES(s.Held), Done: s.Done, Begun: -s.Begun, Before: -s.Before}
-	for _, v := range out.Done.fields() {
+func (s *Totals) negated() *Totals {
+	out := &Totals{Allocated: negateTRES(s.Allocated), Finished: s.Finished, Started: -s.Started, AlreadyRunning: -s.AlreadyRunning}
+	for _, v := range out.Finished.fields() {
 		*v = -*v
 	}
 	return out
 }
 
-func negateTRES(l accounting.Amounts) accounting.Amounts {
+func negateTRES(l accounting.TRESList) accounting.TRESList {
 	out := slices.Clone(l)
 	for i := range out {
 		out[i].Count = -out[i].Count
@@ -117,23 +117,23 @@ func negateTRES(l accounting.Amounts) accounting.Amounts {
 }
 
 // IsZero reports whether all counters are zero.
-func (s *Sum) Empty() bool {
-	if s.Done != (Done{}) || s.Begun != 0 || s.Before != 0 {
+func (s *Totals) IsZero() bool {
+	if s.Finished != (JobStats{}) || s.Started != 0 || s.AlreadyRunning != 0 {
 		return false
 	}
-	return !slices.ContainsFunc(s.Held, func(a accounting.Amount) bool { return a.Count != 0 })
+	return !slices.ContainsFunc(s.Allocated, func(a accounting.TRESCount) bool { return a.Count != 0 })
 }
 
 // addTRES adds n to one count of l, in place.
-func addTRES(l *accounting.Amounts, name string, n uint64) {
-	i, ok := slices.BinarySearchFunc(*l, name, func(a accounting.Amount, s string) int { return strings.Compare(a.Name, s) })
+func addTRES(l *accounting.TRESList, name string, n uint64) {
+	i, ok := slices.BinarySearchFunc(*l, name, func(a accounting.TRESCount, s string) int { return strings.Compare(a.Name, s) })
 	if !ok {
-		*l = slices.Insert(*l, i, accounting.Amount{Name: name})
+		*l = slices.Insert(*l, i, accounting.TRESCount{Name: name})
 	}
 	(*l)[i].Count += n
 }
 
-func addAll(l *accounting.Amounts, with accounting.Amounts, seconds uint64) {
+func addAll(l *accounting.TRESList, with accounting.TRESList, seconds uint64) {
 	for _, a := range with {
 		addTRES(l, a.Name, a.Count*seconds)
 	}
@@ -141,7 +141,7 @@ func addAll(l *accounting.Amounts, with accounting.Amounts, seconds uint64) {
 
 // KeyFor returns the key of an attempt, which must have an allocation. It strips the "*" that
 // marks a default workload key in the record.
-func KeyOf(j *job.Job) Key {
+func KeyFor(j *job.Job) Key {
 	return Key{
 		Account:     j.Account,
 		User:        j.Owner.User,
@@ -155,8 +155,8 @@ func KeyOf(j *job.Job) Key {
 }
 
 // AllocatedTRES returns the resources of an allocation as a TRES list.
-func HeldBy(a *job.Allocation) accounting.Amounts {
-	use := accounting.UseOf(a)
+func AllocatedTRES(a *job.Allocation) accounting.TRESList {
+	use := accounting.AllocationInUse(a)
 	held := slices.Clone(use.Others)
 	addTRES(&held, "cpu", use.CPUs)
 	addTRES(&held, "mem", use.MemoryMB)
@@ -167,22 +167,22 @@ func HeldBy(a *job.Allocation) accounting.Amounts {
 
 // StatsFor returns the statistics of one finished attempt. Used CPU time and memory come from the
 // measurements of its script and steps, and are zero if there are none.
-func DoneOf(j *job.Job) Done {
-	d := Done{Jobs: 1}
+func StatsFor(j *job.Job) JobStats {
+	d := JobStats{Jobs: 1}
 	switch {
 	case j.Flags&job.Resizing != 0:
 		d.Jobs = 0 // the job continued at a smaller size
 	case j.State != job.Completed:
 		d.Failed = 1
 	}
-	start, end := Runs(j, 0)
+	start, end := RunInterval(j, 0)
 	if start == 0 || j.Alloc == nil {
 		return d
 	}
 	if eligible := j.Times.Eligible.Unix(); eligible != 0 && j.Times.Resized == 0 {
 		d.Waited = uint64(max(0, start-eligible))
 	}
-	if w := j.Waits; w != nil && j.Times.Resized == 0 {
+	if w := j.WaitTimes; w != nil && j.Times.Resized == 0 {
 		d.ForPriority = uint64(w.Priority)
 		d.ForResources = uint64(w.Resources)
 		d.ForUnavailable = uint64(w.Unavailable)
@@ -191,7 +191,7 @@ func DoneOf(j *job.Job) Done {
 	d.Wall = uint64(max(0, end-start))
 	d.CPUHeld = d.Wall * uint64(j.Alloc.CPUs)
 	d.MemHeld = d.Wall * j.Alloc.MemoryMB
-	cpu, mem := Measured(j)
+	cpu, mem := MeasuredUsage(j)
 	d.CPUUsed = cpu / 1_000_000
 	d.MemUsed = d.Wall * mem
 	return d
@@ -200,8 +200,8 @@ func DoneOf(j *job.Job) Done {
 // MeasuredUsage returns the total CPU time, in microseconds, of an attempt's script and steps, and
 // the peak memory, in MB, of any one of them. Memory is not summed because nearly all scripts just
 // wait for their steps.
-func Measured(j *job.Job) (cpuUS, memoryMB uint64) {
-	u := &j.End.Usage
+func MeasuredUsage(j *job.Job) (cpuUS, memoryMB uint64) {
+	u := &j.Result.Usage
 	cpuUS = u.UserUS + u.SystemUS
 	rss := u.MaxRSSKB
 	for i := range j.Steps {

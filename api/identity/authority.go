@@ -101,7 +101,7 @@ func (a *Authority) Save(dir string) error {
 // Issue generates a key and certificate for a daemon and writes ca.pem, cert.pem and key.pem to
 // dir, creating dir if necessary.
 func (a *Authority) Issue(dir string, role Role, name string, now time.Time) error {
-	key, request, err := NewRequest()
+	key, request, err := NewCertificateRequest()
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (a *Authority) Issue(dir string, role Role, name string, now time.Time) err
 
 // NewCertificateRequest generates a private key and a certificate request for it (PKCS #10, DER).
 // The request has no subject; the CA assigns the role and name.
-func NewRequest() (*ecdsa.PrivateKey, []byte, error) {
+func NewCertificateRequest() (*ecdsa.PrivateKey, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, fmt.Errorf("generate daemon key: %w", err)

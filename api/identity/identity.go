@@ -68,7 +68,7 @@ func isInvalidNameRune(r rune) bool {
 var ErrRefused = errors.New("peer refused")
 
 // PeerFromCertificate returns the peer that c identifies. It does not verify c.
-func PeerOf(c *x509.Certificate) (Peer, error) {
+func PeerFromCertificate(c *x509.Certificate) (Peer, error) {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != "muster" {
 		return Peer{}, fmt.Errorf("%w: certificate (%s) has no Muster cluster role", ErrRefused, c.Subject)
 	}
@@ -135,7 +135,7 @@ func newIdentity(ca []byte, pair tls.Certificate, dir string) (*Identity, error)
 	if !pool.AppendCertsFromPEM(ca) {
 		return nil, fmt.Errorf("%s contains no certificate", filepath.Join(dir, fileCA))
 	}
-	peer, err := PeerOf(pair.Leaf)
+	peer, err := PeerFromCertificate(pair.Leaf)
 	if err != nil {
 		return nil, fmt.Errorf("load daemon certificate from %s: %w", dir, err)
 	}
@@ -145,7 +145,9 @@ func newIdentity(ca []byte, pair tls.Certificate, dir string) (*Identity, error)
 
 // SetRevocationCheck installs the function that reports whether a certificate is revoked, given
 // its peer and its issue time (see IssuedAt).
-func (i *Identity) Revoke(revoked func(peer Peer, issuedMS int64) bool) { i.isRevoked.Store(&revoked) }
+func (i *Identity) SetRevocationCheck(revoked func(peer Peer, issuedMS int64) bool) {
+	i.isRevoked.Store(&revoked)
+}
 
 // checkKeyPermissions returns an error if the key file is accessible to other users.
 func checkKeyPermissions(path string) error {
@@ -161,7 +163,7 @@ func checkKeyPermissions(path string) error {
 
 // ServerConfig returns the TLS configuration for a listener that accepts peers of this cluster
 // with one of the given roles. protocols lists the supported ALPN names.
-func (i *Identity) Server(protocols []string, roles ...Role) *tls.Config {
+func (i *Identity) ServerConfig(protocols []string, roles ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{i.pair},
@@ -175,7 +177,7 @@ func (i *Identity) Server(protocols []string, roles ...Role) *tls.Config {
 // ClientConfig returns the TLS configuration for dialing a peer of this cluster with one of the
 // given roles. The peer is identified by its certificate alone, not by the dialed address, because
 // addresses change and have several forms.
-func (i *Identity) Client(protocols []string, roles ...Role) *tls.Config {
+func (i *Identity) ClientConfig(protocols []string, roles ...Role) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       []tls.Certificate{i.pair},
@@ -189,14 +191,14 @@ func (i *Identity) Client(protocols []string, roles ...Role) *tls.Config {
 // only a client certificate, so it can never pose as a controller. The name is checked too, so
 // that root on a node that takes over another's address cannot read what users send to their
 // steps.
-func (i *Identity) ToNode(protocols []string, name string) *tls.Config {
-	c := i.Client(protocols)
+func (i *Identity) NodeClientConfig(protocols []string, name string) *tls.Config {
+	c := i.ClientConfig(protocols)
 	compute := i.verifier(x509.ExtKeyUsageClientAuth, []Role{Compute})
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := compute(s); err != nil {
 			return err
 		}
-		if peer, err := StatePeer(s); err != nil || peer.Name != name {
+		if peer, err := PeerFromConnection(s); err != nil || peer.Name != name {
 			return fmt.Errorf("%w: found %s at the address of node %s", ErrRefused, peer, name)
 		}
 		return nil
@@ -233,14 +235,14 @@ func (i *Identity) verifyChain(leaf *x509.Certificate, usage x509.ExtKeyUsage) e
 
 // authorize checks that leaf belongs to this cluster, is not revoked and has one of the roles.
 func (i *Identity) authorize(leaf *x509.Certificate, roles []Role) error {
-	peer, err := PeerOf(leaf)
+	peer, err := PeerFromCertificate(leaf)
 	if err != nil {
 		return err
 	}
 	if peer.Cluster != i.Cluster {
 		return fmt.Errorf("%w: %s does not belong to cluster %s", ErrRefused, peer, i.Cluster)
 	}
-	if err := i.Trusts(peer, IssuedAt(leaf)); err != nil {
+	if err := i.CheckRevocation(peer, IssuedAt(leaf)); err != nil {
 		return err
 	}
 	if !slices.Contains(roles, peer.Role) {
@@ -250,9 +252,9 @@ func (i *Identity) authorize(leaf *x509.Certificate, roles []Role) error {
 }
 
 // PeerFromConnection returns the peer of a connection that has completed its handshake.
-func StatePeer(s tls.ConnectionState) (Peer, error) {
+func PeerFromConnection(s tls.ConnectionState) (Peer, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Peer{}, fmt.Errorf("%w: no certificate presented", ErrRefused)
 	}
-	return PeerOf(s.PeerCertificates[0])
+	return PeerFromCertificate(s.PeerCertificates[0])
 }

@@ -85,23 +85,23 @@ func TestServerConfig_VerifiesClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// Disable the client's verification; only the server's is under test.
-			config := c.client.Client(nil, Controller)
+			config := c.client.ClientConfig(nil, Controller)
 			config.VerifyConnection = nil
-			err, _ := handshake(t, server.Server(nil, c.roles...), config)
+			err, _ := handshake(t, server.ServerConfig(nil, c.roles...), config)
 			checkRefusal(t, err, c.why)
 		})
 	}
 	t.Run("no certificate", func(t *testing.T) {
-		err, _ := handshake(t, server.Server(nil, anyRole...), &tls.Config{InsecureSkipVerify: true})
+		err, _ := handshake(t, server.ServerConfig(nil, anyRole...), &tls.Config{InsecureSkipVerify: true})
 		if err == nil {
 			t.Error("client was accepted")
 		}
 	})
 	t.Run("TLS 1.2", func(t *testing.T) {
-		config := issue(t, ours, Login, "login", now).Client(nil, Controller)
+		config := issue(t, ours, Login, "login", now).ClientConfig(nil, Controller)
 		config.MinVersion = tls.VersionTLS12
 		config.MaxVersion = tls.VersionTLS12
-		if err, _ := handshake(t, server.Server(nil, anyRole...), config); err == nil {
+		if err, _ := handshake(t, server.ServerConfig(nil, anyRole...), config); err == nil {
 			t.Error("client was accepted")
 		}
 	})
@@ -121,9 +121,9 @@ func TestClientConfig_VerifiesServer(t *testing.T) {
 		"another cluster's controller": {issue(t, theirs, Controller, "c1", now), "unknown authority"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			config := c.server.Server(nil, Login)
+			config := c.server.ServerConfig(nil, Login)
 			config.VerifyConnection = nil
-			_, err := handshake(t, config, client.Client(nil, Controller))
+			_, err := handshake(t, config, client.ClientConfig(nil, Controller))
 			checkRefusal(t, err, c.why)
 		})
 	}
@@ -150,8 +150,8 @@ func TestAuthority_SaveAndLoad(t *testing.T) {
 		t.Fatalf("got %v, %v", reloaded, err)
 	}
 	// Daemons of the original CA accept certificates issued by the reloaded one.
-	err, _ = handshake(t, issue(t, a, Controller, "c1", time.Now()).Server(nil, Login),
-		issue(t, reloaded, Login, "login", time.Now()).Client(nil, Controller))
+	err, _ = handshake(t, issue(t, a, Controller, "c1", time.Now()).ServerConfig(nil, Login),
+		issue(t, reloaded, Login, "login", time.Now()).ClientConfig(nil, Controller))
 	if err != nil {
 		t.Error(err)
 	}

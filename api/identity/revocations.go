@@ -58,7 +58,7 @@ func readRevocations(dir string) (map[string]int64, error) {
 
 // AddRevocations adds to the list of revoked certificates and saves the list so that it survives a
 // restart. If saving fails, it returns an error but the revocations still take effect.
-func (i *Identity) Refuse(added []Revocation) error {
+func (i *Identity) AddRevocations(added []Revocation) error {
 	r := &i.revocations
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,7 +92,7 @@ func (i *Identity) Refuse(added []Revocation) error {
 // afterward.
 func (i *Identity) enforceRevocations(list map[string]int64) {
 	i.revocations.list = list
-	i.Revoke(func(peer Peer, issuedMS int64) bool {
+	i.SetRevocationCheck(func(peer Peer, issuedMS int64) bool {
 		through, ok := list[revocationKey(peer.Role, peer.Name)]
 		return ok && issuedMS <= through
 	})
@@ -100,7 +100,7 @@ func (i *Identity) enforceRevocations(list map[string]int64) {
 
 // CheckRevocation returns an error wrapping ErrRefused if the certificate issued to peer at
 // issuedMS (see IssuedAt) has been revoked. Use it to recheck established connections.
-func (i *Identity) Trusts(peer Peer, issuedMS int64) error {
+func (i *Identity) CheckRevocation(peer Peer, issuedMS int64) error {
 	if revoked := i.isRevoked.Load(); revoked != nil && (*revoked)(peer, issuedMS) {
 		return fmt.Errorf("%w: the certificate of %s is revoked; the host must join again", ErrRefused, peer)
 	}

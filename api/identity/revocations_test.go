@@ -22,7 +22,7 @@ func TestRevocations_SurviveRestart(t *testing.T) {
 		return id
 	}
 	for _, r := range []Revocation{{Login, "front", 5}, {Compute, "n2", 7}, {Compute, "n2", 6}} {
-		if err := load().Refuse([]Revocation{r}); err != nil {
+		if err := load().AddRevocations([]Revocation{r}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestRevocations_SurviveRestart(t *testing.T) {
 		issued  int64
 		trusted bool
 	}{{Login, "front", 5, false}, {Login, "front", 6, true}, {Compute, "front", 5, true}, {Compute, "n2", 7, false}, {Compute, "n2", 8, true}} {
-		if err := id.Trusts(Peer{Cluster: "ours", Role: c.role, Name: c.name}, c.issued); (err == nil) != c.trusted {
+		if err := id.CheckRevocation(Peer{Cluster: "ours", Role: c.role, Name: c.name}, c.issued); (err == nil) != c.trusted {
 			t.Errorf("%s %s issued at %d: got %v, want trusted = %t", c.role, c.name, c.issued, err, c.trusted)
 		}
 	}

@@ -74,7 +74,7 @@ func HashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 
 // JoinServerConfig returns the TLS configuration for serving hosts that have no certificate yet.
 // It includes the CA certificate in the chain so that they can compare it with their token.
-func (i *Identity) ToStrangers(protocol string) *tls.Config {
+func (i *Identity) JoinServerConfig(protocol string) *tls.Config {
 	pair := i.pair
 	pair.Certificate = append(append([][]byte(nil), pair.Certificate...), i.authority)
 	return &tls.Config{
@@ -87,7 +87,7 @@ func (i *Identity) ToStrangers(protocol string) *tls.Config {
 
 // JoinClientConfig returns the TLS configuration for dialing a controller with a join token
 // instead of a certificate. The handshake stores the cluster's DER CA certificate in *authority.
-func (t *Token) AsStranger(protocol string, authority *[]byte) *tls.Config {
+func (t *Token) JoinClientConfig(protocol string, authority *[]byte) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		InsecureSkipVerify: true, // VerifyConnection checks the token's fingerprint instead
@@ -112,7 +112,7 @@ func verifyController(ca, leaf *x509.Certificate) error {
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}); err != nil {
 		return fmt.Errorf("%w: %v", ErrRefused, err)
 	}
-	peer, err := PeerOf(leaf)
+	peer, err := PeerFromCertificate(leaf)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func FuzzParseToken(f *testing.F) {
 // Certify requires proof that the requester holds the key, and a valid role and name.
 func TestCertify_ValidatesRequest(t *testing.T) {
 	a := newTestAuthority(t, "ours")
-	_, request, err := NewRequest()
+	_, request, err := NewCertificateRequest()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ const tokenSkew = time.Minute
 // IssueUserToken returns a JSON Web Token that authenticates as u for the given lifetime. It is
 // signed with this controller's key and embeds the certificate (x5c, RFC 7515), so any controller
 // can verify it without a shared secret.
-func (i *Identity) UserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
+func (i *Identity) IssueUserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
 	t := jwt.NewWithClaims(jwt.SigningMethodES256, userClaims{u, now.UnixMilli(), jwt.RegisteredClaims{
 		Issuer: i.Cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(lifetime)),
 	}})
@@ -50,7 +50,7 @@ func (i *Identity) UserToken(u User, now time.Time, lifetime time.Duration) (str
 
 // VerifyUserToken verifies a token issued by any controller of this cluster. It returns the
 // token's user and its issue time in Unix milliseconds.
-func (i *Identity) ReadUserToken(text string, now time.Time) (User, int64, error) {
+func (i *Identity) VerifyUserToken(text string, now time.Time) (User, int64, error) {
 	var c userClaims
 	_, err := jwt.ParseWithClaims(text, &c, i.tokenSigningKey, jwt.WithValidMethods([]string{jwt.SigningMethodES256.Alg()}),
 		jwt.WithIssuer(i.Cluster), jwt.WithExpirationRequired(), jwt.WithIssuedAt(), jwt.WithLeeway(tokenSkew),

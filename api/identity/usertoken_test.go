@@ -18,14 +18,14 @@ func TestUserTokens(t *testing.T) {
 	alice := User{UID: 1001, GID: 1001, Name: "alice", Group: "alice", Groups: []uint32{1001, 7}, GroupNames: []string{"alice", "phys"}}
 	token := func(i *Identity, u User, at time.Time) string {
 		t.Helper()
-		text, err := i.UserToken(u, at, time.Hour)
+		text, err := i.IssueUserToken(u, at, time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return text
 	}
 	good := token(c1, alice, now)
-	user, issued, err := c2.ReadUserToken(good, now.Add(59*time.Minute))
+	user, issued, err := c2.VerifyUserToken(good, now.Add(59*time.Minute))
 	if err != nil || !reflect.DeepEqual(user, alice) || issued != now.UnixMilli() {
 		t.Fatalf("another controller got user %+v issued at %d, error %v", user, issued, err)
 	}
@@ -46,7 +46,7 @@ func TestUserTokens(t *testing.T) {
 		"not a token":               {"hello", now},
 		"no signer certificate":     {base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"ES256"}`)) + "." + parts[1] + "." + parts[2], now},
 	} {
-		if user, _, err := c2.ReadUserToken(x.text, x.at); !errors.Is(err, ErrRefused) {
+		if user, _, err := c2.VerifyUserToken(x.text, x.at); !errors.Is(err, ErrRefused) {
 			t.Errorf("%s: got %+v, %v; want ErrRefused", name, user, err)
 		}
 	}
@@ -55,7 +55,7 @@ func TestUserTokens(t *testing.T) {
 func FuzzVerifyUserToken(f *testing.F) {
 	now := time.Now()
 	c1 := issue(f, newTestAuthority(f, "ours"), Controller, "c1", now)
-	good, err := c1.UserToken(User{UID: 1001, Name: "alice"}, now, time.Hour)
+	good, err := c1.IssueUserToken(User{UID: 1001, Name: "alice"}, now, time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func FuzzVerifyUserToken(f *testing.F) {
 	header, _ := base64.RawURLEncoding.DecodeString(parts[0])
 	f.Add(header, parts[1]+"."+parts[2])
 	f.Fuzz(func(t *testing.T, header []byte, rest string) {
-		user, _, err := c1.ReadUserToken(base64.RawURLEncoding.EncodeToString(header)+"."+rest, now)
+		user, _, err := c1.VerifyUserToken(base64.RawURLEncoding.EncodeToString(header)+"."+rest, now)
 		if err == nil && user.UID != 1001 {
 			t.Errorf("accepted as a token for %+v", user)
 		}

@@ -26,7 +26,7 @@ func newBoundedCodec() boundedCodec { return boundedCodec{encoding.GetCodecV2(pr
 // Unmarshal implements encoding.CodecV2.
 func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	switch v.(type) {
-	case *pb.FromNode, *pb.CallsUp:
+	case *pb.FromNode, *pb.CallBatch:
 		if data.Len() > 2*maxFields && countFields(data.Materialize(), v.(proto.Message).ProtoReflect().Descriptor()) > maxFields {
 			return fmt.Errorf("message has more than %d fields", maxFields)
 		}

@@ -36,7 +36,7 @@ func TestListener_LimitsConnectionsPerHost(t *testing.T) {
 	l := serve(t, a)
 	n1 := issue(t, a, identity.Compute, "n1")
 	dial := func(id *identity.Identity) (*tls.Conn, error) {
-		conn, err := tls.Dial("tcp", l.Addr().String(), id.Client([]string{protoGRPC}, identity.Controller))
+		conn, err := tls.Dial("tcp", l.Addr().String(), id.ClientConfig([]string{protoGRPC}, identity.Controller))
 		if err == nil {
 			t.Cleanup(func() { conn.Close() })
 			_, err = conn.Read(make([]byte, 1)) // the server sends first

@@ -80,7 +80,7 @@ func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 // host:port pair or a comma-separated list of them in order of preference. Dial does not block; it
 // connects in the background and reconnects whenever the connection is lost.
 func Dial(id *identity.Identity, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return dial(id, addr, id.Client([]string{protoGRPC}, identity.Controller), opts...)
+	return dial(id, addr, id.ClientConfig([]string{protoGRPC}, identity.Controller), opts...)
 }
 
 func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
@@ -104,7 +104,7 @@ func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.D
 
 // PeerFromContext returns the authenticated caller of a handler that runs in a server from
 // NewServer.
-func PeerFrom(ctx context.Context) (identity.Peer, bool) {
+func PeerFromContext(ctx context.Context) (identity.Peer, bool) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return identity.Peer{}, false
@@ -143,7 +143,7 @@ func (listenerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials
 	if !ok {
 		return nil, nil, errNoTLS
 	}
-	remote, err := identity.StatePeer(t.ConnectionState())
+	remote, err := identity.PeerFromConnection(t.ConnectionState())
 	if err != nil {
 		return nil, nil, err
 	}

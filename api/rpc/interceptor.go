@@ -22,7 +22,7 @@ func checkRevocation(ctx context.Context) error {
 	if !ok || info.self == nil {
 		return nil
 	}
-	if err := info.self.Trusts(info.peer, info.issued); err != nil {
+	if err := info.self.CheckRevocation(info.peer, info.issued); err != nil {
 		return status.Error(codes.PermissionDenied, err.Error())
 	}
 	return nil
@@ -44,7 +44,7 @@ func newStreamInterceptor(quotas *quotaTable) grpc.StreamServerInterceptor {
 			return err
 		}
 		g := &guardedStream{ServerStream: stream, ctx: stream.Context(), quotas: quotas}
-		g.peer, _ = PeerFrom(stream.Context())
+		g.peer, _ = PeerFromContext(stream.Context())
 		if g.peer.Role != identity.Controller {
 			var err error
 			if g.quota, err = quotas.openStream(g.peer); err != nil {
@@ -74,7 +74,7 @@ type quotaKey struct{}
 
 // ThrottleDenial limits the rate of permission denials per host. A handler calls it before
 // rejecting a call that the host is not allowed to make.
-func Refuse(ctx context.Context) {
+func ThrottleDenial(ctx context.Context) {
 	if h, ok := ctx.Value(quotaKey{}).(*hostQuota); ok {
 		h.throttleDenial(ctx)
 	}

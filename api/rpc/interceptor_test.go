@@ -55,7 +55,7 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	revoke := func(by *identity.Identity, role identity.Role, name string) {
-		if err := by.Refuse([]identity.Revocation{{Role: role, Name: name, Through: time.Now().UnixMilli()}}); err != nil {
+		if err := by.AddRevocations([]identity.Revocation{{Role: role, Name: name, Through: time.Now().UnixMilli()}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -129,7 +129,7 @@ type denyingServer struct {
 }
 
 func (denyingServer) Call(_ *pb.CallRequest, stream grpc.ServerStreamingServer[pb.CallReply]) error {
-	Refuse(stream.Context())
+	ThrottleDenial(stream.Context())
 	return stream.Send(&pb.CallReply{})
 }
 
@@ -170,7 +170,7 @@ func TestRevocation_DisconnectsController(t *testing.T) {
 	stolen := issue(t, a, identity.Controller, "c2")
 	login := issue(t, a, identity.Login, "login")
 	revoke := func(by *identity.Identity, name string) {
-		if err := by.Refuse([]identity.Revocation{{Role: identity.Controller, Name: name, Through: time.Now().UnixMilli()}}); err != nil {
+		if err := by.AddRevocations([]identity.Revocation{{Role: identity.Controller, Name: name, Through: time.Now().UnixMilli()}}); err != nil {
 			t.Fatal(err)
 		}
 	}

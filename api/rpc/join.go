@@ -31,7 +31,7 @@ func Join(ctx context.Context, token *identity.Token, addr string, req api.JoinR
 		return nil, nil, err
 	}
 	var authority []byte
-	d := tls.Dialer{Config: token.AsStranger(protoJoin, &authority)}
+	d := tls.Dialer{Config: token.JoinClientConfig(protoJoin, &authority)}
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, nil, err

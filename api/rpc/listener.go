@@ -66,10 +66,10 @@ func Listen(addr string, id *identity.Identity, log *slog.Logger) (*Listener, er
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Listener{
 		id: id, inner: inner, log: log, stop: stop, slots: newHandshakeSlots(),
-		config: id.Server([]string{protoGRPC, protoRaft}, identity.Controller, identity.Compute, identity.Login, identity.Remote),
+		config: id.ServerConfig([]string{protoGRPC, protoRaft}, identity.Controller, identity.Compute, identity.Login, identity.Remote),
 		raft:   newProtoListener(ctx, inner.Addr()), grpc: newProtoListener(ctx, inner.Addr()), join: newProtoListener(ctx, inner.Addr()),
 	}
-	joinConfig := id.ToStrangers(protoJoin)
+	joinConfig := id.JoinServerConfig(protoJoin)
 	l.config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Equal(hello.SupportedProtos, []string{protoRaft}) {
 			// Raft skips the queue: it has few connections, and leadership depends on them.
@@ -165,7 +165,7 @@ func (l *Listener) handshake(ctx context.Context, raw net.Conn) {
 		l.join.deliver(ctx, conn)
 		return
 	}
-	peer, err := identity.StatePeer(conn.ConnectionState())
+	peer, err := identity.PeerFromConnection(conn.ConnectionState())
 	if err != nil {
 		l.log.Warn("rejected connection", "from", raw.RemoteAddr().String(), "err", err)
 		conn.Close()
@@ -203,7 +203,7 @@ func DialRaft(id *identity.Identity, addr string, timeout time.Duration) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	conn := tls.Client(raw, id.Client([]string{protoRaft}, identity.Controller))
+	conn := tls.Client(raw, id.ClientConfig([]string{protoRaft}, identity.Controller))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err

@@ -25,7 +25,7 @@ func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Listener{
 		id: id, inner: inner, log: log, stop: stop,
-		config: id.Server([]string{protoGRPC}, identity.Controller, identity.Compute, identity.Login),
+		config: id.ServerConfig([]string{protoGRPC}, identity.Controller, identity.Compute, identity.Login),
 		raft:   newProtoListener(ctx, inner.Addr()), grpc: newProtoListener(ctx, inner.Addr()),
 	}
 	l.done.Go(func() { l.accept(ctx) })
@@ -34,5 +34,5 @@ func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener
 
 // DialNode returns a connection to the named compute node at addr.
 func DialNode(id *identity.Identity, name, addr string) (*grpc.ClientConn, error) {
-	return dial(id, addr, id.ToNode([]string{protoGRPC}, name))
+	return dial(id, addr, id.NodeClientConfig([]string{protoGRPC}, name))
 }

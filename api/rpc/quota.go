@@ -27,7 +27,7 @@ const (
 
 // MaxSharedCallBytes is the maximum size of a call, including its Caller, on the multiplexed
 // stream (Controller.Calls). A larger call gets its own stream.
-const SharedBytes = 64 << 10
+const MaxSharedCallBytes = 64 << 10
 
 // quotaTable tracks the quota of every host that has calls in flight.
 type quotaTable struct {
@@ -116,7 +116,7 @@ func (t *quotaTable) reserveBytes(peer identity.Peer, h *hostQuota, bytes int) e
 
 // AcquireCall counts a call on a multiplexed stream against its host's quota, as if it had its own
 // stream. The caller must call release after responding.
-func Hold(ctx context.Context, bytes int) (release func(), err error) {
+func AcquireCall(ctx context.Context, bytes int) (release func(), err error) {
 	h, ok := ctx.Value(quotaKey{}).(*hostQuota)
 	if !ok {
 		return func() {}, nil
@@ -133,7 +133,7 @@ func Hold(ctx context.Context, bytes int) (release func(), err error) {
 
 // AcquireSharedStream counts a multiplexed stream against its host's quota. The caller must call
 // release when the stream ends.
-func Share(ctx context.Context) (release func(), err error) {
+func AcquireSharedStream(ctx context.Context) (release func(), err error) {
 	h, ok := ctx.Value(quotaKey{}).(*hostQuota)
 	if !ok {
 		return func() {}, nil

@@ -29,7 +29,7 @@ func newLanes() lanes {
 }
 
 // ReadPermit throttles one read call. It is not safe for concurrent use.
-type Turn struct {
+type ReadPermit struct {
 	lanes      lanes
 	pause      time.Duration
 	acquiredAt time.Time // zero while the permit holds no lane
@@ -37,16 +37,16 @@ type Turn struct {
 
 // NewReadPermit returns a permit, not yet acquired, for the read call in ctx. It returns nil if
 // the calling host is not throttled.
-func ReadTurn(ctx context.Context) *Turn {
+func NewReadPermit(ctx context.Context) *ReadPermit {
 	h, ok := ctx.Value(quotaKey{}).(*hostQuota)
 	if !ok || h.peer.Role == identity.Login {
 		return nil
 	}
-	return &Turn{lanes: h.lanes}
+	return &ReadPermit{lanes: h.lanes}
 }
 
 // Acquire blocks until a lane is free or ctx is done.
-func (p *Turn) Begin(ctx context.Context) error {
+func (p *ReadPermit) Acquire(ctx context.Context) error {
 	select {
 	case p.pause = <-p.lanes:
 		p.acquiredAt = time.Now()
@@ -57,7 +57,7 @@ func (p *Turn) Begin(ctx context.Context) error {
 }
 
 // Release returns the permit's lane, if it holds one. The lane becomes free after its pause.
-func (p *Turn) End() {
+func (p *ReadPermit) Release() {
 	if p.acquiredAt.IsZero() {
 		return
 	}

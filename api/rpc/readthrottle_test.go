@@ -18,10 +18,10 @@ func TestReadPermit_LimitsCPUShare(t *testing.T) {
 		var all sync.WaitGroup
 		for range calls {
 			all.Go(func() {
-				permit := ReadTurn(ctx)
-				if permit.Begin(ctx) == nil {
+				permit := NewReadPermit(ctx)
+				if permit.Acquire(ctx) == nil {
 					time.Sleep(work) // on synctest's fake clock
-					permit.End()
+					permit.Release()
 				}
 			})
 		}

@@ -21,7 +21,7 @@ type revocableConn struct {
 
 // newRevocableConn wraps a connection that has completed its handshake. It closes conn on error.
 func newRevocableConn(conn net.Conn, self *identity.Identity, state tls.ConnectionState) (net.Conn, error) {
-	peer, err := identity.StatePeer(state)
+	peer, err := identity.PeerFromConnection(state)
 	if err != nil {
 		conn.Close()
 		return nil, err
@@ -31,7 +31,7 @@ func newRevocableConn(conn net.Conn, self *identity.Identity, state tls.Connecti
 
 // checkRevocation closes the connection and returns an error if the peer's certificate is revoked.
 func (c *revocableConn) checkRevocation() error {
-	err := c.self.Trusts(c.peer, c.issued)
+	err := c.self.CheckRevocation(c.peer, c.issued)
 	if err != nil {
 		c.Conn.Close() // the error is irrelevant; the connection is never used again
 	}

@@ -26,7 +26,7 @@ type echo struct {
 }
 
 func (echo) Call(r *pb.CallRequest, s grpc.ServerStreamingServer[pb.CallReply]) error {
-	who, ok := PeerFrom(s.Context())
+	who, ok := PeerFromContext(s.Context())
 	if !ok {
 		return status.Error(codes.Internal, "no peer")
 	}

@@ -50,7 +50,7 @@ func TestParse_BoundsMemory(t *testing.T) {
 			return err
 		},
 		"a job with tasks": func() error {
-			_, err := ParseJobName("1_[0-999999999]")
+			_, err := ParseJobSpec("1_[0-999999999]")
 			return err
 		},
 		"a dependency": func() error {

@@ -43,7 +43,7 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 		separator = "?"
 		anyOf = true
 	}
-	for _, part := range SplitOutside(text, separator[0]) {
+	for _, part := range SplitOutsideBrackets(text, separator[0]) {
 		if list, err = appendDependency(list, part); err != nil {
 			return nil, false, err
 		}
@@ -136,16 +136,16 @@ func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]jo
 func cutDependencyState(text string) (job.DependState, string, bool) {
 	head, tail, has := strings.Cut(text, "(")
 	if !has {
-		return job.Unfulfilled, text, true
+		return job.DependUnfulfilled, text, true
 	}
 	word, after, closed := strings.Cut(tail, ")")
 	if !closed || after != "" {
 		return 0, "", false
 	}
 	if word == "failed" {
-		return job.FailedDep, head, true
+		return job.DependFailed, head, true
 	}
-	return job.Unfulfilled, head, true
+	return job.DependUnfulfilled, head, true
 }
 
 // stripBrackets returns text with all bracketed sections removed.
@@ -168,7 +168,7 @@ func stripBrackets(text string) string {
 }
 
 // SplitOutsideBrackets splits text at each sep that is not inside square brackets.
-func SplitOutside(text string, sep byte) []string {
+func SplitOutsideBrackets(text string, sep byte) []string {
 	var out []string
 	depth, start := 0, 0
 	for i := range len(text) {

@@ -86,7 +86,7 @@ func (e Export) Environment(environ []string) []byte {
 		name, _, ok := strings.Cut(entry, "=")
 		value, wanted := named[name]
 		switch {
-		case !ok || name == "" || OfJob(name):
+		case !ok || name == "" || IsJobVariable(name):
 			continue
 		case name == "SLURM_JWT" && !wanted:
 			continue // a token is exported only if it is named explicitly
@@ -151,7 +151,7 @@ const SiteOptionPrefix = "MUSTER_OPTION_"
 
 // IsJobVariable reports whether the named variable describes one particular job and must not be
 // inherited by another.
-func OfJob(name string) bool {
+func IsJobVariable(name string) bool {
 	if !strings.HasPrefix(name, "SLURM") {
 		return strings.HasPrefix(name, SiteOptionPrefix)
 	}

@@ -11,7 +11,7 @@ const yearSeconds = 365 * 86400
 
 // AppendShortDuration appends s seconds as squeue and sinfo print them: M:SS, H:MM:SS or
 // D-HH:MM:SS. A negative duration or one over a year is printed as INVALID.
-func AppendShortSpan(dst []byte, s int64) []byte {
+func AppendShortDuration(dst []byte, s int64) []byte {
 	if s < 0 || s > yearSeconds {
 		return append(dst, "INVALID"...)
 	}
@@ -33,7 +33,7 @@ func AppendShortSpan(dst []byte, s int64) []byte {
 }
 
 // AppendDuration appends s seconds as scontrol and sacct print them: HH:MM:SS or D-HH:MM:SS.
-func AppendSpan(dst []byte, s int64) []byte {
+func AppendDuration(dst []byte, s int64) []byte {
 	if s < 0 {
 		return append(dst, "INVALID"...)
 	}
@@ -53,7 +53,7 @@ func AppendShortLimit(dst []byte, m job.Minutes) []byte {
 	case 0:
 		return append(dst, "NOT_SET"...)
 	}
-	return AppendShortSpan(dst, int64(m)*60)
+	return AppendShortDuration(dst, int64(m)*60)
 }
 
 // AppendLimit appends a time limit as scontrol and sacct print it.
@@ -61,7 +61,7 @@ func AppendLimit(dst []byte, m job.Minutes) []byte {
 	if m == job.Unlimited {
 		return append(dst, "UNLIMITED"...)
 	}
-	return AppendSpan(dst, int64(m)*60)
+	return AppendDuration(dst, int64(m)*60)
 }
 
 // AppendCPUTime appends us microseconds as in sacct's TotalCPU: MM:SS.mmm below one hour, and
@@ -70,7 +70,7 @@ func AppendCPUTime(dst []byte, us uint64) []byte {
 	s := int64(us / 1e6)
 	ms := int64(us / 1000 % 1000)
 	if s >= 3600 || s == 0 && ms == 0 {
-		return AppendSpan(dst, s)
+		return AppendDuration(dst, s)
 	}
 	dst = append(appendTwoDigits(dst, s/60), ':')
 	dst = append(appendTwoDigits(dst, s%60), '.')

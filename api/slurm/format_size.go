@@ -10,15 +10,15 @@ type Unit int8
 
 // Size units, in steps of 1024, and rules for choosing one.
 const (
-	Plain Unit = iota
+	NoUnit Unit = iota
 	Kilo
 	Mega
 	Giga
 	Tera
 	Peta
-	Exact Unit = -1 // the largest unit that loses no precision; halves count as exact
-	Short Unit = -2 // the largest unit in which the value is at least 1
-	Keep  Unit = -3 // the input unit
+	AutoExact Unit = -1 // the largest unit that loses no precision; halves count as exact
+	AutoShort Unit = -2 // the largest unit in which the value is at least 1
+	KeepUnit  Unit = -3 // the input unit
 )
 
 // AppendSize appends the size n, given in unit in, converted to unit to. Like Slurm, it prints two
@@ -31,17 +31,17 @@ func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 	num := n
 	shift := uint(0)
 	switch {
-	case to == Exact:
+	case to == AutoExact:
 		for num>>shift >= 1024 && (num>>shift)%512 == 0 && in < Peta {
 			shift += 10
 			in++
 		}
-	case to == Short:
+	case to == AutoShort:
 		for num>>shift >= 1024 && in < Peta {
 			shift += 10
 			in++
 		}
-	case to >= Plain && to < in:
+	case to >= NoUnit && to < in:
 		for ; in > to; in-- {
 			num <<= 10
 		}
@@ -50,7 +50,7 @@ func AppendSize(dst []byte, n uint64, in, to Unit) []byte {
 		in = to
 	}
 	dst = appendShifted(dst, num, shift)
-	if in > Plain {
+	if in > NoUnit {
 		dst = append(dst, unitLetters[in])
 	}
 	return dst
@@ -76,15 +76,15 @@ func appendShifted(dst []byte, n uint64, shift uint) []byte {
 }
 
 // FormatSize formats the size n, given in unit in, in the largest exact unit.
-func Size(n uint64, in Unit) string { return string(AppendSize(nil, n, in, Exact)) }
+func FormatSize(n uint64, in Unit) string { return string(AppendSize(nil, n, in, AutoExact)) }
 
 // AppendThousands appends n as Slurm prints energy: in unit to, with steps of 1000, and with two
 // decimals for a fractional value. Exact selects the largest unit in which the value is at least
 // 1.
 func AppendThousands(dst []byte, n uint64, to Unit) []byte {
-	in := Plain
+	in := NoUnit
 	size := uint64(1)
-	for in < Peta && (in < to || to == Exact && n/size >= 1000) {
+	for in < Peta && (in < to || to == AutoExact && n/size >= 1000) {
 		in++
 		size *= 1000
 	}
@@ -94,7 +94,7 @@ func AppendThousands(dst []byte, n uint64, to Unit) []byte {
 		hundredths := (n + size/200) / (size / 100)
 		dst = append(strconv.AppendUint(dst, hundredths/100, 10), '.', '0'+byte(hundredths/10%10), '0'+byte(hundredths%10))
 	}
-	if in > Plain && n > 0 {
+	if in > NoUnit && n > 0 {
 		dst = append(dst, unitLetters[in])
 	}
 	return dst

@@ -17,10 +17,10 @@ func TestAppendSize(t *testing.T) {
 		in, to Unit
 		want   string
 	}{
-		{0, Mega, Exact, "0"}, {100, Mega, Exact, "100M"}, {1024, Mega, Exact, "1G"}, {2000, Mega, Exact, "2000M"},
-		{64000, Mega, Exact, "62.50G"}, {128000, Mega, Exact, "125G"}, {384000, Mega, Exact, "375G"}, {2048, Mega, Exact, "2G"},
-		{1536, Mega, Exact, "1.50G"}, {2876, Kilo, Exact, "2876K"}, {64000, Mega, Keep, "64000M"}, {64000, Mega, Giga, "62.50G"},
-		{100, Mega, Giga, "0.10G"}, {1, Giga, Mega, "1024M"}, {1 << 20, Mega, Exact, "1T"}, {5, Plain, Exact, "5"}, {1500, Kilo, Short, "1.46M"},
+		{0, Mega, AutoExact, "0"}, {100, Mega, AutoExact, "100M"}, {1024, Mega, AutoExact, "1G"}, {2000, Mega, AutoExact, "2000M"},
+		{64000, Mega, AutoExact, "62.50G"}, {128000, Mega, AutoExact, "125G"}, {384000, Mega, AutoExact, "375G"}, {2048, Mega, AutoExact, "2G"},
+		{1536, Mega, AutoExact, "1.50G"}, {2876, Kilo, AutoExact, "2876K"}, {64000, Mega, KeepUnit, "64000M"}, {64000, Mega, Giga, "62.50G"},
+		{100, Mega, Giga, "0.10G"}, {1, Giga, Mega, "1024M"}, {1 << 20, Mega, AutoExact, "1T"}, {5, NoUnit, AutoExact, "5"}, {1500, Kilo, AutoShort, "1.46M"},
 	} {
 		if got := string(AppendSize(nil, c.n, c.in, c.to)); got != c.want {
 			t.Errorf("AppendSize(%d, %d, %d) = %q, want %q", c.n, c.in, c.to, got, c.want)
@@ -34,8 +34,8 @@ func TestAppendThousands(t *testing.T) {
 		to   Unit
 		want string
 	}{
-		{0, Exact, "0"}, {999, Exact, "999"}, {1000, Exact, "1K"}, {1500, Exact, "1.50K"}, {1_234_567, Exact, "1.23M"}, {999_999, Exact, "1000.00K"},
-		{1_234_567, Keep, "1234567"}, {1_234_567, Kilo, "1234.57K"}, {12, Kilo, "0.01K"}, {7_000_000_000, Exact, "7G"},
+		{0, AutoExact, "0"}, {999, AutoExact, "999"}, {1000, AutoExact, "1K"}, {1500, AutoExact, "1.50K"}, {1_234_567, AutoExact, "1.23M"}, {999_999, AutoExact, "1000.00K"},
+		{1_234_567, KeepUnit, "1234567"}, {1_234_567, Kilo, "1234.57K"}, {12, Kilo, "0.01K"}, {7_000_000_000, AutoExact, "7G"},
 	} {
 		if got := string(AppendThousands(nil, c.n, c.to)); got != c.want {
 			t.Errorf("AppendThousands(%d, %d) = %q, want %q", c.n, c.to, got, c.want)
@@ -52,10 +52,10 @@ func TestAppendDuration(t *testing.T) {
 		{7200, "2:00:00", "02:00:00"}, {86400, "1-00:00:00", "1-00:00:00"}, {604800, "7-00:00:00", "7-00:00:00"},
 		{90061, "1-01:01:01", "1-01:01:01"}, {-1, "INVALID", "INVALID"}, {366 * 86400, "INVALID", "366-00:00:00"},
 	} {
-		if got := string(AppendShortSpan(nil, c.s)); got != c.short {
+		if got := string(AppendShortDuration(nil, c.s)); got != c.short {
 			t.Errorf("AppendShortSpan(%d) = %q, want %q", c.s, got, c.short)
 		}
-		if got := string(AppendSpan(nil, c.s)); got != c.long {
+		if got := string(AppendDuration(nil, c.s)); got != c.long {
 			t.Errorf("AppendSpan(%d) = %q, want %q", c.s, got, c.long)
 		}
 	}
@@ -85,7 +85,7 @@ func TestTimeFormat(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := string(f.Append(nil, job.TimeOf(c.at), "N/A")); got != c.want {
+		if got := string(f.Append(nil, job.NewTime(c.at), "N/A")); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.format, got, c.want)
 		}
 	}
@@ -100,10 +100,10 @@ func TestTimeFormat(t *testing.T) {
 
 func TestTRES(t *testing.T) {
 	r := &api.Resources{CPUs: 2, MemoryMB: 200, Nodes: 1, Billing: 2, Gres: []gres.Item{{Name: "gpu", Count: 1}}}
-	if got, want := string(AppendTRES([]byte("x"), r, Exact)), "xcpu=2,mem=200M,node=1,billing=2,gres/gpu=1"; got != want {
+	if got, want := string(AppendTRES([]byte("x"), r, AutoExact)), "xcpu=2,mem=200M,node=1,billing=2,gres/gpu=1"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got, want := string(AppendSortedTRES(nil, r, Exact)), "billing=2,cpu=2,gres/gpu=1,mem=200M,node=1"; got != want {
+	if got, want := string(AppendSortedTRES(nil, r, AutoExact)), "billing=2,cpu=2,gres/gpu=1,mem=200M,node=1"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

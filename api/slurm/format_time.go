@@ -9,7 +9,7 @@ import (
 )
 
 // TimeFormatEnv names the environment variable that selects the format of timestamps.
-const TimeFormatVariable = "SLURM_TIME_FORMAT"
+const TimeFormatEnv = "SLURM_TIME_FORMAT"
 
 // isoLayout is Slurm's default timestamp format.
 const isoLayout = "2006-01-02T15:04:05"
@@ -35,7 +35,7 @@ func NewTimeFormat(text string, now time.Time) (*TimeFormat, error) {
 	case text == "relative":
 		f.relative = true
 	case !strings.Contains(text, "%") || len(text) > maxTimeFormat:
-		return f, fmt.Errorf("invalid %s = '%s'", TimeFormatVariable, text)
+		return f, fmt.Errorf("invalid %s = '%s'", TimeFormatEnv, text)
 	default:
 		f.format = text
 	}

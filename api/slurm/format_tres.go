@@ -8,7 +8,7 @@ import (
 )
 
 // MemoryNotRequested is the MemoryMB of a step that requested no memory. It is printed as mem=0.
-const MemoryUnasked = math.MaxUint64
+const MemoryNotRequested = math.MaxUint64
 
 // AppendTRES appends r in the order of Slurm's live records, omitting zero counts:
 // cpu=2,mem=200M,node=1,billing=2,gres/gpu=1.
@@ -48,7 +48,7 @@ func appendMemory(dst []byte, start int, r *api.Resources, unit Unit) []byte {
 	switch r.MemoryMB {
 	case 0:
 		return dst
-	case MemoryUnasked:
+	case MemoryNotRequested:
 		return append(appendName(dst, start, "mem"), '0')
 	}
 	return AppendSize(appendName(dst, start, "mem"), r.MemoryMB, Mega, unit)

@@ -14,7 +14,7 @@ const maxRefs = 1 << 16
 // ParseJobSpec. An index list yields one reference per task.
 func ParseJobRefs(text string) ([]api.JobRef, error) {
 	errInvalid := fmt.Errorf("Invalid job id: %s", text) //lint:ignore ST1005 Slurm's text
-	n, err := ParseJobName(text)
+	n, err := ParseJobSpec(text)
 	if err != nil || n.Tasks != nil && n.HasHet {
 		return nil, errInvalid
 	}

@@ -10,7 +10,7 @@ import (
 
 // JobSpec identifies jobs or a step on a command line: 12, 12_3, 12_[1-3,7], 12_*, 12+1, 12.0, or
 // a SLUID.
-type JobName struct {
+type JobSpec struct {
 	ID      job.ID
 	SLUID   uint64      // used instead of ID if not 0
 	Tasks   *bitset.Set // array indexes; nil for the whole job or array
@@ -21,14 +21,14 @@ type JobName struct {
 }
 
 // ParseJobSpec parses a job ID in any of the forms of JobSpec. The error text is Slurm's.
-func ParseJobName(text string) (JobName, error) {
+func ParseJobSpec(text string) (JobSpec, error) {
 	errInvalid := fmt.Errorf("Invalid job id %s", text) //lint:ignore ST1005 Slurm's text
-	var n JobName
+	var n JobSpec
 	head, step, hasStep := strings.Cut(text, ".")
 	if hasStep {
 		n.Step, n.HasStep = parseStep(step)
 		if !n.HasStep {
-			return JobName{}, errInvalid
+			return JobSpec{}, errInvalid
 		}
 	}
 	n.SLUID = parseSLUID(head)
@@ -39,13 +39,13 @@ func ParseJobName(text string) (JobName, error) {
 	head, offset, hasHet := strings.Cut(head, "+")
 	id, ok := parseJobID(head)
 	if !ok {
-		return JobName{}, errInvalid
+		return JobSpec{}, errInvalid
 	}
 	n.ID = id
 	if hasHet {
 		o, ok := ParseDigits(offset)
 		if !ok {
-			return JobName{}, errInvalid
+			return JobSpec{}, errInvalid
 		}
 		n.Offset = uint32(o)
 		n.HasHet = true
@@ -53,7 +53,7 @@ func ParseJobName(text string) (JobName, error) {
 	if hasTasks && tasks != "*" {
 		a, err := ParseArray(tasks, MaxArrayIndex+1)
 		if err != nil || tasks == "" {
-			return JobName{}, errInvalid
+			return JobSpec{}, errInvalid
 		}
 		n.Tasks = a.Tasks
 	}

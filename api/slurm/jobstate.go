@@ -19,14 +19,14 @@ const unusedStates = ",expediting,ex,resv_del_hold,rd,requeue_fed,rf,"
 // whether Slurm knows the name.
 func (s *JobStates) Add(name string) bool {
 	for st := job.Pending; st <= job.OutOfMemory; st++ {
-		if strings.EqualFold(name, st.String()) || strings.EqualFold(name, job.Word(st, 0, true)) {
+		if strings.EqualFold(name, st.String()) || strings.EqualFold(name, job.StateName(st, 0, true)) {
 			s.States |= 1 << st
 			return true
 		}
 	}
 	for f := job.Completing; f <= job.Signaling<<4; f <<= 1 {
-		long := job.Word(0, f, false)
-		if long != "?" && (strings.EqualFold(name, long) || strings.EqualFold(name, job.Word(0, f, true))) {
+		long := job.StateName(0, f, false)
+		if long != "?" && (strings.EqualFold(name, long) || strings.EqualFold(name, job.StateName(0, f, true))) {
 			s.Flags |= f
 			return true
 		}
@@ -35,6 +35,6 @@ func (s *JobStates) Add(name string) bool {
 }
 
 // JobStateNames is the list of valid states that squeue prints after an invalid one.
-const JobStateWords = "pending,running,suspended,completed,cancelled,failed,timeout,node_fail,preempted," +
+const JobStateNames = "pending,running,suspended,completed,cancelled,failed,timeout,node_fail,preempted," +
 	"boot_fail,deadline,out_of_memory,completing,configuring,expediting,resizing,resv_del_hold,requeued," +
 	"requeue_fed,requeue_hold,revoked,signaling,special_exit,stage_out,stopped"

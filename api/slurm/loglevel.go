@@ -31,7 +31,7 @@ func ParseLogLevel(s string) (int32, bool) {
 }
 
 // LogLevelName returns the name of the least verbose Slurm log level that includes slog level l.
-func LogWord(l int32) string {
+func LogLevelName(l int32) string {
 	for _, w := range logLevels {
 		if w.level <= l {
 			return w.word

@@ -107,16 +107,16 @@ func MailSubject(e *job.MailEvent) string {
 // mailTime returns the part of a subject that gives the job's queued time or run time.
 func mailTime(e *job.MailEvent) string {
 	switch {
-	case !e.Timed:
+	case !e.HasSeconds:
 		return ""
 	case e.Event == job.MailBegin:
-		return ", Queued time " + MailSpan(e)
+		return ", Queued time " + MailDuration(e)
 	}
-	return ", Run time " + MailSpan(e)
+	return ", Run time " + MailDuration(e)
 }
 
 // MailDuration formats the event's queued time or run time as [D-]HH:MM:SS.
-func MailSpan(e *job.MailEvent) string { return string(AppendSpan(nil, int64(e.Seconds))) }
+func MailDuration(e *job.MailEvent) string { return string(AppendDuration(nil, int64(e.Seconds))) }
 
 // mailEnd returns the part of a subject that tells how a job ended. The exit code is omitted if
 // the job was killed by a signal.
@@ -124,10 +124,10 @@ func mailEnd(e *job.MailEvent) string {
 	switch {
 	case e.Event != job.MailEnd && e.Event != job.MailFail:
 		return ""
-	case e.High%256 != 0:
+	case e.MaxStatus%256 != 0:
 		return ", " + e.State.String()
 	}
-	return fmt.Sprintf(", %s, ExitCode %d", e.State, e.High/256)
+	return fmt.Sprintf(", %s, ExitCode %d", e.State, e.MaxStatus/256)
 }
 
 // mailSummary returns the part of a subject that tells how the tasks of an array ended.
@@ -136,17 +136,17 @@ func mailSummary(e *job.MailEvent) string {
 		return ""
 	}
 	state := e.State.String()
-	if e.Low == 0 && e.High > 0 {
+	if e.MinStatus == 0 && e.MaxStatus > 0 {
 		state = "Mixed"
 	}
 	var text string
 	switch {
-	case e.Low%256 == 0 && e.High%256 == 0:
-		text = fmt.Sprintf(", %s, ExitCode [%d-%d]", state, e.Low/256, e.High/256)
-	case e.High%256 != 0:
-		text = fmt.Sprintf(", Mixed, MaxSignal [%d]", e.High%256)
+	case e.MinStatus%256 == 0 && e.MaxStatus%256 == 0:
+		text = fmt.Sprintf(", %s, ExitCode [%d-%d]", state, e.MinStatus/256, e.MaxStatus/256)
+	case e.MaxStatus%256 != 0:
+		text = fmt.Sprintf(", Mixed, MaxSignal [%d]", e.MaxStatus%256)
 	default:
-		text = fmt.Sprintf(", Mixed, MaxExitCode [%d]", e.High/256)
+		text = fmt.Sprintf(", Mixed, MaxExitCode [%d]", e.MaxStatus/256)
 	}
 	if e.Requeued {
 		text += ", with requeued tasks"

@@ -21,30 +21,30 @@ func TestMailSubject(t *testing.T) {
 	for want, e := range map[string]job.MailEvent{
 		"Slurm Job_id=7 Name=sim Began, Queued time 00:01:05": with(func(e *job.MailEvent) {
 			e.Event = job.MailBegin
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 65
 		}),
 		"Slurm Job_id=7 Name=sim Ended, Run time 1-00:00:01, COMPLETED, ExitCode 0": with(func(e *job.MailEvent) {
 			e.Event = job.MailEnd
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 86401
 			e.State = job.Completed
 		}),
 		"Slurm Job_id=7 Name=sim Failed, Run time 00:00:02, FAILED, ExitCode 3": with(func(e *job.MailEvent) {
 			e.Event = job.MailFail
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 2
 			e.State = job.Failed
-			e.Low = 768
-			e.High = 768
+			e.MinStatus = 768
+			e.MaxStatus = 768
 		}),
 		"Slurm Job_id=7 Name=sim Failed, Run time 00:00:02, OUT_OF_MEMORY": with(func(e *job.MailEvent) {
 			e.Event = job.MailFail
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 2
 			e.State = job.OutOfMemory
-			e.Low = 125
-			e.High = 125
+			e.MinStatus = 125
+			e.MaxStatus = 125
 		}),
 		"Slurm Job_id=7 Name=sim Ended, CANCELLED, ExitCode 0": with(func(e *job.MailEvent) {
 			e.Event = job.MailEnd
@@ -52,17 +52,17 @@ func TestMailSubject(t *testing.T) {
 		}),
 		"Slurm Job_id=7 Name=sim Requeued, Run time 00:00:00": with(func(e *job.MailEvent) {
 			e.Event = job.MailRequeue
-			e.Timed = true
+			e.HasSeconds = true
 		}),
 		"Slurm Job_id=7 Name=sim Invalid dependency": with(func(e *job.MailEvent) { e.Event = job.MailInvalidDepend }),
 		"Slurm Job_id=7 Name=sim Reached time limit, Run time 00:10:00": with(func(e *job.MailEvent) {
 			e.Event = job.MailTimeLimit
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 600
 		}),
 		"Slurm Job_id=7 Name=sim Reached 80% of time limit, Run time 00:08:00": with(func(e *job.MailEvent) {
 			e.Event = job.MailTimeLimit80
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 480
 		}),
 		"Slurm Job_id=7 Name=a?b?c Invalid dependency": with(func(e *job.MailEvent) {
@@ -72,7 +72,7 @@ func TestMailSubject(t *testing.T) {
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Began": with(func(e *job.MailEvent) {
 			array(e)
 			e.Event = job.MailBegin
-			e.Timed = true
+			e.HasSeconds = true
 		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, COMPLETED, ExitCode [0-0]": with(func(e *job.MailEvent) {
 			array(e)
@@ -83,32 +83,32 @@ func TestMailSubject(t *testing.T) {
 			array(e)
 			e.Event = job.MailFail
 			e.State = job.Completed
-			e.High = 512
+			e.MaxStatus = 512
 			e.Requeued = true
 		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, FAILED, ExitCode [1-2]": with(func(e *job.MailEvent) {
 			array(e)
 			e.Event = job.MailFail
 			e.State = job.Failed
-			e.Low = 256
-			e.High = 512
+			e.MinStatus = 256
+			e.MaxStatus = 512
 		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Ended, Mixed, MaxSignal [9]": with(func(e *job.MailEvent) {
 			array(e)
 			e.Event = job.MailEnd
-			e.High = 9
+			e.MaxStatus = 9
 		}),
 		"Slurm Array Summary Job_id=7_* (7) Name=sim Failed, Mixed, MaxExitCode [1]": with(func(e *job.MailEvent) {
 			array(e)
 			e.Event = job.MailFail
-			e.Low = 9
-			e.High = 256
+			e.MinStatus = 9
+			e.MaxStatus = 256
 		}),
 		"Slurm Array Task Job_id=5_3 (7) Name=sim Ended, Run time 00:00:04, COMPLETED, ExitCode 0": with(func(e *job.MailEvent) {
 			e.Array = 5
 			e.Task = 3
 			e.Event = job.MailEnd
-			e.Timed = true
+			e.HasSeconds = true
 			e.Seconds = 4
 			e.State = job.Completed
 		}),
@@ -116,7 +116,7 @@ func TestMailSubject(t *testing.T) {
 			e.Array = 7
 			e.Event = job.MailEnd
 			e.State = job.Cancelled
-			e.High = 9 * 256
+			e.MaxStatus = 9 * 256
 		}),
 	} {
 		if got := MailSubject(&e); got != want {

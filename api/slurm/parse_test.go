@@ -150,21 +150,21 @@ func TestParseDependency(t *testing.T) {
 }
 
 func TestParseJobSpec(t *testing.T) {
-	for text, want := range map[string]JobName{
+	for text, want := range map[string]JobSpec{
 		"12": {ID: 12}, "12_*": {ID: 12}, "12+1": {ID: 12, Offset: 1, HasHet: true}, "12.0": {ID: 12, HasStep: true},
 		"12.batch": {ID: 12, Step: job.BatchStep, HasStep: true}, "4294967293": {ID: 4294967293}, "s000000000002F": {SLUID: 79},
 	} {
-		if got, err := ParseJobName(text); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := ParseJobSpec(text); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, %v; want %+v", text, got, err, want)
 		}
 	}
 	for text, want := range map[string]string{"12_3": "3", "12_[1-3,7]": "1-3,7"} {
-		if got, err := ParseJobName(text); err != nil || FormatIndices(got.Tasks) != want {
+		if got, err := ParseJobSpec(text); err != nil || FormatIndices(got.Tasks) != want {
 			t.Errorf("%q: got %v, %v; want %s", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "abc", "0", "12_", "12_x", "12+", "12.", "-1", "4294967294", "99999999999", "12_[3-1]"} {
-		if got, err := ParseJobName(text); err == nil || err.Error() != "Invalid job id "+text {
+		if got, err := ParseJobSpec(text); err == nil || err.Error() != "Invalid job id "+text {
 			t.Errorf("%q: got %+v, %v", text, got, err)
 		}
 	}
@@ -242,7 +242,7 @@ func FuzzValues(f *testing.F) {
 				t.Errorf("signal %q does not survive a round trip", s)
 			}
 		}
-		ParseJobName(s)
+		ParseJobSpec(s)
 		ParseMailTypes(s)
 		if e, err := ParseExport(s); err == nil {
 			e.Environment([]string{"A=1"})

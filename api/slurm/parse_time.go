@@ -19,11 +19,11 @@ func (e *TimeError) Error() string {
 }
 
 // Direction selects whether an incomplete time is resolved toward the future or the past.
-type Towards uint8
+type Direction uint8
 
 // Directions for ParseTime. For example, --begin uses Future and sacct -S uses Past.
 const (
-	Future Towards = iota
+	Future Direction = iota
 	Past
 )
 
@@ -41,7 +41,7 @@ var namedTimes = []struct {
 //   - uts followed by Unix seconds
 //
 // Missing parts are filled in from now, in now's time zone. An empty text gives the zero time.
-func ParseTime(text string, now time.Time, dir Towards) (time.Time, error) {
+func ParseTime(text string, now time.Time, dir Direction) (time.Time, error) {
 	r := timeParser{text: text, now: now, dir: dir, hour: -1, month: -1, year: -1}
 	if rest, ok := CutPrefixFold(text, "uts"); ok {
 		n, valid := ParseDigits(rest)
@@ -70,7 +70,7 @@ func ParseTime(text string, now time.Time, dir Towards) (time.Time, error) {
 type timeParser struct {
 	text                 string
 	now                  time.Time
-	dir                  Towards
+	dir                  Direction
 	pos                  int
 	hour, minute, second int
 	year, month, day     int

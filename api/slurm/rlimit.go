@@ -50,15 +50,15 @@ func PropagatedLimits(text string) ([]string, error) {
 }
 
 // ReadLimits returns the named soft limits of this process, calling get for each.
-func ReadLimits(names []string, get func(number int) (uint64, error)) ([]job.Limit, error) {
-	out := make([]job.Limit, 0, len(names))
+func ReadLimits(names []string, get func(number int) (uint64, error)) ([]job.Rlimit, error) {
+	out := make([]job.Rlimit, 0, len(names))
 	for _, name := range names {
 		n, _ := LimitNumber(name)
 		v, err := get(n)
 		if err != nil {
 			return nil, fmt.Errorf("read resource limit %s: %w", name, err)
 		}
-		out = append(out, job.Limit{Name: name, Value: v})
+		out = append(out, job.Rlimit{Name: name, Value: v})
 	}
 	return out, nil
 }

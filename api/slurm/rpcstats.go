@@ -20,7 +20,7 @@ type RPC struct {
 func (r *RPC) Mean() uint64 { return r.Time / max(1, r.Count) }
 
 // IsAccounting reports whether Slurm would send the message to its accounting daemon, slurmdbd.
-func (r *RPC) Accounting() bool { return strings.HasPrefix(r.Name, "DBD_") }
+func (r *RPC) IsAccounting() bool { return strings.HasPrefix(r.Name, "DBD_") }
 
 // messageType is a Slurm RPC message type.
 type messageType struct {
@@ -32,40 +32,40 @@ type messageType struct {
 // purpose.
 func messageTypes() map[string]messageType {
 	return map[string]messageType{
-		api.MethodPing:         {1008, "REQUEST_PING"},
-		api.MethodConfigure:    {1003, "REQUEST_RECONFIGURE"},
-		api.MethodLogLevel:     {1010, "REQUEST_SET_DEBUG_LEVEL"},
-		api.MethodLicenses:     {1021, "REQUEST_LICENSE_INFO"},
-		api.MethodBookList:     {1410, "DBD_GET_ASSOCS"},
-		api.MethodUse:          {1411, "DBD_GET_ASSOC_USAGE"},
-		api.MethodBookChange:   {1429, "DBD_MODIFY_ASSOCS"},
-		api.MethodAccounting:   {1444, "DBD_GET_JOBS_COND"},
-		api.MethodConfig:       {2001, "REQUEST_BUILD_INFO"},
-		api.MethodJobs:         {2003, "REQUEST_JOB_INFO"},
-		api.MethodNodes:        {2007, "REQUEST_NODE_INFO"},
-		api.MethodPartitions:   {2009, "REQUEST_PARTITION_INFO"},
-		api.MethodWaitJob:      {2021, "REQUEST_JOB_INFO_SINGLE"},
-		api.MethodReservations: {2024, "REQUEST_RESERVATION_INFO"},
-		api.MethodStats:        {2035, "REQUEST_STATS_INFO"},
-		api.MethodResetStats:   {2035, "REQUEST_STATS_INFO"},
-		api.MethodScript:       {2051, "REQUEST_BATCH_SCRIPT"},
-		api.MethodCrontab:      {2200, "REQUEST_CRONTAB"},
-		api.MethodSetCrontab:   {2202, "REQUEST_UPDATE_CRONTAB"},
-		api.MethodUpdateJob:    {3001, "REQUEST_UPDATE_JOB"},
-		api.MethodControlJob:   {3001, "REQUEST_UPDATE_JOB"},
-		api.MethodUpdateNode:   {3002, "REQUEST_UPDATE_NODE"},
-		api.MethodUpdatePart:   {3005, "REQUEST_UPDATE_PARTITION"},
-		api.MethodUpdateResv:   {3009, "REQUEST_UPDATE_RESERVATION"},
-		api.MethodAllocate:     {4001, "REQUEST_RESOURCE_ALLOCATION"},
-		api.MethodSubmit:       {4003, "REQUEST_SUBMIT_BATCH_JOB"},
-		api.MethodReady:        {4019, "REQUEST_JOB_READY"},
-		api.MethodStep:         {5001, "REQUEST_JOB_STEP_CREATE"},
-		api.MethodLimit:        {5007, "REQUEST_UPDATE_JOB_STEP"},
-		api.MethodStepEnd:      {5016, "REQUEST_STEP_COMPLETE"},
-		api.MethodComplete:     {5017, "REQUEST_COMPLETE_JOB_ALLOCATION"},
-		api.MethodNodeSteps:    {5027, "REQUEST_JOB_STEP_PIDS"},
-		api.MethodCancel:       {5032, "REQUEST_KILL_JOB"},
-		api.MethodUserToken:    {5039, "REQUEST_AUTH_TOKEN"},
+		api.MethodPing:              {1008, "REQUEST_PING"},
+		api.MethodConfigure:         {1003, "REQUEST_RECONFIGURE"},
+		api.MethodLogLevel:          {1010, "REQUEST_SET_DEBUG_LEVEL"},
+		api.MethodLicenses:          {1021, "REQUEST_LICENSE_INFO"},
+		api.MethodAccountingList:    {1410, "DBD_GET_ASSOCS"},
+		api.MethodUsage:             {1411, "DBD_GET_ASSOC_USAGE"},
+		api.MethodAccountingChange:  {1429, "DBD_MODIFY_ASSOCS"},
+		api.MethodAccounting:        {1444, "DBD_GET_JOBS_COND"},
+		api.MethodConfig:            {2001, "REQUEST_BUILD_INFO"},
+		api.MethodJobs:              {2003, "REQUEST_JOB_INFO"},
+		api.MethodNodes:             {2007, "REQUEST_NODE_INFO"},
+		api.MethodPartitions:        {2009, "REQUEST_PARTITION_INFO"},
+		api.MethodWaitJob:           {2021, "REQUEST_JOB_INFO_SINGLE"},
+		api.MethodReservations:      {2024, "REQUEST_RESERVATION_INFO"},
+		api.MethodStats:             {2035, "REQUEST_STATS_INFO"},
+		api.MethodResetStats:        {2035, "REQUEST_STATS_INFO"},
+		api.MethodScript:            {2051, "REQUEST_BATCH_SCRIPT"},
+		api.MethodCrontab:           {2200, "REQUEST_CRONTAB"},
+		api.MethodSetCrontab:        {2202, "REQUEST_UPDATE_CRONTAB"},
+		api.MethodUpdateJob:         {3001, "REQUEST_UPDATE_JOB"},
+		api.MethodControlJob:        {3001, "REQUEST_UPDATE_JOB"},
+		api.MethodUpdateNode:        {3002, "REQUEST_UPDATE_NODE"},
+		api.MethodUpdatePartition:   {3005, "REQUEST_UPDATE_PARTITION"},
+		api.MethodUpdateReservation: {3009, "REQUEST_UPDATE_RESERVATION"},
+		api.MethodAllocate:          {4001, "REQUEST_RESOURCE_ALLOCATION"},
+		api.MethodSubmit:            {4003, "REQUEST_SUBMIT_BATCH_JOB"},
+		api.MethodReady:             {4019, "REQUEST_JOB_READY"},
+		api.MethodStep:              {5001, "REQUEST_JOB_STEP_CREATE"},
+		api.MethodStepLimit:         {5007, "REQUEST_UPDATE_JOB_STEP"},
+		api.MethodStepEnd:           {5016, "REQUEST_STEP_COMPLETE"},
+		api.MethodComplete:          {5017, "REQUEST_COMPLETE_JOB_ALLOCATION"},
+		api.MethodNodeSteps:         {5027, "REQUEST_JOB_STEP_PIDS"},
+		api.MethodCancel:            {5032, "REQUEST_KILL_JOB"},
+		api.MethodUserToken:         {5039, "REQUEST_AUTH_TOKEN"},
 	}
 }
 

@@ -3,13 +3,13 @@ package slurm
 import "strings"
 
 // UnsupportedField is a field of Slurm's scontrol update that cannot be set in Muster.
-type RefusedField struct {
-	Name    string
-	Instead string // why not, or what to do instead
+type UnsupportedField struct {
+	Name string
+	Hint string // why not, or what to do instead
 }
 
 // UnsupportedFields returns the unsupported scontrol update fields of an entity.
-func RefusedFields(e Entity) []RefusedField {
+func UnsupportedFields(e Entity) []UnsupportedField {
 	const (
 		federation = "Muster has no cluster federation"
 		binding    = "bind tasks with srun --cpu-bind"
@@ -18,14 +18,14 @@ func RefusedFields(e Entity) []RefusedField {
 	)
 	switch e {
 	case UpdateJob:
-		return []RefusedField{
+		return []UnsupportedField{
 			{"Clusters", federation},
 			{"ClusterFeatures", federation},
 			{"DelayBoot", "nodes that must reboot for a job do so immediately"},
 			{"MCSLabel", "Muster has no MCS labels; use --exclusive=user to keep users' jobs apart"},
 		}
 	case UpdateNode:
-		return []RefusedField{
+		return []UnsupportedField{
 			{"NodeAddr", address},
 			{"NodeHostname", address},
 			{"CertToken", "a node gets its certificate with muster join"},
@@ -37,7 +37,7 @@ func RefusedFields(e Entity) []RefusedField {
 			{"Topology", "set a node's position with [[switch]] or [[block]] in cluster.toml"},
 		}
 	case UpdatePartition:
-		return []RefusedField{
+		return []UnsupportedField{
 			{"AllocNodes", "host certificates determine where jobs can be submitted from"},
 			{"CpuBind", binding},
 			{"ExclusiveTopo", "a partition cannot give its jobs exclusive use of a part of the network"},
@@ -48,7 +48,7 @@ func RefusedFields(e Entity) []RefusedField {
 			{"Topology", "set the partition's topology in cluster.toml"},
 		}
 	case UpdateReservation:
-		return []RefusedField{
+		return []UnsupportedField{
 			{"AllowedPartitions", "use PartitionName to choose the partition that the nodes come from"},
 			{"BurstBuffer", "Muster has no burst buffers"},
 		}
@@ -58,10 +58,10 @@ func RefusedFields(e Entity) []RefusedField {
 
 // UnsupportedFieldHint explains why the named Slurm field cannot be set. It returns "" if name is
 // not one of UnsupportedFields.
-func InsteadOfField(e Entity, name string) string {
-	for _, f := range RefusedFields(e) {
+func UnsupportedFieldHint(e Entity, name string) string {
+	for _, f := range UnsupportedFields(e) {
 		if strings.EqualFold(f.Name, name) {
-			return f.Instead
+			return f.Hint
 		}
 	}
 	return ""

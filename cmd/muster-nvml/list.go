@@ -15,13 +15,13 @@ import (
 
 // listGPUs returns the handles and descriptions of all GPUs. proc is the host's /proc, which names
 // the device files of MIG instances.
-func listGPUs(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, error) {
+func listGPUs(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVMLGPU, error) {
 	n, r := lib.DeviceGetCount()
 	if r != nvml.SUCCESS {
 		return nil, nil, fmt.Errorf("get GPU count: %v", r)
 	}
 	var devices []nvml.Device
-	var gpus []topo.NVIDIAGPU
+	var gpus []topo.NVMLGPU
 	for i := range n {
 		d, r := lib.DeviceGetHandleByIndex(i)
 		if r != nvml.SUCCESS {
@@ -38,7 +38,7 @@ func listGPUs(lib nvml.Interface, proc fs.FS) ([]nvml.Device, []topo.NVIDIAGPU, 
 }
 
 // describeGPU queries the properties of one GPU.
-func describeGPU(d nvml.Device, proc fs.FS) (g topo.NVIDIAGPU, err error) {
+func describeGPU(d nvml.Device, proc fs.FS) (g topo.NVMLGPU, err error) {
 	pci, r := d.GetPciInfo()
 	if r != nvml.SUCCESS {
 		return g, fmt.Errorf("get PCI address: %v", r)
@@ -65,8 +65,8 @@ func describeGPU(d nvml.Device, proc fs.FS) (g topo.NVIDIAGPU, err error) {
 func busID(p nvml.PciInfo) string { return fmt.Sprintf("%04x:%02x:%02x.0", p.Domain, p.Bus, p.Device) }
 
 // listNVLinks counts the active NVLinks by remote device.
-func listNVLinks(d nvml.Device) []topo.NVIDIALink {
-	var out []topo.NVIDIALink
+func listNVLinks(d nvml.Device) []topo.NVMLLink {
+	var out []topo.NVMLLink
 	for i := range nvml.NVLINK_MAX_LINKS {
 		if state, r := d.GetNvLinkState(i); r != nvml.SUCCESS || state != nvml.FEATURE_ENABLED {
 			continue
@@ -84,7 +84,7 @@ func listNVLinks(d nvml.Device) []topo.NVIDIALink {
 			at++
 		}
 		if at == len(out) {
-			out = append(out, topo.NVIDIALink{To: to})
+			out = append(out, topo.NVMLLink{To: to})
 		}
 		out[at].Lanes++
 	}
@@ -92,7 +92,7 @@ func listNVLinks(d nvml.Device) []topo.NVIDIALink {
 }
 
 // listMIGDevices returns the MIG instances of a partitioned GPU (NVIDIA's MIG user guide).
-func listMIGDevices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, error) {
+func listMIGDevices(d nvml.Device, minor int, proc fs.FS) ([]topo.MIGSlice, error) {
 	if mode, _, r := d.GetMigMode(); r != nvml.SUCCESS || mode != nvml.DEVICE_MIG_ENABLE {
 		return nil, nil // most models lack MIG and report that as an error
 	}
@@ -100,7 +100,7 @@ func listMIGDevices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, e
 	if r != nvml.SUCCESS {
 		return nil, fmt.Errorf("get MIG device count: %v", r)
 	}
-	var out []topo.NVIDIASlice
+	var out []topo.MIGSlice
 	for i := range maxCount {
 		part, r := d.GetMigDeviceHandleByIndex(i)
 		if r == nvml.ERROR_NOT_FOUND || r == nvml.ERROR_INVALID_ARGUMENT {
@@ -118,7 +118,7 @@ func listMIGDevices(d nvml.Device, minor int, proc fs.FS) ([]topo.NVIDIASlice, e
 	return out, nil
 }
 
-func describeMIGDevice(part nvml.Device, minor int, proc fs.FS) (s topo.NVIDIASlice, err error) {
+func describeMIGDevice(part nvml.Device, minor int, proc fs.FS) (s topo.MIGSlice, err error) {
 	var r nvml.Return
 	s.UUID, r = part.GetUUID()
 	if r != nvml.SUCCESS {

@@ -1,7 +1,7 @@
 //go:build cgo
 
 // Command muster-nvml queries NVIDIA's management library (NVML) and prints JSON lines
-// (gres/topo.NVIDIALine): first the host's GPUs, then their Xid errors as they occur.
+// (gres/topo.NVMLMessage): first the host's GPUs, then their Xid errors as they occur.
 //
 // noded runs it. It is a separate program because NVML needs cgo. Without it, GPUs and their links
 // must be declared in the configuration.
@@ -40,14 +40,14 @@ func run(lib nvml.Interface, out io.Writer, once bool) error {
 		return err
 	}
 	enc := json.NewEncoder(out)
-	if err := enc.Encode(topo.NVIDIALine{GPUs: gpus}); err != nil || once {
+	if err := enc.Encode(topo.NVMLMessage{GPUs: gpus}); err != nil || once {
 		return err
 	}
-	return watchErrors(lib, devices, func(e *topo.NVIDIAError) error { return enc.Encode(topo.NVIDIALine{Error: e}) })
+	return watchErrors(lib, devices, func(e *topo.XIDError) error { return enc.Encode(topo.NVMLMessage{Error: e}) })
 }
 
 // watchErrors passes Xid errors to report until report or NVML fails.
-func watchErrors(lib nvml.Interface, devices []nvml.Device, report func(*topo.NVIDIAError) error) error {
+func watchErrors(lib nvml.Interface, devices []nvml.Device, report func(*topo.XIDError) error) error {
 	set, r := lib.EventSetCreate()
 	if r != nvml.SUCCESS {
 		return fmt.Errorf("create GPU event set: %v", r)
@@ -69,7 +69,7 @@ func watchErrors(lib nvml.Interface, devices []nvml.Device, report func(*topo.NV
 		case e.EventType != nvml.EventTypeXidCriticalError:
 			continue
 		}
-		xid := &topo.NVIDIAError{XID: e.EventData}
+		xid := &topo.XIDError{XID: e.EventData}
 		if uuid, r := e.Device.GetUUID(); r == nvml.SUCCESS {
 			xid.UUID = uuid
 		}

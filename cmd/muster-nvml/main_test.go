@@ -133,7 +133,7 @@ func TestListGPUs_MIG(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []topo.NVIDIASlice{{UUID: "MIG-a", Profile: "1g.5gb", File: "/dev/nvidia-caps/nvidia-cap66"}, {UUID: "MIG-c", Profile: "1g.5gb", File: "/dev/nvidia-caps/nvidia-cap84"}}
+	want := []topo.MIGSlice{{UUID: "MIG-a", Profile: "1g.5gb", File: "/dev/nvidia-caps/nvidia-cap66"}, {UUID: "MIG-c", Profile: "1g.5gb", File: "/dev/nvidia-caps/nvidia-cap84"}}
 	if got := gpus[0].Slices; len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("slices %+v, want %+v", got, want)
 	}

@@ -52,7 +52,7 @@ func (s *server) open() (*api.PMIxReady, error) {
 	self := newInfoList()
 	self.addString(C.PMIX_SERVER_TMPDIR, s.Dir)
 	self.addString(C.PMIX_SYSTEM_TMPDIR, s.Dir)
-	self.addString(C.PMIX_HOSTNAME, s.World.Nodes[s.Here].Name)
+	self.addString(C.PMIX_HOSTNAME, s.World.Nodes[s.NodeIndex].Name)
 	list, free, err := self.toArray()
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *server) open() (*api.PMIxReady, error) {
 // MPI names its files in /dev/shm only by host and local rank.
 func (s *server) sharedMemoryEnv() (env []string) {
 	host, _ := os.Hostname()
-	if name, _, _ := strings.Cut(host, "."); strings.EqualFold(name, s.World.Nodes[s.Here].Name) {
+	if name, _, _ := strings.Cut(host, "."); strings.EqualFold(name, s.World.Nodes[s.NodeIndex].Name) {
 		return nil
 	}
 	for _, part := range []string{"vader", "sm"} { // Open MPI 4 and 5
@@ -163,7 +163,7 @@ func musterGet(proc *C.pmix_proc_t, done C.pmix_modex_cbfunc_t, object unsafe.Po
 func musterAbort(proc *C.pmix_proc_t, status C.int, done C.pmix_op_cbfunc_t, object unsafe.Pointer) C.pmix_status_t {
 	reason := fmt.Sprintf("rank %d: process aborted the MPI program with exit code %d", uint32(proc.rank), int(status))
 	go func() {
-		activeServer.send(api.Meeting{Abort: reason})
+		activeServer.send(api.Fence{Abort: reason})
 		C.musterDone(done, object)
 	}()
 	return C.PMIX_SUCCESS

@@ -23,7 +23,7 @@ import (
 	"muster/internal/wire"
 )
 
-// daemonFD is the file descriptor of the connection to noded (noded/shepherd.WireFD).
+// daemonFD is the file descriptor of the connection to noded (noded/shepherd.ControlFD).
 const daemonFD = 3
 
 func main() {
@@ -66,14 +66,14 @@ func run(f *os.File) error {
 	if err := errors.Join(err, sendErr); err != nil {
 		return err
 	}
-	s.conn.SpeakTo(daemon)
+	s.conn.Reconnect(daemon)
 	for !s.serve(in) {
 		daemon.Close()
 		if daemon, err = next.AcceptUnix(); err != nil {
 			return fmt.Errorf("wait for the node daemon to reconnect: %w", err)
 		}
 		in = fdpass.NewReader(daemon)
-		s.conn.SpeakTo(daemon)
+		s.conn.Reconnect(daemon)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func run(f *os.File) error {
 // the connection fails.
 func (s *server) serve(in io.Reader) (ended bool) {
 	for {
-		var m api.Meeting
+		var m api.Fence
 		kind, err := readMessage(in, &m)
 		if err != nil || kind == api.FrameEnd {
 			return err == nil

@@ -34,12 +34,12 @@ type hub struct {
 	t       *testing.T
 	mu      sync.Mutex
 	conns   []net.Conn
-	fences  map[string]*api.Meeting
+	fences  map[string]*api.Fence
 	arrived map[string]int
 	sent    uint64 // results sent
 }
 
-func (h *hub) gather(m *api.Meeting) {
+func (h *hub) gather(m *api.Fence) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if m.Name == "" { // only an acknowledgment
@@ -47,7 +47,7 @@ func (h *hub) gather(m *api.Meeting) {
 	}
 	all := h.fences[m.Name]
 	if all == nil {
-		all = &api.Meeting{Name: m.Name}
+		all = &api.Fence{Name: m.Name}
 		h.fences[m.Name] = all
 	}
 	all.Pairs = append(all.Pairs, m.Pairs...)
@@ -56,7 +56,7 @@ func (h *hub) gather(m *api.Meeting) {
 		return
 	}
 	h.sent++
-	all.Number = h.sent
+	all.Seq = h.sent
 	for _, c := range h.conns {
 		b, err := api.AppendMessage(nil, api.FrameChunk, all)
 		if err != nil {
@@ -111,7 +111,7 @@ func (h *hub) startNode(start *api.PMIxStart) []api.PMIxTask {
 	h.conns = append(h.conns, ours)
 	go func() {
 		for {
-			m := &api.Meeting{}
+			m := &api.Fence{}
 			if _, err := readMessage(ours, m); err != nil {
 				return
 			}
@@ -137,7 +137,7 @@ func TestJoin_RequiresSecret(t *testing.T) {
 	if out, err := exec.Command("sh", "-c", "cc -o "+program+" testdata/join.c $(pkg-config --cflags --libs pmix)").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	h := &hub{t: t, fences: map[string]*api.Meeting{}, arrived: map[string]int{}}
+	h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
 	world := api.World{Name: "7.0", Secret: "secret", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}}}
 	tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})
 	for _, c := range []struct {
@@ -162,11 +162,11 @@ func TestOpenMPI(t *testing.T) {
 	}
 	for setting, asks := range map[string]bool{"OMPI_MCA_pmix_base_collect_data=1": false, "OMPI_MCA_pmix_base_collect_data=0": true} {
 		t.Run(setting, func(t *testing.T) {
-			h := &hub{t: t, fences: map[string]*api.Meeting{}, arrived: map[string]int{}}
+			h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
 			world := api.World{Name: "7.0", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}, {Name: "n2", Ranks: []uint32{2, 3}}}}
 			var tasks []api.PMIxTask
 			for here := range world.Nodes {
-				tasks = append(tasks, h.startNode(&api.PMIxStart{World: world, Here: uint32(here), Dir: t.TempDir()})...)
+				tasks = append(tasks, h.startNode(&api.PMIxStart{World: world, NodeIndex: uint32(here), Dir: t.TempDir()})...)
 			}
 			outs := make([]bytes.Buffer, len(tasks))
 			var running sync.WaitGroup

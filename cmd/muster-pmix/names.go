@@ -49,14 +49,14 @@ type lookup struct {
 func (s *server) broadcast(kind string, pairs []string, then func()) {
 	s.mu.Lock()
 	s.requests++
-	name := fmt.Sprintf("%s %d.%d", kind, s.Here, s.requests)
+	name := fmt.Sprintf("%s %d.%d", kind, s.NodeIndex, s.requests)
 	s.waiting[name] = func([]string, bool) { then() }
 	s.mu.Unlock()
-	go s.send(api.Meeting{Name: name, Nodes: 1, Pairs: pairs})
+	go s.send(api.Fence{Name: name, Nodes: 1, Pairs: pairs})
 }
 
 // applyNameUpdate applies a publish or unpublish message and retries waiting lookups.
-func (s *server) applyNameUpdate(m *api.Meeting) {
+func (s *server) applyNameUpdate(m *api.Fence) {
 	var rank uint32
 	var once, gone bool
 	if _, err := fmt.Sscanf(m.Name, "publish %d %t %t ", &rank, &once, &gone); err != nil {

@@ -61,16 +61,16 @@ func newServer(start *api.PMIxStart) *server {
 func (s *server) namespace() string { return s.World.Name + "." + s.World.Secret }
 
 // ranks returns the ranks on this node.
-func (s *server) ranks() []uint32 { return s.World.Nodes[s.Here].Ranks }
+func (s *server) ranks() []uint32 { return s.World.Nodes[s.NodeIndex].Ranks }
 
 // send passes a fence contribution to noded. The result is delivered to all nodes, including this
 // one.
-func (s *server) send(m api.Meeting) { s.conn.Send(m.Name, encodeMessage(m)) }
+func (s *server) send(m api.Fence) { s.conn.Send(m.Name, encodeMessage(m)) }
 
 // encodeMessage returns a function that encodes m with the current acknowledgment number.
-func encodeMessage(m api.Meeting) func(acked uint64) []byte {
+func encodeMessage(m api.Fence) func(acked uint64) []byte {
 	return func(acked uint64) []byte {
-		m.Had = acked
+		m.Ack = acked
 		b, err := api.AppendMessage(nil, api.FrameChunk, &m)
 		if err != nil { // cannot happen: the size is bounded by maxFenceBytes
 			fmt.Fprintln(os.Stderr, "muster-pmix:", err)
@@ -83,7 +83,7 @@ func encodeMessage(m api.Meeting) func(acked uint64) []byte {
 // result. It does not block, because it runs on the library's thread.
 func (s *server) contribute(name string, nodes int, members []uint32, value string, then resultFunc) {
 	if len(value) > maxFenceBytes {
-		fmt.Fprintf(os.Stderr, "muster-pmix: processes on node %s published %d bytes of PMIx data, more than the limit of %d\n", s.World.Nodes[s.Here].Name, len(value), maxFenceBytes)
+		fmt.Fprintf(os.Stderr, "muster-pmix: processes on node %s published %d bytes of PMIx data, more than the limit of %d\n", s.World.Nodes[s.NodeIndex].Name, len(value), maxFenceBytes)
 		value = "" // readers then fail to find the data instead of hanging
 	}
 	if then != nil {
@@ -91,7 +91,7 @@ func (s *server) contribute(name string, nodes int, members []uint32, value stri
 		s.waiting[name] = then
 		s.mu.Unlock()
 	}
-	go s.send(api.Meeting{Name: name, Nodes: uint32(nodes), Of: members, Pairs: []string{"", value}})
+	go s.send(api.Fence{Name: name, Nodes: uint32(nodes), Participants: members, Pairs: []string{"", value}})
 }
 
 // fence exchanges this node's data with the nodes of the given ranks, or with all nodes if ranks
@@ -128,14 +128,14 @@ func (s *server) fetchRemoteData(rank uint32, then resultFunc) {
 	}
 	s.mu.Lock()
 	s.requests++
-	requestID := fmt.Sprintf("%d.%d", s.Here, s.requests)
+	requestID := fmt.Sprintf("%d.%d", s.NodeIndex, s.requests)
 	s.waiting["got "+requestID] = then
 	s.mu.Unlock()
 	s.contribute(fmt.Sprintf("get %d %s", rank, requestID), 1, []uint32{uint32(node)}, "", nil)
 }
 
 // handleFenceResult deduplicates, processes and acknowledges a message from noded.
-func (s *server) handleFenceResult(m *api.Meeting) {
+func (s *server) handleFenceResult(m *api.Fence) {
 	name := m.Name
 	size := 0
 	if m.More {
@@ -144,21 +144,21 @@ func (s *server) handleFenceResult(m *api.Meeting) {
 	for _, text := range m.Pairs {
 		size += len(text)
 	}
-	isNew, confirm := s.conn.Accept(m.Number, name, size)
+	isNew, confirm := s.conn.Accept(m.Seq, name, size)
 	if confirm {
-		defer s.conn.Confirm(encodeMessage(api.Meeting{}))
+		defer s.conn.Acknowledge(encodeMessage(api.Fence{}))
 	}
 	if isNew {
 		s.dispatch(m)
 	}
 }
 
-func (s *server) dispatch(m *api.Meeting) {
+func (s *server) dispatch(m *api.Fence) {
 	s.applyNameUpdate(m)
 	if rest, ok := strings.CutPrefix(m.Name, "get "); ok {
 		word, requestID, _ := strings.Cut(rest, " ")
 		rank, err := strconv.ParseUint(word, 10, 32)
-		if node, ok := s.nodeOf[uint32(rank)]; err == nil && ok && node == int(s.Here) {
+		if node, ok := s.nodeOf[uint32(rank)]; err == nil && ok && node == int(s.NodeIndex) {
 			s.requestLocalData(uint32(rank), func(values []string, ok bool) {
 				s.contribute("got "+requestID, 1, nil, strings.Join(values, ""), nil)
 			})

@@ -23,16 +23,16 @@ const heapFloor = 16 << 20
 func init() { runtime.LockOSThread() }
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == shepherd.BecomeWord {
-		os.Exit(shepherd.Become(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == shepherd.TaskPrologCommand {
+		os.Exit(shepherd.TaskPrologMain(os.Args[2:]))
 	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.SuperviseWord {
-		os.Exit(shepherd.Supervisor(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == shepherd.SuperviseCommand {
+		os.Exit(shepherd.SuperviseMain(os.Args[2:]))
 	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserWord {
-		os.Exit(shepherd.AsUser(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
+		os.Exit(shepherd.AsUserMain(os.Args[2:]))
 	}
-	if len(os.Args) > 1 && os.Args[1] == pmi.HostWord {
+	if len(os.Args) > 1 && os.Args[1] == pmi.HostCommand {
 		if err := pmi.Host(); err != nil {
 			fmt.Fprintln(os.Stderr, "muster-shepherd: PMI server failed:", err)
 			os.Exit(1)

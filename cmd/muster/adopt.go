@@ -29,7 +29,7 @@ func adoptCommand() *cli.Command {
 			"sshd's ForceCommand, it starts the login shell or command as a step of that job.",
 		Flags: []cli.Flag{
 			&cli.UintFlag{Name: "job", Usage: "adopt into job `ID` instead of the newest job"},
-			&cli.StringFlag{Name: "socket", DefaultText: api.DefaultSocket, Usage: "`PATH` of this node's agent socket; outside PAM, " + api.SocketVariable + " also sets it"},
+			&cli.StringFlag{Name: "socket", DefaultText: api.DefaultSocket, Usage: "`PATH` of this node's agent socket; outside PAM, " + api.SocketEnv + " also sets it"},
 		},
 		Action: adopt,
 	}
@@ -64,12 +64,12 @@ func adopt(c *cli.Context) error {
 		if q.UID == 0 {
 			return errors.New("root logins are not adopted into jobs; run this from PAM with the user in PAM_USER")
 		}
-		socket = cmp.Or(socket, os.Getenv(api.SocketVariable))
+		socket = cmp.Or(socket, os.Getenv(api.SocketEnv))
 	}
 	client := api.New(cmp.Or(socket, api.DefaultSocket))
 	defer client.Close()
 	var reply api.AdoptReply
-	if _, err := client.Ask(api.MethodAdopt, q, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodAdopt, q, &reply); err != nil {
 		return err
 	}
 	if byPAM {

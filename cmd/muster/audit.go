@@ -45,14 +45,14 @@ func audit(c *cli.Context) error {
 		if err != nil {
 			return fmt.Errorf("--%s: %w", name, err)
 		}
-		*at = job.TimeOf(t)
+		*at = job.NewTime(t)
 	}
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	chunks, _, err := client.All(&api.Call{Method: api.MethodAudit, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
+	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodAudit, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
 	if err != nil {
 		return err
 	}
@@ -95,25 +95,25 @@ func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
 // Client-supplied strings are quoted if they contain control characters.
 func writeAudit(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
 	p := &linePrinter{out: out}
-	p.printf("%s %s(%d)@%s: %s", a.At.Std().In(zone).Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Asked))
+	p.printf("%s %s(%d)@%s: %s", a.At.Std().In(zone).Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Request))
 	for i := range a.Parts {
 		part := &a.Parts[i]
 		name := part.Kind + " " + printable(part.Objects)
-		if part.Cut {
+		if part.Truncated {
 			name += ",... (" + strconv.FormatUint(uint64(part.Count), 10) + " in total)"
 		}
-		if len(part.Changes) == 0 && part.Left == 0 {
+		if len(part.Changes) == 0 && part.Omitted == 0 {
 			p.printf("  %s", name)
 		}
 		for _, v := range part.Changes {
 			p.printf("  %s: %s: %s -> %s", name, printable(v.Field), printableOrNone(v.Before), printableOrNone(v.After))
 		}
-		if part.Left > 0 {
-			p.printf("  %s: %d more changes not recorded individually", name, part.Left)
+		if part.Omitted > 0 {
+			p.printf("  %s: %d more changes not recorded individually", name, part.Omitted)
 		}
 	}
-	if a.Left > 0 {
-		p.printf("  %d more objects not recorded individually", a.Left)
+	if a.Omitted > 0 {
+		p.printf("  %d more objects not recorded individually", a.Omitted)
 	}
 	return p.err
 }
@@ -138,21 +138,21 @@ func printable(s string) string {
 // These types define the --json output, which has one auditJSON per line.
 type (
 	auditJSON struct {
-		Time  time.Time       `json:"time"`
-		UID   uint32          `json:"uid"`
-		User  string          `json:"user"`
-		Host  string          `json:"host"`
-		Asked string          `json:"asked"`
-		Parts []auditPartJSON `json:"parts"`
-		Left  uint32          `json:"parts_left_out,omitempty"`
+		Time    time.Time       `json:"time"`
+		UID     uint32          `json:"uid"`
+		User    string          `json:"user"`
+		Host    string          `json:"host"`
+		Request string          `json:"asked"`
+		Parts   []auditPartJSON `json:"parts"`
+		Omitted uint32          `json:"parts_left_out,omitempty"`
 	}
 	auditPartJSON struct {
-		Kind    string            `json:"kind"`
-		Objects string            `json:"objects"`
-		Count   uint32            `json:"count"`
-		Cut     bool              `json:"objects_cut,omitempty"`
-		Changes []auditChangeJSON `json:"changes"`
-		Left    uint32            `json:"changes_left_out,omitempty"`
+		Kind      string            `json:"kind"`
+		Objects   string            `json:"objects"`
+		Count     uint32            `json:"count"`
+		Truncated bool              `json:"objects_cut,omitempty"`
+		Changes   []auditChangeJSON `json:"changes"`
+		Omitted   uint32            `json:"changes_left_out,omitempty"`
 	}
 	auditChangeJSON struct {
 		Field  string `json:"field"`
@@ -162,9 +162,9 @@ type (
 )
 
 func writeAuditJSON(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
-	v := auditJSON{Time: a.At.Std().In(zone), UID: a.UID, User: a.User, Host: a.Host, Asked: a.Asked, Parts: []auditPartJSON{}, Left: a.Left}
+	v := auditJSON{Time: a.At.Std().In(zone), UID: a.UID, User: a.User, Host: a.Host, Request: a.Request, Parts: []auditPartJSON{}, Omitted: a.Omitted}
 	for _, p := range a.Parts {
-		part := auditPartJSON{Kind: p.Kind, Objects: p.Objects, Count: p.Count, Cut: p.Cut, Changes: []auditChangeJSON{}, Left: p.Left}
+		part := auditPartJSON{Kind: p.Kind, Objects: p.Objects, Count: p.Count, Truncated: p.Truncated, Changes: []auditChangeJSON{}, Omitted: p.Omitted}
 		for _, c := range p.Changes {
 			part.Changes = append(part.Changes, auditChangeJSON(c))
 		}

@@ -135,7 +135,7 @@ func restoreCommand() *cli.Command {
 				return fmt.Errorf("%s: %w", c.Args().First(), err)
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "cluster %s as of index %d: restored %d jobs, of which %d were running and have been ended, and %d job, node and audit records\n",
-				r.Cluster, r.Index, r.Jobs, r.Ended, r.Records)
+				r.Cluster, r.Index, r.Jobs, r.Terminated, r.Records)
 			return err
 		},
 	}

@@ -98,6 +98,6 @@ func revokeCert(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	_, err = client.Ask(api.MethodRevoke, &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First()}, &api.TokenReply{})
+	_, err = client.Invoke(api.MethodRevoke, &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First()}, &api.TokenReply{})
 	return err
 }

@@ -57,7 +57,7 @@ func confDiff(c *cli.Context) error {
 	}
 	defer client.Close()
 	var reply api.ConfigureReply
-	if _, err := client.Ask(api.MethodConfigure, request, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodConfigure, request, &reply); err != nil {
 		return err
 	}
 	return writePreview(c.App.Writer, &reply)
@@ -75,7 +75,7 @@ func confUndo(c *cli.Context) error {
 	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	return applyConfig(c, &api.ConfigureRequest{Undo: c.Uint64("to"), Before: !c.IsSet("to")})
+	return applyConfig(c, &api.ConfigureRequest{RollbackTo: c.Uint64("to"), RollbackPrevious: !c.IsSet("to")})
 }
 
 // requestFromFile builds a request from the cluster file named by the command's only argument.
@@ -99,23 +99,23 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 	}
 	defer client.Close()
 	var preview, applied api.ConfigureReply
-	if _, err := client.Ask(api.MethodConfigure, request, &preview); err != nil {
+	if _, err := client.Invoke(api.MethodConfigure, request, &preview); err != nil {
 		return err
 	}
-	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Same {
+	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Unchanged {
 		return err
 	}
-	if len(preview.Ends) > 0 && !c.Bool("force") {
+	if len(preview.Displaced) > 0 && !c.Bool("force") {
 		return errors.New("configuration not applied: it would terminate running jobs or reservations; wait for them to end, or use --force")
 	}
 	request.Commit = true
 	request.Force = c.Bool("force")
 	request.Base = preview.Serial
-	if request.Before { // pin the target, so that a retried request does not undo twice
-		request.Undo = preview.Undo
-		request.Before = false
+	if request.RollbackPrevious { // pin the target, so that a retried request does not undo twice
+		request.RollbackTo = preview.RollbackTo
+		request.RollbackPrevious = false
 	}
-	if _, err := client.Ask(api.MethodConfigure, request, &applied); err != nil {
+	if _, err := client.Invoke(api.MethodConfigure, request, &applied); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
@@ -128,7 +128,7 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 	for _, w := range r.Warnings {
 		p.printf("%s", w)
 	}
-	if r.Same {
+	if r.Unchanged {
 		p.printf("No changes from the current configuration (%d).", r.Serial)
 		return p.err
 	}
@@ -144,7 +144,7 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 		}
 		p.printf("  %s", e)
 	}
-	for i, e := range r.Ends {
+	for i, e := range r.Displaced {
 		if i == 0 {
 			p.printf("Requires --force, because it terminates:")
 		}
@@ -157,7 +157,7 @@ func confHistory(c *cli.Context) error {
 	if err := checkArgs(c, 0, 1, "a configuration number, or none"); err != nil {
 		return err
 	}
-	request := &api.ConfigsRequest{}
+	request := &api.ConfigHistoryRequest{}
 	if arg := c.Args().First(); arg != "" {
 		n, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil || n == 0 {
@@ -170,8 +170,8 @@ func confHistory(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	var reply api.ConfigsReply
-	if _, err := client.Ask(api.MethodConfigs, request, &reply); err != nil {
+	var reply api.ConfigHistoryReply
+	if _, err := client.Invoke(api.MethodConfigHistory, request, &reply); err != nil {
 		return err
 	}
 	if request.Serial != 0 {
@@ -182,7 +182,7 @@ func confHistory(c *cli.Context) error {
 }
 
 // writeHistory prints the list of configurations, with times in the cluster's time zone.
-func writeHistory(out io.Writer, r *api.ConfigsReply) error {
+func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
 	zone, err := time.LoadLocation(r.Zone)
 	if err != nil {
 		zone = time.UTC
@@ -191,8 +191,8 @@ func writeHistory(out io.Writer, r *api.ConfigsReply) error {
 	p.printf("%6s  %-19s  %-16s %s", "NUMBER", "SINCE", "BY", "SOURCE")
 	for i, c := range r.Configs {
 		source := "file"
-		if c.Undo != 0 {
-			source = fmt.Sprintf("rollback to %d", c.Undo)
+		if c.RollbackTo != 0 {
+			source = fmt.Sprintf("rollback to %d", c.RollbackTo)
 		}
 		if c.Forced {
 			source += ", forced"
@@ -206,8 +206,8 @@ func writeHistory(out io.Writer, r *api.ConfigsReply) error {
 		}
 		p.printf("%6d  %s  %-16s %s", c.Serial, c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, source)
 	}
-	if r.Behind != "" {
-		p.printf("Nodes with a stale configuration (no new jobs until updated): %s", r.Behind)
+	if r.StaleNodes != "" {
+		p.printf("Nodes with a stale configuration (no new jobs until updated): %s", r.StaleNodes)
 	}
 	return p.err
 }

@@ -14,9 +14,9 @@ func TestWritePreview(t *testing.T) {
 		r    api.ConfigureReply
 		want string
 	}{
-		{"identical", api.ConfigureReply{Serial: 3, Same: true}, "No changes from the current configuration (3).\n"},
+		{"identical", api.ConfigureReply{Serial: 3, Unchanged: true}, "No changes from the current configuration (3).\n"},
 		{"formatting only", api.ConfigureReply{Serial: 3}, "Only comments or formatting differ from the current configuration (3).\n"},
-		{"all", api.ConfigureReply{Changes: []string{"- node n3"}, Effects: []string{"something"}, Ends: []string{"job 1 on n3: gone"}, Warnings: []string{"f:1: warning: hm"}},
+		{"all", api.ConfigureReply{Changes: []string{"- node n3"}, Effects: []string{"something"}, Displaced: []string{"job 1 on n3: gone"}, Warnings: []string{"f:1: warning: hm"}},
 			"f:1: warning: hm\n- node n3\nEffects:\n  something\nRequires --force, because it terminates:\n  job 1 on n3: gone\n"},
 	} {
 		var got strings.Builder
@@ -28,10 +28,10 @@ func TestWritePreview(t *testing.T) {
 
 func TestWriteHistory(t *testing.T) {
 	at := job.Time(1_700_000_000_000)
-	r := api.ConfigsReply{Zone: "UTC", Behind: "n[2-3]", Configs: []api.ConfigRecord{
+	r := api.ConfigHistoryReply{Zone: "UTC", StaleNodes: "n[2-3]", Configs: []api.ConfigRecord{
 		{Serial: 1, At: at, By: "c1", Host: "c1"},
 		{Serial: 2, At: at, By: "alice", Host: "login", Forced: true},
-		{Serial: 3, At: at, By: "root", Host: "c1", Undo: 1},
+		{Serial: 3, At: at, By: "root", Host: "c1", RollbackTo: 1},
 	}}
 	want := `NUMBER  SINCE                BY               SOURCE
      1  2023-11-14T22:13:20  c1               file

@@ -87,7 +87,7 @@ func membershipAction(minArgs, maxArgs int, want string, f func(*membership) err
 
 func (m *membership) controllers() ([]api.ControllerRecord, error) {
 	var reply api.PingReply
-	_, err := m.client.Ask(api.MethodPing, nil, &reply)
+	_, err := m.client.Invoke(api.MethodPing, nil, &reply)
 	return reply.Controllers, err
 }
 
@@ -114,7 +114,7 @@ func (m *membership) runList() error {
 		switch {
 		case r.Leader:
 			role = "leader"
-		case !r.Votes:
+		case !r.Voter:
 			role = "non-voter"
 		}
 		if r.Up {
@@ -126,7 +126,7 @@ func (m *membership) runList() error {
 }
 
 func (m *membership) change(verb, name, address string) error {
-	_, err := m.client.Ask(api.MethodControllers, &api.ControllersRequest{Verb: verb, Name: name, Address: address, Force: m.c.Bool("force")}, nil)
+	_, err := m.client.Invoke(api.MethodControllers, &api.ControllersRequest{Verb: verb, Name: name, Address: address, Force: m.c.Bool("force")}, nil)
 	return err
 }
 
@@ -156,7 +156,7 @@ func (m *membership) add(name, address string, vote bool) error {
 		}
 	case r.Address != address:
 		return fmt.Errorf("controller %s is already a member, with address %s", name, r.Address)
-	case r.Votes:
+	case r.Voter:
 		return m.printLine("%s is already a voter.", name)
 	}
 	if !vote {
@@ -259,7 +259,7 @@ func leaderName(list []api.ControllerRecord) string {
 func successor(list []api.ControllerRecord, after string) string {
 	best := api.ControllerRecord{}
 	for _, r := range list {
-		eligible := r.Name != after && r.Votes && r.Up
+		eligible := r.Name != after && r.Voter && r.Up
 		if eligible && (best.Name == "" || r.Index > best.Index) {
 			best = r
 		}
@@ -286,7 +286,7 @@ func (m *membership) runReplace() error {
 	if r == nil {
 		return fmt.Errorf("controller %s is not a member; see muster controllers list", old)
 	}
-	if r.Votes { // otherwise an interrupted replace is being resumed
+	if r.Voter { // otherwise an interrupted replace is being resumed
 		if err := m.remove(old); err != nil {
 			return err
 		}

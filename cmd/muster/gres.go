@@ -46,7 +46,7 @@ func gresShow(c *cli.Context) error {
 // loadMachine reads a topology from file, or detects this machine's if file is empty.
 func loadMachine(file string) (*topo.Machine, error) {
 	if file == "" {
-		return topo.Sysfs(os.DirFS("/sys"), nvidiaGPUs())
+		return topo.Detect(os.DirFS("/sys"), nvidiaGPUs())
 	}
 	in := os.Stdin
 	if file != "-" {
@@ -65,7 +65,7 @@ func loadMachine(file string) (*topo.Machine, error) {
 	if len(text) > maxBytes {
 		return nil, fmt.Errorf("%s: larger than %d MiB", file, maxBytes>>20)
 	}
-	m, err := topo.Read(text)
+	m, err := topo.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -74,7 +74,7 @@ func loadMachine(file string) (*topo.Machine, error) {
 
 // nvidiaGPUs queries this host's GPUs with muster-nvml, which is installed next to this program.
 // Errors are printed to stderr and yield no GPUs.
-func nvidiaGPUs() []topo.NVIDIAGPU {
+func nvidiaGPUs() []topo.NVMLGPU {
 	if _, err := os.Stat("/proc/driver/nvidia/version"); err != nil {
 		return nil // no NVIDIA driver
 	}
@@ -86,8 +86,8 @@ func nvidiaGPUs() []topo.NVIDIAGPU {
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err == nil {
-		var line *topo.NVIDIALine
-		line, err = topo.ReadNVIDIA(out)
+		var line *topo.NVMLMessage
+		line, err = topo.ParseNVMLMessage(out)
 		if err == nil {
 			return line.GPUs
 		}

@@ -69,7 +69,7 @@ func importHistory(c *cli.Context) error {
 			err = failed
 		}
 		if err == nil {
-			fmt.Fprintf(c.App.Writer, "%d events imported, %d already present, %d still ongoing%s\n", sum.Taken, sum.Known, ongoing, expiredSuffix(&sum))
+			fmt.Fprintf(c.App.Writer, "%d events imported, %d already present, %d still ongoing%s\n", sum.Imported, sum.Duplicates, ongoing, expiredSuffix(&sum))
 		}
 		return err
 	}
@@ -78,7 +78,7 @@ func importHistory(c *cli.Context) error {
 	if err == nil {
 		err = failed
 	}
-	fmt.Fprintf(c.App.Writer, "%d jobs imported, %d already present, %d not finished, %d invalid%s\n", sum.Taken, sum.Known, i.running, i.invalid, expiredSuffix(&sum))
+	fmt.Fprintf(c.App.Writer, "%d jobs imported, %d already present, %d not finished, %d invalid%s\n", sum.Imported, sum.Duplicates, i.running, i.invalid, expiredSuffix(&sum))
 	return err
 }
 
@@ -99,10 +99,10 @@ const maxBatchBytes = 128 << 10
 // expiredSuffix returns the end of the summary line for records older than the retention period,
 // or "" if there were none.
 func expiredSuffix(sum *api.ImportReply) string {
-	if sum.Old == 0 {
+	if sum.Expired == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", %d skipped as older than the retention period in cluster.toml", sum.Old)
+	return fmt.Sprintf(", %d skipped as older than the retention period in cluster.toml", sum.Expired)
 }
 
 func firstLine(text []byte) string {
@@ -117,12 +117,12 @@ func (i *importer) importEvents(f *os.File, in io.Reader, zone *time.Location) (
 	if err != nil {
 		return 0, err
 	}
-	list, ongoing, err := sacctfile.Events(in, zone, job.TimeOf(info.ModTime().Truncate(time.Second)))
+	list, ongoing, err := sacctfile.ParseEvents(in, zone, job.NewTime(info.ModTime().Truncate(time.Second)))
 	if err != nil {
 		return 0, err
 	}
 	name := i.batch.Name
-	for part := range slices.Chunk(list, api.MaxImport) {
+	for part := range slices.Chunk(list, api.MaxImportJobs) {
 		if err := i.send(&api.ImportRequest{Name: name, Events: part}); err != nil {
 			return 0, err
 		}
@@ -145,13 +145,13 @@ func (i *importer) importJobs(in *bufio.Reader, zone *time.Location) error {
 			break
 		}
 		if i.table == nil {
-			i.table, err = sacctfile.Open(line, zone)
+			i.table, err = sacctfile.ParseHeader(line, zone)
 			if err != nil {
 				return err
 			}
 			continue
 		}
-		raw := i.table.JobOf(line)
+		raw := i.table.JobID(line)
 		continuesJob := raw != "" && raw == currentJob && i.table.IsStep(line)
 		if len(lines) > 0 && !continuesJob {
 			if err := i.addJob(first, lines); err != nil {
@@ -179,7 +179,7 @@ func (i *importer) importJobs(in *bufio.Reader, zone *time.Location) error {
 // addJob parses a job from its lines and adds it to the batch, first sending the batch if it is
 // full.
 func (i *importer) addJob(line int, lines []string) error {
-	j, err := i.table.Job(lines)
+	j, err := i.table.ParseJob(lines)
 	switch {
 	case errors.Is(err, sacctfile.ErrRunning):
 		i.running++
@@ -199,7 +199,7 @@ func (i *importer) addJob(line int, lines []string) error {
 		fmt.Fprintf(i.stderr, "line %d: record exceeds 128 KiB; omitting its steps\n", line)
 		size = len(wire.Encode(nil, j))
 	}
-	if len(i.batch.Jobs) == api.MaxImport || i.size+size > maxBatchBytes {
+	if len(i.batch.Jobs) == api.MaxImportJobs || i.size+size > maxBatchBytes {
 		if err := i.flush(); err != nil {
 			return err
 		}
@@ -216,7 +216,7 @@ func (i *importer) flush() error {
 	if err := i.send(i.batch); err != nil {
 		return err
 	}
-	i.batch = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImport), Charge: i.batch.Charge}
+	i.batch = &api.ImportRequest{Jobs: make([]job.Job, 0, api.MaxImportJobs), Charge: i.batch.Charge}
 	i.size = 0
 	return nil
 }

@@ -40,7 +40,7 @@ func newImportPool() (*importPool, error) {
 			defer c.Close()
 			for batch := range p.batches {
 				var reply api.ImportReply
-				_, err := c.Ask(api.MethodImport, batch, &reply)
+				_, err := c.Invoke(api.MethodImport, batch, &reply)
 				p.record(&reply, err)
 			}
 		})
@@ -51,9 +51,9 @@ func newImportPool() (*importPool, error) {
 func (p *importPool) record(r *api.ImportReply, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.sum.Taken += r.Taken
-	p.sum.Known += r.Known
-	p.sum.Old += r.Old
+	p.sum.Imported += r.Imported
+	p.sum.Duplicates += r.Duplicates
+	p.sum.Expired += r.Expired
 	if err != nil && p.err == nil {
 		p.err = err
 		close(p.failed)

@@ -115,12 +115,12 @@ const initialBackoff = 500 * time.Millisecond
 // attempt carries the same request ID, so a lost response does not consume another use of the
 // token.
 func (j *joiner) run(ctx context.Context, dir string) (*api.JoinReply, error) {
-	key, request, err := identity.NewRequest()
+	key, request, err := identity.NewCertificateRequest()
 	if err != nil {
 		return nil, err
 	}
-	q := api.JoinRequest{Name: j.name, Certificate: request, Request: make([]byte, 16)}
-	if _, err := rand.Read(q.Request); err != nil {
+	q := api.JoinRequest{Name: j.name, Certificate: request, RequestID: make([]byte, 16)}
+	if _, err := rand.Read(q.RequestID); err != nil {
 		return nil, err
 	}
 	for backoff := initialBackoff; ; backoff = min(2*backoff, 15*time.Second) {

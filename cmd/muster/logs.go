@@ -41,7 +41,7 @@ func showLogs(c *cli.Context) error {
 	// Include requeued attempts, which may have run on other nodes.
 	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: refs}, Duplicates: true}
 	list := new(api.JobList)
-	if _, err := client.Ask(api.MethodAccounting, query, list); err != nil {
+	if _, err := client.Invoke(api.MethodAccounting, query, list); err != nil {
 		return err
 	}
 	requested := map[job.ID]*api.LogsRequest{}
@@ -72,7 +72,7 @@ func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	slices.Sort(q.Nodes)
 	q.Nodes = slices.Compact(q.Nodes)
 	reply := new(api.LogsReply)
-	if _, err := client.Ask(api.MethodLogs, q, reply); err != nil {
+	if _, err := client.Invoke(api.MethodLogs, q, reply); err != nil {
 		return err
 	}
 	zone, err := time.LoadLocation(reply.Zone)
@@ -83,7 +83,7 @@ func showJobLogs(c *cli.Context, client *api.Client, q *api.LogsRequest) error {
 	for _, l := range reply.Lines {
 		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
 	}
-	for _, name := range reply.Silent {
+	for _, name := range reply.Unresponsive {
 		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not respond; its log lines for job %d are missing\n", name, q.Job)
 	}
 	return out.err

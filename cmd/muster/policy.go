@@ -60,7 +60,7 @@ func testPolicy(c *cli.Context) error {
 	}
 	defer client.Close()
 	list := new(api.JobList)
-	if _, err := client.Ask(api.MethodAccounting, &api.AcctQuery{From: job.TimeOf(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
+	if _, err := client.Invoke(api.MethodAccounting, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {
 		return err
 	}
 	return tryPolicy(c.App.Writer, p, list.Jobs)
@@ -125,13 +125,13 @@ func recordedJob(r *api.JobRecord) *jobsubmit.Job {
 		TimeLimit:   jobsubmit.Unlimited,
 	}
 	if q := r.Request; q != nil {
-		j.Nodes = partition.NodesAsked(q)
+		j.Nodes = partition.RequestedNodes(q)
 		j.Tasks = q.Size.Tasks
 		j.CPUs = uint32(max(1, q.Size.CPUsPerTask))
 		j.Memory = q.Memory.MB
-		j.Devices = partition.DevicesAsked(&q.Gres)
+		j.Devices = partition.RequestedGRESNames(&q.Gres)
 		j.Comment = q.Comment
-		j.Constraint = q.Place.Constraint
+		j.Constraint = q.Placement.Constraint
 		if q.Timing.Limit != 0 {
 			j.TimeLimit = int64(q.Timing.Limit)
 		}

@@ -41,7 +41,7 @@ func runReport(c *cli.Context) error {
 	}
 	name := c.Args().First()
 	format := c.String("format")
-	if err := report.Known(name, format); err != nil {
+	if err := report.Validate(name, format); err != nil {
 		return err
 	}
 	m := &reportMail{format: format, file: name + "." + format}
@@ -107,16 +107,16 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 	return write(c.App.Writer)
 }
 
-func queryUsage(client *api.Client, from, to time.Time) (*api.UseReply, error) {
-	q := &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to)}
-	chunks, _, err := client.All(&api.Call{Method: api.MethodUse, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
+func queryUsage(client *api.Client, from, to time.Time) (*api.UsageReply, error) {
+	q := &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to)}
+	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodUsage, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
 	if err != nil {
 		return nil, err
 	}
-	reply := &api.UseReply{}
+	reply := &api.UsageReply{}
 	for _, b := range chunks {
 		if err := wire.Decode(b, reply); err != nil {
-			return nil, fmt.Errorf("decode %s response: %w", api.MethodUse, err)
+			return nil, fmt.Errorf("decode %s response: %w", api.MethodUsage, err)
 		}
 	}
 	return reply, nil

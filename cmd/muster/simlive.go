@@ -196,8 +196,8 @@ type liveJob struct {
 func isoTime(t job.Time) string { return time.UnixMilli(int64(t)).Format(time.RFC3339) }
 
 func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
-	s := liveSummary{Never: r.Unstart}
-	for _, e := range live.Expected(r) {
+	s := liveSummary{Never: r.Unstarted}
+	for _, e := range live.Predictions(r) {
 		at := float64(e.Start-live.Now()) / 1000
 		s.Starts++
 		s.MeanStart += at
@@ -212,7 +212,7 @@ func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
 func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 	list := []liveJob{}
 	indexByName := map[string]int{}
-	entry := func(e *sim.Expected) *liveJob {
+	entry := func(e *sim.Prediction) *liveJob {
 		name := fmt.Sprint(e.Job)
 		if e.Index != job.NoTask {
 			name = fmt.Sprintf("%d_%d", e.Job, e.Index)
@@ -225,15 +225,15 @@ func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 		}
 		return &list[i]
 	}
-	seconds := func(e *sim.Expected) *float64 {
+	seconds := func(e *sim.Prediction) *float64 {
 		s := float64(e.Start-live.Now()) / 1000
 		return &s
 	}
-	for _, e := range live.Expected(before) {
+	for _, e := range live.Predictions(before) {
 		entry(&e).Start = seconds(&e)
 	}
 	if after != nil {
-		for _, e := range live.Expected(after) {
+		for _, e := range live.Predictions(after) {
 			entry(&e).Changed = seconds(&e)
 		}
 	}

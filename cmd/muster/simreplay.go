@@ -47,9 +47,9 @@ func simReplay(c *cli.Context) error {
 		}
 		if !r.Same {
 			different++
-			fmt.Printf("%s: plan differs: %s\n", f, r.Differs)
+			fmt.Printf("%s: plan differs: %s\n", f, r.Difference)
 		} else if c.Bool("verbose") {
-			fmt.Printf("%s: identical plan, %d pending, %d starts\n", f, r.Waiting, r.Starts)
+			fmt.Printf("%s: identical plan, %d pending, %d starts\n", f, r.Pending, r.Starts)
 		}
 	}
 	fmt.Printf("%d cycles replayed, %d plans differ\n", len(files), different)

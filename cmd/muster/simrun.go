@@ -106,11 +106,11 @@ func newSimReport(r *sim.Result, cluster *partition.Cluster, skipped int, elapse
 	a := &simReport{
 		Summary:   r.Summary(),
 		Policy:    cluster.Policy.Order,
-		Allocated: 100 * r.Allocated(),
-		Unstarted: r.Unstart,
+		Allocated: 100 * r.GPUUtilization(),
+		Unstarted: r.Unstarted,
 		LeftOut:   skipped,
 		Cycles:    r.Cycles,
-		Steps:     r.Plans,
+		Steps:     r.Steps,
 		Refused:   r.Refused,
 		Delays:    r.Delays,
 		Hash:      fmt.Sprintf("%x", r.Hash),
@@ -134,7 +134,7 @@ func simCluster(path, policy string, w *trace.Workload) (partition.Cluster, erro
 		if err != nil {
 			return cluster, err
 		}
-		nodes, err := trace.OpenbNodes(data)
+		nodes, err := trace.ParseOpenbNodes(data)
 		if err != nil {
 			return cluster, fmt.Errorf("parse %s as a node list: %w", filepath.Base(path), err)
 		}
@@ -168,16 +168,16 @@ func loadWorkload(path, kind string) (*trace.Workload, error) {
 		return nil, err
 	}
 	if kind == "" {
-		kind = trace.Kind(data)
+		kind = trace.DetectFormat(data)
 	}
 	var w *trace.Workload
 	switch kind {
 	case "swf":
-		w, err = trace.SWF(data)
+		w, err = trace.ParseSWF(data)
 	case "sacct":
-		w, err = trace.Sacct(data)
+		w, err = trace.ParseSacct(data)
 	case "openb":
-		w, err = trace.Openb(data)
+		w, err = trace.ParseOpenb(data)
 	case "scenario":
 		w, err = readScenario(data)
 	default:
@@ -196,7 +196,7 @@ func writeRun(format string, r *sim.Result, a *simReport) error {
 		e.SetIndent("", "  ")
 		return e.Encode(a)
 	case "svg":
-		return sim.Picture(os.Stdout, r)
+		return sim.WriteSVG(os.Stdout, r)
 	case "csv":
 		return writeSpans(os.Stdout, r)
 	case "table":
@@ -245,7 +245,7 @@ func writeSpans(w io.Writer, r *sim.Result) error {
 		lines = append(lines, []string{
 			fmt.Sprint(s.Job), strconv.Itoa(s.Task),
 			at(int64(s.Submit - zero)), at(int64(s.Start - zero)), at(int64(s.End - zero)),
-			fmt.Sprint(s.CPUs), fmt.Sprint(s.Devices), strconv.Itoa(len(s.Nodes)),
+			fmt.Sprint(s.CPUs), fmt.Sprint(s.GPUs), strconv.Itoa(len(s.Nodes)),
 			s.Partition, s.State.String(), index, at(int64(s.Suspended())),
 		})
 	}

@@ -16,12 +16,12 @@ import (
 
 // readScenario parses a hand-written workload whose jobs are described with sbatch options.
 func readScenario(data []byte) (*trace.Workload, error) {
-	return trace.Scenario(data, parseSbatchOptions)
+	return trace.ParseScenario(data, parseSbatchOptions)
 }
 
 // parseSbatchOptions parses the sbatch options of one scenario line. Its --dependency refers to
 // other lines by name.
-func parseSbatchOptions(args []string, named trace.Named) (*trace.Ask, error) {
+func parseSbatchOptions(args []string, named trace.NameResolver) (*trace.Submission, error) {
 	given, rest, err := opt.Getopt(args, opt.Flags(opt.Sbatch), true)
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func parseSbatchOptions(args []string, named trace.Named) (*trace.Ask, error) {
 	}
 	r := o.Job
 	r.Size.MinCPUs = minCPUs(&r.Size)
-	submission := &trace.Ask{Request: &r}
+	submission := &trace.Submission{Request: &r}
 	if o.Array != "" {
 		a, err := slurm.ParseArray(o.Array, slurm.MaxArrayIndex+1)
 		if err != nil {
@@ -61,7 +61,7 @@ func parseSbatchOptions(args []string, named trace.Named) (*trace.Ask, error) {
 
 // resolveDependencyNames replaces each line name in a dependency expression with the IDs of all
 // jobs on that line.
-func resolveDependencyNames(text string, named trace.Named) (string, error) {
+func resolveDependencyNames(text string, named trace.NameResolver) (string, error) {
 	if text == "" {
 		return "", nil
 	}
@@ -69,7 +69,7 @@ func resolveDependencyNames(text string, named trace.Named) (string, error) {
 	if strings.Contains(text, "?") {
 		separator = '?'
 	}
-	parts := slurm.SplitOutside(text, separator)
+	parts := slurm.SplitOutsideBrackets(text, separator)
 	for i, part := range parts {
 		kind, targets, ok := strings.Cut(part, ":")
 		switch {

@@ -43,7 +43,7 @@ func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 	}
 	defer client.Close()
 	reply := new(api.TokenReply)
-	_, err = client.Ask(api.MethodTokens, q, reply)
+	_, err = client.Invoke(api.MethodTokens, q, reply)
 	return reply, err
 }
 

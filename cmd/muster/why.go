@@ -35,7 +35,7 @@ func why(c *cli.Context) error {
 	}
 	defer client.Close()
 	var reply api.WhyReply
-	if _, err := client.Ask(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
 		return err
 	}
 	return writeWhy(c.App.Writer, &reply)
@@ -65,14 +65,14 @@ func writeWhy(out io.Writer, r *api.WhyReply) error {
 	default:
 		p.printf("It has no expected start time.")
 	}
-	for _, b := range r.Before {
+	for _, b := range r.Blockers {
 		p.printf("  ahead: job %d takes %d of the nodes it could use, starting at %s", b.Job, b.Nodes, at(b.Start))
 	}
-	for i, c := range r.Sooner {
+	for i, c := range r.Suggestions {
 		if i == 0 {
 			p.printf("It would start sooner with any of these changes:")
 		}
-		p.printf("  %s: at %s", c.What, at(c.Start))
+		p.printf("  %s: at %s", c.Change, at(c.Start))
 	}
 	return p.err
 }

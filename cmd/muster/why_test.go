@@ -18,9 +18,9 @@ func TestWriteWhy(t *testing.T) {
 		{"running", api.WhyReply{Job: "7", State: job.Running}, "Job 7 is not pending; its state is RUNNING.\n"},
 		{"planned", api.WhyReply{
 			Job: "8_[0-3]", State: job.Pending, Ahead: 2, Planned: noon, Nodes: "n[1-2]", Zone: "UTC",
-			Reasons: []api.WhyReason{{Reason: job.ReasonPriority, Detail: "jobs ahead of it wait"}, {Reason: job.ReasonResources, Detail: "needs 2 nodes; 1 is free"}},
-			Before:  []api.WhyBefore{{Job: 5, Start: noon - 60_000, Nodes: 2}},
-			Sooner:  []api.WhyChange{{What: "a limit of 20 minutes (--time)", Start: noon - 120_000}},
+			Reasons:     []api.WhyReason{{Reason: job.ReasonPriority, Detail: "jobs ahead of it wait"}, {Reason: job.ReasonResources, Detail: "needs 2 nodes; 1 is free"}},
+			Blockers:    []api.WhyBlocker{{Job: 5, Start: noon - 60_000, Nodes: 2}},
+			Suggestions: []api.WhySuggestion{{Change: "a limit of 20 minutes (--time)", Start: noon - 120_000}},
 		}, `Job 8_[0-3] is pending. Jobs ahead of it in the queue: 2.
   Priority: jobs ahead of it wait
   Resources: needs 2 nodes; 1 is free

@@ -33,7 +33,7 @@ const certsUsage = "`DIR` that holds ca.pem, cert.pem and key.pem (required)"
 func main() {
 	// All users' jobs traverse the directories created here. Secrets set their own mode.
 	syscall.Umask(0o022)
-	if err := inherited.Withhold(); err != nil {
+	if err := inherited.SetCloseOnExec(); err != nil {
 		fmt.Fprintln(os.Stderr, "musterd:", err)
 		os.Exit(1)
 	}

@@ -64,7 +64,7 @@ func nodedCommand() *cli.Command {
 				Usage: "`PATH` of the socket that commands on this host connect to",
 			},
 			&cli.StringFlag{
-				Name: "declare", Destination: &opts.node.Declare,
+				Name: "declare", Destination: &opts.node.InventoryFile,
 				Usage: "read the node's hardware from a JSON `FILE` instead of detecting it",
 			},
 			&cli.StringFlag{
@@ -111,8 +111,8 @@ func (opts *nodedOptions) complete(c *cli.Context) error {
 			return fmt.Errorf("--controllers: %q: want HOST:PORT, such as c1:6817", addr)
 		}
 	}
-	opts.node.Lines = logbuf.New(os.Stderr)
-	opts.node.Log = opts.node.Lines.Logger(opts.node.Level).With("node", opts.node.Name)
+	opts.node.LogBuffer = logbuf.New(os.Stderr)
+	opts.node.Log = opts.node.LogBuffer.Logger(opts.node.Level).With("node", opts.node.Name)
 	return nil
 }
 
@@ -163,13 +163,13 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id
 		}
 		return pb.NewControllerClient(conn), conn, nil
 	}
-	cfg.Learned = func(addrs []string) {
+	cfg.OnControllers = func(addrs []string) {
 		if err := a.SetControllers(addrs); err != nil {
 			cfg.Log.Warn("failed to update controller addresses", "err", err)
 		}
 	}
-	cfg.Revoked = a.Refuse
-	cfg.Reach = a.Reach
+	cfg.OnRevoked = a.AddRevocations
+	cfg.DialNode = a.DialNode
 	cfg.RunsStep = a.RunsStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -61,7 +61,7 @@ func newSurface(command string, flags []opt.Flag) *surface {
 		if f.Name == "" {
 			continue
 		}
-		e := entry{name: f.Name, status: formatStatus(f.Refuse, f.Note)}
+		e := entry{name: f.Name, status: formatStatus(f.Unsupported, f.Note)}
 		if f.Short != 0 {
 			e.short = "-" + string(f.Short)
 		}
@@ -73,13 +73,13 @@ func newSurface(command string, flags []opt.Flag) *surface {
 // newJobSurface returns the surface of sbatch, srun or salloc.
 func newJobSurface(command string, p opt.Program) *surface {
 	s := newSurface(command, nil)
-	for _, o := range opt.OptionHelp(p) {
-		e := entry{name: o.Name, status: formatStatus(o.Refuse, o.Note)}
+	for _, o := range opt.Describe(p) {
+		e := entry{name: o.Name, status: formatStatus(o.Unsupported, o.Note)}
 		if o.Short != 0 {
 			e.short = "-" + string(o.Short)
 		}
-		for _, r := range o.Never {
-			e.status += fmt.Sprintf("; `%s` is not supported: %s", r.Value, r.Instead)
+		for _, r := range o.Rejected {
+			e.status += fmt.Sprintf("; `%s` is not supported: %s", r.Value, r.Hint)
 		}
 		s.add("option", e)
 	}
@@ -119,13 +119,13 @@ func surfaces() []*surface {
 	addAcctFields(sstat)
 	sstat.add("field", entry{name: "Pids", status: formatStatus("`Invalid field requested`: the processes of steps are not listed", "")})
 	sprio := newSurface("sprio", listing.SprioFlags())
-	for _, c := range listing.PrioColumns() {
+	for _, c := range listing.PriorityColumns() {
 		sprio.add("letter", entry{name: string(c.Letter), status: supported})
 	}
 	scontrol := newSurface("scontrol", control.ScontrolFlags())
-	for _, v := range control.Verbs() {
+	for _, v := range control.Subcommands() {
 		e := entry{name: v.Name, status: formatStatus("", v.Note)}
-		if v.Refused() {
+		if v.IsUnsupported() {
 			e.status = formatStatus(v.Note, "")
 		}
 		scontrol.add("verb", e)
@@ -134,14 +134,14 @@ func surfaces() []*surface {
 		for _, name := range slurm.UpdateFieldNames(e.entity) {
 			scontrol.add(e.kind, entry{name: name, status: supported})
 		}
-		for _, f := range slurm.RefusedFields(e.entity) {
-			scontrol.add(e.kind, entry{name: f.Name, status: formatStatus(f.Instead, "")})
+		for _, f := range slurm.UnsupportedFields(e.entity) {
+			scontrol.add(e.kind, entry{name: f.Name, status: formatStatus(f.Hint, "")})
 		}
 	}
 	for _, e := range control.Entities() {
-		status := formatStatus(e.Why, "")
+		status := formatStatus(e.Note, "")
 		if e.Show != nil {
-			status = formatStatus("", e.Why)
+			status = formatStatus("", e.Note)
 		}
 		scontrol.add("entity", entry{name: e.Name, status: status})
 	}
@@ -156,9 +156,9 @@ func surfaces() []*surface {
 		sacct,
 		sprio,
 		newSurface("sdiag", control.SdiagFlags()),
-		newSurface("sshare", slices.Concat(accounts.SshareFlags(), accounts.TableOptionFlags('h', 'o'))),
-		newSurface("sreport", slices.Concat(accounts.SreportFlags(), accounts.TableOptionFlags('n', 0))),
-		newSurface("sacctmgr", slices.Concat(accounts.SacctmgrFlags(), accounts.TableOptionFlags('n', 0))),
+		newSurface("sshare", slices.Concat(accounts.SshareFlags(), accounts.TableFlags('h', 'o'))),
+		newSurface("sreport", slices.Concat(accounts.SreportFlags(), accounts.TableFlags('n', 0))),
+		newSurface("sacctmgr", slices.Concat(accounts.SacctmgrFlags(), accounts.TableFlags('n', 0))),
 		newSurface("sattach", steps.SattachFlags()),
 		newSurface("swait", steps.SwaitFlags()),
 		newSurface("sbcast", steps.SbcastFlags()),
@@ -214,9 +214,9 @@ func (s *surface) addVariables(t *testing.T, sources string) {
 	t.Helper()
 	p := map[string]opt.Program{"sbatch": opt.Sbatch, "srun": opt.Srun, "salloc": opt.Salloc}[s.command]
 	optionStatus := map[string]string{}
-	for _, o := range opt.OptionHelp(p) {
+	for _, o := range opt.Describe(p) {
 		for _, v := range o.Variables(p) {
-			optionStatus[v] = formatStatus(o.Refuse, o.Note)
+			optionStatus[v] = formatStatus(o.Unsupported, o.Note)
 		}
 	}
 	for _, d := range documented(t, s.command) {
@@ -443,7 +443,7 @@ func TestUnsupportedOptionsAreRejected(t *testing.T) {
 		"strigger": control.StriggerFlags(),
 	} {
 		for _, f := range flags {
-			if f.Refuse == "" {
+			if f.Unsupported == "" {
 				continue
 			}
 			word := "--" + f.Name
@@ -451,7 +451,7 @@ func TestUnsupportedOptionsAreRejected(t *testing.T) {
 				word += "=1"
 			}
 			code, stdout, stderr := runOffline(t, t.TempDir(), "", command, word)
-			want := fmt.Sprintf("%s: error: Option --%s is not supported: %s\n", command, f.Name, f.Refuse)
+			want := fmt.Sprintf("%s: error: Option --%s is not supported: %s\n", command, f.Name, f.Unsupported)
 			if code != 1 || stdout != "" || stderr != want {
 				t.Errorf("%s %s: exit %d, stdout %q, stderr %q; want %q", command, word, code, stdout, stderr, want)
 			}

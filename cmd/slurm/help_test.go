@@ -51,7 +51,7 @@ func TestHelp_ListsSubcommands(t *testing.T) {
 		"sacctmgr": {"add", "delete", "dump", "load", "modify", "show"},
 		"sreport":  {"cluster Utilization", "job SizesByAccount", "reservation Utilization", "user TopUsage"},
 	}
-	for _, v := range control.Verbs() {
+	for _, v := range control.Subcommands() {
 		want["scontrol"] = append(want["scontrol"], v.Name)
 	}
 	for command, subcommands := range want {

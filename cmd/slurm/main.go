@@ -26,15 +26,15 @@ import (
 func lookupCommand(name string) func(*cli.Invocation) int {
 	switch name {
 	case "sbatch":
-		return cli.OfJobs(opt.Sbatch, submit.Sbatch)
+		return cli.WithJobCompletion(opt.Sbatch, submit.Sbatch)
 	case "scancel":
 		return control.Scancel
 	case "scontrol":
 		return control.Scontrol
 	case "srun":
-		return cli.OfJobs(opt.Srun, steps.Srun)
+		return cli.WithJobCompletion(opt.Srun, steps.Srun)
 	case "salloc":
-		return cli.OfJobs(opt.Salloc, steps.Salloc)
+		return cli.WithJobCompletion(opt.Salloc, steps.Salloc)
 	case "sattach":
 		return steps.Sattach
 	case "swait":
@@ -109,7 +109,7 @@ func run(name string, args []string) int {
 		return 1
 	}
 	in := &cli.Invocation{
-		Name: name, Args: args, Stdin: os.Stdin, Stdout: bufio.NewWriterSize(cli.Shown(os.Stdout), 64<<10), Stderr: os.Stderr,
+		Name: name, Args: args, Stdin: os.Stdin, Stdout: bufio.NewWriterSize(cli.SanitizeIfTerminal(os.Stdout), 64<<10), Stderr: os.Stderr,
 		Environ: os.Environ(), Getenv: os.LookupEnv, Dir: dir, UID: uint32(os.Getuid()), Now: time.Now, Connect: api.Connect,
 	}
 	code := command(in)

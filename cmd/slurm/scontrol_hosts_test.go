@@ -24,7 +24,7 @@ func TestExitCodeVariables(t *testing.T) {
 		v, ok := map[string]string{"SLURM_EXIT_ERROR": "9", "SLURM_EXIT_IMMEDIATE": "x"}[name]
 		return v, ok
 	}}
-	if in.Failure() != 9 || in.ImmediateFailure() != 9 {
-		t.Errorf("exit codes %d and %d, want 9", in.Failure(), in.ImmediateFailure())
+	if in.ErrorExitCode() != 9 || in.ImmediateExitCode() != 9 {
+		t.Errorf("exit codes %d and %d, want 9", in.ErrorExitCode(), in.ImmediateExitCode())
 	}
 }

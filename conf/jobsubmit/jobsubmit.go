@@ -29,7 +29,7 @@ type Program struct {
 	maxSteps uint64
 	// Yield, if set, is called every 10,000 steps of a run, so that a looping script does not
 	// monopolize the CPU. It must be set before the first run.
-	Rest func()
+	Yield func()
 }
 
 // yieldInterval is the number of steps between calls to Program.Yield. Scripts without loops need
@@ -57,15 +57,15 @@ func Parse(text string, maxSteps uint64) (*Program, error) {
 }
 
 // Result is the script's decision about a job, apart from the changes it made to the Job.
-type Verdict struct {
+type Result struct {
 	Refusal string   // reason for rejecting the job; "" if it is accepted
 	Notes   []string // messages to show to the user
 }
 
 // Run calls the script with j, which it may modify. It returns an error if the script fails or
 // exceeds its limits; j may then be partly modified.
-func (p *Program) Run(j *Job) (Verdict, error) {
-	v := &Verdict{}
+func (p *Program) Run(j *Job) (Result, error) {
+	v := &Result{}
 	t := newThread(p.maxSteps, v)
 	l := &limiter{program: p, meter: newMemoryMeter(), nextYield: yieldInterval}
 	t.OnMaxSteps = l.check
@@ -96,8 +96,8 @@ func (l *limiter) check(t *starlark.Thread) {
 	case l.meter.exceeded(t):
 		t.Cancel("too much memory")
 		return
-	case t.Steps >= l.nextYield && l.program.Rest != nil:
-		l.program.Rest()
+	case t.Steps >= l.nextYield && l.program.Yield != nil:
+		l.program.Yield()
 		l.nextYield = t.Steps + yieldInterval
 	}
 	l.grantSteps(t)
@@ -111,7 +111,7 @@ func (l *limiter) grantSteps(t *starlark.Thread) {
 // resultKey is the thread-local key under which builtins find the run's Result.
 const resultKey = "verdict"
 
-func newThread(maxSteps uint64, v *Verdict) *starlark.Thread {
+func newThread(maxSteps uint64, v *Result) *starlark.Thread {
 	t := &starlark.Thread{Name: entryPoint, Print: func(t *starlark.Thread, text string) { addNote(t, text) }}
 	t.SetMaxExecutionSteps(maxSteps)
 	t.SetLocal(resultKey, v)
@@ -155,7 +155,7 @@ const (
 // addNote records a message for the user. Output printed during Parse is discarded, because there
 // is no job yet.
 func addNote(t *starlark.Thread, text string) {
-	if v, _ := t.Local(resultKey).(*Verdict); v != nil && len(v.Notes) < maxNotes {
+	if v, _ := t.Local(resultKey).(*Result); v != nil && len(v.Notes) < maxNotes {
 		v.Notes = append(v.Notes, sanitize(text))
 	}
 }

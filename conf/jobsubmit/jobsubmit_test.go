@@ -131,7 +131,7 @@ func TestRun_YieldsWhenLooping(t *testing.T) {
 		t.Fatal(err)
 	}
 	yields := 0
-	p.Rest = func() { yields++ }
+	p.Yield = func() { yields++ }
 	if _, err := p.Run(&Job{Name: "short"}); err != nil || yields != 0 {
 		t.Errorf("short run: %d yields, %v", yields, err)
 	}

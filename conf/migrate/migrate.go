@@ -21,16 +21,16 @@ import (
 
 // Note explains why a Slurm parameter has no exact equivalent in the generated file.
 type Note struct {
-	File string
-	Line int
-	What string // NAME=VALUE as written
-	Why  string
-	Lost bool // behavior changes; false if the parameter is merely unnecessary
+	File      string
+	Line      int
+	Parameter string // NAME=VALUE as written
+	Reason    string
+	Lost      bool // behavior changes; false if the parameter is merely unnecessary
 }
 
 // String formats the note as "file:line: parameter: reason".
 func (n *Note) String() string {
-	return fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.What, n.Why)
+	return fmt.Sprintf("%s:%d: %s: %s", n.File, n.Line, n.Parameter, n.Reason)
 }
 
 // Result is a generated cluster.toml and the notes about its conversion.
@@ -124,7 +124,7 @@ func (m *migration) note(p *param, reason string, lost bool) {
 		parameter += "=" + p.value
 	}
 	// A parameter of a DEFAULT line is seen once per node or partition; report it only once.
-	if n := (Note{File: p.file, Line: p.line, What: parameter, Why: reason, Lost: lost}); !slices.Contains(m.notes, n) {
+	if n := (Note{File: p.file, Line: p.line, Parameter: parameter, Reason: reason, Lost: lost}); !slices.Contains(m.notes, n) {
 		m.notes = append(m.notes, n)
 	}
 }

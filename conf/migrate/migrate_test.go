@@ -30,18 +30,18 @@ func TestSite(t *testing.T) {
 	g1 := &c.Nodes[slices.IndexFunc(c.Nodes, func(n partition.Node) bool { return n.Name == "g1" })]
 	for what, pair := range map[string][2]any{
 		"name":               {c.Name, "site"},
-		"controllers":        {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Votes, f.Controllers[1].Votes), "[10.0.0.1] 6820 true false"},
+		"controllers":        {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Voter, f.Controllers[1].Voter), "[10.0.0.1] 6820 true false"},
 		"kill wait":          {c.Timers.KillWait, uint32(30)},
 		"nodes":              {len(c.Nodes), 9},
 		"inherited CPUs":     {g1.Declared.CPUs, uint32(8)},
 		"memory":             {g1.Declared.MemoryMB, uint64(48000)},
-		"device files":       {g1.Gres.Devices[1].File, "/dev/nvidia1"},
+		"device files":       {g1.GRES.Devices[1].File, "/dev/nvidia1"},
 		"node set":           {normalizeHostlist(t, batch.NodeList), "c[3-6],g1"},
 		"obsolete Priority":  {[2]uint32{uint32(old.PriorityTier), uint32(old.JobFactor)}, [2]uint32{50, 50}},
 		"default":            {batch.Default, true},
 		"leaves":             {len(c.Topologies[0].Leaves), 2},
 		"licenses":           {len(c.Licenses), 2},
-		"retention months":   {c.Limits.Keep.Jobs, uint32(3)},
+		"retention months":   {c.Limits.Retention.Jobs, uint32(3)},
 		"limits":             {c.Policy.EnforcePartLimits, "ANY"},
 		"track memory":       {c.Policy.TrackMemory, false},
 		"max age in minutes": {c.Policy.Priority.MaxAge, uint32(420)},
@@ -53,7 +53,7 @@ func TestSite(t *testing.T) {
 	var lost []string
 	for _, n := range r.Notes {
 		if n.Lost {
-			what, _, _ := strings.Cut(n.What, "=")
+			what, _, _ := strings.Cut(n.Parameter, "=")
 			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, what))
 		}
 	}
@@ -176,7 +176,7 @@ func TestTopologyYAML(t *testing.T) {
 	var lost []string
 	for _, n := range r.Notes {
 		if n.Lost {
-			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, n.What))
+			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, n.Parameter))
 		}
 	}
 	if want := []string{"slurm.conf:8 Topology=none-such", "topology.yaml:22 topology=round"}; !slices.Equal(lost, want) {
@@ -233,7 +233,7 @@ func TestSlurmdParameters(t *testing.T) {
 	if !strings.Contains(string(r.File), "\nconfig_overrides = true\n") {
 		t.Errorf("config_overrides was not converted:\n%s", r.File)
 	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.What == "SlurmdParameters=l3cache_as_socket" }) {
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.Parameter == "SlurmdParameters=l3cache_as_socket" }) {
 		t.Errorf("no note about l3cache_as_socket: %v", r.Notes)
 	}
 }
@@ -248,7 +248,7 @@ func TestReclaimLicenses_ReportedAsLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Why, "licenses") }) {
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Reason, "licenses") }) {
 		t.Errorf("notes: %+v", r.Notes)
 	}
 }

@@ -58,7 +58,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *servi
 		return denied("host %s is not part of the cluster; set SLURM_JWT to a token printed by `scontrol token` on a login host", peer.Name)
 	case peer.Role == identity.Controller:
 		return nil
-	case m.Controllers:
+	case m.ControllersOnly:
 		return denied("this RPC is reserved for controllers and not available to %s", peer.String())
 	case a.TrustAllHosts:
 		return nil
@@ -68,7 +68,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, r *servi
 		// Accounts are keyed by user name, and this name administers them.
 		return denied("%s claims that user %s has a UID other than 0", peer.String(), rootName)
 	}
-	isRootWrite := r.Caller.UID == 0 && m.Leader
+	isRootWrite := r.Caller.UID == 0 && m.LeaderOnly
 	switch {
 	case peer.Role == identity.Compute && isRootWrite:
 		// Do not let the node put another user's name into the audit log.
@@ -89,7 +89,7 @@ func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) boo
 	if cond() {
 		return true
 	}
-	if a.Store.Leading() != 0 {
+	if a.Store.LeaderTerm() != 0 {
 		return false
 	}
 	return a.CatchUp(ctx) == nil && cond()

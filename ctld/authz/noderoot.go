@@ -109,11 +109,11 @@ func lookupSingleJob(snap *state.Snapshot, ref string) *job.Job {
 
 // isOnNode reports whether j is active or completing on node.
 func isOnNode(snap *state.Snapshot, j *job.Job, node string) bool {
-	n := snap.NodeNamed(node)
+	n := snap.NodeByName(node)
 	if n == nil {
 		return false
 	}
-	for other := range snap.OnNode(n.ID) {
+	for other := range snap.JobsOnNode(n.ID) {
 		if other.ID == j.ID {
 			return holdsResources(j)
 		}

@@ -17,7 +17,7 @@ import (
 // node may speak for users with a job on it, using the credentials recorded in
 // those jobs. Any other caller, including root, may only read public data.
 func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *service.Request, m service.Method) *api.Error {
-	if m.Site {
+	if m.ClusterWide {
 		// Root on the node could impersonate an administrator with a job there.
 		return deniedOnComputeNode(node)
 	}
@@ -31,11 +31,11 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	switch {
 	case creds.jobs > 0:
 		// Drop privileges: root on the node could impersonate an operator.
-		r.Caller.Plain = true
+		r.Caller.Unprivileged = true
 		return creds.restrict(&r.Caller, node)
-	case m.Leader:
+	case m.LeaderOnly:
 		return denied("only users with a job on compute node %s may make changes from it", node)
-	case m.Own:
+	case m.OwnerOnly:
 		return denied("only users with a job on compute node %s may read their private data from it", node)
 	}
 	r.Caller = Nobody(node)
@@ -61,11 +61,11 @@ func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCreden
 		groupNames:    map[string]bool{},
 		primaryGroups: map[uint32]string{},
 	}
-	n := snap.NodeNamed(node)
+	n := snap.NodeByName(node)
 	if n == nil {
 		return c
 	}
-	for j := range snap.OnNode(n.ID) {
+	for j := range snap.JobsOnNode(n.ID) {
 		if j.Owner.UID != uid || !holdsResources(j) {
 			continue
 		}
@@ -85,7 +85,7 @@ func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCreden
 
 // holdsResources reports whether j is active or still completing.
 func holdsResources(j *job.Job) bool {
-	return j.State.Active() || j.Flags&job.Completing != 0
+	return j.State.IsActive() || j.Flags&job.Completing != 0
 }
 
 // restrict rejects a caller whose user name or primary group is not in c, and

@@ -27,7 +27,7 @@ func Write(ctx context.Context, cluster string, s *store.Store, ledger *history.
 	}
 	snap := s.Snapshot()
 	if missing := ledger.Missing(snap); missing > 0 {
-		return ledger.Behind(missing)
+		return ledger.CatchingUpError(missing)
 	}
 	head := &api.BackupPart{Kind: api.BackupHead, Name: cluster, First: snap.Index(), Data: []byte(snap.Cluster().Source)}
 	if err := send(head); err != nil {
@@ -50,7 +50,7 @@ func Write(ctx context.Context, cluster string, s *store.Store, ledger *history.
 // are part of the state.
 func writeLedger(ctx context.Context, ledger *history.Ledger, snap *state.Snapshot, send func(*api.BackupPart) error) error {
 	outboxStart, _ := snap.OutboxRange()
-	return ledger.Encoded(ctx, 1, outboxStart-1, func(first uint64, records [][]byte) error {
+	return ledger.ReadEncoded(ctx, 1, outboxStart-1, func(first uint64, records [][]byte) error {
 		part := &api.BackupPart{Kind: api.BackupLedger, First: first}
 		for _, r := range records {
 			part.List = append(part.List, api.BackupRecord{Data: r})

@@ -34,9 +34,9 @@ func (s *Sender) SendChanges() error {
 	s.version = changes.version
 
 	var list wireList
-	m := &pb.PlansReply{Full: changes.full, Gone: changes.removed}
+	m := &pb.PlansReply{Full: changes.full, RemovedJobs: changes.removed}
 	flush := func() error {
-		m.Verdicts = wire.Encode(nil, &list)
+		m.Diagnoses = wire.Encode(nil, &list)
 		err := s.send(m)
 		list.Diagnoses = list.Diagnoses[:0]
 		m = &pb.PlansReply{}
@@ -68,13 +68,13 @@ func (r *Receiver) Apply(m *pb.PlansReply) error {
 	if m.Full {
 		r.partial = map[job.ID]sched.Diagnosis{}
 	}
-	if len(m.Verdicts)+len(m.Gone) > 0 {
+	if len(m.Diagnoses)+len(m.RemovedJobs) > 0 {
 		var list wireList
-		if err := wire.Decode(m.Verdicts, &list); err != nil {
+		if err := wire.Decode(m.Diagnoses, &list); err != nil {
 			return err
 		}
 		if r.partial == nil {
-			r.cache.patch(list.Diagnoses, m.Gone)
+			r.cache.patch(list.Diagnoses, m.RemovedJobs)
 		} else {
 			for _, d := range list.Diagnoses {
 				r.partial[d.Job] = d.Diagnosis

@@ -32,7 +32,7 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 	receiver := NewReceiver(&follower)
 	sender := NewSender(&leader, func(m *pb.PlansReply) error {
 		var list wireList
-		if err := wire.Decode(m.Verdicts, &list); err != nil {
+		if err := wire.Decode(m.Diagnoses, &list); err != nil {
 			return err
 		}
 		sent += len(list.Diagnoses)

@@ -43,7 +43,7 @@ func (c *Checker) Run(ctx context.Context) {
 			return
 		case <-c.Clock.After(checkInterval/2 + rand.N(checkInterval)):
 		}
-		marks := c.Store.Marks()
+		marks := c.Store.SampleHashes()
 		if len(c.Members.Pool.Names()) == 0 || len(marks) == 0 {
 			continue
 		}
@@ -61,13 +61,13 @@ func (c *Checker) Run(ctx context.Context) {
 
 // collect fetches the other voters' hashes at the indexes of marks. Controllers
 // that do not respond in time are left out.
-func (c *Checker) collect(ctx context.Context, marks []store.Mark) []comparison {
+func (c *Checker) collect(ctx context.Context, marks []store.IndexHash) []comparison {
 	ctx, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
 	defer cancel()
 	req := &pb.HashesRequest{}
 	comparisons := make([]comparison, len(marks))
 	for i, m := range marks {
-		req.Index = append(req.Index, m.Index)
+		req.Indexes = append(req.Indexes, m.Index)
 		comparisons[i] = comparison{index: m.Index, local: m.Hash, remote: map[string]state.Hash{}}
 	}
 	names := c.Members.Pool.Names()
@@ -100,17 +100,17 @@ func (c *Checker) apply(result, previous outcome, at *comparison) {
 	differing := strings.Join(at.differing(c.Members.Pool.Names()), ", ")
 	switch result {
 	case selfDiverged:
-		c.Store.Diverged(fmt.Sprintf("at index %d its hash is %x, but a majority of the controllers has a different one (%s)",
+		c.Store.FailDiverged(fmt.Sprintf("at index %d its hash is %x, but a majority of the controllers has a different one (%s)",
 			at.index, at.local, differing))
 	case noQuorum:
 		reason := fmt.Sprintf("at index %d its state differs from that of %s, and neither state is known to have a majority",
 			at.index, differing)
-		c.Store.Hold(reason)
+		c.Store.BlockWrites(reason)
 		if previous != noQuorum {
 			c.Log.Error("writes suspended", "reason", reason, "index", at.index, "hash", fmt.Sprintf("%x", at.local))
 		}
 	case peerDiverged, agreed:
-		c.Store.Hold("")
+		c.Store.BlockWrites("")
 		if previous == noQuorum {
 			c.Log.Info("writes resumed: a majority shares this controller's state", "index", at.index)
 		}

@@ -66,7 +66,7 @@ func New(c clock.Clock) *Limiter { return &Limiter{clock: c, users: map[uint32]*
 // Acquire blocks until a write from client may proceed. The caller must call release when the
 // write is done. Acquire fails with api.ErrBusy if the client's queue is full or the wait times
 // out.
-func (s *Limiter) Enter(ctx context.Context, client Client) (release func(), err error) {
+func (s *Limiter) Acquire(ctx context.Context, client Client) (release func(), err error) {
 	s.mu.Lock()
 	user := s.users[client.UID]
 	if user == nil {

@@ -17,7 +17,7 @@ func TestLimiter_LimitsOnlyUnderContention(t *testing.T) {
 	limiter := New(clk)
 	acquire := func(ctx context.Context, uid uint32) (func(), error) {
 		t.Helper()
-		return limiter.Enter(ctx, Client{UID: uid})
+		return limiter.Acquire(ctx, Client{UID: uid})
 	}
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -49,7 +49,7 @@ func TestLimiter_LimitsOnlyUnderContention(t *testing.T) {
 
 	results := make(chan func())
 	go func() {
-		done, err := limiter.Enter(context.Background(), Client{UID: 1})
+		done, err := limiter.Acquire(context.Background(), Client{UID: 1})
 		if err != nil {
 			t.Error(err)
 		}
@@ -84,19 +84,19 @@ func TestLimiter_FullQueueRejectsOnlyItsUser(t *testing.T) {
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
 	for range maxInFlight {
-		if _, err := limiter.Enter(canceled, Client{UID: 1}); err != nil {
+		if _, err := limiter.Acquire(canceled, Client{UID: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := limiter.Enter(canceled, Client{UID: 2}); err != nil {
+	if _, err := limiter.Acquire(canceled, Client{UID: 2}); err != nil {
 		t.Fatal(err)
 	}
 	limiter.users[1].queues = []*hostQueue{{waiting: make([]chan struct{}, maxQueued)}}
 	var refused *api.Error
-	if _, err := limiter.Enter(canceled, Client{UID: 1}); !errors.As(err, &refused) || refused.Kind != api.ErrBusy {
+	if _, err := limiter.Acquire(canceled, Client{UID: 1}); !errors.As(err, &refused) || refused.Kind != api.ErrBusy {
 		t.Errorf("full queue: got %v, want ErrBusy", err)
 	}
-	if _, err := limiter.Enter(canceled, Client{UID: 2}); err != nil {
+	if _, err := limiter.Acquire(canceled, Client{UID: 2}); err != nil {
 		t.Errorf("another user: %v", err)
 	}
 }
@@ -109,7 +109,7 @@ func TestLimiter_RoundRobinBetweenHosts(t *testing.T) {
 	var releases []func()
 	acquire := func(client Client) {
 		t.Helper()
-		done, err := limiter.Enter(t.Context(), client)
+		done, err := limiter.Acquire(t.Context(), client)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestLimiter_RoundRobinBetweenHosts(t *testing.T) {
 		}
 		before := queued()
 		go func() {
-			if _, err := limiter.Enter(t.Context(), client); err == nil {
+			if _, err := limiter.Acquire(t.Context(), client); err == nil {
 				results <- client
 			}
 		}()

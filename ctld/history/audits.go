@@ -13,7 +13,7 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounti
 	snap := l.cfg.Core.Snapshot()
 	last := l.Last()
 	if n := l.Missing(snap); n > 0 {
-		return l.Behind(n)
+		return l.CatchingUpError(n)
 	}
 	more := true
 	err := l.file.Audits(ctx, from, to, func(number uint64, a *accounting.Audit) bool {

@@ -35,7 +35,7 @@ func (l *Ledger) Missing(snap *state.Snapshot) uint64 {
 
 // CatchingUpError returns the error for queries that arrive while records are missing. Agents
 // respond to it by trying the next controller.
-func (l *Ledger) Behind(missing uint64) error {
+func (l *Ledger) CatchingUpError(missing uint64) error {
 	e := api.Errorf(api.ErrUnavailable, "the ledger of controller %s is catching up: %d finished jobs are missing", l.cfg.Name, missing)
 	e.Hint = "the controller is fetching them from its peers; if no peer has them, restore its ledger directory from a backup"
 	return e
@@ -71,7 +71,7 @@ func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
 // through. It returns peer errors and local disk errors separately.
 func (l *Ledger) fetchThrough(ctx context.Context, through uint64) (peerErr, diskErr error) {
 	failures := []error{errors.New("no other controller has all missing records")}
-	names := l.cfg.Others()
+	names := l.cfg.Peers()
 	for _, i := range rand.Perm(len(names)) {
 		client, ok := l.cfg.Client(names[i])
 		if !ok {
@@ -94,7 +94,7 @@ func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, through 
 	defer cancel()
 	idle := time.AfterFunc(fetchIdleTimeout, cancel)
 	defer idle.Stop()
-	stream, err := client.Ledger(ctx, &pb.LedgerRequest{From: l.Last() + 1, Through: through})
+	stream, err := client.Ledger(ctx, &pb.LedgerRequest{First: l.Last() + 1, Last: through})
 	if err != nil {
 		return err, nil
 	}
@@ -124,17 +124,17 @@ func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, through 
 }
 
 // decodeChunk decodes and numbers the records of a chunk.
-func decodeChunk(m *pb.LedgerChunk) ([]ledger.Numbered, error) {
+func decodeChunk(m *pb.LedgerChunk) ([]ledger.NumberedRecord, error) {
 	if len(m.Records) == 0 {
 		return nil, errors.New("received a ledger chunk without records")
 	}
-	var list []ledger.Numbered
+	var list []ledger.NumberedRecord
 	for i, b := range m.Records {
 		r, err := ledger.Decode(b)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, ledger.Numbered{Number: m.First + uint64(i), Record: r})
+		list = append(list, ledger.NumberedRecord{Number: m.First + uint64(i), Record: r})
 	}
 	return list, nil
 }

@@ -33,14 +33,14 @@ type Core interface {
 
 // Config holds the dependencies of a Ledger.
 type Config struct {
-	Name   string // controller name
-	Data   string // controller's data directory
-	Core   Core
-	Others func() []string // names of the other controllers
-	Client func(name string) (pb.ControllerClient, bool)
-	Ended  func(job.State) // called for each finished job written to the ledger
-	Clock  clock.Clock
-	Log    *slog.Logger
+	Name     string // controller name
+	Data     string // controller's data directory
+	Core     Core
+	Peers    func() []string // names of the other controllers
+	Client   func(name string) (pb.ControllerClient, bool)
+	OnJobEnd func(job.State) // called for each finished job written to the ledger
+	Clock    clock.Clock
+	Log      *slog.Logger
 }
 
 // Ledger copies records from the state's outbox to this replica's on-disk ledger, and serves
@@ -100,8 +100,8 @@ func (l *Ledger) Run(ctx context.Context) error {
 func (l *Ledger) Last() uint64 { return l.file.Last() }
 
 // ReadEncoded calls f with batches of the encoded records numbered from to through.
-func (l *Ledger) Encoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
-	return l.file.Encoded(ctx, from, through, f)
+func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
+	return l.file.ReadEncoded(ctx, from, through, f)
 }
 
 // Watch returns a channel that is signaled once immediately and then whenever Last grows.
@@ -141,7 +141,7 @@ func (l *Ledger) notifyWatchers() {
 func (l *Ledger) writeLoop(ctx context.Context) error {
 	for {
 		snap := l.cfg.Core.Snapshot()
-		l.file.Keep(snap.Kept())
+		l.file.SetRetention(snap.Retention())
 		_, next := snap.OutboxRange()
 		if next <= l.Last()+1 {
 			select {
@@ -180,9 +180,9 @@ func (l *Ledger) sleep(ctx context.Context, d time.Duration) bool {
 // appendFromOutbox writes the next batch of outbox records to the ledger in one transaction.
 func (l *Ledger) appendFromOutbox(snap *state.Snapshot) error {
 	last := l.Last()
-	var list []ledger.Numbered
+	var list []ledger.NumberedRecord
 	for n, r := range snap.Outbox(last + 1) {
-		list = append(list, ledger.Numbered{Number: n, Record: r})
+		list = append(list, ledger.NumberedRecord{Number: n, Record: r})
 		if len(list) == maxWriteBatch {
 			break
 		}
@@ -196,7 +196,7 @@ func (l *Ledger) appendFromOutbox(snap *state.Snapshot) error {
 	}
 	for i := range list {
 		if j := list[i].Job; j != nil && !j.Imported && j.Flags&job.Resizing == 0 {
-			l.cfg.Ended(j.State)
+			l.cfg.OnJobEnd(j.State)
 		}
 	}
 	return nil
@@ -223,24 +223,24 @@ func (l *Ledger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) 
 }
 
 // JobsDuring implements service.Ledger, reading both ledger and outbox.
-func (l *Ledger) During(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.During(ctx, from, to, users, yield) }, f)
+func (l *Ledger) JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
+	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.JobsDuring(ctx, from, to, users, yield) }, f)
 }
 
 // JobsOnNodes implements service.Ledger, reading both ledger and outbox.
-func (l *Ledger) On(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.On(ctx, nodes, from, to, yield) }, f)
+func (l *Ledger) JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
+	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.JobsOnNodes(ctx, nodes, from, to, yield) }, f)
 }
 
 // overlaps returns a predicate that reports whether a job was pending or running in [from, to). A
 // to of 0 is open.
 func overlaps(from, to job.Time) func(*job.Job) bool {
-	return func(j *job.Job) bool { return j.Times.End >= from && (to == 0 || j.Times.Came() < to) }
+	return func(j *job.Job) bool { return j.Times.End >= from && (to == 0 || j.Times.Earliest() < to) }
 }
 
 // JobsByNumber implements service.Ledger.
-func (l *Ledger) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
-	return l.file.Numbered(ctx, numbers, f)
+func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+	return l.file.JobsByNumber(ctx, numbers, f)
 }
 
 // read passes f the jobs from readDisk, followed by the outbox jobs that match wanted. If the
@@ -249,7 +249,7 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 	snap := l.cfg.Core.Snapshot()
 	last := l.Last()
 	if n := l.Missing(snap); n > 0 {
-		return l.Behind(n)
+		return l.CatchingUpError(n)
 	}
 	var outboxJobs []*job.Job
 	inOutbox := map[attemptKey]bool{}
@@ -264,7 +264,7 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 	err := readDisk(func(n uint64, j *job.Job) bool {
 		// A job written since the snapshot is in both places; report it once, from the outbox.
 		if !inOutbox[attemptKey{j.SLUID, j.Attempt}] {
-			more = f(n, corrections.Job(j))
+			more = f(n, corrections.Apply(j))
 		}
 		return more
 	})
@@ -272,7 +272,7 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 		if err != nil || !more || ctx.Err() != nil {
 			break
 		}
-		more = f(0, corrections.Job(j))
+		more = f(0, corrections.Apply(j))
 	}
 	return errors.Join(err, ctx.Err())
 }

@@ -84,7 +84,7 @@ func (w *completionWriter) catchUp(ctx context.Context, path string) error {
 	if err != nil || done >= last {
 		return err
 	}
-	return w.ledger.file.Encoded(ctx, done+1, last, func(first uint64, records [][]byte) error {
+	return w.ledger.file.ReadEncoded(ctx, done+1, last, func(first uint64, records [][]byte) error {
 		return w.append(path, first, records)
 	})
 }
@@ -98,7 +98,7 @@ const lookbackRecords = 4096
 func (l *Ledger) lastRecordBefore(ctx context.Context, at job.Time) (uint64, error) {
 	last := l.Last()
 	found := last
-	err := l.file.Encoded(ctx, last-min(last, lookbackRecords)+1, last, func(first uint64, records [][]byte) error {
+	err := l.file.ReadEncoded(ctx, last-min(last, lookbackRecords)+1, last, func(first uint64, records [][]byte) error {
 		for i, b := range records {
 			r, err := ledger.Decode(b)
 			if err != nil {

@@ -39,7 +39,7 @@ func (l *Leader) completionProgramLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		snap := l.ledger.cfg.Core.Snapshot()
 		program := snap.Cluster().Policy.CompletionProgram
-		next := snap.TellNext()
+		next := snap.JobCompCursor()
 		switch {
 		case (program == "") != (next == 0):
 			from := uint64(0)
@@ -82,7 +82,7 @@ func (l *Leader) deliverBatch(ctx context.Context, program string, next uint64) 
 	var lines []byte
 	through = min(l.ledger.Last(), next+maxProgramBatch-1)
 	cluster := l.ledger.cfg.Core.Snapshot().Cluster().Name
-	err = l.ledger.file.Encoded(ctx, next, through, func(first uint64, records [][]byte) error {
+	err = l.ledger.file.ReadEncoded(ctx, next, through, func(first uint64, records [][]byte) error {
 		for i, b := range records {
 			r, err := ledger.Decode(b)
 			if err != nil {

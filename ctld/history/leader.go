@@ -77,7 +77,7 @@ type Leader struct {
 
 // NewLeader returns the Leader for this controller. propose commits commands and reports success.
 // voters returns the number of voting controllers, including this one.
-func (l *Ledger) Lead(propose func(ctx context.Context, action string, list ...state.Command) bool, voters func() int) *Leader {
+func (l *Ledger) NewLeader(propose func(ctx context.Context, action string, list ...state.Command) bool, voters func() int) *Leader {
 	return &Leader{peerProgress: newPeerProgress(), ledger: l, propose: propose, voters: voters}
 }
 
@@ -106,7 +106,7 @@ func (l *Leader) trimOutbox(ctx context.Context) {
 		if safe < first || next == first {
 			continue
 		}
-		l.propose(ctx, "trim outbox", &state.OutboxDone{Through: min(safe, next-1)})
+		l.propose(ctx, "trim outbox", &state.AckOutbox{Through: min(safe, next-1)})
 		select {
 		case <-ctx.Done():
 			return

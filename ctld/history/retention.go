@@ -18,7 +18,7 @@ const maintenanceInterval = 10 * time.Minute
 // done. Failures are logged and retried in the next round.
 func (l *Ledger) maintenanceLoop(ctx context.Context) error {
 	for l.sleep(ctx, maintenanceInterval) {
-		if err := l.file.PutAway(); err != nil {
+		if err := l.file.EvictUnpacked(); err != nil {
 			l.cfg.Log.Warn("failed to remove unpacked ledger segments", "err", err)
 		}
 		snap := l.cfg.Core.Snapshot()
@@ -47,15 +47,15 @@ func monthBefore(now job.Time, months uint32) time.Time {
 func (l *Leader) retentionLoop(ctx context.Context) {
 	for more := true; more; more = l.ledger.sleep(ctx, maintenanceInterval) {
 		snap := l.ledger.cfg.Core.Snapshot()
-		cutoffs := snap.Kept()
-		if cutoffs.Raise(retentionAt(snap.Cluster().Limits.Keep, snap.Now())) {
-			l.propose(ctx, "advance history retention", &state.Retain{From: cutoffs})
+		cutoffs := snap.Retention()
+		if cutoffs.Advance(retentionAt(snap.Cluster().Limits.Retention, snap.Now())) {
+			l.propose(ctx, "advance history retention", &state.SetRetention{From: cutoffs})
 		}
 	}
 }
 
 // retentionAt converts the configured retention periods to cutoffs as of now.
-func retentionAt(k partition.Retention, now job.Time) accounting.Kept {
+func retentionAt(k partition.Retention, now job.Time) accounting.Retention {
 	from := func(months uint32) job.Time {
 		begin := monthBefore(now, months)
 		if months == 0 || begin.Before(time.Unix(0, 0)) { // dates that far back cannot be represented as a job.Time
@@ -63,5 +63,5 @@ func retentionAt(k partition.Retention, now job.Time) accounting.Kept {
 		}
 		return job.Time(begin.UnixMilli())
 	}
-	return accounting.Kept{Jobs: from(k.Jobs), Steps: from(k.Steps), Events: from(k.Events), Usage: from(k.Usage)}
+	return accounting.Retention{Jobs: from(k.Jobs), Steps: from(k.Steps), Events: from(k.Events), Usage: from(k.Usage)}
 }

@@ -48,7 +48,7 @@ func (l *Ledger) rollupLoop(ctx context.Context) error {
 		}
 		for more := true; more; {
 			var err error
-			more, err = l.file.Roll(ctx, clusterZone(l.cfg.Core.Snapshot()))
+			more, err = l.file.RollUp(ctx, clusterZone(l.cfg.Core.Snapshot()))
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -61,11 +61,11 @@ func (l *Ledger) rollupLoop(ctx context.Context) error {
 
 // diskUsage returns the usage recorded in the on-disk ledger. If the rollups are far behind it
 // waits for up to rollupWaitTimeout.
-func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Use, uint64, error) {
+func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Report, uint64, error) {
 	timeout := l.cfg.Clock.After(rollupWaitTimeout)
 	for {
-		u, through, err := l.file.Use(ctx, clusterZone(l.cfg.Core.Snapshot()), from.Unix(), to.Unix())
-		if !errors.Is(err, ledger.ErrRolling) {
+		u, through, err := l.file.Usage(ctx, clusterZone(l.cfg.Core.Snapshot()), from.Unix(), to.Unix())
+		if !errors.Is(err, ledger.ErrRollupBehind) {
 			return u, through, err
 		}
 		wake(l.rollNow)
@@ -81,11 +81,11 @@ func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Use,
 
 // Usage implements service.Ledger. It reads the rollups before taking the state snapshot, so a job
 // that ends in between is counted exactly once.
-func (l *Ledger) Use(ctx context.Context, from, to job.Time) (*rollup.Use, error) {
+func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error) {
 	const tries = 4
 	for range tries {
 		u, through, err := l.diskUsage(ctx, from, to)
-		if errors.Is(err, ledger.ErrRolling) {
+		if errors.Is(err, ledger.ErrRollupBehind) {
 			e := api.Errorf(api.ErrUnavailable, "controller %s: %v", l.cfg.Name, err)
 			e.Hint = "try again later, or ask another controller"
 			return nil, e
@@ -95,7 +95,7 @@ func (l *Ledger) Use(ctx context.Context, from, to job.Time) (*rollup.Use, error
 		}
 		snap := l.cfg.Core.Snapshot()
 		if n := l.Missing(snap); n > 0 {
-			return nil, l.Behind(n)
+			return nil, l.CatchingUpError(n)
 		}
 		if first, _ := snap.OutboxRange(); first > through+1 {
 			continue // records left the outbox after the rollups were read
@@ -108,24 +108,24 @@ func (l *Ledger) Use(ctx context.Context, from, to job.Time) (*rollup.Use, error
 
 // addLiveUsage adds the usage that the ledger lacks: outbox records after through, running and
 // pending jobs, and the current state of nodes and reservations.
-func addLiveUsage(u *rollup.Use, snap *state.Snapshot, through uint64, now job.Time) {
+func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now job.Time) {
 	at := now.Unix()
 	for _, r := range snap.Outbox(through + 1) {
 		u.Add(&r, at)
 	}
-	for j := range snap.Holding() {
+	for j := range snap.AllocatedJobs() {
 		u.Add(&accounting.Record{Job: snap.WithSteps(j)}, at)
 	}
-	for j := range snap.Waiting() {
+	for j := range snap.PendingJobs() {
 		u.Add(&accounting.Record{Job: j}, at)
 	}
 	for n := range snap.Nodes() {
-		if e := state.NodeStretch(n, now); e != nil {
+		if e := state.NodeEvent(n, now); e != nil {
 			u.Add(&accounting.Record{Event: e}, at)
 		}
 	}
 	for v := range snap.Reservations() {
-		if e := snap.ReservationStretch(v, now); e != nil {
+		if e := snap.ReservationEvent(v, now); e != nil {
 			u.Add(&accounting.Record{Event: e}, at)
 		}
 	}

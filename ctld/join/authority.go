@@ -21,7 +21,7 @@ type Authority struct {
 var _ service.Authority = Authority{}
 
 // NewJoinToken implements service.Authority.
-func (a Authority) NewToken() (string, uint64, []byte, error) {
+func (a Authority) NewJoinToken() (string, uint64, []byte, error) {
 	t, err := a.Identity.NewToken()
 	if err != nil {
 		return "", 0, nil, err
@@ -37,23 +37,23 @@ func (Authority) TokenHash(secret []byte) []byte {
 
 // IssueCertificate implements service.Authority. It loads the CA key on every call, so an
 // administrator can keep the key off the controller except while hosts are joining.
-func (a Authority) Certify(request []byte, role, name string, after job.Time) ([]byte, error) {
+func (a Authority) IssueCertificate(request []byte, role, name string, after job.Time) ([]byte, error) {
 	ca, err := identity.LoadAuthority(a.CertDir)
 	if err != nil {
 		return nil, fmt.Errorf("this controller cannot issue certificates: %w; put ca.pem and ca-key.pem in its --certs directory", err)
 	}
-	issued := max(a.Wall(), after.Add(time.Millisecond))
+	issued := max(a.WallClock(), after.Add(time.Millisecond))
 	return ca.Certify(request, identity.Role(role), name, issued.Std())
 }
 
 // NewUserToken implements service.Authority.
-func (a Authority) UserToken(caller *api.Caller, lifetime time.Duration) (string, error) {
+func (a Authority) NewUserToken(caller *api.Caller, lifetime time.Duration) (string, error) {
 	user := identity.User{
 		UID: caller.UID, GID: caller.GID, Name: caller.User, Group: caller.Group,
 		Groups: caller.Groups, GroupNames: caller.GroupNames,
 	}
-	return a.Identity.UserToken(user, time.Now(), lifetime)
+	return a.Identity.IssueUserToken(user, time.Now(), lifetime)
 }
 
 // WallClock implements service.Authority.
-func (Authority) Wall() job.Time { return job.TimeOf(time.Now()) }
+func (Authority) WallClock() job.Time { return job.NewTime(time.Now()) }

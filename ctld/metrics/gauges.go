@@ -16,10 +16,10 @@ func (r *Recorder) RegisterGauges(s *store.Store, ledger *history.Ledger, stalen
 		r.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
 	}
 	gauge("muster_leading", "1 if this controller is the leader, otherwise 0.", func() float64 {
-		return float64(min(s.Leading(), 1))
+		return float64(min(s.LeaderTerm(), 1))
 	})
 	gauge("muster_held", "1 while writes are suspended because the controllers' states have diverged.", func() float64 {
-		if s.Held() {
+		if s.WritesBlocked() {
 			return 1
 		}
 		return 0

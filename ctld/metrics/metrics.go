@@ -86,7 +86,7 @@ func (r *Recorder) ResetCounters(now job.Time) {
 // TrackCall counts an RPC as in flight until done is called. Long-lived RPCs, which
 // only wait for a job, are not counted.
 func (r *Recorder) TrackCall(method string) (done func()) {
-	if api.Lasts(method) {
+	if api.IsLongPoll(method) {
 		return func() {}
 	}
 	r.callsInFlight.Add(1)
@@ -133,7 +133,7 @@ func (r *Recorder) ObserveCycle(end time.Time, elapsed time.Duration, plan *sche
 	}
 	us := uint64(elapsed.Microseconds())
 	c.Cycles++
-	c.LastCycle = job.TimeOf(end)
+	c.LastCycle = job.NewTime(end)
 	c.CyclesLastUS = us
 	c.CyclesSumUS += us
 	c.CyclesMaxUS = max(c.CyclesMaxUS, us)

@@ -17,7 +17,7 @@ type heartbeatBatcher struct {
 	ready chan struct{} // signaled when a batch is due
 
 	mu    sync.Mutex
-	batch []*pb.Beat
+	batch []*pb.NodeHeartbeat
 }
 
 func newHeartbeatBatcher() *heartbeatBatcher {
@@ -35,7 +35,7 @@ func (b *heartbeatBatcher) add(node string, m *pb.FromNode) bool {
 	if len(b.batch) == 0 {
 		time.AfterFunc(heartbeatBatchDelay, b.notify)
 	}
-	b.batch = append(b.batch, &pb.Beat{Node: node, Heartbeat: m.Heartbeat})
+	b.batch = append(b.batch, &pb.NodeHeartbeat{Node: node, Heartbeat: m.Heartbeat})
 	return true
 }
 
@@ -43,7 +43,7 @@ func (b *heartbeatBatcher) add(node string, m *pb.FromNode) bool {
 // attempts, usage samples or a lease renewal.
 func isRoutineHeartbeat(m *pb.FromNode) bool {
 	h := m.Heartbeat
-	if h == nil || m.Report != nil || m.SignalDone != nil {
+	if h == nil || m.Report != nil || m.SignalResult != nil {
 		return false
 	}
 	return !h.HasRunning && len(h.Usage) == 0 && h.SentNs == 0
@@ -57,7 +57,7 @@ func (b *heartbeatBatcher) notify() {
 }
 
 // take returns the current batch and starts a new one.
-func (b *heartbeatBatcher) take() []*pb.Beat {
+func (b *heartbeatBatcher) take() []*pb.NodeHeartbeat {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	batch := b.batch

@@ -10,7 +10,7 @@ import (
 
 // Routine heartbeats are batched intact, and all other messages are sent individually.
 func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
-	routine := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, Config: 7}}
+	routine := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, ConfigSerial: 7}}
 	b := newHeartbeatBatcher()
 	if !b.add("n1", routine) || !b.add("n2", routine) {
 		t.Fatal("a routine heartbeat was not batched")
@@ -25,10 +25,10 @@ func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
 	}
 	for _, m := range []*pb.FromNode{
 		{Report: &pb.Report{Number: 1}},
-		{SignalDone: &pb.SignalDone{Id: 1}},
+		{SignalResult: &pb.SignalResult{Id: 1}},
 		{Heartbeat: &pb.Heartbeat{HasRunning: true}},
 		{Heartbeat: &pb.Heartbeat{SentNs: 1}},
-		{Heartbeat: &pb.Heartbeat{Usage: []*pb.StepUsage{{}}}},
+		{Heartbeat: &pb.Heartbeat{Usage: []*pb.AttemptUsage{{}}}},
 	} {
 		if b.add("n1", m) {
 			t.Errorf("%v was batched, want it sent individually", m)

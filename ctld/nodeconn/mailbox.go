@@ -106,7 +106,7 @@ func merge(last, m *pb.ToNode) bool {
 	if last.Term != m.Term || !isMergeable(last) || !isMergeable(m) {
 		return false
 	}
-	isOrderSensitive := len(last.Desired.GetEnding()) > 0 || len(last.Desired.GetResume()) > 0
+	isOrderSensitive := len(last.Desired.GetTerminate()) > 0 || len(last.Desired.GetResume()) > 0
 	if m.Desired != nil && isOrderSensitive {
 		return false
 	}
@@ -122,8 +122,8 @@ func merge(last, m *pb.ToNode) bool {
 	}
 	d := last.Desired
 	d.Launch = append(d.Launch, m.Desired.Launch...)
-	d.Ending = append(d.Ending, m.Desired.Ending...)
-	d.Limits = append(d.Limits, m.Desired.Limits...)
+	d.Terminate = append(d.Terminate, m.Desired.Terminate...)
+	d.TimeLimits = append(d.TimeLimits, m.Desired.TimeLimits...)
 	d.Suspend = append(d.Suspend, m.Desired.Suspend...)
 	d.Resume = append(d.Resume, m.Desired.Resume...)
 	d.Notices = append(d.Notices, m.Desired.Notices...)
@@ -138,7 +138,7 @@ func isAckOnly(m *pb.ToNode) bool {
 
 // isMergeable reports whether m holds nothing but acknowledgments and incremental changes.
 func isMergeable(m *pb.ToNode) bool {
-	hasRequest := m.Signal != nil || m.Order != nil
-	isFullSync := m.Welcome != nil || m.Desired.GetFull()
+	hasRequest := m.Signal != nil || m.Command != nil
+	isFullSync := m.Config != nil || m.Desired.GetFull()
 	return !hasRequest && !isFullSync && m.LeaseNs == 0
 }

@@ -7,22 +7,22 @@ import (
 	"muster/api/pb"
 )
 
-func newUpdate(term, index uint64, d *pb.Desired, acks ...uint64) *pb.ToNode {
+func newUpdate(term, index uint64, d *pb.DesiredState, acks ...uint64) *pb.ToNode {
 	return &pb.ToNode{Term: term, Index: index, Desired: d, ReportAcks: acks}
 }
 
-func launches(jobs ...uint32) *pb.Desired {
-	d := &pb.Desired{}
+func launches(jobs ...uint32) *pb.DesiredState {
+	d := &pb.DesiredState{}
 	for _, j := range jobs {
 		d.Launch = append(d.Launch, &pb.Launch{Attempt: &pb.Attempt{Job: j}})
 	}
 	return d
 }
 
-func terminations(jobs ...uint32) *pb.Desired {
-	d := &pb.Desired{}
+func terminations(jobs ...uint32) *pb.DesiredState {
+	d := &pb.DesiredState{}
 	for _, j := range jobs {
-		d.Ending = append(d.Ending, &pb.Ending{Attempt: &pb.Attempt{Job: j}})
+		d.Terminate = append(d.Terminate, &pb.Termination{Attempt: &pb.Attempt{Job: j}})
 	}
 	return d
 }
@@ -43,7 +43,7 @@ func TestMailbox_MergesInOrder(t *testing.T) {
 	if len(list) != 5 {
 		t.Fatalf("got %d messages, want 5: %v", len(list), list)
 	}
-	if d := list[0].Desired; len(d.Launch) != 2 || len(d.Ending) != 1 || list[0].Index != 12 || len(list[0].ReportAcks) != 1 {
+	if d := list[0].Desired; len(d.Launch) != 2 || len(d.Terminate) != 1 || list[0].Index != 12 || len(list[0].ReportAcks) != 1 {
 		t.Errorf("first message = %v, want the first three merged", list[0])
 	}
 	if len(list[1].Desired.Launch) != 1 || list[2].Signal == nil || len(list[3].ReportAcks) != 2 || list[4].Term != 2 {
@@ -78,7 +78,7 @@ func TestMailbox_DelaysAcks(t *testing.T) {
 func TestMailbox_NeverMergesFullState(t *testing.T) {
 	b := NewMailbox()
 	b.Send(newUpdate(1, 10, launches(1)))
-	b.Send(newUpdate(1, 11, &pb.Desired{Full: true}))
+	b.Send(newUpdate(1, 11, &pb.DesiredState{Full: true}))
 	b.Send(newUpdate(1, 12, launches(2)))
 	if list, _ := b.Take(); len(list) != 3 {
 		t.Errorf("got %d messages, want 3: a full desired state is never merged", len(list))
@@ -98,7 +98,7 @@ func TestMailbox_ClosesOnOverflow(t *testing.T) {
 func TestMailbox_MergePreservesFields(t *testing.T) {
 	b := NewMailbox()
 	b.Send(newUpdate(1, 10, launches(1)))
-	b.Send(newUpdate(1, 11, &pb.Desired{Begin: []*pb.Attempt{{Job: 2}}, Reboot: &pb.Reboot{Program: "reboot"}}))
+	b.Send(newUpdate(1, 11, &pb.DesiredState{Begin: []*pb.Attempt{{Job: 2}}, Reboot: &pb.Reboot{Program: "reboot"}}))
 	list, _ := b.Take()
 	if d := list[len(list)-1].Desired; len(d.Begin) != 1 || d.Reboot == nil {
 		t.Errorf("got %v, want Begin and Reboot preserved", list)

@@ -67,7 +67,7 @@ func (r *Registry) register(hello *pb.Hello) *conn {
 }
 
 // deliver passes a relayed message from the leader to its node, if still connected.
-func (r *Registry) deliver(m *pb.RelayDown) {
+func (r *Registry) deliver(m *pb.RelayReply) {
 	r.mu.Lock()
 	c := r.conns[m.Node]
 	r.mu.Unlock()
@@ -133,7 +133,7 @@ func (c *conn) receive(m *pb.FromNode) {
 	if m.Report != nil && len(c.reports) < maxUnackedReports {
 		c.reports = append(c.reports, m.Report)
 	}
-	if h := m.Heartbeat; h != nil && (h.HasRunning || h.Config != c.hello.Config) {
+	if h := m.Heartbeat; h != nil && (h.HasRunning || h.ConfigSerial != c.hello.ConfigSerial) {
 		c.hello = updatedHello(c.hello, h)
 	}
 	c.mu.Unlock()
@@ -155,11 +155,11 @@ func updatedHello(old *pb.Hello, h *pb.Heartbeat) *pb.Hello {
 	}
 	return &pb.Hello{
 		Name: old.Name, BootId: old.BootId, JournalId: old.JournalId,
-		BootTimeMs: old.BootTimeMs, StartedMs: old.StartedMs, Stream: old.Stream,
+		BootTimeMs: old.BootTimeMs, StartedMs: old.StartedMs, StreamSeq: old.StreamSeq,
 		Addresses: old.Addresses, Port: old.Port, HostName: old.HostName,
 		Os: old.Os, Arch: old.Arch, Version: old.Version,
-		Found: old.Found, Problem: old.Problem,
-		Running: running, Config: h.Config,
+		Inventory: old.Inventory, Problem: old.Problem,
+		Running: running, ConfigSerial: h.ConfigSerial,
 	}
 }
 

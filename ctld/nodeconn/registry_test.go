@@ -27,7 +27,7 @@ func TestRegistry_ResendsUnackedReports(t *testing.T) {
 	for n := range uint64(3) {
 		c.receive(&pb.FromNode{Report: &pb.Report{Number: n + 1}})
 	}
-	registry.deliver(&pb.RelayDown{Node: "n1", Message: &pb.ToNode{ReportAcks: []uint64{2}}})
+	registry.deliver(&pb.RelayReply{Node: "n1", Message: &pb.ToNode{ReportAcks: []uint64{2}}})
 	second := elect()
 	if !slices.Equal(first.reports, []uint64{1, 2, 3}) || !slices.Equal(second.reports, []uint64{1, 3}) {
 		t.Errorf("the first leader got reports %v and the second %v, want [1 2 3] and [1 3]", first.reports, second.reports)
@@ -38,13 +38,13 @@ func TestRegistry_ReplaysUpdatedHello(t *testing.T) {
 	registry := NewRegistry()
 	c := registry.register(&pb.Hello{Name: "n1", Version: "v1"})
 	defer c.unregister()
-	c.receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
+	c.receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{ConfigSerial: 2}})
 	var hello *pb.Hello
 	registry.SetLeader(func(h *pb.Hello, _ Outbox) Receiver {
 		hello = h
 		return &fakeLeader{}
 	})
-	if hello.GetVersion() != "v1" || hello.GetConfig() != 2 {
+	if hello.GetVersion() != "v1" || hello.GetConfigSerial() != 2 {
 		t.Errorf("got hello %v, want the original version and configuration serial 2", hello)
 	}
 }

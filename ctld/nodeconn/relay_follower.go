@@ -20,10 +20,10 @@ func (r *Registry) RunRelay(ctx context.Context, leader pb.ControllerClient, led
 	if err != nil {
 		return err
 	}
-	out := queue.New[*pb.RelayUp]()
+	out := queue.New[*pb.RelayRequest]()
 	heartbeats := newHeartbeatBatcher()
 	r.SetLeader(func(hello *pb.Hello, _ Outbox) Receiver {
-		out.Put(&pb.RelayUp{Node: hello.Name, Message: &pb.FromNode{Hello: hello}})
+		out.Put(&pb.RelayRequest{Node: hello.Name, Message: &pb.FromNode{Hello: hello}})
 		return relayReceiver{node: hello.Name, out: out, heartbeats: heartbeats}
 	})
 	defer r.SetLeader(nil)
@@ -36,17 +36,17 @@ func (r *Registry) RunRelay(ctx context.Context, leader pb.ControllerClient, led
 		case err := <-recvErr:
 			return err
 		case <-out.Ready():
-			for _, m := range out.Take() {
+			for _, m := range out.Drain() {
 				if err := stream.Send(m); err != nil {
 					return err
 				}
 			}
 		case <-heartbeats.ready:
-			if err := stream.Send(&pb.RelayUp{Beats: heartbeats.take()}); err != nil {
+			if err := stream.Send(&pb.RelayRequest{Heartbeats: heartbeats.take()}); err != nil {
 				return err
 			}
 		case <-ledgerChanged:
-			if err := stream.Send(&pb.RelayUp{Ledger: ledgerLast()}); err != nil {
+			if err := stream.Send(&pb.RelayRequest{LedgerLast: ledgerLast()}); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -56,7 +56,7 @@ func (r *Registry) RunRelay(ctx context.Context, leader pb.ControllerClient, led
 }
 
 // deliverLoop delivers the leader's messages to their nodes until the stream ends.
-func (r *Registry) deliverLoop(recv func() (*pb.RelayDown, error)) error {
+func (r *Registry) deliverLoop(recv func() (*pb.RelayReply, error)) error {
 	for {
 		m, err := recv()
 		if err != nil {
@@ -70,16 +70,16 @@ func (r *Registry) deliverLoop(recv func() (*pb.RelayDown, error)) error {
 // the leader.
 type relayReceiver struct {
 	node       string
-	out        *queue.Funnel[*pb.RelayUp]
+	out        *queue.Queue[*pb.RelayRequest]
 	heartbeats *heartbeatBatcher
 }
 
 // Receive implements Receiver.
 func (r relayReceiver) Receive(m *pb.FromNode) {
 	if !r.heartbeats.add(r.node, m) {
-		r.out.Put(&pb.RelayUp{Node: r.node, Message: m})
+		r.out.Put(&pb.RelayRequest{Node: r.node, Message: m})
 	}
 }
 
 // Close implements Receiver.
-func (r relayReceiver) Close() { r.out.Put(&pb.RelayUp{Node: r.node, Gone: true}) }
+func (r relayReceiver) Close() { r.out.Put(&pb.RelayRequest{Node: r.node, Disconnected: true}) }

@@ -13,8 +13,8 @@ import (
 // ends. It connects the follower's nodes with attach, and calls onLedger with the
 // number of the last record in the follower's ledger. If stop is canceled first,
 // ServeRelay returns its cause.
-func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayUp, pb.RelayDown], attach AttachFunc, onLedger func(last uint64)) error {
-	r := &leaderRelay{attach: attach, onLedger: onLedger, nodes: map[string]Receiver{}, out: queue.New[*pb.RelayDown]()}
+func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayRequest, pb.RelayReply], attach AttachFunc, onLedger func(last uint64)) error {
+	r := &leaderRelay{attach: attach, onLedger: onLedger, nodes: map[string]Receiver{}, out: queue.New[*pb.RelayReply]()}
 	// Keep receiving even while a send is blocked. If both ends waited for the other
 	// to read first, they would deadlock.
 	recvErr := make(chan error, 1)
@@ -24,7 +24,7 @@ func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayUp
 		case err := <-recvErr:
 			return ignoreEOF(err)
 		case <-r.out.Ready():
-			for _, m := range r.out.Take() {
+			for _, m := range r.out.Drain() {
 				if err := stream.Send(m); err != nil {
 					return err
 				}
@@ -43,12 +43,12 @@ type leaderRelay struct {
 
 	// out needs no limit of its own: reports wait for their acknowledgments, and each
 	// state change produces one message per node.
-	out *queue.Funnel[*pb.RelayDown]
+	out *queue.Queue[*pb.RelayReply]
 }
 
 // receiveLoop handles the follower's messages until the stream ends, and then
 // detaches its nodes.
-func (r *leaderRelay) receiveLoop(recv func() (*pb.RelayUp, error)) error {
+func (r *leaderRelay) receiveLoop(recv func() (*pb.RelayRequest, error)) error {
 	defer func() {
 		for _, node := range r.nodes {
 			node.Close()
@@ -63,19 +63,19 @@ func (r *leaderRelay) receiveLoop(recv func() (*pb.RelayUp, error)) error {
 	}
 }
 
-func (r *leaderRelay) handle(m *pb.RelayUp) {
-	for _, b := range m.Beats {
+func (r *leaderRelay) handle(m *pb.RelayRequest) {
+	for _, b := range m.Heartbeats {
 		if node := r.nodes[b.Node]; node != nil {
 			node.Receive(&pb.FromNode{Heartbeat: b.Heartbeat})
 		}
 	}
-	if m.Node == "" && len(m.Beats) == 0 {
-		r.onLedger(m.Ledger)
+	if m.Node == "" && len(m.Heartbeats) == 0 {
+		r.onLedger(m.LedgerLast)
 		return
 	}
 	node := r.nodes[m.Node]
 	switch {
-	case m.Gone:
+	case m.Disconnected:
 		if node != nil {
 			node.Close()
 			delete(r.nodes, m.Node)
@@ -96,12 +96,12 @@ func (r *leaderRelay) handle(m *pb.RelayUp) {
 // relayOutbox is the Outbox of a node that is connected to a follower.
 type relayOutbox struct {
 	node string
-	out  *queue.Funnel[*pb.RelayDown]
+	out  *queue.Queue[*pb.RelayReply]
 }
 
 // Send implements Outbox.
-func (o relayOutbox) Send(m *pb.ToNode) { o.out.Put(&pb.RelayDown{Node: o.node, Message: m}) }
+func (o relayOutbox) Send(m *pb.ToNode) { o.out.Put(&pb.RelayReply{Node: o.node, Message: m}) }
 
 // Close implements Outbox. A reply without a message makes the follower close the
 // node's stream.
-func (o relayOutbox) Close(error) { o.out.Put(&pb.RelayDown{Node: o.node}) }
+func (o relayOutbox) Close(error) { o.out.Put(&pb.RelayReply{Node: o.node}) }

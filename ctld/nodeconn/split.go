@@ -44,8 +44,8 @@ func SendDesired(out Outbox, m *pb.ToNode) {
 				d.Keep = append(d.Keep, l.Attempt)
 			}
 		}
-		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Welcome: m.Welcome, Desired: &pb.Desired{Launch: ahead}})
-		m.Welcome = nil
+		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Config: m.Config, Desired: &pb.DesiredState{Launch: ahead}})
+		m.Config = nil
 		d.Launch = d.Launch[n:]
 	}
 	out.Send(m)

@@ -49,7 +49,7 @@ func NewServer(registry *Registry, revocations Revocations, log *slog.Logger) *S
 // Serve authenticates a node and runs its stream until the stream ends. If stop is
 // canceled first, Serve returns its cause.
 func (s *Server) Serve(stop context.Context, stream grpc.BidiStreamingServer[pb.FromNode, pb.ToNode]) error {
-	peer, ok := rpc.PeerFrom(stream.Context())
+	peer, ok := rpc.PeerFromContext(stream.Context())
 	if !ok || peer.Role != identity.Compute {
 		return status.Error(codes.PermissionDenied, "only compute nodes may open a node stream")
 	}

@@ -43,7 +43,7 @@ type Membership struct {
 func InitialMembers(file *conf.File) []store.Member {
 	var members []store.Member
 	for _, c := range file.Controllers {
-		members = append(members, store.Member{Name: c.Name, Address: c.Endpoints()[0], Votes: c.Votes})
+		members = append(members, store.Member{Name: c.Name, Address: c.Endpoints()[0], Votes: c.Voter})
 	}
 	return members
 }
@@ -119,7 +119,7 @@ func (m *Membership) Probe(ctx context.Context, name string, client pb.Controlle
 	}
 	m.Pool.RecordStatus(name, reply)
 	if rtt := m.Clock.Now().Sub(start); rtt <= maxClockSampleRTT && reply.WallMs > 0 {
-		m.Store.HearClock(name, time.UnixMilli(reply.WallMs), start.Add(rtt/2))
+		m.Store.ObservePeerClock(name, time.UnixMilli(reply.WallMs), start.Add(rtt/2))
 	}
 	return reply, nil
 }
@@ -128,13 +128,13 @@ func (m *Membership) Probe(ctx context.Context, name string, client pb.Controlle
 // fails unless this controller is the leader, and rejects changes that would put
 // the quorum at risk.
 func (m *Membership) Change(ctx context.Context, change service.MemberChange) error {
-	if m.Store.Leading() == 0 {
+	if m.Store.LeaderTerm() == 0 {
 		return api.Errorf(api.ErrUnavailable, "controller %s is not the leader", m.Self)
 	}
 	member, exists := m.Lookup(change.Name)
-	switch change.What {
+	switch change.Op {
 	case service.Transfer:
-		return m.Store.Transfer(change.Name)
+		return m.Store.TransferLeadership(change.Name)
 	case service.AddMember:
 		if exists {
 			return api.Errorf(api.ErrState, "controller %s is already a member, at %s", change.Name, member.Address)
@@ -144,8 +144,8 @@ func (m *Membership) Change(ctx context.Context, change service.MemberChange) er
 	if !exists {
 		return api.Errorf(api.ErrInvalid, "controller %s is not a member; see muster controllers list", change.Name)
 	}
-	member.Votes = change.What == service.Promote
-	if change.What == service.Promote {
+	member.Votes = change.Op == service.Promote
+	if change.Op == service.Promote {
 		if err := m.checkCaughtUp(ctx, change.Name); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (m *Membership) Change(ctx context.Context, change service.MemberChange) er
 	if err := m.checkQuorumWithout(change); err != nil {
 		return err
 	}
-	if change.What == service.Demote {
+	if change.Op == service.Demote {
 		return m.Store.SetMember(member)
 	}
 	return m.Store.RemoveMember(change.Name)

@@ -147,8 +147,8 @@ func (p *Pool) RecordStatus(name string, reply *pb.HashesReply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if other := p.lookupLocked(name); other != nil {
-		other.appliedIndex = reply.Last
-		other.missing = reply.Lacks
+		other.appliedIndex = reply.AppliedIndex
+		other.missing = reply.Missing
 	}
 }
 

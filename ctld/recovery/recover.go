@@ -40,7 +40,7 @@ func Recover(ctx context.Context, data string, file *conf.File, log *slog.Logger
 func members(file *conf.File) []store.Member {
 	var out []store.Member
 	for _, d := range file.Controllers {
-		out = append(out, store.Member{Name: d.Name, Address: addresses(d)[0], Votes: d.Votes})
+		out = append(out, store.Member{Name: d.Name, Address: addresses(d)[0], Votes: d.Voter})
 	}
 	return out
 }

@@ -21,13 +21,13 @@ import (
 )
 
 // RestoreResult summarizes a restored backup.
-type Restored struct {
-	Cluster string
-	Index   uint64 // Raft index of the backup
-	Jobs    int    // jobs in the state
-	Ended   int    // jobs that were running at backup time and were terminated
-	Records uint64 // history records in the ledger
-	Certs   bool   // the backup included the certificate authority
+type RestoreResult struct {
+	Cluster    string
+	Index      uint64 // Raft index of the backup
+	Jobs       int    // jobs in the state
+	Terminated int    // jobs that were running at backup time and were terminated
+	Records    uint64 // history records in the ledger
+	Certs      bool   // the backup included the certificate authority
 }
 
 // Restore creates a single-controller cluster from a backup in dir, which must not exist. It
@@ -35,7 +35,7 @@ type Restored struct {
 //
 // Jobs that were running at backup time are treated as if their nodes had failed: they are
 // requeued if allowed, and otherwise end as NODE_FAIL. On error nothing is left behind.
-func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, error) {
+func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*RestoreResult, error) {
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s already exists; restore the backup into a new directory", dir)
 	}
@@ -43,7 +43,7 @@ func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, e
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return nil, fmt.Errorf("restore into %s: %w", dir, err)
 	}
-	r := &restorer{dir: tmp, name: name, log: log, result: &Restored{}}
+	r := &restorer{dir: tmp, name: name, log: log, result: &RestoreResult{}}
 	err := Read(backup, r.restorePart)
 	if err == nil {
 		err = r.finish()
@@ -65,7 +65,7 @@ func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*Restored, e
 type restorer struct {
 	dir, name string
 	log       *slog.Logger
-	result    *Restored
+	result    *RestoreResult
 	file      *conf.File
 	ledger    *ledger.Ledger
 	seed      *store.Seed
@@ -84,7 +84,7 @@ func (r *restorer) restorePart(p *api.BackupPart) error {
 	case api.BackupLedger:
 		return r.restoreRecords(p)
 	case api.BackupBlob:
-		return r.seed.Blob(p.Data)
+		return r.seed.AddBlob(p.Data)
 	case api.BackupState:
 		_, err := r.state.Write(p.Data)
 		return err
@@ -119,13 +119,13 @@ func (r *restorer) restoreHeader(p *api.BackupPart) (err error) {
 }
 
 func (r *restorer) restoreRecords(p *api.BackupPart) error {
-	var list []ledger.Numbered
+	var list []ledger.NumberedRecord
 	for i, b := range p.List {
 		record, err := ledger.Decode(b.Data)
 		if err != nil {
 			return err
 		}
-		list = append(list, ledger.Numbered{Number: p.First + uint64(i), Record: record})
+		list = append(list, ledger.NumberedRecord{Number: p.First + uint64(i), Record: record})
 	}
 	if err := r.ledger.Append(p.First+uint64(len(list))-1, list); err != nil {
 		return err
@@ -159,14 +159,14 @@ func (r *restorer) finish() error {
 	}
 	for j := range m.Snapshot().Jobs() {
 		r.result.Jobs++
-		if j.State.Active() {
-			r.result.Ended++
+		if j.State.IsActive() {
+			r.result.Terminated++
 		}
 	}
 	if err := failAllNodes(m, r.name); err != nil {
 		return err
 	}
-	if err := r.seed.State(m.Snapshot()); err != nil {
+	if err := r.seed.SetState(m.Snapshot()); err != nil {
 		return err
 	}
 	if !r.result.Certs {

@@ -35,7 +35,7 @@ func (s *Selector) firstOverlap(other *partition.Reservation) job.Time {
 // yieldsTo reports whether the resources that other holds are unavailable to the reservation.
 func (s *Selector) yieldsTo(other *partition.Reservation) bool {
 	v := s.value
-	mayShare := func(r *partition.Reservation) bool { return r.Has(partition.Overlap) || r.Maintenance() }
+	mayShare := func(r *partition.Reservation) bool { return r.HasFlag(partition.FlagOverlap) || r.IsMaintenance() }
 	exclusive := s.onlyFree || !mayShare(v) && !mayShare(other)
 	return other.Name != v.Name && exclusive && s.firstOverlap(other) != 0
 }
@@ -44,7 +44,7 @@ func (s *Selector) yieldsTo(other *partition.Reservation) bool {
 // reservation. As in Slurm, IGNORE_JOBS makes them available but MAINT does not.
 func (s *Selector) yieldsToJob(j *job.Job) bool {
 	v := s.value
-	ignored := v.Has(partition.IgnoreJobs) && !s.onlyFree
+	ignored := v.HasFlag(partition.FlagIgnoreJobs) && !s.onlyFree
 	if ignored || j.Alloc.Reservation == v.Name || j.Request.Reservation == v.Name {
 		return false
 	}
@@ -63,7 +63,7 @@ func (s *Selector) Overlaps(id job.NodeID) bool {
 
 // IsBusy reports whether a running job makes the node unavailable to the reservation.
 func (s *Selector) IsBusy(id job.NodeID) bool {
-	for j := range s.snap.OnNode(id) {
+	for j := range s.snap.JobsOnNode(id) {
 		if s.yieldsToJob(j) {
 			return true
 		}
@@ -89,7 +89,7 @@ func (s *Selector) licensesFitAt(at job.Time) bool {
 		left[l.Name] = int64(l.Total)
 	}
 	for other := range s.snap.Reservations() {
-		if other.Name != s.value.Name && other.At(s.now).Covers(at, at+1) {
+		if other.Name != s.value.Name && other.At(s.now).Overlaps(at, at+1) {
 			for _, l := range other.Licenses {
 				left[l.Name] -= int64(l.Count)
 			}

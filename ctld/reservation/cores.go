@@ -16,7 +16,7 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 		return placement.Resources{}
 	}
 	h := placement.NewHost(n)
-	free := h.All()
+	free := h.Total()
 	free.Devices = slices.Clone(free.Devices)
 	for other := range s.snap.Reservations() {
 		if !s.yieldsTo(other) {
@@ -26,16 +26,16 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 			switch {
 			case node != id:
 			case i < len(other.Cores):
-				part := h.Reserved(int(other.Cores[i]), other.GresOf(id))
+				part := h.ResourcesFor(int(other.Cores[i]), other.GRESOn(id))
 				subtract(&free, &part)
 			default:
 				return placement.Resources{Devices: make([]int64, len(h.Kinds))}
 			}
 		}
 	}
-	for j := range s.snap.OnNode(id) {
-		if at := j.Alloc.OnNode(id); at >= 0 && s.yieldsToJob(j) {
-			held := h.Of(&j.Alloc.Nodes[at])
+	for j := range s.snap.JobsOnNode(id) {
+		if at := j.Alloc.ShareIndex(id); at >= 0 && s.yieldsToJob(j) {
+			held := h.ResourcesOf(&j.Alloc.Nodes[at])
 			subtract(&free, &held)
 		}
 	}
@@ -66,7 +66,7 @@ func (s *Selector) allocateCores(d *Demand) bool {
 		}
 	} else {
 		for _, name := range s.PartitionNodes() {
-			if n := s.snap.NodeNamed(name); n.Available() && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
+			if n := s.snap.NodeByName(name); n.Available() && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
 				nodes = append(nodes, n)
 			}
 		}
@@ -89,7 +89,7 @@ func (s *Selector) allocateCores(d *Demand) bool {
 	}
 	v.Cores = nil
 	v.CoreCount = uint32(d.Cores)
-	v.Gres = nil
+	v.GRES = nil
 	for _, id := range v.Nodes {
 		v.Cores = append(v.Cores, uint32(coresByNode[id]))
 	}

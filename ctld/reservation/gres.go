@@ -40,7 +40,7 @@ func (s *Selector) allocateGres(d *Demand) bool {
 	left := slices.Clone(d.Gres)
 	var shares []nodeShare
 	for _, name := range names {
-		if n := s.snap.NodeNamed(name); d.NodesNamed || n.Available() && s.hasFeatures(n) {
+		if n := s.snap.NodeByName(name); d.NodesNamed || n.Available() && s.hasFeatures(n) {
 			if p, ok := s.takeShare(n, d, left, count-len(shares)); ok {
 				shares = append(shares, p)
 			} else if d.NodesNamed {
@@ -65,13 +65,13 @@ func (s *Selector) allocateGres(d *Demand) bool {
 	s.SetNodes(names)
 	v.Cores = nil
 	v.CoreCount = 0
-	v.Gres = nil
+	v.GRES = nil
 	for _, id := range v.Nodes {
 		p := &shares[slices.IndexFunc(shares, func(p nodeShare) bool { return p.node.ID == id })]
 		v.Cores = append(v.Cores, uint32(p.cores))
 		v.CoreCount += uint32(p.cores)
 		for _, it := range p.devices {
-			v.Gres = append(v.Gres, partition.ReservedGres{Node: id, Item: it})
+			v.GRES = append(v.GRES, partition.ReservedGRES{Node: id, Item: it})
 		}
 	}
 	return true
@@ -99,7 +99,7 @@ func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes
 	if free.Cores < max(1, p.cores) {
 		return p, false
 	}
-	kinds := n.Gres.Kinds()
+	kinds := n.GRES.Kinds()
 	for _, it := range d.GresPerNode {
 		if takeGres(&p.devices, kinds, free.Devices, &it, it.Count) < it.Count {
 			return p, false
@@ -153,7 +153,7 @@ func spreadCores(shares []nodeShare, total int) bool {
 // canSupply reports whether a node has the given cores and GRES available for the reservation.
 func (s *Selector) canSupply(n *partition.Node, cores uint32, devices gres.Spec) bool {
 	free := s.freeResources(n.ID)
-	kinds := n.Gres.Kinds()
+	kinds := n.GRES.Kinds()
 	for _, it := range devices {
 		k := slices.IndexFunc(kinds, func(k gres.Kind) bool { return k.Name == it.Name && k.Type == it.Type })
 		if k < 0 || free.Devices[k] < int64(it.Count) {

@@ -9,7 +9,7 @@ import (
 
 // InUse reports whether any job is running in the named reservation.
 func InUse(snap *state.Snapshot, name string) bool {
-	for j := range snap.Holding() {
+	for j := range snap.AllocatedJobs() {
 		if j.Alloc != nil && (j.Alloc.Reservation == name || j.Request.Reservation == name) {
 			return true
 		}
@@ -18,11 +18,11 @@ func InUse(snap *state.Snapshot, name string) bool {
 }
 
 // HasJobs reports whether any job is running in or pending for the named reservation.
-func Wanted(snap *state.Snapshot, name string) bool {
+func HasJobs(snap *state.Snapshot, name string) bool {
 	if InUse(snap, name) {
 		return true
 	}
-	for j := range snap.Waiting() {
+	for j := range snap.PendingJobs() {
 		if j.Request.Reservation != "" && slices.Contains(strings.Split(j.Request.Reservation, ","), name) {
 			return true
 		}

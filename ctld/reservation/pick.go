@@ -9,14 +9,14 @@ import (
 // PickNodes chooses count whole nodes that satisfy the reservation's features. It returns nil if
 // there are not enough.
 func (s *Selector) PickNodes(count int) []string {
-	features, err := partition.ParseFeatures(s.value.Features)
+	features, err := partition.ParseConstraint(s.value.Features)
 	if err != nil {
 		return nil
 	}
 	candidates := s.candidates()
 	for _, shared := range features.Any {
-		nodes := slices.DeleteFunc(slices.Clone(candidates), func(n *partition.Node) bool { return !shared.Matches(n.FeaturesOf()) })
-		if names := pickGroups(nodes, features.Groups, count); names != nil {
+		nodes := slices.DeleteFunc(slices.Clone(candidates), func(n *partition.Node) bool { return !shared.Matches(n.ActiveFeatures()) })
+		if names := pickGroups(nodes, features.Counts, count); names != nil {
 			return names
 		}
 	}
@@ -25,15 +25,15 @@ func (s *Selector) PickNodes(count int) []string {
 
 // pickGroups takes the first nodes that satisfy each counted feature group, then any nodes up to
 // count. It returns nil if there are not enough.
-func pickGroups(nodes []*partition.Node, groups []partition.Group, count int) (names []string) {
-	rest := partition.Group{Count: count}
+func pickGroups(nodes []*partition.Node, groups []partition.FeatureCount, count int) (names []string) {
+	rest := partition.FeatureCount{Count: count}
 	for _, g := range groups {
 		rest.Count -= g.Count
 	}
 	taken := make([]bool, len(nodes))
 	for _, g := range append(slices.Clip(groups), rest) {
 		for i, n := range nodes {
-			if g.Count > 0 && !taken[i] && g.Expr.Matches(n.FeaturesOf()) {
+			if g.Count > 0 && !taken[i] && g.Expr.Matches(n.ActiveFeatures()) {
 				names = append(names, n.Name)
 				taken[i] = true
 				g.Count--
@@ -53,7 +53,7 @@ func (s *Selector) candidates() []*partition.Node {
 	strict := *s
 	strict.onlyFree = true
 	for _, name := range s.PartitionNodes() {
-		n := s.snap.NodeNamed(name)
+		n := s.snap.NodeByName(name)
 		switch held := slices.Contains(s.value.Nodes, n.ID); {
 		case !n.Available() || s.Overlaps(n.ID) || s.IsBusy(n.ID):
 		case held && s.snap.NodeUse(n.ID) != nil:

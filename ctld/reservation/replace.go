@@ -15,14 +15,14 @@ import (
 //
 // A node promised to a pending job may replace only an unavailable node. Otherwise the
 // reservation's jobs could starve a large job.
-func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
+func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
 	if keepsNodes(r) {
 		return nil, false
 	}
 	next := *r
 	s := NewSelector(snap, now, &next)
 	busy := func(id job.NodeID) bool {
-		for range snap.OnNode(id) {
+		for range snap.JobsOnNode(id) {
 			return true
 		}
 		return false
@@ -35,13 +35,13 @@ func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (
 		n := snap.Node(id)
 		if n != nil && i < len(r.Cores) {
 			cores[n.Name] = r.Cores[i]
-			devices[n.Name] = r.GresOf(id)
+			devices[n.Name] = r.GRESOn(id)
 		}
 		switch {
 		case n == nil:
 		case !n.Available():
 			lost = append(lost, n.Name)
-		case r.Has(partition.Replace) && busy(id):
+		case r.HasFlag(partition.FlagReplace) && busy(id):
 			used = append(used, n.Name)
 		default:
 			kept = append(kept, n.Name)
@@ -58,13 +58,13 @@ func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (
 		if i >= len(free) && replaced >= down {
 			break
 		}
-		n := snap.NodeNamed(name)
+		n := snap.NodeByName(name)
 		if replaced >= len(lost) || slices.Contains(r.Nodes, n.ID) {
 			continue
 		}
 		idle := n.Available() && !busy(n.ID) && !s.Overlaps(n.ID)
 		old := lost[replaced]
-		if !idle || !s.canReplace(n, snap.NodeNamed(old)) {
+		if !idle || !s.canReplace(n, snap.NodeByName(old)) {
 			continue
 		}
 		if len(r.Cores) == 0 || s.canSupply(n, cores[old], devices[old]) {
@@ -80,12 +80,12 @@ func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (
 	s.SetNodes(append(kept, lost[replaced:]...))
 	if len(r.Cores) > 0 {
 		s.value.Cores = nil
-		s.value.Gres = nil
+		s.value.GRES = nil
 		for _, id := range s.value.Nodes {
 			name := snap.Node(id).Name
 			s.value.Cores = append(s.value.Cores, cores[name])
 			for _, it := range devices[name] {
-				s.value.Gres = append(s.value.Gres, partition.ReservedGres{Node: id, Item: it})
+				s.value.GRES = append(s.value.GRES, partition.ReservedGRES{Node: id, Item: it})
 			}
 		}
 	}
@@ -97,19 +97,19 @@ func Replenished(snap *state.Snapshot, now job.Time, r *partition.Reservation) (
 // for that job.
 func splitByPromise(snap *state.Snapshot, r *partition.Reservation, names []string) (free, promised []string) {
 	taken := map[job.NodeID]bool{}
-	markPromised := func(start job.Time, nodes []state.PlannedShare) {
+	markPromised := func(start job.Time, nodes []state.PromisedShare) {
 		for i := 0; i < len(nodes) && (start < r.End || r.Recurs()); i++ {
 			taken[nodes[i].Node] = true
 		}
 	}
 	for _, p := range snap.Promises() {
 		markPromised(p.Start, p.Nodes)
-		for _, task := range p.Further {
+		for _, task := range p.NextTasks {
 			markPromised(task.Start, task.Nodes)
 		}
 	}
 	for _, name := range names {
-		if taken[snap.NodeNamed(name).ID] {
+		if taken[snap.NodeByName(name).ID] {
 			promised = append(promised, name)
 		} else {
 			free = append(free, name)
@@ -125,9 +125,9 @@ func SyncNodes(snap *state.Snapshot, r *partition.Reservation) (*partition.Reser
 	var nodes []job.NodeID
 	switch p := snap.Partition(r.Partition); {
 	case len(r.Cores) > 0:
-	case r.Has(PartNodes) && p != nil:
+	case r.HasFlag(PartNodes) && p != nil:
 		nodes = p.Nodes
-	case r.Has(AllNodes):
+	case r.HasFlag(AllNodes):
 		for n := range snap.Nodes() {
 			nodes = append(nodes, n.ID)
 		}
@@ -147,20 +147,22 @@ func SyncNodes(snap *state.Snapshot, r *partition.Reservation) (*partition.Reser
 
 // canReplace reports whether n has all the requested features that other has.
 func (s *Selector) canReplace(n, other *partition.Node) bool {
-	f, err := partition.ParseFeatures(s.value.Features)
+	f, err := partition.ParseConstraint(s.value.Features)
 	if err != nil || !s.hasFeatures(n) {
 		return false
 	}
-	lacks := func(e partition.Expr) bool { return e.Matches(other.FeaturesOf()) && !e.Matches(n.FeaturesOf()) }
+	lacks := func(e partition.Expr) bool {
+		return e.Matches(other.ActiveFeatures()) && !e.Matches(n.ActiveFeatures())
+	}
 	return !slices.ContainsFunc(f.Any, lacks) &&
-		!slices.ContainsFunc(f.Groups, func(g partition.Group) bool { return lacks(g.Expr) })
+		!slices.ContainsFunc(f.Counts, func(g partition.FeatureCount) bool { return lacks(g.Expr) })
 }
 
 // keepsNodes reports whether a reservation keeps nodes that become unavailable. Replacing them is
 // the default (scontrol(1), REPLACE_DOWN), except for maintenance reservations and core
 // reservations that span several nodes.
 func keepsNodes(r *partition.Reservation) bool {
-	wantsReplacement := r.Has(partition.Replace) || r.Has(partition.ReplaceDown)
-	staticByDefault := r.Has(partition.StaticAlloc) || r.Maintenance() || len(r.Cores) > 1
-	return r.Has(SpecNodes) || !wantsReplacement && staticByDefault
+	wantsReplacement := r.HasFlag(partition.FlagReplace) || r.HasFlag(partition.FlagReplaceDown)
+	staticByDefault := r.HasFlag(partition.FlagStatic) || r.IsMaintenance() || len(r.Cores) > 1
+	return r.HasFlag(SpecNodes) || !wantsReplacement && staticByDefault
 }

@@ -74,7 +74,7 @@ func (s *Selector) SetNodes(names []string) {
 	s.value.Nodes = nil
 	s.value.NodeList = hostlist.Compress(names)
 	for _, n := range names {
-		s.value.Nodes = append(s.value.Nodes, s.snap.NodeNamed(n).ID)
+		s.value.Nodes = append(s.value.Nodes, s.snap.NodeByName(n).ID)
 	}
 }
 
@@ -96,6 +96,6 @@ func (s *Selector) PartitionNodes() []string {
 
 // hasFeatures reports whether a node satisfies the reservation's feature constraint.
 func (s *Selector) hasFeatures(n *partition.Node) bool {
-	f, err := partition.ParseFeatures(s.value.Features)
-	return err == nil && slices.ContainsFunc(f.Any, func(e partition.Expr) bool { return e.Matches(n.FeaturesOf()) })
+	f, err := partition.ParseConstraint(s.value.Features)
+	return err == nil && slices.ContainsFunc(f.Any, func(e partition.Expr) bool { return e.Matches(n.ActiveFeatures()) })
 }

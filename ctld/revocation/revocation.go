@@ -62,7 +62,7 @@ func (l *List) update(trust *state.Trust) {
 	before := len(l.entries)
 	for _, r := range trust.Revocations {
 		// Only controllers validate user tokens, so hosts do not need those entries.
-		if r.Role == service.UserTokens || l.seen[r] {
+		if r.Role == service.UserTokenRole || l.seen[r] {
 			continue
 		}
 		l.seen[r] = true
@@ -85,7 +85,7 @@ func (l *List) Since(n int) ([]*pb.Revocation, <-chan struct{}) {
 // Serve streams all current and future revocations to a host until the stream ends.
 // If stop is canceled first, Serve returns its cause.
 func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.RevocationsReply]) error {
-	peer, ok := rpc.PeerFrom(stream.Context())
+	peer, ok := rpc.PeerFromContext(stream.Context())
 	if !ok {
 		return status.Error(codes.PermissionDenied, "only hosts with a certificate may subscribe to revocations")
 	}

@@ -8,12 +8,12 @@ import (
 
 // UserTokenRole is the role under which user tokens are revoked. It shares a namespace with the
 // roles of certificates.
-const UserTokens = "user"
+const UserTokenRole = "user"
 
 // AdminLevel returns the caller's administrative level. Requests from compute nodes are not
 // trusted with privileges and always get AdminNone.
-func (r *Request) Level(snap *state.Snapshot) accounting.AdminLevel {
-	if r.Caller.Plain {
+func (r *Request) AdminLevel(snap *state.Snapshot) accounting.AdminLevel {
+	if r.Caller.Unprivileged {
 		return accounting.AdminNone
 	}
 	return snap.AdminLevel(r.Caller.UID, r.Caller.User)
@@ -21,27 +21,29 @@ func (r *Request) Level(snap *state.Snapshot) accounting.AdminLevel {
 
 // IsOperator reports whether the caller is an operator or an administrator and so may act on any
 // user's jobs (sacctmgr(1), AdminLevel).
-func (r *Request) Operates(snap *state.Snapshot) bool { return r.Level(snap) >= accounting.Operator }
+func (r *Request) IsOperator(snap *state.Snapshot) bool {
+	return r.AdminLevel(snap) >= accounting.Operator
+}
 
 // IsAdministrator reports whether the caller is an administrator and so may change nodes and
 // partitions.
-func (r *Request) Administers(snap *state.Snapshot) bool {
-	return r.Level(snap) >= accounting.Administrator
+func (r *Request) IsAdministrator(snap *state.Snapshot) bool {
+	return r.AdminLevel(snap) >= accounting.Administrator
 }
 
 // IsCoordinator reports whether the caller is a coordinator of account and so may act on its jobs.
-func (r *Request) Coordinates(snap *state.Snapshot, account string) bool {
-	return !r.Caller.Plain && snap.Registry().Coordinates(r.Caller.User, account)
+func (r *Request) IsCoordinator(snap *state.Snapshot, account string) bool {
+	return !r.Caller.Unprivileged && snap.Registry().IsCoordinator(r.Caller.User, account)
 }
 
 // CanModify reports whether the caller may act on all the given jobs, as their owner, as an
 // operator or as a coordinator of their accounts.
-func (r *Request) MayChange(snap *state.Snapshot, records []*job.Job) bool {
-	if r.Operates(snap) {
+func (r *Request) CanModify(snap *state.Snapshot, records []*job.Job) bool {
+	if r.IsOperator(snap) {
 		return true
 	}
 	for _, j := range records {
-		if j.Owner.UID != r.Caller.UID && !r.Coordinates(snap, j.Account) {
+		if j.Owner.UID != r.Caller.UID && !r.IsCoordinator(snap, j.Account) {
 			return false
 		}
 	}

@@ -10,12 +10,12 @@ import (
 
 // CommandLine builds the description of a request for the audit log, in the form a user would type
 // it. Arguments that contain whitespace or quotes are quoted.
-type Words struct{ b strings.Builder }
+type CommandLine struct{ b strings.Builder }
 
 // Add appends arguments.
-func (c *Words) Add(list ...string) *Words {
+func (c *CommandLine) Add(list ...string) *CommandLine {
 	for _, s := range list {
-		if c.b.Len() > accounting.MaxAsked {
+		if c.b.Len() > accounting.MaxAuditRequestBytes {
 			break // the audit log would truncate the rest
 		}
 		if c.b.Len() > 0 {
@@ -30,7 +30,7 @@ func (c *Words) Add(list ...string) *Words {
 }
 
 // Pairs appends Name=Value assignments.
-func (c *Words) Pairs(list []api.Pair) *Words {
+func (c *CommandLine) Pairs(list []api.Pair) *CommandLine {
 	for _, p := range list {
 		c.Add(p.Name + p.Op + "=" + p.Value)
 	}
@@ -38,7 +38,7 @@ func (c *Words) Pairs(list []api.Pair) *Words {
 }
 
 // Option appends name followed by the comma-separated values, unless there are none.
-func (c *Words) Option(name string, values ...string) *Words {
+func (c *CommandLine) Option(name string, values ...string) *CommandLine {
 	if len(values) > 0 {
 		c.Add(name + strings.Join(values, ","))
 	}
@@ -46,7 +46,7 @@ func (c *Words) Option(name string, values ...string) *Words {
 }
 
 // Flag appends name if set is true.
-func (c *Words) Flag(name string, set bool) *Words {
+func (c *CommandLine) Flag(name string, set bool) *CommandLine {
 	if set {
 		c.Add(name)
 	}
@@ -54,4 +54,4 @@ func (c *Words) Flag(name string, set bool) *Words {
 }
 
 // String returns the command line.
-func (c *Words) String() string { return c.b.String() }
+func (c *CommandLine) String() string { return c.b.String() }

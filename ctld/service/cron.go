@@ -11,7 +11,7 @@ import (
 
 // NextCronRun returns the first time after the given one that matches a crontab time
 // specification, evaluated in the cluster's time zone (scrontab(1), LIMITATIONS).
-func NextRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error) {
+func NextCronRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error) {
 	s, err := crontime.Parse(spec)
 	if err != nil {
 		return 0, err
@@ -24,5 +24,5 @@ func NextRun(snap *state.Snapshot, spec string, after job.Time) (job.Time, error
 	if next.IsZero() {
 		return 0, fmt.Errorf("time specification %q never matches a date", spec)
 	}
-	return job.TimeOf(next), nil
+	return job.NewTime(next), nil
 }

@@ -32,7 +32,7 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 	for method, pair := range map[string]api.Pair{
-		api.MethodUpdateNode: {Name: "NodeName", Value: "n1"}, api.MethodUpdatePart: {Name: "PartitionName", Value: "debug"}, api.MethodUpdateResv: {Name: "ReservationName", Value: "r"},
+		api.MethodUpdateNode: {Name: "NodeName", Value: "n1"}, api.MethodUpdatePartition: {Name: "PartitionName", Value: "debug"}, api.MethodUpdateReservation: {Name: "ReservationName", Value: "r"},
 	} {
 		req := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair, {Name: "State", Value: "DOWN"}}}
 		if err := c.Call(t, 1000, method, req, &api.ChangeReply{}); err == nil || !strings.Contains(err.Error(), "Invalid user id") {
@@ -57,21 +57,21 @@ func TestRetry_ReturnsStoredResult(t *testing.T) {
 		uid     uint32
 		method  string
 		request wire.Message
-	}{{1000, api.MethodUpdateJob, comment}, {1000, api.MethodControlJob, hold}, {0, api.MethodUpdateResv, resv}} {
+	}{{1000, api.MethodUpdateJob, comment}, {1000, api.MethodControlJob, hold}, {0, api.MethodUpdateReservation, resv}} {
 		first := newCore(t)
 		if _, err := first.Submit(t, 1000, nil); err != nil {
 			t.Fatal(err)
 		}
 		try := func(age uint64) (refused bool) {
 			var reply api.ChangeReply
-			err := first.Again(t, age, x.uid, x.method, x.request, &reply)
+			err := first.Retry(t, age, x.uid, x.method, x.request, &reply)
 			return err != nil || len(reply.Failures) > 0
 		}
 		if try(0) {
 			t.Fatalf("%s: first try was rejected", x.method)
 		}
-		if x.method != api.MethodUpdateResv {
-			first.Must(t, &state.End{To: job.Cancelled, Targets: []state.Target{{Job: id}}})
+		if x.method != api.MethodUpdateReservation {
+			first.MustApply(t, &state.Terminate{FinalState: job.Cancelled, Targets: []state.Target{{Job: id}}})
 		}
 		if try(400) {
 			t.Errorf("%s: retry of an applied request was rejected", x.method)
@@ -81,12 +81,12 @@ func TestRetry_ReturnsStoredResult(t *testing.T) {
 		}
 	}
 	var one, two api.SubmitReply
-	request := handlertest.Plain()
-	if err := c.Again(t, 0, 1000, api.MethodSubmit, request, &one); err != nil {
+	request := handlertest.MinimalSubmit()
+	if err := c.Retry(t, 0, 1000, api.MethodSubmit, request, &one); err != nil {
 		t.Fatal(err)
 	}
 	request.Script = []byte("no script") // would be rejected if it were validated
-	if err := c.Again(t, 400, 1000, api.MethodSubmit, request, &two); err != nil || len(two.Jobs) != 1 || two.Jobs[0] != one.Jobs[0] {
+	if err := c.Retry(t, 400, 1000, api.MethodSubmit, request, &two); err != nil || len(two.Jobs) != 1 || two.Jobs[0] != one.Jobs[0] {
 		t.Errorf("retried submit: got jobs %v, error %v; want job %d", two.Jobs, err, one.Jobs[0])
 	}
 }
@@ -95,12 +95,12 @@ func TestRetry_ReturnsStoredResult(t *testing.T) {
 // created instead of waiting for that step's resources.
 func TestRetry_ReturnsExistingStep(t *testing.T) {
 	c := newCore(t)
-	c.Must(t, &state.NodeRegister{Name: "n1", BootID: "b", Journal: "j", Address: []string{"10.0.0.1"}, Port: 7})
-	id := c.Running(t, "n1")
+	c.MustApply(t, &state.NodeRegister{Name: "n1", BootID: "b", Journal: "j", Address: []string{"10.0.0.1"}, Port: 7})
+	id := c.RunJob(t, "n1")
 	req := &api.StepRequest{Job: id, Tasks: 1, Immediate: true}
 	begin := func(age uint64) (g api.Grant, err error) {
 		var reply api.StepReply
-		if err := c.Again(t, age, 1000, api.MethodStep, req, &reply); err != nil {
+		if err := c.Retry(t, age, 1000, api.MethodStep, req, &reply); err != nil {
 			return g, err
 		}
 		return g, wire.Decode(reply.Grant, &g)
@@ -127,7 +127,7 @@ func TestChangesAreAudited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := c.Asked(); got != "" {
+	if got := c.AuditLog(); got != "" {
 		t.Errorf("submit left an audit record: %s", got)
 	}
 	var change api.ChangeReply
@@ -141,12 +141,12 @@ func TestChangesAreAudited(t *testing.T) {
 	mustCall(0, api.MethodControlJob, &api.ControlRequest{Verb: "hold", Jobs: []string{id.String()}}, &change)
 	mustCall(0, api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("JobId", id.String()), pair("Comment", "a b")}}, &change)
 	mustCall(0, api.MethodUpdateNode, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("NodeName", "n[1-2]"), pair("Weight", "5")}}, &change)
-	mustCall(0, api.MethodUpdatePart, &api.UpdateRequest{Action: "create", Pairs: []api.Pair{pair("PartitionName", "new"), pair("Nodes", "n1")}}, &change)
+	mustCall(0, api.MethodUpdatePartition, &api.UpdateRequest{Action: "create", Pairs: []api.Pair{pair("PartitionName", "new"), pair("Nodes", "n1")}}, &change)
 	if err := c.Call(t, 1000, api.MethodUpdateNode, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{pair("NodeName", "n1"), pair("Weight", "6")}}, &change); err == nil {
 		t.Error("an unprivileged user updated a node")
 	}
 	mustCall(1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}}, &api.CancelReply{})
-	got := c.Asked()
+	got := c.AuditLog()
 	for _, want := range []string{
 		fmt.Sprintf("0: scontrol hold %d | job %d Held=no>by administrator\n", id, id),
 		fmt.Sprintf("0: scontrol update JobId=%d \"Comment=a b\" | job %d Comment=>a b\n", id, id),

@@ -16,7 +16,7 @@ const MaxTargets = 10000
 
 // MaxTextLen is the maximum length in bytes of job names, account names and other short strings in
 // a request.
-const MaxText = 1024
+const MaxTextLen = 1024
 
 // Decode decodes the request body, which is untrusted input. It returns an api.ErrInvalid error if
 // the body is malformed.
@@ -28,7 +28,7 @@ func (r *Request) Decode(into wire.Message) error {
 }
 
 // Reply encodes m and sends it to the client.
-func (r *Request) Answer(m wire.Message) error { return r.Send(wire.Encode(nil, m)) }
+func (r *Request) Reply(m wire.Message) error { return r.Send(wire.Encode(nil, m)) }
 
 // Actor returns the caller's identity as recorded in commands and in the audit log.
 func (r *Request) Actor() state.Actor {
@@ -37,17 +37,17 @@ func (r *Request) Actor() state.Actor {
 
 // NewEnvelope wraps c for Propose. Every retry of a request carries the same request ID, so the
 // state machine returns the stored result instead of applying c again.
-func (r *Request) Seal(core Core, c state.Command) state.Envelope {
+func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
 	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
-	e.FirstTry = core.Now() - job.Time(min(r.AgeMS, 1<<40))
+	e.FirstSent = core.Now() - job.Time(min(r.AgeMS, 1<<40))
 	return e
 }
 
 // NewAuditedEnvelope is like NewEnvelope for a change that belongs in the audit log (muster
 // audit). commandLine describes the request and is truncated if it is too long.
-func (r *Request) SealAsked(core Core, c state.Command, commandLine string) state.Envelope {
-	e := r.Seal(core, c)
-	e.Asked = accounting.Brief(commandLine, accounting.MaxAsked)
+func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine string) state.Envelope {
+	e := r.NewEnvelope(core, c)
+	e.AuditText = accounting.Truncate(commandLine, accounting.MaxAuditRequestBytes)
 	return e
 }
 
@@ -55,12 +55,12 @@ func (r *Request) SealAsked(core Core, c state.Command, commandLine string) stat
 // retry and an earlier try was applied. Handlers call it before validating: the earlier try may
 // have succeeded with only its response lost, and the retry must not be rejected because of state
 // changes since then.
-func (r *Request) Answered(core Core, id state.RequestID) (state.Result, bool) {
+func (r *Request) PriorResult(core Core, id state.RequestID) (state.Result, bool) {
 	if r.AgeMS == 0 || id == (state.RequestID{}) {
 		return state.Result{}, false
 	}
 	age := job.Time(min(r.AgeMS, 1<<40))
-	return core.Snapshot().Answered(id, core.Now()-age-age/10-clockDriftSlack)
+	return core.Snapshot().LookupResult(id, core.Now()-age-age/10-clockDriftSlack)
 }
 
 // clockDriftSlack is how far, in milliseconds, state time and the client's clock may drift apart
@@ -85,9 +85,9 @@ func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blob
 // RecordAudit writes an audit record for an action that involves no state command, such as a
 // signal. Call it before the action and skip the action if it fails. n distinguishes several
 // records of one request (see CommandID).
-func (r *Request) Note(ctx context.Context, core Core, commandLine string, n int, parts ...accounting.AuditPart) error {
-	e := r.SealAsked(core, &state.AuditEvent{Parts: parts}, commandLine)
-	e.Request = r.Nth(n)
+func (r *Request) RecordAudit(ctx context.Context, core Core, commandLine string, n int, parts ...accounting.AuditPart) error {
+	e := r.NewAuditedEnvelope(core, &state.AuditEvent{Parts: parts}, commandLine)
+	e.RequestID = r.CommandID(n)
 	result, err := r.Propose(ctx, core, e)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (r *Request) Note(ctx context.Context, core Core, commandLine string, n int
 
 // CommandID returns the deduplication ID for the nth command of a request that proposes several.
 // Every retry yields the same IDs. It returns the zero ID if the request has none.
-func (r *Request) Nth(n int) state.RequestID {
+func (r *Request) CommandID(n int) state.RequestID {
 	out := state.RequestID(r.RequestID)
 	if out == (state.RequestID{}) {
 		return out

@@ -8,7 +8,7 @@ import (
 
 // NoRebootProgramError returns the error for a reboot request on a cluster that has no reboot
 // program configured.
-func NoRebootProgram() error {
+func NoRebootProgramError() error {
 	return &api.Error{Kind: api.ErrState, Text: "RebootProgram isn't defined", Hint: "set reboot in the [programs] section of cluster.toml to a program that reboots a node"}
 }
 
@@ -28,7 +28,7 @@ func ResultText(code state.Code, text string) string {
 		return slurm.TextFinished
 	case state.NotRequeueable:
 		return slurm.TextDisabled
-	case state.NoBatch:
+	case state.NotBatchJob:
 		return slurm.TextBatchOnly
 	case state.OverLimit:
 		return slurm.TextPolicy

@@ -44,7 +44,7 @@ type Core interface {
 	// Blob returns the job script or environment with the given hash.
 	Blob(ctx context.Context, h job.Hash) ([]byte, error)
 	// Diagnosis returns the scheduler's latest pending reason for a job, if it has one.
-	Verdict(id job.ID) (sched.Diagnosis, bool)
+	Diagnosis(id job.ID) (sched.Diagnosis, bool)
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
 	// pending. Each call costs a full scheduling cycle, and calls are serialized.
 	Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error)
@@ -73,10 +73,10 @@ type Core interface {
 	// and lists the hosts that did not respond. Only the leader can query nodes.
 	Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string)
 	// LocalLogs returns this controller's buffered log lines about a job.
-	OwnLogs(id job.ID) []api.LogLine
+	LocalLogs(id job.ID) []api.LogLine
 	// JobSubmitScript returns the compiled job submit script (submit.program), or nil if none is
 	// configured. It is compiled once per configuration.
-	Judge() (*jobsubmit.Program, error)
+	JobSubmitScript() (*jobsubmit.Program, error)
 	// Sign signs message with the controller's key and returns the certificate needed to verify
 	// the signature.
 	Sign(message []byte) (signature, certificate []byte, err error)
@@ -100,16 +100,16 @@ type Core interface {
 type Authority interface {
 	// NewJoinToken generates a join token. It returns the text to hand to the joining host, the
 	// token's ID and the hash of its secret.
-	NewToken() (text string, id uint64, hash []byte, err error)
+	NewJoinToken() (text string, id uint64, hash []byte, err error)
 	// TokenHash returns the hash under which a join token's secret is stored.
 	TokenHash(secret []byte) []byte
 	// IssueCertificate returns a daemon's DER certificate for a PKCS #10 request. The issue time
 	// in the certificate is later than after.
-	Certify(request []byte, role, name string, after job.Time) ([]byte, error)
+	IssueCertificate(request []byte, role, name string, after job.Time) ([]byte, error)
 	// NewUserToken issues a token that authenticates as user for the given lifetime.
-	UserToken(user *api.Caller, lifetime time.Duration) (string, error)
+	NewUserToken(user *api.Caller, lifetime time.Duration) (string, error)
 	// WallClock returns this controller's wall-clock time, as opposed to state time.
-	Wall() job.Time
+	WallClock() job.Time
 }
 
 // Ledger queries the history of finished jobs. Methods that take a callback stop when it returns
@@ -122,28 +122,28 @@ type Ledger interface {
 	// open. It may also yield jobs outside that range, and if users (names or UIDs) is set it may
 	// omit other users' jobs, so callers must filter. A nonzero record number can be passed to
 	// JobsByNumber.
-	During(ctx context.Context, from, to job.Time, users []string, f func(number uint64, j *job.Job) bool) error
+	JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(number uint64, j *job.Job) bool) error
 	// JobsOnNodes is like JobsDuring for jobs that ran on any of nodes. It may also yield other
 	// jobs.
-	On(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
+	JobsOnNodes(ctx context.Context, nodes []string, from, to job.Time, f func(number uint64, j *job.Job) bool) error
 	// JobsByNumber calls f for the records with the given numbers, in ascending order.
-	Numbered(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
+	JobsByNumber(ctx context.Context, numbers []uint64, f func(number uint64, j *job.Job) bool) error
 	// Audits calls f for each audit record in [from, to), oldest first; a bound of 0 is open.
 	Audits(ctx context.Context, from, to job.Time, f func(*accounting.Audit) bool) error
 	// UsageRollup returns job usage and cluster utilization between two times, which are rounded
 	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
 	// now.
-	Use(ctx context.Context, from, to job.Time) (*rollup.Use, error)
+	UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error)
 }
 
 // Signal describes a signal to deliver to a running job.
 type Signal struct {
-	Job    job.ID
-	Number uint8
-	Batch  bool        // signal only the batch shell
-	Full   bool        // signal the batch shell and all steps
-	Step   *job.StepID // if set, signal only this step
-	Late   bool        // the time limit expired; a notice goes to the output
+	Job      job.ID
+	Number   uint8
+	Batch    bool        // signal only the batch shell
+	Full     bool        // signal the batch shell and all steps
+	Step     *job.StepID // if set, signal only this step
+	TimedOut bool        // the time limit expired; a notice goes to the output
 }
 
 // Counters holds one controller's statistics since it started or was last reset.
@@ -174,24 +174,24 @@ type Controller struct {
 	Name, Address string
 	Leader        bool
 	Up            bool   // this controller has had recent contact with it
-	Votes         bool   // false: serves reads but does not count toward quorum
+	Voter         bool   // false: serves reads but does not count toward quorum
 	Index         uint64 // its applied log index at the last contact
 }
 
 // MemberChange describes a Raft membership change or a leadership transfer.
 type MemberChange struct {
-	What    MemberVerb
+	Op      MemberOp
 	Name    string // for Transfer, "" means any voter
 	Address string // host:port; for AddMember only
 	Force   bool   // proceed even if fewer than half of the remaining voters respond
 }
 
 // MemberOp is the kind of a MemberChange.
-type MemberVerb uint8
+type MemberOp uint8
 
 // Membership operations. A new member is a non-voter until it is promoted.
 const (
-	AddMember MemberVerb = 1 + iota
+	AddMember MemberOp = 1 + iota
 	Promote
 	Demote
 	RemoveMember
@@ -212,17 +212,17 @@ type Request struct {
 type Method struct {
 	Name string
 	// LeaderOnly makes followers forward the RPC to the leader.
-	Leader bool
+	LeaderOnly bool
 	// ClusterWide marks RPCs that change or read the cluster as a whole. They are never accepted
 	// from a compute node.
-	Site bool
+	ClusterWide bool
 	// ControllersOnly marks RPCs that only a controller may send, on behalf of a host that has no
 	// certificate yet.
-	Controllers bool
+	ControllersOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
-	Own bool
+	OwnerOnly bool
 	// NeedsLiveStatus marks reads that show data which nodes report only to the leader. Followers
 	// forward them if the result must be up to date.
-	Live   bool
-	Handle func(ctx context.Context, core Core, r *Request) error
+	NeedsLiveStatus bool
+	Handle          func(ctx context.Context, core Core, r *Request) error
 }

@@ -37,18 +37,18 @@ const maxTaskWork = 64 << 20
 type JobFinder struct {
 	Snapshot *state.Snapshot
 	Work     int
-	sluids   state.SLUIDs
+	sluids   state.SLUIDFinder
 }
 
 // ExpandName expands a scontrol argument of the form name=NAME into the sorted IDs of all jobs
 // with that name. Any other argument is returned unchanged.
-func (f *JobFinder) Named(arg string) ([]string, error) {
+func (f *JobFinder) ExpandName(arg string) ([]string, error) {
 	name, ok := strings.CutPrefix(arg, jobNamePrefix)
 	if !ok {
 		return []string{arg}, nil
 	}
 	ids := make(map[job.ID]bool)
-	for j := range f.Snapshot.JobsNamed(name) {
+	for j := range f.Snapshot.JobsByName(name) {
 		ids[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)] = true
 	}
 	if len(ids) > MaxTargets {
@@ -67,8 +67,8 @@ const jobNamePrefix = "name="
 // PendingArrayFailure is like Failure, but if the target consists only of pending array tasks it
 // lists all pending tasks of that array. Slurm keeps them in a single record, and commands such as
 // requeue report on that record.
-func (t *JobTarget) Refusal(text string) *api.Failure {
-	if len(t.Records) == 1 && t.Records[0].IsArrayRest() {
+func (t *JobTarget) PendingArrayFailure(text string) *api.Failure {
+	if len(t.Records) == 1 && t.Records[0].IsArrayMeta() {
 		all := JobTarget{Name: t.Records[0].Array.JobID.String(), Records: t.Records}
 		return all.Failure(text)
 	}
@@ -82,25 +82,25 @@ func (t *JobTarget) Failure(text string) *api.Failure {
 	id, rest, ok := strings.Cut(t.Name, "_")
 	if ok {
 		out.Target = id + "_[" + strings.Trim(rest, "[]") + "]"
-		out.Listed = true
+		out.PerTask = true
 	} else if len(t.Records) > 0 && t.Records[0].Array.JobID != 0 {
 		var indices bitset.Set
 		for _, j := range t.Records {
-			if j.IsArrayRest() {
-				indices.Union(j.Array.Waiting)
+			if j.IsArrayMeta() {
+				indices.Union(j.Array.Pending)
 			} else {
 				indices.Add(int(j.Array.Task))
 			}
 		}
 		out.Target = t.Records[0].Array.JobID.String() + "_[" + slurm.FormatIndices(&indices) + "]"
-		out.Listed = true
+		out.PerTask = true
 	}
 	return out
 }
 
 // FailureIfUnchanged returns the failure to report if a command changed none of the target's
 // records, or nil if it changed at least one.
-func (t *JobTarget) Unchanged(r *state.Result) *api.Failure {
+func (t *JobTarget) FailureIfUnchanged(r *state.Result) *api.Failure {
 	switch {
 	case r.Code != state.OK:
 		return t.Failure(ResultText(r.Code, r.Text))
@@ -112,8 +112,8 @@ func (t *JobTarget) Unchanged(r *state.Result) *api.Failure {
 }
 
 // Failures is like FailureIfUnchanged but returns a slice for use in a reply.
-func (t *JobTarget) Answer(result *state.Result) []api.Failure {
-	if f := t.Unchanged(result); f != nil {
+func (t *JobTarget) Failures(result *state.Result) []api.Failure {
+	if f := t.FailureIfUnchanged(result); f != nil {
 		return []api.Failure{*f}
 	}
 	return nil
@@ -133,7 +133,7 @@ func JoinFailures(parts []api.Failure) []api.Failure {
 	var out []api.Failure
 	var tasks []*bitset.Set
 	for _, p := range parts {
-		n, err := slurm.ParseJobName(p.Target)
+		n, err := slurm.ParseJobSpec(p.Target)
 		if err != nil || n.Tasks == nil {
 			return parts
 		}
@@ -149,7 +149,7 @@ func JoinFailures(parts []api.Failure) []api.Failure {
 	}
 	slices.SortFunc(out, func(a, b api.Failure) int {
 		first := func(f api.Failure) int {
-			n, _ := slurm.ParseJobName(f.Target)
+			n, _ := slurm.ParseJobSpec(f.Target)
 			return n.Tasks.Next(0)
 		}
 		return first(a) - first(b)
@@ -161,7 +161,7 @@ func JoinFailures(parts []api.Failure) []api.Failure {
 // in memory.
 func (f *JobFinder) Find(text string) (JobTarget, error) {
 	snap := f.Snapshot
-	n, err := slurm.ParseJobName(text)
+	n, err := slurm.ParseJobSpec(text)
 	if err != nil {
 		return JobTarget{Name: text}, err
 	}
@@ -196,7 +196,7 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 // and phase (pending, active or ended). Updating group by group preserves the fields that an
 // update does not set, and keeps ended tasks from blocking the update of the others. Groups are in
 // record order.
-func (t *JobTarget) Alike() []JobTarget {
+func (t *JobTarget) SplitByRequest() []JobTarget {
 	var parts []JobTarget
 	for _, j := range t.Records {
 		i := slices.IndexFunc(parts, func(p JobTarget) bool { return canUpdateTogether(p.Records[0], j) })
@@ -218,7 +218,7 @@ func (t *JobTarget) Alike() []JobTarget {
 // canUpdateTogether reports whether one update command can cover both jobs. Components of a
 // heterogeneous job are always updated separately.
 func canUpdateTogether(a, b *job.Job) bool {
-	samePhase := a.State.Ended() == b.State.Ended() && a.State.Active() == b.State.Active()
+	samePhase := a.State.HasEnded() == b.State.HasEnded() && a.State.IsActive() == b.State.IsActive()
 	sameAccounting := a.Account == b.Account && a.QOS == b.QOS
 	if a.Het.Leader != 0 || !samePhase || !sameAccounting {
 		return false
@@ -234,8 +234,8 @@ func TargetOfRecord(j *job.Job) state.Target { return TargetOfTasks(j, nil) }
 // only. nil means all tasks.
 func TargetOfTasks(j *job.Job, only *bitset.Set) state.Target {
 	switch {
-	case j.IsArrayRest():
-		tasks := j.Array.Waiting.Clone()
+	case j.IsArrayMeta():
+		tasks := j.Array.Pending.Clone()
 		if only != nil {
 			tasks.Intersect(only)
 		}
@@ -251,12 +251,12 @@ func TargetOfTasks(j *job.Job, only *bitset.Set) state.Target {
 func TargetOfRecords(records []*job.Job) state.Target {
 	j := records[0]
 	if j.Array.JobID == 0 {
-		return state.Target{Job: j.ID, Alone: true}
+		return state.Target{Job: j.ID, ComponentOnly: true}
 	}
 	t := state.Target{Job: j.Array.JobID, Tasks: new(bitset.Set)}
 	for _, j := range records {
-		if j.IsArrayRest() {
-			t.Tasks.Union(j.Array.Waiting)
+		if j.IsArrayMeta() {
+			t.Tasks.Union(j.Array.Pending)
 		} else {
 			t.Tasks.Add(int(j.Array.Task))
 		}
@@ -281,7 +281,7 @@ func findTasks(snap *state.Snapshot, id job.ID, indices *bitset.Set) []*job.Job 
 	var out []*job.Job
 	seen := make(map[job.ID]bool)
 	for i := range indices.All {
-		if j := snap.ArrayTask(id, uint32(i)); j != nil && !seen[j.ID] && !j.Forgotten() {
+		if j := snap.ArrayTask(id, uint32(i)); j != nil && !seen[j.ID] && !j.IsUnlistedTask() {
 			seen[j.ID] = true
 			out = append(out, j)
 		}
@@ -296,8 +296,8 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 	j := snap.Job(id)
 	var out []*job.Job
 	if j == nil || j.Array.JobID == id {
-		for r := range snap.Array(id) {
-			if !r.Forgotten() {
+		for r := range snap.ArrayJobs(id) {
+			if !r.IsUnlistedTask() {
 				out = append(out, r)
 			}
 		}
@@ -324,7 +324,7 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 // AllFinished reports whether all records have ended and none is to be requeued.
 func AllFinished(records []*job.Job) bool {
 	for _, j := range records {
-		if !j.State.Ended() || j.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
+		if !j.State.HasEnded() || j.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
 			return false
 		}
 	}
@@ -334,8 +334,8 @@ func AllFinished(records []*job.Job) bool {
 // JobDisplayID formats a record's ID as scancel does, for example 12, 12_3, 12_[4-9] or 12+1.
 func JobDisplayID(j *job.Job) string {
 	switch {
-	case j.IsArrayRest():
-		return j.Array.JobID.String() + "_[" + slurm.FormatIndices(j.Array.Waiting) + "]"
+	case j.IsArrayMeta():
+		return j.Array.JobID.String() + "_[" + slurm.FormatIndices(j.Array.Pending) + "]"
 	case j.Array.JobID != 0 && j.Array.Task != job.NoTask:
 		return j.Array.JobID.String() + "_" + job.ID(j.Array.Task).String()
 	case j.Het.Leader != 0:

@@ -15,22 +15,24 @@ import (
 
 // UpdateErrorPrefix is the prefix that scontrol prints before the reason why an update was
 // rejected.
-const TextUpdate = "slurm_update error: "
+const UpdateErrorPrefix = "slurm_update error: "
 
 // DescribeUpdate formats req as a scontrol command line for the audit log.
 func DescribeUpdate(req *api.UpdateRequest) string {
-	return new(Words).Add("scontrol", req.Action).Pairs(req.Pairs).String()
+	return new(CommandLine).Add("scontrol", req.Action).Pairs(req.Pairs).String()
 }
 
 // InvalidValueError returns Slurm's error for an invalid value in a Name=Value assignment.
-func BadValue(p api.Pair) error { return api.Invalid("Invalid " + p.Name + " value: " + p.Value) }
+func InvalidValueError(p api.Pair) error {
+	return api.Invalid("Invalid " + p.Name + " value: " + p.Value)
+}
 
 // SplitTargetPair separates the assignments that select the objects to update, such as JobId=1,2,
 // from the rest. targets holds the comma-separated values of all pairs with the given name.
 func SplitTargetPair(pairs []api.Pair, name string) (targets []string, rest []api.Pair) {
 	for _, p := range pairs {
 		if p.Name == name {
-			targets = append(targets, slurm.SplitOutside(strings.Trim(p.Value, ","), ',')...)
+			targets = append(targets, slurm.SplitOutsideBrackets(strings.Trim(p.Value, ","), ',')...)
 		} else {
 			rest = append(rest, p)
 		}
@@ -50,11 +52,11 @@ func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 	}
 	names, err := hostlist.Expand(list)
 	if err != nil {
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: TextUpdate + slurm.TextNodeName, Hint: err.Error()}
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: err.Error()}
 	}
 	for _, n := range names {
-		if snap.NodeNamed(n) == nil {
-			return nil, &api.Error{Kind: api.ErrNotFound, Text: TextUpdate + slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n)}
+		if snap.NodeByName(n) == nil {
+			return nil, &api.Error{Kind: api.ErrNotFound, Text: UpdateErrorPrefix + slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", n)}
 		}
 	}
 	return names, nil
@@ -62,7 +64,7 @@ func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 
 // UpdateList applies an assignment of comma-separated names to list: = replaces the list, += adds
 // the names and -= removes them. It never modifies the original backing array.
-func ChangeList(list *[]string, f api.Pair) error {
+func UpdateList(list *[]string, f api.Pair) error {
 	names := strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
 	if len(names) > 1000 {
 		return api.Invalid("More than 1000 names in " + f.Name)
@@ -87,7 +89,7 @@ func ChangeList(list *[]string, f api.Pair) error {
 func ParseTimePair(p api.Pair) (job.Time, error) {
 	n, err := strconv.ParseInt(p.Value, 10, 64)
 	if err != nil || n < 0 || n > 1<<40 {
-		return 0, BadValue(p)
+		return 0, InvalidValueError(p)
 	}
 	return job.Time(n * 1000), nil
 }

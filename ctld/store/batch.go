@@ -113,11 +113,11 @@ func (b *batcher) add(proposals []proposal) error {
 		return nil
 	}
 	first := proposals[0].env
-	from := sender{uid: first.By.UID, daemon: first.Request == state.RequestID{}}
+	from := sender{uid: first.Actor.UID, daemon: first.RequestID == state.RequestID{}}
 	size := 0
 	for i := range proposals {
 		p := &proposals[i]
-		p.size = len(p.env.Body) + len(p.env.By.User) + len(p.env.By.Host) + 64
+		p.size = len(p.env.Body) + len(p.env.Actor.User) + len(p.env.Actor.Host) + 64
 		for _, bl := range p.blobs {
 			p.size += len(bl.Data) + 24
 		}
@@ -213,7 +213,7 @@ func (b *batcher) sendEntry(ctx context.Context) bool {
 func countUserCommands(proposals []proposal) int {
 	n := 0
 	for i := range proposals {
-		if (proposals[i].env.Request != state.RequestID{}) {
+		if (proposals[i].env.RequestID != state.RequestID{}) {
 			n++
 		}
 	}
@@ -290,7 +290,7 @@ func (b *batcher) encodeEntry(proposals []proposal) []byte {
 	for _, p := range proposals {
 		e.Commands = append(e.Commands, p.env)
 		for _, bl := range p.blobs {
-			if !seen[bl.Hash] && snap.Blob(bl.Hash) == 0 {
+			if !seen[bl.Hash] && snap.BlobRefs(bl.Hash) == 0 {
 				e.Blobs = append(e.Blobs, bl)
 			}
 			seen[bl.Hash] = true

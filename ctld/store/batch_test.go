@@ -10,9 +10,9 @@ import (
 
 // testProposal returns a proposal from a user. UID 0 stands for the controller itself.
 func testProposal(uid uint32, body int, seen *[]Outcome) proposal {
-	e := state.Envelope{Body: make([]byte, body), By: state.Actor{UID: uid}}
+	e := state.Envelope{Body: make([]byte, body), Actor: state.Actor{UID: uid}}
 	if uid != 0 {
-		e.Request[0] = 1
+		e.RequestID[0] = 1
 	}
 	return proposal{env: e, done: func(o Outcome) { *seen = append(*seen, o) }}
 }
@@ -63,7 +63,7 @@ func TestBatcher_RoundRobin(t *testing.T) {
 	}
 	proposals := b.gather()
 	for i, uid := range []uint32{1, 2, 0, 1, 1} {
-		if got := proposals[i].env.By.UID; got != uid {
+		if got := proposals[i].env.Actor.UID; got != uid {
 			t.Errorf("command %d of the entry is from user %d, want %d", i, got, uid)
 		}
 	}

@@ -25,7 +25,7 @@ func BenchmarkCommit(b *testing.B) {
 				all.Go(func() {
 					for n := next.Add(1); n <= int64(b.N); n = next.Add(1) {
 						e, blob := submission(int(n))
-						e.FirstTry = s.Now()
+						e.FirstSent = s.Now()
 						res, _, err := s.Propose(b.Context(), e, blob)
 						if err != nil || res.Code != state.OK {
 							b.Errorf("%+v %v", res, err)

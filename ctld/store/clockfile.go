@@ -101,7 +101,9 @@ func (s *Store) saveClockLoop(ctx context.Context) {
 }
 
 // ObservePeerClock records that another controller's wall clock read wall at local time at.
-func (s *Store) HearClock(name string, wall, at time.Time) { s.time.observePeerClock(name, wall, at) }
+func (s *Store) ObservePeerClock(name string, wall, at time.Time) {
+	s.time.observePeerClock(name, wall, at)
+}
 
 // WallNow returns the median of the known controllers' wall clocks. State time is slewed toward
 // it, and lags behind it after an outage of all controllers.

@@ -39,14 +39,14 @@ func TestClockFile_ValidForOneBoot(t *testing.T) {
 func TestStateTime_CountsOutage(t *testing.T) {
 	const day = 24 * time.Hour
 	wall := time.UnixMilli(1_800_000_000_000)
-	was := job.TimeOf(wall).Add(-day)
+	was := job.NewTime(wall).Add(-day)
 	for _, c := range []struct {
 		name  string
 		carry bool
 		found job.Time // last state time in the log
 		want  job.Time
 	}{
-		{"same boot", true, was.Add(-time.Second), job.TimeOf(wall)},
+		{"same boot", true, was.Add(-time.Second), job.NewTime(wall)},
 		{"after a reboot", false, was.Add(-time.Second), was.Add(-time.Second)},
 		{"another leader since", true, was.Add(time.Hour), was.Add(time.Hour)},
 	} {
@@ -67,7 +67,7 @@ func TestStateTime_CountsOutage(t *testing.T) {
 func TestStateTime_CatchesUpBySlewing(t *testing.T) {
 	f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 	s := newStateTime(f)
-	begin := job.TimeOf(f.Now()).Add(-24 * time.Hour)
+	begin := job.NewTime(f.Now()).Add(-24 * time.Hour)
 	s.startLeading(begin)
 	for range 240 {
 		before := s.now()
@@ -76,8 +76,8 @@ func TestStateTime_CatchesUpBySlewing(t *testing.T) {
 			t.Fatalf("an hour moved it by %s", got)
 		}
 	}
-	if got := s.now(); got != job.TimeOf(f.Now()) {
-		t.Errorf("after ten days it is still %s behind", job.TimeOf(f.Now()).Sub(got))
+	if got := s.now(); got != job.NewTime(f.Now()) {
+		t.Errorf("after ten days it is still %s behind", job.NewTime(f.Now()).Sub(got))
 	}
 }
 
@@ -104,10 +104,10 @@ func TestStateTime_FollowsMedianClock(t *testing.T) {
 				s.observePeerClock(name, f.Now().Add(d), f.Now())
 			}
 			f.Advance(c.ago)
-			if got := s.wallNow().Sub(job.TimeOf(f.Now())); got != c.want {
+			if got := s.wallNow().Sub(job.NewTime(f.Now())); got != c.want {
 				t.Errorf("the median is %s from our clock, want %s", got, c.want)
 			}
-			s.startLeading(job.TimeOf(f.Now()))
+			s.startLeading(job.NewTime(f.Now()))
 			before := s.now()
 			f.Advance(10 * time.Second)
 			want := 10*time.Second + min(max(c.want, -time.Second), time.Second)
@@ -123,7 +123,7 @@ func TestStateTime_BoundedSlew(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 		s := newStateTime(f)
-		s.startLeading(job.TimeOf(f.Now()).Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "found"))))
+		s.startLeading(job.NewTime(f.Now()).Add(time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "found"))))
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			if rapid.Bool().Draw(t, "hears") {
 				name := rapid.SampledFrom([]string{"c2", "c3"}).Draw(t, "who")

@@ -84,14 +84,14 @@ func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
 }
 
 // recordHash passes the current index and state hash to record.
-func (f *fsm) recordHash(record func(Mark)) {
+func (f *fsm) recordHash(record func(IndexHash)) {
 	snap := f.machine.Snapshot()
-	record(Mark{Index: snap.Index(), Hash: snap.Hash()})
+	record(IndexHash{Index: snap.Index(), Hash: snap.Hash()})
 }
 
 // publish wakes all goroutines that are waiting for a new snapshot.
 func (f *fsm) publish() {
-	if f.store.Leading() == 0 {
+	if f.store.LeaderTerm() == 0 {
 		f.store.time.follow(f.machine.Snapshot().Now())
 	}
 	f.mu.Lock()
@@ -122,10 +122,10 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	f.store.missingBlobs.Store(1) // until the missing blobs have been counted
-	if before := f.store.cfg.Restoring; before != nil {
+	if before := f.store.cfg.OnRestore; before != nil {
 		defer before()()
 	}
-	if err := f.machine.RestoreTogether(r, runParallel); err != nil {
+	if err := f.machine.RestoreParallel(r, runParallel); err != nil {
 		return fmt.Errorf("restore Raft snapshot: %w", err)
 	}
 	f.growth.reset()

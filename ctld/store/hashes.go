@@ -16,7 +16,7 @@ import (
 
 // IndexHash is the hash of the state after one Raft entry. It is identical on all replicas that
 // applied the same entries.
-type Mark struct {
+type IndexHash struct {
 	Index uint64
 	Hash  state.Hash
 }
@@ -29,13 +29,13 @@ const ringSize = 4096
 // gaps, because not every Raft entry is a command entry.
 type hashRing struct {
 	mu     sync.Mutex
-	hashes [ringSize]Mark
+	hashes [ringSize]IndexHash
 	next   int // next slot to write
 	count  int
 }
 
 // add records the hash after an entry.
-func (r *hashRing) add(m Mark) {
+func (r *hashRing) add(m IndexHash) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hashes[r.next] = m
@@ -44,7 +44,7 @@ func (r *hashRing) add(m Mark) {
 }
 
 // reset discards everything but m, after the state was replaced.
-func (r *hashRing) reset(m Mark) {
+func (r *hashRing) reset(m IndexHash) {
 	r.mu.Lock()
 	r.next = 0
 	r.count = 0
@@ -53,13 +53,13 @@ func (r *hashRing) reset(m Mark) {
 }
 
 // at returns the n-th oldest hash. The caller must hold r.mu.
-func (r *hashRing) at(n int) Mark { return r.hashes[(r.next-r.count+n+ringSize)%ringSize] }
+func (r *hashRing) at(n int) IndexHash { return r.hashes[(r.next-r.count+n+ringSize)%ringSize] }
 
 // find returns the hashes at those of the indexes that are still in the ring.
-func (r *hashRing) find(indices []uint64) []Mark {
+func (r *hashRing) find(indices []uint64) []IndexHash {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []Mark
+	var out []IndexHash
 	for _, index := range indices {
 		n := 0
 		end := r.count
@@ -79,10 +79,10 @@ func (r *hashRing) find(indices []uint64) []Mark {
 
 // sample returns the newest hash and others at exponentially growing distances, so that a lagging
 // replica is likely to know one of them. It returns at most 14, newest first.
-func (r *hashRing) sample() []Mark {
+func (r *hashRing) sample() []IndexHash {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var out []Mark
+	var out []IndexHash
 	for back := 1; back <= r.count; back *= 2 {
 		out = append(out, r.at(r.count-back))
 	}
@@ -93,14 +93,14 @@ func (r *hashRing) sample() []Mark {
 }
 
 // SampleHashes returns a sample of this replica's recent state hashes, newest first.
-func (s *Store) Marks() []Mark { return s.fsm.hashes.sample() }
+func (s *Store) SampleHashes() []IndexHash { return s.fsm.hashes.sample() }
 
 // HashesAt returns this replica's state hashes at the given Raft indexes, omitting those it no
 // longer remembers.
-func (s *Store) MarksAt(indices []uint64) []Mark { return s.fsm.hashes.find(indices) }
+func (s *Store) HashesAt(indices []uint64) []IndexHash { return s.fsm.hashes.find(indices) }
 
 // BlockWrites rejects all commands with the given reason until it is called with "".
-func (s *Store) Hold(reason string) {
+func (s *Store) BlockWrites(reason string) {
 	if reason == "" {
 		s.blockReason.Store(nil)
 		return
@@ -109,7 +109,7 @@ func (s *Store) Hold(reason string) {
 }
 
 // WritesBlocked reports whether BlockWrites is in effect.
-func (s *Store) Held() bool { return s.blockReason.Load() != nil }
+func (s *Store) WritesBlocked() bool { return s.blockReason.Load() != nil }
 
 // blockedError returns the error for commands while writes are blocked, or nil.
 func (s *Store) blockedError() error {
@@ -126,7 +126,7 @@ const evidenceGlob = "diverged-*.snapshot"
 
 // FailDiverged stops this replica because its state differs from the majority's. It saves the
 // state to a file in the data directory, and the replica refuses to start while that file exists.
-func (s *Store) Diverged(reason string) {
+func (s *Store) FailDiverged(reason string) {
 	snap := s.Snapshot()
 	path := filepath.Join(s.cfg.Dir, fmt.Sprintf("diverged-%d.snapshot", snap.Index()))
 	err := fmt.Errorf("state of controller %s has diverged: %s; stopping, state at index %d saved to %s", s.cfg.Name, reason, snap.Index(), path)

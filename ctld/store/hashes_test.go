@@ -6,8 +6,8 @@ import (
 	"muster/state"
 )
 
-func hashAt(index uint64) Mark {
-	return Mark{Index: index, Hash: state.Hash{byte(index), byte(index >> 8)}}
+func hashAt(index uint64) IndexHash {
+	return IndexHash{Index: index, Hash: state.Hash{byte(index), byte(index >> 8)}}
 }
 
 func TestHashRing_Find(t *testing.T) {
@@ -21,7 +21,7 @@ func TestHashRing_Find(t *testing.T) {
 	}
 	oldest := uint64(last - 3*(ringSize-1))
 	got := r.find([]uint64{oldest - 3, oldest, oldest + 1, last - 3, last, last + 3})
-	want := []Mark{hashAt(oldest), hashAt(last - 3), hashAt(last)}
+	want := []IndexHash{hashAt(oldest), hashAt(last - 3), hashAt(last)}
 	if len(got) != len(want) {
 		t.Fatalf("found %v, want %v", got, want)
 	}

@@ -111,7 +111,7 @@ func (s *Store) transferFirstError() error {
 
 // TransferLeadership transfers leadership to the named voter, or to the most up-to-date one if
 // name is "". Naming this controller does nothing.
-func (s *Store) Transfer(name string) error {
+func (s *Store) TransferLeadership(name string) error {
 	if name == "" {
 		return s.awaitFuture("transfer leadership", s.raft.LeadershipTransfer())
 	}

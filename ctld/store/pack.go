@@ -201,7 +201,7 @@ func (p *pack) write(records []byte) error {
 	p.size += int64(len(records))
 	p.dirty = true
 	if p.size-p.writebackOffset >= writebackBytes {
-		durable.Start(p.file, p.writebackOffset, p.size-p.writebackOffset)
+		durable.StartWriteback(p.file, p.writebackOffset, p.size-p.writebackOffset)
 		p.writebackOffset = p.size
 	}
 	return nil

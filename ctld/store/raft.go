@@ -61,13 +61,13 @@ func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
 	} else if err := checkNotTruncated(path); err != nil {
 		return nil, err
 	}
-	s.bolt, err = boltdb.New(boltdb.Options{Path: path, MsgpackUseNewTimeFormat: true, NoSync: faults.On(faults.BoltNoSync),
+	s.bolt, err = boltdb.New(boltdb.Options{Path: path, MsgpackUseNewTimeFormat: true, NoSync: faults.Enabled(faults.BoltNoSync),
 		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout, InitialMmapSize: logMmapSize}})
 	if errors.Is(err, bbolt.ErrTimeout) {
 		return nil, fmt.Errorf("Raft log %s is locked; is controller %s already running?", path, s.cfg.Name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open Raft log %s: %w%s", path, err, wal.Remedy)
+		return nil, fmt.Errorf("open Raft log %s: %w%s", path, err, wal.DamageHint)
 	}
 	if s.log, err = wal.Open(s.cfg.Dir, s.bolt); err != nil {
 		return nil, errors.Join(err, s.bolt.Close())
@@ -91,7 +91,7 @@ func checkNotTruncated(path string) error {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(path), catchUpFile)); err == nil {
 			return nil // an interrupted first start
 		}
-		return fmt.Errorf("Raft log %s is empty%s", path, wal.Remedy)
+		return fmt.Errorf("Raft log %s is empty%s", path, wal.DamageHint)
 	}
 	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
 	if err != nil {
@@ -100,7 +100,7 @@ func checkNotTruncated(path string) error {
 	defer db.Close()
 	return db.View(func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("Raft log %s is truncated to %d of %d bytes%s", path, info.Size(), tx.Size(), wal.Remedy)
+			return fmt.Errorf("Raft log %s is truncated to %d of %d bytes%s", path, info.Size(), tx.Size(), wal.DamageHint)
 		}
 		return nil
 	})

@@ -163,7 +163,7 @@ func (r *testCluster) leader() *Store {
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		r.mu.Lock()
 		for _, s := range r.up {
-			if s.Leading() != 0 {
+			if s.LeaderTerm() != 0 {
 				r.mu.Unlock()
 				return s
 			}
@@ -201,7 +201,7 @@ func (r *testCluster) commit(e state.Envelope, blobs ...state.Blob) (state.Resul
 func (r *testCluster) configure() {
 	r.t.Helper()
 	c := partition.Cluster{Name: "test", TimeZone: "UTC",
-		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
+		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
 		Timers:     partition.Timers{MinJobAge: 300}}
 	if res, _ := r.commit(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{})); res.Code != state.OK {
@@ -224,7 +224,7 @@ func submission(n int) (state.Envelope, state.Blob) {
 func (r *testCluster) submit(n int) (job.ID, uint64) {
 	r.t.Helper()
 	e, blob := submission(n)
-	e.FirstTry = r.leader().Now()
+	e.FirstSent = r.leader().Now()
 	res, index := r.commit(e, blob)
 	if res.Code != state.OK || len(res.Jobs) != 1 {
 		r.t.Fatalf("submit %d: %+v", n, res)
@@ -262,9 +262,9 @@ func TestFailover_KeepsAcknowledgedWrites(t *testing.T) {
 	}
 	// A retried request returns the same job.
 	e, blob := submission(7)
-	e.FirstTry = r.leader().Now()
+	e.FirstSent = r.leader().Now()
 	res, _ := r.commit(e, blob)
-	if !res.Repeated || len(res.Jobs) != 1 || ids[res.Jobs[0]] != 7 {
+	if !res.Duplicate || len(res.Jobs) != 1 || ids[res.Jobs[0]] != 7 {
 		t.Errorf("retry of submit 7 returned %+v", res)
 	}
 }
@@ -380,7 +380,7 @@ func TestWipedReplica_WithholdsVoteUntilCaughtUp(t *testing.T) {
 			t.Fatalf("%s was asked for a vote %d times in 20 s, want 3", wiped, s.catchUp.refused.Load())
 		}
 	}
-	if r.up[behind].Leading() != 0 || s.Leading() != 0 {
+	if r.up[behind].LeaderTerm() != 0 || s.LeaderTerm() != 0 {
 		t.Fatal("the controllers that lack acknowledged jobs elected a leader")
 	}
 	r.start(leader)
@@ -456,7 +456,7 @@ func TestLinearizableReads(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	for s.Leading() != 0 && ctx.Err() == nil {
+	for s.LeaderTerm() != 0 && ctx.Err() == nil {
 		if err := s.Verify(ctx); err != nil {
 			return
 		}

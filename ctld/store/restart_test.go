@@ -28,14 +28,14 @@ func seedJobs(b *testing.B, r *testCluster, name string) {
 		}
 	}
 	c := partition.Cluster{Name: "test", TimeZone: "UTC", Partitions: []partition.Partition{{Name: "debug", NodeList: "n1", Default: true}},
-		Nodes: []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}
+		Nodes: []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}
 	apply(state.NewEnvelope(&state.Configure{Cluster: c}, state.Actor{}, state.RequestID{}))
 	for i := range restartScripts {
 		one, blob := submission(i)
-		if err := seed.Blob(blob.Data); err != nil {
+		if err := seed.AddBlob(blob.Data); err != nil {
 			b.Fatal(err)
 		}
-		one.Request = state.RequestID{}
+		one.RequestID = state.RequestID{}
 		list := make([]state.Envelope, restartJobs/restartScripts)
 		for k := range list {
 			list[k] = one
@@ -45,7 +45,7 @@ func seedJobs(b *testing.B, r *testCluster, name string) {
 	if n := m.Snapshot().JobCount(); n != restartJobs {
 		b.Fatalf("created %d jobs, want %d", n, restartJobs)
 	}
-	if err := seed.State(m.Snapshot()); err != nil {
+	if err := seed.SetState(m.Snapshot()); err != nil {
 		b.Fatal(err)
 	}
 	if err := seed.Close(); err != nil {

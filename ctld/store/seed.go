@@ -39,13 +39,13 @@ func NewSeed(cfg Config) (*Seed, error) {
 }
 
 // AddBlob stores a script or an environment.
-func (s *Seed) Blob(data []byte) error {
+func (s *Seed) AddBlob(data []byte) error {
 	return s.store.blobs.put(state.Blob{Hash: hashBlob(data), Data: data})
 }
 
 // SetState durably stores snap as the controller's initial state. The blobs that it references
 // must have been added.
-func (s *Seed) State(snap *state.Snapshot) error {
+func (s *Seed) SetState(snap *state.Snapshot) error {
 	if err := s.store.blobs.flush(); err != nil {
 		return err
 	}

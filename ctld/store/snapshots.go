@@ -134,7 +134,7 @@ func (s *Store) blobMaintenanceLoop(ctx context.Context) {
 			s.fetchMissing(ctx)
 		case <-tick.C:
 			applied := func() uint64 { return s.Snapshot().Index() }
-			refs := func(h job.Hash) int { return s.Snapshot().Blob(h) }
+			refs := func(h job.Hash) int { return s.Snapshot().BlobRefs(h) }
 			if n, err := s.blobs.sweep(applied, refs); err != nil {
 				s.cfg.Log.Warn("failed to remove unreferenced scripts and environments", "err", err)
 			} else if n > 0 {
@@ -146,7 +146,7 @@ func (s *Store) blobMaintenanceLoop(ctx context.Context) {
 
 // CatchUpBacklog returns the number of blobs that this replica still has to fetch, plus one while
 // it withholds its vote because its log is behind.
-func (s *Store) Lacks() uint64 {
+func (s *Store) CatchUpBacklog() uint64 {
 	n := s.missingBlobs.Load()
 	if s.catchUp.catchingUp.Load() {
 		n++

@@ -15,8 +15,8 @@ func TestStateTime_StartsAtWallClock(t *testing.T) {
 		t.Errorf("before an election it is %d, want 0", got)
 	}
 	s.startLeading(0)
-	if got := s.now(); got != job.TimeOf(wall) {
-		t.Errorf("a new cluster begins at %d, want %d", got, job.TimeOf(wall))
+	if got := s.now(); got != job.NewTime(wall) {
+		t.Errorf("a new cluster begins at %d, want %d", got, job.NewTime(wall))
 	}
 }
 
@@ -35,7 +35,7 @@ func TestStateTime_Monotonic(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
 			s := newStateTime(f)
-			begin := job.TimeOf(f.Now()).Add(c.found)
+			begin := job.NewTime(f.Now()).Add(c.found)
 			s.startLeading(begin)
 			last := s.now()
 			for range 100 {

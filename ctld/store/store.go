@@ -45,7 +45,7 @@ type Config struct {
 	Lead func(ctx context.Context, term uint64)
 	// OnRestore, if set, is called before a Raft snapshot is restored. The function it returns is
 	// called afterwards.
-	Restoring func() (done func())
+	OnRestore func() (done func())
 	// FetchBlob fetches a blob from another controller.
 	FetchBlob func(ctx context.Context, h job.Hash) ([]byte, error)
 }
@@ -225,11 +225,11 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, e
 func (s *Store) Now() job.Time { return s.time.now() }
 
 // ObserveLeaderTime updates a follower with the leader's current state time.
-func (s *Store) HearTime(t job.Time) { s.time.syncToLeader(t) }
+func (s *Store) ObserveLeaderTime(t job.Time) { s.time.syncToLeader(t) }
 
 // LeaderTerm returns the current term if this controller is the leader and has applied all
 // previously acknowledged entries, and 0 otherwise.
-func (s *Store) Leading() uint64 { return s.leaderTerm.Load() }
+func (s *Store) LeaderTerm() uint64 { return s.leaderTerm.Load() }
 
 // Leader returns the name of the leader as known to this replica, or "".
 func (s *Store) Leader() string {
@@ -239,19 +239,19 @@ func (s *Store) Leader() string {
 
 // LeaderChanged returns a channel that is signaled when Leader may have changed. Only one
 // goroutine may receive from it.
-func (s *Store) LeaderSeen() <-chan struct{} { return s.leaderChanged }
+func (s *Store) LeaderChanged() <-chan struct{} { return s.leaderChanged }
 
 // Verify returns nil once a quorum has confirmed, after the call began, that this controller is
 // the leader. A snapshot taken afterwards includes every change acknowledged before the call,
 // because a leader acknowledges only what it has applied.
 func (s *Store) Verify(ctx context.Context) error {
-	if s.Leading() == 0 {
+	if s.LeaderTerm() == 0 {
 		return s.notLeaderError()
 	}
-	if faults.On(faults.StaleRead) {
+	if faults.Enabled(faults.StaleRead) {
 		return nil
 	}
-	if _, err := s.verify.Wait(ctx, s.confirmLeadership); err != nil {
+	if _, err := s.verify.Do(ctx, s.confirmLeadership); err != nil {
 		return fmt.Errorf("verify leadership of controller %s: %w", s.cfg.Name, err)
 	}
 	return nil

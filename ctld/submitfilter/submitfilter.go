@@ -37,15 +37,15 @@ func NewCache(c clock.Clock) *Cache { return &Cache{clock: c} }
 // Get returns the compiled form of script, or nil if script is empty. It compiles
 // only when script differs from that of the previous call.
 func (c *Cache) Get(script partition.JobSubmitScript) (*jobsubmit.Program, error) {
-	if script.Text == "" {
+	if script.Source == "" {
 		return nil, nil
 	}
 	last := c.last.Load()
 	if last == nil || last.source != script {
 		last = &compiled{source: script}
-		last.program, last.err = jobsubmit.Parse(script.Text, uint64(script.Steps))
+		last.program, last.err = jobsubmit.Parse(script.Source, uint64(script.MaxSteps))
 		if last.program != nil {
-			last.program.Rest = c.pause
+			last.program.Yield = c.pause
 		}
 		c.last.Store(last)
 	}

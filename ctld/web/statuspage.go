@@ -55,7 +55,7 @@ func newStatusPage(cfg Config) *statusPage {
 	for _, letter := range []byte(jobColumnLetters) {
 		for _, f := range format.JobFields() {
 			if f.Letter == letter {
-				p.headers = append(p.headers, f.Head)
+				p.headers = append(p.headers, f.Header)
 				p.columns = append(p.columns, f)
 			}
 		}
@@ -187,7 +187,7 @@ func (p *statusPage) query(ctx context.Context, method string, req, reply wire.M
 func (p *statusPage) addJobs(data *pageData, fc *format.Context, jobs []api.JobRecord) {
 	counts := map[string]int{}
 	for i := range jobs {
-		counts[strings.ToLower(job.Word(jobs[i].State, jobs[i].Flags, false))]++
+		counts[strings.ToLower(job.StateName(jobs[i].State, jobs[i].Flags, false))]++
 	}
 	for _, state := range slices.Sorted(maps.Keys(counts)) {
 		data.Counts = append(data.Counts, countRow{state, counts[state]})

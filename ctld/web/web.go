@@ -58,7 +58,7 @@ func NewHandler(cfg Config) http.Handler {
 			return
 		}
 		if missing := cfg.Ledger.Missing(cfg.Store.Snapshot()); missing > 0 {
-			http.Error(w, cfg.Ledger.Behind(missing).Error(), http.StatusServiceUnavailable)
+			http.Error(w, cfg.Ledger.CatchingUpError(missing).Error(), http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ok")

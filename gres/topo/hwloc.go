@@ -175,7 +175,7 @@ func (r *hwReader) addNVLinks(d *hwDistances) {
 			}
 			lanes := int(min((v+laneMBps-1)/laneMBps, 255))
 			if other, ok := r.gpuByID[to]; ok && other != g {
-				r.addLink(g, other, gres.LinkOf(gres.NV, uint8(lanes)))
+				r.addLink(g, other, gres.NewLink(gres.NV, uint8(lanes)))
 			} else if r.switches[to] {
 				switched[g] += lanes
 			}

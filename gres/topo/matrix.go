@@ -63,19 +63,19 @@ func parseMatrix(text string) (*Machine, error) {
 				links[k*len(names)+i] = l
 			}
 		}
-		links[i*len(names)+i] = gres.LinkOf(gres.Self, 0)
+		links[i*len(names)+i] = gres.NewLink(gres.Self, 0)
 		if gpu {
 			m.addGPU(row[len(names):])
 			continue
 		}
-		nic := gres.NIC{Name: name, Role: gres.ParseRole(roles[name]), RDMA: true} // nvidia-smi lists only RDMA NICs
+		nic := gres.NIC{Name: name, Role: gres.ParseNICRole(roles[name]), RDMA: true} // nvidia-smi lists only RDMA NICs
 		if real := legend[name]; real != "" {
 			nic.Name = real
 		}
 		m.NICs = append(m.NICs, nic)
 	}
 	m.Links = links
-	m.GiveRoles()
+	m.InferRoles()
 	return m, nil
 }
 

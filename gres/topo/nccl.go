@@ -155,14 +155,14 @@ func (r *ncclReader) addLinks() {
 		}
 		for _, l := range g.NVLink {
 			if k, ok := at[strings.ToLower(l.Target)]; ok && k != i {
-				r.addLink(i, k, gres.LinkOf(gres.NV, l.Count))
+				r.addLink(i, k, gres.NewLink(gres.NV, l.Count))
 			} else if strings.HasPrefix(strings.TrimPrefix(l.Class, "0x"), "0680") {
 				switched[i] += int(l.Count)
 			}
 		}
 		for _, l := range g.XGMI {
 			if k, ok := at[strings.ToLower(l.Target)]; ok && k != i {
-				r.addLink(i, k, gres.LinkOf(gres.XGMI, l.Count))
+				r.addLink(i, k, gres.NewLink(gres.XGMI, l.Count))
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (t *pciTree) linkThroughSwitch(lanes []int) {
 	for i := range lanes {
 		for k := range i {
 			if n := min(lanes[i], lanes[k], 255); n > 0 {
-				t.addLink(i, k, gres.LinkOf(gres.NV, uint8(n)))
+				t.addLink(i, k, gres.NewLink(gres.NV, uint8(n)))
 			}
 		}
 	}

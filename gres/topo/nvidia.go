@@ -10,43 +10,43 @@ import (
 
 // NVMLMessage is one JSON line from muster-nvml. The first line lists the GPUs, and later lines
 // report errors as they occur.
-type NVIDIALine struct {
-	GPUs  []NVIDIAGPU  `json:"gpus,omitempty"`
-	Error *NVIDIAError `json:"error,omitempty"`
+type NVMLMessage struct {
+	GPUs  []NVMLGPU `json:"gpus,omitempty"`
+	Error *XIDError `json:"error,omitempty"`
 }
 
 // NVMLGPU is a GPU as reported by the NVIDIA Management Library (NVML).
-type NVIDIAGPU struct {
-	Bus    string        `json:"bus"` // PCI bus ID as in sysfs, such as 0000:07:00.0
-	UUID   string        `json:"uuid"`
-	Minor  int           `json:"minor"` // N in the device file /dev/nvidiaN
-	Model  string        `json:"model"`
-	Links  []NVIDIALink  `json:"links,omitempty"`
-	Slices []NVIDIASlice `json:"slices,omitempty"` // MIG instances, if MIG is enabled
+type NVMLGPU struct {
+	Bus    string     `json:"bus"` // PCI bus ID as in sysfs, such as 0000:07:00.0
+	UUID   string     `json:"uuid"`
+	Minor  int        `json:"minor"` // N in the device file /dev/nvidiaN
+	Model  string     `json:"model"`
+	Links  []NVMLLink `json:"links,omitempty"`
+	Slices []MIGSlice `json:"slices,omitempty"` // MIG instances, if MIG is enabled
 }
 
 // NVMLLink is the bundle of a GPU's NVLinks that end at one device.
-type NVIDIALink struct {
+type NVMLLink struct {
 	To    string `json:"to,omitempty"` // PCI bus ID of the peer GPU; empty for an NVSwitch
 	Lanes int    `json:"lanes"`
 }
 
 // MIGSlice is a MIG instance, which programs see as a separate GPU.
-type NVIDIASlice struct {
+type MIGSlice struct {
 	UUID    string `json:"uuid"`
 	Profile string `json:"profile"` // such as 1g.10gb
 	File    string `json:"file"`    // capability file that controls access to the slice
 }
 
 // XIDError is a GPU error reported by the driver (NVIDIA, "XID Errors").
-type NVIDIAError struct {
+type XIDError struct {
 	UUID string `json:"uuid"` // empty if the error is not specific to one GPU
 	XID  uint64 `json:"xid"`
 }
 
 // IsHardwareFault reports whether the GPU or its links are at fault. Other errors are caused by
 // applications and leave the GPU usable.
-func (e *NVIDIAError) Serious() bool {
+func (e *XIDError) IsHardwareFault() bool {
 	switch e.XID {
 	case 13, 31, 43, 45, 68, 109:
 		return false
@@ -55,8 +55,8 @@ func (e *NVIDIAError) Serious() bool {
 }
 
 // ParseNVMLMessage parses one line of muster-nvml's output.
-func ReadNVIDIA(line []byte) (*NVIDIALine, error) {
-	l := new(NVIDIALine)
+func ParseNVMLMessage(line []byte) (*NVMLMessage, error) {
+	l := new(NVMLMessage)
 	if err := json.Unmarshal(line, l); err != nil {
 		return nil, fmt.Errorf("parse muster-nvml output: %w", err)
 	}
@@ -68,8 +68,8 @@ func ReadNVIDIA(line []byte) (*NVIDIALine, error) {
 
 // applyNVML adds NVML's UUIDs, models and links to the GPUs found on the PCI bus. A GPU in MIG
 // mode is replaced by its slices.
-func (t *pciTree) applyNVML(list []NVIDIAGPU) {
-	known := map[string]*NVIDIAGPU{}
+func (t *pciTree) applyNVML(list []NVMLGPU) {
+	known := map[string]*NVMLGPU{}
 	for i := range list {
 		known[strings.ToLower(list[i].Bus)] = &list[i]
 	}
@@ -98,7 +98,7 @@ func (t *pciTree) applyNVML(list []NVIDIAGPU) {
 			if l.To == "" {
 				lanes[i] += l.Lanes
 			} else if k, whole := at[strings.ToLower(l.To)]; whole && k != i {
-				t.addLink(i, k, gres.LinkOf(gres.NV, uint8(min(max(l.Lanes, 0), 255))))
+				t.addLink(i, k, gres.NewLink(gres.NV, uint8(min(max(l.Lanes, 0), 255))))
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func (t *pciTree) applyNVML(list []NVIDIAGPU) {
 }
 
 // migDevices returns one device per MIG slice of a GPU. Slices have no NVLinks.
-func migDevices(whole pciDevice, g *NVIDIAGPU) []pciDevice {
+func migDevices(whole pciDevice, g *NVMLGPU) []pciDevice {
 	var out []pciDevice
 	for _, s := range g.Slices {
 		c := whole

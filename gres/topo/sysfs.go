@@ -16,7 +16,7 @@ import (
 // in sysfs and come from nvidia, which is nil if NVML is unavailable. XGMI links come from the kfd
 // driver's topology (Linux, Documentation/gpu/amdgpu). Detect returns nil, nil if the machine has
 // neither GPUs nor NICs.
-func Sysfs(sys fs.FS, nvidia []NVIDIAGPU) (*Machine, error) {
+func Detect(sys fs.FS, nvidia []NVMLGPU) (*Machine, error) {
 	entries, err := fs.ReadDir(sys, "bus/pci/devices")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -177,7 +177,7 @@ func (r *sysfsReader) addXGMILinks() {
 		for _, l := range links {
 			p := parseProperties(r.readFile(nodes + "/" + e.Name() + "/io_links/" + l.Name() + "/properties"))
 			if to, ok := gpu[p["node_to"]]; ok && to != from && p["type"] == kfdXGMI {
-				r.addLink(from, to, gres.LinkOf(gres.XGMI, 1))
+				r.addLink(from, to, gres.NewLink(gres.XGMI, 1))
 			}
 		}
 	}

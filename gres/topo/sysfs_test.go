@@ -45,7 +45,7 @@ func TestDetect(t *testing.T) {
 	files[kfd+"2/properties"] = "domain 0\nlocation_id 1280"
 	files[kfd+"1/io_links/0/properties"] = "type 2\nnode_from 1\nnode_to 0"
 	files[kfd+"1/io_links/1/properties"] = "type 11\nnode_from 1\nnode_to 2"
-	m, err := Sysfs(fakeSysfs(files, links), nil)
+	m, err := Detect(fakeSysfs(files, links), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,8 +60,8 @@ NIC1 PHB PHB PHB SYS PHB X`
 		t.Errorf("\n%s\nwant\n%s", got, want)
 	}
 	for i, want := range [][2]string{{"/dev/dri/renderD128", "ROCR_VISIBLE_DEVICES"}, {"/dev/nvidia0", "CUDA_VISIBLE_DEVICES"}, {"", "ROCR_VISIBLE_DEVICES"}, {"/dev/nvidia1", "CUDA_VISIBLE_DEVICES"}} {
-		if d := &m.Devices[i]; d.File != want[0] || d.Visible != want[1] {
-			t.Errorf("GPU %d is %q for %q, want %q for %q", i, d.File, d.Visible, want[0], want[1])
+		if d := &m.Devices[i]; d.File != want[0] || d.VisibleEnv != want[1] {
+			t.Errorf("GPU %d is %q for %q, want %q for %q", i, d.File, d.VisibleEnv, want[0], want[1])
 		}
 	}
 	if m.NICs[0].Name != "mlx5_0" || !m.NICs[0].RDMA || m.NICs[1].Name != "eth0" || m.NICs[1].RDMA {
@@ -71,7 +71,7 @@ NIC1 PHB PHB PHB SYS PHB X`
 
 func TestDetect_NoDevices(t *testing.T) {
 	for name, sys := range map[string]fstest.MapFS{"no PCI": {}, "no cards": fakeSysfs(map[string]string{"bus/pci/devices/0000:00:00.0/class": "0x060000"}, nil)} {
-		if m, err := Sysfs(sys, nil); m != nil || err != nil {
+		if m, err := Detect(sys, nil); m != nil || err != nil {
 			t.Errorf("%s: %+v, %v", name, m, err)
 		}
 	}
@@ -91,7 +91,7 @@ func nvidiaBus() fstest.MapFS {
 }
 
 func TestDetect_NVML(t *testing.T) {
-	line, err := ReadNVIDIA([]byte(`{"gpus":[
+	line, err := ParseNVMLMessage([]byte(`{"gpus":[
 		{"bus":"0000:A0:00.0","uuid":"GPU-d","minor":0,"model":"NVIDIA H100 80GB HBM3","links":[{"lanes":18}]},
 		{"bus":"0000:10:00.0","uuid":"GPU-a","minor":3,"model":"NVIDIA H100 80GB HBM3","links":[{"lanes":16},{"to":"0000:20:00.0","lanes":2}]},
 		{"bus":"0000:20:00.0","uuid":"GPU-b","minor":2,"model":"NVIDIA GeForce RTX 4090"},
@@ -100,7 +100,7 @@ func TestDetect_NVML(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := Sysfs(nvidiaBus(), line.GPUs)
+	m, err := Detect(nvidiaBus(), line.GPUs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ GPU4 NV16 SYS PHB PHB X N/A 8`
 
 func TestIsHardwareFault(t *testing.T) {
 	for xid, want := range map[uint64]bool{13: false, 31: false, 48: true, 79: true} {
-		if e := (&NVIDIAError{XID: xid}); e.Serious() != want {
+		if e := (&XIDError{XID: xid}); e.IsHardwareFault() != want {
 			t.Errorf("Xid %d: serious %v", xid, !want)
 		}
 	}

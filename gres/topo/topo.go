@@ -27,7 +27,7 @@ type Machine struct {
 
 // Parse detects the format of a topology description and parses it. It accepts the output of
 // `nvidia-smi topo -m`, an NCCL or RCCL topology file, and hwloc XML.
-func Read(text []byte) (*Machine, error) {
+func Parse(text []byte) (*Machine, error) {
 	head := text[:min(len(text), 4096)]
 	switch {
 	case bytes.Contains(head, []byte("<system")):
@@ -71,7 +71,7 @@ func (t *pciTree) machine() (*Machine, error) {
 	m := &Machine{}
 	for i := range t.gpus {
 		g := &t.gpus[i]
-		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, Visible: g.visibleEnv})
+		m.Devices = append(m.Devices, gres.Device{Name: "gpu", Type: g.model, Index: i, UUID: g.uuid, Cores: g.cpus, File: g.file, VisibleEnv: g.visibleEnv})
 		m.NUMA = append(m.NUMA, g.numa)
 		if g.parentFile != "" {
 			if m.Parents == nil {
@@ -89,12 +89,12 @@ func (t *pciTree) machine() (*Machine, error) {
 		for k := range all {
 			l, known := t.peer[[2]int{i, k}]
 			if !known {
-				l = gres.LinkOf(t.path(&all[i], &all[k], i == k), 0)
+				l = gres.NewLink(t.path(&all[i], &all[k], i == k), 0)
 			}
 			m.Links = append(m.Links, l)
 		}
 	}
-	m.GiveRoles()
+	m.InferRoles()
 	return m, nil
 }
 

@@ -31,7 +31,7 @@ func allMachines(t *testing.T) map[string]*Machine {
 			if err != nil {
 				return err
 			}
-			if m, err := Read(text); err == nil {
+			if m, err := Parse(text); err == nil {
 				out[path] = m
 			} else if dir == "testdata" || !strings.Contains(err.Error(), "PCI class") {
 				t.Errorf("%s: %v", path, err)
@@ -47,7 +47,7 @@ func allMachines(t *testing.T) map[string]*Machine {
 
 func mustParse(t *testing.T, text string) *Machine {
 	t.Helper()
-	m, err := Read([]byte(text))
+	m, err := Parse([]byte(text))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
@@ -160,7 +160,7 @@ func TestParse_NvidiaSMI(t *testing.T) {
 		"NIC0\tPXB\tSYS\t X \tSYS\t\t\t\t\nNIC1\tSYS\tNODE\tSYS\t X \t\t\t\t\n\n" +
 		"Legend:\n\n  X    = Self\n  SYS  = Connection traversing PCIe\n  NV#  = Connection\n\nNIC Legend:\n\n  NIC0: mlx5_0\n  NIC1: mlx5_bond_0\n"
 	m := mustParse(t, text)
-	if m.NICs[0] != (gres.NIC{Name: "mlx5_0", Role: gres.Fabric, RDMA: true}) || m.NICs[1].Name != "mlx5_bond_0" || m.NICs[1].Role != gres.Storage {
+	if m.NICs[0] != (gres.NIC{Name: "mlx5_0", Role: gres.RoleFabric, RDMA: true}) || m.NICs[1].Name != "mlx5_bond_0" || m.NICs[1].Role != gres.RoleStorage {
 		t.Errorf("cards %+v", m.NICs)
 	}
 	if m.NUMA[1] != 1 || !m.Devices[0].Cores.Has(9) || m.Devices[0].Cores.Has(4) {
@@ -174,7 +174,7 @@ func TestParse_RejectsInvalidInput(t *testing.T) {
 		"no link": "\tGPU0\nGPU0\tfast\n", "no classes": `<system version="1"><cpu numaid="0"><pci busid="0000:00:16.0"/></cpu></system>`,
 		"broken XML": `<system version="1"><cpu`, "no GPU": `<topology version="2.0"></topology>`, "broken hwloc": `<topology version="2.0"><object`,
 	} {
-		if m, err := Read([]byte(text)); err == nil {
+		if m, err := Parse([]byte(text)); err == nil {
 			t.Errorf("%s: Parse returned %+v, want an error", name, m)
 		}
 	}
@@ -188,7 +188,7 @@ func TestWrite_RoundTrip(t *testing.T) {
 		}
 		got := mustParse(t, b.String())
 		for i := range m.Devices {
-			m.Devices[i].UUID, m.Devices[i].File, m.Devices[i].Visible = "", "", "" // the matrix omits these
+			m.Devices[i].UUID, m.Devices[i].File, m.Devices[i].VisibleEnv = "", "", "" // the matrix omits these
 		}
 		for i := range m.NICs {
 			m.NICs[i].RDMA = true // the matrix lists only RDMA NICs
@@ -204,7 +204,7 @@ func FuzzParse(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		m, err := Read(text)
+		m, err := Parse(text)
 		if err != nil {
 			return
 		}
@@ -259,7 +259,7 @@ func TestChoose_OptimalOnRealMachines(t *testing.T) {
 		bare := m.Inventory
 		bare.NICs = append([]gres.NIC(nil), m.NICs...)
 		for i := range bare.NICs {
-			bare.NICs[i].Role = gres.Control // no fabric NICs, so proximity does not matter
+			bare.NICs[i].Role = gres.RoleControl // no fabric NICs, so proximity does not matter
 		}
 		layout := bare.Kinds()[0].Layout
 		for range 12 {
@@ -273,7 +273,7 @@ func TestChoose_OptimalOnRealMachines(t *testing.T) {
 				continue
 			}
 			count := 1 + r.IntN(len(free))
-			got := layout.Choose(&gres.Want{Free: bitset.Of(free...), Count: count}).Slice()
+			got := layout.Choose(&gres.Selection{Free: bitset.Of(free...), Count: count}).Slice()
 			best := rating(m, got, free)
 			for mask := range 1 << len(free) {
 				var set []int

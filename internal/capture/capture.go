@@ -4,16 +4,16 @@ package capture
 
 // Head is an io.Writer that keeps the first Max bytes.
 type Head struct {
-	Max   int
-	Bytes []byte
-	Cut   bool // more than Max bytes were written
+	Max       int
+	Bytes     []byte
+	Truncated bool // more than Max bytes were written
 }
 
 // Write implements io.Writer. It never fails.
 func (h *Head) Write(b []byte) (int, error) {
 	n := min(len(b), h.Max-len(h.Bytes))
 	h.Bytes = append(h.Bytes, b[:n]...)
-	h.Cut = h.Cut || n < len(b)
+	h.Truncated = h.Truncated || n < len(b)
 	return len(b), nil
 }
 

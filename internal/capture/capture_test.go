@@ -14,7 +14,7 @@ func TestHeadAndTail(t *testing.T) {
 	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}
-	if string(head.Bytes) != "1\n2\n" || !head.Cut || string(tail.Bytes) != "100000\n" {
-		t.Errorf("head %.20q (cut: %t), tail %.20q", head.Bytes, head.Cut, tail.Bytes)
+	if string(head.Bytes) != "1\n2\n" || !head.Truncated || string(tail.Bytes) != "100000\n" {
+		t.Errorf("head %.20q (cut: %t), tail %.20q", head.Bytes, head.Truncated, tail.Bytes)
 	}
 }

@@ -24,7 +24,7 @@ type execution[T any] struct {
 // Do returns the result of an execution of fn that starts after Do was called. Callers that arrive
 // during an execution share the next one. All callers must pass an equivalent fn, which must
 // return on its own. The error is that of fn or of ctx.
-func (g *Group[T]) Wait(ctx context.Context, fn func() (T, error)) (T, error) {
+func (g *Group[T]) Do(ctx context.Context, fn func() (T, error)) (T, error) {
 	g.mu.Lock()
 	if g.next == nil {
 		g.next = &execution[T]{done: make(chan struct{})}

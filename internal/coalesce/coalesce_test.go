@@ -18,7 +18,7 @@ func TestDo_SharesNextExecution(t *testing.T) {
 	}
 	first := make(chan int)
 	go func() {
-		n, _ := g.Wait(t.Context(), fn)
+		n, _ := g.Do(t.Context(), fn)
 		first <- n
 	}()
 	<-started
@@ -57,14 +57,14 @@ func (g *Group[T]) join() *execution[T] {
 func TestDo_ReturnsErrors(t *testing.T) {
 	var g Group[int]
 	failure := errors.New("no answer")
-	if _, err := g.Wait(t.Context(), func() (int, error) { return 0, failure }); !errors.Is(err, failure) {
+	if _, err := g.Do(t.Context(), func() (int, error) { return 0, failure }); !errors.Is(err, failure) {
 		t.Errorf("got %v, want the function's error", err)
 	}
 	var blocked sync.WaitGroup
 	blocked.Add(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := g.Wait(ctx, func() (int, error) {
+	if _, err := g.Do(ctx, func() (int, error) {
 		blocked.Wait()
 		return 0, nil
 	}); !errors.Is(err, context.Canceled) {

@@ -11,14 +11,14 @@ import (
 )
 
 // Enabled reports whether the named fault is listed in $FAULTS.
-func On(name string) bool { return slices.Contains(strings.Split(os.Getenv("FAULTS"), ","), name) }
+func Enabled(name string) bool { return slices.Contains(strings.Split(os.Getenv("FAULTS"), ","), name) }
 
 // ClockOffset returns the injected error of the wall clock, which is constant for a process.
 var ClockOffset = sync.OnceValue(func() time.Duration {
 	switch {
-	case On(ClockAhead):
+	case Enabled(ClockAhead):
 		return time.Hour
-	case On(ClockBehind):
+	case Enabled(ClockBehind):
 		return -time.Hour
 	}
 	return 0

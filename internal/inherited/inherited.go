@@ -13,7 +13,7 @@ import (
 
 // SetCloseOnExec marks every open file descriptor other than standard input, output and error as
 // close-on-exec.
-func Withhold() error {
+func SetCloseOnExec() error {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return fmt.Errorf("list open file descriptors: %w", err)

@@ -155,12 +155,12 @@ func getentAll(ctx context.Context, database string, keys ...string) (string, er
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
-	case out.Cut:
+	case out.Truncated:
 		return "", fmt.Errorf("getent %s %s: more than %d bytes", database, keys[0], out.Max)
 	case errors.As(err, &exit) && exit.ExitCode() == exitNotFound:
 		return string(out.Bytes), ErrUnknown
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrSlow)
+		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], ErrTimeout)
 	case err != nil:
 		return "", fmt.Errorf("getent %s %s: %w", database, keys[0], err)
 	}

@@ -24,7 +24,7 @@ var ErrUnknown = errors.New("no such user")
 
 // ErrTimeout is wrapped by errors for lookups that take too long. The lookup continues, so a later
 // call may succeed.
-var ErrSlow = errors.New("the name service timed out")
+var ErrTimeout = errors.New("the name service timed out")
 
 // Cache lifetimes, timeouts and limits.
 const (
@@ -97,9 +97,9 @@ func (r *Resolver) User(ctx context.Context, uid uint32) (User, error) {
 		if e := r.entries[uid]; e != nil && !e.at.IsZero() {
 			return e.user, e.err
 		}
-		return User{}, fmt.Errorf("uid %d: %w", uid, ErrSlow)
+		return User{}, fmt.Errorf("uid %d: %w", uid, ErrTimeout)
 	case <-timer.C:
-		return User{}, fmt.Errorf("uid %d: %w (lookup started %s ago)", uid, ErrSlow, r.now().Sub(started).Round(time.Second))
+		return User{}, fmt.Errorf("uid %d: %w (lookup started %s ago)", uid, ErrTimeout, r.now().Sub(started).Round(time.Second))
 	case <-ctx.Done():
 		return User{}, ctx.Err()
 	}

@@ -102,7 +102,7 @@ func TestUser_UnknownExpiresSoon(t *testing.T) {
 
 func TestUser_RecoversFromHang(t *testing.T) {
 	r, s, _ := start(t, 30*time.Millisecond)
-	if _, err := r.User(context.Background(), 1); !errors.Is(err, ErrSlow) {
+	if _, err := r.User(context.Background(), 1); !errors.Is(err, ErrTimeout) {
 		t.Fatalf("got %v, want ErrSlow", err)
 	}
 	<-s.lookups
@@ -173,7 +173,7 @@ func TestGetent_Timeout(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	if _, err := resolveUID(ctx, 0); !errors.Is(err, ErrSlow) {
+	if _, err := resolveUID(ctx, 0); !errors.Is(err, ErrTimeout) {
 		t.Errorf("got %v, want ErrSlow", err)
 	}
 	kill(t, filepath.Join(dir, "child"))
@@ -252,7 +252,7 @@ func TestUser_SlowLookupIsIsolated(t *testing.T) {
 		t.Errorf("another user meanwhile: %+v, %v", u, err)
 	}
 	for range maxConcurrentLookups {
-		if err := <-slow; !errors.Is(err, ErrSlow) || !strings.Contains(err.Error(), "uid 4000") {
+		if err := <-slow; !errors.Is(err, ErrTimeout) || !strings.Contains(err.Error(), "uid 4000") {
 			t.Errorf("the slow one: %v", err)
 		}
 	}

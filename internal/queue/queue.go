@@ -5,17 +5,17 @@ import "sync"
 
 // Queue is an unbounded FIFO queue; its users must limit its length. It is safe for concurrent
 // use.
-type Funnel[T any] struct {
+type Queue[T any] struct {
 	ready chan struct{}
 	mu    sync.Mutex
 	list  []T
 }
 
 // New returns an empty Queue.
-func New[T any]() *Funnel[T] { return &Funnel[T]{ready: make(chan struct{}, 1)} }
+func New[T any]() *Queue[T] { return &Queue[T]{ready: make(chan struct{}, 1)} }
 
 // Put appends a value. It never blocks.
-func (q *Funnel[T]) Put(m T) {
+func (q *Queue[T]) Put(m T) {
 	q.mu.Lock()
 	q.list = append(q.list, m)
 	q.mu.Unlock()
@@ -26,10 +26,10 @@ func (q *Funnel[T]) Put(m T) {
 }
 
 // Ready returns a channel that receives a signal after Put.
-func (q *Funnel[T]) Ready() <-chan struct{} { return q.ready }
+func (q *Queue[T]) Ready() <-chan struct{} { return q.ready }
 
 // Drain removes and returns all queued values.
-func (q *Funnel[T]) Take() []T {
+func (q *Queue[T]) Drain() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list := q.list

@@ -43,7 +43,7 @@ func (c *Conn) Send(name string, encode func(seq uint64) []byte) {
 
 // Acknowledge sends an acknowledgment, which is not resent. encode receives the sequence number to
 // acknowledge.
-func (c *Conn) Confirm(encode func(seq uint64) []byte) {
+func (c *Conn) Acknowledge(encode func(seq uint64) []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unacked = 0
@@ -58,7 +58,7 @@ func (c *Conn) write(text []byte) {
 }
 
 // Reconnect switches to a new connection and resends the unanswered requests.
-func (c *Conn) SpeakTo(daemon io.Writer) {
+func (c *Conn) Reconnect(daemon io.Writer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.daemon = daemon

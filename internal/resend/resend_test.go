@@ -14,7 +14,7 @@ func send(c *Conn, name string) {
 func TestReconnect_ResendsUnanswered(t *testing.T) {
 	var c Conn
 	var first, second bytes.Buffer
-	c.SpeakTo(&first)
+	c.Reconnect(&first)
 	send(&c, "a")
 	send(&c, "")
 	if accepted, _ := c.Accept(1, "a", 1); !accepted {
@@ -24,7 +24,7 @@ func TestReconnect_ResendsUnanswered(t *testing.T) {
 		t.Error("a message that answers nothing was not accepted")
 	}
 	send(&c, "b")
-	c.SpeakTo(&second)
+	c.Reconnect(&second)
 	send(&c, "c")
 	if got := first.String(); got != "a after 0; after 0;b after 2;" {
 		t.Errorf("the first daemon received %q", got)
@@ -54,11 +54,11 @@ func TestAccept_DeduplicatesInOrder(t *testing.T) {
 func TestAccept_RequestsAcknowledgment(t *testing.T) {
 	var c Conn
 	var out bytes.Buffer
-	c.SpeakTo(&out)
+	c.Reconnect(&out)
 	if _, needAck := c.Accept(1, "", 2*ackThreshold); !needAck {
 		t.Error("a large message is not confirmed")
 	}
-	c.Confirm(func(seq uint64) []byte { return fmt.Append(nil, seq) })
+	c.Acknowledge(func(seq uint64) []byte { return fmt.Append(nil, seq) })
 	kept := 0
 	for n := uint64(2); ; n++ {
 		kept++

@@ -311,7 +311,7 @@ func (c *Coder) Bytes(n int, v *[]byte) {
 }
 
 // BytesNoCopy is like Bytes, but the decoded slice aliases the input and must not be modified.
-func (c *Coder) Part(n int, v *[]byte) {
+func (c *Coder) BytesNoCopy(n int, v *[]byte) {
 	if !c.decoding {
 		c.Bytes(n, v)
 	} else if c.seek(n, typeBytes) {

@@ -79,7 +79,7 @@ func Listen(c Config) (*Agent, error) {
 }
 
 // DialNode returns a pooled connection to a node and a function that releases it.
-func (a *Agent) Reach(name, addr string) (*grpc.ClientConn, func(), error) {
+func (a *Agent) DialNode(name, addr string) (*grpc.ClientConn, func(), error) {
 	return a.nodes.get(nodeAddr{name, addr})
 }
 

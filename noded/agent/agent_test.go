@@ -178,7 +178,7 @@ func TestAgent_StreamsResponses(t *testing.T) {
 	})
 	s.startAgent(c.addr)
 	body := bytes.Repeat([]byte("b"), 3<<20)
-	chunks, end, err := s.client().All(&api.Call{Method: api.MethodJobs, Body: body})
+	chunks, end, err := s.client().ReadAll(&api.Call{Method: api.MethodJobs, Body: body})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -156,7 +156,7 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	case api.MethodAdopt:
 		return c.adopt(ctx, payload)
 	}
-	isRead := api.Reads(call.method)
+	isRead := api.IsReadOnly(call.method)
 	caller, apiErr := c.encodedCaller(ctx, isRead)
 	if apiErr != nil {
 		return c.writeEnd(&api.End{Err: apiErr})
@@ -169,7 +169,7 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 			payload = withMinIndex(payload, index)
 		}
 	}
-	isLongRunning := api.Lasts(call.method)
+	isLongRunning := api.IsLongPoll(call.method)
 	if isLongRunning {
 		var release func()
 		ctx, release = c.cancelOnHangup(ctx)
@@ -271,7 +271,7 @@ func (c *conn) writeChunk(b []byte, now bool) error {
 // writeKeepalive tells the client that the response is still being prepared.
 func (c *conn) writeKeepalive() error {
 	var err error
-	if c.out, err = api.AppendFrame(c.out, api.FrameAlive, nil); err != nil {
+	if c.out, err = api.AppendFrame(c.out, api.FrameKeepalive, nil); err != nil {
 		return err
 	}
 	return c.flush()

@@ -11,20 +11,20 @@ import (
 
 // Calls serves the shared stream by passing each call to Call. If a call fails,
 // the whole stream ends with its error.
-func (f *fakeController) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
+func (f *fakeController) Calls(stream grpc.BidiStreamingServer[pb.CallBatch, pb.CallResultBatch]) error {
 	ctx, fail := context.WithCancelCause(stream.Context())
 	defer fail(nil)
 	var sendMu sync.Mutex
-	serve := func(call *pb.NumberedCall) {
+	serve := func(call *pb.BatchedCall) {
 		rec := &replyRecorder{ctx: ctx}
-		if err := f.Call(call.Call, rec); err != nil {
+		if err := f.Call(call.Request, rec); err != nil {
 			fail(err)
 			return
 		}
 		sendMu.Lock()
 		defer sendMu.Unlock()
-		result := &pb.NumberedAnswer{Number: call.Number, Replies: rec.replies}
-		if err := stream.Send(&pb.CallsDown{Answers: []*pb.NumberedAnswer{result}}); err != nil {
+		result := &pb.CallResult{Id: call.Id, Replies: rec.replies}
+		if err := stream.Send(&pb.CallResultBatch{Results: []*pb.CallResult{result}}); err != nil {
 			fail(err)
 		}
 	}

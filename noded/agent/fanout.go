@@ -29,7 +29,7 @@ func (r *stepRun) branches() []branch {
 			unfinished = append(unfinished, uint32(i))
 		}
 	}
-	width := int(r.start.Width)
+	width := int(r.start.Fanout)
 	switch {
 	case r.start.Resume != nil:
 		width = len(unfinished)
@@ -45,11 +45,11 @@ func (r *stepRun) branches() []branch {
 
 // handleRelayed handles a message that head relayed from one of the nodes in below. If the path to
 // that node was lost, the agent connects to it directly.
-func (r *stepRun) handleRelayed(head int, m *pb.StepDown, e *api.StepEvent, below map[int]bool) {
+func (r *stepRun) handleRelayed(head int, m *pb.StepStreamReply, e *api.StepEvent, below map[int]bool) {
 	i := int(m.Node) - 1
 	switch {
 	case !below[i]: // already done, or not part of this branch
-	case m.Lost != "":
+	case m.LostReason != "":
 		delete(below, i)
 		r.reconnectDirectly(i)
 	default:

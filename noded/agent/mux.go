@@ -25,7 +25,7 @@ const maxCallsPerMessage = 4
 // canMultiplex reports whether a request uses the multiplexed stream. Submits arrive by the
 // thousand, and a stream for each would cost both ends more than the submit itself.
 func canMultiplex(method string, r *pb.CallRequest) bool {
-	return method == api.MethodSubmit && len(r.Call)+len(r.Caller) <= rpc.SharedBytes
+	return method == api.MethodSubmit && len(r.Call)+len(r.Caller) <= rpc.MaxSharedCallBytes
 }
 
 // replyStream yields a controller's replies to one request, followed by io.EOF.
@@ -52,7 +52,7 @@ func (d *muxDialer) get() (*muxStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.stream = &muxStream{calls: queue.New[*pb.NumberedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
+	d.stream = &muxStream{calls: queue.New[*pb.BatchedCall](), waiting: map[uint64]chan []*pb.CallReply{}, done: make(chan struct{})}
 	go d.stream.sendLoop(stream)
 	go d.stream.receiveLoop(stream)
 	return d.stream, nil
@@ -60,7 +60,7 @@ func (d *muxDialer) get() (*muxStream, error) {
 
 // muxStream is one gRPC stream that carries many requests. Its goroutines exit when it ends.
 type muxStream struct {
-	calls *queue.Funnel[*pb.NumberedCall]
+	calls *queue.Queue[*pb.BatchedCall]
 	done  chan struct{} // closed when the stream ends
 	err   error         // why it ended; set before done is closed
 
@@ -79,7 +79,7 @@ func (s *muxStream) closedErr() error {
 	}
 }
 
-func (s *muxStream) sendLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.CallsDown]) {
+func (s *muxStream) sendLoop(stream grpc.BidiStreamingClient[pb.CallBatch, pb.CallResultBatch]) {
 	for {
 		select {
 		case <-s.calls.Ready():
@@ -87,15 +87,15 @@ func (s *muxStream) sendLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.Call
 			return
 		}
 		runtime.Gosched() // let other senders queue first, for larger batches
-		for list := range slices.Chunk(s.calls.Take(), maxCallsPerMessage) {
-			if stream.Send(&pb.CallsUp{Calls: list}) != nil {
+		for list := range slices.Chunk(s.calls.Drain(), maxCallsPerMessage) {
+			if stream.Send(&pb.CallBatch{Calls: list}) != nil {
 				return // receiveLoop gets the error
 			}
 		}
 	}
 }
 
-func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.CallsDown]) {
+func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallBatch, pb.CallResultBatch]) {
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) { // io.EOF would look like a complete response
@@ -106,10 +106,10 @@ func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.C
 			close(s.done)
 			return
 		}
-		for _, a := range m.Answers {
+		for _, a := range m.Results {
 			s.mu.Lock()
-			result := s.waiting[a.Number]
-			delete(s.waiting, a.Number)
+			result := s.waiting[a.Id]
+			delete(s.waiting, a.Id)
 			s.mu.Unlock()
 			if result != nil { // nil if the caller gave up
 				result <- a.Replies
@@ -120,10 +120,10 @@ func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallsUp, pb.C
 
 // call queues a request. All its replies arrive together.
 func (s *muxStream) call(ctx context.Context, r *pb.CallRequest) *muxCall {
-	c := &muxCall{ctx: ctx, stream: s, call: &pb.NumberedCall{Call: r}, result: make(chan []*pb.CallReply, 1)}
+	c := &muxCall{ctx: ctx, stream: s, call: &pb.BatchedCall{Request: r}, result: make(chan []*pb.CallReply, 1)}
 	s.mu.Lock()
 	s.lastID++
-	c.call.Number = s.lastID
+	c.call.Id = s.lastID
 	s.waiting[s.lastID] = c.result
 	s.mu.Unlock()
 	s.calls.Put(c.call)
@@ -134,7 +134,7 @@ func (s *muxStream) call(ctx context.Context, r *pb.CallRequest) *muxCall {
 type muxCall struct {
 	ctx     context.Context
 	stream  *muxStream
-	call    *pb.NumberedCall
+	call    *pb.BatchedCall
 	result  chan []*pb.CallReply
 	replies replyStream // nil until the replies arrive
 }
@@ -160,7 +160,7 @@ func (c *muxCall) wait() (replyStream, error) {
 	case <-c.ctx.Done():
 		c.stream.mu.Lock()
 		defer c.stream.mu.Unlock()
-		delete(c.stream.waiting, c.call.Number)
+		delete(c.stream.waiting, c.call.Id)
 		return nil, c.ctx.Err()
 	}
 }

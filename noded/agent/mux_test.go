@@ -19,9 +19,9 @@ type muxController struct {
 	streams   int
 }
 
-func (s *muxController) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.CallsDown]) error {
+func (s *muxController) Calls(stream grpc.BidiStreamingServer[pb.CallBatch, pb.CallResultBatch]) error {
 	s.streams++
-	var calls []*pb.NumberedCall
+	var calls []*pb.BatchedCall
 	for len(calls) < max(1, s.batchSize) {
 		m, err := stream.Recv()
 		if err != nil {
@@ -32,14 +32,14 @@ func (s *muxController) Calls(stream grpc.BidiStreamingServer[pb.CallsUp, pb.Cal
 	if s.batchSize == 0 {
 		return nil
 	}
-	down := &pb.CallsDown{}
+	down := &pb.CallResultBatch{}
 	for _, c := range calls {
 		var call api.Call
-		if err := wire.Decode(c.Call.Call, &call); err != nil {
+		if err := wire.Decode(c.Request.Call, &call); err != nil {
 			return err
 		}
 		end := endAt(uint64(call.Body[0]))
-		down.Answers = append(down.Answers, &pb.NumberedAnswer{Number: c.Number,
+		down.Results = append(down.Results, &pb.CallResult{Id: c.Id,
 			Replies: []*pb.CallReply{{Chunk: call.Body}, {End: wire.Encode(nil, end)}}})
 	}
 	if err := stream.Send(down); err != nil {
@@ -58,7 +58,7 @@ func TestMux_SubmitsShareStream(t *testing.T) {
 	for n := range byte(clients) {
 		client := s.client()
 		all.Go(func() {
-			chunks, end, err := client.All(&api.Call{Method: api.MethodSubmit, Body: []byte{n}})
+			chunks, end, err := client.ReadAll(&api.Call{Method: api.MethodSubmit, Body: []byte{n}})
 			if err != nil || end.Index != uint64(n) || len(chunks) != 1 || chunks[0][0] != n {
 				t.Errorf("client %d: %v, %+v, %v", n, chunks, end, err)
 			}

@@ -10,12 +10,12 @@ import (
 )
 
 // AddRevocations makes everything that uses this host's identity reject the given certificates.
-func (a *Agent) Refuse(list []*pb.Revocation) {
+func (a *Agent) AddRevocations(list []*pb.Revocation) {
 	revocations := make([]identity.Revocation, len(list))
 	for i, r := range list {
 		revocations[i] = identity.Revocation{Role: identity.Role(r.Role), Name: r.Name, Through: r.ThroughMs}
 	}
-	if err := a.config.Identity.Refuse(revocations); err != nil {
+	if err := a.config.Identity.AddRevocations(revocations); err != nil {
 		a.config.Log.Warn("failed to persist certificate revocations; they may be forgotten on restart", "err", err)
 	}
 }
@@ -43,7 +43,7 @@ func (a *Agent) receiveRevocations(ctx context.Context, c *controller) {
 		var m *pb.RevocationsReply
 		m, err = stream.Recv()
 		if err == nil {
-			a.Refuse(m.Revoked)
+			a.AddRevocations(m.Revoked)
 		}
 	}
 	a.config.Log.Debug("agent: revocation stream closed", "controller", c.addr, "err", err)

@@ -84,7 +84,7 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 			return // the client will resume with the next agent, or is finished
 		}
 		r.clientGone.Store(true)
-		r.broadcast(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Leave: true})})
+		r.broadcast(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
 		time.AfterFunc(leaveTimeout, cancel)
 	})
 	for _, b := range r.branches() {
@@ -142,7 +142,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	if resume := r.start.Resume; resume != nil {
 		copy(r.nodes, resume.Nodes)
 		r.end = resume.End
-		for _, rank := range resume.Over {
+		for _, rank := range resume.ExitedTasks {
 			r.exited[rank] = true
 		}
 	}
@@ -163,12 +163,12 @@ func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepCl
 	start.Resume = nil
 	if resume {
 		r.mu.Lock()
-		start.Resume = &api.StepResume{Got: r.nodes[i].Got, Taken: r.nodes[i].Taken}
+		start.Resume = &api.StepResume{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
 		r.mu.Unlock()
 	}
 	stream, err := pb.NewNodeClient(conn).Step(r.ctx)
 	if err == nil {
-		err = stream.Send(&pb.StepUp{Start: wire.Encode(nil, &start), Node: uint32(i), Below: below, Width: cmp.Or(r.start.Width, defaultTreeWidth)})
+		err = stream.Send(&pb.StepStreamRequest{Start: wire.Encode(nil, &start), Node: uint32(i), Descendants: below, Fanout: cmp.Or(r.start.Fanout, defaultTreeWidth)})
 	}
 	if err != nil {
 		done()
@@ -178,7 +178,7 @@ func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepCl
 	r.links[i] = stream
 	r.linksMu.Unlock()
 	if r.clientGone.Load() {
-		stream.Send(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Leave: true})})
+		stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
 	}
 	return stream, done, nil
 }
@@ -250,12 +250,12 @@ func (r *stepRun) relayStream(b *branch, resume bool, linked func()) (responded 
 		}
 		if !isLinked {
 			isLinked = true
-			if !m.Spread {
+			if !m.Forwarding {
 				r.splitBranch(below)
 			}
 			linked()
 		}
-		if m.Spread {
+		if m.Forwarding {
 			continue
 		}
 		var e api.StepEvent
@@ -267,7 +267,7 @@ func (r *stepRun) relayStream(b *branch, resume bool, linked func()) (responded 
 			continue
 		}
 		if resume && !responded && e.Lost == "" {
-			r.forwardEvent(i, &api.StepEvent{Again: true})
+			r.forwardEvent(i, &api.StepEvent{Reconnected: true})
 		}
 		responded = true
 		r.forwardEvent(i, &e)
@@ -314,7 +314,7 @@ type finishedNode struct{ head, node int }
 
 // recordIfFinal records node i as finished if e is its final event.
 func (r *stepRun) recordIfFinal(head, i int, e *api.StepEvent) {
-	if e.Number == 0 || !e.Done && e.Lost == "" {
+	if e.Seq == 0 || !e.Done && e.Lost == "" {
 		return
 	}
 	r.linksMu.Lock()
@@ -333,7 +333,7 @@ func (r *stepRun) dismissNodes() {
 	var heads []pb.Node_StepClient
 	for _, h := range r.finished {
 		s := r.links[h.head]
-		if s.Send(&pb.StepUp{Input: wire.Encode(nil, &api.StepInput{Node: uint32(h.node), Got: api.GotAll})}) == nil && !slices.Contains(heads, s) {
+		if s.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{Node: uint32(h.node), Ack: api.AckAll})}) == nil && !slices.Contains(heads, s) {
 			heads = append(heads, s)
 		}
 	}
@@ -354,8 +354,8 @@ func (r *stepRun) dismissNodes() {
 // restarted noded resends them all.
 func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 	n := &r.nodes[i]
-	n.Got = max(n.Got, e.Number)
-	n.Taken = max(n.Taken, e.Taken)
+	n.Ack = max(n.Ack, e.Seq)
+	n.InputConsumed = max(n.InputConsumed, e.InputConsumed)
 	n.Done = n.Done || e.Done || e.Lost != ""
 	switch {
 	case e.Lost != "":
@@ -380,12 +380,12 @@ func (r *stepRun) forwardInput() {
 		if err != nil || kind != api.FrameInput {
 			return
 		}
-		r.broadcast(&pb.StepUp{Input: payload})
+		r.broadcast(&pb.StepStreamRequest{Input: payload})
 	}
 }
 
 // broadcast sends a message to all connected nodes. relayBranch detects broken streams.
-func (r *stepRun) broadcast(m *pb.StepUp) {
+func (r *stepRun) broadcast(m *pb.StepStreamRequest) {
 	r.linksMu.Lock()
 	defer r.linksMu.Unlock()
 	for _, s := range r.links {
@@ -422,7 +422,7 @@ func (c *conn) writeAsCaller(method string, m wire.Message) {
 	for ctx.Err() == nil {
 		call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
 		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, true, func([]byte) error { return nil })
-		if err == nil && (end.Err == nil || !end.Err.Retry()) {
+		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
 			if end.Err == nil {
 				c.user.recordWrite(end.Index, time.Now())
 			}

@@ -28,7 +28,7 @@ func TestRunStep_RejectsForgedGrant(t *testing.T) {
 	for _, forged := range []bool{false, true} {
 		client := s.client()
 		start := &api.StepStart{}
-		if _, err := client.Ask(api.MethodStep, &api.StepRequest{Job: 7}, &start.StepReply); err != nil {
+		if _, err := client.Invoke(api.MethodStep, &api.StepRequest{Job: 7}, &start.StepReply); err != nil {
 			t.Fatal(err)
 		}
 		if uid := <-caller; forged {

@@ -295,7 +295,7 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method s
 	callCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	keepalive := func() error { return nil }
-	if !api.Lasts(method) {
+	if !api.IsLongPoll(method) {
 		timeout := time.AfterFunc(responseTimeout, func() { cancel(errNoResponse) })
 		defer timeout.Stop()
 		relayKeepalive := relay

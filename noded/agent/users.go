@@ -23,7 +23,7 @@ const maxUncountedBytes = 64 << 10
 // limited number of bytes per host, and one user must not take them all. A running step holds
 // nothing on a controller.
 func countsTowardLimit(method string, bytes int) bool {
-	return !api.Lasts(method) || method != api.MethodRun && bytes > maxUncountedBytes
+	return !api.IsLongPoll(method) || method != api.MethodRun && bytes > maxUncountedBytes
 }
 
 // maxTrackedUsers is the table size at which users without a connection are evicted.

@@ -96,7 +96,7 @@ func openTree(t *testing.T) *Tree {
 	}
 	t.Cleanup(func() {
 		tree.Close()
-		for _, line := range tree.Bases() {
+		for _, line := range tree.BaseDirs() {
 			kind, dir, _ := strings.Cut(line, " ")
 			if kind == "daemon" {
 				_ = write(filepath.Join(filepath.Dir(dir), "cgroup.procs"), "0")
@@ -136,7 +136,7 @@ type member struct {
 // join starts a workload in a group, or the given program if there is one.
 func join(t *testing.T, g *Group, workload string, program ...string) *member {
 	t.Helper()
-	return joinAt(t, g.Join1(), g.Join2(), workload, program...)
+	return joinAt(t, g.V1Dirs(), g.V2Dir(), workload, program...)
 }
 
 // joinAt is like join for explicit v1 and v2 directories.
@@ -202,14 +202,14 @@ func TestMemoryLimitKills(t *testing.T) {
 	if got := m.readLine(); got != "touched 30" || m.wait() != 0 {
 		t.Errorf("below the limit: %q", got)
 	}
-	if n := g.Final().OOMKills; n != 0 {
+	if n := g.FinalStats().OOMKills; n != 0 {
 		t.Errorf("OOMKills = %d below the limit, want 0", n)
 	}
 	m = join(t, g, "memory 600")
 	if got, sig := m.readLine(), m.wait(); got != "" || sig != syscall.SIGKILL {
 		t.Errorf("above the limit: %q, %v", got, sig)
 	}
-	if n := g.Final().OOMKills; n == 0 {
+	if n := g.FinalStats().OOMKills; n == 0 {
 		t.Error("OOMKills = 0 after an OOM kill")
 	}
 }
@@ -259,7 +259,7 @@ func TestLimits_CPUs(t *testing.T) {
 // denied one EPERM.
 func TestDevices_DeniedToJob(t *testing.T) {
 	tree := openTree(t)
-	if err := tree.DeviceRules(); err != nil {
+	if err := tree.DeviceRulesError(); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
@@ -271,7 +271,7 @@ func TestDevices_DeniedToJob(t *testing.T) {
 		}
 		files = append(files, name)
 	}
-	g := createGroup(t, tree, "job", Limits{Deny: []string{files[0], files[2], "/no/such/file", dir}})
+	g := createGroup(t, tree, "job", Limits{DeniedDevices: []string{files[0], files[2], "/no/such/file", dir}})
 	for i, want := range []unix.Errno{unix.EPERM, unix.ENXIO, unix.EPERM} {
 		m := join(t, g, "open "+files[i])
 		if got := m.readLine(); got != want.Error() {
@@ -289,7 +289,7 @@ func TestDevices_DeniedToJob(t *testing.T) {
 // A step can be denied devices that its job may open.
 func TestDevices_DeniedToStep(t *testing.T) {
 	tree := openTree(t)
-	if err := tree.DeviceRules(); err != nil {
+	if err := tree.DeviceRulesError(); err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
@@ -302,13 +302,13 @@ func TestDevices_DeniedToStep(t *testing.T) {
 	}
 	pool := NewPool(tree)
 	defer pool.Close()
-	slot, err := pool.Take(Limits{Devices: true})
+	slot, err := pool.Acquire(Limits{HasDevices: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer slot.Remove()
 	for range 2 { // the second round simulates a restarted noded
-		part, err := slot.Part("step", 0, files[1:], true)
+		part, err := slot.CreateStepGroup("step", 0, files[1:], true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -330,7 +330,7 @@ func TestDevices_DeniedToStep(t *testing.T) {
 // A task can be denied devices that the other processes of its step may open.
 func TestDevices_DeniedToTask(t *testing.T) {
 	tree := openTree(t)
-	if err := tree.DeviceRules(); err != nil {
+	if err := tree.DeviceRulesError(); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "device")
@@ -339,17 +339,17 @@ func TestDevices_DeniedToTask(t *testing.T) {
 	}
 	pool := NewPool(tree)
 	defer pool.Close()
-	slot, err := pool.Take(Limits{Devices: true})
+	slot, err := pool.Acquire(Limits{HasDevices: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer slot.Remove()
-	part, err := slot.Part("step", 0, nil, true)
+	part, err := slot.CreateStepGroup("step", 0, nil, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // the second round simulates a restarted noded
-		v1Dirs, v2Dir, err := part.Task("task", []string{file})
+		v1Dirs, v2Dir, err := part.CreateTaskGroup("task", []string{file})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -433,7 +433,7 @@ func TestFinalStats_CPUTime(t *testing.T) {
 		t.Fatal("spin workload did not run")
 	}
 	m.wait()
-	if s := g.Final(); s.UserUS+s.SystemUS < 50_000 {
+	if s := g.FinalStats(); s.UserUS+s.SystemUS < 50_000 {
 		t.Errorf("used %d us of user and %d of system time", s.UserUS, s.SystemUS)
 	}
 }
@@ -441,7 +441,7 @@ func TestFinalStats_CPUTime(t *testing.T) {
 func TestOpen_ReusesSavedTree(t *testing.T) {
 	tree := openTree(t)
 	g := createGroup(t, tree, "job_1.0", Limits{MemoryMB: 100})
-	again, err := Open("another name", tree.Bases())
+	again, err := Open("another name", tree.BaseDirs())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -454,10 +454,10 @@ func TestOpen_ReusesSavedTree(t *testing.T) {
 	if f := again.Find("job_2.0"); f != nil {
 		t.Errorf("Find of a missing group = %+v, want nil", f)
 	}
-	if _, err := Open("", nil); !errors.Is(err, ErrNone) {
+	if _, err := Open("", nil); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("Open with an empty name = %v, want ErrUnavailable", err)
 	}
-	if gone := reopen(append(tree.Bases(), "memory /no/such/directory")); gone != nil {
+	if gone := reopen(append(tree.BaseDirs(), "memory /no/such/directory")); gone != nil {
 		t.Error("reopen succeeded although a directory is missing")
 	}
 }

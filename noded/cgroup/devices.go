@@ -64,7 +64,7 @@ func setDeviceRulesV2(dir string, rules []*devices.Rule) error {
 }
 
 // DeviceRulesError returns why device access cannot be restricted on this host, or nil if it can.
-func (t *Tree) DeviceRules() error { return t.deviceRulesErr }
+func (t *Tree) DeviceRulesError() error { return t.deviceRulesErr }
 
 // probeDeviceRules tests whether device access can be restricted.
 func (t *Tree) probeDeviceRules() error {

@@ -107,7 +107,7 @@ func (t *Tree) List() []string {
 }
 
 // V1Dirs returns the v1 directories that a process must join.
-func (g *Group) Join1() []string {
+func (g *Group) V1Dirs() []string {
 	var out []string
 	for _, c := range v1Controllers {
 		if d := g.dirs[c]; d != "" {
@@ -118,10 +118,10 @@ func (g *Group) Join1() []string {
 }
 
 // V2Dir returns the v2 directory that a process is created in, or "" if there is none.
-func (g *Group) Join2() string { return g.v2 }
+func (g *Group) V2Dir() string { return g.v2 }
 
 func (g *Group) allDirs() []string {
-	dirs := g.Join1()
+	dirs := g.V1Dirs()
 	if g.v2 != "" {
 		dirs = append(dirs, g.v2)
 	}
@@ -156,7 +156,7 @@ func dropForeignPIDs(pids []int) []int {
 
 // FreezerFile returns the control file that freezes the group, or "" if there is none. The v2
 // file, cgroup.freeze, takes 1 and 0; the v1 file takes FROZEN and THAWED.
-func (g *Group) Freezer() string {
+func (g *Group) FreezerFile() string {
 	if g.v2 != "" {
 		return filepath.Join(g.v2, "cgroup.freeze")
 	}
@@ -172,7 +172,7 @@ func (g *Group) Freeze(on bool) error {
 	if g.v2 != "" {
 		values = map[bool]string{true: "1", false: "0"}
 	}
-	if f := g.Freezer(); f != "" {
+	if f := g.FreezerFile(); f != "" {
 		return write(f, values[on])
 	}
 	return fmt.Errorf("cannot freeze cgroup %s: no freezer is available", g.name)

@@ -11,25 +11,25 @@ import (
 
 // Limits holds the resource limits of a job. A zero value means no limit.
 type Limits struct {
-	MemoryMB uint64
-	PIDs     uint64
-	CPUs     string   // cpuset list of host CPUs, such as "0-3,8"
-	Deny     []string // device files that the job may not open
-	Devices  bool     // the job has device files, which its steps may be denied
+	MemoryMB      uint64
+	PIDs          uint64
+	CPUs          string   // cpuset list of host CPUs, such as "0-3,8"
+	DeniedDevices []string // device files that the job may not open
+	HasDevices    bool     // the job has device files, which its steps may be denied
 	// HugePages is the number of pages that the job may use, by page size in bytes. Here zero
 	// means none, and an unlisted size is unlimited. See Tree.EnableHugePages.
 	HugePages map[uint64]uint64
 }
 
 // needsDeviceRules reports whether the job or one of its steps may need device rules.
-func (l *Limits) needsDeviceRules() bool { return len(l.Deny) > 0 || l.Devices }
+func (l *Limits) needsDeviceRules() bool { return len(l.DeniedDevices) > 0 || l.HasDevices }
 
 // applyLimits sets a group's limits, replacing those of an earlier job.
 func (t *Tree) applyLimits(g *Group, l Limits) error {
-	if err := g.setResourceLimits(l); err != nil || len(l.Deny) == 0 || t.DeviceRules() != nil {
+	if err := g.setResourceLimits(l); err != nil || len(l.DeniedDevices) == 0 || t.DeviceRulesError() != nil {
 		return err
 	}
-	return g.denyDeviceFiles(l.Deny)
+	return g.denyDeviceFiles(l.DeniedDevices)
 }
 
 // setResourceLimits sets the memory, process and CPU limits. It writes only those that changed,

@@ -74,7 +74,7 @@ func NewPool(t *Tree) *Pool { return &Pool{tree: t, next: 1} }
 const slotPrefix = "slot_"
 
 // Acquire returns a slot with the given limits, reusing a free group if possible.
-func (p *Pool) Take(l Limits) (*Slot, error) {
+func (p *Pool) Acquire(l Limits) (*Slot, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	want := limitKindsFor(l)
@@ -109,7 +109,7 @@ func (p *Pool) createLocked(l Limits, want limitKinds) (*Slot, error) {
 }
 
 // ID encodes the slot's name and base counters, so that a later noded process can Find it.
-func (s *Slot) Mark() string {
+func (s *Slot) ID() string {
 	return fmt.Sprintf("%s %d %d %d", s.name, s.base.UserUS, s.base.SystemUS, s.base.OOMKills)
 }
 
@@ -200,19 +200,19 @@ func (s *Slot) Kill(ctx context.Context) error {
 func (s *Slot) Stats() Stats { return s.Group.Stats().since(s.base) }
 
 // OOMKills is like Group.OOMKills but counts only this job.
-func (s *Slot) MemoryKills() uint64 {
-	kills := s.Group.MemoryKills()
+func (s *Slot) OOMKills() uint64 {
+	kills := s.Group.OOMKills()
 	return kills - min(kills, s.base.OOMKills)
 }
 
 // FinalStats is like Group.FinalStats but counts only this job. Remove reuses the group only if
 // this call found it empty.
-func (s *Slot) Final() Stats {
+func (s *Slot) FinalStats() Stats {
 	s.pool.mu.Lock()
 	exclusive := !s.retired && s.shares == 0
 	s.pool.mu.Unlock()
 	empty := exclusive && s.isEmpty() // check first, so that the counters read next are final
-	now := s.Group.Final()
+	now := s.Group.FinalStats()
 	if empty {
 		s.last = &now
 	}

@@ -28,7 +28,7 @@ func newTestPool(t *testing.T) *Pool {
 // acquire acquires a slot that is removed when the test ends, if it still exists.
 func acquire(t *testing.T, p *Pool, l Limits) *Slot {
 	t.Helper()
-	s, err := p.Take(l)
+	s, err := p.Acquire(l)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func acquire(t *testing.T, p *Pool, l Limits) *Slot {
 // release releases a slot the way noded does and returns its usage.
 func release(t *testing.T, s *Slot) Stats {
 	t.Helper()
-	used := s.Final()
+	used := s.FinalStats()
 	if err := s.Remove(); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestPool_ReusesGroups(t *testing.T) {
 	if second.name != first.name {
 		t.Fatalf("the second job has %s, want %s again", second.name, first.name)
 	}
-	if used := second.Final(); used != (Stats{}) {
+	if used := second.FinalStats(); used != (Stats{}) {
 		t.Errorf("second job has usage %+v before it started", used)
 	}
 	third := acquire(t, p, Limits{MemoryMB: 128, PIDs: 10})
@@ -133,7 +133,7 @@ func TestPool_DoesNotReuse(t *testing.T) {
 		}},
 		{"was killed", Limits{MemoryMB: 64}, func(s *Slot) { s.Kill(t.Context()) }},
 		{"was frozen", Limits{MemoryMB: 64}, func(s *Slot) { s.Freeze(true) }},
-		{"has device rules", Limits{MemoryMB: 64, Deny: []string{device}}, func(*Slot) {}},
+		{"has device rules", Limits{MemoryMB: 64, DeniedDevices: []string{device}}, func(*Slot) {}},
 		{"has groups below", Limits{MemoryMB: 64}, func(s *Slot) { os.Mkdir(filepath.Join(s.v2, "below"), 0o755) }},
 		{"has memory left", Limits{MemoryMB: 64}, func(s *Slot) {
 			name := "/dev/shm/" + s.name + "." + strconv.Itoa(os.Getpid())
@@ -165,7 +165,7 @@ func TestSlot_RemoveBusy(t *testing.T) {
 	if m.readLine() != "asleep" {
 		t.Fatal("sleep workload did not start")
 	}
-	s.Final()
+	s.FinalStats()
 	if err := s.Remove(); !errors.Is(err, ErrBusy) {
 		t.Errorf("Remove with a process in the slot = %v, want ErrBusy", err)
 	}
@@ -191,24 +191,24 @@ func TestPool_FindAndSweepAfterRestart(t *testing.T) {
 	lost := acquire(t, p, Limits{PIDs: 9})
 	m := join(t, lost.Group, "sleep")
 
-	tree, err := Open("", p.tree.Bases())
+	tree, err := Open("", p.tree.BaseDirs())
 	if err != nil {
 		t.Fatal(err)
 	}
 	later := NewPool(tree)
-	found := later.Find(mine.Mark())
+	found := later.Find(mine.ID())
 	if found == nil || found.name != mine.name {
-		t.Fatalf("%q: found %+v", mine.Mark(), found)
+		t.Fatalf("%q: found %+v", mine.ID(), found)
 	}
-	if used := found.Final(); used != (Stats{}) {
+	if used := found.FinalStats(); used != (Stats{}) {
 		t.Errorf("usage of the previous job was counted: %+v", used)
 	}
-	for _, id := range []string{"", "slot_999 0 0 0", "../x 0 0 0", "slot_/../../x 0 0 0", strings.Fields(mine.Mark())[0]} {
+	for _, id := range []string{"", "slot_999 0 0 0", "../x 0 0 0", "slot_/../../x 0 0 0", strings.Fields(mine.ID())[0]} {
 		if s := later.Find(id); s != nil {
 			t.Errorf("%q: found %s", id, s.name)
 		}
 	}
-	if busy := later.Sweep([]string{mine.Mark()}); len(busy) != 1 || busy[0] != lost.name {
+	if busy := later.Sweep([]string{mine.ID()}); len(busy) != 1 || busy[0] != lost.name {
 		t.Errorf("busy %q, want %s", busy, lost.name)
 	}
 	if cgroups.PathExists(free.v2) || !cgroups.PathExists(mine.v2) {

@@ -21,7 +21,7 @@ func (s Stats) since(before Stats) Stats {
 
 // Stats returns the group's current usage.
 func (g *Group) Stats() Stats {
-	s := g.Final()
+	s := g.FinalStats()
 	s.RSSKB = g.rssKB()
 	return s
 }
@@ -38,7 +38,7 @@ func (g *Group) rssKB() uint64 {
 }
 
 // FinalStats is like Stats but omits the current memory usage.
-func (g *Group) Final() Stats {
+func (g *Group) FinalStats() Stats {
 	var s Stats
 	if g.v2 != "" {
 		g.files.readKeyed(filepath.Join(g.v2, "cpu.stat"), map[string]*uint64{"user_usec": &s.UserUS, "system_usec": &s.SystemUS})
@@ -46,13 +46,13 @@ func (g *Group) Final() Stats {
 		s.UserUS = g.files.readUint(filepath.Join(d, "cpuacct.usage_user")) / 1000
 		s.SystemUS = g.files.readUint(filepath.Join(d, "cpuacct.usage_sys")) / 1000
 	}
-	s.OOMKills = g.MemoryKills()
+	s.OOMKills = g.OOMKills()
 	return s
 }
 
 // OOMKills returns only Stats.OOMKills, which is cheap because the kernel need not aggregate
 // anything.
-func (g *Group) MemoryKills() uint64 {
+func (g *Group) OOMKills() uint64 {
 	var kills uint64
 	if g.unified {
 		g.files.readKeyed(filepath.Join(g.v2, "memory.events"), map[string]*uint64{"oom_kill": &kills})

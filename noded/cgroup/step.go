@@ -12,7 +12,7 @@ import (
 
 // StepGroup is the cgroup of one step, nested in its job's. For controllers where it has no cgroup
 // of its own, the job's applies.
-type Part struct {
+type StepGroup struct {
 	Group
 	v1Dirs []string
 }
@@ -24,11 +24,11 @@ const jobLeaf = "own"
 // CreateStepGroup creates a step's cgroup inside the slot. A nonzero memoryMB lowers its memory
 // limit, and its processes cannot open the device files in deny. Set tasks if CreateTaskGroup will
 // be used.
-func (s *Slot) Part(name string, memoryMB uint64, deny []string, tasks bool) (*Part, error) {
-	if s.pool.tree.DeviceRules() != nil {
+func (s *Slot) CreateStepGroup(name string, memoryMB uint64, deny []string, tasks bool) (*StepGroup, error) {
+	if s.pool.tree.DeviceRulesError() != nil {
 		deny = nil
 	}
-	p := &Part{Group: Group{name: s.name + "/" + name, dirs: map[string]string{}, unified: s.unified}}
+	p := &StepGroup{Group: Group{name: s.name + "/" + name, dirs: map[string]string{}, unified: s.unified}}
 	nested := map[string]bool{"freezer": s.v2 == "", "devices": len(deny) > 0 || tasks, "memory": memoryMB > 0 || s.v2 == "" && s.dirs["freezer"] == ""}
 	for _, c := range v1Controllers {
 		switch dir := s.dirs[c]; {
@@ -72,7 +72,7 @@ func (s *Slot) Part(name string, memoryMB uint64, deny []string, tasks bool) (*P
 // CreateTaskGroup creates a nested cgroup for a task that additionally cannot open the device
 // files in deny. It returns the directories to join, like V1Dirs and V2Dir. The cgroup is removed
 // with the step's.
-func (p *Part) Task(name string, deny []string) (v1Dirs []string, v2Dir string, err error) {
+func (p *StepGroup) CreateTaskGroup(name string, deny []string) (v1Dirs []string, v2Dir string, err error) {
 	t := &Group{name: p.name + "/" + name, dirs: map[string]string{}, unified: p.unified}
 	v1Dirs = slices.Clone(p.v1Dirs)
 	v2Dir = p.v2
@@ -97,7 +97,7 @@ func (p *Part) Task(name string, deny []string) (v1Dirs []string, v2Dir string, 
 }
 
 // LimitsMemory reports whether the step has its own memory limit.
-func (p *Part) LimitsMemory() bool { return p.limits.MemoryMB > 0 }
+func (p *StepGroup) LimitsMemory() bool { return p.limits.MemoryMB > 0 }
 
 // enableStepLimits lets the children of a v2 cgroup have memory limits, which requires moving its
 // own processes to jobLeaf. The slot is not reused afterwards.
@@ -129,12 +129,12 @@ func (s *Slot) enableStepLimits() error {
 }
 
 // V1Dirs returns the v1 directories that a process of the step must join.
-func (p *Part) Join1() []string { return p.v1Dirs }
+func (p *StepGroup) V1Dirs() []string { return p.v1Dirs }
 
 // AddProcess moves a running process into the slot, which is then not reused.
-func (s *Slot) Enter(pid int) error {
+func (s *Slot) AddProcess(pid int) error {
 	s.retire()
-	for _, dir := range s.Join1() {
+	for _, dir := range s.V1Dirs() {
 		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (s *Slot) Enter(pid int) error {
 }
 
 // NonStepPIDs returns the job's processes that are in no step's cgroup.
-func (s *Slot) OwnPIDs() []int {
+func (s *Slot) NonStepPIDs() []int {
 	var out []int
 	for _, dir := range []string{s.trackingDir(), filepath.Join(s.trackingDir(), jobLeaf)} {
 		pids, _ := cgroups.GetPids(dir) // the leaf may not exist

@@ -34,7 +34,7 @@ type Tree struct {
 var v1Controllers = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct", "hugetlb"}
 
 // ErrUnavailable is returned by Open if cgroups cannot be created on this host.
-var ErrNone = errors.New("cgroups are unavailable")
+var ErrUnavailable = errors.New("cgroups are unavailable")
 
 // Open creates directories called name below the daemon's own cgroups. If saved, the output of
 // BaseDirs from a previous noded process, lists directories that still exist, it uses those
@@ -44,13 +44,13 @@ func Open(name string, saved []string) (*Tree, error) {
 		return t, nil
 	}
 	if name == "" || strings.Contains(name, "/") {
-		return nil, fmt.Errorf("%w: invalid cgroup name %q", ErrNone, name)
+		return nil, fmt.Errorf("%w: invalid cgroup name %q", ErrUnavailable, name)
 	}
 	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("%w: not running as root", ErrNone)
+		return nil, fmt.Errorf("%w: not running as root", ErrUnavailable)
 	}
 	if !cgroups.PathExists(fs2.UnifiedMountpoint) { // the library would panic
-		return nil, fmt.Errorf("%w: %s does not exist", ErrNone, fs2.UnifiedMountpoint)
+		return nil, fmt.Errorf("%w: %s does not exist", ErrUnavailable, fs2.UnifiedMountpoint)
 	}
 	t := &Tree{v1: map[string]string{}}
 	for _, c := range v1Controllers {
@@ -63,7 +63,7 @@ func Open(name string, saved []string) (*Tree, error) {
 		}
 		dir := filepath.Join(own, name)
 		if err := createBaseV1(c, dir); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrNone, err)
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 		t.v1[c] = dir
 	}
@@ -74,11 +74,11 @@ func Open(name string, saved []string) (*Tree, error) {
 		}
 		t.unified = len(t.v1) == 0
 		if err := t.openV2(mount, filepath.Join(mount, own[""]), name); err != nil && t.unified {
-			return nil, fmt.Errorf("%w: %w", ErrNone, err)
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
 	if t.v2 == "" && len(t.v1) == 0 {
-		return nil, fmt.Errorf("%w: no hierarchy is mounted", ErrNone)
+		return nil, fmt.Errorf("%w: no hierarchy is mounted", ErrUnavailable)
 	}
 	t.deviceRulesErr = t.probeDeviceRules()
 	return t, nil
@@ -160,7 +160,7 @@ func (t *Tree) undoDelegate(parent string) {
 // BaseDirs lists the tree's directories as "controller directory" lines, for the next noded
 // process and for tools that kill all jobs of a node. The v2 hierarchy is listed as "2", or
 // "2pure" in unified mode, and the daemon's own cgroup as "daemon".
-func (t *Tree) Bases() []string {
+func (t *Tree) BaseDirs() []string {
 	var out []string
 	for _, c := range v1Controllers {
 		if t.v1[c] != "" {
@@ -181,7 +181,7 @@ func (t *Tree) Bases() []string {
 
 // Close removes the tree's directories, unless they contain jobs.
 func (t *Tree) Close() {
-	for _, line := range t.Bases() {
+	for _, line := range t.BaseDirs() {
 		_, dir, _ := strings.Cut(line, " ")
 		unix.Rmdir(dir)
 	}

@@ -13,7 +13,7 @@ import (
 
 // MaxReadInterval is the longest allowed time between two calls of Meter.Joules. The counters wrap
 // at about 60,000 J, which takes about ten minutes for memory and five for a processor.
-const ReadWithin = time.Minute
+const MaxReadInterval = time.Minute
 
 // Meter sums the energy counters of one machine. It is safe for concurrent use.
 type Meter struct {
@@ -32,7 +32,7 @@ type zone struct {
 
 // NewMeter returns a meter for the package and DRAM counters under sys, normally /sys. It returns
 // nil if none is readable, as on most virtual machines and without root.
-func Find(sys fs.FS) *Meter {
+func NewMeter(sys fs.FS) *Meter {
 	const dir = "class/powercap"
 	entries, err := fs.ReadDir(sys, dir)
 	if err != nil {

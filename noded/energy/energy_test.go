@@ -25,7 +25,7 @@ func set(sys fstest.MapFS, dir, file, text string) {
 
 func TestMeter_CountsPackagesAndDRAM(t *testing.T) {
 	sys := machine()
-	m := Find(sys)
+	m := NewMeter(sys)
 	if n := m.Joules(); n != 0 {
 		t.Errorf("%d J before anything was consumed", n)
 	}
@@ -56,7 +56,7 @@ func TestNewMeter_NoCounters(t *testing.T) {
 		}
 	}
 	for _, sys := range []fstest.MapFS{{}, locked} {
-		if m := Find(sys); m != nil || m.Joules() != 0 {
+		if m := NewMeter(sys); m != nil || m.Joules() != 0 {
 			t.Errorf("a meter without counters: %+v", m)
 		}
 	}

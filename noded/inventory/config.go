@@ -11,16 +11,16 @@ import (
 // WithConfig returns a copy of the inventory with the device and topology settings from
 // cluster.toml, replacing any applied earlier. The receiver is unchanged, since launches may be
 // reading it.
-func (inv *Inventory) Learn(w *pb.Welcome) *Inventory {
+func (inv *Inventory) WithConfig(w *pb.NodeConfig) *Inventory {
 	out := *inv
-	out.Open = w.OpenDevices
+	out.Unrestricted = w.OpenDevices
 	out.NICVariables = w.NicVariables
 	out.Address = w.TopologyAddress
 	out.AddressPattern = w.TopologyPattern
 	out.HugePageSizes = w.HugePageSizes
-	out.Roles = nil
+	out.NICRoles = nil
 	for _, c := range w.NicRoles {
-		out.Roles = append(out.Roles, gres.NIC{Name: c.Name, Role: gres.Role(c.Role)})
+		out.NICRoles = append(out.NICRoles, gres.NIC{Name: c.Name, Role: gres.NICRole(c.Role)})
 	}
 	out.detected = cmp.Or(inv.detected, inv)
 	out.renumber(w.Devices)
@@ -46,10 +46,10 @@ func (inv *Inventory) renumber(list []*pb.Device) {
 		declared = append(declared, gres.Device{Name: d.Name, Type: d.Type, File: d.File})
 	}
 	for _, d := range inv.detectedDevices() {
-		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, Visible: d.Visible})
+		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, VisibleEnv: d.Visible})
 	}
 	inv.Devices = nil
-	inv.detectedIndex = gres.Identify(declared, found)
+	inv.detectedIndex = gres.MatchDetected(declared, found)
 	for i, d := range list {
 		var x Device
 		if k := inv.detectedIndex[i]; k >= 0 {

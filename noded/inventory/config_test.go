@@ -12,7 +12,7 @@ import (
 
 // twoCards returns the inventory detected on a node with two PCI devices of the given class and
 // vendor.
-func twoCards(t *testing.T, class, vendor string, nvidia ...topo.NVIDIAGPU) *Inventory {
+func twoCards(t *testing.T, class, vendor string, nvidia ...topo.NVMLGPU) *Inventory {
 	sys := fstest.MapFS{}
 	for i := range 2 {
 		for name, text := range map[string]string{"class": class, "vendor": vendor, fmt.Sprint("drm/renderD", 128+i): ""} {
@@ -28,8 +28,8 @@ func twoCards(t *testing.T, class, vendor string, nvidia ...topo.NVIDIAGPU) *Inv
 
 func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 	mig := twoCards(t, "0x030200", "0x10de",
-		topo.NVIDIAGPU{Bus: "0000:00:00.0", Slices: []topo.NVIDIASlice{{UUID: "MIG-a", Profile: "1c", File: "cap"}, {UUID: "MIG-b", Profile: "1c", File: "cap"}}},
-		topo.NVIDIAGPU{Bus: "0000:01:00.0", Minor: 1, Model: "A100", UUID: "GPU-c"})
+		topo.NVMLGPU{Bus: "0000:00:00.0", Slices: []topo.MIGSlice{{UUID: "MIG-a", Profile: "1c", File: "cap"}, {UUID: "MIG-b", Profile: "1c", File: "cap"}}},
+		topo.NVMLGPU{Bus: "0000:01:00.0", Minor: 1, Model: "A100", UUID: "GPU-c"})
 	for _, c := range []struct {
 		found            *Inventory
 		declared         *pb.Device
@@ -42,11 +42,11 @@ func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 		{mig, &pb.Device{Name: "gpu", Type: "1c"}, "/dev/nvidia1", "CUDA_VISIBLE_DEVICES=MIG-a"},
 		{mig, &pb.Device{Name: "gpu", Type: "a100"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
 	} {
-		earlier := c.found.Learn(&pb.Welcome{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
-		inv := earlier.Learn(&pb.Welcome{Devices: []*pb.Device{c.declared}})
-		held := []*pb.PartDevice{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
-		denied := strings.Join(inv.Denied(held), " ")
-		variable := strings.Join(inv.Visible(held, nil, false), " ")
+		earlier := c.found.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
+		inv := earlier.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{c.declared}})
+		held := []*pb.AllocatedGres{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
+		denied := strings.Join(inv.DeniedToJob(held), " ")
+		variable := strings.Join(inv.VisibleEnv(held, nil, false), " ")
 		if denied != c.denied || variable != c.variable {
 			t.Errorf("%v: got %s with %s denied, want %s with %s denied", c.declared, variable, denied, c.variable, c.denied)
 		}

@@ -33,8 +33,8 @@ const nicsVariable = "MUSTER_JOB_NICS"
 // VisibleEnv returns the environment entries that select the devices in held, which are those the
 // job can open. If given is not nil, it narrows them to one task's devices. restricted is true if
 // the kernel denies jobs access to other devices.
-func (inv *Inventory) Visible(held []*pb.PartDevice, given func(name string, index int) bool, restricted bool) []string {
-	constrained := restricted && !inv.Open
+func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name string, index int) bool, restricted bool) []string {
+	constrained := restricted && !inv.Unrestricted
 	hasSlices := slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.Parent != "" })
 	var accessible []env.Device
 	gpus := &bitset.Set{}
@@ -57,7 +57,7 @@ func (inv *Inventory) Visible(held []*pb.PartDevice, given func(name string, ind
 			ByUUID:    hasSlices,
 			File:      d.File,
 			Variables: d.Visible,
-			Given:     assigned,
+			Assigned:  assigned,
 		})
 	}
 	out := env.VisibleDevices(accessible, constrained)
@@ -80,7 +80,7 @@ func (inv *Inventory) Visible(held []*pb.PartDevice, given func(name string, ind
 func (inv *Inventory) DeviceVariables() []string {
 	var all []env.Device
 	for _, d := range inv.Devices {
-		all = append(all, env.Device{Name: d.Name, Type: d.Type, Variables: d.Visible, Given: true})
+		all = append(all, env.Device{Name: d.Name, Type: d.Type, Variables: d.Visible, Assigned: true})
 	}
 	out := env.VisibleDevices(all, false)
 	for i, e := range out {
@@ -155,7 +155,7 @@ func loadTopology(file string) (*topo.Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read device topology: %w", err)
 	}
-	m, err := topo.Read(text)
+	m, err := topo.Parse(text)
 	if err != nil {
 		return nil, fmt.Errorf("parse device topology %s: %w", file, err)
 	}
@@ -163,14 +163,14 @@ func loadTopology(file string) (*topo.Machine, error) {
 }
 
 // detectGPUs adds the GPUs found in sysfs.
-func (inv *Inventory) detectGPUs(sys fs.FS, nvidia []topo.NVIDIAGPU) error {
-	m, err := topo.Sysfs(sys, nvidia)
+func (inv *Inventory) detectGPUs(sys fs.FS, nvidia []topo.NVMLGPU) error {
+	m, err := topo.Detect(sys, nvidia)
 	if m == nil || err != nil {
 		return err
 	}
 	for i := range m.Devices {
 		d := &m.Devices[i]
-		inv.Devices = append(inv.Devices, Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Parent: m.Parents[i], Visible: d.Visible})
+		inv.Devices = append(inv.Devices, Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Parent: m.Parents[i], Visible: d.VisibleEnv})
 	}
 	inv.applyTopology(m)
 	return nil
@@ -178,7 +178,7 @@ func (inv *Inventory) detectGPUs(sys fs.FS, nvidia []topo.NVIDIAGPU) error {
 
 // MissingDevices returns a message that lists missing device files, as when a driver is not
 // loaded, or "" if all exist.
-func (inv *Inventory) Missing() string {
+func (inv *Inventory) MissingDevices() string {
 	var missing []string
 	for i := range inv.Devices {
 		if file := inv.Devices[i].File; file != "" && !slices.Contains(missing, file) {
@@ -196,7 +196,7 @@ func (inv *Inventory) Missing() string {
 // UnknownNICs returns the NICs that have a role in cluster.toml but were not detected.
 func (inv *Inventory) UnknownNICs() []string {
 	var out []string
-	for _, declared := range inv.Roles {
+	for _, declared := range inv.NICRoles {
 		if !slices.ContainsFunc(inv.NICs, func(c gres.NIC) bool { return c.Name == declared.Name }) {
 			out = append(out, declared.Name)
 		}
@@ -205,7 +205,7 @@ func (inv *Inventory) UnknownNICs() []string {
 }
 
 // HugePages returns how many pages of each of HugePageSizes a job with the GRES in held may use.
-func (inv *Inventory) HugePages(held []*pb.PartDevice) map[uint64]uint64 {
+func (inv *Inventory) HugePages(held []*pb.AllocatedGres) map[uint64]uint64 {
 	if len(inv.HugePageSizes) == 0 {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (inv *Inventory) HugePages(held []*pb.PartDevice) map[uint64]uint64 {
 		pages[size] = 0
 	}
 	for _, d := range held {
-		if size, _ := gres.PageSize(d.Type); d.Name == gres.HugePages && slices.Contains(inv.HugePageSizes, size) {
+		if size, _ := gres.ParsePageSize(d.Type); d.Name == gres.HugePages && slices.Contains(inv.HugePageSizes, size) {
 			pages[size] += d.Count
 		}
 	}
@@ -222,8 +222,8 @@ func (inv *Inventory) HugePages(held []*pb.PartDevice) map[uint64]uint64 {
 }
 
 // DeniedToJob returns the device files that a job with the GRES in held may not open.
-func (inv *Inventory) Denied(held []*pb.PartDevice) []string {
-	if inv.Open {
+func (inv *Inventory) DeniedToJob(held []*pb.AllocatedGres) []string {
+	if inv.Unrestricted {
 		return nil
 	}
 	return inv.unneededFiles(held, func(*Device) bool { return true })
@@ -231,8 +231,8 @@ func (inv *Inventory) Denied(held []*pb.PartDevice) []string {
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may
 // not.
-func (inv *Inventory) Withheld(job, step []*pb.PartDevice) []string {
-	if inv.Open {
+func (inv *Inventory) DeniedToStep(job, step []*pb.AllocatedGres) []string {
+	if inv.Unrestricted {
 		return nil
 	}
 	return inv.unneededFiles(step, func(d *Device) bool { return isHeld(job, d) })
@@ -240,7 +240,7 @@ func (inv *Inventory) Withheld(job, step []*pb.PartDevice) []string {
 
 // unneededFiles returns the files of the devices matched by include that the held devices do not
 // need. MIG slices of one GPU share files.
-func (inv *Inventory) unneededFiles(held []*pb.PartDevice, include func(*Device) bool) []string {
+func (inv *Inventory) unneededFiles(held []*pb.AllocatedGres, include func(*Device) bool) []string {
 	skip := map[string]bool{"": true}
 	for i := range inv.Devices {
 		if d := &inv.Devices[i]; isHeld(held, d) {
@@ -261,8 +261,8 @@ func (inv *Inventory) unneededFiles(held []*pb.PartDevice, include func(*Device)
 	return out
 }
 
-func isHeld(held []*pb.PartDevice, d *Device) bool {
-	return slices.ContainsFunc(held, func(p *pb.PartDevice) bool { return p.Name == d.Name && slices.Contains(p.Index, d.Index) })
+func isHeld(held []*pb.AllocatedGres, d *Device) bool {
+	return slices.ContainsFunc(held, func(p *pb.AllocatedGres) bool { return p.Name == d.Name && slices.Contains(p.Index, d.Index) })
 }
 
 // addDevicesTo adds the detected devices, NICs and links to the message for the controllers.
@@ -285,11 +285,11 @@ func (inv *Inventory) addDevicesTo(m *pb.Inventory) {
 // nicsNear returns the fabric NICs near the given GPUs, which are identified by their host
 // indexes.
 func (inv *Inventory) nicsNear(gpus *bitset.Set) []string {
-	g := gres.Inventory{NICs: inv.NICs, Roles: inv.Roles, Links: inv.Links}
+	g := gres.Inventory{NICs: inv.NICs, Roles: inv.NICRoles, Links: inv.Links}
 	for _, d := range inv.detectedDevices() {
 		if d.Name == "gpu" {
 			g.Devices = append(g.Devices, gres.Device{Name: d.Name, Index: int(d.Index)})
 		}
 	}
-	return g.NICsNear(gpus.Has)
+	return g.NearestNICs(gpus.Has)
 }

@@ -34,7 +34,7 @@ func declaredAs(t *testing.T, name, description string) (*Inventory, error) {
 			t.Fatal(err)
 		}
 	}
-	return Take(declare, nil)
+	return Detect(declare, nil)
 }
 
 func TestTopology_Applied(t *testing.T) {
@@ -52,7 +52,7 @@ func TestTopology_Applied(t *testing.T) {
 			t.Errorf("%s %d is near %v, want %v", m.Devices[i].Name, m.Devices[i].Index, m.Devices[i].Cores, want)
 		}
 	}
-	if m.Nics[1].Name != "mlx5_1" || m.Nics[1].Role != uint32(gres.Fabric) || m.Links[1] != uint32(gres.LinkOf(gres.NV, 4)) {
+	if m.Nics[1].Name != "mlx5_1" || m.Nics[1].Role != uint32(gres.RoleFabric) || m.Links[1] != uint32(gres.NewLink(gres.NV, 4)) {
 		t.Errorf("NICs %v, links %v", m.Nics, m.Links)
 	}
 	if got := inv.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
@@ -96,21 +96,21 @@ func write(t *testing.T, text string) string {
 
 func TestWithConfig_MergesDevices(t *testing.T) {
 	found := &Inventory{Devices: []Device{{Name: "gpu", Index: 0, File: "/dev/nvidia0", UUID: "GPU-1"}}}
-	got := found.Learn(&pb.Welcome{NicVariables: []string{"NCCL_IB_HCA"}, Devices: []*pb.Device{
+	got := found.WithConfig(&pb.NodeConfig{NicVariables: []string{"NCCL_IB_HCA"}, Devices: []*pb.Device{
 		{Name: "gpu", Type: "a100", Index: 0, File: "/dev/other", Visible: "V"}, {Name: "tpu", Index: 0, File: "/dev/accel0"}}})
 	want := []Device{{Name: "gpu", Type: "a100", File: "/dev/nvidia0", UUID: "GPU-1", Visible: "V"}, {Name: "tpu", File: "/dev/accel0"}}
-	if !slices.Equal(got.Devices, want) || got.Open {
+	if !slices.Equal(got.Devices, want) || got.Unrestricted {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if len(found.Devices) != 1 || found.Devices[0].Type != "" {
 		t.Errorf("WithConfig modified its receiver: %+v", found)
 	}
-	deny := got.Denied([]*pb.PartDevice{{Name: "gpu", Count: 1, Index: []uint32{0}}})
+	deny := got.DeniedToJob([]*pb.AllocatedGres{{Name: "gpu", Count: 1, Index: []uint32{0}}})
 	if !slices.Equal(deny, []string{"/dev/accel0"}) {
 		t.Errorf("files denied to a job with the GPU = %v, want /dev/accel0", deny)
 	}
-	if open := got.Learn(&pb.Welcome{OpenDevices: true}); open.Denied(nil) != nil {
-		t.Errorf("files denied with open devices = %v, want none", open.Denied(nil))
+	if open := got.WithConfig(&pb.NodeConfig{OpenDevices: true}); open.DeniedToJob(nil) != nil {
+		t.Errorf("files denied with open devices = %v, want none", open.DeniedToJob(nil))
 	}
 }
 
@@ -119,13 +119,13 @@ func TestWithConfig_NICRolesOverrideDetected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []*pb.NIC{{Name: "mlx5_1", Role: uint32(gres.Storage)}, {Name: "mlx5_0", Role: uint32(gres.Fabric)}} {
-		inv = inv.Learn(&pb.Welcome{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.Control)}}})
+	for _, c := range []*pb.NIC{{Name: "mlx5_1", Role: uint32(gres.RoleStorage)}, {Name: "mlx5_0", Role: uint32(gres.RoleFabric)}} {
+		inv = inv.WithConfig(&pb.NodeConfig{NicRoles: []*pb.NIC{c, {Name: "eth9", Role: uint32(gres.RoleControl)}}})
 		if got := inv.nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_0"}) || !slices.Equal(inv.UnknownNICs(), []string{"eth9"}) {
 			t.Errorf("with %v: NICs near GPU 1 = %v, unknown NICs = %v", c, got, inv.UnknownNICs())
 		}
 	}
-	if got := inv.Learn(&pb.Welcome{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
+	if got := inv.WithConfig(&pb.NodeConfig{}).nicsNear(bitset.Of(1)); !slices.Equal(got, []string{"mlx5_1"}) {
 		t.Errorf("without roles: NICs near GPU 1 = %v", got)
 	}
 }

@@ -25,16 +25,16 @@ type Inventory struct {
 	MemoryMB, TmpDiskMB                     uint64
 	Devices                                 []Device
 	NICs                                    []gres.NIC
-	Roles                                   []gres.NIC // NIC roles configured in cluster.toml
+	NICRoles                                []gres.NIC // NIC roles configured in cluster.toml
 	HugePageSizes                           []uint64   // page sizes in bytes for which job usage is enforced
 	Links                                   gres.Links // interconnects between GPUs and NICs
-	Open                                    bool       // jobs may open all devices
+	Unrestricted                            bool       // jobs may open all devices
 	NICVariables                            []string   // extra variables set to the NICs near a job's GPUs
 	Address, AddressPattern                 string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
 	HostName                                string     // declared host name; "" if none
 	Cores                                   [][]int    // CPU numbers of each core; nil if the declared CPUs are not real
-	Booted                                  time.Time
-	Counters                                string // sysfs root with the energy counters; "" if there is none
+	BootTime                                time.Time
+	EnergyDir                               string // sysfs root with the energy counters; "" if there is none
 
 	detected      *Inventory // the inventory before WithConfig; nil if this is it
 	detectedIndex []int      // index of each device in detected.Devices; -1 if only configured
@@ -42,18 +42,18 @@ type Inventory struct {
 
 // Detect returns the inventory declared in the file declare or, if that is "", the machine's real
 // hardware. gpus supplies details of NVIDIA GPUs and may be nil.
-func Take(declare string, gpus *NVIDIA) (*Inventory, error) {
+func Detect(declare string, gpus *NVIDIA) (*Inventory, error) {
 	machine, err := detectMachine("/sys/devices/system/cpu")
 	if err != nil {
 		return nil, err
 	}
-	machine.Booted = bootTime()
+	machine.BootTime = bootTime()
 	if declare == "" {
-		var known []topo.NVIDIAGPU
+		var known []topo.NVMLGPU
 		if gpus != nil {
 			known = gpus.GPUs
 		}
-		machine.Counters = "/sys"
+		machine.EnergyDir = "/sys"
 		err := machine.detectGPUs(os.DirFS("/sys"), known)
 		return machine, err
 	}
@@ -70,7 +70,7 @@ func (machine *Inventory) withDeclaration(declare string) (*Inventory, error) {
 	inv := &Inventory{
 		Sockets: max(d.Sockets, 1), CoresPerSocket: max(d.CoresPerSocket, 1), ThreadsPerCore: max(d.Threads, 1),
 		MemoryMB: cmp.Or(d.MemoryMB, machine.MemoryMB), TmpDiskMB: cmp.Or(d.TmpDiskMB, machine.TmpDiskMB),
-		HostName: d.HostName, Booted: machine.Booted, Counters: d.Counters,
+		HostName: d.HostName, BootTime: machine.BootTime, EnergyDir: d.Counters,
 	}
 	if d.Real {
 		if n := inv.Sockets * inv.CoresPerSocket; int(n) > len(machine.Cores) {
@@ -103,7 +103,7 @@ func (inv *Inventory) presentAsGPUs() {
 	}
 	for i := range inv.Devices {
 		d := &inv.Devices[i]
-		if variable := gres.MakersVariable(d.Name); variable != "" {
+		if variable := gres.VendorVisibleEnv(d.Name); variable != "" {
 			d.Index = uint32(inv.count("gpu")) // before d itself counts as a GPU
 			d.Name = "gpu"
 			d.Visible = variable

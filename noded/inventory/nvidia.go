@@ -23,7 +23,7 @@ import (
 type NVIDIA struct {
 	program string
 	log     *slog.Logger
-	GPUs    []topo.NVIDIAGPU // as reported when the helper started
+	GPUs    []topo.NVMLGPU // as reported when the helper started
 
 	cmd   *exec.Cmd
 	lines *bufio.Scanner
@@ -83,14 +83,14 @@ func (n *NVIDIA) start() error {
 }
 
 // readLine blocks until the helper writes a line.
-func (n *NVIDIA) readLine() (*topo.NVIDIALine, error) {
+func (n *NVIDIA) readLine() (*topo.NVMLMessage, error) {
 	if !n.lines.Scan() {
 		if err := n.lines.Err(); err != nil {
 			return nil, fmt.Errorf("%s: %w", n.program, err)
 		}
 		return nil, fmt.Errorf("%s: %w", n.program, io.ErrUnexpectedEOF)
 	}
-	return topo.ReadNVIDIA(n.lines.Bytes())
+	return topo.ParseNVMLMessage(n.lines.Bytes())
 }
 
 // stop kills the helper, which also unblocks readLine.
@@ -101,7 +101,7 @@ func (n *NVIDIA) stop() {
 
 // Watch calls onError for each GPU error until ctx is canceled. It restarts the helper if it
 // exits.
-func (n *NVIDIA) Watch(ctx context.Context, onError func(*topo.NVIDIAError)) {
+func (n *NVIDIA) Watch(ctx context.Context, onError func(*topo.XIDError)) {
 	for ctx.Err() == nil {
 		var canceled atomic.Bool
 		unhook := context.AfterFunc(ctx, func() {
@@ -128,7 +128,7 @@ func (n *NVIDIA) Watch(ctx context.Context, onError func(*topo.NVIDIAError)) {
 }
 
 // forwardErrors calls onError for each GPU error until the helper exits.
-func (n *NVIDIA) forwardErrors(onError func(*topo.NVIDIAError)) error {
+func (n *NVIDIA) forwardErrors(onError func(*topo.XIDError)) error {
 	for {
 		line, err := n.readLine()
 		if err != nil {

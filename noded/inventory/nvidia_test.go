@@ -45,7 +45,7 @@ func TestNVIDIA_WatchReportsErrors(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	xids := make(chan uint64)
 	var watching sync.WaitGroup
-	watching.Go(func() { n.Watch(ctx, func(e *topo.NVIDIAError) { xids <- e.XID }) })
+	watching.Go(func() { n.Watch(ctx, func(e *topo.XIDError) { xids <- e.XID }) })
 	defer watching.Wait()
 	defer cancel()
 	pipe, err := os.OpenFile(errors, os.O_RDWR, 0) // read-write, so that the helper does not see EOF

@@ -45,7 +45,7 @@ func FuzzJournal(f *testing.F) {
 
 // Any input is either rejected or survives a round trip.
 func FuzzParseRecord(f *testing.F) {
-	b, err := encodeRecord(recordLaunch, Record{Index: 5, Instance: "i", Box: "b", Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"}})
+	b, err := encodeRecord(recordLaunch, Record{Index: 5, Instance: "i", TrackerID: "b", Launch: &pb.Launch{Attempt: &pb.Attempt{Job: 1}, User: "alice"}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func FuzzParseRecord(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if again, err := parseRecord(written[5:]); err != nil || again.Index != r.Index || again.Box != r.Box || !proto.Equal(again.Launch, r.Launch) {
+		if again, err := parseRecord(written[5:]); err != nil || again.Index != r.Index || again.TrackerID != r.TrackerID || !proto.Equal(again.Launch, r.Launch) {
 			t.Errorf("%+v became %+v, %v", r, again, err)
 		}
 	})

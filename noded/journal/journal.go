@@ -30,7 +30,7 @@ type Journal struct {
 
 	// OnError is called repeatedly with the error while reports cannot be written, and with nil
 	// once they can again. It runs on the goroutine of Run.
-	Trouble func(error)
+	OnError func(error)
 
 	mu      sync.Mutex
 	pending []pendingOp // at most a few per attempt on the node
@@ -57,14 +57,14 @@ func Open(dir string) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), flush: make(chan struct{}, 1), Trouble: func(error) {}}, nil
+	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), flush: make(chan struct{}, 1), OnError: func(error) {}}, nil
 }
 
 // Close closes a journal on which Run was never called.
 func (j *Journal) Close() { j.log.close() }
 
 // Unacked returns the unacknowledged reports in sequence order. Call it before the first Put.
-func (j *Journal) Unsent() ([]*pb.Report, error) {
+func (j *Journal) Unacked() ([]*pb.Report, error) {
 	var out []*pb.Report
 	for _, number := range j.log.liveNumbers() {
 		r := new(pb.Report)
@@ -78,7 +78,7 @@ func (j *Journal) Unsent() ([]*pb.Report, error) {
 
 // AssignNumber gives a report the next sequence number. It must be called only from the node's
 // event loop.
-func (j *Journal) Number(r *pb.Report) {
+func (j *Journal) AssignNumber(r *pb.Report) {
 	r.Number = j.next
 	j.next++
 }
@@ -95,7 +95,7 @@ func (j *Journal) Put(r *pb.Report, done func()) {
 
 // FlushSoon hints that no more reports are expected for now, so queued ones need not wait for a
 // larger batch.
-func (j *Journal) Hurry() {
+func (j *Journal) FlushSoon() {
 	select {
 	case j.flush <- struct{}{}:
 	default:
@@ -103,7 +103,7 @@ func (j *Journal) Hurry() {
 }
 
 // Delete removes an acknowledged report as part of a later write.
-func (j *Journal) Forget(number uint64) { j.add(pendingOp{acked: number}) }
+func (j *Journal) Delete(number uint64) { j.add(pendingOp{acked: number}) }
 
 func (j *Journal) add(w pendingOp) {
 	j.mu.Lock()
@@ -190,7 +190,7 @@ func (j *Journal) commit(ctx context.Context, batch []pendingOp) {
 		}
 		failures++
 		if failures >= failuresBeforeError {
-			j.Trouble(err)
+			j.OnError(err)
 		}
 		select {
 		case <-time.After(backoff/2 + mrand.N(backoff)):
@@ -199,7 +199,7 @@ func (j *Journal) commit(ctx context.Context, batch []pendingOp) {
 		}
 	}
 	if failures >= failuresBeforeError {
-		j.Trouble(nil)
+		j.OnError(nil)
 	}
 	for _, w := range batch {
 		if w.done != nil {

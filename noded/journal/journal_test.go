@@ -189,7 +189,7 @@ func TestJournal_RetriesFailedWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	states := make(chan error, 100)
-	j.Trouble = func(err error) { states <- err }
+	j.OnError = func(err error) { states <- err }
 	restore := breakJournal(t, dir, j)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -198,7 +198,7 @@ func TestJournal_RetriesFailedWrites(t *testing.T) {
 		close(ended)
 	}()
 	r := &pb.Report{Attempt: &pb.Attempt{Job: 7}, Detail: "x\xffy"} // invalid UTF-8
-	j.Number(r)
+	j.AssignNumber(r)
 	written := make(chan struct{})
 	j.Put(r, func() { close(written) })
 	if err := <-states; err == nil {
@@ -222,7 +222,7 @@ func TestJournal_RetriesFailedWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer j.log.close()
-	if kept, err := j.Unsent(); err != nil || len(kept) != 1 || kept[0].Number != r.Number || kept[0].Attempt.Job != 7 {
+	if kept, err := j.Unacked(); err != nil || len(kept) != 1 || kept[0].Number != r.Number || kept[0].Attempt.Job != 7 {
 		t.Errorf("kept %v (%v)", kept, err)
 	}
 }

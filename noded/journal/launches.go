@@ -30,10 +30,10 @@ type Launches struct {
 
 // Record is the stored state of one launch.
 type Record struct {
-	Instance string // ID of the shepherd that got the job; "" if none did
-	Index    uint64 // Raft index of the message that requested the launch
-	Launch   *pb.Launch
-	Box      string // identifies the attempt's cgroups (see cgroup.Slot.ID)
+	Instance  string // ID of the shepherd that got the job; "" if none did
+	Index     uint64 // Raft index of the message that requested the launch
+	Launch    *pb.Launch
+	TrackerID string // identifies the attempt's cgroups (see cgroup.Slot.ID)
 }
 
 // attemptKey is a comparable form of pb.Attempt.
@@ -97,7 +97,7 @@ func parseRecord(b []byte) (Record, error) {
 	}
 	r := Record{Index: binary.BigEndian.Uint64(b), Launch: new(pb.Launch)}
 	b = b[8:]
-	for _, text := range []*string{&r.Instance, &r.Box} {
+	for _, text := range []*string{&r.Instance, &r.TrackerID} {
 		if len(b) < 1 || len(b) < 1+int(b[0]) {
 			return Record{}, errTruncated
 		}
@@ -116,7 +116,7 @@ func parseRecord(b []byte) (Record, error) {
 func encodeRecord(kind byte, r Record) ([]byte, error) {
 	b := append(make([]byte, 4), kind)
 	b = binary.BigEndian.AppendUint64(b, r.Index)
-	for _, text := range []string{r.Instance, r.Box} { // both fit a one-byte length
+	for _, text := range []string{r.Instance, r.TrackerID} { // both fit a one-byte length
 		b = append(append(b, byte(len(text))), text...)
 	}
 	b, err := proto.MarshalOptions{}.MarshalAppend(b, r.Launch)
@@ -126,7 +126,7 @@ func encodeRecord(kind byte, r Record) ([]byte, error) {
 
 // StripLaunch returns a copy of l without the script, environment and request. Fields that only
 // the epilog needs are kept only if there is one.
-func Bare(l *pb.Launch) *pb.Launch {
+func StripLaunch(l *pb.Launch) *pb.Launch {
 	out := &pb.Launch{
 		Attempt:   l.Attempt,
 		BootId:    l.BootId,
@@ -143,13 +143,13 @@ func Bare(l *pb.Launch) *pb.Launch {
 		Signal:    l.Signal,
 		LeaseS:    l.LeaseS,
 		Info:      &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
-		Part:      &pb.Part{MemoryMb: l.GetPart().GetMemoryMb()},
+		Resources: &pb.NodeResources{MemoryMb: l.GetResources().GetMemoryMb()},
 		Scratch:   l.Scratch,
 	}
 	if l.GetPrograms().GetEpilog() != "" {
 		out.Programs = l.Programs
 		out.Nodes = l.Nodes
-		out.Part = l.Part
+		out.Resources = l.Resources
 		out.NodeList = l.NodeList
 		out.NodeCount = l.NodeCount
 		out.Info = proto.CloneOf(l.Info)
@@ -161,7 +161,7 @@ func Bare(l *pb.Launch) *pb.Launch {
 // Add appends a record, with its launch reduced by StripLaunch.
 func (l *Launches) Add(rec Record) error {
 	launch := rec.Launch
-	rec.Launch = Bare(launch)
+	rec.Launch = StripLaunch(launch)
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
@@ -173,7 +173,7 @@ func (l *Launches) Add(rec Record) error {
 }
 
 // Remove marks an attempt's record as removed. It does nothing if there is none.
-func (l *Launches) Strike(a *pb.Attempt) error {
+func (l *Launches) Remove(a *pb.Attempt) error {
 	b, err := encodeRecord(recordRemoved, Record{Launch: &pb.Launch{Attempt: a}})
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)

@@ -14,7 +14,7 @@ import (
 )
 
 // HostCommand is the first argument that makes muster-shepherd run Host.
-const HostWord = "pmi"
+const HostCommand = "pmi"
 
 // MaxFrame is the maximum size in bytes of a message between a host and noded. It must exceed
 // maxFenceBytes.
@@ -42,43 +42,43 @@ func Host() error {
 		if daemon, err = h.reconnect.AcceptUnix(); err != nil {
 			return fmt.Errorf("wait for the node daemon to reconnect: %w", err)
 		}
-		h.conn.SpeakTo(daemon)
+		h.conn.Reconnect(daemon)
 	}
 }
 
 // HostRequest is a message from noded to a host. Exactly one field is set.
-type Order struct {
-	Begin *Program // first message; carries the socket on which noded reconnects
-	Task  *Task    // carries the socket on which the task connects
-	Met   *Fence   // data gathered from all nodes
-	End   bool     // all processes have exited
+type HostRequest struct {
+	Begin       *Program // first message; carries the socket on which noded reconnects
+	Task        *Task    // carries the socket on which the task connects
+	FenceResult *Fence   // data gathered from all nodes
+	End         bool     // all processes have exited
 }
 
 // Program describes the MPI program that a host serves.
 type Program struct {
-	Name      string
-	Size      uint32
-	Ranks     []uint32 // on this node
-	Component uint32
-	Mapping   string
-	Known     []Pair // initial key-value pairs, from the program that spawned it
+	Name         string
+	Size         uint32
+	Ranks        []uint32 // on this node
+	Component    uint32
+	Mapping      string
+	InitialPairs []Pair // initial key-value pairs, from the program that spawned it
 }
 
 // Task announces a process that is about to start.
 type Task struct{ Rank uint32 }
 
 // HostMessage is a message from a host to noded.
-type Word struct {
-	Meeting *Fence
-	Abort   string // if set, the reason to terminate the program
-	Had     uint64 // Fence.Number of the last result received
+type HostMessage struct {
+	Fence *Fence
+	Abort string // if set, the reason to terminate the program
+	Acked uint64 // Fence.Number of the last result received
 }
 
 // Code implements wire.Message.
-func (o *Order) Code(c *wire.Coder) {
+func (o *HostRequest) Code(c *wire.Coder) {
 	wire.Pointer(c, 1, &o.Begin)
 	wire.Pointer(c, 2, &o.Task)
-	wire.Pointer(c, 3, &o.Met)
+	wire.Pointer(c, 3, &o.FenceResult)
 	c.Bool(4, &o.End)
 }
 
@@ -89,7 +89,7 @@ func (p *Program) Code(c *wire.Coder) {
 	wire.Ints(c, 3, &p.Ranks)
 	wire.Uint(c, 4, &p.Component)
 	c.String(5, &p.Mapping)
-	wire.Slice(c, 6, &p.Known)
+	wire.Slice(c, 6, &p.InitialPairs)
 }
 
 // Code implements wire.Message.
@@ -98,7 +98,7 @@ func (t *Task) Code(c *wire.Coder) { wire.Uint(c, 1, &t.Rank) }
 // Code implements wire.Message.
 func (m *Fence) Code(c *wire.Coder) {
 	c.String(1, &m.Name)
-	c.Bool(2, &m.Alone)
+	c.Bool(2, &m.Broadcast)
 	wire.Slice(c, 3, &m.Pairs)
 	c.Bool(4, &m.More)
 	c.Uint64(5, &m.Number)
@@ -111,10 +111,10 @@ func (p *Pair) Code(c *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (w *Word) Code(c *wire.Coder) {
-	wire.Pointer(c, 1, &w.Meeting)
+func (w *HostMessage) Code(c *wire.Coder) {
+	wire.Pointer(c, 1, &w.Fence)
 	c.String(2, &w.Abort)
-	c.Uint64(3, &w.Had)
+	c.Uint64(3, &w.Acked)
 }
 
 // host is the state of the process that runs Host.
@@ -130,7 +130,7 @@ func (h *host) serveDaemon(daemon *net.UnixConn) (ended bool, err error) {
 	defer daemon.Close()
 	in := fdpass.NewReader(daemon)
 	for {
-		var req Order
+		var req HostRequest
 		if err := wire.ReadFrame(in, &req, MaxFrame); err != nil {
 			return false, fmt.Errorf("read from node daemon: %w", err)
 		}
@@ -140,15 +140,15 @@ func (h *host) serveDaemon(daemon *net.UnixConn) (ended bool, err error) {
 				return false, err
 			}
 			h.startServer(req.Begin)
-			h.conn.SpeakTo(daemon)
+			h.conn.Reconnect(daemon)
 		case req.Task != nil:
 			l, err := in.Listener()
 			if err != nil {
 				return false, err
 			}
 			go h.serveTask(l, int(req.Task.Rank))
-		case req.Met != nil:
-			h.handleFenceResult(req.Met)
+		case req.FenceResult != nil:
+			h.handleFenceResult(req.FenceResult)
 		case req.End:
 			return true, nil
 		}
@@ -160,9 +160,9 @@ func (h *host) startServer(p *Program) {
 	for _, rank := range p.Ranks {
 		h.server.Ranks = append(h.server.Ranks, int(rank))
 	}
-	h.server.Learn(append(p.Known, Pair{Key: MappingKey, Value: p.Mapping})...)
+	h.server.Preload(append(p.InitialPairs, Pair{Key: MappingKey, Value: p.Mapping})...)
 	h.server.Warn = func(text string) { fmt.Fprintln(os.Stderr, "slurmstepd: error:", text) }
-	h.server.Meet = func(m Fence) { h.conn.Send(m.Name, encodeMessage(Word{Meeting: &m})) }
+	h.server.SendFence = func(m Fence) { h.conn.Send(m.Name, encodeMessage(HostMessage{Fence: &m})) }
 }
 
 // serveTask accepts one task's connection and serves it.
@@ -181,12 +181,14 @@ func (h *host) serveTask(l *net.UnixListener, rank int) {
 }
 
 // abort asks noded to terminate the program.
-func (h *host) abort(reason error) { h.conn.Send("", encodeMessage(Word{Abort: reason.Error()})) }
+func (h *host) abort(reason error) {
+	h.conn.Send("", encodeMessage(HostMessage{Abort: reason.Error()}))
+}
 
 // encodeMessage returns a function that encodes msg with the current acknowledgment number.
-func encodeMessage(msg Word) func(acked uint64) []byte {
+func encodeMessage(msg HostMessage) func(acked uint64) []byte {
 	return func(acked uint64) []byte {
-		msg.Had = acked
+		msg.Acked = acked
 		return wire.AppendFrame(nil, &msg)
 	}
 }
@@ -205,10 +207,10 @@ func (h *host) handleFenceResult(result *Fence) {
 	if !isNew {
 		return
 	}
-	if err := h.server.Met(name, result.Pairs); err != nil {
+	if err := h.server.CompleteFence(name, result.Pairs); err != nil {
 		h.abort(err)
 	}
 	if confirm {
-		h.conn.Confirm(encodeMessage(Word{}))
+		h.conn.Acknowledge(encodeMessage(HostMessage{}))
 	}
 }

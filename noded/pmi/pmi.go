@@ -29,11 +29,11 @@ const (
 // completes when all nodes have contributed under the same name. A Broadcast fence has a single
 // contributor and is delivered to all nodes at once.
 type Fence struct {
-	Name   string
-	Alone  bool
-	Pairs  []Pair
-	More   bool   // further parts of the result follow
-	Number uint64 // sequence number of the result, starting at 1
+	Name      string
+	Broadcast bool
+	Pairs     []Pair
+	More      bool   // further parts of the result follow
+	Number    uint64 // sequence number of the result, starting at 1
 }
 
 // Server serves the processes of one MPI program on one node.
@@ -44,7 +44,7 @@ type Server struct {
 	Component int    // zero-based heterogeneous component of this node's processes
 	// SendFence sends this node's contribution to a fence. The result is delivered through
 	// CompleteFence.
-	Meet func(Fence)
+	SendFence func(Fence)
 	// Warn shows a message to the user. It may be nil.
 	Warn func(string)
 
@@ -93,7 +93,7 @@ func Mapping(nodeOf []int) string {
 
 // CompleteFence stores the pairs gathered by a fence and releases the processes that wait for it.
 // If none does, it only stores the pairs.
-func (s *Server) Met(name string, pairs []Pair) error {
+func (s *Server) CompleteFence(name string, pairs []Pair) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := s.storeLocked(pairs)
@@ -132,13 +132,13 @@ func (s *Server) broadcastNamed(prefix string, pairs []Pair) (name string, done 
 	name = fmt.Sprintf("%sof rank %d, %d", prefix, s.Ranks[0], s.broadcasts)
 	ch := make(chan struct{})
 	s.broadcastWaiters[name] = ch
-	go s.Meet(Fence{Name: name, Alone: true, Pairs: pairs})
+	go s.SendFence(Fence{Name: name, Broadcast: true, Pairs: pairs})
 	return name, ch
 }
 
 // Preload stores pairs before the program starts. It skips values that are too long for a process
 // to read.
-func (s *Server) Learn(pairs ...Pair) {
+func (s *Server) Preload(pairs ...Pair) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range pairs {
@@ -167,7 +167,7 @@ func (s *Server) enterBarrier(extra ...Pair) <-chan struct{} {
 	ch := make(chan struct{})
 	s.barrierWaiters = append(s.barrierWaiters, ch)
 	if len(s.barrierWaiters) == len(s.Ranks) {
-		go s.Meet(Fence{Name: s.barrierName(), Pairs: s.pendingPuts})
+		go s.SendFence(Fence{Name: s.barrierName(), Pairs: s.pendingPuts})
 		s.pendingPuts = nil
 		s.pendingBytes = 0
 	}

@@ -86,28 +86,28 @@ func newServers(t *testing.T) []*Server {
 	gather := func(m Fence) {
 		mu.Lock()
 		defer mu.Unlock()
-		if strings.HasPrefix(m.Name, SpawnName) { // respond as srun does
-			m.Pairs = []Pair{{SpawnedKey(m.Name), map[string]string{"1": "", "9": "no room"}[m.Pairs[0].Value]}}
+		if strings.HasPrefix(m.Name, SpawnPrefix) { // respond as srun does
+			m.Pairs = []Pair{{SpawnResultKey(m.Name), map[string]string{"1": "", "9": "no room"}[m.Pairs[0].Value]}}
 		}
 		pairs[m.Name] = append(pairs[m.Name], m.Pairs...)
 		arrived[m.Name]++
-		if m.Alone || arrived[m.Name] == len(nodes) {
+		if m.Broadcast || arrived[m.Name] == len(nodes) {
 			for _, n := range nodes {
-				if err := n.Met(m.Name, pairs[m.Name]); err != nil {
+				if err := n.CompleteFence(m.Name, pairs[m.Name]); err != nil {
 					t.Error(err)
 				}
 			}
 		}
 	}
 	for _, n := range nodes {
-		n.Meet = gather
+		n.SendFence = gather
 		n.Warn = func(text string) {
 			if text != errSpawn2 && text != "MPI_Comm_spawn: no room" {
 				t.Error(text)
 			}
 			warned.Add(1)
 		}
-		n.Learn(Pair{MappingKey, "(vector,(0,1,2),(1,1,1))"})
+		n.Preload(Pair{MappingKey, "(vector,(0,1,2),(1,1,1))"})
 	}
 	return nodes
 }
@@ -288,7 +288,7 @@ func TestCompleteFence_EnforcesStoreLimit(t *testing.T) {
 		for i := range pairs {
 			pairs[i].Key = strconv.Itoa(n + i)
 		}
-		if err := s.Met("", pairs); err != nil {
+		if err := s.CompleteFence("", pairs); err != nil {
 			return
 		}
 		if n > maxStoreBytes/pairOverhead {

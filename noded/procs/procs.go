@@ -23,7 +23,7 @@ import (
 // Scanner finds the processes of jobs. It recognizes them by their environment, by
 // Tracker.MarkerLimit, by session, by parent, and by having seen them before. It is safe for
 // concurrent use.
-type Finder struct {
+type Scanner struct {
 	// Agent socket path; tells this node's jobs from other nodes' on the host.
 	Socket string
 
@@ -43,13 +43,13 @@ type Process struct {
 }
 
 // MaxScanAge is how stale a scan may be when it is used to measure usage.
-const ScanAge = 50 * time.Millisecond
+const MaxScanAge = 50 * time.Millisecond
 
 // Tracker tracks the processes of one attempt. It is safe for concurrent use.
-type Box struct {
-	scanner  *Finder
+type Tracker struct {
+	scanner  *Scanner
 	Key      shepherd.Key
-	Limit    uint64 // memory limit; 0 means none
+	LimitMB  uint64 // memory limit; 0 means none
 	mu       sync.Mutex
 	leader   int             // session leader; 0 if unknown
 	known    map[int]Process // processes as last seen, by PID
@@ -58,12 +58,12 @@ type Box struct {
 }
 
 // NewTracker returns a tracker for an attempt with the given memory limit in MB, or 0 for none.
-func (s *Finder) Box(k shepherd.Key, memoryMB uint64) *Box {
-	return &Box{scanner: s, Key: k, Limit: memoryMB}
+func (s *Scanner) NewTracker(k shepherd.Key, memoryMB uint64) *Tracker {
+	return &Tracker{scanner: s, Key: k, LimitMB: memoryMB}
 }
 
 // scan reads /proc, or returns the cached scan if it is younger than maxAge.
-func (s *Finder) scan(maxAge time.Duration) ([]Process, error) {
+func (s *Scanner) scan(maxAge time.Duration) ([]Process, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.lastAt) < maxAge {
@@ -95,17 +95,17 @@ func (s *Finder) scan(maxAge time.Duration) ([]Process, error) {
 // MarkerLimit returns a resource limit whose value identifies the node and job. Descendants keep
 // it even if they leave their session and clear their environment, and Linux has not enforced
 // RLIMIT_LOCKS since 2.4.25 (getrlimit(2)).
-func (t *Box) Mark() shepherd.Limit {
+func (t *Tracker) MarkerLimit() shepherd.Limit {
 	return shepherd.Limit{Name: "LOCKS", Resource: unix.RLIMIT_LOCKS, Value: t.scanner.nodeMarker()<<32 | uint64(t.Key.Job)}
 }
 
 // nodeMarker returns the upper half of this node's markers. It never resembles a small or infinite
 // limit.
-func (s *Finder) nodeMarker() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE([]byte(s.Socket))>>2) }
+func (s *Scanner) nodeMarker() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE([]byte(s.Socket))>>2) }
 
 // read reads one process. It returns false if the process has exited, is a zombie or belongs to
 // another user.
-func (s *Finder) read(pid int) (Process, bool) {
+func (s *Scanner) read(pid int) (Process, bool) {
 	var mark unix.Rlimit
 	marked := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark) == nil && mark.Cur>>32 == s.nodeMarker()
 	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
@@ -159,7 +159,7 @@ func getenv(env []byte, name string) string {
 
 // selectLocked returns the attempt's processes in a scan and remembers them. The caller must hold
 // t.mu.
-func (t *Box) selectLocked(list []Process) []Process {
+func (t *Tracker) selectLocked(list []Process) []Process {
 	selected := map[int]Process{}
 	var out []Process
 	for grown := true; grown; {
@@ -180,7 +180,7 @@ func (t *Box) selectLocked(list []Process) []Process {
 
 // ownsLocked reports whether p belongs to the attempt, given the processes selected so far. The
 // caller must hold t.mu.
-func (t *Box) ownsLocked(p Process, selected map[int]Process) bool {
+func (t *Tracker) ownsLocked(p Process, selected map[int]Process) bool {
 	if p.Job == t.Key.Job || t.leader != 0 && p.Session == t.leader {
 		return true
 	}
@@ -192,8 +192,8 @@ func (t *Box) ownsLocked(p Process, selected map[int]Process) bool {
 }
 
 // NonStepPIDs returns the attempt's processes that do not belong to a step.
-func (t *Box) OwnPIDs() []int {
-	list, err := t.Processes(ScanAge)
+func (t *Tracker) NonStepPIDs() []int {
+	list, err := t.Processes(MaxScanAge)
 	if err != nil {
 		return nil
 	}
@@ -207,14 +207,14 @@ func (t *Box) OwnPIDs() []int {
 }
 
 // SetLeader records the PID of the attempt's first process, whose session is then tracked.
-func (t *Box) Lead(pid int) {
+func (t *Tracker) SetLeader(pid int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leader = pid
 }
 
 // Processes returns the attempt's processes, from a scan that is at most maxAge old.
-func (t *Box) Processes(maxAge time.Duration) ([]Process, error) {
+func (t *Tracker) Processes(maxAge time.Duration) ([]Process, error) {
 	t.mu.Lock() // held across the scan, so that scans are counted in order
 	defer t.mu.Unlock()
 	list, err := t.scanner.scan(maxAge)
@@ -225,7 +225,7 @@ func (t *Box) Processes(maxAge time.Duration) ([]Process, error) {
 }
 
 // PIDs returns the attempt's process IDs from a fresh scan.
-func (t *Box) PIDs() ([]int, error) {
+func (t *Tracker) PIDs() ([]int, error) {
 	list, err := t.Processes(0)
 	if err != nil {
 		return nil, err
@@ -238,7 +238,7 @@ func (t *Box) PIDs() ([]int, error) {
 }
 
 // Kill kills all of the attempt's processes and waits until they have exited or ctx is canceled.
-func (t *Box) Kill(ctx context.Context) error {
+func (t *Tracker) Kill(ctx context.Context) error {
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, 200*time.Millisecond) {
 		pids, err := t.PIDs()
 		if err != nil || len(pids) == 0 {
@@ -256,7 +256,7 @@ func (t *Box) Kill(ctx context.Context) error {
 }
 
 // Freeze sends SIGSTOP to all of the attempt's processes, or SIGCONT if on is false.
-func (t *Box) Freeze(on bool) error {
+func (t *Tracker) Freeze(on bool) error {
 	pids, err := t.PIDs()
 	if err != nil {
 		return err
@@ -272,7 +272,7 @@ func (t *Box) Freeze(on bool) error {
 }
 
 // Remove returns cgroup.ErrBusy if processes remain. There is nothing to remove.
-func (t *Box) Remove() error {
+func (t *Tracker) Remove() error {
 	pids, err := t.PIDs()
 	if err != nil {
 		return err
@@ -284,13 +284,13 @@ func (t *Box) Remove() error {
 }
 
 // V1Dirs returns nil, since there are no cgroups to join.
-func (t *Box) Join1() []string { return nil }
+func (t *Tracker) V1Dirs() []string { return nil }
 
 // V2Dir returns "", since there is no cgroup to join.
-func (t *Box) Join2() string { return "" }
+func (t *Tracker) V2Dir() string { return "" }
 
 // Share does nothing, since a Tracker is never reused for another job.
-func (t *Box) Share() (end func()) { return func() {} }
+func (t *Tracker) Share() (end func()) { return func() {} }
 
 // FreezerFile returns "", since there is no cgroup freezer.
-func (t *Box) Freezer() string { return "" }
+func (t *Tracker) FreezerFile() string { return "" }

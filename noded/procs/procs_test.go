@@ -18,9 +18,9 @@ import (
 
 // run starts a shell with a tracker's marker, as the shepherd would, and returns its first line of
 // output.
-func run(t *testing.T, limitMB uint64, script string) (*Box, string) {
+func run(t *testing.T, limitMB uint64, script string) (*Tracker, string) {
 	t.Helper()
-	tracker := (&Finder{Socket: t.TempDir()}).Box(shepherd.Key{Job: 7}, limitMB)
+	tracker := (&Scanner{Socket: t.TempDir()}).NewTracker(shepherd.Key{Job: 7}, limitMB)
 	cmd := exec.Command("sh", "-c", "read go; "+script)
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()
@@ -32,7 +32,7 @@ func run(t *testing.T, limitMB uint64, script string) (*Box, string) {
 		in.Close()
 		cmd.Wait()
 	})
-	mark := tracker.Mark()
+	mark := tracker.MarkerLimit()
 	if err := unix.Prlimit(cmd.Process.Pid, mark.Resource, &unix.Rlimit{Cur: mark.Value, Max: unix.RLIM_INFINITY}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -44,8 +44,8 @@ func run(t *testing.T, limitMB uint64, script string) (*Box, string) {
 func TestTracker_FindsOrphanByMarker(t *testing.T) {
 	own, line := run(t, 0, `echo $(env -i setsid sh -c 'sleep 30 >&- & echo $!')`)
 	orphan, _ := strconv.Atoi(line)
-	for tracker, want := range map[*Box]bool{
-		own: true, own.scanner.Box(shepherd.Key{Job: 8}, 0): false, (&Finder{Socket: "another node"}).Box(own.Key, 0): false,
+	for tracker, want := range map[*Tracker]bool{
+		own: true, own.scanner.NewTracker(shepherd.Key{Job: 8}, 0): false, (&Scanner{Socket: "another node"}).NewTracker(own.Key, 0): false,
 	} {
 		if pids, err := tracker.PIDs(); err != nil || slices.Contains(pids, orphan) != want {
 			t.Errorf("job %v of %s has PIDs %v, orphan is %d: %v", tracker.Key, tracker.scanner.Socket, pids, orphan, err)
@@ -55,11 +55,11 @@ func TestTracker_FindsOrphanByMarker(t *testing.T) {
 
 func TestSharedPagesCountOnce(t *testing.T) {
 	tracker, _ := run(t, 25, `big=$(head -c 3M /dev/zero | tr '\0' x); exec 3<&0; for i in $(seq 12); do read end <&3 & done; echo; wait`)
-	if kb := tracker.Stats().RSSKB; kb < 36<<10 || tracker.OverLimit() {
-		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, tracker.OverLimit())
+	if kb := tracker.Stats().RSSKB; kb < 36<<10 || tracker.IsOverLimit() {
+		t.Errorf("13 processes that share 3 MB have %d kB resident; over 25 MB: %v", kb, tracker.IsOverLimit())
 	}
-	tracker.Limit = 2
-	if !tracker.OverLimit() {
+	tracker.LimitMB = 2
+	if !tracker.IsOverLimit() {
 		t.Error("IsOverLimit = false for 3 MB with a limit of 2 MB")
 	}
 }
@@ -70,7 +70,7 @@ func TestCPUTimeOfKilledProcessesCounts(t *testing.T) {
 	if err := tracker.KillForMemory(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if s := tracker.Final(); s.UserUS < 30_000 || s.UserUS >= 60_000 || s.OOMKills != 1 {
+	if s := tracker.FinalStats(); s.UserUS < 30_000 || s.UserUS >= 60_000 || s.OOMKills != 1 {
 		t.Errorf("after 30 ms of work: %+v", s)
 	}
 }

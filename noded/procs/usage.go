@@ -15,7 +15,7 @@ type cpuTime struct{ user, system uint64 }
 
 // addCPULocked adds the CPU time that p has used since it was last seen. The caller must hold
 // t.mu.
-func (t *Box) addCPULocked(p Process) {
+func (t *Tracker) addCPULocked(p Process) {
 	var before cpuTime
 	if seen, ok := t.known[p.PID]; ok && seen.start == p.start {
 		before = seen.cpu
@@ -25,9 +25,9 @@ func (t *Box) addCPULocked(p Process) {
 }
 
 // Stats returns the attempt's current usage.
-func (t *Box) Stats() cgroup.Stats {
-	list, _ := t.Processes(ScanAge) // on error the usage reads as 0
-	s := t.Final()
+func (t *Tracker) Stats() cgroup.Stats {
+	list, _ := t.Processes(MaxScanAge) // on error the usage reads as 0
+	s := t.FinalStats()
 	for _, p := range list {
 		s.RSSKB += p.rssKB
 	}
@@ -36,28 +36,28 @@ func (t *Box) Stats() cgroup.Stats {
 
 // FinalStats returns the cumulative counters. They miss whatever each process used after it was
 // last scanned.
-func (t *Box) Final() cgroup.Stats {
+func (t *Tracker) FinalStats() cgroup.Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return cgroup.Stats{UserUS: t.cpu.user, SystemUS: t.cpu.system, OOMKills: t.oomKills}
 }
 
 // OOMKills returns how often KillForMemory has been called.
-func (t *Box) MemoryKills() uint64 { return t.Final().OOMKills }
+func (t *Tracker) OOMKills() uint64 { return t.FinalStats().OOMKills }
 
 // IsOverLimit reports whether the job exceeds its memory limit. Shared pages count once, as in a
 // cgroup. That is costly to measure, so it is done only if the plain RSS sum is over the limit.
-func (t *Box) OverLimit() bool {
+func (t *Tracker) IsOverLimit() bool {
 	resident := t.Stats().RSSKB // also scans, so that processes are known before they detach
-	if t.Limit == 0 || resident <= t.Limit*1024 {
+	if t.LimitMB == 0 || resident <= t.LimitMB*1024 {
 		return false
 	}
-	list, _ := t.Processes(ScanAge)
+	list, _ := t.Processes(MaxScanAge)
 	var usedKB uint64
 	for _, p := range list {
 		usedKB += p.proportionalKB()
 	}
-	return usedKB > t.Limit*1024
+	return usedKB > t.LimitMB*1024
 }
 
 // proportionalKB returns a process's proportional set size (Pss in proc_pid_smaps(5)). It falls
@@ -74,7 +74,7 @@ func (p Process) proportionalKB() (kb uint64) {
 }
 
 // KillForMemory is like Kill but also counts an OOM kill.
-func (t *Box) KillForMemory(ctx context.Context) error {
+func (t *Tracker) KillForMemory(ctx context.Context) error {
 	t.mu.Lock()
 	t.oomKills++
 	t.mu.Unlock()

@@ -16,12 +16,12 @@ import (
 // AsUserCommand is the muster-shepherd subcommand that runs a program as another user. noded uses
 // it instead of setting credentials in its own child, because a user can stop a child that has
 // their identity before it execs, which would block the forking parent forever.
-const AsUserWord = "as-user"
+const AsUserCommand = "as-user"
 
 // AsUserArgs returns the command line that runs args as the given user and kills it when its
 // parent exits. program is the path of muster-shepherd.
 func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string) []string {
-	out := []string{program, AsUserWord}
+	out := []string{program, AsUserCommand}
 	for _, id := range append([]uint32{uid, gid}, groups...) {
 		out = append(out, strconv.FormatUint(uint64(id), 10))
 	}
@@ -30,7 +30,7 @@ func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string)
 
 // AsUserMain implements AsUserCommand; args are the arguments that follow it. It returns only on
 // failure, with an exit code.
-func AsUser(args []string) int {
+func AsUserMain(args []string) int {
 	fmt.Fprintln(os.Stderr, "muster-shepherd:", execAs(args))
 	return 1
 }

@@ -144,8 +144,8 @@ func TestLaunch_StartsInCgroups(t *testing.T) {
 	c, dir := serve(t)
 	for i, then := range []string{": >ready; exec sleep 300", "until [ -e ready ]; do :; done"} { // the second job exits before the first
 		s := newSpec(dir, uint32(i+1), "while read -r line; do echo \"$line\"; done </proc/self/cgroup; "+then)
-		s.Groups1 = []string{v1}
-		s.Group2 = v2
+		s.CgroupsV1 = []string{v1}
+		s.CgroupV2 = v2
 		s.Stdout = filepath.Join(dir, fmt.Sprint("out", i))
 		c.Launch(s)
 	}

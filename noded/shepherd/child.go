@@ -39,7 +39,7 @@ func (t *thread) start(s *Spec, h *handle, proceed func() bool) (*child, *Failur
 		defer unix.Close(nsFD)
 		defer t.pool.namespaces.leave()
 	}
-	controlFD, err := dialControlFD(s.Wire)
+	controlFD, err := dialControlFD(s.ControlSocket)
 	if err != nil {
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
@@ -107,7 +107,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 	writeStderr(files.err, text)
 	s.Env, text = ensureTempDir(s.Env)
 	writeStderr(files.err, text)
-	if s.Search {
+	if s.SearchPath {
 		path, ok := searchPath(s.Path, s.Env)
 		if !ok {
 			writeStderr(files.err, fmt.Sprintf("slurmstepd: error: execve(): %s: %s\n", s.Path, strerror(unix.ENOENT)))
@@ -130,10 +130,10 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child
 	if t.root {
 		cmd.user = &syscall.Credential{Uid: s.UID, Gid: s.GID, Groups: s.Groups}
 	}
-	if s.Group2 != "" {
-		fd, err := unix.Open(s.Group2, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if s.CgroupV2 != "" {
+		fd, err := unix.Open(s.CgroupV2, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
-			return nil, &Failure{s.Key, FaultNode, 0, fmt.Sprintf("open cgroup %s: %v", s.Group2, err)}
+			return nil, &Failure{s.Key, FaultNode, 0, fmt.Sprintf("open cgroup %s: %v", s.CgroupV2, err)}
 		}
 		defer unix.Close(fd)
 		cmd.cgroup = fd
@@ -141,14 +141,14 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child
 	if controlFD >= 0 {
 		cmd.files = append(cmd.files, uintptr(controlFD)) // becomes ControlFD
 	}
-	leave := t.joinCgroups(s.Groups1, s.Group2)
-	cgroupsV1 := s.Groups1
+	leave := t.joinCgroups(s.CgroupsV1, s.CgroupV2)
+	cgroupsV1 := s.CgroupsV1
 	inheritedKB, err := t.pool.spawner.spawn(cmd, h)
 	if leave != nil {
 		leave()
 		cgroupsV1 = nil
 		if err == syscall.EAGAIN { // the job is at pids.max, which blocks forks but not migration
-			cgroupsV1 = s.Groups1
+			cgroupsV1 = s.CgroupsV1
 			inheritedKB, err = t.pool.spawner.spawn(cmd, h)
 		}
 	}
@@ -186,7 +186,7 @@ func (t *thread) forkFailure(s *Spec, files *streams, err error) *Failure {
 // detaches from it. It moves the child into any v1 cgroups it was not created in, applies limits
 // and bindings, and writes its PID into its environment, so that no job code runs without them.
 func (t *thread) setUpChild(s *Spec, pid int, files *streams, cgroupsV1 []string) error {
-	if err := AwaitStop(pid); err != nil {
+	if err := WaitForStop(pid); err != nil {
 		return err
 	}
 	id := []byte(strconv.Itoa(pid))
@@ -198,7 +198,7 @@ func (t *thread) setUpChild(s *Spec, pid int, files *streams, cgroupsV1 []string
 	writeStderr(files.err, t.setLimits(s, pid))
 	writeStderr(files.err, bindCPUs(s.CPUs, pid))
 	writeStderr(files.err, bindMemory(s.Memory, pid))
-	writeStderr(files.err, strings.ReplaceAll(s.Report, PIDMark, string(id)))
+	writeStderr(files.err, strings.ReplaceAll(s.Banner, PIDPlaceholder, string(id)))
 	if err := writePIDEnv(pid, id); err != nil {
 		return err
 	}

@@ -63,14 +63,14 @@ func (c *Client) Launch(s *Spec) {
 func (c *Client) Signal(s *Signal) { c.peer.send(&Request{Signal: s}) }
 
 // WriteMessage asks the shepherd to write a message to a job's stderr.
-func (c *Client) Note(n *Note) { c.peer.send(&Request{Note: n}) }
+func (c *Client) WriteMessage(n *Message) { c.peer.send(&Request{Message: n}) }
 
 // Ack lets the shepherd drop exit and failure records that are safely stored elsewhere. It is sent
 // lazily.
-func (c *Client) Taken(keys ...Key) { c.peer.sendLazily(&Request{Taken: keys}) }
+func (c *Client) Ack(keys ...Key) { c.peer.sendLazily(&Request{Ack: keys}) }
 
 // CloseStdin closes the shepherd's write end of a process's input pipe.
-func (c *Client) EndInput(k Key) { c.peer.send(&Request{EndInput: &k}) }
+func (c *Client) CloseStdin(k Key) { c.peer.send(&Request{CloseStdin: &k}) }
 
 // Resize sets the size of a process's terminal.
 func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
@@ -79,11 +79,11 @@ func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
 func (c *Client) Renew(r *Renewal) { c.peer.send(&Request{Renew: r}) }
 
 // Release drops the leases and mount namespaces of attempts that have been fully cleaned up.
-func (c *Client) Gone(keys ...Key) { c.peer.send(&Request{Gone: keys}) }
+func (c *Client) Release(keys ...Key) { c.peer.send(&Request{Release: keys}) }
 
 // JoinNamespace asks the shepherd to move a process into a job's mount namespace. A Joined event
 // follows.
-func (c *Client) Enter(e *Entry) { c.peer.send(&Request{Enter: e}) }
+func (c *Client) JoinNamespace(e *JoinRequest) { c.peer.send(&Request{Join: e}) }
 
 // Next blocks until the next event arrives. It returns io.EOF when the connection is closed.
 func (c *Client) Next() (*Event, error) {
@@ -106,7 +106,7 @@ func (c *Client) Close() {
 }
 
 // StartConfig describes how to start a shepherd.
-type Command struct {
+type StartConfig struct {
 	Program  string // path of muster-shepherd
 	DataDir  string
 	HostName string   // host name in a new UTS namespace; "" keeps the machine's
@@ -115,7 +115,7 @@ type Command struct {
 
 // Start starts a shepherd in its own session. Its socket accepts connections as soon as Start
 // returns. The caller must reap the process or leave that to init.
-func Start(cfg Command) (*exec.Cmd, error) {
+func Start(cfg StartConfig) (*exec.Cmd, error) {
 	l, err := listen(cfg.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("create shepherd socket: %w", err)

@@ -10,12 +10,12 @@ import (
 )
 
 // ControlFD is the descriptor on which a process talks to noded (see Spec.ControlSocket).
-const WireFD = 3
+const ControlFD = 3
 
 // ListenControl creates the control socket for one process. Only the user running noded and the
 // shepherd can connect, so all traffic on it comes from that process or from one it passed the
 // descriptor to.
-func ListenWire(name string) (*net.UnixListener, error) {
+func ListenControl(name string) (*net.UnixListener, error) {
 	var l *net.UnixListener
 	err := withShortPath(filepath.Dir(name), func(dir string) error {
 		short := filepath.Join(dir, filepath.Base(name))
@@ -34,7 +34,7 @@ func ListenWire(name string) (*net.UnixListener, error) {
 }
 
 // DialControl connects to a socket created by ListenControl.
-func DialWire(name string) (*net.UnixConn, error) {
+func DialControl(name string) (*net.UnixConn, error) {
 	fd, err := dialControlFD(name)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ func FuzzReadFrame(f *testing.F) {
 	key := Key{Job: 7, Attempt: 1, Step: 2, Task: 3}
 	f.Add(wire.AppendFrame(nil, &Request{Launch: &Spec{Key: key, Path: "/bin/true", Args: []string{"true"}, Env: []byte("A=1\x00"), Groups: []uint32{1, 2},
 		Limits: []Limit{{Name: "NOFILE", Resource: 7, Value: 1}}}}))
-	f.Add(wire.AppendFrame(nil, &Request{Signal: &Signal{Key: key, Number: 9, Group: true}, Taken: []Key{key}, Gone: []Key{key}}))
+	f.Add(wire.AppendFrame(nil, &Request{Signal: &Signal{Key: key, Number: 9, Group: true}, Ack: []Key{key}, Release: []Key{key}}))
 	f.Add(wire.AppendFrame(nil, &Event{Welcome: &Welcome{Instance: "x", Exits: []Exit{{Key: key, Status: 1}}, Failures: []Failure{{Key: key, Text: "no"}}}}))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {

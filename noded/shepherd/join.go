@@ -12,53 +12,53 @@ import (
 
 // JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount
 // namespace. The process must be single-threaded and owned by root.
-type Entry struct {
-	PID  int
-	Key  Key // the attempt to join
-	UID  uint32
-	GID  uint32
-	View View
+type JoinRequest struct {
+	PID            int
+	Key            Key // the attempt to join
+	UID            uint32
+	GID            uint32
+	MountNamespace MountNamespace
 }
 
 // Code implements wire.Message.
-func (e *Entry) Code(w *wire.Coder) {
+func (e *JoinRequest) Code(w *wire.Coder) {
 	wire.Int(w, 1, &e.PID)
 	wire.Struct(w, 2, &e.Key)
 	wire.Uint(w, 3, &e.UID)
 	wire.Uint(w, 4, &e.GID)
-	wire.Struct(w, 5, &e.View)
+	wire.Struct(w, 5, &e.MountNamespace)
 }
 
 // JoinResult is the response to a JoinRequest.
-type Entered struct {
+type JoinResult struct {
 	PID int
 	Err string // "" on success
 }
 
 // Code implements wire.Message.
-func (e *Entered) Code(w *wire.Coder) {
+func (e *JoinResult) Code(w *wire.Coder) {
 	wire.Int(w, 1, &e.PID)
 	w.String(2, &e.Err)
 }
 
 // joinNamespace handles a JoinRequest on a launch thread, because all ptrace calls must come from
 // one thread.
-func (s *Server) joinNamespace(e *Entry) {
+func (s *Server) joinNamespace(e *JoinRequest) {
 	respond := func(err error) {
-		done := &Entered{PID: e.PID}
+		done := &JoinResult{PID: e.PID}
 		if err != nil {
 			done.Err = err.Error()
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.sendLocked(&Event{Entered: done})
+		s.sendLocked(&Event{Joined: done})
 	}
 	err := s.threads.run(func(t *thread) {
 		if t == nil {
 			respond(errThreadSetup)
 			return
 		}
-		nsFD, err := t.pool.namespaces.open(&Spec{Key: e.Key, UID: e.UID, GID: e.GID, View: e.View})
+		nsFD, err := t.pool.namespaces.open(&Spec{Key: e.Key, UID: e.UID, GID: e.GID, MountNamespace: e.MountNamespace})
 		if err == nil && nsFD >= 0 {
 			defer unix.Close(nsFD)
 			err = moveToNamespace(e.PID, nsFD)

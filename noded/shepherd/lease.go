@@ -18,26 +18,26 @@ import (
 // Lease limits how long a process may keep running after the last renewal. The shepherd enforces
 // it, so it holds even if noded is stopped or dead.
 type Lease struct {
-	Length  time.Duration // 0 means no lease
-	Freezer string        // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
+	Duration    time.Duration // 0 means no lease
+	FreezerFile string        // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
 }
 
 // Code implements wire.Message.
 func (l *Lease) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.Length)
-	w.String(2, &l.Freezer)
+	wire.Int(w, 1, &l.Duration)
+	w.String(2, &l.FreezerFile)
 }
 
 // Renewal restarts all leases.
 type Renewal struct {
-	From int64 // start of the new lease period, as returned by SinceBoot
-	Keep []Key // attempts (by AttemptKey) that are frozen for another reason
+	From       int64 // start of the new lease period, as returned by SinceBoot
+	KeepFrozen []Key // attempts (by AttemptKey) that are frozen for another reason
 }
 
 // Code implements wire.Message.
 func (r *Renewal) Code(w *wire.Coder) {
 	w.Int64(1, &r.From)
-	wire.Slice(w, 2, &r.Keep)
+	wire.Slice(w, 2, &r.KeepFrozen)
 }
 
 // SinceBoot returns the nanoseconds since the machine booted. Unlike Go's monotonic clock, it
@@ -110,7 +110,7 @@ func (l *leaseEnforcer) enforce() time.Duration {
 	var wait time.Duration
 	for k, f := range l.fences {
 		left := f.remaining(l.renewedAt, now)
-		if left <= 0 && !faults.On(faults.NoFreeze) {
+		if left <= 0 && !faults.Enabled(faults.NoFreeze) {
 			if err := f.freeze(); err != nil {
 				l.log.Error("failed to freeze job with expired lease", "job", k.Job, "err", err)
 			}
@@ -130,7 +130,7 @@ func (f *fence) remaining(from, now int64) time.Duration {
 	if from == 0 {
 		return 0
 	}
-	return time.Duration(from-now) + f.lease.Length
+	return time.Duration(from-now) + f.lease.Duration
 }
 
 func (l *leaseEnforcer) triggerCheck() {
@@ -142,7 +142,7 @@ func (l *leaseEnforcer) triggerCheck() {
 
 // add registers the lease of a process that is about to be launched.
 func (l *leaseEnforcer) add(k Key, lease Lease) {
-	if lease.Length == 0 {
+	if lease.Duration == 0 {
 		return
 	}
 	l.mu.Lock()
@@ -201,7 +201,7 @@ func (l *leaseEnforcer) forget(k Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for o := range l.fences {
-		if o == k || k.Step == 0 && o.Attempted() == k {
+		if o == k || k.Step == 0 && o.AttemptKey() == k {
 			delete(l.fences, o)
 		}
 	}
@@ -219,14 +219,14 @@ func (l *leaseEnforcer) renew(r *Renewal) {
 	}
 	l.renewedAt = r.From
 	keep := map[Key]bool{}
-	for _, k := range r.Keep {
+	for _, k := range r.KeepFrozen {
 		keep[k] = true
 	}
 	for k, f := range l.fences {
 		if !f.frozen || f.remaining(l.renewedAt, now) <= 0 {
 			continue
 		}
-		if keep[k.Attempted()] {
+		if keep[k.AttemptKey()] {
 			f.frozen = false
 			f.stopped = nil
 			continue
@@ -258,25 +258,25 @@ func freezerValues(file string) (frozen, thawed string) {
 // freeze stops all processes. It is repeated while the lease is expired, in case something else
 // has thawed them.
 func (f *fence) freeze() error {
-	if f.lease.Freezer == "" {
+	if f.lease.FreezerFile == "" {
 		return f.stopSession()
 	}
 	f.frozen = true
-	frozen, _ := freezerValues(f.lease.Freezer)
-	return writeCgroupFile(f.lease.Freezer, frozen)
+	frozen, _ := freezerValues(f.lease.FreezerFile)
+	return writeCgroupFile(f.lease.FreezerFile, frozen)
 }
 
 func (f *fence) thaw() error {
 	f.frozen = false
-	if f.lease.Freezer == "" {
+	if f.lease.FreezerFile == "" {
 		for pid := range f.stopped {
 			unix.Kill(pid, unix.SIGCONT)
 		}
 		f.stopped = nil
 		return nil
 	}
-	_, thawed := freezerValues(f.lease.Freezer)
-	return writeCgroupFile(f.lease.Freezer, thawed)
+	_, thawed := freezerValues(f.lease.FreezerFile)
+	return writeCgroupFile(f.lease.FreezerFile, thawed)
 }
 
 // writeCgroupFile writes a cgroup control file. A missing cgroup has no processes and is not an

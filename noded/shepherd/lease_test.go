@@ -45,7 +45,7 @@ func isStalled(name string) bool {
 func writerSpec(dir string, id uint32, length time.Duration) (*Spec, string) {
 	s := newSpec(dir, id, `(while :; do echo x; sleep 0.01; done) & wait`)
 	s.Stdout = filepath.Join(dir, "out"+strconv.Itoa(int(id)))
-	s.Lease = Lease{Length: length}
+	s.Lease = Lease{Duration: length}
 	return s, s.Stdout
 }
 
@@ -96,7 +96,7 @@ func TestLease_KeepFrozen(t *testing.T) {
 	c.Launch(s)
 	eventually(t, "the job writes", func() bool { return fileSize(out) > 0 })
 	eventually(t, "the job is frozen", func() bool { return isStalled(out) })
-	c.Renew(&Renewal{From: SinceBoot(), Keep: []Key{{Job: 1}}})
+	c.Renew(&Renewal{From: SinceBoot(), KeepFrozen: []Key{{Job: 1}}})
 	if !isStalled(out) {
 		t.Error("job resumed although it was to stay frozen")
 	}
@@ -116,7 +116,7 @@ func TestLease_AbortWhileWaiting(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e.Failed != nil {
-			if e.Failed.Fault != FaultCalledOff {
+			if e.Failed.Fault != FaultAborted {
 				t.Errorf("got failure %+v, want FaultAborted", e.Failed)
 			}
 			break
@@ -135,7 +135,7 @@ func TestFence_WritesFreezerFile(t *testing.T) {
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f := &fence{lease: Lease{Length: time.Second, Freezer: name}}
+		f := &fence{lease: Lease{Duration: time.Second, FreezerFile: name}}
 		for i, do := range []func() error{f.freeze, f.thaw} {
 			if err := do(); err != nil {
 				t.Fatal(err)
@@ -145,7 +145,7 @@ func TestFence_WritesFreezerFile(t *testing.T) {
 			}
 		}
 	}
-	gone := &fence{lease: Lease{Length: time.Second, Freezer: filepath.Join(t.TempDir(), "none", "cgroup.freeze")}}
+	gone := &fence{lease: Lease{Duration: time.Second, FreezerFile: filepath.Join(t.TempDir(), "none", "cgroup.freeze")}}
 	if err := gone.freeze(); err != nil {
 		t.Errorf("freeze of a missing cgroup: %v", err)
 	}

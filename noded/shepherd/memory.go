@@ -15,7 +15,7 @@ const (
 
 // bindMemory sets the NUMA memory policy of a stopped child. Only the process itself can do that,
 // so the system call is injected. On failure it returns a message for the job's stderr.
-func bindMemory(m Memory, pid int) string {
+func bindMemory(m MemoryPolicy, pid int) string {
 	if m.Nodes == 0 {
 		return ""
 	}

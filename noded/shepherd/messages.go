@@ -28,7 +28,7 @@ func descriptorPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) 
 // newMessageFile returns a reference to the open file stderr. It returns nil if the process is not
 // a batch script or no descriptor is available.
 func newMessageFile(s *Spec, stderr int) *messageFile {
-	if s.Key != s.Key.Attempted() {
+	if s.Key != s.Key.AttemptKey() {
 		return nil
 	}
 	fd, err := unix.Open(descriptorPath(stderr), unix.O_PATH|unix.O_CLOEXEC, 0)
@@ -70,7 +70,7 @@ func (f *messageFile) write(t *thread, text string) error {
 
 // queueMessage queues a message for a job's stderr. A hanging file occupies one thread, however
 // many messages are queued for it.
-func (s *Server) queueMessage(req *Note) {
+func (s *Server) queueMessage(req *Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.messageFiles[req.Key]
@@ -113,5 +113,5 @@ func (s *Server) messageDoneLocked(k Key, err error) {
 	if err != nil {
 		s.log.Warn("failed to write message to job output", "job", k.Job, "err", err)
 	}
-	s.sendLocked(&Event{Noted: &k})
+	s.sendLocked(&Event{MessageWritten: &k})
 }

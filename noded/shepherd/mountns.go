@@ -15,7 +15,7 @@ import (
 
 // MountNamespace describes the private mounts shared by the processes of one attempt. Creating it
 // requires root.
-type View struct {
+type MountNamespace struct {
 	Mounts []Mount
 	// Keep lists directories of noded that must stay visible even if one of the mounts covers
 	// them.
@@ -24,20 +24,20 @@ type View struct {
 
 // Mount describes one private directory.
 type Mount struct {
-	At   string // mount point
-	From string // directory to bind-mount there; "" mounts an empty tmpfs
+	Target string // mount point
+	Source string // directory to bind-mount there; "" mounts an empty tmpfs
 }
 
 // Code implements wire.Message.
-func (v *View) Code(w *wire.Coder) {
+func (v *MountNamespace) Code(w *wire.Coder) {
 	wire.Slice(w, 1, &v.Mounts)
 	wire.Texts(w, 2, &v.Keep)
 }
 
 // Code implements wire.Message.
 func (m *Mount) Code(w *wire.Coder) {
-	w.String(1, &m.At)
-	w.String(2, &m.From)
+	w.String(1, &m.Target)
+	w.String(2, &m.Source)
 }
 
 // namespaceTable holds the mount namespaces of attempts. An empty namespace is kept alive only by
@@ -81,18 +81,18 @@ func openCurrentNamespace() (int, error) {
 // needed, or -1 if the attempt uses the node's. The caller must close it. The calling thread is in
 // the node's namespace on return.
 func (nt *namespaceTable) open(s *Spec) (int, error) {
-	spec := &s.View
+	spec := &s.MountNamespace
 	if len(spec.Mounts) == 0 {
 		return -1, nil
 	}
 	if nt.host < 0 {
-		return -1, fmt.Errorf("a private %s requires the node daemon to run as root", spec.Mounts[0].At)
+		return -1, fmt.Errorf("a private %s requires the node daemon to run as root", spec.Mounts[0].Target)
 	}
 	nt.mu.Lock()
-	ns := nt.all[s.Key.Attempted()]
+	ns := nt.all[s.Key.AttemptKey()]
 	if ns == nil {
 		ns = &namespace{fd: -1}
-		nt.all[s.Key.Attempted()] = ns
+		nt.all[s.Key.AttemptKey()] = ns
 	}
 	nt.mu.Unlock()
 	ns.mu.Lock()
@@ -142,7 +142,7 @@ func (nt *namespaceTable) forget(k Key) {
 // create moves the calling thread into a new mount namespace, sets up the mounts and returns a
 // descriptor for it. The mounted directories stay owned by root until the last step gives them to
 // uid and gid.
-func (ns *View) create(uid, gid int) (int, error) {
+func (ns *MountNamespace) create(uid, gid int) (int, error) {
 	unix.Umask(0o022)
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return -1, fmt.Errorf("create mount namespace: %w", err)
@@ -157,13 +157,13 @@ func (ns *View) create(uid, gid int) (int, error) {
 		return -1, err
 	}
 	for i, m := range ns.Mounts {
-		if m.From == "" {
-			err = unix.Mount("tmpfs", m.At, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777")
+		if m.Source == "" {
+			err = unix.Mount("tmpfs", m.Target, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777")
 		} else {
-			err = dirs.bind(i, m.At)
+			err = dirs.bind(i, m.Target)
 		}
 		if err != nil {
-			return -1, fmt.Errorf("mount %s: %w", m.At, err)
+			return -1, fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
 	for i, name := range ns.Keep {
@@ -179,11 +179,11 @@ func (ns *View) create(uid, gid int) (int, error) {
 		}
 	}
 	for i, m := range ns.Mounts {
-		if m.From == "" {
+		if m.Source == "" {
 			continue
 		}
 		if err := unix.Fchownat(dirs[i], "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
-			return -1, fmt.Errorf("chown %s: %w", m.From, err)
+			return -1, fmt.Errorf("chown %s: %w", m.Source, err)
 		}
 	}
 	return openCurrentNamespace()
@@ -193,10 +193,10 @@ func (ns *View) create(uid, gid int) (int, error) {
 type openDirs []int
 
 // openSources opens the mount sources followed by the Keep directories.
-func (ns *View) openSources() (openDirs, error) {
+func (ns *MountNamespace) openSources() (openDirs, error) {
 	names := make([]string, 0, len(ns.Mounts)+len(ns.Keep))
 	for _, m := range ns.Mounts {
-		names = append(names, m.From)
+		names = append(names, m.Source)
 	}
 	names = append(names, ns.Keep...)
 	dirs := make(openDirs, 0, len(names))
@@ -228,9 +228,9 @@ func (d openDirs) close() {
 }
 
 // covers reports whether a directory is at or below one of the mount points.
-func (ns *View) covers(name string) bool {
+func (ns *MountNamespace) covers(name string) bool {
 	for _, m := range ns.Mounts {
-		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.At)+"/") {
+		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.Target)+"/") {
 			return true
 		}
 	}

@@ -27,7 +27,7 @@ func (k Key) String() string {
 }
 
 // AttemptKey returns the key of the attempt that k belongs to.
-func (k Key) Attempted() Key { return Key{Job: k.Job, Attempt: k.Attempt} }
+func (k Key) AttemptKey() Key { return Key{Job: k.Job, Attempt: k.Attempt} }
 
 // Code implements wire.Message.
 func (k *Key) Code(w *wire.Coder) {
@@ -43,34 +43,34 @@ func (k *Key) Code(w *wire.Coder) {
 const PIDVariable = "SLURM_TASK_PID"
 
 // PIDPlaceholder is replaced by the process's PID in Spec.Banner.
-const PIDMark = "\x01"
+const PIDPlaceholder = "\x01"
 
 // Spec describes a process to launch.
 type Spec struct {
-	Key     Key
-	Path    string   // absolute path of a binary or #! script
-	Args    []string // including Args[0]
-	Env     []byte   // NUL-separated NAME=value entries
-	Dir     string   // working directory; falls back to /tmp with a message on stderr
-	UID     uint32
-	GID     uint32
-	Groups  []uint32
-	Umask   uint32
-	Limits  []Limit
-	Stdin   string   // absolute path; "" means /dev/null
-	Stdout  string   // absolute path
-	Stderr  string   // absolute path; "" shares the open file of Stdout
-	Append  bool     // append to the output files instead of truncating them
-	Groups1 []string // v1 cgroup directories that the process joins before it runs
-	Group2  string   // v2 cgroup directory that the process is created in; "" for none
-	Search  bool     // look up a Path without a slash in the PATH of Env
+	Key        Key
+	Path       string   // absolute path of a binary or #! script
+	Args       []string // including Args[0]
+	Env        []byte   // NUL-separated NAME=value entries
+	Dir        string   // working directory; falls back to /tmp with a message on stderr
+	UID        uint32
+	GID        uint32
+	Groups     []uint32
+	Umask      uint32
+	Limits     []Limit
+	Stdin      string   // absolute path; "" means /dev/null
+	Stdout     string   // absolute path
+	Stderr     string   // absolute path; "" shares the open file of Stdout
+	Append     bool     // append to the output files instead of truncating them
+	CgroupsV1  []string // v1 cgroup directories that the process joins before it runs
+	CgroupV2   string   // v2 cgroup directory that the process is created in; "" for none
+	SearchPath bool     // look up a Path without a slash in the PATH of Env
 	// Terminal puts a controlling terminal between the process and the pipes Stdin and Stdout.
 	// Rows and Columns give its size, or are 0 if it is unknown.
 	Terminal      bool
 	Rows, Columns uint16
 	CPUs          []uint32 // CPU affinity as machine CPU numbers; empty inherits the shepherd's
-	Memory        Memory
-	Report        string // written to stderr before the process runs; see PIDPlaceholder
+	Memory        MemoryPolicy
+	Banner        string // written to stderr before the process runs; see PIDPlaceholder
 	Lease         Lease
 	// HoldIn and HoldOut name pipes that the shepherd keeps open while noded is down: HoldIn for
 	// writing until CloseStdin, HoldOut for reading until the exit is acknowledged. Both are
@@ -79,10 +79,10 @@ type Spec struct {
 	HoldOut []string
 	// MountNamespace must be the same for all processes of an attempt. As in Slurm, the standard
 	// streams are opened in the node's namespace; all other paths are resolved in this one.
-	View View
+	MountNamespace MountNamespace
 	// ControlSocket, if set, names a socket created by ListenControl. The process gets a
 	// connection to it as descriptor ControlFD.
-	Wire string
+	ControlSocket string
 	// OutputTerminal puts a terminal between the process and Stdout, provided that is a pipe in
 	// HoldOut, so that the C library flushes every line.
 	OutputTerminal bool
@@ -108,32 +108,32 @@ func (s *Spec) Code(w *wire.Coder) {
 	w.String(12, &s.Stdout)
 	w.String(13, &s.Stderr)
 	w.Bool(14, &s.Append)
-	wire.Texts(w, 15, &s.Groups1)
-	w.String(16, &s.Group2)
-	w.Bool(17, &s.Search)
+	wire.Texts(w, 15, &s.CgroupsV1)
+	w.String(16, &s.CgroupV2)
+	w.Bool(17, &s.SearchPath)
 	w.Bool(18, &s.Terminal)
 	wire.Ints(w, 19, &s.CPUs)
-	w.String(20, &s.Report)
+	w.String(20, &s.Banner)
 	wire.Struct(w, 21, &s.Lease)
 	w.String(22, &s.HoldIn)
 	wire.Texts(w, 23, &s.HoldOut)
-	wire.Struct(w, 24, &s.View)
+	wire.Struct(w, 24, &s.MountNamespace)
 	wire.Uint(w, 25, &s.Rows)
 	wire.Uint(w, 26, &s.Columns)
-	w.String(27, &s.Wire)
+	w.String(27, &s.ControlSocket)
 	wire.Struct(w, 28, &s.Memory)
 	w.Bool(29, &s.OutputTerminal)
 	w.Bool(30, &s.RelayInput)
 }
 
 // MemoryPolicy is the NUMA memory policy of a process (set_mempolicy(2)).
-type Memory struct {
+type MemoryPolicy struct {
 	Nodes  uint64 // bit mask of NUMA nodes; 0 keeps the kernel's default policy
 	Prefer bool   // fall back to other nodes when these are full
 }
 
 // Code implements wire.Message.
-func (m *Memory) Code(w *wire.Coder) {
+func (m *MemoryPolicy) Code(w *wire.Coder) {
 	w.Uint64(1, &m.Nodes)
 	w.Bool(2, &m.Prefer)
 }
@@ -162,7 +162,7 @@ type Exit struct {
 	UserUS   uint64 // CPU time in microseconds, including reaped children
 	SystemUS uint64
 	MaxRSSKB uint64 // largest peak RSS among them; 0 if not above the shepherd's own
-	At       int64  // exit time in Unix milliseconds
+	EndMS    int64  // exit time in Unix milliseconds
 
 	ReadKB, WrittenKB uint64 // I/O of the process and its reaped children
 }
@@ -176,19 +176,19 @@ func (e *Exit) Code(w *wire.Coder) {
 	w.Uint64(5, &e.UserUS)
 	w.Uint64(6, &e.SystemUS)
 	w.Uint64(7, &e.MaxRSSKB)
-	w.Int64(8, &e.At)
+	w.Int64(8, &e.EndMS)
 	w.Uint64(9, &e.ReadKB)
 	w.Uint64(10, &e.WrittenKB)
 }
 
 // Process identifies a process that is starting or running.
-type Running struct {
+type Process struct {
 	Key Key
 	PID int // 0 while it is still starting
 }
 
 // Code implements wire.Message.
-func (r *Running) Code(w *wire.Coder) {
+func (r *Process) Code(w *wire.Coder) {
 	wire.Struct(w, 1, &r.Key)
 	wire.Int(w, 2, &r.PID)
 }
@@ -206,7 +206,7 @@ const (
 	// the job's stderr, and Errno is the exit code that Slurm reports.
 	FaultExec
 	// FaultAborted means that the launch was killed before the process started. No job code ran.
-	FaultCalledOff
+	FaultAborted
 )
 
 // Failure is the record of a failed launch. The shepherd keeps it until it is acknowledged.
@@ -230,30 +230,30 @@ func (f *Failure) Error() string { return "job " + f.Key.String() + ": " + f.Tex
 
 // Request is a message from noded to the shepherd. Exactly one field is set.
 type Request struct {
-	Launch *Spec
-	Signal *Signal
-	Note   *Note
-	Taken  []Key // exit and failure records that noded has stored durably
-	Renew  *Renewal
+	Launch  *Spec
+	Signal  *Signal
+	Message *Message
+	Ack     []Key // exit and failure records that noded has stored durably
+	Renew   *Renewal
 	// Release lists attempts that are fully cleaned up, whose leases and mount namespaces can be
 	// dropped.
-	Gone []Key
+	Release []Key
 	// CloseStdin names a process to which noded will send no more input.
-	EndInput *Key
-	Enter    *Entry
-	Resize   *Resize
+	CloseStdin *Key
+	Join       *JoinRequest
+	Resize     *Resize
 }
 
 // Code implements wire.Message.
 func (r *Request) Code(w *wire.Coder) {
 	wire.Pointer(w, 1, &r.Launch)
 	wire.Pointer(w, 2, &r.Signal)
-	wire.Pointer(w, 3, &r.Note)
-	wire.Slice(w, 4, &r.Taken)
+	wire.Pointer(w, 3, &r.Message)
+	wire.Slice(w, 4, &r.Ack)
 	wire.Pointer(w, 5, &r.Renew)
-	wire.Slice(w, 6, &r.Gone)
-	wire.Pointer(w, 7, &r.EndInput)
-	wire.Pointer(w, 8, &r.Enter)
+	wire.Slice(w, 6, &r.Release)
+	wire.Pointer(w, 7, &r.CloseStdin)
+	wire.Pointer(w, 8, &r.Join)
 	wire.Pointer(w, 9, &r.Resize)
 }
 
@@ -285,25 +285,25 @@ func (r *Resize) Code(w *wire.Coder) {
 }
 
 // Message is a text to write to a running process's stderr. A MessageWritten event follows.
-type Note struct {
+type Message struct {
 	Key  Key
 	Text string
 }
 
 // Code implements wire.Message.
-func (n *Note) Code(w *wire.Coder) {
+func (n *Message) Code(w *wire.Coder) {
 	wire.Struct(w, 1, &n.Key)
 	w.String(2, &n.Text)
 }
 
 // Event is a message from the shepherd to noded. Exactly one field is set.
 type Event struct {
-	Welcome *Welcome
-	Started *Running
-	Failed  *Failure
-	Exited  *Exit
-	Noted   *Key // a Message was written, or could not be
-	Entered *Entered
+	Welcome        *Welcome
+	Started        *Process
+	Failed         *Failure
+	Exited         *Exit
+	MessageWritten *Key // a Message was written, or could not be
+	Joined         *JoinResult
 }
 
 // Code implements wire.Message.
@@ -312,21 +312,21 @@ func (e *Event) Code(w *wire.Coder) {
 	wire.Pointer(w, 2, &e.Started)
 	wire.Pointer(w, 3, &e.Failed)
 	wire.Pointer(w, 4, &e.Exited)
-	wire.Pointer(w, 5, &e.Noted)
-	wire.Pointer(w, 6, &e.Entered)
+	wire.Pointer(w, 5, &e.MessageWritten)
+	wire.Pointer(w, 6, &e.Joined)
 }
 
 // Welcome is the first event on a connection and carries the shepherd's full state.
 type Welcome struct {
-	Instance string // random ID of this shepherd process
-	PID      int
-	Running  []Running
-	Exits    []Exit
-	Failures []Failure
-	Renewed  int64 // time of the last lease renewal (SinceBoot); 0 if none
-	Leases   bool  // false for an old shepherd that survived a noded upgrade
-	Views    bool  // false for an old shepherd, or without root
-	Wires    bool  // false for an old shepherd that ignores Spec.ControlSocket
+	Instance                string // random ID of this shepherd process
+	PID                     int
+	Running                 []Process
+	Exits                   []Exit
+	Failures                []Failure
+	LastRenewal             int64 // time of the last lease renewal (SinceBoot); 0 if none
+	SupportsLeases          bool  // false for an old shepherd that survived a noded upgrade
+	SupportsMountNamespaces bool  // false for an old shepherd, or without root
+	SupportsControlSockets  bool  // false for an old shepherd that ignores Spec.ControlSocket
 }
 
 // Code implements wire.Message.
@@ -336,8 +336,8 @@ func (h *Welcome) Code(w *wire.Coder) {
 	wire.Slice(w, 3, &h.Running)
 	wire.Slice(w, 4, &h.Exits)
 	wire.Slice(w, 5, &h.Failures)
-	w.Int64(6, &h.Renewed)
-	w.Bool(7, &h.Leases)
-	w.Bool(8, &h.Views)
-	w.Bool(9, &h.Wires)
+	w.Int64(6, &h.LastRenewal)
+	w.Bool(7, &h.SupportsLeases)
+	w.Bool(8, &h.SupportsMountNamespaces)
+	w.Bool(9, &h.SupportsControlSockets)
 }

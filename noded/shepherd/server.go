@@ -155,9 +155,9 @@ func (s *Server) serveConn(p *peer) {
 
 // welcomeLocked returns the server's full state. The caller must hold s.mu.
 func (s *Server) welcomeLocked() *Welcome {
-	w := &Welcome{Instance: s.instance, PID: os.Getpid(), Renewed: s.leases.lastRenewal(), Leases: true, Views: s.threads.namespaces.host >= 0, Wires: true}
+	w := &Welcome{Instance: s.instance, PID: os.Getpid(), LastRenewal: s.leases.lastRenewal(), SupportsLeases: true, SupportsMountNamespaces: s.threads.namespaces.host >= 0, SupportsControlSockets: true}
 	for k, p := range s.procs {
-		w.Running = append(w.Running, Running{Key: k, PID: p.pid})
+		w.Running = append(w.Running, Process{Key: k, PID: p.pid})
 	}
 	for _, e := range s.exits {
 		w.Exits = append(w.Exits, e)
@@ -176,25 +176,25 @@ func (s *Server) handleRequest(req *Request) {
 		s.launch(req.Launch)
 	case req.Signal != nil:
 		s.signal(req.Signal)
-	case req.Note != nil:
-		s.queueMessage(req.Note)
-	case req.Enter != nil:
-		s.joinNamespace(req.Enter)
+	case req.Message != nil:
+		s.queueMessage(req.Message)
+	case req.Join != nil:
+		s.joinNamespace(req.Join)
 	case req.Renew != nil:
 		s.leases.renew(req.Renew)
 	}
-	for _, k := range req.Gone {
+	for _, k := range req.Release {
 		s.leases.forget(k)
 		s.threads.namespaces.forget(k)
 	}
 	s.mu.Lock()
-	if req.EndInput != nil {
-		s.held[*req.EndInput].closeStdin()
+	if req.CloseStdin != nil {
+		s.held[*req.CloseStdin].closeStdin()
 	}
 	if r := req.Resize; r != nil {
 		s.held[r.Key].resize(r.Rows, r.Columns)
 	}
-	for _, k := range req.Taken {
+	for _, k := range req.Ack {
 		if s.procs[k] == nil {
 			s.held[k].release()
 			delete(s.held, k)
@@ -223,7 +223,7 @@ func (s *Server) launch(spec *Spec) {
 	}
 	if p, ok := s.procs[spec.Key]; ok {
 		if p.pid != 0 {
-			s.sendLocked(&Event{Started: &Running{spec.Key, p.pid}})
+			s.sendLocked(&Event{Started: &Process{spec.Key, p.pid}})
 		}
 		return
 	}
@@ -272,7 +272,7 @@ func (s *Server) recordStart(k Key, p *proc, c *child) {
 	if c.pipes != nil {
 		s.held[k] = c.pipes
 	}
-	s.sendLocked(&Event{Started: &Running{k, c.pid}})
+	s.sendLocked(&Event{Started: &Process{k, c.pid}})
 	s.mu.Unlock()
 	s.leases.setSession(k, c.pid)
 	w := watchedProc{k, c.pid, c.inheritedKB}
@@ -373,7 +373,7 @@ func (s *Server) killIfStuck(k Key, p *proc) {
 }
 
 func abortedFailure(k Key) *Failure {
-	return &Failure{k, FaultCalledOff, 0, "launch aborted while waiting for one of the job's files"}
+	return &Failure{k, FaultAborted, 0, "launch aborted while waiting for one of the job's files"}
 }
 
 // sendLocked queues an event for noded, if it is connected; otherwise the next Welcome carries the

@@ -86,7 +86,7 @@ func TestExit_KeptUntilAcknowledged(t *testing.T) {
 	if e := waitExit(t, again, 1); e.Status != 9 {
 		t.Errorf("repeated launch: got %+v, want the first exit record", e)
 	}
-	again.Taken(Key{Job: 1})
+	again.Ack(Key{Job: 1})
 	again.Launch(newSpec(dir, 2, "true"))
 	waitExit(t, again, 2)
 	_, w, err = Connect(dir)

@@ -66,7 +66,7 @@ func TestSpawn_FallsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer h.discard()
-	if err := AwaitStop(int(h.pid.Load())); err != nil || !sp.fallback.Load() {
+	if err := WaitForStop(int(h.pid.Load())); err != nil || !sp.fallback.Load() {
 		t.Errorf("WaitForStop = %v, fallback = %v; want nil, true", err, sp.fallback.Load())
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // SuperviseCommand is the muster-shepherd subcommand that runs a task and waits for all its
 // descendants (srun --wait-for-children).
-const SuperviseWord = "supervise"
+const SuperviseCommand = "supervise"
 
 // Values of the supervisor's mode argument, which says when it waits for descendants.
 const (
@@ -25,20 +25,20 @@ const (
 // muster-shepherd.
 func (s *Spec) Supervise(program string, failFast bool) {
 	if s.Path != program { // TaskPrologMain searches PATH and reports exec errors as usual
-		s.Args = Becoming(program, nil, s.Args)
+		s.Args = TaskPrologArgs(program, nil, s.Args)
 	}
 	mode := waitAlways
 	if failFast {
 		mode = waitOnSuccess
 	}
 	s.Path = program
-	s.Args = append([]string{program, SuperviseWord, mode}, s.Args...)
-	s.Search = false
+	s.Args = append([]string{program, SuperviseCommand, mode}, s.Args...)
+	s.SearchPath = false
 }
 
 // SuperviseMain implements SuperviseCommand. It runs as the user and exits with the task's exit
 // code or signal.
-func Supervisor(args []string) (code int) {
+func SuperviseMain(args []string) (code int) {
 	if len(args) < 2 {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: usage: supervise always|on-success PROGRAM [ARGUMENT...] (internal to the node daemon)")
 		return 2

@@ -20,15 +20,15 @@ import (
 
 // TaskPrologCommand is the muster-shepherd subcommand that runs a task's prologs and then execs
 // the task.
-const BecomeWord = "become"
+const TaskPrologCommand = "become"
 
 // maxPrologOutput bounds how much of a prolog's output is read, in bytes.
 const maxPrologOutput = 1 << 20
 
 // TaskPrologArgs returns the command line that runs the prologs and then execs args with the same
 // PID. program is the path of muster-shepherd.
-func Becoming(program string, prologs []Prolog, args []string) []string {
-	out := []string{program, BecomeWord}
+func TaskPrologArgs(program string, prologs []Prolog, args []string) []string {
+	out := []string{program, TaskPrologCommand}
 	for _, p := range prologs {
 		out = append(out, p.Name+"="+p.Path)
 	}
@@ -42,7 +42,7 @@ type Prolog struct{ Name, Path string }
 // TaskPrologMain implements TaskPrologCommand. It runs the prologs named in args, each with the
 // environment left by the previous ones, and then execs the task. It returns only on failure, with
 // an exit code.
-func Become(args []string) (code int) {
+func TaskPrologMain(args []string) (code int) {
 	sep := slices.Index(args, "--")
 	if sep < 0 || sep+1 == len(args) {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: usage: become NAME=PROLOG... -- PROGRAM [ARGUMENT...] (internal to the node daemon)")

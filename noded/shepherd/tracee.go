@@ -114,7 +114,7 @@ func (t *tracee) callResult(number uint64, args ...uint64) (uint64, error) {
 }
 
 // WaitForStop waits until a traced process stops.
-func AwaitStop(pid int) error {
+func WaitForStop(pid int) error {
 	_, err := waitStopReason(pid)
 	return err
 }

@@ -34,7 +34,7 @@ func TestTracee_SetsOwnLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := AwaitStop(pid); err != nil {
+	if err := WaitForStop(pid); err != nil {
 		t.Fatal(err)
 	}
 	var before registers

@@ -192,9 +192,9 @@ func (s *server) attach(stream pb.Node_StepServer, g *api.Grant) error {
 		select {
 		case encoded, ok := <-events:
 			if !ok {
-				return stream.Send(&pb.StepDown{Event: wire.Encode(nil, &api.StepEvent{Done: true})})
+				return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})})
 			}
-			if err := stream.Send(&pb.StepDown{Event: encoded}); err != nil {
+			if err := stream.Send(&pb.StepStreamReply{Event: encoded}); err != nil {
 				return err
 			}
 		case <-stream.Context().Done():

@@ -8,7 +8,7 @@ import (
 )
 
 // TaskProcess identifies the main process of a task, which is a session leader.
-type Leader struct {
+type TaskProcess struct {
 	PID   int
 	Step  job.StepID
 	Rank  uint32 // task rank within the step
@@ -16,11 +16,11 @@ type Leader struct {
 }
 
 // TaskProcesses returns the attempt's tasks that are running on this node.
-func (r *Runner) Leaders(attempt shepherd.Key) []Leader {
-	var out []Leader
+func (r *Runner) TaskProcesses(attempt shepherd.Key) []TaskProcess {
+	var out []TaskProcess
 	for k, t := range r.tasks {
-		if k.Attempted() == attempt && t.loopPID != 0 {
-			out = append(out, Leader{PID: t.loopPID, Step: t.step.grant.Step, Rank: t.rank, Local: t.local})
+		if k.AttemptKey() == attempt && t.loopPID != 0 {
+			out = append(out, TaskProcess{PID: t.loopPID, Step: t.step.grant.Step, Rank: t.rank, Local: t.local})
 		}
 	}
 	return out
@@ -30,12 +30,12 @@ func (r *Runner) Leaders(attempt shepherd.Key) []Leader {
 // previous noded process.
 func (r *Runner) HasTasks(attempt shepherd.Key) bool {
 	for k, o := range r.orphans {
-		if k.Attempted() == attempt && o.last.Started != nil {
+		if k.AttemptKey() == attempt && o.last.Started != nil {
 			return true
 		}
 	}
 	for k := range r.tasks {
-		if k.Attempted() == attempt {
+		if k.AttemptKey() == attempt {
 			return true
 		}
 	}
@@ -48,7 +48,7 @@ func (r *Runner) HasSteps(attempt shepherd.Key) bool { return len(r.steps.byAtte
 
 // Usage returns the combined resource usage of an attempt's running steps. It is safe for
 // concurrent use.
-func (r *Runner) Use(attempt shepherd.Key) job.Usage {
+func (r *Runner) Usage(attempt shepherd.Key) job.Usage {
 	var sum job.Usage
 	for _, st := range r.steps.byAttempt(attempt) {
 		for _, task := range st.usage() {

@@ -59,7 +59,7 @@ func (st *step) bindTasks() error {
 type binding struct {
 	cpus   []uint32
 	cores  *bitset.Set // see taskCores; set only if needed to choose the task's GPUs
-	memory shepherd.Memory
+	memory shepherd.MemoryPolicy
 	report string // verbose output and warnings for the task's stderr
 }
 
@@ -88,7 +88,7 @@ func (st *step) cores() *bitset.Set {
 		return st.nodeGrant.Cores
 	}
 	out := &bitset.Set{}
-	for _, c := range st.job.Launch.GetPart().GetCores() {
+	for _, c := range st.job.Launch.GetResources().GetCores() {
 		out.Add(int(c))
 	}
 	return out
@@ -138,5 +138,5 @@ func (st *step) cpuBindReport(local int, requested *slurm.CPUBind, set *bitset.S
 		set = cpuSet(st.cpus())
 	}
 	return fmt.Sprintf("cpu-bind=%s - %s, task %2d %2d [%s]: mask %s%s\n", kind, st.runner.cfg.Node,
-		st.start.Before+st.nodeGrant.Tasks[local], local, shepherd.PIDMark, bind.Mask(set), suffix)
+		st.start.TaskOffset+st.nodeGrant.Tasks[local], local, shepherd.PIDPlaceholder, bind.Mask(set), suffix)
 }

@@ -21,17 +21,17 @@ const killTimeout = 10 * time.Second
 // The cgroup limits memory if the step has less than the job, and denies the job's devices that
 // the step was not allocated.
 func (st *step) createCgroup() error {
-	slot, ok := st.job.Box.(*cgroup.Slot)
+	slot, ok := st.job.Tracker.(*cgroup.Slot)
 	if !ok {
 		return nil
 	}
 	memory := st.nodeGrant.MemoryMB
-	if memory >= st.job.Launch.GetPart().GetMemoryMb() {
+	if memory >= st.job.Launch.GetResources().GetMemoryMb() {
 		memory = 0
 	}
 	var err error
-	withheld := st.runner.cfg.Inventory().Withheld(st.job.Launch.GetPart().GetDevices(), st.devices())
-	st.cgroup, err = slot.Part("step_"+stepName(st.grant.Step), memory, withheld, len(st.nodeGrant.Devices) > 0 && st.isolatesTaskDevices())
+	withheld := st.runner.cfg.Inventory().DeniedToStep(st.job.Launch.GetResources().GetDevices(), st.devices())
+	st.cgroup, err = slot.CreateStepGroup("step_"+stepName(st.grant.Step), memory, withheld, len(st.nodeGrant.Devices) > 0 && st.isolatesTaskDevices())
 	return err
 }
 
@@ -39,9 +39,9 @@ func (st *step) createCgroup() error {
 // to the step, by the kernel or, without cgroups, by noded.
 func (st *step) oomKills() uint64 {
 	if st.cgroup != nil && st.cgroup.LimitsMemory() {
-		return st.cgroup.MemoryKills()
+		return st.cgroup.OOMKills()
 	}
-	return st.job.Box.MemoryKills()
+	return st.job.Tracker.OOMKills()
 }
 
 // oomSignal is the signal number that Slurm shows for a process killed for exceeding its memory
@@ -66,9 +66,9 @@ func (st *step) writeOOMMessage() {
 // cgroups returns the v1 and v2 cgroups that the step's tasks start in.
 func (st *step) cgroups() (v1 []string, v2 string) {
 	if st.cgroup != nil {
-		return st.cgroup.Join1(), st.cgroup.Join2()
+		return st.cgroup.V1Dirs(), st.cgroup.V2Dir()
 	}
-	return st.job.Box.Join1(), st.job.Box.Join2()
+	return st.job.Tracker.V1Dirs(), st.job.Tracker.V2Dir()
 }
 
 // killLeftovers kills the processes that the tasks left behind and removes the step's cgroup.
@@ -102,7 +102,7 @@ func (st *step) killScanned() {
 // scanPIDs finds the processes of a step that has no cgroup: those in its tasks' sessions and
 // those whose environment names the step. maxAge is how stale the scan of /proc may be.
 func (st *step) scanPIDs(maxAge time.Duration) []int {
-	b, ok := st.job.Box.(*procs.Box)
+	b, ok := st.job.Tracker.(*procs.Tracker)
 	if !ok {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (st *step) scanPIDs(maxAge time.Duration) []int {
 // pids returns the step's current processes.
 func (st *step) pids() []int {
 	if st.cgroup == nil {
-		return st.scanPIDs(procs.ScanAge)
+		return st.scanPIDs(procs.MaxScanAge)
 	}
 	out, err := st.cgroup.PIDs()
 	if err != nil {

@@ -29,7 +29,7 @@ func (t *task) deviceEnv() []string {
 			}
 		}
 	}
-	held := t.step.job.Launch.GetPart().GetDevices()
+	held := t.step.job.Launch.GetResources().GetDevices()
 	var out []string
 	for _, name := range t.step.runner.cfg.Inventory().DeviceVariables() {
 		out = append(out, name+unsetSuffix) // drop values inherited from the job or srun; set again below
@@ -70,7 +70,7 @@ func (st *step) shardsEnv() []string {
 			return []string{name + "=" + strconv.FormatUint(d.Count, 10)}
 		}
 	}
-	if slices.ContainsFunc(st.job.Launch.GetPart().GetDevices(), func(d *pb.PartDevice) bool { return d.Name == gres.Shard }) {
+	if slices.ContainsFunc(st.job.Launch.GetResources().GetDevices(), func(d *pb.AllocatedGres) bool { return d.Name == gres.Shard }) {
 		return []string{name + unsetSuffix}
 	}
 	return nil
@@ -78,15 +78,15 @@ func (st *step) shardsEnv() []string {
 
 // visibleDevicesEnv returns the variables that select the devices in held. If given is not nil, it
 // restricts them to one task's devices.
-func (r *Runner) visibleDevicesEnv(held []*pb.PartDevice, given func(name string, index int) bool) []string {
-	return r.cfg.Inventory().Visible(held, given, r.cfg.DeviceRules)
+func (r *Runner) visibleDevicesEnv(held []*pb.AllocatedGres, given func(name string, index int) bool) []string {
+	return r.cfg.Inventory().VisibleEnv(held, given, r.cfg.RestrictsDevices)
 }
 
 // devices returns all devices that the step may open on this node.
-func (st *step) devices() []*pb.PartDevice {
-	var out []*pb.PartDevice
+func (st *step) devices() []*pb.AllocatedGres {
+	var out []*pb.AllocatedGres
 	for _, d := range st.nodeGrant.Devices {
-		p := &pb.PartDevice{Name: d.Name}
+		p := &pb.AllocatedGres{Name: d.Name}
 		for i := range d.Index.All {
 			p.Index = append(p.Index, uint32(i))
 		}
@@ -96,7 +96,7 @@ func (st *step) devices() []*pb.PartDevice {
 }
 
 // devices returns the step's devices that are assigned to the task.
-func (t *task) devices() []*pb.PartDevice {
+func (t *task) devices() []*pb.AllocatedGres {
 	given := t.deviceFilter()
 	out := t.step.devices()
 	for _, d := range out {
@@ -128,17 +128,17 @@ func (st *step) gpuBindText() string {
 
 // deniedDevices returns the device files that the step may open but the task may not.
 func (t *task) deniedDevices() []string {
-	if t.step.cgroup == nil || !t.step.isolatesTaskDevices() || !t.step.runner.cfg.DeviceRules {
+	if t.step.cgroup == nil || !t.step.isolatesTaskDevices() || !t.step.runner.cfg.RestrictsDevices {
 		return nil
 	}
-	return t.step.runner.cfg.Inventory().Withheld(t.step.devices(), t.devices())
+	return t.step.runner.cfg.Inventory().DeniedToStep(t.step.devices(), t.devices())
 }
 
 // cgroups returns the v1 and v2 cgroups that the task starts in, creating its own if it has denied
 // devices.
 func (t *task) cgroups() (v1 []string, v2 string, err error) {
 	if files := t.deniedDevices(); len(files) > 0 {
-		return t.step.cgroup.Task("task_"+strconv.FormatUint(uint64(t.rank), 10), files)
+		return t.step.cgroup.CreateTaskGroup("task_"+strconv.FormatUint(uint64(t.rank), 10), files)
 	}
 	v1, v2 = t.step.cgroups()
 	return v1, v2, nil
@@ -148,7 +148,7 @@ func (t *task) cgroups() (v1 []string, v2 string, err error) {
 // If the binding matches none, ok is false and the task gets the first GPU.
 func (t *task) boundGPUs(bind *gres.Binding, ids []int) (out []int, ok bool) {
 	inv := t.step.runner.cfg.Inventory()
-	gpus := make([]gres.Bindable, len(ids))
+	gpus := make([]gres.BindableDevice, len(ids))
 	for i, id := range ids {
 		gpus[i].Index = id
 		if at := slices.IndexFunc(inv.Devices, func(d inventory.Device) bool { return d.Name == "gpu" && int(d.Index) == id }); at >= 0 {
@@ -156,8 +156,8 @@ func (t *task) boundGPUs(bind *gres.Binding, ids []int) (out []int, ok bool) {
 		}
 	}
 	cores := func(task int) *bitset.Set { return t.step.bindings[task].cores }
-	global := inv.Open || !t.step.runner.cfg.Groups
-	picked, ok := bind.Pick(int(t.local), gpus, cores, global)
+	global := inv.Unrestricted || !t.step.runner.cfg.HasCgroups
+	picked, ok := bind.DevicesForTask(int(t.local), gpus, cores, global)
 	for _, at := range picked {
 		out = append(out, ids[at])
 	}
@@ -257,6 +257,6 @@ func window(ids []int, from, count int) []int {
 	return ids[from:min(from+count, len(ids))]
 }
 
-func hasGPU(devices []*pb.PartDevice) bool {
-	return slices.ContainsFunc(devices, func(d *pb.PartDevice) bool { return d.Name == "gpu" })
+func hasGPU(devices []*pb.AllocatedGres) bool {
+	return slices.ContainsFunc(devices, func(d *pb.AllocatedGres) bool { return d.Name == "gpu" })
 }

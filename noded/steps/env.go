@@ -30,29 +30,29 @@ func (t *task) buildSpec() error {
 	}
 	bound := &st.bindings[t.local]
 	s := &shepherd.Spec{
-		Key:      t.key,
-		Path:     args[0],
-		Args:     args,
-		Search:   true,
-		Dir:      st.start.Dir,
-		UID:      l.Uid,
-		GID:      l.Gid,
-		Groups:   l.Groups,
-		Umask:    st.start.Umask,
-		Append:   st.start.Append,
-		Groups1:  cgroupsV1,
-		Group2:   cgroupV2,
-		Stdin:    t.expandPath(st.start.Stdin),
-		Stdout:   t.expandPath(st.start.Stdout),
-		Stderr:   t.expandPath(st.start.Stderr),
-		Terminal: t.terminal,
-		Rows:     st.start.Rows,
-		Columns:  st.start.Columns,
-		CPUs:     bound.cpus,
-		Memory:   bound.memory,
-		Report:   bound.report + t.gpuBindReport(),
-		Lease:    st.job.Lease,
-		View:     st.job.View,
+		Key:            t.key,
+		Path:           args[0],
+		Args:           args,
+		SearchPath:     true,
+		Dir:            st.start.Dir,
+		UID:            l.Uid,
+		GID:            l.Gid,
+		Groups:         l.Groups,
+		Umask:          st.start.Umask,
+		Append:         st.start.Append,
+		CgroupsV1:      cgroupsV1,
+		CgroupV2:       cgroupV2,
+		Stdin:          t.expandPath(st.start.Stdin),
+		Stdout:         t.expandPath(st.start.Stdout),
+		Stderr:         t.expandPath(st.start.Stderr),
+		Terminal:       t.terminal,
+		Rows:           st.start.Rows,
+		Columns:        st.start.Columns,
+		CPUs:           bound.cpus,
+		Memory:         bound.memory,
+		Banner:         bound.report + t.gpuBindReport(),
+		Lease:          st.job.Lease,
+		MountNamespace: st.job.MountNamespace,
 	}
 	s.Env = t.environment(nil)
 	if t.terminal {
@@ -90,7 +90,7 @@ func (t *task) buildSpec() error {
 	if st.grant.Hidden {
 		return nil
 	}
-	WithProlog(s, st.runner.cfg.Shepherd, l.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
+	AddTaskPrologs(s, st.runner.cfg.Shepherd, l.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
 	if st.start.WaitForChildren {
 		s.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
 	}
@@ -128,9 +128,9 @@ func (t *task) expandPath(pattern string) string {
 	}
 	st := t.step
 	short, _, _ := strings.Cut(st.runner.cfg.Node, ".")
-	name := env.ExpandPattern(pattern, &env.Names{
+	name := env.ExpandPattern(pattern, &env.PatternValues{
 		Job: st.grant.Job, ArrayJob: st.start.ArrayJob, ArrayTask: st.start.ArrayTask, Name: st.start.JobName,
-		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodesBefore + st.nodeIndex, Rank: st.start.Before + t.rank, Step: stepName(st.grant.Step),
+		User: st.job.Launch.User, Node: short, NodeIndex: st.start.NodeOffset + st.nodeIndex, Rank: st.start.TaskOffset + t.rank, Step: stepName(st.grant.Step),
 		SLUID: string(format.AppendSLUID(nil, st.job.Launch.GetInfo().GetSluid())),
 	})
 	if !filepath.IsAbs(name) {
@@ -146,11 +146,11 @@ func (t *task) environment(extra []string) []byte {
 	cfg := &t.step.runner.cfg
 	ids := make([]string, len(st.nodeGrant.Tasks))
 	for i, r := range st.nodeGrant.Tasks {
-		ids[i] = strconv.FormatUint(uint64(st.start.Before+r), 10)
+		ids[i] = strconv.FormatUint(uint64(st.start.TaskOffset+r), 10)
 	}
 	number := func(v uint32) string { return strconv.FormatUint(uint64(v), 10) }
 	set := []string{
-		"SLURM_PROCID=" + number(st.start.Before+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodesBefore+st.nodeIndex),
+		"SLURM_PROCID=" + number(st.start.TaskOffset+t.rank), "SLURM_LOCALID=" + number(t.local), "SLURM_NODEID=" + number(st.start.NodeOffset+st.nodeIndex),
 		"SLURM_GTIDS=" + strings.Join(ids, ","), "SLURMD_NODENAME=" + cfg.Node,
 		"SLURM_CPUS_ON_NODE=" + number(st.nodeGrant.CPUs), "SLURM_TOPOLOGY_ADDR=" + cfg.Inventory().Address, "SLURM_TOPOLOGY_ADDR_PATTERN=" + cfg.Inventory().AddressPattern,
 		"SLURM_PRIO_PROCESS=0", "SLURMD_DEBUG=2",

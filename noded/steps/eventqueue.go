@@ -10,8 +10,8 @@ import (
 )
 
 // maxUnackedBytes is how much unacknowledged output a node buffers per step before its tasks
-// block. srun acknowledges well before that (api.ConfirmBytes).
-const maxUnackedBytes = 4 * api.ConfirmBytes
+// block. srun acknowledges well before that (api.OutputAckBytes).
+const maxUnackedBytes = 4 * api.OutputAckBytes
 
 // eventQueue delivers a step's events to srun. It numbers them and retains them until srun
 // acknowledges them, so that none is lost with a connection.
@@ -85,7 +85,7 @@ func (q *eventQueue) sendOutput(o *output, e *api.StepEvent) bool {
 // enqueueLocked numbers an event and retains it. The caller must hold both mutexes.
 func (q *eventQueue) enqueueLocked(o *output, e *api.StepEvent) queuedEvent {
 	q.lastSeq++
-	e.Number = q.lastSeq
+	e.Seq = q.lastSeq
 	queued := queuedEvent{seq: q.lastSeq, event: wire.Encode(nil, e), source: o}
 	if o != nil {
 		queued.end = e.Output.End
@@ -111,7 +111,7 @@ func (q *eventQueue) transmit(event []byte) bool {
 		events = append(events, event)
 	}
 	for _, e := range events {
-		if stream.Send(&pb.StepDown{Event: e}) != nil {
+		if stream.Send(&pb.StepStreamReply{Event: e}) != nil {
 			q.detach(stream)
 			return false
 		}
@@ -151,7 +151,7 @@ func (q *eventQueue) attach(stream pb.Node_StepServer, acked uint64) {
 	unacked := q.unacked
 	q.mu.Unlock()
 	for _, k := range unacked {
-		if stream.Send(&pb.StepDown{Event: k.event}) != nil {
+		if stream.Send(&pb.StepStreamReply{Event: k.event}) != nil {
 			q.detach(stream)
 			return
 		}

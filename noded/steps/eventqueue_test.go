@@ -15,7 +15,7 @@ type fakeStream struct {
 	events chan *api.StepEvent
 }
 
-func (s fakeStream) Send(m *pb.StepDown) error {
+func (s fakeStream) Send(m *pb.StepStreamReply) error {
 	e := new(api.StepEvent)
 	if err := wire.Decode(m.Event, e); err != nil {
 		return err
@@ -49,7 +49,7 @@ func TestEventQueue_ReattachWhenFull(t *testing.T) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		l.send(&api.StepEvent{Ending: true})
+		l.send(&api.StepEvent{Terminating: true})
 	}()
 	select {
 	case <-sent:
@@ -61,10 +61,10 @@ func TestEventQueue_ReattachWhenFull(t *testing.T) {
 	for want := uint64(1); want <= events+1; want++ {
 		select {
 		case e := <-s.events:
-			if e.Number != want {
-				t.Fatalf("got event %d, want %d", e.Number, want)
+			if e.Seq != want {
+				t.Fatalf("got event %d, want %d", e.Seq, want)
 			}
-			l.ack(e.Number)
+			l.ack(e.Seq)
 		case <-time.After(20 * time.Second):
 			t.Fatalf("timed out waiting for event %d", want)
 		}
@@ -81,8 +81,8 @@ func TestEventQueue_DeferredEventsInOrder(t *testing.T) {
 		t.Helper()
 		select {
 		case e := <-s.events:
-			if e.Number != want {
-				t.Fatalf("got event %d, want %d", e.Number, want)
+			if e.Seq != want {
+				t.Fatalf("got event %d, want %d", e.Seq, want)
 			}
 		case <-time.After(20 * time.Second):
 			t.Fatalf("timed out waiting for event %d", want)

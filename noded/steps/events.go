@@ -10,7 +10,7 @@ import (
 
 // HandleEvent processes a shepherd event about a step task or a task epilog. It returns false if
 // the event concerns neither.
-func (r *Runner) Take(ctx context.Context, e *shepherd.Event) bool {
+func (r *Runner) HandleEvent(ctx context.Context, e *shepherd.Event) bool {
 	return r.handleEpilogEvent(e) || r.handleTaskEvent(ctx, e)
 }
 
@@ -25,8 +25,8 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 		k = e.Failed.Key
 	case e.Exited != nil:
 		k = e.Exited.Key
-	case e.Noted != nil:
-		k = *e.Noted
+	case e.MessageWritten != nil:
+		k = *e.MessageWritten
 	}
 	if k.Step == 0 {
 		return false
@@ -34,15 +34,15 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 	if o := r.orphans[k]; o != nil {
 		o.last = e
 		if e.Exited != nil {
-			r.host.TasksEnded(ctx, k.Attempted())
+			r.host.TasksEnded(ctx, k.AttemptKey())
 		}
 		return true
 	}
 	ended := e.Failed != nil || e.Exited != nil
 	if r.tasks[k] == nil && ended {
-		r.host.Shepherd().Taken(k) // a duplicate, resent after the connection broke
+		r.host.Shepherd().Ack(k) // a duplicate, resent after the connection broke
 	}
-	if t := r.tasks[k]; t != nil && e.Noted == nil && !(e.Started != nil && t.startDelivered) {
+	if t := r.tasks[k]; t != nil && e.MessageWritten == nil && !(e.Started != nil && t.startDelivered) {
 		if e.Started != nil {
 			t.startDelivered = true
 			t.loopPID = e.Started.PID

@@ -11,7 +11,7 @@ import (
 
 // countingHost is a Host that sums the CPU time of exited tasks.
 type countingHost struct {
-	Node
+	Host
 	client *shepherd.Client
 	userUS uint64
 }
@@ -41,7 +41,7 @@ func TestHandleEvent_DuplicateExitCountsOnce(t *testing.T) {
 	k := shepherd.Key{Job: 7, Attempt: 1, Step: 1}
 	r.tasks[k] = &task{events: make(chan *shepherd.Event, 1)}
 	for range 2 {
-		if !r.Take(t.Context(), &shepherd.Event{Exited: &shepherd.Exit{Key: k, UserUS: 5}}) {
+		if !r.HandleEvent(t.Context(), &shepherd.Event{Exited: &shepherd.Exit{Key: k, UserUS: 5}}) {
 			t.Fatal("exit event was not handled")
 		}
 	}

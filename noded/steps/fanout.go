@@ -13,7 +13,7 @@ import (
 // through it, to further nodes. To the local step it looks like an ordinary stream.
 type fanoutStream struct {
 	pb.Node_StepServer
-	local chan *pb.StepUp // messages for this node; closed when the agent's stream ends
+	local chan *pb.StepStreamRequest // messages for this node; closed when the agent's stream ends
 
 	sendMu   sync.Mutex // serializes sends to the agent
 	mu       sync.Mutex // guards children
@@ -21,14 +21,14 @@ type fanoutStream struct {
 }
 
 // Send implements pb.Node_StepServer.
-func (f *fanoutStream) Send(m *pb.StepDown) error {
+func (f *fanoutStream) Send(m *pb.StepStreamReply) error {
 	f.sendMu.Lock()
 	defer f.sendMu.Unlock()
 	return f.Node_StepServer.Send(m)
 }
 
 // Recv implements pb.Node_StepServer.
-func (f *fanoutStream) Recv() (*pb.StepUp, error) {
+func (f *fanoutStream) Recv() (*pb.StepStreamRequest, error) {
 	if m := <-f.local; m != nil {
 		return m, nil
 	}
@@ -37,20 +37,20 @@ func (f *fanoutStream) Recv() (*pb.StepUp, error) {
 
 // serveFanout serves a stream that also carries the traffic of further nodes. They all belong to
 // the same step, so broadcasting to them reveals nothing to another user.
-func (s *server) serveFanout(stream pb.Node_StepServer, first *pb.StepUp, st *step) error {
-	f := &fanoutStream{Node_StepServer: stream, local: make(chan *pb.StepUp)}
-	if err := f.Send(&pb.StepDown{Spread: true}); err != nil {
+func (s *server) serveFanout(stream pb.Node_StepServer, first *pb.StepStreamRequest, st *step) error {
+	f := &fanoutStream{Node_StepServer: stream, local: make(chan *pb.StepStreamRequest)}
+	if err := f.Send(&pb.StepStreamReply{Forwarding: true}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	var relays, linked sync.WaitGroup
-	for _, subtree := range pb.Branches(first.Below, int(first.Width)) {
+	for _, subtree := range pb.Branches(first.Descendants, int(first.Fanout)) {
 		linked.Add(1)
 		relays.Go(func() {
 			reason := f.relaySubtree(ctx, st, first, subtree, sync.OnceFunc(linked.Done))
 			for _, node := range subtree { // the agent ignores this for nodes that are done
-				f.Send(&pb.StepDown{Node: node + 1, Lost: reason})
+				f.Send(&pb.StepStreamReply{Node: node + 1, LostReason: reason})
 			}
 		})
 	}
@@ -88,24 +88,24 @@ func (f *fanoutStream) broadcast(localDone <-chan struct{}) {
 
 // relaySubtree connects to the first node of subtree, which relays to the others, and forwards
 // their messages to the agent until the stream ends. It returns the reason for the end.
-func (f *fanoutStream) relaySubtree(ctx context.Context, st *step, first *pb.StepUp, subtree []uint32, linked func()) string {
+func (f *fanoutStream) relaySubtree(ctx context.Context, st *step, first *pb.StepStreamRequest, subtree []uint32, linked func()) string {
 	defer linked()
 	if int(subtree[0]) >= len(st.grant.Nodes) {
 		return fmt.Sprintf("the step has no node %d", subtree[0])
 	}
 	cfg := &st.runner.cfg
-	if cfg.Reach == nil {
+	if cfg.DialNode == nil {
 		return "node " + cfg.Node + " cannot relay steps to other nodes"
 	}
 	to := &st.grant.Nodes[subtree[0]]
-	conn, release, err := cfg.Reach(to.Name, to.Route())
+	conn, release, err := cfg.DialNode(to.Name, to.Route())
 	if err != nil {
 		return err.Error()
 	}
 	defer release()
 	link, err := pb.NewNodeClient(conn).Step(ctx)
 	if err == nil {
-		err = link.Send(&pb.StepUp{Start: first.Start, Node: subtree[0], Below: subtree[1:], Width: first.Width, From: st.peer})
+		err = link.Send(&pb.StepStreamRequest{Start: first.Start, Node: subtree[0], Descendants: subtree[1:], Fanout: first.Fanout, ClientAddress: st.peer})
 	}
 	if err != nil {
 		return err.Error()

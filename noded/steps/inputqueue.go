@@ -48,10 +48,10 @@ func (q *inputQueue) put(in *api.StepInput) {
 	for !q.closed && q.end-q.consumed > q.capacity() {
 		q.changed.Wait()
 	}
-	if q.closed || in.From > q.end { // the gap was lost with a connection and will be resent
+	if q.closed || in.Offset > q.end { // the gap was lost with a connection and will be resent
 		return
 	}
-	for data := in.Data[min(uint64(len(in.Data)), q.end-in.From):]; len(data) > 0; {
+	for data := in.Data[min(uint64(len(in.Data)), q.end-in.Offset):]; len(data) > 0; {
 		if (q.end-q.start)%chunkBytes == 0 {
 			q.blocks = append(q.blocks, nil)
 		}

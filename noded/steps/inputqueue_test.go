@@ -15,10 +15,10 @@ func TestInputQueue(t *testing.T) {
 	want := bytes.Repeat([]byte("abc"), api.InputWindow/3)
 	q := newInputQueue(2, begin, nil)
 	for i := range want {
-		q.put(&api.StepInput{Data: want[i : i+1], From: begin + uint64(i)})
+		q.put(&api.StepInput{Data: want[i : i+1], Offset: begin + uint64(i)})
 	}
-	q.put(&api.StepInput{Data: []byte("after a gap"), From: 1 << 30})
-	q.put(&api.StepInput{Data: want, From: begin, EOF: true})
+	q.put(&api.StepInput{Data: []byte("after a gap"), Offset: 1 << 30})
+	q.put(&api.StepInput{Data: want, Offset: begin, EOF: true})
 	for task := range uint32(2) {
 		if q.consumed != begin {
 			t.Errorf("consumed = %d before task %d has read", q.consumed, task)

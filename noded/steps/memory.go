@@ -18,7 +18,7 @@ func (st *step) bindMemory() error {
 	}
 	for i := range st.bindings {
 		b := &st.bindings[i]
-		b.memory = shepherd.Memory{Nodes: numaMask(&requested, i), Prefer: requested.Prefer}
+		b.memory = shepherd.MemoryPolicy{Nodes: numaMask(&requested, i), Prefer: requested.Prefer}
 		if requested.Verbose {
 			b.report += st.memBindReport(i, &requested, b.memory)
 		}
@@ -46,7 +46,7 @@ func numaMask(requested *slurm.MemBind, local int) uint64 {
 }
 
 // memBindReport returns the --mem-bind=verbose line in the format of Slurm's task/affinity plugin.
-func (st *step) memBindReport(local int, requested *slurm.MemBind, m shepherd.Memory) string {
+func (st *step) memBindReport(local int, requested *slurm.MemBind, m shepherd.MemoryPolicy) string {
 	kind := map[string]string{"rank": "RANK", "map_mem": "MAP", "mask_mem": "MASK", "local": "LOC"}[requested.Kind]
 	suffix := " set"
 	mode := "="
@@ -64,5 +64,5 @@ func (st *step) memBindReport(local int, requested *slurm.MemBind, m shepherd.Me
 		m.Nodes = 1<<((len(inv.Cores)+int(inv.CoresPerSocket)-1)/int(max(1, inv.CoresPerSocket))) - 1
 	}
 	return fmt.Sprintf("mem-bind%s%s - %s, task %2d %2d [%s]: mask 0x%X%s\n", mode, kind, st.runner.cfg.Node,
-		st.start.Before+st.nodeGrant.Tasks[local], local, shepherd.PIDMark, m.Nodes, suffix)
+		st.start.TaskOffset+st.nodeGrant.Tasks[local], local, shepherd.PIDPlaceholder, m.Nodes, suffix)
 }

@@ -9,20 +9,20 @@ import (
 
 // Termination reasons for CancelledLine, in Slurm's wording.
 const (
-	ByTerm  = " DUE to SIGNAL Terminated"
-	ByKill  = " DUE to SIGNAL Killed"
-	ByLimit = " DUE TO TIME LIMIT"
+	ReasonTerminated = " DUE to SIGNAL Terminated"
+	ReasonKilled     = " DUE to SIGNAL Killed"
+	ReasonTimeLimit  = " DUE TO TIME LIMIT"
 )
 
 // TerminationLine returns the line that Slurm writes to the output of a terminated job or step.
 // subject is, for example, "JOB 7".
-func EndLine(l *pb.Launch, subject, node string, e *pb.Ending, now time.Time) string {
+func TerminationLine(l *pb.Launch, subject, node string, e *pb.Termination, now time.Time) string {
 	reason := ""
-	switch e.Why {
+	switch e.Reason {
 	case "FAILED":
 		return fmt.Sprintf("slurmstepd: error: *** %s ON %s FAILED (non-zero exit code or other failure mode) ***\n", subject, node)
 	case "TIMEOUT", "DEADLINE":
-		reason = ByLimit
+		reason = ReasonTimeLimit
 	case "PREEMPTED":
 		reason = " DUE TO PREEMPTION"
 	case "NODE_FAIL":
@@ -30,9 +30,9 @@ func EndLine(l *pb.Launch, subject, node string, e *pb.Ending, now time.Time) st
 	case "REQUEUED":
 		reason = " DUE TO JOB REQUEUE"
 	case "CANCELLED":
-		reason = ByTerm
-		if e.Now {
-			reason = ByKill
+		reason = ReasonTerminated
+		if e.Immediate {
+			reason = ReasonKilled
 		}
 	}
 	return CancelledLine(l, subject+" ON "+node, reason, now)

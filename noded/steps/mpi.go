@@ -19,7 +19,7 @@ type mpiServer interface {
 	// Spec.ControlSocket if the server has a connection to each task.
 	setUpTask(t *task, s *shepherd.Spec) (env []string, err error)
 	// completeFence delivers the data that all nodes contributed to a fence. It does not block.
-	completeFence(m *api.Meeting)
+	completeFence(m *api.Fence)
 	// stop is called after all tasks have exited.
 	stop()
 }
@@ -88,12 +88,12 @@ func (st *step) world() (*api.World, error) {
 			w.Nodes = append(w.Nodes, api.WorldNode{Name: n.Name, Ranks: n.Tasks})
 		}
 	}
-	nodeIndex := int(st.start.NodesBefore + st.nodeIndex)
+	nodeIndex := int(st.start.NodeOffset + st.nodeIndex)
 	if nodeIndex >= len(w.Nodes) || len(w.Nodes[nodeIndex].Ranks) != len(st.nodeGrant.Tasks) || len(st.nodeGrant.Tasks) == 0 {
 		return nil, fmt.Errorf("the MPI layout does not place %d tasks on this node", len(st.nodeGrant.Tasks))
 	}
 	for i, rank := range st.nodeGrant.Tasks {
-		if w.Nodes[nodeIndex].Ranks[i] != st.start.Before+rank {
+		if w.Nodes[nodeIndex].Ranks[i] != st.start.TaskOffset+rank {
 			return nil, fmt.Errorf("task %d does not match rank %d in the MPI layout", rank, w.Nodes[nodeIndex].Ranks[i])
 		}
 	}
@@ -125,12 +125,12 @@ func rankToNode(w *api.World) ([]int, error) {
 }
 
 // sendFence sends this node's contribution to a fence, or an abort, to srun.
-func (st *step) sendFence(m *api.Meeting) {
+func (st *step) sendFence(m *api.Fence) {
 	if m.Abort != "" {
 		st.runner.cfg.Log.Info("aborting MPI program", "job", st.grant.Job, "step", st.grant.Step, "reason", m.Abort)
 	}
-	st.send(&api.StepEvent{Meeting: m})
+	st.send(&api.StepEvent{Fence: m})
 }
 
 // abortMPI terminates the MPI program on all nodes.
-func (st *step) abortMPI(reason string) { st.sendFence(&api.Meeting{Abort: reason}) }
+func (st *step) abortMPI(reason string) { st.sendFence(&api.Fence{Abort: reason}) }

@@ -58,12 +58,12 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 	spec.Key.Epilog = helperEpilogID
 	spec.Path = h.args[0]
 	spec.Args = h.args
-	spec.Search = false
+	spec.SearchPath = false
 	spec.Stdin = ""
 	spec.Stdout = os.DevNull
 	spec.Append = true
 	spec.Terminal = false
-	spec.Report = ""
+	spec.Banner = ""
 	spec.HoldIn = ""
 	spec.HoldOut = nil
 	spec.CPUs = nil
@@ -72,8 +72,8 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 	if !slices.Contains(template.HoldOut, template.Stderr) { // the task reports itself if its stderr file cannot be opened
 		spec.Stderr = os.DevNull
 	}
-	spec.Wire = h.socketPath()
-	l, err := shepherd.ListenWire(spec.Wire)
+	spec.ControlSocket = h.socketPath()
+	l, err := shepherd.ListenControl(spec.ControlSocket)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 
 // reattach implements mpiServer.
 func (h *mpiHelper) reattach() error {
-	c, err := shepherd.DialWire(h.socketPath())
+	c, err := shepherd.DialControl(h.socketPath())
 	if err != nil {
 		return fmt.Errorf("the server has exited: %w", err)
 	}

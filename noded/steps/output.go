@@ -111,7 +111,7 @@ func (o *output) relay() {
 		}
 	}
 	if o.midLine {
-		o.task.step.send(&api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.isStderr, EOF: true}})
+		o.task.step.send(&api.StepEvent{Output: &api.Output{Task: o.task.rank, Stderr: o.isStderr, EOF: true}})
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrClosed) {
 		o.task.step.runner.cfg.Log.Warn("failed to relay task output", "job", o.task.key.Job, "task", o.task.key.String(), "err", err)
@@ -156,7 +156,7 @@ func (o *output) send(chunk []byte, end uint64) {
 		end = 0
 	}
 	o.midLine = chunk[len(chunk)-1] != '\n'
-	o.task.step.sendOutput(o, &api.StepEvent{Output: &api.Output{Task: o.task.rank, Error: o.isStderr, Data: chunk, End: end}})
+	o.task.step.sendOutput(o, &api.StepEvent{Output: &api.Output{Task: o.task.rank, Stderr: o.isStderr, Data: chunk, End: end}})
 }
 
 // resendSpooled sends the data left in the spool file by a previous noded process. srun drops what

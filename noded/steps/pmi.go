@@ -21,11 +21,11 @@ type pmiServer struct {
 
 func (st *step) newPMIServer(ctx context.Context, world *api.World) *pmiServer {
 	rankNodes, _ := rankToNode(world) // already validated by step.world
-	local := world.Nodes[st.start.NodesBefore+st.nodeIndex]
-	p := &pmiServer{newMPIHelper(ctx, st, "pmi", st.runner.cfg.Shepherd, pmi.HostWord), pmi.Program{Name: world.Name, Size: uint32(len(rankNodes)),
+	local := world.Nodes[st.start.NodeOffset+st.nodeIndex]
+	p := &pmiServer{newMPIHelper(ctx, st, "pmi", st.runner.cfg.Shepherd, pmi.HostCommand), pmi.Program{Name: world.Name, Size: uint32(len(rankNodes)),
 		Ranks: local.Ranks, Component: local.Component, Mapping: pmi.Mapping(rankNodes)}}
-	for i := 0; i+1 < len(st.start.Known); i += 2 {
-		p.program.Known = append(p.program.Known, pmi.Pair{Key: st.start.Known[i], Value: st.start.Known[i+1]})
+	for i := 0; i+1 < len(st.start.InitialPairs); i += 2 {
+		p.program.InitialPairs = append(p.program.InitialPairs, pmi.Pair{Key: st.start.InitialPairs[i], Value: st.start.InitialPairs[i+1]})
 	}
 	p.readMessage = p.forwardFence
 	return p
@@ -33,7 +33,7 @@ func (st *step) newPMIServer(ctx context.Context, world *api.World) *pmiServer {
 
 // start implements mpiServer.
 func (p *pmiServer) start(template *shepherd.Spec) error {
-	if err := p.launch(template, wire.AppendFrame(nil, &pmi.Order{Begin: &p.program})); err != nil {
+	if err := p.launch(template, wire.AppendFrame(nil, &pmi.HostRequest{Begin: &p.program})); err != nil {
 		return err
 	}
 	p.startRelay()
@@ -42,9 +42,9 @@ func (p *pmiServer) start(template *shepherd.Spec) error {
 
 // setUpTask implements mpiServer. It sets the same variables as Slurm.
 func (p *pmiServer) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
-	rank := t.step.start.Before + t.rank
-	s.Wire = t.pipePath("mpi")
-	l, err := shepherd.ListenWire(s.Wire)
+	rank := t.step.start.TaskOffset + t.rank
+	s.ControlSocket = t.pipePath("mpi")
+	l, err := shepherd.ListenControl(s.ControlSocket)
 	if err != nil {
 		return nil, err
 	}
@@ -53,27 +53,27 @@ func (p *pmiServer) setUpTask(t *task, s *shepherd.Spec) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("duplicate PMI socket: %w", err)
 	}
-	p.send(wire.AppendFrame(nil, &pmi.Order{Task: &pmi.Task{Rank: rank}}), f)
+	p.send(wire.AppendFrame(nil, &pmi.HostRequest{Task: &pmi.Task{Rank: rank}}), f)
 	spawned := "PMI_SPAWNED" + unsetSuffix
-	if len(p.program.Known) > 0 {
+	if len(p.program.InitialPairs) > 0 {
 		spawned = "PMI_SPAWNED=1"
 	}
 	return []string{
-		spawned, "PMI_FD=" + strconv.Itoa(shepherd.WireFD), "PMI_JOBID=" + p.program.Name, fmt.Sprintf("PMI_RANK=%d", rank),
+		spawned, "PMI_FD=" + strconv.Itoa(shepherd.ControlFD), "PMI_JOBID=" + p.program.Name, fmt.Sprintf("PMI_RANK=%d", rank),
 		fmt.Sprintf("PMI_SIZE=%d", p.program.Size), "PMI_PORT" + unsetSuffix, "PMI_ID" + unsetSuffix,
 	}, nil
 }
 
 // forwardFence reads one message from the helper and forwards it to the other nodes.
 func (p *pmiServer) forwardFence(c net.Conn) error {
-	var w pmi.Word
+	var w pmi.HostMessage
 	if err := wire.ReadFrame(c, &w, pmi.MaxFrame); err != nil {
 		return err
 	}
-	out := &api.Meeting{Abort: w.Abort, Had: w.Had}
-	if m := w.Meeting; m != nil {
+	out := &api.Fence{Abort: w.Abort, Ack: w.Acked}
+	if m := w.Fence; m != nil {
 		out.Name = m.Name
-		if m.Alone {
+		if m.Broadcast {
 			out.Nodes = 1
 		}
 		for _, pair := range m.Pairs {
@@ -85,13 +85,13 @@ func (p *pmiServer) forwardFence(c net.Conn) error {
 }
 
 // completeFence implements mpiServer.
-func (p *pmiServer) completeFence(m *api.Meeting) {
-	out := &pmi.Fence{Name: m.Name, More: m.More, Number: m.Number}
+func (p *pmiServer) completeFence(m *api.Fence) {
+	out := &pmi.Fence{Name: m.Name, More: m.More, Number: m.Seq}
 	for i := 0; i+1 < len(m.Pairs); i += 2 {
 		out.Pairs = append(out.Pairs, pmi.Pair{Key: m.Pairs[i], Value: m.Pairs[i+1]})
 	}
-	p.send(wire.AppendFrame(nil, &pmi.Order{Met: out}), nil)
+	p.send(wire.AppendFrame(nil, &pmi.HostRequest{FenceResult: out}), nil)
 }
 
 // stop implements mpiServer.
-func (p *pmiServer) stop() { p.mpiHelper.shutdown(wire.AppendFrame(nil, &pmi.Order{End: true})) }
+func (p *pmiServer) stop() { p.mpiHelper.shutdown(wire.AppendFrame(nil, &pmi.HostRequest{End: true})) }

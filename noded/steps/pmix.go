@@ -35,9 +35,9 @@ func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServe
 			return nil, fmt.Errorf("PMIx does not support several heterogeneous job components on the same node (%s)", n.Name)
 		}
 	}
-	p := &pmixServer{mpiHelper: newMPIHelper(ctx, st, "pmix", program), config: api.PMIxStart{World: *world, Here: st.start.NodesBefore + st.nodeIndex}}
+	p := &pmixServer{mpiHelper: newMPIHelper(ctx, st, "pmix", program), config: api.PMIxStart{World: *world, NodeIndex: st.start.NodeOffset + st.nodeIndex}}
 	p.readMessage = func(c net.Conn) error {
-		m := &api.Meeting{}
+		m := &api.Fence{}
 		err := readPMIxMessage(c, m)
 		if err == nil {
 			st.sendFence(m)
@@ -87,7 +87,7 @@ func readPMIxMessage(c net.Conn, m wire.Message) error {
 }
 
 // completeFence implements mpiServer.
-func (p *pmixServer) completeFence(m *api.Meeting) {
+func (p *pmixServer) completeFence(m *api.Fence) {
 	b, err := api.AppendMessage(nil, api.FrameChunk, m)
 	if err != nil {
 		p.step.abortMPI(err.Error())

@@ -17,7 +17,7 @@ const userEpilogTimeout = 5 * time.Second
 
 // AddTaskPrologs rewrites s to run the site's TaskProlog (slurm.conf(5)) and the user's
 // --task-prolog first. Either may be "". program is the path of muster-shepherd, which runs them.
-func WithProlog(s *shepherd.Spec, program, site, user string) {
+func AddTaskPrologs(s *shepherd.Spec, program, site, user string) {
 	var list []shepherd.Prolog
 	if site != "" {
 		list = append(list, shepherd.Prolog{Name: "TaskProlog", Path: site})
@@ -28,28 +28,28 @@ func WithProlog(s *shepherd.Spec, program, site, user string) {
 	if len(list) == 0 {
 		return
 	}
-	s.Args = shepherd.Becoming(program, list, append([]string{s.Path}, s.Args[1:]...))
+	s.Args = shepherd.TaskPrologArgs(program, list, append([]string{s.Path}, s.Args[1:]...))
 	s.Path = program
-	s.Search = false
+	s.SearchPath = false
 }
 
 // EpilogSpec returns the launch specification of an epilog for the process s, with the same user,
 // cgroups and directory. number becomes its Key.Epilog.
-func EpilogOf(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
+func EpilogSpec(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
 	e := *s
 	e.Key.Epilog = number
 	e.Path = path
 	e.Args = []string{path}
-	e.Search = false
+	e.SearchPath = false
 	e.HoldIn = ""
 	e.HoldOut = nil
-	e.Wire = ""
+	e.ControlSocket = ""
 	e.Stdin = ""
 	e.Stdout = os.DevNull
 	e.Stderr = ""
 	e.Append = true
 	e.Terminal = false
-	e.Report = ""
+	e.Banner = ""
 	e.Env = append(e.Env[:len(e.Env):len(e.Env)], "SLURM_SCRIPT_CONTEXT=epilog_task\x00"...)
 	return &e
 }
@@ -58,12 +58,12 @@ func EpilogOf(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
 // it, its signal number. It blocks and must not be called on the event loop.
 func (r *Runner) RunEpilog(ctx context.Context, s *shepherd.Spec, limit time.Duration) (status uint32) {
 	ended := make(chan uint32, 1)
-	r.host.Do(ctx, func() {
+	r.host.Post(ctx, func() {
 		r.epilogs[s.Key] = ended
 		r.host.Shepherd().Launch(s)
 	})
 	timeout := time.AfterFunc(limit, func() {
-		r.host.Do(ctx, func() {
+		r.host.Post(ctx, func() {
 			if r.epilogs[s.Key] == ended {
 				r.host.Shepherd().Signal(&shepherd.Signal{Key: s.Key, Number: uint32(unix.SIGKILL), Group: true})
 			}
@@ -80,7 +80,7 @@ func (r *Runner) RunEpilog(ctx context.Context, s *shepherd.Spec, limit time.Dur
 // waitForEpilog waits for an epilog or MPI helper started by a previous noded process to exit.
 func (r *Runner) waitForEpilog(ctx context.Context, k shepherd.Key) {
 	ended := make(chan uint32, 1)
-	r.host.Do(ctx, func() { r.epilogs[k] = ended })
+	r.host.Post(ctx, func() { r.epilogs[k] = ended })
 	select {
 	case <-ended:
 	case <-ctx.Done():
@@ -108,7 +108,7 @@ func (r *Runner) handleEpilogEvent(e *shepherd.Event) bool {
 	if k.Epilog == 0 {
 		return false
 	}
-	r.host.Shepherd().Taken(k)
+	r.host.Shepherd().Ack(k)
 	r.finishEpilog(k, status)
 	return true
 }
@@ -134,10 +134,12 @@ func (t *task) runEpilogs(ctx context.Context) {
 		if p.path == "" {
 			continue
 		}
-		if status := st.runner.RunEpilog(ctx, EpilogOf(t.spec, uint32(i)+1, p.path), p.limit); status != 0 {
+		if status := st.runner.RunEpilog(ctx, EpilogSpec(t.spec, uint32(i)+1, p.path), p.limit); status != 0 {
 			st.writeStderr("slurmstepd: error: TaskEpilog failed status=" + strconv.FormatUint(uint64(status), 10) + "\n")
 		}
 	}
 }
 
-func programTimeout(p *pb.Programs) time.Duration { return time.Duration(p.GetTimeS()) * time.Second }
+func programTimeout(p *pb.Programs) time.Duration {
+	return time.Duration(p.GetTimeoutS()) * time.Second
+}

@@ -23,21 +23,21 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if err := wire.DecodeUntrusted(m.Input, &in); err != nil {
 			return
 		}
-		if in.Leave {
+		if in.ClientGone {
 			st.abandon(daemonCtx)
 		}
-		if in.Got > 0 && in.Node == st.nodeIndex {
-			st.events.ack(in.Got)
+		if in.Ack > 0 && in.Node == st.nodeIndex {
+			st.events.ack(in.Ack)
 		}
-		if in.Got == api.GotAll && in.Node == st.nodeIndex {
+		if in.Ack == api.AckAll && in.Node == st.nodeIndex {
 			st.events.close()
 		}
 		if in.Signal > 0 && in.Signal <= 64 {
-			st.announceKill(in.Ends)
+			st.announceKill(in.EndReason)
 			st.signal(daemonCtx, unix.Signal(in.Signal))
 		}
-		if in.Meeting != nil && st.mpi != nil {
-			st.mpi.completeFence(in.Meeting)
+		if in.Fence != nil && st.mpi != nil {
+			st.mpi.completeFence(in.Fence)
 		}
 		if in.Rows > 0 {
 			st.resize(daemonCtx, in.Rows, in.Columns)
@@ -54,7 +54,7 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 
 // ackInput tells srun how many input bytes all tasks have consumed. After a reconnect this also
 // tells srun that the node is back and where to resume sending.
-func (st *step) ackInput() { st.send(&api.StepEvent{Taken: st.inputConsumed.Load()}) }
+func (st *step) ackInput() { st.send(&api.StepEvent{InputConsumed: st.inputConsumed.Load()}) }
 
 // feedInput starts delivering input to the tasks and acknowledges their progress to srun.
 func (st *step) feedInput(ctx context.Context) {
@@ -96,7 +96,7 @@ func (t *task) feedInput(ctx context.Context) {
 func (st *step) resize(ctx context.Context, rows, columns uint16) {
 	for _, t := range st.tasks {
 		if t.terminal {
-			st.runner.host.Do(ctx, func() { st.runner.host.Shepherd().Resize(&shepherd.Resize{Key: t.key, Rows: rows, Columns: columns}) })
+			st.runner.host.Post(ctx, func() { st.runner.host.Shepherd().Resize(&shepherd.Resize{Key: t.key, Rows: rows, Columns: columns}) })
 		}
 	}
 }
@@ -106,8 +106,8 @@ func (st *step) resize(ctx context.Context, rows, columns uint16) {
 // and have received the same SIGTERM.
 func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r := st.runner
-	r.host.Do(ctx, func() {
-		if sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.taskKey(0).Attempted()) {
+	r.host.Post(ctx, func() {
+		if sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.taskKey(0).AttemptKey()) {
 			return
 		}
 		st.killed = st.killed || sig == unix.SIGKILL

@@ -29,13 +29,13 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 	o := &orphan{e}
 	r.orphans[k] = o
 	time.AfterFunc(resumeTimeout, func() {
-		r.host.Do(ctx, func() {
+		r.host.Post(ctx, func() {
 			if r.orphans[k] != o {
 				return
 			}
 			r.cfg.Log.Warn("srun did not reconnect; terminating task", "task", k.String())
 			delete(r.orphans, k)
-			r.host.Work(ctx, func() {
+			r.host.RunWorker(ctx, func() {
 				if err := rmtree.Remove(r.stepDir(k)); err != nil {
 					r.cfg.Log.Warn("failed to remove step directory", "task", k.String(), "err", err)
 				}
@@ -43,7 +43,7 @@ func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
 			if o.last.Started != nil {
 				r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
 			} else {
-				r.host.Shepherd().Taken(k)
+				r.host.Shepherd().Ack(k)
 			}
 		})
 	})
@@ -64,14 +64,14 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 			return refuse(stream, errors.New("the resumed step does not match the running one"))
 		}
 		go running.ackInput()
-		return s.serveStream(stream, running, position.Got)
+		return s.serveStream(stream, running, position.Ack)
 	}
 	ctx := stream.Context()
 	if err := s.runner.waitForJob(ctx, st); err != nil {
 		return refuse(stream, err)
 	}
 	found := make(chan bool, 1)
-	s.runner.host.Do(ctx, func() {
+	s.runner.host.Post(ctx, func() {
 		hasOrphans := false
 		for _, rank := range st.nodeGrant.Tasks {
 			hasOrphans = hasOrphans || s.runner.orphans[st.taskKey(rank)] != nil
@@ -89,8 +89,8 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 		return ctx.Err()
 	}
 	st.resumed = true
-	st.inputConsumed.Store(position.Taken)
-	return s.launch(stream, st, position.Got)
+	st.inputConsumed.Store(position.InputConsumed)
+	return s.launch(stream, st, position.Ack)
 }
 
 // launch starts running the step, independently of the stream, and then serves the stream. acked

@@ -29,12 +29,12 @@ type Config struct {
 	Shepherd string // path of muster-shepherd, which also runs task prologs and PMI
 	// HasCgroups is true if jobs run in cgroups, and RestrictsDevices if those deny access to
 	// unallocated devices.
-	Groups, DeviceRules bool
+	HasCgroups, RestrictsDevices bool
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
 	// DialNode connects to another node of a step and returns a function that releases the
 	// connection. If it is nil, this node does not relay steps to other nodes.
-	Reach func(name, addr string) (*grpc.ClientConn, func(), error)
+	DialNode func(name, addr string) (*grpc.ClientConn, func(), error)
 	// Inventory returns the node's current hardware inventory.
 	Inventory func() *inventory.Inventory
 	LeaderNow func() time.Time // current time on the leader's clock
@@ -43,11 +43,11 @@ type Config struct {
 
 // Host is the node daemon as seen by a Runner. All methods except Post and RunWorker must be
 // called on its event loop.
-type Node interface {
+type Host interface {
 	// Post queues f to run on the event loop, unless ctx is canceled first.
-	Do(ctx context.Context, f func())
+	Post(ctx context.Context, f func())
 	// RunWorker runs f in the background once a worker is free, unless ctx is canceled first.
-	Work(ctx context.Context, f func())
+	RunWorker(ctx context.Context, f func())
 	// Shepherd returns the current connection to the shepherd.
 	Shepherd() *shepherd.Client
 	// Job returns the attempt in which the user uid wants to run a step. It returns
@@ -56,7 +56,7 @@ type Node interface {
 	Job(attempt shepherd.Key, uid uint32) (*Job, error)
 	// Script returns the process tracker and PID of the batch script of uid's attempt, or nil if
 	// no such script runs here.
-	Script(attempt shepherd.Key, uid uint32) (b Box, pid int)
+	Script(attempt shepherd.Key, uid uint32) (b ProcTracker, pid int)
 	// HasGrace reports whether an attempt is being terminated with a delay before SIGKILL.
 	HasGrace(attempt shepherd.Key) bool
 	// TaskExited reports a task's exit record, so that its usage can be separated from the
@@ -68,28 +68,28 @@ type Node interface {
 }
 
 // ErrJobNotStarted means that a job has not reached this node yet or is still starting.
-var ErrNotYet = errors.New("the job has not started yet")
+var ErrJobNotStarted = errors.New("the job has not started yet")
 
 // Job describes a running attempt to the steps in it.
 type Job struct {
-	Launch  *pb.Launch
-	Box     Box
-	Env     []string      // environment entries for all of the job's processes on this node
-	View    shepherd.View // the job's private mounts
-	Lease   shepherd.Lease
-	InGrace bool // the job was already preempted when the step arrived
+	Launch         *pb.Launch
+	Tracker        ProcTracker
+	Env            []string                // environment entries for all of the job's processes on this node
+	MountNamespace shepherd.MountNamespace // the job's private mounts
+	Lease          shepherd.Lease
+	InGrace        bool // the job was already preempted when the step arrived
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Slot or, without cgroups, a
 // *procs.Tracker.
-type Box interface {
+type ProcTracker interface {
 	// V1Dirs and V2Dir return the v1 and v2 cgroups that new processes start in.
-	Join1() []string
-	Join2() string
+	V1Dirs() []string
+	V2Dir() string
 	// NonStepPIDs returns the processes that do not belong to a step.
-	OwnPIDs() []int
+	NonStepPIDs() []int
 	// OOMKills returns how many processes were killed for exceeding the memory limit.
-	MemoryKills() uint64
+	OOMKills() uint64
 	// Share records that step processes may be started in the tracker, until end is called.
 	Share() (end func())
 }
@@ -98,7 +98,7 @@ type Box interface {
 // unless documented otherwise.
 type Runner struct {
 	cfg               Config
-	host              Node
+	host              Host
 	tasks             map[shepherd.Key]*task
 	epilogs           map[shepherd.Key]chan uint32 // running epilogs; each channel receives the exit status
 	orphans           map[shepherd.Key]*orphan     // inherited tasks whose srun has not reconnected
@@ -112,7 +112,7 @@ type Runner struct {
 }
 
 // New returns a Runner for a node.
-func New(cfg Config, host Node) *Runner {
+func New(cfg Config, host Host) *Runner {
 	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan uint32{},
 		orphans: map[shepherd.Key]*orphan{}, waiting: map[shepherd.Key][]func(){}, steps: newStepTable()}
 	r.helperBudget.Store(helperBudgetBytes)
@@ -126,4 +126,6 @@ func New(cfg Config, host Node) *Runner {
 func (r *Runner) Handler(ctx context.Context) pb.NodeServer { return &server{runner: r, ctx: ctx} }
 
 // ShepherdConnected records the capabilities of a newly connected shepherd.
-func (r *Runner) Joined(w *shepherd.Welcome) { r.hasControlSockets = w.Wires }
+func (r *Runner) ShepherdConnected(w *shepherd.Welcome) {
+	r.hasControlSockets = w.SupportsControlSockets
+}

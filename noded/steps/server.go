@@ -36,10 +36,10 @@ func (s *server) Step(stream pb.Node_StepServer) error {
 	if p, ok := peer.FromContext(stream.Context()); ok {
 		st.peer, _, _ = net.SplitHostPort(p.Addr.String())
 	}
-	if first.From != "" {
-		st.peer = first.From
+	if first.ClientAddress != "" {
+		st.peer = first.ClientAddress
 	}
-	if len(first.Below) > 0 {
+	if len(first.Descendants) > 0 {
 		return s.serveFanout(stream, first, st)
 	}
 	return s.serve(stream, st)
@@ -64,12 +64,12 @@ func (s *server) serve(stream pb.Node_StepServer, st *step) error {
 
 // refuse tells srun why the node will not run its part of the step.
 func refuse(stream pb.Node_StepServer, err error) error {
-	return stream.Send(&pb.StepDown{Event: wire.Encode(nil, &api.StepEvent{Lost: err.Error()})})
+	return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Lost: err.Error()})})
 }
 
 // admitStep validates the first message of a stream and returns the step it describes. Only the
 // grant, which a controller has signed, is trusted.
-func (r *Runner) admitStep(m *pb.StepUp) (*step, error) {
+func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 	st := &step{runner: r, nodeIndex: m.Node, start: new(api.StepStart), grant: new(api.Grant), done: make(chan struct{}), notices: make(chan string, 8)}
 	if err := wire.DecodeUntrusted(m.Start, st.start); err != nil {
 		return nil, fmt.Errorf("malformed step start message: %w", err)
@@ -84,10 +84,10 @@ func (r *Runner) admitStep(m *pb.StepUp) (*step, error) {
 	switch {
 	case int(m.Node) >= len(g.Nodes) || g.Nodes[m.Node].Name != r.cfg.Node:
 		return nil, fmt.Errorf("part %d of step %d.%d is not for node %s", m.Node, g.Job, g.Step, r.cfg.Node)
-	case job.TimeOf(r.cfg.LeaderNow()) > g.Expires && st.start.Resume == nil:
+	case job.NewTime(r.cfg.LeaderNow()) > g.Expires && st.start.Resume == nil:
 		return nil, fmt.Errorf("the grant of step %d.%d has expired", g.Job, g.Step)
-	case len(m.Below) >= len(g.Nodes):
-		return nil, fmt.Errorf("asked to relay to %d nodes of step %d.%d through node %s, but the step has only %d", len(m.Below), g.Job, g.Step, r.cfg.Node, len(g.Nodes))
+	case len(m.Descendants) >= len(g.Nodes):
+		return nil, fmt.Errorf("asked to relay to %d nodes of step %d.%d through node %s, but the step has only %d", len(m.Descendants), g.Job, g.Step, r.cfg.Node, len(g.Nodes))
 	case len(st.start.Programs) == 0:
 		return nil, errors.New("the step has no program to run")
 	}
@@ -102,7 +102,7 @@ const jobWaitTimeout = 20 * time.Second
 func (r *Runner) waitForJob(ctx context.Context, st *step) error {
 	k := shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt}
 	result := make(chan error, 1)
-	r.host.Do(ctx, func() { r.resolveJob(k, st, result) })
+	r.host.Post(ctx, func() { r.resolveJob(k, st, result) })
 	wait, cancel := context.WithTimeout(ctx, jobWaitTimeout)
 	defer cancel()
 	select {
@@ -118,7 +118,7 @@ func (r *Runner) waitForJob(ctx context.Context, st *step) error {
 func (r *Runner) resolveJob(k shepherd.Key, st *step, result chan error) {
 	j, err := r.host.Job(k, st.grant.UID)
 	switch {
-	case errors.Is(err, ErrNotYet):
+	case errors.Is(err, ErrJobNotStarted):
 		r.waiting[k] = append(r.waiting[k], func() { r.resolveJob(k, st, result) })
 	case err != nil:
 		result <- err
@@ -126,14 +126,14 @@ func (r *Runner) resolveJob(k shepherd.Key, st *step, result chan error) {
 		result <- errors.New("--mpi=" + st.start.MPI + ": the node's shepherd is too old to support MPI; the node must be rebooted")
 	default:
 		st.job = j
-		st.unshare = j.Box.Share()
+		st.unshare = j.Tracker.Share()
 		result <- nil
 	}
 }
 
 // WakeWaiting wakes the steps that wait for an attempt, because it is now running or never will
 // be.
-func (r *Runner) Arrived(k shepherd.Key) {
+func (r *Runner) WakeWaiting(k shepherd.Key) {
 	waiting := r.waiting[k]
 	delete(r.waiting, k)
 	for _, f := range waiting {

@@ -27,7 +27,7 @@ type step struct {
 	nodeGrant *api.GrantNode // this node's entry in the grant
 	start     *api.StepStart
 	job       *Job
-	cgroup    *cgroup.Part // the step's cgroup; nil without cgroups
+	cgroup    *cgroup.StepGroup // the step's cgroup; nil without cgroups
 	// oomKillsBefore is the value of oomKills when the step started.
 	oomKillsBefore    uint64
 	oomKilled         atomic.Bool // a task was killed for exceeding the memory limit
@@ -91,7 +91,7 @@ func (st *step) run(daemonCtx context.Context) {
 	if st.resumed {
 		st.resumeMPI()
 	}
-	r.host.Do(daemonCtx, func() {
+	r.host.Post(daemonCtx, func() {
 		if st.resumed {
 			st.adoptOrphans()
 			return
@@ -117,7 +117,7 @@ func (st *step) run(daemonCtx context.Context) {
 	}
 	st.killLeftovers(daemonCtx)
 	st.drain()
-	r.host.Do(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.taskKey(0).Attempted()) })
+	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.taskKey(0).AttemptKey()) })
 }
 
 // cleanUp removes the files and exit records of a finished step once srun has acknowledged all its
@@ -138,7 +138,7 @@ func (st *step) cleanUp(daemonCtx context.Context) {
 		t.err.closeSpool()
 		keys[i] = t.key
 	}
-	st.runner.host.Do(daemonCtx, func() { st.runner.host.Shepherd().Taken(keys...) })
+	st.runner.host.Post(daemonCtx, func() { st.runner.host.Shepherd().Ack(keys...) })
 }
 
 // removeFiles removes the step's directory with its pipes and spool files.

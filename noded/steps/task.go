@@ -81,8 +81,8 @@ func (t *task) createFIFO(name string) error {
 
 // receivesStdin reports whether srun's stdin is directed to this task.
 func (t *task) receivesStdin() bool {
-	feed := t.step.start.Feed
-	return feed == api.FeedAll || feed >= 0 && uint32(feed) == t.rank
+	feed := t.step.start.StdinRank
+	return feed == api.StdinAll || feed >= 0 && uint32(feed) == t.rank
 }
 
 // isInputOpen reports whether input can still be delivered to the task.
@@ -113,7 +113,7 @@ func (t *task) writeInput(ctx context.Context, data []byte, from uint64) {
 	}
 	if (data == nil || err != nil) && ctx.Err() == nil {
 		t.closeInput()
-		t.step.runner.host.Do(ctx, func() { t.step.runner.host.Shepherd().EndInput(t.key) })
+		t.step.runner.host.Post(ctx, func() { t.step.runner.host.Shepherd().CloseStdin(t.key) })
 	}
 }
 
@@ -186,11 +186,11 @@ func (t *task) handleFailure(f *shepherd.Failure) {
 	exit := &api.TaskExit{Task: t.rank, Status: f.Errno}
 	switch f.Fault {
 	case shepherd.FaultExec:
-	case shepherd.FaultCalledOff: // killed before it started
+	case shepherd.FaultAborted: // killed before it started
 		exit.Status = 0
 		exit.Signal = uint8(unix.SIGKILL)
 	case shepherd.FaultOutput:
-		t.step.send(&api.StepEvent{Output: &api.Output{Task: t.rank, Error: true, Data: []byte("slurmstepd: error: " + f.Text + "\n")}})
+		t.step.send(&api.StepEvent{Output: &api.Output{Task: t.rank, Stderr: true, Data: []byte("slurmstepd: error: " + f.Text + "\n")}})
 		exit.Status = 1
 	default:
 		exit.Status = 1

@@ -34,9 +34,9 @@ func (st *step) announceKill(cause uint8) {
 // writeKillReason writes to the step's output why srun is terminating it.
 func (st *step) writeKillReason(cause uint8) {
 	switch cause {
-	case api.EndsKilled:
-		st.writeCancelLine(ByKill)
-	case api.EndsFailure:
+	case api.EndKilled:
+		st.writeCancelLine(ReasonKilled)
+	case api.EndTaskFailed:
 		st.writeCancelLine(" DUE TO TASK FAILURE")
 	}
 }
@@ -44,7 +44,7 @@ func (st *step) writeKillReason(cause uint8) {
 // announceTermination tells srun that its step is being terminated externally, and why.
 func (st *step) announceTermination(reason string) {
 	if st.nodeIndex == 0 {
-		st.send(&api.StepEvent{Ending: true})
+		st.send(&api.StepEvent{Terminating: true})
 	}
 	st.writeCancelLine(reason)
 }
@@ -59,15 +59,15 @@ func (st *step) writeCancelLine(reason string) {
 // writeStderr sends a message from the node to the step's stderr.
 func (st *step) writeStderr(text string) {
 	if len(st.nodeGrant.Tasks) > 0 {
-		st.send(&api.StepEvent{Output: &api.Output{Task: st.nodeGrant.Tasks[0], Error: true, Data: []byte(text)}})
+		st.send(&api.StepEvent{Output: &api.Output{Task: st.nodeGrant.Tasks[0], Stderr: true, Data: []byte(text)}})
 	}
 }
 
 // AnnounceStepEnd tells the srun of one step that the step is being terminated. reason is one of
 // the Reason constants.
-func (r *Runner) SayStepEnding(attempt shepherd.Key, id uint32, reason string) {
+func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string) {
 	for k, t := range r.tasks {
-		if k.Attempted() == attempt && k.Step == uint64(id)+1 {
+		if k.AttemptKey() == attempt && k.Step == uint64(id)+1 {
 			go t.step.announceTermination(reason)
 			return
 		}
@@ -76,17 +76,17 @@ func (r *Runner) SayStepEnding(attempt shepherd.Key, id uint32, reason string) {
 
 // AnnounceSIGTERM writes the message for a user's SIGTERM to the output of one step or, if only is
 // nil, of all steps of the attempt.
-func (r *Runner) SayTerminated(attempt shepherd.Key, only *uint32) {
+func (r *Runner) AnnounceSIGTERM(attempt shepherd.Key, only *uint32) {
 	for k, t := range r.tasks {
 		if matchesStep(k, attempt, only) && t.step.nodeIndex == 0 {
-			go t.step.writeCancelLine(ByTerm) // srun may be slow to accept it
+			go t.step.writeCancelLine(ReasonTerminated) // srun may be slow to accept it
 		}
 	}
 }
 
 // matchesStep reports whether the task k belongs to attempt and, unless only is nil, to that step.
 func matchesStep(k, attempt shepherd.Key, only *uint32) bool {
-	return k.Attempted() == attempt && (only == nil || k.Step == uint64(*only)+1)
+	return k.AttemptKey() == attempt && (only == nil || k.Step == uint64(*only)+1)
 }
 
 // Signal signals the tasks of one step or, if only is nil, of all steps of the attempt.
@@ -100,21 +100,21 @@ func (r *Runner) Signal(attempt shepherd.Key, number uint32, only *uint32) {
 }
 
 // AnnounceJobEnd tells the srun of each of the attempt's steps why the job is being terminated.
-func (r *Runner) SayEnding(attempt shepherd.Key, e *pb.Ending) {
-	if e.Why == "" && e.Now { // the job no longer belongs on this node
+func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
+	if e.Reason == "" && e.Immediate { // the job no longer belongs on this node
 		return
 	}
 	announced := map[*step]bool{}
 	for k, t := range r.tasks {
 		st := t.step
-		if k.Attempted() != attempt || announced[st] || st.nodeIndex != 0 {
+		if k.AttemptKey() != attempt || announced[st] || st.nodeIndex != 0 {
 			continue
 		}
 		announced[st] = true
-		text := EndLine(st.job.Launch, fmt.Sprintf("STEP %d.%d", st.grant.Job, st.grant.Step), r.cfg.Node, e, r.cfg.LeaderNow())
+		text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%d", st.grant.Job, st.grant.Step), r.cfg.Node, e, r.cfg.LeaderNow())
 		// srun may be slow to accept events, and the event loop must not wait.
 		go func() {
-			st.send(&api.StepEvent{Ending: true})
+			st.send(&api.StepEvent{Terminating: true})
 			if !st.cancelLineWritten.Swap(true) {
 				st.writeStderr(text)
 			}

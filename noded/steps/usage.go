@@ -71,8 +71,8 @@ func addUsage(sum *job.Usage, u *job.Usage) {
 // usageByTask sums process usage per task. A process belongs to the task whose session it or an
 // ancestor is in; any other counts toward the first task. leaders holds the tasks' PIDs in the
 // order of ranks.
-func usageByTask(pids []int, ranks []uint32, leaders []int) []api.TaskUse {
-	out := make([]api.TaskUse, len(ranks))
+func usageByTask(pids []int, ranks []uint32, leaders []int) []api.TaskUsage {
+	out := make([]api.TaskUsage, len(ranks))
 	for i, r := range ranks {
 		out[i].Task = r
 	}
@@ -110,7 +110,7 @@ func findTask(p processUsage, found map[int]processUsage, leaders []int) int {
 }
 
 // usage returns the current usage of the step's tasks.
-func (st *step) usage() []api.TaskUse {
+func (st *step) usage() []api.TaskUsage {
 	leaders := make([]int, len(st.tasks))
 	for i, t := range st.tasks {
 		leaders[i] = int(t.sharedPID.Load())
@@ -119,14 +119,14 @@ func (st *step) usage() []api.TaskUse {
 }
 
 // serveUsage sends the current usage of a running step, for sstat(1).
-func (s *server) serveUsage(stream grpc.BidiStreamingServer[pb.StepUp, pb.StepDown], g *api.Grant) error {
-	var usage []api.TaskUse
+func (s *server) serveUsage(stream grpc.BidiStreamingServer[pb.StepStreamRequest, pb.StepStreamReply], g *api.Grant) error {
+	var usage []api.TaskUsage
 	if g.Step == job.BatchStep {
 		usage = s.runner.batchUsage(stream.Context(), shepherd.Key{Job: uint32(g.Job), Attempt: g.Attempt}, g.UID)
 	} else if st := s.runner.steps.find(stepKey{g.Job, g.Attempt, g.Step}); st != nil && st.job.Launch.Uid == g.UID {
 		usage = st.usage()
 	}
-	return stream.Send(&pb.StepDown{Event: wire.Encode(nil, &api.StepEvent{Use: usage, Done: true})})
+	return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Usage: usage, Done: true})})
 }
 
 // sample updates the tasks' peak memory usage.
@@ -134,28 +134,28 @@ func (st *step) sample() {
 	for i, u := range st.usage() {
 		t := st.tasks[i]
 		t.peakMu.Lock()
-		t.peak.RaisePeaks(&u.Usage)
+		t.peak.UpdatePeaks(&u.Usage)
 		t.peakMu.Unlock()
 	}
 }
 
 // ScriptUsage returns the usage of a batch script with the given PID, counting all tracked
 // processes that do not belong to a step.
-func ScriptUse(b Box, pid int) api.TaskUse {
-	return usageByTask(b.OwnPIDs(), []uint32{0}, []int{pid})[0]
+func ScriptUsage(b ProcTracker, pid int) api.TaskUsage {
+	return usageByTask(b.NonStepPIDs(), []uint32{0}, []int{pid})[0]
 }
 
 // batchUsage returns the usage of an attempt's batch script, excluding steps, or nil if it does
 // not run here.
-func (r *Runner) batchUsage(ctx context.Context, k shepherd.Key, uid uint32) []api.TaskUse {
-	found := make(chan []api.TaskUse, 1)
-	r.host.Do(ctx, func() {
+func (r *Runner) batchUsage(ctx context.Context, k shepherd.Key, uid uint32) []api.TaskUsage {
+	found := make(chan []api.TaskUsage, 1)
+	r.host.Post(ctx, func() {
 		b, pid := r.host.Script(k, uid)
 		if b == nil {
 			found <- nil
 			return
 		}
-		go func() { found <- []api.TaskUse{ScriptUse(b, pid)} }()
+		go func() { found <- []api.TaskUsage{ScriptUsage(b, pid)} }()
 	})
 	select {
 	case usage := <-found:

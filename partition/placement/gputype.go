@@ -13,7 +13,7 @@ import (
 // gpuTypes returns the candidates' GPU types in descending order of free GPUs, or nil if the job
 // is not restricted to a single type.
 func gpuTypes(req *Requirements, cands []Candidate) []string {
-	if req.MixTypes || !wantsUntypedGPUs(req.Gres.Node, req.Gres.Task, req.Gres.Job) {
+	if req.MixTypes || !wantsUntypedGPUs(req.GRES.Node, req.GRES.Task, req.GRES.Job) {
 		return nil
 	}
 	type sum struct {
@@ -46,8 +46,8 @@ func gpuTypes(req *Requirements, cands []Candidate) []string {
 
 // MustChooseGPUType reports whether a multi-node job has to choose between several GPU types among
 // the hosts. If so, hosts that each have enough GPUs may still be incompatible.
-func (req *Requirements) PicksType(hosts iter.Seq[*Host]) bool {
-	if req.MaxNodes == 1 || req.MixTypes || !wantsUntypedGPUs(req.Gres.Node, req.Gres.Task, req.Gres.Job) {
+func (req *Requirements) MustChooseGPUType(hosts iter.Seq[*Host]) bool {
+	if req.MaxNodes == 1 || req.MixTypes || !wantsUntypedGPUs(req.GRES.Node, req.GRES.Task, req.GRES.Job) {
 		return false
 	}
 	first, found := "", false
@@ -87,7 +87,7 @@ func wantsUntypedGPUs(lists ...gres.Spec) bool {
 // as a type of their own.
 func withGPUType(req *Requirements, typ string) *Requirements {
 	out := *req
-	for _, list := range []*gres.Spec{&out.Gres.Node, &out.Gres.Task, &out.Gres.Job} {
+	for _, list := range []*gres.Spec{&out.GRES.Node, &out.GRES.Task, &out.GRES.Job} {
 		*list = slices.Clone(*list)
 		for i := range *list {
 			if it := &(*list)[i]; it.Name == "gpu" {

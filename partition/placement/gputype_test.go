@@ -12,16 +12,16 @@ import (
 // mixedCandidates returns two nodes: one with two A100 and two H100, and one with three H100.
 func mixedCandidates() []Candidate {
 	node := func(types ...string) Candidate {
-		n := &partition.Node{State: partition.NodeUp, Declared: partition.Shape{CPUs: 8, MemoryMB: 100}}
+		n := &partition.Node{State: partition.NodeUp, Declared: partition.Hardware{CPUs: 8, MemoryMB: 100}}
 		for i, typ := range types {
-			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: typ, Index: i})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: typ, Index: i})
 		}
 		h := NewHost(n)
-		return Candidate{Host: h, Free: h.All()}
+		return Candidate{Host: h, Free: h.Total()}
 	}
 	list := []Candidate{node("a100", "a100", "h100", "h100"), node("h100", "h100", "h100")}
 	for i := range list {
-		list[i].Place = i
+		list[i].Position = i
 	}
 	return list
 }
@@ -45,7 +45,7 @@ func TestPlace_SingleGPUType(t *testing.T) {
 	}
 	for _, c := range cases {
 		r := &job.Request{Size: job.Size{MinNodes: c.nodes, MaxNodes: c.nodes}, Gres: c.gres}
-		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{Devices: partition.DevicePolicy{MixTypes: c.mix}})
+		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{GRES: partition.GRESPolicy{MixTypes: c.mix}})
 		cands := mixedCandidates()
 		placed, _, ok := new(Placer).Place(req, cands)
 		if ok != (c.want != nil) || len(placed) != len(c.want) {
@@ -54,12 +54,12 @@ func TestPlace_SingleGPUType(t *testing.T) {
 		}
 		types := map[string]bool{}
 		for i, p := range placed {
-			if p.At != c.want[i] {
-				t.Errorf("%s: on node %d, want %d", c.name, p.At, c.want[i])
+			if p.Candidate != c.want[i] {
+				t.Errorf("%s: on node %d, want %d", c.name, p.Candidate, c.want[i])
 			}
 			for k, count := range p.Devices {
 				if count > 0 {
-					types[cands[p.At].Host.Kinds[k].Type] = true
+					types[cands[p.Candidate].Host.Kinds[k].Type] = true
 				}
 			}
 		}
@@ -81,7 +81,7 @@ func TestPlace_NodeOrderBeforeGPUType(t *testing.T) {
 	r := &job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 1}, Gres: job.GresRequest{PerNode: spec("gpu", "", 1)}}
 	list[1].Free.Devices = []int64{2, 0}
 	placed, _, ok := new(Placer).Place(NewRequirements(r, &partition.Partition{}, &partition.Policy{}), list)
-	if !ok || placed[0].At != 0 {
+	if !ok || placed[0].Candidate != 0 {
 		t.Errorf("%+v, %v: want the first node", placed, ok)
 	}
 }

@@ -14,25 +14,25 @@ import (
 // record changes.
 type Host struct {
 	Node    *partition.Node
-	Size    partition.Shape
+	Size    partition.Hardware
 	Cores   int // cores available to jobs, numbered from 0
 	Threads int // CPUs per core
 	Kinds   []gres.Kind
 	GPUs    []int // indices in Kinds of the GPU types
 	// Like GPUs or, without GPUs, the linked accelerators (gres.Device.Linked).
-	Packed      []int
-	Shards      gres.Shards
-	shardKind   int      // index in Kinds of the shards, or -1
-	Sockets     []Socket // nil if jobs cannot be bound to sockets; see findSockets
-	idleSockets *SocketRoom
-	total       Resources
-	key         string
+	Accelerators []int
+	Shards       gres.Shards
+	shardKind    int      // index in Kinds of the shards, or -1
+	Sockets      []Socket // nil if jobs cannot be bound to sockets; see findSockets
+	idleSockets  *SocketResources
+	total        Resources
+	key          string
 }
 
 // NewHost returns the Host for a node.
 func NewHost(n *partition.Node) *Host {
-	h := &Host{Node: n, Size: n.Size(), Kinds: n.Gres.Kinds(), Shards: n.Gres.Shards(), shardKind: -1}
-	if h.Shards.Per > 0 {
+	h := &Host{Node: n, Size: n.Size(), Kinds: n.GRES.Kinds(), Shards: n.GRES.Shards(), shardKind: -1}
+	if h.Shards.PerGPU > 0 {
 		h.shardKind = slices.IndexFunc(h.Kinds, func(k gres.Kind) bool { return k.Name == gres.Shard })
 	}
 	h.Cores = max(0, h.Size.Cores()-int(h.Size.CoreSpec))
@@ -42,16 +42,16 @@ func NewHost(n *partition.Node) *Host {
 		h.total.Devices = append(h.total.Devices, int64(k.Total))
 		if k.Name == "gpu" {
 			h.GPUs = append(h.GPUs, i)
-		} else if slices.ContainsFunc(n.Gres.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
-			h.Packed = append(h.Packed, i)
+		} else if slices.ContainsFunc(n.GRES.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
+			h.Accelerators = append(h.Accelerators, i)
 		}
 	}
 	if len(h.GPUs) > 0 {
-		h.Packed = h.GPUs
+		h.Accelerators = h.GPUs
 	}
 	h.Sockets = h.findSockets()
 	if h.Sockets != nil {
-		h.idleSockets = h.SocketRoom(nil, h.NoDevices())
+		h.idleSockets = h.FreeBySocket(nil, h.NewDeviceSets())
 	}
 	h.key = h.buildKey()
 	return h
@@ -59,10 +59,10 @@ func NewHost(n *partition.Node) *Host {
 
 // EquivalenceKey returns a string that is equal for hosts that no request can distinguish except
 // by name. It covers hardware, GRES, features and availability.
-func (h *Host) Likeness() string { return h.key }
+func (h *Host) EquivalenceKey() string { return h.key }
 
 // HardwareKey is like EquivalenceKey but ignores whether the node is available.
-func (h *Host) Model() string { return h.key[1:] }
+func (h *Host) HardwareKey() string { return h.key[1:] }
 
 func (h *Host) buildKey() string {
 	s := &h.Size
@@ -87,20 +87,20 @@ func (h *Host) buildKey() string {
 			b = binary.AppendUvarint(append(b, '@'), uint64(s.GPUs[k].Len()))
 		}
 	}
-	for _, f := range h.Node.FeaturesOf() {
+	for _, f := range h.Node.ActiveFeatures() {
 		b = append(append(b, '&'), f...)
 	}
 	return string(b)
 }
 
 // Total returns the resources of the idle node. The caller must not modify them.
-func (h *Host) All() Resources { return h.total }
+func (h *Host) Total() Resources { return h.total }
 
 // CountGPUs returns the number of GPUs of all types in r.
-func (h *Host) GPUsIn(r *Resources) int64 { return r.sumKinds(h.GPUs) }
+func (h *Host) CountGPUs(r *Resources) int64 { return r.sumKinds(h.GPUs) }
 
 // CountAccelerators returns the number of devices in r whose kind is in h.Accelerators.
-func (h *Host) PackedIn(r *Resources) int64 { return r.sumKinds(h.Packed) }
+func (h *Host) CountAccelerators(r *Resources) int64 { return r.sumKinds(h.Accelerators) }
 
 func (r *Resources) sumKinds(kinds []int) int64 {
 	sum := int64(0)
@@ -111,7 +111,7 @@ func (r *Resources) sumKinds(kinds []int) int64 {
 }
 
 // ResourcesFor converts a number of cores and a GRES list into Resources of this host.
-func (h *Host) Reserved(cores int, devices gres.Spec) Resources {
+func (h *Host) ResourcesFor(cores int, devices gres.Spec) Resources {
 	r := Resources{Cores: cores}
 	if len(devices) == 0 {
 		return r
@@ -136,13 +136,13 @@ type Resources struct {
 	Devices  []int64
 	// Sockets breaks free resources down by socket for socket-bound jobs. Nil means that the
 	// node's sockets are treated as idle.
-	Sockets *SocketRoom
+	Sockets *SocketResources
 }
 
 // BlockedCores returns the cores that a job's share makes unavailable to other jobs. The caller
 // may modify the set.
-func (h *Host) CoresOf(s *job.Share) *bitset.Set {
-	if s.Whole {
+func (h *Host) BlockedCores(s *job.Share) *bitset.Set {
+	if s.WholeNode {
 		return bitset.Range(0, h.Cores)
 	}
 	return s.Cores.Clone()
@@ -150,21 +150,21 @@ func (h *Host) CoresOf(s *job.Share) *bitset.Set {
 
 // CountCores returns the number of cores that BlockedCores would return.
 func (h *Host) CountCores(s *job.Share) int {
-	if s.Whole {
+	if s.WholeNode {
 		return h.Cores
 	}
 	return s.Cores.Len()
 }
 
 // ResourcesOf returns the resources that a job's share holds on the node.
-func (h *Host) Of(s *job.Share) Resources {
+func (h *Host) ResourcesOf(s *job.Share) Resources {
 	r := Resources{Cores: h.CountCores(s), MemoryMB: int64(s.MemoryMB)}
 	if len(h.Kinds) == 0 {
 		return r
 	}
 	r.Devices = make([]int64, len(h.Kinds))
 	defer h.addShardsOfGPUs(r.Devices)
-	for _, d := range s.Devices {
+	for _, d := range s.Gres {
 		for i := range h.Kinds {
 			if h.Kinds[i].Name == d.Name && h.Kinds[i].Type == d.Type {
 				r.Devices[i] += int64(d.Count)

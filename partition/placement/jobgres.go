@@ -25,11 +25,11 @@ func freeMatching(it gres.Item, c *Candidate) int64 {
 // It returns 0 unless the candidate can provide at least one of every item, as each node of such a
 // job must.
 func (pl *Placer) measureJobGRES(req *Requirements, c *Candidate, tasks int) int {
-	pl.share = append(pl.share[:0], req.Gres.Job...)
+	pl.share = append(pl.share[:0], req.GRES.Job...)
 	for i := range pl.share {
 		pl.share[i].Count = min(1, pl.share[i].Count)
 	}
-	for i, it := range req.Gres.Job {
+	for i, it := range req.GRES.Job {
 		limit := int(min(uint64(freeMatching(it, c)), it.Count))
 		perGPU := 0
 		if it.Name == "gpu" && req.Tasks > 0 {
@@ -42,7 +42,7 @@ func (pl *Placer) measureJobGRES(req *Requirements, c *Candidate, tasks int) int
 			pl.share[i].Count = uint64(less + 1)
 			return tasks == 0 || !pl.canHost(req, c, pl.share, 1, &pl.scratch)
 		})
-		bindsCores := req.CoresNear && it.Name == "gpu" && !req.Overcommit
+		bindsCores := req.EnforceBinding && it.Name == "gpu" && !req.Overcommit
 		if bindsCores && limit > 0 && req.Tasks > 0 {
 			tasks = pl.tasksNearGPUs(req, c, i, limit, tasks)
 		}
@@ -67,7 +67,7 @@ func (pl *Placer) tasksNearGPUs(req *Requirements, c *Candidate, item, limit, ta
 		}
 		return fit
 	}
-	gpus := req.Gres.Job[item].Count
+	gpus := req.GRES.Job[item].Count
 	nodes := max(1, req.MinNodes)
 	if fit := with(gpus / uint64(nodes)); fit*nodes >= req.Tasks || gpus%uint64(nodes) == 0 {
 		return fit
@@ -89,7 +89,7 @@ func (pl *Placer) evenShare(req *Requirements, k, item int, left uint64) uint64 
 // jobGRESCapacity returns the counts that measureJobGRES recorded for a candidate, indexed like
 // GRES.Job.
 func (pl *Placer) jobGRESCapacity(req *Requirements, cand int) []int {
-	return pl.devices[cand*len(req.Gres.Job):][:len(req.Gres.Job)]
+	return pl.devices[cand*len(req.GRES.Job):][:len(req.GRES.Job)]
 }
 
 // canHost reports whether a candidate can run the given number of tasks with a share of the
@@ -99,12 +99,12 @@ func (pl *Placer) canHost(req *Requirements, c *Candidate, share gres.Spec, task
 	if !isEmpty(share) {
 		pl.extra = append(pl.extra, make([]int64, len(c.Host.Kinds))...)
 	}
-	return share.Match(c.Host.Kinds, c.Free.Devices, pl.extra) && req.Cost(c.Host, &c.Free, tasks, pl.extra, k) && req.Inside(k, &c.Free)
+	return share.Match(c.Host.Kinds, c.Free.Devices, pl.extra) && req.ComputeShare(c.Host, &c.Free, tasks, pl.extra, k) && req.FitsIn(k, &c.Free)
 }
 
 // hasEnoughJobGRES reports whether the picked nodes together can provide all per-job GRES.
 func (pl *Placer) hasEnoughJobGRES(req *Requirements) bool {
-	for item, it := range req.Gres.Job {
+	for item, it := range req.GRES.Job {
 		sum := 0
 		for _, i := range pl.picks {
 			sum += pl.jobGRESCapacity(req, i)[item]
@@ -119,17 +119,17 @@ func (pl *Placer) hasEnoughJobGRES(req *Requirements) bool {
 // distributeJobGRES gives each picked node as many of each per-job GRES item as it can provide
 // while leaving one for every later node. It returns nil if the job requests none.
 func (pl *Placer) distributeJobGRES(req *Requirements) []gres.Spec {
-	if isEmpty(req.Gres.Job) {
+	if isEmpty(req.GRES.Job) {
 		return nil
 	}
-	left := slices.Clone(req.Gres.Job)
+	left := slices.Clone(req.GRES.Job)
 	shares := make([]gres.Spec, len(pl.picks))
 	for k, i := range pl.picks {
 		shares[k] = slices.Clone(left)
 		after := uint64(len(pl.picks) - k - 1)
 		for item, limit := range pl.jobGRESCapacity(req, i) {
 			count := min(uint64(limit), left[item].Count-min(after, left[item].Count))
-			if req.CoresNear { // a node's GPUs limit the cores that the job can use there
+			if req.EnforceBinding { // a node's GPUs limit the cores that the job can use there
 				count = min(count, pl.evenShare(req, k, item, left[item].Count))
 			}
 			shares[k][item].Count = count
@@ -144,7 +144,7 @@ func (pl *Placer) distributeJobGRES(req *Requirements) []gres.Spec {
 func (pl *Placer) jobFraction(req *Requirements, cand int) int64 {
 	part := int64(1000 * pl.capacity[cand] / max(1, req.Tasks))
 	for item, limit := range pl.jobGRESCapacity(req, cand) {
-		if count := req.Gres.Job[item].Count; count > 0 {
+		if count := req.GRES.Job[item].Count; count > 0 {
 			part = min(part, int64(1000*uint64(limit)/count))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 // Every field, including nested ones, must change the key.
 func TestAppendKey_CoversAllFields(t *testing.T) {
-	seen := map[string]string{string(new(Requirements).Append(nil)): "nothing"}
+	seen := map[string]string{string(new(Requirements).AppendKey(nil)): "nothing"}
 	var req Requirements
 	var try func(name string, v reflect.Value)
 	try = func(name string, v reflect.Value) {
@@ -33,7 +33,7 @@ func TestAppendKey_CoversAllFields(t *testing.T) {
 				v.SetUint(1)
 			}
 		}
-		text := string(req.Append(nil))
+		text := string(req.AppendKey(nil))
 		if other, ok := seen[text]; ok {
 			t.Errorf("setting %s gives the same key as %s", name, other)
 		}

@@ -14,27 +14,27 @@ type Candidate struct {
 	Host     *Host
 	Free     Resources
 	Index    int   // caller-defined index of the host
-	Place    int   // position in cluster.toml, which defines contiguity
-	Kind     int32 // caller-defined ID of Host.EquivalenceKey; 0 if unknown
+	Position int   // position in cluster.toml, which defines contiguity
+	Class    int32 // caller-defined ID of Host.EquivalenceKey; 0 if unknown
 	Required bool  // the job must use this host (--nodelist, feature counts)
 }
 
 // IsEquivalent reports whether two candidates are certain to have the same capacity for any job.
 // It avoids repeating the computation for hundreds of idle nodes.
-func (c *Candidate) IsLike(o *Candidate) bool {
+func (c *Candidate) IsEquivalent(o *Candidate) bool {
 	a := &c.Free
 	b := &o.Free
-	sameClass := c.Kind == o.Kind && c.Kind != 0
+	sameClass := c.Class == o.Class && c.Class != 0
 	sameFree := a.Cores == b.Cores && a.MemoryMB == b.MemoryMB && a.Sockets == b.Sockets
 	return sameClass && sameFree && len(a.Devices) == 0
 }
 
 // Assignment is one node of a placement and the job's share of it.
-type Placed struct {
-	At int // index in the candidate list
+type Assignment struct {
+	Candidate int // index in the candidate list
 	NodeShare
-	Beside *bitset.Set // cores shared with other jobs, in addition to those in NodeShare
-	Shards *bitset.Set // shards from which to allocate the job's shards or GPUs; nil means any
+	SharedCores *bitset.Set // cores shared with other jobs, in addition to those in NodeShare
+	Shards      *bitset.Set // shards from which to allocate the job's shards or GPUs; nil means any
 }
 
 // Placer chooses nodes for jobs. The zero value is ready to use. A Placer reuses its buffers
@@ -55,7 +55,7 @@ type Placer struct {
 // Place chooses nodes for a job from candidates given in order of preference, and returns them in
 // the order of cluster.toml. If the candidates do not suffice, ok is false and fit is the number
 // of candidates that could run part of the job.
-func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Placed, fit int, ok bool) {
+func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Assignment, fit int, ok bool) {
 	types := gpuTypes(req, cands)
 	if len(types) < 2 {
 		return pl.place(req, cands)
@@ -66,7 +66,7 @@ func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Placed, 
 		if ok && (placed == nil || isBetterPlacement(req, cands, typed, placed)) {
 			placed = typed
 		}
-		fixedMultiNode := req.MinNodes > 1 && !req.Grows()
+		fixedMultiNode := req.MinNodes > 1 && !req.PrefersMoreNodes()
 		if fixedMultiNode && placed != nil && maxWeight(cands, placed) <= cands[0].Host.Node.Weight {
 			break // no other type can do better
 		}
@@ -76,11 +76,11 @@ func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Placed, 
 
 // isBetterPlacement reports whether placement a is preferred to b, whose GPU type has more free
 // GPUs.
-func isBetterPlacement(req *Requirements, cands []Candidate, a, b []Placed) bool {
+func isBetterPlacement(req *Requirements, cands []Candidate, a, b []Assignment) bool {
 	switch {
 	case len(a) == 1 && len(b) == 1:
-		return a[0].At < b[0].At
-	case req.Grows() && len(a) != len(b):
+		return a[0].Candidate < b[0].Candidate
+	case req.PrefersMoreNodes() && len(a) != len(b):
 		return len(a) > len(b)
 	case len(a) == 1 || len(b) == 1:
 		return len(a) == 1
@@ -89,27 +89,27 @@ func isBetterPlacement(req *Requirements, cands []Candidate, a, b []Placed) bool
 }
 
 // maxWeight returns the highest node weight in a placement.
-func maxWeight(cands []Candidate, placed []Placed) (weight uint32) {
+func maxWeight(cands []Candidate, placed []Assignment) (weight uint32) {
 	for i := range placed {
-		weight = max(weight, cands[placed[i].At].Host.Node.Weight)
+		weight = max(weight, cands[placed[i].Candidate].Host.Node.Weight)
 	}
 	return weight
 }
 
 // place implements Place without restricting the job to one GPU type.
-func (pl *Placer) place(req *Requirements, cands []Candidate) (placed []Placed, fit int, ok bool) {
+func (pl *Placer) place(req *Requirements, cands []Candidate) (placed []Assignment, fit int, ok bool) {
 	if at, done := pl.placeOnFirstFit(req, cands); done {
 		if at < 0 {
 			return nil, 0, false
 		}
-		return []Placed{{At: at, NodeShare: pl.scratch.clone()}}, 1, true
+		return []Assignment{{Candidate: at, NodeShare: pl.scratch.clone()}}, 1, true
 	}
 	fit = pl.measureCapacities(req, cands)
-	if len(req.Counts) == 0 {
+	if len(req.NodeCounts) == 0 {
 		placed, ok = pl.placeOn(req, cands, req.MinNodes, req.MaxNodes)
 		return placed, fit, ok
 	}
-	for _, c := range slices.Backward(req.Counts) {
+	for _, c := range slices.Backward(req.NodeCounts) {
 		placed, ok = pl.placeOn(req, cands, int(c), int(c))
 		if ok {
 			return placed, fit, true
@@ -127,8 +127,8 @@ func (s *NodeShare) clone() NodeShare {
 // placeOnFirstFit is the fast path for a job that fits on one node. It returns the first candidate
 // that holds the whole job, or -1. done is false if the general search is needed.
 func (pl *Placer) placeOnFirstFit(req *Requirements, cands []Candidate) (at int, done bool) {
-	multiNode := req.MinNodes > 1 || req.MaxNodes > 1 || len(req.Counts) > 0
-	if multiNode || req.Contiguous || req.Spread || !isEmpty(req.Gres.Job) {
+	multiNode := req.MinNodes > 1 || req.MaxNodes > 1 || len(req.NodeCounts) > 0
+	if multiNode || req.Contiguous || req.Spread || !isEmpty(req.GRES.Job) {
 		return -1, false
 	}
 	want := req.TotalTasks(1)
@@ -139,7 +139,7 @@ func (pl *Placer) placeOnFirstFit(req *Requirements, cands []Candidate) (at int,
 	}
 	for i := range cands {
 		c := &cands[i]
-		if (i == 0 || !c.IsLike(&cands[i-1])) && pl.fitsWhole(req, c, want) {
+		if (i == 0 || !c.IsEquivalent(&cands[i-1])) && pl.fitsWhole(req, c, want) {
 			return i, true
 		}
 	}
@@ -150,10 +150,10 @@ func (pl *Placer) fitsWhole(req *Requirements, c *Candidate, want int) bool {
 	if c.Free.Cores == 0 || c.Free.Cores*c.Host.Threads < req.MinCPUs {
 		return false
 	}
-	if req.PerNode > 0 && want > req.PerNode {
+	if req.TasksPerNode > 0 && want > req.TasksPerNode {
 		return false
 	}
-	return req.Cost(c.Host, &c.Free, want, nil, &pl.scratch) && req.Inside(&pl.scratch, &c.Free)
+	return req.ComputeShare(c.Host, &c.Free, want, nil, &pl.scratch) && req.FitsIn(&pl.scratch, &c.Free)
 }
 
 // measureCapacities computes how many tasks each candidate can run and returns the number of
@@ -164,15 +164,15 @@ func (pl *Placer) measureCapacities(req *Requirements, cands []Candidate) int {
 	fit := 0
 	want := req.Tasks
 	if want == 0 {
-		want = max(1, req.PerNode)
+		want = max(1, req.TasksPerNode)
 	}
 	tasks := 0
 	for i := range cands {
-		if i == 0 || !cands[i].IsLike(&cands[i-1]) {
+		if i == 0 || !cands[i].IsEquivalent(&cands[i-1]) {
 			tasks = req.Capacity(cands[i].Host, &cands[i].Free, want, &pl.scratch)
 		}
 		c := tasks
-		if len(req.Gres.Job) > 0 {
+		if len(req.GRES.Job) > 0 {
 			c = pl.measureJobGRES(req, &cands[i], c)
 		}
 		if req.Tasks == 0 && c < want {
@@ -187,7 +187,7 @@ func (pl *Placer) measureCapacities(req *Requirements, cands []Candidate) int {
 }
 
 // placeOn places the job on low to high nodes; a high of 0 means no limit.
-func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) ([]Assignment, bool) {
 	high = req.usableNodes(low, high)
 	if req.Contiguous {
 		return pl.placeContiguous(req, cands, low, high)
@@ -203,13 +203,13 @@ func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) (
 		}
 	}
 	// Per-job GRES are best connected on a single node.
-	prefersOneNode := low == 1 && !req.Grows() && !isEmpty(req.Gres.Job)
+	prefersOneNode := low == 1 && !req.PrefersMoreNodes() && !isEmpty(req.GRES.Job)
 	if high == 1 || prefersOneNode {
 		if placed, ok := pl.placeOnOne(req, cands); ok || high == 1 {
 			return placed, ok
 		}
 	}
-	prefer := func(better func(i int) int64) ([]Placed, bool) {
+	prefer := func(better func(i int) int64) ([]Assignment, bool) {
 		slices.SortStableFunc(pl.order, func(a, b int) int {
 			return cmp.Or(cmp.Compare(requiredRank(&cands[b]), requiredRank(&cands[a])), cmp.Compare(better(b), better(a)))
 		})
@@ -221,21 +221,21 @@ func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) (
 	placed, ok := pl.pick(req, cands, low, high)
 	if !ok && high > 0 && high < len(pl.order) { // the preferred nodes were too small for the node limit
 		placed, ok = prefer(func(i int) int64 { return int64(pl.capacity[i]) })
-		if !ok && !isEmpty(req.Gres.Job) {
+		if !ok && !isEmpty(req.GRES.Job) {
 			placed, ok = prefer(func(i int) int64 { return int64(pl.jobGRESCapacity(req, i)[0]) })
 			if !ok {
 				placed, ok = prefer(func(i int) int64 { return pl.jobFraction(req, i) })
 			}
 		}
 	}
-	if !ok && req.CoresNear {
+	if !ok && req.EnforceBinding {
 		return pl.placeUnevenly(req, cands, low, high)
 	}
 	return placed, ok
 }
 
 // placeOnOne places the job on the first single node that suffices.
-func (pl *Placer) placeOnOne(req *Requirements, cands []Candidate) ([]Placed, bool) {
+func (pl *Placer) placeOnOne(req *Requirements, cands []Candidate) ([]Assignment, bool) {
 	required := slices.IndexFunc(cands, func(c Candidate) bool { return c.Required })
 	for _, i := range pl.order {
 		if required >= 0 && (i != required || slices.ContainsFunc(cands[i+1:], func(c Candidate) bool { return c.Required })) {
@@ -260,21 +260,21 @@ func requiredRank(c *Candidate) int {
 }
 
 // placeContiguous tries every start position in every run of adjacent nodes.
-func (pl *Placer) placeContiguous(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+func (pl *Placer) placeContiguous(req *Requirements, cands []Candidate, low, high int) ([]Assignment, bool) {
 	byPosition := make([]int, 0, len(cands))
 	required := 0
 	for i := range cands {
 		byPosition = append(byPosition, i)
 		required += requiredRank(&cands[i])
 	}
-	slices.SortFunc(byPosition, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
+	slices.SortFunc(byPosition, func(a, b int) int { return cmp.Compare(cands[a].Position, cands[b].Position) })
 	for start := 0; start < len(byPosition); start++ {
 		pl.order = pl.order[:0]
 		pl.resetShortfall(req)
 		seen, enough := 0, false
 		for k := start; high == 0 || len(pl.order) < high; k++ {
 			endOfRun := k == len(byPosition) || pl.capacity[byPosition[k]] == 0 ||
-				k > start && cands[byPosition[k]].Place != cands[byPosition[k-1]].Place+1
+				k > start && cands[byPosition[k]].Position != cands[byPosition[k-1]].Position+1
 			if endOfRun {
 				if !enough { // no later start in this run can suffice either
 					start = max(start, k-1)
@@ -299,7 +299,7 @@ func (pl *Placer) placeContiguous(req *Requirements, cands []Candidate, low, hig
 // resetShortfall sets pl.shortfall to the job's whole demand.
 func (pl *Placer) resetShortfall(req *Requirements) {
 	pl.shortfall = append(pl.shortfall[:0], int64(req.Tasks))
-	for _, it := range req.Gres.Job {
+	for _, it := range req.GRES.Job {
 		pl.shortfall = append(pl.shortfall, int64(min(it.Count, math.MaxInt64)))
 	}
 }
@@ -316,9 +316,9 @@ func (pl *Placer) reduceShortfall(req *Requirements, cand int) bool {
 
 // pick takes candidates in pl.order until they suffice, then distributes the tasks and per-job
 // GRES over them.
-func (pl *Placer) pick(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
+func (pl *Placer) pick(req *Requirements, cands []Candidate, low, high int) ([]Assignment, bool) {
 	want := low
-	if req.Grows() {
+	if req.PrefersMoreNodes() {
 		want = max(low, min(len(pl.order), cmp.Or(high, len(pl.order))))
 	}
 	pl.picks = pl.picks[:0]
@@ -342,14 +342,14 @@ func (pl *Placer) pick(req *Requirements, cands []Candidate, low, high int) ([]P
 			return nil, false
 		}
 	}
-	slices.SortFunc(pl.picks, func(a, b int) int { return cmp.Compare(cands[a].Place, cands[b].Place) })
+	slices.SortFunc(pl.picks, func(a, b int) int { return cmp.Compare(cands[a].Position, cands[b].Position) })
 	return pl.distribute(req, cands)
 }
 
 // distribute assigns per-job GRES and tasks to the picked nodes. By default each node is filled
 // while one task is left for every later node (Slurm's block distribution). Tasks are spread
 // evenly with --spread-job, --ntasks-per-node, --overcommit or whole nodes.
-func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Placed, bool) {
+func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Assignment, bool) {
 	shares := pl.distributeJobGRES(req)
 	pl.pickedCapacity = pl.pickedCapacity[:0]
 	for k, i := range pl.picks {
@@ -364,12 +364,12 @@ func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Placed, bo
 
 // distributeTasks assigns the tasks, given each picked node's GRES in shares and its task capacity
 // in pl.pickedCapacity.
-func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares []gres.Spec) ([]Placed, bool) {
+func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares []gres.Spec) ([]Assignment, bool) {
 	nodes := len(pl.picks)
-	out := make([]Placed, nodes)
+	out := make([]Assignment, nodes)
 	rest := req.Tasks
 	var even []int
-	spreadsEvenly := req.Spread || req.PerNode > 0 || req.Overcommit || req.Whole
+	spreadsEvenly := req.Spread || req.TasksPerNode > 0 || req.Overcommit || req.WholeNodes
 	if req.Tasks > 0 && spreadsEvenly {
 		even = pl.spreadEvenly(req.Tasks)
 	}
@@ -388,9 +388,9 @@ func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares [
 		if shares != nil {
 			share = shares[k]
 		}
-		out[k].At = i
+		out[k].Candidate = i
 		sameAsPrevious := k > 0 && shares == nil && t == out[k-1].Tasks
-		if sameAsPrevious && cands[i].IsLike(&cands[out[k-1].At]) {
+		if sameAsPrevious && cands[i].IsEquivalent(&cands[out[k-1].Candidate]) {
 			out[k].NodeShare = out[k-1].NodeShare
 		} else if !pl.canHost(req, &cands[i], share, t, &out[k].NodeShare) {
 			return nil, false

@@ -15,12 +15,12 @@ func newCandidates(count int) []Candidate {
 	var out []Candidate
 	for i := range count {
 		n := &partition.Node{ID: job.NodeID(i + 1), Name: fmt.Sprintf("n%d", i+1), State: partition.NodeUp,
-			Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: 2, CPUs: 16, MemoryMB: 4000, TmpDiskMB: 100}}
+			Declared: partition.Hardware{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: 2, CPUs: 16, MemoryMB: 4000, TmpDiskMB: 100}}
 		for g := range 4 {
-			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g})
 		}
 		h := NewHost(n)
-		out = append(out, Candidate{Host: h, Free: h.All(), Place: i})
+		out = append(out, Candidate{Host: h, Free: h.Total(), Position: i})
 	}
 	return out
 }
@@ -41,10 +41,10 @@ func TestPlace_ResourceArithmetic(t *testing.T) {
 		{"tasks of a node", job.Request{Size: job.Size{MinNodes: 2, MaxNodes: 2, TasksPerNode: 3}}, "3/2/4/400/0 3/2/4/400/0"},
 		{"tasks of a node bound the nodes", job.Request{Size: job.Size{Tasks: 4, TasksPerNode: 2}}, "2/1/2/200/0 2/1/2/200/0"},
 		{"a range takes as many as it may", job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 3}}, "1/1/2/200/0 1/1/2/200/0 1/1/2/200/0"},
-		{"fewest nodes of a range", job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 3}, Place: job.Placement{MinimalN: true}}, "1/1/2/200/0"},
-		{"spread", job.Request{Size: job.Size{Tasks: 6}, Place: job.Placement{Spread: true}}, "2/1/2/200/0 2/1/2/200/0 2/1/2/200/0"},
+		{"fewest nodes of a range", job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 3}, Placement: job.Placement{UseMinNodes: true}}, "1/1/2/200/0"},
+		{"spread", job.Request{Size: job.Size{Tasks: 6}, Placement: job.Placement{Spread: true}}, "2/1/2/200/0 2/1/2/200/0 2/1/2/200/0"},
 		{"one thread of a core", job.Request{Size: job.Size{Tasks: 3, ThreadsPerCore: 1}}, "3/3/6/300/0"},
-		{"no multithreading", job.Request{Size: job.Size{Tasks: 3}, Place: job.Placement{Hint: "nomultithread"}}, "3/3/6/300/0"},
+		{"no multithreading", job.Request{Size: job.Size{Tasks: 3}, Placement: job.Placement{Hint: "nomultithread"}}, "3/3/6/300/0"},
 		{"one task to a core", job.Request{Size: job.Size{Tasks: 3, TasksPerCore: 1}}, "3/3/6/600/0"},
 		{"one task to a socket", job.Request{Size: job.Size{Tasks: 3, TasksPerSocket: 1}}, "2/1/2/200/0 1/1/2/200/0"},
 		{"overcommit", job.Request{Size: job.Size{Tasks: 40, MinNodes: 1, MaxNodes: 1, Overcommit: true}}, "40/1/2/200/0"},
@@ -63,9 +63,9 @@ func TestPlace_ResourceArithmetic(t *testing.T) {
 		{"GPUs of the job", job.Request{Gres: job.GresRequest{PerJob: gpu(6)}}, "1/1/2/200/4 1/1/2/200/2"},
 		{"tasks of a GPU", job.Request{Size: job.Size{TasksPerGPU: 2}, Gres: job.GresRequest{PerJob: gpu(2)}}, "4/2/4/400/2"},
 		{"GPUs of a socket", job.Request{Size: job.Size{SocketsPerNode: 2}, Gres: job.GresRequest{PerSocket: gpu(1)}}, "1/1/2/200/2"},
-		{"exclusive", job.Request{Place: job.Placement{Sharing: job.Exclusive}}, "1/8/16/1600/4"},
-		{"exclusive nodes share the tasks", job.Request{Place: job.Placement{Sharing: job.Exclusive}, Size: job.Size{Tasks: 5, MinNodes: 2, MaxNodes: 2}}, "3/8/16/1600/4 2/8/16/1600/4"},
-		{"exclusive with memory", job.Request{Place: job.Placement{Sharing: job.Exclusive}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 120}}, "1/8/16/120/4"},
+		{"exclusive", job.Request{Placement: job.Placement{Sharing: job.Exclusive}}, "1/8/16/1600/4"},
+		{"exclusive nodes share the tasks", job.Request{Placement: job.Placement{Sharing: job.Exclusive}, Size: job.Size{Tasks: 5, MinNodes: 2, MaxNodes: 2}}, "3/8/16/1600/4 2/8/16/1600/4"},
+		{"exclusive with memory", job.Request{Placement: job.Placement{Sharing: job.Exclusive}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 120}}, "1/8/16/120/4"},
 		{"cores set aside", job.Request{Size: job.Size{CoreSpec: 2}}, "1/8/12/1200/4"},
 		{"all cores set aside", job.Request{Size: job.Size{CoreSpec: 8}}, ""},
 		{"more GPUs than there are", job.Request{Gres: job.GresRequest{PerJob: gpu(13)}}, ""},

@@ -15,9 +15,9 @@ import (
 // methods implement the resource arithmetic of sbatch(1).
 type Requirements struct {
 	MinNodes, MaxNodes int      // a MaxNodes of 0 means no limit
-	Counts             []uint32 // allowed node counts, ascending; empty means any
+	NodeCounts         []uint32 // allowed node counts, ascending; empty means any
 	Tasks              int      // total tasks; 0 means TasksPerNode tasks on each node
-	PerNode            int      // maximum tasks per node; 0 means no limit
+	TasksPerNode       int      // maximum tasks per node; 0 means no limit
 	CPUsPerTask        int
 	CPUsPerGPU         int
 	// MinCPUs is the number of CPUs that each node must have free (--mincpus). A job without a
@@ -25,78 +25,78 @@ type Requirements struct {
 	MinCPUs int
 	// AllocateMinCPUs allocates MinCPUs even to a job with a task count, because it was given more
 	// CPUs than its tasks need (scontrol update NumCPUs=).
-	AllMinCPUs     bool
-	TasksPerCore   int
-	TasksPerSocket int
-	TasksPerGPU    int
-	GPUsPerSocket  int // 0 means any number
-	ThreadsUsed    int // threads per core that tasks may use; 0 means all
-	Overcommit     bool
-	Memory         job.Memory // 0 MB per node means all of the node's memory
-	MaxMemory      int64      // MaxMemPerNode in MB; 0 means no limit
-	Gres           Gres
-	Whole          bool // allocate whole nodes (--exclusive)
+	AllocateMinCPUs bool
+	TasksPerCore    int
+	TasksPerSocket  int
+	TasksPerGPU     int
+	GPUsPerSocket   int // 0 means any number
+	ThreadsUsed     int // threads per core that tasks may use; 0 means all
+	Overcommit      bool
+	Memory          job.Memory // 0 MB per node means all of the node's memory
+	MaxMemory       int64      // MaxMemPerNode in MB; 0 means no limit
+	GRES            GRESRequirements
+	WholeNodes      bool // allocate whole nodes (--exclusive)
 	// Isolated keeps other jobs off the job's nodes, although it is allocated only what it
 	// requests (--exclusive=user or topo; see Partition.IsUserExclusive).
-	Alone bool
+	Isolated bool
 	// MaxCoreSharers is the number of other jobs of the partition that may share each of the job's
 	// cores (OverSubscribe).
-	Others         int
-	CoreSpec       int
-	Cores          bool // CPUs are allocated in whole cores
-	Track          bool // memory is a consumable resource
-	Spread, Fewest bool
-	Contiguous     bool
+	MaxCoreSharers      int
+	CoreSpec            int
+	WholeCores          bool // CPUs are allocated in whole cores
+	TrackMemory         bool // memory is a consumable resource
+	Spread, UseMinNodes bool
+	Contiguous          bool
 	// EnforceBinding restricts the job to cores on the sockets of its GPUs
 	// (--gres-flags=enforce-binding). DisableBinding ignores that affinity (disable-binding).
-	CoresNear, CoresAny bool
-	TasksBound          bool // set by BindTasks
-	MixTypes            bool // a request without a GPU type may get several types
+	EnforceBinding, DisableBinding bool
+	TasksBound                     bool // set by BindTasks
+	MixTypes                       bool // a request without a GPU type may get several types
 }
 
 // WantsShards reports whether the job requests GPU shards.
-func (req *Requirements) Shards() bool {
-	return req.Gres.Node.Count(gres.Shard)+req.Gres.Task.Count(gres.Shard)+req.Gres.Job.Count(gres.Shard) > 0
+func (req *Requirements) WantsShards() bool {
+	return req.GRES.Node.Count(gres.Shard)+req.GRES.Task.Count(gres.Shard)+req.GRES.Job.Count(gres.Shard) > 0
 }
 
 // GRESRequirements lists the GRES that a job needs per node, per task and per job.
-type Gres struct{ Node, Task, Job gres.Spec }
+type GRESRequirements struct{ Node, Task, Job gres.Spec }
 
 // NewRequirements resolves a request against the settings of a partition and the cluster.
 func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Policy) *Requirements {
 	s := &r.Size
 	req := &Requirements{
-		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), Counts: s.NodeCounts,
-		Tasks: int(s.Tasks), PerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
+		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
+		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
 		CPUsPerGPU: int(r.Gres.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
 		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
-		ThreadsUsed: r.ThreadsUsed(), Overcommit: s.Overcommit,
-		Memory: memoryOrDefault(r.Memory, p, pol), Cores: pol.AllocCores, Track: pol.TrackMemory,
-		Spread: r.Place.Spread, Fewest: r.Place.MinimalN, Contiguous: r.Place.Contiguous,
+		ThreadsUsed: r.UsableThreads(), Overcommit: s.Overcommit,
+		Memory: memoryOrDefault(r.Memory, p, pol), WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
+		Spread: r.Placement.Spread, UseMinNodes: r.Placement.UseMinNodes, Contiguous: r.Placement.Contiguous,
 		CoreSpec: int(s.CoreSpec),
 	}
-	req.Others = p.SharersOf(r) - 1
-	req.Whole = p.WholeNodes(r)
-	req.Alone = p.NodesForUser(r) || !req.Whole && r.Place.Sharing == job.ExclusiveTopo
-	if req.Alone || req.CoreSpec > 0 || s.ThreadSpec > 0 {
-		req.Others = 0
+	req.MaxCoreSharers = p.JobsPerCoreFor(r) - 1
+	req.WholeNodes = p.AllocatesWholeNodes(r)
+	req.Isolated = p.IsUserExclusive(r) || !req.WholeNodes && r.Placement.Sharing == job.ExclusiveTopo
+	if req.Isolated || req.CoreSpec > 0 || s.ThreadSpec > 0 {
+		req.MaxCoreSharers = 0
 	}
-	req.MixTypes = pol.Devices.MixTypes
+	req.MixTypes = pol.GRES.MixTypes
 	req.setGRES(&r.Gres, s)
 	for word := range strings.SplitSeq(strings.ToLower(r.Gres.Flags), ",") {
-		req.CoresNear = req.CoresNear || word == "enforce-binding"
-		req.CoresAny = req.CoresAny || word == "disable-binding"
+		req.EnforceBinding = req.EnforceBinding || word == "enforce-binding"
+		req.DisableBinding = req.DisableBinding || word == "disable-binding"
 	}
-	if req.PerNode == 0 && strings.HasPrefix(r.Place.Dist, "arbitrary") {
-		req.PerNode = maxOccurrences(r.Place.Nodes)
+	if req.TasksPerNode == 0 && strings.HasPrefix(r.Placement.Dist, "arbitrary") {
+		req.TasksPerNode = maxOccurrences(r.Placement.Nodes)
 	}
-	req.setNodeCounts(s, len(r.Place.Nodes))
+	req.setNodeCounts(s, len(r.Placement.Nodes))
 	req.setMinCPUs(s)
 	req.limitMemory(p, pol)
 	// On a single node, per-job GRES equal per-node GRES, which are much faster to place.
-	if !isEmpty(req.Gres.Job) && req.MostNodes() == 1 {
-		req.Gres.Node = slices.Concat(req.Gres.Node, req.Gres.Job)
-		req.Gres.Job = nil
+	if !isEmpty(req.GRES.Job) && req.MaxUsableNodes() == 1 {
+		req.GRES.Node = slices.Concat(req.GRES.Node, req.GRES.Job)
+		req.GRES.Job = nil
 		req.MaxNodes = 1
 	}
 	return req
@@ -105,9 +105,9 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 // setMinCPUs spreads a job's minimum CPU count over its nodes if it exceeds what the task and node
 // counts imply.
 func (req *Requirements) setMinCPUs(s *job.Size) {
-	tasks := max(req.Tasks, req.MinNodes*max(1, req.PerNode))
+	tasks := max(req.Tasks, req.MinNodes*max(1, req.TasksPerNode))
 	if cpus := int(s.MinCPUs); cpus > max(tasks*req.CPUsPerTask, req.MinNodes*req.MinCPUs) {
-		req.AllMinCPUs = true
+		req.AllocateMinCPUs = true
 		req.MinCPUs = (cpus + req.MinNodes - 1) / req.MinNodes
 		if req.MaxNodes == 0 {
 			req.MaxNodes = req.MinNodes // more nodes would allocate too many CPUs
@@ -129,24 +129,24 @@ func maxOccurrences(nodes []string) int {
 
 // ChoosesFromNodelist reports whether --nodelist names more nodes than the job's minimum. If so,
 // the job runs on a subset of them, as in Slurm; otherwise it needs them all.
-func PicksNodes(r *job.Request) bool {
-	return r.Size.MinNodes > 0 && len(r.Place.Nodes) > int(r.Size.MinNodes)
+func ChoosesFromNodelist(r *job.Request) bool {
+	return r.Size.MinNodes > 0 && len(r.Placement.Nodes) > int(r.Size.MinNodes)
 }
 
 // setNodeCounts reconciles the node and task counts. named is the length of --nodelist, which is
 // the minimum node count unless --nodes is given.
 func (req *Requirements) setNodeCounts(s *job.Size, named int) {
-	gpus := req.Gres.Job.Count("gpu")
+	gpus := req.GRES.Job.Count("gpu")
 	tasksFollowGPUs := req.Tasks == 0 && req.TasksPerGPU > 0
 	if tasksFollowGPUs && gpus > 0 && gpus < 1<<20 {
 		req.Tasks = int(gpus) * req.TasksPerGPU
 	}
 	if s.MinNodes == 0 && s.MaxNodes == 0 && len(s.NodeCounts) == 0 {
-		if req.Tasks > 0 && req.PerNode > 0 {
-			req.MinNodes = (req.Tasks + req.PerNode - 1) / req.PerNode
+		if req.Tasks > 0 && req.TasksPerNode > 0 {
+			req.MinNodes = (req.Tasks + req.TasksPerNode - 1) / req.TasksPerNode
 		}
 		req.MinNodes = max(req.MinNodes, named)
-		if req.Tasks == 0 && isEmpty(req.Gres.Job) {
+		if req.Tasks == 0 && isEmpty(req.GRES.Job) {
 			req.MaxNodes = req.MinNodes
 		}
 	}
@@ -163,16 +163,16 @@ func (req *Requirements) setNodeCounts(s *job.Size, named int) {
 // the same devices, so only one is kept: per node, else per task, else per job, else per socket.
 // The commands have already checked that they agree.
 func (req *Requirements) setGRES(g *job.GresRequest, s *job.Size) {
-	req.Gres.Node = g.PerNode
+	req.GRES.Node = g.PerNode
 	bySocket := withoutNames(withoutNames(g.PerSocket, g.PerNode), g.PerJob)
 	req.GPUsPerSocket = int(min(bySocket.Count("gpu"), math.MaxUint16))
 	for range max(1, s.SocketsPerNode) {
-		if sum, ok := req.Gres.Node.Add(bySocket); ok {
-			req.Gres.Node = sum
+		if sum, ok := req.GRES.Node.Add(bySocket); ok {
+			req.GRES.Node = sum
 		}
 	}
-	req.Gres.Task = withoutNames(g.PerTask, req.Gres.Node)
-	req.Gres.Job = withoutNames(withoutNames(g.PerJob, req.Gres.Node), req.Gres.Task)
+	req.GRES.Task = withoutNames(g.PerTask, req.GRES.Node)
+	req.GRES.Job = withoutNames(withoutNames(g.PerJob, req.GRES.Node), req.GRES.Task)
 }
 
 // withoutNames returns the items of list whose GRES name is not in other.
@@ -223,14 +223,14 @@ func (req *Requirements) limitMemory(p *partition.Partition, pol *partition.Poli
 
 // PrefersMoreNodes reports whether the job takes as many nodes as it can get instead of as few as
 // it needs.
-func (req *Requirements) Grows() bool {
-	return req.MaxNodes > req.MinNodes && !req.Fewest || req.Spread
+func (req *Requirements) PrefersMoreNodes() bool {
+	return req.MaxNodes > req.MinNodes && !req.UseMinNodes || req.Spread
 }
 
 // MaxUsableNodes returns the largest number of nodes that the job can use.
-func (req *Requirements) MostNodes() int {
+func (req *Requirements) MaxUsableNodes() int {
 	limit := max(1, req.MinNodes, req.usableNodes(req.MinNodes, req.MaxNodes))
-	for _, count := range req.Counts {
+	for _, count := range req.NodeCounts {
 		limit = max(limit, int(count))
 	}
 	return limit
@@ -245,7 +245,7 @@ func (req *Requirements) usableNodes(low, high int) int {
 		}
 	}
 	atMost(req.Tasks)
-	for _, it := range req.Gres.Job {
+	for _, it := range req.GRES.Job {
 		atMost(int(min(it.Count, math.MaxInt32)))
 	}
 	return high
@@ -256,7 +256,7 @@ func (req *Requirements) TotalTasks(nodes int) int {
 	if req.Tasks > 0 {
 		return req.Tasks
 	}
-	return nodes * max(1, req.PerNode)
+	return nodes * max(1, req.TasksPerNode)
 }
 
 // NodeShare is the tasks and resources that a job gets on one node.
@@ -265,20 +265,20 @@ type NodeShare struct {
 	Resources
 	// BookedGPUs identifies the GPUs that a promise holds, whole or as shards, on a node with
 	// shards. Bit i stands for Host.Shards.GPUs[i]; 0 means no specific GPUs.
-	Booked uint64
+	BookedGPUs uint64
 }
 
 // ComputeShare stores in share the resources that the given number of tasks need on a host. GRES
 // types are chosen from free. extra is the node's part of the per-job GRES, indexed like
 // Host.Kinds, or nil. It returns false if the GRES are not free or the tasks can never fit on the
 // host; use FitsIn to check cores and memory.
-func (req *Requirements) Cost(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {
+func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {
 	share.Tasks = tasks
 	share.Devices = share.Devices[:0]
 	if !req.computeGRES(h, free, tasks, extra, share) {
 		return false
 	}
-	gpus := int(h.GPUsIn(&share.Resources))
+	gpus := int(h.CountGPUs(&share.Resources))
 	exceedsGPUs := req.TasksPerGPU > 0 && gpus > 0 && tasks > gpus*req.TasksPerGPU
 	exceedsSockets := req.TasksPerSocket > 0 && tasks > int(h.Size.Sockets)*req.TasksPerSocket
 	if exceedsGPUs || exceedsSockets {
@@ -289,9 +289,9 @@ func (req *Requirements) Cost(h *Host, free *Resources, tasks int, extra []int64
 		cpus = 1
 	}
 	if req.Tasks > 0 && !req.Overcommit {
-		cpus = max(cpus, req.PerNode*req.CPUsPerTask) // Slurm allocates for the maximum tasks per node
+		cpus = max(cpus, req.TasksPerNode*req.CPUsPerTask) // Slurm allocates for the maximum tasks per node
 	}
-	if req.Tasks == 0 || req.AllMinCPUs {
+	if req.Tasks == 0 || req.AllocateMinCPUs {
 		cpus = max(cpus, req.MinCPUs)
 	}
 	cpus = max(cpus, gpus*req.CPUsPerGPU)
@@ -305,24 +305,24 @@ func (req *Requirements) Cost(h *Host, free *Resources, tasks int, extra []int64
 	}
 	share.CPUs = cpus
 	// An isolated job's cores are later derived from its CPU count.
-	wholeCores := req.Cores || usable < h.Threads || req.Alone && req.TasksPerCore > 0
+	wholeCores := req.WholeCores || usable < h.Threads || req.Isolated && req.TasksPerCore > 0
 	if wholeCores {
 		share.CPUs = share.Cores * h.Threads
 	}
-	if req.Alone {
+	if req.Isolated {
 		if share.Cores > h.Cores {
 			return false
 		}
 		share.Cores = h.Cores
 	}
-	if req.Whole {
+	if req.WholeNodes {
 		if share.Cores > h.Cores-req.extraCoreSpec(h) {
 			return false
 		}
 		share.Cores = h.Cores
 		share.CPUs = (h.Cores - req.extraCoreSpec(h)) * h.Threads
 		copy(share.Devices, h.total.Devices)
-		gpus = int(h.GPUsIn(&share.Resources))
+		gpus = int(h.CountGPUs(&share.Resources))
 	}
 	if req.SocketBound() && !req.FitsSockets(h, free.Sockets, share) {
 		return false
@@ -341,7 +341,7 @@ func (req *Requirements) extraCoreSpec(h *Host) int { return max(0, req.CoreSpec
 
 func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {
 	if len(h.Kinds) == 0 {
-		return isEmpty(req.Gres.Node) && isEmpty(req.Gres.Task)
+		return isEmpty(req.GRES.Node) && isEmpty(req.GRES.Task)
 	}
 	if cap(share.Devices) < len(h.Kinds) {
 		share.Devices = make([]int64, len(h.Kinds))
@@ -349,19 +349,19 @@ func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra 
 	share.Devices = share.Devices[:len(h.Kinds)]
 	clear(share.Devices)
 	copy(share.Devices, extra)
-	if !req.Gres.Node.Match(h.Kinds, free.Devices, share.Devices) {
+	if !req.GRES.Node.Match(h.Kinds, free.Devices, share.Devices) {
 		return false
 	}
-	if len(req.Gres.Task) > 0 {
-		all := make(gres.Spec, len(req.Gres.Task))
-		for i, it := range req.Gres.Task {
+	if len(req.GRES.Task) > 0 {
+		all := make(gres.Spec, len(req.GRES.Task))
+		for i, it := range req.GRES.Task {
 			all[i] = gres.Item{Name: it.Name, Type: it.Type, Count: it.Count * uint64(tasks)}
 		}
 		if !all.Match(h.Kinds, free.Devices, share.Devices) {
 			return false
 		}
 	}
-	if h.shardKind >= 0 && share.Devices[h.shardKind] > int64(h.Shards.Per) {
+	if h.shardKind >= 0 && share.Devices[h.shardKind] > int64(h.Shards.PerGPU) {
 		return false // all shards must come from one GPU
 	}
 	h.addShardsOfGPUs(share.Devices)
@@ -394,8 +394,8 @@ func (req *Requirements) memoryMB(h *Host, cpus, gpus int) int64 {
 }
 
 // FitsIn reports whether share fits into the free resources.
-func (req *Requirements) Inside(share *NodeShare, free *Resources) bool {
-	if share.Cores > free.Cores || req.Track && share.MemoryMB > free.MemoryMB {
+func (req *Requirements) FitsIn(share *NodeShare, free *Resources) bool {
+	if share.Cores > free.Cores || req.TrackMemory && share.MemoryMB > free.MemoryMB {
 		return false
 	}
 	for i, c := range share.Devices {
@@ -412,9 +412,9 @@ func (req *Requirements) Capacity(h *Host, free *Resources, want int, share *Nod
 	if free.Cores == 0 || free.Cores*h.Threads < req.MinCPUs {
 		return 0
 	}
-	fits := func(t int) bool { return req.Cost(h, free, t, nil, share) && req.Inside(share, free) }
-	if req.PerNode > 0 {
-		want = min(want, req.PerNode)
+	fits := func(t int) bool { return req.ComputeShare(h, free, t, nil, share) && req.FitsIn(share, free) }
+	if req.TasksPerNode > 0 {
+		want = min(want, req.TasksPerNode)
 	}
 	if !req.Overcommit {
 		want = min(want, free.Cores*h.Threads)
@@ -441,8 +441,8 @@ func (req *Requirements) Capacity(h *Host, free *Resources, want int, share *Nod
 
 // MinFree returns the free cores and memory that a host needs for Capacity to return the given
 // number of tasks. ok is false if the host has GRES or can never run that many tasks.
-func (req *Requirements) Least(h *Host, tasks int, share *NodeShare) (cores int, memoryMB int64, ok bool) {
-	if len(h.Kinds) > 0 || req.PerNode > 0 && tasks > req.PerNode || !req.Cost(h, &h.total, tasks, nil, share) {
+func (req *Requirements) MinFree(h *Host, tasks int, share *NodeShare) (cores int, memoryMB int64, ok bool) {
+	if len(h.Kinds) > 0 || req.TasksPerNode > 0 && tasks > req.TasksPerNode || !req.ComputeShare(h, &h.total, tasks, nil, share) {
 		return 0, 0, false
 	}
 	cpus := req.MinCPUs
@@ -451,7 +451,7 @@ func (req *Requirements) Least(h *Host, tasks int, share *NodeShare) (cores int,
 	}
 	cores = max(1, share.Cores, (cpus+h.Threads-1)/h.Threads)
 	memoryMB = math.MinInt64 // free memory can be negative
-	if req.Track {
+	if req.TrackMemory {
 		memoryMB = share.MemoryMB
 	}
 	return cores, memoryMB, true
@@ -461,10 +461,10 @@ func (req *Requirements) Least(h *Host, tasks int, share *NodeShare) (cores int,
 // --cores-per-socket, --threads-per-core, --tmp) and has a scratch directory if the job stages
 // data.
 func Suits(r *job.Request, h *Host) bool {
-	if r.Stage.Any() && h.Node.Scratch == "" {
+	if r.Staging.HasFiles() && h.Node.Scratch == "" {
 		return false
 	}
-	if r.Place.Sharing == job.ExclusiveMCS {
+	if r.Placement.Sharing == job.ExclusiveMCS {
 		return false // unsupported: never run it on shared nodes instead
 	}
 	s := &r.Size
@@ -473,5 +473,5 @@ func Suits(r *job.Request, h *Host) bool {
 		return false
 	}
 	return s.SocketsPerNode <= z.Sockets && s.CoresPerSocket <= z.CoresPerSocket &&
-		s.ThreadsPerCore <= z.ThreadsPerCore && r.Place.TmpDiskMB <= z.TmpDiskMB
+		s.ThreadsPerCore <= z.ThreadsPerCore && r.Placement.TmpDiskMB <= z.TmpDiskMB
 }

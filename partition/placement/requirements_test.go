@@ -18,11 +18,11 @@ func TestSuits_StagingNeedsScratch(t *testing.T) {
 	without := NewHost(&partition.Node{})
 	with := NewHost(&partition.Node{Scratch: "/local"})
 	plain := &job.Request{}
-	copies := &job.Request{Stage: job.Staging{In: []string{"/data"}}}
+	copies := &job.Request{Staging: job.Staging{In: []string{"/data"}}}
 	if Suits(copies, without) || !Suits(copies, with) || !Suits(plain, without) || !Suits(plain, with) {
 		t.Error("Suits must reject only the staging job on the node without scratch")
 	}
-	if without.Likeness() == with.Likeness() {
+	if without.EquivalenceKey() == with.EquivalenceKey() {
 		t.Error("nodes with and without scratch have the same equivalence key")
 	}
 }
@@ -45,8 +45,8 @@ func TestNewRequirements_MergesGRESCounts(t *testing.T) {
 	} {
 		r := &job.Request{Gres: c.asked, Size: job.Size{SocketsPerNode: c.sockets}}
 		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{})
-		if req.Gres.Node.String() != c.node || req.Gres.Task.String() != c.task || req.Gres.Job.String() != c.all {
-			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, req.Gres.Node, req.Gres.Task, req.Gres.Job, c.node, c.task, c.all)
+		if req.GRES.Node.String() != c.node || req.GRES.Task.String() != c.task || req.GRES.Job.String() != c.all {
+			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, req.GRES.Node, req.GRES.Task, req.GRES.Job, c.node, c.task, c.all)
 		}
 	}
 }
@@ -57,15 +57,15 @@ func TestMinFree_AgreesWithCapacity(t *testing.T) {
 		draw := func(name string, low, high int) int { return rapid.IntRange(low, high).Draw(t, name) }
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		threads := draw("threads", 1, 2)
-		h := NewHost(&partition.Node{Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: uint16(threads), CPUs: uint32(8 * threads), MemoryMB: 1000}})
-		req := &Requirements{Tasks: draw("tasks", 0, 8), PerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
-			TasksPerCore: draw("per core", 0, 2), TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), Track: flag("memory"), Whole: flag("whole"), Alone: flag("alone"), Cores: flag("cores")}
+		h := NewHost(&partition.Node{Declared: partition.Hardware{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: uint16(threads), CPUs: uint32(8 * threads), MemoryMB: 1000}})
+		req := &Requirements{Tasks: draw("tasks", 0, 8), TasksPerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
+			TasksPerCore: draw("per core", 0, 2), TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), TrackMemory: flag("memory"), WholeNodes: flag("whole"), Isolated: flag("alone"), WholeCores: flag("cores")}
 		req.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
 		want := draw("want", 1, 6)
 		free := Resources{Cores: draw("free cores", 0, 8), MemoryMB: int64(draw("free memory", -10, 1000))}
 		var k NodeShare
 		takes := req.Capacity(h, &free, want, &k) == want
-		cores, memory, ok := req.Least(h, want, &k)
+		cores, memory, ok := req.MinFree(h, want, &k)
 		if enough := ok && free.Cores >= cores && free.MemoryMB >= memory; takes != enough {
 			t.Fatalf("takes %d tasks: %v; at least %d cores and %d MB (%v)", want, takes, cores, memory, ok)
 		}

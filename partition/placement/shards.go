@@ -17,17 +17,17 @@ func (h *Host) addShardsOfGPUs(devices []int64) {
 	}
 	for i := range h.Kinds {
 		if h.Kinds[i].Name == "gpu" {
-			devices[h.shardKind] += devices[i] * int64(h.Shards.Per)
+			devices[h.shardKind] += devices[i] * int64(h.Shards.PerGPU)
 		}
 	}
 }
 
 // RequestedShards returns the shard count in devices, excluding the shards implied by whole GPUs.
-func (h *Host) ShardsOf(devices []int64) int64 {
+func (h *Host) RequestedShards(devices []int64) int64 {
 	n := devices[h.shardKind]
 	for i := range h.Kinds {
 		if h.Kinds[i].Name == "gpu" {
-			n -= devices[i] * int64(h.Shards.Per)
+			n -= devices[i] * int64(h.Shards.PerGPU)
 		}
 	}
 	return n
@@ -37,14 +37,14 @@ func (h *Host) ShardsOf(devices []int64) int64 {
 func (h *Host) ShardKind() int { return h.shardKind }
 
 // KindOfShardedGPU returns the index in Kinds of the GPU Shards.GPUs[gpu].
-func (h *Host) KindOfShared(gpu int) int {
+func (h *Host) KindOfShardedGPU(gpu int) int {
 	return h.GPUs[slices.IndexFunc(h.GPUs, func(k int) bool { return h.Kinds[k].Index.Has(h.Shards.GPUs[gpu]) })]
 }
 
 // MarkHeld adds the devices of d to held, which is indexed like Kinds. It also adds the devices
 // that they block: a shard blocks its GPU, and a whole GPU blocks its shards.
-func (h *Host) Keep(held []*bitset.Set, d *job.DeviceShare) {
-	other, blocked := h.Shards.Bars(d.Name, d.Index)
+func (h *Host) MarkHeld(held []*bitset.Set, d *job.GresShare) {
+	other, blocked := h.Shards.Blocked(d.Name, d.Index)
 	for k := range h.Kinds {
 		switch kind := &h.Kinds[k]; {
 		case kind.Name == d.Name && kind.Type == d.Type:
@@ -70,25 +70,25 @@ func (h *Host) AddGPUs(gpus *bitset.Set, devices []int64) {
 
 // WithShardedGPUs returns list with an extra entry, of count 0, for the GPUs on which the job has
 // shards, so that noded grants access to their device files.
-func WithGPUs(n *partition.Node, list []job.DeviceShare) []job.DeviceShare {
-	at := slices.IndexFunc(list, func(d job.DeviceShare) bool { return d.Name == gres.Shard && d.Index != nil })
+func WithShardedGPUs(n *partition.Node, list []job.GresShare) []job.GresShare {
+	at := slices.IndexFunc(list, func(d job.GresShare) bool { return d.Name == gres.Shard && d.Index != nil })
 	if n == nil || at < 0 {
 		return list
 	}
-	shards := n.Gres.Shards()
-	name, gpus := shards.Bars(gres.Shard, list[at].Index)
-	return append(slices.Clip(list), job.DeviceShare{Name: name, Index: gpus})
+	shards := n.GRES.Shards()
+	name, gpus := shards.Blocked(gres.Shard, list[at].Index)
+	return append(slices.Clip(list), job.GresShare{Name: name, Index: gpus})
 }
 
 // ShardsHeld returns how many shards of the GPU Shards.GPUs[gpu] a job's share blocks.
 func (h *Host) ShardsHeld(gpu int, s *job.Share) int {
 	count := 0
-	for i := range s.Devices {
-		switch d := &s.Devices[i]; {
+	for i := range s.Gres {
+		switch d := &s.Gres[i]; {
 		case d.Name == gres.Shard:
-			count += h.Shards.On(gpu, d.Index)
+			count += h.Shards.CountAt(gpu, d.Index)
 		case d.Name == "gpu" && d.Index.Has(h.Shards.GPUs[gpu]):
-			return h.Shards.Per
+			return h.Shards.PerGPU
 		}
 	}
 	return count

@@ -22,12 +22,12 @@ type Socket struct {
 }
 
 // SocketCounts holds one count per socket.
-type BySocket [maxSockets]int
+type SocketCounts [maxSockets]int
 
 // SocketResources holds the free cores and GPUs of each socket of a node.
-type SocketRoom struct {
-	cores BySocket
-	gpus  []BySocket // indexed like Host.Kinds
+type SocketResources struct {
+	cores SocketCounts
+	gpus  []SocketCounts // indexed like Host.Kinds
 }
 
 // findSockets returns the node's sockets, or nil unless it has GPUs and several sockets and every
@@ -40,7 +40,7 @@ func (h *Host) findSockets() []Socket {
 	}
 	sockets := make([]Socket, count)
 	for i := range sockets {
-		sockets[i] = Socket{Cores: bitset.Range(min(h.Cores, i*perSocket), min(h.Cores, (i+1)*perSocket)), GPUs: h.NoDevices()}
+		sockets[i] = Socket{Cores: bitset.Range(min(h.Cores, i*perSocket), min(h.Cores, (i+1)*perSocket)), GPUs: h.NewDeviceSets()}
 	}
 	for _, k := range h.GPUs {
 		if h.Kinds[k].Index == nil {
@@ -48,7 +48,7 @@ func (h *Host) findSockets() []Socket {
 		}
 		for gpu := range h.Kinds[k].Index.All {
 			var near bitset.Set
-			h.Kinds[k].Layout.CoresNear(bitset.Of(gpu), &near)
+			h.Kinds[k].Layout.AddNearbyCores(bitset.Of(gpu), &near)
 			at := near.Next(0) / perSocket
 			if near.Empty() || at >= count || near.Next((at+1)*perSocket) >= 0 {
 				return nil
@@ -60,7 +60,7 @@ func (h *Host) findSockets() []Socket {
 }
 
 // NewDeviceSets returns one empty set for each entry of Kinds.
-func (h *Host) NoDevices() []*bitset.Set {
+func (h *Host) NewDeviceSets() []*bitset.Set {
 	sets := make([]*bitset.Set, len(h.Kinds))
 	for k := range sets {
 		sets[k] = &bitset.Set{}
@@ -70,13 +70,13 @@ func (h *Host) NoDevices() []*bitset.Set {
 
 // FreeBySocket returns the free resources of each socket, given the busy cores and the held
 // devices.
-func (h *Host) SocketRoom(busy *bitset.Set, held []*bitset.Set) *SocketRoom {
+func (h *Host) FreeBySocket(busy *bitset.Set, held []*bitset.Set) *SocketResources {
 	left := func(all, used *bitset.Set) int {
 		free := all.Clone()
 		free.Subtract(used)
 		return free.Len()
 	}
-	r := &SocketRoom{gpus: make([]BySocket, len(h.Kinds))}
+	r := &SocketResources{gpus: make([]SocketCounts, len(h.Kinds))}
 	for i, perSocket := 0, int(h.Size.CoresPerSocket); i < min(int(h.Size.Sockets), maxSockets); i++ {
 		r.cores[i] = left(bitset.Range(min(h.Cores, i*perSocket), min(h.Cores, (i+1)*perSocket)), busy)
 	}
@@ -92,7 +92,7 @@ func (h *Host) SocketRoom(busy *bitset.Set, held []*bitset.Set) *SocketRoom {
 func (req *Requirements) SocketBound() bool { return req.TasksBound || req.gpusBound() }
 
 func (req *Requirements) gpusBound() bool {
-	return (req.CoresNear || req.GPUsPerSocket > 0) && !req.Whole
+	return (req.EnforceBinding || req.GPUsPerSocket > 0) && !req.WholeNodes
 }
 
 // SocketBoundOn is like SocketBound for a specific host.
@@ -106,7 +106,7 @@ func (req *Requirements) BoundKind(h *Host, share *NodeShare) int {
 	if !req.gpusBound() || h.Sockets == nil {
 		return -1
 	}
-	all := h.GPUsIn(&share.Resources)
+	all := h.CountGPUs(&share.Resources)
 	if at := slices.IndexFunc(h.GPUs, func(kind int) bool { return share.Devices[kind] == all }); at >= 0 && all > 0 {
 		return h.GPUs[at]
 	}
@@ -115,7 +115,7 @@ func (req *Requirements) BoundKind(h *Host, share *NodeShare) int {
 
 // FitsSockets reports whether share satisfies its socket bindings. A nil free stands for the idle
 // node.
-func (req *Requirements) FitsSockets(h *Host, free *SocketRoom, share *NodeShare) bool {
+func (req *Requirements) FitsSockets(h *Host, free *SocketResources, share *NodeShare) bool {
 	if free != nil && req.tasksBoundOn(h, share.Tasks) && !req.tasksFitSockets(h, free, share.Tasks) {
 		return false
 	}
@@ -125,16 +125,16 @@ func (req *Requirements) FitsSockets(h *Host, free *SocketRoom, share *NodeShare
 	if free == nil {
 		free = h.idleSockets
 	}
-	_, ok := req.DealToSockets(h, free, share)
+	_, ok := req.DistributeToSockets(h, free, share)
 	return ok
 }
 
 // DistributeToSockets returns how many GPUs share gets from each socket. The share must have a
 // BoundKind.
-func (req *Requirements) DealToSockets(h *Host, free *SocketRoom, share *NodeShare) (gpus BySocket, ok bool) {
+func (req *Requirements) DistributeToSockets(h *Host, free *SocketResources, share *NodeShare) (gpus SocketCounts, ok bool) {
 	kind := req.BoundKind(h, share)
 	a := socketRequest{sockets: len(h.Sockets), kind: kind, gpus: int(share.Devices[kind]), perSocket: req.GPUsPerSocket}
-	if req.CoresNear {
+	if req.EnforceBinding {
 		a.cores = req.coresUsed(h, share)
 	}
 	set := a.bestSet(free)
@@ -144,7 +144,7 @@ func (req *Requirements) DealToSockets(h *Host, free *SocketRoom, share *NodeSha
 	// Using GPUs on a socket where the job has no core is acceptable only if the idle node would
 	// be no better.
 	used := bits.OnesCount(set)
-	if req.CoresNear && used > a.cores && used > bits.OnesCount(a.bestSet(h.idleSockets)) {
+	if req.EnforceBinding && used > a.cores && used > bits.OnesCount(a.bestSet(h.idleSockets)) {
 		return gpus, false
 	}
 	minGPUs := max(1, a.perSocket)
@@ -176,7 +176,7 @@ type socketRequest struct {
 
 // bestSet returns the smallest sufficient set of sockets, preferring the one with the fewest spare
 // GPUs, or 0 if there is none.
-func (a *socketRequest) bestSet(free *SocketRoom) (best uint) {
+func (a *socketRequest) bestSet(free *SocketResources) (best uint) {
 	bestSpare := 0
 	for set := uint(1); set < 1<<a.sockets; set++ {
 		spare := a.spareGPUs(free, set)
@@ -192,7 +192,7 @@ func (a *socketRequest) bestSet(free *SocketRoom) (best uint) {
 
 // spareGPUs returns how many GPUs would remain free on a set of sockets, or a negative number if
 // the set does not suffice.
-func (a *socketRequest) spareGPUs(free *SocketRoom, set uint) int {
+func (a *socketRequest) spareGPUs(free *SocketResources, set uint) int {
 	if count := bits.OnesCount(set); count > a.gpus || a.perSocket > 0 && count*a.perSocket != a.gpus {
 		return -1
 	}

@@ -11,10 +11,10 @@ import "iter"
 // share cores are never bound.
 func (req *Requirements) BindTasks(hosts iter.Seq[*Host]) {
 	limit := max(1, req.Tasks) // on one node
-	if req.PerNode > 0 {
-		limit = req.PerNode
+	if req.TasksPerNode > 0 {
+		limit = req.TasksPerNode
 	}
-	ignoresBusyCores := req.Whole || req.Alone || req.Overcommit || req.Others > 0
+	ignoresBusyCores := req.WholeNodes || req.Isolated || req.Overcommit || req.MaxCoreSharers > 0
 	if req.TasksPerSocket == 0 || limit <= req.TasksPerSocket || ignoresBusyCores {
 		return
 	}
@@ -51,7 +51,7 @@ func (req *Requirements) coresForTasks(h *Host, tasks int) int {
 // MaxCoresPerSocket returns the per-socket core limit of a --ntasks-per-socket job that has the
 // given tasks and cores on a host. If the cores differ from what the tasks need (--mincpus,
 // --overcommit), the limit is scaled proportionally.
-func (req *Requirements) CoresPerSocket(h *Host, tasks, cores int) int {
+func (req *Requirements) MaxCoresPerSocket(h *Host, tasks, cores int) int {
 	if cores == req.coresForTasks(h, tasks) {
 		return req.coresForTasks(h, req.TasksPerSocket)
 	}
@@ -60,7 +60,7 @@ func (req *Requirements) CoresPerSocket(h *Host, tasks, cores int) int {
 
 // tasksFitSockets reports whether the sockets have enough free cores for the tasks, or as many as
 // the idle node would offer.
-func (req *Requirements) tasksFitSockets(h *Host, free *SocketRoom, tasks int) bool {
+func (req *Requirements) tasksFitSockets(h *Host, free *SocketResources, tasks int) bool {
 	perSocket := req.coresForTasks(h, req.TasksPerSocket)
 	size := int(h.Size.CoresPerSocket)
 	now, idle := 0, 0

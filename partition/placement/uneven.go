@@ -23,8 +23,8 @@ type gpuSplit struct {
 // the GPUs yields too few cores. The cores that a node can provide depend on how many GPUs it
 // gets, which makes this a knapsack problem. It is solved by dynamic programming over the
 // candidates in pl.order, stopping as soon as they suffice.
-func (pl *Placer) placeUnevenly(req *Requirements, cands []Candidate, low, high int) ([]Placed, bool) {
-	list := req.Gres.Job
+func (pl *Placer) placeUnevenly(req *Requirements, cands []Candidate, low, high int) ([]Assignment, bool) {
+	list := req.GRES.Job
 	onlyGPUs := len(list) == 1 && list[0].Name == "gpu" && list[0].Count > 0
 	fixedTasks := req.Tasks != 0 && req.TasksPerGPU <= 0 && !req.Overcommit
 	if !onlyGPUs || !fixedTasks || list[0].Count > maxSplitWork {
@@ -61,7 +61,7 @@ func (pl *Placer) placeUnevenly(req *Requirements, cands []Candidate, low, high 
 // provides.
 func (pl *Placer) tasksByGPUs(req *Requirements, cands []Candidate, i int) []int {
 	c := &cands[i]
-	share := slices.Clone(req.Gres.Job)
+	share := slices.Clone(req.GRES.Job)
 	limit := req.Capacity(c.Host, &c.Free, req.Tasks, &pl.scratch)
 	capacity := make([]int, pl.jobGRESCapacity(req, i)[0]+1)
 	for gpus := 1; gpus < len(capacity); gpus++ {
@@ -96,17 +96,17 @@ func extendSplits(best [][]*gpuSplit, cand int, capacity []int, required bool) {
 }
 
 // placeSplit places the job on the nodes of a split.
-func (pl *Placer) placeSplit(req *Requirements, cands []Candidate, s *gpuSplit) ([]Placed, bool) {
+func (pl *Placer) placeSplit(req *Requirements, cands []Candidate, s *gpuSplit) ([]Assignment, bool) {
 	var nodes []*gpuSplit
 	for ; s.rest != nil; s = s.rest {
 		nodes = append(nodes, s)
 	}
-	slices.SortFunc(nodes, func(a, b *gpuSplit) int { return cmp.Compare(cands[a.cand].Place, cands[b.cand].Place) })
+	slices.SortFunc(nodes, func(a, b *gpuSplit) int { return cmp.Compare(cands[a.cand].Position, cands[b.cand].Position) })
 	pl.picks = pl.picks[:0]
 	pl.pickedCapacity = pl.pickedCapacity[:0]
 	var shares []gres.Spec
 	for _, x := range nodes {
-		share := slices.Clone(req.Gres.Job)
+		share := slices.Clone(req.GRES.Job)
 		share[0].Count = uint64(x.gpus)
 		pl.picks = append(pl.picks, x.cand)
 		pl.pickedCapacity = append(pl.pickedCapacity, x.capacity)

@@ -148,17 +148,17 @@ func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 }
 
 // ReplayResult is the outcome of replaying one record.
-type Replayed struct {
-	Now     job.Time
-	Waiting int // pending jobs in the recorded state
-	Starts  int
-	Same    bool   // the plan equals the recorded one
-	Differs string // first differing line, as recorded and as replayed
+type ReplayResult struct {
+	Now        job.Time
+	Pending    int // pending jobs in the recorded state
+	Starts     int
+	Same       bool   // the plan equals the recorded one
+	Difference string // first differing line, as recorded and as replayed
 }
 
 // Replay runs the scheduler on a recorded cycle. It returns an error only if the record cannot be
 // read; a different plan is reported in the result.
-func Replay(path string) (*Replayed, error) {
+func Replay(path string) (*ReplayResult, error) {
 	r, err := replay(path)
 	if err != nil {
 		return nil, fmt.Errorf("replay %s: %w", path, err)
@@ -166,7 +166,7 @@ func Replay(path string) (*Replayed, error) {
 	return r, nil
 }
 
-func replay(path string) (*Replayed, error) {
+func replay(path string) (*ReplayResult, error) {
 	compressed, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -207,9 +207,9 @@ func replay(path string) (*Replayed, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Replayed{Now: h.Now, Waiting: len(view.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
+	out := &ReplayResult{Now: h.Now, Pending: len(view.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
 	if !out.Same {
-		out.Differs = firstDifference(string(recorded), string(again))
+		out.Difference = firstDifference(string(recorded), string(again))
 	}
 	return out, nil
 }

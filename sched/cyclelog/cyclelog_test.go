@@ -19,7 +19,7 @@ func newSnapshot(t *testing.T) *state.Snapshot {
 	m := state.New()
 	list := []state.Command{
 		&state.Configure{Cluster: partition.Cluster{
-			Nodes:      []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}}},
+			Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}}},
 			Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 			Policy:     partition.Policy{AllocCores: true},
 		}},
@@ -69,7 +69,7 @@ func TestLog_KeepsLatest(t *testing.T) {
 	if err != nil || len(files) != 3 || !strings.HasPrefix(filepath.Base(files[2]), "0000000000000008") {
 		t.Errorf("%v, %v", files, err)
 	}
-	if r, err := Replay(files[0]); err != nil || !r.Same || r.Starts != 2 || r.Waiting != 3 {
+	if r, err := Replay(files[0]); err != nil || !r.Same || r.Starts != 2 || r.Pending != 3 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -93,7 +93,7 @@ func TestReplay_ReportsDifferences(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := Replay(files[0]); err != nil || r.Same || r.Differs == "" {
+		if r, err := Replay(files[0]); err != nil || r.Same || r.Difference == "" {
 			t.Errorf("%s: %+v, %v", name, r, err)
 		}
 	}

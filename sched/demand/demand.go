@@ -29,7 +29,7 @@ type Fleet struct {
 	types    map[kind]int      // type number of each kind
 	named    map[string]uint64 // set of type numbers under each GRES name, such as gpu or npu
 	models   []model           // distinct combinations of GPU type and node features
-	nodes    []gres.Room       // GPU type and count of each GPU node
+	nodes    []gres.NodeFree   // GPU type and count of each GPU node
 	shards   int64             // largest number of shards per GPU
 	matching map[string]uint64 // cache: the GPU types of the nodes that satisfy a constraint
 }
@@ -58,11 +58,11 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 			f.types[gpuKind] = typ
 			f.named[gpuKind.name] |= 1 << typ
 		}
-		f.nodes = append(f.nodes, gres.Room{Type: typ, Free: make([]int32, count)})
-		f.shards = max(f.shards, int64(n.Gres.Shards().Per))
-		if key := [3]string{gpuKind.name, gpuKind.typ, strings.Join(n.FeaturesOf(), ",")}; !seen[key] {
+		f.nodes = append(f.nodes, gres.NodeFree{Type: typ, Free: make([]int32, count)})
+		f.shards = max(f.shards, int64(n.GRES.Shards().PerGPU))
+		if key := [3]string{gpuKind.name, gpuKind.typ, strings.Join(n.ActiveFeatures(), ",")}; !seen[key] {
 			seen[key] = true
-			f.models = append(f.models, model{typ, n.FeaturesOf()})
+			f.models = append(f.models, model{typ, n.ActiveFeatures()})
 		}
 	}
 	if len(f.nodes) == 0 {
@@ -74,8 +74,8 @@ func NewFleet(nodes iter.Seq[*partition.Node]) *Fleet {
 // countGPUs returns the kind and number of a node's GPUs. If it has several types, all count as
 // the last.
 func countGPUs(n *partition.Node) (gpuKind kind, count int) {
-	for i := range n.Gres.Devices {
-		if d := &n.Gres.Devices[i]; d.Computes() {
+	for i := range n.GRES.Devices {
+		if d := &n.GRES.Devices[i]; d.IsAccelerator() {
 			gpuKind = kind{d.Name, d.Type}
 			count++
 		}
@@ -91,10 +91,10 @@ func (f *Fleet) Type(n *partition.Node) int {
 
 // Mix returns the workload mix of a sample of requests. Requests without GPUs are ignored.
 func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
-	var demands []gres.Ask
-	index := map[gres.Ask]int{}
+	var demands []gres.Demand
+	index := map[gres.Demand]int{}
 	for r := range sample {
-		a := f.Ask(r)
+		a := f.Demand(r)
 		if a.Count == 0 {
 			continue
 		}
@@ -111,16 +111,16 @@ func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 
 // Demand estimates the CPUs, memory in MB and GPUs that a request needs on each of its nodes,
 // without partition defaults.
-func (f *Fleet) Ask(r *job.Request) gres.Ask {
+func (f *Fleet) Demand(r *job.Request) gres.Demand {
 	nodes := int64(max(1, r.Size.MinNodes))
 	tasks := min(maxCount, cmp.Or(int64(r.Size.TasksPerNode), ceilDiv(int64(r.Size.Tasks), nodes), 1))
-	a := gres.Ask{Share: gres.Whole}
+	a := gres.Demand{Share: gres.WholeDevice}
 	f.addGPUs(&a, r.Gres.PerNode, 1, 1)
 	f.addGPUs(&a, r.Gres.PerSocket, int64(max(1, r.Size.SocketsPerNode)), 1)
 	f.addGPUs(&a, r.Gres.PerTask, tasks, 1)
 	f.addGPUs(&a, r.Gres.PerJob, 1, nodes)
-	if a.Count > 0 && a.Types == 0 && r.Place.Constraint != "" {
-		a.Types = f.typesFor(r.Place.Constraint)
+	if a.Count > 0 && a.Types == 0 && r.Placement.Constraint != "" {
+		a.Types = f.typesFor(r.Placement.Constraint)
 	}
 	if a.Count > 0 && len(f.named) > 1 {
 		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(&r.Gres)
@@ -139,7 +139,7 @@ func (f *Fleet) Ask(r *job.Request) gres.Ask {
 
 // addGPUs adds a GRES list to a, multiplied by times and divided over nodes. The lists of one
 // request describe the same devices (sbatch(1), --gpus), so the largest count wins.
-func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
+func (f *Fleet) addGPUs(a *gres.Demand, list gres.Spec, times, nodes int64) {
 	gpus := int64(0)
 	for _, it := range list {
 		count := ceilDiv(int64(min(it.Count, maxCount))*times, nodes)
@@ -151,12 +151,12 @@ func (f *Fleet) addGPUs(a *gres.Ask, list gres.Spec, times, nodes int64) {
 			}
 		case it.Name == gres.Shard && a.Count == 0 && 0 < count && count <= f.shards:
 			a.Count = 1
-			a.Share = int(count * gres.Whole / f.shards)
+			a.Share = int(count * gres.WholeDevice / f.shards)
 		}
 	}
 	if gpus > 0 {
 		a.Count = max(a.Count, int(min(gpus, maxCount)))
-		a.Share = gres.Whole
+		a.Share = gres.WholeDevice
 	}
 }
 
@@ -180,7 +180,7 @@ func (f *Fleet) typesFor(constraint string) uint64 {
 	if known {
 		return types
 	}
-	if want, err := partition.ParseFeatures(constraint); err == nil { // a job with an invalid constraint never runs
+	if want, err := partition.ParseConstraint(constraint); err == nil { // a job with an invalid constraint never runs
 		for _, m := range f.models {
 			if slices.ContainsFunc(want.Any, func(e partition.Expr) bool { return e.Matches(m.features) }) {
 				types |= 1 << m.typ

@@ -13,7 +13,7 @@ import (
 
 // holdsResources reports whether a job has unreleased resources on any node.
 func holdsResources(j *job.Job) bool {
-	if j.Alloc == nil || !j.State.Active() && j.Flags&job.Completing == 0 {
+	if j.Alloc == nil || !j.State.IsActive() && j.Flags&job.Completing == 0 {
 		return false
 	}
 	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
@@ -49,7 +49,7 @@ func (f *Feed) modifyNode(at int) *sched.Node {
 
 func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched.NodeAlloc {
 	until := j.Times.LimitEnd
-	if j.State.Ended() || j.Cancel != nil {
+	if j.State.HasEnded() || j.Cancel != nil {
 		until = 1 // the job is about to end
 		if j.Cancel != nil && j.Cancel.Grace > 0 {
 			until = j.Cancel.At + job.Time(j.Cancel.Grace)*1000
@@ -58,8 +58,8 @@ func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched
 	if j.State == job.Suspended {
 		until = 0
 	}
-	return sched.NodeAlloc{Job: j.ID, Subject: subject, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.Of(s), PreemptSuspended: s.Parked,
-		Apart: j.Request.Place.Sharing == job.ExclusiveTopo}
+	return sched.NodeAlloc{Job: j.ID, Subject: subject, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
+		Apart: j.Request.Placement.Sharing == job.ExclusiveTopo}
 }
 
 func (f *Feed) addJob(j *job.Job) {
@@ -82,7 +82,7 @@ func (f *Feed) addJob(j *job.Job) {
 
 // suspendedCount returns 1 if the job is suspended by preemption, and 0 otherwise.
 func suspendedCount(j *job.Job) int {
-	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].Parked {
+	if len(j.Alloc.Nodes) > 0 && j.Alloc.Nodes[0].PreemptSuspended {
 		return 1
 	}
 	return 0
@@ -110,7 +110,9 @@ func (f *Feed) flushNodes() {
 }
 
 // isSimple reports whether a share can be accounted without considering the node's other jobs.
-func isSimple(s *job.Share) bool { return !s.Parked && !s.Shared && !s.Whole && len(s.Devices) == 0 }
+func isSimple(s *job.Share) bool {
+	return !s.PreemptSuspended && !s.Shared && !s.WholeNode && len(s.Gres) == 0
+}
 
 // recount recomputes a node's allocated resources and reports whether all its shares are simple.
 func recount(d *sched.Node) bool {
@@ -161,8 +163,8 @@ func recomputeBusy(d *sched.Node) {
 	for i := range d.Allocs {
 		s := d.Allocs[i].Share
 		d.Busy.Union(s.Cores)
-		for k := range s.Devices {
-			d.Host.Keep(d.Held, &s.Devices[k])
+		for k := range s.Gres {
+			d.Host.MarkHeld(d.Held, &s.Gres[k])
 		}
 	}
 }

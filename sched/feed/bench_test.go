@@ -31,7 +31,7 @@ func BenchmarkUpdate(b *testing.B) {
 		Policy: partition.Policy{TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 1}}}
 	for _, n := range []string{"n1", "n2", "n3", "n4"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: n,
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})
 	}
 	do(&state.Configure{Cluster: conf})
 	for _, n := range conf.Nodes {
@@ -55,7 +55,7 @@ func BenchmarkUpdate(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		prio++
-		do(&state.Reprioritize{List: []state.Priority{{Job: last, Priority: prio}}})
+		do(&state.Reprioritize{List: []state.JobPriority{{Job: last, Priority: prio}}})
 		f.Update(m.Snapshot()).Plan(now, sched.Budget{})
 	}
 }

@@ -16,18 +16,18 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	var list []state.Command
 	for _, v := range plan.Preempt {
 		if v.Suspend {
-			list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, v.Victim)}, Displaced: true})
+			list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, v.Victim)}, Preempt: true})
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.End{Targets: []state.Target{recordTarget(snap, v.Victim)}, To: job.Preempted, Attempt: &attempt, Grace: v.Grace}
+		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
 		list = append(list, end)
 	}
 	if len(plan.Expired) > 0 {
-		end := &state.End{To: job.Deadline, Reason: job.ReasonDeadLine}
+		end := &state.Terminate{FinalState: job.Deadline, Reason: job.ReasonDeadLine}
 		for _, id := range plan.Expired {
 			end.Targets = append(end.Targets, recordTarget(snap, id))
 		}
@@ -35,7 +35,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	}
 	list = appendStarts(list, plan, snap)
 	for _, id := range plan.Resume {
-		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Displaced: true})
+		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
 }
@@ -45,7 +45,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 func recordTarget(snap *state.Snapshot, id job.ID) state.Target {
 	t := state.Target{Job: id}
 	if j := snap.Job(id); j != nil && j.Array.JobID == id {
-		t.Tasks = j.Array.Waiting
+		t.Tasks = j.Array.Pending
 		if t.Tasks == nil {
 			t.Tasks = bitset.Of(int(j.Array.Task))
 		}
@@ -80,21 +80,21 @@ func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) 
 
 // Promises returns the command that changes the promises in snap to those of the plan, or nil if
 // they are equal. A quick plan never changes promises.
-func Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
+func Promises(plan *sched.Plan, snap *state.Snapshot) *state.UpdatePromises {
 	return New().Promises(plan, snap)
 }
 
 // Promises is like the function Promises, for a plan made from the feed's latest view. It is
 // faster because it skips comparing the nodes of promises that were kept unchanged.
-func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
+func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.UpdatePromises {
 	if plan.Quick {
 		return nil
 	}
-	var out state.Promise
+	var out state.UpdatePromises
 	retained := 0 // promises in both the snapshot and the plan
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		n := &plan.Promises[i]
-		old := snap.PromiseOf(n.Job)
+		old := snap.PromiseFor(n.Job)
 		if old != nil {
 			retained++
 		}
@@ -106,7 +106,7 @@ func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 		out.Drop = droppedPromises(plan, snap.Promises())
 	}
 	for _, d := range plan.Delays {
-		out.Delayed = append(out.Delayed, state.Delayed{Job: d.Job, From: d.From, To: d.To, Cause: d.Cause})
+		out.Delayed = append(out.Delayed, state.PromiseDelay{Job: d.Job, From: d.From, To: d.To, Cause: d.Cause})
 	}
 	if len(out.Set)+len(out.Drop)+len(out.Delayed) == 0 {
 		return nil
@@ -117,7 +117,7 @@ func (f *Feed) Promises(plan *sched.Plan, snap *state.Snapshot) *state.Promise {
 
 // droppedPromises returns the jobs whose promises the plan no longer has. Jobs that start are
 // omitted, since starting removes their promise.
-func droppedPromises(plan *sched.Plan, all []*state.Planned) []job.ID {
+func droppedPromises(plan *sched.Plan, all []*state.PromisedStart) []job.ID {
 	keeps := make(map[job.ID]bool, len(plan.Promises)+len(plan.Starts))
 	for i := range plan.Promises[:min(len(plan.Promises), state.MaxPromises)] {
 		keeps[plan.Promises[i].Job] = true
@@ -135,52 +135,52 @@ func droppedPromises(plan *sched.Plan, all []*state.Planned) []job.ID {
 }
 
 // sharesNodeList reports whether p still uses the node slice that the view holds for old.
-func (f *Feed) sharesNodeList(old *state.Planned, p *sched.Promise) bool {
+func (f *Feed) sharesNodeList(old *state.PromisedStart, p *sched.Promise) bool {
 	if len(p.Nodes) < 2 {
 		return false // comparing is just as fast
 	}
-	at, known := slices.BinarySearchFunc(f.storedPromises, old.Job, func(x *state.Planned, id job.ID) int { return cmp.Compare(x.Job, id) })
+	at, known := slices.BinarySearchFunc(f.storedPromises, old.Job, func(x *state.PromisedStart, id job.ID) int { return cmp.Compare(x.Job, id) })
 	return known && f.storedPromises[at] == old && len(old.Nodes) == len(p.Nodes) && &f.view.Promises[at].Nodes[0] == &p.Nodes[0]
 }
 
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
-func promiseUnchanged(old *state.Planned, p *sched.Promise, sameNodes bool) bool {
+func promiseUnchanged(old *state.PromisedStart, p *sched.Promise, sameNodes bool) bool {
 	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
-	sameRequest := old.Shape == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
-	if !sameStart || !sameRequest || old.Rank != p.Rank || old.Cleared != p.Cleared {
+	sameRequest := old.Fingerprint == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
+	if !sameStart || !sameRequest || old.Rank != p.Rank || old.HasPreempted != p.Cleared {
 		return false
 	}
-	sameTask := func(a state.PlannedTask, b sched.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
-	if !slices.EqualFunc(old.Further, p.Further, sameTask) {
+	sameTask := func(a state.PromisedTask, b sched.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
+	if !slices.EqualFunc(old.NextTasks, p.Further, sameTask) {
 		return false
 	}
 	return sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, shareUnchanged)
 }
 
 // shareUnchanged reports whether a stored share equals the scheduler's share of a node.
-func shareUnchanged(a state.PlannedShare, b sched.PromisedNode) bool {
+func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
 	sameCPUs := a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores)
 	if a.Node != b.Node || !sameCPUs || a.MemoryMB != uint64(max(0, b.MemoryMB)) {
 		return false
 	}
 	sameCount := func(x uint64, y int64) bool { return x == uint64(max(0, y)) }
-	return a.Booked == b.Booked && slices.EqualFunc(a.Devices, b.Devices, sameCount)
+	return a.Booked == b.BookedGPUs && slices.EqualFunc(a.Gres, b.Devices, sameCount)
 }
 
 // toState converts a scheduler promise to its stored form.
-func toState(p *sched.Promise) state.Planned {
-	out := state.Planned{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
-		Cleared: p.Cleared, Nodes: slices.Grow([]state.PlannedShare(nil), len(p.Nodes))}
+func toState(p *sched.Promise) state.PromisedStart {
+	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Shape, Limit: p.Limit, Rank: p.Rank,
+		HasPreempted: p.Cleared, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
 	for i := range p.Further {
 		x := toState(&p.Further[i])
-		out.Further = append(out.Further, state.PlannedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
+		out.NextTasks = append(out.NextTasks, state.PromisedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
 	}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
-		s := state.PlannedShare{Node: n.Node, Booked: n.Booked, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}
+		s := state.PromisedShare{Node: n.Node, Booked: n.BookedGPUs, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}
 		for _, d := range n.Devices {
-			s.Devices = append(s.Devices, uint64(max(0, d)))
+			s.Gres = append(s.Gres, uint64(max(0, d)))
 		}
 		out.Nodes = append(out.Nodes, s)
 	}
@@ -188,6 +188,6 @@ func toState(p *sched.Promise) state.Planned {
 }
 
 // taskPromise converts the promise of a later array task into a standalone promise.
-func taskPromise(x *state.PlannedTask) *state.Planned {
-	return &state.Planned{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit}
+func taskPromise(x *state.PromisedTask) *state.PromisedStart {
+	return &state.PromisedStart{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit}
 }

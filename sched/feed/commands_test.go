@@ -18,7 +18,7 @@ func newPromise(id job.ID, start job.Time) sched.Promise {
 
 func TestPromises_OnlyChanges(t *testing.T) {
 	m := state.New()
-	ids := statetest.Waiting(t, m, 4)
+	ids := statetest.SubmitPending(t, m, 4)
 	stays := ids[0]
 	moves := ids[1]
 	goes := ids[2]
@@ -35,8 +35,8 @@ func TestPromises_OnlyChanges(t *testing.T) {
 	next := &sched.Plan{Promises: []sched.Promise{newPromise(stays, 10), newPromise(moves, 20)}, Starts: []sched.Start{{Job: starts}},
 		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	c = Promises(next, m.Snapshot())
-	want := &state.Promise{Drop: []job.ID{goes}, Delayed: []state.Delayed{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
-	want.Set = []state.Planned{toState(&next.Promises[1])}
+	want := &state.UpdatePromises{Drop: []job.ID{goes}, Delayed: []state.PromiseDelay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
+	want.Set = []state.PromisedStart{toState(&next.Promises[1])}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got %+v, want %+v", c, want)
 	}

@@ -31,9 +31,9 @@ type Feed struct {
 	classes        map[string]*classRef     // by sched.Key
 	idleClasses    int                      // classes without pending jobs
 	freeNumbers    []int                    // class numbers available for reuse
-	storedPromises []*state.Planned         // stored form of view.Promises
+	storedPromises []*state.PromisedStart   // stored form of view.Promises
 	subjects       map[limits.Subject]*limits.Subject
-	limitCache     *limits.Compiled
+	limitCache     *limits.Cache
 	changed        []bool // by node index: modified in the current update
 	dirty          []int  // indices of the modified nodes
 	// By node index: all allocations are simple (see isSimple), so Busy is updated incrementally.
@@ -72,13 +72,13 @@ func (f *Feed) Update(snap *state.Snapshot) *sched.View {
 		changes = snap.ChangesSince(f.snap)
 	}
 	f.snap = snap
-	view := *f.Follow(snap, &changes) // a copy, so that the caller may replace its promises
+	view := *f.Apply(snap, &changes) // a copy, so that the caller may replace its promises
 	return &view
 }
 
 // Apply is like Update for a caller that tracks the changes since the last view. snap may be the
 // previous snapshot, modified in place. Do not mix calls of Update and Apply on one Feed.
-func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View {
+func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *sched.View {
 	if f.cluster == nil || f.configChanged(snap) || !f.applyChanges(snap, changes) {
 		f.rebuild(snap)
 		f.rebuildQueue(snap)
@@ -96,10 +96,10 @@ func (f *Feed) Follow(snap *state.Snapshot, changes *state.Changes) *sched.View 
 	}
 	f.view.Limits = nil
 	f.view.Registry = snap.Registry()
-	if snap.Enforces() {
+	if snap.EnforcesAccounting() {
 		rules := snap.Rules()
 		rules.Fair = snap
-		f.view.Limits = &limits.Accounts{Rules: rules, Uses: snap, Known: f.limitCache}
+		f.view.Limits = &limits.Accounts{Rules: rules, Uses: snap, Cache: f.limitCache}
 	}
 	return &f.view
 }
@@ -124,26 +124,26 @@ func (f *Feed) updatePromises(snap *state.Snapshot) {
 }
 
 // fromState converts a stored promise to the scheduler's form.
-func fromState(p *state.Planned) sched.Promise {
-	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Shape, Limit: p.Limit, Rank: p.Rank,
-		Cleared: p.Cleared, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
+func fromState(p *state.PromisedStart) sched.Promise {
+	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Fingerprint, Limit: p.Limit, Rank: p.Rank,
+		Cleared: p.HasPreempted, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
 	for k := range p.Nodes {
 		out.Nodes = append(out.Nodes, shareFromState(&p.Nodes[k]))
 	}
-	for i := range p.Further {
-		out.Further = append(out.Further, fromState(taskPromise(&p.Further[i])))
+	for i := range p.NextTasks {
+		out.Further = append(out.Further, fromState(taskPromise(&p.NextTasks[i])))
 	}
 	return out
 }
 
-func shareFromState(s *state.PlannedShare) sched.PromisedNode {
+func shareFromState(s *state.PromisedShare) sched.PromisedNode {
 	n := sched.PromisedNode{Node: s.Node}
-	n.Booked = s.Booked
+	n.BookedGPUs = s.Booked
 	n.Tasks = int(s.Tasks)
 	n.CPUs = int(s.CPUs)
 	n.Cores = int(s.Cores)
 	n.MemoryMB = int64(s.MemoryMB)
-	for _, d := range s.Devices {
+	for _, d := range s.Gres {
 		n.Devices = append(n.Devices, int64(d))
 	}
 	return n
@@ -167,7 +167,7 @@ func (f *Feed) configChanged(snap *state.Snapshot) bool {
 // rebuild recomputes the nodes, partitions and allocations from scratch.
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
-		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.WaitingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Compiled{},
+		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.PendingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Cache{},
 		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap,
 	}
 	for n := range snap.Nodes() {
@@ -183,7 +183,7 @@ func (f *Feed) rebuild(snap *state.Snapshot) {
 	for p := range snap.Partitions() {
 		f.view.Partitions = append(f.view.Partitions, f.partitionView(p))
 	}
-	for j := range snap.Holding() {
+	for j := range snap.AllocatedJobs() {
 		f.addJob(j)
 	}
 	f.flushNodes()
@@ -217,8 +217,8 @@ func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
 		f.replaceNode(at, n)
 	}
 	for _, c := range changes.Jobs { // release first: other jobs may now hold the same cores
-		if c.Was != nil && holdsResources(c.Was) {
-			f.removeJob(c.Was)
+		if c.Old != nil && holdsResources(c.Old) {
+			f.removeJob(c.Old)
 		}
 	}
 	for _, c := range changes.Jobs {
@@ -226,7 +226,7 @@ func (f *Feed) applyChanges(snap *state.Snapshot, changes *state.Changes) bool {
 		if j != nil && holdsResources(j) {
 			f.addJob(j)
 		}
-		if c.Was == nil || c.Was.State != job.Pending {
+		if c.Old == nil || c.Old.State != job.Pending {
 			continue // only pending jobs have cached entries
 		}
 		stillPending := j != nil && j.State == job.Pending

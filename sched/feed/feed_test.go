@@ -23,14 +23,14 @@ type cluster struct {
 	index uint64
 	kept  []retainedPlan // earlier plans, each with an independent copy
 
-	simulated *state.Simulated // receives the same commands
-	follower  *Feed            // follows simulated through Feed.Apply
+	simulated *state.SimMachine // receives the same commands
+	follower  *Feed             // follows simulated through Feed.Apply
 }
 
 type retainedPlan struct{ plan, copy *sched.Plan }
 
 func newCluster(t *rapid.T) *cluster {
-	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimulated(state.New()), follower: New()}
+	c := &cluster{t: t, m: state.New(), feed: New(), now: 1_700_000_000_000, simulated: state.NewSimMachine(state.New()), follower: New()}
 	conf := partition.Cluster{
 		Name:     "test",
 		Licenses: []partition.License{{Name: "lic", Total: 3}},
@@ -46,8 +46,8 @@ func newCluster(t *rapid.T) *cluster {
 	}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: name, Weight: rapid.Uint32Range(0, 2).Draw(t, "weight"),
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 8000},
-			Gres: gres.Inventory{Counts: []gres.Item{{Name: "scratch", Count: 10}, {Name: "shard", Count: 6}},
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 8000},
+			GRES: gres.Inventory{Counts: []gres.Item{{Name: "scratch", Count: 10}, {Name: "shard", Count: 6}},
 				Devices: []gres.Device{{Name: "gpu", Type: "a100", Index: 0}, {Name: "gpu", Type: "a100", Index: 1}}}})
 	}
 	c.must(&state.Configure{Cluster: conf})
@@ -65,11 +65,11 @@ func (c *cluster) do(cmd state.Command) state.Result {
 	if err != nil {
 		c.t.Fatalf("%T: %v", cmd, err)
 	}
-	own, err := e.Open()
+	own, err := e.Decode()
 	if err != nil {
 		c.t.Fatalf("%T: %v", cmd, err)
 	}
-	c.simulated.Do(c.now, []state.Command{own})
+	c.simulated.Apply(c.now, []state.Command{own})
 	return res[0]
 }
 
@@ -86,7 +86,7 @@ func (c *cluster) submit() {
 	r.Size.Tasks = rapid.Uint32Range(1, 5).Draw(c.t, "tasks")
 	switch rapid.IntRange(0, 10).Draw(c.t, "kind") {
 	case 0:
-		r.Place.Sharing = job.Exclusive
+		r.Placement.Sharing = job.Exclusive
 	case 1:
 		r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}, {Name: "scratch", Count: 4}}
 	case 2:
@@ -94,11 +94,11 @@ func (c *cluster) submit() {
 	case 3:
 		n.Tasks = bitset.Range(0, 6)
 		n.Range = "0-5"
-		n.Limit = 2
+		n.Throttle = 2
 	case 4:
 		r.Partitions = []string{"main", "high"}
 	case 5:
-		n.Held = job.HeldByUser
+		n.Hold = job.HeldByUser
 	case 8, 9:
 		r.Gres.PerNode = gres.Spec{{Name: "shard", Count: rapid.Uint64Range(1, 3).Draw(c.t, "shards")}}
 	case 6, 7:
@@ -112,7 +112,7 @@ func (c *cluster) submit() {
 // finish advances one running job: it ends its script or releases its nodes.
 func (c *cluster) finish() {
 	var running []*job.Job
-	for j := range c.m.Snapshot().Holding() {
+	for j := range c.m.Snapshot().AllocatedJobs() {
 		if j.State != job.Suspended || j.Cancel != nil {
 			running = append(running, j)
 		}
@@ -121,13 +121,13 @@ func (c *cluster) finish() {
 		return
 	}
 	j := rapid.SampledFrom(running).Draw(c.t, "ending")
-	ended := j.State.Ended()
+	ended := j.State.HasEnded()
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		if s.Released {
 			continue
 		}
-		c.do(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", Ended: !ended && s.Node == j.Alloc.BatchNode,
+		c.do(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", Ended: !ended && s.Node == j.Alloc.BatchNode,
 			Released: ended, At: c.now})
 	}
 }
@@ -135,12 +135,12 @@ func (c *cluster) finish() {
 // cancel cancels one job that holds nodes, possibly a suspended one.
 func (c *cluster) cancel() {
 	var holding []*job.Job
-	for j := range c.m.Snapshot().Holding() {
+	for j := range c.m.Snapshot().AllocatedJobs() {
 		holding = append(holding, j)
 	}
 	if len(holding) > 0 {
 		id := rapid.SampledFrom(holding).Draw(c.t, "cancelled").ID
-		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), id)}, To: job.Cancelled})
+		c.do(&state.Terminate{Targets: []state.Target{recordTarget(c.m.Snapshot(), id)}, FinalState: job.Cancelled})
 	}
 }
 
@@ -158,7 +158,7 @@ func (c *cluster) cycle() {
 		c.t.Fatalf("plan from the incremental view: %+v\nfrom a fresh view: %+v", plan, other)
 	}
 	changes := c.simulated.Changes()
-	if other := c.follower.Follow(c.simulated.Present(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
+	if other := c.follower.Apply(c.simulated.Current(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("plan: %+v\nplan of the simulated cluster: %+v", plan, other)
 	}
 	for _, cmd := range Commands(plan, snap) {
@@ -171,12 +171,12 @@ func (c *cluster) cycle() {
 // drain cancels the pending jobs and finishes the others. Jobs suspended by preemption must resume
 // by themselves.
 func (c *cluster) drain() {
-	for j := range c.m.Snapshot().Waiting() {
-		c.do(&state.End{Targets: []state.Target{recordTarget(c.m.Snapshot(), j.ID)}, To: job.Cancelled})
+	for j := range c.m.Snapshot().PendingJobs() {
+		c.do(&state.Terminate{Targets: []state.Target{recordTarget(c.m.Snapshot(), j.ID)}, FinalState: job.Cancelled})
 	}
 	for range 1000 {
 		holding := false
-		for range c.m.Snapshot().Holding() {
+		for range c.m.Snapshot().AllocatedJobs() {
 			holding = true
 		}
 		if !holding {
@@ -185,7 +185,7 @@ func (c *cluster) drain() {
 		c.cycle()
 		c.finish()
 	}
-	for j := range c.m.Snapshot().Holding() {
+	for j := range c.m.Snapshot().AllocatedJobs() {
 		c.t.Errorf("job %d is still %s on %+v", j.ID, j.State, j.Alloc.Nodes)
 	}
 }
@@ -193,7 +193,7 @@ func (c *cluster) drain() {
 // reprioritize changes the priority of one pending job.
 func (c *cluster) reprioritize() {
 	var waiting []*job.Job
-	for j := range c.m.Snapshot().Waiting() {
+	for j := range c.m.Snapshot().PendingJobs() {
 		waiting = append(waiting, j)
 	}
 	if len(waiting) == 0 {
@@ -201,7 +201,7 @@ func (c *cluster) reprioritize() {
 	}
 	id := rapid.SampledFrom(waiting).Draw(c.t, "rewritten").ID
 	prio := rapid.Uint32Range(0, 9).Draw(c.t, "new priority")
-	c.do(&state.Reprioritize{List: []state.Priority{{Job: id, Priority: prio}}})
+	c.do(&state.Reprioritize{List: []state.JobPriority{{Job: id, Priority: prio}}})
 }
 
 // comparableNode converts a node to a value for reflect.DeepEqual.
@@ -252,7 +252,7 @@ func TestUpdate_MatchesFreshView(t *testing.T) {
 			case 3, 4:
 				c.finish()
 			case 5:
-				c.do(&state.NodeAdmin{Names: []string{"n2"}, State: rapid.SampledFrom([]string{"DRAIN", "RESUME"}).Draw(t, "to"), Reason: new(string)})
+				c.do(&state.UpdateNodes{Names: []string{"n2"}, State: rapid.SampledFrom([]string{"DRAIN", "RESUME"}).Draw(t, "to"), Reason: new(string)})
 			case 6:
 				c.now += 60_000 * job.Time(rapid.IntRange(0, 5).Draw(t, "minutes"))
 				c.do(&state.Tick{})
@@ -264,7 +264,7 @@ func TestUpdate_MatchesFreshView(t *testing.T) {
 				c.cancel()
 			case 10:
 				weight := rapid.Uint32Range(0, 3).Draw(t, "new weight")
-				c.do(&state.NodeAdmin{Names: []string{"n3"}, Weight: &weight})
+				c.do(&state.UpdateNodes{Names: []string{"n3"}, Weight: &weight})
 			}
 		}
 		c.cycle()

@@ -11,7 +11,7 @@ import (
 func Forecast(snap *state.Snapshot, now job.Time, b sched.Budget, n *state.NewJob) *sched.Forecast {
 	f := New()
 	f.Update(snap)
-	j := snap.Draft(n, now)
+	j := snap.DraftJob(n, now)
 	w, _ := f.queueEntry(snap, j) // always succeeds for a plain job
 	f.merge(nil, []sched.PendingJob{w})
 	return f.view.Forecast(now, b, j.ID)

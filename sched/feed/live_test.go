@@ -48,7 +48,7 @@ func newLive(b testing.TB) *live {
 		Policy: partition.Policy{AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 1}}}
 	for i := range 4 {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: fmt.Sprintf("n%d", i+1),
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: 16, ThreadsPerCore: 1, CPUs: 16, MemoryMB: 64_000}})
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 16, ThreadsPerCore: 1, CPUs: 16, MemoryMB: 64_000}})
 	}
 	l.do(&state.Configure{Cluster: conf})
 	for _, n := range conf.Nodes {
@@ -130,7 +130,7 @@ func BenchmarkLive(b *testing.B) {
 // BenchmarkHeld measures the view update and a quick or full cycle with 20,000 held jobs and
 // twelve more before each cycle.
 func BenchmarkHeld(b *testing.B) {
-	held := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Held: job.HeldByUser,
+	held := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Hold: job.HeldByUser,
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
 	for _, quick := range []bool{true, false} {
 		b.Run(map[bool]string{true: "quick", false: "complete"}[quick], func(b *testing.B) {
@@ -163,10 +163,10 @@ func cpuTime() time.Duration {
 // finish completes the jobs that have just started.
 func (l *live) finish(starts []sched.Start) {
 	var list []state.Command
-	for j := range l.m.Snapshot().Holding() {
+	for j := range l.m.Snapshot().AllocatedJobs() {
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
-			rep := state.Report{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: l.now}
+			rep := state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: l.now}
 			ended, released := rep, rep
 			ended.Ended = s.Node == j.Alloc.BatchNode
 			released.Released = true

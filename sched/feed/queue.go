@@ -14,9 +14,9 @@ import (
 
 // rebuildQueue recomputes the list of pending jobs.
 func (f *Feed) rebuildQueue(snap *state.Snapshot) {
-	list := make([]sched.PendingJob, 0, snap.WaitingCount()+16)
+	list := make([]sched.PendingJob, 0, snap.PendingCount()+16)
 	f.dependents = f.dependents[:0]
-	for j := range snap.Waiting() {
+	for j := range snap.PendingJobs() {
 		if isDependent(j) {
 			f.dependents = append(f.dependents, newDependent(snap, j))
 		}
@@ -40,12 +40,12 @@ func newDependent(snap *state.Snapshot, j *job.Job) dependent {
 	if j.Het.Leader == j.ID {
 		return dependent{id: j.ID}
 	}
-	return dependent{j.ID, j.Array.JobID, snap.ArrayUse(j.Array.JobID).Active}
+	return dependent{j.ID, j.Array.JobID, snap.ArrayCounts(j.Array.JobID).Active}
 }
 
 // isDependent reports whether a job's queue entry also depends on other records.
 func isDependent(j *job.Job) bool {
-	return j.Het.Leader == j.ID || j.Array.JobID != 0 && j.Array.Limit > 0
+	return j.Het.Leader == j.ID || j.Array.JobID != 0 && j.Array.Throttle > 0
 }
 
 // queueEntry returns the queue entry of a pending job, or false if the job is not currently
@@ -56,8 +56,8 @@ func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (sched.PendingJob, b
 	}
 	s := f.entryFor(j)
 	w := sched.PendingJob{Job: j, Class: s.class.class, Number: uint32(s.class.class.Number), Info: &s.info, JobSummary: s.info.Summary}
-	if j.Array.JobID != 0 && j.Array.Limit > 0 {
-		w.Active = snap.ArrayUse(j.Array.JobID).Active
+	if j.Array.JobID != 0 && j.Array.Throttle > 0 {
+		w.Active = snap.ArrayCounts(j.Array.JobID).Active
 	}
 	if j.Het.Leader == j.ID {
 		w.Parts = f.hetComponents(snap, j)
@@ -83,8 +83,8 @@ func (f *Feed) updateQueue(snap *state.Snapshot, changed []state.JobChange) {
 	for _, c := range changed {
 		at := -1
 		wasQueued := false
-		if c.Was != nil && c.Was.State == job.Pending {
-			at, wasQueued = f.queueIndex(c.Was)
+		if c.Old != nil && c.Old.State == job.Pending {
+			at, wasQueued = f.queueIndex(c.Old)
 		}
 		j := snap.Job(c.ID)
 		pending := j != nil && j.State == job.Pending
@@ -116,8 +116,8 @@ func (f *Feed) updateQueue(snap *state.Snapshot, changed []state.JobChange) {
 func (f *Feed) withDependents(snap *state.Snapshot, changed []state.JobChange) []state.JobChange {
 	all := slices.Clone(changed)
 	for _, v := range f.dependents {
-		if v.array == 0 || snap.ArrayUse(v.array).Active != v.active {
-			all = append(all, state.JobChange{ID: v.id, Was: snap.Job(v.id)})
+		if v.array == 0 || snap.ArrayCounts(v.array).Active != v.active {
+			all = append(all, state.JobChange{ID: v.id, Old: snap.Job(v.id)})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b state.JobChange) int { return cmp.Compare(a.ID, b.ID) })
@@ -212,7 +212,7 @@ func (f *Feed) hetComponents(snap *state.Snapshot, leader *job.Job) []sched.Part
 	out := make([]sched.Part, 0, len(leader.Het.IDs))
 	for _, id := range leader.Het.IDs {
 		j := snap.Job(id)
-		if j == nil || j.Terminal() {
+		if j == nil || j.IsTerminal() {
 			continue
 		}
 		if j.State != job.Pending {
@@ -247,7 +247,7 @@ func (f *Feed) entryFor(j *job.Job) *pendingEntry {
 
 // internSubject returns the shared Subject of all jobs that count against the same limits as j.
 func (f *Feed) internSubject(j *job.Job) *limits.Subject {
-	key := limits.PayerOf(j)
+	key := limits.SubjectOf(j)
 	p := f.subjects[key]
 	if p == nil {
 		clone := key

@@ -17,7 +17,7 @@ func attributeSharedCores(d *sched.Node) {
 	several := false
 	for i := range d.Allocs {
 		a := &d.Allocs[i]
-		wholeWithOthers := len(d.Allocs) > 1 && a.Share.Whole
+		wholeWithOthers := len(d.Allocs) > 1 && a.Share.WholeNode
 		several = several || a.PreemptSuspended || a.Share.Shared || wholeWithOthers
 	}
 	if !several {
@@ -33,7 +33,7 @@ func attributeSharedCores(d *sched.Node) {
 	}
 	counted := &bitset.Set{}
 	for _, i := range longestFirst(d) {
-		own := d.Host.CoresOf(d.Allocs[i].Share)
+		own := d.Host.BlockedCores(d.Allocs[i].Share)
 		own.Subtract(counted)
 		counted.Union(own)
 		d.Allocs[i].Resources.Cores = own.Len()
@@ -50,14 +50,14 @@ func attributeShardedGPUs(d *sched.Node) {
 	counted := &bitset.Set{}
 	for _, i := range longestFirst(d) {
 		s := d.Allocs[i].Share
-		for k := range s.Devices {
-			if s.Devices[k].Name != gres.Shard {
+		for k := range s.Gres {
+			if s.Gres[k].Name != gres.Shard {
 				continue
 			}
-			_, gpus := d.Host.Shards.Bars(gres.Shard, s.Devices[k].Index)
+			_, gpus := d.Host.Shards.Blocked(gres.Shard, s.Gres[k].Index)
 			gpus.Subtract(counted)
 			counted.Union(gpus)
-			resources := d.Host.Of(s)
+			resources := d.Host.ResourcesOf(s)
 			d.Host.AddGPUs(gpus, resources.Devices)
 			d.Allocs[i].Resources.Devices = resources.Devices
 		}

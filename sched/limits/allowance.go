@@ -16,7 +16,7 @@ type MinUsage struct {
 }
 
 // NewMinUsage returns the compact form of a usage.
-func GlanceOf(usage *accounting.InUse) MinUsage {
+func NewMinUsage(usage *accounting.InUse) MinUsage {
 	others := uint64(0)
 	if usage.MemoryMB+usage.Billing > 0 {
 		others = unrepresentable
@@ -68,7 +68,7 @@ func (a amount) min(b amount) amount {
 
 // QuickCheck reports whether a job of a numbered subject certainly passes the limits at its
 // minimum usage. If it returns false, call CheckMinimum for the exact answer.
-func (l *Tracker) Lets(in Scope, subject uint32, want *MinUsage, limit job.Minutes) bool {
+func (l *Tracker) QuickCheck(in Scope, subject uint32, want *MinUsage, limit job.Minutes) bool {
 	s := slot(slot(&l.headrooms, int(in)), int(subject))
 	if s.covers(&l.sum, want, limit) {
 		return true
@@ -114,7 +114,7 @@ func (l *Tracker) computeAllowance(c *subjectLimits) allowance {
 
 // tighter returns the lower of two bounds, either of which may be unset.
 func tighter(a, b accounting.Bound) accounting.Bound {
-	if n, set := b.Get(); set && !a.Passed(n) {
+	if n, set := b.Get(); set && !a.ExceededBy(n) {
 		return b
 	}
 	return a
@@ -136,17 +136,17 @@ func remaining(b accounting.Bound, held uint64) uint64 {
 }
 
 // Demand is the summed usage of a job's runs, prepared for comparison with many other jobs.
-type Want struct {
+type Demand struct {
 	Runs     []Run
 	sum      accounting.InUse
 	counters *counters // nil if counters cannot decide on their own
 }
 
 // NewDemand returns the Demand of a job's runs.
-func (l *Tracker) WantOf(runs []Run) *Want {
-	w := &Want{Runs: runs}
+func (l *Tracker) NewDemand(runs []Run) *Demand {
+	w := &Demand{Runs: runs}
 	for _, r := range runs {
-		use := accounting.UseOf(r.Alloc)
+		use := accounting.AllocationInUse(r.Alloc)
 		w.sum.Add(&use)
 	}
 	k := l.jobRequest(runs[0].Job, runs[0].Alloc.Partition, 0)
@@ -158,7 +158,7 @@ func (l *Tracker) WantOf(runs []Run) *Want {
 
 // AllowsAfter reports whether the limits would still let the Feasible job w start now after other
 // has started.
-func (l *Tracker) LetsBeside(w, other *Want) bool {
+func (l *Tracker) AllowsAfter(w, other *Demand) bool {
 	exceeded := func(x counter) bool {
 		return x.bucket != perJobBucket && x.exceededBy(l.usageAt(x.bucket), &w.sum, &other.sum)
 	}
@@ -169,11 +169,11 @@ func (l *Tracker) LetsBeside(w, other *Want) bool {
 	for _, r := range other.Runs {
 		t = t.with(r, l.now)
 	}
-	return !t.check(w.Runs, l.now).Is()
+	return !t.check(w.Runs, l.now).Refused()
 }
 
 // exceededBy reports whether held, a and b together exceed the counter's limits.
 func (x *counter) exceededBy(held, a, b *accounting.InUse) bool {
-	return x.jobs.Passed(held.Jobs+a.Jobs+b.Jobs) || x.cpus.Passed(held.CPUs+a.CPUs+b.CPUs) || x.nodes.Passed(held.Nodes+a.Nodes+b.Nodes) ||
-		slices.ContainsFunc(x.others, func(o accounting.Amount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
+	return x.jobs.ExceededBy(held.Jobs+a.Jobs+b.Jobs) || x.cpus.ExceededBy(held.CPUs+a.CPUs+b.CPUs) || x.nodes.ExceededBy(held.Nodes+a.Nodes+b.Nodes) ||
+		slices.ContainsFunc(x.others, func(o accounting.TRESCount) bool { return held.Get(o.Name)+a.Get(o.Name)+b.Get(o.Name) > o.Count })
 }

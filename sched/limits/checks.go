@@ -36,17 +36,17 @@ type checkCache struct {
 
 // checkCached evaluates a request from the cache if possible, and otherwise against the limits.
 func (l *Tracker) checkCached(c *checkCache, k *accounting.LimitRequest) accounting.Refusal {
-	if c.blanketRefusal.Is() {
+	if c.blanketRefusal.Refused() {
 		return c.blanketRefusal
 	}
-	if c.refusal.Is() && covers(&k.Want, &c.refused) && k.Wall >= c.refusedWall {
+	if c.refusal.Refused() && covers(&k.Want, &c.refused) && k.Wall >= c.refusedWall {
 		return c.refusal
 	}
 	if c.counters.exact {
 		if c.counters.allow(l, &k.Want, k.Wall) {
 			return accounting.Refusal{}
 		}
-		return c.recordRefusal(k, l.Rules.LimitsAtLeast(l, k))
+		return c.recordRefusal(k, l.Rules.CheckLimitsUnplaced(l, k))
 	}
 	if c.valid && k.Wall <= c.wall {
 		if c.starts == l.starts {
@@ -65,14 +65,14 @@ func (l *Tracker) checkCached(c *checkCache, k *accounting.LimitRequest) account
 		wide := *k
 		wide.Want = widen(&k.Want)
 		wide.Wall = job.Unlimited
-		if !l.Rules.LimitsAtLeast(l, &wide).Is() {
+		if !l.Rules.CheckLimitsUnplaced(l, &wide).Refused() {
 			c.recordPass(&wide, l)
 			return accounting.Refusal{}
 		}
 		c.wideFailed = true
 	}
-	refusal := l.Rules.LimitsAtLeast(l, k)
-	if !refusal.Is() {
+	refusal := l.Rules.CheckLimitsUnplaced(l, k)
+	if !refusal.Refused() {
 		c.recordPass(k, l)
 		return refusal
 	}
@@ -82,7 +82,7 @@ func (l *Tracker) checkCached(c *checkCache, k *accounting.LimitRequest) account
 // recordRefusal caches a refusal if it is the first or is for a smaller request than the cached
 // one.
 func (c *checkCache) recordRefusal(k *accounting.LimitRequest, refusal accounting.Refusal) accounting.Refusal {
-	if refusal.Is() && (!c.refusal.Is() || covers(&c.refused, &k.Want) && k.Wall <= c.refusedWall) {
+	if refusal.Refused() && (!c.refusal.Refused() || covers(&c.refused, &k.Want) && k.Wall <= c.refusedWall) {
 		c.refused = k.Want
 		c.refusedWall = k.Wall
 		c.refusal = refusal
@@ -122,8 +122,8 @@ func (l *Tracker) cacheFor(limits *subjectLimits, k *accounting.LimitRequest) *c
 	c := l.checks[limits]
 	if c == nil {
 		c = &checkCache{subjectLimits: limits, blanketRefusal: limits.noAssociation}
-		if limits.threshold && !c.blanketRefusal.Is() {
-			c.blanketRefusal = l.Rules.Worthy(k)
+		if limits.threshold && !c.blanketRefusal.Refused() {
+			c.blanketRefusal = l.Rules.CheckUsageThreshold(k)
 		}
 		if !limits.exact && limits.onlyLimits() {
 			c.budget = l.budgetAllowance(limits, *k)
@@ -146,7 +146,7 @@ func (l *Tracker) budgetAllowance(limits *subjectLimits, k accounting.LimitReque
 				k.Want.Others = k.Want.Others.With(name, a.others)
 			}
 		}
-		if !l.Rules.MinutesAtLeast(l, &k).Is() {
+		if !l.Rules.CheckMinutesUnplaced(l, &k).Refused() {
 			return allowance{l.sum.plus(a), accounting.AtMost(try.minutes)}
 		}
 	}

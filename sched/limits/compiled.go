@@ -9,7 +9,7 @@ import (
 // Cache holds each subject's limits, compiled from the accounting registry. It can be reused
 // across cycles while the partitions, policy and subject numbers are unchanged, and does not
 // affect the result. The zero value is ready to use.
-type Compiled struct {
+type Cache struct {
 	registry  *accounting.Registry
 	bySubject map[subjectKey]*subjectLimits
 	scopes    map[string]Scope     // by partition name
@@ -39,13 +39,13 @@ func accountBucket(name string) bucket {
 const perJobBucket = 0
 
 // reset empties the cache and binds it to a registry.
-func (c *Compiled) reset(registry *accounting.Registry) {
-	*c = Compiled{registry: registry, bySubject: map[subjectKey]*subjectLimits{}, scopes: map[string]Scope{}, byNumber: make([][]numberedSubject, 1),
+func (c *Cache) reset(registry *accounting.Registry) {
+	*c = Cache{registry: registry, bySubject: map[subjectKey]*subjectLimits{}, scopes: map[string]Scope{}, byNumber: make([][]numberedSubject, 1),
 		bucketIDs: map[bucket]int{}, buckets: make([]bucket, perJobBucket+1), charged: map[subjectKey][]int{}}
 }
 
 // bucketID returns the number of a bucket, assigning one on first use.
-func (c *Compiled) bucketID(h bucket) int {
+func (c *Cache) bucketID(h bucket) int {
 	n, known := c.bucketIDs[h]
 	if !known {
 		n = len(c.buckets)
@@ -110,12 +110,12 @@ type subjectLimits struct {
 }
 
 // onlyLimits reports whether limits are the only checks that the subject's jobs must pass.
-func (c *subjectLimits) onlyLimits() bool { return !c.threshold && !c.noAssociation.Is() }
+func (c *subjectLimits) onlyLimits() bool { return !c.threshold && !c.noAssociation.Refused() }
 
 // limitsForRequest returns the compiled limits that apply to a request, compiling them on first
 // use.
 func (l *Tracker) limitsForRequest(k *accounting.LimitRequest) *subjectLimits {
-	key := subjectKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.Granted}
+	key := subjectKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.QOSGranted}
 	if l.ScopeOf(k.Partition) != 0 {
 		key.partition = k.Partition
 	}
@@ -129,8 +129,8 @@ func (l *Tracker) limitsForRequest(k *accounting.LimitRequest) *subjectLimits {
 
 // compile collects the limits that accounting.Rules evaluates for a request.
 func (l *Tracker) compile(k *accounting.LimitRequest) *subjectLimits {
-	c := &subjectLimits{noAssociation: l.Rules.Member(k), counters: counters{exact: true}, minReservePriority: l.Rules.LeastForeseen(k)}
-	if q := l.Rules.Book.QOSNamed(k.QOS); q != nil {
+	c := &subjectLimits{noAssociation: l.Rules.CheckAccess(k), counters: counters{exact: true}, minReservePriority: l.Rules.MinPrioThreshold(k)}
+	if q := l.Rules.Registry.LookupQOS(k.QOS); q != nil {
 		c.threshold = q.Flags.Has(accounting.EnforceUsageThreshold)
 	}
 	if !l.Rules.Limits {
@@ -157,7 +157,7 @@ func levelBucket(v *accounting.Level) bucket {
 	case a.User == "":
 		return accountBucket(a.Account)
 	case a.Partition != "":
-		return newBucket(accounting.UsageKey{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return newBucket(accounting.UsageKey{Kind: accounting.HeldByPartition, Account: a.Account, User: a.User, Partition: a.Partition})
 	default:
 		return newBucket(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
 	}
@@ -178,7 +178,7 @@ func (c *subjectLimits) addLevel(l *accounting.Limits, all int) {
 }
 
 // addQOSPart adds a QOS's per-user or per-account limits.
-func (c *subjectLimits) addQOSPart(p *accounting.Part, bucketID int) {
+func (c *subjectLimits) addQOSPart(p *accounting.MemberLimits, bucketID int) {
 	c.addCounter(bucketID, p.Jobs, p.TRES)
 	c.addMinuteLimits(p.TRESRunMins)
 	if p.Jobs != 0 || len(p.TRES)+len(p.TRESRunMins) > 0 {
@@ -187,7 +187,7 @@ func (c *subjectLimits) addQOSPart(p *accounting.Part, bucketID int) {
 }
 
 // addMinuteLimits records limits on resource-minutes, which counters cannot express.
-func (c *subjectLimits) addMinuteLimits(limits accounting.Amounts) {
+func (c *subjectLimits) addMinuteLimits(limits accounting.TRESList) {
 	for _, a := range limits {
 		c.exact = false
 		c.timed = append(c.timed, a.Name)
@@ -195,7 +195,7 @@ func (c *subjectLimits) addMinuteLimits(limits accounting.Amounts) {
 }
 
 // addCounter adds a counter for a bucket if it has any limits.
-func (c *subjectLimits) addCounter(bucketID int, jobs accounting.Bound, amounts accounting.Amounts) {
+func (c *subjectLimits) addCounter(bucketID int, jobs accounting.Bound, amounts accounting.TRESList) {
 	if jobs != 0 || len(amounts) > 0 {
 		c.list = append(c.list, newCounter(bucketID, jobs, amounts))
 	}

@@ -19,11 +19,11 @@ type counters struct {
 type counter struct {
 	bucket            int // see Cache.bucketIDs
 	jobs, cpus, nodes accounting.Bound
-	others            accounting.Amounts
+	others            accounting.TRESList
 }
 
 // newCounter returns a counter for a job limit and TRES limits.
-func newCounter(bucketID int, jobs accounting.Bound, amounts accounting.Amounts) counter {
+func newCounter(bucketID int, jobs accounting.Bound, amounts accounting.TRESList) counter {
 	c := counter{bucket: bucketID, jobs: jobs}
 	for _, a := range amounts {
 		switch a.Name {
@@ -63,9 +63,9 @@ func (c *counters) allow(l *Tracker, usage *accounting.InUse, limit job.Minutes)
 
 // allows reports whether a job with the given minimum usage fits on top of held.
 func (x *counter) allows(held, usage *accounting.InUse) bool {
-	tooManyCPUs := usage.CPUs > 0 && x.cpus.Passed(held.CPUs+usage.CPUs)
-	tooManyNodes := usage.Nodes > 0 && x.nodes.Passed(held.Nodes+usage.Nodes)
-	if x.jobs.Passed(held.Jobs+1) || tooManyCPUs || tooManyNodes {
+	tooManyCPUs := usage.CPUs > 0 && x.cpus.ExceededBy(held.CPUs+usage.CPUs)
+	tooManyNodes := usage.Nodes > 0 && x.nodes.ExceededBy(held.Nodes+usage.Nodes)
+	if x.jobs.ExceededBy(held.Jobs+1) || tooManyCPUs || tooManyNodes {
 		return false
 	}
 	if len(usage.Others) == 0 && usage.MemoryMB == 0 && usage.Billing == 0 {

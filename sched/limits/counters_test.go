@@ -11,8 +11,8 @@ import (
 )
 
 // drawAmounts generates limits on a random subset of TRES.
-func drawAmounts(t *rapid.T, name string, limit uint64) accounting.Amounts {
-	var out accounting.Amounts
+func drawAmounts(t *rapid.T, name string, limit uint64) accounting.TRESList {
+	var out accounting.TRESList
 	for _, r := range []string{"cpu", "gres/gpu", "node"} {
 		if rapid.IntRange(0, 2).Draw(t, name+" "+r) == 0 {
 			out = out.With(r, rapid.Uint64Range(0, limit).Draw(t, name+" of "+r))
@@ -35,7 +35,7 @@ func drawLimits(t *rapid.T, name string, assoc bool) accounting.Limits {
 		l.MaxJobs = drawBound(t, name+" MaxJobs", 8)
 	}
 	if rapid.IntRange(0, 15).Draw(t, name+" minutes") == 0 {
-		l.MaxTRESMins = accounting.Amounts{{Name: "cpu", Count: 200}}
+		l.MaxTRESMins = accounting.TRESList{{Name: "cpu", Count: 200}}
 	}
 	return l
 }
@@ -44,7 +44,7 @@ func drawLimits(t *rapid.T, name string, assoc bool) accounting.Limits {
 // them. User a in y has a separate association for partition p.
 func drawRegistry(t *rapid.T) *accounting.Registry {
 	q := accounting.QOS{Name: "q", Limits: drawLimits(t, "qos", false)}
-	for _, own := range []*accounting.Part{&q.PerAccount, &q.PerUser} {
+	for _, own := range []*accounting.MemberLimits{&q.PerAccount, &q.PerUser} {
 		own.Jobs = drawBound(t, "per jobs", 8)
 		own.TRES = drawAmounts(t, "per TRES", 40)
 	}
@@ -54,10 +54,10 @@ func drawRegistry(t *rapid.T) *accounting.Registry {
 			accounting.Change{Assoc: &accounting.Association{Account: x[0], Parent: x[1], Shares: 1, QOS: []string{"q"}, Limits: drawLimits(t, x[0], true)}})
 	}
 	for _, x := range [][3]string{{"a", "x"}, {"a", "y"}, {"b", "y"}, {"a", "y", "p"}} {
-		list = append(list, accounting.Change{User: &accounting.User{Name: x[0], Default: x[1]}},
+		list = append(list, accounting.Change{User: &accounting.User{Name: x[0], DefaultAccount: x[1]}},
 			accounting.Change{Assoc: &accounting.Association{User: x[0], Account: x[1], Partition: x[2], Shares: 1, Limits: drawLimits(t, x[0]+x[1]+x[2], true)}})
 	}
-	b, err := accounting.Initial().With(list)
+	b, err := accounting.NewRegistry().With(list)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func drawRegistry(t *rapid.T) *accounting.Registry {
 func TestCounters_AgreeWithRules(t *testing.T) {
 	kinds := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
-		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(drawRegistry(rt), []string{"limits", "qos"})}).Begin(0)
+		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(drawRegistry(rt), []string{"limits", "qos"})}).Begin(0)
 		said := map[string]bool{}
 		for range rapid.IntRange(1, 60).Draw(rt, "asks") {
 			who := rapid.SampledFrom([][2]string{{"a", "x"}, {"a", "y"}, {"b", "y"}}).Draw(rt, "who")
@@ -79,23 +79,23 @@ func TestCounters_AgreeWithRules(t *testing.T) {
 			if n := rapid.Uint64Range(0, 3).Draw(rt, "gpu"); n > 0 {
 				k.Want.Others = k.Want.Others.With("gres/gpu", n)
 			}
-			refusal := l.Rules.LimitsAtLeast(l, &k)
+			refusal := l.Rules.CheckLimitsUnplaced(l, &k)
 			got := l.checkCached(l.cacheFor(l.limitsForRequest(&k), &k), &k)
 			said[refusal.Detail] = true
 			if l.cacheFor(l.limitsForRequest(&k), &k).counters.exact {
 				kinds["exact"]++
-				if refusal.Is() != got.Is() || !said[got.Detail] {
+				if refusal.Refused() != got.Refused() || !said[got.Detail] {
 					rt.Fatalf("%+v: the counters returned %v %q, the rules %v %q", k, got.Reason, got.Detail, refusal.Reason, refusal.Detail)
 				}
 			}
 			kinds[refusal.Reason.String()]++
-			if !refusal.Is() && rapid.Bool().Draw(rt, "start") {
+			if !refusal.Refused() && rapid.Bool().Draw(rt, "start") {
 				j := &job.Job{Owner: &job.Owner{User: k.User}, Account: k.Account, QOS: "q"}
 				a := job.Allocation{Partition: k.Partition, CPUs: uint32(k.Want.CPUs), Nodes: make([]job.Share, k.Want.Nodes)}
 				if n, ok := k.Want.Others.Get("gres/gpu"); ok {
-					a.Nodes[0].Devices = []job.DeviceShare{{Name: "gpu", Count: n}}
+					a.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: n}}
 				}
-				l.Started(j, &a, k.Wall)
+				l.RecordStart(j, &a, k.Wall)
 			}
 		}
 	})

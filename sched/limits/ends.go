@@ -10,15 +10,15 @@ import (
 )
 
 // FarFuture is the assumed end time of jobs without a time limit. It is later than any real end.
-const Someday = job.Time(1) << 50
+const FarFuture = job.Time(1) << 50
 
 // RunningFunc returns the running and suspended jobs. A Tracker calls it at most once.
-type Running func() []Group
+type RunningFunc func() []JobGroup
 
 // JobGroup is the running jobs of one subject in one partition.
-type Group struct {
-	Like *job.Job                      // a representative job
-	Ends iter.Seq2[*job.Job, job.Time] // yields each job with its expected end
+type JobGroup struct {
+	Example *job.Job                      // a representative job
+	Ends    iter.Seq2[*job.Job, job.Time] // yields each job with its expected end
 }
 
 // jobEnd is the time at which a job stops counting against limits, FarFuture at the latest.
@@ -42,13 +42,13 @@ func (e *jobEnd) compare(o *jobEnd) int {
 
 // usage returns the usage that the job is charged with.
 func (e *jobEnd) usage(now job.Time) *accounting.InUse {
-	use := accounting.UseOf(e.Alloc)
+	use := accounting.AllocationInUse(e.Alloc)
 	times := &e.Job.Times
 	switch {
 	case e.Job.State == job.Pending: // started by this cycle
 		use = use.EndingAt(limitEnd(now, e.Limit))
 	case e.Job.State == job.Suspended && times.LimitEnd != 0:
-		use = use.Stopped(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
+		use = use.Suspended(uint64(max(0, (times.LimitEnd - times.Suspend).Unix())))
 	default:
 		use = use.EndingAt(times.LimitEnd)
 	}
@@ -77,7 +77,7 @@ type endGroup struct {
 func (g *endGroup) all() []*jobEnd {
 	if g.ends != nil {
 		for j, end := range g.ends {
-			g.list = append(g.list, &jobEnd{Run: Run{Job: j, Alloc: j.Alloc}, At: min(end, Someday), began: j.Times.Start, id: j.ID, buckets: g.buckets})
+			g.list = append(g.list, &jobEnd{Run: Run{Job: j, Alloc: j.Alloc}, At: min(end, FarFuture), began: j.Times.Start, id: j.ID, buckets: g.buckets})
 		}
 		g.ends = nil
 	}
@@ -101,17 +101,17 @@ func (c *bucketEnds) inOrder() []*jobEnd {
 }
 
 // updateEndIndex builds the index if necessary and adds this cycle's latest starts.
-func (l *Tracker) updateEndIndex(running Running) {
+func (l *Tracker) updateEndIndex(running RunningFunc) {
 	if l.ends.byBucket == nil {
 		l.ends.byBucket = make([]bucketEnds, len(l.cache.buckets))
 		for _, g := range running() {
-			l.newEndGroup(g.Like, g.Like.Alloc.Partition).ends = g.Ends
+			l.newEndGroup(g.Example, g.Example.Alloc.Partition).ends = g.Ends
 		}
 	}
 	for i := &l.ends.runs; *i < len(l.runs); *i++ {
 		r := l.runs[*i]
 		g := l.newEndGroup(r.Job, r.Alloc.Partition)
-		g.list = []*jobEnd{{Run: r, At: cmp.Or(limitEnd(l.now, r.Limit), Someday), began: l.now, id: r.Job.ID, seq: *i + 1, buckets: g.buckets}}
+		g.list = []*jobEnd{{Run: r, At: cmp.Or(limitEnd(l.now, r.Limit), FarFuture), began: l.now, id: r.Job.ID, seq: *i + 1, buckets: g.buckets}}
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *Tracker) newEndGroup(j *job.Job, partition string) *endGroup {
 }
 
 // endsIn yields the jobs charged to any of the buckets, in order of their end times.
-func (l *Tracker) endsIn(bucketIDs []int, running Running) iter.Seq[*jobEnd] {
+func (l *Tracker) endsIn(bucketIDs []int, running RunningFunc) iter.Seq[*jobEnd] {
 	l.updateEndIndex(running)
 	lists := make([][]*jobEnd, len(bucketIDs))
 	for i, bucketID := range bucketIDs {

@@ -17,7 +17,7 @@ type Run struct {
 // SharedBuckets returns the IDs of the limited buckets in which a subject's jobs compete with
 // other jobs in a partition. An account's bucket includes its subaccounts. The caller must not
 // modify the slice.
-func (l *Tracker) Shared(p *Subject, partition string) []int {
+func (l *Tracker) SharedBuckets(p *Subject, partition string) []int {
 	return l.limitsForSubject(p, partition).shared
 }
 
@@ -33,8 +33,8 @@ type tally struct {
 func (l *Tracker) emptyTally(runs []Run) *tally {
 	t := &tally{tracker: l}
 	for _, r := range runs {
-		subject := PayerOf(r.Job)
-		t.buckets = append(t.buckets, l.Shared(&subject, r.Alloc.Partition)...)
+		subject := SubjectOf(r.Job)
+		t.buckets = append(t.buckets, l.SharedBuckets(&subject, r.Alloc.Partition)...)
 	}
 	t.held = make([]accounting.InUse, len(t.buckets))
 	return t
@@ -49,8 +49,8 @@ func (l *Tracker) tallyNow(runs []Run) *tally {
 	return t
 }
 
-// Use implements accounting.Uses.
-func (t *tally) Use(h accounting.UsageKey) accounting.InUse { return t.usageOf(newBucket(h)) }
+// InUse implements accounting.InUseSource.
+func (t *tally) InUse(h accounting.UsageKey) accounting.InUse { return t.usageOf(newBucket(h)) }
 
 func (t *tally) usageOf(h bucket) accounting.InUse {
 	if i := slices.IndexFunc(t.buckets, func(n int) bool { return t.tracker.cache.buckets[n] == h }); i >= 0 {
@@ -59,15 +59,15 @@ func (t *tally) usageOf(h bucket) accounting.InUse {
 	return accounting.InUse{}
 }
 
-// Below implements accounting.Totals.
-func (t *tally) Below(account string) accounting.InUse {
+// SubtreeInUse implements accounting.InUseTotals.
+func (t *tally) SubtreeInUse(account string) accounting.InUse {
 	return t.usageOf(accountBucket(account))
 }
 
 // with returns a copy of the tally in which r has started at the given time.
 func (t *tally) with(r Run, start job.Time) *tally {
 	next := &tally{t.tracker, t.buckets, slices.Clone(t.held), t.afterDecay}
-	use := accounting.UseOf(r.Alloc).EndingAt(limitEnd(start, r.Limit))
+	use := accounting.AllocationInUse(r.Alloc).EndingAt(limitEnd(start, r.Limit))
 	adds := t.tracker.bucketsCharged(r.Job, r.Alloc.Partition)
 	for i, bucketID := range t.buckets {
 		if slices.Contains(adds, bucketID) {
@@ -86,7 +86,7 @@ func (t *tally) check(runs []Run, start job.Time) accounting.Refusal {
 		k := t.tracker.runRequest(r)
 		k.Now = start
 		k.AfterHalfLife = t.afterDecay
-		if refusal := t.tracker.Rules.Start(t, &k); refusal.Is() {
+		if refusal := t.tracker.Rules.CheckStart(t, &k); refusal.Refused() {
 			return refusal
 		}
 	}
@@ -95,11 +95,11 @@ func (t *tally) check(runs []Run, start job.Time) accounting.Refusal {
 
 // exceedsCounters reports whether the job's counters already show that check would fail. It is
 // much faster than check.
-func (t *tally) exceedsCounters(w *Want) bool {
+func (t *tally) exceedsCounters(w *Demand) bool {
 	if w.counters == nil {
 		return false
 	}
-	judged := accounting.Judged(w.Runs[0].Job.Request, w.sum)
+	judged := accounting.EnforcedUse(w.Runs[0].Job.Request, w.sum)
 	for k := range w.counters.list {
 		x := &w.counters.list[k]
 		if i := slices.Index(t.buckets, x.bucket); i >= 0 && !x.allows(&t.held[i], &judged) {
@@ -115,16 +115,16 @@ func (t *tally) affectedBy(j *job.Job, partition string) bool {
 }
 
 // CheckStarts is like CheckStart for runs that start together.
-func (l *Tracker) HoldsAll(runs []Run) accounting.Refusal {
+func (l *Tracker) CheckStarts(runs []Run) accounting.Refusal {
 	if r := runs[0]; len(runs) == 1 {
-		return l.Holds(r.Job, r.Alloc, r.Limit)
+		return l.CheckStart(r.Job, r.Alloc, r.Limit)
 	}
 	return l.tallyNow(runs).check(runs, l.now)
 }
 
 // CheckStartsAfter is like CheckStarts, assuming that others, of any subject, have started first.
-func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
-	if refusal := l.HoldsAll(runs); refusal.Is() || len(others) == 0 {
+func (l *Tracker) CheckStartsAfter(others, runs []Run) accounting.Refusal {
+	if refusal := l.CheckStarts(runs); refusal.Refused() || len(others) == 0 {
 		return refusal
 	}
 	t := l.tallyNow(runs)
@@ -139,33 +139,33 @@ func (l *Tracker) HoldsAfter(others, runs []Run) accounting.Refusal {
 // Feasible reports whether the limits would let the runs start together on an otherwise idle
 // cluster. Usage is assumed to decay for at most one half-life, so that a job needing nearly the
 // whole budget does not block its account for months.
-func (l *Tracker) Possible(runs []Run) bool {
+func (l *Tracker) Feasible(runs []Run) bool {
 	t := l.emptyTally(runs)
 	t.afterDecay = l.Rules.Safe
-	return !t.check(runs, l.now).Is()
+	return !t.check(runs, l.now).Refused()
 }
 
 // AwaitsDecay reports whether Feasible runs can start only after past usage has decayed.
 func (l *Tracker) AwaitsDecay(runs []Run) bool {
-	return l.Rules.Safe && l.emptyTally(runs).check(runs, l.now).Is()
+	return l.Rules.Safe && l.emptyTally(runs).check(runs, l.now).Refused()
 }
 
 // CheckBudget returns a refusal if start would leave too little of a resource-minutes budget for
 // the pending job. A heterogeneous job is charged to its first component.
-func (l *Tracker) Outspends(start, waiting *Want) accounting.Refusal {
+func (l *Tracker) CheckBudget(start, waiting *Demand) accounting.Refusal {
 	if !l.Rules.Safe || waiting.counters != nil { // a job with exact counters has no budget
 		return accounting.Refusal{}
 	}
 	a := l.runRequest(start.Runs[0])
 	b := l.runRequest(waiting.Runs[0])
-	a.Want = accounting.Judged(start.Runs[0].Job.Request, start.sum)
-	b.Want = accounting.Judged(waiting.Runs[0].Job.Request, waiting.sum)
-	return l.Rules.Outspends(l, &a, &b)
+	a.Want = accounting.EnforcedUse(start.Runs[0].Job.Request, start.sum)
+	b.Want = accounting.EnforcedUse(waiting.Runs[0].Job.Request, waiting.sum)
+	return l.Rules.CheckBudgetReservation(l, &a, &b)
 }
 
 func (l *Tracker) runRequest(r Run) accounting.LimitRequest {
 	k := l.jobRequest(r.Job, r.Alloc.Partition, r.Limit)
-	k.Want = accounting.Judged(r.Job.Request, accounting.UseOf(r.Alloc))
+	k.Want = accounting.EnforcedUse(r.Job.Request, accounting.AllocationInUse(r.Alloc))
 	return k
 }
 
@@ -192,12 +192,12 @@ type Forecast struct {
 
 // Forecast returns the earliest time, not before from, at which enough jobs have ended for the
 // runs to pass their limits. The runs must be Feasible.
-func (l *Tracker) Forecast(wants []Run, from job.Time, running Running) *Forecast {
-	want := l.WantOf(wants)
+func (l *Tracker) Forecast(wants []Run, from job.Time, running RunningFunc) *Forecast {
+	want := l.NewDemand(wants)
 	f := &Forecast{Start: from, runs: wants, usage: l.tallyNow(wants), numStarts: len(l.runs)}
 	for e := range l.endsIn(f.usage.buckets, running) {
-		advancesTime := e.At > f.Start || e.At == Someday
-		if advancesTime && !f.usage.exceedsCounters(want) && !f.usage.check(wants, f.Start).Is() {
+		advancesTime := e.At > f.Start || e.At == FarFuture
+		if advancesTime && !f.usage.exceedsCounters(want) && !f.usage.check(wants, f.Start).Refused() {
 			break
 		}
 		f.Start = max(f.Start, e.At)
@@ -217,7 +217,7 @@ func (f *Forecast) DelayedBy(runs []Run) accounting.Refusal {
 		return accounting.Refusal{}
 	}
 	refusal := t.check(f.runs, f.Start)
-	if refusal.Is() && refusal == f.usage.check(f.runs, f.Start) { // already exceeded by a start whose QOS overrides the limit
+	if refusal.Refused() && refusal == f.usage.check(f.runs, f.Start) { // already exceeded by a start whose QOS overrides the limit
 		return accounting.Refusal{}
 	}
 	return refusal

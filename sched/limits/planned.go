@@ -9,7 +9,7 @@ import (
 
 // Reservations checks the backfill reservations of one cycle against each other under the limits
 // on concurrent usage. Running jobs are not counted. The zero value is empty.
-type Planned struct {
+type Reservations struct {
 	byBucket map[int]*bucketReservations // see Cache.bucketIDs
 }
 
@@ -20,20 +20,20 @@ type bucketReservations struct {
 }
 
 // Reservation is a job's planned run time and minimum usage.
-type Stay struct {
-	Least      *accounting.InUse
+type Reservation struct {
+	Usage      *accounting.InUse
 	Start, End job.Time
 }
 
 // reservation caches the most frequently summed fields of a Reservation.
 type reservation struct {
-	Stay
+	Reservation
 	jobs, cpus, nodes uint64
 }
 
 // Add records a reservation for a subject's job in a partition. It returns false, and records
 // nothing, if earlier reservations exhaust one of the job's limits at its start time.
-func (p *Planned) Add(l *Tracker, subject *Subject, partition string, s Stay) bool {
+func (p *Reservations) Add(l *Tracker, subject *Subject, partition string, s Reservation) bool {
 	counters := l.limitsForSubject(subject, partition).list
 	for i := range counters {
 		if under := p.byBucket[counters[i].bucket]; under != nil && under.exhausts(&counters[i], s) {
@@ -43,14 +43,14 @@ func (p *Planned) Add(l *Tracker, subject *Subject, partition string, s Stay) bo
 	for i, x := range counters {
 		if x.bucket != perJobBucket && !slices.ContainsFunc(counters[:i], func(y counter) bool { return y.bucket == x.bucket }) {
 			under := p.bucket(x.bucket)
-			under.list = append(under.list, reservation{s, s.Least.Jobs, s.Least.CPUs, s.Least.Nodes})
-			under.sum.Add(s.Least)
+			under.list = append(under.list, reservation{s, s.Usage.Jobs, s.Usage.CPUs, s.Usage.Nodes})
+			under.sum.Add(s.Usage)
 		}
 	}
 	return true
 }
 
-func (p *Planned) bucket(bucketID int) *bucketReservations {
+func (p *Reservations) bucket(bucketID int) *bucketReservations {
 	if p.byBucket == nil {
 		p.byBucket = map[int]*bucketReservations{}
 	}
@@ -61,14 +61,14 @@ func (p *Planned) bucket(bucketID int) *bucketReservations {
 }
 
 // exhausts reports whether the reservations leave too little of a limit at the start of s.
-func (u *bucketReservations) exhausts(x *counter, s Stay) bool {
+func (u *bucketReservations) exhausts(x *counter, s Reservation) bool {
 	var none, then accounting.InUse
-	if !x.exceededBy(&none, &u.sum, s.Least) {
+	if !x.exceededBy(&none, &u.sum, s.Usage) {
 		return false // not even if they all overlapped
 	}
 	for _, a := range x.others { // sum in place: InUse.Add would allocate for each reservation
-		if s.Least.Get(a.Name) > 0 {
-			then.Others = append(then.Others, accounting.Amount{Name: a.Name})
+		if s.Usage.Get(a.Name) > 0 {
+			then.Others = append(then.Others, accounting.TRESCount{Name: a.Name})
 		}
 	}
 	for k := range u.list {
@@ -80,8 +80,8 @@ func (u *bucketReservations) exhausts(x *counter, s Stay) bool {
 		then.CPUs += other.cpus
 		then.Nodes += other.nodes
 		for i := range then.Others {
-			then.Others[i].Count += other.Least.Get(then.Others[i].Name)
+			then.Others[i].Count += other.Usage.Get(then.Others[i].Name)
 		}
 	}
-	return x.exceededBy(&none, &then, s.Least)
+	return x.exceededBy(&none, &then, s.Usage)
 }

@@ -13,13 +13,13 @@ type Subject struct {
 }
 
 // SubjectOf returns the Subject of a job.
-func PayerOf(j *job.Job) Subject {
+func SubjectOf(j *job.Job) Subject {
 	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
 }
 
 // MinimumUsage returns a lower bound on a job's usage. Resources that depend on the placement are
 // checked once the job is placed.
-func Least(j *job.Job) accounting.InUse {
+func MinimumUsage(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
 	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
 	for _, d := range j.Request.Gres.PerJob {
@@ -28,10 +28,10 @@ func Least(j *job.Job) accounting.InUse {
 	for _, d := range j.Request.Gres.PerNode {
 		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count*usage.Nodes)
 	}
-	return accounting.Judged(j.Request, usage)
+	return accounting.EnforcedUse(j.Request, usage)
 }
 
-func withGRES(list accounting.Amounts, name, typ string, n uint64) accounting.Amounts {
+func withGRES(list accounting.TRESList, name, typ string, n uint64) accounting.TRESList {
 	list = list.With("gres/"+name, n)
 	if typ != "" {
 		list = list.With("gres/"+name+":"+typ, n)

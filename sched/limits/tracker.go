@@ -20,19 +20,19 @@ import (
 // Accounts holds the limit rules of a cluster and the usage that counts against them.
 type Accounts struct {
 	Rules *accounting.Rules
-	Uses  accounting.Uses // usage at the start of the cycle
-	Known *Compiled       // if nil, limits are compiled in every cycle
+	Uses  accounting.InUseSource // usage at the start of the cycle
+	Cache *Cache                 // if nil, limits are compiled in every cycle
 }
 
 // Begin returns a Tracker for one scheduling cycle.
 func (a *Accounts) Begin(now job.Time) *Tracker {
 	l := &Tracker{Accounts: a, now: now, started: map[int][]*accounting.InUse{}, checks: map[*subjectLimits]*checkCache{}}
-	l.cache = a.Known
+	l.cache = a.Cache
 	if l.cache == nil {
-		l.cache = &Compiled{}
+		l.cache = &Cache{}
 	}
-	if l.cache.registry != a.Rules.Book {
-		l.cache.reset(a.Rules.Book)
+	if l.cache.registry != a.Rules.Registry {
+		l.cache.reset(a.Rules.Registry)
 	}
 	return l
 }
@@ -52,14 +52,16 @@ type Tracker struct {
 	held      []*accounting.InUse // by bucket, including all starts; nil until first use
 	checks    map[*subjectLimits]*checkCache
 	headrooms [][]headroom // by scope and Subject.Number
-	cache     *Compiled
+	cache     *Cache
 }
 
-// Use implements accounting.Uses.
-func (l *Tracker) Use(h accounting.UsageKey) accounting.InUse { return *l.usageOf(newBucket(h)) }
+// InUse implements accounting.InUseSource.
+func (l *Tracker) InUse(h accounting.UsageKey) accounting.InUse { return *l.usageOf(newBucket(h)) }
 
-// Below implements accounting.Totals.
-func (l *Tracker) Below(account string) accounting.InUse { return *l.usageOf(accountBucket(account)) }
+// SubtreeInUse implements accounting.InUseTotals.
+func (l *Tracker) SubtreeInUse(account string) accounting.InUse {
+	return *l.usageOf(accountBucket(account))
+}
 
 // usageOf returns the current usage of a bucket. Later starts update it in place.
 func (l *Tracker) usageOf(h bucket) *accounting.InUse { return l.usageAt(l.cache.bucketID(h)) }
@@ -73,9 +75,9 @@ func (l *Tracker) usageAt(bucketID int) *accounting.InUse {
 	switch h := l.cache.buckets[bucketID]; {
 	case bucketID == perJobBucket:
 	case h.subtree:
-		*use = l.Rules.Book.SumOf(l.Uses, h.Account)
+		*use = l.Rules.Registry.SubtreeInUse(l.Uses, h.Account)
 	default:
-		*use = l.Uses.Use(h.UsageKey)
+		*use = l.Uses.InUse(h.UsageKey)
 	}
 	for _, more := range l.started[bucketID] {
 		*use = use.Plus(more)
@@ -86,7 +88,7 @@ func (l *Tracker) usageAt(bucketID int) *accounting.InUse {
 
 // CheckMinimum returns why a subject's job with the given minimum usage cannot start in a
 // partition on any nodes, or a zero Refusal.
-func (l *Tracker) Bars(p *Subject, usage *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
+func (l *Tracker) CheckMinimum(p *Subject, usage *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {
 	c := l.limitsForSubject(p, partition)
 	counted := c.onlyLimits() && c.allow(l, usage, limit)
 	if counted && c.exact {
@@ -97,32 +99,32 @@ func (l *Tracker) Bars(p *Subject, usage *accounting.InUse, partition string, li
 	k.Wall = limit
 	k.Want = *usage
 	found := l.cacheFor(c, k)
-	if want := GlanceOf(usage); counted && found.budget.covers(&l.sum, &want, limit) {
+	if want := NewMinUsage(usage); counted && found.budget.covers(&l.sum, &want, limit) {
 		return accounting.Refusal{}
 	}
 	return l.checkCached(found, k)
 }
 
 func (l *Tracker) subjectRequest(p *Subject, partition string) accounting.LimitRequest {
-	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, Granted: p.Granted, Partition: partition, Now: l.now}
+	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, QOSGranted: p.Granted, Partition: partition, Now: l.now}
 }
 
 // CheckStart returns why a job may not start with an allocation, or a zero Refusal.
-func (l *Tracker) Holds(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
+func (l *Tracker) CheckStart(j *job.Job, a *job.Allocation, limit job.Minutes) accounting.Refusal {
 	k := l.jobRequest(j, a.Partition, limit)
-	k.Want = accounting.Judged(j.Request, accounting.UseOf(a))
-	return l.Rules.Start(l, &k)
+	k.Want = accounting.EnforcedUse(j.Request, accounting.AllocationInUse(a))
+	return l.Rules.CheckStart(l, &k)
 }
 
 // MayReserve reports whether a subject's job has a high enough priority to get a backfill
 // reservation (MinPrioThreshold).
-func (l *Tracker) Foresees(p *Subject, priority uint32, partition string) bool {
+func (l *Tracker) MayReserve(p *Subject, priority uint32, partition string) bool {
 	return uint64(priority) >= l.limitsForSubject(p, partition).minReservePriority
 }
 
 // RecordStart adds a started job to the usage.
-func (l *Tracker) Started(j *job.Job, a *job.Allocation, limit job.Minutes) {
-	use := accounting.UseOf(a).EndingAt(limitEnd(l.now, limit))
+func (l *Tracker) RecordStart(j *job.Job, a *job.Allocation, limit job.Minutes) {
+	use := accounting.AllocationInUse(a).EndingAt(limitEnd(l.now, limit))
 	use.Submitted = 0 // already counted at submission
 	l.total = l.total.Plus(&use)
 	l.starts++
@@ -148,7 +150,7 @@ func (l *Tracker) bucketsCharged(j *job.Job, partition string) []int {
 	for name := range l.ancestors(j.Account) {
 		list = append(list, l.cache.bucketID(accountBucket(name)))
 	}
-	for h := range accounting.Holders(j.Account, j.User(), partition, j.QOS, l.partitionQOS(partition)) {
+	for h := range accounting.UsageKeys(j.Account, j.User(), partition, j.QOS, l.partitionQOS(partition)) {
 		list = append(list, l.cache.bucketID(newBucket(h)))
 	}
 	l.cache.charged[key] = list
@@ -158,11 +160,11 @@ func (l *Tracker) bucketsCharged(j *job.Job, partition string) []int {
 // ancestors yields an account and then each account above it.
 func (l *Tracker) ancestors(account string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for n := 0; account != "" && n <= len(l.Rules.Book.Assocs); n++ {
+		for n := 0; account != "" && n <= len(l.Rules.Registry.Assocs); n++ {
 			if !yield(account) {
 				return
 			}
-			a := l.Rules.Book.Assoc(account, "", "")
+			a := l.Rules.Registry.Assoc(account, "", "")
 			if a == nil {
 				return
 			}
@@ -175,7 +177,7 @@ func (l *Tracker) jobRequest(j *job.Job, partition string, limit job.Minutes) ac
 	if j.Request.Timing.ByAdmin {
 		limit = 0 // an administrator's time limit is exempt from MaxWall
 	}
-	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, Granted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
+	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, QOSGranted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
 }
 
 // partitionQOS returns the QOS of a partition, or "" if it has none.
@@ -183,7 +185,7 @@ func (l *Tracker) partitionQOS(partition string) string {
 	if l.Rules.Partitions == nil {
 		return ""
 	}
-	return l.Rules.Partitions.QOSOf(partition)
+	return l.Rules.Partitions.QOSFor(partition)
 }
 
 // limitEnd returns when a job that starts now reaches its time limit, or 0 if it has none.

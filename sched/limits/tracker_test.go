@@ -21,18 +21,18 @@ func TestBelow_TracksStarts(t *testing.T) {
 		}
 		b = next
 	}
-	l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.RulesOf(b, []string{"limits"})}).Begin(0)
+	l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(b, []string{"limits"})}).Begin(0)
 	for i, account := range []string{"b", "d", "a", "b", "c", "root"} {
-		l.Below([]string{"root", "a", "b", "c", "d", "a"}[i])
+		l.SubtreeInUse([]string{"root", "a", "b", "c", "d", "a"}[i])
 		j := &job.Job{Owner: &job.Owner{User: "root"}, Account: account, QOS: "q"}
-		l.Started(j, &job.Allocation{Partition: "p", CPUs: 1 << i, Nodes: make([]job.Share, 1)}, 1)
+		l.RecordStart(j, &job.Allocation{Partition: "p", CPUs: 1 << i, Nodes: make([]job.Share, 1)}, 1)
 		for _, name := range []string{"root", "a", "b", "c", "d"} {
-			if got, want := l.Below(name), b.SumOf(l, name); !reflect.DeepEqual(got, want) {
+			if got, want := l.SubtreeInUse(name), b.SubtreeInUse(l, name); !reflect.DeepEqual(got, want) {
 				t.Errorf("after a start in %s: %s and below hold %+v, want %+v", account, name, got, want)
 			}
 		}
 	}
-	if got := l.Below("a").CPUs; got != 1|4|8|16 {
+	if got := l.SubtreeInUse("a").CPUs; got != 1|4|8|16 {
 		t.Errorf("a holds %d CPUs", got)
 	}
 }

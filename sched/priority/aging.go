@@ -10,15 +10,15 @@ import (
 
 // StartAccruing returns the pending jobs that may now begin to accrue age priority, in submission
 // order, as far as the MaxJobsAccrue and GrpJobsAccrue limits allow.
-func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.Job], now job.Time) []job.ID {
+func StartAccruing(rules *accounting.Rules, uses accounting.InUseSource, waiting iter.Seq[*job.Job], now job.Time) []job.ID {
 	var jobs []*job.Job
 	for j := range waiting {
-		if j.WaitsForAge(now) {
+		if j.AwaitsAccrual(now) {
 			jobs = append(jobs, j)
 		}
 	}
 	slices.SortFunc(jobs, func(a, b *job.Job) int { return int(a.ID) - int(b.ID) })
-	t := &accruingUsage{Uses: uses, added: map[accounting.UsageKey]uint64{}}
+	t := &accruingUsage{InUseSource: uses, added: map[accounting.UsageKey]uint64{}}
 	full := map[[4]string]bool{} // subjects that have reached their limit
 	var list []job.ID
 	for _, j := range jobs {
@@ -30,7 +30,7 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 		if full[subject] {
 			continue
 		}
-		slots, limited := rules.Accrues(t, &k)
+		slots, limited := rules.AccrueSlots(t, &k)
 		if limited && slots == 0 {
 			full[subject] = true
 			continue
@@ -44,27 +44,27 @@ func Aging(rules *accounting.Rules, uses accounting.Uses, waiting iter.Seq[*job.
 }
 
 func pendingTasks(j *job.Job) int {
-	if j.Array.Waiting == nil {
+	if j.Array.Pending == nil {
 		return 1
 	}
-	return j.Array.Waiting.Len()
+	return j.Array.Pending.Len()
 }
 
 // accruingUsage adds the jobs selected so far to those that already accrue age.
 type accruingUsage struct {
-	accounting.Uses
+	accounting.InUseSource
 	added map[accounting.UsageKey]uint64
 }
 
-// Use implements accounting.Uses.
-func (t *accruingUsage) Use(h accounting.UsageKey) accounting.InUse {
-	use := t.Uses.Use(h)
+// InUse implements accounting.InUseSource.
+func (t *accruingUsage) InUse(h accounting.UsageKey) accounting.InUse {
+	use := t.InUseSource.InUse(h)
 	use.Accruing += t.added[h]
 	return use
 }
 
 func (t *accruingUsage) add(k *accounting.LimitRequest, n uint64) {
-	for h := range accounting.Holders(k.Account, k.User, k.Partition, k.QOS, "") {
+	for h := range accounting.UsageKeys(k.Account, k.User, k.Partition, k.QOS, "") {
 		t.added[h] += n
 	}
 }

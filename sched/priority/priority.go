@@ -41,7 +41,7 @@ type Factors struct {
 }
 
 // Inputs are the raw values from which a job's Factors are computed.
-type Measure struct {
+type Inputs struct {
 	Accrue, Now             job.Time // Accrue is when the job began to accrue age; 0 if it has not
 	CPUs, TotalCPUs         uint64   // of the request and of the cluster
 	Nodes, TotalNodes       uint64   // of the request and of the cluster
@@ -52,7 +52,7 @@ type Measure struct {
 }
 
 // ComputeFactors normalizes a job's inputs.
-func FactorsOf(m *Measure, p *partition.Priority) Factors {
+func ComputeFactors(m *Inputs, p *partition.Priority) Factors {
 	f := Factors{
 		FairShare: min(m.FairShare, One), Partition: ratio(m.PartFactor, m.MaxPart),
 		QOS: ratio(m.QOSPriority, m.MaxQOS), Assoc: ratio(m.AssocPriority, m.MaxAssoc), JobSize: ratio(m.CPUs, m.TotalCPUs),
@@ -72,11 +72,11 @@ func FactorsOf(m *Measure, p *partition.Priority) Factors {
 // Multifactor returns a job's priority: the weighted sum of its factors, plus the TRES terms and
 // the site factor, minus nice. The result is never 0, which would mean a hold. As in Slurm, the
 // sum is rounded down, not each term.
-func Multifactor(f *Factors, p *partition.Priority, tres []TRESPart, site uint32, nice int32) uint32 {
+func Multifactor(f *Factors, p *partition.Priority, tres []TRESTerm, site uint32, nice int32) uint32 {
 	sum := weigh(f.Age, p.Age) + weigh(f.FairShare, p.FairShare) + weigh(f.JobSize, p.JobSize) +
 		weigh(f.Partition, p.Partition) + weigh(f.QOS, p.QOS) + weigh(f.Assoc, p.Assoc)
 	for _, t := range tres {
-		sum = min(sum+mulDiv(t.Asked, mulDiv(t.Weight, point, 1000), t.Total), 1<<62)
+		sum = min(sum+mulDiv(t.Requested, mulDiv(t.Weight, point, 1000), t.Total), 1<<62)
 	}
 	return clamp(wholePoints(sum) + int64(site) - int64(nice))
 }

@@ -11,13 +11,13 @@ import (
 
 // Ranker computes multifactor priorities for a cluster's jobs.
 type Ranker struct {
-	Weights *partition.Priority
-	Book    *accounting.Registry
-	Fair    accounting.Fair
-	Nodes   int // nodes in the cluster; if 0, job size depends on CPUs only
+	Weights  *partition.Priority
+	Registry *accounting.Registry
+	Fair     accounting.FairShareSource
+	Nodes    int // nodes in the cluster; if 0, job size depends on CPUs only
 	// Sizes and DefMemory are required for PriorityWeightTRES. Sizes holds each partition's TRES
 	// totals (see PartitionTRES), and DefMemory applies to jobs that request no memory.
-	Sizes     map[string]accounting.Amounts
+	Sizes     map[string]accounting.TRESList
 	DefMemory job.Memory
 
 	parts     map[string]*partition.Partition
@@ -31,7 +31,7 @@ type Ranker struct {
 // Rank is a job's priority together with its components.
 type Rank struct {
 	Factors  Factors
-	TRES     []TRESPart
+	TRES     []TRESTerm
 	Priority uint32
 	Offsets  []uint32 // see job.Job.PriorityOffsets
 }
@@ -42,8 +42,8 @@ func (k *Rank) Differs(j *job.Job) bool {
 }
 
 // New returns a Ranker for a cluster with the given weights, partitions, total CPUs and accounts.
-func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64, registry *accounting.Registry, fair accounting.Fair) *Ranker {
-	r := &Ranker{Weights: weights, Book: registry, Fair: fair, factor: map[string]uint64{}, parts: map[string]*partition.Partition{}, totalCPUs: cpus}
+func New(weights *partition.Priority, parts []*partition.Partition, cpus uint64, registry *accounting.Registry, fair accounting.FairShareSource) *Ranker {
+	r := &Ranker{Weights: weights, Registry: registry, Fair: fair, factor: map[string]uint64{}, parts: map[string]*partition.Partition{}, totalCPUs: cpus}
 	for _, p := range parts {
 		r.factor[p.Name] = uint64(p.JobFactor)
 		r.parts[p.Name] = p
@@ -85,10 +85,10 @@ func (r *Ranker) Rank(j *job.Job, now job.Time) Rank {
 }
 
 // rankIn computes a job's rank in one partition, which determines the partition and TRES factors.
-func (r *Ranker) rankIn(j *job.Job, part string, m Measure) Rank {
+func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	m.PartFactor = r.factor[part]
 	m.MaxPart = r.maxPart
-	f := FactorsOf(&m, r.Weights)
+	f := ComputeFactors(&m, r.Weights)
 	tres := r.tresTerms(j, part)
 	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
 }
@@ -104,20 +104,20 @@ func firstPartition(j *job.Job) string {
 // As in Slurm, it applies to all of the job's partitions.
 func (r *Ranker) association(j *job.Job) *accounting.Association {
 	for _, part := range j.Request.Partitions {
-		if a := r.Book.Of(j.Account, j.User(), part); a != nil {
+		if a := r.Registry.AssocForJob(j.Account, j.User(), part); a != nil {
 			return a
 		}
 	}
-	return r.Book.Of(j.Account, j.User(), "")
+	return r.Registry.AssocForJob(j.Account, j.User(), "")
 }
 
 // inputs returns the partition-independent inputs of a job. A job without an association has a
 // fair-share factor of 0.
-func (r *Ranker) inputs(j *job.Job, now job.Time) Measure {
-	m := Measure{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
+func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
+	m := Inputs{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
 	m.Nodes = uint64(max(1, j.Request.Size.MinNodes))
 	m.TotalNodes = uint64(r.Nodes)
-	if q := r.Book.QOSNamed(j.QOS); q != nil {
+	if q := r.Registry.LookupQOS(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)
 	}
 	if own := r.association(j); own != nil {
@@ -125,7 +125,7 @@ func (r *Ranker) inputs(j *job.Job, now job.Time) Measure {
 			hi, lo := bits.Mul64(uint64(r.Fair.FairShare(own)), One)
 			m.FairShare, _ = bits.Div64(hi, lo, uint64(accounting.One))
 		}
-		for a := own; a != nil; a = r.Book.Above(a) {
+		for a := own; a != nil; a = r.Registry.ParentAssoc(a) {
 			if n, ok := a.Priority.Get(); ok {
 				m.AssocPriority = n
 				break
@@ -137,7 +137,7 @@ func (r *Ranker) inputs(j *job.Job, now job.Time) Measure {
 
 // Breakdown returns a job's stored priority in one partition, with the factors as of time at, for
 // sprio. A manually set priority has no factors.
-func (r *Ranker) Standing(j *job.Job, part string, at job.Time) Rank {
+func (r *Ranker) Breakdown(j *job.Job, part string, at job.Time) Rank {
 	if j.FixedPriority {
 		return Rank{Priority: j.Priority}
 	}

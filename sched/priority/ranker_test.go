@@ -12,13 +12,13 @@ import (
 // wholeShare gives every association a fair-share factor of 1.
 type wholeShare struct{}
 
-// FairShare implements accounting.Fair.
+// FairShare implements accounting.FairShareSource.
 func (wholeShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One }
 
 // thirdShare gives every association a fair-share factor of 1/3.
 type thirdShare struct{}
 
-// FairShare implements accounting.Fair.
+// FairShare implements accounting.FairShareSource.
 func (thirdShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One / 3 }
 
 func TestRank_FairShare(t *testing.T) {
@@ -58,14 +58,14 @@ func TestRank(t *testing.T) {
 // The expected values come from Slurm's sprio for the same job.
 func TestBreakdown(t *testing.T) {
 	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 3}}
-	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.Initial(), wholeShare{})
+	r := New(&partition.Priority{Multifactor: true, Partition: 3000, JobSize: 1000}, parts, 32, accounting.NewRegistry(), wholeShare{})
 	r.Nodes = 2
 	j := &job.Job{Owner: &job.Owner{}, Request: &job.Request{Partitions: []string{"a", "b"}, Size: job.Size{MinCPUs: 1}}}
 	rank := r.Rank(j, 0)
 	j.Priority = rank.Priority
 	j.PriorityOffsets = rank.Offsets
 	for part, want := range map[string][3]uint64{"a": {1265, 266, 1000}, "b": {3265, 266, 3000}} {
-		s := r.Standing(j, part, 0)
+		s := r.Breakdown(j, part, 0)
 		if got := [3]uint64{uint64(s.Priority), Points(s.Factors.JobSize, 1000), Points(s.Factors.Partition, 3000)}; got != want {
 			t.Errorf("in %s priority, size and partition are %v, want %v", part, got, want)
 		}

@@ -13,17 +13,17 @@ import (
 
 // TRESTerm is the contribution of one TRES to a priority (slurm.conf(5), PriorityWeightTRES): its
 // weight times the fraction of the partition's total that the job requests.
-type TRESPart struct {
-	Name         string
-	Asked, Total uint64
-	Weight       uint64 // thousandths
+type TRESTerm struct {
+	Name             string
+	Requested, Total uint64
+	Weight           uint64 // thousandths
 }
 
 // Thousandths returns the term in thousandths of a point, rounded down and capped at 2^62.
-func (p *TRESPart) Thousandths() uint64 { return mulDiv(p.Asked, p.Weight, p.Total) }
+func (p *TRESTerm) Thousandths() uint64 { return mulDiv(p.Requested, p.Weight, p.Total) }
 
 // Hundredths returns the requested fraction in hundredths, rounded to the nearest.
-func (p *TRESPart) Hundredths() uint64 { return (mulDiv(p.Asked, 200, p.Total) + 1) / 2 }
+func (p *TRESTerm) Hundredths() uint64 { return (mulDiv(p.Requested, 200, p.Total) + 1) / 2 }
 
 // mulDiv returns a*b/c capped at 2^62, or 0 if c is 0.
 func mulDiv(a, b, c uint64) uint64 {
@@ -41,8 +41,8 @@ func mulDiv(a, b, c uint64) uint64 {
 
 // PartitionTRES returns the total CPUs, memory, nodes, GRES and licenses of each partition, by
 // name.
-func SizesOf(parts []*partition.Partition, node func(job.NodeID) *partition.Node, licenses []partition.License) map[string]accounting.Amounts {
-	out := make(map[string]accounting.Amounts, len(parts))
+func PartitionTRES(parts []*partition.Partition, node func(job.NodeID) *partition.Node, licenses []partition.License) map[string]accounting.TRESList {
+	out := make(map[string]accounting.TRESList, len(parts))
 	for _, p := range parts {
 		sum := map[string]uint64{}
 		for _, id := range p.Nodes {
@@ -54,10 +54,10 @@ func SizesOf(parts []*partition.Partition, node func(job.NodeID) *partition.Node
 			sum["node"]++
 			sum["cpu"] += uint64(size.CPUs)
 			sum["mem"] += size.MemoryMB
-			for _, d := range n.Gres.Devices {
+			for _, d := range n.GRES.Devices {
 				addDevices(sum, d.Name, d.Type, 1)
 			}
-			for _, c := range n.Gres.Counts {
+			for _, c := range n.GRES.Counts {
 				sum["gres/"+c.Name] += c.Count
 			}
 		}
@@ -76,16 +76,16 @@ func addDevices(sum map[string]uint64, name, typ string, n uint64) {
 	}
 }
 
-func toAmounts(sum map[string]uint64) accounting.Amounts {
-	var out accounting.Amounts
+func toAmounts(sum map[string]uint64) accounting.TRESList {
+	var out accounting.TRESList
 	for _, name := range slices.Sorted(maps.Keys(sum)) {
-		out = append(out, accounting.Amount{Name: name, Count: sum[name]})
+		out = append(out, accounting.TRESCount{Name: name, Count: sum[name]})
 	}
 	return out
 }
 
 // requestedTRES returns the minimum TRES that a request needs in a partition.
-func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accounting.Amounts {
+func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accounting.TRESList {
 	nodes := uint64(max(1, q.Size.MinNodes))
 	cpus := uint64(max(1, q.Size.MinCPUs))
 	tasks := max(uint64(q.Size.Tasks), nodes)
@@ -123,11 +123,11 @@ func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accou
 
 // tresTerms returns a job's TRES terms in a partition, in the order of the weights. TRES that the
 // job does not request are omitted.
-func (r *Ranker) tresTerms(j *job.Job, part string) []TRESPart {
+func (r *Ranker) tresTerms(j *job.Job, part string) []TRESTerm {
 	if len(r.Weights.TRES) == 0 {
 		return nil
 	}
-	var out []TRESPart
+	var out []TRESTerm
 	// Like Slurm, resolve the request once, against the job's first partition.
 	want := requestedTRES(j.Request, r.parts[firstPartition(j)], r.DefMemory)
 	have := r.Sizes[part]
@@ -135,7 +135,7 @@ func (r *Ranker) tresTerms(j *job.Job, part string) []TRESPart {
 		n, _ := want.Get(w.TRES)
 		total, _ := have.Get(w.TRES)
 		if n > 0 && total > 0 && w.Weight > 0 {
-			out = append(out, TRESPart{w.TRES, n, total, w.Weight})
+			out = append(out, TRESTerm{w.TRES, n, total, w.Weight})
 		}
 	}
 	return out

@@ -14,13 +14,13 @@ import (
 // The job requests 2 of 8 CPUs, 1 of 8 GPUs, 400 of 8,000 MB, 1 of 2 nodes and 1 of 4 licenses.
 func TestRank_TRESWeights(t *testing.T) {
 	p := &partition.Partition{Name: "debug", Nodes: []job.NodeID{1, 2}}
-	node := &partition.Node{Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 4000}}
+	node := &partition.Node{Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 4000}}
 	for i := range 4 {
-		node.Gres.Devices = append(node.Gres.Devices, gres.Device{Name: "gpu", Type: "a100", Index: i})
+		node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: i})
 	}
 	weigh := func(list ...partition.TRESWeight) *Ranker {
 		r := New(&partition.Priority{Multifactor: true, MaxAge: 1, TRES: list}, []*partition.Partition{p}, 8, accounts.Book(t, accounting.QOS{}), wholeShare{})
-		r.Sizes = SizesOf([]*partition.Partition{p}, func(job.NodeID) *partition.Node { return node }, []partition.License{{Name: "foo", Total: 4}})
+		r.Sizes = PartitionTRES([]*partition.Partition{p}, func(job.NodeID) *partition.Node { return node }, []partition.License{{Name: "foo", Total: 4}})
 		r.DefMemory = job.Memory{Per: job.MemoryPerCPU, MB: 200}
 		return r
 	}

@@ -15,7 +15,7 @@ const defaultName = "simulated"
 // QOS that the cluster lacks, with equal shares and no limits. A cluster file defines no accounts,
 // so otherwise no job would start under enforcement and fair share would have no effect.
 func (s *simulation) ensureAssociations() error {
-	snap := s.machine.Present()
+	snap := s.machine.Current()
 	if policy := &snap.Cluster().Policy; s.Live == nil && len(policy.Enforce) == 0 && policy.Priority.FairShare == 0 {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (s *simulation) ensureAssociations() error {
 	if len(b.changes) == 0 {
 		return nil
 	}
-	return s.applySetup([]state.Command{&state.Accounting{Seen: b.registry.Serial, Changes: b.changes}})
+	return s.applySetup([]state.Command{&state.UpdateRegistry{BaseSerial: b.registry.Serial, Changes: b.changes}})
 }
 
 // registryBuilder collects the registry changes that a set of jobs needs.
@@ -48,13 +48,13 @@ type registryBuilder struct {
 func (b *registryBuilder) add(n *state.NewJob) {
 	user := cmp.Or(n.Owner.User, defaultName)
 	if u := b.registry.User(user); u != nil {
-		n.Account = cmp.Or(n.Account, u.Default)
+		n.Account = cmp.Or(n.Account, u.DefaultAccount)
 	}
 	n.Owner.User = user
 	n.Account = cmp.Or(n.Account, defaultName)
-	known := b.registry.Of(n.Account, user, n.Request.Partitions[0])
-	n.QOS = cmp.Or(n.QOS, b.registry.DefaultOf(known), accounting.DefaultQOS)
-	if b.registry.QOSNamed(n.QOS) == nil {
+	known := b.registry.AssocForJob(n.Account, user, n.Request.Partitions[0])
+	n.QOS = cmp.Or(n.QOS, b.registry.DefaultQOSFor(known), accounting.DefaultQOS)
+	if b.registry.LookupQOS(n.QOS) == nil {
 		b.addOnce("qos", n.QOS, accounting.Change{QOS: &accounting.QOS{Name: n.QOS}})
 	}
 	if known != nil {
@@ -76,7 +76,7 @@ func (b *registryBuilder) association(account, user string) *accounting.Associat
 			accounting.Change{Assoc: &accounting.Association{Account: account, Parent: "root", Shares: 1}})
 	}
 	if b.registry.User(user) == nil {
-		b.addOnce("user", user, accounting.Change{User: &accounting.User{Name: user, Default: account}})
+		b.addOnce("user", user, accounting.Change{User: &accounting.User{Name: user, DefaultAccount: account}})
 	}
 	a := &accounting.Association{Account: account, User: user, Shares: 1, QOS: []string{accounting.DefaultQOS}}
 	b.associations[key] = a

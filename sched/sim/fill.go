@@ -34,12 +34,12 @@ func Fill(c partition.Cluster, batches [][]job.Request) ([]bool, error) {
 		for len(started) < p.next {
 			started = append(started, true)
 		}
-		cancel := &state.End{To: job.Cancelled}
-		for j := range p.machine.Present().Waiting() {
+		cancel := &state.Terminate{FinalState: job.Cancelled}
+		for j := range p.machine.Current().PendingJobs() {
 			started[p.taskIndex(j)] = false
 			cancel.Targets = append(cancel.Targets, state.Target{Job: j.ID})
 		}
-		p.machine.Do(p.now, []state.Command{cancel})
+		p.machine.Apply(p.now, []state.Command{cancel})
 	}
 	return started, nil
 }

@@ -42,7 +42,7 @@ func (l *Live) Cluster() partition.Cluster {
 // Grow adds count copies of the node named like to c. They have the same size, GRES and
 // partitions, and are placed in new blocks or leaf switches next to the original's.
 func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
-	old := l.snap.NodeNamed(like)
+	old := l.snap.NodeByName(like)
 	if old == nil {
 		return fmt.Errorf("the cluster has no node %q", like)
 	}
@@ -57,7 +57,7 @@ func (l *Live) Grow(c *partition.Cluster, count int, like string) error {
 			continue
 		}
 		names = append(names, name)
-		c.Nodes = append(c.Nodes, partition.Node{Name: name, Declared: old.Size(), Gres: old.Gres, Features: old.Features, Weight: old.Weight})
+		c.Nodes = append(c.Nodes, partition.Node{Name: name, Declared: old.Size(), GRES: old.GRES, Features: old.Features, Weight: old.Weight})
 	}
 	for i := range c.Partitions {
 		p := &c.Partitions[i]
@@ -87,7 +87,7 @@ func extendTopology(t *partition.Topology, like string, names []string) *partiti
 	old := t.Leaves[at]
 	out.Leaves = slices.Clone(t.Leaves)
 	for nodes := range slices.Chunk(names, len(old.Nodes)) {
-		out.Leaves = append(out.Leaves, partition.Leaf{Name: old.Name + "-" + nodes[0], Nodes: nodes, Above: old.Above})
+		out.Leaves = append(out.Leaves, partition.Leaf{Name: old.Name + "-" + nodes[0], Nodes: nodes, Ancestors: old.Ancestors})
 	}
 	return &out
 }
@@ -96,7 +96,7 @@ func extendTopology(t *partition.Topology, like string, names []string) *partiti
 // unless it is nil. The submit times of tasks are relative to the snapshot. Jobs already in the
 // snapshot run for percent of their time limit.
 func (l *Live) Setup(changed *partition.Cluster, tasks []Task, percent int) *Setup {
-	s := &Setup{Budget: Budget(), Live: l, Share: percent, Tasks: slices.Clone(tasks)}
+	s := &Setup{Budget: Budget(), Live: l, RuntimePercent: percent, Tasks: slices.Clone(tasks)}
 	if changed != nil {
 		s.Cluster = *changed
 	}
@@ -113,13 +113,13 @@ func (s *simulation) restoreLive() error {
 	if err := m.Restore(bytes.NewReader(s.Live.snapshot)); err != nil {
 		return err
 	}
-	s.machine = state.NewSimulated(m)
+	s.machine = state.NewSimMachine(m)
 	s.now = s.Live.Now()
 	s.wake = s.now
 	if len(s.Cluster.Nodes) > 0 {
 		list := []state.Command{&state.Configure{Cluster: s.Cluster}}
 		for i := range s.Cluster.Nodes {
-			if name := s.Cluster.Nodes[i].Name; s.Live.snap.NodeNamed(name) == nil {
+			if name := s.Cluster.Nodes[i].Name; s.Live.snap.NodeByName(name) == nil {
 				list = append(list, &state.NodeRegister{Name: name, BootID: bootID, Journal: bootID})
 			}
 		}
@@ -127,12 +127,12 @@ func (s *simulation) restoreLive() error {
 			return err
 		}
 	}
-	for j := range s.machine.Present().Holding() {
+	for j := range s.machine.Current().AllocatedJobs() {
 		e := endEvent{at: s.now + 1000, job: j.ID, attempt: j.Attempt}
 		if j.State == job.Suspended {
 			continue // nothing will resume it
 		}
-		if j.State.Active() && j.Cancel == nil {
+		if j.State.IsActive() && j.Cancel == nil {
 			due, ends := s.endEventFor(j)
 			if !ends {
 				continue
@@ -150,11 +150,11 @@ func (s *simulation) runTimeFromLimit(j *job.Job) (job.Time, bool) {
 	if j.Times.LimitEnd == 0 {
 		return 0, false
 	}
-	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(s.Share)/100), true
+	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(s.RuntimePercent)/100), true
 }
 
 // Prediction is the simulated start of a job.
-type Expected struct {
+type Prediction struct {
 	Job       job.ID // for an array task, the array's ID
 	Index     uint32 // array index, or job.NoTask
 	Partition string
@@ -163,8 +163,8 @@ type Expected struct {
 }
 
 // Predictions returns the first start of each job in r after the snapshot, in start order.
-func (l *Live) Expected(r *Result) []Expected {
-	var out []Expected
+func (l *Live) Predictions(r *Result) []Prediction {
+	var out []Prediction
 	seen := map[job.ID]bool{}
 	for i := range r.Spans {
 		s := &r.Spans[i]
@@ -175,9 +175,9 @@ func (l *Live) Expected(r *Result) []Expected {
 			continue
 		}
 		seen[s.Job] = true
-		out = append(out, Expected{s.Of, s.Index, s.Partition, s.Submit, s.Start})
+		out = append(out, Prediction{s.ArrayJob, s.Index, s.Partition, s.Submit, s.Start})
 	}
-	slices.SortFunc(out, func(a, b Expected) int {
+	slices.SortFunc(out, func(a, b Prediction) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Index, b.Index))
 	})
 	return out

@@ -47,11 +47,11 @@ func predictedStarts(t *testing.T, l *Live, s *Setup) map[job.ID]int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Unstart != 0 {
-		t.Errorf("%d jobs never start", r.Unstart)
+	if r.Unstarted != 0 {
+		t.Errorf("%d jobs never start", r.Unstarted)
 	}
 	out := map[job.ID]int64{}
-	for _, e := range l.Expected(r) {
+	for _, e := range l.Predictions(r) {
 		out[e.Job] = int64(e.Start-l.Now()) / 1000
 	}
 	return out

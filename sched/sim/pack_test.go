@@ -28,7 +28,7 @@ func gpuNode(name string, cpus int64, gpus int, model string) trace.GPUNode {
 func shardedCluster(nodes ...trace.GPUNode) partition.Cluster {
 	c := GPUCluster(nodes)
 	for i := range c.Nodes {
-		c.Nodes[i].Gres.Counts = []gres.Item{shards(uint64(10 * nodes[i].GPUs))}
+		c.Nodes[i].GRES.Counts = []gres.Item{shards(uint64(10 * nodes[i].GPUs))}
 	}
 	return c
 }
@@ -91,7 +91,7 @@ func TestShards_RespectPromisedGPU(t *testing.T) {
 func TestPacking_Invariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := Setup{Cluster: shardedCluster(gpuNode("n1", 8, 2, "a"), gpuNode("n2", 16, 4, "b"), gpuNode("n3", 8, 4, "a")), Budget: Budget()}
-		s.Cluster.Nodes[2].Gres.Counts = rapid.SampledFrom([][]gres.Item{nil, {shards(16)}}).Draw(t, "shards of n3")
+		s.Cluster.Nodes[2].GRES.Counts = rapid.SampledFrom([][]gres.Item{nil, {shards(16)}}).Draw(t, "shards of n3")
 		s.Budget.GridNodes = rapid.IntRange(0, 1).Draw(t, "grid")
 		kinds := [][]gres.Item{nil, {gpus(1)}, {gpus(2)}, {gpus(4)}, {{Name: "gpu", Type: "a", Count: 1}}}
 		shared := rapid.Bool().Draw(t, "shared")
@@ -102,7 +102,7 @@ func TestPacking_Invariants(t *testing.T) {
 		for i := range rapid.Int64Range(1, 40).Draw(t, "jobs") {
 			r := newRequest(rapid.Uint16Range(1, 8).Draw(t, "cpus"), rapid.SampledFrom(kinds).Draw(t, "devices")...)
 			if rapid.IntRange(0, 9).Draw(t, "exclusive") == 9 {
-				r.Place.Sharing = job.Exclusive
+				r.Placement.Sharing = job.Exclusive
 			}
 			w.Jobs = append(w.Jobs, timedJob(i/3, rapid.Int64Range(1, 20).Draw(t, "run"), r))
 		}
@@ -111,8 +111,8 @@ func TestPacking_Invariants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Unstart+r.Refused > 0 || !shared && r.Delays > 0 {
-			t.Fatalf("%d jobs never started, %d starts refused, %d promises moved", r.Unstart, r.Refused, r.Delays)
+		if r.Unstarted+r.Refused > 0 || !shared && r.Delays > 0 {
+			t.Fatalf("%d jobs never started, %d starts refused, %d promises moved", r.Unstarted, r.Refused, r.Delays)
 		}
 	})
 }

@@ -19,7 +19,7 @@ type priorityState struct {
 
 // updatePriorities recomputes the priorities that may be out of date and applies the changes.
 func (s *simulation) updatePriorities() {
-	snap := s.machine.Present()
+	snap := s.machine.Current()
 	weights := &snap.Cluster().Policy.Priority
 	if !weights.Multifactor {
 		return
@@ -33,20 +33,20 @@ func (s *simulation) updatePriorities() {
 		parts := slices.Collect(snap.Partitions())
 		r.ranker = priority.New(weights, parts, cpus, snap.Registry(), snap.FairShares())
 		r.ranker.Nodes = len(snap.Cluster().Nodes)
-		r.ranker.Sizes = priority.SizesOf(parts, snap.Node, snap.Cluster().Licenses)
+		r.ranker.Sizes = priority.PartitionTRES(parts, snap.Node, snap.Cluster().Licenses)
 		r.ranker.DefMemory = snap.Cluster().Policy.DefMemory
 	}
 	jobs := s.machine.ChangedJobs()
 	if s.now >= r.due {
-		jobs = snap.Waiting()
+		jobs = snap.PendingJobs()
 		r.due = s.now + job.Time(max(1, weights.CalcPeriod))*1000
 		r.timeDependent = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 {
-			s.machine.Do(s.now, []state.Command{&state.Decay{}})
+			s.machine.Apply(s.now, []state.Command{&state.DecayUsage{}})
 		}
 		r.ranker.Fair = snap.FairShares()
 	}
-	if snap.WaitingCount() > 0 {
+	if snap.PendingCount() > 0 {
 		s.reprioritize(jobs)
 	}
 }
@@ -54,15 +54,15 @@ func (s *simulation) updatePriorities() {
 func (s *simulation) reprioritize(jobs iter.Seq[*job.Job]) {
 	c := &state.Reprioritize{}
 	for j := range jobs {
-		if j.State != job.Pending || j.Held.Is() || j.FixedPriority {
+		if j.State != job.Pending || j.Hold.IsHeld() || j.FixedPriority {
 			continue
 		}
 		if rank := s.priorities.ranker.Rank(j, s.now); rank.Differs(j) {
-			c.List = append(c.List, state.Priority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
+			c.List = append(c.List, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if len(c.List) == 0 {
 		return
 	}
-	s.machine.Do(s.now, []state.Command{c})
+	s.machine.Apply(s.now, []state.Command{c})
 }

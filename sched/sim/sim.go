@@ -39,21 +39,21 @@ type Setup struct {
 	Record  *cyclelog.Log // if not nil, cycles are recorded here
 	// Live, if not nil, is the state to start from instead of an empty cluster. Cluster is then
 	// applied as a new configuration, unless it has no nodes.
-	Live  *Live
-	Share int // percentage of its time limit that a job from Live runs
+	Live           *Live
+	RuntimePercent int // percentage of its time limit that a job from Live runs
 }
 
 // Span describes one finished attempt of a job.
 type Span struct {
 	Job        job.ID
-	Of         job.ID // ID of the job's array, or of the job itself
+	ArrayJob   job.ID // ID of the job's array, or of the job itself
 	Task       int    // index in Setup.Tasks; -1 for a job from Setup.Live
 	Index      uint32 // array index, or job.NoTask
 	Submit     job.Time
 	Start, End job.Time
 	Pauses     []Pause // suspensions, during which it keeps its GPUs but not its CPUs
 	CPUs       uint32
-	Devices    uint64 // GPUs
+	GPUs       uint64 // GPUs
 	Nodes      []job.NodeID
 	Partition  string
 	Final      bool // true for the job's last attempt
@@ -62,19 +62,19 @@ type Span struct {
 
 // Result is the outcome of a simulation.
 type Result struct {
-	Spans   []Span // sorted by end time
-	Unstart int    // jobs and array tasks that never ran
-	Cycles  int    // scheduling cycles
-	Refused int    // starts that the state rejected
-	Delays  int    // promises that were postponed
-	CPUs    uint64 // CPUs in the cluster
-	Devices uint64 // GPUs in the cluster
-	Plans   int    // scheduler steps, summed over all cycles
-	Hash    state.Hash
+	Spans     []Span // sorted by end time
+	Unstarted int    // jobs and array tasks that never ran
+	Cycles    int    // scheduling cycles
+	Refused   int    // starts that the state rejected
+	Delays    int    // promises that were postponed
+	CPUs      uint64 // CPUs in the cluster
+	GPUs      uint64 // GPUs in the cluster
+	Steps     int    // scheduler steps, summed over all cycles
+	Hash      state.Hash
 }
 
 // Summary returns scheduling metrics over each job's final attempt.
-func (r *Result) Summary() measure.Summary { return measure.Of(r.Outcomes()) }
+func (r *Result) Summary() measure.Summary { return measure.Summarize(r.Outcomes()) }
 
 // Outcomes returns each job's final attempt, with times in whole seconds.
 func (r *Result) Outcomes() []measure.Outcome {
@@ -90,20 +90,20 @@ func (r *Result) Outcomes() []measure.Outcome {
 
 // GPUUtilization returns the fraction of GPU time allocated to jobs between the first submission
 // and the last completion.
-func (r *Result) Allocated() float64 {
+func (r *Result) GPUUtilization() float64 {
 	var held, first, last job.Time
 	for i := range r.Spans {
 		s := &r.Spans[i]
-		held += (s.End - s.Start) * job.Time(s.Devices)
+		held += (s.End - s.Start) * job.Time(s.GPUs)
 		if i == 0 || s.Submit < first {
 			first = s.Submit
 		}
 		last = max(last, s.End)
 	}
-	if r.Devices == 0 || last <= first {
+	if r.GPUs == 0 || last <= first {
 		return 0
 	}
-	return float64(held) / (float64(r.Devices) * float64(last-first))
+	return float64(held) / (float64(r.GPUs) * float64(last-first))
 }
 
 // Run simulates a workload until no events remain. It is deterministic. It fails if the state

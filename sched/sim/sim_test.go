@@ -66,8 +66,8 @@ func TestRun(t *testing.T) {
 		if got := starts(r); !slices.Equal(got, c.want) {
 			t.Errorf("%s: starts %v, want %v", c.name, got, c.want)
 		}
-		if r.Unstart != 0 || r.Refused != 0 {
-			t.Errorf("%s: %d never started, %d starts refused", c.name, r.Unstart, r.Refused)
+		if r.Unstarted != 0 || r.Refused != 0 {
+			t.Errorf("%s: %d never started, %d starts refused", c.name, r.Unstarted, r.Refused)
 		}
 	}
 }
@@ -88,8 +88,8 @@ func TestRun_Invariants(t *testing.T) {
 		}
 		r := run(t, c, jobs, Options{})
 		// The balanced order lets a later, shorter job postpone a promise.
-		if len(r.Spans) != len(jobs) || r.Unstart+r.Refused != 0 || c.Policy.Order == "" && r.Delays != 0 {
-			t.Fatalf("%d of %d jobs ran, %d never started, %d refused, %d promises broken", len(r.Spans), len(jobs), r.Unstart, r.Refused, r.Delays)
+		if len(r.Spans) != len(jobs) || r.Unstarted+r.Refused != 0 || c.Policy.Order == "" && r.Delays != 0 {
+			t.Fatalf("%d of %d jobs ran, %d never started, %d refused, %d promises broken", len(r.Spans), len(jobs), r.Unstarted, r.Refused, r.Delays)
 		}
 		for i := range r.Spans {
 			s := &r.Spans[i]
@@ -114,9 +114,9 @@ func gpuCluster() partition.Cluster {
 	c := partition.Cluster{Name: "gpus", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{AllocCores: true}}
 	for _, name := range []string{"n1", "n2"} {
-		n := partition.Node{Name: name, Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 100}}
+		n := partition.Node{Name: name, Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 100}}
 		for i := range 2 {
-			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: "a100", Index: i})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: i})
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -127,11 +127,11 @@ func TestRunCountsGPUs(t *testing.T) {
 	j := traceJob(0, 600, 600, 1)
 	j.Request = &job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: 1}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
 	r := run(t, gpuCluster(), []trace.Job{j, j, j}, Options{})
-	if r.Devices != 4 || len(r.Spans) != 3 || r.Spans[0].Devices != 2 {
+	if r.GPUs != 4 || len(r.Spans) != 3 || r.Spans[0].GPUs != 2 {
 		t.Fatalf("%+v", r)
 	}
 	// Four GPUs are allocated for 600 s, then two for 600 s.
-	if got := r.Allocated(); got != 0.75 {
+	if got := r.GPUUtilization(); got != 0.75 {
 		t.Errorf("allocated %g, want 0.75", got)
 	}
 }
@@ -147,7 +147,7 @@ func TestRun_MultifactorPriority(t *testing.T) {
 
 func TestRun_UnstartableJob(t *testing.T) {
 	r, err := Run(&Setup{Cluster: Machine(1), Tasks: []Task{{At: epoch, New: []state.NewJob{{Request: job.Request{Partitions: []string{"other"}}}}}}})
-	if err != nil || r.Unstart != 1 {
+	if err != nil || r.Unstarted != 1 {
 		t.Errorf("job in an unknown partition: %+v, %v", r, err)
 	}
 }
@@ -190,7 +190,7 @@ func TestWriteSVG(t *testing.T) {
 	for _, c := range []partition.Cluster{Machine(4), gpuCluster()} {
 		r := run(t, c, []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 300, 1)}, Options{})
 		var b bytes.Buffer
-		if err := Picture(&b, r); err != nil {
+		if err := WriteSVG(&b, r); err != nil {
 			t.Fatal(err)
 		}
 		text := b.String()
@@ -206,7 +206,7 @@ func TestWriteSVG(t *testing.T) {
 		}
 	}
 	var b bytes.Buffer
-	if err := Picture(&b, &Result{}); err != nil {
+	if err := WriteSVG(&b, &Result{}); err != nil {
 		t.Error(err)
 	}
 }
@@ -268,7 +268,7 @@ func TestCyclesOnManyNodesReplay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if unrecorded := run(t, c, jobs, Options{}); unrecorded.Hash != recorded.Hash || unrecorded.Refused+unrecorded.Unstart > 0 {
+			if unrecorded := run(t, c, jobs, Options{}); unrecorded.Hash != recorded.Hash || unrecorded.Refused+unrecorded.Unstarted > 0 {
 				t.Errorf("%d nodes, %s: %+v without recording, %+v with", nodes, order, unrecorded.Summary(), recorded.Summary())
 			}
 			files, err := cyclelog.Files(log.Dir())
@@ -295,10 +295,10 @@ func TestRun_KeepsDependencyTargets(t *testing.T) {
 	}
 	last := &jobs[len(jobs)-1]
 	last.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: 1, Task: job.NoTask}}
-	if r := run(t, Machine(1), jobs, Options{}); r.Unstart != 0 || len(r.Spans) != len(jobs) {
-		t.Errorf("%d never ran, %d of %d ended", r.Unstart, len(r.Spans), len(jobs))
+	if r := run(t, Machine(1), jobs, Options{}); r.Unstarted != 0 || len(r.Spans) != len(jobs) {
+		t.Errorf("%d never ran, %d of %d ended", r.Unstarted, len(r.Spans), len(jobs))
 	}
-	if r := run(t, Machine(1), jobs, Options{From: 5}); r.Unstart != 0 {
+	if r := run(t, Machine(1), jobs, Options{From: 5}); r.Unstarted != 0 {
 		t.Error("a dependency on a job outside the simulated range blocks a job")
 	}
 }
@@ -350,7 +350,7 @@ func TestRun_DuplicateEndEvent(t *testing.T) {
 			p.ends.Push(p.ends[0])
 		}
 	}
-	if r := p.finish(); len(r.Spans) != 1 || r.Unstart != 0 {
-		t.Errorf("%d attempts, %d jobs that never ran; want 1 and none", len(r.Spans), r.Unstart)
+	if r := p.finish(); len(r.Spans) != 1 || r.Unstarted != 0 {
+		t.Errorf("%d attempts, %d jobs that never ran; want 1 and none", len(r.Spans), r.Unstarted)
 	}
 }

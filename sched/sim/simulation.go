@@ -18,7 +18,7 @@ const bootID = "simulated"
 // simulation is the state of a run in progress.
 type simulation struct {
 	*Setup
-	machine       *state.Simulated
+	machine       *state.SimMachine
 	feed          *feed.Feed
 	cache         sched.Cache
 	now           job.Time
@@ -32,8 +32,8 @@ type simulation struct {
 	pauses        map[job.ID][]Pause // suspensions of the running attempts
 	purgeable     []job.ID           // finished jobs that have not been purged
 	result        Result
-	commands      []state.Command  // commands for the next log entry
-	finished      []state.Finished // job completions applied before those commands
+	commands      []state.Command    // commands for the next log entry
+	finished      []state.AttemptEnd // job completions applied before those commands
 }
 
 const never = job.Time(math.MaxInt64)
@@ -56,11 +56,11 @@ func newSimulation(setup *Setup) (*simulation, error) {
 	// With no jobs yet, so that the state builds no index of its initial contents.
 	s.updateView()
 	s.result.Spans = make([]Span, 0, len(setup.Tasks)) // most jobs run once
-	for n := range s.machine.Present().Nodes() {
+	for n := range s.machine.Current().Nodes() {
 		s.result.CPUs += uint64(n.Size().CPUs)
-		for _, d := range n.Gres.Devices {
+		for _, d := range n.GRES.Devices {
 			if d.Name == "gpu" {
-				s.result.Devices++
+				s.result.GPUs++
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func newSimulation(setup *Setup) (*simulation, error) {
 
 // initCluster creates an empty cluster and registers all its nodes.
 func (s *simulation) initCluster() error {
-	s.machine = state.NewSimulated(state.New())
+	s.machine = state.NewSimMachine(state.New())
 	list := []state.Command{&state.Configure{Cluster: s.Cluster}}
 	for i := range s.Cluster.Nodes {
 		list = append(list, &state.NodeRegister{Name: s.Cluster.Nodes[i].Name, BootID: bootID, Journal: bootID})
@@ -79,7 +79,7 @@ func (s *simulation) initCluster() error {
 
 // applySetup applies configuration commands, and fails if any is rejected.
 func (s *simulation) applySetup(list []state.Command) error {
-	for _, r := range s.machine.Do(s.now, list) {
+	for _, r := range s.machine.Apply(s.now, list) {
 		if r.Code != state.OK {
 			return fmt.Errorf("cluster rejected: %s", r.Text)
 		}
@@ -166,7 +166,7 @@ func (s *simulation) flush(others int) error {
 	if len(s.commands)+len(s.finished) == 0 {
 		return nil
 	}
-	results := s.machine.DoAfter(s.now, s.finished, s.commands)[others:]
+	results := s.machine.ApplyWithEnds(s.now, s.finished, s.commands)[others:]
 	s.commands = s.commands[:0]
 	s.finished = s.finished[:0]
 	first := s.next - len(results)
@@ -184,18 +184,18 @@ func (s *simulation) flush(others int) error {
 
 // endAttempt queues the completion of an attempt and records its span. Stale events are ignored.
 func (s *simulation) endAttempt(e endEvent) {
-	j := s.machine.Present().Job(e.job)
+	j := s.machine.Current().Job(e.job)
 	if j == nil || j.Alloc == nil || j.Attempt != e.attempt {
 		return // purged or requeued in the meantime
 	}
-	if !j.State.Active() && j.Flags&job.Completing == 0 {
+	if !j.State.IsActive() && j.Flags&job.Completing == 0 {
 		return // already ended
 	}
 	if j.Times.Suspend != 0 && j.Cancel == nil && s.isPostponed(j, e) {
 		return
 	}
-	s.finished = append(s.finished, state.Finished{Job: e.job, Attempt: e.attempt, TimedOut: e.timeout})
-	if j.State.Active() || j.Cancel != nil {
+	s.finished = append(s.finished, state.AttemptEnd{Job: e.job, Attempt: e.attempt, TimedOut: e.timeout})
+	if j.State.IsActive() || j.Cancel != nil {
 		s.recordSpan(j)
 	}
 }
@@ -204,7 +204,7 @@ func (s *simulation) endAttempt(e endEvent) {
 func (s *simulation) recordSpan(j *job.Job) {
 	span := Span{
 		Job:       j.ID,
-		Of:        cmp.Or(j.Array.JobID, j.ID),
+		ArrayJob:  cmp.Or(j.Array.JobID, j.ID),
 		Task:      s.taskIndex(j),
 		Index:     j.Array.Task,
 		Submit:    j.Times.Submit,
@@ -218,13 +218,13 @@ func (s *simulation) recordSpan(j *job.Job) {
 		State:     job.Completed,
 	}
 	if j.Cancel != nil {
-		span.State = j.Cancel.To
+		span.State = j.Cancel.FinalState
 	}
 	for i := range j.Alloc.Nodes {
 		span.Nodes[i] = j.Alloc.Nodes[i].Node
-		for _, d := range j.Alloc.Nodes[i].Devices {
+		for _, d := range j.Alloc.Nodes[i].Gres {
 			if d.Name == "gpu" {
-				span.Devices += d.Count
+				span.GPUs += d.Count
 			}
 		}
 	}
@@ -242,15 +242,15 @@ func (s *simulation) purge() {
 	if len(s.purgeable) < purgeBatch {
 		return
 	}
-	_, next := s.machine.Present().OutboxRange()
-	s.commands = append(s.commands, &state.OutboxDone{Through: next - 1}, &state.Purge{Jobs: slices.Clone(s.purgeable)})
+	_, next := s.machine.Current().OutboxRange()
+	s.commands = append(s.commands, &state.AckOutbox{Through: next - 1}, &state.Purge{Jobs: slices.Clone(s.purgeable)})
 	s.purgeable = s.purgeable[:0]
 }
 
 // cycle runs one scheduling cycle and applies its plan. It reports whether another cycle is needed
 // immediately, because the plan was truncated or preempted jobs.
 func (s *simulation) cycle() (bool, error) {
-	snap := s.machine.Present()
+	snap := s.machine.Current()
 	if s.suspendedJobs == 0 && isIdle(snap) {
 		s.wake = never
 		return false, nil
@@ -260,7 +260,7 @@ func (s *simulation) cycle() (bool, error) {
 	budget.SkipReasons = s.Record == nil
 	plan := s.cache.Plan(view, s.now, budget)
 	s.result.Cycles++
-	s.result.Plans += plan.Steps
+	s.result.Steps += plan.Steps
 	s.result.Delays += len(plan.Delays)
 	if s.Record != nil {
 		if err := s.Record.Add(s.machine.Snapshot(), s.now, budget, plan); err != nil {
@@ -275,7 +275,7 @@ func (s *simulation) cycle() (bool, error) {
 	if len(list) == 0 {
 		return false, nil
 	}
-	results := s.machine.Do(s.now, list)
+	results := s.machine.Apply(s.now, list)
 	again := plan.Truncated
 	for i, c := range list {
 		switch c := c.(type) {
@@ -285,7 +285,7 @@ func (s *simulation) cycle() (bool, error) {
 			for k := range c.Components {
 				s.onStart(results[i].Code, results[i].Jobs, k)
 			}
-		case *state.End:
+		case *state.Terminate:
 			again = true
 			s.onEnd(c)
 		case *state.Suspend:
@@ -299,11 +299,11 @@ func (s *simulation) cycle() (bool, error) {
 // updateView brings the scheduler's view up to date with the state.
 func (s *simulation) updateView() *sched.View {
 	changes := s.machine.Changes()
-	return s.feed.Follow(s.machine.Present(), &changes)
+	return s.feed.Apply(s.machine.Current(), &changes)
 }
 
 // isIdle reports whether there is nothing to schedule: no pending jobs and no promises to drop.
-func isIdle(snap *state.Snapshot) bool { return snap.WaitingCount()+snap.PromiseCount() == 0 }
+func isIdle(snap *state.Snapshot) bool { return snap.PendingCount()+snap.PromiseCount() == 0 }
 
 // nextWake returns the earliest future time at which a cycle is needed without any submission or
 // completion: a planned start, a begin time, a dependency delay, the plan's own wake-up time or a
@@ -348,16 +348,16 @@ func (s *simulation) onStart(code state.Code, started []job.ID, index int) {
 		s.result.Refused++
 		return
 	}
-	if e, ends := s.endEventFor(s.machine.Present().Job(started[index])); ends {
+	if e, ends := s.endEventFor(s.machine.Current().Job(started[index])); ends {
 		s.ends.Push(e)
 	}
 }
 
 // onEnd schedules the immediate completion of jobs that the scheduler terminated.
-func (s *simulation) onEnd(c *state.End) {
-	snap := s.machine.Present()
+func (s *simulation) onEnd(c *state.Terminate) {
+	snap := s.machine.Current()
 	for _, t := range c.Targets {
-		if j := snap.Job(t.Job); j != nil && (j.State.Active() || j.Flags&job.Completing != 0) {
+		if j := snap.Job(t.Job); j != nil && (j.State.IsActive() || j.Flags&job.Completing != 0) {
 			s.ends.Push(endEvent{at: s.now, job: j.ID, attempt: j.Attempt})
 		}
 	}
@@ -368,17 +368,17 @@ func (s *simulation) finish() *Result {
 	snap := s.machine.Snapshot()
 	s.result.Hash = snap.Hash()
 	if s.Live != nil {
-		for j := range snap.Waiting() {
-			s.result.Unstart += max(1, j.Array.Waiting.Len())
+		for j := range snap.PendingJobs() {
+			s.result.Unstarted += max(1, j.Array.Pending.Len())
 		}
 		return &s.result
 	}
 	for i := range s.Tasks {
-		s.result.Unstart += max(1, s.Tasks[i].New[0].Tasks.Len())
+		s.result.Unstarted += max(1, s.Tasks[i].New[0].Tasks.Len())
 	}
 	for i := range s.result.Spans {
 		if s.result.Spans[i].Final {
-			s.result.Unstart--
+			s.result.Unstarted--
 		}
 	}
 	return &s.result

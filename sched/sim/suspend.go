@@ -38,7 +38,7 @@ func (s *simulation) endEventFor(j *job.Job) (endEvent, bool) {
 	if !ends {
 		return endEvent{}, false
 	}
-	e := endEvent{at: j.Times.Start + run + j.Times.Suspended(), job: j.ID, attempt: j.Attempt}
+	e := endEvent{at: j.Times.Start + run + j.Times.TotalSuspended(), job: j.ID, attempt: j.Attempt}
 	if end := j.Times.LimitEnd; end != 0 && end < e.at {
 		e.at = end
 		e.timeout = true
@@ -53,7 +53,7 @@ func (s *simulation) isPostponed(j *job.Job, e endEvent) bool {
 		return true
 	}
 	due, ends := s.endEventFor(j)
-	return j.State.Active() && ends && due.at > e.at
+	return j.State.IsActive() && ends && due.at > e.at
 }
 
 // onSuspend tracks the jobs that the scheduler suspended or resumed.
@@ -68,7 +68,7 @@ func (s *simulation) onSuspend(c *state.Suspend, r *state.Result) {
 	for _, id := range r.Jobs {
 		s.suspendedJobs--
 		s.endPause(id)
-		if e, ends := s.endEventFor(s.machine.Present().Job(id)); ends {
+		if e, ends := s.endEventFor(s.machine.Current().Job(id)); ends {
 			s.ends.Push(e)
 		}
 	}

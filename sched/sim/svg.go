@@ -22,7 +22,7 @@ const (
 // WriteSVG plots a result in four panels: CPU allocation over time, pending jobs over time, wait
 // time by submit time, and a Gantt chart. The Gantt chart has one row per node, or one per CPU if
 // only one node was used.
-func Picture(w io.Writer, r *Result) error {
+func WriteSVG(w io.Writer, r *Result) error {
 	b := bufio.NewWriter(w)
 	height := 3*(panelHeight+panelGap) + ganttHeight + 2*panelGap
 	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`+"\n",

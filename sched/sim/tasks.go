@@ -27,7 +27,7 @@ func Machine(procs int) partition.Cluster {
 		sockets := (remaining + math.MaxUint16 - 1) / math.MaxUint16
 		cores := remaining / sockets
 		c.Nodes = append(c.Nodes, partition.Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1),
-			Declared: partition.Shape{Sockets: uint16(sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(sockets * cores), MemoryMB: 1}})
+			Declared: partition.Hardware{Sockets: uint16(sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: 1, CPUs: uint32(sockets * cores), MemoryMB: 1}})
 		remaining -= sockets * cores
 	}
 	c.Partitions = []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}}
@@ -44,13 +44,13 @@ func GPUCluster(nodes []trace.GPUNode) partition.Cluster {
 		cpus := max(1, n.CPU/1000)
 		node := partition.Node{
 			Name:     n.Name,
-			Declared: partition.Shape{Sockets: 1, CoresPerSocket: uint16(cpus), ThreadsPerCore: 1, CPUs: uint32(cpus), MemoryMB: uint64(n.MiB)},
+			Declared: partition.Hardware{Sockets: 1, CoresPerSocket: uint16(cpus), ThreadsPerCore: 1, CPUs: uint32(cpus), MemoryMB: uint64(n.MiB)},
 		}
 		if n.Model != "" {
 			node.Features = []string{n.Model}
 		}
 		for k := range n.GPUs {
-			node.Gres.Devices = append(node.Gres.Devices, gres.Device{Name: "gpu", Type: n.Model, Index: k})
+			node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: "gpu", Type: n.Model, Index: k})
 		}
 		c.Nodes = append(c.Nodes, node)
 	}
@@ -197,7 +197,7 @@ func (b *taskBuilder) newSubmission(j *trace.Job, limit job.Minutes) []state.New
 	r.Requeue = true
 	if a := j.Array; a != nil {
 		n.Tasks = a.Tasks
-		n.Limit = a.Limit
+		n.Throttle = a.Limit
 		n.Bounds = a.Bounds
 	}
 	return []state.NewJob{n}

@@ -11,7 +11,7 @@ import (
 func Book(t testing.TB, q accounting.QOS) *accounting.Registry {
 	t.Helper()
 	q.Name = "q"
-	b, err := accounting.Initial().With([]accounting.Change{{QOS: &q},
+	b, err := accounting.NewRegistry().With([]accounting.Change{{QOS: &q},
 		{Assoc: &accounting.Association{Account: "root", User: "root", Shares: 1, QOS: []string{"+q"}}}})
 	if err != nil {
 		t.Fatal(err)
@@ -22,5 +22,5 @@ func Book(t testing.TB, q accounting.QOS) *accounting.Registry {
 // Idle is a cluster in which nobody holds anything.
 type Idle struct{}
 
-// Use implements accounting.Uses.
-func (Idle) Use(accounting.UsageKey) accounting.InUse { return accounting.InUse{} }
+// InUse implements accounting.InUseSource.
+func (Idle) InUse(accounting.UsageKey) accounting.InUse { return accounting.InUse{} }

@@ -32,7 +32,7 @@ func newApp() *cli.App {
 	for _, name := range Tables() {
 		app.Commands = append(app.Commands, &cli.Command{
 			Name:      name,
-			Usage:     About(name),
+			Usage:     Describe(name),
 			UsageText: "go run ./test/baselines " + name + " --data DIR [--workload NAME] [--policy NAME] [--seeds N] [--format table|csv|json]",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "data", Required: true, Usage: "`DIR` that holds the traces, which may be compressed"},

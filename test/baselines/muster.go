@@ -19,21 +19,21 @@ type requestKey struct {
 // allocator places pods using the scheduler's GRES packing scores, without the scheduler itself.
 // Like FGD, it knows the mix of pods in advance.
 type allocator struct {
-	board        *gres.Board
-	requests     []gres.Ask
+	board        *gres.Scoreboard
+	requests     []gres.Demand
 	requestIndex map[requestKey]int // index into requests
-	nodes        []gres.Room
-	ids          []gres.RoomID // parallel to nodes
+	nodes        []gres.NodeFree
+	ids          []gres.FreeID // parallel to nodes
 }
 
 // place puts a pod on the first node with the best score, and reports whether it fit.
 func (a *allocator) place(p *gpuPod) bool {
 	request := &a.requests[a.requestIndex[requestKey{p.kind, p.mib}]]
-	scorer := a.board.For(*request)
+	scorer := a.board.ScorerFor(*request)
 	at := -1
-	best := gres.Option{}
+	best := gres.Fit{}
 	for i, id := range a.ids {
-		if o := scorer.In(id); o.Fits && (at < 0 || o.Score > best.Score) {
+		if o := scorer.BestFit(id); o.Fits && (at < 0 || o.Score > best.Score) {
 			at = i
 			best = o
 		}
@@ -41,14 +41,14 @@ func (a *allocator) place(p *gpuPod) bool {
 	if at < 0 {
 		return false
 	}
-	a.nodes[at].Take(request, int(best.Device))
-	a.ids[at] = a.board.ID(&a.nodes[at])
+	a.nodes[at].Allocate(request, int(best.Device))
+	a.ids[at] = a.board.Intern(&a.nodes[at])
 	return true
 }
 
 func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
 	number := map[requestKey]int{}
-	var requests []gres.Ask
+	var requests []gres.Demand
 	for _, p := range o.pods {
 		key := requestKey{p.kind, p.mib}
 		at, ok := number[key]
@@ -56,7 +56,7 @@ func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
 			k := &o.kinds[p.kind]
 			at = len(requests)
 			number[key] = at
-			a := gres.Ask{CPUs: k.cpu, Memory: p.mib, Count: k.num, Share: int(k.milli)}
+			a := gres.Demand{CPUs: k.cpu, Memory: p.mib, Count: k.num, Share: int(k.milli)}
 			if k.models != ^uint64(0) {
 				a.Types = k.models
 			}
@@ -64,18 +64,18 @@ func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
 		}
 		requests[at].Weight++
 	}
-	capacities := make([]gres.Room, len(nodes))
+	capacities := make([]gres.NodeFree, len(nodes))
 	for i := range nodes {
 		n := &nodes[i]
 		free := make([]int32, len(n.free))
 		for g := range free {
 			free[g] = int32(n.free[g])
 		}
-		capacities[i] = gres.Room{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free}
+		capacities[i] = gres.NodeFree{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free}
 	}
-	a := &allocator{board: gres.NewBoard(gres.NewMix(requests, capacities)), requests: requests, requestIndex: number, nodes: capacities}
+	a := &allocator{board: gres.NewScoreboard(gres.NewMix(requests, capacities)), requests: requests, requestIndex: number, nodes: capacities}
 	for i := range capacities {
-		a.ids = append(a.ids, a.board.ID(&capacities[i]))
+		a.ids = append(a.ids, a.board.Intern(&capacities[i]))
 	}
 	return a
 }

@@ -54,7 +54,7 @@ func shardedCluster(nodes []gpuNode) partition.Cluster {
 	}
 	c := sim.GPUCluster(list)
 	for i := range c.Nodes {
-		c.Nodes[i].Gres.Counts = []gres.Item{{Name: gres.Shard, Count: uint64(list[i].GPUs * gpuWhole / shardMilli)}}
+		c.Nodes[i].GRES.Counts = []gres.Item{{Name: gres.Shard, Count: uint64(list[i].GPUs * gpuWhole / shardMilli)}}
 	}
 	return c
 }
@@ -87,7 +87,7 @@ func (o *Openb) request(p *gpuPod) job.Request {
 		r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: uint64(k.num)}}
 	}
 	if k.models != ^uint64(0) {
-		r.Place.Constraint = modelNames(k.models)
+		r.Placement.Constraint = modelNames(k.models)
 	}
 	return r
 }

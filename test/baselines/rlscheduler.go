@@ -60,7 +60,7 @@ func Windows(w *trace.Workload, f func([]trace.Job) ([]measure.Outcome, error)) 
 		var list []measure.Outcome
 		list, errs[i] = f(jobs[starts[i] : starts[i]+rlWindow])
 		if errs[i] == nil {
-			sums[i] = measure.Of(list)
+			sums[i] = measure.Summarize(list)
 		}
 	})
 	for i, s := range sums {

@@ -43,5 +43,5 @@ func SC15(w *trace.Workload, policy string) (measure.Summary, error) {
 	default:
 		return measure.Summary{}, fmt.Errorf("unknown sc15-kth policy %q; want one of %v", policy, SC15Policies())
 	}
-	return measure.Of(e.Run(SC15Jobs(w))), nil
+	return measure.Summarize(e.Run(SC15Jobs(w))), nil
 }

@@ -17,7 +17,7 @@ import (
 func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders"} }
 
 // Describe returns a one-line description of a table, or "" for an unknown name.
-func About(name string) string {
+func Describe(name string) string {
 	switch name {
 	case "rlscheduler":
 		return "queue orders with and without backfill on two synthetic traces (RLScheduler, SC 2020)"
@@ -125,7 +125,7 @@ func loadSWF(dir, name string) (*trace.Workload, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := trace.SWF(data)
+	w, err := trace.ParseSWF(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -208,7 +208,7 @@ func fgdTable(o Options) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := trace.OpenbNodes(data)
+	nodes, err := trace.ParseOpenbNodes(data)
 	if err != nil {
 		return nil, fmt.Errorf("openb_node_list_gpu_node.csv: %w", err)
 	}
@@ -226,7 +226,7 @@ func fgdTable(o Options) ([]Row, error) {
 		if err != nil {
 			return nil, err
 		}
-		pods, err := trace.OpenbPods(data)
+		pods, err := trace.ParseOpenbPods(data)
 		if err != nil {
 			return nil, fmt.Errorf("%s%s.csv: %w", podListPrefix, name, err)
 		}

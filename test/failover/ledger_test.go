@@ -21,7 +21,7 @@ func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []st
 		for _, name := range names {
 			c.Kill("ctld/" + name)
 		}
-		var sums [][]ledger.Sum
+		var sums [][]ledger.Checksum
 		missing := 0
 		for _, name := range names {
 			l, err := ledger.Open(filepath.Join(c.Dir, "ctld", name, "data", "ledger"))
@@ -29,7 +29,7 @@ func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []st
 				t.Fatal(err)
 			}
 			missing += lacks(t, name, l, ids)
-			sums = append(sums, l.Sums())
+			sums = append(sums, l.Checksums())
 			if err := l.Close(); err != nil {
 				t.Error(err)
 			}
@@ -38,7 +38,7 @@ func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []st
 		for _, name := range names {
 			c.Start("ctld/" + name)
 		}
-		same := !slices.ContainsFunc(sums, func(s []ledger.Sum) bool { return !slices.Equal(s, sums[0]) })
+		same := !slices.ContainsFunc(sums, func(s []ledger.Checksum) bool { return !slices.Equal(s, sums[0]) })
 		if missing == 0 && same {
 			t.Logf("the ledgers of %v are the same, seen in round %d", names, rounds)
 			return

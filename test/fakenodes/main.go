@@ -98,7 +98,7 @@ func (s *swarm) certify(ca *identity.Authority) ([]*node, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(certs)
-	key, request, err := identity.NewRequest()
+	key, request, err := identity.NewCertificateRequest()
 	if err != nil {
 		return nil, err
 	}

@@ -48,9 +48,9 @@ func (n *node) run(ctx context.Context, first int) {
 
 func (n *node) hello() *pb.Hello {
 	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
-		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", Config: n.config,
-		Port:  1, // steps are granted, but nothing serves them
-		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
+		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", ConfigSerial: n.config,
+		Port:      1, // steps are granted, but nothing serves them
+		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
 	h.Running = n.attempts()
 	return h
 }
@@ -135,18 +135,18 @@ func (n *node) stream(ctx context.Context, controller string) error {
 		case err := <-broken:
 			return err
 		case m := <-heard:
-			if w := m.Welcome; w != nil {
+			if w := m.Config; w != nil {
 				if !welcome {
 					welcome = true
 					first.Stop()
 					n.swarm.connected.Add(1)
 				}
-				n.config = w.Config
+				n.config = w.Serial
 				beat.Reset(time.Duration(w.HeartbeatMs) * time.Millisecond)
 			}
 			err = n.obey(m, s.Send)
 		case <-beat.C:
-			h := &pb.Heartbeat{Config: n.config, FreeMemoryMb: memoryMB, HasRunning: n.changed}
+			h := &pb.Heartbeat{ConfigSerial: n.config, FreeMemoryMb: memoryMB, HasRunning: n.changed}
 			if n.changed {
 				h.Running = n.attempts()
 				n.changed = false
@@ -171,7 +171,7 @@ func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
 		delete(n.reports, number)
 	}
 	if m.Signal != nil {
-		if err := send(&pb.FromNode{SignalDone: &pb.SignalDone{Id: m.Signal.Id}}); err != nil {
+		if err := send(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}}); err != nil {
 			return err
 		}
 	}
@@ -195,7 +195,7 @@ func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
 			}
 		})
 	}
-	for _, e := range m.Desired.Ending {
+	for _, e := range m.Desired.Terminate {
 		if err := n.end(e.Attempt, false, send); err != nil {
 			return err
 		}

@@ -18,23 +18,23 @@ func (h *history) write(dir string) error {
 		return err
 	}
 	defer l.Close()
-	table, err := sacctfile.Open(columns, time.UTC)
+	table, err := sacctfile.ParseHeader(columns, time.UTC)
 	if err != nil {
 		return err
 	}
 	var text bytes.Buffer
 	for n := int(l.Last()) + 1; n <= h.lastJob(); {
-		var list []ledger.Numbered
+		var list []ledger.NumberedRecord
 		for ; n <= h.lastJob() && len(list) < 20_000; n++ {
 			text.Reset()
 			h.job(&text, n)
-			j, err := table.Job(strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"))
+			j, err := table.ParseJob(strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"))
 			if err != nil {
 				return err
 			}
 			j.SLUID = uint64(n)
 			j.Imported = true
-			list = append(list, ledger.Numbered{Number: uint64(n), Record: accounting.Record{Job: j}})
+			list = append(list, ledger.NumberedRecord{Number: uint64(n), Record: accounting.Record{Job: j}})
 		}
 		if err := l.Append(uint64(n-1), list); err != nil {
 			return err

@@ -61,12 +61,12 @@ func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
 
 // JobSubmitScript implements service.Core.
-func (c *Core) Judge() (*jobsubmit.Program, error) {
+func (c *Core) JobSubmitScript() (*jobsubmit.Program, error) {
 	j := c.Snapshot().Cluster().JobSubmit
-	if j.Text == "" {
+	if j.Source == "" {
 		return nil, nil
 	}
-	return jobsubmit.Parse(j.Text, uint64(j.Steps))
+	return jobsubmit.Parse(j.Source, uint64(j.MaxSteps))
 }
 
 // Signal implements service.Core.
@@ -88,7 +88,9 @@ func (c *Core) Propose(_ context.Context, e state.Envelope, blobs ...state.Blob)
 
 type emptyLedger struct{ service.Ledger }
 
-func (emptyLedger) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+	return nil, nil
+}
 
 func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
 	return nil
@@ -97,14 +99,14 @@ func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.
 func (emptyLedger) Jobs(context.Context, []job.ID, func(*job.Job) bool) error { return nil }
 
 // NewUnconfigured returns a controller that has no cluster configuration.
-func Empty(methods ...[]service.Method) *Core {
+func NewUnconfigured(methods ...[]service.Method) *Core {
 	return &Core{Machine: state.New(), Time: 1_796_000_000_000, Methods: slices.Concat(methods...)}
 }
 
 // New returns a controller with two nodes, n1 and n2, each with 8 cores, 4000 MB and 4 GPUs.
 func New(t testing.TB, methods ...[]service.Method) *Core {
 	t.Helper()
-	c := Empty(methods...)
+	c := NewUnconfigured(methods...)
 	inventory := gres.Inventory{}
 	for i := range 4 {
 		inventory.Devices = append(inventory.Devices, gres.Device{Name: "gpu", Index: i})
@@ -113,8 +115,8 @@ func New(t testing.TB, methods ...[]service.Method) *Core {
 		Limits: partition.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20},
 		Policy: partition.Policy{Requeue: true, AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}}
 	for _, n := range []string{"n1", "n2"} {
-		cluster.Nodes = append(cluster.Nodes, partition.Node{Name: n, Gres: inventory, Features: []string{"fast"},
-			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})
+		cluster.Nodes = append(cluster.Nodes, partition.Node{Name: n, GRES: inventory, Features: []string{"fast"},
+			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})
 	}
 	cluster.Partitions = []partition.Partition{
 		{Name: "debug", NodeList: "n[1-2]", Default: true}, {Name: "one", NodeList: "n1"}, {Name: "closed", NodeList: "n1", State: partition.PartitionDrain},
@@ -126,9 +128,9 @@ func New(t testing.TB, methods ...[]service.Method) *Core {
 }
 
 // NewFromConfig returns a controller configured from the text of a cluster.toml.
-func OfFile(t testing.TB, text string, methods ...[]service.Method) *Core {
+func NewFromConfig(t testing.TB, text string, methods ...[]service.Method) *Core {
 	t.Helper()
-	c := Empty(methods...)
+	c := NewUnconfigured(methods...)
 	file, err := conf.Parse("first", []byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -140,9 +142,9 @@ func OfFile(t testing.TB, text string, methods ...[]service.Method) *Core {
 // Configure applies a configuration and registers all its nodes.
 func (c *Core) Configure(t testing.TB, cluster partition.Cluster) {
 	t.Helper()
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, n := range cluster.Nodes {
-		c.Must(t, &state.NodeRegister{Name: n.Name, BootID: "b", Journal: "j"})
+		c.MustApply(t, &state.NodeRegister{Name: n.Name, BootID: "b", Journal: "j"})
 	}
 }
 
@@ -152,16 +154,16 @@ func (c *Core) EnforceAccounts(t testing.TB) {
 	t.Helper()
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.Enforce = []string{"associations", "limits", "qos"}
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, line := range []string{"add account phys bio", "add user alice account=phys", "add user bob account=bio", "add qos high priority=10", "add qos short maxwall=5 flags=denyonlimit"} {
-		if _, err := c.Manage(t, 0, line); err != nil {
+		if _, err := c.Sacctmgr(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 	}
 }
 
 // MustApply proposes cmd and fails the test if it is rejected.
-func (c *Core) Must(t testing.TB, cmd state.Command) {
+func (c *Core) MustApply(t testing.TB, cmd state.Command) {
 	t.Helper()
 	res, _, err := c.Propose(context.Background(), state.NewEnvelope(cmd, state.Actor{}, state.RequestID{}))
 	if err != nil || res.Code != state.OK {
@@ -197,7 +199,7 @@ func (c *Core) CallOn(t testing.TB, outer service.Core, uid uint32, method strin
 
 // Retry is like Call but uses a fixed request ID and claims that the first try was ageMS
 // milliseconds ago. An age of 0 makes it a first try.
-func (c *Core) Again(t testing.TB, ageMS uint64, uid uint32, method string, request, reply wire.Message) error {
+func (c *Core) Retry(t testing.TB, ageMS uint64, uid uint32, method string, request, reply wire.Message) error {
 	t.Helper()
 	return c.handle(t, c, callerFor(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
 }
@@ -215,7 +217,7 @@ func (c *Core) handle(t testing.TB, outer service.Core, caller api.Caller, call 
 }
 
 // MinimalSubmit returns a submit request for a batch job with default options.
-func Plain() *api.SubmitRequest {
+func MinimalSubmit() *api.SubmitRequest {
 	return &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Environment: []byte("A=1"),
 		Jobs: []api.SubmitJob{{Request: job.Request{Name: "j", Batch: job.Batch{WorkDir: "/tmp"}}}}}
 }
@@ -223,7 +225,7 @@ func Plain() *api.SubmitRequest {
 // Submit submits a minimal job, modified by edit if that is not nil.
 func (c *Core) Submit(t testing.TB, uid uint32, edit func(*api.SubmitJob)) (job.ID, error) {
 	t.Helper()
-	req := Plain()
+	req := MinimalSubmit()
 	if edit != nil {
 		edit(&req.Jobs[0])
 	}
@@ -235,7 +237,7 @@ func (c *Core) Submit(t testing.TB, uid uint32, edit func(*api.SubmitJob)) (job.
 }
 
 // RunJob submits a job as alice and starts it on node.
-func (c *Core) Running(t testing.TB, node string) job.ID {
+func (c *Core) RunJob(t testing.TB, node string) job.ID {
 	t.Helper()
 	id, err := c.Submit(t, 1000, nil)
 	if err != nil {
@@ -248,17 +250,17 @@ func (c *Core) Running(t testing.TB, node string) job.ID {
 // StartOn starts a job on one core of node.
 func (c *Core) StartOn(t testing.TB, id job.ID, node string) {
 	t.Helper()
-	n := c.Snapshot().NodeNamed(node)
+	n := c.Snapshot().NodeByName(node)
 	a := job.Allocation{Partition: "debug", BatchNode: n.ID, CPUs: 1, MemoryMB: 10}
 	a.Nodes = []job.Share{{Node: n.ID, Name: node, CPUs: 1, Tasks: 1, MemoryMB: 10, Cores: bitset.Of(0)}}
-	c.Must(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10})
+	c.MustApply(t, &state.Start{Job: id, Task: job.NoTask, Alloc: a, Limit: 10})
 }
 
 // Sacctmgr runs a sacctmgr-style change such as "add user alice account=phys".
-func (c *Core) Manage(t testing.TB, uid uint32, line string) (*api.BookReply, error) {
+func (c *Core) Sacctmgr(t testing.TB, uid uint32, line string) (*api.AccountingChangeReply, error) {
 	t.Helper()
 	w := strings.Fields(line)
-	req := &api.BookChange{Verb: w[0], Entity: w[1], Commit: true}
+	req := &api.AccountingChange{Verb: w[0], Entity: w[1], Commit: true}
 	into := &req.Where
 	if w[0] == "add" {
 		into = &req.Set
@@ -275,8 +277,8 @@ func (c *Core) Manage(t testing.TB, uid uint32, line string) (*api.BookReply, er
 			*into = append(*into, api.Pair{Name: name, Op: key[len(name):], Value: value})
 		}
 	}
-	reply := &api.BookReply{}
-	return reply, c.Call(t, uid, api.MethodBookChange, req, reply)
+	reply := &api.AccountingChangeReply{}
+	return reply, c.Call(t, uid, api.MethodAccountingChange, req, reply)
 }
 
 // Tomorrow is a reservation start time one day after the fake controller's initial time.
@@ -292,23 +294,23 @@ func (c *Core) Reserve(t testing.TB, action, name string, fields ...string) (str
 		req.Pairs = append(req.Pairs, api.Pair{Name: field, Value: value})
 	}
 	var reply api.ChangeReply
-	err := c.Call(t, 0, api.MethodUpdateResv, req, &reply)
+	err := c.Call(t, 0, api.MethodUpdateReservation, req, &reply)
 	return reply.Output, err
 }
 
 // SetAdminLevel gives the named user an administrative level.
-func (c *Core) Admin(t testing.TB, name string, level accounting.AdminLevel) {
+func (c *Core) SetAdminLevel(t testing.TB, name string, level accounting.AdminLevel) {
 	t.Helper()
-	c.Must(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: name, Admin: level}}}})
+	c.MustApply(t, &state.UpdateRegistry{BaseSerial: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: name, Admin: level}}}})
 }
 
 // AuditLog formats all audit records, one per line: the caller's UID, the command line and the
 // changes.
-func (c *Core) Asked() string {
+func (c *Core) AuditLog() string {
 	var out strings.Builder
 	for _, r := range c.Snapshot().Outbox(0) {
 		if a := r.Audit; a != nil {
-			fmt.Fprintf(&out, "%d: %s", a.UID, a.Asked)
+			fmt.Fprintf(&out, "%d: %s", a.UID, a.Request)
 			for _, p := range a.Parts {
 				fmt.Fprintf(&out, " | %s %s", p.Kind, p.Objects)
 				for _, v := range p.Changes {

@@ -142,7 +142,7 @@ func (l *load) more(until time.Time) bool {
 
 // connection submits one job after the other until there are enough or the time is up.
 func (l *load) connection(until time.Time) {
-	client := api.New(cmp.Or(os.Getenv(api.SocketVariable), api.DefaultSocket))
+	client := api.New(cmp.Or(os.Getenv(api.SocketEnv), api.DefaultSocket))
 	defer client.Close()
 	client.SetTimeout(l.patience)
 	for l.more(until) {

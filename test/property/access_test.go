@@ -28,7 +28,7 @@ func TestListsOfAccountsIncludeThoseBelow(t *testing.T) {
 	for account, below := range map[string]bool{"lasers": true, "bio": false} {
 		s := newPair(t, partitions)
 		for _, line := range []string{"add account phys,bio", "add account optics parent=phys", "add account lasers parent=optics", "add user alice account=lasers,bio"} {
-			if _, err := s.Manage(t, 0, line); err != nil {
+			if _, err := s.Sacctmgr(t, 0, line); err != nil {
 				t.Fatal(err)
 			}
 		}

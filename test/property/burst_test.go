@@ -48,7 +48,7 @@ func TestABurstPreemptsWhatItNeeds(t *testing.T) {
 				if victims != needed {
 					t.Errorf("%d jobs were preempted, want %d", victims, needed)
 				}
-				for j := range s.Snapshot().Holding() {
+				for j := range s.Snapshot().AllocatedJobs() {
 					if j.State != job.Running {
 						t.Fatalf("job %d is still %v", j.ID, j.State)
 					}
@@ -60,9 +60,9 @@ func TestABurstPreemptsWhatItNeeds(t *testing.T) {
 
 // endVictims lets about so many per cent of the preempted jobs end, which have one node each.
 func (s *site) endVictims(percent int) {
-	for _, j := range slices.Collect(s.Snapshot().Holding()) {
+	for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
 		if j.Cancel != nil && int(j.ID)*37%100 < percent {
-			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 		}
 	}
 }

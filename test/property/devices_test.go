@@ -13,16 +13,16 @@ const nodeWithCards = "[[node]]\nnames = \"g1\"\ncpus = 4\nmemory = 8000\n"
 
 // A job on one node leaves the GPU near the fabric to jobs that span nodes.
 func TestGPUsAreChosenByDeclaredRoles(t *testing.T) {
-	m, err := topo.Read([]byte("\tGPU0\tGPU1\tmlx5_0\tmlx5_1\nGPU0\tX\tSYS\tPIX\tSYS\nGPU1\tSYS\tX\tSYS\tPIX\n"))
+	m, err := topo.Parse([]byte("\tGPU0\tGPU1\tmlx5_0\tmlx5_1\nGPU0\tX\tSYS\tPIX\tSYS\nGPU1\tSYS\tX\tSYS\tPIX\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for lines, want := range map[string]int{"": 0, `nics = { storage = "mlx5_1" }`: 1, "gres = [\"gpu:2\"]\nnics = { fabric = \"mlx5_[0]\" }": 1} {
 		s := newPair(t, nodeWithCards+lines)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.Gres.Gres = m.Inventory
-		s.Must(t, c)
-		if got := s.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Devices[0].Index; !got.Has(want) {
+		c.Gres.GRES = m.Inventory
+		s.MustApply(t, c)
+		if got := s.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Gres[0].Index; !got.Has(want) {
 			t.Errorf("%q: GPU %v, want %d", lines, got.Slice(), want)
 		}
 	}
@@ -44,26 +44,26 @@ func TestBadCardsAndPagesAreRefused(t *testing.T) {
 func TestHugePagesAreGivenWithTheirSize(t *testing.T) {
 	s := newPair(t, nodeWithCards+`gres = ["hugepages:2MB:8"]`)
 	for _, line := range []string{"gres=hugepages:2MB:4", "gres=hugepages:4"} {
-		if d := s.sbatch(line).Alloc.Nodes[0].Devices[0]; d.Type != "2MB" || d.Count != 4 {
+		if d := s.sbatch(line).Alloc.Nodes[0].Gres[0]; d.Type != "2MB" || d.Count != 4 {
 			t.Errorf("%s: %+v", line, d)
 		}
 	}
 }
 
 func TestAcceleratorsOfAnyNameAreChosenByTheirLinks(t *testing.T) {
-	m, err := topo.Read([]byte("\tGPU0\tGPU1\tGPU2\nGPU0\tX\tSYS\tPIX\nGPU1\tSYS\tX\tSYS\nGPU2\tPIX\tSYS\tX\n"))
+	m, err := topo.Parse([]byte("\tGPU0\tGPU1\tGPU2\nGPU0\tX\tSYS\tPIX\nGPU1\tSYS\tX\tSYS\nGPU2\tPIX\tSYS\tX\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, variable := range map[string]string{"npu": "ASCEND_RT_VISIBLE_DEVICES", "mlu": "MLU_VISIBLE_DEVICES", "dcu": "HIP_VISIBLE_DEVICES"} {
 		for i := range m.Devices {
-			m.Devices[i].Visible = variable
+			m.Devices[i].VisibleEnv = variable
 		}
 		s := newPair(t, nodeWithCards+`gres = ["`+name+`:3"]`)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.Gres.Gres = m.As(s.Snapshot().NodeNamed("g1").Gres.Devices)
-		s.Must(t, c)
-		if got := s.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Devices[0].Index; got.Has(1) {
+		c.Gres.GRES = m.Relabel(s.Snapshot().NodeByName("g1").GRES.Devices)
+		s.MustApply(t, c)
+		if got := s.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Gres[0].Index; got.Has(1) {
 			t.Errorf("%s %v, want the two on one switch", name, got.Slice())
 		}
 	}

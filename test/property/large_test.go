@@ -60,7 +60,7 @@ func newLarge(t *testing.T, racks int, topology, more string) *site {
 		network += "[[switch]]\ntopology = \"tree\"\n" + rack + "[[block]]\ntopology = \"racks\"\n" + rack
 	}
 	file := fmt.Sprintf(largeFile, racks*rackNodes, network, topology, more)
-	core := handlertest.OfFile(t, file, admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, file, admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true, toTheLimit: true}
 	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises}
 	return s

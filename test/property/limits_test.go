@@ -18,7 +18,7 @@ func (s *site) limitBy(modify string) {
 	s.commit(&state.Configure{Cluster: cluster})
 	for _, line := range []string{"add account science bio", "add account phys parent=science", "add user alice account=phys",
 		"add user alice account=bio", "modify " + modify} {
-		if _, err := s.Manage(s.t, 0, line); err != nil {
+		if _, err := s.Sacctmgr(s.t, 0, line); err != nil {
 			s.t.Fatalf("%s: %v", line, err)
 		}
 	}
@@ -145,10 +145,10 @@ func TestABudgetIsSavedUp(t *testing.T) {
 					id = s.add("%s", large)
 					s.watch = func(p *sched.Plan) { starts += len(p.Starts) }
 				}
-				for s.Snapshot().WaitingCount() < 3 {
+				for s.Snapshot().PendingCount() < 3 {
 					s.add("time=1")
 				}
-				s.commit(&state.Decay{})
+				s.commit(&state.DecayUsage{})
 				s.minute()
 				if i == 40 {
 					s.runsAfter(s.add("time=5 account=bio"), 1)

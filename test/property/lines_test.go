@@ -40,7 +40,7 @@ def_mem_per_cpu = 100
 
 // newPair is a site for cases that are written out by hand.
 func newPair(t *testing.T, more string) *site {
-	core := handlertest.OfFile(t, pairFile+more, admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, pairFile+more, admit.Methods(), reservations.Methods(), accounts.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 }
 

@@ -27,7 +27,7 @@ func TestALargeSiteRunsThroughAMixedQueue(t *testing.T) {
 			t.Run(topology+" "+order, func(t *testing.T) {
 				s := newLarge(t, racks, topology, fmt.Sprintf("order = %q", order))
 				r := rand.New(rand.NewPCG(1, 4))
-				s.Must(t, &state.NodeAdmin{Names: []string{"n7", "n100"}, State: "DRAIN", Reason: new("fan")})
+				s.MustApply(t, &state.UpdateNodes{Names: []string{"n7", "n100"}, State: "DRAIN", Reason: new("fan")})
 				s.reserveAt(s.Time/60_000*60_000+600_000, "r", "Nodes=n[30-40] Duration=10 Flags=MAINT")
 				s.toTheLimit = false
 				s.watch = func(p *sched.Plan) {
@@ -36,14 +36,14 @@ func TestALargeSiteRunsThroughAMixedQueue(t *testing.T) {
 						t.Fatalf("promise broken: %v: %+v", s.optionsOf(p.Delays[0].Job), p.Delays[0])
 					}
 				}
-				for i := 0; i < minutes || s.Snapshot().WaitingCount() > 0; i++ {
+				for i := 0; i < minutes || s.Snapshot().PendingCount() > 0; i++ {
 					for k := 0; i < minutes && k < 4*racks; k++ {
 						limit := fmt.Sprint("time=", 1+r.IntN(longest))
 						s.add("%s", strings.ReplaceAll(mixedJob(r, large)+" time=60", "time=60", limit))
 					}
 					s.minute()
 					if i > 2*minutes*longest {
-						t.Fatalf("%d jobs still wait", s.Snapshot().WaitingCount())
+						t.Fatalf("%d jobs still wait", s.Snapshot().PendingCount())
 					}
 				}
 			})
@@ -72,9 +72,9 @@ func (s *site) checkHoldings() {
 	// by rack
 	jobs := map[int]int{}
 	apart := map[int]bool{}
-	for j := range s.Snapshot().Holding() {
+	for j := range s.Snapshot().AllocatedJobs() {
 		for _, n := range j.Alloc.Nodes {
-			for _, d := range n.Devices {
+			for _, d := range n.Gres {
 				gpus[n.Node] += d.Count
 			}
 			cpus[n.Node] += n.CPUs
@@ -84,8 +84,8 @@ func (s *site) checkHoldings() {
 		}
 		for rack, nodes := range byRack(j.Alloc) {
 			jobs[rack]++
-			apart[rack] = apart[rack] || j.Request.Place.Sharing == job.ExclusiveTopo
-			if nodes%max(1, int(j.Request.Place.Segment)) != 0 || apart[rack] && jobs[rack] > 1 {
+			apart[rack] = apart[rack] || j.Request.Placement.Sharing == job.ExclusiveTopo
+			if nodes%max(1, int(j.Request.Placement.Segment)) != 0 || apart[rack] && jobs[rack] > 1 {
 				s.t.Fatalf("%v has %d nodes of rack %d, where %d jobs run", s.optionsOf(j.ID), nodes, rack, jobs[rack])
 			}
 		}

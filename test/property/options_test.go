@@ -93,7 +93,7 @@ func (o options) unmet(a *job.Allocation) string {
 	for i := range a.Nodes {
 		s := &a.Nodes[i]
 		here := 0
-		for _, d := range s.Devices {
+		for _, d := range s.Gres {
 			here += d.Index.Len()
 			types[d.Type] = true
 		}
@@ -139,7 +139,7 @@ func (o options) unmetOn(s *job.Share, gpus int) string {
 		"mem-per-cpu":        memory >= tasks*max(1, o["cpus-per-task"])*o["mem-per-cpu"],
 		"mem-per-gpu":        memory == gpus*o["mem-per-gpu"],
 		"hint=nomultithread": s.Cores.Len() >= tasks*max(1, o["cpus-per-task"]) || !counted,
-		"exclusive":          s.Whole || s.Shared && s.Cores.Len() == 8, // with FORCE whole nodes are shared
+		"exclusive":          s.WholeNode || s.Shared && s.Cores.Len() == 8, // with FORCE whole nodes are shared
 		"exclude=a1":         s.Name != "a1",
 		"constraint=fast":    s.Name[0] == 'a',
 	})

@@ -27,7 +27,7 @@ type bookings map[job.NodeID][]booking
 func (b bookings) add(j *job.Job, a *job.Allocation, from, to job.Time) {
 	for _, n := range a.Nodes {
 		x := booking{job: j, from: from, to: to, cpus: int(n.CPUs)}
-		for _, d := range n.Devices {
+		for _, d := range n.Gres {
 			x.gpus += int(d.Count) // a shard counts as a GPU, which only hides room
 		}
 		b[n.Node] = append(b[n.Node], x)
@@ -37,7 +37,7 @@ func (b bookings) add(j *job.Job, a *job.Allocation, from, to job.Time) {
 // booked is what runs, starts and is promised after a plan.
 func (s *search) booked(p *sched.Plan) bookings {
 	b := bookings{}
-	for j := range s.Snapshot().Holding() {
+	for j := range s.Snapshot().AllocatedJobs() {
 		if j.State == job.Suspended {
 			b.add(j, j.Alloc, s.Time, 2*s.Time)
 		} else {
@@ -115,7 +115,7 @@ func (s *search) mayUseIn(reservation string, node job.NodeID, end job.Time) boo
 	for r := range s.Snapshot().Reservations() {
 		has := slices.Contains(r.Nodes, node)
 		if r.Name == reservation {
-			if len(r.Cores) > 0 && has || r.End < end || r.Binds() && (!has || r.Start > s.Time) {
+			if len(r.Cores) > 0 && has || r.End < end || r.ConfinesJobs() && (!has || r.Start > s.Time) {
 				return false
 			}
 		} else if has && r.Start < end && s.Time < r.End {
@@ -130,7 +130,7 @@ func (s *search) ready(j *job.Job, p *sched.Plan) bool {
 	if leader := j.Het.Leader; leader != 0 && leader != j.ID && !s.ready(s.Snapshot().Job(leader), p) {
 		return false // the wait after a preemption is that of the first component
 	}
-	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.Limit == 0 &&
+	return j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time && j.Request.Gres.Flags == "" && j.Array.Throttle == 0 &&
 		j.Account != "phys" && j.Request.Licenses == "" && !starts(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
 
@@ -168,7 +168,7 @@ func (s *search) judgeStarts(p *sched.Plan) {
 			s.fail("untimely", j, "starts for %d minutes", x.Limit)
 		}
 		tasks[j.Array.JobID]++
-		if j.Array.Limit > 0 && tasks[j.Array.JobID]+uint32(s.Snapshot().ArrayUse(j.Array.JobID).Active) > j.Array.Limit {
+		if j.Array.Throttle > 0 && tasks[j.Array.JobID]+uint32(s.Snapshot().ArrayCounts(j.Array.JobID).Active) > j.Array.Throttle {
 			s.fail("throttle", j, "too many tasks run")
 		}
 		s.judgeCores(j, &x.Alloc)
@@ -184,8 +184,8 @@ func (s *search) judgeStarts(p *sched.Plan) {
 // judgeCores checks that only a job which may preempt a suspended one gets its cores.
 func (s *search) judgeCores(j *job.Job, a *job.Allocation) {
 	for _, n := range a.Nodes {
-		for x := range s.Snapshot().OnNode(n.Node) {
-			if x.State == job.Suspended && rank(x) >= rank(j) && x.Alloc.Nodes[x.Alloc.OnNode(n.Node)].Cores.Overlaps(n.Cores) {
+		for x := range s.Snapshot().JobsOnNode(n.Node) {
+			if x.State == job.Suspended && rank(x) >= rank(j) && x.Alloc.Nodes[x.Alloc.ShareIndex(n.Node)].Cores.Overlaps(n.Cores) {
 				s.fail("cores", j, "it has those of job %d", x.ID)
 			}
 		}
@@ -222,12 +222,12 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 		return
 	}
 	for _, x := range p.Starts {
-		if x.Alloc.Reservation != "" && s.Snapshot().Job(x.Job).Request.Reservation == "" && s.Snapshot().PromiseOf(x.Job) == nil {
+		if x.Alloc.Reservation != "" && s.Snapshot().Job(x.Job).Request.Reservation == "" && s.Snapshot().PromiseFor(x.Job) == nil {
 			return // a magnetic reservation has drawn a new job ahead
 		}
 	}
 	for _, j := range queue {
-		if s.Snapshot().PromiseOf(j.ID) == nil && (promised[j.ID] || starts(p, j.ID) || j.Request.Reservation != "") || rank(j) < rank(queue[0]) {
+		if s.Snapshot().PromiseFor(j.ID) == nil && (promised[j.ID] || starts(p, j.ID) || j.Request.Reservation != "") || rank(j) < rank(queue[0]) {
 			return
 		}
 		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
@@ -250,9 +250,9 @@ func (s *search) judgePromises(p *sched.Plan, queue []*job.Job) {
 // hasOvertaken tells whether a job was behind one that is behind it now, when their promises were made.
 // Only those count that are to start before some time.
 func (s *search) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) bool {
-	own := s.Snapshot().PromiseOf(j.ID)
+	own := s.Snapshot().PromiseFor(j.ID)
 	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
-		other := s.Snapshot().PromiseOf(x.ID)
+		other := s.Snapshot().PromiseFor(x.ID)
 		if other != nil && s.balanced() && other.Rank == own.Rank { // equals have no fixed order there
 			return other.Start < before && j.Priority > x.Priority && s.Snapshot().Cluster().Policy.Priority.Multifactor
 		}
@@ -279,7 +279,7 @@ func (s *search) judgeVictims(p *sched.Plan, queue []*job.Job) {
 		if moved {
 			delete(s.owed, j.ID)
 		} else if s.owed[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
-			old := s.Snapshot().PromiseOf(j.ID)
+			old := s.Snapshot().PromiseFor(j.ID)
 			moved = old == nil || starts(p, j.ID) && old.Start > s.Time ||
 				slices.ContainsFunc(p.Promises, func(x sched.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
 		}
@@ -319,19 +319,19 @@ func (s *search) judgeHead(p *sched.Plan, queue []*job.Job) {
 	switch j := queue[0]; {
 	case starts(p, j.ID) || !s.canEverRun(j) || j.Times.Eligible == 0 || j.Request.Timing.Begin > s.Time || j.Array.JobID != 0 || s.preempts() && rank(j) < 2:
 		s.head = 0
-	case s.head != j.ID && j.Account == "phys" && s.Snapshot().PromiseOf(j.ID) == nil: // no nodes are kept while it waits for its limit
+	case s.head != j.ID && j.Account == "phys" && s.Snapshot().PromiseFor(j.ID) == nil: // no nodes are kept while it waits for its limit
 		s.head = 0
 	case s.head != j.ID:
 		s.head = j.ID
 		s.headBy = s.Time
-		if old := s.Snapshot().PromiseOf(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
+		if old := s.Snapshot().PromiseFor(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
 			s.headBy = old.Start
 		}
-		s.headBy = max(s.headBy, j.Times.Eligible+job.Time(j.Request.Place.SwitchWait)*1000)
+		s.headBy = max(s.headBy, j.Times.Eligible+job.Time(j.Request.Placement.SwitchWait)*1000)
 		if s.balanced() { // the most slack
 			s.headBy = max(s.headBy, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
 		}
-		for x := range s.Snapshot().Holding() {
+		for x := range s.Snapshot().AllocatedJobs() {
 			s.headBy = max(s.headBy, x.Times.LimitEnd)
 			if x.State == job.Suspended {
 				s.head = 0

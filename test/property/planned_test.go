@@ -133,13 +133,13 @@ func TestAQueueWithShardsKeepsItsPromises(t *testing.T) {
 		s.budget.GridNodes = int(seed % 2)
 		s.overtaking = false
 		s.quickFirst = seed%4 > 1
-		for i := 0; i < 10 || s.Snapshot().WaitingCount() > 0; i++ {
+		for i := 0; i < 10 || s.Snapshot().PendingCount() > 0; i++ {
 			for k := 0; i < 10 && k < 3; k++ {
 				s.enqueue(fmt.Sprint("exclude=n[1-2] gres=", asks[r.IntN(len(asks))], " time=", 1+r.IntN(9)))
 			}
 			s.minute()
 			if i > 200 || t.Failed() {
-				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Snapshot().WaitingCount())
+				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Snapshot().PendingCount())
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func TestNobodyIsPreemptedForAJobThatALimitWouldHold(t *testing.T) {
 			s := newPair(t, `preempt = "partition_prio"`+urgent)
 			s.EnforceAccounts(t)
 			victim := s.sbatch("time=50 nodes=2 ntasks=16").ID
-			if _, err := s.Manage(t, 0, "modify qos normal set maxtres="+limit); err != nil {
+			if _, err := s.Sacctmgr(t, 0, "modify qos normal set maxtres="+limit); err != nil {
 				t.Fatal(err)
 			}
 			o := options{"time": 5, "partition=urgent": 0, "exclusive": 0, "gres=gpu:": 1}
@@ -31,7 +31,7 @@ func TestTheExemptTimeOfAPartitionsQOSGoesFirst(t *testing.T) {
 		s := newPair(t, `preempt = "partition_prio"`+urgent+"\n[[partition]]\nname = \"safe\"\nqos = \"safe\"")
 		s.EnforceAccounts(t)
 		for _, line := range []string{"add qos safe preemptexempttime=10", "modify qos normal set " + own} {
-			if _, err := s.Manage(t, 0, line); err != nil {
+			if _, err := s.Sacctmgr(t, 0, line); err != nil {
 				t.Fatal(err)
 			}
 		}

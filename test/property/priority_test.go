@@ -12,7 +12,7 @@ func TestAQOSTierGoesBeforePriority(t *testing.T) {
 	for _, order := range []string{"slurm", "balanced"} {
 		for _, tier := range []bool{false, true} {
 			s := newPair(t, fmt.Sprintf("order = %q\n[priority]\njob_size = 1000\nqos_tier = %t", order, tier))
-			if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+			if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 				t.Fatal(err)
 			}
 			s.enqueue("time=5 nodes=2 exclusive")
@@ -63,7 +63,7 @@ func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
 					a := s.sbatch(line).ID
 					b := s.sbatch(line).ID
 					c := s.sbatch(line + more).ID
-					s.commit(&state.Reprioritize{List: []state.Priority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
+					s.commit(&state.Reprioritize{List: []state.JobPriority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
 					for range 15 {
 						s.minute()
 					}
@@ -83,7 +83,7 @@ func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
 func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
 	s := newPair(t, "[priority]\nqos_tier = true")
 	high := "high"
-	if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+	if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 		t.Fatal(err)
 	}
 	const line = "time=5 nodes=2 exclusive"
@@ -92,14 +92,14 @@ func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
 	second := s.sbatch(line).ID
 	s.commit(&state.Update{Target: state.Target{Job: second}, QOS: &high})
 	s.plan(false)
-	if a, b := s.Snapshot().PromiseOf(first).Start, s.Snapshot().PromiseOf(second).Start; b >= a {
+	if a, b := s.Snapshot().PromiseFor(first).Start, s.Snapshot().PromiseFor(second).Start; b >= a {
 		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
 	}
 }
 
 func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
 	onBothSearches(t, "[priority]\nqos_tier = true", func(t *testing.T, s *site) {
-		if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+		if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 			t.Fatal(err)
 		}
 		running := []*job.Job{s.sbatch("time=5 nodelist=n1 exclusive"), s.sbatch("time=30 nodelist=n2 exclusive licenses=a:2")}
@@ -107,7 +107,7 @@ func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
 		s.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised b, in five minutes
 		s.enqueue("time=1 nodelist=n2")
 		for _, j := range running {
-			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 		}
 		s.plan(false)
 		if s.Snapshot().Job(long).State != job.Running {
@@ -135,7 +135,7 @@ func TestResourcesAreWeighedInEachPartition(t *testing.T) {
 func TestAJobHasOneAssociationInAllItsPartitions(t *testing.T) {
 	s := newPair(t, "[priority]\nassociation = 1000\n[[partition]]\nname = \"favoured\"\npriority_job_factor = 3")
 	s.limitBy("user alice set priority=1")
-	if _, err := s.Manage(t, 0, "add user alice account=phys partition=favoured priority=4"); err != nil {
+	if _, err := s.Sacctmgr(t, 0, "add user alice account=phys partition=favoured priority=4"); err != nil {
 		t.Fatal(err)
 	}
 	for in, want := range map[string]uint32{"main,favoured": 250, "favoured,main": 1000} {

@@ -101,7 +101,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, threads uint64, topology, more string) *site {
-	core := handlertest.OfFile(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservations.Methods(), accounts.Methods())
 	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}}
 }
 
@@ -134,7 +134,7 @@ func parse(o options) (*opt.Options, error) {
 
 // submit submits a job; a heterogeneous one if there are several components.
 func (s *site) submit(components ...options) job.ID {
-	req := handlertest.Plain()
+	req := handlertest.MinimalSubmit()
 	batch := req.Jobs[0].Request.Batch
 	req.Jobs = nil
 	for _, o := range components {
@@ -176,13 +176,13 @@ func (s *site) commit(c state.Command) {
 // minute ends what is due at the next full minute, plans, and checks the plan.
 func (s *site) minute() {
 	s.Time += 60_000 - s.Time%60_000
-	for _, j := range slices.Collect(s.Snapshot().Holding()) {
+	for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
 		j = s.Snapshot().Job(j.ID) // components end with the first one
 		early := !s.toTheLimit && (job.Time(j.ID)+s.Time/60_000)%17 == 0
-		ends := j.Cancel != nil || j.State.Ended() || j.State == job.Running && (early || j.Times.LimitEnd <= s.Time)
+		ends := j.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= s.Time)
 		for i := 0; ends && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]
-			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
+			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
 		}
 	}
 	if s.Time/60_000%2 == 0 {
@@ -239,7 +239,7 @@ func TestWhatFitsStartsAtOnce(t *testing.T) {
 		o := randomOptions(r)
 		s.submit(o)
 		s.minute()
-		if s.Snapshot().WaitingCount() > 0 {
+		if s.Snapshot().PendingCount() > 0 {
 			t.Errorf("has to wait: %v: topology %q, %d others", o, s.Snapshot().Partition("main").Topology, len(s.asked)-1)
 		}
 	})
@@ -256,7 +256,7 @@ func TestJobsWithoutANodeCountKeepToOneSwitch(t *testing.T) {
 		s.submit(o)
 		s.minute()
 		var got []string
-		for j := range s.Snapshot().Holding() {
+		for j := range s.Snapshot().AllocatedJobs() {
 			for _, n := range j.Alloc.Nodes {
 				got = append(got, n.Name)
 			}

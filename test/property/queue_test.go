@@ -103,7 +103,7 @@ func (f feature) run(s *site, r *rand.Rand) {
 		}
 	}
 	left := func() []*job.Job {
-		return slices.AppendSeq(slices.Collect(s.Snapshot().Waiting()), s.Snapshot().Holding())
+		return slices.AppendSeq(slices.Collect(s.Snapshot().PendingJobs()), s.Snapshot().AllocatedJobs())
 	}
 	for i := 0; i < minutes && len(left()) > 0; i++ {
 		s.minute()

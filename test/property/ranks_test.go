@@ -18,7 +18,7 @@ func TestALargeJobThatCannotPreemptStopsNoSmallOne(t *testing.T) {
 func TestAJobComesBeforeThoseThatItMayPreempt(t *testing.T) {
 	s := newPair(t, `preempt = "qos"`)
 	for _, line := range []string{"add qos high preempt=normal", "add qos other"} {
-		if _, err := s.Manage(t, 0, line); err != nil {
+		if _, err := s.Sacctmgr(t, 0, line); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -65,8 +65,8 @@ func TestJobsCombineWhatIsReservedWithWhatIsFree(t *testing.T) {
 			}
 			for range 2 {
 				s.plan(false)
-				if jobs-int(s.Snapshot().WaitingCount()) != c.running {
-					t.Errorf("%d of %d jobs wait", s.Snapshot().WaitingCount(), jobs)
+				if jobs-int(s.Snapshot().PendingCount()) != c.running {
+					t.Errorf("%d of %d jobs wait", s.Snapshot().PendingCount(), jobs)
 				}
 			}
 		})
@@ -165,7 +165,7 @@ func TestAReservationReplacesNodesWithOnesThatNobodyWasPromised(t *testing.T) {
 	s.sbatch("time=10 nodelist=n3")
 	s.sbatch("time=10 nodelist=n[2-3] exclusive")
 	s.sbatch("time=10 reservation=r")
-	if next, ok := reservation.Replenished(s.Snapshot(), s.Time, s.Snapshot().Reservation("r")); !ok || next.NodeList != "n4" {
+	if next, ok := reservation.ReplaceNodes(s.Snapshot(), s.Time, s.Snapshot().Reservation("r")); !ok || next.NodeList != "n4" {
 		t.Errorf("it becomes %+v, want n4 in it", next)
 	}
 }
@@ -182,10 +182,10 @@ func TestOnlyALostNodeIsReplacedByAPromisedOne(t *testing.T) {
 		s.sbatch("time=10 nodelist=n[2-4] exclusive")
 		s.sbatch("time=10 reservation=r")
 		if c.lost {
-			s.Must(t, &state.NodeAdmin{Names: []string{"n1"}, State: "DRAIN", Reason: new("fan")})
+			s.MustApply(t, &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: new("fan")})
 		}
 		r := s.Snapshot().Reservation("r")
-		if next, ok := reservation.Replenished(s.Snapshot(), s.Time, r); ok {
+		if next, ok := reservation.ReplaceNodes(s.Snapshot(), s.Time, r); ok {
 			r = next
 		}
 		if r.NodeList != c.want {
@@ -226,7 +226,7 @@ func TestDrawnJobsComeFirstInTheReservationAlone(t *testing.T) {
 			s.plan(true)
 			s.plan(false)
 			var running []job.ID
-			for j := range s.Snapshot().Holding() {
+			for j := range s.Snapshot().AllocatedJobs() {
 				running = append(running, j.ID)
 			}
 			slices.Sort(running)
@@ -249,7 +249,7 @@ func TestMaintenanceOfCoresTakesReservedOnesIfItMust(t *testing.T) {
 		s := newPair(t, "")
 		s.reserve("first", first)
 		s.reserve("anywhere", "CoreCnt=1 Flags=MAINT")
-		if nodes := s.Snapshot().Reservation("anywhere").Nodes; nodes[0] != s.Snapshot().NodeNamed("n2").ID {
+		if nodes := s.Snapshot().Reservation("anywhere").Nodes; nodes[0] != s.Snapshot().NodeByName("n2").ID {
 			t.Errorf("%s: reserved cores are taken though others are free", first)
 		}
 		s.reserve("work", "Nodes=n1 CoreCnt=4 Flags=MAINT")
@@ -276,7 +276,7 @@ func TestAReservationTakesFreeNodesFirst(t *testing.T) {
 				s.reserve("first", "Nodes=n1 "+c[0])
 			}
 			s.reserve("r", size+" "+c[1])
-			if s.Snapshot().Reservation("r").Nodes[0] != s.Snapshot().NodeNamed("n2").ID {
+			if s.Snapshot().Reservation("r").Nodes[0] != s.Snapshot().NodeByName("n2").ID {
 				t.Errorf("%s %q: it has the node that is taken", size, c)
 			}
 		}
@@ -334,8 +334,8 @@ func TestWhichNodesAReservationChoosesAndReplaces(t *testing.T) {
 		s := newPair(t, featuredNodes)
 		s.reserve("r", c.fields)
 		r := s.Snapshot().Reservation("r")
-		s.Must(t, &state.NodeAdmin{Names: []string{"y1"}, State: "DRAIN", Reason: new("fan")})
-		next, changed := reservation.Replenished(s.Snapshot(), s.Time, r)
+		s.MustApply(t, &state.UpdateNodes{Names: []string{"y1"}, State: "DRAIN", Reason: new("fan")})
+		next, changed := reservation.ReplaceNodes(s.Snapshot(), s.Time, r)
 		if !changed {
 			next = r
 		}

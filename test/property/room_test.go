@@ -72,7 +72,7 @@ switches = "left,right"
 `
 
 func (s *search) waitsForLeaf(j *job.Job) bool {
-	p := &j.Request.Place
+	p := &j.Request.Placement
 	return p.Switches == 1 && s.Time < j.Times.Eligible+job.Time(p.SwitchWait)*1000
 }
 
@@ -88,7 +88,7 @@ func (s *search) suffice(j *job.Job, nodes []job.NodeID) bool {
 		return len(nodes) >= wanted
 	}
 	piece := wanted
-	if segment := int(j.Request.Place.Segment); segment > 0 {
+	if segment := int(j.Request.Placement.Segment); segment > 0 {
 		piece = segment
 	}
 	for size < piece {
@@ -115,7 +115,7 @@ func (s *search) judgePlace(p *sched.Plan, j *job.Job, a *job.Allocation) {
 	}
 	for _, id := range j.Het.IDs {
 		at := slices.IndexFunc(p.Starts, func(x sched.Start) bool { return x.Job == id })
-		if at < 0 || id != j.ID && slices.ContainsFunc(nodes, func(n job.NodeID) bool { return p.Starts[at].Alloc.OnNode(n) >= 0 }) {
+		if at < 0 || id != j.ID && slices.ContainsFunc(nodes, func(n job.NodeID) bool { return p.Starts[at].Alloc.ShareIndex(n) >= 0 }) {
 			s.fail("components", j, "job %d does not start, or on the same node", id)
 		}
 	}

@@ -46,7 +46,7 @@ func TestAQueueForSomethingScarceStarvesNobodyElse(t *testing.T) {
 			if s.Snapshot().Job(small).State != job.Pending {
 				t.Errorf("%s, %+v: a small job delays the large one", scarce, c)
 			}
-			if c.order == "slurm" && s.Snapshot().PromiseOf(large) != nil {
+			if c.order == "slurm" && s.Snapshot().PromiseFor(large) != nil {
 				t.Errorf("%s, %+v: it was promised what tasks ahead of it may need", scarce, c)
 			}
 		}
@@ -60,7 +60,7 @@ func TestAJobThatWantsRacksForItselfHasAPromise(t *testing.T) {
 	apart := s.add("nodes=2 exclusive=topo time=30")
 	s.add("nodes=18 exclusive time=60")
 	s.minute()
-	if s.Snapshot().PromiseOf(apart) == nil {
+	if s.Snapshot().PromiseFor(apart) == nil {
 		t.Error("it has none")
 	}
 	beside := s.add("nodelist=n18 time=20")
@@ -208,7 +208,7 @@ func TestAJobWhosePromiseMovesToNowStarts(t *testing.T) {
 		early := s.sbatch("nodelist=n2 cpus-per-task=4 time=20").ID
 		id := s.sbatch("cpus-per-task=4 time=60").ID
 		s.sbatch("nodelist=n2 exclusive time=60")
-		s.commit(&state.Report{Job: early, Node: "n2", Ended: true, Released: true, At: s.Time})
+		s.commit(&state.AttemptReport{Job: early, Node: "n2", Ended: true, Released: true, At: s.Time})
 		s.sbatch("partition=urgent nodelist=n1 exclusive time=60")
 		s.runsAfter(id, 0)
 	})

@@ -118,7 +118,7 @@ func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 		c.conf = c.conf + switchLines
 	}
 	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
-	core := handlertest.OfFile(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, fmt.Sprintf(searchFile, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &search{site: &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, gone: map[job.ID]job.Time{}, owed: map[job.ID]job.Time{},
 		patient: map[job.ID]int{}, idle: map[job.ID]int{}}
@@ -127,15 +127,15 @@ func newSearch(t *testing.T, c scenario, nodes, seed int) *search {
 	for n := 1; n <= nodes && strings.Contains(fmt.Sprint(c.options), enforce); n++ {
 		r := &state.NodeRegister{Name: fmt.Sprint("n", n), BootID: "b", Journal: "j"}
 		for i := range 4 {
-			r.Gres.Gres.Devices = append(r.Gres.Gres.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
+			r.Gres.GRES.Devices = append(r.Gres.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
 		}
-		s.Must(t, r)
+		s.MustApply(t, r)
 	}
 	if c.limit != "" {
 		s.limitBy(c.limit)
 	}
 	for _, line := range c.manage {
-		if _, err := s.Manage(t, 0, line); err != nil {
+		if _, err := s.Sacctmgr(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 	}
@@ -224,7 +224,7 @@ func (s *search) endOf(j *job.Job) job.Time {
 	switch {
 	case j.Cancel != nil:
 		return min(s.gone[j.ID], j.Times.LimitEnd)
-	case j.State.Ended():
+	case j.State.HasEnded():
 		return s.Time
 	case j.State == job.Suspended:
 		return s.Time + 60_000
@@ -237,21 +237,21 @@ func (s *search) endOf(j *job.Job) job.Time {
 // keepTime does what nodes and the leader do as time passes.
 func (s *search) keepTime() {
 	s.commit(&state.Tick{})
-	for _, j := range slices.Collect(s.Snapshot().Holding()) {
+	for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
 		j = s.Snapshot().Job(j.ID)
 		if s.endOf(j) > s.Time { // components end with the first one
 			continue
 		}
 		s.say("end %d", j.ID)
 		for _, n := range j.Alloc.Nodes {
-			s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
+			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
 		}
 	}
 	for r := range s.Snapshot().Reservations() {
-		if next, ok := reservation.Replenished(s.Snapshot(), s.Time, r); ok && r.End > s.Time {
+		if next, ok := reservation.ReplaceNodes(s.Snapshot(), s.Time, r); ok && r.End > s.Time {
 			s.replaced = s.Time
 			s.say("reservation %s has %s", r.Name, next.NodeList)
-			s.commit(&state.Reservation{Value: *next})
+			s.commit(&state.SetReservation{Value: *next})
 		}
 	}
 	if s.reorder {
@@ -268,16 +268,16 @@ func (s *search) changePriorities() {
 	if len(queue) < 2 {
 		return
 	}
-	var list []state.Priority
+	var list []state.JobPriority
 	switch j, to := queue[1+r.IntN(len(queue)-1)], 1+r.Uint32N(20); r.IntN(12) {
 	case 0:
-		list = []state.Priority{{Job: j.ID, Priority: to}}
+		list = []state.JobPriority{{Job: j.ID, Priority: to}}
 	case 1:
-		list = []state.Priority{{Job: j.ID, Priority: queue[0].Priority}, {Job: queue[0].ID, Priority: j.Priority}}
+		list = []state.JobPriority{{Job: j.ID, Priority: queue[0].Priority}, {Job: queue[0].ID, Priority: j.Priority}}
 	case 2:
 		for _, x := range queue {
 			if x.ID%2 == j.ID%2 {
-				list = append(list, state.Priority{Job: x.ID, Priority: to})
+				list = append(list, state.JobPriority{Job: x.ID, Priority: to})
 			}
 		}
 	default:
@@ -289,11 +289,11 @@ func (s *search) changePriorities() {
 
 // age gives the waiting jobs the priorities that they have by now.
 func (s *search) age() {
-	ranker := service.Ranker(s.Snapshot())
+	ranker := service.NewRanker(s.Snapshot())
 	ranks := &state.Reprioritize{}
-	for j := range s.Snapshot().Waiting() {
+	for j := range s.Snapshot().PendingJobs() {
 		if p := ranker.Rank(j, s.Time).Priority; p != j.Priority {
-			ranks.List = append(ranks.List, state.Priority{Job: j.ID, Priority: p})
+			ranks.List = append(ranks.List, state.JobPriority{Job: j.ID, Priority: p})
 		}
 	}
 	if len(ranks.List) > 0 {
@@ -308,7 +308,7 @@ func (s *search) nextEvent() job.Time {
 			next = min(next, at)
 		}
 	}
-	for j := range s.Snapshot().Holding() {
+	for j := range s.Snapshot().AllocatedJobs() {
 		note(s.endOf(j))
 		if s.exempt() > 0 {
 			note(j.Times.Start + s.exempt())
@@ -324,7 +324,7 @@ func (s *search) nextEvent() job.Time {
 }
 
 func (s *search) exempt() job.Time {
-	return job.Time(s.Snapshot().Cluster().Policy.Preempt.Exempt) * 1000
+	return job.Time(s.Snapshot().Cluster().Policy.Preempt.ExemptTime) * 1000
 }
 
 // rank is 0, 1 or 2 for the QOS normal, high and top.
@@ -337,7 +337,7 @@ func (s *search) balanced() bool { return strings.Contains(s.conf, "balanced") }
 // queue lists the waiting jobs in the order of the cluster.
 func (s *search) queue() []*job.Job {
 	tiered := s.tiered() || s.preempts()
-	return slices.SortedFunc(s.Snapshot().Waiting(), func(a, b *job.Job) int {
+	return slices.SortedFunc(s.Snapshot().PendingJobs(), func(a, b *job.Job) int {
 		byID := cmp.Compare(a.ID, b.ID)
 		a = s.Snapshot().Job(cmp.Or(a.Het.Leader, a.ID))
 		b = s.Snapshot().Job(cmp.Or(b.Het.Leader, b.ID))
@@ -388,9 +388,9 @@ func (s *search) tracePlan(p *sched.Plan) {
 			s.say("plan %d_%d at %ds from node %d", x.Job, task.Task, s.seconds(task.Start), task.Nodes[0].Node)
 		}
 	}
-	sameNode := func(a state.PlannedShare, b job.NodeID) bool { return a.Node == b }
+	sameNode := func(a state.PromisedShare, b job.NodeID) bool { return a.Node == b }
 	for _, v := range p.Diagnoses {
-		if old := s.Snapshot().PromiseOf(v.Job); old == nil && v.Planned != 0 || old != nil && (old.Start != v.Planned || !slices.EqualFunc(old.Nodes, v.Nodes, sameNode)) {
+		if old := s.Snapshot().PromiseFor(v.Job); old == nil && v.Planned != 0 || old != nil && (old.Start != v.Planned || !slices.EqualFunc(old.Nodes, v.Nodes, sameNode)) {
 			s.say("plan %d at %ds on %v: %s", v.Job, s.seconds(v.Planned), v.Nodes, v.Reasons[0].Detail)
 		}
 	}

@@ -24,9 +24,9 @@ func newSocketPair(t *testing.T, more string) *site {
 	for _, name := range []string{"n1", "n2"} {
 		c := &state.NodeRegister{Name: name, BootID: "b", Journal: "j"}
 		for i := range 4 {
-			c.Gres.Gres.Devices = append(c.Gres.Gres.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
+			c.Gres.GRES.Devices = append(c.Gres.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
 		}
-		s.Must(t, c)
+		s.MustApply(t, c)
 	}
 	return s
 }
@@ -39,7 +39,7 @@ func (s *site) checkSockets(j *job.Job) {
 	}
 	for _, n := range j.Alloc.Nodes {
 		var gpus [2]uint64
-		for _, d := range n.Devices {
+		for _, d := range n.Gres {
 			for i := range d.Index.All {
 				gpus[i/2]++
 			}
@@ -88,7 +88,7 @@ func TestSocketsOnIdleNodes(t *testing.T) {
 }
 
 func TestMoreBoundCoresThanASocketHasAreRefused(t *testing.T) {
-	req := handlertest.Plain()
+	req := handlertest.MinimalSubmit()
 	q := &req.Jobs[0].Request
 	q.Size.CPUsPerTask = 5
 	q.Gres = job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}, Flags: "enforce-binding"}
@@ -100,9 +100,9 @@ func TestMoreBoundCoresThanASocketHasAreRefused(t *testing.T) {
 func TestARefusalNamesTheRuleOfOneType(t *testing.T) {
 	s := newPair(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
 	for count, named := range map[uint64]bool{6: true, 7: false} {
-		req := handlertest.Plain()
+		req := handlertest.MinimalSubmit()
 		req.Jobs[0].Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: count}}
-		req.Jobs[0].Request.Place.Exclude = []string{"n1", "n2"}
+		req.Jobs[0].Request.Placement.Exclude = []string{"n1", "n2"}
 		var refusal *api.Error
 		if err := s.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &refusal) || strings.Contains(refusal.Hint, "one type") != named {
 			t.Errorf("%d GPUs: %#v", count, err)
@@ -158,16 +158,16 @@ func TestAQueueWithSocketsRunsToItsEnd(t *testing.T) {
 		s := newSocketPair(t, confs[seed%3])
 		r := rand.New(rand.NewPCG(uint64(seed), 4))
 		s.budget.GridNodes = seed % 2
-		for i := 0; i < 20 || s.Snapshot().WaitingCount() > 0; i++ {
+		for i := 0; i < 20 || s.Snapshot().PendingCount() > 0; i++ {
 			if i < 20 {
 				s.enqueue(fmt.Sprint(lines[r.IntN(len(lines))], " time=", 1+r.IntN(9), " partition=", []string{"main", "urgent"}[r.IntN(2)]))
 			}
 			s.minute()
-			for j := range s.Snapshot().Holding() {
+			for j := range s.Snapshot().AllocatedJobs() {
 				s.checkSockets(j)
 			}
 			if t.Failed() || i > 500 {
-				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Snapshot().WaitingCount())
+				t.Fatalf("seed %d, minute %d: %d jobs wait", seed, i, s.Snapshot().PendingCount())
 			}
 		}
 	}
@@ -221,7 +221,7 @@ func TestAJobThatIsKeptOffASocketGoesElsewhereOrLater(t *testing.T) {
 		s.plannedIn(ahead, 10)
 		if more == "" {
 			s.runsAfter(j.ID, 0)
-		} else if s.Snapshot().PromiseOf(j.ID) == nil {
+		} else if s.Snapshot().PromiseFor(j.ID) == nil {
 			t.Errorf("it is %v, and has no planned start", j.State)
 		}
 	}
@@ -256,7 +256,7 @@ func TestADelayNamesTheSocketsThatAJobAheadHasTaken(t *testing.T) {
 	j := s.sbatch("time=1 nodelist=n1 exclusive")
 	s.sbatch("time=5 nodelist=n1 cpus-per-task=4")
 	s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=2 ntasks-per-socket=1")
-	s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: s.Time})
+	s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: s.Time})
 	s.plan(true)
 	s.budget.Quick = false
 	if d := s.preview().Delays; len(d) != 1 || !strings.Contains(d[0].Cause, "sockets of node n1") {

@@ -108,7 +108,7 @@ func TestSmallJobsStarveNoLargeOne(t *testing.T) {
 		t.Run(strings.TrimSpace(fmt.Sprint(c.large, " ", c.small, " ", c.partition, c.limit)), func(t *testing.T) {
 			for i, unit := range []int{1, 1, 1000, 1000, 0, 0} {
 				order := []string{"slurm", "balanced"}[i%3/2]
-				core := handlertest.OfFile(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
+				core := handlertest.NewFromConfig(t, fmt.Sprintf(wideFile, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
 				s := &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}, overtaking: true}
 				s.budget.GridNodes = i % 2
 				if c.starves(s, unit) {
@@ -143,8 +143,8 @@ func (c stream) starves(s *site, unit int) bool {
 		s.enqueue(timed(c.small, runs(id+1)))
 	}
 	s.plan(false)
-	for _, j := range slices.Collect(s.Snapshot().Waiting()) {
-		s.commit(&state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Cancelled})
+	for _, j := range slices.Collect(s.Snapshot().PendingJobs()) {
+		s.commit(&state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Cancelled})
 	}
 	var components []options
 	for line := range strings.SplitSeq(c.large, " : ") {
@@ -154,14 +154,14 @@ func (c stream) starves(s *site, unit int) bool {
 	s.enqueue(timed(c.small+" array=1-1000", 500))
 	for begin, at := s.Time, shortest; at <= shortest+first; at += 16 {
 		s.Time = begin + job.Time(at*max(1, unit))*60_000
-		for _, j := range slices.Collect(s.Snapshot().Holding()) {
+		for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
 			if j.ID <= first && runs(j.ID) <= at {
-				s.commit(&state.Report{Job: j.ID, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+				s.commit(&state.AttemptReport{Job: j.ID, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 			}
 		}
 		s.plan(true)
 		s.plan(false)
-		if s.Snapshot().Job(first+1).State == job.Running || s.Snapshot().ArrayUse(first+1).Active > 0 {
+		if s.Snapshot().Job(first+1).State == job.Running || s.Snapshot().ArrayCounts(first+1).Active > 0 {
 			return false
 		}
 	}

@@ -19,7 +19,7 @@ func (s *site) wouldStartIn(minutes job.Time, line string, begin job.Time) *api.
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	req := handlertest.Plain()
+	req := handlertest.MinimalSubmit()
 	reply := &api.SubmitReply{}
 	o.Job.Name = "test"
 	o.Job.Batch = req.Jobs[0].Request.Batch

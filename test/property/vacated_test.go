@@ -23,7 +23,7 @@ func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onBothSearches(t, conf, func(t *testing.T, s *site) {
-				if _, err := s.Manage(t, 0, "add qos high priority=10"); err != nil {
+				if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 					t.Fatal(err)
 				}
 				s.reserveAt(s.Time+200*60_000, "r", "Nodes=ALL Duration=60")
@@ -49,5 +49,5 @@ func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
 
 // endNow ends a job of one node.
 func (s *site) endNow(j *job.Job) {
-	s.commit(&state.Report{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+	s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 }

@@ -224,7 +224,7 @@ func hashOf(p *sched.Plan) uint64 {
 		fmt.Fprint(h, s.Job, s.Task, s.Limit)
 		for k := range s.Alloc.Nodes {
 			x := &s.Alloc.Nodes[k]
-			fmt.Fprint(h, x.Name, x.Cores, x.MemoryMB, len(x.Devices))
+			fmt.Fprint(h, x.Name, x.Cores, x.MemoryMB, len(x.Gres))
 		}
 	}
 	return h.Sum64()

@@ -126,11 +126,11 @@ func (m *model) node(number int) partition.Node {
 	n := partition.Node{
 		Name:     fmt.Sprintf("n%05d", number),
 		Weight:   m.weight,
-		Declared: partition.Shape{Sockets: 2, CoresPerSocket: m.cores / 2, ThreadsPerCore: 1, CPUs: uint32(m.cores), MemoryMB: m.memoryMB, TmpDiskMB: 1000},
+		Declared: partition.Hardware{Sockets: 2, CoresPerSocket: m.cores / 2, ThreadsPerCore: 1, CPUs: uint32(m.cores), MemoryMB: m.memoryMB, TmpDiskMB: 1000},
 		Features: append([]string{fmt.Sprintf("row%d", block/50)}, m.features...),
 	}
 	for i := range m.gpus {
-		n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: m.gpu, Index: i, File: fmt.Sprintf("/dev/nvidia%d", i)})
+		n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: m.gpu, Index: i, File: fmt.Sprintf("/dev/nvidia%d", i)})
 	}
 	return n
 }
@@ -145,8 +145,8 @@ func book() []accounting.Change {
 			q.Preempt = []string{"spare"}
 		}
 		if name == "low" || name == "capped" {
-			q.PerUser.TRES = accounting.Amounts{{Name: "cpu", Count: 2048}}
-			q.Limits.GrpTRES = accounting.Amounts{{Name: "cpu", Count: 100_000}, {Name: "gres/gpu", Count: 2000}}
+			q.PerUser.TRES = accounting.TRESList{{Name: "cpu", Count: 2048}}
+			q.Limits.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 100_000}, {Name: "gres/gpu", Count: 2000}}
 		}
 		out = append(out, accounting.Change{QOS: q})
 	}
@@ -154,7 +154,7 @@ func book() []accounting.Change {
 		name := fmt.Sprintf("acct%02d", i)
 		own := &accounting.Association{Account: name, Parent: accounting.RootAccount, Shares: 1, QOS: all}
 		if i%2 == 0 {
-			own.Limits.GrpTRES = accounting.Amounts{{Name: "cpu", Count: 40_000}, {Name: "gres/gpu", Count: 600}}
+			own.Limits.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 40_000}, {Name: "gres/gpu", Count: 600}}
 			own.Limits.MaxJobs = accounting.AtMost(500)
 		}
 		out = append(out, accounting.Change{Account: &accounting.Account{Name: name}}, accounting.Change{Assoc: own})
@@ -162,7 +162,7 @@ func book() []accounting.Change {
 	for i := range users {
 		name := fmt.Sprintf("u%03d", i)
 		acct := fmt.Sprintf("acct%02d", i%accounts)
-		out = append(out, accounting.Change{User: &accounting.User{Name: name, Default: acct}},
+		out = append(out, accounting.Change{User: &accounting.User{Name: name, DefaultAccount: acct}},
 			accounting.Change{Assoc: &accounting.Association{Account: acct, User: name, Shares: 1}})
 	}
 	return out
@@ -179,6 +179,6 @@ func (w *World) reserve(r *rand.Rand, n int) {
 		for k := first; k < min(first+size, w.size.Nodes); k++ {
 			v.Nodes = append(v.Nodes, w.ids[k])
 		}
-		w.do(&state.Reservation{Create: true, Value: v})
+		w.do(&state.SetReservation{Create: true, Value: v})
 	}
 }

@@ -29,10 +29,10 @@ func settings() []setting {
 		{"oversubscribe", configured(func(c *partition.Cluster) { c.Partitions[9].OverSubscribe = "FORCE:2" })},
 		{"partition_down", configured(func(c *partition.Cluster) { c.Partitions[0].State = partition.PartitionDown })},
 		{"max_jobs", limited(func(l *accounting.Limits) { l.MaxJobs = accounting.AtMost(5) })},
-		{"grp_cpus", limited(func(l *accounting.Limits) { l.GrpTRES = accounting.Amounts{{Name: "cpu", Count: 300}} })},
-		{"budgets", limited(func(l *accounting.Limits) { l.GrpTRESMins = accounting.Amounts{{Name: "cpu", Count: 1e10}} })},
-		{"maintenance", func(w *World) { w.reserveFor(w.ids, 12, partition.Maint) }},
-		{"magnetic", func(w *World) { w.reserveFor(w.ids[len(w.ids)-5:], 0, partition.Magnetic) }},
+		{"grp_cpus", limited(func(l *accounting.Limits) { l.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 300}} })},
+		{"budgets", limited(func(l *accounting.Limits) { l.GrpTRESMins = accounting.TRESList{{Name: "cpu", Count: 1e10}} })},
+		{"maintenance", func(w *World) { w.reserveFor(w.ids, 12, partition.FlagMaint) }},
+		{"magnetic", func(w *World) { w.reserveFor(w.ids[len(w.ids)-5:], 0, partition.FlagMagnetic) }},
 	}
 }
 
@@ -62,14 +62,14 @@ func limited(change func(*accounting.Limits)) func(*World) {
 			change(&a.Limits)
 			list = append(list, accounting.Change{Assoc: &a})
 		}
-		w.do(&state.Accounting{Seen: registry.Serial, Changes: list})
+		w.do(&state.UpdateRegistry{BaseSerial: registry.Serial, Changes: list})
 	}
 }
 
 // reserveFor reserves nodes for one user, for three days from some hours ahead.
 func (w *World) reserveFor(nodes []job.NodeID, hours job.Time, flag string) {
 	const hour = 3_600_000
-	w.do(&state.Reservation{Create: true, Value: partition.Reservation{Name: "more", Start: w.now + hours*hour, End: w.now + (hours+72)*hour,
+	w.do(&state.SetReservation{Create: true, Value: partition.Reservation{Name: "more", Start: w.now + hours*hour, End: w.now + (hours+72)*hour,
 		Nodes: nodes, Users: []string{"u007"}, Flags: []string{flag}}})
 }
 

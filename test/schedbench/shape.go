@@ -56,15 +56,15 @@ func shape(r *rand.Rand, s *Size) job.Request {
 	case x == 0:
 		q.Licenses = fmt.Sprintf("%s:%d", []string{"matlab", "ansys", "vcs"}[r.IntN(3)], 1+r.IntN(8))
 	case x == 1 && !gpu && part != "old":
-		q.Place.Constraint = "genoa&ib"
+		q.Placement.Constraint = "genoa&ib"
 	case x == 2:
-		q.Place.Constraint = "ib|rome"
+		q.Placement.Constraint = "ib|rome"
 	case x == 3:
-		q.Place.Sharing = job.Exclusive
+		q.Placement.Sharing = job.Exclusive
 	case x == 4 && part == "all":
-		q.Place.Nodes = []string{fmt.Sprintf("n%05d", 1+r.IntN(s.Nodes))}
+		q.Placement.Nodes = []string{fmt.Sprintf("n%05d", 1+r.IntN(s.Nodes))}
 	case x == 5: // one of ten that users do not trust
-		q.Place.Exclude = []string{fmt.Sprintf("n%05d", 1+r.IntN(10)*s.Nodes/10)}
+		q.Placement.Exclude = []string{fmt.Sprintf("n%05d", 1+r.IntN(10)*s.Nodes/10)}
 	}
 	return q
 }

@@ -85,7 +85,7 @@ func (f slurmFiles) cluster(c *partition.Cluster) {
 // nodes adds nodes like n as cloud nodes, which Slurm allocates although no slurmd answers.
 func (f slurmFiles) nodes(names string, n *partition.Node) {
 	gpus := ""
-	if d := n.Gres.Devices; len(d) > 0 {
+	if d := n.GRES.Devices; len(d) > 0 {
 		gpus = fmt.Sprintf(" Gres=gpu:%s:%d", d[0].Type, len(d))
 		f.add("gres.conf", "NodeName=%s Name=gpu Type=%s File=/dev/nvidia[0-%d]", names, d[0].Type, len(d)-1)
 	}
@@ -109,12 +109,12 @@ func sbatchArgs(j *job.Job) string {
 	option(q.Memory.MB > 0, " --mem=%d", q.Memory.MB)
 	option(len(q.Gres.PerNode) > 0, " --gres=%s", q.Gres.PerNode)
 	option(q.Licenses != "", " --licenses=%s", q.Licenses)
-	option(q.Place.Constraint != "", " --constraint=%s", q.Place.Constraint)
-	option(q.Place.Sharing == job.Exclusive, " --exclusive")
-	option(len(q.Place.Nodes) > 0, " --nodelist=%s", strings.Join(q.Place.Nodes, ","))
-	option(len(q.Place.Exclude) > 0, " --exclude=%s", strings.Join(q.Place.Exclude, ","))
+	option(q.Placement.Constraint != "", " --constraint=%s", q.Placement.Constraint)
+	option(q.Placement.Sharing == job.Exclusive, " --exclusive")
+	option(len(q.Placement.Nodes) > 0, " --nodelist=%s", strings.Join(q.Placement.Nodes, ","))
+	option(len(q.Placement.Exclude) > 0, " --exclude=%s", strings.Join(q.Placement.Exclude, ","))
 	option(j.Array.Range != "", " --array=%s", j.Array.Range)
-	option(j.Array.Limit > 0, "%%%d", j.Array.Limit)
+	option(j.Array.Throttle > 0, "%%%d", j.Array.Throttle)
 	if len(j.Deps) > 0 {
 		args += fmt.Sprintf(" --dependency=afterok:%d", j.Deps[0].On)
 	}

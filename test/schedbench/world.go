@@ -41,11 +41,11 @@ func New(s Size) (w *World, err error) {
 	w = &World{size: s, m: state.New(), now: start, rand: rand.New(rand.NewPCG(1, 2))}
 	conf := cluster(s)
 	w.do(&state.Configure{Cluster: conf})
-	w.do(&state.Accounting{Seen: w.m.Snapshot().Registry().Serial, Changes: book()})
+	w.do(&state.UpdateRegistry{BaseSerial: w.m.Snapshot().Registry().Serial, Changes: book()})
 	for i := range conf.Nodes {
 		n := &conf.Nodes[i]
-		w.do(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{Gres: n.Gres}})
-		w.ids = append(w.ids, w.m.Snapshot().NodeNamed(n.Name).ID)
+		w.do(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{GRES: n.GRES}})
+		w.ids = append(w.ids, w.m.Snapshot().NodeByName(n.Name).ID)
 	}
 	w.reserve(w.rand, s.Reservations)
 	for i := range conf.Nodes {
@@ -117,7 +117,7 @@ func (w *World) do(list ...state.Command) []state.Result {
 // fill starts jobs on a node until so many per cent of its cores are held.
 func (w *World) fill(n *partition.Node, id job.NodeID) {
 	cores := int(n.Declared.CPUs)
-	gpus := len(n.Gres.Devices)
+	gpus := len(n.GRES.Devices)
 	free := cores
 	for gpu := 0; free*100 > cores*(100-w.size.Full) && free > 0; {
 		take := min(free, 4+w.rand.IntN(max(1, cores/2)))
@@ -129,8 +129,8 @@ func (w *World) fill(n *partition.Node, id job.NodeID) {
 		spec := gres.Spec(nil)
 		if gpu < gpus {
 			k := min(gpus-gpu, max(1, gpus*take/cores))
-			spec = gres.Spec{{Name: "gpu", Type: n.Gres.Devices[0].Type, Count: uint64(k)}}
-			share.Devices = []job.DeviceShare{{Name: "gpu", Type: n.Gres.Devices[0].Type, Count: uint64(k), Index: bitset.Range(gpu, gpu+k)}}
+			spec = gres.Spec{{Name: "gpu", Type: n.GRES.Devices[0].Type, Count: uint64(k)}}
+			share.Gres = []job.GresShare{{Name: "gpu", Type: n.GRES.Devices[0].Type, Count: uint64(k), Index: bitset.Range(gpu, gpu+k)}}
 			gpu += k
 		}
 		free -= take
@@ -175,7 +175,7 @@ func (w *World) Submit(n int) {
 		case 1:
 			j.Tasks = bitset.Range(0, 10)
 			j.Range = "0-9"
-			j.Limit = uint32(w.rand.IntN(5))
+			j.Throttle = uint32(w.rand.IntN(5))
 		}
 		list = append(list, &state.Submit{Jobs: []state.NewJob{j}})
 		if len(list) == 1000 || i == n-1 {
@@ -217,7 +217,7 @@ func (w *World) end(ids []job.ID) {
 		j := w.Snapshot().Job(id)
 		for k := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[k]
-			rep := state.Report{Job: id, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: w.now}
+			rep := state.AttemptReport{Job: id, Attempt: j.Attempt, Node: s.Name, BootID: "boot", At: w.now}
 			ended, released := rep, rep
 			ended.Ended = s.Node == j.Alloc.BatchNode
 			released.Released = true

@@ -59,7 +59,7 @@ func allocationLines() string {
 		name, words string
 		of          opt.Program
 	}{{"srun", "--test-only", opt.Srun}, {"salloc", "-I1", opt.Salloc}} {
-		for _, o := range opt.OptionHelp(command.of) {
+		for _, o := range opt.Describe(command.of) {
 			if waits(o.Name) {
 				continue
 			}

@@ -31,8 +31,8 @@ func Submits(seed uint64) []Case {
 // options are the lines of sbatch's table that a case can be made of.
 func options() []opt.Option {
 	var out []opt.Option
-	for _, o := range opt.OptionHelp(opt.Sbatch) {
-		if o.Name != "wait" && !o.Own { // that would wait for the end of a job that never starts
+	for _, o := range opt.Describe(opt.Sbatch) {
+		if o.Name != "wait" && !o.Extension { // that would wait for the end of a job that never starts
 			out = append(out, o)
 		}
 	}
@@ -82,7 +82,7 @@ func valueCases(o opt.Option) []Case {
 	if o.Arg == opt.OptionalArg {
 		out = append(out, newCase(names, "--"+o.Name))
 	}
-	if o.Refuse == "" {
+	if o.Unsupported == "" {
 		out = append(out, newCase(names, "--"+o.Name+"="+strings.Repeat("x", 3000)))
 	}
 	return out
@@ -224,7 +224,7 @@ func pairCases(table []opt.Option, seed uint64) []Case {
 	for i, a := range table {
 		for k := i + 1; k < len(table); k++ {
 			b := table[k]
-			if solitary(a.Name) || solitary(b.Name) || a.Refuse != "" && k != i+1 || b.Refuse != "" {
+			if solitary(a.Name) || solitary(b.Name) || a.Unsupported != "" && k != i+1 || b.Unsupported != "" {
 				continue
 			}
 			h := fnv.New64a()

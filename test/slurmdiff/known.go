@@ -129,23 +129,23 @@ func withoutLines(text string, pattern *regexp.Regexp) string {
 // refusedByName: an option of the table that we refuse by its name has no answer
 // like Slurm's.
 func refusedByName(c *Case, got *Answer) string {
-	table := opt.OptionHelp(opt.Sbatch)
+	table := opt.Describe(opt.Sbatch)
 	switch c.Command {
 	case "srun":
-		table = opt.OptionHelp(opt.Srun)
+		table = opt.Describe(opt.Srun)
 	case "salloc":
-		table = opt.OptionHelp(opt.Salloc)
+		table = opt.Describe(opt.Salloc)
 	}
 	for _, o := range table {
 		if !slices.Contains(c.Options, o.Name) || got.Code != 1 {
 			continue
 		}
-		if o.Refuse != "" && strings.Contains(got.Stderr, "--"+o.Name+" is not supported: ") {
-			return "refused: " + o.Refuse
+		if o.Unsupported != "" && strings.Contains(got.Stderr, "--"+o.Name+" is not supported: ") {
+			return "refused: " + o.Unsupported
 		}
-		for _, v := range o.Never {
+		for _, v := range o.Rejected {
 			if strings.Contains(strings.ToLower(got.Stderr), "--"+o.Name+"="+strings.ToLower(v.Value)+" is not supported: ") {
-				return "refused: " + v.Instead
+				return "refused: " + v.Hint
 			}
 		}
 	}

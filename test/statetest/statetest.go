@@ -25,7 +25,7 @@ func Apply(t testing.TB, m *state.Machine, commands ...state.Command) []state.Re
 
 // SubmitPending submits n jobs to the partition "main", each in its own entry, and returns their
 // IDs.
-func Waiting(t testing.TB, m *state.Machine, n int) []job.ID {
+func SubmitPending(t testing.TB, m *state.Machine, n int) []job.ID {
 	t.Helper()
 	var ids []job.ID
 	for range n {

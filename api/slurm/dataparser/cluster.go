@@ -17,71 +17,71 @@ func decimal[N ~uint8 | ~uint16 | ~uint32 | ~uint64](n N) string {
 
 // WriteMeta writes the trailer of every document: the metadata about the client and its command,
 // and the lists of errors and warnings.
-func Meta(w *Writer, cluster, user, group string, command, errors, warnings []string) {
+func WriteMeta(w *Writer, cluster, user, group string, command, errors, warnings []string) {
 	major, rest, _ := strings.Cut(api.SlurmVersion, ".")
 	minor, micro, _ := strings.Cut(rest, ".")
 	w.Map("meta", func() {
 		w.Map("plugin", func() {
-			w.Text("type", "")
-			w.Text("name", "")
-			w.Text("data_parser", "data_parser/v0.0.45")
-			w.Text("accounting_storage", "accounting_storage/muster")
+			w.String("type", "")
+			w.String("name", "")
+			w.String("data_parser", "data_parser/v0.0.45")
+			w.String("accounting_storage", "accounting_storage/muster")
 		})
 		w.Map("client", func() {
-			w.Text("source", "")
-			w.Text("user", user)
-			w.Text("group", group)
+			w.String("source", "")
+			w.String("user", user)
+			w.String("group", group)
 		})
-		w.Texts("command", command)
+		w.Strings("command", command)
 		w.Map("slurm", func() {
 			w.Map("version", func() {
-				w.Text("major", major)
-				w.Text("micro", micro)
-				w.Text("minor", minor)
+				w.String("major", major)
+				w.String("micro", micro)
+				w.String("minor", minor)
 			})
-			w.Text("release", api.SlurmVersion)
-			w.Text("cluster", cluster)
+			w.String("release", api.SlurmVersion)
+			w.String("cluster", cluster)
 		})
 	})
 	w.List("errors", func() {
 		for _, e := range errors {
 			w.Map("", func() {
-				w.Text("description", e)
+				w.String("description", e)
 				w.Int("error_number", 1)
-				w.Text("error", e)
-				w.Text("source", "")
+				w.String("error", e)
+				w.String("source", "")
 			})
 		}
 	})
 	w.List("warnings", func() {
 		for _, text := range warnings {
 			w.Map("", func() {
-				w.Text("description", text)
-				w.Text("source", "data_parser")
+				w.String("description", text)
+				w.String("source", "data_parser")
 			})
 		}
 	})
 }
 
 // WriteNodes writes nodes in the format of scontrol show node --json.
-func Nodes(w *Writer, list *api.NodeList) {
+func WriteNodes(w *Writer, list *api.NodeList) {
 	w.List("nodes", func() {
 		for i := range list.Nodes {
 			w.Map("", func() { writeNode(w, &list.Nodes[i]) })
 		}
 	})
-	w.Set("last_update", list.Now.Unix())
+	w.SetNumber("last_update", list.Now.Unix())
 }
 
 func writeNode(w *Writer, n *api.NodeRecord) {
 	s := &n.Shape
-	w.Text("architecture", n.Arch)
-	w.Text("burstbuffer_network_address", "")
+	w.String("architecture", n.Arch)
+	w.String("burstbuffer_network_address", "")
 	w.Int("boards", int64(max(s.Boards, 1)))
-	w.Set("boot_time", n.BootTime.Unix())
-	w.Set("tls_cert_last_renewal", 0)
+	w.SetNumber("boot_time", n.BootTime.Unix())
+	w.SetNumber("tls_cert_last_renewal", 0)
 	w.List("cert_flags", func() {})
-	w.Text("cluster_name", "")
+	w.String("cluster_name", "")
 	w.Int("cores", int64(s.CoresPerSocket))
 	w.Int("specialized_cores", int64(s.CoreSpec))
 	w.Int("cpu_binding", 0)
@@ -89,99 +89,99 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Number("free_mem", n.HasLive, false, int64(n.FreeMemory))
 	w.Int("cpus", int64(s.CPUs))
 	w.Int("effective_cpus", int64(s.CPUs)-int64(s.CoreSpec)*int64(s.ThreadsPerCore))
-	w.Text("specialized_cpus", "")
+	w.String("specialized_cpus", "")
 	w.Map("energy", func() {
 		w.Int("average_watts", 0)
 		w.Int("base_consumed_energy", 0)
 		w.Int("consumed_energy", 0)
-		w.Set("current_watts", 0)
+		w.SetNumber("current_watts", 0)
 		w.Int("previous_consumed_energy", 0)
 		w.Int("last_collected", 0)
 	})
-	w.Text("extra", n.Extra)
-	w.Texts("features", n.Features)
-	w.Texts("active_features", format.ActiveFeatures(n))
-	w.Text("gpu_spec", "")
-	w.Text("gres", format.NodeGres(n))
-	w.Text("gres_drained", "N/A")
-	w.Text("gres_used", format.NodeGresUsed(n))
-	w.Text("instance_id", "")
-	w.Text("instance_type", "")
-	w.Set("last_busy", n.LastBusy.Unix())
-	w.Text("mcs_label", "")
+	w.String("extra", n.Extra)
+	w.Strings("features", n.Features)
+	w.Strings("active_features", format.ActiveFeatures(n))
+	w.String("gpu_spec", "")
+	w.String("gres", format.NodeGres(n))
+	w.String("gres_drained", "N/A")
+	w.String("gres_used", format.NodeGresUsed(n))
+	w.String("instance_id", "")
+	w.String("instance_type", "")
+	w.SetNumber("last_busy", n.LastBusy.Unix())
+	w.String("mcs_label", "")
 	w.Int("specialized_memory", int64(s.MemSpecMB))
-	w.Text("name", n.Name)
-	w.Texts("next_state_after_reboot", []string{"INVALID"})
-	w.Text("address", n.Address)
-	w.Text("hostname", orDefault(n.HostName, n.Name))
-	w.Texts("state", format.NodeStateWords(n.Base, n.Flags))
-	w.Text("operating_system", n.OS)
-	w.Text("owner", n.Owner)
-	w.Texts("partitions", n.Partitions)
+	w.String("name", n.Name)
+	w.Strings("next_state_after_reboot", []string{"INVALID"})
+	w.String("address", n.Address)
+	w.String("hostname", orDefault(n.HostName, n.Name))
+	w.Strings("state", format.NodeStateNameList(n.Base, n.Flags))
+	w.String("operating_system", n.OS)
+	w.String("owner", n.Owner)
+	w.Strings("partitions", n.Partitions)
 	w.Int("port", int64(n.Port))
 	w.Int("real_memory", int64(s.MemoryMB))
 	w.Int("res_cores_per_gpu", 0)
-	w.Text("comment", n.Comment)
-	w.Text("reason", n.Reason)
-	w.Set("reason_changed_at", n.ReasonAt.Unix())
-	w.Text("reason_set_by_user", n.ReasonBy)
-	w.Set("resume_after", 0)
-	w.Text("reservation", n.Reservation)
+	w.String("comment", n.Comment)
+	w.String("reason", n.Reason)
+	w.SetNumber("reason_changed_at", n.ReasonAt.Unix())
+	w.String("reason_set_by_user", n.ReasonBy)
+	w.SetNumber("resume_after", 0)
+	w.String("reservation", n.Reservation)
 	w.Number("suspend_time", false, true, 0)
 	w.Int("alloc_memory", int64(n.Used.MemoryMB))
 	w.Int("alloc_cpus", int64(n.Used.CPUs))
 	w.Int("alloc_idle_cpus", int64(s.CPUs)-int64(n.Used.CPUs))
 	used := n.Used
 	used.Billing = 0
-	w.Text("tres_used", string(slurm.AppendTRES(nil, &used, slurm.Exact)))
-	w.Set("slurmd_start_time", n.Started.Unix())
+	w.String("tres_used", string(slurm.AppendTRES(nil, &used, slurm.AutoExact)))
+	w.SetNumber("slurmd_start_time", n.Started.Unix())
 	w.Int("sockets", int64(s.Sockets))
 	w.Int("threads", int64(s.ThreadsPerCore))
 	w.Int("temporary_disk", int64(s.TmpDiskMB))
 	w.Int("weight", int64(n.Weight))
-	w.Text("topology", "")
+	w.String("topology", "")
 	all := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs)}
 	for _, g := range n.Gres {
 		all.Gres = append(all.Gres, gres.Item{Name: g.Name, Count: g.Count})
 	}
-	w.Text("tres", string(slurm.AppendTRES(nil, &all, slurm.Exact)))
-	w.Text("version", n.Version)
+	w.String("tres", string(slurm.AppendTRES(nil, &all, slurm.AutoExact)))
+	w.String("version", n.Version)
 }
 
 // WritePartitions writes partitions in the format of scontrol show partition --json.
-func Partitions(w *Writer, now job.Time, list *api.PartitionList) {
+func WritePartitions(w *Writer, now job.Time, list *api.PartitionList) {
 	w.List("partitions", func() {
 		for i := range list.Partitions {
 			w.Map("", func() { writePartition(w, &list.Partitions[i]) })
 		}
 	})
-	w.Set("last_update", now.Unix())
+	w.SetNumber("last_update", now.Unix())
 }
 
 func writePartition(w *Writer, p *api.PartitionRecord) {
 	join := func(list []string) string { return strings.Join(list, ",") }
 	w.Map("nodes", func() {
-		w.Text("allowed_allocation", "")
-		w.Text("configured", p.Nodes)
+		w.String("allowed_allocation", "")
+		w.String("configured", p.Nodes)
 		w.Int("total", int64(p.Total.Nodes))
 	})
 	w.Map("accounts", func() {
-		w.Text("allowed", join(p.AllowAccounts))
-		w.Text("deny", join(p.DenyAccounts))
+		w.String("allowed", join(p.AllowAccounts))
+		w.String("deny", join(p.DenyAccounts))
 	})
-	w.Map("groups", func() { w.Text("allowed", join(p.AllowGroups)) })
+	w.Map("groups", func() { w.String("allowed", join(p.AllowGroups)) })
 	w.Map("qos", func() {
-		w.Text("allowed", join(p.AllowQOS))
-		w.Text("deny", join(p.DenyQOS))
-		w.Text("assigned", p.QOS)
+		w.String("allowed", join(p.AllowQOS))
+		w.String("deny", join(p.DenyQOS))
+		w.String("assigned", p.QOS)
 	})
-	w.Text("alternate", p.Alternate)
+	w.String("alternate", p.Alternate)
 	w.Map("tres", func() {
-		w.Text("billing_weights", "")
-		w.Text("configured", string(slurm.AppendTRES(nil, &p.Total, slurm.Exact)))
+		w.String("billing_weights", "")
+		w.String("configured", string(slurm.AppendTRES(nil, &p.Total, slurm.AutoExact)))
 	})
-	w.Text("cluster", "")
-	w.Texts("select_type", []string{"NONE"})
+	w.String("cluster", "")
+	w.Strings("select_type", []string{"NONE"})
 	w.Map("cpus", func() {
 		w.List("task_binding", func() {})
 		w.Int("total", int64(p.Total.CPUs))
@@ -189,9 +189,9 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Map("defaults", func() {
 		writeMemoryLimit(w, p.DefMemory)
 		writeTimeLimit(w, "time", p.DefaultTime)
-		w.Text("job", "")
+		w.String("job", "")
 	})
-	w.Texts("flags", partitionFlags(p))
+	w.Strings("flags", partitionFlags(p))
 	w.Map("partition", func() {
 		exclusive := "NO"
 		switch p.OverSubscribe {
@@ -200,19 +200,19 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		case "USER":
 			exclusive = "USER"
 		}
-		w.Text("exclusive", exclusive)
-		w.Text("oversubscribe", orDefault(p.OverSubscribe, "NO"))
-		w.Texts("state", []string{p.State})
+		w.String("exclusive", exclusive)
+		w.String("oversubscribe", orDefault(p.OverSubscribe, "NO"))
+		w.Strings("state", []string{p.State})
 	})
 	w.Int("grace_time", int64(p.GraceTime))
 	writePartitionLimits(w, p)
-	w.Text("name", p.Name)
+	w.String("name", p.Name)
 	sets := ""
 	if strings.EqualFold(p.NodeList, "ALL") {
 		sets = "ALL"
 	}
-	w.Text("node_sets", sets)
-	w.Texts("preempt_mode", []string{"CLUSTER_GLOBAL"})
+	w.String("node_sets", sets)
+	w.Strings("preempt_mode", []string{"CLUSTER_GLOBAL"})
 	w.Map("priority", func() {
 		w.Int("job_factor", int64(p.JobFactor))
 		w.Int("tier", int64(p.PriorityTier))
@@ -221,7 +221,7 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		w.Number("resume", false, false, 0)
 		w.Number("suspend", false, false, 0)
 	})
-	w.Text("topology", "")
+	w.String("topology", "")
 	w.Number("suspend_time", false, false, 0)
 }
 
@@ -269,42 +269,42 @@ func partitionFlags(p *api.PartitionRecord) []string {
 }
 
 // WriteReservations writes reservations in the format of scontrol show reservation --json.
-func Reservations(w *Writer, list *api.ReservationList) {
+func WriteReservations(w *Writer, list *api.ReservationList) {
 	w.List("reservations", func() {
 		for i := range list.Reservations {
 			r := &list.Reservations[i]
 			w.Map("", func() {
-				w.Text("accounts", strings.Join(r.Accounts, ","))
-				w.Text("burst_buffer", "")
+				w.String("accounts", strings.Join(r.Accounts, ","))
+				w.String("burst_buffer", "")
 				w.Int("core_count", int64(r.Cores))
 				w.List("core_specializations", func() {})
-				w.Set("end_time", r.End.Unix())
-				w.Text("features", r.Features)
+				w.SetNumber("end_time", r.End.Unix())
+				w.String("features", r.Features)
 				flags, purge := reservationFlags(r.Flags)
-				w.Texts("flags", flags)
-				w.Text("groups", "")
-				w.Text("licenses", format.Licenses(r.Licenses))
+				w.Strings("flags", flags)
+				w.String("groups", "")
+				w.String("licenses", format.Licenses(r.Licenses))
 				w.Int("max_start_delay", int64(r.MaxStartDelay))
-				w.Text("name", r.Name)
+				w.String("name", r.Name)
 				w.Int("node_count", int64(r.NodeCount))
-				w.Text("node_list", r.Nodes)
-				w.Text("partition", r.Partition)
+				w.String("node_list", r.Nodes)
+				w.String("partition", r.Partition)
 				w.Map("purge_completed", func() { w.Number("time", purge != 0, false, purge) })
-				w.Set("start_time", r.Start.Unix())
-				w.Text("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, Gres: r.Gres}, slurm.Plain)))
-				w.Text("users", strings.Join(r.Users, ","))
+				w.SetNumber("start_time", r.Start.Unix())
+				w.String("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, Gres: r.Gres}, slurm.NoUnit)))
+				w.String("users", strings.Join(r.Users, ","))
 			})
 		}
 	})
-	w.Set("last_update", list.Now.Unix())
+	w.SetNumber("last_update", list.Now.Unix())
 }
 
 // WriteLicenses writes licenses in the format of scontrol show licenses --json.
-func Licenses(w *Writer, list *api.LicenseList) {
+func WriteLicenses(w *Writer, list *api.LicenseList) {
 	w.List("licenses", func() {
 		for _, l := range list.Licenses {
 			w.Map("", func() {
-				w.Text("LicenseName", l.Name)
+				w.String("LicenseName", l.Name)
 				w.Int("Total", int64(l.Total))
 				w.Int("Used", int64(l.Used))
 				w.Int("Free", int64(l.Total)-int64(min(l.Used, l.Total)))
@@ -313,7 +313,7 @@ func Licenses(w *Writer, list *api.LicenseList) {
 				w.Int("LastConsumed", 0)
 				w.Int("LastDeficit", 0)
 				w.Int("LastUpdate", 0)
-				w.Text("Nodes", "")
+				w.String("Nodes", "")
 			})
 		}
 	})
@@ -321,15 +321,15 @@ func Licenses(w *Writer, list *api.LicenseList) {
 
 // WritePing writes the controllers' status in the format of scontrol ping --json. micros is the
 // round-trip time in microseconds.
-func Ping(w *Writer, p *api.PingReply, micros int64) {
+func WritePing(w *Writer, p *api.PingReply, micros int64) {
 	w.List("pings", func() {
 		for _, c := range p.Controllers {
 			w.Map("", func() {
-				w.Text("hostname", orDefault(c.Name, c.Address))
+				w.String("hostname", orDefault(c.Name, c.Address))
 				w.Bool("responding", c.Up)
 				w.Int("latency", micros)
 				w.Bool("primary", c.Leader)
-				w.Text("status", "No error")
+				w.String("status", "No error")
 			})
 		}
 	})

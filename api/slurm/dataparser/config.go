@@ -51,7 +51,7 @@ VSizeFactor# WaitTime# X11Parameters*
 `
 
 // WriteConfig writes the configuration in the format of scontrol show config --json.
-func Config(w *Writer, c *api.ConfigReply) {
+func WriteConfig(w *Writer, c *api.ConfigReply) {
 	values := make(map[string]string, len(c.Pairs))
 	for _, p := range c.Pairs {
 		if strings.HasPrefix(p.Key, "SlurmctldHost[") {
@@ -74,8 +74,8 @@ func Config(w *Writer, c *api.ConfigReply) {
 		w.Int("HashValue", 0)
 		next, known := values["next_job_id"]
 		w.Number("NEXT_JOB_ID", known, false, leadingNumber(next))
-		w.Text("SLURM_CONF", "")
-		w.Text("SLURM_VERSION", api.SlurmVersion)
+		w.String("SLURM_CONF", "")
+		w.String("SLURM_VERSION", api.SlurmVersion)
 	})
 }
 
@@ -92,18 +92,18 @@ func writeSetting(w *Writer, name, kind, value string) {
 		})
 	case name == "SlurmUser" || name == "SlurmdUser":
 		user, _, _ := strings.Cut(value, "(")
-		w.Text(name, user)
+		w.String(name, user)
 	case kind == "#":
 		w.Int(name, leadingNumber(value))
 	case kind == "?":
 		w.Bool(name, value == "1" || strings.EqualFold(value, "yes"))
 	case kind == "*":
-		w.Texts(name, splitConfigList(value))
+		w.Strings(name, splitConfigList(value))
 	case kind == "!":
 		n, err := strconv.ParseInt(value, 10, 64)
 		w.Number(name, err == nil, value == "UNLIMITED" || value == "INFINITE", n)
 	default:
-		w.Text(name, value)
+		w.String(name, value)
 	}
 }
 
@@ -112,8 +112,8 @@ func writeControllers(w *Writer, list string) {
 	for _, c := range splitConfigList(strings.TrimPrefix(list, ",")) {
 		name, address, _ := strings.Cut(strings.TrimSuffix(c, ")"), "(")
 		w.Map("", func() {
-			w.Text("address", address)
-			w.Text("machine", name)
+			w.String("address", address)
+			w.String("machine", name)
 		})
 	}
 }

@@ -22,10 +22,10 @@ func testJobs() *api.JobList {
 			Nodes: "n1", BatchHost: "n1", Times: job.Times{Submit: 1_700_000_000_000, Start: 1_700_000_010_000, End: 1_700_000_610_000, Limit: 10},
 			Count: api.JobCount{Nodes: 1, CPUs: 2, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
 			Request: &job.Request{Comment: "x", Batch: job.Batch{WorkDir: "/home/bob"}}, End: &job.Result{},
-			Asked: api.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, Gres: []gres.Item{{Name: "gpu", Count: 1}}},
-			Alloc: &job.Allocation{CPUs: 2, Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200}}},
+			Requested: api.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, Gres: []gres.Item{{Name: "gpu", Count: 1}}},
+			Alloc:     &job.Allocation{CPUs: 2, Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200}}},
 		},
-		{ID: 14, Array: api.JobArray{JobID: 14, Waiting: "1-3"}, State: job.Pending, Reason: job.ReasonPriority},
+		{ID: 14, Array: api.JobArray{JobID: 14, Pending: "1-3"}, State: job.Pending, Reason: job.ReasonPriority},
 	}}
 }
 
@@ -34,7 +34,7 @@ func document(t *testing.T, yaml bool, fill func(*Writer)) string {
 	var text strings.Builder
 	w := NewWriter(&text, yaml)
 	fill(w)
-	Meta(w, "test", "root", "0", []string{"squeue", "--json"}, nil, nil)
+	WriteMeta(w, "test", "root", "0", []string{"squeue", "--json"}, nil, nil)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -47,21 +47,23 @@ func TestDocumentsParse(t *testing.T) {
 	node := api.NodeRecord{Name: "n1", Base: api.NodeIdle, Flags: api.NodeDrain, Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, Partitions: []string{"debug"}}
 	part := api.PartitionRecord{Name: "debug", State: "UP", MaxTime: job.Unlimited, Default: true}
 	for key, fill := range map[string]func(*Writer){
-		"jobs":       func(w *Writer) { JobsOf(w, jobs) },
-		"nodes":      func(w *Writer) { Nodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
-		"partitions": func(w *Writer) { Partitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },
+		"jobs":       func(w *Writer) { WriteJobList(w, jobs) },
+		"nodes":      func(w *Writer) { WriteNodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
+		"partitions": func(w *Writer) { WritePartitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },
 		"reservations": func(w *Writer) {
-			Reservations(w, &api.ReservationList{Reservations: []api.ReservationRecord{{Name: "r"}}})
+			WriteReservations(w, &api.ReservationList{Reservations: []api.ReservationRecord{{Name: "r"}}})
 		},
-		"licenses": func(w *Writer) { Licenses(w, &api.LicenseList{Licenses: []api.LicenseRecord{{Name: "foo", Total: 4}}}) },
-		"pings":    func(w *Writer) { Ping(w, &api.PingReply{Controllers: []api.ControllerRecord{{Name: "c1"}}}, 5) },
+		"licenses": func(w *Writer) {
+			WriteLicenses(w, &api.LicenseList{Licenses: []api.LicenseRecord{{Name: "foo", Total: 4}}})
+		},
+		"pings": func(w *Writer) { WritePing(w, &api.PingReply{Controllers: []api.ControllerRecord{{Name: "c1"}}}, 5) },
 		"sinfo": func(w *Writer) {
-			NodeGroups(w, []*format.NodeGroup{{Part: &part, Nodes: []*api.NodeRecord{&node}}, {Part: &part}})
+			WriteNodeGroups(w, []*format.NodeGroup{{Part: &part, Nodes: []*api.NodeRecord{&node}}, {Part: &part}})
 		},
 		"slurm_conf": func(w *Writer) {
-			Config(w, &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "KillWait", Value: "5 sec"}}})
+			WriteConfig(w, &api.ConfigReply{Pairs: []api.ConfigPair{{Key: "KillWait", Value: "5 sec"}}})
 		},
-		"statistics": func(w *Writer) { Stats(w, &api.StatsReply{}) },
+		"statistics": func(w *Writer) { WriteStats(w, &api.StatsReply{}) },
 	} {
 		text := document(t, false, fill)
 		var d map[string]any
@@ -99,7 +101,7 @@ func TestJobValues(t *testing.T) {
 			}
 		}
 	}
-	text := document(t, false, func(w *Writer) { JobsOf(w, testJobs()) })
+	text := document(t, false, func(w *Writer) { WriteJobList(w, testJobs()) })
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +131,7 @@ func TestAccountingValues(t *testing.T) {
 			}
 		}
 	}
-	text := document(t, false, func(w *Writer) { Accounting(w, testJobs()) })
+	text := document(t, false, func(w *Writer) { WriteAccounting(w, testJobs()) })
 	if err := json.Unmarshal([]byte(text), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +141,7 @@ func TestAccountingValues(t *testing.T) {
 }
 
 func TestYAML(t *testing.T) {
-	text := document(t, true, func(w *Writer) { JobsOf(w, testJobs()) })
+	text := document(t, true, func(w *Writer) { WriteJobList(w, testJobs()) })
 	for _, want := range []string{
 		"%YAML 1.1\n--- !!map\n!!str jobs: !!seq\n- !!map\n  !!str account: !!str bio\n  !!str accrue_time: !!map\n    !!str set: !!bool true\n",
 		"\n  !!str admin_comment: !!str\n", "\n  !!str job_size_str: !!seq []\n", "\n    !!str number: !!float 2.000000\n",
@@ -159,7 +161,7 @@ func TestWriteJobs_OrdersParts(t *testing.T) {
 		for _, bad := range []int{parts, 7} {
 			var text strings.Builder
 			w := NewWriter(&text, yaml)
-			err := Jobs(w, parts, func(i int) (*api.JobList, error) {
+			err := WriteJobs(w, parts, func(i int) (*api.JobList, error) {
 				list := &api.JobList{Jobs: make([]api.JobRecord, jobsPerPart)}
 				for k := range list.Jobs {
 					list.Jobs[k].ID = job.ID(1000 + i*jobsPerPart + k)
@@ -189,7 +191,7 @@ func TestWriteJobs_OrdersParts(t *testing.T) {
 
 func TestWriteReservations_SplitsPurgeComp(t *testing.T) {
 	list := &api.ReservationList{Reservations: []api.ReservationRecord{{Flags: []string{"PURGE_COMP=00:05:00"}}}}
-	text := strings.Join(strings.Fields(document(t, false, func(w *Writer) { Reservations(w, list) })), "")
+	text := strings.Join(strings.Fields(document(t, false, func(w *Writer) { WriteReservations(w, list) })), "")
 	for _, want := range []string{`"flags":["PURGE_COMP"]`, `"purge_completed":{"time":{"set":true,"infinite":false,"number":300}}`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("missing %s in %s", want, text)

@@ -24,21 +24,21 @@ func TestKeysMatchSlurm(t *testing.T) {
 	node := fullNode()
 	part := fullPartition()
 	for name, fill := range map[string]func(*Writer){
-		"jobs":       func(w *Writer) { JobsOf(w, jobs) },
-		"accounting": func(w *Writer) { Accounting(w, jobs) },
-		"steps":      func(w *Writer) { Steps(w, jobs, func(*job.Step) bool { return true }) },
-		"nodes":      func(w *Writer) { Nodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
-		"partitions": func(w *Writer) { Partitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },
+		"jobs":       func(w *Writer) { WriteJobList(w, jobs) },
+		"accounting": func(w *Writer) { WriteAccounting(w, jobs) },
+		"steps":      func(w *Writer) { WriteSteps(w, jobs, func(*job.Step) bool { return true }) },
+		"nodes":      func(w *Writer) { WriteNodes(w, &api.NodeList{Nodes: []api.NodeRecord{node}}) },
+		"partitions": func(w *Writer) { WritePartitions(w, 1000, &api.PartitionList{Partitions: []api.PartitionRecord{part}}) },
 		"reservations": func(w *Writer) {
-			Reservations(w, &api.ReservationList{Reservations: []api.ReservationRecord{{Name: "r", Flags: []string{"SPEC_NODES"}}}})
+			WriteReservations(w, &api.ReservationList{Reservations: []api.ReservationRecord{{Name: "r", Flags: []string{"SPEC_NODES"}}}})
 		},
-		"pings": func(w *Writer) { Ping(w, &api.PingReply{Controllers: []api.ControllerRecord{{Name: "c1"}}}, 5) },
+		"pings": func(w *Writer) { WritePing(w, &api.PingReply{Controllers: []api.ControllerRecord{{Name: "c1"}}}, 5) },
 		"sinfo": func(w *Writer) {
-			NodeGroups(w, []*format.NodeGroup{{Part: &part, Nodes: []*api.NodeRecord{&node}}})
+			WriteNodeGroups(w, []*format.NodeGroup{{Part: &part, Nodes: []*api.NodeRecord{&node}}})
 		},
-		"config": func(w *Writer) { Config(w, fullConfig()) },
+		"config": func(w *Writer) { WriteConfig(w, fullConfig()) },
 		"statistics": func(w *Writer) {
-			Stats(w, &api.StatsReply{Calls: []api.StatsCall{{Method: "job.list", Count: 2, Sum: 5}}, Users: []api.StatsUser{{User: "bob"}}})
+			WriteStats(w, &api.StatsReply{Calls: []api.StatsCall{{Method: "job.list", Count: 2, Sum: 5}}, Users: []api.StatsUser{{User: "bob"}}})
 		},
 		"accounts":     func(w *Writer) { fullTables().Write(w, "account") },
 		"associations": func(w *Writer) { fullTables().Write(w, "association") },
@@ -48,7 +48,7 @@ func TestKeysMatchSlurm(t *testing.T) {
 		"users":        func(w *Writer) { fullTables().Write(w, "user") },
 		"wckeys":       func(w *Writer) { fullTables().Write(w, "wckey") },
 		"shares": func(w *Writer) {
-			Shares(w, newTable("account physics", "user alice", "tresseconds cpu=60", "tresrunseconds cpu=9", "grptresmins cpu=5", "normshares 0.5"))
+			WriteShares(w, newTable("account physics", "user alice", "tresseconds cpu=60", "tresrunseconds cpu=9", "grptresmins cpu=5", "normshares 0.5"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,9 +124,9 @@ func collectTypes(into map[string]string, path string, value any) {
 func fullJobs() *api.JobList {
 	list := testJobs()
 	r := &list.Jobs[0]
-	share := job.Share{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200, Cores: bitset.Of(1), Devices: []job.DeviceShare{{Name: "gpu", Count: 1}}}
+	share := job.Share{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200, Cores: bitset.Of(1), Gres: []job.GresShare{{Name: "gpu", Count: 1}}}
 	r.Alloc = &job.Allocation{CPUs: 2, Nodes: []job.Share{share}}
-	r.Used = r.Asked
+	r.Used = r.Requested
 	r.Deps = "afterok:3(unfulfilled)"
 	r.Steps = []job.Step{{ID: 0, Name: "step", State: job.Running, Start: r.Times.Start, Nodes: []job.NodeID{1}, Tasks: 2, CPUs: 2}}
 	return list
@@ -144,12 +144,12 @@ func newTable(pairs ...string) *api.Table {
 }
 
 // fullTables returns tables that give every list in the output an element.
-func fullTables() *Book {
+func fullTables() *AccountingTables {
 	var amounts []string
 	for name := range strings.FieldsSeq("grptres grptresmins grptresrunmins maxtres maxtresmins maxtrespernode maxtrespu maxtrespa maxtresrunminspa maxtresrunminspu mintres tres") {
 		amounts = append(amounts, name+" cpu=4,gres/gpu=1")
 	}
-	return &Book{
+	return &AccountingTables{
 		Accounts: newTable("account physics", "coord bob"), Users: newTable("user alice", "adminlevel None", "coord physics"), WCKeys: newTable("wckey w"),
 		Assocs:   newTable(append(amounts, "account physics", "user alice", "qos normal,high", "maxwall 1-00:00:00")...),
 		Clusters: newTable(append(amounts, "cluster c")...), TRES: newTable("type cpu", "id 1"),

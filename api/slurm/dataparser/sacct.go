@@ -9,7 +9,7 @@ import (
 )
 
 // WriteAccounting writes jobs in the format of sacct --json.
-func Accounting(w *Writer, list *api.JobList) {
+func WriteAccounting(w *Writer, list *api.JobList) {
 	w.List("jobs", func() {
 		for i := range list.Jobs {
 			w.Map("", func() { writeAcctJob(w, list, &list.Jobs[i]) })
@@ -28,67 +28,67 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 		end = new(job.Result)
 	}
 	writeAcctIdentity(w, list, r, q)
-	writeExitCode(w, "derived_exit_code", end.Derived, end.DerivedSig)
+	writeExitCode(w, "derived_exit_code", end.DerivedExitCode, end.DerivedSignal)
 	writeAcctTimes(w, list, r)
-	w.Text("exclusive", format.Exclusive(q))
+	w.String("exclusive", format.Exclusive(q))
 	code, signal := format.AcctExit(r)
 	writeExitCode(w, "exit_code", code, signal)
-	w.Text("extra", q.Extra)
-	w.Text("failed_node", end.FailedNode)
+	w.String("extra", q.Extra)
+	w.String("failed_node", end.FailedNode)
 	w.List("flags", func() {
 		if r.Times.Start != 0 && r.State != job.Pending {
-			w.Text("", "START_RECEIVED")
+			w.String("", "START_RECEIVED")
 		}
 	})
-	w.Text("group", r.Owner.Group)
+	w.String("group", r.Owner.Group)
 	w.Map("het", func() {
 		w.Int("job_id", int64(r.Het.Leader))
 		w.Number("job_offset", r.Het.Leader != 0, false, int64(r.Het.Offset))
 	})
 	w.Int("job_id", int64(r.ID))
-	w.Text("name", r.Name)
-	w.Text("licenses", q.Licenses)
-	w.Map("mcs", func() { w.Text("label", "") })
-	w.Text("nodes", orDefault(r.Nodes, "None assigned"))
-	w.Text("oversubscribe", format.OverSubscribe(q))
-	w.Text("partition", r.Partition)
+	w.String("name", r.Name)
+	w.String("licenses", q.Licenses)
+	w.Map("mcs", func() { w.String("label", "") })
+	w.String("nodes", orDefault(r.Nodes, "None assigned"))
+	w.String("oversubscribe", format.OverSubscribe(q))
+	w.String("partition", r.Partition)
 	w.Bool("hold", r.Held != job.NotHeld)
-	w.Set("priority", int64(r.Priority))
-	w.Text("qos", r.QOS)
-	w.Text("qosreq", q.QOS)
+	w.SetNumber("priority", int64(r.Priority))
+	w.String("qos", r.QOS)
+	w.String("qosreq", q.QOS)
 	writeAcctRequired(w, r)
-	w.Text("kill_request_user", killRequestUser(w, end.By, end.ByUser))
+	w.String("kill_request_user", killRequestUser(w, end.CancelledBy, end.UserCancelled))
 	w.Int("restart_cnt", int64(max(1, r.Attempt)-1))
 	w.Map("reservation", func() {
 		w.Int("id", 0)
-		w.Text("name", r.Reservation)
-		w.Text("requested", q.Reservation)
+		w.String("name", r.Reservation)
+		w.String("requested", q.Reservation)
 	})
-	w.Text("script", "")
-	w.Int("segment_size", int64(q.Place.Segment))
-	w.Text("original_sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	w.String("script", "")
+	w.Int("segment_size", int64(q.Placement.Segment))
+	w.String("original_sluid", string(format.AppendSLUID(nil, r.SLUID)))
 	writeAcctFiles(w, r)
 	w.Map("state", func() {
-		w.Texts("current", job.Words(r.State, r.Flags))
-		w.Text("reason", format.AcctReason(r))
+		w.Strings("current", job.StateNames(r.State, r.Flags))
+		w.String("reason", format.AcctReason(r))
 	})
 	w.List("steps", func() {
 		for _, s := range format.Steps(r) {
 			w.Map("", func() { writeAcctStep(w, list, r, &s) })
 		}
 	})
-	w.Text("submit_line", q.SubmitLine)
+	w.String("submit_line", q.SubmitLine)
 	w.Map("tres", func() {
 		writeResources(w, "allocated", &r.Used)
-		writeResources(w, "requested", &r.Asked)
+		writeResources(w, "requested", &r.Requested)
 	})
-	w.Text("used_gres", "")
-	w.Text("user", r.Owner.User)
+	w.String("used_gres", "")
+	w.String("user", r.Owner.User)
 	w.Map("wckey", func() {
-		w.Text("wckey", q.WCKey)
+		w.String("wckey", q.WCKey)
 		w.List("flags", func() {})
 	})
-	w.Text("working_directory", q.Batch.WorkDir)
+	w.String("working_directory", q.Batch.WorkDir)
 }
 
 // killRequestUser returns the name of the user who canceled a job or step, or "" if known is
@@ -105,11 +105,11 @@ func killRequestUser(w *Writer, uid uint32, known bool) string {
 
 // writeAcctIdentity writes a job's account, array, association and other identifying keys.
 func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Request) {
-	w.Text("account", r.Account)
+	w.String("account", r.Account)
 	w.Map("comment", func() {
-		w.Text("administrator", q.AdminComment)
-		w.Text("job", q.Comment)
-		w.Text("system", "")
+		w.String("administrator", q.AdminComment)
+		w.String("job", q.Comment)
+		w.String("system", "")
 	})
 	nodes := int64(0)
 	if r.Alloc != nil {
@@ -121,21 +121,21 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 		w.Map("limits", func() {
 			w.Map("max", func() { w.Map("running", func() { w.Int("tasks", int64(r.Array.Limit)) }) })
 		})
-		w.Number("task_id", r.Array.JobID != 0 && r.Array.Waiting == "", false, int64(r.Array.Task))
-		w.Text("task", r.Array.Waiting)
+		w.Number("task_id", r.Array.JobID != 0 && r.Array.Pending == "", false, int64(r.Array.Task))
+		w.String("task", r.Array.Pending)
 	})
 	w.Map("association", func() {
-		w.Text("account", r.Account)
-		w.Text("cluster", list.Cluster)
-		w.Text("partition", "")
-		w.Text("user", r.Owner.User)
-		w.Int("id", slurm.AssociationNumber(r.Account, r.Owner.User, ""))
+		w.String("account", r.Account)
+		w.String("cluster", list.Cluster)
+		w.String("partition", "")
+		w.String("user", r.Owner.User)
+		w.Int("id", slurm.AssociationID(r.Account, r.Owner.User, ""))
 	})
-	w.Text("block", "")
-	w.Text("cluster", list.Cluster)
-	w.Text("constraints", q.Place.Constraint)
-	w.Text("container", "")
-	w.Text("sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	w.String("block", "")
+	w.String("cluster", list.Cluster)
+	w.String("constraints", q.Placement.Constraint)
+	w.String("container", "")
+	w.String("sluid", string(format.AppendSLUID(nil, r.SLUID)))
 }
 
 // writeCPUTime writes us microseconds of CPU time as seconds and microseconds.
@@ -157,14 +157,14 @@ func writeAcctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
 	if r.State == job.Pending {
 		start = 0
 	}
-	if !r.State.Ended() {
+	if !r.State.HasEnded() {
 		end = 0
 	}
 	w.Map("time", func() {
 		w.Int("elapsed", format.RunSeconds(r, list.Now))
 		w.Int("eligible", t.Eligible.Unix())
 		w.Int("end", end.Unix())
-		w.SetIf("planned", max(0, start.Unix()-t.Eligible.Unix()))
+		w.NonZeroNumber("planned", max(0, start.Unix()-t.Eligible.Unix()))
 		w.Int("start", start.Unix())
 		w.Int("submission", t.Submit.Unix())
 		w.Int("suspended", 0)
@@ -178,27 +178,27 @@ func writeAcctTimes(w *Writer, list *api.JobList, r *api.JobRecord) {
 func writeAcctRequired(w *Writer, r *api.JobRecord) {
 	perCPU := r.Memory.Per == job.MemoryPerCPU
 	w.Map("required", func() {
-		w.Int("CPUs", int64(r.Asked.CPUs))
+		w.Int("CPUs", int64(r.Requested.CPUs))
 		w.Number("memory_per_cpu", perCPU, false, valueIf(perCPU, r.Memory.MB))
 		w.Number("memory_per_node", !perCPU, false, valueIf(!perCPU, r.Memory.MB))
 	})
 }
 
 func writeAcctFiles(w *Writer, r *api.JobRecord) {
-	w.Text("stdin_expanded", format.StdinPath(r, true))
-	w.Text("stdout_expanded", format.StdoutPath(r, true))
-	w.Text("stderr_expanded", format.StderrPath(r, true))
-	w.Text("stdout", format.StdoutPath(r, false))
-	w.Text("stderr", format.StderrPath(r, false))
-	w.Text("stdin", format.StdinPath(r, false))
+	w.String("stdin_expanded", format.StdinPath(r, true))
+	w.String("stdout_expanded", format.StdoutPath(r, true))
+	w.String("stderr_expanded", format.StderrPath(r, true))
+	w.String("stdout", format.StdoutPath(r, false))
+	w.String("stderr", format.StderrPath(r, false))
+	w.String("stdin", format.StdinPath(r, false))
 }
 
 // writeResources writes a list of TRES, with Slurm's TRES IDs.
 func writeResources(w *Writer, k string, r *api.Resources) {
 	writeItem := func(kind, name string, id, n int64) {
 		w.Map("", func() {
-			w.Text("type", kind)
-			w.Text("name", name)
+			w.String("type", kind)
+			w.String("name", name)
 			w.Int("id", id)
 			w.Int("count", n)
 		})
@@ -226,8 +226,8 @@ func writeResources(w *Writer, k string, r *api.Resources) {
 func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.Map("time", func() {
 		w.Int("elapsed", format.StepSeconds(r, s, list.Now))
-		w.Set("end", s.End.Unix())
-		w.Set("start", s.Start.Unix())
+		w.SetNumber("end", s.End.Unix())
+		w.SetNumber("start", s.Start.Unix())
 		w.Int("suspended", 0)
 		writeCPUTime(w, "system", s.Usage.SystemUS)
 		w.Number("limit", false, true, 0)
@@ -238,30 +238,30 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 	names := format.StepNodes(r, s)
 	w.Map("nodes", func() {
 		w.Int("count", int64(len(names)))
-		w.Text("range", format.NodeNames(names))
-		w.Texts("list", names)
+		w.String("range", format.NodeNames(names))
+		w.Strings("list", names)
 	})
 	w.Map("tasks", func() { w.Int("count", int64(s.Tasks)) })
 	w.Map("CPU", func() {
 		w.Map("requested_frequency", func() {
-			w.Set("min", 0)
-			w.Set("max", 0)
+			w.SetNumber("min", 0)
+			w.SetNumber("max", 0)
 		})
-		w.Text("governor", "0")
+		w.String("governor", "0")
 	})
-	w.Text("kill_request_user", killRequestUser(w, s.By, s.ByUser && s.State == job.Cancelled))
-	w.Texts("state", job.Words(s.State, 0))
+	w.String("kill_request_user", killRequestUser(w, s.CancelledBy, s.UserCancelled && s.State == job.Cancelled))
+	w.Strings("state", job.StateNames(s.State, 0))
 	w.Map("statistics", func() {
 		w.Map("CPU", func() { w.Int("actual_frequency", 0) })
-		w.Map("energy", func() { w.Set("consumed", 0) })
+		w.Map("energy", func() { w.SetNumber("consumed", 0) })
 	})
 	w.Map("step", func() {
-		w.Text("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
-		w.Text("name", s.Name)
+		w.String("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
+		w.String("name", s.Name)
 		writeStepFiles(w, r, s)
 	})
-	w.Text("submit_line", s.Line)
-	w.Map("task", func() { w.Text("distribution", "Unknown") })
+	w.String("submit_line", s.CommandLine)
+	w.Map("task", func() { w.String("distribution", "Unknown") })
 	allocated := stepAllocation(s)
 	w.Map("tres", func() {
 		writeStepUsage(w, r, s)
@@ -272,7 +272,7 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 // stepAllocation returns the resources allocated to a step.
 func stepAllocation(s *job.Step) api.Resources {
 	allocated := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
-	for _, d := range s.Devices {
+	for _, d := range s.Gres {
 		allocated.Gres = append(allocated.Gres, gres.Item{Name: d.Name, Count: d.Count})
 	}
 	return allocated
@@ -281,17 +281,17 @@ func stepAllocation(s *job.Step) api.Resources {
 // writeStepUsage writes the maximum, minimum, average and total usage of a step's tasks. Slurm
 // calls the input metrics "requested" and the output metrics "consumed".
 func writeStepUsage(w *Writer, r *api.JobRecord, s *job.Step) {
-	usage := format.UseOfStep(r, s)
+	usage := format.RecordedStepUsage(r, s)
 	w.Map("requested", func() {
 		writeUsageStats(w, &usage, []tresMetric{
-			{"cpu", "", 1, job.UseCPU},
-			{"mem", "", 2, job.UseMemory},
-			{"fs", "disk", 6, job.UseRead},
-			{"vmem", "", 7, job.UseVirtual},
-			{"pages", "", 8, job.UsePages},
+			{"cpu", "", 1, job.MetricCPU},
+			{"mem", "", 2, job.MetricRSS},
+			{"fs", "disk", 6, job.MetricRead},
+			{"vmem", "", 7, job.MetricVMSize},
+			{"pages", "", 8, job.MetricPages},
 		})
 	})
-	w.Map("consumed", func() { writeUsageStats(w, &usage, []tresMetric{{"fs", "disk", 6, job.UseWritten}}) })
+	w.Map("consumed", func() { writeUsageStats(w, &usage, []tresMetric{{"fs", "disk", 6, job.MetricWritten}}) })
 }
 
 // tresMetric maps a usage metric to its TRES type, name and ID.
@@ -301,7 +301,7 @@ type tresMetric struct {
 	metric     int
 }
 
-func writeUsageStats(w *Writer, usage *format.StepUse, metrics []tresMetric) {
+func writeUsageStats(w *Writer, usage *format.StepUsage, metrics []tresMetric) {
 	for _, stat := range []string{"max", "min", "average", "total"} {
 		w.List(stat, func() {
 			for _, f := range metrics {
@@ -310,8 +310,8 @@ func writeUsageStats(w *Writer, usage *format.StepUse, metrics []tresMetric) {
 				}
 				r := &usage.Ranges[f.metric]
 				w.Map("", func() {
-					w.Text("type", f.kind)
-					w.Text("name", f.name)
+					w.String("type", f.kind)
+					w.String("name", f.name)
 					w.Int("id", f.id)
 					switch stat {
 					case "max":
@@ -333,16 +333,16 @@ func writeUsageStats(w *Writer, usage *format.StepUse, metrics []tresMetric) {
 func writeExtreme(w *Writer, metric int, n uint64, task uint32, node string) {
 	w.Int("count", toAccountingUnits(metric, n))
 	w.Int("task", int64(task))
-	w.Text("node", node)
+	w.String("node", node)
 }
 
 // toAccountingUnits converts a metric to the units of Slurm's accounting: milliseconds, bytes or
 // page faults.
 func toAccountingUnits(metric int, n uint64) int64 {
 	switch metric {
-	case job.UseCPU:
+	case job.MetricCPU:
 		return int64(n / 1000)
-	case job.UsePages:
+	case job.MetricPages:
 		return int64(n)
 	}
 	return int64(n << 10)

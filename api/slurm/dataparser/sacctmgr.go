@@ -11,13 +11,13 @@ import (
 
 // AccountingTables holds the data for sacctmgr show --json: the same tables that the text output
 // is printed from. Tables that were not requested are nil.
-type Book struct {
+type AccountingTables struct {
 	Accounts, Users, Assocs, Clusters, QOS, TRES, WCKeys *api.Table
 }
 
 // Write writes the list of one entity kind: account, user, association, cluster, qos, tre or
 // wckey. It returns false for any other kind.
-func (b *Book) Write(w *Writer, kind string) bool {
+func (b *AccountingTables) Write(w *Writer, kind string) bool {
 	list := func(name string, t *api.Table, row func(w *Writer, r record)) bool {
 		w.List(name, func() {
 			for r := range records(t) {
@@ -42,10 +42,10 @@ func (b *Book) Write(w *Writer, kind string) bool {
 	case "wckey":
 		return list("wckeys", b.WCKeys, func(w *Writer, r record) {
 			w.List("accounting", func() {})
-			w.Text("cluster", r["cluster"])
-			w.Int("id", slurm.RecordNumber("wckey", r["wckey"], r["user"]))
-			w.Text("name", r["wckey"])
-			w.Text("user", r["user"])
+			w.String("cluster", r["cluster"])
+			w.Int("id", slurm.RecordID("wckey", r["wckey"], r["user"]))
+			w.String("name", r["wckey"])
+			w.String("user", r["user"])
 			w.List("flags", func() {})
 		})
 	}
@@ -76,27 +76,27 @@ func splitList(list string) []string {
 	return strings.Split(list, ",")
 }
 
-func (b *Book) writeAccount(w *Writer, r record) {
+func (b *AccountingTables) writeAccount(w *Writer, r record) {
 	b.writeAssociations(w, "account", r["account"])
 	writeCoordinators(w, r["coord"])
-	w.Text("description", r["descr"])
-	w.Text("name", r["account"])
-	w.Text("organization", r["org"])
+	w.String("description", r["descr"])
+	w.String("name", r["account"])
+	w.String("organization", r["org"])
 	w.List("flags", func() {})
 }
 
-func (b *Book) writeUser(w *Writer, r record) {
-	w.Texts("administrator_level", []string{r["adminlevel"]})
+func (b *AccountingTables) writeUser(w *Writer, r record) {
+	w.Strings("administrator_level", []string{r["adminlevel"]})
 	b.writeAssociations(w, "user", r["user"])
 	writeCoordinators(w, r["coord"])
 	w.Map("default", func() {
 		w.Int("qos", 0)
-		w.Text("account", r["defaccount"])
-		w.Text("wckey", r["defwckey"])
+		w.String("account", r["defaccount"])
+		w.String("wckey", r["defwckey"])
 	})
-	w.Texts("flags", []string{"NONE"})
-	w.Text("name", r["user"])
-	w.Text("old_name", "")
+	w.Strings("flags", []string{"NONE"})
+	w.String("name", r["user"])
+	w.String("old_name", "")
 	w.List("wckeys", func() {})
 }
 
@@ -104,7 +104,7 @@ func writeCoordinators(w *Writer, list string) {
 	w.List("coordinators", func() {
 		for _, name := range splitList(list) {
 			w.Map("", func() {
-				w.Text("name", name)
+				w.String("name", name)
 				w.Bool("direct", true)
 			})
 		}
@@ -113,7 +113,7 @@ func writeCoordinators(w *Writer, list string) {
 
 // writeAssociations writes the associations whose field ("user" or "account") equals name. The
 // list is empty if b.Assocs was not requested.
-func (b *Book) writeAssociations(w *Writer, field, name string) {
+func (b *AccountingTables) writeAssociations(w *Writer, field, name string) {
 	w.List("associations", func() {
 		if b.Assocs == nil {
 			return
@@ -127,22 +127,22 @@ func (b *Book) writeAssociations(w *Writer, field, name string) {
 }
 
 // writeAssociationRef writes the keys that identify an association.
-func (b *Book) writeAssociationRef(w *Writer, r record) {
-	w.Text("account", r["account"])
-	w.Text("cluster", r["cluster"])
-	w.Text("partition", r["partition"])
-	w.Text("user", r["user"])
-	w.Int("id", slurm.AssociationNumber(r["account"], r["user"], r["partition"]))
+func (b *AccountingTables) writeAssociationRef(w *Writer, r record) {
+	w.String("account", r["account"])
+	w.String("cluster", r["cluster"])
+	w.String("partition", r["partition"])
+	w.String("user", r["user"])
+	w.Int("id", slurm.AssociationID(r["account"], r["user"], r["partition"]))
 }
 
-func (b *Book) writeCluster(w *Writer, r record) {
+func (b *AccountingTables) writeCluster(w *Writer, r record) {
 	w.Map("controller", func() {
-		w.Text("host", r["controlhost"])
+		w.String("host", r["controlhost"])
 		w.Int("port", parseIntOrZero(r["controlport"]))
 	})
-	w.Texts("flags", nil)
-	w.Text("name", r["cluster"])
-	w.Text("nodes", r["nodes"])
+	w.Strings("flags", nil)
+	w.String("name", r["cluster"])
+	w.String("nodes", r["nodes"])
 	w.Map("associations", func() {
 		w.Map("root", func() { b.writeAssociationRef(w, record{"account": "root", "cluster": r["cluster"]}) })
 	})
@@ -151,8 +151,8 @@ func (b *Book) writeCluster(w *Writer, r record) {
 }
 
 func writeTRES(w *Writer, kind, name, id, count string) {
-	w.Text("type", kind)
-	w.Text("name", name)
+	w.String("type", kind)
+	w.String("name", name)
 	w.Int("id", parseIntOrZero(id))
 	w.Int("count", parseIntOrZero(count))
 }
@@ -191,19 +191,19 @@ func durationValue(s string, unit int64) func(*Writer, string) {
 	if s == "" {
 		return countValue("")
 	}
-	return func(w *Writer, key string) { w.Set(key, parseSeconds(s)/unit) }
+	return func(w *Writer, key string) { w.SetNumber(key, parseSeconds(s)/unit) }
 }
 
 func stringValue(s string) func(*Writer, string) {
-	return func(w *Writer, key string) { w.Text(key, s) }
+	return func(w *Writer, key string) { w.String(key, s) }
 }
 
 func listValue(all []string) func(*Writer, string) {
-	return func(w *Writer, key string) { w.Texts(key, all) }
+	return func(w *Writer, key string) { w.Strings(key, all) }
 }
 
 // tresValue writes a TRES list such as cpu=4,gres/gpu=1, adding each TRES's ID.
-func (b *Book) tresValue(s string) func(*Writer, string) {
+func (b *AccountingTables) tresValue(s string) func(*Writer, string) {
 	return func(w *Writer, key string) {
 		w.List(key, func() {
 			for _, item := range splitList(s) {

@@ -6,7 +6,7 @@ import (
 	"muster/api/slurm"
 )
 
-func (b *Book) writeAssociation(w *Writer, r record) {
+func (b *AccountingTables) writeAssociation(w *Writer, r record) {
 	shares := r["share"]
 	if shares == "parent" {
 		shares = "2147483647"
@@ -28,7 +28,7 @@ func (b *Book) writeAssociation(w *Writer, r record) {
 		{"max/tres/minutes/total", listValue(nil)},
 		{"max/per/account/wall_clock", durationValue(r["grpwall"], 60)},
 		{"id", func(w *Writer, key string) {
-			w.Int(key, slurm.AssociationNumber(r["account"], r["user"], r["partition"]))
+			w.Int(key, slurm.AssociationID(r["account"], r["user"], r["partition"]))
 		}},
 		{"is_default", isDefault},
 		{"lineage", stringValue(r["lineage"])},
@@ -49,7 +49,7 @@ func (b *Book) writeAssociation(w *Writer, r record) {
 	})
 }
 
-func (b *Book) writeQOS(w *Writer, r record) {
+func (b *AccountingTables) writeQOS(w *Writer, r record) {
 	mode := strings.ToUpper(r["preemptmode"])
 	if mode == "CLUSTER" || mode == "OFF" {
 		mode = "DISABLED"
@@ -57,7 +57,7 @@ func (b *Book) writeQOS(w *Writer, r record) {
 	writeLeaves(w, []leaf{
 		{"description", stringValue(r["description"])},
 		{"flags", listValue(qosFlagNames(r["flags"]))},
-		{"id", func(w *Writer, key string) { w.Int(key, slurm.QOSNumber(r["name"])) }},
+		{"id", func(w *Writer, key string) { w.Int(key, slurm.QOSID(r["name"])) }},
 		{"limits/grace_time", func(w *Writer, key string) { w.Int(key, parseSeconds(r["gracetime"])) }},
 		{"limits/max/active_jobs/accruing", countValue(r["grpjobsaccrue"])},
 		{"limits/max/active_jobs/count", countValue(r["grpjobs"])},

@@ -9,7 +9,7 @@ import (
 )
 
 // WriteStats writes the controller's counters in the format of sdiag --json.
-func Stats(w *Writer, s *api.StatsReply) {
+func WriteStats(w *Writer, s *api.StatsReply) {
 	c := &s.Cycles
 	mean := func(sum uint64) int64 {
 		if c.Count == 0 {
@@ -18,8 +18,8 @@ func Stats(w *Writer, s *api.StatsReply) {
 		return int64(sum / c.Count)
 	}
 	w.Map("statistics", func() {
-		w.Set("req_time", s.Now.Unix())
-		w.Set("req_time_start", s.Started.Unix())
+		w.SetNumber("req_time", s.Now.Unix())
+		w.SetNumber("req_time_start", s.Started.Unix())
 		w.Int("server_thread_count", int64(s.Threads))
 		w.Int("agent_queue_size", 0)
 		w.Int("agent_count", 0)
@@ -43,7 +43,7 @@ func Stats(w *Writer, s *api.StatsReply) {
 		w.Int("jobs_failed", int64(s.Jobs.Failed))
 		w.Int("jobs_pending", int64(s.Jobs.Pending))
 		w.Int("jobs_running", int64(s.Jobs.Running))
-		w.Set("job_states_ts", s.Now.Unix())
+		w.SetNumber("job_states_ts", s.Now.Unix())
 		w.Int("bf_backfilled_jobs", int64(s.Backfilled))
 		w.Int("bf_last_backfilled_jobs", int64(s.Backfilled))
 		writeBackfillStats(w, s)
@@ -51,13 +51,13 @@ func Stats(w *Writer, s *api.StatsReply) {
 			for _, call := range slurm.RPCs(s.Calls) {
 				w.Map("", func() {
 					w.Int("type_id", int64(call.Type))
-					w.Text("message_type", call.Name)
+					w.String("message_type", call.Name)
 					w.Int("count", int64(call.Count))
 					for _, k := range []string{"queued", "dropped", "cycle_last", "cycle_max"} {
 						w.Int(k, 0)
 					}
 					w.Int("total_time", int64(call.Time))
-					w.Set("average_time", int64(call.Mean()))
+					w.SetNumber("average_time", int64(call.Mean()))
 				})
 			}
 		})
@@ -65,10 +65,10 @@ func Stats(w *Writer, s *api.StatsReply) {
 			for _, u := range s.Users {
 				w.Map("", func() {
 					w.Int("user_id", int64(u.UID))
-					w.Text("user", u.User)
+					w.String("user", u.User)
 					w.Int("count", int64(u.Count))
 					w.Int("total_time", int64(u.Sum))
-					w.Set("average_time", int64(u.Sum/max(1, u.Count)))
+					w.SetNumber("average_time", int64(u.Sum/max(1, u.Count)))
 				})
 			}
 		})
@@ -101,7 +101,7 @@ func writeBackfillStats(w *Writer, s *api.StatsReply) {
 	w.Int("bf_table_size", 0)
 	w.Int("bf_table_size_sum", 0)
 	w.Int("bf_table_size_mean", 0)
-	w.Set("bf_when_last_cycle", s.LastCycle.Unix())
+	w.SetNumber("bf_when_last_cycle", s.LastCycle.Unix())
 	w.Bool("bf_active", false)
 }
 

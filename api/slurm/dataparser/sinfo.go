@@ -8,7 +8,7 @@ import (
 )
 
 // WriteNodeGroups writes the rows of sinfo in the format of sinfo --json.
-func NodeGroups(w *Writer, lines []*format.NodeGroup) {
+func WriteNodeGroups(w *Writer, lines []*format.NodeGroup) {
 	w.List("sinfo", func() {
 		for _, g := range lines {
 			w.Map("", func() { writeNodeGroup(w, g) })
@@ -43,7 +43,7 @@ func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 	}
 	c := format.Count(g)
 	w.Int("port", int64(first.Port))
-	w.Map("node", func() { w.Texts("state", format.NodeStateWords(first.Base, first.Flags)) })
+	w.Map("node", func() { w.Strings("state", format.NodeStateNameList(first.Base, first.Flags)) })
 	w.Map("nodes", func() {
 		w.Int("allocated", int64(c.Allocated))
 		w.Int("idle", int64(c.Idle))
@@ -53,30 +53,30 @@ func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 		w.List("addresses", func() {})
 		w.List("nodes", func() {
 			for _, n := range g.Nodes {
-				w.Text("", n.Name)
+				w.String("", n.Name)
 			}
 		})
 	})
 	writeGroupSizes(w, g, &c)
 	w.Map("features", func() {
-		w.Text("total", strings.Join(first.Features, ","))
-		w.Text("active", strings.Join(format.ActiveFeatures(first), ","))
+		w.String("total", strings.Join(first.Features, ","))
+		w.String("active", strings.Join(format.ActiveFeatures(first), ","))
 	})
 	w.Map("gres", func() {
-		w.Text("total", format.NodeGres(first))
-		w.Text("used", format.NodeGresUsed(first))
+		w.String("total", format.NodeGres(first))
+		w.String("used", format.NodeGresUsed(first))
 	})
-	w.Text("cluster", "")
-	w.Text("comment", first.Comment)
-	w.Text("extra", first.Extra)
+	w.String("cluster", "")
+	w.String("comment", first.Comment)
+	w.String("extra", first.Extra)
 	w.Map("reason", func() {
-		w.Text("description", first.Reason)
+		w.String("description", first.Reason)
 		w.Int("time", first.ReasonAt.Unix())
 	})
-	w.Text("reservation", first.Reservation)
-	w.Text("reason_set_by_user", first.ReasonBy)
+	w.String("reservation", first.Reservation)
+	w.String("reason_set_by_user", first.ReasonBy)
 	w.Map("resource_spec", func() {
-		w.Text("cpus", "")
+		w.String("cpus", "")
 		w.Int("memory", int64(first.Shape.MemSpecMB))
 	})
 	w.Map("partition", func() {
@@ -109,8 +109,8 @@ func writeGroupSizes(w *Writer, g *format.NodeGroup, c *format.Counts) {
 		w.Int("maximum", int64(high))
 		low, high = valueRange(g, func(n *api.NodeRecord) uint64 { return n.FreeMemory })
 		w.Map("free", func() {
-			w.Set("minimum", int64(low))
-			w.Set("maximum", int64(high))
+			w.SetNumber("minimum", int64(low))
+			w.SetNumber("maximum", int64(high))
 		})
 		var used uint64
 		for _, n := range g.Nodes {

@@ -8,7 +8,7 @@ import (
 )
 
 // WriteShares writes the fair share table t in the format of sshare --json.
-func Shares(w *Writer, t *api.Table) {
+func WriteShares(w *Writer, t *api.Table) {
 	w.Map("shares", func() {
 		w.List("shares", func() {
 			for r := range records(t) {
@@ -28,11 +28,11 @@ func writeShare(w *Writer, r record) {
 		parent = r["account"]
 		kind = "USER"
 	}
-	w.Int("id", slurm.AssociationNumber(r["account"], r["user"], r["partition"]))
-	w.Text("cluster", r["cluster"])
-	w.Text("name", name)
-	w.Text("parent", parent)
-	w.Text("partition", r["partition"])
+	w.Int("id", slurm.AssociationID(r["account"], r["user"], r["partition"]))
+	w.String("cluster", r["cluster"])
+	w.String("name", name)
+	w.String("parent", parent)
+	w.String("partition", r["partition"])
 	floatValue(r["normshares"])(w, "shares_normalized")
 	raw := r["rawshares"]
 	w.Number("shares", raw != "" && raw != "parent", raw == "parent", parseIntOrZero(raw))
@@ -42,7 +42,7 @@ func writeShare(w *Writer, r record) {
 				for _, item := range splitList(amounts) {
 					name, n, _ := strings.Cut(item, "=")
 					w.Map("", func() {
-						w.Text("name", name)
+						w.String("name", name)
 						value(n)
 					})
 				}
@@ -56,7 +56,7 @@ func writeShare(w *Writer, r record) {
 				_, limit, _ := strings.Cut(limits, ","+name+"=")
 				limit, _, _ = strings.Cut(limit, ",")
 				w.Map("", func() {
-					w.Text("name", name)
+					w.String("name", name)
 					countValue(limit)(w, "value")
 				})
 			}
@@ -70,5 +70,5 @@ func writeShare(w *Writer, r record) {
 		floatValue(r["fairshare"])(w, "factor")
 		floatValue(r["levelfs"])(w, "level")
 	})
-	w.Texts("type", []string{kind})
+	w.Strings("type", []string{kind})
 }

@@ -11,7 +11,7 @@ import (
 
 // WriteSteps writes the running steps for which wanted returns true, in the format of scontrol
 // show step --json.
-func Steps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
+func WriteSteps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
 	w.List("steps", func() {
 		for i := range list.Jobs {
 			r := &list.Jobs[i]
@@ -22,7 +22,7 @@ func Steps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
 			}
 		}
 	})
-	w.Set("last_update", list.Now.Unix())
+	w.SetNumber("last_update", list.Now.Unix())
 }
 
 // noTask is the task ID that Slurm shows for a job that is not in an array.
@@ -37,9 +37,9 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 		}
 		w.Int("task_id", task)
 	})
-	w.Text("cluster", list.Cluster)
+	w.String("cluster", list.Cluster)
 	for _, k := range []string{"container", "container_id", "container_type"} {
-		w.Text(k, "")
+		w.String(k, "")
 	}
 	w.Map("cpu", func() {
 		w.Map("frequency", func() {
@@ -50,44 +50,44 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	})
 	isRegular := s.ID < job.InteractiveStep // not the batch, extern or interactive step
 	writeStepTRES(w, s, isRegular)
-	w.Text("name", s.Name)
-	w.Text("network", "")
-	w.Text("nodes", format.NodeNames(format.StepNodes(r, s)))
+	w.String("name", s.Name)
+	w.String("network", "")
+	w.String("nodes", format.NodeNames(format.StepNodes(r, s)))
 	cpus := int64(0)
 	if isRegular {
 		cpus = int64(s.CPUs)
 	}
 	w.Int("number_cpus", cpus)
 	w.Int("number_tasks", int64(s.Tasks))
-	w.Text("partition", r.Partition)
-	w.Text("reserved_ports", s.Ports.String())
+	w.String("partition", r.Partition)
+	w.String("reserved_ports", s.Ports.String())
 	w.Map("time", func() {
-		w.Set("running", max(0, list.Now.Unix()-s.Start.Unix()))
-		w.Set("start", s.Start.Unix())
+		w.SetNumber("running", max(0, list.Now.Unix()-s.Start.Unix()))
+		w.SetNumber("start", s.Start.Unix())
 		w.Number("limit", false, true, 0)
 	})
 	w.Map("srun", func() {
-		w.Text("host", s.Host)
+		w.String("host", s.Host)
 		w.Int("pid", int64(s.PID))
 	})
-	w.Texts("state", job.Words(s.State, 0))
-	w.Text("sluid", string(format.AppendSLUID(nil, r.SLUID)))
-	w.Text("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
+	w.Strings("state", job.StateNames(s.State, 0))
+	w.String("sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	w.String("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
 	writeStepFiles(w, r, s)
-	w.Text("submit_line", s.Line)
+	w.String("submit_line", s.CommandLine)
 	dist := "Unknown"
 	if isRegular {
 		dist = format.StepDist(s)
 	}
-	w.Map("task", func() { w.Text("distribution", dist) })
-	w.Text("user", r.Owner.User)
+	w.Map("task", func() { w.String("distribution", dist) })
+	w.String("user", r.Owner.User)
 }
 
 // writeStepFiles writes a step's I/O file names, both as given and with patterns expanded.
 func writeStepFiles(w *Writer, r *api.JobRecord, s *job.Step) {
 	for _, f := range [][2]string{{"stderr", s.Stderr}, {"stdin", s.Stdin}, {"stdout", s.Stdout}} {
-		w.Text(f[0], f[1])
-		w.Text(f[0]+"_expanded", format.StepFile(r, s, f[1], true))
+		w.String(f[0], f[1])
+		w.String(f[0]+"_expanded", format.StepFile(r, s, f[1], true))
 	}
 }
 
@@ -95,17 +95,17 @@ func writeStepTRES(w *Writer, s *job.Step, isRegular bool) {
 	w.Map("tres", func() {
 		w.Map("per", func() {
 			for _, k := range []string{"cpu", "memory", "step", "node", "socket", "task"} {
-				w.Text(k, "")
+				w.String(k, "")
 			}
 		})
 		allocated := ""
 		if isRegular {
 			r := stepAllocation(s)
-			r.MemoryMB = cmp.Or(r.MemoryMB, slurm.MemoryUnasked)
-			allocated = string(slurm.AppendTRES(nil, &r, slurm.Exact))
+			r.MemoryMB = cmp.Or(r.MemoryMB, slurm.MemoryNotRequested)
+			allocated = string(slurm.AppendTRES(nil, &r, slurm.AutoExact))
 		}
-		w.Text("allocation", allocated)
-		w.Text("binding", "")
-		w.Text("frequency", "")
+		w.String("allocation", allocated)
+		w.String("binding", "")
+		w.String("frequency", "")
 	})
 }

@@ -45,7 +45,7 @@ func NewWriter(out io.Writer, yaml bool) *Writer {
 
 // Compact omits all white space from JSON output (squeue(1), SLURM_JSON). It has no effect on
 // YAML.
-func (w *Writer) Tighten() { w.compact = !w.yaml }
+func (w *Writer) Compact() { w.compact = !w.yaml }
 
 // Close ends the document, flushes it, and returns the first write error.
 func (w *Writer) Close() error {
@@ -167,16 +167,16 @@ func (w *Writer) List(k string, fill func()) {
 }
 
 // Strings writes a list of strings.
-func (w *Writer) Texts(k string, list []string) {
+func (w *Writer) Strings(k string, list []string) {
 	w.List(k, func() {
 		for _, s := range list {
-			w.Text("", s)
+			w.String("", s)
 		}
 	})
 }
 
 // String writes a string.
-func (w *Writer) Text(k, s string) {
+func (w *Writer) String(k, s string) {
 	w.key(k)
 	if w.yaml {
 		w.buf = append(w.buf, "!!str"...)
@@ -263,10 +263,10 @@ func (w *Writer) Number(k string, set, infinite bool, n int64) {
 }
 
 // SetNumber writes a Number that is set and finite.
-func (w *Writer) Set(k string, n int64) { w.Number(k, true, false, n) }
+func (w *Writer) SetNumber(k string, n int64) { w.Number(k, true, false, n) }
 
 // NonZeroNumber writes a Number that is unset if n is 0.
-func (w *Writer) SetIf(k string, n int64) { w.Number(k, n != 0, false, n) }
+func (w *Writer) NonZeroNumber(k string, n int64) { w.Number(k, n != 0, false, n) }
 
 const hexDigits = "0123456789abcdef"
 

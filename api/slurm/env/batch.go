@@ -19,7 +19,7 @@ import (
 
 // Job holds everything that a job's environment is derived from (sbatch(1), OUTPUT ENVIRONMENT
 // VARIABLES). Nodes lists all of the job's nodes in rank order.
-type BatchJob struct {
+type Job struct {
 	ID          job.ID
 	ArrayJob    job.ID // 0 if the job is not an array task
 	ArrayTask   uint32
@@ -49,7 +49,7 @@ type BatchJob struct {
 	MemoryMB                uint64 // allocated on the local node
 	Devices                 []DeviceIDs
 	Visible                 []string // NAME=value entries for devices; see VisibleDevices
-	Whole                   bool     // the job has its nodes exclusively
+	WholeNodes              bool     // the job has its nodes exclusively
 	Start, End              job.Time // End is 0 if there is no time limit
 	TempDir                 string   // TMPDIR if the user has not set one; "" means /tmp
 }
@@ -84,7 +84,7 @@ type HetComponent struct {
 
 // ForBatchScript returns the environment of a batch script as NAME=value entries: the user's
 // variables in base, overridden by the job's own.
-func BatchEnv(j *BatchJob, base []string) []string {
+func ForBatchScript(j *Job, base []string) []string {
 	e := newEnviron(base)
 	j.setIdentity(e)
 	j.setLayout(e)
@@ -98,7 +98,7 @@ func BatchEnv(j *BatchJob, base []string) []string {
 }
 
 // setIdentity sets the variables that identify the job, its owner and the local node.
-func (j *BatchJob) setIdentity(e *environ) {
+func (j *Job) setIdentity(e *environ) {
 	id := strconv.FormatUint(uint64(j.ID), 10)
 	e.set("SLURM_JOB_ID", id)
 	e.set("SLURM_JOBID", id)
@@ -139,12 +139,12 @@ func (j *BatchJob) setIdentity(e *environ) {
 	if _, given := e.index["SLURM_OOM_KILL_STEP"]; !given {
 		e.set("SLURM_OOM_KILL_STEP", "0")
 	}
-	e.set("SLURM_JOB_OVERSUBSCRIBE", yesNo(j.Request.Place.Sharing == job.Oversubscribe))
+	e.set("SLURM_JOB_OVERSUBSCRIBE", yesNo(j.Request.Placement.Sharing == job.Oversubscribe))
 	exclusive := "NO"
 	switch {
-	case j.Request.Place.Sharing == job.ExclusiveUser:
+	case j.Request.Placement.Sharing == job.ExclusiveUser:
 		exclusive = "USER"
-	case j.Whole:
+	case j.WholeNodes:
 		exclusive = "NODE"
 	}
 	e.set("SLURM_JOB_EXCLUSIVE", exclusive)
@@ -168,7 +168,7 @@ func yesNo(b bool) string {
 
 // displayedTasks returns a node's entry in SLURM_TASKS_PER_NODE. If the job requested CPUs without
 // a task count, this is the number of tasks that fit on those CPUs.
-func (j *BatchJob) displayedTasks(n *NodeTasks) uint32 {
+func (j *Job) displayedTasks(n *NodeTasks) uint32 {
 	s := &j.Request.Size
 	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.Gres.CPUsPerGPU > 0) {
 		return max(1, n.CPUs/uint32(max(1, s.CPUsPerTask)))
@@ -177,7 +177,7 @@ func (j *BatchJob) displayedTasks(n *NodeTasks) uint32 {
 }
 
 // setLayout sets the node, task and CPU variables. The script counts as task 0.
-func (j *BatchJob) setLayout(e *environ) {
+func (j *Job) setLayout(e *environ) {
 	nodes := strconv.Itoa(len(j.Nodes))
 	names := make([]string, len(j.Nodes))
 	cpus := make([]uint32, len(j.Nodes))
@@ -241,7 +241,7 @@ func CompressCounts(counts []uint32) string {
 // a time limit.
 const unlimitedSeconds = 365 * 24 * 3600
 
-func (j *BatchJob) setTimes(e *environ) {
+func (j *Job) setTimes(e *environ) {
 	e.setUint("SLURM_JOB_START_TIME", uint64(j.Start.Unix()))
 	end := j.End.Unix()
 	if j.End == 0 {
@@ -252,7 +252,7 @@ func (j *BatchJob) setTimes(e *environ) {
 
 // setRequest sets the variables that echo the job's options. Each is set only if its option was
 // given.
-func (j *BatchJob) setRequest(e *environ) {
+func (j *Job) setRequest(e *environ) {
 	r := j.Request
 	s := &r.Size
 	g := &r.Gres
@@ -272,9 +272,9 @@ func (j *BatchJob) setRequest(e *environ) {
 			e.setUint(c.name, uint64(c.value))
 		}
 	}
-	e.setNonEmpty("SLURM_GPUS", GPUText(g.PerJob))
-	e.setNonEmpty("SLURM_GPUS_PER_SOCKET", GPUText(g.PerSocket))
-	e.setNonEmpty("SLURM_GPUS_PER_TASK", GPUText(g.PerTask)) // documented in sbatch(1), although Slurm 26.05.3 omits it
+	e.setNonEmpty("SLURM_GPUS", FormatGPUs(g.PerJob))
+	e.setNonEmpty("SLURM_GPUS_PER_SOCKET", FormatGPUs(g.PerSocket))
+	e.setNonEmpty("SLURM_GPUS_PER_TASK", FormatGPUs(g.PerTask)) // documented in sbatch(1), although Slurm 26.05.3 omits it
 	switch gpus := g.PerTask.Count("gpu"); {
 	case g.Bind != "":
 		e.set("SLURM_TRES_BIND", "gres/gpu:"+g.Bind)
@@ -285,25 +285,25 @@ func (j *BatchJob) setRequest(e *environ) {
 	if s.Overcommit {
 		e.set("SLURM_OVERCOMMIT", "1")
 	}
-	for _, v := range Distribution(r.Place.Dist) {
+	for _, v := range DistributionVars(r.Placement.Dist) {
 		name, value, _ := strings.Cut(v, "=")
 		e.set(name, value)
 	}
-	if r.Place.Dist == "arbitrary" {
-		e.set("SLURM_ARBITRARY_NODELIST", strings.Join(r.Place.Nodes, ","))
+	if r.Placement.Dist == "arbitrary" {
+		e.set("SLURM_ARBITRARY_NODELIST", strings.Join(r.Placement.Nodes, ","))
 	}
-	e.setNonEmpty("SLURM_HINT", r.Place.Hint)
+	e.setNonEmpty("SLURM_HINT", r.Placement.Hint)
 	for _, s := range r.Options {
-		e.set(opt.OptionVariable(s.Name), s.Value)
+		e.set(opt.SiteVariable(s.Name), s.Value)
 	}
-	if r.Place.Segment > 0 {
-		e.setUint("SLURM_JOB_SEGMENT_SIZE", uint64(r.Place.Segment))
+	if r.Placement.Segment > 0 {
+		e.setUint("SLURM_JOB_SEGMENT_SIZE", uint64(r.Placement.Segment))
 	}
 }
 
 // DistributionVars returns the NAME=value entries for a --distribution value. A * is replaced by
 // Slurm's default: block across nodes, cyclic across sockets and cores.
-func Distribution(dist string) []string {
+func DistributionVars(dist string) []string {
 	if size, ok := strings.CutPrefix(dist, "plane="); ok {
 		return []string{"SLURM_DISTRIBUTION=plane", "SLURM_DIST_PLANESIZE=" + size}
 	}
@@ -328,7 +328,7 @@ func Distribution(dist string) []string {
 }
 
 // FormatGPUs formats the GPU items of spec in the syntax of --gpus.
-func GPUText(spec gres.Spec) string {
+func FormatGPUs(spec gres.Spec) string {
 	var parts []string
 	for _, item := range spec {
 		if item.Name != "gpu" {
@@ -344,7 +344,7 @@ func GPUText(spec gres.Spec) string {
 }
 
 // setMemory sets the variable for the requested memory, or for the default that was applied.
-func (j *BatchJob) setMemory(e *environ) {
+func (j *Job) setMemory(e *environ) {
 	m := j.Request.Memory
 	switch {
 	case m.Per == job.MemoryPerNode && m.MB == 0: // all of the node's memory; Slurm sets no variable
@@ -361,7 +361,7 @@ func (j *BatchJob) setMemory(e *environ) {
 
 // setDevices sets the variables for the local node's GRES. The SLURM_* variables use the node's
 // own device indexes.
-func (j *BatchJob) setDevices(e *environ) {
+func (j *Job) setDevices(e *environ) {
 	var ids []string
 	var count uint64
 	for _, d := range j.Devices {
@@ -389,7 +389,7 @@ func (j *BatchJob) setDevices(e *environ) {
 	e.set("SLURM_JOB_GPUS", strings.Join(ids, ","))
 }
 
-func (j *BatchJob) setArray(e *environ) {
+func (j *Job) setArray(e *environ) {
 	if j.ArrayJob == 0 {
 		return
 	}
@@ -403,7 +403,7 @@ func (j *BatchJob) setArray(e *environ) {
 
 // setHet sets the per-component variables of a heterogeneous job, with both Slurm's current suffix
 // (HET_GROUP) and its legacy one (PACK_GROUP).
-func (j *BatchJob) setHet(e *environ) {
+func (j *Job) setHet(e *environ) {
 	if j.Het.Size == 0 {
 		return
 	}
@@ -438,9 +438,9 @@ func (j *BatchJob) setHet(e *environ) {
 
 // HetComponentVars returns NAME=value entries that echo the request of a heterogeneous job
 // component. Each name ends in the component's number.
-func ComponentRequest(number int, r *job.Request) []string {
+func HetComponentVars(number int, r *job.Request) []string {
 	e := newEnviron(nil)
-	j := &BatchJob{Request: r}
+	j := &Job{Request: r}
 	j.setRequest(e)
 	j.setMemory(e)
 	var out []string

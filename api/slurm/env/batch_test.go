@@ -11,8 +11,8 @@ import (
 )
 
 // batchJob returns a sample array task with two nodes, four tasks and two GPUs per node.
-func batchJob() *BatchJob {
-	return &BatchJob{
+func batchJob() *Job {
+	return &Job{
 		ID: 1, ArrayJob: 1, ArrayTask: 4, Bounds: job.ArrayBounds{Count: 2, Min: 3, Max: 4, Step: 1}, SLUID: "s2EHM8QDK31800",
 		Cluster: "peer", Name: "envjob", Partition: "gpu", Account: "optics", QOS: "normal", User: "alice", UID: 1003, GID: 1003,
 		Request: &job.Request{
@@ -21,7 +21,7 @@ func batchJob() *BatchJob {
 			Batch: job.Batch{SubmitDir: "/home/alice/work", SubmitHost: "ctl1"},
 		},
 		Nodes: []NodeTasks{{"n03", 6, 3}, {"n04", 2, 1}}, Node: "n03", Address: "top.s1.n03", AddressPattern: "switch.switch.node", CPUs: 6, MemoryMB: 1024,
-		Devices: []DeviceIDs{{"gpu", 2, bitset.Of(0, 1)}}, Visible: VisibleDevices([]Device{{Name: "gpu", Given: true}, {Name: "gpu", Index: 1, Given: true}}, false),
+		Devices: []DeviceIDs{{"gpu", 2, bitset.Of(0, 1)}}, Visible: VisibleDevices([]Device{{Name: "gpu", Assigned: true}, {Name: "gpu", Index: 1, Assigned: true}}, false),
 		Start: 1796082344000, End: 1796082644000,
 	}
 }
@@ -40,7 +40,7 @@ SLURM_NODEID=0 SLURM_NODELIST=n[03-04] SLURM_NPROCS=4 SLURM_NTASKS=4 SLURM_OOM_K
 SLURM_STEPID=-5 SLURM_STEP_ID=-5 SLURM_SUBMIT_DIR=/home/alice/work SLURM_SUBMIT_HOST=ctl1 SLURM_TASKS_PER_NODE=3,1
 SLURM_TRES_PER_TASK=cpu=2 TMPDIR=/tmp`)
 	ours := []string{"ROCR_VISIBLE_DEVICES=0,1", "ZE_AFFINITY_MASK=0,1", "SLURM_TOPOLOGY_ADDR=top.s1.n03", "SLURM_TOPOLOGY_ADDR_PATTERN=switch.switch.node"}
-	got := BatchEnv(batchJob(), nil)
+	got := ForBatchScript(batchJob(), nil)
 	slices.Sort(got)
 	want = append(want, ours...)
 	slices.Sort(want)
@@ -61,8 +61,8 @@ func TestForBatchScript_DefaultMemoryCountsUsableThreads(t *testing.T) {
 	j.CPUs = 4
 	j.Cores = 2
 	j.MemoryMB = 200
-	j.Request = &job.Request{Place: job.Placement{Hint: "nomultithread"}}
-	if env := BatchEnv(j, nil); !slices.Contains(env, "SLURM_MEM_PER_CPU=100") {
+	j.Request = &job.Request{Placement: job.Placement{Hint: "nomultithread"}}
+	if env := ForBatchScript(j, nil); !slices.Contains(env, "SLURM_MEM_PER_CPU=100") {
 		t.Errorf("got %q, want SLURM_MEM_PER_CPU=100", env)
 	}
 }
@@ -77,8 +77,8 @@ func TestForBatchScript_SimpleJob(t *testing.T) {
 	j.Nodes = []NodeTasks{{"n1", 2, 0}}
 	j.CPUs = 2
 	j.MemoryMB = 200
-	j.Request = &job.Request{Batch: job.Batch{Export: "NONE", GetUserEnv: true}, Place: job.Placement{Segment: 2}}
-	env := BatchEnv(j, []string{"A=1", "SLURM_JOB_ID=77", "TMPDIR=/scratch", "bad"})
+	j.Request = &job.Request{Batch: job.Batch{Export: "NONE", GetUserEnv: true}, Placement: job.Placement{Segment: 2}}
+	env := ForBatchScript(j, []string{"A=1", "SLURM_JOB_ID=77", "TMPDIR=/scratch", "bad"})
 	for _, v := range []string{
 		"A=1", "SLURM_JOB_ID=1", "TMPDIR=/scratch", "SLURM_RESTART_COUNT=2", "SLURM_MEM_PER_CPU=100", "SLURM_TASKS_PER_NODE=1",
 		"SLURM_JOB_CPUS_PER_NODE=2", "SLURM_EXPORT_ENV=NONE", "SLURM_GET_USER_ENV=1", "SLURM_JOB_END_TIME=1827618344", "SLURM_JOB_SEGMENT_SIZE=2",
@@ -106,7 +106,7 @@ func TestForBatchScript_GPUOptions(t *testing.T) {
 	j := batchJob()
 	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, Gres: job.GresRequest{
 		PerJob: gres.Spec{{Name: "gpu", Count: 2}}, PerTask: gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}, CPUsPerGPU: 2}}
-	env := BatchEnv(j, nil)
+	env := ForBatchScript(j, nil)
 	for _, v := range []string{"SLURM_GPUS=2", "SLURM_CPUS_PER_GPU=2", "SLURM_MEM_PER_GPU=64", "SLURM_GPUS_PER_TASK=a100:1", "SLURM_TRES_PER_TASK=gres/gpu:a100=1"} {
 		if !slices.Contains(env, v) {
 			t.Errorf("missing %s", v)
@@ -128,7 +128,7 @@ func TestForBatchScript_HetJob(t *testing.T) {
 		{ID: 4, Name: "geo", Account: "optics", Partition: "main", QOS: "normal", Nodes: []NodeTasks{{"n04", 2, 2}}},
 		{ID: 5, Name: "geo", Partition: "gpu", Nodes: []NodeTasks{{"n03", 1, 1}}},
 	}}
-	env := BatchEnv(j, nil)
+	env := ForBatchScript(j, nil)
 	for _, v := range []string{
 		"SLURM_HET_SIZE=2", "SLURM_JOB_ID_HET_GROUP_0=4", "SLURM_JOB_ID_PACK_GROUP_1=5", "SLURM_JOB_NODELIST_HET_GROUP_1=n03",
 		"SLURM_JOB_CPUS_PER_NODE_HET_GROUP_0=2", "SLURM_JOB_PARTITION_HET_GROUP_1=gpu", "SLURM_TASKS_PER_NODE_HET_GROUP_0=2",
@@ -147,7 +147,7 @@ func TestForAllocation_HetJob(t *testing.T) {
 		{ID: 4, Partition: "main", Nodes: []NodeTasks{{"n04", 4, 2}}, Request: &job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 100}}},
 		{ID: 5, Partition: "main", Nodes: []NodeTasks{{"n02", 1, 1}, {"n03", 1, 1}}, Request: &job.Request{Size: job.Size{TasksPerNode: 1}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 50}}},
 	}}
-	env := AllocationEnv(j, nil)
+	env := ForAllocation(j, nil)
 	for _, v := range []string{
 		"SLURM_HET_SIZE=2", "SLURM_PACK_SIZE=2", "SLURM_NTASKS=4", "SLURM_NPROCS=4", "SLURM_NTASKS_HET_GROUP_1=2", "SLURM_NNODES_HET_GROUP_1=2",
 		"SLURM_NODELIST_HET_GROUP_1=n[02-03]", "SLURM_MEM_PER_NODE_HET_GROUP_0=100", "SLURM_MEM_PER_NODE_HET_GROUP_1=50", "SLURM_CPUS_PER_TASK_HET_GROUP_0=2",

@@ -16,7 +16,7 @@ type Device struct {
 	ByUUID    bool
 	File      string
 	Variables string // comma-separated variables that select it; "" for the defaults
-	Given     bool   // the process should use this device
+	Assigned  bool   // the process should use this device
 }
 
 // variables returns the environment variables that tell the vendor's library which devices to use
@@ -40,7 +40,7 @@ func (d *Device) variables() []string {
 
 // IsVisibleDevicesVar reports whether variable selects devices for a vendor library, like
 // CUDA_VISIBLE_DEVICES.
-func NamesDevices(variable string) bool {
+func IsVisibleDevicesVar(variable string) bool {
 	for _, kind := range []string{"gpu", "npu", "mlu", "dcu"} {
 		if d := (Device{Name: kind}); slices.Contains(d.variables(), variable) {
 			return true
@@ -74,7 +74,7 @@ func VisibleDevices(open []Device, constrained bool) []string {
 				number = seen[name]
 			}
 			seen[name]++
-			if !d.Given {
+			if !d.Assigned {
 				continue
 			}
 			id := strconv.Itoa(number)

@@ -10,7 +10,7 @@ import (
 
 // PatternValues holds the values to substitute in a file name pattern (sbatch(1), "filename
 // pattern"). NodeIndex and Rank are 0 for a batch script.
-type Names struct {
+type PatternValues struct {
 	Job       job.ID
 	ArrayJob  job.ID // 0 if not an array task, in which case %A is Job
 	ArrayTask uint32 // job.NoTask if not an array task
@@ -33,7 +33,7 @@ const maxExpanded = 2 * 4096
 
 // ExpandPattern expands the % sequences in a file name. If the pattern contains a backslash,
 // nothing is expanded and the backslashes are removed.
-func ExpandPattern(pattern string, values *Names) string {
+func ExpandPattern(pattern string, values *PatternValues) string {
 	if strings.IndexByte(pattern, '\\') >= 0 {
 		return strings.ReplaceAll(pattern, "\\", "")
 	}
@@ -67,7 +67,7 @@ func ExpandPattern(pattern string, values *Names) string {
 }
 
 // expand appends the value for one pattern letter. It returns false if the letter is unknown.
-func (v *Names) expand(b []byte, letter byte, width int) ([]byte, bool) {
+func (v *PatternValues) expand(b []byte, letter byte, width int) ([]byte, bool) {
 	array := v.ArrayJob
 	if array == 0 {
 		array = v.Job

@@ -8,16 +8,16 @@ import (
 )
 
 func TestExpandPattern_LimitsLength(t *testing.T) {
-	if n := len(ExpandPattern(strings.Repeat("%x", 2000), &Names{Name: strings.Repeat("x", 1000)})); n > 16<<10 {
+	if n := len(ExpandPattern(strings.Repeat("%x", 2000), &PatternValues{Name: strings.Repeat("x", 1000)})); n > 16<<10 {
 		t.Errorf("expanded name has %d bytes, want at most 16 KiB", n)
 	}
 }
 
 func TestExpandPattern(t *testing.T) {
-	plain := &Names{Job: 128, ArrayTask: job.NoTask, Name: "nm", User: "alice", Node: "n3", Step: "batch", SLUID: "s2EHM"}
-	task := &Names{Job: 130, ArrayJob: 128, ArrayTask: 25, Name: "nm", User: "alice", Node: "n3", Step: "0", Rank: 1, NodeIndex: 2, Restarts: 3}
+	plain := &PatternValues{Job: 128, ArrayTask: job.NoTask, Name: "nm", User: "alice", Node: "n3", Step: "batch", SLUID: "s2EHM"}
+	task := &PatternValues{Job: 130, ArrayJob: 128, ArrayTask: 25, Name: "nm", User: "alice", Node: "n3", Step: "0", Rank: 1, NodeIndex: 2, Restarts: 3}
 	for _, test := range []struct {
-		names         *Names
+		names         *PatternValues
 		pattern, want string
 	}{
 		{plain, "slurm-%j.out", "slurm-128.out"}, {plain, "%j-%A-%x-%u-%n-%t-%s-%%", "128-128-nm-alice-0-0-batch-%"},
@@ -35,6 +35,6 @@ func FuzzExpandPattern(f *testing.F) {
 	f.Add("a\\%10j")
 	f.Add("%x-%4a.%J%")
 	f.Fuzz(func(t *testing.T, pattern string) {
-		ExpandPattern(pattern, &Names{Job: 1})
+		ExpandPattern(pattern, &PatternValues{Job: 1})
 	})
 }

@@ -11,7 +11,7 @@ import (
 
 // FilterForStep applies --export to srun's environment and returns the tasks' environment
 // (srun(1), --export). Unlike for a new job, the current job's SLURM variables are kept.
-func StepExport(e slurm.Export, environ []string) []string {
+func FilterForStep(e slurm.Export, environ []string) []string {
 	if e.All && len(e.Named) == 0 {
 		return environ
 	}
@@ -39,7 +39,7 @@ func StepExport(e slurm.Export, environ []string) []string {
 }
 
 // Merge returns environ with the NAME=value entries in set applied, joined by NUL bytes.
-func SetEnvironment(environ, set []string) []byte {
+func Merge(environ, set []string) []byte {
 	e := newEnviron(environ)
 	for _, entry := range set {
 		name, value, _ := strings.Cut(entry, "=")
@@ -50,13 +50,13 @@ func SetEnvironment(environ, set []string) []byte {
 
 // ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
 // plus the job's variables, without the node-specific ones.
-func AllocationEnv(j *BatchJob, base []string) []string {
+func ForAllocation(j *Job, base []string) []string {
 	e := newEnviron(base)
 	if j.Het.Size > 0 {
 		j.setHetAllocation(e)
 		return e.entries
 	}
-	for _, entry := range BatchEnv(j, nil) {
+	for _, entry := range ForBatchScript(j, nil) {
 		name, value, _ := strings.Cut(entry, "=")
 		if !isBatchOnly(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
 			e.set(name, value)
@@ -67,7 +67,7 @@ func AllocationEnv(j *BatchJob, base []string) []string {
 
 // setHetAllocation sets the variables for a heterogeneous allocation. Nearly all of them are per
 // component, so that the first component's values are not mistaken for another's.
-func (j *BatchJob) setHetAllocation(e *environ) {
+func (j *Job) setHetAllocation(e *environ) {
 	e.setUint("SLURM_JOB_ID", uint64(j.ID))
 	e.setNonEmpty("SLURM_CLUSTER_NAME", j.Cluster)
 	e.set("SLURM_SUBMIT_DIR", j.Request.Batch.SubmitDir)
@@ -92,7 +92,7 @@ func (j *BatchJob) setHetAllocation(e *environ) {
 			e.setUint("SLURM_NPROCS"+suffix, tasks)
 		}
 		if c.Request != nil {
-			for _, entry := range ComponentRequest(i, c.Request) {
+			for _, entry := range HetComponentVars(i, c.Request) {
 				name, value, _ := strings.Cut(entry, "=")
 				e.set(name, value)
 			}

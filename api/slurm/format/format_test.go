@@ -19,11 +19,11 @@ func testContext(t *testing.T) *Context {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Context{Now: job.TimeOf(testNow), Times: times, Unit: slurm.Exact, Cluster: "test"}
+	return &Context{Now: job.NewTime(testNow), Times: times, Unit: slurm.AutoExact, Cluster: "test"}
 }
 
 func minutesFromNow(minutes int) job.Time {
-	return job.TimeOf(testNow.Add(time.Duration(minutes) * time.Minute))
+	return job.NewTime(testNow.Add(time.Duration(minutes) * time.Minute))
 }
 
 // heldJob returns a pending job held by its user.
@@ -32,9 +32,9 @@ func heldJob() *api.JobRecord {
 		ID: 61, State: job.Pending, Name: "longjobname", Owner: api.JobOwner{User: "alice", Group: "users", UID: 1001, GID: 100},
 		Partition: "debug", Account: "phys", QOS: "normal", Reason: job.ReasonJobHeldUser, Held: job.HeldByUser,
 		Count: api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
-		Times:   job.Times{Submit: minutesFromNow(-10), Limit: 9},
-		Request: &job.Request{Comment: "URL", Size: job.Size{CPUsPerTask: 3, Tasks: 2}, Requeue: true, Batch: job.Batch{WorkDir: "/home/alice", Command: "/home/alice/a.sh", SubmitHost: "login"}, SubmitLine: "sbatch a.sh"},
-		Asked:   api.Resources{CPUs: 6, MemoryMB: 600, Nodes: 1, Billing: 6},
+		Times:     job.Times{Submit: minutesFromNow(-10), Limit: 9},
+		Request:   &job.Request{Comment: "URL", Size: job.Size{CPUsPerTask: 3, Tasks: 2}, Requeue: true, Batch: job.Batch{WorkDir: "/home/alice", Command: "/home/alice/a.sh", SubmitHost: "login"}, SubmitLine: "sbatch a.sh"},
+		Requested: api.Resources{CPUs: 6, MemoryMB: 600, Nodes: 1, Billing: 6},
 	}
 }
 
@@ -47,16 +47,16 @@ func runningJob() *api.JobRecord {
 		Times: job.Times{Submit: minutesFromNow(-70), Eligible: minutesFromNow(-70), Start: minutesFromNow(-65), End: minutesFromNow(55), Limit: 120},
 		Request: &job.Request{Size: job.Size{Tasks: 4}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{WorkDir: "/home/bob", Stdout: "out.%A_%a"}},
-		Asked: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
-		Used:  api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
-		Alloc: &job.Allocation{CPUs: 4, Nodes: []job.Share{{Node: 3, Name: "n03", CPUs: 2, MemoryMB: 1024}, {Node: 4, Name: "n04", CPUs: 2, MemoryMB: 1024}}},
-		End:   &job.Result{Usage: job.Usage{UserUS: 14_000, SystemUS: 2_000, MaxRSSKB: 2876}},
+		Requested: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
+		Used:      api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
+		Alloc:     &job.Allocation{CPUs: 4, Nodes: []job.Share{{Node: 3, Name: "n03", CPUs: 2, MemoryMB: 1024}, {Node: 4, Name: "n04", CPUs: 2, MemoryMB: 1024}}},
+		End:       &job.Result{Usage: job.Usage{UserUS: 14_000, SystemUS: 2_000, MaxRSSKB: 2876}},
 	}
 }
 
 func formatRows(t *testing.T, table Table[api.JobRecord], jobs ...*api.JobRecord) string {
 	t.Helper()
-	out := table.AppendHead(nil)
+	out := table.AppendHeader(nil)
 	for _, r := range jobs {
 		out = table.AppendRow(out, testContext(t), r)
 	}
@@ -79,11 +79,11 @@ func TestSqueueLetters(t *testing.T) {
 			"7 3 0.00000236369669 2026-12-01T10:55:00 2026-12-01T12:55:00 gres/gpu:2\n"},
 		{"%(", "%(\n%(\n%(\n"},
 	} {
-		if got := formatRows(t, Letters(c.format, fields), heldJob(), runningJob()); got != c.want {
+		if got := formatRows(t, ParseLetterFormat(c.format, fields), heldJob(), runningJob()); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}
-	if bad := Letters("%i %( %7?", fields).Unknown; strings.Join(bad, "") != "(?" {
+	if bad := ParseLetterFormat("%i %( %7?", fields).Unknown; strings.Join(bad, "") != "(?" {
 		t.Errorf("unknown letters are %q", bad)
 	}
 }
@@ -96,20 +96,20 @@ func TestSqueueNames(t *testing.T) {
 		{"jobid:|,state:<>,nodelist:.9;", "JOBID|STATE<> NODELIST;\n61|PENDING<>         ;\n9|RUNNING<> n[03-04];\n"},
 		{"tres-alloc:60", "TRES_ALLOC                                                  \ncpu=6,mem=600M,node=1,billing=6                             \ncpu=4,mem=2G,node=2,billing=4,gres/gpu=4                    \n"},
 	} {
-		if got := formatRows(t, Names(c.format, fields), heldJob(), runningJob()); got != c.want {
+		if got := formatRows(t, ParseNameFormat(c.format, fields), heldJob(), runningJob()); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}
-	if bad := Names("jobid,nosuchfield:5", fields).Unknown; len(bad) != 1 || bad[0] != "nosuchfield" {
+	if bad := ParseNameFormat("jobid,nosuchfield:5", fields).Unknown; len(bad) != 1 || bad[0] != "nosuchfield" {
 		t.Errorf("unknown names are %q", bad)
 	}
-	if n := Letters("%.18i %.9P %j %u %t %M %D %R", fields); n.Needs() != 0 {
+	if n := ParseLetterFormat("%.18i %.9P %j %u %t %M %D %R", fields); n.Needs() != 0 {
 		t.Errorf("default format needs optional record parts %b, want none", n.Needs())
 	}
 }
 
 func TestOrderAndArrays(t *testing.T) {
-	rest := &api.JobRecord{ID: 7, Array: api.JobArray{JobID: 7, Waiting: "1-2,5", Limit: 2}, State: job.Pending, Name: "env", Partition: "gpu", Reason: job.ReasonJobArrayTaskLimit}
+	rest := &api.JobRecord{ID: 7, Array: api.JobArray{JobID: 7, Pending: "1-2,5", Limit: 2}, State: job.Pending, Name: "env", Partition: "gpu", Reason: job.ReasonJobArrayTaskLimit}
 	single := *rest
 	single.ID = 10
 	single.Array = api.JobArray{JobID: 7, Task: 4, Limit: 2}
@@ -132,7 +132,7 @@ func TestOrderAndArrays(t *testing.T) {
 		t.Errorf("joined reason: %s", got)
 	}
 	for order, want := range map[string]string{"": "61 7_3", "i": "7_3 61", "-i": "61 7_3", "l,i": "61 7_3", "-l": "7_3 61", "u": "61 7_3", "-p": "7_3 61", "M,-i": "61 7_3"} {
-		o, err := JobOrder(order)
+		o, err := ParseJobOrder(order)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -145,13 +145,13 @@ func TestOrderAndArrays(t *testing.T) {
 	later := heldJob()
 	later.ID++
 	jobs := []*api.JobRecord{heldJob(), later}
-	if o, _ := JobOrder(""); o != nil {
+	if o, _ := ParseJobOrder(""); o != nil {
 		o.Sort(jobs, testContext(t))
 	}
 	if got := ids(jobs); got != "62 61" {
 		t.Errorf("equal held jobs: got %s, want 62 61", got)
 	}
-	if _, err := JobOrder("i,?"); err == nil || err.Error() != "Invalid sort specification: ?" {
+	if _, err := ParseJobOrder("i,?"); err == nil || err.Error() != "Invalid sort specification: ?" {
 		t.Errorf("got error %v, want an invalid sort specification", err)
 	}
 }
@@ -167,12 +167,12 @@ func TestShowJobWithoutAccount(t *testing.T) {
 }
 
 func TestPendingTasks_Truncates(t *testing.T) {
-	r := &api.JobRecord{Array: api.JobArray{JobID: 1, Waiting: strings.Repeat("10,", 40) + "10"}}
-	got := WaitingList(r, false)
+	r := &api.JobRecord{Array: api.JobArray{JobID: 1, Pending: strings.Repeat("10,", 40) + "10"}}
+	got := PendingTasks(r, false)
 	if len(got) > 64 || !strings.HasSuffix(got, ",...") {
 		t.Errorf("got %q", got)
 	}
-	if whole := WaitingList(r, true); whole != r.Array.Waiting {
+	if whole := PendingTasks(r, true); whole != r.Array.Pending {
 		t.Errorf("whole list is %q", whole)
 	}
 }
@@ -200,7 +200,7 @@ func TestShowJob(t *testing.T) {
 }
 
 func TestSacctTable(t *testing.T) {
-	columns, err := AcctColumns("jobid,jobname,partition,account,alloccpus,state,exitcode")
+	columns, err := ParseAcctColumns("jobid,jobname,partition,account,alloccpus,state,exitcode")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,11 +210,11 @@ func TestSacctTable(t *testing.T) {
 	r.Name = "interactive"
 	r.State = job.Cancelled
 	r.Times.End = minutesFromNow(-5)
-	r.End.By = 1001
-	r.End.ByUser = true
+	r.End.CancelledBy = 1001
+	r.End.UserCancelled = true
 	r.End.Signal = 15
 	print := func() string {
-		out := table.AppendHead(nil)
+		out := table.AppendHeader(nil)
 		out = table.AppendRow(out, testContext(t), &AcctRow{Job: r})
 		for _, s := range Steps(r) {
 			out = table.AppendRow(out, testContext(t), &AcctRow{Job: r, Step: &s})
@@ -228,11 +228,11 @@ func TestSacctTable(t *testing.T) {
 	if got := print(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	table.Columns, _ = AcctColumns("jobid%3,exitcode%5")
-	if string(table.AppendHead(nil)) != "Job ExitC \n--- ----- \n" {
-		t.Errorf("truncated headers: got %q", table.AppendHead(nil))
+	table.Columns, _ = ParseAcctColumns("jobid%3,exitcode%5")
+	if string(table.AppendHeader(nil)) != "Job ExitC \n--- ----- \n" {
+		t.Errorf("truncated headers: got %q", table.AppendHeader(nil))
 	}
-	table.Columns, _ = AcctColumns("JobID,State%30,TotalCPU,MaxRSS,Elapsed,ReqMem,AllocTRES,NodeList")
+	table.Columns, _ = ParseAcctColumns("JobID,State%30,TotalCPU,MaxRSS,Elapsed,ReqMem,AllocTRES,NodeList")
 	table.Parsable = DelimiterBetween
 	want = "JobID|State|TotalCPU|MaxRSS|Elapsed|ReqMem|AllocTRES|NodeList\n" +
 		"9|CANCELLED by 1001|00:00.016||01:00:00|2G|billing=4,cpu=4,gres/gpu=4,mem=2G,node=2|n[03-04]\n" +
@@ -240,7 +240,7 @@ func TestSacctTable(t *testing.T) {
 	if got := print(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if _, err := AcctColumns("jobid,nosuchfield"); err == nil || err.Error() != `Invalid field requested: "nosuchfield"` {
+	if _, err := ParseAcctColumns("jobid,nosuchfield"); err == nil || err.Error() != `Invalid field requested: "nosuchfield"` {
 		t.Errorf("got error %v, want an invalid field", err)
 	}
 	names := map[string]bool{}
@@ -266,7 +266,7 @@ func TestSinfo(t *testing.T) {
 	debug := &api.PartitionRecord{Name: "debug", Default: true, State: "UP", MaxTime: 1440, NodeNames: []string{"n1", "n2", "n3", "n4"}}
 	down := &api.PartitionRecord{Name: "down", State: "DOWN", NodeNames: []string{"n4"}}
 	print := func(format string, g Grouping, byNode bool, keep func(*api.NodeRecord) bool) string {
-		table := Letters(format, NodeFields())
+		table := ParseLetterFormat(format, NodeFields())
 		for _, c := range table.Columns {
 			if c.Field != nil {
 				g.Fields = append(g.Fields, c.Field)
@@ -339,7 +339,7 @@ func TestNodeStates(t *testing.T) {
 
 // The expected values are those that Slurm 26.05.3 shows for jobs that end in these ways.
 func TestSacct_ExitStatus(t *testing.T) {
-	columns, err := AcctColumns("State,ExitCode")
+	columns, err := ParseAcctColumns("State,ExitCode")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +364,7 @@ func TestSacct_ExitStatus(t *testing.T) {
 		r.Times.End = minutesFromNow(-5)
 		r.End.ExitCode = c.code
 		r.End.Signal = c.signal
-		r.End.ByUser = c.state == job.Cancelled
+		r.End.UserCancelled = c.state == job.Cancelled
 		step := Steps(r)[0]
 		whole := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r}))
 		batch := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r, Step: &step}))
@@ -378,7 +378,7 @@ func TestSacct_ExitStatus(t *testing.T) {
 	r := runningJob()
 	r.State = job.Cancelled
 	r.Flags = job.Requeued
-	r.End.ByUser = true
+	r.End.UserCancelled = true
 	if got := string(table.AppendRow(nil, testContext(t), &AcctRow{Job: r})); got != "REQUEUED|0:0\n" {
 		t.Errorf("requeued attempt: got %q, want REQUEUED", got)
 	}

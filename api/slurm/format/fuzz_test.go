@@ -16,30 +16,30 @@ func FuzzFormats(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	x := &Context{Now: job.TimeOf(testNow), Times: times}
+	x := &Context{Now: job.NewTime(testNow), Times: times}
 	r := heldJob()
 	f.Fuzz(func(t *testing.T, s string) {
 		if len(s) > 1000 {
 			return
 		}
 		limit := len(s)*(maxWidth+4096) + 4096
-		for _, table := range []Table[NodeGroup]{Letters(s, NodeFields()), Names(s, NodeFields())} {
-			if got := len(table.AppendHead(nil)); got > limit {
+		for _, table := range []Table[NodeGroup]{ParseLetterFormat(s, NodeFields()), ParseNameFormat(s, NodeFields())} {
+			if got := len(table.AppendHeader(nil)); got > limit {
 				t.Errorf("%q: header has %d bytes", s, got)
 			}
 		}
-		jobs := Names(s, JobFields())
+		jobs := ParseNameFormat(s, JobFields())
 		for i := range jobs.Columns {
 			if c := &jobs.Columns[i]; c.Width < 0 || c.Width > maxWidth || c.Field == nil && c.Width > maxWidth {
 				t.Errorf("%q: column %+v", s, c)
 			}
 		}
-		columns, err := AcctColumns(s)
+		columns, err := ParseAcctColumns(s)
 		if err != nil {
 			return
 		}
 		table := AcctTable{Columns: columns, Delimiter: "|"}
-		if got := len(table.AppendHead(nil)); got > 2*limit*len(AcctFields()) {
+		if got := len(table.AppendHeader(nil)); got > 2*limit*len(AcctFields()) {
 			t.Errorf("%q: header has %d bytes", s, got)
 		}
 		for _, c := range columns {

@@ -16,7 +16,7 @@ func TestHelpLetters(t *testing.T) {
 // Clients pass every name from sacct --helpformat back to --format.
 func TestAcctHelp_NamesAreAccepted(t *testing.T) {
 	names := strings.Fields(string(AcctHelp()))
-	columns, err := AcctColumns(strings.Join(names, ","))
+	columns, err := ParseAcctColumns(strings.Join(names, ","))
 	if err != nil || len(columns) != len(names) || len(names) < 100 {
 		t.Errorf("%d names give %d columns: %v", len(names), len(columns), err)
 	}

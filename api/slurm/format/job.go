@@ -25,8 +25,8 @@ const defaultTaskListLength = 64
 
 // PendingTasks formats the indexes of an array's pending tasks, followed by its throttle. Unless
 // whole is set, the list is truncated according to r.Array.Length.
-func WaitingList(r *api.JobRecord, whole bool) string {
-	s := r.Array.Waiting
+func PendingTasks(r *api.JobRecord, whole bool) string {
+	s := r.Array.Pending
 	if length := cmp.Or(r.Array.Length, defaultTaskListLength); length > 0 && len(s) >= length && !whole {
 		s = s[:max(length-4, 0)] + "..."
 	}
@@ -39,9 +39,9 @@ func WaitingList(r *api.JobRecord, whole bool) string {
 // AppendJobID appends a job's ID as users see it: 12, 12_3, 12_[4-9%2] or 12+1.
 func AppendJobID(dst []byte, r *api.JobRecord) []byte {
 	switch {
-	case r.Array.Waiting != "":
+	case r.Array.Pending != "":
 		dst = append(appendUint(dst, r.Array.JobID), "_["...)
-		return append(append(dst, WaitingList(r, false)...), ']')
+		return append(append(dst, PendingTasks(r, false)...), ']')
 	case r.Array.JobID != 0:
 		return appendUint(append(appendUint(dst, r.Array.JobID), '_'), r.Array.Task)
 	case r.Het.Leader != 0:
@@ -95,7 +95,7 @@ func AcctReason(r *api.JobRecord) string {
 	if r.State == job.Pending {
 		return Reason(r)
 	}
-	return r.Waited.String()
+	return r.LastPendingReason.String()
 }
 
 // showsReason reports whether the NODELIST(REASON) column shows the reason rather than the nodes.
@@ -117,14 +117,14 @@ func RunSeconds(r *api.JobRecord, now job.Time) int64 {
 		return 0
 	}
 	if r.State == job.Suspended {
-		return int64(t.PreSusp) / 1000
+		return int64(t.PreSuspend) / 1000
 	}
 	end := t.End
 	if r.State == job.Running || end == 0 {
 		end = now
 	}
 	if t.Suspend != 0 {
-		return end.Unix() - t.Suspend.Unix() + int64(t.PreSusp)/1000
+		return end.Unix() - t.Suspend.Unix() + int64(t.PreSuspend)/1000
 	}
 	return end.Unix() - t.Start.Unix()
 }
@@ -134,7 +134,7 @@ func StartTime(r *api.JobRecord) job.Time {
 	if r.State == job.Pending {
 		return max(r.Times.Planned, beginTime(r))
 	}
-	if r.Times.Start == 0 && r.State.Ended() {
+	if r.Times.Start == 0 && r.State.HasEnded() {
 		return r.Times.End // the job never ran
 	}
 	return r.Times.Start
@@ -169,7 +169,7 @@ func EndTime(r *api.JobRecord) job.Time {
 
 // OverSubscribe returns the value of a job's OverSubscribe field: whether it may share cores.
 func OverSubscribe(q *job.Request) string {
-	if q.Place.Sharing == job.Oversubscribe {
+	if q.Placement.Sharing == job.Oversubscribe {
 		return "YES"
 	}
 	return "NO"
@@ -177,7 +177,7 @@ func OverSubscribe(q *job.Request) string {
 
 // Exclusive returns the value of a job's Exclusive field: with whom it may share nodes.
 func Exclusive(q *job.Request) string {
-	switch q.Place.Sharing {
+	switch q.Placement.Sharing {
 	case job.Exclusive:
 		return "NODE"
 	case job.ExclusiveUser:
@@ -230,14 +230,14 @@ func appendPriority(dst []byte, p uint32) []byte {
 }
 
 // patternValues returns the values for expanding the file name patterns of a job's batch script.
-func patternValues(r *api.JobRecord) *env.Names {
-	n := &env.Names{
+func patternValues(r *api.JobRecord) *env.PatternValues {
+	n := &env.PatternValues{
 		Job: r.ID, ArrayTask: job.NoTask, Name: r.Name, User: r.Owner.User, Node: r.BatchHost,
 		Restarts: r.Attempt, SLUID: string(AppendSLUID(nil, r.SLUID)), Step: "batch",
 	}
 	if r.Array.JobID != 0 {
 		n.ArrayJob = r.Array.JobID
-		if r.Array.Waiting == "" {
+		if r.Array.Pending == "" {
 			n.ArrayTask = r.Array.Task
 		}
 	}
@@ -298,7 +298,7 @@ func resolvePath(r *api.JobRecord, name string, expand bool) string {
 // restartCount returns how many times a job has been requeued, including a requeue whose cleanup
 // is still in progress.
 func restartCount(r *api.JobRecord) uint32 {
-	if r.State.Ended() && r.Flags&requeueFlags != 0 {
+	if r.State.HasEnded() && r.Flags&requeueFlags != 0 {
 		return r.Attempt + 1
 	}
 	return r.Attempt

@@ -34,11 +34,11 @@ func TestEndTime(t *testing.T) {
 func TestNewlinesCannotForgeRecords(t *testing.T) {
 	const comment = "a\n99|alice|COMPLETED"
 	r := &api.JobRecord{ID: 7, Request: &job.Request{Comment: comment}}
-	columns, err := AcctColumns("jobid,comment")
+	columns, err := ParseAcctColumns("jobid,comment")
 	if err != nil {
 		t.Fatal(err)
 	}
-	queue := Letters("%i|%k", JobFields())
+	queue := ParseLetterFormat("%i|%k", JobFields())
 	for command, got := range map[string][]byte{
 		"sacct":             (&AcctTable{Columns: columns, Delimiter: "|", Parsable: DelimiterBetween}).AppendRow(nil, testContext(t), &AcctRow{Job: r}),
 		"squeue":            queue.AppendRow(nil, testContext(t), r),
@@ -52,8 +52,8 @@ func TestNewlinesCannotForgeRecords(t *testing.T) {
 
 func TestSqueue_GPUFields(t *testing.T) {
 	r := &api.JobRecord{Memory: api.JobMemory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{Gres: job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
-	table := Names("MinMemory:|,tres-bind:|,StdOut:|", JobFields())
-	if got, want := string(table.AppendRow(nil, &Context{Unit: slurm.Exact}, r)), "70M|gres/gpu:per_task:2|slurm-%j.out|\n"; got != want {
+	table := ParseNameFormat("MinMemory:|,tres-bind:|,StdOut:|", JobFields())
+	if got, want := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, r)), "70M|gres/gpu:per_task:2|slurm-%j.out|\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

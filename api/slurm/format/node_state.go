@@ -99,7 +99,7 @@ var baseStateNames = [...]string{"UNKNOWN", "DOWN", "IDLE", "ALLOCATED", "MIXED"
 
 // NodeStateNameList returns the names of a node's base state and flags, as in scontrol and JSON
 // output.
-func NodeStateWords(base api.NodeBase, f api.NodeFlag) []string {
+func NodeStateNameList(base api.NodeBase, f api.NodeFlag) []string {
 	words := []string{baseStateNames[min(int(base), len(baseStateNames)-1)]}
 	for _, x := range []struct {
 		flag api.NodeFlag

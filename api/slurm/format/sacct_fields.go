@@ -12,10 +12,10 @@ import (
 
 // AcctField is one output field of sacct.
 type AcctField struct {
-	Name  string
-	Width int  // negative for left-aligned
-	Cut   bool // truncate an overlong value and end it with +
-	Text  func(dst []byte, x *Context, a *AcctRow) []byte
+	Name     string
+	Width    int  // negative for left-aligned
+	Truncate bool // truncate an overlong value and end it with +
+	Text     func(dst []byte, x *Context, a *AcctRow) []byte
 }
 
 // acctFormatter appends the value of one sacct field.
@@ -83,13 +83,13 @@ func acctIdentityFields() []AcctField {
 		{"AssocID", 7, false, jobAndSteps(func(r *api.JobRecord) string { return strconv.FormatInt(associationID(r), 10) })},
 		{"Cluster", 10, true, func(dst []byte, x *Context, _ *AcctRow) []byte { return append(dst, x.Cluster...) }},
 		{"Comment", 14, true, requestOnly(func(q *job.Request) string { return q.Comment })},
-		{"Constraints", 19, true, requestOnly(func(q *job.Request) string { return q.Place.Constraint })},
+		{"Constraints", 19, true, requestOnly(func(q *job.Request) string { return q.Placement.Constraint })},
 		{"DBIndex", -21, false, jobAndSteps(func(r *api.JobRecord) string { return decimal(r.SLUID) })},
 		{"DerivedExitCode", 15, true, jobOnly(func(r *api.JobRecord) string {
 			if r.End == nil {
 				return "0:0"
 			}
-			return string(AppendExit(nil, r.End.Derived, r.End.DerivedSig))
+			return string(AppendExit(nil, r.End.DerivedExitCode, r.End.DerivedSignal))
 		})},
 		{"Exclusive", 14, true, requestOnly(Exclusive)},
 		{"ExitCode", 8, true, appendAcctExit},
@@ -116,7 +116,7 @@ func acctIdentityFields() []AcctField {
 		{"Partition", 10, true, jobOnly(func(r *api.JobRecord) string { return r.Partition })},
 		{"Priority", 10, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Priority) })},
 		{"QOS", 10, true, jobOnly(func(r *api.JobRecord) string { return r.QOS })},
-		{"QOSRAW", 6, false, jobOnly(func(r *api.JobRecord) string { return strconv.FormatInt(slurm.QOSNumber(r.QOS), 10) })},
+		{"QOSRAW", 6, false, jobOnly(func(r *api.JobRecord) string { return strconv.FormatInt(slurm.QOSID(r.QOS), 10) })},
 		{"QOSREQ", 10, true, requestOnly(func(q *job.Request) string { return q.QOS })},
 		{"Reason", 22, true, jobOnly(AcctReason)},
 		{"Reservation", 20, true, jobOnly(func(r *api.JobRecord) string {
@@ -134,7 +134,7 @@ func acctIdentityFields() []AcctField {
 		{"StdOut", 20, true, acctPath(StdoutPath, (*AcctRow).stdout)},
 		{"SubmitLine", 20, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Step != nil {
-				return append(dst, a.Step.Line...)
+				return append(dst, a.Step.CommandLine...)
 			}
 			return append(dst, request(a.Job).SubmitLine...)
 		}},
@@ -147,7 +147,7 @@ func acctIdentityFields() []AcctField {
 
 // associationID returns the ID of the association that a job is charged to.
 func associationID(r *api.JobRecord) int64 {
-	return slurm.AssociationNumber(r.Account, r.Owner.User, "")
+	return slurm.AssociationID(r.Account, r.Owner.User, "")
 }
 
 func appendAcctExit(dst []byte, _ *Context, a *AcctRow) []byte {
@@ -168,7 +168,7 @@ func AcctExit(r *api.JobRecord) (code uint32, signal uint8) {
 	if hasNoExitStatus(r) {
 		return 1, 0
 	}
-	if r.End == nil || r.State.ByController() {
+	if r.End == nil || r.State.EndedByController() {
 		return 0, 0
 	}
 	return r.End.ExitCode, r.End.Signal
@@ -196,12 +196,12 @@ func acctTimeFields() []AcctField {
 	})
 	return []AcctField{
 		{"CPUTime", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			return slurm.AppendSpan(dst, a.elapsed(x.Now)*int64(a.cpus()))
+			return slurm.AppendDuration(dst, a.elapsed(x.Now)*int64(a.cpus()))
 		}},
 		{"CPUTimeRAW", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
 			return strconv.AppendInt(dst, a.elapsed(x.Now)*int64(a.cpus()), 10)
 		}},
-		{"Elapsed", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return slurm.AppendSpan(dst, a.elapsed(x.Now)) }},
+		{"Elapsed", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return slurm.AppendDuration(dst, a.elapsed(x.Now)) }},
 		{"ElapsedRaw", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte { return strconv.AppendInt(dst, a.elapsed(x.Now), 10) }},
 		{"Eligible", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Eligible })},
 		{"End", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
@@ -222,14 +222,14 @@ func acctTimeFields() []AcctField {
 			return strconv.AppendInt(dst, plannedSeconds(a.Job, x.Now)*int64(a.Job.Count.CPUs), 10)
 		}},
 		{"Start", 19, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			if a.Step == nil && a.Job.Times.Start == 0 && a.Job.State.Ended() {
+			if a.Step == nil && a.Job.Times.Start == 0 && a.Job.State.HasEnded() {
 				return append(dst, "None"...) // the job never started
 			}
 			return started(dst, x, a)
 		}},
 		{"Submit", 19, false, stepOrJobTime(stepStart, func(r *api.JobRecord) job.Time { return r.Times.Submit })},
 		{"Suspended", 10, false, func(dst []byte, x *Context, a *AcctRow) []byte {
-			return slurm.AppendSpan(dst, suspendedSeconds(a, x.Now))
+			return slurm.AppendDuration(dst, suspendedSeconds(a, x.Now))
 		}},
 		{"Timelimit", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Step != nil || a.Job.Times.Limit == 0 {
@@ -258,7 +258,7 @@ func plannedSeconds(r *api.JobRecord, now job.Time) int64 {
 	}
 	if to == 0 || r.State == job.Pending {
 		to = now
-		if r.State.Ended() {
+		if r.State.HasEnded() {
 			to = r.Times.End
 		}
 	}
@@ -271,7 +271,7 @@ func plannedFormatter(factor int64) acctFormatter {
 		if a.Step != nil {
 			return dst
 		}
-		return slurm.AppendSpan(dst, plannedSeconds(a.Job, x.Now)*factor)
+		return slurm.AppendDuration(dst, plannedSeconds(a.Job, x.Now)*factor)
 	}
 }
 
@@ -282,7 +282,7 @@ func suspendedSeconds(a *AcctRow, now job.Time) int64 {
 		return 0
 	}
 	end := now
-	if a.Job.State.Ended() {
+	if a.Job.State.HasEnded() {
 		end = t.End
 	}
 	return max(0, end.Unix()-t.Start.Unix()-RunSeconds(a.Job, now))
@@ -304,7 +304,7 @@ func acctResourceFields() []AcctField {
 			return slurm.AppendSortedTRES(dst, &allocated, x.Unit)
 		}},
 		{"ConsumedEnergy", 14, true, func(dst []byte, x *Context, a *AcctRow) []byte { return appendEnergy(dst, a, x.Unit) }},
-		{"ConsumedEnergyRaw", 17, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return appendEnergy(dst, a, slurm.Keep) }},
+		{"ConsumedEnergyRaw", 17, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return appendEnergy(dst, a, slurm.KeepUnit) }},
 		{"Layout", 9, true, stepOnly(func(dst []byte, _ *Context, s *job.Step) []byte {
 			if s.ID >= job.InteractiveStep {
 				return append(dst, "Unknown"...)
@@ -320,31 +320,31 @@ func acctResourceFields() []AcctField {
 			if a.Step != nil {
 				return appendUint(dst, a.Step.CPUs)
 			}
-			return appendUint(dst, a.Job.Asked.CPUs)
+			return appendUint(dst, a.Job.Requested.CPUs)
 		}},
 		{"ReqMem", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return dst
 			}
-			return slurm.AppendSize(dst, a.Job.Asked.MemoryMB, slurm.Mega, x.Unit)
+			return slurm.AppendSize(dst, a.Job.Requested.MemoryMB, slurm.Mega, x.Unit)
 		}},
 		{"ReqNodes", 8, true, func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return appendUint(dst, a.nodeCount())
 			}
-			return appendUint(dst, a.Job.Asked.Nodes)
+			return appendUint(dst, a.Job.Requested.Nodes)
 		}},
 		{"ReqTRES", 10, true, func(dst []byte, x *Context, a *AcctRow) []byte {
 			if a.Step != nil {
 				return dst
 			}
-			return slurm.AppendSortedTRES(dst, &a.Job.Asked, x.Unit)
+			return slurm.AppendSortedTRES(dst, &a.Job.Requested, x.Unit)
 		}},
 		{"SegmentSize", 11, false, requestOnly(func(q *job.Request) string {
-			if q.Place.Segment == 0 {
+			if q.Placement.Segment == 0 {
 				return ""
 			}
-			return decimal(q.Place.Segment)
+			return decimal(q.Placement.Segment)
 		})},
 	}
 }

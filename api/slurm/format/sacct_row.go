@@ -14,7 +14,7 @@ type AcctRow struct {
 	Job  *api.JobRecord
 	Step *job.Step // nil for the job's own row
 	// Tasks holds the current usage of a running step's tasks, or nil if it is unknown.
-	Tasks []TaskUse
+	Tasks []TaskUsage
 }
 
 // requeueFlags are the state flags of a job that is being requeued.
@@ -38,9 +38,9 @@ func Steps(r *api.JobRecord) []job.Step {
 // batchStep synthesizes the step of a job's batch script.
 func batchStep(r *api.JobRecord) job.Step {
 	s := job.Step{ID: job.BatchStep, Name: "batch", Start: r.Times.Start, Tasks: 1, State: r.State}
-	if !r.State.Active() {
+	if !r.State.IsActive() {
 		s.End = r.Times.End
-		s.Suspended = r.Times.Suspended()
+		s.Suspended = r.Times.TotalSuspended()
 	}
 	if r.End != nil {
 		s.ExitCode = r.End.ExitCode
@@ -51,11 +51,11 @@ func batchStep(r *api.JobRecord) job.Step {
 	case r.State == job.NodeFail:
 		s.State = job.Cancelled
 	case r.Flags&job.Completing != 0 && s.Signal == 0 && s.ExitCode == 0: // no exit status has been reported yet
-	case r.State.ByController() && s.Signal == 0 && s.ExitCode != 0:
+	case r.State.EndedByController() && s.Signal == 0 && s.ExitCode != 0:
 		s.State = job.Failed
 	case s.Signal == 0 && (r.State == job.Cancelled || r.State == job.Timeout):
 		s.State = job.Completed // it handled the signal and exited with 0
-	case r.State.ByController() || r.State == job.Failed && s.Signal != 0:
+	case r.State.EndedByController() || r.State == job.Failed && s.Signal != 0:
 		s.State = job.Cancelled
 	}
 	for i := range r.Alloc.Nodes {
@@ -64,7 +64,7 @@ func batchStep(r *api.JobRecord) job.Step {
 			s.Nodes = []job.NodeID{n.Node}
 			s.CPUs = n.CPUs
 			s.MemoryMB = n.MemoryMB
-			s.Devices = n.Devices
+			s.Gres = n.Gres
 		}
 	}
 	return s
@@ -89,7 +89,7 @@ func StepSeconds(r *api.JobRecord, s *job.Step, now job.Time) int64 {
 		if r.State == job.Suspended {
 			end = r.Times.Suspend
 		}
-		suspended += r.Times.Suspended()
+		suspended += r.Times.TotalSuspended()
 	}
 	return max(0, end.Unix()-s.Start.Unix()-int64(suspended)/1000)
 }
@@ -99,7 +99,7 @@ func (a *AcctRow) end() job.Time {
 	switch {
 	case a.Step != nil:
 		return a.Step.End
-	case !a.Job.State.Ended():
+	case !a.Job.State.HasEnded():
 		return 0
 	}
 	return a.Job.Times.End
@@ -131,7 +131,7 @@ func StepNodes(r *api.JobRecord, s *job.Step) []string {
 	}
 	var names []string
 	for _, id := range s.Nodes {
-		if at := r.Alloc.OnNode(id); at >= 0 {
+		if at := r.Alloc.ShareIndex(id); at >= 0 {
 			names = append(names, r.Alloc.Nodes[at].Name)
 		}
 	}
@@ -154,16 +154,16 @@ func (a *AcctRow) state() string {
 		if s.ID == job.BatchStep && s.State == job.Cancelled && isCompletingRequeue {
 			return "REQUEUED"
 		}
-		if s.State == job.Cancelled && s.ByUser {
-			return cancelledBy(s.By)
+		if s.State == job.Cancelled && s.UserCancelled {
+			return cancelledBy(s.CancelledBy)
 		}
 		return s.State.String()
 	}
 	switch {
 	case r.State == job.Cancelled && r.Flags&requeueFlags != 0:
 		return "REQUEUED"
-	case r.State == job.Cancelled && r.End != nil && r.End.ByUser:
-		return cancelledBy(r.End.By)
+	case r.State == job.Cancelled && r.End != nil && r.End.UserCancelled:
+		return cancelledBy(r.End.CancelledBy)
 	case r.Flags&job.Requeued != 0 && r.State != job.NodeFail && r.State != job.Preempted:
 		return "REQUEUED"
 	case r.Flags&job.Resizing != 0:
@@ -192,8 +192,8 @@ func (a *AcctRow) allocated() api.Resources {
 	if a.Step == nil {
 		return a.Job.Used
 	}
-	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryUnasked)}
-	for _, d := range a.Step.Devices {
+	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
+	for _, d := range a.Step.Gres {
 		found := false
 		for i := range r.Gres {
 			if r.Gres[i].Name == d.Name {

@@ -28,10 +28,12 @@ const (
 // ParseAcctColumns parses the value of sacct --format: comma-separated field names, each
 // optionally abbreviated and followed by %[-]width. "ALL" selects every field. The error text is
 // Slurm's.
-func AcctColumns(format string) ([]AcctField, error) { return parseColumns(AcctFields(), format) }
+func ParseAcctColumns(format string) ([]AcctField, error) { return parseColumns(AcctFields(), format) }
 
 // ParseSstatColumns is like ParseAcctColumns for the fields of sstat.
-func StepUseColumns(format string) ([]AcctField, error) { return parseColumns(sstatFields(), format) }
+func ParseSstatColumns(format string) ([]AcctField, error) {
+	return parseColumns(sstatFields(), format)
+}
 
 func parseColumns(fields []AcctField, format string) ([]AcctField, error) {
 	var columns []AcctField
@@ -98,7 +100,7 @@ func sortedFields(fields []AcctField) []AcctField {
 func AcctHelp() []byte { return acctHelp(AcctFields()) }
 
 // SstatHelp returns the output of sstat --helpformat (sstat(1)).
-func StepUseHelp() []byte { return acctHelp(sstatFields()) }
+func SstatHelp() []byte { return acctHelp(sstatFields()) }
 
 func sstatFields() []AcctField {
 	fields := slices.DeleteFunc(AcctFields(), func(f AcctField) bool {
@@ -134,7 +136,7 @@ func acctHelp(fields []AcctField) []byte {
 
 // AppendHeader appends the line of column names and, in a padded table, the line of dashes below
 // it.
-func (t *AcctTable) AppendHead(dst []byte) []byte {
+func (t *AcctTable) AppendHeader(dst []byte) []byte {
 	for i := range t.Columns {
 		start := len(dst)
 		name := t.Columns[i].Name
@@ -161,7 +163,7 @@ func (t *AcctTable) AppendRow(dst []byte, x *Context, a *AcctRow) []byte {
 		start := len(dst)
 		dst = t.Columns[i].Text(dst, x, a)
 		replaceNewlines(dst[start:])
-		dst = t.finishColumn(dst, start, i, t.Columns[i].Cut)
+		dst = t.finishColumn(dst, start, i, t.Columns[i].Truncate)
 	}
 	return append(dst, '\n')
 }

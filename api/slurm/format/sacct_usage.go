@@ -12,30 +12,30 @@ import (
 )
 
 // TaskUsage is a running task's resource usage and the name of its node.
-type TaskUse struct {
+type TaskUsage struct {
 	Node string
-	api.TaskUse
+	api.TaskUsage
 }
 
 // StepUsage is the resource usage of a step's tasks. Like in job.Step, Ranges has one entry per
 // metric.
-type StepUse struct {
-	Ranges []job.UseRange // nil if the usage is unknown
+type StepUsage struct {
+	Ranges []job.UsageRange // nil if the usage is unknown
 	Tasks  uint32
 	Nodes  []string // names for the node indexes in Ranges
 }
 
 // RecordedStepUsage returns the recorded usage of a step that has ended.
-func UseOfStep(r *api.JobRecord, s *job.Step) StepUse {
+func RecordedStepUsage(r *api.JobRecord, s *job.Step) StepUsage {
 	if s.End == 0 && s.Usage == (job.Usage{}) {
-		return StepUse{}
+		return StepUsage{}
 	}
-	return StepUse{Ranges: s.UseRanges(), Tasks: max(1, s.Tasks), Nodes: StepNodes(r, s)}
+	return StepUsage{Ranges: s.UsageRanges(), Tasks: max(1, s.Tasks), Nodes: StepNodes(r, s)}
 }
 
 // liveStepUsage aggregates the current usage of running tasks.
-func liveStepUsage(tasks []TaskUse) StepUse {
-	u := StepUse{Tasks: uint32(len(tasks))}
+func liveStepUsage(tasks []TaskUsage) StepUsage {
+	u := StepUsage{Tasks: uint32(len(tasks))}
 	for i := range tasks {
 		t := &tasks[i]
 		at := slices.Index(u.Nodes, t.Node)
@@ -43,13 +43,13 @@ func liveStepUsage(tasks []TaskUse) StepUse {
 			at = len(u.Nodes)
 			u.Nodes = append(u.Nodes, t.Node)
 		}
-		u.Ranges = job.AddTask(u.Ranges, uint32(at), t.Task, &t.Usage)
+		u.Ranges = job.AddTaskUsage(u.Ranges, uint32(at), t.Task, &t.Usage)
 	}
 	return u
 }
 
 // Node returns the name of the step's node with the given index, or "" if it is unknown.
-func (u *StepUse) Node(index uint32) string {
+func (u *StepUsage) Node(index uint32) string {
 	if int(index) >= len(u.Nodes) {
 		return ""
 	}
@@ -57,17 +57,17 @@ func (u *StepUse) Node(index uint32) string {
 }
 
 // Mean returns a metric's average over the step's tasks.
-func (u *StepUse) Mean(metric int) uint64 { return u.Ranges[metric].Total / uint64(max(1, u.Tasks)) }
+func (u *StepUsage) Mean(metric int) uint64 { return u.Ranges[metric].Total / uint64(max(1, u.Tasks)) }
 
 // stepUsage returns the usage of the row's step. It is empty for a job's own row.
-func (a *AcctRow) stepUsage() StepUse {
+func (a *AcctRow) stepUsage() StepUsage {
 	switch {
 	case a.Step == nil:
-		return StepUse{}
+		return StepUsage{}
 	case len(a.Tasks) > 0:
 		return liveStepUsage(a.Tasks)
 	}
-	return UseOfStep(a.Job, a.Step)
+	return RecordedStepUsage(a.Job, a.Step)
 }
 
 // metric is a per-task quantity of which sacct shows the maximum, minimum or average.
@@ -81,12 +81,12 @@ type metric struct {
 func taskMetrics() []metric {
 	kilo := func(dst []byte, x *Context, n uint64) []byte { return slurm.AppendSize(dst, n, slurm.Kilo, x.Unit) }
 	return []metric{
-		{"CPU", job.UseCPU, [4]int{10, 10, 10, 10}, func(dst []byte, _ *Context, n uint64) []byte { return slurm.AppendSpan(dst, int64(n/1e6)) }},
-		{"RSS", job.UseMemory, [4]int{10, 10, 10, 10}, kilo},
-		{"VMSize", job.UseVirtual, [4]int{10, 10, 14, 14}, kilo},
-		{"Pages", job.UsePages, [4]int{10, 8, 12, 14}, func(dst []byte, x *Context, n uint64) []byte { return slurm.AppendSize(dst, n, slurm.Plain, x.Unit) }},
-		{"DiskRead", job.UseRead, [4]int{14, 12, 15, 15}, appendDisk},
-		{"DiskWrite", job.UseWritten, [4]int{14, 12, 16, 16}, appendDisk},
+		{"CPU", job.MetricCPU, [4]int{10, 10, 10, 10}, func(dst []byte, _ *Context, n uint64) []byte { return slurm.AppendDuration(dst, int64(n/1e6)) }},
+		{"RSS", job.MetricRSS, [4]int{10, 10, 10, 10}, kilo},
+		{"VMSize", job.MetricVMSize, [4]int{10, 10, 14, 14}, kilo},
+		{"Pages", job.MetricPages, [4]int{10, 8, 12, 14}, func(dst []byte, x *Context, n uint64) []byte { return slurm.AppendSize(dst, n, slurm.NoUnit, x.Unit) }},
+		{"DiskRead", job.MetricRead, [4]int{14, 12, 15, 15}, appendDisk},
+		{"DiskWrite", job.MetricWritten, [4]int{14, 12, 16, 16}, appendDisk},
 	}
 }
 
@@ -98,7 +98,7 @@ func appendDisk(dst []byte, x *Context, kb uint64) []byte {
 		return append(dst, '0')
 	case kb <= 1024:
 		return append(appendHundredths(dst, (kb*100+512)/1024), 'M')
-	case x.Unit < slurm.Plain:
+	case x.Unit < slurm.NoUnit:
 		return slurm.AppendSize(dst, kb, slurm.Kilo, slurm.Mega)
 	}
 	return slurm.AppendSize(dst, kb, slurm.Kilo, x.Unit)
@@ -106,15 +106,15 @@ func appendDisk(dst []byte, x *Context, kb uint64) []byte {
 
 // isMeasured reports whether a metric has a value. Virtual memory is known only for tasks that
 // were running when the node took a sample.
-func (u *StepUse) isMeasured(metric int) bool {
-	return u.Ranges != nil && (metric != job.UseVirtual || u.Ranges[metric].Max > 0)
+func (u *StepUsage) isMeasured(metric int) bool {
+	return u.Ranges != nil && (metric != job.MetricVMSize || u.Ranges[metric].Max > 0)
 }
 
 // acctTaskFields returns the sacct fields that show a metric's average or its extreme task.
 func acctTaskFields() []AcctField {
 	var out []AcctField
 	for _, m := range taskMetrics() {
-		field := func(name string, width int, put func(dst []byte, x *Context, u *StepUse, r *job.UseRange) []byte) {
+		field := func(name string, width int, put func(dst []byte, x *Context, u *StepUsage, r *job.UsageRange) []byte) {
 			out = append(out, AcctField{name, width, true, func(dst []byte, x *Context, a *AcctRow) []byte {
 				u := a.stepUsage()
 				if !u.isMeasured(m.index) {
@@ -123,24 +123,24 @@ func acctTaskFields() []AcctField {
 				return put(dst, x, &u, &u.Ranges[m.index])
 			}})
 		}
-		field("Ave"+m.name, m.widths[0], func(dst []byte, x *Context, u *StepUse, _ *job.UseRange) []byte {
+		field("Ave"+m.name, m.widths[0], func(dst []byte, x *Context, u *StepUsage, _ *job.UsageRange) []byte {
 			return m.format(dst, x, u.Mean(m.index))
 		})
 		extremeName := "Max" + m.name
 		useMin := false
-		if m.index == job.UseCPU { // the only metric for which sacct shows the minimum
+		if m.index == job.MetricCPU { // the only metric for which sacct shows the minimum
 			extremeName = "Min" + m.name
 			useMin = true
 		}
-		field(extremeName, m.widths[1], func(dst []byte, x *Context, _ *StepUse, r *job.UseRange) []byte {
+		field(extremeName, m.widths[1], func(dst []byte, x *Context, _ *StepUsage, r *job.UsageRange) []byte {
 			value, _, _ := extreme(r, useMin)
 			return m.format(dst, x, value)
 		})
-		field(extremeName+"Node", m.widths[2], func(dst []byte, _ *Context, u *StepUse, r *job.UseRange) []byte {
+		field(extremeName+"Node", m.widths[2], func(dst []byte, _ *Context, u *StepUsage, r *job.UsageRange) []byte {
 			_, _, node := extreme(r, useMin)
 			return append(dst, u.Node(node)...)
 		})
-		field(extremeName+"Task", m.widths[3], func(dst []byte, _ *Context, _ *StepUse, r *job.UseRange) []byte {
+		field(extremeName+"Task", m.widths[3], func(dst []byte, _ *Context, _ *StepUsage, r *job.UsageRange) []byte {
 			_, task, _ := extreme(r, useMin)
 			return appendUint(dst, task)
 		})
@@ -149,7 +149,7 @@ func acctTaskFields() []AcctField {
 }
 
 // extreme returns the minimum or maximum of a range, with the task and node that reached it.
-func extreme(r *job.UseRange, useMin bool) (value uint64, task, node uint32) {
+func extreme(r *job.UsageRange, useMin bool) (value uint64, task, node uint32) {
 	if useMin {
 		return r.Min, r.MinTask, r.MinNode
 	}
@@ -185,17 +185,17 @@ func acctTRESUsageFields() []AcctField {
 // order.
 func tresMetrics(written bool) []metric {
 	bytes := func(dst []byte, x *Context, kb uint64) []byte {
-		return slurm.AppendSize(dst, kb<<10, slurm.Plain, x.Unit)
+		return slurm.AppendSize(dst, kb<<10, slurm.NoUnit, x.Unit)
 	}
 	all := taskMetrics()
 	if written {
-		return []metric{{"energy", -1, [4]int{}, nil}, {"fs/disk", job.UseWritten, [4]int{}, bytes}}
+		return []metric{{"energy", -1, [4]int{}, nil}, {"fs/disk", job.MetricWritten, [4]int{}, bytes}}
 	}
-	return []metric{{"cpu", job.UseCPU, [4]int{}, all[job.UseCPU].format}, {"energy", -1, [4]int{}, nil}, {"fs/disk", job.UseRead, [4]int{}, bytes},
-		{"mem", job.UseMemory, [4]int{}, bytes}, {"pages", job.UsePages, [4]int{}, all[job.UsePages].format}, {"vmem", job.UseVirtual, [4]int{}, bytes}}
+	return []metric{{"cpu", job.MetricCPU, [4]int{}, all[job.MetricCPU].format}, {"energy", -1, [4]int{}, nil}, {"fs/disk", job.MetricRead, [4]int{}, bytes},
+		{"mem", job.MetricRSS, [4]int{}, bytes}, {"pages", job.MetricPages, [4]int{}, all[job.MetricPages].format}, {"vmem", job.MetricVMSize, [4]int{}, bytes}}
 }
 
-func appendTRESUsage(dst []byte, x *Context, u *StepUse, written bool, stat string) []byte {
+func appendTRESUsage(dst []byte, x *Context, u *StepUsage, written bool, stat string) []byte {
 	useMin := strings.HasPrefix(stat, "Min")
 	start := len(dst)
 	for _, m := range tresMetrics(written) {

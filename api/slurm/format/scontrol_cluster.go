@@ -59,7 +59,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	if n.Owner != "" {
 		owner = n.Owner + "(" + decimal(n.OwnerUID) + ")"
 	}
-	w.newLine("State", strings.Join(NodeStateWords(n.Base, n.Flags), "+")).add("ThreadsPerCore", decimal(s.ThreadsPerCore)).add("TmpDisk", decimal(s.TmpDiskMB)).
+	w.newLine("State", strings.Join(NodeStateNameList(n.Base, n.Flags), "+")).add("ThreadsPerCore", decimal(s.ThreadsPerCore)).add("TmpDisk", decimal(s.TmpDiskMB)).
 		add("Weight", decimal(n.Weight)).add("Owner", owner).add("MCS_label", "N/A")
 	if len(n.Partitions) > 0 {
 		w.newLine("Partitions", strings.Join(n.Partitions, ",")+" ")
@@ -187,7 +187,7 @@ func memoryPair(key string, m api.JobMemory) (string, string) {
 func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine bool) []byte {
 	w := newRecordWriter(dst, oneLine)
 	w.pair("ReservationName", r.Name).add("StartTime", formatTime(x, r.Start, "Unknown")).add("EndTime", formatTime(x, r.End, "Unknown")).
-		add("Duration", string(slurm.AppendSpan(nil, int64(r.End.Sub(r.Start)/time.Second))))
+		add("Duration", string(slurm.AppendDuration(nil, int64(r.End.Sub(r.Start)/time.Second))))
 	w.newLine("Nodes", orNull(r.Nodes)).add("NodeCnt", decimal(r.NodeCount)).add("CoreCnt", decimal(r.Cores)).add("Features", orNull(r.Features)).
 		add("PartitionName", orNull(r.Partition)).add("Flags", strings.Join(r.Flags, ","))
 	for _, p := range r.Parts {
@@ -200,7 +200,7 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 		add("State", ReservationState(x, r)).add("BurstBuffer", null)
 	delay := null
 	if r.MaxStartDelay > 0 {
-		delay = string(slurm.AppendSpan(nil, int64(r.MaxStartDelay)))
+		delay = string(slurm.AppendDuration(nil, int64(r.MaxStartDelay)))
 	}
 	w.newLine("MaxStartDelay", delay)
 	if r.Comment != "" {

@@ -25,7 +25,7 @@ func AppendJob(dst []byte, x *Context, r *api.JobRecord, oneLine, details bool) 
 	if q.WCKey != "" {
 		w.add("WCKey", q.WCKey)
 	}
-	w.newLine("JobState", job.Word(r.State, r.Flags, false)).add("Reason", strings.ReplaceAll(Reason(r), " ", "_")).add("Dependency", orNull(r.Deps))
+	w.newLine("JobState", job.StateName(r.State, r.Flags, false)).add("Reason", strings.ReplaceAll(Reason(r), " ", "_")).add("Dependency", orNull(r.Deps))
 	end := r.End
 	if end == nil {
 		end = new(job.Result)
@@ -34,7 +34,7 @@ func AppendJob(dst []byte, x *Context, r *api.JobRecord, oneLine, details bool) 
 	w.newLine("Requeue", boolDigit(q.Requeue)).add("Restarts", decimal(restartCount(r))).add("BatchFlag", boolDigit(!q.Interactive)).
 		add("Reboot", boolDigit(q.Reboot)).add("ExitCode", string(AppendExit(nil, code, sig)))
 	if details {
-		w.newLine("DerivedExitCode", string(AppendExit(nil, end.Derived, end.DerivedSig)))
+		w.newLine("DerivedExitCode", string(AppendExit(nil, end.DerivedExitCode, end.DerivedSignal)))
 	}
 	writeJobTimes(w, x, r, q)
 	writeJobNodes(w, r, q)
@@ -49,8 +49,8 @@ func writeJobIdentity(w *recordWriter, r *api.JobRecord) {
 	switch {
 	case r.Array.JobID != 0:
 		w.add("ArrayJobId", decimal(r.Array.JobID))
-		if r.Array.Waiting != "" {
-			w.add("ArrayTaskId", WaitingList(r, false))
+		if r.Array.Pending != "" {
+			w.add("ArrayTaskId", PendingTasks(r, false))
 		} else {
 			w.add("ArrayTaskId", decimal(r.Array.Task))
 		}
@@ -73,9 +73,9 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 	if q.Timing.MinLimit != 0 {
 		timeMin = string(slurm.AppendLimit(nil, q.Timing.MinLimit))
 	}
-	w.newLine("RunTime", string(slurm.AppendSpan(nil, RunSeconds(r, x.Now)))).add("TimeLimit", string(slurm.AppendLimit(nil, t.Limit))).add("TimeMin", timeMin)
+	w.newLine("RunTime", string(slurm.AppendDuration(nil, RunSeconds(r, x.Now)))).add("TimeLimit", string(slurm.AppendLimit(nil, t.Limit))).add("TimeMin", timeMin)
 	eligible := t.Eligible
-	if r.Held.Is() && r.State.Active() {
+	if r.Held.IsHeld() && r.State.IsActive() {
 		eligible = 0 // a held job would not be eligible if it were requeued
 	}
 	w.newLine("SubmitTime", formatTime(x, t.Submit, "Unknown")).add("EligibleTime", formatTime(x, eligible, "Unknown"))
@@ -91,14 +91,14 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 	if r.State == job.Pending {
 		lastEval = max(t.Submit, t.Eligible)
 	}
-	w.newLine("SuspendTime", formatTime(x, t.Suspend, "None")).add("SecsPreSuspend", strconv.FormatInt(int64(t.PreSusp)/1000, 10)).
+	w.newLine("SuspendTime", formatTime(x, t.Suspend, "None")).add("SecsPreSuspend", strconv.FormatInt(int64(t.PreSuspend)/1000, 10)).
 		add("LastSchedEval", formatTime(x, lastEval, "Unknown")).add("Scheduler", "Main")
 }
 
 // writeJobNodes writes a job's partition and node lists.
 func writeJobNodes(w *recordWriter, r *api.JobRecord, q *job.Request) {
 	w.newLine("Partition", r.Partition).add("AllocNode:Sid", q.Batch.SubmitHost+":0")
-	w.newLine("ReqNodeList", orNull(NodeNames(q.Place.Nodes))).add("ExcNodeList", orNull(NodeNames(q.Place.Exclude)))
+	w.newLine("ReqNodeList", orNull(NodeNames(q.Placement.Nodes))).add("ExcNodeList", orNull(NodeNames(q.Placement.Exclude)))
 	w.newLine("NodeList", r.Nodes)
 	if r.SchedNodes != "" {
 		w.add("SchedNodeList", r.SchedNodes)
@@ -134,7 +134,7 @@ func writeJobResources(w *recordWriter, x *Context, r *api.JobRecord, q *job.Req
 	s := &q.Size
 	w.newLine("NumNodes", nodes).add("NumCPUs", decimal(r.Count.CPUs)).add("NumTasks", decimal(r.Count.Tasks)).add("CPUs/Task", decimal(max(s.CPUsPerTask, 1))).
 		add("ReqB:S:C:T", "0:0:"+countOrStar(s.CoresPerSocket)+":"+countOrStar(s.ThreadsPerCore))
-	w.newLine("ReqTRES", orNull(string(slurm.AppendTRES(nil, &r.Asked, x.Unit))))
+	w.newLine("ReqTRES", orNull(string(slurm.AppendTRES(nil, &r.Requested, x.Unit))))
 	w.newLine("AllocTRES", orNull(string(slurm.AppendTRES(nil, &r.Used, x.Unit))))
 	w.newLine("Socks/Node", countOrStar(s.SocketsPerNode)).add("NtasksPerN:B:S:C", decimal(s.TasksPerNode)+":0:"+countOrStar(s.TasksPerSocket)+":"+countOrStar(s.TasksPerCore)).add("CoreSpec", coreSpec(s))
 	if details && r.Alloc != nil {
@@ -148,15 +148,15 @@ func writeJobResources(w *recordWriter, x *Context, r *api.JobRecord, q *job.Req
 	case job.MemoryPerGPU:
 		key = "MinMemoryTRES"
 	}
-	w.newLine("MinCPUsNode", decimal(MinCPUs(q))).add(key, memory).add("MinTmpDiskNode", string(slurm.AppendSize(nil, q.Place.TmpDiskMB, slurm.Mega, x.Unit)))
-	w.newLine("Features", orNull(q.Place.Constraint)).add("DelayBoot", "00:00:00")
-	if q.Place.Prefer != "" {
-		w.newLine("Prefer", q.Place.Prefer)
+	w.newLine("MinCPUsNode", decimal(MinCPUs(q))).add(key, memory).add("MinTmpDiskNode", string(slurm.AppendSize(nil, q.Placement.TmpDiskMB, slurm.Mega, x.Unit)))
+	w.newLine("Features", orNull(q.Placement.Constraint)).add("DelayBoot", "00:00:00")
+	if q.Placement.Prefer != "" {
+		w.newLine("Prefer", q.Placement.Prefer)
 	}
 	if r.Reservation != "" {
 		w.newLine("Reservation", r.Reservation)
 	}
-	w.newLine("OverSubscribe", OverSubscribe(q)).add("Exclusive", Exclusive(q)).add("Contiguous", boolDigit(q.Place.Contiguous)).
+	w.newLine("OverSubscribe", OverSubscribe(q)).add("Exclusive", Exclusive(q)).add("Contiguous", boolDigit(q.Placement.Contiguous)).
 		add("Licenses", orNull(q.Licenses)).add("LicensesAlloc", orNull(allocatedLicenses(r))).add("Network", null)
 }
 
@@ -175,7 +175,7 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	var total []string
 	counts := map[string]uint64{}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Devices {
+		for _, d := range a.Nodes[i].Gres {
 			name := deviceName(&d)
 			if counts[name] == 0 {
 				total = append(total, name)
@@ -190,8 +190,8 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
 		var devices []string
-		for k := range n.Devices {
-			d := &n.Devices[k]
+		for k := range n.Gres {
+			d := &n.Gres[k]
 			text := deviceName(d) + ":" + decimal(d.Count)
 			if d.Index != nil {
 				text += "(IDX:" + slurm.FormatIndices(d.Index) + ")"
@@ -206,7 +206,7 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	}
 }
 
-func deviceName(d *job.DeviceShare) string {
+func deviceName(d *job.GresShare) string {
 	if d.Type == "" {
 		return d.Name
 	}
@@ -252,11 +252,11 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 		w.newLine("StdIn", StdinPath(r, true))
 		w.newLine("StdOut", StdoutPath(r, true))
 	}
-	if q.Place.Segment != 0 {
-		w.newLine("SegmentSize", decimal(q.Place.Segment))
+	if q.Placement.Segment != 0 {
+		w.newLine("SegmentSize", decimal(q.Placement.Segment))
 	}
-	if n := q.Place.Switches; n != 0 {
-		w.newLine("Switches", decimal(n)+"@"+string(slurm.AppendSpan(nil, int64(cmp.Or(q.Place.SwitchWait, defaultSwitchWait)))))
+	if n := q.Placement.Switches; n != 0 {
+		w.newLine("Switches", decimal(n)+"@"+string(slurm.AppendDuration(nil, int64(cmp.Or(q.Placement.SwitchWait, defaultSwitchWait)))))
 	}
 	writeJobFlags(w, q)
 	if q.Gres.CPUsPerGPU != 0 {
@@ -266,9 +266,9 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 		w.newLine("MemPerTres", "gres/gpu:"+decimal(r.Memory.MB))
 	}
 	for _, p := range [][2]string{
-		{"TresBind", Bind(q)}, {"TresFreq", q.Gres.Freq},
-		{"TresPerJob", job.TRES(q.Gres.PerJob, ":")}, {"TresPerNode", q.Gres.PerNodeText()},
-		{"TresPerSocket", job.TRES(q.Gres.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},
+		{"TresBind", TRESBind(q)}, {"TresFreq", q.Gres.Freq},
+		{"TresPerJob", job.FormatTRES(q.Gres.PerJob, ":")}, {"TresPerNode", q.Gres.PerNodeText()},
+		{"TresPerSocket", job.FormatTRES(q.Gres.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},
 	} {
 		if p[1] != "" {
 			w.newLine(p[0], p[1])
@@ -301,13 +301,13 @@ func writeJobFlags(w *recordWriter, q *job.Request) {
 			words = append(words, "GresOneTaskPerSharing=No")
 		}
 	}
-	switch q.KillOnDep {
+	switch q.KillOnInvalidDep {
 	case job.Yes:
 		words = append(words, "KillOnInvalidDependent=Yes")
 	case job.No:
 		words = append(words, "KillOnInvalidDependent=No")
 	}
-	if q.Place.Spread {
+	if q.Placement.Spread {
 		words = append(words, "SpreadJob=Yes")
 	}
 	for i, word := range words {

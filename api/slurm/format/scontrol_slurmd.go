@@ -20,7 +20,7 @@ func AppendDaemon(dst []byte, x *Context, n *api.NodeRecord, steps []api.NodeSte
 		}
 		active = append(active, name)
 	}
-	f := &n.Found
+	f := &n.Reported
 	for _, line := range [][2]string{
 		{"Active Steps", orDefault(strings.Join(active, ", "), "NONE")},
 		{"Actual CPUs", decimal(f.CPUs)},

@@ -13,12 +13,12 @@ import (
 // memory allocated. A job that is still running is measured up to now.
 func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time) []byte {
 	dst = fmt.Appendf(dst, "Job ID: %d\n", r.ID)
-	if r.Array.JobID != 0 && r.Array.Waiting == "" {
+	if r.Array.JobID != 0 && r.Array.Pending == "" {
 		dst = fmt.Appendf(dst, "Array Job ID: %d_%d\n", r.Array.JobID, r.Array.Task)
 	}
 	dst = fmt.Appendf(dst, "Cluster: %s\nUser/Group: %s/%s\n", cluster, r.Owner.User, r.Owner.Group)
-	state := job.Word(r.State, r.Flags, false)
-	if r.State.Ended() && r.End != nil {
+	state := job.StateName(r.State, r.Flags, false)
+	if r.State.HasEnded() && r.End != nil {
 		dst = fmt.Appendf(dst, "State: %s (exit code %d)\n", state, r.End.ExitCode)
 	} else {
 		dst = fmt.Appendf(dst, "State: %s\n", state)
@@ -39,11 +39,11 @@ func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time
 // appendUtilization appends the CPU and memory lines for a job that has run for wall seconds.
 func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) []byte {
 	var micros, peakKB uint64
-	var largest StepUse
+	var largest StepUsage
 	for _, s := range Steps(r) {
 		micros += s.Usage.UserUS + s.Usage.SystemUS
-		if use := UseOfStep(r, &s); use.Ranges != nil && use.Ranges[job.UseMemory].Total > peakKB {
-			peakKB = use.Ranges[job.UseMemory].Total
+		if use := RecordedStepUsage(r, &s); use.Ranges != nil && use.Ranges[job.MetricRSS].Total > peakKB {
+			peakKB = use.Ranges[job.MetricRSS].Total
 			largest = use
 		}
 	}
@@ -60,7 +60,7 @@ func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) [
 	dst = fmt.Appendf(dst, "Memory Utilized: %s\nMemory Efficiency: %.2f%% of %s (%s/%s)\n",
 		formatKilobytes(peakKB), percent(peakKB, memoryKB), formatKilobytes(memoryKB), formatKilobytes(share), shareUnit)
 	if peakKB > 0 {
-		if peak, mean := largest.Ranges[job.UseMemory].Max, largest.Mean(job.UseMemory); peak > mean {
+		if peak, mean := largest.Ranges[job.MetricRSS].Max, largest.Mean(job.MetricRSS); peak > mean {
 			dst = fmt.Appendf(dst, "The task which had the largest memory consumption differs by %.2f%% from the average task max memory consumption\n", percent(peak, mean))
 		}
 	}
@@ -70,7 +70,7 @@ func appendUtilization(dst []byte, r *api.JobRecord, cpus, nodes, wall uint64) [
 	return dst
 }
 
-func formatDuration(seconds uint64) string { return string(slurm.AppendSpan(nil, int64(seconds))) }
+func formatDuration(seconds uint64) string { return string(slurm.AppendDuration(nil, int64(seconds))) }
 
 // percent returns part as a percentage of whole, or 0 if whole is 0.
 func percent(part, whole uint64) float64 {

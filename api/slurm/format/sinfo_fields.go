@@ -69,39 +69,39 @@ func nodeSizeFields() []nodeField {
 	sockets := func(n *api.NodeRecord) uint64 { return uint64(n.Shape.Sockets) }
 	threads := func(n *api.NodeRecord) uint64 { return uint64(n.Shape.ThreadsPerCore) }
 	return []nodeField{
-		{Name: "AllocMem", Head: "ALLOCMEM", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
+		{Name: "AllocMem", Header: "ALLOCMEM", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
 			if len(g.Nodes) == 0 {
 				return append(dst, '0')
 			}
 			return strconv.AppendUint(dst, g.Nodes[len(g.Nodes)-1].Used.MemoryMB, 10)
 		}},
-		{Name: "Cores", Letter: 'Y', Head: "CORES", Text: sizeField(cores)},
-		{Name: "CPUs", Letter: 'c', Head: "CPUS", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CPUs) })},
-		{Name: "CPUsLoad", Letter: 'O', Head: "CPU_LOAD", Text: appendLoad},
-		{Name: "CPUsState", Letter: 'C', Head: "CPUS(A/I/O/T)", Text: appendCPUsState},
-		{Name: "Disk", Letter: 'd', Head: "TMP_DISK", Text: sizeField(func(n *api.NodeRecord) uint64 { return n.Shape.TmpDiskMB })},
-		{Name: "FreeMem", Letter: 'e', Head: "FREE_MEM", Text: appendFreeMemory},
-		{Name: "Memory", Letter: 'm', Head: "MEMORY", Text: sizeField(func(n *api.NodeRecord) uint64 { return n.Shape.MemoryMB })},
-		{Name: "NodeAI", Letter: 'A', Head: "NODES(A/I)", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
+		{Name: "Cores", Letter: 'Y', Header: "CORES", Text: sizeField(cores)},
+		{Name: "CPUs", Letter: 'c', Header: "CPUS", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Shape.CPUs) })},
+		{Name: "CPUsLoad", Letter: 'O', Header: "CPU_LOAD", Text: appendLoad},
+		{Name: "CPUsState", Letter: 'C', Header: "CPUS(A/I/O/T)", Text: appendCPUsState},
+		{Name: "Disk", Letter: 'd', Header: "TMP_DISK", Text: sizeField(func(n *api.NodeRecord) uint64 { return n.Shape.TmpDiskMB })},
+		{Name: "FreeMem", Letter: 'e', Header: "FREE_MEM", Text: appendFreeMemory},
+		{Name: "Memory", Letter: 'm', Header: "MEMORY", Text: sizeField(func(n *api.NodeRecord) uint64 { return n.Shape.MemoryMB })},
+		{Name: "NodeAI", Letter: 'A', Header: "NODES(A/I)", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
 			c := Count(g)
 			return appendSlashed(dst, c.Allocated, c.Idle)
 		}},
-		{Name: "NodeAIOT", Letter: 'F', Head: "NODES(A/I/O/T)", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
+		{Name: "NodeAIOT", Letter: 'F', Header: "NODES(A/I/O/T)", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
 			c := Count(g)
 			return appendSlashed(dst, c.Allocated, c.Idle, c.Other, uint64(len(g.Nodes)))
 		}},
-		{Name: "Nodes", Letter: 'D', Head: "NODES", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
+		{Name: "Nodes", Letter: 'D', Header: "NODES", Text: func(dst []byte, _ *Context, g *NodeGroup) []byte {
 			return strconv.AppendInt(dst, int64(len(g.Nodes)), 10)
 		}},
-		{Name: "Port", Head: "PORT", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Port) })},
-		{Name: "Sockets", Letter: 'X', Head: "SOCKETS", Text: sizeField(sockets)},
-		{Name: "SocketCoreThread", Letter: 'z', Head: "S:C:T", Text: func(dst []byte, x *Context, g *NodeGroup) []byte {
+		{Name: "Port", Header: "PORT", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Port) })},
+		{Name: "Sockets", Letter: 'X', Header: "SOCKETS", Text: sizeField(sockets)},
+		{Name: "SocketCoreThread", Letter: 'z', Header: "S:C:T", Text: func(dst []byte, x *Context, g *NodeGroup) []byte {
 			dst = append(sizeField(sockets)(dst, x, g), ':')
 			dst = append(sizeField(cores)(dst, x, g), ':')
 			return sizeField(threads)(dst, x, g)
 		}},
-		{Name: "Threads", Letter: 'Z', Head: "THREADS", Text: sizeField(threads)},
-		{Name: "Weight", Letter: 'w', Head: "WEIGHT", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Weight) })},
+		{Name: "Threads", Letter: 'Z', Header: "THREADS", Text: sizeField(threads)},
+		{Name: "Weight", Letter: 'w', Header: "WEIGHT", Text: sizeField(func(n *api.NodeRecord) uint64 { return uint64(n.Weight) })},
 	}
 }
 
@@ -193,43 +193,43 @@ func partitionFields() []nodeField {
 	}
 	share := partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendOr(dst, p.OverSubscribe, "NO") })
 	return []nodeField{
-		{Name: "AllocNodes", Letter: 'S', Head: "ALLOCNODES", Note: "always all: every partition accepts jobs from any host", Text: fixed("all")},
-		{Name: "Available", Letter: 'a', Head: "AVAIL", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, PartitionWord(p.State)...) })},
-		{Name: "Cluster", Letter: 'V', Head: "CLUSTER", Text: func(dst []byte, _ *Context, _ *NodeGroup) []byte { return append(dst, "N/A"...) }},
-		{Name: "DefaultTime", Letter: 'L', Head: "DEFAULTTIME", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
+		{Name: "AllocNodes", Letter: 'S', Header: "ALLOCNODES", Note: "always all: every partition accepts jobs from any host", Text: fixed("all")},
+		{Name: "Available", Letter: 'a', Header: "AVAIL", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, PartitionState(p.State)...) })},
+		{Name: "Cluster", Letter: 'V', Header: "CLUSTER", Text: func(dst []byte, _ *Context, _ *NodeGroup) []byte { return append(dst, "N/A"...) }},
+		{Name: "DefaultTime", Letter: 'L', Header: "DEFAULTTIME", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
 			if p.DefaultTime == 0 {
 				return append(dst, "n/a"...)
 			}
 			return appendTimeLimit(dst, p.DefaultTime)
 		})},
-		{Name: "Groups", Letter: 'g', Head: "GROUPS", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
+		{Name: "Groups", Letter: 'g', Header: "GROUPS", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
 			return appendOr(dst, strings.Join(p.AllowGroups, ","), "all")
 		})},
-		{Name: "MaxCPUsPerNode", Letter: 'B', Head: "MAX_CPUS_PER_NODE", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
+		{Name: "MaxCPUsPerNode", Letter: 'B', Header: "MAX_CPUS_PER_NODE", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
 			if p.MaxCPUsNode == 0 {
 				return append(dst, "UNLIMITED"...)
 			}
 			return appendUint(dst, p.MaxCPUsNode)
 		})},
-		{Name: "OverSubscribe", Letter: 'h', Head: "OVERSUBSCRIBE", Text: share},
-		{Name: "Share", Head: "OVERSUBSCRIBE", Hidden: true, Text: share},
-		{Name: "Partition", Letter: 'P', Head: "PARTITION", Star: true, Text: appendPartition},
-		{Name: "PartitionName", Letter: 'R', Head: "PARTITION", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, p.Name...) })},
-		{Name: "PreemptMode", Letter: 'M', Head: "PREEMPT_MODE", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
+		{Name: "OverSubscribe", Letter: 'h', Header: "OVERSUBSCRIBE", Text: share},
+		{Name: "Share", Header: "OVERSUBSCRIBE", Hidden: true, Text: share},
+		{Name: "Partition", Letter: 'P', Header: "PARTITION", KeepStar: true, Text: appendPartition},
+		{Name: "PartitionName", Letter: 'R', Header: "PARTITION", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, p.Name...) })},
+		{Name: "PreemptMode", Letter: 'M', Header: "PREEMPT_MODE", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte {
 			return appendOr(dst, strings.ToUpper(p.PreemptMode), "OFF")
 		})},
-		{Name: "PriorityJobFactor", Letter: 'I', Head: "PRIO_JOB_FACTOR", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.JobFactor) })},
-		{Name: "PriorityTier", Letter: 'p', Head: "PRIO_TIER", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.PriorityTier) })},
-		{Name: "Priority", Head: "PRIO_TIER", Hidden: true, Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.PriorityTier) })},
-		{Name: "Root", Letter: 'r', Head: "ROOT", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, yesNoLower(p.RootOnly)...) })},
-		{Name: "Size", Letter: 's', Head: "JOB_SIZE", Text: partitionField(appendJobSize)},
-		{Name: "Time", Letter: 'l', Head: "TIMELIMIT", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendTimeLimit(dst, p.MaxTime) })},
+		{Name: "PriorityJobFactor", Letter: 'I', Header: "PRIO_JOB_FACTOR", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.JobFactor) })},
+		{Name: "PriorityTier", Letter: 'p', Header: "PRIO_TIER", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.PriorityTier) })},
+		{Name: "Priority", Header: "PRIO_TIER", Hidden: true, Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendUint(dst, p.PriorityTier) })},
+		{Name: "Root", Letter: 'r', Header: "ROOT", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return append(dst, yesNoLower(p.RootOnly)...) })},
+		{Name: "Size", Letter: 's', Header: "JOB_SIZE", Text: partitionField(appendJobSize)},
+		{Name: "Time", Letter: 'l', Header: "TIMELIMIT", Text: partitionField(func(dst []byte, p *api.PartitionRecord) []byte { return appendTimeLimit(dst, p.MaxTime) })},
 	}
 }
 
 // PartitionState returns a partition's state as sinfo prints it, before any truncation to the
 // column width.
-func PartitionWord(state string) string {
+func PartitionState(state string) string {
 	return strings.ToLower(state)
 }
 
@@ -275,7 +275,7 @@ func appendTimeLimit(dst []byte, m job.Minutes) []byte {
 	if m == 0 || m == job.Unlimited {
 		return append(dst, "infinite"...)
 	}
-	return slurm.AppendShortSpan(dst, int64(m)*60)
+	return slurm.AppendShortDuration(dst, int64(m)*60)
 }
 
 // nodeTextFields returns the textual sinfo fields for nodes.
@@ -284,29 +284,29 @@ func nodeTextFields() []nodeField {
 		return firstNodeField("n/a", func(n *api.NodeRecord) string { return NodeState(n.Base, n.Flags, compact) })
 	}
 	return []nodeField{
-		{Name: "Comment", Head: "COMMENT", Text: firstNodeField(null, func(n *api.NodeRecord) string { return n.Comment })},
-		{Name: "Extra", Head: "EXTRA", Text: firstNodeField(null, func(n *api.NodeRecord) string { return n.Extra })},
-		{Name: "Features", Letter: 'f', Head: "AVAIL_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(n.Features, ",") })},
-		{Name: "features_act", Letter: 'b', Head: "ACTIVE_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(ActiveFeatures(n), ",") })},
-		{Name: "Gres", Letter: 'G', Head: "GRES", Text: firstNodeField(null, NodeGres)},
-		{Name: "GresFrag", Head: "GRES_FRAG", Text: appendFrag},
-		{Name: "GresUsed", Head: "GRES_USED", Text: firstNodeField(null, NodeGresUsed)},
-		{Name: "NodeAddr", Letter: 'o', Head: "NODE_ADDR", Text: hostlistField(nodeAddress)},
-		{Name: "NodeHost", Letter: 'n', Head: "HOSTNAMES", Text: hostlistField(func(n *api.NodeRecord) string {
+		{Name: "Comment", Header: "COMMENT", Text: firstNodeField(null, func(n *api.NodeRecord) string { return n.Comment })},
+		{Name: "Extra", Header: "EXTRA", Text: firstNodeField(null, func(n *api.NodeRecord) string { return n.Extra })},
+		{Name: "Features", Letter: 'f', Header: "AVAIL_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(n.Features, ",") })},
+		{Name: "features_act", Letter: 'b', Header: "ACTIVE_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(ActiveFeatures(n), ",") })},
+		{Name: "Gres", Letter: 'G', Header: "GRES", Text: firstNodeField(null, NodeGres)},
+		{Name: "GresFrag", Header: "GRES_FRAG", Text: appendFrag},
+		{Name: "GresUsed", Header: "GRES_USED", Text: firstNodeField(null, NodeGresUsed)},
+		{Name: "NodeAddr", Letter: 'o', Header: "NODE_ADDR", Text: hostlistField(nodeAddress)},
+		{Name: "NodeHost", Letter: 'n', Header: "HOSTNAMES", Text: hostlistField(func(n *api.NodeRecord) string {
 			if n.HostName == "" {
 				return n.Name
 			}
 			return n.HostName
 		})},
-		{Name: "NodeList", Letter: 'N', Head: "NODELIST", Over: true, Text: hostlistField(func(n *api.NodeRecord) string { return n.Name })},
-		{Name: "Reason", Letter: 'E', Head: "REASON", Text: firstNodeField("none", func(n *api.NodeRecord) string { return n.Reason })},
-		{Name: "Reservation", Letter: 'i', Head: "RESERVATION", Text: firstNodeField("", func(n *api.NodeRecord) string { return n.Reservation })},
-		{Name: "StateCompact", Letter: 't', Head: "STATE", Text: state(true)},
-		{Name: "StateComplete", Head: "STATECOMPLETE", Text: firstNodeField("n/a", func(n *api.NodeRecord) string {
-			return strings.ToLower(strings.Join(NodeStateWords(n.Base, n.Flags), "+"))
+		{Name: "NodeList", Letter: 'N', Header: "NODELIST", Overflow: true, Text: hostlistField(func(n *api.NodeRecord) string { return n.Name })},
+		{Name: "Reason", Letter: 'E', Header: "REASON", Text: firstNodeField("none", func(n *api.NodeRecord) string { return n.Reason })},
+		{Name: "Reservation", Letter: 'i', Header: "RESERVATION", Text: firstNodeField("", func(n *api.NodeRecord) string { return n.Reservation })},
+		{Name: "StateCompact", Letter: 't', Header: "STATE", Text: state(true)},
+		{Name: "StateComplete", Header: "STATECOMPLETE", Text: firstNodeField("n/a", func(n *api.NodeRecord) string {
+			return strings.ToLower(strings.Join(NodeStateNameList(n.Base, n.Flags), "+"))
 		})},
-		{Name: "StateLong", Letter: 'T', Head: "STATE", Text: state(false)},
-		{Name: "TimeStamp", Letter: 'H', Head: "TIMESTAMP", Text: func(dst []byte, x *Context, g *NodeGroup) []byte {
+		{Name: "StateLong", Letter: 'T', Header: "STATE", Text: state(false)},
+		{Name: "TimeStamp", Letter: 'H', Header: "TIMESTAMP", Text: func(dst []byte, x *Context, g *NodeGroup) []byte {
 			if len(g.Nodes) == 0 || g.Nodes[0].Reason == "" {
 				return append(dst, "Unknown"...)
 			}
@@ -315,14 +315,14 @@ func nodeTextFields() []nodeField {
 			}
 			return x.Times.Append(dst, g.Nodes[0].ReasonAt, "Unknown")
 		}},
-		{Name: "User", Letter: 'u', Head: "USER", Text: firstNodeField("Unknown", reasonUser)},
-		{Name: "UserLong", Letter: 'U', Head: "USER", Text: firstNodeField("Unknown", func(n *api.NodeRecord) string {
+		{Name: "User", Letter: 'u', Header: "USER", Text: firstNodeField("Unknown", reasonUser)},
+		{Name: "UserLong", Letter: 'U', Header: "USER", Text: firstNodeField("Unknown", func(n *api.NodeRecord) string {
 			if n.Reason == "" || n.ReasonBy == "" {
 				return "Unknown"
 			}
 			return n.ReasonBy + "(" + strconv.Itoa(int(n.ReasonUID)) + ")"
 		})},
-		{Name: "Version", Letter: 'v', Head: "VERSION", Text: firstNodeField("N/A", func(n *api.NodeRecord) string { return n.Version })},
+		{Name: "Version", Letter: 'v', Header: "VERSION", Text: firstNodeField("N/A", func(n *api.NodeRecord) string { return n.Version })},
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 func TestPartitionState(t *testing.T) {
 	for state, want := range map[string]string{"UP": "up", "DOWN": "down", "DRAIN": "drain", "INACTIVE": "inactive"} {
-		if got := PartitionWord(state); got != want {
+		if got := PartitionState(state); got != want {
 			t.Errorf("%s: %q, want %q", state, got, want)
 		}
 	}
@@ -20,13 +20,13 @@ func TestSinfo_KeepsDefaultPartitionStar(t *testing.T) {
 	for format, want := range map[string]string{
 		"%P|": "debug*|", "%5P|": "debu*|", "%.5P|": "debu*|", "%1P|": "*|", "%6P|": "debug*|", "%8P|": "debug*  |", "%.8P|": "  debug*|", "%3R|": "deb|",
 	} {
-		table := Letters(format, NodeFields())
+		table := ParseLetterFormat(format, NodeFields())
 		if got := string(table.AppendRow(nil, testContext(t), g)); got != want+"\n" {
 			t.Errorf("%s: %q, want %q", format, got, want)
 		}
 	}
 	g.Part.Default = false
-	table := Letters("%4P|", NodeFields())
+	table := ParseLetterFormat("%4P|", NodeFields())
 	if got := string(table.AppendRow(nil, testContext(t), g)); got != "debu|\n" {
 		t.Errorf("non-default partition: got %q", got)
 	}

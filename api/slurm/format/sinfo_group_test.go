@@ -12,7 +12,7 @@ func TestGroups_EmptyPartitions(t *testing.T) {
 	nodes := []api.NodeRecord{{Name: "n1", Base: api.NodeIdle}, {Name: "n2", Base: api.NodeIdle}}
 	parts := []*api.PartitionRecord{{Name: "a", NodeNames: []string{"n1"}}, {Name: "b", NodeNames: []string{"n2"}}}
 	for format, want := range map[string]int{"%t %E": 1, "%P %t": 2, "%R": 2} {
-		table := Letters(format, NodeFields())
+		table := ParseLetterFormat(format, NodeFields())
 		g := Grouping{}
 		for i := range table.Columns {
 			if f := table.Columns[i].Field; f != nil {

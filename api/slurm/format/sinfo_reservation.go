@@ -31,7 +31,7 @@ func AppendReservationTable(dst []byte, x *Context, list []api.ReservationRecord
 	}
 	for i := range list {
 		r := &list[i]
-		span := slurm.AppendSpan(nil, int64(r.End.Sub(r.Start)/time.Second))
+		span := slurm.AppendDuration(nil, int64(r.End.Sub(r.Start)/time.Second))
 		dst = fmt.Appendf(dst, reservationRowFormat, width, r.Name, ReservationState(x, r),
 			x.Times.Append(nil, r.Start, "Unknown"), x.Times.Append(nil, r.End, "Unknown"), span, r.Nodes)
 	}

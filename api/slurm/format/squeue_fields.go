@@ -82,47 +82,47 @@ func JobFields() []Field[api.JobRecord] {
 // jobIdentityFields returns the squeue fields that identify a job and its owner.
 func jobIdentityFields() []jobField {
 	return []jobField{
-		{Name: "Account", Letter: 'a', Head: "ACCOUNT", Text: stringField(func(r *api.JobRecord) string { return r.Account })},
-		{Name: "AssocId", Head: "ASSOC_ID", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
+		{Name: "Account", Letter: 'a', Header: "ACCOUNT", Text: stringField(func(r *api.JobRecord) string { return r.Account })},
+		{Name: "AssocId", Header: "ASSOC_ID", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
 			return strconv.AppendInt(dst, associationID(r), 10)
 		}},
-		{Name: "ArrayJobId", Letter: 'F', Head: "ARRAY_JOB_ID", Text: uintField(func(r *api.JobRecord) uint32 {
+		{Name: "ArrayJobId", Letter: 'F', Header: "ARRAY_JOB_ID", Text: uintField(func(r *api.JobRecord) uint32 {
 			if r.Array.JobID != 0 {
 				return uint32(r.Array.JobID)
 			}
 			return uint32(r.ID)
 		})},
-		{Name: "ArrayTaskId", Letter: 'K', Head: "ARRAY_TASK_ID", Text: appendArrayTaskID},
-		{Name: "BatchFlag", Head: "BATCH_FLAG", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return !q.Interactive })},
-		{Name: "Cluster", Head: "CLUSTER", Text: func(dst []byte, x *Context, _ *api.JobRecord) []byte { return appendOr(dst, x.Cluster, null) }},
-		{Name: "CronJob", Head: "CRON_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
+		{Name: "ArrayTaskId", Letter: 'K', Header: "ARRAY_TASK_ID", Text: appendArrayTaskID},
+		{Name: "BatchFlag", Header: "BATCH_FLAG", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return !q.Interactive })},
+		{Name: "Cluster", Header: "CLUSTER", Text: func(dst []byte, x *Context, _ *api.JobRecord) []byte { return appendOr(dst, x.Cluster, null) }},
+		{Name: "CronJob", Header: "CRON_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
 			if q.Cron.Spec != "" {
 				return append(dst, "Yes"...)
 			}
 			return append(dst, "No"...)
 		})},
-		{Name: "GroupId", Letter: 'G', Head: "GROUP", Text: uintField(func(r *api.JobRecord) uint32 { return r.Owner.GID })},
-		{Name: "GroupName", Letter: 'g', Head: "GROUP", Text: stringField(func(r *api.JobRecord) string { return r.Owner.Group })},
-		{Name: "HetJobId", Head: "HET_JOB_ID", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return appendUint(dst, h.Leader) })},
-		{Name: "HetJobIdSet", Head: "HET_JOB_ID_SET", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return append(dst, HetIDs(h)...) })},
-		{Name: "HetJobOffset", Head: "HET_JOB_OFFSET", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return appendUint(dst, h.Offset) })},
-		{Name: "JobArrayId", Letter: 'i', Head: "JOBID", Text: appendShownID},
-		{Name: "JobId", Letter: 'A', Head: "JOBID", Text: uintField(func(r *api.JobRecord) uint32 { return uint32(r.ID) })},
-		{Name: "Name", Letter: 'j', Head: "NAME", Text: stringField(func(r *api.JobRecord) string { return r.Name })},
-		{Name: "Partition", Letter: 'P', Head: "PARTITION", Text: stringField(func(r *api.JobRecord) string { return r.Partition })},
-		{Name: "QOS", Letter: 'q', Head: "QOS", Text: stringField(func(r *api.JobRecord) string { return r.QOS })},
-		{Name: "Reservation", Letter: 'v', Head: "RESERVATION", Text: stringField(func(r *api.JobRecord) string { return r.Reservation })},
-		{Name: "SLUID", Letter: 's', Head: "SLUID", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte { return AppendSLUID(dst, r.SLUID) }},
-		{Name: "UserId", Letter: 'U', Head: "UID", Text: uintField(func(r *api.JobRecord) uint32 { return r.Owner.UID })},
-		{Name: "UserName", Letter: 'u', Head: "USER", Text: stringField(func(r *api.JobRecord) string { return r.Owner.User })},
+		{Name: "GroupId", Letter: 'G', Header: "GROUP", Text: uintField(func(r *api.JobRecord) uint32 { return r.Owner.GID })},
+		{Name: "GroupName", Letter: 'g', Header: "GROUP", Text: stringField(func(r *api.JobRecord) string { return r.Owner.Group })},
+		{Name: "HetJobId", Header: "HET_JOB_ID", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return appendUint(dst, h.Leader) })},
+		{Name: "HetJobIdSet", Header: "HET_JOB_ID_SET", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return append(dst, HetIDs(h)...) })},
+		{Name: "HetJobOffset", Header: "HET_JOB_OFFSET", Text: hetField(func(dst []byte, h *api.JobHet) []byte { return appendUint(dst, h.Offset) })},
+		{Name: "JobArrayId", Letter: 'i', Header: "JOBID", Text: appendShownID},
+		{Name: "JobId", Letter: 'A', Header: "JOBID", Text: uintField(func(r *api.JobRecord) uint32 { return uint32(r.ID) })},
+		{Name: "Name", Letter: 'j', Header: "NAME", Text: stringField(func(r *api.JobRecord) string { return r.Name })},
+		{Name: "Partition", Letter: 'P', Header: "PARTITION", Text: stringField(func(r *api.JobRecord) string { return r.Partition })},
+		{Name: "QOS", Letter: 'q', Header: "QOS", Text: stringField(func(r *api.JobRecord) string { return r.QOS })},
+		{Name: "Reservation", Letter: 'v', Header: "RESERVATION", Text: stringField(func(r *api.JobRecord) string { return r.Reservation })},
+		{Name: "SLUID", Letter: 's', Header: "SLUID", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte { return AppendSLUID(dst, r.SLUID) }},
+		{Name: "UserId", Letter: 'U', Header: "UID", Text: uintField(func(r *api.JobRecord) uint32 { return r.Owner.UID })},
+		{Name: "UserName", Letter: 'u', Header: "USER", Text: stringField(func(r *api.JobRecord) string { return r.Owner.User })},
 	}
 }
 
 // appendArrayTaskID appends an array task's index, or the indexes of the pending tasks.
 func appendArrayTaskID(dst []byte, _ *Context, r *api.JobRecord) []byte {
 	switch {
-	case r.Array.Waiting != "":
-		return append(dst, WaitingList(r, false)...)
+	case r.Array.Pending != "":
+		return append(dst, PendingTasks(r, false)...)
 	case r.Array.JobID != 0:
 		return appendUint(dst, r.Array.Task)
 	}
@@ -162,26 +162,26 @@ func HetIDs(h *api.JobHet) string {
 // jobRequestFields returns the squeue fields for the textual parts of a request.
 func jobRequestFields() []jobField {
 	return []jobField{
-		{Name: "admin_comment", Head: "ADMIN_COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.AdminComment })},
-		{Name: "AllocNodes", Head: "ALLOC_NODES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.SubmitHost })},
-		{Name: "Command", Letter: 'o', Head: "COMMAND", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.Command })},
-		{Name: "Comment", Letter: 'k', Head: "COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Comment })},
-		{Name: "Dependency", Letter: 'E', Head: "DEPENDENCY", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return r.Deps })},
-		{Name: "Feature", Letter: 'f', Head: "FEATURES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Place.Constraint })},
-		{Name: "Licenses", Letter: 'W', Head: "LICENSES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Licenses })},
-		{Name: "LicensesAlloc", Head: "LICENSES_ALLOC", Needs: needResources, Text: stringField(func(r *api.JobRecord) string { return allocatedLicenses(r) })},
-		{Name: "Prefer", Head: "PREFER", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Place.Prefer })},
-		{Name: "StdErr", Head: "STDERR", Needs: needRequest, Text: pathField(StderrPath)},
-		{Name: "StdIn", Head: "STDIN", Needs: needRequest, Text: pathField(StdinPath)},
-		{Name: "StdOut", Head: "STDOUT", Needs: needRequest, Text: pathField(StdoutPath)},
-		{Name: "WCKey", Letter: 'w', Head: "WCKEY", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.WCKey })},
-		{Name: "WorkDir", Letter: 'Z', Head: "WORK_DIR", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.WorkDir })},
+		{Name: "admin_comment", Header: "ADMIN_COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.AdminComment })},
+		{Name: "AllocNodes", Header: "ALLOC_NODES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.SubmitHost })},
+		{Name: "Command", Letter: 'o', Header: "COMMAND", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.Command })},
+		{Name: "Comment", Letter: 'k', Header: "COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Comment })},
+		{Name: "Dependency", Letter: 'E', Header: "DEPENDENCY", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return r.Deps })},
+		{Name: "Feature", Letter: 'f', Header: "FEATURES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Placement.Constraint })},
+		{Name: "Licenses", Letter: 'W', Header: "LICENSES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Licenses })},
+		{Name: "LicensesAlloc", Header: "LICENSES_ALLOC", Needs: needResources, Text: stringField(func(r *api.JobRecord) string { return allocatedLicenses(r) })},
+		{Name: "Prefer", Header: "PREFER", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Placement.Prefer })},
+		{Name: "StdErr", Header: "STDERR", Needs: needRequest, Text: pathField(StderrPath)},
+		{Name: "StdIn", Header: "STDIN", Needs: needRequest, Text: pathField(StdinPath)},
+		{Name: "StdOut", Header: "STDOUT", Needs: needRequest, Text: pathField(StdoutPath)},
+		{Name: "WCKey", Letter: 'w', Header: "WCKEY", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.WCKey })},
+		{Name: "WorkDir", Letter: 'Z', Header: "WORK_DIR", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.WorkDir })},
 	}
 }
 
 // TRESBind returns a job's GPU binding in the syntax of --tres-bind. A per-task GPU count implies
 // a binding.
-func Bind(q *job.Request) string {
+func TRESBind(q *job.Request) string {
 	const gpus = "gres/gpu:"
 	if q.Gres.Bind != "" {
 		return gpus + q.Gres.Bind
@@ -214,60 +214,60 @@ func allocatedLicenses(r *api.JobRecord) string {
 // jobSizeFields returns the squeue fields for counts and sizes.
 func jobSizeFields() []jobField {
 	return []jobField{
-		{Name: "Contiguous", Letter: 'O', Head: "CONTIGUOUS", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return q.Place.Contiguous })},
-		{Name: "Cores", Letter: 'I', Head: "CORES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendStar(dst, q.Size.CoresPerSocket) })},
-		{Name: "CoreSpec", Letter: 'X', Head: "CORE_SPEC", Needs: needRequest, Text: requestField(appendCoreSpec)},
-		{Name: "CPUsPerTask", Head: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
-		{Name: "cpus-per-task", Head: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
-		{Name: "cpus-per-tres", Head: "CPUS_PER_TRES", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
+		{Name: "Contiguous", Letter: 'O', Header: "CONTIGUOUS", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return q.Placement.Contiguous })},
+		{Name: "Cores", Letter: 'I', Header: "CORES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.CoresPerSocket) })},
+		{Name: "CoreSpec", Letter: 'X', Header: "CORE_SPEC", Needs: needRequest, Text: requestField(appendCoreSpec)},
+		{Name: "CPUsPerTask", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
+		{Name: "cpus-per-task", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
+		{Name: "cpus-per-tres", Header: "CPUS_PER_TRES", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
 			if q.Gres.CPUsPerGPU == 0 {
 				return append(dst, "N/A"...)
 			}
 			return appendUint(append(dst, "gres/gpu:"...), q.Gres.CPUsPerGPU)
 		})},
-		{Name: "MaxCPUs", Head: "MAX_CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
-		{Name: "MaxNodes", Head: "MAX_NODES", Text: uintField(func(r *api.JobRecord) uint32 { return max(r.Count.MaxNodes, min(r.Count.Nodes, 1)) })},
-		{Name: "mem-per-tres", Head: "MEM_PER_TRES", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
+		{Name: "MaxCPUs", Header: "MAX_CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
+		{Name: "MaxNodes", Header: "MAX_NODES", Text: uintField(func(r *api.JobRecord) uint32 { return max(r.Count.MaxNodes, min(r.Count.Nodes, 1)) })},
+		{Name: "mem-per-tres", Header: "MEM_PER_TRES", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
 			if r.Memory.Per != job.MemoryPerGPU {
 				return append(dst, "N/A"...)
 			}
 			return appendUint(append(dst, "gres/gpu:"...), r.Memory.MB)
 		}},
-		{Name: "MinCPUs", Letter: 'c', Head: "MIN_CPUS", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, MinCPUs(q)) })},
-		{Name: "MinMemory", Letter: 'm', Head: "MIN_MEMORY", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
+		{Name: "MinCPUs", Letter: 'c', Header: "MIN_CPUS", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, MinCPUs(q)) })},
+		{Name: "MinMemory", Letter: 'm', Header: "MIN_MEMORY", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
 			return slurm.AppendSize(dst, r.Memory.MB, slurm.Mega, x.Unit)
 		}},
-		{Name: "MinTmpDisk", Letter: 'd', Head: "MIN_TMP_DISK", Needs: needRequest, Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
-			return slurm.AppendSize(dst, request(r).Place.TmpDiskMB, slurm.Mega, x.Unit)
+		{Name: "MinTmpDisk", Letter: 'd', Header: "MIN_TMP_DISK", Needs: needRequest, Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
+			return slurm.AppendSize(dst, request(r).Placement.TmpDiskMB, slurm.Mega, x.Unit)
 		}},
-		{Name: "Nice", Letter: 'y', Head: "NICE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return strconv.AppendInt(dst, int64(q.Nice), 10) })},
-		{Name: "NTPerCore", Head: "NTASKS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerCore) })},
-		{Name: "NTPerNode", Head: "NTASKS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, q.Size.TasksPerNode) })},
-		{Name: "NTPerSocket", Head: "NTASKS_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerSocket) })},
-		{Name: "NumCPUs", Letter: 'C', Head: "CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
-		{Name: "NumNodes", Letter: 'D', Head: "NODES", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Nodes })},
-		{Name: "NumTasks", Head: "TASKS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Tasks })},
-		{Name: "SCT", Letter: 'z', Head: "S:C:T", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			dst = append(AppendStar(dst, q.Size.SocketsPerNode), ':')
-			dst = append(AppendStar(dst, q.Size.CoresPerSocket), ':')
-			return AppendStar(dst, q.Size.ThreadsPerCore)
+		{Name: "Nice", Letter: 'y', Header: "NICE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return strconv.AppendInt(dst, int64(q.Nice), 10) })},
+		{Name: "NTPerCore", Header: "NTASKS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerCore) })},
+		{Name: "NTPerNode", Header: "NTASKS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, q.Size.TasksPerNode) })},
+		{Name: "NTPerSocket", Header: "NTASKS_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerSocket) })},
+		{Name: "NumCPUs", Letter: 'C', Header: "CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
+		{Name: "NumNodes", Letter: 'D', Header: "NODES", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Nodes })},
+		{Name: "NumTasks", Header: "TASKS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Tasks })},
+		{Name: "SCT", Letter: 'z', Header: "S:C:T", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
+			dst = append(AppendCountOrStar(dst, q.Size.SocketsPerNode), ':')
+			dst = append(AppendCountOrStar(dst, q.Size.CoresPerSocket), ':')
+			return AppendCountOrStar(dst, q.Size.ThreadsPerCore)
 		})},
-		{Name: "SegmentSize", Head: "SEGMENT_SIZE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, uint16(q.Place.Segment)) })},
-		{Name: "Sockets", Letter: 'H', Head: "SOCKETS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendStar(dst, q.Size.SocketsPerNode) })},
-		{Name: "Threads", Letter: 'J', Head: "THREADS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendStar(dst, q.Size.ThreadsPerCore) })},
-		{Name: "Tres", Head: "TRES_ALLOC", Hidden: true, Needs: needResources, Text: appendJobTRES},
-		{Name: "tres-alloc", Head: "TRES_ALLOC", Needs: needResources, Text: appendJobTRES},
-		{Name: "tres-bind", Head: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, Bind(q), "N/A") })},
-		{Name: "tres-freq", Head: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.Gres.Freq, "N/A") })},
-		{Name: "tres-per-job", Head: "TRES_PER_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			return appendOr(dst, job.TRES(q.Gres.PerJob, ":"), "N/A")
+		{Name: "SegmentSize", Header: "SEGMENT_SIZE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, uint16(q.Placement.Segment)) })},
+		{Name: "Sockets", Letter: 'H', Header: "SOCKETS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.SocketsPerNode) })},
+		{Name: "Threads", Letter: 'J', Header: "THREADS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.ThreadsPerCore) })},
+		{Name: "Tres", Header: "TRES_ALLOC", Hidden: true, Needs: needResources, Text: appendJobTRES},
+		{Name: "tres-alloc", Header: "TRES_ALLOC", Needs: needResources, Text: appendJobTRES},
+		{Name: "tres-bind", Header: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, TRESBind(q), "N/A") })},
+		{Name: "tres-freq", Header: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.Gres.Freq, "N/A") })},
+		{Name: "tres-per-job", Header: "TRES_PER_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
+			return appendOr(dst, job.FormatTRES(q.Gres.PerJob, ":"), "N/A")
 		})},
-		{Name: "tres-per-node", Letter: 'b', Head: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
-		{Name: "Gres", Head: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
-		{Name: "tres-per-socket", Head: "TRES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			return appendOr(dst, job.TRES(q.Gres.PerSocket, ":"), "N/A")
+		{Name: "tres-per-node", Letter: 'b', Header: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
+		{Name: "Gres", Header: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
+		{Name: "tres-per-socket", Header: "TRES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
+			return appendOr(dst, job.FormatTRES(q.Gres.PerSocket, ":"), "N/A")
 		})},
-		{Name: "tres-per-task", Head: "TRES_PER_TASK", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.PerTaskText(), "N/A") })},
+		{Name: "tres-per-task", Header: "TRES_PER_TASK", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.PerTaskText(), "N/A") })},
 	}
 }
 
@@ -294,7 +294,7 @@ func appendJobTRES(dst []byte, x *Context, r *api.JobRecord) []byte {
 	start := len(dst)
 	allocated := &r.Used
 	if allocated.CPUs == 0 {
-		allocated = &r.Asked
+		allocated = &r.Requested
 	}
 	dst = slurm.AppendTRES(dst, allocated, x.Unit)
 	if len(dst) == start {

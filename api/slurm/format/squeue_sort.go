@@ -27,7 +27,7 @@ const defaultOrder = "P,t,-p"
 
 // ParseJobOrder parses the value of squeue -S: field letters as for -o, each optionally preceded
 // by - for descending order. Commas between them are optional. "" selects the default order.
-func JobOrder(text string) (*Order, error) {
+func ParseJobOrder(text string) (*Order, error) {
 	if text == "" {
 		text = defaultOrder
 	}
@@ -123,7 +123,7 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 	case 'C':
 		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.CPUs })
 	case 'd':
-		return compareBy(func(r *api.JobRecord) uint64 { return request(r).Place.TmpDiskMB })
+		return compareBy(func(r *api.JobRecord) uint64 { return request(r).Placement.TmpDiskMB })
 	case 'D':
 		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.Nodes })
 	case 'e':
@@ -145,7 +145,7 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 	case 'P':
 		return compareBy(func(r *api.JobRecord) string { return r.Partition })
 	case 't', 'T':
-		return compareBy(func(r *api.JobRecord) string { return job.Word(r.State, r.Flags, letter == 't') })
+		return compareBy(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, letter == 't') })
 	case 'u':
 		return compareBy(func(r *api.JobRecord) string { return r.Owner.User })
 	case 'p', 'Q':
@@ -210,7 +210,7 @@ func baseID(r *api.JobRecord) job.ID {
 
 // taskSortKey returns an array task's index. The record for the pending tasks sorts last.
 func taskSortKey(r *api.JobRecord) uint32 {
-	if r.Array.Waiting != "" {
+	if r.Array.Pending != "" {
 		return job.NoTask
 	}
 	return r.Array.Task
@@ -220,18 +220,18 @@ func taskSortKey(r *api.JobRecord) uint32 {
 func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
 	out := make([]*api.JobRecord, 0, len(jobs))
 	for _, r := range jobs {
-		if r.Array.Waiting == "" {
+		if r.Array.Pending == "" {
 			out = append(out, r)
 			continue
 		}
-		a, err := slurm.ParseArray(r.Array.Waiting, slurm.MaxArrayIndex+1)
+		a, err := slurm.ParseArray(r.Array.Pending, slurm.MaxArrayIndex+1)
 		if err != nil { // a controller never sends this; show it unsplit
 			out = append(out, r)
 			continue
 		}
 		for task := range a.Tasks.All {
 			split := *r
-			split.Array.Waiting = ""
+			split.Array.Pending = ""
 			split.Array.Task = uint32(task)
 			out = append(out, &split)
 		}
@@ -244,7 +244,7 @@ func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
 func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 	pending := map[job.ID]*api.JobRecord{}
 	for _, r := range jobs {
-		if r.Array.Waiting != "" && r.State == job.Pending {
+		if r.Array.Pending != "" && r.State == job.Pending {
 			pending[r.Array.JobID] = r
 		}
 	}
@@ -260,7 +260,7 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 			out = append(out, r)
 			continue
 		}
-		tasks := r.Array.Waiting // set for tasks that were updated as a group
+		tasks := r.Array.Pending // set for tasks that were updated as a group
 		if tasks == "" {
 			tasks = string(appendUint(nil, r.Array.Task))
 		}
@@ -270,9 +270,9 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 		}
 	}
 	for id, tasks := range joined {
-		list := strings.Join(append(tasks, pending[id].Array.Waiting), ",")
+		list := strings.Join(append(tasks, pending[id].Array.Pending), ",")
 		if a, err := slurm.ParseArray(list, slurm.MaxArrayIndex+1); err == nil {
-			pending[id].Array.Waiting = slurm.FormatTasks(a.Tasks)
+			pending[id].Array.Pending = slurm.FormatTasks(a.Tasks)
 		}
 	}
 	return out

@@ -88,43 +88,43 @@ func StepFields() []Field[AcctRow] {
 		return func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, get(a)...) }
 	}
 	return []Field[AcctRow]{
-		{Name: "ArrayJobId", Head: "ARRAY_JOB_ID", Text: text(func(a *AcctRow) string {
+		{Name: "ArrayJobId", Header: "ARRAY_JOB_ID", Text: text(func(a *AcctRow) string {
 			if a.Job.Array.JobID == 0 {
 				return decimal(a.Job.ID)
 			}
 			return decimal(a.Job.Array.JobID)
 		})},
-		{Name: "CPUFreq", Head: "CPU_FREQ", Note: "always n/a: Muster does not change CPU frequencies", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
-		{Name: "JobId", Head: "JOBID", Text: text(func(a *AcctRow) string { return decimal(a.Job.ID) })},
-		{Name: "Nodes", Letter: 'N', Head: "NODELIST", Over: true, Heavy: true, Text: text((*AcctRow).nodes)},
-		{Name: "NumCPUs", Head: "CPUS", Text: text(func(a *AcctRow) string { return decimal(a.Step.CPUs) })},
-		{Name: "NumTasks", Letter: 'A', Head: "TASKS", Text: text(func(a *AcctRow) string { return decimal(a.Step.Tasks) })},
-		{Name: "Partition", Letter: 'P', Head: "PARTITION", Text: text(func(a *AcctRow) string { return a.Job.Partition })},
-		{Name: "ResvPort", Head: "RESERVED_PORTS", Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
-		{Name: "ResvPorts", Head: "RESERVED_PORTS", Hidden: true, Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
-		{Name: "StartTime", Letter: 'S', Head: "START_TIME", Text: func(dst []byte, x *Context, a *AcctRow) []byte {
+		{Name: "CPUFreq", Header: "CPU_FREQ", Note: "always n/a: Muster does not change CPU frequencies", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
+		{Name: "JobId", Header: "JOBID", Text: text(func(a *AcctRow) string { return decimal(a.Job.ID) })},
+		{Name: "Nodes", Letter: 'N', Header: "NODELIST", Overflow: true, HeaderOverflow: true, Text: text((*AcctRow).nodes)},
+		{Name: "NumCPUs", Header: "CPUS", Text: text(func(a *AcctRow) string { return decimal(a.Step.CPUs) })},
+		{Name: "NumTasks", Letter: 'A', Header: "TASKS", Text: text(func(a *AcctRow) string { return decimal(a.Step.Tasks) })},
+		{Name: "Partition", Letter: 'P', Header: "PARTITION", Text: text(func(a *AcctRow) string { return a.Job.Partition })},
+		{Name: "ResvPort", Header: "RESERVED_PORTS", Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
+		{Name: "ResvPorts", Header: "RESERVED_PORTS", Hidden: true, Text: text(func(a *AcctRow) string { return orNull(a.Step.Ports.String()) })},
+		{Name: "StartTime", Letter: 'S', Header: "START_TIME", Text: func(dst []byte, x *Context, a *AcctRow) []byte {
 			return x.Times.Append(dst, a.Step.Start, "N/A")
 		}},
-		{Name: "StdErr", Head: "STDERR", Text: text(func(a *AcctRow) string { return a.stderr(false) })},
-		{Name: "StdIn", Head: "STDIN", Text: text(func(a *AcctRow) string { return a.stdin(false) })},
-		{Name: "StdOut", Head: "STDOUT", Text: text(func(a *AcctRow) string { return a.stdout(false) })},
-		{Name: "StepId", Letter: 'i', Head: "STEPID", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
+		{Name: "StdErr", Header: "STDERR", Text: text(func(a *AcctRow) string { return a.stderr(false) })},
+		{Name: "StdIn", Header: "STDIN", Text: text(func(a *AcctRow) string { return a.stdin(false) })},
+		{Name: "StdOut", Header: "STDOUT", Text: text(func(a *AcctRow) string { return a.stdout(false) })},
+		{Name: "StepId", Letter: 'i', Header: "STEPID", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
 			if a.Job.Het.Leader != 0 { // steps use the component's own job ID
 				return append(append(appendUint(dst, a.Job.ID), '.'), slurm.StepName(a.Step.ID)...)
 			}
 			return a.appendID(dst, false)
 		}},
-		{Name: "StepName", Letter: 'j', Head: "NAME", Text: text(func(a *AcctRow) string { return a.Step.Name })},
-		{Name: "StepState", Head: "STATE", Text: text(func(a *AcctRow) string { return a.Step.State.String() })},
-		{Name: "TimeLimit", Letter: 'l', Head: "TIME_LIMIT", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
+		{Name: "StepName", Letter: 'j', Header: "NAME", Text: text(func(a *AcctRow) string { return a.Step.Name })},
+		{Name: "StepState", Header: "STATE", Text: text(func(a *AcctRow) string { return a.Step.State.String() })},
+		{Name: "TimeLimit", Letter: 'l', Header: "TIME_LIMIT", Text: func(dst []byte, _ *Context, a *AcctRow) []byte {
 			return slurm.AppendShortLimit(dst, stepLimit(a.Step))
 		}},
-		{Name: "TimeUsed", Letter: 'M', Head: "TIME", Over: true, Text: func(dst []byte, x *Context, a *AcctRow) []byte {
-			return slurm.AppendShortSpan(dst, a.elapsed(x.Now))
+		{Name: "TimeUsed", Letter: 'M', Header: "TIME", Overflow: true, Text: func(dst []byte, x *Context, a *AcctRow) []byte {
+			return slurm.AppendShortDuration(dst, a.elapsed(x.Now))
 		}},
-		{Name: "tres-per-job", Letter: 'b', Head: "TRES_PER_JOB", Text: text(func(*AcctRow) string { return null })},
-		{Name: "tres-per-step", Head: "TRES_PER_STEP", Note: "always (null)", Text: text(func(*AcctRow) string { return null })},
-		{Name: "UserId", Letter: 'U', Head: "USER", Text: text(func(a *AcctRow) string { return decimal(a.Job.Owner.UID) })},
-		{Name: "UserName", Letter: 'u', Head: "USER", Text: text(func(a *AcctRow) string { return a.Job.Owner.User })},
+		{Name: "tres-per-job", Letter: 'b', Header: "TRES_PER_JOB", Text: text(func(*AcctRow) string { return null })},
+		{Name: "tres-per-step", Header: "TRES_PER_STEP", Note: "always (null)", Text: text(func(*AcctRow) string { return null })},
+		{Name: "UserId", Letter: 'U', Header: "USER", Text: text(func(a *AcctRow) string { return decimal(a.Job.Owner.UID) })},
+		{Name: "UserName", Letter: 'u', Header: "USER", Text: text(func(a *AcctRow) string { return a.Job.Owner.User })},
 	}
 }

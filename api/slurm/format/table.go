@@ -30,18 +30,18 @@ type Context struct {
 
 // Field is one column that a listing can show for records of type R.
 type Field[R any] struct {
-	Name   string // for -O; case-insensitive
-	Letter byte   // for -o; 0 if there is none
-	Head   string
-	Over   bool   // a right-aligned value may exceed the column width
-	Heavy  bool   // a right-aligned header may exceed the column width
-	Star   bool   // a trailing * survives truncation
-	Hidden bool   // a legacy name that --helpformat omits
-	Needs  uint32 // optional record parts that the field reads
-	Note   string // how the field differs from Slurm's; "" if it does not
+	Name           string // for -O; case-insensitive
+	Letter         byte   // for -o; 0 if there is none
+	Header         string
+	Overflow       bool   // a right-aligned value may exceed the column width
+	HeaderOverflow bool   // a right-aligned header may exceed the column width
+	KeepStar       bool   // a trailing * survives truncation
+	Hidden         bool   // a legacy name that --helpformat omits
+	Needs          uint32 // optional record parts that the field reads
+	Note           string // how the field differs from Slurm's; "" if it does not
 
 	// ForceTruncate, if set, reports whether to truncate the value for r despite Overflow.
-	Cut func(r *R) bool
+	ForceTruncate func(r *R) bool
 	// Text appends the field's value for r.
 	Text func(dst []byte, x *Context, r *R) []byte
 }
@@ -71,13 +71,13 @@ func (t *Table[R]) Needs() (n uint32) {
 }
 
 // AppendHeader appends the header line, including the newline.
-func (t *Table[R]) AppendHead(dst []byte) []byte {
+func (t *Table[R]) AppendHeader(dst []byte) []byte {
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		if c.Field != nil {
 			start := len(dst)
-			dst = append(dst, c.Field.Head...)
-			dst = fit(dst, start, c.Width, c.Right, c.Field.Heavy)
+			dst = append(dst, c.Field.Header...)
+			dst = fit(dst, start, c.Width, c.Right, c.Field.HeaderOverflow)
 		}
 		dst = append(dst, c.Suffix...)
 	}
@@ -96,8 +96,8 @@ func (t *Table[R]) AppendRow(dst []byte, x *Context, r *R) []byte {
 			if tooNarrowForNull && string(dst[start:]) == null {
 				dst = dst[:start] // glibc's printf prints nothing if "(null)" does not fit
 			}
-			starred := c.Field.Star && len(dst) > start && dst[len(dst)-1] == '*'
-			dst = fit(dst, start, c.Width, c.Right, c.Field.Over && (c.Field.Cut == nil || !c.Field.Cut(r)))
+			starred := c.Field.KeepStar && len(dst) > start && dst[len(dst)-1] == '*'
+			dst = fit(dst, start, c.Width, c.Right, c.Field.Overflow && (c.Field.ForceTruncate == nil || !c.Field.ForceTruncate(r)))
 			if starred && c.Width > 0 && len(dst) == start+c.Width {
 				keepStar(dst[start:])
 			}
@@ -155,7 +155,7 @@ const maxWidth = 1 << 16
 // ParseLetterFormat parses a -o format, which consists of literal text and %[.][width]letter
 // specifiers. "%all" selects all letters, separated by bars. A specifier with an unknown letter is
 // printed literally in every row, and the letter is listed in Unknown.
-func Letters[R any](format string, fields []Field[R]) Table[R] {
+func ParseLetterFormat[R any](format string, fields []Field[R]) Table[R] {
 	if strings.EqualFold(format, "%all") {
 		return allLetters(fields)
 	}
@@ -228,7 +228,7 @@ const defaultWidth = 20
 // ParseNameFormat parses a -O format: comma-separated field names, each optionally followed by
 // :[.][width][suffix]. Without the colon, a field is 20 columns wide; with a colon but no width,
 // it is not padded. An unknown name prints nothing and is listed in Unknown.
-func Names[R any](format string, fields []Field[R]) Table[R] {
+func ParseNameFormat[R any](format string, fields []Field[R]) Table[R] {
 	var t Table[R]
 	for token := range strings.SplitSeq(format, ",") {
 		if token == "" {
@@ -239,7 +239,7 @@ func Names[R any](format string, fields []Field[R]) Table[R] {
 		if has {
 			c = parseColumnSize[R](size)
 		}
-		c.Field = ByName(fields, name)
+		c.Field = FieldByName(fields, name)
 		if c.Field == nil {
 			t.Unknown = append(t.Unknown, name)
 			c = Column[R]{Suffix: c.Suffix}
@@ -267,7 +267,7 @@ func parseColumnSize[R any](text string) (c Column[R]) {
 }
 
 // FieldByName returns the field with the given name, ignoring case, or nil.
-func ByName[R any](fields []Field[R], name string) *Field[R] {
+func FieldByName[R any](fields []Field[R], name string) *Field[R] {
 	for i := range fields {
 		if fields[i].Name != "" && strings.EqualFold(fields[i].Name, name) {
 			return &fields[i]

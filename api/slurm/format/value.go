@@ -80,7 +80,7 @@ func yesNoLower(b bool) string {
 }
 
 // AppendCountOrStar appends n, or * if n is 0.
-func AppendStar(dst []byte, n uint16) []byte {
+func AppendCountOrStar(dst []byte, n uint16) []byte {
 	if n == 0 {
 		return append(dst, '*')
 	}
@@ -95,7 +95,7 @@ func appendCountOrNA(dst []byte, n uint16) []byte {
 	return appendUint(dst, n)
 }
 
-func countOrStar(n uint16) string { return string(AppendStar(nil, n)) }
+func countOrStar(n uint16) string { return string(AppendCountOrStar(nil, n)) }
 
 // appendHundredths appends n/100 with two decimals; 62 becomes 0.62.
 func appendHundredths(dst []byte, n uint64) []byte {

@@ -145,7 +145,7 @@ func expandVariables(command string, variables [][2]string) string {
 
 // PrefixLines prepends mark to the non-empty lines first through last (zero-based) of a crontab.
 // It is used to comment out entries that are invalid or whose job was canceled.
-func MarkLines(text, mark string, first, last int) string {
+func PrefixLines(text, mark string, first, last int) string {
 	lines := strings.Split(text, "\n")
 	for n := max(first, 0); n <= last && n < len(lines); n++ {
 		if lines[n] != "" {

@@ -64,7 +64,7 @@ func TestPrefixLines(t *testing.T) {
 		first, last int
 		want        string
 	}{{0, 0, "#BAD: a\nb\n\nc\n"}, {1, 3, "a\n#BAD: b\n\n#BAD: c\n"}, {4, 9, text}, {-3, -1, text}} {
-		if got := MarkLines(text, "#BAD: ", c.first, c.last); got != c.want {
+		if got := PrefixLines(text, "#BAD: ", c.first, c.last); got != c.want {
 			t.Errorf("%d-%d: %q, want %q", c.first, c.last, got, c.want)
 		}
 	}

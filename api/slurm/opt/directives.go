@@ -42,7 +42,7 @@ func CheckScript(script []byte) error {
 // Directives holds the options in a batch script, grouped by heterogeneous job component. There is
 // always at least one component.
 type Directives struct {
-	Components [][]Given
+	Components [][]ParsedFlag
 	Warnings   []string
 }
 

@@ -14,7 +14,7 @@ const maxForeignScanLines = 100
 
 // foreignDirectives translates a script's #PBS and #BSUB lines into sbatch options (sbatch(1),
 // --ignore-pbs). As in Slurm, they override #SBATCH lines.
-func foreignDirectives(script []byte) ([]Given, error) {
+func foreignDirectives(script []byte) ([]ParsedFlag, error) {
 	if !bytes.Contains(script, []byte("#PBS")) && !bytes.Contains(script, []byte("#BSUB")) {
 		return nil, nil
 	}
@@ -51,7 +51,7 @@ func foreignDirectives(script []byte) ([]Given, error) {
 
 // translate parses words according to the getopt(3) option string flags and converts each result
 // with option.
-func translate(words []string, flags string, option func(byte, string) ([]Given, error)) ([]Given, error) {
+func translate(words []string, flags string, option func(byte, string) ([]ParsedFlag, error)) ([]ParsedFlag, error) {
 	var table []Flag
 	for i := 0; i < len(flags); i++ {
 		f := Flag{Short: flags[i]}
@@ -68,7 +68,7 @@ func translate(words []string, flags string, option func(byte, string) ([]Given,
 	if len(rest) > 0 {
 		return nil, scriptError("Invalid argument: " + rest[0])
 	}
-	var out []Given
+	var out []ParsedFlag
 	for _, g := range given {
 		more, err := option(g.Flag.Short, g.Value)
 		if err != nil {
@@ -80,9 +80,9 @@ func translate(words []string, flags string, option func(byte, string) ([]Given,
 }
 
 // sbatchOption returns the named sbatch option with the given value, as a one-element list.
-func sbatchOption(name, value string) []Given {
+func sbatchOption(name, value string) []ParsedFlag {
 	o := lookupOption(name, Sbatch)
-	return []Given{{Flag: &o.Flag, Value: value, HasValue: value != ""}}
+	return []ParsedFlag{{Flag: &o.Flag, Value: value, HasValue: value != ""}}
 }
 
 // getopt(3) option strings of qsub and bsub. A colon marks an option that takes a value.
@@ -99,7 +99,7 @@ var pbsEquivalents = [256]string{
 }
 
 // pbsOption translates one qsub option. As in Slurm, options without an equivalent are ignored.
-func pbsOption(letter byte, value string) ([]Given, error) {
+func pbsOption(letter byte, value string) ([]ParsedFlag, error) {
 	if name := pbsEquivalents[letter]; name != "" {
 		return sbatchOption(name, value), nil
 	}
@@ -159,8 +159,8 @@ func pbsResourceOption(name string) string {
 }
 
 // pbsResources translates a qsub -l list, such as walltime=1:00,nodes=2:ppn=4 or select=2:ncpus=8.
-func pbsResources(list string) ([]Given, error) {
-	var out []Given
+func pbsResources(list string) ([]ParsedFlag, error) {
+	var out []ParsedFlag
 	for part := range strings.SplitSeq(list, ",") {
 		if names, ok := strings.CutPrefix(part, "nodes="); ok && strings.Contains(names, "+") { // n1:ppn=2+n2:ppn=2
 			var all []string
@@ -198,7 +198,7 @@ func pbsResources(list string) ([]Given, error) {
 }
 
 // pbsNodes translates the value of nodes=, which is a count or a node name.
-func pbsNodes(value string) []Given {
+func pbsNodes(value string) []ParsedFlag {
 	if _, ok := slurm.ParseDigits(value); ok {
 		return sbatchOption("nodes", value)
 	}
@@ -209,7 +209,7 @@ func pbsNodes(value string) []Given {
 var bsubEquivalents = [256]string{'c': "chdir", 'e': "error", 'J': "job-name", 'o': "output", 'q': "partition", 'W': "time"}
 
 // bsubOption translates one bsub option.
-func bsubOption(letter byte, value string) ([]Given, error) {
+func bsubOption(letter byte, value string) ([]ParsedFlag, error) {
 	if name := bsubEquivalents[letter]; name != "" {
 		return sbatchOption(name, value), nil
 	}

@@ -38,7 +38,7 @@ func readJob(t testing.TB, script string) ([]*Options, error) {
 		o := NewOptions(in)
 		for k, given := range d.Components[:i+1] {
 			if k < i {
-				given = Sticky(given)
+				given = Inherited(given)
 			}
 			if err := o.Apply(given, FromDirective); err != nil {
 				return nil, err
@@ -55,7 +55,7 @@ func readJob(t testing.TB, script string) ([]*Options, error) {
 // describe summarizes the requested jobs, or the error, for comparison with the test tables.
 func describe(jobs []*Options, err error) string {
 	var script *ScriptError
-	var option *OptionError
+	var option *Error
 	switch {
 	case errors.As(err, &script):
 		return "REJECTED: " + strings.Join(script.Lines, ";")

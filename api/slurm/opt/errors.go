@@ -5,8 +5,8 @@ import "fmt"
 // HelpError is returned for a value that requests help, such as --hint=help. The command prints
 // Text instead of submitting a job and, like Slurm, exits with 1.
 type HelpError struct {
-	Text  string
-	Kinds bool // also list the cluster's GRES types, and exit successfully
+	Text     string
+	ListGres bool // also list the cluster's GRES types, and exit successfully
 }
 
 // Error returns the help text.
@@ -14,33 +14,33 @@ func (e *HelpError) Error() string { return e.Text }
 
 // Error is an invalid option value or combination, with everything needed to report it as Slurm
 // does.
-type OptionError struct {
-	Before  string // line printed verbatim before the error messages
-	Hint    string // advice printed after the error messages
-	Explain string // error messages printed before Text, one per line
-	Text    string // Slurm's error text
+type Error struct {
+	Preamble string // line printed verbatim before the error messages
+	Hint     string // advice printed after the error messages
+	Details  string // error messages printed before Text, one per line
+	Text     string // Slurm's error text
 	// Reason that srun --test-only reports, if Slurm's controller would make this check.
-	Refused string
-	Fatal   bool // print "fatal:" instead of "error:"
-	Code    int  // exit code: 1 where Slurm's number parser exits, otherwise 255
+	TestOnlyReason string
+	Fatal          bool // print "fatal:" instead of "error:"
+	Code           int  // exit code: 1 where Slurm's number parser exits, otherwise 255
 }
 
 // Error returns Slurm's text, preceded by the details if there are any.
-func (e *OptionError) Error() string {
-	if e.Explain != "" {
-		return e.Explain + "; " + e.Text
+func (e *Error) Error() string {
+	if e.Details != "" {
+		return e.Details + "; " + e.Text
 	}
 	return e.Text
 }
 
 // invalidValue returns Slurm's generic error for an invalid value of the named option.
 func invalidValue(option string) error {
-	return &OptionError{Text: "Invalid --" + option + " specification", Code: 255}
+	return &Error{Text: "Invalid --" + option + " specification", Code: 255}
 }
 
 // fatalf returns an Error that is printed as "fatal:" and has exit code 1.
 func fatalf(format string, args ...any) error {
-	return &OptionError{Text: fmt.Sprintf(format, args...), Fatal: true, Code: 1}
+	return &Error{Text: fmt.Sprintf(format, args...), Fatal: true, Code: 1}
 }
 
 // submitError returns an error worded as if the controller had rejected the job for the given
@@ -53,5 +53,5 @@ func (o *Options) submitError(reason string) error {
 	case Salloc:
 		prefix = "Job submit/allocate failed"
 	}
-	return &OptionError{Text: prefix + ": " + reason, Refused: reason, Code: 1}
+	return &Error{Text: prefix + ": " + reason, TestOnlyReason: reason, Code: 1}
 }

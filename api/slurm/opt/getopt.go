@@ -21,20 +21,20 @@ type Flag struct {
 	Short byte   // 0 if there is only a long name
 	Arg   Arg
 
-	Refuse  string // why the option is rejected and what to use instead; "" if it is supported
-	Note    string // how a supported option differs from Slurm's; "" if it does not
-	Lenient bool   // with NoArg, accept and ignore a value
+	Unsupported string // why the option is rejected and what to use instead; "" if it is supported
+	Note        string // how a supported option differs from Slurm's; "" if it does not
+	IgnoreValue bool   // with NoArg, accept and ignore a value
 
 	// Extension marks an option that Slurm does not have. It cannot be abbreviated, so it never
 	// makes an abbreviation of a Slurm option ambiguous.
-	Own bool
+	Extension bool
 
 	ArgName string // placeholder for the value in --help, such as "FILE"
 	Help    string // description for --help; may be empty if Unsupported or Note describes the option
 }
 
 // ParsedFlag is one occurrence of an option, with its value.
-type Given struct {
+type ParsedFlag struct {
 	Flag     *Flag
 	Value    string
 	HasValue bool
@@ -53,7 +53,7 @@ func (e *UsageError) Error() string { return e.Text }
 //
 // If inOrder is true, parsing stops at the first non-option argument. Otherwise options and other
 // arguments may be mixed, which is glibc's default.
-func Getopt(args []string, flags []Flag, inOrder bool) (given []Given, rest []string, err error) {
+func Getopt(args []string, flags []Flag, inOrder bool) (given []ParsedFlag, rest []string, err error) {
 	for i := 0; i < len(args); i++ {
 		a := args[i]
 		switch {
@@ -85,22 +85,22 @@ func Getopt(args []string, flags []Flag, inOrder bool) (given []Given, rest []st
 
 // parseLongOption parses --name[=value] at args[0]. It also returns the number of arguments
 // consumed.
-func parseLongOption(args []string, flags []Flag) (Given, int, error) {
+func parseLongOption(args []string, flags []Flag) (ParsedFlag, int, error) {
 	name, value, hasValue := strings.Cut(args[0][2:], "=")
 	f, err := findLong(args[0], name, flags)
 	if err != nil {
-		return Given{}, 0, err
+		return ParsedFlag{}, 0, err
 	}
 	switch {
-	case f.Arg == NoArg && hasValue && !f.Lenient:
-		return Given{}, 0, &UsageError{fmt.Sprintf("option '--%s' doesn't allow an argument", f.Name)}
+	case f.Arg == NoArg && hasValue && !f.IgnoreValue:
+		return ParsedFlag{}, 0, &UsageError{fmt.Sprintf("option '--%s' doesn't allow an argument", f.Name)}
 	case f.Arg == RequiredArg && !hasValue:
 		if len(args) < 2 {
-			return Given{}, 0, &UsageError{fmt.Sprintf("option '--%s' requires an argument", f.Name)}
+			return ParsedFlag{}, 0, &UsageError{fmt.Sprintf("option '--%s' requires an argument", f.Name)}
 		}
-		return Given{f, args[1], true}, 2, nil
+		return ParsedFlag{f, args[1], true}, 2, nil
 	}
-	return Given{f, value, hasValue}, 1, nil
+	return ParsedFlag{f, value, hasValue}, 1, nil
 }
 
 // findLong returns the flag with the given name, or the only flag of which name is a prefix. word
@@ -115,7 +115,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 		if f.Name == name {
 			return f, nil
 		}
-		if !f.Own {
+		if !f.Extension {
 			matches = append(matches, f)
 		}
 	}
@@ -133,7 +133,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 }
 
 // parseShortOptions parses a bundle such as -abc at args[0]. The last option may take a value.
-func parseShortOptions(args []string, flags []Flag) (given []Given, used int, err error) {
+func parseShortOptions(args []string, flags []Flag) (given []ParsedFlag, used int, err error) {
 	word := args[0]
 	for i := 1; i < len(word); i++ {
 		f := findShort(word[i], flags)
@@ -142,15 +142,15 @@ func parseShortOptions(args []string, flags []Flag) (given []Given, used int, er
 		}
 		switch rest := word[i+1:]; {
 		case f.Arg == NoArg:
-			given = append(given, Given{Flag: f})
+			given = append(given, ParsedFlag{Flag: f})
 		case rest != "":
-			return append(given, Given{f, rest, true}), 1, nil
+			return append(given, ParsedFlag{f, rest, true}), 1, nil
 		case f.Arg == OptionalArg:
-			return append(given, Given{Flag: f}), 1, nil
+			return append(given, ParsedFlag{Flag: f}), 1, nil
 		case len(args) < 2:
 			return nil, 0, &UsageError{fmt.Sprintf("option requires an argument -- '%c'", word[i])}
 		default:
-			return append(given, Given{f, args[1], true}), 2, nil
+			return append(given, ParsedFlag{f, args[1], true}), 2, nil
 		}
 	}
 	return given, 1, nil

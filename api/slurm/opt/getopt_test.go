@@ -80,7 +80,7 @@ func TestOptionTable(t *testing.T) {
 func checkOptions(t *testing.T, p Program, documented *int) {
 	names := make(map[string]bool)
 	shorts := make(map[byte]string)
-	for _, o := range OptionHelp(p) {
+	for _, o := range Describe(p) {
 		if names[o.Name] {
 			t.Errorf("--%s is defined twice", o.Name)
 		}
@@ -89,7 +89,7 @@ func checkOptions(t *testing.T, p Program, documented *int) {
 			t.Errorf("-%c is both --%s and --%s", o.Short, shorts[o.Short], o.Name)
 		}
 		shorts[o.Short] = o.Name
-		if (o.Set == nil) != (o.Refuse != "") || o.Help == "" {
+		if (o.Set == nil) != (o.Unsupported != "") || o.Help == "" {
 			t.Errorf("--%s needs help text and exactly one of a setter and an unsupported reason", o.Name)
 		}
 		if p == Sbatch {
@@ -156,7 +156,7 @@ func TestApplyEnvironment_Precedence(t *testing.T) {
 	if err := o.Finish(); err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprintln(o.Job.Name, o.Job.Timing.Limit, o.Job.Partitions, o.Job.Requeue, o.Client.Wait, o.Job.Size.Overcommit, o.Job.Place.Hint, o.Job.Place.Sharing, o.Job.Memory)
+	got := fmt.Sprintln(o.Job.Name, o.Job.Timing.Limit, o.Job.Partitions, o.Job.Requeue, o.Client.Wait, o.Job.Size.Overcommit, o.Job.Placement.Hint, o.Job.Placement.Sharing, o.Job.Memory)
 	if want := fmt.Sprintln("envname", 5, []string{"short"}, false, true, false, "nomultithread", 1, "{1 1024}"); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -35,7 +35,7 @@ func (o *Options) ApplyEnvironment(lookup func(string) (string, bool)) error {
 	}
 	prefix := map[Program]string{Sbatch: "SBATCH_", Salloc: "SALLOC_", Srun: "SLURM_"}[o.in.Program]
 	if wait, ok := lookup(prefix + "WAIT4SWITCH"); ok && o.set["switches"] == FromEnvironment {
-		return setSwitches(o, fmt.Sprintf("%d@%s", o.Job.Place.Switches, wait))
+		return setSwitches(o, fmt.Sprintf("%d@%s", o.Job.Placement.Switches, wait))
 	}
 	return nil
 }

@@ -45,17 +45,17 @@ type Input struct {
 
 // Options accumulates the parsed options of one job component.
 type Options struct {
-	Job        job.Request
-	Array      string // --array, as given
-	Dependency string // --dependency, as given
-	Hold       bool
-	Priority   *uint32
-	TaskCount  bool // the task count was given or has been derived
-	NodeFile   string
-	Client     ClientOptions
-	Step       StepOptions // options specific to srun and salloc
-	Warnings   []string    // for stderr
-	ExtraEnv   []string    // NAME=value entries for the job, from ignored options
+	Job          job.Request
+	Array        string // --array, as given
+	Dependency   string // --dependency, as given
+	Hold         bool
+	Priority     *uint32
+	HasTaskCount bool // the task count was given or has been derived
+	NodeFile     string
+	Client       ClientOptions
+	Step         StepOptions // options specific to srun and salloc
+	Warnings     []string    // for stderr
+	ExtraEnv     []string    // NAME=value entries for the job, from ignored options
 
 	in                 *Input
 	set                map[string]Source
@@ -97,11 +97,11 @@ func NewOptions(in *Input) *Options {
 }
 
 // SetFrom returns where the option with the given long name was last set, or Unset.
-func (o *Options) WasSet(name string) Source { return o.set[name] }
+func (o *Options) SetFrom(name string) Source { return o.set[name] }
 
 // Apply sets the given options in order. Options that Slurm reads before the script (Option.Early)
 // are skipped if they come from a directive.
-func (o *Options) Apply(given []Given, from Source) error {
+func (o *Options) Apply(given []ParsedFlag, from Source) error {
 	for _, g := range given {
 		opt := lookupOption(g.Flag.Name, o.in.Program)
 		if opt == nil && slices.ContainsFunc(o.in.Site, func(f Flag) bool { return f.Name == g.Flag.Name }) {
@@ -130,8 +130,8 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 		return err
 	}
 	o.set[opt.Name] = from
-	if opt.Also != "" {
-		o.set[opt.Also] = from
+	if opt.AliasOf != "" {
+		o.set[opt.AliasOf] = from
 	}
 	return nil
 }
@@ -140,15 +140,15 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 // reserved for root and uid is not 0.
 func (opt *Option) checkAllowed(value string, uid uint32) error {
 	switch {
-	case opt.Root && uid != 0:
-		return &OptionError{Text: "--" + opt.Name + " only permitted by root user", Code: 255}
-	case opt.Refuse != "":
-		return &OptionError{Text: "Option --" + opt.Name + " is not supported: " + opt.Refuse, Code: 1}
+	case opt.RootOnly && uid != 0:
+		return &Error{Text: "--" + opt.Name + " only permitted by root user", Code: 255}
+	case opt.Unsupported != "":
+		return &Error{Text: "Option --" + opt.Name + " is not supported: " + opt.Unsupported, Code: 1}
 	}
-	for _, r := range opt.Never {
+	for _, r := range opt.Rejected {
 		for word := range strings.SplitSeq(value, ",") {
 			if strings.EqualFold(word, r.Value) {
-				return &OptionError{Text: "Option --" + opt.Name + "=" + word + " is not supported: " + r.Instead, Code: 1}
+				return &Error{Text: "Option --" + opt.Name + "=" + word + " is not supported: " + r.Hint, Code: 1}
 			}
 		}
 	}
@@ -157,10 +157,10 @@ func (opt *Option) checkAllowed(value string, uid uint32) error {
 
 // Inherited returns the options in given that also apply to the later components of a
 // heterogeneous job.
-func Sticky(given []Given) []Given {
-	var out []Given
+func Inherited(given []ParsedFlag) []ParsedFlag {
+	var out []ParsedFlag
 	for _, g := range given {
-		if o := lookupOption(g.Flag.Name, allPrograms); o != nil && !o.Each {
+		if o := lookupOption(g.Flag.Name, allPrograms); o != nil && !o.PerComponent {
 			out = append(out, g)
 		}
 	}
@@ -169,32 +169,32 @@ func Sticky(given []Given) []Given {
 
 // StepOptions holds the values of the options that only srun and salloc have.
 type StepOptions struct {
-	Label      bool
-	Unbuffered bool
-	Exact      bool
-	Overlap    bool
-	MultiProg  bool
-	Terminal   bool // --pty
-	Async      bool
-	HetGroup   string
-	MPI        string
-	JobID      string // --jobid
-	TreeWidth  uint32 // see api.StepStart.Fanout
-	Relative   int32  // -1 if not given
-	Immediate  int32  // seconds; -1 if not given, 0 for no wait
-	Ports      int32  // see api.StepRequest.Ports
-	Launcher   bool   // --external-launcher
-	ShareNodes bool   // --exclusive=allocation: the job has whole nodes, but steps may share CPUs
-	KeepCounts bool   // --preserve-env
+	Label            bool
+	Unbuffered       bool
+	Exact            bool
+	Overlap          bool
+	MultiProg        bool
+	Terminal         bool // --pty
+	Async            bool
+	HetGroup         string
+	MPI              string
+	JobID            string // --jobid
+	TreeWidth        uint32 // see api.StepStart.Fanout
+	Relative         int32  // -1 if not given
+	Immediate        int32  // seconds; -1 if not given, 0 for no wait
+	Ports            int32  // see api.StepRequest.Ports
+	ExternalLauncher bool   // --external-launcher
+	ShareNodes       bool   // --exclusive=allocation: the job has whole nodes, but steps may share CPUs
+	PreserveEnv      bool   // --preserve-env
 
-	KillOnBad    string // --kill-on-bad-exit: "" if not given, "0" for no, anything else for yes
-	KillOnOOM    bool   // --oom-kill-step
-	WaitChildren bool   // --wait-for-children
-	Wait         uint32 // seconds to wait after the first task exits; 0 means forever
+	KillOnBadExit string // --kill-on-bad-exit: "" if not given, "0" for no, anything else for yes
+	KillOnOOM     bool   // --oom-kill-step
+	WaitChildren  bool   // --wait-for-children
+	Wait          uint32 // seconds to wait after the first task exits; 0 means forever
 
-	NoStatus bool    // --disable-status
-	Quit     bool    // --quit-on-interrupt
-	Ignore   []uint8 // --ignore-signals
+	DisableStatus   bool    // --disable-status
+	QuitOnInterrupt bool    // --quit-on-interrupt
+	IgnoreSignals   []uint8 // --ignore-signals
 
 	Bcast        bool   // --bcast
 	BcastTo      string // destination of the executable; "" for the working directory

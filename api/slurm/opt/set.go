@@ -25,7 +25,7 @@ func stringSetter(field func(*Options) *string) func(*Options, string) error {
 }
 
 func errValueTooLong() error {
-	return &OptionError{Text: "An option value is longer than 65536 bytes", Code: 1}
+	return &Error{Text: "An option value is longer than 65536 bytes", Code: 1}
 }
 
 // uint16Setter returns a setter for a count from 1 to 65533. name is the option's name for error
@@ -49,9 +49,9 @@ func parseNumber(option, value string, min, max int64) (int64, error) {
 	ok := parsed && digits != "" && slurm.AllDigits(digits)
 	switch {
 	case ok && n > max:
-		return 0, &OptionError{Text: fmt.Sprintf("Numeric argument (%d) too large for --%s.", n, option), Code: 1}
+		return 0, &Error{Text: fmt.Sprintf("Numeric argument (%d) too large for --%s.", n, option), Code: 1}
 	case !ok || n < min:
-		return 0, &OptionError{Text: fmt.Sprintf("Invalid numeric value \"%s\" for --%s.", value, option), Code: 1}
+		return 0, &Error{Text: fmt.Sprintf("Invalid numeric value \"%s\" for --%s.", value, option), Code: 1}
 	}
 	return n, nil
 }

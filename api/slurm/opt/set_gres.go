@@ -13,7 +13,7 @@ import (
 
 // errGres returns Slurm's error for an invalid GRES specification.
 func errGres() error {
-	return &OptionError{Text: gres.ErrorText, Code: 1}
+	return &Error{Text: gres.ErrorText, Code: 1}
 }
 
 // replaceGres replaces the items of *field that have the given name with spec. An empty name
@@ -30,7 +30,7 @@ func replaceGres(field *gres.Spec, spec gres.Spec, name string) {
 
 func setGres(o *Options, v string) error {
 	if v == "help" || v == "list" {
-		return &HelpError{Text: "Valid gres options are:\n", Kinds: true}
+		return &HelpError{Text: "Valid gres options are:\n", ListGres: true}
 	}
 	v = strings.TrimSuffix(v, ",")
 	spec, err := gres.ParseSpec(strings.ReplaceAll(v, "=", ":"))
@@ -80,7 +80,7 @@ func setGPUsPerTask(o *Options, v string) error { return replaceGPUs(&o.Job.Gres
 
 func setGPUBind(o *Options, v string) error {
 	if _, ok := gres.ParseBinding(v); !ok {
-		return &OptionError{Text: "Invalid --gpu-bind argument: " + v, Code: 255}
+		return &Error{Text: "Invalid --gpu-bind argument: " + v, Code: 255}
 	}
 	o.Job.Gres.Bind = v
 	return nil
@@ -96,7 +96,7 @@ func setTRESBind(o *Options, v string) error {
 	}
 	bind, ok := strings.CutPrefix(v, "gres/gpu:")
 	if _, known := gres.ParseBinding(bind); !ok || !known {
-		return &OptionError{Text: "Invalid --tres-bind argument: " + v, Code: 255}
+		return &Error{Text: "Invalid --tres-bind argument: " + v, Code: 255}
 	}
 	o.Job.Gres.Bind = bind
 	return nil
@@ -119,7 +119,7 @@ func setTRESPerTask(o *Options, v string) error {
 			n, err := parseNumber("tres-per-task", value, 1, math.MaxUint16-2)
 			if err != nil {
 				n, _ := strconv.ParseInt(value, 10, 32)
-				return &OptionError{Text: fmt.Sprintf("Invalid --tres-per-task=cpu=%d", n), Fatal: true, Code: 1}
+				return &Error{Text: fmt.Sprintf("Invalid --tres-per-task=cpu=%d", n), Fatal: true, Code: 1}
 			}
 			if !counted { // the first cpu entry in a list wins
 				o.Job.Size.CPUsPerTask = uint16(n)
@@ -131,7 +131,7 @@ func setTRESPerTask(o *Options, v string) error {
 			o.taskGPUs = o.taskGPUs || gresName(part) == "gpu"
 		default:
 			if slices.Contains([]string{"mem", "node", "billing", "energy", "vmem", "pages"}, strings.ToLower(name)) {
-				return &OptionError{Text: "Invalid TRES for --tres-per-task: " + name, Fatal: true, Code: 1}
+				return &Error{Text: "Invalid TRES for --tres-per-task: " + name, Fatal: true, Code: 1}
 			}
 			return o.submitError(slurm.TextTRES)
 		}
@@ -160,7 +160,7 @@ func gresName(part string) string {
 const allowTaskSharing = "allow-task-sharing"
 
 // AllowsTaskSharing reports whether a --gres-flags list contains allow-task-sharing.
-func SharesDevices(flags string) bool {
+func AllowsTaskSharing(flags string) bool {
 	return slices.ContainsFunc(strings.Split(flags, ","), func(word string) bool { return strings.EqualFold(word, allowTaskSharing) })
 }
 
@@ -180,14 +180,14 @@ func setGresFlags(o *Options, v string) error {
 		case "multiple-tasks-per-sharing":
 		case allowTaskSharing:
 			if o.in.Program != Srun {
-				return &OptionError{Text: "--gres-flags=allow-task-sharing is only used with srun.", Code: 255}
+				return &Error{Text: "--gres-flags=allow-task-sharing is only used with srun.", Code: 255}
 			}
 		default:
-			return &OptionError{Text: "Invalid --gres-flags specification: " + word, Code: 255}
+			return &Error{Text: "Invalid --gres-flags specification: " + word, Code: 255}
 		}
 	}
 	if seen[0] && seen[1] {
-		return &OptionError{Text: "Invalid --gres-flags combo: disable-binding and enforce-binding are mutually exclusive.", Code: 255}
+		return &Error{Text: "Invalid --gres-flags combo: disable-binding and enforce-binding are mutually exclusive.", Code: 255}
 	}
 	o.Job.Gres.Flags = v
 	return nil

@@ -37,9 +37,9 @@ func parseCPUFreq(value string) ([]string, error) {
 		case at >= 0:
 			words[i] = cpuFreqKeywords[at]
 		case w == "", isNumber && n == 0, i > 1 && !hasGovernor:
-			return nil, &OptionError{Text: "Invalid --cpu-freq argument", Code: 255}
+			return nil, &Error{Text: "Invalid --cpu-freq argument", Code: 255}
 		case !isNumber || hasGovernor && i == len(words)-1:
-			return nil, &OptionError{Explain: "unrecognized --cpu-freq argument \"" + w + "\"", Text: "Invalid --cpu-freq argument", Code: 255}
+			return nil, &Error{Details: "unrecognized --cpu-freq argument \"" + w + "\"", Text: "Invalid --cpu-freq argument", Code: 255}
 		}
 	}
 	text := strings.Join(words, "-")
@@ -61,7 +61,7 @@ func parseGPUFreq(value string) ([]string, error) {
 		isValidType := !hasType || kind == "memory" || kind == "graphics"
 		isValidValue := isNumber || item == "verbose" || slices.Contains([]string{"low", "medium", "highm1", "high"}, frequency)
 		if !isValidType || !isValidValue {
-			return nil, &OptionError{Text: "Invalid --gpu-freq argument: gpu:" + value, Code: 255}
+			return nil, &Error{Text: "Invalid --gpu-freq argument: gpu:" + value, Code: 255}
 		}
 	}
 	return []string{"SLURM_GPU_FREQ=" + value}, nil
@@ -83,7 +83,7 @@ func parseAcctgFreq(value string) ([]string, error) {
 		}
 	}
 	if last := len(invalid) - 1; last >= 0 {
-		return nil, &OptionError{Explain: strings.Join(invalid[:last], "\n"), Text: invalid[last], Code: 255}
+		return nil, &Error{Details: strings.Join(invalid[:last], "\n"), Text: invalid[last], Code: 255}
 	}
 	return nil, nil
 }

@@ -11,9 +11,9 @@ func TestParseAcctgFreq(t *testing.T) {
 			t.Errorf("%q: %v", good, err)
 		}
 	}
-	var e *OptionError
+	var e *Error
 	if _, err := parseAcctgFreq("a,30,b,disk=4"); !errors.As(err, &e) ||
-		e.Explain != "Invalid --acctg-freq specification: a\nInvalid --acctg-freq specification: b" || e.Text != "Invalid --acctg-freq specification: disk=4" {
+		e.Details != "Invalid --acctg-freq specification: a\nInvalid --acctg-freq specification: b" || e.Text != "Invalid --acctg-freq specification: disk=4" {
 		t.Errorf("got %+v, want an error for each invalid item", e)
 	}
 }

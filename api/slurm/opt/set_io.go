@@ -27,7 +27,7 @@ func setStderr(o *Options, v string) error { return setFile(&o.Job.Batch.Stderr,
 // setFile stores an I/O file name. As in Slurm, "none" means /dev/null.
 func setFile(field *string, v string) error {
 	if len(v) > 4095 {
-		return &OptionError{Text: "A file name is longer than 4095 bytes", Code: 1}
+		return &Error{Text: "A file name is longer than 4095 bytes", Code: 1}
 	}
 	if strings.EqualFold(v, "none") {
 		v = "/dev/null"
@@ -55,7 +55,7 @@ func setPropagate(o *Options, v string) error {
 		v = "ALL"
 	}
 	if _, err := slurm.PropagatedLimits(v); err != nil {
-		return &OptionError{Explain: err.Error(), Text: "--propagate=" + v + " is not valid.", Code: 1}
+		return &Error{Details: err.Error(), Text: "--propagate=" + v + " is not valid.", Code: 1}
 	}
 	o.Client.Propagate = v
 	return nil
@@ -81,7 +81,7 @@ func setWrap(o *Options, v string) error {
 
 // IsPerTaskPattern reports whether a file name pattern expands to a different file for each task
 // or node. Such files are opened by the nodes rather than by srun.
-func TaskFile(pattern string) bool {
+func IsPerTaskPattern(pattern string) bool {
 	if strings.IndexByte(pattern, '\\') >= 0 {
 		return false
 	}
@@ -102,7 +102,7 @@ func TaskFile(pattern string) bool {
 
 // ParseTaskNumber parses the value of --input, --output or --error as a task number. It returns
 // false for any other value.
-func TaskNumber(value string) (uint32, bool) {
+func ParseTaskNumber(value string) (uint32, bool) {
 	n, err := strconv.ParseUint(value, 10, 31)
 	return uint32(n), err == nil && value[0] != '+'
 }

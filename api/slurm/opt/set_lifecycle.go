@@ -13,7 +13,7 @@ func setBegin(o *Options, v string) error {
 	if err != nil || t.IsZero() {
 		return timeOptionError("begin", err)
 	}
-	o.Job.Timing.Begin = job.TimeOf(t)
+	o.Job.Timing.Begin = job.NewTime(t)
 	return nil
 }
 
@@ -22,14 +22,14 @@ func setDeadline(o *Options, v string) error {
 	if err != nil || t.IsZero() {
 		return timeOptionError("deadline", err)
 	}
-	o.Job.Timing.Deadline = job.TimeOf(t)
+	o.Job.Timing.Deadline = job.NewTime(t)
 	return nil
 }
 
 func timeOptionError(option string, err error) error {
-	e := &OptionError{Text: "Invalid --" + option + " specification", Code: 255}
+	e := &Error{Text: "Invalid --" + option + " specification", Code: 255}
 	if err != nil {
-		e.Before = err.Error()
+		e.Preamble = err.Error()
 	}
 	return e
 }
@@ -37,9 +37,9 @@ func timeOptionError(option string, err error) error {
 func setKillOnInvalidDep(o *Options, v string) error {
 	switch {
 	case strings.EqualFold(v, "yes"):
-		o.Job.KillOnDep = job.Yes
+		o.Job.KillOnInvalidDep = job.Yes
 	case strings.EqualFold(v, "no"):
-		o.Job.KillOnDep = job.No
+		o.Job.KillOnInvalidDep = job.No
 	default:
 		return invalidValue("kill-on-invalid-dep")
 	}
@@ -57,7 +57,7 @@ func setMailType(o *Options, v string) error {
 
 func setMailUser(o *Options, v string) error {
 	if !slurm.ValidMailUser(v) {
-		return &OptionError{Text: "Invalid --mail-user specification: use one or more comma-separated addresses, without blanks, each starting with a letter or digit", Code: 255}
+		return &Error{Text: "Invalid --mail-user specification: use one or more comma-separated addresses, without blanks, each starting with a letter or digit", Code: 255}
 	}
 	o.Job.Mail.User = v
 	return nil
@@ -76,7 +76,7 @@ func setNice(o *Options, v string) error {
 		limit++
 	}
 	if !ok || len(digits)+1 < len(v) || int64(n) > limit {
-		return &OptionError{Text: "Invalid --nice value, out of range (+/- 2147483645)", Code: 255}
+		return &Error{Text: "Invalid --nice value, out of range (+/- 2147483645)", Code: 255}
 	}
 	if v[0] == '-' {
 		n = -n
@@ -112,9 +112,9 @@ func setPriority(o *Options, v string) error {
 		n, ok := slurm.ParseLongDigits(v)
 		switch {
 		case strings.HasPrefix(v, "-"):
-			return &OptionError{Text: "Priority must be >= 0", Code: 255}
+			return &Error{Text: "Priority must be >= 0", Code: 255}
 		case ok && n > math.MaxUint32-2, !ok && v != "" && slurm.AllDigits(v):
-			return &OptionError{Text: "Priority must be < 4294967294", Code: 255}
+			return &Error{Text: "Priority must be < 4294967294", Code: 255}
 		case !ok:
 			return invalidValue("priority")
 		}
@@ -137,7 +137,7 @@ func setProfile(o *Options, v string) error {
 	case has("none"):
 		kinds = []string{"None"}
 	case kinds == nil:
-		return &OptionError{Text: "invalid --profile=" + v + " option", Code: 255}
+		return &Error{Text: "invalid --profile=" + v + " option", Code: 255}
 	default:
 		o.warnIgnored("profile", "Muster does not collect profiling data")
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 // nodeListField and excludeField return storage for an unexpanded node list. Finish expands it.
-func nodeListField(o *Options) *string { return unexpandedList(&o.Job.Place.Nodes) }
+func nodeListField(o *Options) *string { return unexpandedList(&o.Job.Placement.Nodes) }
 
-func excludeField(o *Options) *string { return unexpandedList(&o.Job.Place.Exclude) }
+func excludeField(o *Options) *string { return unexpandedList(&o.Job.Placement.Exclude) }
 
 func unexpandedList(list *[]string) *string {
 	*list = []string{""}
@@ -23,7 +23,7 @@ func setConstraint(o *Options, v string) error {
 	if len(v) > maxValueLength {
 		return errValueTooLong()
 	}
-	o.Job.Place.Constraint = strings.ReplaceAll(v, ",", "&")
+	o.Job.Placement.Constraint = strings.ReplaceAll(v, ",", "&")
 	return nil
 }
 
@@ -48,13 +48,13 @@ func setExclusive(o *Options, v string) error {
 	o.Step.ShareNodes = strings.EqualFold(v, "allocation")
 	switch strings.ToLower(v) {
 	case "", "exclusive", "allocation":
-		o.Job.Place.Sharing = job.Exclusive
+		o.Job.Placement.Sharing = job.Exclusive
 	case "oversubscribe":
-		o.Job.Place.Sharing = job.Oversubscribe
+		o.Job.Placement.Sharing = job.Oversubscribe
 	case "user":
-		o.Job.Place.Sharing = job.ExclusiveUser
+		o.Job.Placement.Sharing = job.ExclusiveUser
 	case "topo":
-		o.Job.Place.Sharing = job.ExclusiveTopo
+		o.Job.Placement.Sharing = job.ExclusiveTopo
 	default:
 		return invalidValue("exclusive")
 	}
@@ -67,9 +67,9 @@ func setDistribution(o *Options, v string) error {
 	if n, ok := slurm.CutPrefixFold(low, "plane"); ok {
 		size, has := strings.CutPrefix(n, "=")
 		if k, ok := slurm.ParseDigits(size); !has || !ok || k < 1 {
-			return &OptionError{Explain: "Invalid plane size or size not specified", Text: "Invalid --distribution specification", Code: 255}
+			return &Error{Details: "Invalid plane size or size not specified", Text: "Invalid --distribution specification", Code: 255}
 		}
-		o.Job.Place.Dist = low
+		o.Job.Placement.Dist = low
 		return nil
 	}
 	levels, packing, hasPacking := strings.Cut(low, ",")
@@ -89,7 +89,7 @@ func setDistribution(o *Options, v string) error {
 			return invalidValue("distribution")
 		}
 	}
-	o.Job.Place.Dist = low
+	o.Job.Placement.Dist = low
 	return nil
 }
 
@@ -102,7 +102,7 @@ func setSegment(o *Options, v string) error {
 			return invalidValue("segment")
 		}
 	}
-	o.Job.Place.Segment = uint32(n)
+	o.Job.Placement.Segment = uint32(n)
 	return nil
 }
 
@@ -113,13 +113,13 @@ func setSwitches(o *Options, v string) error {
 	if err != nil {
 		return err
 	}
-	o.Job.Place.Switches = uint32(c)
+	o.Job.Placement.Switches = uint32(c)
 	if hasWait {
 		s, err := slurm.ParseSeconds(wait)
 		if err != nil || s > math.MaxUint32 {
 			return invalidValue("switches")
 		}
-		o.Job.Place.SwitchWait = uint32(s)
+		o.Job.Placement.SwitchWait = uint32(s)
 	}
 	return nil
 }

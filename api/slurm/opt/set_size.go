@@ -12,7 +12,7 @@ import (
 func setNodes(o *Options, v string) error {
 	c, err := slurm.ParseNodeCount(v)
 	if err != nil {
-		return &OptionError{Text: err.Error(), Code: 255}
+		return &Error{Text: err.Error(), Code: 255}
 	}
 	s := &o.Job.Size
 	s.MinNodes = c.Min
@@ -30,7 +30,7 @@ func setTasks(o *Options, v string) error {
 		return err
 	}
 	o.Job.Size.Tasks = uint32(n)
-	o.TaskCount = true
+	o.HasTaskCount = true
 	return nil
 }
 
@@ -57,7 +57,7 @@ func setTmp(o *Options, v string) error {
 	if err != nil {
 		return invalidValue("tmp")
 	}
-	o.Job.Place.TmpDiskMB = mb
+	o.Job.Placement.TmpDiskMB = mb
 	return nil
 }
 
@@ -91,7 +91,7 @@ func setNodeInfo(o *Options, v string) error {
 	s.CoresPerSocket = 0
 	s.ThreadsPerCore = 0
 	if len(parts) > 3 {
-		return &OptionError{Text: "--extra-node-info takes at most sockets:cores:threads", Code: 1}
+		return &Error{Text: "--extra-node-info takes at most sockets:cores:threads", Code: 1}
 	}
 	for i, field := range []*uint16{&s.SocketsPerNode, &s.CoresPerSocket, &s.ThreadsPerCore}[:len(parts)] {
 		if parts[i] == "*" || parts[i] == "" {
@@ -106,7 +106,7 @@ func setNodeInfo(o *Options, v string) error {
 		switch {
 		case !ok || n >= math.MaxUint16-2:
 			shown := parts[i][:min(len(parts[i]), 47)] // Slurm truncates the value to this length
-			return &OptionError{Text: fmt.Sprintf("Invalid numeric value \"%s\" for %s arg of -B.", shown, [...]string{"first", "second", "third"}[i]), Code: 1}
+			return &Error{Text: fmt.Sprintf("Invalid numeric value \"%s\" for %s arg of -B.", shown, [...]string{"first", "second", "third"}[i]), Code: 1}
 		case n == 0:
 			return o.submitError(slurm.TextNodeCount)
 		}
@@ -127,10 +127,10 @@ func setHint(o *Options, v string) error {
 	v = strings.ToLower(v)
 	switch v {
 	case "compute_bound", "memory_bound", "multithread", "nomultithread":
-		o.Job.Place.Hint = v
+		o.Job.Placement.Hint = v
 		return nil
 	case "help":
 		return &HelpError{Text: hintHelp}
 	}
-	return &OptionError{Text: "unrecognized --hint argument \"" + v + "\", see --hint=help", Code: 1}
+	return &Error{Text: "unrecognized --hint argument \"" + v + "\", see --hint=help", Code: 1}
 }

@@ -15,7 +15,7 @@ import (
 // anything else that the site's copy program understands.
 func setStageIn(o *Options, v string) error {
 	list, err := splitStagingList("stage-in", v)
-	o.Job.Stage.In = list
+	o.Job.Staging.In = list
 	return err
 }
 
@@ -23,13 +23,13 @@ func setStageIn(o *Options, v string) error {
 // defaults to the job's working directory.
 func setStageOut(o *Options, v string) error {
 	list, err := splitStagingList("stage-out", v)
-	o.Job.Stage.Out = nil
+	o.Job.Staging.Out = nil
 	for _, item := range list {
 		name, to, _ := strings.Cut(item, ":")
 		if !filepath.IsLocal(name) {
-			return &OptionError{Text: "--stage-out: " + name + ": want a path inside the job's scratch directory ($MUSTER_SCRATCH)", Code: 1}
+			return &Error{Text: "--stage-out: " + name + ": want a path inside the job's scratch directory ($MUSTER_SCRATCH)", Code: 1}
 		}
-		o.Job.Stage.Out = append(o.Job.Stage.Out, job.Copy{From: path.Clean(name), To: to})
+		o.Job.Staging.Out = append(o.Job.Staging.Out, job.FileCopy{From: path.Clean(name), To: to})
 	}
 	return err
 }
@@ -42,7 +42,7 @@ func splitStagingList(option, v string) ([]string, error) {
 	list := strings.Split(v, ",")
 	for _, item := range list {
 		if item == "" || item[0] == '-' { // the copy program would treat it as an option
-			return nil, &OptionError{Text: "--" + option + ": " + v + ": want a comma-separated list of paths", Code: 1}
+			return nil, &Error{Text: "--" + option + ": " + v + ": want a comma-separated list of paths", Code: 1}
 		}
 	}
 	return list, nil
@@ -57,10 +57,10 @@ func ResolveStaging(r *job.Request) {
 		}
 		return path.Join(r.Batch.WorkDir, p)
 	}
-	for i, p := range r.Stage.In {
-		r.Stage.In[i] = absolute(p)
+	for i, p := range r.Staging.In {
+		r.Staging.In[i] = absolute(p)
 	}
-	for i := range r.Stage.Out {
-		r.Stage.Out[i].To = absolute(r.Stage.Out[i].To)
+	for i := range r.Staging.Out {
+		r.Staging.Out[i].To = absolute(r.Staging.Out[i].To)
 	}
 }

@@ -30,7 +30,7 @@ func (o *Options) setBell(ring bool) {
 
 func setPTY(o *Options, v string) error {
 	if v != "" {
-		return &OptionError{Text: "--pty=" + v + " is not supported: run srun --pty in the terminal itself", Code: 1}
+		return &Error{Text: "--pty=" + v + " is not supported: run srun --pty in the terminal itself", Code: 1}
 	}
 	o.Step.Terminal = true
 	return nil
@@ -39,7 +39,7 @@ func setPTY(o *Options, v string) error {
 // setSlurmdDebug validates --slurmd-debug and discards it; noded has its own log level.
 func setSlurmdDebug(o *Options, v string) error {
 	if o.in.UID != 0 {
-		return &OptionError{Text: "Use of --slurmd-debug is allowed only for root and SlurmUser(root)", Code: 255}
+		return &Error{Text: "Use of --slurmd-debug is allowed only for root and SlurmUser(root)", Code: 255}
 	}
 	levels := strings.Fields("quiet fatal error info verbose debug debug2 debug3 debug4 debug5")
 	if slices.Contains(levels, strings.ToLower(v)) {
@@ -58,15 +58,15 @@ func setMPI(o *Options, v string) error {
 		v = "none"
 	case "none", "list", "pmi2", "pmix":
 	default:
-		return &OptionError{
-			Explain: "MPI: Cannot create context for mpi/" + v + "\nMPI: Unable to load any plugin",
+		return &Error{
+			Details: "MPI: Cannot create context for mpi/" + v + "\nMPI: Unable to load any plugin",
 			Text:    "Invalid MPI type '" + v + "', --mpi=list for acceptable types",
 			Code:    1,
 		}
 	}
 	o.Step.MPI = v
-	if (v == "pmi2" || v == "pmix") && o.Step.KillOnBad == "" {
-		o.Step.KillOnBad = "1" // otherwise the surviving tasks would wait forever
+	if (v == "pmi2" || v == "pmix") && o.Step.KillOnBadExit == "" {
+		o.Step.KillOnBadExit = "1" // otherwise the surviving tasks would wait forever
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func setKillOnBadExit(o *Options, v string) error {
 		v = "1"
 	}
 	n, err := parseNumber("kill-on-bad-exit", v, 0, 1<<31-1)
-	o.Step.KillOnBad = strconv.FormatInt(n, 10)
+	o.Step.KillOnBadExit = strconv.FormatInt(n, 10)
 	return err
 }
 
@@ -106,9 +106,9 @@ func setIgnoreSignals(o *Options, v string) error {
 	for name := range strings.SplitSeq(v, ",") {
 		n, ok := slurm.ParseSignalName(name)
 		if !ok {
-			return &OptionError{Text: "Invalid signal name or number: " + name, Code: 255}
+			return &Error{Text: "Invalid signal name or number: " + name, Code: 255}
 		}
-		o.Step.Ignore = append(o.Step.Ignore, n)
+		o.Step.IgnoreSignals = append(o.Step.IgnoreSignals, n)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func setTreeWidth(o *Options, v string) error {
 	case strings.EqualFold(v, "off"):
 		n = api.DirectNodes
 	case err != nil:
-		return &OptionError{Text: "Invalid --treewidth value: " + v, Code: 255}
+		return &Error{Text: "Invalid --treewidth value: " + v, Code: 255}
 	}
 	o.Step.TreeWidth = uint32(n)
 	return nil
@@ -150,7 +150,7 @@ func setCompress(o *Options, v string) error {
 }
 
 func setSendLibs(o *Options, v string) error {
-	yes, ok := YesOrNo(v)
+	yes, ok := ParseYesNo(v)
 	if !ok {
 		return invalidValue("send-libs")
 	}
@@ -159,7 +159,7 @@ func setSendLibs(o *Options, v string) error {
 }
 
 // ParseYesNo parses the value of a yes/no option such as --send-libs. An empty value means yes.
-func YesOrNo(value string) (yes, ok bool) {
+func ParseYesNo(value string) (yes, ok bool) {
 	no := strings.EqualFold(value, "no")
 	return !no, no || value == "" || strings.EqualFold(value, "yes")
 }

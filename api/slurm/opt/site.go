@@ -10,13 +10,13 @@ import (
 
 // SiteVariable returns the name of the environment variable that passes a site-defined option's
 // value to the job, its steps and the site's hooks, such as MUSTER_OPTION_IMAGE for --image.
-func OptionVariable(name string) string {
+func SiteVariable(name string) string {
 	return slurm.SiteOptionPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // SiteFlag returns the Flag for a site-defined option.
 func SiteFlag(name string, takesValue bool) Flag {
-	f := Flag{Name: name, Own: true}
+	f := Flag{Name: name, Extension: true}
 	if takesValue {
 		f.Arg = RequiredArg
 	}
@@ -30,7 +30,7 @@ func IsJobOption(name string) bool { return lookupOption(name, allPrograms) != n
 func (in *Input) Flags() []Flag { return append(Flags(in.Program), in.Site...) }
 
 // setSite stores a site-defined option. An option that takes no value is stored as "1".
-func (o *Options) setSite(g Given) {
+func (o *Options) setSite(g ParsedFlag) {
 	value := g.Value
 	if g.Flag.Arg == NoArg {
 		value = "1"

@@ -12,23 +12,23 @@ import (
 // Option is one entry of the job option table.
 type Option struct {
 	Flag
-	Env   []string  // sbatch's input variables; a later one takes precedence
-	For   Program   // commands that have the option
-	Each  bool      // not inherited by later components of a heterogeneous job
-	Early bool      // ignored in #SBATCH directives
-	Root  bool      // only root may use it; as in Slurm, this is checked first
-	Never []Refusal // values that are not supported
-	Also  string    // name of the option that this one is an alias of
-	Idle  string    // why the option has no effect; "" if it has one
+	Env           []string        // sbatch's input variables; a later one takes precedence
+	For           Program         // commands that have the option
+	PerComponent  bool            // not inherited by later components of a heterogeneous job
+	Early         bool            // ignored in #SBATCH directives
+	RootOnly      bool            // only root may use it; as in Slurm, this is checked first
+	Rejected      []RejectedValue // values that are not supported
+	AliasOf       string          // name of the option that this one is an alias of
+	IgnoredReason string          // why the option has no effect; "" if it has one
 
 	// Set validates value and stores it in o. It is nil for an unsupported option.
 	Set func(o *Options, value string) error
 }
 
 // RejectedValue is an option value that Slurm accepts and Muster does not support.
-type Refusal struct {
-	Value   string // matched case-insensitively, alone or in a comma-separated list
-	Instead string // why it is rejected, or what to use instead
+type RejectedValue struct {
+	Value string // matched case-insensitively, alone or in a comma-separated list
+	Hint  string // why it is rejected, or what to use instead
 }
 
 // flag defines an option that takes no value. Like the other constructors, it takes the long
@@ -66,13 +66,13 @@ func withOptionalValue(name string, short byte, argName, help string, set func(*
 // unsupported defines a Slurm option that Muster rejects. reason explains why, or what to use
 // instead.
 func unsupported(name string, short byte, arg Arg, reason string, env ...string) Option {
-	return Option{Flag: Flag{Name: name, Short: short, Arg: arg, Refuse: reason}, Env: env, For: allPrograms}
+	return Option{Flag: Flag{Name: name, Short: short, Arg: arg, Unsupported: reason}, Env: env, For: allPrograms}
 }
 
 // ignored defines a Slurm option that is accepted with a warning but has no effect on the nodes.
 // parse validates the value and returns the NAME=value entries to add to the job's environment.
 func ignored(name string, arg Arg, reason string, parse func(value string) ([]string, error), env ...string) Option {
-	o := Option{Flag: Flag{Name: name, Arg: arg}, Env: env, For: allPrograms, Idle: reason}
+	o := Option{Flag: Flag{Name: name, Arg: arg}, Env: env, For: allPrograms, IgnoredReason: reason}
 	o.Set = func(o *Options, value string) error {
 		variables, err := parse(value)
 		if err == nil && len(value) > 1024 {
@@ -95,7 +95,7 @@ func (o Option) only(p Program) Option {
 
 // perComponent keeps later components of a heterogeneous job from inheriting the option.
 func (o Option) perComponent() Option {
-	o.Each = true
+	o.PerComponent = true
 	return o
 }
 
@@ -107,13 +107,13 @@ func (o Option) early() Option {
 
 // rootOnly restricts the option to root.
 func (o Option) rootOnly() Option {
-	o.Root = true
+	o.RootOnly = true
 	return o
 }
 
 // aliasOf marks the option as another name for the named option.
 func (o Option) aliasOf(name string) Option {
-	o.Also = name
+	o.AliasOf = name
 	return o
 }
 
@@ -126,14 +126,14 @@ func (o Option) differs(note string) Option {
 // ignoreValue accepts and ignores a value for an option that takes none in Slurm. note explains
 // this on the compatibility page.
 func (o Option) ignoreValue(note string) Option {
-	o.Lenient = true
+	o.IgnoreValue = true
 	o.Note = note
 	return o
 }
 
 // extension marks an option that Slurm does not have.
 func (o Option) extension() Option {
-	o.Own = true
+	o.Extension = true
 	return o
 }
 
@@ -141,7 +141,7 @@ func (o Option) extension() Option {
 // instead.
 func (o Option) rejectValues(hint string, values ...string) Option {
 	for _, v := range values {
-		o.Never = append(o.Never, Refusal{v, hint})
+		o.Rejected = append(o.Rejected, RejectedValue{v, hint})
 	}
 	return o
 }
@@ -178,16 +178,16 @@ func Flags(p Program) []Flag {
 
 // Describe returns copies of the options of command p, with Help and Note filled in for the
 // unsupported and ignored ones.
-func OptionHelp(p Program) []Option {
+func Describe(p Program) []Option {
 	var out []Option
 	for o := range optionsFor(p) {
 		entry := *o
 		switch {
-		case entry.Refuse != "":
-			entry.Help = "not supported: " + entry.Refuse
-		case entry.Idle != "":
-			entry.Help = "ignored: " + entry.Idle
-			entry.Note = "ignored with a warning: " + entry.Idle
+		case entry.Unsupported != "":
+			entry.Help = "not supported: " + entry.Unsupported
+		case entry.IgnoredReason != "":
+			entry.Help = "ignored: " + entry.IgnoredReason
+			entry.Note = "ignored with a warning: " + entry.IgnoredReason
 		}
 		out = append(out, entry)
 	}

@@ -56,6 +56,6 @@ func appendSizeOptions(table []Option) []Option {
 		withValue("tmp", 0, "SIZE", "minimum temporary disk space per node",
 			setTmp).perComponent(),
 		flag("use-min-nodes", 0, "prefer the smallest node count in the --nodes range",
-			func(o *Options) { o.Job.Place.MinimalN = true }, "SBATCH_USE_MIN_NODES").perComponent(),
+			func(o *Options) { o.Job.Placement.UseMinNodes = true }, "SBATCH_USE_MIN_NODES").perComponent(),
 	)
 }

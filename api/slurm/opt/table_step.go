@@ -24,10 +24,10 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("mem-bind", 0, "TYPE", "bind tasks to NUMA memory: [prefer,]local, rank, map_mem:LIST, mask_mem:LIST or none",
 			setMemBind, "SLURM_MEM_BIND").only(Srun).perComponent(),
 		srunFlag("disable-status", 'X', "act on the first SIGINT (Ctrl-C) instead of printing the task status",
-			func(s *StepOptions) { s.NoStatus = true }, "SLURM_DISABLE_STATUS"),
+			func(s *StepOptions) { s.DisableStatus = true }, "SLURM_DISABLE_STATUS"),
 		srunFlag("external-launcher", 0, "create a step for an external task launcher, sharing all of the job's resources on its nodes",
 			func(s *StepOptions) {
-				s.Launcher = true
+				s.ExternalLauncher = true
 				s.Overlap = true
 			}),
 		withValue("ignore-signals", 0, "LIST", "signals for srun to ignore",
@@ -35,7 +35,7 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("msg-timeout", 0, "SECONDS", "message timeout (ignored; a lost node is detected by its connection)",
 			validateNumber("msg-timeout", 0, 1<<30), "SLURM_MSG_TIMEOUT").only(Srun),
 		srunFlag("quit-on-interrupt", 0, "terminate the step on the first SIGINT (Ctrl-C)",
-			func(s *StepOptions) { s.Quit = true }, "SLURM_QUIT_ON_INTERRUPT"),
+			func(s *StepOptions) { s.QuitOnInterrupt = true }, "SLURM_QUIT_ON_INTERRUPT"),
 		withValue("treewidth", 0, "COUNT", "number of nodes to contact directly, which relay to the rest (default 16); off for all",
 			setTreeWidth, "SLURM_TREE_WIDTH").only(Srun),
 		srunFlag("wait-for-children", 0, "consider a task finished only when all of its child processes have exited",
@@ -70,7 +70,7 @@ var stepTable = sync.OnceValue(func() []Option {
 		srunFlag("overlap", 0, "allow the step to share resources with the job's other steps",
 			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP"),
 		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_JOB_NUM_NODES and SLURM_NTASKS to the tasks unchanged",
-			func(s *StepOptions) { s.KeepCounts = true }, "SLURM_PRESERVE_ENV"),
+			func(s *StepOptions) { s.PreserveEnv = true }, "SLURM_PRESERVE_ENV"),
 		withValue("prolog", 0, "PROGRAM", "run this program on srun's host before the step",
 			stepStringSetter(func(s *StepOptions) *string { return &s.Prolog }), "SLURM_PROLOG").only(Srun).
 			differs("if it fails, the step ends with exit code 1 before any task starts; in a heterogeneous step it runs once, for the first component"),

@@ -38,17 +38,17 @@ func (o *Options) Finish() error {
 		}
 	}
 	if o.in.Program == Srun && o.Client.Parsable && !o.Step.Async {
-		return &OptionError{Text: "--parsable requires --async.", Code: 1}
+		return &Error{Text: "--parsable requires --async.", Code: 1}
 	}
 	if o.Client.Quiet && o.Client.Verbose > 0 {
-		return &OptionError{Text: "don't specify both --verbose (-v) and --quiet (-Q)", Code: 1}
+		return &Error{Text: "don't specify both --verbose (-v) and --quiet (-Q)", Code: 1}
 	}
 	return nil
 }
 
 // checkSegment checks that a job larger than one segment consists of whole segments.
 func (o *Options) checkSegment() error {
-	size, nodes := o.Job.Place.Segment, o.Job.Size.MinNodes
+	size, nodes := o.Job.Placement.Segment, o.Job.Size.MinNodes
 	fits := size == 0 || nodes <= size || nodes%size == 0
 	if fits || len(o.Job.Size.NodeCounts) > 0 {
 		return nil
@@ -158,17 +158,17 @@ func (o *Options) checkCPUs() error {
 
 // expandNodeLists expands --nodelist, --nodefile and --exclude.
 func (o *Options) expandNodeLists() error {
-	place := &o.Job.Place
+	place := &o.Job.Placement
 	if o.set["nodefile"] != Unset && o.set["nodefile"] >= o.set["nodelist"] {
 		if o.NodeFile == "" {
-			return &OptionError{Text: "Invalid --nodefile node file", Code: 255}
+			return &Error{Text: "Invalid --nodefile node file", Code: 255}
 		}
 		names, err := o.readNodeFile(o.NodeFile)
 		if err == nil && len(names) == 0 {
 			err = errors.New("Hostlist is empty!") //lint:ignore ST1005 Slurm's text
 		}
 		if err != nil {
-			return &OptionError{Explain: err.Error(), Text: "Invalid --nodefile node file", Code: 255}
+			return &Error{Details: err.Error(), Text: "Invalid --nodefile node file", Code: 255}
 		}
 		place.Nodes = names
 	} else if err := o.expandNodeList(&place.Nodes); err != nil {
@@ -186,14 +186,14 @@ func (o *Options) expandNodeLists() error {
 // check only the brackets of --nodelist (include is true) and leave all other errors to the
 // controller.
 func (o *Options) nodeListError(err error, include bool) error {
-	var optErr *OptionError
+	var optErr *Error
 	if !errors.As(err, &optErr) || !optErr.Fatal {
 		return err
 	}
 	if include && strings.Contains(optErr.Hint, "[") {
 		return err
 	}
-	return &OptionError{Text: o.submitError(slurm.TextNodeName).(*OptionError).Text, Hint: optErr.Hint, Code: 1}
+	return &Error{Text: o.submitError(slurm.TextNodeName).(*Error).Text, Hint: optErr.Hint, Code: 1}
 }
 
 // uniqueNames removes duplicates from names in place, keeping the first occurrence.
@@ -220,14 +220,14 @@ func (o *Options) expandNodeList(list *[]string) error {
 	if strings.Contains(expr, "/") {
 		names, err := o.readNodeFile(expr)
 		if err != nil {
-			return &OptionError{Text: err.Error(), Code: 1}
+			return &Error{Text: err.Error(), Code: 1}
 		}
 		*list = names
 		return nil
 	}
 	names, err := hostlist.Expand(expr)
 	if err != nil {
-		return &OptionError{Text: "Invalid node list specified", Fatal: true, Hint: err.Error(), Code: 1}
+		return &Error{Text: "Invalid node list specified", Fatal: true, Hint: err.Error(), Code: 1}
 	}
 	*list = names
 	return nil
@@ -271,20 +271,20 @@ func nodeFileError(name string, err error) error {
 func (o *Options) checkArbitrary() error {
 	o.inheritArbitrary()
 	if o.in.Program == Srun && o.set["nodefile"] == FromEnvironment && o.set["distribution"] == Unset {
-		o.Job.Place.Dist = "arbitrary" // implied by SLURM_HOSTFILE
+		o.Job.Placement.Dist = "arbitrary" // implied by SLURM_HOSTFILE
 	}
-	if o.Job.Place.Dist != "arbitrary" {
+	if o.Job.Placement.Dist != "arbitrary" {
 		return nil
 	}
-	hasNodeList := len(o.Job.Place.Nodes) > 0
-	if !hasNodeList && o.in.Program == Srun && !o.TaskCount {
-		return &OptionError{Text: "invalid number of tasks (-n 0)", Code: 1}
+	hasNodeList := len(o.Job.Placement.Nodes) > 0
+	if !hasNodeList && o.in.Program == Srun && !o.HasTaskCount {
+		return &Error{Text: "invalid number of tasks (-n 0)", Code: 1}
 	}
 	if !hasNodeList {
-		return &OptionError{Text: "With Arbitrary distribution you need to specify a nodelist or hostfile with the -w option", Code: 1}
+		return &Error{Text: "With Arbitrary distribution you need to specify a nodelist or hostfile with the -w option", Code: 1}
 	}
 	if o.isExplicit("nodes") {
-		return &OptionError{Text: "--nodes is incompatible with --distribution=arbitrary", Code: 1}
+		return &Error{Text: "--nodes is incompatible with --distribution=arbitrary", Code: 1}
 	}
 	return nil
 }
@@ -292,14 +292,14 @@ func (o *Options) checkArbitrary() error {
 // inheritArbitrary gives a step the node list of its job's arbitrary distribution. A step with an
 // explicit node count does not inherit the distribution.
 func (o *Options) inheritArbitrary() {
-	place := &o.Job.Place
+	place := &o.Job.Placement
 	switch {
 	case !o.isStep() || place.Dist != "arbitrary" || o.arbitraryNodes == "":
 	case o.isExplicit("nodes") && o.set["distribution"] == FromEnvironment:
 		place.Dist = ""
 	case len(place.Nodes) == 0:
 		place.Nodes = strings.Split(o.arbitraryNodes, ",")
-		if o.TaskCount {
+		if o.HasTaskCount {
 			place.Nodes = place.Nodes[:min(len(place.Nodes), int(o.Job.Size.Tasks))]
 		}
 		o.Job.Size.MinNodes = 0
@@ -317,7 +317,7 @@ func (o *Options) checkEmptyNames() error {
 	case o.isExplicit("qos") && o.Job.QOS == "":
 		return o.submitError(slurm.TextQOS)
 	case o.isExplicit("clusters") && o.Job.Cluster == "":
-		return &OptionError{Explain: "No cluster '' known by database.", Text: slurm.TextCluster(""), Code: 1}
+		return &Error{Details: "No cluster '' known by database.", Text: slurm.TextCluster(""), Code: 1}
 	}
 	return nil
 }
@@ -325,18 +325,18 @@ func (o *Options) checkEmptyNames() error {
 // checkPlane checks that a plane distribution has enough tasks to reach all requested nodes. srun
 // is exempt because it gives each node one task before filling planes.
 func (o *Options) checkPlane() error {
-	size, plane := strings.CutPrefix(o.Job.Place.Dist, "plane=")
+	size, plane := strings.CutPrefix(o.Job.Placement.Dist, "plane=")
 	n, ok := slurm.ParseDigits(size)
 	hasPlaneSize := plane && ok && n >= 1
 	if !hasPlaneSize || o.in.Program == Srun || o.set["nodes"] == Unset {
 		return nil
 	}
 	tasks := uint64(o.Job.Size.Tasks)
-	if !o.TaskCount {
+	if !o.HasTaskCount {
 		tasks = max(tasks, uint64(o.Job.Size.TasksPerNode)*uint64(o.Job.Size.MinNodes))
 	}
 	if max(1, tasks) <= uint64(n)*uint64(max(1, o.Job.Size.MinNodes)-1) {
-		return &OptionError{Text: "Too few processes for the requested {plane,node} distribution", Code: 1}
+		return &Error{Text: "Too few processes for the requested {plane,node} distribution", Code: 1}
 	}
 	return nil
 }
@@ -344,7 +344,7 @@ func (o *Options) checkPlane() error {
 func (o *Options) checkTimes() error {
 	t := o.Job.Timing
 	if t.Deadline != 0 && t.Begin != 0 && t.Deadline < t.Begin {
-		return &OptionError{Text: "Incompatible begin and deadline time specification", Code: 1}
+		return &Error{Text: "Incompatible begin and deadline time specification", Code: 1}
 	}
 	return nil
 }
@@ -357,15 +357,15 @@ func (o *Options) reconcileNodeCount() error {
 	if hasNodeCount && s.MinNodes == 0 && s.MaxNodes == 0 {
 		return o.submitError(slurm.TextNodeCount)
 	}
-	if o.isExplicit("nodelist") && len(o.Job.Place.Nodes) == 0 && !hasNodeCount {
+	if o.isExplicit("nodelist") && len(o.Job.Placement.Nodes) == 0 && !hasNodeCount {
 		return o.submitError(slurm.TextNodeCount)
 	}
-	if distinct := countDistinct(o.Job.Place.Nodes); distinct > 0 && !hasNodeCount {
+	if distinct := countDistinct(o.Job.Placement.Nodes); distinct > 0 && !hasNodeCount {
 		s.MinNodes = uint32(distinct)
 		hasNodeCount = true
 	}
 	o.countTasksByLayout(hasNodeCount)
-	if !hasNodeCount || !o.TaskCount {
+	if !hasNodeCount || !o.HasTaskCount {
 		return nil
 	}
 	if s.Tasks < s.MaxNodes && len(s.NodeCounts) == 0 {
@@ -388,7 +388,7 @@ func (o *Options) countTasksByLayout(hasNodeCount bool) {
 	if !isFixedSize && o.set["extra-node-info"] == Unset {
 		return
 	}
-	if o.TaskCount || s.TasksPerNode != 0 || s.SocketsPerNode+s.CoresPerSocket+s.ThreadsPerCore == 0 {
+	if o.HasTaskCount || s.TasksPerNode != 0 || s.SocketsPerNode+s.CoresPerSocket+s.ThreadsPerCore == 0 {
 		return
 	}
 	perNode := uint64(max(s.SocketsPerNode, 1)) * uint64(max(s.CoresPerSocket, 1)) * uint64(max(s.ThreadsPerCore, 1))
@@ -398,7 +398,7 @@ func (o *Options) countTasksByLayout(hasNodeCount bool) {
 // applyHint converts --hint into core and thread counts. The hint is dropped if a conflicting
 // option was given (srun(1), --hint).
 func (o *Options) applyHint() error {
-	place := &o.Job.Place
+	place := &o.Job.Placement
 	s := &o.Job.Size
 	for _, name := range []string{"ntasks-per-core", "cores-per-socket", "threads-per-core", "sockets-per-node", "extra-node-info"} {
 		if place.Hint != "" && o.set[name] != Unset {
@@ -418,7 +418,7 @@ func (o *Options) applyHint() error {
 func (o *Options) checkThreads() error {
 	s := o.Job.Size
 	if s.ThreadsPerCore != 0 && s.TasksPerCore > s.ThreadsPerCore {
-		return &OptionError{Text: fmt.Sprintf("--ntasks-per-core (%d) can not be bigger than --threads-per-core (%d)", s.TasksPerCore, s.ThreadsPerCore), Code: 1}
+		return &Error{Text: fmt.Sprintf("--ntasks-per-core (%d) can not be bigger than --threads-per-core (%d)", s.TasksPerCore, s.ThreadsPerCore), Code: 1}
 	}
 	return nil
 }
@@ -433,7 +433,7 @@ func countDistinct(names []string) int {
 
 // RequeueChoice returns the effect of --requeue and --no-requeue, or job.Default if neither was
 // given.
-func (o *Options) RequeueChosen() job.Tri {
+func (o *Options) RequeueChoice() job.TriState {
 	switch {
 	case o.set["requeue"] == Unset && o.set["no-requeue"] == Unset:
 		return job.Default

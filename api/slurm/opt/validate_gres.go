@@ -77,7 +77,7 @@ type gresCounts struct {
 
 // gresCountError returns Slurm's error for inconsistent GRES counts.
 func gresCountError(format string, args ...any) error {
-	return &OptionError{Explain: fmt.Sprintf(format, args...), Text: gres.ErrorText, Refused: "No error", Code: 1}
+	return &Error{Details: fmt.Sprintf(format, args...), Text: gres.ErrorText, TestOnlyReason: "No error", Code: 1}
 }
 
 // gresNames returns the distinct names of the requested GRES, in order of first appearance.
@@ -156,9 +156,9 @@ func (o *Options) hasExactNodeCount() bool {
 
 // setTaskCount sets a derived task count, unless one is already set or n exceeds maxTasks.
 func (o *Options) setTaskCount(n uint64) {
-	if !o.TaskCount && n <= maxTasks {
+	if !o.HasTaskCount && n <= maxTasks {
 		o.Job.Size.Tasks = uint32(n)
-		o.TaskCount = true
+		o.HasTaskCount = true
 	}
 }
 
@@ -211,7 +211,7 @@ func (o *Options) checkPerSocket(c *gresCounts) error {
 
 func (o *Options) checkTasksPerGPU(c *gresCounts) error {
 	s := &o.Job.Size
-	applies := c.name == "gpu" && s.TasksPerGPU > 0 && o.TaskCount && !o.isStep()
+	applies := c.name == "gpu" && s.TasksPerGPU > 0 && o.HasTaskCount && !o.isStep()
 	if applies && s.Tasks%uint32(s.TasksPerGPU) != 0 {
 		return gresCountError("Failed to validate job spec, -n/--ntasks has to be a multiple of --ntasks-per-%s.", c.name)
 	}
@@ -225,14 +225,14 @@ func (o *Options) checkPerTask(c *gresCounts) error {
 	}
 	s := &o.Job.Size
 	switch {
-	case c.job == 0 && (o.TaskCount || o.isStep()): // without -n, a step has one task per node
+	case c.job == 0 && (o.HasTaskCount || o.isStep()): // without -n, a step has one task per node
 	case c.job == 0 && c.name == "gpu":
 		return gresCountError("Failed to validate job spec. --gpus-per-task or --tres-per-task used without either --gpus or -n/--ntasks is not allowed.")
 	case c.job == 0:
 		return gresCountError("Failed to validate job spec. --tres-per-task used without -n/--ntasks is not allowed.")
 	case c.job%c.task != 0:
 		return gresCountError("Failed to validate job spec, --%ss not multiple of --%ss-per-task", c.name, c.name)
-	case o.TaskCount && uint64(s.Tasks) != c.job/c.task:
+	case o.HasTaskCount && uint64(s.Tasks) != c.job/c.task:
 		return gresCountError("Failed to validate job spec. Based on --%ss and --%ss-per-task number of requested tasks differ from -n/--ntasks.", c.name, c.name)
 	}
 	o.setTaskCount(c.job / c.task)

@@ -25,10 +25,10 @@ func IsEvents(header string) bool {
 // If there is a TRES column, it also returns the resources that were in service over time, derived
 // from the cluster-wide events. The last of those has no end time and is closed at until. Nodes
 // that are still out of service are omitted and counted in ongoing.
-func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEvent, ongoing int, err error) {
+func ParseEvents(r io.Reader, zone *time.Location, until job.Time) (list []api.UsageEvent, ongoing int, err error) {
 	t := &Table{delimiter: "|", columns: map[string]int{}, zone: zone}
 	changes := map[job.Time]map[string]int64{}
-	change := func(at job.Time, has []api.UseAmount, sign int64) {
+	change := func(at job.Time, has []api.UsageAmount, sign int64) {
 		if changes[at] == nil {
 			changes[at] = map[string]int64{}
 		}
@@ -65,8 +65,8 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 			list = append(list, *e)
 		}
 		if e.From < e.To {
-			change(e.From, e.Has, sign)
-			change(e.To, e.Has, -sign)
+			change(e.From, e.Resources, sign)
+			change(e.To, e.Resources, -sign)
 		}
 	}
 	return append(list, inServiceEvents(cluster, changes)...), ongoing, in.Err()
@@ -74,12 +74,12 @@ func Events(r io.Reader, zone *time.Location, until job.Time) (list []api.UseEve
 
 // parseEvent parses one line. For a cluster-wide event, Name is empty and By holds the cluster's
 // name.
-func (t *Table) parseEvent(line string) (*api.UseEvent, error) {
+func (t *Table) parseEvent(line string) (*api.UsageEvent, error) {
 	r, err := t.splitRow(line)
 	if err != nil {
 		return nil, err
 	}
-	e := &api.UseEvent{Name: r.get("nodename"), Reason: r.get("reason"), Kind: "DOWN"}
+	e := &api.UsageEvent{Name: r.get("nodename"), Reason: r.get("reason"), Kind: "DOWN"}
 	if state := r.get("state"); strings.Contains(state, "DRAIN") && !strings.Contains(state, "DOWN") {
 		e.Kind = "DRAIN"
 	}
@@ -107,35 +107,35 @@ func (t *Table) parseEvent(line string) (*api.UseEvent, error) {
 		if err != nil {
 			return nil, fmt.Errorf("invalid TRES list %q", r.get("tres"))
 		}
-		e.Has = append(e.Has, api.UseAmount{Name: name, Seconds: n})
+		e.Resources = append(e.Resources, api.UsageAmount{Name: name, Seconds: n})
 	}
 	return e, nil
 }
 
 // inServiceEvents converts the resource changes at each point in time into UP events, one for each
 // interval with constant resources.
-func inServiceEvents(cluster string, changes map[job.Time]map[string]int64) []api.UseEvent {
+func inServiceEvents(cluster string, changes map[job.Time]map[string]int64) []api.UsageEvent {
 	var times []job.Time
 	for at := range changes {
 		times = append(times, at)
 	}
 	slices.Sort(times)
-	var out []api.UseEvent
+	var out []api.UsageEvent
 	has := map[string]int64{}
 	for i, at := range times {
 		for name, n := range changes[at] {
 			has[name] += n
 		}
-		e := api.UseEvent{Kind: "UP", Name: cluster, From: at}
+		e := api.UsageEvent{Kind: "UP", Name: cluster, From: at}
 		for name, n := range has {
 			if n > 0 {
-				e.Has = append(e.Has, api.UseAmount{Name: name, Seconds: uint64(n)})
+				e.Resources = append(e.Resources, api.UsageAmount{Name: name, Seconds: uint64(n)})
 			}
 		}
-		if len(e.Has) == 0 || i+1 == len(times) {
+		if len(e.Resources) == 0 || i+1 == len(times) {
 			continue
 		}
-		slices.SortFunc(e.Has, func(a, b api.UseAmount) int { return strings.Compare(a.Name, b.Name) })
+		slices.SortFunc(e.Resources, func(a, b api.UsageAmount) int { return strings.Compare(a.Name, b.Name) })
 		e.To = times[i+1]
 		out = append(out, e)
 	}

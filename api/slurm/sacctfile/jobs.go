@@ -23,7 +23,7 @@ const maxNodes = 1 << 17
 var ErrRunning = errors.New("job has not ended")
 
 // ParseJob builds a job record from the job's line followed by the lines of its steps.
-func (t *Table) Job(lines []string) (*job.Job, error) {
+func (t *Table) ParseJob(lines []string) (*job.Job, error) {
 	r, err := t.splitRow(lines[0])
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (b *jobBuilder) parseArrayTasks(text string) error {
 			set.Add(int(i))
 		}
 	}
-	b.job.Array.Waiting = set
+	b.job.Array.Pending = set
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (b *jobBuilder) parseResult() error {
 	if j.State, j.Flags, err = parseState(b.get("state")); err != nil {
 		return err
 	}
-	if !j.State.Ended() {
+	if !j.State.HasEnded() {
 		return ErrRunning
 	}
 	if _, by, ok := strings.Cut(b.get("state"), " by "); ok {
@@ -158,14 +158,14 @@ func (b *jobBuilder) parseResult() error {
 		if err != nil {
 			return fmt.Errorf("invalid user ID in State %q", b.get("state"))
 		}
-		j.End.By = uint32(uid)
-		j.End.ByUser = true
+		j.Result.CancelledBy = uint32(uid)
+		j.Result.UserCancelled = true
 	}
-	if j.End.ExitCode, j.End.Signal, err = parseExitCode(b.get("exitcode")); err != nil {
+	if j.Result.ExitCode, j.Result.Signal, err = parseExitCode(b.get("exitcode")); err != nil {
 		return err
 	}
-	j.End.Derived, j.End.DerivedSig, err = parseExitCode(b.get("derivedexitcode"))
-	j.End.FailedNode = b.get("failednode")
+	j.Result.DerivedExitCode, j.Result.DerivedSignal, err = parseExitCode(b.get("derivedexitcode"))
+	j.Result.FailedNode = b.get("failednode")
 	return err
 }
 
@@ -214,7 +214,7 @@ func (b *jobBuilder) parseTimes() error {
 	}
 	if pause > 0 && t.Start != 0 {
 		t.Suspend = t.End
-		t.PreSusp = max(0, t.End-t.Start-job.Time(pause/1000))
+		t.PreSuspend = max(0, t.End-t.Start-job.Time(pause/1000))
 	}
 	restarts, err := b.parseUint("restarts", 1<<31)
 	j.Attempt = uint32(restarts)
@@ -232,7 +232,7 @@ func (b *jobBuilder) parseRequest() error {
 	q.AdminComment = b.get("admincomment")
 	q.Extra = b.get("extra")
 	q.SubmitLine = b.get("submitline")
-	q.Place.Constraint = b.get("constraints")
+	q.Placement.Constraint = b.get("constraints")
 	q.Batch.WorkDir = b.get("workdir")
 	q.Licenses = b.get("licenses")
 	q.Reservation = b.get("reqreservation")
@@ -243,7 +243,7 @@ func (b *jobBuilder) parseRequest() error {
 	}
 	b.job.Priority = uint32(priority)
 	if last := parseReason(b.get("reason")); last != job.ReasonNone {
-		b.job.Waits = &job.Waits{Last: last}
+		b.job.WaitTimes = &job.WaitTimes{LastReason: last}
 	}
 	requested, err := parseTRES(b.get("reqtres"))
 	if err != nil {
@@ -302,7 +302,7 @@ func (b *jobBuilder) parseAllocation() error {
 		b.nodes[name] = s.Node
 		for _, d := range allocated.devices {
 			if count := evenShare(d.Count, n, i); count > 0 {
-				s.Devices = append(s.Devices, job.DeviceShare{Name: d.Name, Type: d.Type, Count: count})
+				s.Gres = append(s.Gres, job.GresShare{Name: d.Name, Type: d.Type, Count: count})
 			}
 		}
 	}
@@ -320,10 +320,10 @@ func evenShare(total, n uint64, i int) uint64 {
 }
 
 // toDeviceShares converts a GRES list to device shares.
-func toDeviceShares(list gres.Spec) []job.DeviceShare {
-	var out []job.DeviceShare
+func toDeviceShares(list gres.Spec) []job.GresShare {
+	var out []job.GresShare
 	for _, d := range list {
-		out = append(out, job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count})
+		out = append(out, job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	return out
 }

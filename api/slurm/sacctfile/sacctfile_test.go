@@ -20,7 +20,7 @@ func newTestTable(t *testing.T) *Table {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tab, err := Open(testHeader+"\n", z)
+	tab, err := ParseHeader(testHeader+"\n", z)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,48 +32,48 @@ func TestParseJob(t *testing.T) {
 		"7_3|12|ann|1001|phys|main|CANCELLED by 0|2026-07-01T12:00:00|2026-07-01T12:01:00|2026-07-01T12:11:00|billing=9,cpu=5,gres/gpu:a100=2,gres/gpu=2,mem=7.50G,node=2|n[1-2]|1:9|00:01:00||||x",
 		"7_3.batch|12.batch|||phys||CANCELLED|2026-07-01T12:01:00|2026-07-01T12:01:00|2026-07-01T12:11:00|cpu=3,mem=4G,node=1|n2|0:15|||00:01.500|2048K|batch",
 	}
-	j, err := newTestTable(t).Job(lines)
+	j, err := newTestTable(t).ParseJob(lines)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := j.Steps[0]; s.ID != job.BatchStep || s.CPUs != 3 || s.Nodes[0] != j.Alloc.Nodes[1].Node || j.End.Usage != s.Usage || s.Usage.UserUS != 1_500_000 || s.Usage.MaxRSSKB != 2048 {
+	if s := j.Steps[0]; s.ID != job.BatchStep || s.CPUs != 3 || s.Nodes[0] != j.Alloc.Nodes[1].Node || j.Result.Usage != s.Usage || s.Usage.UserUS != 1_500_000 || s.Usage.MaxRSSKB != 2048 {
 		t.Errorf("step %+v", s)
 	}
 	a := j.Alloc
 	switch {
 	case j.ID != 12 || j.Array.JobID != 7 || j.Array.Task != 3:
 		t.Errorf("id %d, %+v", j.ID, j.Array)
-	case j.State != job.Cancelled || !j.End.ByUser || j.End.ExitCode != 1 || j.End.Signal != 9:
-		t.Errorf("%s, %+v", j.State, j.End)
+	case j.State != job.Cancelled || !j.Result.UserCancelled || j.Result.ExitCode != 1 || j.Result.Signal != 9:
+		t.Errorf("%s, %+v", j.State, j.Result)
 	case j.Times.Start.Std().UTC().Format(time.DateTime) != "2026-07-01 10:01:00":
 		t.Errorf("start %s", j.Times.Start.Std().UTC())
-	case j.Times.End-j.Times.Suspend+j.Times.PreSusp != 9*60*1000:
+	case j.Times.End-j.Times.Suspend+j.Times.PreSuspend != 9*60*1000:
 		t.Errorf("wrong run time: %+v", j.Times)
 	case a.CPUs != 5 || a.MemoryMB != 7680 || a.Billing != 9 || len(a.Nodes) != 2 || a.Nodes[0].CPUs+a.Nodes[1].CPUs != 5:
 		t.Errorf("wrong allocation: %+v", a)
-	case a.Nodes[0].Devices[0] != (job.DeviceShare{Name: "gpu", Type: "a100", Count: 1}):
-		t.Errorf("devices %+v", a.Nodes[0].Devices)
+	case a.Nodes[0].Gres[0] != (job.GresShare{Name: "gpu", Type: "a100", Count: 1}):
+		t.Errorf("devices %+v", a.Nodes[0].Gres)
 	}
 }
 
 func TestParseJob_Errors(t *testing.T) {
 	good := "7|7|ann|1001|phys|main|COMPLETED|2026-07-01T12:00:00|2026-07-01T12:01:00|2026-07-01T12:11:00|cpu=5,node=1|n1|0:0||||1K|x"
-	if _, err := newTestTable(t).Job([]string{good}); err != nil {
+	if _, err := newTestTable(t).ParseJob([]string{good}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range [][3]string{
 		{"|x", "|x|y", "delimiter"}, {"COMPLETED", "DONE", "State"}, {"n1", "n[1", "NodeList"}, {"cpu=5", "cpu=five", "TRES list"},
 		{"|1001|", "|-1|", "uid"}, {"2026-07-01T12:11:00", "yesterday", "end"}, {"1K", "1X", "size"}, {"7|7|", "7|seven|", "JobIDRaw"},
 	} {
-		if _, err := newTestTable(t).Job([]string{strings.Replace(good, c[0], c[1], 1)}); err == nil || !strings.Contains(err.Error(), c[2]) {
+		if _, err := newTestTable(t).ParseJob([]string{strings.Replace(good, c[0], c[1], 1)}); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: %v", c[1], err)
 		}
 	}
-	if _, err := newTestTable(t).Job([]string{strings.Replace(good, "COMPLETED", "RUNNING", 1)}); !errors.Is(err, ErrRunning) {
+	if _, err := newTestTable(t).ParseJob([]string{strings.Replace(good, "COMPLETED", "RUNNING", 1)}); !errors.Is(err, ErrRunning) {
 		t.Errorf("running job: got %v, want ErrRunning", err)
 	}
 	for _, h := range []string{"", "JobID JobIDRaw", "JobID|State", "no header|at all"} {
-		if _, err := Open(h, time.UTC); err == nil {
+		if _, err := ParseHeader(h, time.UTC); err == nil {
 			t.Errorf("%q was accepted as a header", h)
 		}
 	}
@@ -93,11 +93,11 @@ func TestParseTRES(t *testing.T) {
 func FuzzJob(f *testing.F) {
 	f.Add("7_[1-3,9%2]|7|ann|1001|phys|main|CANCELLED by 0|1|2|3|cpu=5,mem=1.5G,node=1|n[1-3]|0:0|1-01:01:01|||1K|x")
 	f.Fuzz(func(t *testing.T, line string) {
-		tab, err := Open(testHeader, time.UTC)
+		tab, err := ParseHeader(testHeader, time.UTC)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if j, err := tab.Job([]string{line}); err == nil && (j.ID == 0 || !j.State.Ended()) {
+		if j, err := tab.ParseJob([]string{line}); err == nil && (j.ID == 0 || !j.State.HasEnded()) {
 			t.Errorf("%q gave %+v", line, j)
 		}
 	})
@@ -115,14 +115,14 @@ func TestParseEvents(t *testing.T) {
 		"old|n1|2000|3000|DOWN*|Not responding|slurm(64030)|cpu=4,mem=500M,node=1",
 		"old|n2|4000|6000|IDLE+DRAIN|disk|root(0)|cpu=4,node=1",
 		"old|n3|7000|Unknown|DRAINED|gone|root(0)|cpu=4,node=1"}, "\n")
-	list, ongoing, err := Events(strings.NewReader(text), time.UTC, 9_000_000)
+	list, ongoing, err := ParseEvents(strings.NewReader(text), time.UTC, 9_000_000)
 	if err != nil || ongoing != 1 {
 		t.Fatal(ongoing, err)
 	}
 	var got []string
 	for _, e := range list {
 		cpus := uint64(0)
-		for _, a := range e.Has {
+		for _, a := range e.Resources {
 			if a.Name == "cpu" {
 				cpus = a.Seconds
 			}
@@ -134,7 +134,7 @@ func TestParseEvents(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if _, _, err := Events(strings.NewReader(head+"\nold|n1|soon|2|DOWN|||"), time.UTC, 1); err == nil {
+	if _, _, err := ParseEvents(strings.NewReader(head+"\nold|n1|soon|2|DOWN|||"), time.UTC, 1); err == nil {
 		t.Error("an invalid time was accepted")
 	}
 }

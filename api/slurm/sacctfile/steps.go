@@ -21,7 +21,7 @@ func (b *jobBuilder) addStep(r *row) error {
 	if s.State, _, err = parseState(r.get("state")); err != nil {
 		return err
 	}
-	if !s.State.Ended() {
+	if !s.State.HasEnded() {
 		s.State = job.Cancelled // the job has ended, so the step's end record was lost
 	}
 	if s.Start, err = r.parseTime("start"); err != nil {
@@ -45,7 +45,7 @@ func (b *jobBuilder) addStep(r *row) error {
 	s.Tasks = uint32(tasks)
 	s.CPUs = allocated.cpus
 	s.MemoryMB = allocated.memoryMB
-	s.Devices = toDeviceShares(allocated.devices)
+	s.Gres = toDeviceShares(allocated.devices)
 	names, err := hostlist.Expand(r.get("nodelist"))
 	if err != nil {
 		return fmt.Errorf("invalid NodeList %.60q", r.get("nodelist"))
@@ -96,12 +96,12 @@ func (b *jobBuilder) setScriptUsage(hasSteps bool) error {
 	at := slices.IndexFunc(b.job.Steps, func(s job.Step) bool { return s.ID == job.BatchStep })
 	switch {
 	case at >= 0:
-		b.job.End.Usage = b.job.Steps[at].Usage
+		b.job.Result.Usage = b.job.Steps[at].Usage
 	case hasSteps:
 		b.job.Request.Interactive = true // steps without a batch step mean that there was no script
 	default:
 		var err error
-		b.job.End.Usage, err = b.parseUsage()
+		b.job.Result.Usage, err = b.parseUsage()
 		return err
 	}
 	return nil

@@ -27,7 +27,7 @@ func requiredColumns() []string {
 // ParseHeader parses a file's header line and detects the delimiter, which may be any value of
 // sacct --delimiter. Times are interpreted in zone unless they are Unix seconds
 // (SLURM_TIME_FORMAT=%s).
-func Open(header string, zone *time.Location) (*Table, error) {
+func ParseHeader(header string, zone *time.Location) (*Table, error) {
 	header = strings.TrimSuffix(strings.TrimSuffix(header, "\n"), "\r")
 	isLetter := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' }
 	isNotLetter := func(r rune) bool { return !isLetter(r) }
@@ -88,7 +88,7 @@ func (t *Table) IsStep(line string) bool {
 
 // JobID returns the raw ID of the job that line belongs to, or "" if the line is malformed. A
 // job's steps follow it in the file and have its ID before the dot.
-func (t *Table) JobOf(line string) string {
+func (t *Table) JobID(line string) string {
 	r, err := t.splitRow(line)
 	if err != nil {
 		return ""

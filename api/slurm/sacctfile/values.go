@@ -24,7 +24,7 @@ func (r *row) parseTime(name string) (job.Time, error) {
 	if err != nil || t.Unix() <= 0 {
 		return 0, fmt.Errorf("invalid %s time %q", name, text)
 	}
-	return job.TimeOf(t), nil
+	return job.NewTime(t), nil
 }
 
 // parseMicroseconds parses a duration such as 1-02:03:04, 02:03:04 or 00:01.016 into microseconds.

@@ -191,7 +191,7 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 		d := conf.Declaration{
 			Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
 			Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
-			Gres: devices, Topology: topology, Real: file.Nodes[i].Real,
+			Gres: devices, Topology: topology, Real: file.Nodes[i].RealCPUs,
 		}
 		if os.Geteuid() == 0 {
 			d.HostName = n.Name
@@ -212,7 +212,7 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGres, error) {
 	var out []conf.DeclaredGres
 	dir := c.path("dev", n.Name)
-	for _, d := range n.Gres.Devices {
+	for _, d := range n.GRES.Devices {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, err
 		}

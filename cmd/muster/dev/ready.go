@@ -49,14 +49,14 @@ func (c *Cluster) notReadyReason() string {
 	defer client.Close()
 	client.SetTimeout(rpcTimeout)
 	var ping api.PingReply
-	if _, err := client.Ask(api.MethodPing, nil, &ping); err != nil {
+	if _, err := client.Invoke(api.MethodPing, nil, &ping); err != nil {
 		return err.Error()
 	}
 	if leaderName(&ping) == "" {
 		return "no leader"
 	}
 	var list api.NodeList
-	if _, err := client.Ask(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
+	if _, err := client.Invoke(api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
 		return err.Error()
 	}
 	if absent := c.unregisteredNodes(list.Nodes); len(absent) > 0 {
@@ -93,7 +93,7 @@ func (c *Cluster) leader() (string, error) {
 	client.SetTimeout(rpcTimeout)
 	for deadline := time.Now().Add(readyTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var ping api.PingReply
-		_, err := client.Ask(api.MethodPing, nil, &ping)
+		_, err := client.Invoke(api.MethodPing, nil, &ping)
 		if name := leaderName(&ping); err == nil && name != "" {
 			return name, nil
 		}

@@ -29,7 +29,7 @@ func TestChart_InBrowser(t *testing.T) {
 	use.Rows = nil
 	hours := []uint64{800, 400, 100}
 	for i, n := range hours {
-		use.Rows = append(use.Rows, api.UseRow{Account: "phys", User: string(rune('a' + i)), Held: []api.UseAmount{{Name: "cpu", Seconds: n * 3600}}})
+		use.Rows = append(use.Rows, api.UsageRow{Account: "phys", User: string(rune('a' + i)), Allocated: []api.UsageAmount{{Name: "cpu", Seconds: n * 3600}}})
 	}
 	dir := t.TempDir()
 	page := filepath.Join(dir, "usage.html")

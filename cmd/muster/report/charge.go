@@ -9,7 +9,7 @@ import (
 
 // chargeback lists the cost of each account's users at the prices in cluster.toml. Amounts are
 // rounded to hundredths before they are summed, so that an invoice adds up.
-func (r *Report) chargeback(use *api.UseReply) {
+func (r *Report) chargeback(use *api.UsageReply) {
 	r.Columns = []string{"account", "user"}
 	r.Labels = 2
 	for _, p := range use.Prices {
@@ -18,7 +18,7 @@ func (r *Report) chargeback(use *api.UseReply) {
 	r.Bars = len(r.Columns)
 	r.Columns = append(r.Columns, strings.TrimSuffix("total_"+use.Currency, "_"))
 	sums := make([]uint64, len(use.Prices)+1)
-	forEachUser(use, func(account, user string, rows []*api.UseRow) {
+	forEachUser(use, func(account, user string, rows []*api.UsageRow) {
 		line := []string{account, user}
 		total := uint64(0)
 		for i := range use.Prices {
@@ -41,7 +41,7 @@ func (r *Report) chargeback(use *api.UseReply) {
 const totalLabel = "(all)"
 
 // cost returns the cost of rows at prices[index], in hundredths of the currency.
-func cost(prices []api.UsePrice, index int, rows []*api.UseRow) uint64 {
+func cost(prices []api.UsagePrice, index int, rows []*api.UsageRow) uint64 {
 	name := prices[index].Resource
 	seconds := uint64(0)
 	for _, row := range rows {

@@ -10,7 +10,7 @@ import (
 
 // Period is a reporting interval and the name that the user gave for it.
 type Period struct {
-	Word     string
+	Name     string
 	From, To time.Time // in the cluster's time zone; To is exclusive
 }
 

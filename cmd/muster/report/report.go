@@ -18,7 +18,7 @@ func Names() []string {
 func Formats() []string { return []string{"text", "csv", "json", "html"} }
 
 // Validate returns an error if the report name or output format is unknown.
-func Known(name, format string) error {
+func Validate(name, format string) error {
 	if !slices.Contains(Names(), name) {
 		return fmt.Errorf("report %q: want one of %s", name, strings.Join(Names(), ", "))
 	}
@@ -41,9 +41,9 @@ type Report struct {
 }
 
 // New builds the named report from the usage in period p.
-func New(name string, p Period, use *api.UseReply) *Report {
+func New(name string, p Period, use *api.UsageReply) *Report {
 	const layout = "2006-01-02T15:04:05Z07:00"
-	r := &Report{Name: name, Cluster: use.Cluster, Period: p.Word, From: p.From.Format(layout), To: p.To.Format(layout), Open: use.Now < use.To}
+	r := &Report{Name: name, Cluster: use.Cluster, Period: p.Name, From: p.From.Format(layout), To: p.To.Format(layout), Open: use.Now < use.To}
 	switch name {
 	case "usage":
 		r.usage(use)
@@ -70,10 +70,10 @@ func New(name string, p Period, use *api.UseReply) *Report {
 }
 
 // usage lists allocated resources by account and user, with a column for each GPU type.
-func (r *Report) usage(use *api.UseReply) {
+func (r *Report) usage(use *api.UsageReply) {
 	var gpus []string
 	for i := range use.Rows {
-		for _, a := range use.Rows[i].Held {
+		for _, a := range use.Rows[i].Allocated {
 			if (a.Name == "gres/gpu" || strings.HasPrefix(a.Name, "gres/gpu:")) && !slices.Contains(gpus, a.Name) {
 				gpus = append(gpus, a.Name)
 			}
@@ -86,7 +86,7 @@ func (r *Report) usage(use *api.UseReply) {
 	for _, g := range gpus {
 		r.Columns = append(r.Columns, strings.TrimPrefix(g, "gres/")+"_hours")
 	}
-	forEachUser(use, func(account, user string, rows []*api.UseRow) {
+	forEachUser(use, func(account, user string, rows []*api.UsageRow) {
 		get := func(name string) (n uint64) {
 			for _, row := range rows {
 				n += row.Get(name)
@@ -102,14 +102,14 @@ func (r *Report) usage(use *api.UseReply) {
 }
 
 // perUser adds a row for each account and user with jobs that ended in the period.
-func (r *Report) perUser(use *api.UseReply, columns []string, values func(*api.UseDone) []string, bars int) {
+func (r *Report) perUser(use *api.UsageReply, columns []string, values func(*api.UsageTotals) []string, bars int) {
 	r.Columns = append([]string{"account", "user"}, columns...)
 	r.Labels = 2
 	r.Bars = bars
-	forEachUser(use, func(account, user string, rows []*api.UseRow) {
-		var d api.UseDone
+	forEachUser(use, func(account, user string, rows []*api.UsageRow) {
+		var d api.UsageTotals
 		for _, row := range rows {
-			d.Add(&row.Done)
+			d.Add(&row.Totals)
 		}
 		if d.Jobs > 0 {
 			r.Rows = append(r.Rows, append([]string{account, user}, values(&d)...))
@@ -117,7 +117,7 @@ func (r *Report) perUser(use *api.UseReply, columns []string, values func(*api.U
 	})
 }
 
-func efficiency(d *api.UseDone) []string {
+func efficiency(d *api.UsageTotals) []string {
 	return []string{
 		fmt.Sprint(d.Jobs), fmt.Sprint(d.Failed),
 		hours(d.CPUHeld), hours(d.CPUUsed), percent(d.CPUUsed, d.CPUHeld),
@@ -125,27 +125,27 @@ func efficiency(d *api.UseDone) []string {
 	}
 }
 
-func waste(d *api.UseDone) []string {
+func waste(d *api.UsageTotals) []string {
 	return []string{fmt.Sprint(d.Jobs), hours(d.CPUHeld - min(d.CPUHeld, d.CPUUsed)), gibHours(d.MemHeld - min(d.MemHeld, d.MemUsed))}
 }
 
 // waits lists the mean time from eligibility to start of the jobs that ended in the period, by
 // partition and QOS, broken down by pending reason.
-func (r *Report) waits(use *api.UseReply) {
+func (r *Report) waits(use *api.UsageReply) {
 	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}
 	r.Labels = 2
 	r.Bars = 3
 	r.Parts = []int{4, 5, 6, 7, 8}
-	sums := map[[2]string]*api.UseDone{}
+	sums := map[[2]string]*api.UsageTotals{}
 	var order [][2]string
 	for i := range use.Rows {
 		row := &use.Rows[i]
 		k := [2]string{row.Partition, row.QOS}
 		if sums[k] == nil {
-			sums[k] = &api.UseDone{}
+			sums[k] = &api.UsageTotals{}
 			order = append(order, k)
 		}
-		sums[k].Add(&row.Done)
+		sums[k].Add(&row.Totals)
 	}
 	slices.SortFunc(order, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
 	for _, k := range order {
@@ -161,13 +161,13 @@ func (r *Report) waits(use *api.UseReply) {
 }
 
 // utilization splits each resource's time into allocated, down, idle and planned.
-func (r *Report) utilization(use *api.UseReply) {
+func (r *Report) utilization(use *api.UsageReply) {
 	r.Columns = []string{"resource", "allocated_hours", "down_hours", "planned_down_hours", "idle_hours", "planned_hours", "reported_hours", "used_percent", "available_percent"}
 	r.Labels = 1
 	r.Bars = 6
 	r.Parts = []int{1, 5, 4, 3, 2}
-	for i := range use.Parts {
-		p := &use.Parts[i]
+	for i := range use.Utilization {
+		p := &use.Utilization[i]
 		if p.Reported == 0 || p.Resource == "billing" || strings.HasPrefix(p.Resource, "license/") {
 			continue // their capacity is not recorded
 		}
@@ -184,12 +184,12 @@ func (r *Report) utilization(use *api.UseReply) {
 }
 
 // forEachUser calls f with the rows of each account and user, in sorted order.
-func forEachUser(use *api.UseReply, f func(account, user string, rows []*api.UseRow)) {
-	var rows []*api.UseRow
+func forEachUser(use *api.UsageReply, f func(account, user string, rows []*api.UsageRow)) {
+	var rows []*api.UsageRow
 	for i := range use.Rows {
 		rows = append(rows, &use.Rows[i])
 	}
-	slices.SortStableFunc(rows, func(a, b *api.UseRow) int {
+	slices.SortStableFunc(rows, func(a, b *api.UsageRow) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.User, b.User))
 	})
 	for len(rows) > 0 {

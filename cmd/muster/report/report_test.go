@@ -50,23 +50,23 @@ func TestParsePeriod(t *testing.T) {
 
 // sample returns test usage that includes names needing CSV and HTML escaping, a user in two
 // partitions, and a row without finished jobs.
-func sample() (Period, *api.UseReply) {
+func sample() (Period, *api.UsageReply) {
 	from := time.Date(2026, 10, 1, 0, 0, 0, 0, time.UTC)
-	held := func(cpu, mem, gpu uint64) []api.UseAmount {
-		l := []api.UseAmount{{Name: "cpu", Seconds: cpu}, {Name: "mem", Seconds: mem}}
+	held := func(cpu, mem, gpu uint64) []api.UsageAmount {
+		l := []api.UsageAmount{{Name: "cpu", Seconds: cpu}, {Name: "mem", Seconds: mem}}
 		if gpu > 0 {
-			l = append(l, api.UseAmount{Name: "gres/gpu", Seconds: gpu}, api.UseAmount{Name: "gres/gpu:a100", Seconds: gpu})
+			l = append(l, api.UsageAmount{Name: "gres/gpu", Seconds: gpu}, api.UsageAmount{Name: "gres/gpu:a100", Seconds: gpu})
 		}
 		return l
 	}
-	use := &api.UseReply{Cluster: "c", Zone: "UTC", From: job.TimeOf(from), To: job.TimeOf(from.AddDate(0, 1, 0)), Now: job.TimeOf(from.AddDate(0, 2, 0)),
-		Rows: []api.UseRow{
-			{Account: "lab", User: "<b>,\"x\"", Partition: "main", QOS: "normal", Held: held(3600, 3600*1024, 7200), Done: api.UseDone{Jobs: 2, Failed: 1, Waited: 240, ForPriority: 90, ForLimits: 60, CPUHeld: 3600, CPUUsed: 900, MemHeld: 3600 * 1024, MemUsed: 1800 * 1024}},
-			{Account: "lab", User: "ann", Partition: "main", QOS: "normal", Held: held(7200, 0, 0), Done: api.UseDone{Jobs: 1, CPUHeld: 7200, CPUUsed: 9000}},
-			{Account: "lab", User: "ann", Partition: "long", QOS: "normal", Held: held(1800, 0, 0)},
+	use := &api.UsageReply{Cluster: "c", Zone: "UTC", From: job.NewTime(from), To: job.NewTime(from.AddDate(0, 1, 0)), Now: job.NewTime(from.AddDate(0, 2, 0)),
+		Rows: []api.UsageRow{
+			{Account: "lab", User: "<b>,\"x\"", Partition: "main", QOS: "normal", Allocated: held(3600, 3600*1024, 7200), Totals: api.UsageTotals{Jobs: 2, Failed: 1, Waited: 240, ForPriority: 90, ForLimits: 60, CPUHeld: 3600, CPUUsed: 900, MemHeld: 3600 * 1024, MemUsed: 1800 * 1024}},
+			{Account: "lab", User: "ann", Partition: "main", QOS: "normal", Allocated: held(7200, 0, 0), Totals: api.UsageTotals{Jobs: 1, CPUHeld: 7200, CPUUsed: 9000}},
+			{Account: "lab", User: "ann", Partition: "long", QOS: "normal", Allocated: held(1800, 0, 0)},
 		},
-		Prices: []api.UsePrice{{Resource: "cpu", Millionths: 12_500}, {Resource: "mem", Millionths: 1_000_000}, {Resource: "gres/gpu", Millionths: 500_000}, {Resource: "gres/gpu:a100", Millionths: 2_004_500}}, Currency: "EUR",
-		Parts: []api.UseParts{{Resource: "cpu", Allocated: 12600, Down: 3600, Idle: 1800, Reported: 18000}, {Resource: "billing", Allocated: 5}},
+		Prices: []api.UsagePrice{{Resource: "cpu", Millionths: 12_500}, {Resource: "mem", Millionths: 1_000_000}, {Resource: "gres/gpu", Millionths: 500_000}, {Resource: "gres/gpu:a100", Millionths: 2_004_500}}, Currency: "EUR",
+		Utilization: []api.Utilization{{Resource: "cpu", Allocated: 12600, Down: 3600, Idle: 1800, Reported: 18000}, {Resource: "billing", Allocated: 5}},
 	}
 	return Period{"2026-10", from, from.AddDate(0, 1, 0)}, use
 }
@@ -140,7 +140,7 @@ func TestWrite_Formats(t *testing.T) {
 func TestChart(t *testing.T) {
 	p, use := sample()
 	for i := range 25 {
-		use.Rows = append(use.Rows, api.UseRow{Account: "many", User: string(rune('a' + i)), Held: []api.UseAmount{{Name: "cpu", Seconds: uint64(10+i) * 3600}}})
+		use.Rows = append(use.Rows, api.UsageRow{Account: "many", User: string(rune('a' + i)), Allocated: []api.UsageAmount{{Name: "cpu", Seconds: uint64(10+i) * 3600}}})
 	}
 	c := New("usage", p, use).Chart()
 	if len(c.Bars) != 20 || c.Left != 7 || c.Heading != "CPU hours" || c.Bars[0].Label != "many y" || c.Bars[0].Length != "100.0" || c.Bars[19].Length != "44.1" {

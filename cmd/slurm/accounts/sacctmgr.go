@@ -29,7 +29,7 @@ func SacctmgrFlags() []opt.Flag {
 		{Name: "quiet", Short: 'Q', Help: "ignored: changes are always printed"},
 		{Name: "oneliner", Short: 'o', Note: "ignored, as in Slurm"},
 		{Name: "readonly", Short: 'r', Help: "reject commands that make changes"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -57,7 +57,7 @@ func sacctmgrHelp() cli.Help {
 	return cli.Help{
 		Usage:    "[OPTIONS...] [COMMAND [ARGUMENTS...]]",
 		Summary:  "Show or change accounts, users, associations and QOS. Without a command, read commands from standard input.",
-		Flags:    slices.Concat(SacctmgrFlags(), TableOptionFlags('n', 0)),
+		Flags:    slices.Concat(SacctmgrFlags(), TableFlags('n', 0)),
 		Sections: []cli.HelpSection{{Title: "Commands", Entries: commands}},
 	}
 }
@@ -98,7 +98,7 @@ func Sacctmgr(in *cli.Invocation) int {
 
 // runSacctmgrInteractive runs sacctmgr's interactive mode.
 func runSacctmgrInteractive(in *cli.Invocation, o *tableOptions) int {
-	return in.Dialogue(func(words []string) int {
+	return in.RunInteractive(func(words []string) int {
 		switch w := strings.ToLower(words[0]); w {
 		case "associations", "readonly", "quiet":
 			o.flags[w] = ""
@@ -217,7 +217,7 @@ func runChange(in *cli.Invocation, verb string, list []string, o *tableOptions) 
 		fmt.Fprintln(in.Stderr, "Can't run this command in readonly mode.")
 		return 1
 	}
-	req := &api.BookChange{Verb: verb}
+	req := &api.AccountingChange{Verb: verb}
 	if len(list) > 0 {
 		req.Entity = parseEntity(list[0])
 	}
@@ -256,11 +256,11 @@ func runChange(in *cli.Invocation, verb string, list []string, o *tableOptions) 
 
 // resolveJobConditions prepares the conditions of "modify job": it checks and removes the cluster
 // condition, and converts start and end times from this host's time zone to Unix seconds.
-func resolveJobConditions(in *cli.Invocation, req *api.BookChange) error {
+func resolveJobConditions(in *cli.Invocation, req *api.AccountingChange) error {
 	var where []api.Pair
 	for _, p := range req.Where {
 		if len(p.Name) > 1 && strings.HasPrefix("clusters", p.Name) {
-			if p.Value != "" && in.OwnCluster(p.Value) != 0 {
+			if p.Value != "" && in.VerifyClusters(p.Value) != 0 {
 				return fmt.Errorf(" This cluster '%s' doesn't exist.", p.Value)
 			}
 			continue
@@ -280,10 +280,10 @@ func resolveJobConditions(in *cli.Invocation, req *api.BookChange) error {
 
 // commitChange sends a change and returns the exit code. Without -i it first does a dry run,
 // prints the result and asks for confirmation.
-func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int {
+func commitChange(in *cli.Invocation, req *api.AccountingChange, o *tableOptions) int {
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed(in.Name, err)
+		return in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
 	req.Commit = o.has("immediate")
@@ -309,9 +309,9 @@ func commitChange(in *cli.Invocation, req *api.BookChange, o *tableOptions) int 
 
 // sendChange sends a change and, if show is set, prints the controller's description of it.
 // settled reports that there is nothing left to commit.
-func sendChange(in *cli.Invocation, c *api.Client, req *api.BookChange, o *tableOptions, show bool) (code int, settled bool) {
-	var reply api.BookReply
-	_, err := c.Ask(api.MethodBookChange, req, &reply)
+func sendChange(in *cli.Invocation, c *api.Client, req *api.AccountingChange, o *tableOptions, show bool) (code int, settled bool) {
+	var reply api.AccountingChangeReply
+	_, err := c.Invoke(api.MethodAccountingChange, req, &reply)
 	var refused *api.Error
 	if errors.As(err, &refused) && refused.Kind != api.ErrUnavailable {
 		fmt.Fprint(in.Stdout, refused.Output)
@@ -321,13 +321,13 @@ func sendChange(in *cli.Invocation, c *api.Client, req *api.BookChange, o *table
 		return 1, false
 	}
 	if err != nil {
-		return in.LoadFailed(in.Name, err), false
+		return in.ReportRPCError(in.Name, err), false
 	}
 	if show { // even with --quiet, as in Slurm
 		fmt.Fprint(in.Stdout, reply.Text)
 	}
-	if reply.Nothing {
+	if reply.NothingChanged {
 		return 1, false
 	}
-	return 0, reply.Settled
+	return 0, reply.UpToDate
 }

@@ -19,7 +19,7 @@ func showDocument(in *cli.Invocation, q *showQuery, yaml bool) int {
 	withAssoc := q.withAssoc
 	q.withAssoc = false
 	q.tree = false
-	b := &dataparser.Book{}
+	b := &dataparser.AccountingTables{}
 	for _, want := range []struct {
 		to     **api.Table
 		entity string
@@ -45,12 +45,12 @@ func showDocument(in *cli.Invocation, q *showQuery, yaml bool) int {
 	if !ok {
 		return code
 	}
-	return in.Document(yaml, clusterName(cluster), nil, func(w *dataparser.Writer) { b.Write(w, q.entity) })
+	return in.PrintDocument(yaml, clusterName(cluster), nil, func(w *dataparser.Writer) { b.Write(w, q.entity) })
 }
 
 // clusterName returns the cluster named in the first row of t, or "".
 func clusterName(t *api.Table) string {
-	if at := cli.Column(t, "cluster"); at >= 0 && len(t.Rows) > 0 {
+	if at := cli.ColumnIndex(t, "cluster"); at >= 0 && len(t.Rows) > 0 {
 		return t.Rows[0].Values[at]
 	}
 	return ""

@@ -55,7 +55,7 @@ func runDump(in *cli.Invocation, list []string) int {
 		fmt.Fprintln(in.Stderr, " We need a cluster to dump.")
 		return 1
 	}
-	if code := in.OwnCluster(cluster); code != 0 {
+	if code := in.VerifyClusters(cluster); code != 0 {
 		return code
 	}
 	t, ok, code := in.FetchTable("dump")
@@ -85,7 +85,7 @@ func runLoad(in *cli.Invocation, list []string, o *tableOptions) int {
 		return 1
 	}
 	file, cluster, others := parseDumpArgs(list)
-	req := &api.BookChange{Verb: "load", Entity: "tree"}
+	req := &api.AccountingChange{Verb: "load", Entity: "tree"}
 	if cluster != "" {
 		req.Names = []string{"cluster=" + strings.ToLower(cluster)}
 	}

@@ -63,7 +63,7 @@ func (f *formatField) matches(word string) bool {
 func parseSacctmgrFormat(available []column, format string, tree bool) ([]column, error) {
 	fields := formatFields()
 	var out []column
-	for _, word := range cli.Words(format) {
+	for _, word := range cli.SplitList(format) {
 		name, width, hasWidth := strings.Cut(word, "%")
 		at := slices.IndexFunc(fields, func(f formatField) bool { return f.matches(strings.ToLower(name)) })
 		if at < 0 {

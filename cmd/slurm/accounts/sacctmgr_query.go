@@ -50,7 +50,7 @@ func runShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	names, where, _ := parseArguments(list[1:])
 	err := q.parse(names, where, o)
 	if err == nil {
-		if code := in.OwnCluster(strings.Join(q.clusters, ",")); code != 0 {
+		if code := in.VerifyClusters(strings.Join(q.clusters, ",")); code != 0 {
 			return code
 		}
 		err = q.setPeriod(in, q.start, q.end)
@@ -71,7 +71,7 @@ func showTable(in *cli.Invocation, q *showQuery, o *tableOptions) int {
 	if table := q.tableName(); table != "" {
 		var ok bool
 		var code int
-		t, ok, code = in.TableOf(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.withDeleted})
+		t, ok, code = in.QueryTable(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.withDeleted})
 		if !ok {
 			return code
 		}
@@ -114,8 +114,8 @@ func (q *showQuery) selectAccountUsers(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	user := cli.Column(t, "user")
-	cli.KeepRows(t, "account", q.accounts)
+	user := cli.ColumnIndex(t, "user")
+	cli.FilterRows(t, "account", q.accounts)
 	found := []string{""}
 	for _, r := range t.Rows {
 		name := r.Values[user]
@@ -191,7 +191,7 @@ func (q *showQuery) parse(names []string, where []api.Pair, o *tableOptions) err
 				return err
 			}
 		default:
-			q.names = append(q.names, cli.Words(n)...)
+			q.names = append(q.names, cli.SplitList(n)...)
 		}
 	}
 	for _, p := range where {
@@ -204,15 +204,15 @@ func (q *showQuery) parse(names []string, where []api.Pair, o *tableOptions) err
 			o.format = p.Value
 		case q.applyEntityCondition(&p, is):
 		case is("partition", 4) && (q.entity == "association" || q.withAssoc):
-			q.partitions = append([]string{}, cli.Words(strings.Trim(p.Value, `"'`))...)
+			q.partitions = append([]string{}, cli.SplitList(strings.Trim(p.Value, `"'`))...)
 		case is("name", 1):
-			q.names = append(q.names, cli.Words(p.Value)...)
+			q.names = append(q.names, cli.SplitList(p.Value)...)
 		case is("user", 1):
 			q.users = append(q.users, splitOrEmpty(p.Value)...)
 		case is("account", 1):
-			q.accounts = append(q.accounts, cli.Words(p.Value)...)
+			q.accounts = append(q.accounts, cli.SplitList(p.Value)...)
 		case is("cluster", 1):
-			q.clusters = append(q.clusters, cli.Words(p.Value)...)
+			q.clusters = append(q.clusters, cli.SplitList(p.Value)...)
 		default:
 			return q.unknownConditionError(p.Name + "=" + p.Value)
 		}
@@ -241,7 +241,7 @@ func (q *showQuery) unknownConditionError(condition string) error {
 
 // addAssociationIDs adds a comma-separated list of association IDs as a condition.
 func (q *showQuery) addAssociationIDs(list string) error {
-	for _, w := range cli.Words(list) {
+	for _, w := range cli.SplitList(list) {
 		if _, err := strconv.ParseInt(w, 10, 64); err != nil {
 			return fmt.Errorf("sacctmgr: error: Invalid value for AssocId (%s)", w)
 		}
@@ -253,7 +253,7 @@ func (q *showQuery) addAssociationIDs(list string) error {
 // splitOrEmpty splits a list of names. An empty list yields the empty name, which selects rows
 // without a value.
 func splitOrEmpty(list string) []string {
-	if words := cli.Words(list); len(words) > 0 {
+	if words := cli.SplitList(list); len(words) > 0 {
 		return words
 	}
 	return []string{""}
@@ -315,7 +315,7 @@ func (q *showQuery) filter(t *api.Table) {
 		q.accounts = withSubaccounts(t, q.accounts)
 	}
 	if q.partitions != nil {
-		at := cli.Column(t, "partition")
+		at := cli.ColumnIndex(t, "partition")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			if len(q.partitions) == 0 {
 				return r.Values[at] != ""
@@ -323,14 +323,14 @@ func (q *showQuery) filter(t *api.Table) {
 			return !slices.Contains(q.partitions, r.Values[at])
 		})
 	}
-	if at := cli.Column(t, "parentname"); q.withoutParents && at >= 0 {
+	if at := cli.ColumnIndex(t, "parentname"); q.withoutParents && at >= 0 {
 		for i := range t.Rows {
 			t.Rows[i].Values[at] = ""
 		}
 	}
 	if q.onlyDefaults {
-		account := cli.Column(t, "account")
-		def := cli.Column(t, "defaccount")
+		account := cli.ColumnIndex(t, "account")
+		def := cli.ColumnIndex(t, "defaccount")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[account] != r.Values[def] })
 	}
 	if slices.Contains([]string{"account", "user", "qos", "association"}, q.entity) {
@@ -338,29 +338,29 @@ func (q *showQuery) filter(t *api.Table) {
 	}
 	switch q.entity {
 	case "account":
-		cli.KeepRows(t, "account", append(q.names, q.accounts...))
-		if at := cli.Column(t, "account"); q.withAssoc && !q.tree && at >= 0 {
+		cli.FilterRows(t, "account", append(q.names, q.accounts...))
+		if at := cli.ColumnIndex(t, "account"); q.withAssoc && !q.tree && at >= 0 {
 			slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[at], b.Values[at]) })
 		}
 	case "user":
-		cli.KeepRows(t, "user", append(q.names, q.users...))
-		cli.KeepRows(t, "account", q.accounts)
-		if at := cli.Column(t, "user"); at >= 0 {
+		cli.FilterRows(t, "user", append(q.names, q.users...))
+		cli.FilterRows(t, "account", q.accounts)
+		if at := cli.ColumnIndex(t, "user"); at >= 0 {
 			t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[at] == "" })
 			slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int { return strings.Compare(a.Values[at], b.Values[at]) })
 		}
 	case "qos":
-		cli.KeepRows(t, "name", q.names)
+		cli.FilterRows(t, "name", q.names)
 	case "cluster":
-		cli.KeepRows(t, "cluster", q.names)
+		cli.FilterRows(t, "cluster", q.names)
 	case "event", "transaction", "wckey", "reservation", "tre":
 		q.filterHistory(t)
 	case "problem":
-		cli.KeepRows(t, "account", q.accounts)
-		cli.KeepRows(t, "user", q.users)
+		cli.FilterRows(t, "account", q.accounts)
+		cli.FilterRows(t, "user", q.users)
 	case "association":
-		cli.KeepRows(t, "user", q.users)
-		cli.KeepRows(t, "account", q.accounts)
+		cli.FilterRows(t, "user", q.users)
+		cli.FilterRows(t, "account", q.accounts)
 		if q.tree {
 			indentAccounts(t)
 		}
@@ -375,16 +375,16 @@ func (q *showQuery) filterRecords(t *api.Table) {
 		if len(values) == 0 {
 			continue
 		}
-		at := cli.Column(t, field)
+		at := cli.ColumnIndex(t, field)
 		if field != "qos" && field != "adminlevel" || at < 0 {
-			cli.KeepRows(t, field, values)
+			cli.FilterRows(t, field, values)
 			continue
 		}
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			return !slices.ContainsFunc(values, func(v string) bool {
 				v, have := strings.ToLower(v), strings.ToLower(r.Values[at])
 				if field == "qos" {
-					return slices.Contains(cli.Words(have), v)
+					return slices.Contains(cli.SplitList(have), v)
 				}
 				return strings.HasPrefix(have, v)
 			})
@@ -414,8 +414,8 @@ func normalizeAdminLevels(field string, words []string) []string {
 
 // withSubaccounts returns accounts extended by all their descendants in t.
 func withSubaccounts(t *api.Table, accounts []string) []string {
-	account := cli.Column(t, "account")
-	parent := cli.Column(t, "parentname")
+	account := cli.ColumnIndex(t, "account")
+	parent := cli.ColumnIndex(t, "parentname")
 	for _, r := range t.Rows { // parents precede their children
 		if slices.Contains(accounts, r.Values[parent]) && !slices.Contains(accounts, r.Values[account]) {
 			accounts = append(accounts, r.Values[account])
@@ -426,8 +426,8 @@ func withSubaccounts(t *api.Table, accounts []string) []string {
 
 // indentAccounts indents the account names in t by their depth in the tree.
 func indentAccounts(t *api.Table) {
-	account := cli.Column(t, "account")
-	depth := cli.Column(t, "depth")
+	account := cli.ColumnIndex(t, "account")
+	depth := cli.ColumnIndex(t, "depth")
 	depths := make([]int, len(t.Rows))
 	for i := range t.Rows {
 		depths[i], _ = strconv.Atoi(t.Rows[i].Values[depth])

@@ -25,7 +25,7 @@ func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 	now := in.Now()
 	overridesPeriod := start != "" || q.allTime || q.onlyOpen || q.conditions["state"] != nil
 	if q.entity == "event" && !overridesPeriod {
-		q.from = job.TimeOf(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
+		q.from = job.NewTime(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
 	}
 	for _, t := range []struct {
 		text string
@@ -38,19 +38,19 @@ func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 		if err != nil {
 			return err
 		}
-		*t.to = job.TimeOf(at)
+		*t.to = job.NewTime(at)
 	}
 	return nil
 }
 
 // appendUIDs rewrites the user column of an event table as name(uid).
 func appendUIDs(t *api.Table) {
-	at := cli.Column(t, "user")
+	at := cli.ColumnIndex(t, "user")
 	uids := make(map[string]string)
 	for i := range t.Rows {
 		name := t.Rows[i].Values[at]
 		if _, ok := uids[name]; !ok && name != "" {
-			if a, err := cli.LookupAccount(name, 0); err == nil {
+			if a, err := cli.LookupUser(name, 0); err == nil {
 				uids[name] = "(" + strconv.FormatUint(uint64(a.UID), 10) + ")"
 			}
 		}
@@ -60,7 +60,7 @@ func appendUIDs(t *api.Table) {
 
 // formatTimes converts the timestamps in t from Unix seconds to this host's time zone and format.
 func formatTimes(in *cli.Invocation, t *api.Table) error {
-	timeFormat, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
+	timeFormat, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatEnv), in.Now())
 	if err != nil {
 		return err
 	}
@@ -81,10 +81,10 @@ func formatTimes(in *cli.Invocation, t *api.Table) error {
 // settings under Slurm's names.
 func showConfiguration(in *cli.Invocation) int {
 	var reply api.ConfigReply
-	if code := in.Ask("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := in.FetchOrReport("Error with request", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
-	fmt.Fprintf(in.Stdout, "Configuration data as of %s\n", cli.ISOTime(reply.Now, in.Now()))
+	fmt.Fprintf(in.Stdout, "Configuration data as of %s\n", cli.FormatISOTime(reply.Now, in.Now()))
 	for _, p := range reply.Pairs {
 		prefixes := []string{"Accounting", "ClusterName", "Priority", "PrivateData", "SLURM_VERSION", "TrackWCKey"}
 		if slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(p.Key, s) }) {
@@ -98,17 +98,17 @@ func showConfiguration(in *cli.Invocation) int {
 // responds. There is no separate accounting daemon and no rollup to report on.
 func showStats(in *cli.Invocation) int {
 	var s api.StatsReply
-	if code := in.Ask("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
+	if code := in.FetchOrReport("Error with request", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
 		return code
 	}
 	stars := strings.Repeat("*", 67)
 	formatTime := func(t job.Time) string {
-		return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(control.SdiagTime), t.Unix())
+		return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(control.SdiagTimeLayout), t.Unix())
 	}
 	fmt.Fprintf(in.Stdout, "%s\nsacctmgr show stats output at %s\nData since                    %s\nAll statistics are in microseconds\n%s\n\n", stars, formatTime(s.Now), formatTime(s.Started), stars)
 	fmt.Fprintln(in.Stdout, "Remote Procedure Call statistics by message type")
 	for _, c := range slurm.RPCs(s.Calls) {
-		if c.Accounting() {
+		if c.IsAccounting() {
 			fmt.Fprintf(in.Stdout, "\t%-24s (%5d) count:%-6d ave_time:%-6d total_time:%d\n", c.Name, c.Type, c.Count, c.Mean(), c.Time)
 		}
 	}
@@ -171,7 +171,7 @@ func addCondition(to map[string][]string, column, values string) map[string][]st
 	if to == nil {
 		to = map[string][]string{}
 	}
-	to[column] = append(to[column], cli.Words(values)...)
+	to[column] = append(to[column], cli.SplitList(values)...)
 	return to
 }
 
@@ -179,19 +179,19 @@ func addCondition(to map[string][]string, column, values string) map[string][]st
 // and actions match by substring.
 func (q *showQuery) filterHistory(t *api.Table) {
 	if len(q.names) > 0 {
-		cli.KeepRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
+		cli.FilterRows(t, map[string]string{"wckey": "wckey", "reservation": "name", "event": "nodename"}[q.entity], q.names)
 	}
 	onlyOpen := q.onlyOpen || q.start == "" && q.conditions["state"] != nil
 	if q.entity == "event" && onlyOpen {
-		end := cli.Column(t, "timeend")
+		end := cli.ColumnIndex(t, "timeend")
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool { return r.Values[end] != "" })
 	}
 	for field, values := range q.conditions {
 		if field != "reason" && field != "action" {
-			cli.KeepRows(t, field, values)
+			cli.FilterRows(t, field, values)
 			continue
 		}
-		at := cli.Column(t, field)
+		at := cli.ColumnIndex(t, field)
 		t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 			return !slices.ContainsFunc(values, func(v string) bool {
 				normalize := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
@@ -221,14 +221,14 @@ func singleTRESColumns() []singleTRESColumn {
 // addSingleTRESColumns adds to t the single-resource columns whose TRES list it has.
 func addSingleTRESColumns(t *api.Table) {
 	for _, s := range singleTRESColumns() {
-		at := cli.Column(t, s.list)
+		at := cli.ColumnIndex(t, s.list)
 		if at < 0 {
 			continue
 		}
 		t.Fields = append(t.Fields, s.column.field)
 		for i := range t.Rows {
 			value := ""
-			for _, item := range cli.Words(t.Rows[i].Values[at]) {
+			for _, item := range cli.SplitList(t.Rows[i].Values[at]) {
 				if name, n, _ := strings.Cut(item, "="); name == s.resource {
 					value = n
 				}
@@ -240,28 +240,28 @@ func addSingleTRESColumns(t *api.Table) {
 
 // addIDColumns adds the numeric ID columns to a table of associations or QOS.
 func addIDColumns(t *api.Table) {
-	account := cli.Column(t, "account")
-	user := cli.Column(t, "user")
-	partition := cli.Column(t, "partition")
-	qos := cli.Column(t, "qos")
-	switch name := cli.Column(t, "name"); {
+	account := cli.ColumnIndex(t, "account")
+	user := cli.ColumnIndex(t, "user")
+	partition := cli.ColumnIndex(t, "partition")
+	qos := cli.ColumnIndex(t, "qos")
+	switch name := cli.ColumnIndex(t, "name"); {
 	case account >= 0 && user >= 0 && partition >= 0:
 		t.Fields = append(t.Fields, "id", "qosraw")
 		for i := range t.Rows {
 			v := t.Rows[i].Values
 			var raw []string
 			if qos >= 0 {
-				for _, q := range cli.Words(v[qos]) {
-					raw = append(raw, strconv.FormatInt(slurm.QOSNumber(q), 10))
+				for _, q := range cli.SplitList(v[qos]) {
+					raw = append(raw, strconv.FormatInt(slurm.QOSID(q), 10))
 				}
 			}
-			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.AssociationNumber(v[account], v[user], v[partition]), 10), strings.Join(raw, ","))
+			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.AssociationID(v[account], v[user], v[partition]), 10), strings.Join(raw, ","))
 		}
-	case name >= 0 && cli.Column(t, "gracetime") >= 0: // QOS
+	case name >= 0 && cli.ColumnIndex(t, "gracetime") >= 0: // QOS
 		t.Fields = append(t.Fields, "id")
 		for i := range t.Rows {
 			v := t.Rows[i].Values
-			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.QOSNumber(v[name]), 10))
+			t.Rows[i].Values = append(v, strconv.FormatInt(slurm.QOSID(v[name]), 10))
 		}
 	}
 }
@@ -269,14 +269,14 @@ func addIDColumns(t *api.Table) {
 // addAccountDetails adds the description and organization from accounts to a table of
 // associations.
 func addAccountDetails(t, accounts *api.Table) {
-	name := cli.Column(accounts, "account")
-	account := cli.Column(t, "account")
+	name := cli.ColumnIndex(accounts, "account")
+	account := cli.ColumnIndex(t, "account")
 	if name < 0 || account < 0 {
 		return
 	}
 	for _, field := range []string{"descr", "org"} {
-		from := cli.Column(accounts, field)
-		if from < 0 || cli.Column(t, field) >= 0 {
+		from := cli.ColumnIndex(accounts, field)
+		if from < 0 || cli.ColumnIndex(t, field) >= 0 {
 			continue
 		}
 		texts := make(map[string]string, len(accounts.Rows))

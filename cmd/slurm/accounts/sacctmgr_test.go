@@ -42,7 +42,7 @@ func TestPrintTable(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := clitest.Printed(func(in *cli.Invocation) { printTable(in, columns, table, &c.o) }); got != c.want {
+		if got := clitest.CaptureOutput(func(in *cli.Invocation) { printTable(in, columns, table, &c.o) }); got != c.want {
 			t.Errorf("%q: got\n%s\nwant\n%s", c.format, got, c.want)
 		}
 	}

@@ -27,7 +27,7 @@ type reportSpec struct {
 // usageReport is the state of one report while it is built.
 type usageReport struct {
 	spec          *reportSpec
-	usage         api.UseReply
+	usage         api.UsageReply
 	zone          *time.Location // the caller's time zone, for input and output
 	unit          timeUnit
 	tres          []string                                // from -T; cpu by default
@@ -131,15 +131,15 @@ func reservationColumns() []column {
 // SreportFlags returns the options of sreport(1), apart from those in TableFlags.
 func SreportFlags() []opt.Flag {
 	return []opt.Flag{
-		{Name: "all_clusters", Short: 'a', Note: cli.OneCluster},
+		{Name: "all_clusters", Short: 'a', Note: cli.NoteSingleCluster},
 		{Name: "cluster", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: cli.HelpClusters},
-		{Name: "federation", Note: cli.OneCluster},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "quiet", Short: 'Q', Help: "ignored: there are no informational messages"},
 		{Name: "time", Short: 't', Arg: opt.RequiredArg, ArgName: "UNIT", Help: "time unit: Seconds, Minutes (default), Hours, Percent, SecPer, MinPer or HourPer"},
 		{Name: "tres", Short: 'T', Arg: opt.RequiredArg, ArgName: "LIST", Help: "report these TRES, or \"all\" (default: cpu)"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 	}
 }
 
@@ -148,7 +148,7 @@ func sreportHelp() cli.Help {
 	return cli.Help{
 		Usage:   "[OPTIONS...] [TYPE REPORT [ARGUMENTS...]]",
 		Summary: "Report resource usage from the job history. Without a report, read commands from standard input.",
-		Flags:   slices.Concat(SreportFlags(), TableOptionFlags('n', 0)),
+		Flags:   slices.Concat(SreportFlags(), TableFlags('n', 0)),
 		Sections: []cli.HelpSection{
 			{Title: "Reports", Entries: []cli.HelpEntry{
 				{Term: "cluster AccountUtilizationByQOS", Description: "usage of each account, by QOS"},
@@ -184,7 +184,7 @@ func Sreport(in *cli.Invocation) int {
 	if tres, ok := in.Getenv("SREPORT_TRES"); ok && !o.has("tres") {
 		o.flags["tres"] = tres
 	}
-	if code := in.OwnCluster(in.Env("SREPORT_CLUSTER")); code != 0 {
+	if code := in.VerifyClusters(in.Env("SREPORT_CLUSTER")); code != 0 {
 		return code
 	}
 	if len(rest) == 0 {
@@ -195,7 +195,7 @@ func Sreport(in *cli.Invocation) int {
 
 // runSreportInteractive runs sreport's interactive mode.
 func runSreportInteractive(in *cli.Invocation, o *tableOptions) int {
-	return in.Dialogue(func(words []string) int {
+	return in.RunInteractive(func(words []string) int {
 		w := strings.ToLower(words[0])
 		switch {
 		case w == "parsable", w == "parsable2", w == "nonparsable":
@@ -232,7 +232,7 @@ func runReport(in *cli.Invocation, rest []string, o *tableOptions) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	if code := in.OwnCluster(r.cluster); code != 0 {
+	if code := in.VerifyClusters(r.cluster); code != 0 {
 		return code
 	}
 	if spec.rows == nil {
@@ -240,17 +240,17 @@ func runReport(in *cli.Invocation, rest []string, o *tableOptions) int {
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed(in.Name, err)
+		return in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Reserved: spec.title == "Reservation Utilization"}, &r.usage); err != nil {
-		return in.LoadFailed(in.Name, err)
+	if err := cli.Read(c, api.MethodUsage, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Reserved: spec.title == "Reservation Utilization"}, &r.usage); err != nil {
+		return in.ReportRPCError(in.Name, err)
 	}
 	if !r.selectTRES() {
 		fmt.Fprintln(in.Stderr, "sreport: fatal: No valid TRES given")
 		return 1
 	}
-	r.fullNames = cli.ProperNames
+	r.fullNames = cli.FullNames
 	return printReport(in, r, spec.rows(r), o)
 }
 
@@ -270,7 +270,7 @@ func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptio
 	r.byTRES = o.has("tres")
 	r.tres = []string{"cpu"}
 	if r.byTRES {
-		r.tres = cli.Words(strings.ToLower(o.flags["tres"]))
+		r.tres = cli.SplitList(strings.ToLower(o.flags["tres"]))
 	}
 	for _, w := range list {
 		key, value, hasValue := strings.Cut(w, "=")
@@ -317,8 +317,8 @@ func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptio
 // selectTRES drops the unknown resources from -T and expands "all". It reports whether any remain.
 func (r *usageReport) selectTRES() bool {
 	known := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"} // in the order of "sacctmgr show tres"
-	for i := range r.usage.Parts {
-		if name := r.usage.Parts[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
+	for i := range r.usage.Utilization {
+		if name := r.usage.Utilization[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
 			known = append(known, name)
 		}
 	}
@@ -420,13 +420,13 @@ func (r *usageReport) formatAmount(field string, seconds, total uint64) string {
 
 // breakdown returns how a resource's time divides into allocated, down, idle and so on. It is all
 // zero for an unknown resource.
-func (r *usageReport) breakdown(resource string) *api.UseParts {
-	for i := range r.usage.Parts {
-		if r.usage.Parts[i].Resource == resource {
-			return &r.usage.Parts[i]
+func (r *usageReport) breakdown(resource string) *api.Utilization {
+	for i := range r.usage.Utilization {
+		if r.usage.Utilization[i].Resource == resource {
+			return &r.usage.Utilization[i]
 		}
 	}
-	return &api.UseParts{Resource: resource}
+	return &api.Utilization{Resource: resource}
 }
 
 // timeUnit is the output unit selected with -t.

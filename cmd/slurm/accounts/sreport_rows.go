@@ -23,7 +23,7 @@ type usageRow struct {
 
 // aggregate sums the usage records that pass the report's filters, grouped by key. It drops groups
 // without usage and sorts the rest by name.
-func (r *usageReport) aggregate(key func(*api.UseRow) usageRow) []*usageRow {
+func (r *usageReport) aggregate(key func(*api.UsageRow) usageRow) []*usageRow {
 	sums := map[[5]string]*usageRow{}
 	for i := range r.usage.Rows {
 		row := &r.usage.Rows[i]
@@ -38,7 +38,7 @@ func (r *usageReport) aggregate(key func(*api.UseRow) usageRow) []*usageRow {
 			k.used = map[string]uint64{}
 			sums[id] = &k
 		}
-		for _, a := range row.Held {
+		for _, a := range row.Allocated {
 			sums[id].used[a.Name] += a.Seconds
 		}
 	}
@@ -62,7 +62,7 @@ func (r *usageReport) aggregate(key func(*api.UseRow) usageRow) []*usageRow {
 // argument was not given.
 func (r *usageReport) isSelected(word, name string) bool {
 	list, ok := r.args[word]
-	return !ok || slices.ContainsFunc(cli.Words(list), func(w string) bool { return strings.EqualFold(w, name) })
+	return !ok || slices.ContainsFunc(cli.SplitList(list), func(w string) bool { return strings.EqualFold(w, name) })
 }
 
 // isAccountSelected reports whether an account passes accounts=. Reports that follow the account
@@ -81,7 +81,7 @@ func (r *usageReport) isAccountSelected(name string) bool {
 
 // parent returns an account's parent, or "" for root and for a deleted account.
 func (r *usageReport) parent(name string) string {
-	at := slices.IndexFunc(r.usage.Accounts, func(a api.UseAccount) bool { return a.Name == name })
+	at := slices.IndexFunc(r.usage.Accounts, func(a api.UsageAccount) bool { return a.Name == name })
 	if at < 0 {
 		return ""
 	}
@@ -118,7 +118,7 @@ func (r *usageReport) table(list []*usageRow) *api.Table {
 // byAccount builds AccountUtilizationByUser. Each account has a total that includes its
 // subaccounts, followed by its users and then its subaccounts. Deleted accounts come last.
 func (r *usageReport) byAccount() *api.Table {
-	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, user: row.User} })
+	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, user: row.User} })
 	tree := r.tree(list)
 	sums := tree.sums(list, func(*usageRow) string { return "" })
 	var out []*usageRow
@@ -141,7 +141,7 @@ func (r *usageReport) byAccount() *api.Table {
 // byQOS builds AccountUtilizationByQOS: the usage of each account, including its subaccounts, per
 // QOS.
 func (r *usageReport) byQOS() *api.Table {
-	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, qos: row.QOS} })
+	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, qos: row.QOS} })
 	tree := r.tree(list)
 	sums := tree.sums(list, func(l *usageRow) string { return l.qos })
 	var out []*usageRow
@@ -214,13 +214,13 @@ func (t *accountTree) label(name string, extra int) string {
 }
 
 func (r *usageReport) byUser() *api.Table {
-	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{account: row.Account, user: row.User} })
+	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{account: row.Account, user: row.User} })
 	r.sortByUsage(list)
 	return r.table(list)
 }
 
 func (r *usageReport) byUserWCKey() *api.Table {
-	list := r.aggregate(func(row *api.UseRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} })
+	list := r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} })
 	list = slices.DeleteFunc(list, func(l *usageRow) bool { return l.wckey == "" }) // jobs without a wckey
 	r.sortByUsage(list)
 	return r.table(list)
@@ -229,12 +229,12 @@ func (r *usageReport) byUserWCKey() *api.Table {
 // byWCKey builds WCKeyUtilizationByUser: a total for each wckey, followed by its users.
 func (r *usageReport) byWCKey() *api.Table {
 	var out []*usageRow
-	for _, sum := range r.aggregate(func(row *api.UseRow) usageRow { return usageRow{wckey: row.WCKey} }) {
+	for _, sum := range r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{wckey: row.WCKey} }) {
 		if sum.wckey == "" {
 			continue // jobs without a wckey
 		}
 		out = append(out, sum)
-		for _, l := range r.aggregate(func(row *api.UseRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} }) {
+		for _, l := range r.aggregate(func(row *api.UsageRow) usageRow { return usageRow{user: row.User, wckey: row.WCKey} }) {
 			if l.wckey == sum.wckey {
 				out = append(out, l)
 			}
@@ -245,16 +245,16 @@ func (r *usageReport) byWCKey() *api.Table {
 
 // topUsers builds TopUsage: the users with the highest usage.
 func (r *usageReport) topUsers() *api.Table {
-	partitioned := map[api.UsePartition]bool{}
+	partitioned := map[api.UsagePartition]bool{}
 	for _, p := range r.usage.Partitioned {
 		partitioned[p] = true
 	}
 	_, group := r.args["group"]
-	list := r.aggregate(func(row *api.UseRow) usageRow {
+	list := r.aggregate(func(row *api.UsageRow) usageRow {
 		if group {
 			return usageRow{user: row.User}
 		}
-		assoc := api.UsePartition{Account: row.Account, User: row.User, Partition: row.Partition}
+		assoc := api.UsagePartition{Account: row.Account, User: row.User, Partition: row.Partition}
 		if !partitioned[assoc] {
 			assoc.Partition = ""
 		}
@@ -296,7 +296,7 @@ func (r *usageReport) utilization() *api.Table {
 			continue // past license counts are not recorded
 		}
 		values := []string{r.usage.Cluster, resource}
-		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Over} {
+		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Overcommitted} {
 			values = append(values, r.formatAmount(t.Fields[i+2], n, p.Reported))
 		}
 		t.Rows = append(t.Rows, api.TableRow{Values: values})
@@ -308,7 +308,7 @@ func (r *usageReport) utilization() *api.Table {
 // reservation was unchanged. Neither the interval nor its usage is clipped to the report's period.
 func (r *usageReport) reservations() *api.Table {
 	t := &api.Table{Fields: []string{"cluster", "name", "start", "end", "tresname", "allocated", "idle", "nodes", "totaltime", "trescount", "trestime"}}
-	slices.SortStableFunc(r.usage.Events, func(a, b api.UseEvent) int {
+	slices.SortStableFunc(r.usage.Events, func(a, b api.UsageEvent) int {
 		return cmp.Or(cmp.Compare(a.From.Unix(), b.From.Unix()), cmp.Compare(a.Name, b.Name))
 	})
 	for i := range r.usage.Events {
@@ -317,16 +317,16 @@ func (r *usageReport) reservations() *api.Table {
 			continue
 		}
 		seconds := uint64(e.To.Unix() - e.From.Unix())
-		for k, a := range e.Has {
+		for k, a := range e.Resources {
 			if r.byTRES && !slices.Contains(r.tres, a.Name) {
 				continue
 			}
 			total := a.Seconds * seconds
-			held := e.Held[k].Seconds
+			held := e.Allocated[k].Seconds
 			const layout = "2006-01-02T15:04:05"
 			t.Rows = append(t.Rows, api.TableRow{Values: []string{r.usage.Cluster, e.Name, e.From.Std().In(r.zone).Format(layout), e.To.Std().In(r.zone).Format(layout),
 				a.Name, r.unit.format(held, total), r.unit.format(total-min(held, total), total), hostlist.Compress(e.Nodes),
-				string(slurm.AppendSpan(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendSpan(nil, int64(total)))}})
+				string(slurm.AppendDuration(nil, int64(seconds))), strconv.FormatUint(a.Seconds, 10), string(slurm.AppendDuration(nil, int64(total)))}})
 		}
 	}
 	return t
@@ -350,7 +350,7 @@ func parseSizeBounds(grouping string) ([]uint32, error) {
 		return []uint32{50, 250, 500, 1000}, nil
 	}
 	var out []uint32
-	for _, w := range cli.Words(grouping) {
+	for _, w := range cli.SplitList(grouping) {
 		n, err := strconv.ParseUint(w, 10, 32)
 		ascending := len(out) == 0 || uint32(n) > out[len(out)-1]
 		if err != nil || n == 0 || !ascending {

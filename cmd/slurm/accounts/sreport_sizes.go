@@ -38,11 +38,11 @@ func runSizeReport(in *cli.Invocation, r *usageReport, from, to time.Time, o *ta
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed(in.Name, err)
+		return in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
-	if err := cli.Read(c, api.MethodUse, &api.UseQuery{From: job.TimeOf(from), To: job.TimeOf(to), Sizes: true, Only: filter}, &r.usage); err != nil {
-		return in.LoadFailed(in.Name, err)
+	if err := cli.Read(c, api.MethodUsage, &api.UsageQuery{From: job.NewTime(from), To: job.NewTime(to), Sizes: true, Filter: filter}, &r.usage); err != nil {
+		return in.ReportRPCError(in.Name, err)
 	}
 	groups.collectSizes(r.usage.Sizes)
 	subtitle := "Time reported in " + r.unit.label()
@@ -85,7 +85,7 @@ func parseSizeGroups(text string) (*sizeGroups, error) {
 }
 
 // collectSizes creates a column for each distinct job size if grouping=individual was given.
-func (g *sizeGroups) collectSizes(sizes []api.UseSize) {
+func (g *sizeGroups) collectSizes(sizes []api.UsageBySize) {
 	if !g.individual {
 		return
 	}
@@ -127,19 +127,19 @@ func (g *sizeGroups) columns() []column {
 
 // controllerFilter returns the job filters that the controller must apply, because its response is
 // not broken down by them.
-func (r *usageReport) controllerFilter() (filter api.UseOnly, err error) {
-	filter.Partitions = cli.Words(r.args["partitions"])
-	for _, w := range cli.Words(r.args["gid"]) {
+func (r *usageReport) controllerFilter() (filter api.UsageFilter, err error) {
+	filter.Partitions = cli.SplitList(r.args["partitions"])
+	for _, w := range cli.SplitList(r.args["gid"]) {
 		n, err := strconv.ParseUint(w, 10, 32) // a deleted group can only be given by ID
 		gid := uint32(n)
 		if err != nil {
-			if gid, err = cli.GroupNumber(w); err != nil {
+			if gid, err = cli.LookupGID(w); err != nil {
 				return filter, err
 			}
 		}
 		filter.GIDs = append(filter.GIDs, gid)
 	}
-	for _, w := range cli.Words(r.args["jobs"]) {
+	for _, w := range cli.SplitList(r.args["jobs"]) {
 		n, err := strconv.ParseUint(w, 10, 32)
 		if err != nil || n == 0 {
 			return filter, fmt.Errorf("jobs=%s: want a comma-separated list of job IDs", r.args["jobs"])
@@ -165,7 +165,7 @@ func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
 		if !r.isSelected("users", s.User) {
 			continue
 		}
-		amount := s.Held
+		amount := s.Allocated
 		if count {
 			amount = s.Jobs
 		}
@@ -201,7 +201,7 @@ func (r *usageReport) sizeTable(groups *sizeGroups) *api.Table {
 // sizeRowLabels returns the rows that usage s counts toward. Without flatview these are the
 // requested accounts (root by default), each including its subaccounts. Reports by wckey omit jobs
 // without one.
-func (r *usageReport) sizeRowLabels(s *api.UseSize, flat bool) []string {
+func (r *usageReport) sizeRowLabels(s *api.UsageBySize, flat bool) []string {
 	key := s.WCKey
 	byKey := strings.Contains(r.spec.options, "wckeys")
 	switch {
@@ -226,7 +226,7 @@ func (r *usageReport) sizeAccounts(account string, flat bool) []string {
 		}
 		return nil
 	}
-	tops := cli.Words(r.args["accounts"])
+	tops := cli.SplitList(r.args["accounts"])
 	_, asParent := r.args["acctasparent"]
 	if len(tops) == 0 {
 		tops = []string{"root"}

@@ -16,24 +16,24 @@ import (
 
 // recordedUsage returns the usage behind reports recorded from Slurm 26.05: 18 CPU-hours of two
 // users in an account tree, on nodes that were down for part of a four-hour period.
-func recordedUsage() api.UseReply {
-	cpu := func(minutes uint64) []api.UseAmount { return []api.UseAmount{{Name: "cpu", Seconds: minutes * 60}} }
-	from := job.TimeOf(time.Date(2026, 11, 30, 20, 0, 0, 0, time.UTC))
-	return api.UseReply{
+func recordedUsage() api.UsageReply {
+	cpu := func(minutes uint64) []api.UsageAmount { return []api.UsageAmount{{Name: "cpu", Seconds: minutes * 60}} }
+	from := job.NewTime(time.Date(2026, 11, 30, 20, 0, 0, 0, time.UTC))
+	return api.UsageReply{
 		Cluster: "peer", Zone: "UTC", From: from, To: from + 14_400_000,
-		Rows: []api.UseRow{{Account: "chem", User: "bob", QOS: "a", Held: cpu(300)}, {Account: "chem", User: "bob", QOS: "b", Held: cpu(90)},
-			{Account: "optics", User: "alice", QOS: "normal", WCKey: "w", Held: cpu(694)}},
-		Parts: []api.UseParts{
-			{Resource: "cpu", Allocated: 1084 * 60, Down: 1158 * 60, Idle: 726 * 60, Planned: 1796 * 60, Reported: 4764 * 60, Over: 300 * 60},
+		Rows: []api.UsageRow{{Account: "chem", User: "bob", QOS: "a", Allocated: cpu(300)}, {Account: "chem", User: "bob", QOS: "b", Allocated: cpu(90)},
+			{Account: "optics", User: "alice", QOS: "normal", WCKey: "w", Allocated: cpu(694)}},
+		Utilization: []api.Utilization{
+			{Resource: "cpu", Allocated: 1084 * 60, Down: 1158 * 60, Idle: 726 * 60, Planned: 1796 * 60, Reported: 4764 * 60, Overcommitted: 300 * 60},
 			{Resource: "gres/gpu", Allocated: 4 * 3600, Down: 5 * 3600, Idle: 3600, Reported: 10 * 3600},
 			{Resource: "mem", Down: 154_418 * 3600, Idle: 321_956 * 3600, Reported: 476_373 * 3600},
 		},
-		Events: []api.UseEvent{
-			{Kind: "RESERVED", Name: "short", From: from + 1_847_000, To: from + 1_967_000, Has: []api.UseAmount{{Name: "cpu", Seconds: 8}}, Held: []api.UseAmount{{Name: "cpu", Seconds: 124}}, Nodes: []string{"n01"}},
-			{Kind: "RESERVED", Name: "runs", From: from + 1_847_000, To: from + 3_647_000, Has: []api.UseAmount{{Name: "cpu", Seconds: 8}}, Held: []api.UseAmount{{Name: "cpu", Seconds: 744}}, Nodes: []string{"n02"}},
-			{Kind: "RESERVED", Name: "cores", From: from + 1_847_000, To: from + 1_848_000, Has: []api.UseAmount{{Name: "cpu", Seconds: 4}}, Held: []api.UseAmount{{Name: "cpu"}}, Nodes: []string{"n03"}},
+		Events: []api.UsageEvent{
+			{Kind: "RESERVED", Name: "short", From: from + 1_847_000, To: from + 1_967_000, Resources: []api.UsageAmount{{Name: "cpu", Seconds: 8}}, Allocated: []api.UsageAmount{{Name: "cpu", Seconds: 124}}, Nodes: []string{"n01"}},
+			{Kind: "RESERVED", Name: "runs", From: from + 1_847_000, To: from + 3_647_000, Resources: []api.UsageAmount{{Name: "cpu", Seconds: 8}}, Allocated: []api.UsageAmount{{Name: "cpu", Seconds: 744}}, Nodes: []string{"n02"}},
+			{Kind: "RESERVED", Name: "cores", From: from + 1_847_000, To: from + 1_848_000, Resources: []api.UsageAmount{{Name: "cpu", Seconds: 4}}, Allocated: []api.UsageAmount{{Name: "cpu"}}, Nodes: []string{"n03"}},
 		},
-		Accounts: []api.UseAccount{{Name: "root"}, {Name: "chem", Parent: "root"}, {Name: "physics", Parent: "root"}, {Name: "optics", Parent: "physics"}},
+		Accounts: []api.UsageAccount{{Name: "root"}, {Name: "chem", Parent: "root"}, {Name: "physics", Parent: "root"}, {Name: "optics", Parent: "physics"}},
 	}
 }
 
@@ -135,14 +135,14 @@ func TestReports_MatchSlurm(t *testing.T) {
 // TopUsage has a row and a column for partition-specific associations, if there are any.
 func TestTopUsageByPartition(t *testing.T) {
 	r := &usageReport{spec: newReportSpec("user TopUsage"), args: map[string]string{}, maxSeconds: map[string]uint64{}, tres: []string{"cpu"}, unit: timeUnit{seconds: 1}}
-	row := func(partition string, seconds uint64) api.UseRow {
-		return api.UseRow{Account: "lab", User: "ann", Partition: partition, Held: []api.UseAmount{{Name: "cpu", Seconds: seconds}}}
+	row := func(partition string, seconds uint64) api.UsageRow {
+		return api.UsageRow{Account: "lab", User: "ann", Partition: partition, Allocated: []api.UsageAmount{{Name: "cpu", Seconds: seconds}}}
 	}
-	r.usage.Rows = []api.UseRow{row("gpu", 60), row("main", 120), row("short", 120)}
+	r.usage.Rows = []api.UsageRow{row("gpu", 60), row("main", 120), row("short", 120)}
 	for _, of := range []string{"", "gpu"} {
 		want := []string{"300"}
 		if of != "" {
-			r.usage.Partitioned = []api.UsePartition{{Account: "lab", User: "ann", Partition: of}}
+			r.usage.Partitioned = []api.UsagePartition{{Account: "lab", User: "ann", Partition: of}}
 			want = []string{"240", "gpu 60"}
 		}
 		table := r.topUsers()
@@ -182,7 +182,7 @@ func TestReportArguments(t *testing.T) {
 // Jobs are grouped into columns by CPU count, and an account's totals include its subaccounts.
 func TestJobSizeReport(t *testing.T) {
 	use := recordedUsage()
-	use.Sizes = []api.UseSize{{Account: "chem", CPUs: 49, Jobs: 1, Held: 49 * 600}, {Account: "chem", CPUs: 50, Jobs: 1, Held: 50 * 120}, {Account: "optics", CPUs: 1000, Jobs: 1, Held: 1000 * 60}}
+	use.Sizes = []api.UsageBySize{{Account: "chem", CPUs: 49, Jobs: 1, Allocated: 49 * 600}, {Account: "chem", CPUs: 50, Jobs: 1, Allocated: 50 * 120}, {Account: "optics", CPUs: 1000, Jobs: 1, Allocated: 1000 * 60}}
 	for _, c := range []struct {
 		words map[string]string
 		want  []string
@@ -216,7 +216,7 @@ func TestJobSizeReport(t *testing.T) {
 
 // Full names appear in the Proper Name column, which is empty for unknown users.
 func TestFullNames(t *testing.T) {
-	names := cli.ProperNames([]string{"root", "", "no-such-user", "root"})
+	names := cli.FullNames([]string{"root", "", "no-such-user", "root"})
 	if _, known := names["root"]; !known {
 		t.Errorf("%v lacks root", names)
 	}

@@ -22,7 +22,7 @@ func SshareFlags() []opt.Flag {
 		{Name: "partition", Short: 'm', Help: "also show the partition of each association"},
 		{Name: "users", Short: 'u', Arg: opt.RequiredArg, ArgName: "LIST", Help: "show these users instead of yourself"},
 		{Name: "Users", Short: 'U', Help: "show only users, without the account rows"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
 		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
@@ -45,7 +45,7 @@ func Sshare(in *cli.Invocation) int {
 	o, _, code := parseTableOptions(in, cli.Help{
 		Usage:   "[OPTIONS...]",
 		Summary: "Show the shares, usage and fair-share factors of accounts and users.",
-		Flags:   slices.Concat(SshareFlags(), TableOptionFlags('h', 'o')),
+		Flags:   slices.Concat(SshareFlags(), TableFlags('h', 'o')),
 	})
 	if code != 0 || o.stop {
 		return code
@@ -66,7 +66,7 @@ func Sshare(in *cli.Invocation) int {
 		case "normusage", "grptresmins", "tresrunmins":
 			return !o.has("long")
 		case "levelfs": // empty with the classic fair-share algorithm
-			at := cli.Column(t, h.field)
+			at := cli.ColumnIndex(t, h.field)
 			return !o.has("long") || !slices.ContainsFunc(t.Rows, func(r api.TableRow) bool { return r.Values[at] != "" })
 		}
 		return h.field == "cluster" || h.field == "grptresraw" || h.field == "id"
@@ -85,7 +85,7 @@ func Sshare(in *cli.Invocation) int {
 	addIDColumns(t)
 	filterShares(in, t, o)
 	if o.isStructured() {
-		return in.Document(o.has("yaml"), clusterName(t), nil, func(w *dataparser.Writer) { dataparser.Shares(w, t) })
+		return in.PrintDocument(o.has("yaml"), clusterName(t), nil, func(w *dataparser.Writer) { dataparser.WriteShares(w, t) })
 	}
 	indentAccounts(t)
 	printTable(in, selected, t, o)
@@ -110,14 +110,14 @@ func printShareFields(in *cli.Invocation) {
 // filterShares applies the row filters. Without -a or -u it keeps the accounts and the caller's
 // own associations.
 func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
-	users := cli.Words(o.flags["users"])
+	users := cli.SplitList(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
 		if u, err := user.LookupId(fmt.Sprint(in.UID)); err == nil {
 			users = []string{u.Username}
 		}
 	}
-	at := cli.Column(t, "user")
-	accounts := cli.Words(o.flags["accounts"])
+	at := cli.ColumnIndex(t, "user")
+	accounts := cli.SplitList(o.flags["accounts"])
 	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 		name := r.Values[at]
 		if name == "" {
@@ -125,5 +125,5 @@ func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 		}
 		return len(users) > 0 && !slices.Contains(users, name)
 	})
-	cli.KeepRows(t, "account", accounts)
+	cli.FilterRows(t, "account", accounts)
 }

@@ -33,7 +33,7 @@ const maxColumnWidth = 1 << 16
 // name%-20). An unknown name yields Slurm's error message.
 func parseFormat(columns []column, format string) ([]column, error) {
 	var out []column
-	for _, word := range cli.Words(format) {
+	for _, word := range cli.SplitList(format) {
 		name, width, hasWidth := strings.Cut(word, "%")
 		at := slices.IndexFunc(columns, func(h column) bool { return h.matches(name) })
 		if at < 0 && len(name) >= 4 {
@@ -150,7 +150,7 @@ func formatScientific(v string, width int) string {
 // TableFlags returns the options that sacctmgr, sreport and sshare share. noHeader and format are
 // the short options for --noheader and --format; format is 0 for a command that takes format= as
 // an argument.
-func TableOptionFlags(noHeader, format byte) []opt.Flag {
+func TableFlags(noHeader, format byte) []opt.Flag {
 	help := opt.Flag{Name: "help", Help: cli.HelpHelp}
 	if noHeader != 'h' {
 		help.Short = 'h'
@@ -170,7 +170,7 @@ func TableOptionFlags(noHeader, format byte) []opt.Flag {
 // handles --help and --version. The command must exit with code if that is nonzero or o.stop is
 // set.
 func parseTableOptions(in *cli.Invocation, help cli.Help) (o *tableOptions, rest []string, code int) {
-	given, rest, ok, code := in.Options(help.Flags, 1)
+	given, rest, ok, code := in.ParseOptions(help.Flags, 1)
 	if !ok {
 		return &tableOptions{stop: true}, nil, code
 	}
@@ -198,5 +198,5 @@ func parseTableOptions(in *cli.Invocation, help cli.Help) (o *tableOptions, rest
 	if o.stop {
 		return o, rest, 0
 	}
-	return o, rest, in.OwnCluster(cmp.Or(o.flags["clusters"], o.flags["cluster"]))
+	return o, rest, in.VerifyClusters(cmp.Or(o.flags["clusters"], o.flags["cluster"]))
 }

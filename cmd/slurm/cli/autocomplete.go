@@ -25,7 +25,7 @@ func (in *Invocation) printCompletions(flags []opt.Flag) bool {
 		return false
 	}
 	for _, f := range flags {
-		if f.Refuse != "" || pattern == "" {
+		if f.Unsupported != "" || pattern == "" {
 			continue
 		}
 		if letter := "-" + string(f.Short); f.Short != 0 && strings.Contains(letter, pattern) {
@@ -47,14 +47,14 @@ func (in *Invocation) printCompletions(flags []opt.Flag) bool {
 
 // WithJobCompletion wraps sbatch, srun or salloc so that --autocomplete lists the job options of
 // p, including those defined by the site.
-func OfJobs(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
+func WithJobCompletion(p opt.Program, command func(*Invocation) int) func(*Invocation) int {
 	return func(in *Invocation) int {
 		if _, requested := in.autocompletePattern(); !requested {
 			return command(in)
 		}
 		flags := opt.Flags(p)
 		for _, o := range in.fetchSiteOptions() {
-			flags = append(flags, opt.SiteFlag(o.Name, o.Value))
+			flags = append(flags, opt.SiteFlag(o.Name, o.TakesValue))
 		}
 		in.printCompletions(flags)
 		return 0

@@ -11,17 +11,17 @@ import (
 // PrintDocument prints one JSON or YAML document: the content written by fill, followed by the
 // metadata, errors and warnings that every document has. It returns exit code 1 if errors is not
 // empty or writing fails.
-func (in *Invocation) Document(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
+func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
 	w := dataparser.NewWriter(in.Stdout, yaml)
 	if in.Env("SLURM_JSON") == "compact" {
-		w.Tighten()
+		w.Compact()
 	}
 	fill(w)
 	userName := in.Env("USER")
 	if userName == "" {
 		userName = strconv.Itoa(int(in.UID))
 	}
-	dataparser.Meta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	dataparser.WriteMeta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
 	if err := w.Close(); err != nil {
 		in.Errorf("write output: %v", err)
 		return 1

@@ -77,7 +77,7 @@ func PrintJobHelp(in *Invocation, p opt.Program, usage, summary string) int {
 // JobFlags returns the options of sbatch, srun or salloc with their descriptions.
 func JobFlags(p opt.Program) []opt.Flag {
 	var flags []opt.Flag
-	for _, o := range opt.OptionHelp(p) {
+	for _, o := range opt.Describe(p) {
 		f := o.Flag
 		f.Help = o.Help
 		f.Note = "" // these notes are too long for --help; the compatibility page has them
@@ -90,8 +90,8 @@ func JobFlags(p opt.Program) []opt.Flag {
 // does and how that differs from Slurm.
 func Describe(f opt.Flag) string {
 	switch {
-	case f.Refuse != "":
-		return "not supported: " + f.Refuse
+	case f.Unsupported != "":
+		return "not supported: " + f.Unsupported
 	case f.Help != "" && f.Note != "":
 		return f.Help + "; " + f.Note
 	}
@@ -197,7 +197,7 @@ func mainSyntax(f opt.Flag) string {
 // ListGres prints the cluster's GRES types in the syntax of --gres and returns the exit code.
 func (in *Invocation) ListGres() int {
 	var reply api.ConfigReply
-	if code := in.Ask("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
 	for _, p := range reply.Pairs {

@@ -13,7 +13,7 @@ import (
 // previous command. Input that does not come from a terminal is echoed after the prompt, and
 // commands that ask for confirmation read from the same input. The exit code is 1 if any command
 // failed.
-func (in *Invocation) Dialogue(run func(words []string) int) int {
+func (in *Invocation) RunInteractive(run func(words []string) int) int {
 	isTerminal := IsTerminal(os.Stdin)
 	lines := bufio.NewReader(in.Stdin)
 	in.Stdin = lines

@@ -41,12 +41,12 @@ func (in *Invocation) Env(name string) string {
 
 // ErrorExitCode returns the exit code for a failure of the command itself, as opposed to the
 // program it runs: SLURM_EXIT_ERROR if set, otherwise 1. See srun(1).
-func (in *Invocation) Failure() int { return in.exitCodeFromEnv("SLURM_EXIT_ERROR", 1) }
+func (in *Invocation) ErrorExitCode() int { return in.exitCodeFromEnv("SLURM_EXIT_ERROR", 1) }
 
 // ImmediateExitCode returns the exit code for --immediate when no resources are free:
 // SLURM_EXIT_IMMEDIATE if set, otherwise ErrorExitCode.
-func (in *Invocation) ImmediateFailure() int {
-	return in.exitCodeFromEnv("SLURM_EXIT_IMMEDIATE", in.Failure())
+func (in *Invocation) ImmediateExitCode() int {
+	return in.exitCodeFromEnv("SLURM_EXIT_IMMEDIATE", in.ErrorExitCode())
 }
 
 func (in *Invocation) exitCodeFromEnv(variable string, fallback int) int {

@@ -16,7 +16,7 @@ import (
 // ParseOptions parses the command line against flags and returns the options and the remaining
 // arguments. If ok is false, the command must exit with status exit: a usage error (status
 // usageCode), an unsupported option or a completion list has been printed.
-func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, rest []string, ok bool, exit int) {
+func (in *Invocation) ParseOptions(flags []opt.Flag, code int) (given []opt.ParsedFlag, rest []string, ok bool, exit int) {
 	if in.printCompletions(flags) {
 		return nil, nil, false, 0
 	}
@@ -29,8 +29,8 @@ func (in *Invocation) Options(flags []opt.Flag, code int) (given []opt.Given, re
 		return nil, nil, false, code
 	}
 	for i := range given {
-		if f := given[i].Flag; f.Refuse != "" {
-			in.Errorf("Option --%s is not supported: %s", f.Name, f.Refuse)
+		if f := given[i].Flag; f.Unsupported != "" {
+			in.Errorf("Option --%s is not supported: %s", f.Name, f.Unsupported)
 			return nil, nil, false, 1
 		}
 		if name := given[i].Flag.Name; name == "json" || name == "yaml" {
@@ -79,19 +79,19 @@ func (in *Invocation) checkDataParser(value string) (code int, stop bool) {
 // PrependEnvOptions returns given preceded by the options that are set through environment
 // variables. Only the options in names are considered; an option's variable is prefix plus its
 // upper-case name. The exit code is nonzero if a variable selects an unsupported option.
-func (in *Invocation) WithVariables(prefix string, flags []opt.Flag, given []opt.Given, names ...string) ([]opt.Given, int) {
-	var out []opt.Given
+func (in *Invocation) PrependEnvOptions(prefix string, flags []opt.Flag, given []opt.ParsedFlag, names ...string) ([]opt.ParsedFlag, int) {
+	var out []opt.ParsedFlag
 	for i := range flags {
 		f := &flags[i]
 		variable := prefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 		value, set := in.Getenv(variable)
 		switch {
 		case !set || !slices.Contains(names, f.Name):
-		case f.Refuse != "":
-			in.Errorf("%s is not supported: %s", variable, f.Refuse)
+		case f.Unsupported != "":
+			in.Errorf("%s is not supported: %s", variable, f.Unsupported)
 			return nil, 1
 		default:
-			out = append(out, opt.Given{Flag: f, Value: value, HasValue: value != ""})
+			out = append(out, opt.ParsedFlag{Flag: f, Value: value, HasValue: value != ""})
 		}
 	}
 	return append(out, given...), 0
@@ -99,7 +99,7 @@ func (in *Invocation) WithVariables(prefix string, flags []opt.Flag, given []opt
 
 // ApplyBitstrLen sets the length at which the task ID lists of job arrays are truncated, from
 // SLURM_BITSTR_LEN. See squeue(1).
-func (in *Invocation) ShownLength(jobs []api.JobRecord) {
+func (in *Invocation) ApplyBitstrLen(jobs []api.JobRecord) {
 	n, err := strconv.Atoi(in.Env("SLURM_BITSTR_LEN"))
 	if err != nil || n < 0 {
 		return
@@ -114,34 +114,34 @@ func (in *Invocation) ShownLength(jobs []api.JobRecord) {
 
 // Values of opt.Flag.Note for options that several commands accept and ignore.
 const (
-	OneCluster = "ignored: there is only one cluster"
-	Wordy      = "ignored: there is no verbose output"
+	NoteSingleCluster = "ignored: there is only one cluster"
+	NoteNoVerbose     = "ignored: there is no verbose output"
 )
 
 // FormatContext returns the context for formatting records: the current time, the user's time
 // format, the cluster name and whether to convert units.
-func (in *Invocation) Context(now job.Time, cluster string, keepUnits bool) *format.Context {
-	times, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatVariable), in.Now())
+func (in *Invocation) FormatContext(now job.Time, cluster string, keepUnits bool) *format.Context {
+	times, err := slurm.NewTimeFormat(in.Env(slurm.TimeFormatEnv), in.Now())
 	if err != nil {
 		in.Errorf("%v", err)
 	}
-	x := &format.Context{Now: now, Times: times, Unit: slurm.Exact, Cluster: cluster}
+	x := &format.Context{Now: now, Times: times, Unit: slurm.AutoExact, Cluster: cluster}
 	if keepUnits {
-		x.Unit = slurm.Keep
+		x.Unit = slurm.KeepUnit
 	}
 	return x
 }
 
 // ReportUnknownFields prints an error for each unknown field name in a format string. As in Slurm,
 // the listing continues.
-func (in *Invocation) UnknownFields(kind string, names []string) {
+func (in *Invocation) ReportUnknownFields(kind string, names []string) {
 	for _, n := range names {
 		in.Errorf("Invalid %s format specification: %s", kind, n)
 	}
 }
 
 // SplitList splits a comma-separated list and drops empty elements.
-func Words(list string) []string {
+func SplitList(list string) []string {
 	var out []string
 	for w := range strings.SplitSeq(list, ",") {
 		if w != "" {
@@ -152,7 +152,7 @@ func Words(list string) []string {
 }
 
 // SplitJobIDs splits a list of job IDs at the commas outside square brackets.
-func SplitRefs(list string) []string {
+func SplitJobIDs(list string) []string {
 	var out []string
 	depth, pattern := 0, 0
 	for i := 0; i <= len(list); i++ {

@@ -10,7 +10,7 @@ import (
 
 // ReportRPCError prints a failed RPC the way Slurm's commands do and returns the exit code.
 // operation is the Slurm API function that the message names, such as "slurm_load_jobs".
-func (in *Invocation) LoadFailed(operation string, err error) int {
+func (in *Invocation) ReportRPCError(operation string, err error) int {
 	var refused *api.Error
 	var noAgent *api.NoAgentError
 	switch {
@@ -31,7 +31,7 @@ func (in *Invocation) LoadFailed(operation string, err error) int {
 // linearizable: users expect to see at once what a colleague or an administrator has just changed,
 // and a follower may not have applied that yet.
 func ReadChunks(c *api.Client, method string, query wire.Message) ([][]byte, error) {
-	chunks, _, err := c.All(&api.Call{Method: method, Body: wire.Encode(nil, query), Read: api.ReadLinearizable})
+	chunks, _, err := c.ReadAll(&api.Call{Method: method, Body: wire.Encode(nil, query), Read: api.ReadLinearizable})
 	return chunks, err
 }
 
@@ -59,7 +59,7 @@ func Read(c *api.Client, method string, query, reply wire.Message) error {
 
 // ErrorText returns the text of an *api.Error without its hint, or err.Error() for any other
 // error.
-func CallText(err error) string {
+func ErrorText(err error) string {
 	var e *api.Error
 	if errors.As(err, &e) {
 		return e.Text
@@ -69,9 +69,9 @@ func CallText(err error) string {
 
 // FetchOrReport calls Fetch and reports a failure with ReportRPCError. It returns the exit code, 0
 // on success.
-func (in *Invocation) Ask(operation, method string, query, reply wire.Message) int {
+func (in *Invocation) FetchOrReport(operation, method string, query, reply wire.Message) int {
 	if err := in.Fetch(method, query, reply); err != nil {
-		return in.LoadFailed(operation, err)
+		return in.ReportRPCError(operation, err)
 	}
 	return 0
 }

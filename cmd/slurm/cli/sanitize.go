@@ -8,21 +8,21 @@ import (
 // SanitizeIfTerminal returns a SanitizingWriter for f if f is a terminal, and f itself otherwise.
 // Job names, comments and command lines come from other users, and an escape sequence in them
 // could alter what the reader sees or, on some terminals, inject input.
-func Shown(f *os.File) io.Writer {
+func SanitizeIfTerminal(f *os.File) io.Writer {
 	if !IsTerminal(f) {
 		return f
 	}
-	return &Visible{To: f}
+	return &SanitizingWriter{To: f}
 }
 
 // SanitizingWriter replaces control characters other than newline and tab with question marks.
-type Visible struct {
+type SanitizingWriter struct {
 	To      io.Writer
 	afterC2 bool // the previous byte was 0xc2, which may start a C1 control character
 }
 
 // Write implements io.Writer.
-func (w *Visible) Write(b []byte) (int, error) {
+func (w *SanitizingWriter) Write(b []byte) (int, error) {
 	out := make([]byte, len(b))
 	for i, c := range b {
 		switch {

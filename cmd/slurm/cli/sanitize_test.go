@@ -10,7 +10,7 @@ import (
 // Text from another user must not be able to control the reader's terminal.
 func TestSanitizingWriter_ReplacesControlCharacters(t *testing.T) {
 	var b bytes.Buffer
-	v := &Visible{To: &b}
+	v := &SanitizingWriter{To: &b}
 	for _, part := range []string{"a\x1b[31mb\tc\n", "d\x07\r\x7f é \xc2", "\x9b1m", " \u00a0ß"} {
 		if n, err := v.Write([]byte(part)); n != len(part) || err != nil {
 			t.Fatalf("wrote %d bytes of %q: %v", n, part, err)
@@ -27,7 +27,7 @@ func TestSanitizeIfTerminal_LeavesFilesAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if Shown(f) != f {
+	if SanitizeIfTerminal(f) != f {
 		t.Error("output to a regular file is sanitized, want it unchanged")
 	}
 }

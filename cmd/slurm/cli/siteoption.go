@@ -16,14 +16,14 @@ const siteOptionsTimeout = 3 * time.Second
 // WithSiteOptions calls parse. If parse fails on an unrecognized long option, it adds the
 // site-defined options ([[option]] in cluster.toml) to input and calls parse again. Command lines
 // with only standard options therefore cost no extra RPC.
-func (in *Invocation) WithSite(input *opt.Input, parse func() error) error {
+func (in *Invocation) WithSiteOptions(input *opt.Input, parse func() error) error {
 	err := parse()
 	var usage *opt.UsageError
 	if len(input.Site) > 0 || !errors.As(err, &usage) || !strings.HasPrefix(usage.Text, "unrecognized option '--") {
 		return err
 	}
 	for _, o := range in.fetchSiteOptions() {
-		input.Site = append(input.Site, opt.SiteFlag(o.Name, o.Value))
+		input.Site = append(input.Site, opt.SiteFlag(o.Name, o.TakesValue))
 	}
 	if len(input.Site) == 0 {
 		return err
@@ -40,7 +40,7 @@ func (in *Invocation) fetchSiteOptions() []api.SiteOption {
 	defer client.Close()
 	client.SetTimeout(siteOptionsTimeout)
 	var reply api.ConfigReply
-	if _, err := client.Ask(api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodConfig, &api.NameQuery{}, &reply); err != nil {
 		return nil
 	}
 	return reply.Options

@@ -16,31 +16,31 @@ func (in *Invocation) FetchTable(entity string, period ...job.Time) (t *api.Tabl
 		q.From = period[0]
 		q.To = period[1]
 	}
-	return in.TableOf(q)
+	return in.QueryTable(q)
 }
 
 // QueryTable fetches the accounting table that q describes. On failure it prints the error and
 // returns ok == false and the exit code.
-func (in *Invocation) TableOf(q *api.TableQuery) (t *api.Table, ok bool, code int) {
+func (in *Invocation) QueryTable(q *api.TableQuery) (t *api.Table, ok bool, code int) {
 	c, err := in.Connect()
 	if err != nil {
-		return nil, false, in.LoadFailed(in.Name, err)
+		return nil, false, in.ReportRPCError(in.Name, err)
 	}
 	defer c.Close()
 	t = &api.Table{}
-	if err := Read(c, api.MethodBookList, q, t); err != nil {
-		return nil, false, in.LoadFailed(in.Name, err)
+	if err := Read(c, api.MethodAccountingList, q, t); err != nil {
+		return nil, false, in.ReportRPCError(in.Name, err)
 	}
 	return t, true, 0
 }
 
 // ColumnIndex returns the index of field in t, or -1 if t has no such column.
-func Column(t *api.Table, field string) int { return slices.Index(t.Fields, field) }
+func ColumnIndex(t *api.Table, field string) int { return slices.Index(t.Fields, field) }
 
 // FilterRows keeps the rows of t whose field equals one of values, ignoring case. It keeps all
 // rows if values is empty or t has no such column.
-func KeepRows(t *api.Table, field string, values []string) {
-	col := Column(t, field)
+func FilterRows(t *api.Table, field string, values []string) {
+	col := ColumnIndex(t, field)
 	if len(values) == 0 || col < 0 {
 		return
 	}

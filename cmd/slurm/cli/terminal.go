@@ -8,11 +8,11 @@ import (
 
 // IsTerminal reports whether f is a terminal.
 func IsTerminal(f *os.File) bool {
-	return TerminalCall(int(f.Fd()), syscall.TCGETS, unsafe.Pointer(&syscall.Termios{})) == 0
+	return TerminalIoctl(int(f.Fd()), syscall.TCGETS, unsafe.Pointer(&syscall.Termios{})) == 0
 }
 
 // TerminalIoctl calls ioctl(2) with a request from tty_ioctl(4).
-func TerminalCall(fd int, request uintptr, arg unsafe.Pointer) syscall.Errno {
+func TerminalIoctl(fd int, request uintptr, arg unsafe.Pointer) syscall.Errno {
 	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, uintptr(fd), request, uintptr(arg))
 	return errno
 }

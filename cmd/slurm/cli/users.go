@@ -33,7 +33,7 @@ func entryExists(database, name string) bool {
 
 // LookupName returns the name for a numeric ID in database ("passwd" or "group"), or the ID itself
 // if the host has no such entry.
-func NameOf(database, number string) string {
+func LookupName(database, number string) string {
 	line, err := exec.Command("getent", database, "--", number).Output()
 	if name, _, ok := strings.Cut(string(line), ":"); ok && err == nil {
 		return name
@@ -42,13 +42,13 @@ func NameOf(database, number string) string {
 }
 
 // User is a user's passwd entry on this host.
-type Account struct {
+type User struct {
 	Name, Home string
 	UID, gid   uint32
 }
 
 // LookupUser finds a user by name or numeric ID. An empty name selects defaultUID.
-func LookupAccount(name string, defaultUID uint32) (*Account, error) {
+func LookupUser(name string, defaultUID uint32) (*User, error) {
 	if name == "" {
 		name = strconv.FormatUint(uint64(defaultUID), 10)
 	}
@@ -65,33 +65,33 @@ func LookupAccount(name string, defaultUID uint32) (*Account, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse GID of user %s: %w", name, err)
 	}
-	return &Account{Name: f[0], Home: f[5], UID: uint32(uid), gid: uint32(gid)}, nil
+	return &User{Name: f[0], Home: f[5], UID: uint32(uid), gid: uint32(gid)}, nil
 }
 
 // SwitchUserByName calls SwitchUser for the values of --uid and --gid. It does nothing if both are
 // empty; an empty user keeps the current user.
-func (in *Invocation) BecomeAsked(user, group string) error {
+func (in *Invocation) SwitchUserByName(user, group string) error {
 	if user == "" && group == "" {
 		return nil
 	}
-	u := &Account{UID: in.UID, gid: uint32(os.Getgid())}
+	u := &User{UID: in.UID, gid: uint32(os.Getgid())}
 	if user != "" {
 		var err error
-		if u, err = LookupAccount(user, 0); err != nil {
-			return &opt.OptionError{Text: "Invalid --uid specification", Code: 255}
+		if u, err = LookupUser(user, 0); err != nil {
+			return &opt.Error{Text: "Invalid --uid specification", Code: 255}
 		}
 	}
 	if group != "" {
 		var err error
-		if u.gid, err = GroupNumber(group); err != nil {
-			return &opt.OptionError{Text: "Invalid --gid specification", Code: 255}
+		if u.gid, err = LookupGID(group); err != nil {
+			return &opt.Error{Text: "Invalid --gid specification", Code: 255}
 		}
 	}
-	return in.Become(u)
+	return in.SwitchUser(u)
 }
 
 // LookupGID returns the ID of the group with that name or numeric ID on this host.
-func GroupNumber(group string) (uint32, error) {
+func LookupGID(group string) (uint32, error) {
 	line, err := exec.Command("getent", "group", "--", group).Output()
 	if f := strings.Split(string(line), ":"); err == nil && len(f) > 2 {
 		gid, err := strconv.ParseUint(f[2], 10, 32)
@@ -122,7 +122,7 @@ func lookupGroupIDs(user string) ([]int, error) {
 
 // SwitchUser permanently changes the process's user and groups to those of u, so that the agent
 // and the file system see that user from then on. Only root may call it.
-func (in *Invocation) Become(u *Account) error {
+func (in *Invocation) SwitchUser(u *User) error {
 	if in.UID != 0 {
 		return fmt.Errorf("only root may act as user %s", u.Name)
 	}
@@ -140,7 +140,7 @@ func (in *Invocation) Become(u *Account) error {
 // FullNames maps login names to full names, taken from the GECOS field up to its first comma. It
 // reads /etc/passwd once and asks the slower name service only for the remaining logins. It
 // reorders and overwrites logins.
-func ProperNames(logins []string) map[string]string {
+func FullNames(logins []string) map[string]string {
 	names := map[string]string{}
 	addEntries := func(entries []byte) {
 		for line := range strings.Lines(string(entries)) {

@@ -10,7 +10,7 @@ import (
 
 // CaptureOutput calls f with a minimal Invocation and returns what it wrote to standard output and
 // standard error.
-func Printed(f func(*cli.Invocation)) string {
+func CaptureOutput(f func(*cli.Invocation)) string {
 	var b bytes.Buffer
 	in := &cli.Invocation{Name: "test", Stdout: bufio.NewWriter(&b), Stderr: &b}
 	f(in)

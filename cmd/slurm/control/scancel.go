@@ -20,7 +20,7 @@ func ScancelFlags() []opt.Flag {
 	const required = opt.RequiredArg
 	return []opt.Flag{
 		{Name: "account", Short: 'A', Arg: required, ArgName: "ACCOUNT", Help: "act only on jobs of this account"},
-		{Name: "admin-comment", Arg: required, ArgName: "TEXT", Refuse: "set it with scontrol update job ID AdminComment=TEXT"},
+		{Name: "admin-comment", Arg: required, ArgName: "TEXT", Unsupported: "set it with scontrol update job ID AdminComment=TEXT"},
 		{Name: "batch", Short: 'b', Help: "signal only the batch script, not the other steps"},
 		{Name: "ctld", Note: "ignored: requests always go through the controller"},
 		{Name: "cron", Short: 'c', Help: "also cancel jobs created by scrontab", Note: "always required for those jobs, as in Slurm with ScronParameters=explicit_scancel"},
@@ -38,7 +38,7 @@ func ScancelFlags() []opt.Flag {
 		{Name: "qos", Short: 'q', Arg: required, ArgName: "QOS", Help: "act only on jobs with this QOS"},
 		{Name: "quiet", Short: 'Q', Help: "do not report steps that have already finished"},
 		{Name: "reservation", Short: 'R', Arg: required, ArgName: "NAME", Help: "act only on jobs in this reservation"},
-		{Name: "sibling", Arg: required, ArgName: "CLUSTER", Refuse: "there is no federation; use -M or omit the option"},
+		{Name: "sibling", Arg: required, ArgName: "CLUSTER", Unsupported: "there is no federation; use -M or omit the option"},
 		{Name: "signal", Short: 's', Arg: required, ArgName: "SIGNAL", Help: "send this signal, by name or number, instead of canceling"},
 		{Name: "state", Short: 't', Arg: required, ArgName: "STATE", Help: "act only on jobs in this state: PENDING, RUNNING or SUSPENDED"},
 		{Name: "usage", Help: "same as --help"},
@@ -57,7 +57,7 @@ var scancelVariables = []struct{ variable, option string }{
 
 // scancelOptions is the parsed command line of scancel.
 type scancelOptions struct {
-	clusters    cli.ClusterChoice
+	clusters    cli.ClusterSelection
 	request     api.CancelRequest
 	state       string // full name of the --state value
 	interactive bool
@@ -82,7 +82,7 @@ func Scancel(in *cli.Invocation) int {
 		return 1
 	}
 	defer client.Close()
-	if code := o.clusters.Reach(in); code != 0 {
+	if code := o.clusters.Verify(in); code != 0 {
 		return code
 	}
 	if o.interactive {
@@ -95,7 +95,7 @@ func Scancel(in *cli.Invocation) int {
 		}
 	}
 	var reply api.CancelReply
-	if _, err := client.Ask(api.MethodCancel, &o.request, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodCancel, &o.request, &reply); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -105,12 +105,12 @@ func Scancel(in *cli.Invocation) int {
 // parseScancelArgs parses the command line and the environment. If it returns nil, the command
 // must exit with the returned code.
 func parseScancelArgs(in *cli.Invocation) (*scancelOptions, int) {
-	given, jobs, ok, code := in.Options(ScancelFlags(), 1)
+	given, jobs, ok, code := in.ParseOptions(ScancelFlags(), 1)
 	if !ok {
 		return nil, code
 	}
 	o := &scancelOptions{}
-	o.clusters.FromEnv(in)
+	o.clusters.SetFromEnv(in)
 	o.request.Jobs = nil
 	seen := make(map[string]bool)
 	for _, g := range given {
@@ -189,7 +189,7 @@ func (o *scancelOptions) applyOption(in *cli.Invocation, name, value string) (in
 	case "wckey":
 		setSingle(&r.WCKeys)
 	case "cluster", "clusters":
-		o.clusters.SetClusters(value)
+		o.clusters.Set(value)
 	case "me":
 		r.Users = append(r.Users, strconv.FormatUint(uint64(in.UID), 10))
 	case "nodelist":
@@ -312,9 +312,9 @@ func hasUnbracketedRange(id string) bool {
 // splitJobIDs splits a list of job IDs at commas outside square brackets and reports whether all
 // are valid.
 func splitJobIDs(text string) ([]string, bool) {
-	ids := slurm.SplitOutside(strings.Trim(text, ","), ',')
+	ids := slurm.SplitOutsideBrackets(strings.Trim(text, ","), ',')
 	for _, id := range ids {
-		if _, err := slurm.ParseJobName(id); err != nil {
+		if _, err := slurm.ParseJobSpec(id); err != nil {
 			return nil, false
 		}
 	}
@@ -326,7 +326,7 @@ func confirmJobs(in *cli.Invocation, client *api.Client, r *api.CancelRequest) e
 	list := *r
 	list.List = true
 	var reply api.CancelReply
-	if _, err := client.Ask(api.MethodCancel, &list, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodCancel, &list, &reply); err != nil {
 		return err
 	}
 	answers := bufio.NewReader(in.Stdin)

@@ -19,18 +19,18 @@ func ScontrolFlags() []opt.Flag {
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
 		{Name: "details", Short: 'd', Help: "show more details of jobs and nodes"},
-		{Name: "federation", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "future", Short: 'F', Help: "include nodes in state FUTURE"},
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
 		{Name: "hide", Note: "ignored: hidden partitions are omitted unless --all is given"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "oneliner", Short: 'o', Help: "print each record on one line"},
 		{Name: "quiet", Short: 'Q', Help: "do not report jobs that were not found or not changed"},
-		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "uid", Short: 'u', Arg: required, ArgName: "USER", Help: "act as USER", Note: "only root may use it, and scontrol then runs as that user"},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -39,7 +39,7 @@ func ScontrolFlags() []opt.Flag {
 // ScontrolOptions holds the global options of scontrol. In interactive mode, keywords change them
 // between commands.
 type ScontrolOptions struct {
-	clusters                              cli.ClusterChoice
+	clusters                              cli.ClusterSelection
 	all, details, future, oneliner, quiet bool
 	json, yaml                            bool
 }
@@ -49,7 +49,7 @@ type ScontrolOptions struct {
 func Scontrol(in *cli.Invocation) int {
 	var debugFlagArgs []string
 	in.Args, debugFlagArgs = splitAtSetDebugFlags(in.Args)
-	given, args, ok, code := in.Options(ScontrolFlags(), 1)
+	given, args, ok, code := in.ParseOptions(ScontrolFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -57,7 +57,7 @@ func Scontrol(in *cli.Invocation) int {
 	o := &ScontrolOptions{}
 	_, o.all = in.Getenv("SCONTROL_ALL")
 	_, o.future = in.Getenv("SCONTROL_FUTURE")
-	o.clusters.FromEnv(in)
+	o.clusters.SetFromEnv(in)
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "help", "usage":
@@ -65,12 +65,12 @@ func Scontrol(in *cli.Invocation) int {
 		case "version":
 			return cli.PrintVersion(in)
 		case "uid":
-			if err := in.BecomeAsked(g.Value, ""); err != nil {
+			if err := in.SwitchUserByName(g.Value, ""); err != nil {
 				in.Errorf("%v", err)
 				return 1
 			}
 		case "cluster", "clusters":
-			o.clusters.SetClusters(g.Value)
+			o.clusters.Set(g.Value)
 		default:
 			o.enable(g.Flag.Name)
 		}
@@ -85,10 +85,10 @@ func Scontrol(in *cli.Invocation) int {
 // commands in interactive mode.
 func runScontrolLine(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	if o.applyKeyword(args) {
-		return o.clusters.Reach(in)
+		return o.clusters.Verify(in)
 	}
 	if !worksOffline(args) {
-		if code := o.clusters.Reach(in); code != 0 {
+		if code := o.clusters.Verify(in); code != 0 {
 			return code
 		}
 	}
@@ -125,7 +125,7 @@ func (o *ScontrolOptions) enable(name string) {
 }
 
 // Subcommand is one subcommand of scontrol.
-type Verb struct {
+type Subcommand struct {
 	Name      string
 	minAbbrev int                                                             // length of the shortest accepted abbreviation
 	minArgs   int                                                             // minimum number of arguments
@@ -141,11 +141,11 @@ type Verb struct {
 const anyArgs = -1
 
 // IsUnsupported reports whether Muster rejects the subcommand.
-func (c *Verb) Refused() bool { return c.run == nil }
+func (c *Subcommand) IsUnsupported() bool { return c.run == nil }
 
 // Subcommands returns all subcommands of scontrol in the order in which abbreviations are matched.
-func Verbs() []Verb {
-	return []Verb{
+func Subcommands() []Subcommand {
+	return []Subcommand{
 		// Changes to jobs, nodes, partitions and reservations.
 		{Name: "create", minAbbrev: 2, minArgs: 1, maxArgs: anyArgs, run: scontrolCreate,
 			args: "SPECIFICATION", help: "create a reservation, a partition or nodes"},
@@ -256,7 +256,7 @@ func runSubcommand(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		fmt.Fprintf(in.Stderr, "too many arguments for keyword:%s\n", keyword)
 		return 1
 	}
-	if c.Refused() {
+	if c.IsUnsupported() {
 		fmt.Fprintf(in.Stderr, "scontrol: %s is not supported: %s\n", c.Name, c.Note)
 		return 1
 	}
@@ -265,8 +265,8 @@ func runSubcommand(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 
 // findSubcommand returns the subcommand with exactly that name or, failing that, the first one
 // that it abbreviates.
-func findSubcommand(keyword string) (Verb, bool) {
-	all := Verbs()
+func findSubcommand(keyword string) (Subcommand, bool) {
+	all := Subcommands()
 	for _, c := range all {
 		if strings.EqualFold(keyword, c.Name) {
 			return c, true
@@ -277,5 +277,5 @@ func findSubcommand(keyword string) (Verb, bool) {
 			return c, true
 		}
 	}
-	return Verb{}, false
+	return Subcommand{}, false
 }

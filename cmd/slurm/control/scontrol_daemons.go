@@ -67,7 +67,7 @@ func stepsToList(in *cli.Invocation, args []string) ([]api.NodeStep, error) {
 // reportNoSteps prints err, or the given message if err is nil, and returns exit code 1.
 func reportNoSteps(in *cli.Invocation, err error, text string) int {
 	if err != nil {
-		in.Errorf("%s", cli.CallText(err))
+		in.Errorf("%s", cli.ErrorText(err))
 	} else {
 		fmt.Fprintln(in.Stderr, text)
 	}
@@ -76,7 +76,7 @@ func reportNoSteps(in *cli.Invocation, err error, text string) int {
 
 // printListDocument prints a JSON or YAML document with a single list of the given name.
 func printListDocument(in *cli.Invocation, o *ScontrolOptions, name string, write func(*dataparser.Writer)) int {
-	return in.Document(o.yaml, "", nil, func(w *dataparser.Writer) { w.List(name, func() { write(w) }) })
+	return in.PrintDocument(o.yaml, "", nil, func(w *dataparser.Writer) { w.List(name, func() { write(w) }) })
 }
 
 func firstArg(args []string) string {
@@ -99,10 +99,10 @@ func showSlurmd(in *cli.Invocation, _ *ScontrolOptions, _ string) int {
 		err = in.Fetch(api.MethodNodes, &api.NodeQuery{Names: []string{node}}, &list)
 	}
 	if err != nil || len(list.Nodes) == 0 {
-		fmt.Fprintf(in.Stderr, "slurm_load_slurmd_status:%s\n", cli.CallText(err))
+		fmt.Fprintf(in.Stderr, "slurm_load_slurmd_status:%s\n", cli.ErrorText(err))
 		return 1
 	}
-	in.Stdout.Write(format.AppendDaemon(nil, in.Context(list.Now, list.Cluster, false), &list.Nodes[0], steps))
+	in.Stdout.Write(format.AppendDaemon(nil, in.FormatContext(list.Now, list.Cluster, false), &list.Nodes[0], steps))
 	return 0
 }
 
@@ -147,7 +147,7 @@ func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, args []string) in
 			for _, s := range steps {
 				w.Map("", func() {
 					w.Int("job_id", int64(s.Job))
-					w.Text("step_id", slurm.StepName(s.Step))
+					w.String("step_id", slurm.StepName(s.Step))
 				})
 			}
 		})
@@ -162,10 +162,10 @@ func scontrolListSteps(in *cli.Invocation, o *ScontrolOptions, args []string) in
 // scontrolListPIDs lists the processes of all jobs, one job or one step on a node.
 func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	all := len(args) == 0 || strings.HasPrefix(args[0], "*")
-	var wanted slurm.JobName
+	var wanted slurm.JobSpec
 	if !all {
 		var err error
-		if wanted, err = slurm.ParseJobName(args[0]); err != nil {
+		if wanted, err = slurm.ParseJobSpec(args[0]); err != nil {
 			fmt.Fprintf(in.Stderr, "\"%s\" does not look like a jobid\n", args[0])
 			return 1
 		}
@@ -206,7 +206,7 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, args []string) int
 		for _, p := range s.Processes {
 			local, global := "-", "-"
 			if p.IsTask {
-				local = strconv.Itoa(int(p.Local))
+				local = strconv.Itoa(int(p.LocalRank))
 				global = strconv.Itoa(int(p.Rank))
 			}
 			fmt.Fprintf(in.Stdout, "%-8d %-8d %-8s %-7s %-8s \n", p.PID, s.Job, slurm.StepName(s.Step), local, global)
@@ -220,10 +220,10 @@ func writeProcesses(w *dataparser.Writer, steps []api.NodeStep) {
 		for _, p := range s.Processes {
 			w.Map("", func() {
 				w.Number("global_task_id", p.IsTask, false, int64(p.Rank))
-				w.Number("local_task_id", p.IsTask, false, int64(p.Local))
+				w.Number("local_task_id", p.IsTask, false, int64(p.LocalRank))
 				w.Int("job_id", int64(s.Job))
 				w.Int("pid", int64(p.PID))
-				w.Text("step_id", slurm.StepName(s.Step))
+				w.String("step_id", slurm.StepName(s.Step))
 			})
 		}
 	}
@@ -310,7 +310,7 @@ func scontrolTakeover(in *cli.Invocation, _ *ScontrolOptions, args []string) int
 	}
 	requested := index
 	var reply api.PingReply
-	if code := in.Ask("slurm_takeover", api.MethodPing, &api.NameQuery{}, &reply); code != 0 {
+	if code := in.FetchOrReport("slurm_takeover", api.MethodPing, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
 	for _, c := range reply.Controllers {

@@ -29,7 +29,7 @@ func scontrolDebugFlags(in *cli.Invocation, _ *ScontrolOptions, args []string) i
 			fmt.Fprintf(in.Stderr, "invalid debug flag: %s\nUsage: setdebugflags {+|-}NAME [{+|-}NAME] [nodes=<NODES>]\n", w)
 			return 1
 		}
-		for _, name := range cli.Words(w[1:]) {
+		for _, name := range cli.SplitList(w[1:]) {
 			if !slices.Contains(debugFlags(), strings.ToLower(name)) {
 				in.Errorf("Invalid DebugFlag: %s", name)
 				fmt.Fprintf(in.Stderr, "invalid debug flag: %s\n", w)

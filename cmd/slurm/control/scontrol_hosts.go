@@ -88,7 +88,7 @@ func showAliases(in *cli.Invocation, host string) int {
 		host, _ = os.Hostname()
 	}
 	var list api.NodeList
-	if code := in.Ask("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
 		return code
 	}
 	var names []string
@@ -109,7 +109,7 @@ func scontrolAddresses(in *cli.Invocation, _ *ScontrolOptions, args []string) in
 		return 1
 	}
 	var list api.NodeList
-	if code := in.Ask("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{}, &list); code != 0 {
 		return code
 	}
 	code := 0
@@ -149,9 +149,9 @@ func scontrolErrorText(in *cli.Invocation, _ *ScontrolOptions, args []string) in
 // scontrolHelp prints the options and subcommands of scontrol and the entities of "scontrol show".
 func scontrolHelp(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
 	commands := cli.HelpSection{Title: "Commands"}
-	for _, c := range Verbs() {
+	for _, c := range Subcommands() {
 		entry := cli.HelpEntry{Term: strings.TrimSpace(c.Name + " " + c.args), Description: c.help}
-		if c.Refused() {
+		if c.IsUnsupported() {
 			entry.Description = "not supported: " + c.Note
 		}
 		commands.Entries = append(commands.Entries, entry)
@@ -160,9 +160,9 @@ func scontrolHelp(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
 
 	entities := cli.HelpSection{Title: "Entities for show"}
 	for _, e := range Entities() {
-		entry := cli.HelpEntry{Term: strings.TrimSpace(e.Name + " " + e.args), Description: cmp.Or(e.help, e.Why)}
+		entry := cli.HelpEntry{Term: strings.TrimSpace(e.Name + " " + e.args), Description: cmp.Or(e.help, e.Note)}
 		if e.Show == nil {
-			entry.Description = "not supported: " + e.Why
+			entry.Description = "not supported: " + e.Note
 		}
 		entities.Entries = append(entities.Entries, entry)
 	}

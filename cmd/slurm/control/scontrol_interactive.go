@@ -8,7 +8,7 @@ import (
 
 // runScontrolInteractive runs scontrol's interactive mode.
 func runScontrolInteractive(in *cli.Invocation, o *ScontrolOptions) int {
-	return in.Dialogue(func(args []string) int { return runScontrolLine(in, o, args) })
+	return in.RunInteractive(func(args []string) int { return runScontrolLine(in, o, args) })
 }
 
 // applyKeyword applies a command line that only sets an option, such as "details", and reports
@@ -16,7 +16,7 @@ func runScontrolInteractive(in *cli.Invocation, o *ScontrolOptions) int {
 func (o *ScontrolOptions) applyKeyword(args []string) bool {
 	switch w := strings.ToLower(args[0]); {
 	case w == "cluster" && len(args) <= 2: // without a name, select the local cluster again
-		o.clusters.SetClusters(strings.Join(args[1:], ""))
+		o.clusters.Set(strings.Join(args[1:], ""))
 	case len(args) > 1:
 		return false
 	case w == "all", w == "details", w == "oneliner", w == "quiet":

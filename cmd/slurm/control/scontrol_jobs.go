@@ -51,7 +51,7 @@ func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) in
 		}
 		code := reportFailures(in, o, &reply)
 		if code != 0 && isHoldOrRelease(name) && !o.quiet {
-			if last := reply.Failures[len(reply.Failures)-1]; !last.Listed {
+			if last := reply.Failures[len(reply.Failures)-1]; !last.PerTask {
 				fmt.Fprintf(in.Stderr, "slurm_suspend error:%s\n", last.Text)
 			}
 		}
@@ -118,7 +118,7 @@ func sendChangeWithPrefix(in *cli.Invocation, prefix, method string, request mes
 		return 1
 	}
 	defer client.Close()
-	if _, err := client.Ask(method, request, reply); err != nil {
+	if _, err := client.Invoke(method, request, reply); err != nil {
 		var e *api.Error
 		if !errors.As(err, &e) {
 			in.Errorf("%v", err)
@@ -149,9 +149,9 @@ func reportFailures(in *cli.Invocation, o *ScontrolOptions, reply *api.ChangeRep
 	if !o.quiet {
 		for _, f := range reply.Failures {
 			switch {
-			case f.Own:
+			case f.UsageError:
 				in.Errorf("%s", f.Text)
-			case f.Listed:
+			case f.PerTask:
 				fmt.Fprintf(in.Stderr, "%s: %s\n", f.Target, f.Text)
 			case f.Target == "":
 				fmt.Fprintln(in.Stderr, f.Text)
@@ -171,7 +171,7 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 		fmt.Fprintf(in.Stderr, "Invalid job_id %s", args[0]) // no newline, as in Slurm
 		return 1
 	}
-	name, err := slurm.ParseJobName(ids[0])
+	name, err := slurm.ParseJobSpec(ids[0])
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
@@ -183,7 +183,7 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 	}
 	defer client.Close()
 	var found api.WaitReply
-	if _, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: name.ID, Start: true}, &found); err != nil {
+	if _, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: name.ID, Start: true}, &found); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -217,11 +217,11 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	var reply api.ScriptReply
 	client, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurm_job_batch_script", err)
+		return in.ReportRPCError("slurm_job_batch_script", err)
 	}
 	defer client.Close()
 	if err := cli.Read(client, api.MethodScript, &api.ScriptRequest{Job: refs[0]}, &reply); err != nil {
-		fmt.Fprintf(in.Stderr, "job script retrieval failed: %s\n", cli.CallText(err))
+		fmt.Fprintf(in.Stderr, "job script retrieval failed: %s\n", cli.ErrorText(err))
 		return 0 // as in Slurm
 	}
 	file := fmt.Sprintf("slurm-%s.sh", args[1])
@@ -236,7 +236,7 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		return 0
 	}
 	if err := os.WriteFile(file, reply.Data, 0o666); err != nil {
-		fmt.Fprintf(in.Stderr, "failed to open file `%s`: %s\n", file, steps.ReasonOf(err))
+		fmt.Fprintf(in.Stderr, "failed to open file `%s`: %s\n", file, steps.Strerror(err))
 		return 1
 	}
 	fmt.Fprintf(in.Stdout, "batch script for job %s written to %s\n", args[1], file)

@@ -13,10 +13,10 @@ import (
 // scontrolReconfigure applies this host's cluster.toml. The controller rejects a configuration
 // that running jobs do not fit into; "muster conf apply" can force it.
 func scontrolReconfigure(in *cli.Invocation, _ *ScontrolOptions, _ []string) int {
-	path := cmp.Or(os.Getenv(api.ConfVariable), api.DefaultConf)
+	path := cmp.Or(os.Getenv(api.ConfEnv), api.DefaultConf)
 	text, err := os.ReadFile(path)
 	if err != nil {
-		hint := "run this on a host that has cluster.toml, or set its path in " + api.ConfVariable
+		hint := "run this on a host that has cluster.toml, or set its path in " + api.ConfEnv
 		if errors.Is(err, os.ErrPermission) {
 			hint = "run this as a user who may read the file"
 		}

@@ -37,11 +37,11 @@ func writeResizeScripts(in *cli.Invocation, id string) int {
 	}
 	client, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurm_allocation_lookup", err)
+		return in.ReportRPCError("slurm_allocation_lookup", err)
 	}
 	defer client.Close()
-	r, err := (&steps.StepCommand{In: in, Client: client}).LookUpRef(refs[0])
-	if err != nil || !r.State.Active() {
+	r, err := (&steps.StepCommand{In: in, Client: client}).LookupAllocationByRef(refs[0])
+	if err != nil || !r.State.IsActive() {
 		return 0 // a pending job has no variables yet
 	}
 	a := &steps.Allocation{ID: r.ID, Record: r, Components: []*api.JobRecord{r}}
@@ -66,7 +66,7 @@ func writeResizeScripts(in *cli.Invocation, id string) int {
 	name := fmt.Sprintf("slurm_job_%d_resize", r.ID)
 	for suffix, text := range map[string]string{".sh": sh.String(), ".csh": csh.String()} {
 		if err := os.WriteFile(name+suffix, []byte(text), 0o700); err != nil {
-			fmt.Fprintf(in.Stderr, "Could not create file %s: %s\n", name+suffix, steps.ReasonOf(err))
+			fmt.Fprintf(in.Stderr, "Could not create file %s: %s\n", name+suffix, steps.Strerror(err))
 			return 1
 		}
 	}

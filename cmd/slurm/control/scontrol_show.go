@@ -22,7 +22,7 @@ type Entity struct {
 
 	args string // synopsis of the arguments, for --help
 	help string // description, for --help; Note is shown if it is empty
-	Why  string // how it differs from Slurm or, if unsupported, what to do instead
+	Note string // how it differs from Slurm or, if unsupported, what to do instead
 }
 
 // Entities returns all entities of "scontrol show" in the order in which abbreviations are
@@ -41,14 +41,14 @@ func Entities() []Entity {
 			args: "[HOST]", help: "the node names of a host"},
 		{Name: "assoc_mgr", minAbbrev: 2, Show: showAssocMgrUnfiltered,
 			args: "[users=|accounts=|qos=|flags=...]", help: "current limits and usage of users, associations and QOS"},
-		{Name: "bbstat", minAbbrev: 3, Show: printNothing, Why: noBuffers},
-		{Name: "burstbuffer", minAbbrev: 2, Show: printNothing, Why: noBuffers},
+		{Name: "bbstat", minAbbrev: 3, Show: printNothing, Note: noBuffers},
+		{Name: "burstbuffer", minAbbrev: 2, Show: printNothing, Note: noBuffers},
 		{Name: "config", minAbbrev: 1, Show: func(in *cli.Invocation, o *ScontrolOptions, _ string) int { return showConfig(in, o) },
 			help: "the configuration, under Slurm's parameter names"},
 		{Name: "daemons", minAbbrev: 1, Show: printText("slurmctld slurmd"),
 			help: "the names of Slurm's daemons"},
-		{Name: "dwstat", minAbbrev: 2, Show: printNothing, Why: noBuffers},
-		{Name: "federation", minAbbrev: 1, Show: printNothing, Why: "prints nothing: there is no federation"},
+		{Name: "dwstat", minAbbrev: 2, Show: printNothing, Note: noBuffers},
+		{Name: "federation", minAbbrev: 1, Show: printNothing, Note: "prints nothing: there is no federation"},
 		{Name: "hostnames", minAbbrev: 5, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showHostnames(in, id) },
 			args: "[HOSTLIST]", help: "one host name per line (default: the current job's nodes)"},
 		{Name: "hostlistsorted", minAbbrev: 9, Show: func(in *cli.Invocation, _ *ScontrolOptions, id string) int { return showHostlist(in, id, true) },
@@ -66,13 +66,13 @@ func Entities() []Entity {
 		{Name: "reservations", minAbbrev: 1, Show: showReservations,
 			args: "[NAMES]", help: "details of reservations"},
 		{Name: "slurmd", minAbbrev: 2, Show: showSlurmd,
-			help: "the status of this host's node daemon", Why: "omits the daemon's process ID, log file and log level"},
+			help: "the status of this host's node daemon", Note: "omits the daemon's process ID, log file and log level"},
 		{Name: "steps", minAbbrev: 2, Show: showSteps,
 			args: "[JOB[.STEP]]", help: "details of running steps"},
 		{Name: "topology", minAbbrev: 1, Show: printNothing, // show calls showTopology directly
 			args: "[NAME] [unit=NAME] [node=NODES]", help: "the switches or blocks of the network",
-			Why: "LinkSpeed is always 1, and aggregated blocks are listed if cluster.toml sets block_sizes"},
-		{Name: "topoconf", minAbbrev: 5, Why: "the topology is part of cluster.toml, which muster conf history prints"},
+			Note: "LinkSpeed is always 1, and aggregated blocks are listed if cluster.toml sets block_sizes"},
+		{Name: "topoconf", minAbbrev: 5, Note: "the topology is part of cluster.toml, which muster conf history prints"},
 	}
 }
 
@@ -115,7 +115,7 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		fmt.Fprintf(in.Stderr, "invalid entity:%s for keyword:show\n", args[0])
 		return 1
 	case e.Show == nil:
-		fmt.Fprintf(in.Stderr, "scontrol: show %s is not supported: %s\n", e.Name, e.Why)
+		fmt.Fprintf(in.Stderr, "scontrol: show %s is not supported: %s\n", e.Name, e.Note)
 		return 1
 	}
 	return e.Show(in, o, id)
@@ -124,7 +124,7 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 // showJobs implements "scontrol show job".
 func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	q := &api.JobQuery{Fields: api.JobAll &^ api.JobSteps, AnyState: true}
-	for _, w := range cli.SplitRefs(id) {
+	for _, w := range cli.SplitJobIDs(id) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {
 			fmt.Fprintln(in.Stderr, "scontrol_print_job error: Invalid job id specified")
@@ -137,12 +137,12 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		if o.quiet {
 			return 1
 		}
-		return in.LoadFailed("slurm_load_jobs", err)
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
 	if o.json || o.yaml {
 		return writeJobs(in, o.yaml, &list)
 	}
-	in.ShownLength(list.Jobs)
+	in.ApplyBitstrLen(list.Jobs)
 	if len(list.Jobs) == 0 {
 		if id != "" {
 			fmt.Fprintf(in.Stderr, "Job %s not found\n", id)
@@ -151,7 +151,7 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		fmt.Fprintln(in.Stdout, "No jobs in the system")
 		return 0
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	for i := range list.Jobs {
 		in.Stdout.Write(format.AppendJob(nil, x, &list.Jobs[i], o.oneliner, o.details))
 	}
@@ -169,13 +169,13 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		}
 	}
 	var list api.NodeList
-	if code := in.Ask("slurm_load_node", api.MethodNodes, &api.NodeQuery{Names: names, WithUse: true}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_node", api.MethodNodes, &api.NodeQuery{Names: names, WithUsage: true}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
 		return writeNodes(in, o.yaml, &list)
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	have := map[string]bool{}
 	for i := range list.Nodes {
 		n := &list.Nodes[i]
@@ -204,10 +204,10 @@ func reportNotFound(in *cli.Invocation, kind string, names []string, found map[s
 // showPartitions implements "scontrol show partition".
 func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.PartitionList
-	if code := in.Ask("slurm_load_partitions", api.MethodPartitions, &api.PartitionQuery{Names: cli.Words(id)}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_partitions", api.MethodPartitions, &api.PartitionQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
-	x := in.Context(job.TimeOf(in.Now()), list.Cluster, false)
+	x := in.FormatContext(job.NewTime(in.Now()), list.Cluster, false)
 	if o.json || o.yaml {
 		return writePartitions(in, o.yaml, x, &list)
 	}
@@ -220,19 +220,19 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		found[p.Name] = true
 		in.Stdout.Write(format.AppendPartition(nil, x, p, o.oneliner))
 	}
-	return reportNotFound(in, "Partition", cli.Words(id), found)
+	return reportNotFound(in, "Partition", cli.SplitList(id), found)
 }
 
 // showReservations implements "scontrol show reservation".
 func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.ReservationList
-	if code := in.Ask("slurm_load_reservations", api.MethodReservations, &api.NameQuery{Names: cli.Words(id)}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_reservations", api.MethodReservations, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
 		return writeReservations(in, o.yaml, &list)
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	found := map[string]bool{}
 	for i := range list.Reservations {
 		found[list.Reservations[i].Name] = true
@@ -241,13 +241,13 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if id == "" && len(list.Reservations) == 0 {
 		fmt.Fprintln(in.Stdout, "No reservations in the system")
 	}
-	return reportNotFound(in, "Reservation", cli.Words(id), found)
+	return reportNotFound(in, "Reservation", cli.SplitList(id), found)
 }
 
 // showLicenses implements "scontrol show licenses".
 func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	var list api.LicenseList
-	if code := in.Ask("slurm_load_licenses", api.MethodLicenses, &api.NameQuery{Names: cli.Words(id)}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_licenses", api.MethodLicenses, &api.NameQuery{Names: cli.SplitList(id)}, &list); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
@@ -261,7 +261,7 @@ func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if id == "" && len(list.Licenses) == 0 {
 		fmt.Fprintln(in.Stdout, "No licenses configured in Slurm.")
 	}
-	for _, n := range cli.Words(id) {
+	for _, n := range cli.SplitList(id) {
 		if !found[n] {
 			in.Errorf("query \"%s\" matched zero licenses.", n)
 			return 1
@@ -273,13 +273,13 @@ func showLicenses(in *cli.Invocation, o *ScontrolOptions, id string) int {
 // showConfig implements "scontrol show config".
 func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	var reply api.ConfigReply
-	if code := in.Ask("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
+	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
 	if o.json || o.yaml {
 		return writeConfig(in, o.yaml, &reply)
 	}
-	in.Stdout.Write(format.AppendConfig(nil, in.Context(reply.Now, reply.Cluster, false), &reply))
+	in.Stdout.Write(format.AppendConfig(nil, in.FormatContext(reply.Now, reply.Cluster, false), &reply))
 	return Ping(in, &ScontrolOptions{}, "Slurmctld")
 }
 
@@ -300,14 +300,14 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	}
 	var list api.JobList
 	if err := in.Fetch(api.MethodJobs, q, &list); err != nil {
-		in.Errorf("scontrol_print_step: slurm_get_job_steps(%s) failed: %s", id, cli.CallText(err))
+		in.Errorf("scontrol_print_step: slurm_get_job_steps(%s) failed: %s", id, cli.ErrorText(err))
 		return 1
 	}
 	wanted := func(s *job.Step) bool { return !named || s.ID == step }
 	if o.json || o.yaml {
-		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, &list, wanted) })
+		return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteSteps(w, &list, wanted) })
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	shown := 0
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
@@ -335,7 +335,7 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
-		_, err = c.Ask(api.MethodPing, &api.NameQuery{}, &reply)
+		_, err = c.Invoke(api.MethodPing, &api.NameQuery{}, &reply)
 	}
 	if o.json || o.yaml {
 		return writePing(in, o.yaml, &reply, in.Now().Sub(start), err)
@@ -372,14 +372,14 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 // showCompleting lists the jobs in state COMPLETING.
 func showCompleting(in *cli.Invocation) int {
 	var list api.JobList
-	if code := in.Ask("slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
+	if code := in.FetchOrReport("slurm_load_jobs", api.MethodJobs, &api.JobQuery{Flags: job.Completing}, &list); code != 0 {
 		return code
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		fmt.Fprintf(in.Stdout, "JobId=%d EndTime=%s CompletingTime=%s Nodes(COMPLETING)=%s \n",
-			r.ID, x.Times.Append(nil, r.Times.End, "Unknown"), slurm.AppendSpan(nil, list.Now.Unix()-r.Times.End.Unix()), r.Nodes)
+			r.ID, x.Times.Append(nil, r.Times.End, "Unknown"), slurm.AppendDuration(nil, list.Now.Unix()-r.Times.End.Unix()), r.Nodes)
 	}
 	return 0
 }

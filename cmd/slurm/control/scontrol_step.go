@@ -46,5 +46,5 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 		fmt.Fprintln(in.Stderr, "No changes specified")
 		return 1
 	}
-	return sendChange(in, o, api.MethodLimit, &request, &api.ChangeReply{})
+	return sendChange(in, o, api.MethodStepLimit, &request, &api.ChangeReply{})
 }

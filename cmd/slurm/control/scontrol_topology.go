@@ -43,7 +43,7 @@ func parseTopologyFilter(args []string) (f topologyFilter, err error) {
 
 // matches reports whether a switch or block passes the filter. It must contain all the given
 // nodes.
-func (f *topologyFilter) matches(u *api.NetworkUnit) bool {
+func (f *topologyFilter) matches(u *api.TopologyUnit) bool {
 	if u.Topology != f.topology || f.unit != "" && u.Name != f.unit {
 		return false
 	}
@@ -53,7 +53,7 @@ func (f *topologyFilter) matches(u *api.NetworkUnit) bool {
 
 // formatUnit returns the output line for a switch or block. index is its position within its
 // topology.
-func formatUnit(u *api.NetworkUnit, index int) string {
+func formatUnit(u *api.TopologyUnit, index int) string {
 	if u.Block {
 		kind := "BlockName"
 		if u.Level > 0 {
@@ -76,19 +76,19 @@ func showTopology(in *cli.Invocation, args []string) int {
 		return 1
 	}
 	var list api.PartitionList
-	if code := in.Ask("slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Network: true}, &list); code != 0 || len(list.Network) == 0 {
+	if code := in.FetchOrReport("slurm_load_topo", api.MethodPartitions, &api.PartitionQuery{Topology: true}, &list); code != 0 || len(list.Topology) == 0 {
 		return code
 	}
 	if filter.topology == "" {
-		filter.topology = list.Network[0].Topology
-		if slices.ContainsFunc(list.Network, func(u api.NetworkUnit) bool { return u.Topology == "default" }) {
+		filter.topology = list.Topology[0].Topology
+		if slices.ContainsFunc(list.Topology, func(u api.TopologyUnit) bool { return u.Topology == "default" }) {
 			filter.topology = "default" // the name of an unnamed topology in cluster.toml
 		}
 	}
 	found := false
 	index := -1
-	for i := range list.Network {
-		u := &list.Network[i]
+	for i := range list.Topology {
+		u := &list.Topology[i]
 		if u.Topology == filter.topology {
 			index++
 		}

@@ -8,7 +8,7 @@ import (
 
 // The expected lines follow the format in scontrol(1).
 func TestShowTopology_Lines(t *testing.T) {
-	units := []api.NetworkUnit{
+	units := []api.TopologyUnit{
 		{Topology: "default", Name: "s1", Nodes: "n[1-2]"}, {Topology: "default", Name: "top", Level: 1, Nodes: "n[1-4]", Switches: "s[1-2]"},
 		{Topology: "racks", Name: "b1", Block: true, Nodes: "n[1-2]", Size: 2},
 		{Topology: "racks", Name: "b[1-2]", Block: true, Level: 1, Nodes: "n[1-4]", Size: 4},

@@ -39,9 +39,9 @@ func updateMethod(e slurm.Entity) string {
 	case slurm.UpdateNode:
 		return api.MethodUpdateNode
 	case slurm.UpdatePartition:
-		return api.MethodUpdatePart
+		return api.MethodUpdatePartition
 	case slurm.UpdateReservation:
-		return api.MethodUpdateResv
+		return api.MethodUpdateReservation
 	}
 	return api.MethodUpdateJob
 }
@@ -333,7 +333,7 @@ func reportUnsupportedField(in *cli.Invocation, entity slurm.Entity, p api.Pair,
 	default:
 		fmt.Fprintf(in.Stderr, unsupported+"Request aborted\n", p.Name, p.Value)
 	}
-	if instead := slurm.InsteadOfField(entity, p.Name); instead != "" {
+	if instead := slurm.UnsupportedFieldHint(entity, p.Name); instead != "" {
 		fmt.Fprintf(in.Stderr, "scontrol: %s\n", instead)
 	}
 }
@@ -353,7 +353,7 @@ func checkUsersAndGroups(in *cli.Invocation, action string, p *api.Pair) bool {
 			p.Value = rest
 		}
 	}
-	for _, name := range cli.Words(p.Value) {
+	for _, name := range cli.SplitList(p.Value) {
 		name = strings.TrimLeft(name, "+-")
 		switch {
 		case name == "":
@@ -376,7 +376,7 @@ func resolveIDs(list, database string) string {
 	for i, w := range items {
 		name := strings.TrimLeft(w, "+-")
 		if _, err := strconv.ParseUint(name, 10, 32); err == nil {
-			items[i] = w[:len(w)-len(name)] + cli.NameOf(database, name)
+			items[i] = w[:len(w)-len(name)] + cli.LookupName(database, name)
 		}
 	}
 	return strings.Join(items, ",")

@@ -15,7 +15,7 @@ import (
 )
 
 // SdiagTimeLayout is the time layout in the output of sdiag.
-const SdiagTime = "Mon Jan 02 15:04:05 2006"
+const SdiagTimeLayout = "Mon Jan 02 15:04:05 2006"
 
 // SdiagFlags returns the options of sdiag(1).
 func SdiagFlags() []opt.Flag {
@@ -38,7 +38,7 @@ func SdiagFlags() []opt.Flag {
 
 // Sdiag implements sdiag(1), which shows the statistics of the controller that responds.
 func Sdiag(in *cli.Invocation) int {
-	given, _, ok, code := in.Options(SdiagFlags(), 1)
+	given, _, ok, code := in.ParseOptions(SdiagFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -55,7 +55,7 @@ func Sdiag(in *cli.Invocation) int {
 		case "version":
 			return cli.PrintVersion(in)
 		case "cluster", "clusters":
-			if code := in.OwnCluster(given[i].Value); code != 0 {
+			if code := in.VerifyClusters(given[i].Value); code != 0 {
 				return code
 			}
 		case "json", "yaml":
@@ -71,11 +71,11 @@ func Sdiag(in *cli.Invocation) int {
 		return resetStats(in)
 	}
 	var s api.StatsReply
-	if code := in.Ask("slurm_get_statistics", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
+	if code := in.FetchOrReport("slurm_get_statistics", api.MethodStats, &api.NameQuery{}, &s); code != 0 {
 		return code
 	}
 	if structured {
-		return in.Document(yaml, "", nil, func(w *dataparser.Writer) { dataparser.Stats(w, &s) })
+		return in.PrintDocument(yaml, "", nil, func(w *dataparser.Writer) { dataparser.WriteStats(w, &s) })
 	}
 	printStats(in, &s, order)
 	return 0
@@ -157,7 +157,7 @@ func printStats(in *cli.Invocation, s *api.StatsReply, order string) {
 
 // formatSdiagTime formats t as a date followed by Unix seconds in parentheses.
 func formatSdiagTime(in *cli.Invocation, t job.Time) string {
-	return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(SdiagTime), t.Unix())
+	return fmt.Sprintf("%s (%d)", time.Unix(t.Unix(), 0).In(in.Now().Location()).Format(SdiagTimeLayout), t.Unix())
 }
 
 // printCycles prints the scheduler statistics.

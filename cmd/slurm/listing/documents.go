@@ -30,37 +30,37 @@ func (o *squeueOptions) printDocument(in *cli.Invocation) int {
 		list.Grow(1, o.query.Fields)
 		return list, wire.Decode(chunks[i], list)
 	}
-	code = in.Document(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.Jobs(w, len(chunks), decodeChunk) })
+	code = in.PrintDocument(o.yaml, first.Cluster, nil, func(w *dataparser.Writer) { err = dataparser.WriteJobs(w, len(chunks), decodeChunk) })
 	if err != nil {
-		return in.LoadFailed("slurm_load_jobs", err)
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
 	return code
 }
 
 // printDocument prints the nodes as JSON or YAML, grouped like the lines of sinfo's default table.
 func (o *sinfoOptions) printDocument(in *cli.Invocation, list *api.NodeList) int {
-	t := format.Names("partition,available,time,statelong", format.NodeFields())
+	t := format.ParseNameFormat("partition,available,time,statelong", format.NodeFields())
 	lines := o.groupNodes(in, list, &t)
 	if bad, ok := format.SortGroups(lines, o.sort, o.byNode); !ok {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
 	}
-	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.NodeGroups(w, lines) })
+	return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteNodeGroups(w, lines) })
 }
 
 // printDocument prints accounting records as JSON or YAML.
 func (o *sacctOptions) printDocument(in *cli.Invocation, list *api.JobList) int {
-	return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
+	return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) {
 		names := map[uint32]string{}
 		w.UserName = func(uid uint32) string {
 			if _, ok := names[uid]; !ok {
 				names[uid] = strconv.FormatUint(uint64(uid), 10)
-				if a, err := cli.LookupAccount("", uid); err == nil {
+				if a, err := cli.LookupUser("", uid); err == nil {
 					names[uid] = a.Name
 				}
 			}
 			return names[uid]
 		}
-		dataparser.Accounting(w, list)
+		dataparser.WriteAccounting(w, list)
 	})
 }

@@ -32,7 +32,7 @@ const (
 
 // sacctOptions is the parsed command line of sacct.
 type sacctOptions struct {
-	clusters          cli.ClusterChoice
+	clusters          cli.ClusterSelection
 	filter            sacctFilter
 	query             api.AcctQuery
 	fields            string
@@ -60,7 +60,7 @@ func SacctFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "accounts", Short: 'A', Arg: required, ArgName: "LIST", Help: "show only jobs of these accounts"},
 		{Name: "allusers", Short: 'a', Help: "show the jobs of all users, not only your own"},
-		{Name: "allclusters", Short: 'L', Note: cli.OneCluster},
+		{Name: "allclusters", Short: 'L', Note: cli.NoteSingleCluster},
 		{Name: "allocations", Short: 'X', Help: "show only jobs, not their steps"},
 		{Short: 't', Help: "same as --allocations"},
 		{Name: "array", Help: "show each pending array task on its own line"},
@@ -69,16 +69,16 @@ func SacctFlags() []opt.Flag {
 		{Name: "brief", Short: 'b', Help: "show only job ID, state and exit code"},
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
-		{Name: "completion", Short: 'c', Refuse: "there is only one job history; omit the option"},
+		{Name: "completion", Short: 'c', Unsupported: "there is only one job history; omit the option"},
 		{Name: "constraints", Short: 'C', Arg: required, ArgName: "LIST", Help: "show only jobs that requested one of these constraints"},
 		{Name: "delimiter", Arg: required, ArgName: "STRING", Help: "field separator for --parsable and --parsable2 (default |)"},
 		{Name: "duplicates", Short: 'D', Help: "show every record of a requeued or resized job, not only the last"},
 		{Name: "endtime", Short: 'E', Arg: required, ArgName: "TIME", Help: "end of the time window (default: now)"},
 		{Name: "env-vars", Help: "print the environment of the batch jobs given with --jobs"},
 		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
-		{Name: "federation", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "fields", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "same as --format"},
-		{Name: "file", Short: 'f', Arg: required, ArgName: "FILE", Refuse: "there is no job completion file; omit the option"},
+		{Name: "file", Short: 'f', Arg: required, ArgName: "FILE", Unsupported: "there is no job completion file; omit the option"},
 		{Name: "flags", Short: 'F', Arg: required, ArgName: "LIST", Help: "show only jobs with one of these scheduling flags", Note: "one scheduler starts all jobs, so every started job has SchedMain and StartReceived"},
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[%WIDTH]"},
 		{Name: "gid", Short: 'g', Arg: required, ArgName: "LIST", Help: "same as --group"},
@@ -90,7 +90,7 @@ func SacctFlags() []opt.Flag {
 		{Name: "helpstate", Help: "list the states for --state"},
 		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "show only these jobs or steps"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show many more fields, including resource usage"},
 		{Name: "name", Arg: required, ArgName: "LIST", Help: "show only jobs with these names"},
 		{Name: "ncpus", Short: 'I', Arg: required, ArgName: "MIN[-MAX]", Help: "show only jobs with this many CPUs"},
@@ -123,11 +123,11 @@ func SacctFlags() []opt.Flag {
 
 // Sacct implements sacct(1), which lists finished, running and pending jobs from the job history.
 func Sacct(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SacctFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SacctFlags(), 1)
 	if !ok {
 		return code
 	}
-	o := &sacctOptions{unit: slurm.Exact, table: format.AcctTable{Delimiter: "|"}}
+	o := &sacctOptions{unit: slurm.AutoExact, table: format.AcctTable{Delimiter: "|"}}
 	o.query.Filter.Fields = api.JobAll &^ api.JobPlanned
 	for i := range given {
 		if code, stop := o.applyOption(in, &given[i]); stop {
@@ -157,7 +157,7 @@ func fatalf(in *cli.Invocation, format string, args ...any) (int, bool) {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code int, stop bool) {
 	if handled, code, stop := o.filter.applyOption(in, g); handled {
 		return code, stop
 	}
@@ -166,7 +166,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	f := &q.Filter
 	switch g.Flag.Name {
 	case "accounts":
-		f.Accounts = append(f.Accounts, cli.Words(v)...)
+		f.Accounts = append(f.Accounts, cli.SplitList(v)...)
 	case "allusers":
 		o.allUsers = true
 	case "allocations", "": // -t is an old alias
@@ -174,7 +174,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "array":
 		o.arrays = true
 	case "cluster", "clusters":
-		o.clusters.SetClusters(v)
+		o.clusters.Set(v)
 	case "batch-script":
 		o.script = true
 	case "env-vars":
@@ -195,7 +195,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "starttime":
 		o.start = v
 	case "gid", "group":
-		for _, w := range cli.Words(v) {
+		for _, w := range cli.SplitList(v) {
 			if !cli.GroupExists(w) {
 				return failf(in, "Invalid group id: %s", w)
 			}
@@ -210,13 +210,13 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 		o.json = g.Flag.Name == "json"
 		o.yaml = g.Flag.Name == "yaml"
 	case "name":
-		f.Names = append(f.Names, cli.Words(v)...)
+		f.Names = append(f.Names, cli.SplitList(v)...)
 	case "ncpus":
 		return o.setRange(in, v, "cpu", &q.MinCPUs, &q.MaxCPUs)
 	case "nnodes":
 		return o.setRange(in, v, "node", &q.MinNodes, &q.MaxNodes)
 	case "noconvert":
-		o.unit = slurm.Keep
+		o.unit = slurm.KeepUnit
 	case "nodelist":
 		names, err := hostlist.Expand(v)
 		if err != nil {
@@ -230,9 +230,9 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "parsable2":
 		o.table.Parsable = format.DelimiterBetween
 	case "partition":
-		f.Partitions = append(f.Partitions, cli.Words(v)...)
+		f.Partitions = append(f.Partitions, cli.SplitList(v)...)
 	case "qos":
-		f.QOS = append(f.QOS, cli.Words(v)...)
+		f.QOS = append(f.QOS, cli.SplitList(v)...)
 	case "state":
 		return o.setStates(in, v)
 	case "uid", "user":
@@ -240,7 +240,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "units":
 		return o.setUnits(in, v)
 	case "wckeys":
-		q.WCKeys = append(q.WCKeys, cli.Words(v)...)
+		q.WCKeys = append(q.WCKeys, cli.SplitList(v)...)
 	case "verbose":
 		o.verbose = true
 	}
@@ -248,7 +248,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 }
 
 func (o *sacctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
-	for _, w := range cli.SplitRefs(list) {
+	for _, w := range cli.SplitJobIDs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil || refs[0].SLUID != 0 { // the job history is not indexed by SLUID
 			return fatalf(in, "Bad job/step specified: %s", w)
@@ -265,7 +265,7 @@ func (o *sacctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 
 func (o *sacctOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 	var set slurm.JobStates
-	for _, w := range cli.Words(list) {
+	for _, w := range cli.SplitList(list) {
 		if !set.Add(w) {
 			return fatalf(in, "unrecognized job state value '%s'", w)
 		}
@@ -287,7 +287,7 @@ func (o *sacctOptions) setUsers(list string) {
 		return
 	}
 	o.allUsers = false
-	for _, u := range cli.Words(list) {
+	for _, u := range cli.SplitList(list) {
 		if !cli.UserExists(u) {
 			o.unknownUsers = append(o.unknownUsers, u)
 		}
@@ -354,7 +354,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	}
 	now := in.Now()
 	midnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
-	q.From = job.TimeOf(midnight)
+	q.From = job.NewTime(midnight)
 	for _, t := range []struct {
 		text string
 		to   *job.Time
@@ -367,7 +367,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 			fmt.Fprintln(in.Stderr, err)
 			return 1, true
 		}
-		*t.to = job.TimeOf(at)
+		*t.to = job.NewTime(at)
 	}
 	o.filter.setJobs(q.Filter.Jobs)
 	hasJobs := len(q.Filter.Jobs) > 0
@@ -375,14 +375,14 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	case o.start == "" && hasJobs:
 		q.From = 0 // job IDs without a start time select the jobs' whole history
 	case o.start == "" && q.ByState:
-		q.From = job.TimeOf(now.Truncate(time.Second)) // states without a start time select the current state
+		q.From = job.NewTime(now.Truncate(time.Second)) // states without a start time select the current state
 	}
 	if o.end == "" && q.ByState && q.From != 0 {
 		q.To = q.From // states without an end time select the state at the start time
 	}
 	o.filter.windowStart = q.From
 	o.filter.windowEnd = q.To
-	second := job.TimeOf(now.Truncate(time.Second))
+	second := job.NewTime(now.Truncate(time.Second))
 	end := cmp.Or(q.To, second)
 	if end == q.From || end == second { // the end is exclusive, except in these two cases
 		end = end.Add(time.Second)
@@ -391,7 +391,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 		q.To = end
 	}
 	if end < q.From {
-		return failf(in, "Start time (%s) requested is after end time (%s).", cli.ISOTime(q.From, now), cli.ISOTime(end, now))
+		return failf(in, "Start time (%s) requested is after end time (%s).", cli.FormatISOTime(q.From, now), cli.FormatISOTime(end, now))
 	}
 	if o.verbose {
 		o.printWindow(in, q.From, end)
@@ -414,7 +414,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 			fields = sacctDefault
 		}
 	}
-	columns, err := format.AcctColumns(fields)
+	columns, err := format.ParseAcctColumns(fields)
 	if err != nil {
 		return failf(in, "%v", err)
 	}
@@ -431,8 +431,8 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 	if o.json || o.yaml {
 		return o.printDocument(in, list)
 	}
-	in.ShownLength(list.Jobs)
-	x := in.Context(list.Now, list.Cluster, false)
+	in.ApplyBitstrLen(list.Jobs)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	x.Unit = o.unit
 	x.Expand = o.filter.expandPaths
 	if o.filter.truncate {
@@ -441,7 +441,7 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 	}
 	var buf []byte
 	if !o.noHeader {
-		buf = o.table.AppendHead(buf)
+		buf = o.table.AppendHeader(buf)
 	}
 	jobs := make([]*api.JobRecord, len(list.Jobs))
 	for i := range list.Jobs {
@@ -468,7 +468,7 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 	c, err := in.Connect()
 	if err != nil {
-		return nil, in.LoadFailed("slurmdb_jobs_get", err)
+		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
 	if code := o.checkUnknownUsers(in); code != 0 {
@@ -479,7 +479,7 @@ func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 	}
 	list := &api.JobList{}
 	if err := cli.Read(c, api.MethodAccounting, &o.query, list); err != nil {
-		return nil, in.LoadFailed("slurmdb_jobs_get", err)
+		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
@@ -539,7 +539,7 @@ func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 func matchesJob(ref *api.JobRef, r *api.JobRecord) bool {
 	switch {
 	case ref.HasTask:
-		return r.Array.JobID == ref.ID && r.Array.Task == ref.Task && r.Array.Waiting == ""
+		return r.Array.JobID == ref.ID && r.Array.Task == ref.Task && r.Array.Pending == ""
 	case ref.HasHet:
 		return r.Het.Leader == ref.ID && r.Het.Offset == ref.Offset
 	}

@@ -23,9 +23,9 @@ type sacctFilter struct {
 	minLimit, maxLimit job.Minutes
 	hasMinLimit        bool
 	hasMaxLimit        bool
-	truncate           bool    // --truncate: clip times to the time window
-	expandPaths        bool    // --expand-patterns
-	wholeHet           job.Tri // --whole-hetjob: whether one component selects all
+	truncate           bool         // --truncate: clip times to the time window
+	expandPaths        bool         // --expand-patterns
+	wholeHet           job.TriState // --whole-hetjob: whether one component selects all
 	jobs               []api.JobRef
 	windowStart        job.Time
 	windowEnd          job.Time
@@ -33,14 +33,14 @@ type sacctFilter struct {
 
 // applyOption applies g if it is a filter option and reports that in handled. If stop is true, the
 // value was invalid and the command must exit with code.
-func (sf *sacctFilter) applyOption(in *cli.Invocation, g *opt.Given) (handled bool, code int, stop bool) {
+func (sf *sacctFilter) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (handled bool, code int, stop bool) {
 	switch g.Flag.Name {
 	case "constraints":
-		sf.constraints = append(sf.constraints, cli.Words(g.Value)...)
+		sf.constraints = append(sf.constraints, cli.SplitList(g.Value)...)
 	case "associations":
-		sf.associations = append(sf.associations, cli.Words(g.Value)...)
+		sf.associations = append(sf.associations, cli.SplitList(g.Value)...)
 	case "reason":
-		for _, w := range cli.Words(g.Value) {
+		for _, w := range cli.SplitList(g.Value) {
 			if !job.IsReason(w) {
 				code, stop = fatalf(in, "unrecognized job reason value '%s'", w)
 				return true, code, stop
@@ -48,7 +48,7 @@ func (sf *sacctFilter) applyOption(in *cli.Invocation, g *opt.Given) (handled bo
 			sf.reasons = append(sf.reasons, w)
 		}
 	case "flags":
-		for _, w := range cli.Words(g.Value) {
+		for _, w := range cli.SplitList(g.Value) {
 			if !slices.ContainsFunc(jobFlagNames(), func(f string) bool { return strings.EqualFold(f, w) }) {
 				code, stop = failf(in, "str_2_job_flags: Invalid job flag %s", w)
 				return true, code, stop
@@ -108,7 +108,7 @@ func (sf *sacctFilter) matches(r *api.JobRecord) bool {
 	hasLimitRange := sf.hasMinLimit && sf.hasMaxLimit
 	limit := r.Times.Limit
 	switch {
-	case len(sf.associations) > 0 && !slices.Contains(sf.associations, strconv.FormatInt(slurm.AssociationNumber(r.Account, r.Owner.User, ""), 10)):
+	case len(sf.associations) > 0 && !slices.Contains(sf.associations, strconv.FormatInt(slurm.AssociationID(r.Account, r.Owner.User, ""), 10)):
 		return false
 	case sf.flags != nil && !sf.matchesFlags(r):
 		return false
@@ -116,7 +116,7 @@ func (sf *sacctFilter) matches(r *api.JobRecord) bool {
 		return false
 	case hasLimitRange && (limit < sf.minLimit || limit > sf.maxLimit):
 		return false
-	case sf.constraints != nil && (r.Request == nil || !slices.Contains(sf.constraints, r.Request.Place.Constraint)):
+	case sf.constraints != nil && (r.Request == nil || !slices.Contains(sf.constraints, r.Request.Placement.Constraint)):
 		return false
 	case sf.reasons != nil && !slices.ContainsFunc(sf.reasons, func(w string) bool { return strings.EqualFold(w, format.AcctReason(r)) }):
 		return false

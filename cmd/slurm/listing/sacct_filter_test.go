@@ -17,7 +17,7 @@ func TestSacctFilter_Flags(t *testing.T) {
 		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
 	} {
 		var a sacctFilter
-		if handled, code, stop := a.applyOption(&cli.Invocation{}, &opt.Given{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
+		if handled, code, stop := a.applyOption(&cli.Invocation{}, &opt.ParsedFlag{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
 			t.Errorf("%s: handled %v, exit code %d", list, handled, code)
 		}
 		if got := [2]bool{a.matches(started), a.matches(pending)}; got != want {

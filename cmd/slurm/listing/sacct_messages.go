@@ -46,7 +46,7 @@ func (o *sacctOptions) checkUnknownUsers(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	col := cli.Column(t, "user")
+	col := cli.ColumnIndex(t, "user")
 	known := map[string]bool{}
 	for _, r := range t.Rows {
 		known[r.Values[col]] = true
@@ -69,7 +69,7 @@ func (o *sacctOptions) checkQOS(in *cli.Invocation) int {
 	if !ok {
 		return code
 	}
-	col := cli.Column(t, "name")
+	col := cli.ColumnIndex(t, "name")
 	var known []string
 	for _, r := range t.Rows {
 		known = append(known, r.Values[col])
@@ -101,7 +101,7 @@ func longStateName(word string) string {
 			return st.String()
 		}
 	}
-	return job.Word(0, s.Flags, false)
+	return job.StateName(0, s.Flags, false)
 }
 
 // printWindow prints the selected states and time window, for --verbose.
@@ -125,7 +125,7 @@ func (o *sacctOptions) printHelp(in *cli.Invocation) int {
 	case "help-fields", "helpformat":
 		in.Stdout.Write(format.AcctHelp())
 	case "helpreason":
-		printColumns(in, job.ReasonWords(), 2, 39)
+		printColumns(in, job.ReasonNames(), 2, 39)
 	case "helpstate":
 		var words []string
 		for s := job.Pending; s <= job.OutOfMemory; s++ {
@@ -166,7 +166,7 @@ func (o *sacctOptions) printScripts(in *cli.Invocation) int {
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurmdb_jobs_get", err)
+		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
 	for i := range list.Jobs {
@@ -179,7 +179,7 @@ func (o *sacctOptions) printScripts(in *cli.Invocation) int {
 			fmt.Fprintf(in.Stdout, "%s\n%s\n", title, strings.Repeat("-", 80))
 		}
 		var reply api.ScriptReply
-		_, err := c.Ask(api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
+		_, err := c.Invoke(api.MethodScript, &api.ScriptRequest{Job: api.JobRef{ID: r.ID}, Environment: o.envVars}, &reply)
 		switch {
 		case err != nil:
 			fmt.Fprintln(in.Stdout, "NONE")

@@ -20,7 +20,7 @@ func seffFlags() []opt.Flag {
 // Seff implements seff, which shows how much of its allocation a job used. The exit codes are
 // those of Slurm's contributed script: 1 for a usage error and 2 for an unknown job.
 func Seff(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(seffFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(seffFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -44,13 +44,13 @@ func Seff(in *cli.Invocation) int {
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurmdb_jobs_get", err)
+		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	defer c.Close()
 	query := &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll &^ api.JobPlanned, Jobs: refs}}
 	var list api.JobList
 	if err := cli.Read(c, api.MethodAccounting, query, &list); err != nil {
-		return in.LoadFailed("slurmdb_jobs_get", err)
+		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
 		if r := &list.Jobs[i]; matchesJob(&refs[0], r) {

@@ -27,7 +27,7 @@ const (
 
 // sinfoOptions is the parsed command line of sinfo.
 type sinfoOptions struct {
-	clusters          cli.ClusterChoice
+	clusters          cli.ClusterSelection
 	format, fieldList string
 	sort              string
 	nodes             []string
@@ -58,7 +58,7 @@ func SinfoFlags() []opt.Flag {
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
 		{Name: "dead", Short: 'd', Help: "show only nodes that are not responding"},
 		{Name: "exact", Short: 'e', Help: "group nodes only if their configurations are identical"},
-		{Name: "federation", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "Format", Short: 'O', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[:[.]WIDTH]"},
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%P %.6D %N\""},
 		{Name: "future", Short: 'F', Help: "include nodes in state FUTURE"},
@@ -70,7 +70,7 @@ func SinfoFlags() []opt.Flag {
 		{Name: "iterate", Short: 'i', Arg: required, ArgName: "SECONDS", Help: "repeat the listing at this interval"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "list-reasons", Short: 'R', Help: "show why nodes are down or drained"},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show more fields"},
 		{Name: "Node", Short: 'N', Help: "show one line per node and partition"},
 		{Name: "noconvert", Help: cli.HelpNoConvert},
@@ -83,7 +83,7 @@ func SinfoFlags() []opt.Flag {
 		{Name: "states", Short: 't', Arg: required, ArgName: "LIST", Help: "show only nodes in any of these states, or in all of them if joined by &"},
 		{Name: "summarize", Short: 's', Help: "show one line per partition, with node counts by state"},
 		{Name: "usage", Help: cli.HelpUsage},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -91,14 +91,14 @@ func SinfoFlags() []opt.Flag {
 
 // Sinfo implements sinfo(1), which lists partitions and nodes.
 func Sinfo(in *cli.Invocation) int {
-	given, _, ok, code := in.Options(SinfoFlags(), 1) // extra arguments are ignored, as in Slurm
+	given, _, ok, code := in.ParseOptions(SinfoFlags(), 1) // extra arguments are ignored, as in Slurm
 	if !ok {
 		return code
 	}
-	o := &sinfoOptions{sort: in.Env("SINFO_SORT"), partitions: cli.Words(in.Env("SINFO_PARTITION"))}
+	o := &sinfoOptions{sort: in.Env("SINFO_SORT"), partitions: cli.SplitList(in.Env("SINFO_PARTITION"))}
 	_, o.all = in.Getenv("SINFO_ALL")
 	_, o.future = in.Getenv("SINFO_FUTURE")
-	o.clusters.FromEnv(in)
+	o.clusters.SetFromEnv(in)
 	for i := range given {
 		if code, stop := o.applyOption(in, &given[i]); stop {
 			return code
@@ -121,7 +121,7 @@ func Sinfo(in *cli.Invocation) int {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code int, stop bool) {
 	v := g.Value
 	switch g.Flag.Name {
 	case "all":
@@ -170,7 +170,7 @@ func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "noheader":
 		o.noHeader = true
 	case "partition":
-		o.partitions = cli.Words(v)
+		o.partitions = cli.SplitList(v)
 		o.all = true
 	case "reservation":
 		o.reservations = true
@@ -181,7 +181,7 @@ func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, 
 	case "summarize":
 		o.summary = true
 	case "cluster", "clusters":
-		o.clusters.SetClusters(v)
+		o.clusters.Set(v)
 	}
 	return 0, false // --local, --federation and --verbose are ignored
 }
@@ -249,12 +249,12 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurm_load_partitions", err)
+		return in.ReportRPCError("slurm_load_partitions", err)
 	}
 	defer c.Close()
 	var list api.NodeList
-	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUse: true, WithFrag: o.showsGresFrag(in)}, &list); err != nil {
-		return in.LoadFailed("slurm_load_partitions", err)
+	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGresFrag(in)}, &list); err != nil {
+		return in.ReportRPCError("slurm_load_partitions", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
 		return 1
@@ -268,12 +268,12 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
 	}
-	x := in.Context(list.Now, list.Cluster, o.keepUnits)
+	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
 	o.fitColumnWidths(in, t, x, lines)
 	var buf []byte
 	if !o.noHeader {
-		o.clusters.Head(in, list.Cluster)
-		buf = t.AppendHead(buf)
+		o.clusters.PrintHeader(in, list.Cluster)
+		buf = t.AppendHeader(buf)
 	}
 	for _, g := range lines {
 		buf = t.AppendRow(buf, x, g)
@@ -293,9 +293,9 @@ func (o *sinfoOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup]
 	text, names := o.selectedFormat(in)
 	var t format.Table[format.NodeGroup]
 	if names {
-		t = format.Names(text, format.NodeFields())
+		t = format.ParseNameFormat(text, format.NodeFields())
 	} else {
-		t = format.Letters(text, format.NodeFields())
+		t = format.ParseLetterFormat(text, format.NodeFields())
 	}
 	for _, n := range t.Unknown {
 		if names {
@@ -359,7 +359,7 @@ func (o *sinfoOptions) fitColumnWidths(in *cli.Invocation, t *format.Table[forma
 		if !fitsContent {
 			continue
 		}
-		width := max(c.Width, len(c.Field.Head))
+		width := max(c.Width, len(c.Field.Header))
 		for _, g := range lines {
 			width = max(width, len(c.Field.Text(nil, x, g)))
 		}
@@ -371,18 +371,18 @@ func (o *sinfoOptions) fitColumnWidths(in *cli.Invocation, t *format.Table[forma
 func (o *sinfoOptions) listReservations(in *cli.Invocation) int {
 	c, err := in.Connect()
 	if err != nil {
-		return in.LoadFailed("slurm_load_reservations", err)
+		return in.ReportRPCError("slurm_load_reservations", err)
 	}
 	defer c.Close()
 	var list api.ReservationList
 	if err := cli.Read(c, api.MethodReservations, &api.NameQuery{}, &list); err != nil {
-		return in.LoadFailed("slurm_load_reservations", err)
+		return in.ReportRPCError("slurm_load_reservations", err)
 	}
 	if len(list.Reservations) == 0 {
 		fmt.Fprintln(in.Stdout, "No reservations in the system")
 		return 0
 	}
-	x := in.Context(list.Now, list.Cluster, false)
+	x := in.FormatContext(list.Now, list.Cluster, false)
 	in.Stdout.Write(format.AppendReservationTable(nil, x, list.Reservations, !o.noHeader))
 	return 0
 }

@@ -16,7 +16,7 @@ func TestSinfo_FutureNodes(t *testing.T) {
 	}
 	for _, future := range []bool{false, true} {
 		o := &sinfoOptions{byNode: true, future: future}
-		table := format.Letters("%N", format.NodeFields())
+		table := format.ParseLetterFormat("%N", format.NodeFields())
 		if n := len(o.groupNodes(&cli.Invocation{UID: 1000}, list, &table)); n != 1 && !future || n != 2 && future {
 			t.Errorf("future %v: %d lines", future, n)
 		}

@@ -17,15 +17,15 @@ import (
 )
 
 // PriorityColumn is one output column of sprio.
-type PrioColumn struct {
+type PriorityColumn struct {
 	Letter byte // format letter for -o
 	header string
 	field  string // field name in the controller's table
 }
 
 // PriorityColumns returns all columns of sprio.
-func PrioColumns() []PrioColumn {
-	return []PrioColumn{
+func PriorityColumns() []PriorityColumn {
+	return []PriorityColumn{
 		{'i', "JOBID", "jobid"}, {'r', "PARTITION", "partition"}, {'u', "USER", "user"}, {'o', "ACCOUNT", "account"}, {'Y', "PRIORITY", "priority"}, {'S', "SITE", "site"},
 		{'A', "AGE", "age"}, {'B', "ASSOC", "assoc"}, {'F', "FAIRSHARE", "fairshare"}, {'J', "JOBSIZE", "jobsize"}, {'P', "PARTITION", "partitionprio"}, {'n', "QOSNAME", "qosname"},
 		{'Q', "QOS", "qos"}, {'N', "NICE", "nice"}, {'a', "AGE", "nage"}, {'b', "ASSOC", "nassoc"}, {'f', "FAIRSHARE", "nfairshare"}, {'j', "JOBSIZE", "njobsize"},
@@ -35,8 +35,8 @@ func PrioColumns() []PrioColumn {
 }
 
 // value returns the column's text for row r, or "" if t lacks the field.
-func (c PrioColumn) value(t *api.Table, r api.TableRow) string {
-	col := cli.Column(t, c.field)
+func (c PriorityColumn) value(t *api.Table, r api.TableRow) string {
+	col := cli.ColumnIndex(t, c.field)
 	if col < 0 {
 		return ""
 	}
@@ -67,22 +67,22 @@ func SprioFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
-		{Name: "federation", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.15i %.10Y\""},
 		{Name: "help", Help: cli.HelpHelp},
 		{Name: "helpformat", Help: "list the letters for --format"},
 		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
 		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
 		{Name: "norm", Short: 'n', Help: "show normalized factors instead of weighted ones"},
 		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
-		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
 		{Name: "usage", Help: "same as --help"},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
 		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "weights", Short: 'w', Help: "show the configured weight of each factor instead of jobs"},
 	}
@@ -90,7 +90,7 @@ func SprioFlags() []opt.Flag {
 
 // sprioOptions is the parsed command line of sprio.
 type sprioOptions struct {
-	clusters                      cli.ClusterChoice
+	clusters                      cli.ClusterSelection
 	format, sort                  string
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
@@ -98,16 +98,16 @@ type sprioOptions struct {
 	help                          string // name of the help option given, if any
 }
 
-func (o *sprioOptions) applyOption(g *opt.Given) {
+func (o *sprioOptions) applyOption(g *opt.ParsedFlag) {
 	switch g.Flag.Name {
 	case "cluster", "clusters":
-		o.clusters.SetClusters(g.Value)
+		o.clusters.Set(g.Value)
 	case "format":
 		o.format = g.Value
 	case "help", "usage", "version", "helpformat":
 		o.help = g.Flag.Name
 	case "jobs":
-		o.jobs = cli.Words(g.Value)
+		o.jobs = cli.SplitList(g.Value)
 		o.jobsInNextArg = !g.HasValue
 	case "long":
 		o.long = true
@@ -116,11 +116,11 @@ func (o *sprioOptions) applyOption(g *opt.Given) {
 	case "norm":
 		o.norm = true
 	case "partition":
-		o.partitions = cli.Words(g.Value)
+		o.partitions = cli.SplitList(g.Value)
 	case "sort":
 		o.sort = g.Value
 	case "user", "users":
-		o.users = cli.Words(g.Value)
+		o.users = cli.SplitList(g.Value)
 	case "weights":
 		o.weights = true
 	}
@@ -128,17 +128,17 @@ func (o *sprioOptions) applyOption(g *opt.Given) {
 
 // Sprio implements sprio(1), which shows the factors that make up the priority of pending jobs.
 func Sprio(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SprioFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SprioFlags(), 1)
 	if !ok {
 		return code
 	}
 	o := &sprioOptions{format: in.Env("SPRIO_FORMAT"), sort: "i"}
-	o.clusters.FromEnv(in)
+	o.clusters.SetFromEnv(in)
 	for i := range given {
 		o.applyOption(&given[i])
 	}
 	if o.jobsInNextArg && len(rest) > 0 {
-		o.jobs = cli.Words(rest[0])
+		o.jobs = cli.SplitList(rest[0])
 		rest = rest[1:]
 	}
 	for _, u := range o.users {
@@ -164,7 +164,7 @@ func Sprio(in *cli.Invocation) int {
 			Flags:   SprioFlags(),
 		})
 	case "helpformat":
-		for _, c := range PrioColumns() {
+		for _, c := range PriorityColumns() {
 			fmt.Fprintf(in.Stdout, "%%%c ", c.Letter)
 		}
 		fmt.Fprintln(in.Stdout)
@@ -172,7 +172,7 @@ func Sprio(in *cli.Invocation) int {
 	case "version":
 		return cli.PrintVersion(in)
 	}
-	if code := o.clusters.Reach(in); code != 0 {
+	if code := o.clusters.Verify(in); code != 0 {
 		return code
 	}
 	return o.list(in)
@@ -212,9 +212,9 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 			fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
 			return 0
 		}
-		cli.KeepRows(t, "jobid", o.jobs)
-		cli.KeepRows(t, "user", resolveUserNames(o.users))
-		cli.KeepRows(t, "partition", o.partitions)
+		cli.FilterRows(t, "jobid", o.jobs)
+		cli.FilterRows(t, "user", resolveUserNames(o.users))
+		cli.FilterRows(t, "partition", o.partitions)
 		if bad, ok := sortPriorities(t, o.sort); !ok {
 			in.Errorf("Invalid sort specification: %c", bad)
 			return 1
@@ -241,13 +241,13 @@ func weightedFactorFormat(weights *api.Table, norm bool) string {
 	for _, f := range []struct{ field, plain, norm string }{
 		{"age", "A", "a"}, {"assoc", "B", "b"}, {"fairshare", "F", "f"}, {"jobsize", "J", "j"}, {"partitionprio", "P", "p"}, {"qos", "Q", "q"},
 	} {
-		col := cli.Column(weights, f.field)
+		col := cli.ColumnIndex(weights, f.field)
 		if len(weights.Rows) == 0 || col < 0 || weights.Rows[0].Values[col] == "0" {
 			continue
 		}
 		b.WriteString(map[bool]string{false: " %.10" + f.plain, true: " %10" + f.norm}[norm])
 	}
-	if col := cli.Column(weights, "tres"); len(weights.Rows) > 0 && col >= 0 && weights.Rows[0].Values[col] != "" {
+	if col := cli.ColumnIndex(weights, "tres"); len(weights.Rows) > 0 && col >= 0 && weights.Rows[0].Values[col] != "" {
 		b.WriteString(map[bool]string{false: " %.20T", true: " %20t"}[norm])
 	}
 	return b.String()
@@ -256,14 +256,14 @@ func weightedFactorFormat(weights *api.Table, norm bool) string {
 // sortPriorities sorts t by a comma-separated list of format letters, each with an optional + or -
 // prefix. For an unknown letter it returns that letter and false.
 func sortPriorities(t *api.Table, order string) (bad byte, ok bool) {
-	keys := cli.Words(order)
+	keys := cli.SplitList(order)
 	for i := len(keys) - 1; i >= 0; i-- { // stable sorts, from the least significant key to the most
 		key := strings.TrimLeft(keys[i], "+-")
-		col := slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return key == string(c.Letter) })
+		col := slices.IndexFunc(PriorityColumns(), func(c PriorityColumn) bool { return key == string(c.Letter) })
 		if col < 0 {
 			return (key + "?")[0], false
 		}
-		c := PrioColumns()[col]
+		c := PriorityColumns()[col]
 		descending := strings.HasPrefix(keys[i], "-")
 		slices.SortStableFunc(t.Rows, func(a, b api.TableRow) int {
 			n := compareValues(c.value(t, a), c.value(t, b))
@@ -300,7 +300,7 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 	type piece struct {
 		text  string // literal text before the column
 		width int    // negative means left-aligned
-		col   PrioColumn
+		col   PriorityColumn
 	}
 	var pieces []piece
 	tail := ""
@@ -324,7 +324,7 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		after = after[digits:]
 		index := -1
 		if after != "" {
-			index = slices.IndexFunc(PrioColumns(), func(c PrioColumn) bool { return c.Letter == after[0] })
+			index = slices.IndexFunc(PriorityColumns(), func(c PriorityColumn) bool { return c.Letter == after[0] })
 		}
 		if index < 0 { // skip the unknown letter, as Slurm does
 			in.Errorf("Invalid job format specification: %.1s", after)
@@ -335,11 +335,11 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		if !right {
 			p.width = -p.width
 		}
-		p.col = PrioColumns()[index]
+		p.col = PriorityColumns()[index]
 		rest = after[1:]
 		pieces = append(pieces, p)
 	}
-	printLine := func(value func(PrioColumn) string) {
+	printLine := func(value func(PriorityColumn) string) {
 		for _, p := range pieces {
 			v := value(p.col)
 			if w := max(p.width, -p.width); w > 0 && len(v) > w {
@@ -350,10 +350,10 @@ func printPriorities(in *cli.Invocation, text string, t *api.Table, noHeader boo
 		fmt.Fprintln(in.Stdout, tail)
 	}
 	if !noHeader {
-		printLine(func(c PrioColumn) string { return c.header })
+		printLine(func(c PriorityColumn) string { return c.header })
 	}
 	for _, r := range t.Rows {
-		printLine(func(c PrioColumn) string { return c.value(t, r) })
+		printLine(func(c PriorityColumn) string { return c.value(t, r) })
 	}
 	return 0
 }

@@ -30,7 +30,7 @@ const (
 
 // squeueOptions is the parsed command line of squeue.
 type squeueOptions struct {
-	clusters     cli.ClusterChoice
+	clusters     cli.ClusterSelection
 	query        api.JobQuery
 	noJobs       bool // the last --jobs list was empty
 	noStates     bool // the last --states list was empty
@@ -71,7 +71,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
 		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
-		{Name: "federation", Note: cli.OneCluster},
+		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "Format", Short: 'O', Arg: required, ArgName: "FIELDS", Help: "comma-separated fields to show, each as NAME[:[.]WIDTH]"},
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.18i %.8j %R\""},
 		{Name: "help", Help: cli.HelpHelp},
@@ -83,7 +83,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "licenses", Short: 'L', Arg: required, ArgName: "LIST", Help: "show only jobs that request one of these licenses"},
-		{Name: "local", Note: cli.OneCluster},
+		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show full state names and time limits"},
 		{Name: "me", Help: "show only your own jobs"},
 		{Name: "name", Short: 'n', Arg: required, ArgName: "LIST", Help: "show only jobs with these names"},
@@ -101,7 +101,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "reservation", Short: 'R', Arg: required, ArgName: "LIST", Help: "show only jobs in these reservations"},
 		{Name: "running-over", Arg: required, ArgName: "TIME", Help: "show only jobs that have run for longer than TIME"},
 		{Name: "running-under", Arg: required, ArgName: "TIME", Help: "show only running jobs that have run for less than TIME"},
-		{Name: "sibling", Note: cli.OneCluster},
+		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
 		{Name: "start", Help: "show the expected start time and nodes of pending jobs"},
 		{Name: "steps", Short: 's', Arg: optional, ArgName: "JOB.STEP,...", Help: "show running steps instead of jobs, optionally only these"},
@@ -109,7 +109,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
 		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 		{Short: 'U', Arg: required, ArgName: "LIST", Help: "same as --account"},
@@ -118,7 +118,7 @@ func SqueueFlags() []opt.Flag {
 
 // Squeue implements squeue(1), which lists the jobs in the queue.
 func Squeue(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SqueueFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SqueueFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -161,16 +161,16 @@ func (o *squeueOptions) applyEnvironment(in *cli.Invocation) {
 	_, o.arrays = in.Getenv("SQUEUE_ARRAY")
 	_, o.priority = in.Getenv("SQUEUE_PRIORITY")
 	o.sort = in.Env("SQUEUE_SORT")
-	o.clusters.FromEnv(in)
+	o.clusters.SetFromEnv(in)
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int, stop bool) {
+func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code int, stop bool) {
 	q := &o.query
 	v := g.Value
 	switch name := g.Flag.Name; name {
 	case "account", "accounts", "":
-		q.Accounts = cli.Words(v)
+		q.Accounts = cli.SplitList(v)
 	case "array", "array-unique":
 		o.arrays = true
 	case "Format", "format":
@@ -192,7 +192,7 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int,
 		o.json = name == "json"
 		o.yaml = name == "yaml"
 	case "licenses":
-		q.Licenses = cli.Words(v)
+		q.Licenses = cli.SplitList(v)
 	case "long":
 		o.longTable = true
 		o.formatSet = true
@@ -203,7 +203,7 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int,
 		q.Users = []string{strconv.Itoa(int(in.UID))}
 		q.NotUser = true
 	case "name":
-		q.Names = cli.Words(v)
+		q.Names = cli.SplitList(v)
 	case "noconvert":
 		o.keepUnits = true
 	case "node", "nodes", "nodelist":
@@ -220,13 +220,13 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int,
 		o.onlyState = true
 		q.OnlyState = true
 	case "partition", "partitions":
-		q.Partitions = cli.Words(v)
+		q.Partitions = cli.SplitList(v)
 	case "priority":
 		o.priority = true
 	case "qos":
-		q.QOS = cli.Words(v)
+		q.QOS = cli.SplitList(v)
 	case "reservation":
-		q.Reservations = cli.Words(v)
+		q.Reservations = cli.SplitList(v)
 	case "sort":
 		o.sort = v
 	case "start":
@@ -245,7 +245,7 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.Given) (code int,
 	case "running-over", "running-under":
 		return o.setRunning(in, name, v)
 	case "cluster", "clusters":
-		o.clusters.SetClusters(v)
+		o.clusters.Set(v)
 	}
 	// --all, --hide, --local, --federation, --sibling and --verbose are ignored.
 	return 0, false
@@ -270,7 +270,7 @@ func (o *squeueOptions) setFormat(in *cli.Invocation, name, v string) (int, bool
 func (o *squeueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	o.query.Jobs = nil
 	o.noJobs = list == "" // an empty shell variable must not select all jobs
-	for _, w := range cli.SplitRefs(list) {
+	for _, w := range cli.SplitJobIDs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {
 			return failf(in, "%v", err)
@@ -289,7 +289,7 @@ func (o *squeueOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 
 // setSteps adds a list of JOB.STEP references to the query.
 func (o *squeueOptions) setSteps(in *cli.Invocation, list string) (int, bool) {
-	for _, w := range cli.SplitRefs(list) {
+	for _, w := range cli.SplitJobIDs(list) {
 		refs, err := slurm.ParseJobRefs(w)
 		switch {
 		case !strings.Contains(w, "."):
@@ -311,15 +311,15 @@ func (o *squeueOptions) setStates(in *cli.Invocation, list string) (int, bool) {
 		return 0, false
 	}
 	var set slurm.JobStates
-	for _, w := range cli.Words(list) {
+	for _, w := range cli.SplitList(list) {
 		if !set.Add(w) {
 			in.Errorf("Invalid job state specified: %s", w)
-			return failf(in, "Valid job states include: %s\n", slurm.JobStateWords)
+			return failf(in, "Valid job states include: %s\n", slurm.JobStateNames)
 		}
 	}
 	o.query.States = set.States
 	o.query.Flags = set.Flags
-	o.query.Plain = true
+	o.query.FlagsMaskState = true
 	return 0, false
 }
 
@@ -327,7 +327,7 @@ func (o *squeueOptions) setUsers(in *cli.Invocation, list string) {
 	o.query.Users = nil
 	o.query.NotUser = false
 	o.noUser = false
-	for _, u := range cli.Words(list) {
+	for _, u := range cli.SplitList(list) {
 		if !cli.UserExists(u) {
 			in.Errorf("Invalid user: %s\n", u)
 			continue
@@ -397,7 +397,7 @@ func (o *squeueOptions) applyDefaults(in *cli.Invocation, rest []string) (int, b
 	q := &o.query
 	fill := func(to *[]string, name string) {
 		if *to == nil {
-			*to = cli.Words(in.Env(name))
+			*to = cli.SplitList(in.Env(name))
 		}
 	}
 	fill(&q.Accounts, "SQUEUE_ACCOUNT")
@@ -426,7 +426,7 @@ func (o *squeueOptions) printHelp(in *cli.Invocation) int {
 	return printHelp(in, o.help, &helpTexts{
 		letters: format.HelpLetters(f),
 		names:   format.HelpNames(f),
-		states:  slurm.JobStateWords,
+		states:  slurm.JobStateNames,
 		command: cli.Help{Usage: "[OPTIONS...]", Summary: "Show the jobs in the queue, or their steps.", Flags: SqueueFlags()},
 	})
 }

@@ -18,8 +18,8 @@ import (
 func (o *squeueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	fields := format.JobFields()
 	if o.fieldList != "" {
-		t := format.Names(o.fieldList, fields)
-		in.UnknownFields("job", t.Unknown)
+		t := format.ParseNameFormat(o.fieldList, fields)
+		in.ReportUnknownFields("job", t.Unknown)
 		return t
 	}
 	f := o.format
@@ -34,8 +34,8 @@ func (o *squeueOptions) table(in *cli.Invocation) format.Table[api.JobRecord] {
 	default:
 		f = squeueDefault
 	}
-	t := format.Letters(f, fields)
-	in.UnknownFields("job", t.Unknown)
+	t := format.ParseLetterFormat(f, fields)
+	in.ReportUnknownFields("job", t.Unknown)
 	return t
 }
 
@@ -50,7 +50,7 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 	if order == "" && o.start {
 		order = "S"
 	}
-	less, err := format.JobOrder(order)
+	less, err := format.ParseJobOrder(order)
 	if err != nil {
 		code, _ := failf(in, "%v", err)
 		return code
@@ -63,19 +63,19 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	x := in.Context(list.Now, list.Cluster, o.keepUnits)
+	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
 	x.Expand = o.expand
 	jobs := o.selectRows(list, x)
 	less.Sort(jobs, x)
 	if !o.noHeader {
-		o.clusters.Head(in, list.Cluster)
+		o.clusters.PrintHeader(in, list.Cluster)
 	}
 	var buf []byte
 	if (o.longTable || o.interval > 0) && !o.noHeader {
 		buf = append(in.Now().AppendFormat(buf, "Mon Jan 02 15:04:05 2006"), '\n')
 	}
 	if !o.noHeader {
-		buf = t.AppendHead(buf)
+		buf = t.AppendHeader(buf)
 	}
 	for _, r := range jobs {
 		buf = t.AppendRow(buf, x, r)
@@ -98,13 +98,13 @@ func (o *squeueOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 	list.Grow(len(chunks), o.query.Fields)
 	for _, b := range chunks {
 		if err := wire.Decode(b, list); err != nil {
-			return nil, in.LoadFailed("slurm_load_jobs", err)
+			return nil, in.ReportRPCError("slurm_load_jobs", err)
 		}
 	}
 	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
-	in.ShownLength(list.Jobs)
+	in.ApplyBitstrLen(list.Jobs)
 	return list, 0
 }
 
@@ -112,11 +112,11 @@ func (o *squeueOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 // messages.
 func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 	if o.noUser || o.noJobs || o.noStates {
-		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
+		return [][]byte{wire.Encode(nil, &api.JobList{Now: job.NewTime(in.Now())})}, 0
 	}
 	c, err := in.Connect()
 	if err != nil {
-		return nil, in.LoadFailed("slurm_load_jobs", err)
+		return nil, in.ReportRPCError("slurm_load_jobs", err)
 	}
 	defer c.Close()
 	chunks, err := cli.ReadChunks(c, api.MethodJobs, &o.query)
@@ -131,10 +131,10 @@ func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 	case isRefusal && refused.Kind == api.ErrNotFound:
 		if o.steps && o.query.Jobs[0].HasStep {
 			// An unknown step yields an empty listing, not an error.
-			return [][]byte{wire.Encode(nil, &api.JobList{Now: job.TimeOf(in.Now())})}, 0
+			return [][]byte{wire.Encode(nil, &api.JobList{Now: job.NewTime(in.Now())})}, 0
 		}
 	}
-	return nil, in.LoadFailed("slurm_load_jobs", err)
+	return nil, in.ReportRPCError("slurm_load_jobs", err)
 }
 
 // selectsStep reports whether --steps names the step. It is true if no steps were named.
@@ -183,12 +183,12 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	if f == "" {
 		f = squeueSteps
 	}
-	t := format.Letters(f, fields)
+	t := format.ParseLetterFormat(f, fields)
 	if o.fieldList != "" {
-		t = format.Names(o.fieldList, fields)
+		t = format.ParseNameFormat(o.fieldList, fields)
 	}
-	in.UnknownFields("job step", t.Unknown)
-	order, err := format.JobOrder("P,i")
+	in.ReportUnknownFields("job step", t.Unknown)
+	order, err := format.ParseJobOrder("P,i")
 	if err != nil {
 		code, _ := failf(in, "%v", err)
 		return code
@@ -201,7 +201,7 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	if code != 0 {
 		return code
 	}
-	x := in.Context(list.Now, list.Cluster, o.keepUnits)
+	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
 	jobs := o.selectRows(list, x)
 	order.Sort(jobs, x)
 	if o.json || o.yaml {
@@ -209,11 +209,11 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 		for _, r := range jobs {
 			selected.Jobs = append(selected.Jobs, *r)
 		}
-		return in.Document(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.Steps(w, selected, func(*job.Step) bool { return true }) })
+		return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteSteps(w, selected, func(*job.Step) bool { return true }) })
 	}
 	var buf []byte
 	if !o.noHeader {
-		buf = t.AppendHead(buf)
+		buf = t.AppendHeader(buf)
 	}
 	for _, r := range jobs {
 		steps := slices.Clone(format.Steps(r))

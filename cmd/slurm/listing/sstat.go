@@ -37,7 +37,7 @@ func SstatFlags() []opt.Flag {
 		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
 		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "noconvert", Help: cli.HelpNoConvert},
 		{Name: "pidformat", Short: 'i', Help: "show the nodes and process IDs of each step"},
@@ -52,7 +52,7 @@ type sstatOptions struct {
 
 // Sstat implements sstat(1), which shows the resource usage of running steps.
 func Sstat(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SstatFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SstatFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -78,7 +78,7 @@ func Sstat(in *cli.Invocation) int {
 		case "parsable2":
 			table.Parsable = format.DelimiterBetween
 		case "helpformat":
-			in.Stdout.Write(format.StepUseHelp())
+			in.Stdout.Write(format.SstatHelp())
 			return 0
 		case "help", "usage":
 			return cli.PrintHelp(in, cli.Help{
@@ -95,7 +95,7 @@ func Sstat(in *cli.Invocation) int {
 		return 1
 	}
 	var err error
-	if table.Columns, err = format.StepUseColumns(fields); err != nil {
+	if table.Columns, err = format.ParseSstatColumns(fields); err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}
@@ -118,18 +118,18 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 	err := in.Fetch(api.MethodJobs, q, &list)
 	var refused *api.Error
 	if err != nil && !(errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob) {
-		return in.LoadFailed("slurm_job_step_stat", err)
+		return in.ReportRPCError("slurm_job_step_stat", err)
 	}
-	x := in.Context(list.Now, list.Cluster, o.keepUnits)
+	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
 	var buf []byte
 	if !o.noHeader {
-		buf = table.AppendHead(buf)
+		buf = table.AppendHeader(buf)
 	}
 	shown := make(map[int]bool) // by index in q.Jobs
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
 		for _, s := range format.Steps(r) {
-			if !s.Active() || !isStepSelected(q.Jobs, r, s.ID, o.all) {
+			if !s.IsActive() || !isStepSelected(q.Jobs, r, s.ID, o.all) {
 				continue
 			}
 			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: fetchStepUsage(in, r, &s)})
@@ -165,7 +165,7 @@ func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
 
 // fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do
 // not respond.
-func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUse {
+func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.TaskUsage {
 	client, err := in.Connect()
 	if err != nil {
 		return nil
@@ -173,7 +173,7 @@ func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.
 	defer client.Close()
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"sstat"}}}, Stat: true}
 	request := &api.StepRequest{Job: r.ID, Attach: true, Step: s.ID}
-	if _, err := client.Ask(api.MethodStep, request, &start.StepReply); err != nil {
+	if _, err := client.Invoke(api.MethodStep, request, &start.StepReply); err != nil {
 		return nil // the step has just ended or belongs to another user
 	}
 	var g api.Grant
@@ -184,15 +184,15 @@ func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.
 	if err != nil {
 		return nil
 	}
-	var out []format.TaskUse
+	var out []format.TaskUsage
 	for {
 		var e api.StepEvent
 		if more, err := stream.Next(&e); err != nil || !more {
 			return out
 		}
-		for _, u := range e.Use {
+		for _, u := range e.Usage {
 			if int(e.Node) < len(g.Nodes) {
-				out = append(out, format.TaskUse{Node: g.Nodes[e.Node].Name, TaskUse: u})
+				out = append(out, format.TaskUsage{Node: g.Nodes[e.Node].Name, TaskUsage: u})
 			}
 		}
 	}

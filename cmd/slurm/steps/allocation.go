@@ -41,7 +41,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		return nil, 1
 	}
 	var reply api.SubmitReply
-	if _, err := c.Client.Ask(api.MethodAllocate, request, &reply); err != nil {
+	if _, err := c.Client.Invoke(api.MethodAllocate, request, &reply); err != nil {
 		return nil, c.reportAllocationError(err)
 	}
 	if len(reply.Jobs) == 0 {
@@ -50,7 +50,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 	}
 	c.messages = reply.Messages
 	for _, m := range reply.Messages {
-		if !request.AtOnce { // with AtOnce, the reason is reported as the error instead
+		if !request.Immediate { // with AtOnce, the reason is reported as the error instead
 			fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, m)
 		}
 	}
@@ -91,12 +91,12 @@ func (c *StepCommand) runTestOnly() int {
 		single := *request
 		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := c.Client.Ask(api.MethodSubmit, &single, &reply); err != nil {
-			return s.Refused(err, true)
+		if _, err := c.Client.Invoke(api.MethodSubmit, &single, &reply); err != nil {
+			return s.ReportRejection(err, true)
 		}
 		if !c.opts.Client.Quiet {
-			s.Notes(&reply)
-			s.CouldStart(&single, &reply)
+			s.PrintMessages(&reply)
+			s.PrintTestResult(&single, &reply)
 		}
 	}
 	return 0
@@ -118,14 +118,14 @@ func (c *StepCommand) testPendingJob() int {
 	r, err := c.lookupJob(api.JobRef{ID: id})
 	switch {
 	case err != nil:
-		return s.Refused(&api.Error{Text: slurm.TextNoSuchJob}, true)
+		return s.ReportRejection(&api.Error{Text: slurm.TextNoSuchJob}, true)
 	case r.State != job.Pending:
-		return s.Refused(&api.Error{Text: "Requested operation is presently disabled", Hint: "the job is no longer pending"}, true)
+		return s.ReportRejection(&api.Error{Text: "Requested operation is presently disabled", Hint: "the job is no longer pending"}, true)
 	}
 	request := &api.SubmitRequest{TestOnly: true, Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: *r.Request}}}
 	var reply api.SubmitReply
-	if _, err := c.Client.Ask(api.MethodSubmit, request, &reply); err != nil {
-		return s.Refused(err, true)
+	if _, err := c.Client.Invoke(api.MethodSubmit, request, &reply); err != nil {
+		return s.ReportRejection(err, true)
 	}
 	// Prefer the job's own planned start: the test copy would queue behind it.
 	if r.Times.Planned != 0 && r.SchedNodes != "" {
@@ -135,8 +135,8 @@ func (c *StepCommand) testPendingJob() int {
 	}
 	reply.Test.Job = id
 	if !c.opts.Client.Quiet {
-		s.Notes(&reply)
-		s.CouldStart(request, &reply)
+		s.PrintMessages(&reply)
+		s.PrintTestResult(request, &reply)
 	}
 	return 0
 }
@@ -147,7 +147,7 @@ func (c *StepCommand) allocationRequest() (*api.SubmitRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("get host name: %w", err)
 	}
-	out := &api.SubmitRequest{Keep: c.opts.Step.NoShell, AtOnce: c.opts.Step.Immediate == 0 || c.opts.Step.Immediate == 1}
+	out := &api.SubmitRequest{Keep: c.opts.Step.NoShell, Immediate: c.opts.Step.Immediate == 0 || c.opts.Step.Immediate == 1}
 	for _, component := range c.components() {
 		if component.opts.Job.Name == "" {
 			component.opts.Job.Name = c.opts.Job.Name
@@ -203,7 +203,7 @@ func (c *StepCommand) reportAllocationError(err error) int {
 	if e.Hint != "" {
 		fmt.Fprintf(c.In.Stderr, "%s: %s\n", c.In.Name, e.Hint)
 	}
-	return c.In.Failure()
+	return c.In.ErrorExitCode()
 }
 
 // rejectionPrefix returns the start of Slurm's message for a rejected job, which differs between
@@ -230,7 +230,7 @@ func (c *StepCommand) waitForStart(id job.ID) (int, bool) {
 	client := c.Client
 	go func() {
 		var result readyResult
-		_, result.err = client.Ask(api.MethodReady, &api.ReadyRequest{Job: id}, &result.reply)
+		_, result.err = client.Invoke(api.MethodReady, &api.ReadyRequest{Job: id}, &result.reply)
 		done <- result
 	}()
 	signals := make(chan os.Signal, 4)
@@ -286,7 +286,7 @@ func (c *StepCommand) reportStart(id job.ID, result readyResult, announced bool)
 	case result.err != nil:
 		in.Errorf("Unable to allocate resources: %v", result.err)
 		return 1, false
-	case !result.reply.Known || result.reply.State.Ended():
+	case !result.reply.Known || result.reply.State.HasEnded():
 		if result.reply.Detail != "" {
 			in.Errorf("%s", result.reply.Detail)
 		} else if result.reply.State == job.Deadline {
@@ -299,7 +299,7 @@ func (c *StepCommand) reportStart(id job.ID, result readyResult, announced bool)
 			c.infof("Job has been cancelled")
 		}
 		in.Errorf("%s: Job/step already completing or completed", c.rejectionPrefix())
-		return in.Failure(), false
+		return in.ErrorExitCode(), false
 	}
 	if announced {
 		c.infof("job %d has been allocated resources", id)
@@ -330,7 +330,7 @@ func (c *StepCommand) revoke(id job.ID) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
+	if _, err := client.Invoke(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", id, err)
 	}
 }
@@ -338,12 +338,12 @@ func (c *StepCommand) revoke(id job.ID) {
 // lookupAllocation returns the record of a job that has an allocation. The read reflects all
 // earlier writes.
 func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {
-	return c.LookUpRef(api.JobRef{ID: id})
+	return c.LookupAllocationByRef(api.JobRef{ID: id})
 }
 
 // LookupAllocationByRef returns the record of a job, array task or heterogeneous job component,
 // and fails if it has no allocation.
-func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
+func (c *StepCommand) LookupAllocationByRef(ref api.JobRef) (*api.JobRecord, error) {
 	r, err := c.lookupJob(ref)
 	if err == nil && r.Alloc == nil {
 		return nil, fmt.Errorf("job %d has no allocation", ref.ID)
@@ -355,7 +355,7 @@ func (c *StepCommand) LookUpRef(ref api.JobRef) (*api.JobRecord, error) {
 func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
 	call := api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable}
-	chunks, _, err := c.Client.All(&call)
+	chunks, _, err := c.Client.ReadAll(&call)
 	if err != nil {
 		return nil, err
 	}
@@ -377,7 +377,7 @@ func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 // Environment returns base with the job's SLURM_* variables set.
 func (a *Allocation) Environment(base []string) []string {
 	r := a.Record
-	j := &env.BatchJob{
+	j := &env.Job{
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
 		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
 		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
@@ -393,8 +393,8 @@ func (a *Allocation) Environment(base []string) []string {
 	if len(r.Alloc.Nodes) > 0 {
 		j.CPUs = r.Alloc.Nodes[0].CPUs
 		j.MemoryMB = r.Alloc.Nodes[0].MemoryMB
-		j.Whole = r.Alloc.Nodes[0].Whole
+		j.WholeNodes = r.Alloc.Nodes[0].WholeNode
 		j.Cores = r.Alloc.Nodes[0].Cores.Len()
 	}
-	return env.AllocationEnv(j, base)
+	return env.ForAllocation(j, base)
 }

@@ -23,7 +23,7 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 	}
 	defer client.Close()
 	q := &api.JobQuery{Jobs: []api.JobRef{{ID: id}}, AnyState: true}
-	chunks, _, err := client.All(&api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
+	chunks, _, err := client.ReadAll(&api.Call{Method: api.MethodJobs, Body: wire.Encode(nil, q), Read: api.ReadLinearizable})
 	if err != nil {
 		return nil
 	}
@@ -92,5 +92,5 @@ func (c *StepCommand) failImmediate(id job.ID) int {
 	if c.In.Name == "salloc" {
 		c.infof("Job allocation %d has been revoked.", id)
 	}
-	return c.In.ImmediateFailure()
+	return c.In.ImmediateExitCode()
 }

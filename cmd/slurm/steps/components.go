@@ -19,7 +19,7 @@ import (
 func parseStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
 	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobIDFromEnv(in) != "", ReadFile: os.ReadFile}
 	var first *StepCommand
-	err := in.WithSite(input, func() (err error) {
+	err := in.WithSiteOptions(input, func() (err error) {
 		first, err = parseComponents(in, input)
 		return err
 	})
@@ -29,7 +29,7 @@ func parseStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
 func parseComponents(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 	p := input.Program
 	var first *StepCommand
-	var sticky []opt.Given
+	var sticky []opt.ParsedFlag
 	for words := in.Args; ; {
 		given, rest, err := opt.Getopt(words, input.Flags(), true)
 		if err != nil {
@@ -42,10 +42,10 @@ func parseComponents(in *cli.Invocation, input *opt.Input) (*StepCommand, error)
 			return nil, err
 		}
 		if err := c.opts.Apply(slices.Concat(sticky, given), opt.FromCommandLine); err != nil {
-			c.opts.Client.TestOnly = slices.ContainsFunc(given, func(g opt.Given) bool { return g.Flag.Name == "test-only" })
+			c.opts.Client.TestOnly = slices.ContainsFunc(given, func(g opt.ParsedFlag) bool { return g.Flag.Name == "test-only" })
 			return c, err
 		}
-		sticky = append(sticky, opt.Sticky(given)...)
+		sticky = append(sticky, opt.Inherited(given)...)
 		if first == nil {
 			first = c
 		} else {
@@ -126,11 +126,11 @@ func (c *StepCommand) assignGroups() ([]hetGroup, error) {
 func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
 	o := *c.opts
 	c.opts = &o
-	if o.WasSet("ntasks") != opt.FromCommandLine {
-		o.TaskCount = false
+	if o.SetFrom("ntasks") != opt.FromCommandLine {
+		o.HasTaskCount = false
 		o.Job.Size.Tasks = 0
 	}
-	if o.WasSet("nodes") != opt.FromCommandLine {
+	if o.SetFrom("nodes") != opt.FromCommandLine {
 		o.Job.Size.MinNodes = 1
 		o.Job.Size.MaxNodes = 1
 	}
@@ -139,7 +139,7 @@ func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
 	if len(used)+want > all {
 		return fmt.Errorf("Allocation failure of %d nodes: job size of %d, already allocated %d nodes to previous components.", want, all, len(used))
 	}
-	o.Job.Place.Exclude = slices.Concat(o.Job.Place.Exclude, used)
+	o.Job.Placement.Exclude = slices.Concat(o.Job.Placement.Exclude, used)
 	return nil
 }
 

@@ -54,8 +54,8 @@ type application struct {
 
 // pendingFence collects the contributions to one PMI fence.
 type pendingFence struct {
-	merged  *api.Meeting // the first node's message, with the key-value pairs of all nodes
-	arrived []uint32     // nodes that have reached the fence
+	merged  *api.Fence // the first node's message, with the key-value pairs of all nodes
+	arrived []uint32   // nodes that have reached the fence
 }
 
 // isComplete reports whether all expected nodes have reached the fence.
@@ -113,10 +113,10 @@ func (app *application) resendResults(s *stepRunner) {
 // merged result to all nodes. All nodes receive results in the same order. Duplicate
 // contributions, which a restarted noded sends, are ignored. Abort and spawn requests arrive the
 // same way.
-func (app *application) handleFence(node uint32, m *api.Meeting) {
+func (app *application) handleFence(node uint32, m *api.Fence) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	app.acknowledge(node, m.Had)
+	app.acknowledge(node, m.Ack)
 	switch {
 	case m.Abort != "":
 		app.abort(m.Abort)
@@ -174,7 +174,7 @@ func (app *application) acknowledge(node uint32, seq uint64) {
 // hasPendingResult reports whether the named fence is complete but not yet acknowledged by all
 // nodes.
 func (app *application) hasPendingResult(name string) bool {
-	return slices.ContainsFunc(app.results, func(a *api.StepInput) bool { return a.Meeting.Name == name })
+	return slices.ContainsFunc(app.results, func(a *api.StepInput) bool { return a.Fence.Name == name })
 }
 
 // abort prints reason and terminates the application. The caller must hold the lock.
@@ -187,14 +187,14 @@ func (app *application) abort(reason string) {
 
 // broadcastResult sends the result of a fence to all nodes, in several messages if necessary. The
 // caller must hold the lock.
-func (app *application) broadcastResult(m *api.Meeting) {
+func (app *application) broadcastResult(m *api.Fence) {
 	delete(app.fences, m.Name)
 	for more := true; more; {
 		var part []string
 		part, m.Pairs = cutPairs(m.Pairs)
 		more = len(m.Pairs) > 0
 		app.lastSeq++
-		result := &api.StepInput{Meeting: &api.Meeting{Name: m.Name, Pairs: part, More: more, Number: app.lastSeq}}
+		result := &api.StepInput{Fence: &api.Fence{Name: m.Name, Pairs: part, More: more, Seq: app.lastSeq}}
 		for _, s := range app.steps {
 			s.send(result)
 		}
@@ -229,7 +229,7 @@ func shareMPI(steps []*stepRunner) bool {
 	for _, s := range steps {
 		if stepMPI := s.mpiType(); stepMPI != "" {
 			mpi = stepMPI
-			kill = s.cmd.opts.Step.KillOnBad
+			kill = s.cmd.opts.Step.KillOnBadExit
 		}
 	}
 	if mpi == "" {
@@ -238,7 +238,7 @@ func shareMPI(steps []*stepRunner) bool {
 	for _, s := range steps {
 		o := *s.cmd.opts
 		o.Step.MPI = mpi
-		o.Step.KillOnBad = cmp.Or(o.Step.KillOnBad, kill)
+		o.Step.KillOnBadExit = cmp.Or(o.Step.KillOnBadExit, kill)
 		s.cmd.opts = &o
 	}
 	return true
@@ -251,7 +251,7 @@ func buildWorld(steps []*stepRunner) *api.World {
 		for _, n := range s.grant.Nodes {
 			node := api.WorldNode{Name: n.Name, Component: uint32(i)}
 			for _, rank := range n.Tasks {
-				node.Ranks = append(node.Ranks, s.start.Before+rank)
+				node.Ranks = append(node.Ranks, s.start.TaskOffset+rank)
 			}
 			w.Nodes = append(w.Nodes, node)
 		}

@@ -31,7 +31,7 @@ const maxSpawned = 64
 
 // spawn starts a program in the same allocation with a separate srun, and sends the nodes the
 // error text, which is empty on success.
-func (app *application) spawn(m *api.Meeting) {
+func (app *application) spawn(m *api.Fence) {
 	cmd, err := app.startChild(m.Pairs)
 	errText := ""
 	if err != nil {
@@ -46,7 +46,7 @@ func (app *application) spawn(m *api.Meeting) {
 			app.terminateChildren()
 		}
 	}
-	app.broadcastResult(&api.Meeting{Name: m.Name, Pairs: []string{"\x00" + m.Name, errText}})
+	app.broadcastResult(&api.Fence{Name: m.Name, Pairs: []string{"\x00" + m.Name, errText}})
 }
 
 // startChild starts the srun for a spawn request, unless maxSpawned are already running.

@@ -41,7 +41,7 @@ func Salloc(in *cli.Invocation) int {
 	}
 	if d := c.opts.Job.Batch.WorkDir; d != "" {
 		if err := os.Chdir(d); err != nil {
-			in.Errorf("chdir(%s): %s", d, ReasonOf(err))
+			in.Errorf("chdir(%s): %s", d, Strerror(err))
 			return 1
 		}
 	}
@@ -75,7 +75,7 @@ func (c *StepCommand) ringBell(waited time.Duration) {
 
 // Strerror returns the message of the system error in err, capitalized as strerror(3) does. For
 // other errors it returns err.Error().
-func ReasonOf(err error) string {
+func Strerror(err error) string {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {
 		return err.Error()
@@ -92,7 +92,7 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
-	cmd.Env = append(a.Environment(in.Environ), submit.ToldByOptions(c.opts)...)
+	cmd.Env = append(a.Environment(in.Environ), submit.OptionVariables(c.opts)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
@@ -162,13 +162,13 @@ func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, release
 	notices := func(chunk []byte) error {
 		var reply api.WaitReply
 		if err := wire.Decode(chunk, &reply); err == nil && reply.Notice != "" {
-			fmt.Fprintf(&cli.Visible{To: c.In.Stderr}, "salloc: %s\n", reply.Notice) // the text may come from another user
+			fmt.Fprintf(&cli.SanitizingWriter{To: c.In.Stderr}, "salloc: %s\n", reply.Notice) // the text may come from another user
 		}
 		return nil
 	}
 	body := wire.Encode(nil, &api.WaitRequest{Job: id, Notices: true})
 	_, err := c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
-	for errors.Is(err, api.ErrBroken) { // the stream broke after a notice; the client has already backed off
+	for errors.Is(err, api.ErrInterrupted) { // the stream broke after a notice; the client has already backed off
 		_, err = c.Client.Do(&api.Call{Method: api.MethodWaitJob, Body: body}, notices)
 	}
 	if err != nil {
@@ -200,7 +200,7 @@ func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	}
 	defer client.Close()
 	var reply api.ChangeReply
-	if _, err := client.Ask(api.MethodComplete, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
+	if _, err := client.Invoke(api.MethodComplete, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
 	}
 }

@@ -21,14 +21,14 @@ func SattachFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "error-filter", Arg: required, ArgName: "TASK", Help: "show only the standard error of this task"},
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
-		{Name: "input-filter", Arg: required, ArgName: "TASK", Refuse: "a step's input stays with its srun"},
+		{Name: "input-filter", Arg: required, ArgName: "TASK", Unsupported: "a step's input stays with its srun"},
 		{Name: "label", Short: 'l', Help: "prefix each line with its task number"},
 		{Name: "layout", Help: "print which tasks run on which node, and exit", Note: "with --distribution=arbitrary, tasks are numbered node by node"},
 		{Name: "output-filter", Arg: required, ArgName: "TASK", Help: "show only the output of this task, and only its standard error unless --error-filter is given"},
-		{Name: "pty", Refuse: "a step's terminal stays with its srun"},
+		{Name: "pty", Unsupported: "a step's terminal stays with its srun"},
 		{Name: "quiet", Short: 'Q', Help: "ignored"},
 		{Name: "usage", Short: 'u', Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
@@ -36,7 +36,7 @@ func SattachFlags() []opt.Flag {
 // Sattach implements sattach(1), which shows the output of a running step, starting with its most
 // recent lines. The step's input stays with its srun.
 func Sattach(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SattachFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SattachFlags(), 1)
 	if !ok {
 		return code
 	}
@@ -93,7 +93,7 @@ type sattachOptions struct {
 }
 
 // apply applies the options. If stop is true, the command must exit with code.
-func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.Given) (stop bool, code int) {
+func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.ParsedFlag) (stop bool, code int) {
 	sameTask := true // --output-filter also filters stderr unless --error-filter is given
 	for _, g := range given {
 		switch g.Flag.Name {
@@ -169,7 +169,7 @@ func (s *stepRunner) requestAttach(ref *api.JobRef) error {
 		}
 		request.Job = r.ID
 	}
-	_, err := s.cmd.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
 	return err
 }
 

@@ -59,7 +59,7 @@ func SbcastFlags() []opt.Flag {
 		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + defaultExcludedDirs + ")"},
 		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
 		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
-		{Name: "no-allocation", Short: 'Z', Refuse: "files can be sent only within a job"},
+		{Name: "no-allocation", Short: 'Z', Unsupported: "files can be sent only within a job"},
 		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "copy only to these nodes of the job"},
 		{Name: "force", Short: 'f', Help: "replace an existing destination file"},
 		{Name: "help", Help: cli.HelpHelp},
@@ -86,11 +86,11 @@ type sbcastCommand struct {
 // Sbcast implements sbcast(1), which copies a file to the nodes of an allocation. The file travels
 // the same way as srun's standard input.
 func Sbcast(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SbcastFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(SbcastFlags(), 1)
 	if !ok {
 		return code
 	}
-	given, code = in.WithVariables("SBCAST_", SbcastFlags(), given, "compress", "exclude", "send-libs", "force", "preserve")
+	given, code = in.PrependEnvOptions("SBCAST_", SbcastFlags(), given, "compress", "exclude", "send-libs", "force", "preserve")
 	if code != 0 {
 		return code
 	}
@@ -125,7 +125,7 @@ func Sbcast(in *cli.Invocation) int {
 }
 
 // applyOption applies one option. If stop is true, the command must exit with code.
-func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
+func (b *sbcastCommand) applyOption(g *opt.ParsedFlag) (code int, stop bool) {
 	in := b.cmd.In
 	stepOpts := &b.cmd.opts.Step
 	switch g.Flag.Name {
@@ -142,7 +142,7 @@ func (b *sbcastCommand) applyOption(g *opt.Given) (code int, stop bool) {
 		stepOpts.TreeWidth = uint32(width)
 	case "send-libs":
 		var ok bool
-		b.sendLibs, ok = opt.YesOrNo(g.Value)
+		b.sendLibs, ok = opt.ParseYesNo(g.Value)
 		if !ok {
 			in.Errorf("Invalid --send-libs value: %s", g.Value)
 			return 1, true
@@ -176,7 +176,7 @@ func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int 
 	in := b.cmd.In
 	f, err := os.Open(source)
 	if err != nil {
-		in.Errorf("Can't open `%s`: %s", source, ReasonOf(err))
+		in.Errorf("Can't open `%s`: %s", source, Strerror(err))
 		return 255
 	}
 	defer f.Close()
@@ -274,7 +274,7 @@ func newCopyRequest(id job.ID, nodes []string) *api.StepRequest {
 func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err error) {
 	var reply api.StepReply
 	var grant api.Grant
-	if _, err = c.Client.Ask(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
+	if _, err = c.Client.Invoke(api.MethodStep, &api.StepRequest{Job: id, Attach: true, Step: step}, &reply); err == nil {
 		err = wire.Decode(reply.Grant, &grant)
 	}
 	if err != nil {
@@ -296,7 +296,7 @@ func (c *StepCommand) runHidden(request *api.StepRequest) int {
 	}
 	defer c.Client.Close()
 	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
-	if _, err := c.Client.Ask(api.MethodStep, request, &s.start.StepReply); err != nil {
+	if _, err := c.Client.Invoke(api.MethodStep, request, &s.start.StepReply); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if text == slurm.TextDenied {
 			text = slurm.TextInvalidUser // Slurm's message in this case

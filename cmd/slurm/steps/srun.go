@@ -46,7 +46,7 @@ func Srun(in *cli.Invocation) int {
 	if _, test := in.Getenv("SLURM_TEST_EXEC"); test && !c.opts.Step.MultiProg {
 		if _, err := exec.LookPath(c.args[0]); err != nil {
 			in.Errorf("%v", err)
-			return in.Failure()
+			return in.ErrorExitCode()
 		}
 	}
 	if err := c.loadMultiProg(); err != nil {
@@ -57,7 +57,7 @@ func Srun(in *cli.Invocation) int {
 	if err != nil {
 		return fatalf(in, "%v", err)
 	}
-	if id == 0 && c.opts.WasSet("relative") != opt.Unset {
+	if id == 0 && c.opts.SetFrom("relative") != opt.Unset {
 		return fatalf(in, "--relative option invalid for job allocation request")
 	}
 	if c.opts.Step.Async && !c.isAsyncChild() {
@@ -75,7 +75,7 @@ func Srun(in *cli.Invocation) int {
 	switch {
 	case id == 0 && c.opts.Step.HetGroup != "":
 		in.Errorf("--het-group expected to be used within an HetJob allocation")
-		return in.Failure()
+		return in.ErrorExitCode()
 	case id == 0:
 		return c.allocateAndRun()
 	case several:
@@ -154,7 +154,7 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	if c.isAsyncChild() {
 		s.Warnings = nil // the parent srun has already printed them
 	}
-	s.Warn(c.opts.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
+	s.FlushWarnings(c.opts.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
 	return c, 0
 }
 
@@ -189,15 +189,15 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 // rejection that Slurm's controller would make is printed as "allocation failure", even though it
 // was detected locally.
 func reportOptionError(s *submit.Submission, err error, testOnly bool) int {
-	var option *opt.OptionError
+	var option *opt.Error
 	errors.As(err, &option)
 	switch {
-	case !testOnly || option == nil || option.Refused == "":
+	case !testOnly || option == nil || option.TestOnlyReason == "":
 		return s.Fail(err)
-	case option.Explain != "":
+	case option.Details != "":
 		s.Fail(err)
 	}
-	fmt.Fprintf(s.In.Stderr, "allocation failure: %s\n", option.Refused)
+	fmt.Fprintf(s.In.Stderr, "allocation failure: %s\n", option.TestOnlyReason)
 	return option.Code
 }
 
@@ -228,60 +228,60 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	stepOpts := &c.opts.Step
 	// On exclusively allocated nodes, a step with a given task count takes only the CPUs for those
 	// tasks.
-	exclusive := c.opts.WasSet("exclusive") == opt.FromCommandLine && q.Place.Sharing != job.ShareDefault && !stepOpts.ShareNodes
-	counted := c.opts.TaskCount || q.Size.TasksPerNode > 0 || c.opts.WasSet("cpus-per-task") != opt.Unset
+	exclusive := c.opts.SetFrom("exclusive") == opt.FromCommandLine && q.Placement.Sharing != job.ShareDefault && !stepOpts.ShareNodes
+	counted := c.opts.HasTaskCount || q.Size.TasksPerNode > 0 || c.opts.SetFrom("cpus-per-task") != opt.Unset
 	exactByExclusive := exclusive && (!c.allocated || counted)
 	r := &api.StepRequest{
 		Job: id, Name: q.Name, MinNodes: q.Size.MinNodes, MaxNodes: q.Size.MaxNodes,
-		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Place.Nodes,
-		Exclude: q.Place.Exclude, Relative: stepOpts.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Place.Dist,
+		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Placement.Nodes,
+		Exclude: q.Placement.Exclude, Relative: stepOpts.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Placement.Dist,
 		Exact:   stepOpts.Exact || exactByExclusive,
 		Overlap: stepOpts.Overlap, Overcommit: q.Size.Overcommit, Immediate: stepOpts.Immediate >= 0,
-		Step: c.stepID, Numbered: c.hasStepID, PID: uint32(os.Getpid()), Ports: stepOpts.Ports,
-		Line:  submit.SubmitLine(c.In.Name, c.In.Args),
-		Stdin: c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
+		Step: c.stepID, HasStepID: c.hasStepID, PID: uint32(os.Getpid()), Ports: stepOpts.Ports,
+		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
+		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}
-	if !c.allocated && c.opts.WasSet("time") != opt.Unset {
+	if !c.allocated && c.opts.SetFrom("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
-	if stepOpts.Launcher { // an external launcher manages resources itself
+	if stepOpts.ExternalLauncher { // an external launcher manages resources itself
 		r.CPUsPerTask = 0
 		r.TasksPerNode = 0
 		r.Memory = job.Memory{}
 		r.Gres = job.GresRequest{}
 		r.Exact = false
 	}
-	if c.opts.WasSet("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
+	if c.opts.SetFrom("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
 		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
 	}
 	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
 		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
-	if c.opts.TaskCount {
+	if c.opts.HasTaskCount {
 		r.Tasks = q.Size.Tasks
 	}
 	// If only the CPUs per task are given, run as many tasks as fit.
-	onlyCPUsPerTask := !c.opts.TaskCount && c.opts.WasSet("cpus-per-task") != opt.Unset
-	r.Fill = onlyCPUsPerTask && !stepOpts.Launcher && (!c.allocated || exclusive)
-	r.GPUsOfJob = c.opts.WasSet("gpus") == opt.FromEnvironment
-	r.NoDevices = !c.allocated && c.requestsNoGRES()
+	onlyCPUsPerTask := !c.opts.HasTaskCount && c.opts.SetFrom("cpus-per-task") != opt.Unset
+	r.FillCPUs = onlyCPUsPerTask && !stepOpts.ExternalLauncher && (!c.allocated || exclusive)
+	r.GPUsFromEnv = c.opts.SetFrom("gpus") == opt.FromEnvironment
+	r.NoGres = !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
-		r.Constraint = q.Place.Constraint
-		if c.opts.WasSet("ntasks-per-gpu") == opt.FromCommandLine {
+		r.Constraint = q.Placement.Constraint
+		if c.opts.SetFrom("ntasks-per-gpu") == opt.FromCommandLine {
 			r.TasksPerGPU = q.Size.TasksPerGPU
 		}
 	}
-	if r.Name == "" || c.opts.WasSet("job-name") != opt.FromCommandLine {
+	if r.Name == "" || c.opts.SetFrom("job-name") != opt.FromCommandLine {
 		r.Name = filepath.Base(c.args[0])
 	}
 	c.reconcileTasksPerNode(r)
-	if c.opts.WasSet("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
+	if c.opts.SetFrom("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
 		r.TasksPerNode = 0 // inherited from the job; the explicit task count wins
 	}
-	if c.opts.WasSet("cpus-per-task") == opt.FromCommandLine && c.opts.WasSet("exact") == opt.Unset {
+	if c.opts.SetFrom("cpus-per-task") == opt.FromCommandLine && c.opts.SetFrom("exact") == opt.Unset {
 		r.Exact = true // srun(1): -c implies --exact
 	}
 	return r
@@ -290,7 +290,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 // recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
 // unless it is a keyword such as "none" or a task number.
 func (c *StepCommand) recordedPath(pattern string) string {
-	_, task := opt.TaskNumber(pattern)
+	_, task := opt.ParseTaskNumber(pattern)
 	isKeyword := isAllTasks(pattern) || pattern == "none"
 	if isKeyword || task || filepath.IsAbs(pattern) {
 		return pattern
@@ -301,11 +301,11 @@ func (c *StepCommand) recordedPath(pattern string) string {
 // requestsNoGRES reports whether the command line asks for a step without GRES, as with
 // --gres=none or --gpus=0.
 func (c *StepCommand) requestsNoGRES() bool {
-	if c.opts.WasSet("gres") == opt.FromCommandLine && c.opts.Job.Gres.NodeText == "" {
+	if c.opts.SetFrom("gres") == opt.FromCommandLine && c.opts.Job.Gres.NodeText == "" {
 		return true // overrides the job's GPUs in the environment
 	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
-		if c.opts.WasSet(name) == opt.FromCommandLine {
+		if c.opts.SetFrom(name) == opt.FromCommandLine {
 			wanted := uint64(0)
 			for _, item := range slices.Concat(c.opts.Job.Gres.PerNode, c.opts.Job.Gres.PerJob) {
 				wanted += item.Count
@@ -323,7 +323,7 @@ func (c *StepCommand) reconcileTasksPerNode(r *api.StepRequest) {
 	if r.TasksPerNode == 0 {
 		return
 	}
-	if c.opts.WasSet("ntasks") == opt.FromEnvironment && c.opts.WasSet("nodes") != opt.FromEnvironment {
+	if c.opts.SetFrom("ntasks") == opt.FromEnvironment && c.opts.SetFrom("nodes") != opt.FromEnvironment {
 		r.Tasks = 0
 		return
 	}
@@ -344,9 +344,9 @@ func (c *StepCommand) allocateAndRun() int {
 		return code
 	}
 	// The tasks' environment shows the values derived from these options instead.
-	a.Record.Request.Place.Hint = ""
+	a.Record.Request.Placement.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), submit.ToldByOptions(c.opts)...)
+	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts)...)
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
 	c.Client = nil
@@ -365,7 +365,7 @@ func (c *StepCommand) allocateAndRun() int {
 		request.Signal = uint8(code - 128)
 	}
 	var done api.ChangeReply
-	if _, err := holder.Ask(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
+	if _, err := holder.Invoke(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)
 	}
 	return code
@@ -376,9 +376,9 @@ func (c *StepCommand) clearJobOptions() {
 	q := &c.opts.Job
 	q.Memory = job.Memory{}
 	q.Gres = job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
-	q.Place.Exclude = nil
-	if q.Place.Dist != "arbitrary" { // with arbitrary, the node list places each task
-		q.Place.Nodes = nil
+	q.Placement.Exclude = nil
+	if q.Placement.Dist != "arbitrary" { // with arbitrary, the node list places each task
+		q.Placement.Nodes = nil
 	}
 	q.Size.MaxNodes = 0
 	q.Size.MinNodes = 0
@@ -396,7 +396,7 @@ func isAlreadyEnded(err error) bool {
 // runStep creates a step, runs its tasks and returns their highest exit code.
 func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	if !c.checkNodeCount(environ) {
-		return c.In.Failure()
+		return c.In.ErrorExitCode()
 	}
 	s := c.createStep(id)
 	if s == nil {
@@ -435,16 +435,16 @@ func (c *StepCommand) checkNodeCount(environ []string) bool {
 	excluded := 0
 	if list, err := hostlist.Expand(getenv(environ, "SLURM_JOB_NODELIST")); err == nil {
 		for _, name := range list {
-			if slices.Contains(c.opts.Job.Place.Exclude, name) {
+			if slices.Contains(c.opts.Job.Placement.Exclude, name) {
 				excluded++
 			}
 		}
 	}
 	minNodes := int(c.opts.Job.Size.MinNodes)
-	if first := int(c.opts.Step.Relative); first >= 0 && len(c.opts.Job.Place.Nodes)+len(c.opts.Job.Place.Exclude) > 0 {
+	if first := int(c.opts.Step.Relative); first >= 0 && len(c.opts.Job.Placement.Nodes)+len(c.opts.Job.Placement.Exclude) > 0 {
 		c.In.Errorf("-r,--relative not allowed with -w,--nodelist or -x,--exclude.")
 		return false
-	} else if first > 0 && c.opts.WasSet("nodes") == opt.FromCommandLine && first+minNodes > allocated {
+	} else if first > 0 && c.opts.SetFrom("nodes") == opt.FromCommandLine && first+minNodes > allocated {
 		c.In.Errorf("--relative and --nodes option incompatible with count of allocated nodes (%d+%d>%d)", first, minNodes, allocated)
 		return false
 	}
@@ -452,7 +452,7 @@ func (c *StepCommand) checkNodeCount(environ []string) bool {
 		c.In.Errorf("Hostlist is empty!  Can't run job.")
 		return false
 	}
-	if minNodes <= allocated-excluded || excluded == 0 && c.opts.WasSet("nodes") != opt.FromCommandLine {
+	if minNodes <= allocated-excluded || excluded == 0 && c.opts.SetFrom("nodes") != opt.FromCommandLine {
 		return true
 	}
 	c.In.Errorf("Only allocated %d nodes asked for %d", allocated-excluded, minNodes)
@@ -481,7 +481,7 @@ func (c *StepCommand) createStep(id job.ID) *stepRunner {
 // obtainGrant requests the step and decodes the controller's grant.
 func (s *stepRunner) obtainGrant(id job.ID) error {
 	request := s.cmd.stepRequest(id)
-	s.noGRES = request.NoDevices
+	s.noGRES = request.NoGres
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}
 	}
@@ -511,7 +511,7 @@ const stepWaitWarningDelay = 2 * time.Minute
 func (s *stepRunner) requestStep(request *api.StepRequest) error {
 	mayWait := !request.Immediate || s.cmd.opts.Step.Immediate > 1
 	request.Immediate = true
-	_, err := s.cmd.Client.Ask(api.MethodStep, request, &s.start.StepReply)
+	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
 	var busy *api.Error
 	nodesBusy := errors.As(err, &busy) && busy.Kind == api.ErrState && busy.Text == slurm.TextNodesBusy
 	if !mayWait || !nodesBusy {
@@ -546,7 +546,7 @@ func (s *stepRunner) waitForResources(request *api.StepRequest, busy error) erro
 	done := make(chan error, 1)
 	client := s.cmd.Client
 	go func() {
-		_, err := client.Ask(api.MethodStep, request, &s.start.StepReply)
+		_, err := client.Invoke(api.MethodStep, request, &s.start.StepReply)
 		done <- err
 	}()
 	select {

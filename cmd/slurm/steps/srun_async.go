@@ -74,7 +74,7 @@ func (c *StepCommand) isAsyncChild() bool { return c.opts.Step.Async && c.In.Env
 // tasks' output goes to files.
 func (s *stepRunner) detach() error {
 	b := &s.cmd.opts.Job.Batch
-	if _, isTask := opt.TaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || isTask {
+	if _, isTask := opt.ParseTaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || isTask {
 		b.Stdin = os.DevNull
 	}
 	if b.Stdout == "" {

@@ -52,8 +52,8 @@ func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
 	}
 	var tasks, nodes uint32
 	for _, s := range steps {
-		s.start.Before = tasks
-		s.start.NodesBefore = nodes
+		s.start.TaskOffset = tasks
+		s.start.NodeOffset = nodes
 		s.start.Leader = leader
 		tasks += s.grant.Tasks
 		nodes += uint32(len(s.grant.Nodes))
@@ -65,8 +65,8 @@ func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
 		world = buildWorld(steps)
 	}
 	for _, s := range steps {
-		s.start.All = tasks
-		s.start.AllNodes = nodes
+		s.start.TotalTasks = tasks
+		s.start.TotalNodes = nodes
 		s.start.World = world
 		s.cmd.terminalTaken = slices.ContainsFunc(steps, func(o *stepRunner) bool { return o.start.Terminal })
 		var err error
@@ -159,9 +159,9 @@ func (c *StepCommand) resolveComponent(leader job.ID, group uint32, used []strin
 	if err := c.connect(); err != nil {
 		return nil, err
 	}
-	r, err := c.LookUpRef(api.JobRef{ID: leader, Offset: group, HasHet: true})
+	r, err := c.LookupAllocationByRef(api.JobRef{ID: leader, Offset: group, HasHet: true})
 	if err != nil {
-		r, err = c.LookUpRef(api.JobRef{ID: leader})
+		r, err = c.LookupAllocationByRef(api.JobRef{ID: leader})
 		isRegularJob := err == nil && r.Het.Leader == 0
 		if isRegularJob && several && c.opts.Step.HetGroup == "" {
 			return r, c.useDisjointNodes(r, used)
@@ -182,8 +182,8 @@ func (c *StepCommand) resolveComponent(leader job.ID, group uint32, used []strin
 func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
 	o := *c.opts
 	c.opts = &o
-	if o.WasSet("ntasks") != opt.FromCommandLine {
-		o.TaskCount = false
+	if o.SetFrom("ntasks") != opt.FromCommandLine {
+		o.HasTaskCount = false
 		o.Job.Size.Tasks = 0
 		for i := range r.Alloc.Nodes {
 			o.Job.Size.Tasks += r.Alloc.Nodes[i].Tasks
@@ -191,20 +191,20 @@ func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
 		if s := &r.Request.Size; s.Tasks == 0 && s.TasksPerNode == 0 && s.TasksPerGPU == 0 {
 			o.Job.Size.Tasks = uint32(len(r.Alloc.Nodes)) // one task per node, even if a whole node could hold more
 		}
-		o.TaskCount = o.Job.Size.Tasks > 0
+		o.HasTaskCount = o.Job.Size.Tasks > 0
 	}
-	if o.WasSet("nodes") != opt.FromCommandLine {
+	if o.SetFrom("nodes") != opt.FromCommandLine {
 		o.Job.Size.MinNodes = 0
 		o.Job.Size.MaxNodes = 0
-		if o.WasSet("ntasks") != opt.FromCommandLine {
+		if o.SetFrom("ntasks") != opt.FromCommandLine {
 			o.Job.Size.MinNodes = uint32(len(r.Alloc.Nodes))
 			o.Job.Size.MaxNodes = o.Job.Size.MinNodes
 		}
 	}
-	if o.WasSet("ntasks-per-node") != opt.FromCommandLine {
+	if o.SetFrom("ntasks-per-node") != opt.FromCommandLine {
 		o.Job.Size.TasksPerNode = 0
 	}
-	if o.WasSet("cpus-per-task") != opt.FromCommandLine {
+	if o.SetFrom("cpus-per-task") != opt.FromCommandLine {
 		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
 	}
 	if r.Het.Offset > 0 && !c.allocated {
@@ -217,7 +217,7 @@ func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
 // none gets all of its job's.
 func (c *StepCommand) inheritResources(component *job.Request) {
 	onCommandLine := func(names ...string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return c.opts.WasSet(name) == opt.FromCommandLine })
+		return slices.ContainsFunc(names, func(name string) bool { return c.opts.SetFrom(name) == opt.FromCommandLine })
 	}
 	q := &c.opts.Job
 	if !onCommandLine("gpus", "ntasks-per-gpu") {

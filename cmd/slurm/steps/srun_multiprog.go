@@ -104,12 +104,12 @@ func (c *StepCommand) loadMultiProg() (err error) {
 	if !c.opts.Step.MultiProg {
 		return nil
 	}
-	if c.multiProgLines, err = readMultiProgLines(c.args[0]); err != nil || c.opts.TaskCount {
+	if c.multiProgLines, err = readMultiProgLines(c.args[0]); err != nil || c.opts.HasTaskCount {
 		return err
 	}
 	size := &c.opts.Job.Size
 	if named := countNamedTasks(c.multiProgLines); named > 1 {
-		c.opts.TaskCount = true
+		c.opts.HasTaskCount = true
 		size.Tasks = max(named, max(1, size.MinNodes)*max(1, uint32(size.TasksPerNode)))
 	}
 	return nil

@@ -19,7 +19,7 @@ func TestStepRequest_InOwnAllocation(t *testing.T) {
 	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
 	command.clearJobOptions()
-	if r := command.stepRequest(7); r.NoDevices || r.Fill {
+	if r := command.stepRequest(7); r.NoGres || r.FillCPUs {
 		t.Errorf("NoDevices or Fill is set, want neither: %+v", r)
 	}
 }
@@ -29,8 +29,8 @@ func TestNewStepCommand_FinishesAllComponents(t *testing.T) {
 	in := &cli.Invocation{Name: "salloc", Args: strings.Fields("--mem=100 : --mem=50 -w n3 true"), Stderr: &bytes.Buffer{}, Getenv: func(string) (string, bool) { return "", false }, Dir: "/", Now: time.Now}
 	command, _ := newStepCommand(in, opt.Salloc)
 	second := &command.others[0].opts.Job
-	if second.Memory.MB != 50 || len(second.Place.Nodes) != 1 {
-		t.Errorf("the second component asks for %d MB on %v", second.Memory.MB, second.Place.Nodes)
+	if second.Memory.MB != 50 || len(second.Placement.Nodes) != 1 {
+		t.Errorf("the second component asks for %d MB on %v", second.Memory.MB, second.Placement.Nodes)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestStepRequest_InBatchJob(t *testing.T) {
 		for _, f := range []struct {
 			is   bool
 			text string
-		}{{stderr.Len() > 0, ", warning"}, {r.Fill, ", as many as fit"}, {r.NoDevices, ", no GRES"}} {
+		}{{stderr.Len() > 0, ", warning"}, {r.FillCPUs, ", as many as fit"}, {r.NoGres, ", no GRES"}} {
 			if f.is {
 				got += f.text
 			}

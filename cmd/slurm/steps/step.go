@@ -70,7 +70,7 @@ type streamKey struct {
 
 // prepare fills in the launch request and opens the tasks' input and output.
 func (s *stepRunner) prepare(environ []string) error {
-	s.start.Known, environ = cutPresetPairs(environ)
+	s.start.InitialPairs, environ = cutPresetPairs(environ)
 	s.environ = environ
 	o := s.cmd.opts
 	in := s.cmd.In
@@ -82,7 +82,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.resume.widened = make([]bool, len(s.grant.Nodes))
 	s.exited = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
-	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.All)-1), 10))
+	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.TotalTasks)-1), 10))
 	st := s.start
 	st.Dir = in.Dir
 	if b.WorkDir != "" {
@@ -94,15 +94,15 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.Terminal = o.Step.Terminal && !s.cmd.terminalTaken && checkTerminal(in)
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren
-	st.KillOnBadExit = o.Step.KillOnBad != "" && o.Step.KillOnBad != "0"
-	st.Dist = o.Job.Place.Dist
+	st.KillOnBadExit = o.Step.KillOnBadExit != "" && o.Step.KillOnBadExit != "0"
+	st.Dist = o.Job.Placement.Dist
 	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
 	st.MPI = s.mpiType()
-	st.Width = o.Step.TreeWidth
-	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.WasSet("threads-per-core")|o.WasSet("hint") == opt.FromCommandLine
-	st.ShareDevices = opt.SharesDevices(o.Job.Gres.Flags)
+	st.Fanout = o.Step.TreeWidth
+	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
+	st.ShareDevices = opt.AllowsTaskSharing(o.Job.Gres.Flags)
 	if b := o.Step.CPUBind; b != nil {
 		st.CPUBind = b.String()
 	}
@@ -137,7 +137,7 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	vars := env.StepExport(export, environ)
+	vars := env.FilterForStep(export, environ)
 	g := s.grant
 	nodes := make([]string, len(g.Nodes))
 	tasks := make([]uint32, len(g.Nodes))
@@ -155,7 +155,7 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 	}
 	id := strconv.FormatUint(uint64(jobID), 10)
 	step := strconv.FormatUint(uint64(g.Step), 10)
-	count := strconv.FormatUint(uint64(max(g.Tasks, s.start.All)), 10)
+	count := strconv.FormatUint(uint64(max(g.Tasks, s.start.TotalTasks)), 10)
 	list := hostlist.Compress(nodes)
 	perNode := env.CompressCounts(tasks)
 	numNodes := strconv.Itoa(len(nodes))
@@ -171,7 +171,7 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 		set = append(set, "SLURM_SUBMIT_HOST="+host)
 	}
 	switch {
-	case s.cmd.opts.WasSet("job-name") == opt.FromCommandLine:
+	case s.cmd.opts.SetFrom("job-name") == opt.FromCommandLine:
 		set = append(set, "SLURM_JOB_NAME="+s.cmd.opts.Job.Name)
 	case len(s.cmd.args) > 0 && getenv(environ, "SLURM_JOB_NAME") == "": // srun was started outside the job, with --jobid
 		set = append(set, "SLURM_JOB_NAME="+filepath.Base(s.cmd.args[0]))
@@ -179,8 +179,8 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 	if s.layout != nil {
 		set = append(set, "SLURM_JOB_NODELIST="+list, "SLURM_JOB_NUM_NODES="+numNodes, "SLURM_JOB_CPUS_PER_NODE="+env.CompressCounts(s.layout.cpus))
 	}
-	set = append(set, s.cmd.placementVariables(max(g.Tasks, s.start.All), len(nodes))...)
-	if s.cmd.opts.Step.KeepCounts {
+	set = append(set, s.cmd.placementVariables(max(g.Tasks, s.start.TotalTasks), len(nodes))...)
+	if s.cmd.opts.Step.PreserveEnv {
 		for _, name := range []string{"SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_NTASKS", "SLURM_NPROCS"} {
 			if v := s.cmd.In.Env(name); v != "" {
 				set = append(set, name+"="+v)
@@ -200,10 +200,10 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 	if s.noGRES { // hide the batch script's GRES variables from the step
 		vars = slices.DeleteFunc(slices.Clone(vars), func(entry string) bool {
 			name, _, _ := strings.Cut(entry, "=")
-			return env.NamesDevices(name)
+			return env.IsVisibleDevicesVar(name)
 		})
 	}
-	return env.SetEnvironment(vars, set), nil
+	return env.Merge(vars, set), nil
 }
 
 // run launches the tasks, relays their input and output until all have exited, and returns the
@@ -274,18 +274,18 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.taskStarted(e.Node)
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
-			fmt.Fprintf(&cli.Visible{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)
+			fmt.Fprintf(&cli.SanitizingWriter{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)
 		}
-	case e.Meeting != nil:
-		s.app.handleFence(s.start.NodesBefore+e.Node, e.Meeting)
-	case e.Ending:
+	case e.Fence != nil:
+		s.app.handleFence(s.start.NodeOffset+e.Node, e.Fence)
+	case e.Terminating:
 		s.reportAbort()
 	case e.Done:
-		s.app.nodeDone(s.start.NodesBefore + e.Node)
+		s.app.nodeDone(s.start.NodeOffset + e.Node)
 		s.signalInputProgress()
-	case e.Taken > 0, e.Widened:
+	case e.InputConsumed > 0, e.Widened:
 		s.signalInputProgress()
-	case e.Again:
+	case e.Reconnected:
 		s.resendInput()
 		s.app.resendResults(s)
 	}

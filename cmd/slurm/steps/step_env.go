@@ -16,22 +16,22 @@ import (
 func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 	o := c.opts
 	var set []string
-	given := env.Distribution(o.Job.Place.Dist)
+	given := env.DistributionVars(o.Job.Placement.Dist)
 	switch {
 	case len(given) > 0:
 		set = append(set, given...)
-	case c.allocated && (o.WasSet("nodes") == opt.Unset || o.WasSet("nodelist") == opt.Unset): // Slurm picks a default only inside an existing job
+	case c.allocated && (o.SetFrom("nodes") == opt.Unset || o.SetFrom("nodelist") == opt.Unset): // Slurm picks a default only inside an existing job
 	case int(tasks) <= nodes: // Slurm's default in this case
 		set = append(set, "SLURM_DISTRIBUTION=cyclic")
 	default:
 		set = append(set, "SLURM_DISTRIBUTION=block")
 	}
-	if n := o.Job.Size.CPUsPerTask; n > 0 && o.WasSet("cpus-per-task")|o.WasSet("tres-per-task") != opt.Unset {
+	if n := o.Job.Size.CPUsPerTask; n > 0 && o.SetFrom("cpus-per-task")|o.SetFrom("tres-per-task") != opt.Unset {
 		set = append(set, fmt.Sprintf("SLURM_CPUS_PER_TASK=%d", n))
 	}
-	if !c.allocated && max(o.WasSet("cpus-per-task"), o.WasSet("gpus-per-task"), o.WasSet("tres-per-task")) == opt.FromCommandLine {
+	if !c.allocated && max(o.SetFrom("cpus-per-task"), o.SetFrom("gpus-per-task"), o.SetFrom("tres-per-task")) == opt.FromCommandLine {
 		q := o.Job
-		if o.WasSet("tres-per-task") != opt.FromCommandLine {
+		if o.SetFrom("tres-per-task") != opt.FromCommandLine {
 			q.Gres.TaskText = "" // inherited from the job
 		}
 		set = append(set, "SLURM_TRES_PER_TASK="+q.PerTaskText())
@@ -52,11 +52,11 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 	if b := o.Step.MemBind; b != nil {
 		set = append(set, b.Variables()...)
 	}
-	if g := env.GPUText(o.Job.Gres.PerJob); g != "" && o.WasSet("gpus") == opt.FromCommandLine {
+	if g := env.FormatGPUs(o.Job.Gres.PerJob); g != "" && o.SetFrom("gpus") == opt.FromCommandLine {
 		set = append(set, "SLURM_GPUS="+g)
 	}
 	for _, s := range o.Job.Options {
-		set = append(set, opt.OptionVariable(s.Name)+"="+s.Value)
+		set = append(set, opt.SiteVariable(s.Name)+"="+s.Value)
 	}
 	if o.Step.KillOnOOM {
 		set = append(set, "SLURM_OOM_KILL_STEP=1")
@@ -78,9 +78,9 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 func impliedBind(q *job.Request) *slurm.CPUBind {
 	s := &q.Size
 	switch {
-	case s.TasksPerCore == 1, q.Place.Hint == "compute_bound", q.Place.Hint == "memory_bound":
+	case s.TasksPerCore == 1, q.Placement.Hint == "compute_bound", q.Placement.Hint == "memory_bound":
 		return &slurm.CPUBind{Kind: "cores"}
-	case s.TasksPerCore > 1, s.ThreadsPerCore > 0, q.Place.Hint != "":
+	case s.TasksPerCore > 1, s.ThreadsPerCore > 0, q.Placement.Hint != "":
 		return &slurm.CPUBind{Kind: "threads"}
 	case s.TasksPerSocket > 0:
 		return &slurm.CPUBind{Kind: "sockets"}

@@ -23,9 +23,9 @@ import (
 // openInput sets up the tasks' standard input from the value of -i: srun's own input, a file that
 // srun reads, or a per-task file that the node opens.
 func (s *stepRunner) openInput(value string) error {
-	s.start.Feed = api.FeedAll
+	s.start.StdinRank = api.StdinAll
 	if s.start.Terminal {
-		s.start.Feed = 0
+		s.start.StdinRank = 0
 	}
 	if value == "" && s.cmd.terminalTaken {
 		value = os.DevNull
@@ -33,7 +33,7 @@ func (s *stepRunner) openInput(value string) error {
 	if task, ok := s.parseTaskRank(value); ok && task == otherComponent {
 		value = os.DevNull
 	} else if ok {
-		s.start.Feed = int32(task)
+		s.start.StdinRank = int32(task)
 		value = ""
 	}
 	switch {
@@ -48,14 +48,14 @@ func (s *stepRunner) openInput(value string) error {
 			signal.Ignore(syscall.SIGTTIN) // it would stop an srun that runs in the background
 			s.input = terminalReader{f}
 		}
-	case opt.TaskFile(value):
+	case opt.IsPerTaskPattern(value):
 		s.start.Stdin = value
 	case value == "/dev/null":
 		s.start.Stdin = value
 	default:
 		f, err := os.Open(s.expandPath(value))
 		if err != nil {
-			return fmt.Errorf("Could not open stdin file: %s", ReasonOf(err))
+			return fmt.Errorf("Could not open stdin file: %s", Strerror(err))
 		}
 		s.input = f
 	}
@@ -74,14 +74,14 @@ const otherComponent = math.MaxInt64
 // parseTaskRank parses a value of -i, -o or -e that names a task by its rank across all
 // components. It returns the task's index in this step, or otherComponent.
 func (s *stepRunner) parseTaskRank(value string) (task int64, ok bool) {
-	rank, ok := opt.TaskNumber(value)
-	if !ok || rank >= max(s.grant.Tasks, s.start.All) {
+	rank, ok := opt.ParseTaskNumber(value)
+	if !ok || rank >= max(s.grant.Tasks, s.start.TotalTasks) {
 		return 0, false
 	}
-	if rank < s.start.Before || rank >= s.start.Before+s.grant.Tasks {
+	if rank < s.start.TaskOffset || rank >= s.start.TaskOffset+s.grant.Tasks {
 		return otherComponent, true
 	}
-	return int64(rank - s.start.Before), true
+	return int64(rank - s.start.TaskOffset), true
 }
 
 // isDevNull reports whether f is /dev/null.
@@ -119,7 +119,7 @@ func (s *stepRunner) openOutputs(stdout, stderr string) error {
 			}
 			continue
 		}
-		if opt.TaskFile(value) {
+		if opt.IsPerTaskPattern(value) {
 			if s.cmd.opts.Step.Label {
 				s.labeled[i] = value
 				if i == 0 && stderr == "" {
@@ -136,7 +136,7 @@ func (s *stepRunner) openOutputs(stdout, stderr string) error {
 		}
 		f, err := s.createFile(s.expandPath(value))
 		if err != nil {
-			return fmt.Errorf("Could not open %s file: %s", []string{"stdout", "stderr"}[i], ReasonOf(err))
+			return fmt.Errorf("Could not open %s file: %s", []string{"stdout", "stderr"}[i], Strerror(err))
 		}
 		if i == 0 {
 			s.stdout = f
@@ -203,14 +203,14 @@ func (s *stepRunner) expandPath(pattern string) string { return s.expandTaskPath
 
 // expandTaskPath expands a file name pattern for one task and makes it absolute.
 func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
-	names := &env.Names{
-		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.Before + task,
+	names := &env.PatternValues{
+		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.TaskOffset + task,
 		User: cmp.Or(getenv(s.environ, "SLURM_JOB_USER"), s.cmd.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: getenv(s.environ, "SLURM_JOB_SLUID"),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
 			names.Node = n.Name
-			names.NodeIndex = s.start.NodesBefore + uint32(i)
+			names.NodeIndex = s.start.NodeOffset + uint32(i)
 		}
 	}
 	name := env.ExpandPattern(pattern, names)

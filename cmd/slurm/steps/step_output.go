@@ -10,14 +10,14 @@ import (
 // handleOutput prints a task's output in whole lines, so that the lines of different tasks do not
 // interleave.
 func (s *stepRunner) handleOutput(o *api.Output) {
-	k := streamKey{o.Task, o.Error}
+	k := streamKey{o.Task, o.Stderr}
 	if o.EOF {
 		s.flushPartialLine(k)
 		return
 	}
 	data := s.dropDuplicate(k, o)
 	stream := 0
-	if o.Error {
+	if o.Stderr {
 		stream = 1
 	}
 	if s.taskFilter[stream] >= 0 && s.taskFilter[stream] != int64(o.Task) {
@@ -85,7 +85,7 @@ func (s *stepRunner) dropDuplicate(k streamKey, o *api.Output) []byte {
 
 // writeLabeled prints a line prefixed with its task's rank.
 func (s *stepRunner) writeLabeled(k streamKey, text []byte) {
-	s.writeRaw(k, fmt.Appendf(nil, "%*d: %s", s.labelWidth, s.start.Before+k.task, text))
+	s.writeRaw(k, fmt.Appendf(nil, "%*d: %s", s.labelWidth, s.start.TaskOffset+k.task, text))
 }
 
 func (s *stepRunner) writeRaw(k streamKey, data []byte) {

@@ -62,14 +62,14 @@ func (s *stepRunner) recordEvent(e *api.StepEvent) {
 	s.resume.lostAt = time.Time{}
 	s.mu.Lock()
 	n := &s.resume.nodes[e.Node]
-	n.Got = max(n.Got, e.Number)
-	n.Taken = max(n.Taken, e.Taken)
+	n.Ack = max(n.Ack, e.Seq)
+	n.InputConsumed = max(n.InputConsumed, e.InputConsumed)
 	n.Done = n.Done || e.Done || e.Lost != ""
-	got := n.Got
+	got := n.Ack
 	s.resume.widened[e.Node] = s.resume.widened[e.Node] || e.Widened || n.Done
 	s.mu.Unlock()
 	if s.resume.isAckDue(e) {
-		s.send(&api.StepInput{Node: e.Node, Got: got})
+		s.send(&api.StepInput{Node: e.Node, Ack: got})
 	}
 }
 
@@ -79,18 +79,18 @@ func (s *stepRunner) recordEvent(e *api.StepEvent) {
 func (r *resumeState) isAckDue(e *api.StepEvent) bool {
 	size := 64
 	switch {
-	case e.Number == 0, e.Done, e.Lost != "": // the agent acknowledges a node's last event
+	case e.Seq == 0, e.Done, e.Lost != "": // the agent acknowledges a node's last event
 		return false
 	case e.Output != nil:
 		size += len(e.Output.Data)
-	case e.Meeting != nil:
-		for _, text := range e.Meeting.Pairs {
+	case e.Fence != nil:
+		for _, text := range e.Fence.Pairs {
 			size += len(text)
 		}
 	}
 	unacked := &r.unacked[e.Node]
 	*unacked += size + len(e.Notice)
-	if *unacked <= api.ConfirmBytes {
+	if *unacked <= api.OutputAckBytes {
 		return false
 	}
 	*unacked = 0
@@ -116,7 +116,7 @@ func (s *stepRunner) reconnect(err error) bool {
 		s.mu.Lock()
 		resume := &api.StepResume{Nodes: s.resume.nodes, End: s.resume.end}
 		for rank := range s.exited {
-			resume.Over = append(resume.Over, rank)
+			resume.ExitedTasks = append(resume.ExitedTasks, rank)
 		}
 		start := *s.start
 		start.Resume = resume
@@ -159,7 +159,7 @@ func (s *stepRunner) forwardInput() {
 		if n > 0 {
 			in.mu.Lock()
 			in.add(buf[:n])
-			s.send(&api.StepInput{Data: buf[:n], From: in.offset + uint64(len(in.data)-n)})
+			s.send(&api.StepInput{Data: buf[:n], Offset: in.offset + uint64(len(in.data)-n)})
 			in.mu.Unlock()
 		}
 		if err != nil && err != io.EOF && s.grant.Hidden { // a partial copy must not look complete
@@ -175,7 +175,7 @@ func (s *stepRunner) forwardInput() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.eof = true
-	s.send(&api.StepInput{EOF: true, From: in.offset + uint64(len(in.data))})
+	s.send(&api.StepInput{EOF: true, Offset: in.offset + uint64(len(in.data))})
 }
 
 // How long input may stall before srun requests the wide window, and before it warns.
@@ -187,7 +187,7 @@ const (
 // waitForWindow blocks until more input may be sent. Often only one of several tasks reads the
 // input while the others wait for it; after a stall, the nodes are therefore asked to buffer more.
 func (s *stepRunner) waitForWindow() {
-	shared := s.start.Feed == api.FeedAll && max(s.grant.Tasks, s.start.All) > 1 && !s.grant.Hidden
+	shared := s.start.StdinRank == api.StdinAll && max(s.grant.Tasks, s.start.TotalTasks) > 1 && !s.grant.Hidden
 	for s.dropConsumedInput() > s.inputWindow() {
 		if !shared {
 			<-s.inputProgress
@@ -241,11 +241,11 @@ func (s *stepRunner) resendInput() {
 	defer in.mu.Unlock()
 	from := in.offset
 	for chunk := range slices.Chunk(in.data, maxInputChunk) {
-		s.send(&api.StepInput{Data: chunk, From: from, Widen: in.widen})
+		s.send(&api.StepInput{Data: chunk, Offset: from, Widen: in.widen})
 		from += uint64(len(chunk))
 	}
 	if in.eof || in.widen {
-		s.send(&api.StepInput{From: from, EOF: in.eof, Widen: in.widen})
+		s.send(&api.StepInput{Offset: from, EOF: in.eof, Widen: in.widen})
 	}
 }
 
@@ -260,7 +260,7 @@ func (s *stepRunner) dropConsumedInput() int {
 	s.mu.Lock()
 	for i := range s.resume.nodes {
 		if n := &s.resume.nodes[i]; !n.Done {
-			consumed = min(consumed, n.Taken)
+			consumed = min(consumed, n.InputConsumed)
 		}
 	}
 	s.mu.Unlock()

@@ -37,8 +37,8 @@ func TestInputBuffer_KeepsUnconsumedInput(t *testing.T) {
 // output would block forever.
 func TestIsAckDue_CountsInputProgress(t *testing.T) {
 	b := resumeState{unacked: make([]int, 1)}
-	for n := uint64(1); !b.isAckDue(&api.StepEvent{Number: n, Taken: n}); n++ {
-		if n > api.ConfirmBytes/16 {
+	for n := uint64(1); !b.isAckDue(&api.StepEvent{Seq: n, InputConsumed: n}); n++ {
+		if n > api.OutputAckBytes/16 {
 			t.Fatalf("%d events were not acknowledged", n)
 		}
 	}

@@ -71,7 +71,7 @@ func exitOnSignal(ch <-chan os.Signal) {
 const signalGracePeriod = 200 * time.Millisecond
 
 func (s *stepRunner) handleSignal(number syscall.Signal) {
-	if slices.Contains(s.cmd.opts.Step.Ignore, uint8(number)) {
+	if slices.Contains(s.cmd.opts.Step.IgnoreSignals, uint8(number)) {
 		return
 	}
 	switch number {
@@ -94,7 +94,7 @@ func (s *stepRunner) handleSignal(number syscall.Signal) {
 // handleInterrupt handles a SIGINT according to how many arrived in a row, each within a second of
 // the previous one. at holds the times of all SIGINTs so far.
 func (s *stepRunner) handleInterrupt(at []time.Time) {
-	if slices.Contains(s.cmd.opts.Step.Ignore, uint8(syscall.SIGINT)) {
+	if slices.Contains(s.cmd.opts.Step.IgnoreSignals, uint8(syscall.SIGINT)) {
 		return
 	}
 	inARow := 1
@@ -105,13 +105,13 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 	case inARow > 2:
 		s.infof("forcing job termination")
 		s.abort()
-	case inARow == 1 && !stepOpts.NoStatus && !stepOpts.Quit:
+	case inARow == 1 && !stepOpts.DisableStatus && !stepOpts.QuitOnInterrupt:
 		s.infof("interrupt (one more within 1 sec to abort)")
 		s.printTaskStates()
 	default:
 		s.infof("sending Ctrl-C to %s", s.label())
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
-		if inARow == 2 || stepOpts.Quit {
+		if inARow == 2 || stepOpts.QuitOnInterrupt {
 			s.forceTerminate()
 		}
 	}

@@ -26,7 +26,7 @@ func (s *stepRunner) label() string { return fmt.Sprintf("StepId=%d.%d", s.grant
 func (s *stepRunner) abort() {
 	s.reportAbort()
 	s.terminating.Store(true)
-	s.send(&api.StepInput{Signal: 9, Ends: api.EndsKilled})
+	s.send(&api.StepInput{Signal: 9, EndReason: api.EndKilled})
 }
 
 // reportAbort prints that the step is being aborted, at most once.
@@ -46,7 +46,7 @@ func (s *stepRunner) terminateAfterFailure() {
 	// After an abort the tasks already got SIGTERM, and a second one could interrupt them while
 	// they save their work.
 	if !s.abortReported.Load() {
-		s.send(&api.StepInput{Signal: 15, Ends: api.EndsFailure})
+		s.send(&api.StepInput{Signal: 15, EndReason: api.EndTaskFailed})
 	}
 	time.AfterFunc(time.Duration(s.grant.KillWait)*time.Second, func() {
 		if s.isActive() {
@@ -70,7 +70,7 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	app.maxStatus = max(app.maxStatus, int(x.Status))
 	stepOpts := &s.cmd.opts.Step
 	// MPI programs are killed by default: their other processes would wait for the failed one.
-	kill := stepOpts.KillOnBad != "0" && (stepOpts.KillOnBad != "" || app.isMPI)
+	kill := stepOpts.KillOnBadExit != "0" && (stepOpts.KillOnBadExit != "" || app.isMPI)
 	switch {
 	case stepOpts.KillOnOOM && x.Signal == outOfMemory:
 		app.terminate((*stepRunner).abort)
@@ -128,9 +128,9 @@ func (s *stepRunner) printTaskStates() {
 	var running, exited []uint32
 	for rank := range s.grant.Tasks {
 		if s.exited[rank] {
-			exited = append(exited, s.start.Before+rank)
+			exited = append(exited, s.start.TaskOffset+rank)
 		} else {
-			running = append(running, s.start.Before+rank)
+			running = append(running, s.start.TaskOffset+rank)
 		}
 	}
 	s.mu.Unlock()

@@ -20,7 +20,7 @@ func SwaitFlags() []opt.Flag {
 		{Name: "quiet", Short: 'Q', Help: "ignored: swait prints only errors"},
 		{Name: "timeout", Arg: opt.RequiredArg, ArgName: "SECONDS", Help: "exit with code 1 after this time (default: wait indefinitely)"},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.Wordy},
+		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
@@ -34,7 +34,7 @@ const (
 // Swait implements swait(1), which waits until a job has no running steps, including those of srun
 // --async.
 func Swait(in *cli.Invocation) int {
-	given, rest, ok, code := in.Options(SwaitFlags(), swaitFailed)
+	given, rest, ok, code := in.ParseOptions(SwaitFlags(), swaitFailed)
 	if !ok {
 		return code
 	}
@@ -85,7 +85,7 @@ func Swait(in *cli.Invocation) int {
 func waitForSteps(in *cli.Invocation, client *api.Client, id job.ID, timeout time.Duration) int {
 	done := make(chan error, 1)
 	go func() { // on timeout, this ends when the process exits
-		_, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
+		_, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: id, Steps: true}, &api.WaitReply{})
 		done <- err
 	}()
 	var expired <-chan time.Time
@@ -128,7 +128,7 @@ func lookupRunningJob(client *api.Client, name string) (job.ID, error) {
 		return 0, fmt.Errorf("JobId=%s matches several jobs: give a single task, such as %s_1", name, name)
 	case list.Jobs[0].State == job.Pending:
 		return 0, fmt.Errorf("JobId=%s has not started", name)
-	case !list.Jobs[0].State.Active():
+	case !list.Jobs[0].State.IsActive():
 		return 0, fmt.Errorf("JobId=%s has already ended", name)
 	}
 	return list.Jobs[0].ID, nil

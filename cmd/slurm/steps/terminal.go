@@ -22,7 +22,7 @@ func (s *stepRunner) makeTerminalRaw() (restore func()) {
 		s.start.Columns = columns
 	}
 	var old syscall.Termios
-	if cli.TerminalCall(0, syscall.TCGETS, unsafe.Pointer(&old)) != 0 {
+	if cli.TerminalIoctl(0, syscall.TCGETS, unsafe.Pointer(&old)) != 0 {
 		return func() {}
 	}
 	raw := old
@@ -31,7 +31,7 @@ func (s *stepRunner) makeTerminalRaw() (restore func()) {
 	raw.Lflag &^= syscall.ECHO | syscall.ECHONL | syscall.ICANON | syscall.ISIG | syscall.IEXTEN
 	raw.Cflag = raw.Cflag&^(syscall.CSIZE|syscall.PARENB) | syscall.CS8
 	raw.Cc[syscall.VMIN], raw.Cc[syscall.VTIME] = 1, 0
-	cli.TerminalCall(0, syscall.TCSETS, unsafe.Pointer(&raw))
+	cli.TerminalIoctl(0, syscall.TCSETS, unsafe.Pointer(&raw))
 	stderr := &crlfWriter{to: s.cmd.In.Stderr}
 	if cli.IsTerminal(os.Stderr) {
 		stderr.raw.Store(true)
@@ -40,7 +40,7 @@ func (s *stepRunner) makeTerminalRaw() (restore func()) {
 	}
 	return func() {
 		stderr.raw.Store(false)
-		cli.TerminalCall(0, syscall.TCSETS, unsafe.Pointer(&old))
+		cli.TerminalIoctl(0, syscall.TCSETS, unsafe.Pointer(&old))
 	}
 }
 
@@ -99,14 +99,14 @@ func (r terminalReader) Read(b []byte) (int, error) {
 // isBackground reports whether another process group is in the terminal's foreground.
 func (r terminalReader) isBackground() bool {
 	var group int32
-	errno := cli.TerminalCall(int(r.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&group))
+	errno := cli.TerminalIoctl(int(r.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&group))
 	return errno == 0 && int(group) != syscall.Getpgrp()
 }
 
 // terminalSize returns the size of the terminal fd; ok is false if it is unknown.
 func terminalSize(fd int) (rows, columns uint16, ok bool) {
 	var size struct{ rows, columns, x, y uint16 }
-	errno := cli.TerminalCall(fd, syscall.TIOCGWINSZ, unsafe.Pointer(&size))
+	errno := cli.TerminalIoctl(fd, syscall.TIOCGWINSZ, unsafe.Pointer(&size))
 	return size.rows, size.columns, errno == 0 && size.rows > 0
 }
 
@@ -114,7 +114,7 @@ func terminalSize(fd int) (rows, columns uint16, ok bool) {
 // terminal.
 func foregroundGroup() int {
 	var group int32
-	if cli.TerminalCall(0, syscall.TIOCGPGRP, unsafe.Pointer(&group)) != 0 {
+	if cli.TerminalIoctl(0, syscall.TIOCGPGRP, unsafe.Pointer(&group)) != 0 {
 		return 0
 	}
 	return int(group)

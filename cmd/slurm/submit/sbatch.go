@@ -25,7 +25,7 @@ func Sbatch(in *cli.Invocation) int {
 	s := &Submission{In: in, input: &opt.Input{
 		Program: opt.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
 	}}
-	if err := in.WithSite(s.input, s.parseCommandLine); err != nil {
+	if err := in.WithSiteOptions(s.input, s.parseCommandLine); err != nil {
 		return s.Fail(err)
 	}
 	switch clientOpts := &s.early.Client; {
@@ -40,7 +40,7 @@ func Sbatch(in *cli.Invocation) int {
 	if err := s.readScript(); err != nil {
 		return s.Fail(err)
 	}
-	if err := in.WithSite(s.input, s.resolveComponents); err != nil {
+	if err := in.WithSiteOptions(s.input, s.resolveComponents); err != nil {
 		return s.Fail(err)
 	}
 	request, err := s.buildRequest()
@@ -55,9 +55,9 @@ func Sbatch(in *cli.Invocation) int {
 type Submission struct {
 	In         *cli.Invocation
 	input      *opt.Input
-	cmdline    [][]opt.Given // command-line options, per heterogeneous job component
-	args       []string      // the script and its arguments
-	early      *opt.Options  // options that sbatch needs before it reads the script
+	cmdline    [][]opt.ParsedFlag // command-line options, per heterogeneous job component
+	args       []string           // the script and its arguments
+	early      *opt.Options       // options that sbatch needs before it reads the script
 	script     []byte
 	scriptName string         // script name, for messages
 	jobs       []*opt.Options // final options, per component
@@ -92,7 +92,7 @@ func (s *Submission) parseCommandLine() error {
 			case "help", "usage", "version", "wrap", "quiet", "verbose", "ignore-pbs", "parsable":
 				o = s.early
 			}
-			if err := o.Apply([]opt.Given{g}, opt.FromCommandLine); err != nil {
+			if err := o.Apply([]opt.ParsedFlag{g}, opt.FromCommandLine); err != nil {
 				return err
 			}
 			if s.early.Client.Help || s.early.Client.Usage || s.early.Client.Version {
@@ -104,7 +104,7 @@ func (s *Submission) parseCommandLine() error {
 		s.early.Client.IgnorePBS = true
 	}
 	if s.early.Client.Wrapped && len(s.args) > 0 {
-		return &opt.OptionError{Text: "Script arguments not permitted with --wrap option", Code: 1}
+		return &opt.Error{Text: "Script arguments not permitted with --wrap option", Code: 1}
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func isReadableFile(path string) bool {
 // directives, the environment and the command line, in increasing precedence. Options that are not
 // per-component carry over to later components.
 func (s *Submission) resolveComponents() error {
-	directives := &opt.Directives{Components: [][]opt.Given{nil}}
+	directives := &opt.Directives{Components: [][]opt.ParsedFlag{nil}}
 	if !s.early.Client.Wrapped {
 		d, err := opt.ReadDirectives(s.script, s.scriptName, s.early.Client.IgnorePBS, s.input.Site...)
 		if err != nil {
@@ -227,7 +227,7 @@ func (s *Submission) resolveComponents() error {
 }
 
 // resolveComponent applies and validates the options of component n.
-func (s *Submission) resolveComponent(o *opt.Options, directives [][]opt.Given, n int) error {
+func (s *Submission) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int) error {
 	// Slurm parses the command line twice, so an option that is not per-component starts out with
 	// its last value.
 	if len(s.cmdline) > 1 {
@@ -254,13 +254,13 @@ func (s *Submission) resolveComponent(o *opt.Options, directives [][]opt.Given, 
 
 // applyWithInherited applies the options of component n, preceded by those it inherits from
 // earlier components.
-func (s *Submission) applyWithInherited(o *opt.Options, components [][]opt.Given, n int, from opt.Source) error {
+func (s *Submission) applyWithInherited(o *opt.Options, components [][]opt.ParsedFlag, n int, from opt.Source) error {
 	for i, given := range components {
 		if i > n {
 			break
 		}
 		if i < n {
-			given = opt.Sticky(given)
+			given = opt.Inherited(given)
 		}
 		if err := o.Apply(given, from); err != nil {
 			return err
@@ -271,7 +271,7 @@ func (s *Submission) applyWithInherited(o *opt.Options, components [][]opt.Given
 
 // FlushWarnings prints and clears the collected warnings. With quiet it prints only those that
 // Slurm reports as errors.
-func (s *Submission) Warn(quiet bool) {
+func (s *Submission) FlushWarnings(quiet bool) {
 	for _, w := range s.Warnings {
 		if !quiet || strings.HasPrefix(w, "error: ") {
 			fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, w)
@@ -282,15 +282,15 @@ func (s *Submission) Warn(quiet bool) {
 
 // Fail prints pending warnings and err as Slurm does, and returns the exit code.
 func (s *Submission) Fail(err error) int {
-	s.Warn(s.early != nil && s.early.Client.Quiet)
+	s.FlushWarnings(s.early != nil && s.early.Client.Quiet)
 	var usage *opt.UsageError
 	var script *opt.ScriptError
-	var option *opt.OptionError
+	var option *opt.Error
 	var help *opt.HelpError
 	switch {
 	case errors.As(err, &help):
 		s.In.Stdout.WriteString(help.Text)
-		if help.Kinds {
+		if help.ListGres {
 			return s.In.ListGres()
 		}
 		return 1
@@ -303,11 +303,11 @@ func (s *Submission) Fail(err error) int {
 		}
 		return script.Code
 	case errors.As(err, &option):
-		if option.Before != "" {
-			fmt.Fprintln(s.In.Stderr, option.Before)
+		if option.Preamble != "" {
+			fmt.Fprintln(s.In.Stderr, option.Preamble)
 		}
-		if option.Explain != "" {
-			for line := range strings.SplitSeq(option.Explain, "\n") {
+		if option.Details != "" {
+			for line := range strings.SplitSeq(option.Details, "\n") {
 				s.In.Errorf("%s", line)
 			}
 		}
@@ -330,8 +330,8 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	in := s.In
 	clientOpts := s.jobs[0].Client
 	quiet := s.early.Client.Quiet || clientOpts.Quiet
-	s.Warn(quiet)
-	if err := in.BecomeAsked(clientOpts.User, clientOpts.Group); err != nil {
+	s.FlushWarnings(quiet)
+	if err := in.SwitchUserByName(clientOpts.User, clientOpts.Group); err != nil {
 		return s.Fail(err)
 	}
 	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
@@ -340,11 +340,11 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return 1
 	}
 	var reply api.SubmitReply
-	if _, err := client.Ask(api.MethodSubmit, request, &reply); err != nil {
-		return s.Refused(err, request.TestOnly)
+	if _, err := client.Invoke(api.MethodSubmit, request, &reply); err != nil {
+		return s.ReportRejection(err, request.TestOnly)
 	}
 	if !quiet {
-		s.Notes(&reply)
+		s.PrintMessages(&reply)
 	}
 	switch {
 	case request.TestOnly && quiet:
@@ -352,7 +352,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	case request.TestOnly && len(request.Jobs) > 1:
 		return s.testComponents(client, request)
 	case request.TestOnly:
-		s.CouldStart(request, &reply)
+		s.PrintTestResult(request, &reply)
 		return 0
 	}
 	if len(reply.Jobs) == 0 {
@@ -369,7 +369,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 
 // PrintMessages prints the controller's messages about a submission, except those already printed
 // for an earlier response.
-func (s *Submission) Notes(reply *api.SubmitReply) {
+func (s *Submission) PrintMessages(reply *api.SubmitReply) {
 	for _, m := range reply.Messages {
 		if !slices.Contains(s.printed, m) {
 			fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, m)
@@ -379,7 +379,7 @@ func (s *Submission) Notes(reply *api.SubmitReply) {
 }
 
 // PrintTestResult prints the expected start of a job for --test-only.
-func (s *Submission) CouldStart(request *api.SubmitRequest, reply *api.SubmitReply) {
+func (s *Submission) PrintTestResult(request *api.SubmitRequest, reply *api.SubmitReply) {
 	t := reply.Test
 	onCluster := ""
 	if request.Jobs[0].Request.Cluster != "" {
@@ -398,10 +398,10 @@ func (s *Submission) testComponents(client *api.Client, request *api.SubmitReque
 		single := *request
 		single.Jobs = request.Jobs[i : i+1]
 		var reply api.SubmitReply
-		if _, err := client.Ask(api.MethodSubmit, &single, &reply); err != nil {
-			return s.Refused(err, true)
+		if _, err := client.Invoke(api.MethodSubmit, &single, &reply); err != nil {
+			return s.ReportRejection(err, true)
 		}
-		s.Notes(&reply)
+		s.PrintMessages(&reply)
 		t := &reply.Test
 		names, err := hostlist.Expand(t.Nodes)
 		if err != nil {
@@ -440,7 +440,7 @@ func (s *Submission) printJobID(reply *api.SubmitReply, quiet bool) {
 
 // ReportRejection prints why the controller rejected the job and returns the exit code. The last
 // line of the error text is Slurm's message; earlier lines explain it.
-func (s *Submission) Refused(err error, testOnly bool) int {
+func (s *Submission) ReportRejection(err error, testOnly bool) int {
 	var e *api.Error
 	if !errors.As(err, &e) {
 		s.In.Errorf("Batch job submission failed: %v", err)
@@ -466,14 +466,14 @@ func (s *Submission) Refused(err error, testOnly bool) int {
 	if e.Hint != "" {
 		fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, e.Hint)
 	}
-	return s.In.Failure()
+	return s.In.ErrorExitCode()
 }
 
 // waitForJob waits until a job ends and returns the highest exit code of its array tasks, or 1 if
 // one was killed by a signal.
 func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 	var reply api.WaitReply
-	if _, err := client.Ask(api.MethodWaitJob, &api.WaitRequest{Job: id}, &reply); err != nil {
+	if _, err := client.Invoke(api.MethodWaitJob, &api.WaitRequest{Job: id}, &reply); err != nil {
 		in.Errorf("Currently unable to load job state information: %v", err)
 		return 1
 	}

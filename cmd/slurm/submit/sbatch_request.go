@@ -35,7 +35,7 @@ func (s *Submission) buildRequest() (*api.SubmitRequest, error) {
 		if err := s.fillFromInvocation(o, host, i == 0); err != nil {
 			return nil, err
 		}
-		j := api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold, Requeue: o.RequeueChosen()}
+		j := api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold, Requeue: o.RequeueChoice()}
 		if o.Priority != nil {
 			j.HasPriority = true
 			j.Priority = *o.Priority
@@ -76,7 +76,7 @@ func (s *Submission) fillFromInvocation(o *opt.Options, host string, leader bool
 	if err != nil {
 		return err
 	}
-	b.Limits, err = slurm.ReadLimits(names, SoftLimit)
+	b.Rlimits, err = slurm.ReadLimits(names, SoftLimit)
 	return err
 }
 
@@ -87,7 +87,7 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 	if err != nil {
 		return nil, false, err
 	}
-	if o.WasSet("export-file") == opt.Unset {
+	if o.SetFrom("export-file") == opt.Unset {
 		env = export.Environment(s.In.Environ)
 	} else if env, err = readExportFile(o.Client.ExportFile); err != nil {
 		return nil, false, err
@@ -95,7 +95,7 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 	if o.Dependency != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_JOB_DEPENDENCY="+o.Dependency)
 	}
-	env = slurm.JoinEnvironment(env, ToldByOptions(o)...)
+	env = slurm.JoinEnvironment(env, OptionVariables(o)...)
 	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
 	}
@@ -107,10 +107,10 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 
 // OptionVariables returns the job's environment variables that follow from options and cannot be
 // derived from the job record.
-func ToldByOptions(o *opt.Options) []string {
+func OptionVariables(o *opt.Options) []string {
 	out := slices.Clone(o.ExtraEnv)
-	if o.WasSet("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
-		out = append(out, "SLURM_GPUS_PER_NODE="+env.GPUText(o.Job.Gres.PerNode))
+	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
+		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.Gres.PerNode))
 	}
 	if o.Step.KillOnOOM {
 		out = append(out, "SLURM_OOM_KILL_STEP=1")
@@ -125,8 +125,8 @@ func ToldByOptions(o *opt.Options) []string {
 // job.
 func (s *Submission) appendComponentVariables(vars []byte) []byte {
 	for i, o := range s.jobs {
-		vars = slurm.JoinEnvironment(vars, env.ComponentRequest(i, &o.Job)...)
-		if n := o.Job.Size.Tasks; n > 0 && o.WasSet("ntasks") != opt.Unset {
+		vars = slurm.JoinEnvironment(vars, env.HetComponentVars(i, &o.Job)...)
+		if n := o.Job.Size.Tasks; n > 0 && o.SetFrom("ntasks") != opt.Unset {
 			for _, name := range []string{"SLURM_NTASKS_HET_GROUP", "SLURM_NPROCS_HET_GROUP", "SLURM_NTASKS_PACK_GROUP", "SLURM_NPROCS_PACK_GROUP"} {
 				vars = slurm.JoinEnvironment(vars, fmt.Sprintf("%s_%d=%d", name, i, n))
 			}
@@ -140,12 +140,12 @@ func (s *Submission) appendComponentVariables(vars []byte) []byte {
 func readExportFile(name string) ([]byte, error) {
 	f, err := openExportFile(name)
 	if err != nil {
-		return nil, &opt.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
+		return nil, &opt.Error{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
 	}
 	defer f.Close()
 	data, err := cli.ReadBounded(f, "Export file "+name)
 	if errors.Is(err, syscall.EBADF) {
-		return nil, &opt.OptionError{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
+		return nil, &opt.Error{Text: "Could not open user environment file " + name, Hint: err.Error(), Code: 1}
 	}
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func ScrontabFlags() []opt.Flag {
 		{Name: "r", Short: 'r', Help: "remove the crontab"},
 		{Name: "u", Short: 'u', Arg: opt.RequiredArg, ArgName: "USER", Help: "act on the crontab of USER", Note: "only root may use it, and scrontab then runs as that user"},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "v", Short: 'v', Note: cli.Wordy},
+		{Name: "v", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
@@ -64,9 +64,9 @@ func Scrontab(in *cli.Invocation) int {
 			Flags:   ScrontabFlags(),
 		})
 	}
-	user, err := cli.LookupAccount(o.user, in.UID)
+	user, err := cli.LookupUser(o.user, in.UID)
 	if err == nil && user.UID != in.UID {
-		err = in.Become(user)
+		err = in.SwitchUser(user)
 	}
 	if err != nil {
 		fmt.Fprintf(in.Stderr, "scrontab: fatal: %v\n", err)
@@ -93,7 +93,7 @@ func Scrontab(in *cli.Invocation) int {
 // parseScrontabArgs parses the command line. If it returns nil, the command must exit with the
 // returned code.
 func parseScrontabArgs(in *cli.Invocation) (*scrontabOptions, int) {
-	given, rest, ok, code := in.Options(ScrontabFlags(), 1)
+	given, rest, ok, code := in.ParseOptions(ScrontabFlags(), 1)
 	if !ok {
 		return nil, code
 	}
@@ -154,13 +154,13 @@ func readCrontabFile(in *cli.Invocation, name string) (string, error) {
 // crontabCommand is one run of scrontab on behalf of a user.
 type crontabCommand struct {
 	in   *cli.Invocation
-	user *cli.Account
+	user *cli.User
 }
 
 // fetch returns the user's crontab ("" if there is none) and an exit code.
 func (c *crontabCommand) fetch() (string, int) {
 	var reply api.CrontabReply
-	code := c.in.Ask("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
+	code := c.in.FetchOrReport("slurm_request_crontab", api.MethodCrontab, &api.NameQuery{}, &reply)
 	return reply.Text, code
 }
 
@@ -205,7 +205,7 @@ func (c *crontabCommand) edit() int {
 		if !ok || !retry {
 			return 0
 		}
-		text = opt.MarkLines(edited, "#BAD: ", bad.First, bad.Last)
+		text = opt.PrefixLines(edited, "#BAD: ", bad.First, bad.Last)
 	}
 }
 
@@ -316,7 +316,7 @@ func (c *crontabCommand) buildRequest(text string, entries []opt.CronEntry) (*ap
 			return nil, &opt.CronError{First: e.First, Last: e.Last, Text: err.Error()}
 		}
 		r.Entries = append(r.Entries, api.CrontabEntry{
-			Cron: job.Cron{Spec: e.Spec, First: uint32(e.First), Last: uint32(e.Last)}, Script: []byte(e.Script), Job: *j,
+			Cron: job.Cron{Spec: e.Spec, FirstLine: uint32(e.First), LastLine: uint32(e.Last)}, Script: []byte(e.Script), Job: *j,
 		})
 	}
 	return r, nil
@@ -327,9 +327,9 @@ func (c *crontabCommand) buildJob(e *opt.CronEntry, host string) (*api.SubmitJob
 	in := c.in
 	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.user.Home, UID: in.UID, ReadFile: os.ReadFile}
 	o := opt.NewOptions(input)
-	var given []opt.Given
+	var given []opt.ParsedFlag
 	var rest []string
-	err := in.WithSite(input, func() (err error) {
+	err := in.WithSiteOptions(input, func() (err error) {
 		given, rest, err = opt.Getopt(e.Options, input.Flags(), true)
 		return err
 	})
@@ -373,8 +373,8 @@ func (c *crontabCommand) send(r *api.CrontabRequest, entries []opt.CronEntry) (b
 	if code := c.callSetCrontab(r, &reply); code != 0 {
 		return nil, code
 	}
-	if reply.Failure != "" && int(reply.Failed) < len(entries) {
-		e := &entries[reply.Failed]
+	if reply.Failure != "" && int(reply.FailedEntry) < len(entries) {
+		e := &entries[reply.FailedEntry]
 		fmt.Fprintf(c.in.Stdout, "There was an issue with the job submission on lines %d-%d\nThe error message was: %s\n", e.First+1, e.Last+1, reply.Failure)
 		return &opt.CronError{First: e.First, Last: e.Last, Text: reply.Failure}, 1
 	}
@@ -397,8 +397,8 @@ func (c *crontabCommand) callSetCrontab(r *api.CrontabRequest, reply *api.Cronta
 		return 1
 	}
 	defer client.Close()
-	if _, err := client.Ask(api.MethodSetCrontab, r, reply); err != nil {
-		c.in.Errorf("%s", cli.CallText(err))
+	if _, err := client.Invoke(api.MethodSetCrontab, r, reply); err != nil {
+		c.in.Errorf("%s", cli.ErrorText(err))
 		return 1
 	}
 	return 0

@@ -17,7 +17,7 @@ func TestCrontabRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &cli.Account{Name: "anna", Home: "/home/anna"}}
+	c := &crontabCommand{in: &cli.Invocation{Name: "scrontab", Args: []string{"-"}, Now: time.Now, UID: 1000}, user: &cli.User{Name: "anna", Home: "/home/anna"}}
 	r, err := c.buildRequest(text, entries)
 	if err != nil || len(r.Entries) != 2 || r.Text != text || string(r.Environment) != "SLURM_GET_USER_ENV=1" {
 		t.Fatalf("%+v, %v", r, err)
@@ -27,10 +27,10 @@ func TestCrontabRequest(t *testing.T) {
 	if q := &a.Job.Request; q.Name != "named" || q.Size.Tasks != 2 || q.Batch.Stdout != "out" || q.Batch.WorkDir != "/home/anna" || !q.Batch.GetUserEnv {
 		t.Errorf("first: %+v", q)
 	}
-	if q := &b.Job.Request; q.Name != "/bin/date" || b.Cron.Spec != "0 5 * * *" || b.Cron.First != 3 || b.Cron.Last != 3 || q.Size.Tasks == 2 {
+	if q := &b.Job.Request; q.Name != "/bin/date" || b.Cron.Spec != "0 5 * * *" || b.Cron.FirstLine != 3 || b.Cron.LastLine != 3 || q.Size.Tasks == 2 {
 		t.Errorf("second: %+v of %+v", q, b.Cron)
 	}
-	if a.Cron.First != 1 || a.Cron.Last != 2 || !strings.HasSuffix(string(a.Script), "\n/bin/true x\n") {
+	if a.Cron.FirstLine != 1 || a.Cron.LastLine != 2 || !strings.HasSuffix(string(a.Script), "\n/bin/true x\n") {
 		t.Errorf("first: lines %+v, script %q", a.Cron, a.Script)
 	}
 }

@@ -23,7 +23,7 @@ import (
 
 // Methods returns the RPC that changes accounts, users, QOS and the records of finished jobs.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodBookChange, Leader: true, Site: true, Handle: handleChange}}
+	return []service.Method{{Name: api.MethodAccountingChange, LeaderOnly: true, ClusterWide: true, Handle: handleChange}}
 }
 
 // maxConflictRetries is how many times a request is attempted if concurrent updates keep
@@ -34,7 +34,7 @@ const maxConflictRetries = 16
 // concurrency: the changes are computed from the current registry, and recomputed if the state
 // machine reports that the registry has changed since.
 func handleChange(ctx context.Context, core service.Core, r *service.Request) error {
-	var req api.BookChange
+	var req api.AccountingChange
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 			return err
 		}
 		if selfOnly && tx.ignoreOwnLimits(r.Caller.User) {
-			return r.Answer(&api.BookReply{Text: tx.output.String(), Nothing: true})
+			return r.Reply(&api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: true})
 		}
 		if err := tx.build(); err != nil {
 			return err
@@ -61,14 +61,14 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 		if err := tx.validate(snap, r); err != nil {
 			return err
 		}
-		reply := &api.BookReply{Text: tx.output.String(), Nothing: len(tx.changes) == 0 && !tx.noopOK, Settled: len(tx.changes) == 0 && tx.noopOK}
+		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		if len(tx.changes) == 0 || !req.Commit {
-			return r.Answer(reply)
+			return r.Reply(reply)
 		}
 		if done, err := tx.commit(ctx, core, r); err != nil {
 			return err
 		} else if done {
-			return r.Answer(reply)
+			return r.Reply(reply)
 		}
 	}
 	return api.Errorf(api.ErrUnavailable, "conflicting concurrent account updates; retry")
@@ -77,10 +77,10 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 // precheckAccess rejects a caller who could not be allowed any part of the request. selfOnly means
 // that the caller may change only their own defaults.
 func (tx *transaction) precheckAccess(snap *state.Snapshot, r *service.Request) (selfOnly bool, err error) {
-	if r.Operates(snap) {
+	if r.IsOperator(snap) {
 		return false, nil
 	}
-	coordinates := len(tx.registry.Coordinated(r.Caller.User)) > 0
+	coordinates := len(tx.registry.CoordinatedAccounts(r.Caller.User)) > 0
 	deletes := tx.req.Verb == "delete" && tx.req.Entity == "account" // as in Slurm, coordinators may only add accounts
 	if deletes || !coordinates && !tx.modifiesOnlyUser(r.Caller.User) {
 		return false, tx.deniedError()
@@ -91,15 +91,15 @@ func (tx *transaction) precheckAccess(snap *state.Snapshot, r *service.Request) 
 // validate rejects changes that the caller may not make or that would leave the registry
 // inconsistent.
 func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error {
-	if !r.Operates(snap) {
+	if !r.IsOperator(snap) {
 		if err := tx.checkUnprivileged(r.Caller.User); err != nil {
 			return err
 		}
 	}
-	if !r.Administers(snap) && tx.changesAdminLevel() {
+	if !r.IsAdministrator(snap) && tx.changesAdminLevel() {
 		return api.Denied("sacctmgr: error: only administrators may change admin levels; operators may add new operators\n Error with request: " + slurm.TextDenied)
 	}
-	if !r.Administers(snap) && slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.Forget }) {
+	if !r.IsAdministrator(snap) && slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.ResetUsage }) {
 		return api.Denied("sacctmgr: error: only administrators may reset usage\n Error with request: " + slurm.TextDenied)
 	}
 	if err := tx.checkDefaultAccountKept(); err != nil {
@@ -116,7 +116,7 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 // change their own defaults and anything within accounts they coordinate, but may not rename
 // users.
 func (tx *transaction) checkUnprivileged(user string) error {
-	if slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.Was != "" }) {
+	if slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return c.RenamedFrom != "" }) {
 		return tx.deniedError()
 	}
 	if tx.changesOnlyOwnDefaults(user) {
@@ -131,7 +131,7 @@ func (tx *transaction) checkUnprivileged(user string) error {
 // commit proposes the changes. done is false, with a nil error, if a concurrent update came first
 // and the request must be recomputed.
 func (tx *transaction) commit(ctx context.Context, core service.Core, r *service.Request) (done bool, err error) {
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Accounting{Seen: tx.registry.Serial, Changes: tx.changes}, describeRequest(tx.req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.UpdateRegistry{BaseSerial: tx.registry.Serial, Changes: tx.changes}, describeRequest(tx.req)))
 	if err != nil {
 		return false, err
 	}
@@ -153,7 +153,7 @@ func (tx *transaction) commit(ctx context.Context, core service.Core, r *service
 type transaction struct {
 	registry *accounting.Registry
 	cluster  string
-	req      *api.BookChange
+	req      *api.AccountingChange
 	changes  []accounting.Change
 	output   strings.Builder
 	noopOK   bool // report success even if there are no changes
@@ -203,7 +203,7 @@ func (tx *transaction) changesOnlyOwnDefaults(caller string) bool {
 			return false
 		}
 		same := *u
-		same.Default = old.Default
+		same.DefaultAccount = old.DefaultAccount
 		same.DefaultWCKey = old.DefaultWCKey
 		if !reflect.DeepEqual(&same, old) {
 			return false
@@ -219,7 +219,7 @@ func (tx *transaction) isOwnDefaultQOS(c *accounting.Change, caller string) bool
 	if a == nil || a.User != caller {
 		return false
 	}
-	if c.Delete || c.Forget {
+	if c.Delete || c.ResetUsage {
 		return false
 	}
 	old := tx.registry.Assoc(a.Account, a.User, a.Partition)
@@ -227,7 +227,7 @@ func (tx *transaction) isOwnDefaultQOS(c *accounting.Change, caller string) bool
 		return false
 	}
 	same := *a
-	same.Default = old.Default
+	same.DefaultQOS = old.DefaultQOS
 	return reflect.DeepEqual(&same, old)
 }
 
@@ -261,17 +261,17 @@ func (tx *transaction) ignoreOwnLimits(caller string) bool {
 func (tx *transaction) checkDefaultQOS(next *accounting.Registry) error {
 	for i := range tx.changes {
 		c := tx.changes[i].Assoc
-		if c == nil || tx.changes[i].Delete || c.Default == "" {
+		if c == nil || tx.changes[i].Delete || c.DefaultQOS == "" {
 			continue
 		}
-		if a := next.Assoc(c.Account, c.User, c.Partition); a != nil && !slices.Contains(next.Allowed(a), c.Default) {
+		if a := next.Assoc(c.Account, c.User, c.Partition); a != nil && !slices.Contains(next.AllowedQOS(a), c.DefaultQOS) {
 			tx.output.Reset()
 			if tx.req.Verb == "modify" {
 				tx.printf(" Modified %s associations...\n", tx.req.Entity)
 			}
 			return tx.errorWithOutput(api.ErrInvalid, fmt.Sprintf("sacctmgr: error: %s may not use its default QOS %s; grant it first with qos+=%s\n"+
 				" Error with request: This request would make it so some associations would not have access to their default qos.",
-				strings.Join(strings.Fields(tx.formatAssoc(a)), " "), c.Default, c.Default))
+				strings.Join(strings.Fields(tx.formatAssoc(a)), " "), c.DefaultQOS, c.DefaultQOS))
 		}
 	}
 	return nil
@@ -394,10 +394,10 @@ func splitNames(list string) []string {
 }
 
 // checkPairs rejects values that are too long or would break line-oriented output.
-func checkPairs(req *api.BookChange) error {
+func checkPairs(req *api.AccountingChange) error {
 	for _, p := range slices.Concat(req.Where, req.Set) {
-		if len(p.Value) > service.MaxText || strings.ContainsAny(p.Value, "\x00\n|") {
-			return api.Invalid(fmt.Sprintf(" The value of %s is longer than %d bytes or contains a line break or |", p.Name, service.MaxText))
+		if len(p.Value) > service.MaxTextLen || strings.ContainsAny(p.Value, "\x00\n|") {
+			return api.Invalid(fmt.Sprintf(" The value of %s is longer than %d bytes or contains a line break or |", p.Name, service.MaxTextLen))
 		}
 	}
 	return nil
@@ -415,7 +415,7 @@ func (tx *transaction) names(extra ...string) []string {
 // checkName rejects an invalid name. kind, such as "a user", is used in the message.
 func checkName(kind, name string) error {
 	hasSign := strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-")
-	if len(name) > service.MaxText || strings.ContainsAny(name, "\x00\n|,= \t") || hasSign {
+	if len(name) > service.MaxTextLen || strings.ContainsAny(name, "\x00\n|,= \t") || hasSign {
 		return api.Invalid(fmt.Sprintf(" %q is not a valid name for %s", name, kind))
 	}
 	return nil
@@ -445,8 +445,8 @@ func badValueError(p api.Pair, err error) error {
 func (tx *transaction) addChange(c accounting.Change) { tx.changes = append(tx.changes, c) }
 
 // describeRequest formats the request as a sacctmgr command line for the audit log.
-func describeRequest(q *api.BookChange) string {
-	w := new(service.Words).Add("sacctmgr", q.Verb, q.Entity).Add(q.Names...)
+func describeRequest(q *api.AccountingChange) string {
+	w := new(service.CommandLine).Add("sacctmgr", q.Verb, q.Entity).Add(q.Names...)
 	if len(q.Where) > 0 {
 		w.Add("where").Pairs(q.Where)
 	}

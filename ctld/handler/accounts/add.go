@@ -93,9 +93,9 @@ func setAccountField(a *accounting.Account, p api.Pair) bool {
 	case isField(p.Name, "organization", 1):
 		a.Organization = p.Value
 	case isField(p.Name, "flags", 2) && strings.EqualFold(p.Value, "UsersAreCoords"):
-		a.UsersCoordinate = p.Op != "-"
+		a.UsersAreCoords = p.Op != "-"
 	case isField(p.Name, "flags", 2) && strings.EqualFold(p.Value, "NoUsersAreCoords"):
-		a.UsersCoordinate = false
+		a.UsersAreCoords = false
 	default:
 		return false
 	}
@@ -123,9 +123,9 @@ func (tx *transaction) addUsers() error {
 		}
 	}
 	if len(defaults) > 0 {
-		u.Default = defaults[0]
-		if !slices.Contains(accounts, u.Default) {
-			accounts = append(accounts, u.Default)
+		u.DefaultAccount = defaults[0]
+		if !slices.Contains(accounts, u.DefaultAccount) {
+			accounts = append(accounts, u.DefaultAccount)
 		}
 	}
 	names := tx.names(extra...)
@@ -165,7 +165,7 @@ func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, ass
 			u.Name = name
 			u.DefaultWCKey = ""
 			if len(accounts) > 0 {
-				u.Default = orDefault(u.Default, accounts[0])
+				u.DefaultAccount = orDefault(u.DefaultAccount, accounts[0])
 			}
 			newUsers = append(newUsers, name)
 			tx.addChange(accounting.Change{User: &u})
@@ -203,8 +203,8 @@ func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, ass
 		}
 		tx.printf(" Settings\n")
 	}
-	if userTemplate.Default != "" && len(newUsers) > 0 {
-		tx.printf("  Default Account = %s\n", userTemplate.Default)
+	if userTemplate.DefaultAccount != "" && len(newUsers) > 0 {
+		tx.printf("  Default Account = %s\n", userTemplate.DefaultAccount)
 	}
 	if userTemplate.DefaultWCKey != "" {
 		tx.printf("  Default WCKey   = %s\n", userTemplate.DefaultWCKey)
@@ -263,7 +263,7 @@ func (tx *transaction) addQOS() error {
 		if err := checkName("a QOS", name); err != nil {
 			return err
 		}
-		if tx.registry.QOSNamed(name) != nil {
+		if tx.registry.LookupQOS(name) != nil {
 			continue
 		}
 		qos := q

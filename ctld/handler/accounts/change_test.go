@@ -111,7 +111,7 @@ func TestChange_Commands(t *testing.T) {
 	c := newAccountingCore(t)
 	for _, x := range changeCases() {
 		line := strings.Replace(x.line, " where ", " ", 1)
-		reply, err := c.Manage(t, x.uid, line)
+		reply, err := c.Sacctmgr(t, x.uid, line)
 		switch {
 		case err != nil:
 			if refused := err.(*api.Error); x.fails == "" || !strings.Contains(refused.Output+refused.Text, x.fails) {
@@ -119,8 +119,8 @@ func TestChange_Commands(t *testing.T) {
 			}
 		case x.fails != "":
 			t.Errorf("%s: succeeded with %q, want an error", x.line, reply.Text)
-		case !strings.Contains(reply.Text, x.text) || reply.Nothing != x.none:
-			t.Errorf("%s: got %q, nothing %v", x.line, reply.Text, reply.Nothing)
+		case !strings.Contains(reply.Text, x.text) || reply.NothingChanged != x.none:
+			t.Errorf("%s: got %q, nothing %v", x.line, reply.Text, reply.NothingChanged)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func TestQOSList_Inherited(t *testing.T) {
 	allowed := func(want string) {
 		t.Helper()
 		b := c.Snapshot().Registry()
-		if got := strings.Join(b.Allowed(b.Assoc("phys", "alice", "")), ","); got != want {
+		if got := strings.Join(b.AllowedQOS(b.Assoc("phys", "alice", "")), ","); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestQOSList_Inherited(t *testing.T) {
 		{"modify user alice set qos=normal", "normal"},
 		{"modify user alice set qos=", "normal,short"},
 	} {
-		if _, err := c.Manage(t, 0, x.line); err != nil {
+		if _, err := c.Sacctmgr(t, 0, x.line); err != nil {
 			t.Fatalf("%s: %v", x.line, err)
 		}
 		allowed(x.want)
@@ -156,7 +156,7 @@ func TestUsersAreCoords(t *testing.T) {
 	c := newAccountingCore(t)
 	change := func(uid uint32, line string, allowed bool) {
 		t.Helper()
-		if _, err := c.Manage(t, uid, line); (err == nil) != allowed {
+		if _, err := c.Sacctmgr(t, uid, line); (err == nil) != allowed {
 			t.Errorf("%d: %s: %v", uid, line, err)
 		}
 	}
@@ -173,17 +173,17 @@ func TestUsersAreCoords(t *testing.T) {
 // Only administrators may set RawUsage on an account, user or QOS, and only to 0.
 func TestResetRawUsage(t *testing.T) {
 	c := newAccountingCore(t)
-	if _, err := c.Manage(t, 0, "modify user alice set adminlevel=operator"); err != nil {
+	if _, err := c.Sacctmgr(t, 0, "modify user alice set adminlevel=operator"); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"modify account phys set rawusage=", "modify user alice set maxjobs=5 rawusage=", "modify qos high set rawusage="} {
-		if reply, err := c.Manage(t, 0, line+"0"); err != nil || !strings.Contains(reply.Text, "Modified") {
+		if reply, err := c.Sacctmgr(t, 0, line+"0"); err != nil || !strings.Contains(reply.Text, "Modified") {
 			t.Errorf("%s0: %q, %v", line, reply.Text, err)
 		}
-		if _, err := c.Manage(t, 0, line+"5"); err == nil || !strings.Contains(err.Error(), "only be set to 0") {
+		if _, err := c.Sacctmgr(t, 0, line+"5"); err == nil || !strings.Contains(err.Error(), "only be set to 0") {
 			t.Errorf("%s5: %v", line, err)
 		}
-		if _, err := c.Manage(t, 1000, line+"0"); err == nil || !strings.Contains(err.Error(), "administrators") {
+		if _, err := c.Sacctmgr(t, 1000, line+"0"); err == nil || !strings.Contains(err.Error(), "administrators") {
 			t.Errorf("%s0 as an operator: %v", line, err)
 		}
 	}
@@ -192,7 +192,7 @@ func TestResetRawUsage(t *testing.T) {
 // Operators may manage accounts but cannot make anyone, including themselves, an administrator.
 func TestOperator_CannotGrantAdmin(t *testing.T) {
 	c := newAccountingCore(t)
-	if _, err := c.Manage(t, 0, "modify user alice set adminlevel=operator"); err != nil {
+	if _, err := c.Sacctmgr(t, 0, "modify user alice set adminlevel=operator"); err != nil {
 		t.Fatal(err)
 	}
 	for line, allowed := range map[string]bool{
@@ -202,14 +202,14 @@ func TestOperator_CannotGrantAdmin(t *testing.T) {
 		"add user fred account=phys adminlevel=operator": true,
 		"modify user alice set maxjobs=5":                true,
 	} {
-		if _, err := c.Manage(t, 1000, line); (err == nil) != allowed {
+		if _, err := c.Sacctmgr(t, 1000, line); (err == nil) != allowed {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
-	if _, err := c.Manage(t, 0, "modify user alice set adminlevel=administrator"); err != nil {
+	if _, err := c.Sacctmgr(t, 0, "modify user alice set adminlevel=administrator"); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.Manage(t, 1000, "modify user fred set adminlevel=none"); err != nil {
+	if _, err := c.Sacctmgr(t, 1000, "modify user fred set adminlevel=none"); err != nil {
 		t.Error("an administrator:", err)
 	}
 }
@@ -225,7 +225,7 @@ func TestOwnDefaults(t *testing.T) {
 		"modify user bob where account=phys set maxjobs=5":    false, // must not reveal that bob is not in phys
 		"modify user account=nosuch set maxjobs=5":            false,
 	} {
-		if _, err := c.Manage(t, 1000, line); (err == nil) != allowed {
+		if _, err := c.Sacctmgr(t, 1000, line); (err == nil) != allowed {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
@@ -242,7 +242,7 @@ func TestDefaultQOSIsAllowed(t *testing.T) {
 		{"modify user alice set defaultqos=fast", false},
 		{"modify user alice set qos+=fast defaultqos=fast", true},
 	} {
-		if _, err := c.Manage(t, 0, x.line); (err == nil) != x.allowed {
+		if _, err := c.Sacctmgr(t, 0, x.line); (err == nil) != x.allowed {
 			t.Errorf("%s: %v", x.line, err)
 		}
 	}

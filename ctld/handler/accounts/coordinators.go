@@ -119,9 +119,9 @@ func (tx *transaction) deleteCoordinators() error {
 func (tx *transaction) coordinatorMayApply(user string) bool {
 	below := func(a *accounting.Association) bool {
 		if a.User != "" {
-			return tx.registry.Coordinates(user, a.Account)
+			return tx.registry.IsCoordinator(user, a.Account)
 		}
-		return tx.registry.Coordinates(user, a.Parent)
+		return tx.registry.IsCoordinator(user, a.Parent)
 	}
 	// The association of a new account exists only in the changes.
 	newAssocs := map[string]*accounting.Association{}
@@ -161,22 +161,22 @@ func (tx *transaction) checkCoordinatorLimits() error {
 		if a == nil || tx.changes[i].Delete {
 			continue
 		}
-		allowed := tx.registry.Allowed(tx.registry.Above(a))
+		allowed := tx.registry.AllowedQOS(tx.registry.ParentAssoc(a))
 		for _, q := range a.QOS {
 			if name := strings.TrimPrefix(q, "+"); q[0] != '-' && !slices.Contains(allowed, name) {
 				return tx.deniedError()
 			}
 		}
-		current := tx.registry.Above(a)
+		current := tx.registry.ParentAssoc(a)
 		if old := tx.registry.Assoc(a.Account, a.User, a.Partition); old != nil {
 			current = old
 		}
 		if current == nil {
 			continue // the parent account is created by this request
 		}
-		old := tx.registry.Effective(current)
-		next := tx.registry.Effective(a)
-		if name := next.Raises(&old); name != "" {
+		old := tx.registry.EffectiveLimits(current)
+		next := tx.registry.EffectiveLimits(a)
+		if name := next.FirstRaised(&old); name != "" {
 			return tx.errorWithOutput(api.ErrDenied, fmt.Sprintf("sacctmgr: error: %s of %s exceeds the current limit\n Error with request: Coordinators can not increase job limits beyond the parent ones", name, a))
 		}
 	}
@@ -194,5 +194,5 @@ func (tx *transaction) coordinatorMayChangeUser(coordinator string, c *accountin
 	case c.Delete, old == nil:
 		return true
 	}
-	return tx.registry.Coordinates(coordinator, old.Default) && tx.registry.Coordinates(coordinator, c.User.Default)
+	return tx.registry.IsCoordinator(coordinator, old.DefaultAccount) && tx.registry.IsCoordinator(coordinator, c.User.DefaultAccount)
 }

@@ -27,7 +27,7 @@ func (tx *transaction) checkDefaultAccountKept() error {
 			continue
 		}
 		u := tx.registry.User(a.User)
-		if u == nil || u.Default != a.Account || slices.ContainsFunc(tx.changes, func(o accounting.Change) bool { return o.User != nil && o.User.Name == a.User }) {
+		if u == nil || u.DefaultAccount != a.Account || slices.ContainsFunc(tx.changes, func(o accounting.Change) bool { return o.User != nil && o.User.Name == a.User }) {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("  C = %-15s A = %-10s U = %-9s", tx.cluster, a.Account, a.User))
@@ -43,10 +43,10 @@ func (tx *transaction) checkDefaultAccountKept() error {
 func (tx *transaction) checkNotDefaultQOS(names []string) error {
 	var lines strings.Builder
 	for _, a := range tx.registry.Assocs {
-		if a.Default == "" || !slices.Contains(names, a.Default) {
+		if a.DefaultQOS == "" || !slices.Contains(names, a.DefaultQOS) {
 			continue
 		}
-		fmt.Fprintf(&lines, "  DefQOS = %-10s C = %-10s A = %-20s", a.Default, tx.cluster, a.Account)
+		fmt.Fprintf(&lines, "  DefQOS = %-10s C = %-10s A = %-20s", a.DefaultQOS, tx.cluster, a.Account)
 		if a.User != "" {
 			fmt.Fprintf(&lines, " U = %-9s", a.User)
 		}
@@ -68,7 +68,7 @@ func (tx *transaction) listBlockingJobs(snap *state.Snapshot) string {
 	var out strings.Builder
 	n := 0
 	for j := range snap.Jobs() {
-		if j.State.Ended() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
+		if j.State.HasEnded() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
 			continue
 		}
 		n++

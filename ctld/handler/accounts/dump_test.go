@@ -9,10 +9,10 @@ import (
 	"muster/test/handlertest"
 )
 
-func load(t *testing.T, c *handlertest.Core, uid uint32, text string, names ...string) (*api.BookReply, error) {
+func load(t *testing.T, c *handlertest.Core, uid uint32, text string, names ...string) (*api.AccountingChangeReply, error) {
 	t.Helper()
-	reply := &api.BookReply{}
-	return reply, c.Call(t, uid, api.MethodBookChange, &api.BookChange{Verb: "load", Entity: "tree", Text: text, Names: names, Commit: true}, reply)
+	reply := &api.AccountingChangeReply{}
+	return reply, c.Call(t, uid, api.MethodAccountingChange, &api.AccountingChange{Verb: "load", Entity: "tree", Text: text, Names: names, Commit: true}, reply)
 }
 
 func dump(c *handlertest.Core) string {
@@ -71,12 +71,12 @@ User - 'dora':DefaultAccount='sub':Coordinator='newa':Fairshare=2
 			t.Errorf("dump after the load lacks line %s:\n%s", line, after)
 		}
 	}
-	if !c.Snapshot().Registry().Coordinates("dora", "sub") || c.Snapshot().Registry().Coordinates("dora", "bio") {
+	if !c.Snapshot().Registry().IsCoordinator("dora", "sub") || c.Snapshot().Registry().IsCoordinator("dora", "bio") {
 		t.Error("want dora to coordinate only newa and its sub-accounts")
 	}
 	// Loading a fresh dump changes nothing.
 	reply, err := load(t, c, 0, after)
-	if err != nil || !reply.Settled || !strings.Contains(reply.Text, "Nothing new added.") {
+	if err != nil || !reply.UpToDate || !strings.Contains(reply.Text, "Nothing new added.") {
 		t.Errorf("loaded again: %+v, %v", reply, err)
 	}
 	if _, err := load(t, c, 0, file, own, "clean"); err != nil {

@@ -66,7 +66,7 @@ func normalizeQOSOptions(set []api.Pair) []api.Pair {
 func normalizeFlags(text string) string {
 	var all accounting.QOSFlags
 	for name := range strings.SplitSeq(text, ",") {
-		f := accounting.QOSFlag(name)
+		f := accounting.ParseQOSFlag(name)
 		if f == 0 {
 			return text
 		}
@@ -90,12 +90,12 @@ func normalizeTRES(text string) string {
 // tres points to the field to set.
 type limitOption struct {
 	name        string
-	minLen      int                 // shortest accepted abbreviation
-	count       *accounting.Bound   // a job count or priority
-	wall        *accounting.Bound   // minutes
-	tres        *accounting.Amounts // a TRES list
-	tresName    string              // set if the option addresses one TRES, as GrpCPUs does
-	allowEnergy bool                // the limit is on past usage, so it may include energy
+	minLen      int                  // shortest accepted abbreviation
+	count       *accounting.Bound    // a job count or priority
+	wall        *accounting.Bound    // minutes
+	tres        *accounting.TRESList // a TRES list
+	tresName    string               // set if the option addresses one TRES, as GrpCPUs does
+	allowEnergy bool                 // the limit is on past usage, so it may include energy
 }
 
 // limitOptions returns the limits that associations and QOS share, in the order in which sacctmgr
@@ -155,10 +155,10 @@ func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
 		switch {
 		case name == "-1":
 			name = ""
-		case tx.registry.QOSNamed(name) == nil:
+		case tx.registry.LookupQOS(name) == nil:
 			return api.Invalid("You gave a bad default qos '" + name + "'.  Use 'list qos' to get complete list.")
 		}
-		a.Default = name
+		a.DefaultQOS = name
 		return nil
 	case "parent":
 		if a.User == "" {
@@ -189,7 +189,7 @@ func setShares(a *accounting.Association, p api.Pair) error {
 func (tx *transaction) setQOSList(a *accounting.Association, p api.Pair) error {
 	names := splitNames(p.Value)
 	for _, n := range names {
-		if tx.registry.QOSNamed(strings.TrimLeft(n, "+-")) == nil {
+		if tx.registry.LookupQOS(strings.TrimLeft(n, "+-")) == nil {
 			return api.Invalid(fmt.Sprintf("%s\n%s", tx.unknownQOSError(n), unknownOptionError(p)))
 		}
 	}
@@ -202,7 +202,7 @@ func (tx *transaction) setQOSList(a *accounting.Association, p api.Pair) error {
 		list = slices.DeleteFunc(list, func(s string) bool { return strings.TrimLeft(s, "+-") == n })
 		relative := len(list) == 0 || strings.ContainsAny(list[0][:1], "+-")
 		switch {
-		case relative && (p.Op == "+" || slices.Contains(tx.registry.Allowed(tx.registry.Above(a)), n)):
+		case relative && (p.Op == "+" || slices.Contains(tx.registry.AllowedQOS(tx.registry.ParentAssoc(a)), n)):
 			list = append(list, p.Op+n)
 		case !relative && p.Op == "+":
 			list = append(list, n)
@@ -311,7 +311,7 @@ func setFlags(q *accounting.QOS, p api.Pair) error {
 		flags = 0
 	}
 	for _, name := range splitNames(p.Value) {
-		f := accounting.QOSFlag(name)
+		f := accounting.ParseQOSFlag(name)
 		switch {
 		case name == "-1":
 			flags = 0
@@ -386,7 +386,7 @@ func parseWall(text string) (job.Minutes, error) {
 
 // setTRES updates a TRES list from a value such as cpu=4,gres/gpu=2. Per TRES, -1 removes the
 // entry and += and -= adjust it, with a floor of 0. Energy is accepted only if allowEnergy is set.
-func setTRES(l *accounting.Amounts, p api.Pair, allowEnergy bool) error {
+func setTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool) error {
 	if p.Value == "-1" || p.Value == "" {
 		*l = nil
 		return nil

@@ -89,7 +89,7 @@ func (l *loader) loadQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error
 		if err := checkName("a QOS", name); err != nil {
 			return nil, err
 		}
-		if tx.registry.QOSNamed(name) != nil {
+		if tx.registry.LookupQOS(name) != nil {
 			continue
 		}
 		q := &accounting.QOS{Name: name, Description: name}
@@ -99,7 +99,7 @@ func (l *loader) loadQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error
 				if err != nil {
 					return nil, lineError(x, badValueError(p, err))
 				}
-				q.Exempt = accounting.AtMost(n)
+				q.PreemptExemptTime = accounting.AtMost(n)
 				continue
 			}
 			if err := setQOSField(q, p); err != nil {
@@ -171,7 +171,7 @@ func (l *loader) loadAccount(name string, set []api.Pair) error {
 	unchanged := old != nil &&
 		old.Description == next.Description &&
 		old.Organization == next.Organization &&
-		old.UsersCoordinate == next.UsersCoordinate
+		old.UsersAreCoords == next.UsersAreCoords
 	if !unchanged {
 		l.putAccount(&next)
 	}
@@ -226,7 +226,7 @@ func (l *loader) loadUser(name string, set []api.Pair, line int) error {
 	if err := checkName("a user", name); err != nil {
 		return err
 	}
-	next := accounting.User{Name: name, Default: l.parent}
+	next := accounting.User{Name: name, DefaultAccount: l.parent}
 	old := l.users[name]
 	if old == nil {
 		old = l.tx.registry.User(name)
@@ -242,7 +242,7 @@ func (l *loader) loadUser(name string, set []api.Pair, line int) error {
 		case "partition":
 			partition = p.Value
 		case "defaultaccount":
-			next.Default = strings.ToLower(p.Value)
+			next.DefaultAccount = strings.ToLower(p.Value)
 		case "adminlevel":
 			err = setAdmin(&next, p)
 		case "wckeys", "wckey":
@@ -263,13 +263,13 @@ func (l *loader) loadUser(name string, set []api.Pair, line int) error {
 	if old == nil {
 		l.tx.printf(" Adding User       %s\n", name)
 	} else {
-		l.printChange("default account", old.Default, next.Default, "User", name)
+		l.printChange("default account", old.DefaultAccount, next.DefaultAccount, "User", name)
 		l.printChange("admin level", old.Admin.String(), next.Admin.String(), "User", name)
 		l.printChange("wckeys", strings.Join(old.WCKeys, ","), strings.Join(next.WCKeys, ","), "User", name)
 		l.printChange("default wckey", old.DefaultWCKey, next.DefaultWCKey, "User", name)
 	}
 	unchanged := old != nil &&
-		old.Default == next.Default &&
+		old.DefaultAccount == next.DefaultAccount &&
 		old.Admin == next.Admin &&
 		old.DefaultWCKey == next.DefaultWCKey &&
 		slices.Equal(old.WCKeys, next.WCKeys)
@@ -315,8 +315,8 @@ func (l *loader) loadAssoc(key [3]string, parent, kind string, set []api.Pair) e
 		}
 	}
 	if old != nil {
-		before := dumpfile.OfAssociation(old)
-		after := dumpfile.OfAssociation(&next)
+		before := dumpfile.AssociationOptions(old)
+		after := dumpfile.AssociationOptions(&next)
 		if old.Parent == next.Parent && slices.Equal(before, after) {
 			return nil
 		}

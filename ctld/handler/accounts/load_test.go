@@ -16,11 +16,11 @@ func BenchmarkLoad(b *testing.B) {
 		s.WriteString("User - 'u" + strings.Repeat("x", i%7) + string(rune('a'+i%26)) + string(rune('a'+i/26%26)) + string(rune('a'+i/676)) + "'\n")
 	}
 	for b.Loop() {
-		c := &transaction{registry: accounting.Initial(), cluster: "c", req: &api.BookChange{Verb: "load", Entity: "tree", Text: s.String()}}
+		c := &transaction{registry: accounting.NewRegistry(), cluster: "c", req: &api.AccountingChange{Verb: "load", Entity: "tree", Text: s.String()}}
 		if err := c.loadDump(); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := accounting.Initial().With(c.changes); err != nil {
+		if _, err := accounting.NewRegistry().With(c.changes); err != nil {
 			b.Fatal(err)
 		}
 	}

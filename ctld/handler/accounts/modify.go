@@ -121,7 +121,7 @@ func (tx *transaction) modifyAssocs() error {
 		if len(assocFields) == 1 && isField(assocFields[0].Name, "parent", 1) && next.Parent == a.Parent {
 			continue // it already has that parent
 		}
-		tx.addChange(accounting.Change{Assoc: &next, Forget: resetUsage})
+		tx.addChange(accounting.Change{Assoc: &next, ResetUsage: resetUsage})
 		tx.printModified(a, &next)
 	}
 	if len(tx.changes) == before {
@@ -156,13 +156,13 @@ func (tx *transaction) printModified(a, next *accounting.Association) {
 	} else {
 		tx.printf("  %s\n", tx.formatAssoc(next))
 	}
-	inherits := accounting.Inherited(a, next)
+	inherits := accounting.InheritsChange(a, next)
 	if a.User != "" || !inherits(nil) {
 		return
 	}
 	var visit func(account string)
 	visit = func(account string) {
-		for _, below := range tx.registry.Below(account) {
+		for _, below := range tx.registry.Children(account) {
 			if inherits(below) {
 				tx.printf("  %s\n", tx.formatAssoc(below))
 				if below.User == "" {
@@ -198,8 +198,8 @@ func (tx *transaction) modifyEntities(c *conditions, set []api.Pair) error {
 			for _, p := range set {
 				switch {
 				case isField(p.Name, "defaultaccount", 8):
-					next.Default = strings.ToLower(p.Value)
-					if err := tx.checkDefaultAccount(c.names, next.Default); err != nil {
+					next.DefaultAccount = strings.ToLower(p.Value)
+					if err := tx.checkDefaultAccount(c.names, next.DefaultAccount); err != nil {
 						return err
 					}
 				case isField(p.Name, "defaultwckey", 8):
@@ -248,11 +248,11 @@ func (tx *transaction) renameUser(names []string, to string) error {
 	next.Name = to
 	tx.addChange(accounting.Change{Delete: true, User: old})
 	tx.addChange(accounting.Change{User: &next})
-	for _, a := range tx.registry.OfUser(old.Name) {
+	for _, a := range tx.registry.UserAssocs(old.Name) {
 		moved := *a
 		moved.User = to
 		tx.addChange(accounting.Change{Delete: true, Assoc: a})
-		tx.addChange(accounting.Change{Assoc: &moved, Was: old.Name})
+		tx.addChange(accounting.Change{Assoc: &moved, RenamedFrom: old.Name})
 	}
 	for _, a := range tx.registry.Accounts {
 		if at := slices.Index(a.Coordinators, old.Name); at >= 0 {
@@ -299,7 +299,7 @@ func (tx *transaction) modifyQOS() error {
 		if len(tx.changes) == 0 {
 			tx.printf(" Modified qos...\n")
 		}
-		tx.addChange(accounting.Change{QOS: &next, Forget: resetUsage})
+		tx.addChange(accounting.Change{QOS: &next, ResetUsage: resetUsage})
 		tx.printf("  %s\n", q.Name)
 	}
 	if len(tx.changes) == 0 {
@@ -359,7 +359,7 @@ func (tx *transaction) deleteOrphanedUsers() []string {
 				lost++
 			}
 		}
-		if lost > 0 && lost == len(tx.registry.OfUser(u.Name)) {
+		if lost > 0 && lost == len(tx.registry.UserAssocs(u.Name)) {
 			tx.addChange(accounting.Change{Delete: true, User: u})
 			deleted = append(deleted, u.Name)
 		}
@@ -414,7 +414,7 @@ func (tx *transaction) deleteTree(a *accounting.Account) {
 			tx.addChange(accounting.Change{Delete: true, Assoc: x})
 		}
 	}
-	for _, below := range tx.registry.Below(a.Name) {
+	for _, below := range tx.registry.Children(a.Name) {
 		if below.User == "" {
 			tx.deleteTree(tx.registry.Account(below.Account))
 		}
@@ -431,7 +431,7 @@ func (tx *transaction) deleteQOS() error {
 		return err
 	}
 	for _, name := range c.names {
-		if q := tx.registry.QOSNamed(name); q != nil {
+		if q := tx.registry.LookupQOS(name); q != nil {
 			if len(tx.changes) == 0 {
 				tx.printf(" Deleting QOS(s)...\n")
 			}

@@ -22,7 +22,7 @@ import (
 type jobAmendment struct {
 	snap                   *state.Snapshot
 	owner                  *api.Caller // required owner of all jobs; nil if the caller is an operator
-	set                    accounting.Corrected
+	set                    accounting.CorrectedFields
 	needsOperator          bool // an operator-only field is being set
 	refs                   []api.JobRef
 	users, accounts, wckey []string
@@ -30,9 +30,9 @@ type jobAmendment struct {
 }
 
 // modifyJobs implements sacctmgr modify job.
-func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req *api.BookChange) error {
+func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req *api.AccountingChange) error {
 	c := &jobAmendment{snap: core.Snapshot()}
-	if !r.Operates(c.snap) {
+	if !r.IsOperator(c.snap) {
 		c.owner = &r.Caller
 	}
 	if err := c.parseSet(req.Set); err != nil {
@@ -67,10 +67,10 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 		fmt.Fprintf(&text, "  %d submitted at %s\n", j.attempt.ID, j.submit.Std().In(zone).Format("2006-01-02T15:04:05"))
 	}
 	for n := 0; req.Commit && len(attempts) > 0; n++ {
-		part := attempts[:min(len(attempts), accounting.MaxCorrected)]
+		part := attempts[:min(len(attempts), accounting.MaxCorrectedAttempts)]
 		attempts = attempts[len(part):]
-		e := r.SealAsked(core, &state.AmendHistory{Correction: accounting.Correction{Of: part, Corrected: c.set}}, describeRequest(req))
-		e.Request = r.Nth(n)
+		e := r.NewAuditedEnvelope(core, &state.AmendHistory{Correction: accounting.Correction{Attempts: part, CorrectedFields: c.set}}, describeRequest(req))
+		e.RequestID = r.CommandID(n)
 		result, err := r.Propose(ctx, core, e)
 		if err == nil {
 			err = service.ResultError(result)
@@ -79,7 +79,7 @@ func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req 
 			return err
 		}
 	}
-	return r.Answer(&api.BookReply{Text: text.String()})
+	return r.Reply(&api.AccountingChangeReply{Text: text.String()})
 }
 
 // parseSet parses the fields to change.
@@ -141,7 +141,7 @@ func (c *jobAmendment) parseTRES(p *api.Pair) error {
 }
 
 // parseWhere parses the conditions that select jobs.
-func (c *jobAmendment) parseWhere(req *api.BookChange) error {
+func (c *jobAmendment) parseWhere(req *api.AccountingChange) error {
 	ids := slices.Clone(req.Names)
 	for _, p := range req.Where {
 		is := func(name string, minLen int) bool { return isField(p.Name, name, minLen) }
@@ -213,7 +213,7 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		var ids []job.ID
 		for i := range c.refs {
 			ids = append(ids, c.refs[i].ID)
-			if j := c.snap.Job(c.refs[i].ID); j != nil && !j.State.Ended() {
+			if j := c.snap.Job(c.refs[i].ID); j != nil && !j.State.HasEnded() {
 				return nil, false, api.Invalid(fmt.Sprintf(" Error with request: job %d has not finished; use scontrol update to change it", j.ID))
 			}
 		}
@@ -223,7 +223,7 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		if c.owner != nil && len(users) == 0 {
 			users = []string{c.owner.User} // avoids scanning the whole ledger for an unprivileged user
 		}
-		err = core.Ledger().During(ctx, c.from, c.to, users, func(_ uint64, j *job.Job) bool { return visit(j) })
+		err = core.Ledger().JobsDuring(ctx, c.from, c.to, users, func(_ uint64, j *job.Job) bool { return visit(j) })
 	}
 	if err != nil {
 		return nil, false, err

@@ -28,15 +28,17 @@ func (p fakeLedger) Audits(context.Context, job.Time, job.Time, func(*accounting
 	return nil
 }
 
-func (p fakeLedger) Numbered(context.Context, []uint64, func(uint64, *job.Job) bool) error {
+func (p fakeLedger) JobsByNumber(context.Context, []uint64, func(uint64, *job.Job) bool) error {
 	return nil
 }
 
-func (p fakeLedger) On(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
+func (p fakeLedger) JobsOnNodes(context.Context, []string, job.Time, job.Time, func(uint64, *job.Job) bool) error {
 	return nil
 }
 
-func (p fakeLedger) Use(context.Context, job.Time, job.Time) (*rollup.Use, error) { return nil, nil }
+func (p fakeLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+	return nil, nil
+}
 
 func (p fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	for _, j := range p {
@@ -49,7 +51,7 @@ func (p fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool)
 	return nil
 }
 
-func (p fakeLedger) During(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+func (p fakeLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for i, j := range p {
 		if !f(uint64(i+1), j) {
 			return nil
@@ -92,7 +94,7 @@ func TestModifyJob_Permissions(t *testing.T) {
 		{0, "jobid=7", " You didn't give me anything to set", 0},
 		{0, "set comment=x", " Without a condition", 0},
 	} {
-		req := &api.BookChange{Verb: "modify", Entity: "job", Commit: true}
+		req := &api.AccountingChange{Verb: "modify", Entity: "job", Commit: true}
 		into := &req.Where
 		for _, w := range strings.Fields(x.line) {
 			if w == "set" {
@@ -103,8 +105,8 @@ func TestModifyJob_Permissions(t *testing.T) {
 			*into = append(*into, api.Pair{Name: key, Value: value})
 		}
 		_, before := c.Snapshot().OutboxRange()
-		reply := &api.BookReply{}
-		err := c.CallOn(t, c, x.uid, api.MethodBookChange, req, reply)
+		reply := &api.AccountingChangeReply{}
+		err := c.CallOn(t, c, x.uid, api.MethodAccountingChange, req, reply)
 		got := reply.Text
 		if refused := (*api.Error)(nil); errors.As(err, &refused) {
 			got = refused.Output + refused.Text
@@ -116,7 +118,7 @@ func TestModifyJob_Permissions(t *testing.T) {
 		for _, r := range c.Snapshot().Outbox(before) {
 			if r.Correction != nil {
 				records++
-				for _, a := range r.Correction.Of {
+				for _, a := range r.Correction.Attempts {
 					if a.ID == 8 && a.Number != 1 {
 						t.Errorf("%s: modified an attempt other than the last", x.line)
 					}
@@ -136,7 +138,7 @@ type largeLedger struct {
 	read  int
 }
 
-func (p *largeLedger) During(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
+func (p *largeLedger) JobsDuring(_ context.Context, _, _ job.Time, users []string, f func(uint64, *job.Job) bool) error {
 	p.users = users
 	for p.read < 1_000_000 {
 		p.read++
@@ -162,8 +164,8 @@ func TestModifyJob_BoundsLedgerScan(t *testing.T) {
 		most      int
 	}{{1000, api.Pair{Name: "endtime", Value: "4000000000"}, 1}, {1000, api.Pair{Name: "user", Value: "bob"}, 1}, {0, api.Pair{Name: "endtime", Value: "4000000000"}, maxAmendedJobs + 1}} {
 		c := &largeHistoryCore{newAccountingCore(t), &largeLedger{}}
-		req := &api.BookChange{Verb: "modify", Entity: "job", Commit: true, Where: []api.Pair{x.condition}, Set: []api.Pair{{Name: "comment", Value: "x"}}}
-		if err := c.CallOn(t, c, x.uid, api.MethodBookChange, req, &api.BookReply{}); err == nil {
+		req := &api.AccountingChange{Verb: "modify", Entity: "job", Commit: true, Where: []api.Pair{x.condition}, Set: []api.Pair{{Name: "comment", Value: "x"}}}
+		if err := c.CallOn(t, c, x.uid, api.MethodAccountingChange, req, &api.AccountingChangeReply{}); err == nil {
 			t.Errorf("user %d, %s=%s: request succeeded, want an error", x.uid, x.condition.Name, x.condition.Value)
 		}
 		if c.past.read > x.most {

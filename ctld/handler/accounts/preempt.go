@@ -18,7 +18,7 @@ func setPreempt(q *accounting.QOS, p api.Pair) error {
 	case "preempt", "preempts":
 		return setPreemptList(q, p)
 	case "preemptmode":
-		if !q.SetPreempt(p.Value) {
+		if !q.SetPreemptMode(p.Value) {
 			return api.Invalid(" Bad Preempt Mode given: " + p.Name + "=" + p.Value)
 		}
 	case "gracetime", "grace":
@@ -28,7 +28,7 @@ func setPreempt(q *accounting.QOS, p api.Pair) error {
 		}
 		q.GraceTime = uint32(max(n, 0))
 	default:
-		return setSeconds(&q.Exempt, p)
+		return setSeconds(&q.PreemptExemptTime, p)
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (tx *transaction) checkPreemptList(p api.Pair) error {
 		return nil
 	}
 	for _, n := range splitNames(p.Value) {
-		if n != "-1" && tx.registry.QOSNamed(n) == nil {
+		if n != "-1" && tx.registry.LookupQOS(n) == nil {
 			return tx.unknownQOSError(n)
 		}
 	}

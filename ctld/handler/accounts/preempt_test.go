@@ -21,7 +21,7 @@ func TestSetPreempt(t *testing.T) {
 		{[]api.Pair{{Name: "preemptmode", Value: "requeue"}}, accounting.QOS{Name: "q", PreemptMode: partition.PreemptRequeue}},
 		{[]api.Pair{{Name: "preemptmode", Value: "cancel"}, {Name: "preemptmode", Value: "off"}}, accounting.QOS{Name: "q"}},
 		{[]api.Pair{{Name: "preemptmode", Value: "cancel"}, {Name: "preemptmode", Value: "cluster"}}, accounting.QOS{Name: "q"}},
-		{[]api.Pair{{Name: "gracetime", Value: "90"}, {Name: "preemptexempttime", Value: "00:10:00"}}, accounting.QOS{Name: "q", GraceTime: 90, Exempt: accounting.AtMost(600)}},
+		{[]api.Pair{{Name: "gracetime", Value: "90"}, {Name: "preemptexempttime", Value: "00:10:00"}}, accounting.QOS{Name: "q", GraceTime: 90, PreemptExemptTime: accounting.AtMost(600)}},
 		{[]api.Pair{{Name: "gracetime", Value: "90"}, {Name: "gracetime", Value: "-1"}}, accounting.QOS{Name: "q"}},
 		{[]api.Pair{{Name: "preempt", Value: "q"}}, accounting.QOS{}},
 		{[]api.Pair{{Name: "preemptmode", Value: "suspend"}}, accounting.QOS{Name: "q", PreemptMode: partition.PreemptSuspend}},

@@ -27,7 +27,7 @@ func formatSettings(a *accounting.Association, parent string) string {
 	}
 	wall := func(name string, n accounting.Bound) {
 		if minutes, ok := n.Get(); ok {
-			text(name, string(slurm.AppendSpan(nil, int64(minutes)*60)))
+			text(name, string(slurm.AppendDuration(nil, int64(minutes)*60)))
 		}
 	}
 	switch a.Shares {
@@ -40,21 +40,21 @@ func formatSettings(a *accounting.Association, parent string) string {
 	bound("GrpJobs", l.GrpJobs)
 	bound("GrpJobsAccrue           ", l.GrpJobsAccrue)
 	bound("GrpSubmitJobs", l.GrpSubmit)
-	text("GrpTRES", dumpfile.Amounts(l.GrpTRES))
-	text("GrpTRESMins", dumpfile.Amounts(l.GrpTRESMins))
-	text("GrpTRESRunMins", dumpfile.Amounts(l.GrpTRESRunMins))
+	text("GrpTRES", dumpfile.FormatTRES(l.GrpTRES))
+	text("GrpTRESMins", dumpfile.FormatTRES(l.GrpTRESMins))
+	text("GrpTRESRunMins", dumpfile.FormatTRES(l.GrpTRESRunMins))
 	wall("GrpWall", l.GrpWall)
 	bound("MaxJobs", l.MaxJobs)
 	bound("MaxJobsPrioAcc", l.MaxJobsAccrue)
 	bound("MaxSubmitJobs", l.MaxSubmit)
-	text("MaxTRES", dumpfile.Amounts(l.MaxTRES))
-	text("MaxTRESPerNode", dumpfile.Amounts(l.MaxTRESPerNode))
-	text("MaxTRESMins", dumpfile.Amounts(l.MaxTRESMins))
+	text("MaxTRES", dumpfile.FormatTRES(l.MaxTRES))
+	text("MaxTRESPerNode", dumpfile.FormatTRES(l.MaxTRESPerNode))
+	text("MaxTRESMins", dumpfile.FormatTRES(l.MaxTRESMins))
 	wall("MaxWall", l.MaxWall)
 	bound("MinPrioThresh", l.MinPrio)
 	text("Parent", parent)
 	bound("Priority", a.Priority)
 	text("QOS", strings.Join(a.QOS, ","))
-	text("DefQOS", a.Default)
+	text("DefQOS", a.DefaultQOS)
 	return b.String()
 }

@@ -97,7 +97,7 @@ func (tx *transaction) checkDefaultAccount(names []string, account string) error
 	text := ""
 	for _, name := range names {
 		in := func(a *accounting.Association) bool { return a.Account == account }
-		if tx.registry.User(name) != nil && !slices.ContainsFunc(tx.registry.OfUser(name), in) {
+		if tx.registry.User(name) != nil && !slices.ContainsFunc(tx.registry.UserAssocs(name), in) {
 			text += fmt.Sprintf("  U = %s C = %s\n", name, tx.cluster)
 		}
 	}

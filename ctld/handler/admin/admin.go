@@ -10,15 +10,15 @@ import (
 // Methods returns the administrative RPCs.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodImport, Leader: true, Site: true, Handle: importJobs},
-		{Name: api.MethodBackup, Leader: true, Site: true, Handle: backup},
-		{Name: api.MethodControllers, Leader: true, Site: true, Handle: changeControllers},
-		{Name: api.MethodTokens, Leader: true, Site: true, Handle: manageTokens},
-		{Name: api.MethodUserToken, Site: true, Handle: createUserToken},
-		{Name: api.MethodRevoke, Leader: true, Site: true, Handle: revoke},
-		{Name: api.MethodLogLevel, Leader: true, Site: true, Handle: setLogLevel},
-		{Name: api.MethodOwnLogLevel, Controllers: true, Handle: setLocalLogLevel},
-		{Name: api.MethodResetStats, Leader: true, Handle: resetStats},
-		{Name: api.MethodJoin, Leader: true, Controllers: true, Handle: join},
+		{Name: api.MethodImport, LeaderOnly: true, ClusterWide: true, Handle: importJobs},
+		{Name: api.MethodBackup, LeaderOnly: true, ClusterWide: true, Handle: backup},
+		{Name: api.MethodControllers, LeaderOnly: true, ClusterWide: true, Handle: changeControllers},
+		{Name: api.MethodTokens, LeaderOnly: true, ClusterWide: true, Handle: manageTokens},
+		{Name: api.MethodUserToken, ClusterWide: true, Handle: createUserToken},
+		{Name: api.MethodRevoke, LeaderOnly: true, ClusterWide: true, Handle: revoke},
+		{Name: api.MethodLogLevel, LeaderOnly: true, ClusterWide: true, Handle: setLogLevel},
+		{Name: api.MethodLocalLogLevel, ControllersOnly: true, Handle: setLocalLogLevel},
+		{Name: api.MethodResetStats, LeaderOnly: true, Handle: resetStats},
+		{Name: api.MethodJoin, LeaderOnly: true, ControllersOnly: true, Handle: join},
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // parseMemberOp returns the membership operation that verb names, or 0.
-func parseMemberOp(verb string) service.MemberVerb {
+func parseMemberOp(verb string) service.MemberOp {
 	switch verb {
 	case api.VerbAdd:
 		return service.AddMember
@@ -35,16 +35,16 @@ func changeControllers(ctx context.Context, core service.Core, r *service.Reques
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	if !r.Administers(core.Snapshot()) {
+	if !r.IsAdministrator(core.Snapshot()) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
-	c := service.MemberChange{What: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
+	c := service.MemberChange{Op: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
 	switch {
-	case c.What == 0:
+	case c.Op == 0:
 		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use add, promote, demote, remove or transfer")
-	case c.Name == "" && c.What != service.Transfer:
+	case c.Name == "" && c.Op != service.Transfer:
 		return api.Invalid("a controller name is required")
-	case c.What == service.AddMember:
+	case c.Op == service.AddMember:
 		if host, port, err := net.SplitHostPort(c.Address); err != nil || host == "" || port == "" {
 			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is not a valid address; want host:port")
 		}
@@ -55,18 +55,18 @@ func changeControllers(ctx context.Context, core service.Core, r *service.Reques
 // changeMember audits the change and then applies it. If it fails, a second audit record is
 // written, provided that this controller is still the leader.
 func changeMember(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest, c service.MemberChange) error {
-	commandLine := new(service.Words).Add("muster", "controllers", req.Verb).Option("", req.Name).Flag(req.Address, req.Address != "").Flag("--force", req.Force).String()
+	commandLine := new(service.CommandLine).Add("muster", "controllers", req.Verb).Option("", req.Name).Flag(req.Address, req.Address != "").Flag("--force", req.Force).String()
 	p := accounting.AuditPart{Kind: accounting.AuditController}
 	p.SetObjects(req.Name, 1)
-	p.Note("Member", memberRole(core, req.Name), req.Verb)
-	if err := r.Note(ctx, core, commandLine, 0, p); err != nil {
+	p.AddChange("Member", memberRole(core, req.Name), req.Verb)
+	if err := r.RecordAudit(ctx, core, commandLine, 0, p); err != nil {
 		return err
 	}
 	err := core.ChangeMember(ctx, c)
 	if err != nil {
 		p.Changes = nil
-		p.Note("Failed", "", err.Error())
-		_ = r.Note(ctx, core, commandLine, 1, p) // best effort; the caller needs the first error
+		p.AddChange("Failed", "", err.Error())
+		_ = r.RecordAudit(ctx, core, commandLine, 1, p) // best effort; the caller needs the first error
 	}
 	return err
 }
@@ -79,7 +79,7 @@ func memberRole(core service.Core, name string) string {
 		case m.Name != name:
 		case m.Leader:
 			return "leader"
-		case m.Votes:
+		case m.Voter:
 			return "voter"
 		default:
 			return "not a voter"

@@ -18,7 +18,7 @@ const maxOutboxBacklog = 50_000
 // importJobs handles one batch of muster import. Jobs and events that are already in the ledger
 // are skipped.
 func importJobs(ctx context.Context, core service.Core, r *service.Request) error {
-	if !r.Administers(core.Snapshot()) {
+	if !r.IsAdministrator(core.Snapshot()) {
 		return api.Denied("only an administrator may import job history")
 	}
 	var req api.ImportRequest
@@ -28,7 +28,7 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	if n := len(req.Jobs) + len(req.Events); n == 0 || n > api.MaxImport {
+	if n := len(req.Jobs) + len(req.Events); n == 0 || n > api.MaxImportJobs {
 		return api.Invalid("an import batch must contain 1 to 256 jobs and events")
 	}
 	if err := waitForOutbox(ctx, core); err != nil {
@@ -36,10 +36,10 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	// Drop records older than the retention period. They would never be found in the ledger, so
 	// every import would count them again.
-	retainedSince := core.Snapshot().Kept()
+	retainedSince := core.Snapshot().Retention()
 	all := len(req.Jobs) + len(req.Events)
 	req.Jobs = slices.DeleteFunc(req.Jobs, func(j job.Job) bool { return j.Times.End < retainedSince.Jobs })
-	req.Events = slices.DeleteFunc(req.Events, func(e api.UseEvent) bool { return e.To < retainedSince.Events })
+	req.Events = slices.DeleteFunc(req.Events, func(e api.UsageEvent) bool { return e.To < retainedSince.Events })
 	expired := all - len(req.Jobs) - len(req.Events)
 	fresh, err := filterNewJobs(ctx, core, req.Jobs)
 	if err != nil {
@@ -52,23 +52,23 @@ func importJobs(ctx context.Context, core service.Core, r *service.Request) erro
 	for i := range fresh {
 		restoreBillingFraction(core.Snapshot(), &fresh[i])
 	}
-	reply := &api.ImportReply{Taken: uint32(len(fresh) + len(events)), Old: uint32(expired)}
-	reply.Known = uint32(len(req.Jobs)+len(req.Events)) - reply.Taken
-	if reply.Taken == 0 {
-		return r.Answer(reply)
+	reply := &api.ImportReply{Imported: uint32(len(fresh) + len(events)), Expired: uint32(expired)}
+	reply.Duplicates = uint32(len(req.Jobs)+len(req.Events)) - reply.Imported
+	if reply.Imported == 0 {
+		return r.Reply(reply)
 	}
 	commandLine := ""
 	if req.Name != "" {
-		commandLine = new(service.Words).Add("muster", "import", req.Name).String()
+		commandLine = new(service.CommandLine).Add("muster", "import", req.Name).String()
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.Import{Jobs: fresh, Charge: req.Charge, Events: events}, commandLine))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ImportJobs{Jobs: fresh, Charge: req.Charge, Events: events}, commandLine))
 	if err != nil {
 		return err
 	}
 	if err := service.ResultError(result); err != nil {
 		return err
 	}
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // restoreBillingFraction restores the fractional part of a job's billing, which sacct omits. It
@@ -82,9 +82,9 @@ func restoreBillingFraction(snap *state.Snapshot, j *job.Job) {
 		return
 	}
 	exact := *j.Alloc
-	accounting.Bill(&exact, p.Billing, snap.Cluster().Policy.Priority.Billing)
+	accounting.SetBilling(&exact, p.Billing, snap.Cluster().Policy.Priority.Billing)
 	if exact.Billing == j.Alloc.Billing {
-		j.Alloc.BillingRest = exact.BillingRest
+		j.Alloc.BillingFraction = exact.BillingFraction
 	}
 }
 
@@ -104,7 +104,7 @@ func waitForOutbox(ctx context.Context, core service.Core) error {
 }
 
 // filterNewEvents returns the events in list that are not in the ledger yet.
-func filterNewEvents(ctx context.Context, core service.Core, list []api.UseEvent) ([]accounting.Event, error) {
+func filterNewEvents(ctx context.Context, core service.Core, list []api.UsageEvent) ([]accounting.Event, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
@@ -126,7 +126,7 @@ func filterNewEvents(ctx context.Context, core service.Core, list []api.UseEvent
 	if from <= 0 || from >= to || to > core.Now() {
 		return nil, api.Invalid("an imported event must start before it ends and must end in the past")
 	}
-	use, err := core.Ledger().Use(ctx, from, to)
+	use, err := core.Ledger().UsageRollup(ctx, from, to)
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +140,7 @@ func filterNewEvents(ctx context.Context, core service.Core, list []api.UseEvent
 		e := &list[i]
 		if n := (event{kinds[e.Kind], e.Name, e.From, e.To}); !known[n] {
 			known[n] = true
-			fresh = append(fresh, accounting.Event{Kind: n.kind, Name: e.Name, From: e.From, To: e.To, Reason: e.Reason, By: e.By, Has: eventTRES(core.Snapshot(), e)})
+			fresh = append(fresh, accounting.Event{Kind: n.kind, Name: e.Name, From: e.From, To: e.To, Reason: e.Reason, User: e.By, TRES: eventTRES(core.Snapshot(), e)})
 		}
 	}
 	return fresh, nil
@@ -148,13 +148,13 @@ func filterNewEvents(ctx context.Context, core service.Core, list []api.UseEvent
 
 // eventTRES returns the TRES of an event's node: those in the event, or else those of the local
 // node with that name.
-func eventTRES(snap *state.Snapshot, e *api.UseEvent) accounting.Amounts {
-	var tres accounting.Amounts
-	for _, a := range e.Has {
+func eventTRES(snap *state.Snapshot, e *api.UsageEvent) accounting.TRESList {
+	var tres accounting.TRESList
+	for _, a := range e.Resources {
 		tres = tres.With(a.Name, a.Seconds)
 	}
-	if n := snap.NodeNamed(e.Name); n != nil && len(tres) == 0 {
-		return state.NodeHas(n)
+	if n := snap.NodeByName(e.Name); n != nil && len(tres) == 0 {
+		return state.NodeTRES(n)
 	}
 	return tres
 }

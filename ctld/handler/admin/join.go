@@ -35,7 +35,7 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request) er
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	if !r.Administers(core.Snapshot()) {
+	if !r.IsAdministrator(core.Snapshot()) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
 	switch req.Verb {
@@ -44,21 +44,21 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request) er
 	case "list":
 		return listTokens(core, r)
 	case "drop":
-		return commitTrust(ctx, core, r, &state.ChangeTrust{Drop: req.ID}, new(service.Words).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10)))
+		return commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, new(service.CommandLine).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10)))
 	}
 	return api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
 }
 
 // commitTrust proposes a trust change and sends an empty reply.
-func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine *service.Words) error {
-	result, err := r.Propose(ctx, core, r.SealAsked(core, c, commandLine.String()))
+func commitTrust(ctx context.Context, core service.Core, r *service.Request, c *state.ChangeTrust, commandLine *service.CommandLine) error {
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, c, commandLine.String()))
 	if err != nil {
 		return err
 	}
 	if err := service.ResultError(result); err != nil {
 		return err
 	}
-	return r.Answer(&api.TokenReply{})
+	return r.Reply(&api.TokenReply{})
 }
 
 func createJoinToken(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) error {
@@ -82,22 +82,22 @@ func createJoinToken(ctx context.Context, core service.Core, r *service.Request,
 			return api.Invalid(fmt.Sprintf("subnet %q: want CIDR notation, such as 10.1.0.0/16", s))
 		}
 	}
-	text, id, hash, err := core.Authority().NewToken()
+	text, id, hash, err := core.Authority().NewJoinToken()
 	if err != nil {
 		return api.Errorf(api.ErrInternal, "create join token: %v", err)
 	}
-	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, Uses: req.Uses, Expires: core.Now().Add(lifetime)}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.ChangeTrust{Make: token}, "muster token create"))
+	token := &state.JoinToken{ID: id, Hash: hash, Role: req.Role, Names: req.Names, Subnets: req.Subnets, MaxUses: req.Uses, Expires: core.Now().Add(lifetime)}
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Create: token}, "muster token create"))
 	if err != nil {
 		return err
 	}
 	if err := service.ResultError(result); err != nil {
 		return err
 	}
-	if result.Repeated { // the secret was only in the lost reply
+	if result.Duplicate { // the secret was only in the lost reply
 		return api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
 	}
-	return r.Answer(&api.TokenReply{Token: text})
+	return r.Reply(&api.TokenReply{Token: text})
 }
 
 func listTokens(core service.Core, r *service.Request) error {
@@ -106,10 +106,10 @@ func listTokens(core service.Core, r *service.Request) error {
 	for _, t := range snap.Trust().Tokens {
 		if core.Now() < t.Expires {
 			reply.Tokens = append(reply.Tokens, api.TokenRecord{ID: t.ID, Role: t.Role, Names: t.Names, Subnets: t.Subnets,
-				Uses: t.Uses, Used: t.Used, Made: t.Made, Expires: t.Expires, By: t.By})
+				Uses: t.MaxUses, Used: t.Used, Created: t.Created, Expires: t.Expires, By: t.CreatedBy})
 		}
 	}
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // join handles identity.join, which issues a certificate to a host that presents a valid join
@@ -122,23 +122,23 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	snap := core.Snapshot()
 	hash := core.Authority().TokenHash(req.Secret)
 	token := snap.Trust().Token(req.ID)
-	reason := token.Refuses(hash, core.Now())
+	reason := token.RejectReason(hash, core.Now())
 	if reason == "" {
 		reason = hostMismatch(token, &req)
 	}
-	if reason == "" && token.Role == roleCompute && snap.NodeNamed(req.Name) == nil {
+	if reason == "" && token.Role == roleCompute && snap.NodeByName(req.Name) == nil {
 		reason = fmt.Sprintf("node %q is not defined in cluster.toml", req.Name)
 	}
 	if reason != "" {
 		return api.Denied(reason)
 	}
 	after := snap.Trust().RevokedThrough(token.Role, req.Name)
-	cert, err := core.Authority().Certify(req.Certificate, token.Role, req.Name, max(core.Now(), after))
+	cert, err := core.Authority().IssueCertificate(req.Certificate, token.Role, req.Name, max(core.Now(), after))
 	if err != nil {
 		return api.Invalid(err.Error())
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name}},
-		new(service.Words).Add("join", req.Name, "from", req.From).String()))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeTrust{Use: &state.TokenUse{ID: req.ID, Hash: hash, Name: req.Name}},
+		new(service.CommandLine).Add("join", req.Name, "from", req.From).String()))
 	switch {
 	case err != nil:
 		return err
@@ -147,7 +147,7 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	reply := &api.JoinReply{Certificate: cert, Role: token.Role, Cluster: snap.Cluster().Name}
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // addHostSettings adds to reply the cluster.toml settings that the joining daemon needs on its
@@ -198,9 +198,9 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, service.UserTokens}
+	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, service.UserTokenRole}
 	switch {
-	case !r.Administers(core.Snapshot()):
+	case !r.IsAdministrator(core.Snapshot()):
 		return api.Denied(slurm.TextInvalidUser)
 	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
 		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
@@ -209,7 +209,7 @@ func revoke(ctx context.Context, core service.Core, r *service.Request) error {
 	case req.Name == "":
 		return api.Invalid("the name of the host or user to revoke is required")
 	}
-	revocation := &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().Wall())}
+	revocation := &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock())}
 	return commitTrust(ctx, core, r, &state.ChangeTrust{Revoke: revocation},
-		new(service.Words).Add("muster", "certs", "revoke", "--role", req.Role, req.Name))
+		new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role, req.Name))
 }

@@ -19,16 +19,16 @@ func setLogLevel(ctx context.Context, core service.Core, r *service.Request) err
 		return err
 	}
 	snap := core.Snapshot()
-	if !r.Administers(snap) {
+	if !r.IsAdministrator(snap) {
 		return api.Denied("Permission denied") // Slurm uses the errno text here
 	}
 	for _, n := range req.Nodes {
-		if snap.NodeNamed(n) == nil {
+		if snap.NodeByName(n) == nil {
 			return api.Errorf(api.ErrNotFound, "%s", slurm.TextNodeName)
 		}
 	}
-	levelName := slurm.LogWord(req.Level)
-	w := new(service.Words).Add("scontrol", "setdebug", levelName)
+	levelName := slurm.LogLevelName(req.Level)
+	w := new(service.CommandLine).Add("scontrol", "setdebug", levelName)
 	part := accounting.AuditPart{Kind: accounting.AuditNode}
 	names := req.Nodes
 	if len(names) > 0 {
@@ -40,14 +40,14 @@ func setLogLevel(ctx context.Context, core service.Core, r *service.Request) err
 		}
 	}
 	part.SetObjects(hostlist.Compress(names), len(names))
-	part.Note("LogLevel", "", levelName)
-	if err := r.Note(ctx, core, w.String(), 0, part); err != nil {
+	part.AddChange("LogLevel", "", levelName)
+	if err := r.RecordAudit(ctx, core, w.String(), 0, part); err != nil {
 		return err
 	}
 	if err := core.SetLogLevels(ctx, slog.Level(req.Level), req.Nodes); err != nil {
 		return api.Errorf(api.ErrUnavailable, "%v", err)
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // setLocalLogLevel sets this controller's log level at the request of another controller.
@@ -59,15 +59,15 @@ func setLocalLogLevel(ctx context.Context, core service.Core, r *service.Request
 	if err := core.SetLogLevel(ctx, slog.Level(req.Level)); err != nil {
 		return err
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // resetStats implements sdiag --reset, which requires operator rights. It resets the leader's
 // counters, the ones that sdiag shows.
 func resetStats(_ context.Context, core service.Core, r *service.Request) error {
-	if !r.Operates(core.Snapshot()) {
+	if !r.IsOperator(core.Snapshot()) {
 		return api.Denied(slurm.TextDenied)
 	}
 	core.ResetCounters()
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }

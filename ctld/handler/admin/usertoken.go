@@ -21,7 +21,7 @@ func createUserToken(_ context.Context, core service.Core, r *service.Request) e
 		return err
 	}
 	if req.Lifetime == 0 {
-		req.Lifetime = api.DefaultUserToken
+		req.Lifetime = api.DefaultUserTokenLifetime
 	}
 	lifetime := time.Duration(req.Lifetime) * time.Second
 	switch {
@@ -30,9 +30,9 @@ func createUserToken(_ context.Context, core service.Core, r *service.Request) e
 	case lifetime > maxUserTokenLifetime:
 		return api.Invalid(fmt.Sprintf("token lifetime of %d seconds exceeds the maximum of %d", req.Lifetime, maxUserTokenLifetime/time.Second))
 	}
-	text, err := core.Authority().UserToken(&r.Caller, lifetime)
+	text, err := core.Authority().NewUserToken(&r.Caller, lifetime)
 	if err != nil {
 		return api.Errorf(api.ErrInternal, "%v", err)
 	}
-	return r.Answer(&api.UserTokenReply{Token: text})
+	return r.Reply(&api.UserTokenReply{Token: text})
 }

@@ -20,7 +20,7 @@ func (s *submission) resolveAccounting(req *job.Request, account, qos *string) e
 	if lower := strings.ToLower(*account); registry.Account(*account) == nil && registry.Account(lower) != nil {
 		*account = lower // names are case-insensitive, as in Slurm
 	}
-	if lower := strings.ToLower(*qos); registry.QOSNamed(*qos) == nil && registry.QOSNamed(lower) != nil {
+	if lower := strings.ToLower(*qos); registry.LookupQOS(*qos) == nil && registry.LookupQOS(lower) != nil {
 		*qos = lower
 	}
 	*account, *qos = s.withDefaultAccount(req, *account, *qos)
@@ -28,8 +28,8 @@ func (s *submission) resolveAccounting(req *job.Request, account, qos *string) e
 	if assoc == nil && rules.Associations {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextAccount}
 	}
-	unknown := registry.QOSNamed(*qos) == nil
-	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.Allowed(assoc), *qos)
+	unknown := registry.LookupQOS(*qos) == nil
+	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.AllowedQOS(assoc), *qos)
 	if rules.Associations && unknown || forbidden {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextQOS}
 	}
@@ -58,7 +58,7 @@ func (s *submission) resolveWCKey(req *job.Request) error {
 // rejects a job that has a RequiresReservation QOS but no reservation. A job keeps its
 // reservation, so this is not checked again when it starts.
 func (s *submission) checkQOSFlags(req *job.Request, name string) error {
-	qos := s.snap.Registry().QOSNamed(name)
+	qos := s.snap.Registry().LookupQOS(name)
 	if qos != nil && qos.Flags.Has(accounting.Relative) {
 		for p := range s.snap.Partitions() {
 			if p.QOS == name {
@@ -78,7 +78,7 @@ func (s *submission) checkQOSFlags(req *job.Request, name string) error {
 // none.
 func (s *submission) association(req *job.Request, account string) *accounting.Association {
 	for _, p := range req.Partitions {
-		if a := s.snap.Registry().Of(account, s.owner.User, p); a != nil {
+		if a := s.snap.Registry().AssocForJob(account, s.owner.User, p); a != nil {
 			return a
 		}
 	}
@@ -93,23 +93,23 @@ func (s *submission) checkLimits(out *state.NewJob) error {
 		return nil
 	}
 	req := &out.Request
-	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Wall: req.Timing.Limit, Want: accounting.AskedBy(req)}
+	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Wall: req.Timing.Limit, Want: accounting.MinRequested(req)}
 	if out.Tasks != nil {
 		limitReq.Want.Submitted = uint64(out.Tasks.Len())
 	}
 	if req.Timing.Limit == 0 {
-		req.Timing.Limit = s.snap.DefaultLimit(rules, req, limitReq)
+		req.Timing.Limit = s.snap.DefaultTimeLimit(rules, req, limitReq)
 		req.Timing.ByPolicy = req.Timing.Limit != 0
 	}
 	for _, limitReq.Partition = range req.Partitions { // as in Slurm, the job must pass in every partition
 		if p := s.snap.Partition(limitReq.Partition); p != nil {
-			limitReq.Wall = p.Limit(req)
+			limitReq.Wall = p.TimeLimitFor(req)
 		}
-		violation := rules.Queue(s.snap, &limitReq)
-		if !violation.Is() {
-			violation = rules.Possible(&limitReq)
+		violation := rules.CheckSubmit(s.snap, &limitReq)
+		if !violation.Refused() {
+			violation = rules.CheckFeasible(&limitReq)
 		}
-		if violation.Is() {
+		if violation.Refused() {
 			return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy, Hint: violation.Detail}
 		}
 	}
@@ -119,11 +119,11 @@ func (s *submission) checkLimits(out *state.NewJob) error {
 // setPriority computes a new job's priority, unless one was given explicitly.
 func (s *submission) setPriority(out *state.NewJob) {
 	if out.Priority != 0 {
-		out.Fixed = true
+		out.FixedPriority = true
 		return
 	}
-	ranker := service.Ranker(s.snap)
-	if ranker == nil || out.Held.Is() {
+	ranker := service.NewRanker(s.snap)
+	if ranker == nil || out.Hold.IsHeld() {
 		return
 	}
 	j := job.Job{Owner: &out.Owner, Request: &out.Request, Account: out.Account, QOS: out.QOS}

@@ -13,7 +13,7 @@ import (
 
 func TestSubmit_AccountAndQOS(t *testing.T) {
 	c := newAccountingCore(t)
-	if _, err := c.Manage(t, 0, "modify user alice set qos+=short"); err != nil {
+	if _, err := c.Sacctmgr(t, 0, "modify user alice set qos+=short"); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
@@ -67,7 +67,7 @@ func TestSubmit_DenyOnLimit(t *testing.T) {
 		t.Run(tt.set, func(t *testing.T) {
 			c := newAccountingCore(t)
 			for _, line := range []string{"modify user alice set qos+=high", "modify qos high set " + tt.set} {
-				if _, err := c.Manage(t, 0, line); err != nil {
+				if _, err := c.Sacctmgr(t, 0, line); err != nil {
 					t.Fatalf("%s: %v", line, err)
 				}
 			}
@@ -116,10 +116,10 @@ func TestSubmit_DefaultTimeLimit(t *testing.T) {
 		for i := range cluster.Partitions {
 			cluster.Partitions[i].MaxTime, cluster.Partitions[i].DefaultTime = tt.max, tt.def
 		}
-		c.Must(t, &state.Configure{Cluster: cluster})
+		c.MustApply(t, &state.Configure{Cluster: cluster})
 		for _, line := range []string{"modify user alice set qos+=high", "modify " + tt.set} {
 			if line != "modify " {
-				if _, err := c.Manage(t, 0, line); err != nil {
+				if _, err := c.Sacctmgr(t, 0, line); err != nil {
 					t.Fatal(err)
 				}
 			}

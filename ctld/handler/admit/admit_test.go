@@ -28,11 +28,11 @@ func TestSubmit_RejectsInvalid(t *testing.T) {
 		{"CPUs", func(j *api.SubmitJob) { j.Request.Size.CPUsPerTask = 9 }, "CPU count per node can not be satisfied\nRequested node configuration is not available"},
 		{"GPUs", func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, "Requested node configuration is not available"},
 		{"device", func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "tpu", Count: 1}} }, "Invalid generic resource (gres) specification"},
-		{"feature", func(j *api.SubmitJob) { j.Request.Place.Constraint = "nosuch" }, "Invalid feature specification"},
-		{"node", func(j *api.SubmitJob) { j.Request.Place.Nodes = []string{"nosuch"} }, "Invalid node name specified"},
+		{"feature", func(j *api.SubmitJob) { j.Request.Placement.Constraint = "nosuch" }, "Invalid feature specification"},
+		{"node", func(j *api.SubmitJob) { j.Request.Placement.Nodes = []string{"nosuch"} }, "Invalid node name specified"},
 		{"node of another partition", func(j *api.SubmitJob) {
 			j.Request.Partitions = []string{"one"}
-			j.Request.Place.Nodes = []string{"n2"}
+			j.Request.Placement.Nodes = []string{"n2"}
 		}, "Requested node configuration is not available"},
 		{"license", func(j *api.SubmitJob) { j.Request.Licenses = "foo:5" }, "Invalid license specification"},
 		{"reservation", func(j *api.SubmitJob) { j.Request.Reservation = "nosuch" }, "Requested reservation is invalid"},
@@ -92,7 +92,7 @@ func TestSubmit_IgnoresPrivilegedFields(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if j := c.Snapshot().ArrayTask(id, 3); j == nil || j.Held != job.HeldByUser || j.Array.Limit != 2 {
+	if j := c.Snapshot().ArrayTask(id, 3); j == nil || j.Hold != job.HeldByUser || j.Array.Throttle != 2 {
 		t.Errorf("got %+v", j)
 	}
 }
@@ -103,7 +103,7 @@ func TestSubmit_ClusterList(t *testing.T) {
 		"": "", "test": "", "TEST": "", "all": "", "test,b": "error: No cluster 'b' known by database.", "b,test": "error: No cluster 'b' known by database.",
 	} {
 		c := newCore(t)
-		req := handlertest.Plain()
+		req := handlertest.MinimalSubmit()
 		req.Jobs[0].Request.Cluster = list
 		var reply api.SubmitReply
 		if err := c.Call(t, 1000, api.MethodSubmit, req, &reply); err != nil {
@@ -122,7 +122,7 @@ func TestSubmit_PartitionOrder(t *testing.T) {
 		c := newCore(t)
 		cluster := *c.Snapshot().Cluster()
 		cluster.Partitions = []partition.Partition{{Name: "debug", NodeList: "n[1-2]", Default: true}, {Name: "high", NodeList: "n1", PriorityTier: 5}}
-		c.Must(t, &state.Configure{Cluster: cluster})
+		c.MustApply(t, &state.Configure{Cluster: cluster})
 		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 			j.Hold = held
 			j.Request.Partitions = []string{"debug", "high", "debug"}
@@ -153,7 +153,7 @@ func TestAllowGroups(t *testing.T) {
 	}
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.EnforcePartLimits = "ALL"
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	var e *api.Error
 	if _, err := c.Submit(t, 1000, staff); !errors.As(err, &e) || e.Text != "User's group not permitted to use this partition" {
 		t.Errorf("non-member: %v", err)

@@ -32,8 +32,8 @@ func (s *submission) checkStrings(req *job.Request) error {
 		{"job name", req.Name}, {"QOS", req.QOS}, {"workload key", req.WCKey}, {"reservation", req.Reservation},
 		{"mail user", req.Mail.User}, {"host name", b.SubmitHost},
 	} {
-		if len(t.text) > service.MaxText {
-			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxText)}
+		if len(t.text) > service.MaxTextLen {
+			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen)}
 		}
 		if strings.ContainsAny(t.text, "\x00\n") {
 			return api.Invalid(fmt.Sprintf("The %s contains a line break or NUL byte", t.what))
@@ -62,11 +62,11 @@ func (s *submission) checkStrings(req *job.Request) error {
 		return api.Invalid(slurm.TextWCKey)
 	}
 	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
-		if len(text) > service.MaxText {
+		if len(text) > service.MaxTextLen {
 			return api.Invalid(slurm.TextTooLong)
 		}
 	}
-	if err := s.checkStaging(&req.Stage); err != nil {
+	if err := s.checkStaging(&req.Staging); err != nil {
 		return err
 	}
 	if !path.IsAbs(b.WorkDir) {
@@ -95,7 +95,7 @@ func (s *submission) checkNumbers(req *job.Request) error {
 		return api.Invalid(slurm.TextNice)
 	case req.Signal.Resv && s.cluster.Policy.Preempt.Type == "":
 		return api.Invalid(slurm.TextNoPreemption) // --signal=R: applies only to preemption by a reservation
-	case req.Memory.MB > 1<<40, req.Place.TmpDiskMB > 1<<40:
+	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
 		return api.Invalid(slurm.TextNodeConfig)
 	case req.Timing.Deadline != 0 && !s.canMeetDeadline(req):
 		return api.Invalid(slurm.TextTimeLimit)
@@ -119,7 +119,7 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 	limit := req.Timing.Limit
 	if limit == 0 {
 		if p := s.snap.Partition(req.Partitions[0]); p != nil {
-			limit = p.Limit(req)
+			limit = p.TimeLimitFor(req)
 		}
 	}
 	if limit != 0 && req.Timing.MinLimit > limit {
@@ -134,7 +134,7 @@ func (s *submission) checkGres(req *job.Request) error {
 	whole, shards := false, false
 	for _, spec := range []gres.Spec{req.Gres.PerNode, req.Gres.PerJob, req.Gres.PerSocket, req.Gres.PerTask} {
 		for _, item := range spec {
-			if !s.snap.HasDevices(item.Name) {
+			if !s.snap.HasGres(item.Name) {
 				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node in this cluster has GRES %q", item.Name)}
 			}
 		}
@@ -151,9 +151,9 @@ func (s *submission) checkGres(req *job.Request) error {
 func (s *submission) checkLicenses(req *job.Request) error {
 	l, err := partition.ParseLicenses(req.Licenses)
 	if err != nil {
-		return api.InvalidFor(slurm.TextLicense, err)
+		return api.InvalidWithHint(slurm.TextLicense, err)
 	}
-	err = l.Check(req.Licenses, func(name string) uint32 {
+	err = l.Validate(req.Licenses, func(name string) uint32 {
 		for _, have := range s.cluster.Licenses {
 			if have.Name == name {
 				return have.Total
@@ -162,7 +162,7 @@ func (s *submission) checkLicenses(req *job.Request) error {
 		return 0
 	})
 	if err != nil {
-		return api.InvalidFor(slurm.TextLicense, err)
+		return api.InvalidWithHint(slurm.TextLicense, err)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func (s *submission) checkLicenses(req *job.Request) error {
 // featureExprs yields --constraint and --prefer, each with Slurm's error text for it.
 func featureExprs(req *job.Request) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		_ = yield(req.Place.Constraint, slurm.TextFeature) && yield(req.Place.Prefer, slurm.TextPrefer)
+		_ = yield(req.Placement.Constraint, slurm.TextFeature) && yield(req.Placement.Prefer, slurm.TextPrefer)
 	}
 }
 
@@ -180,9 +180,9 @@ func (s *submission) checkFeatures(req *job.Request) error {
 		if text == "" {
 			continue
 		}
-		f, err := partition.ParseFeatures(text)
+		f, err := partition.ParseConstraint(text)
 		if err != nil {
-			return api.InvalidFor(errText, err)
+			return api.InvalidWithHint(errText, err)
 		}
 		for _, name := range f.Names() {
 			if !s.snap.HasFeature(name) {
@@ -195,15 +195,15 @@ func (s *submission) checkFeatures(req *job.Request) error {
 
 // checkNodes checks that all named nodes exist and that none is both required and excluded.
 func (s *submission) checkNodes(req *job.Request) error {
-	for _, list := range [][]string{req.Place.Nodes, req.Place.Exclude} {
+	for _, list := range [][]string{req.Placement.Nodes, req.Placement.Exclude} {
 		for _, name := range list {
-			if s.snap.NodeNamed(name) == nil {
+			if s.snap.NodeByName(name) == nil {
 				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %q does not exist; list nodes with sinfo -N", name)}
 			}
 		}
 	}
-	excluded := setof.List(req.Place.Exclude)
-	for _, name := range req.Place.Nodes {
+	excluded := setof.List(req.Placement.Exclude)
+	for _, name := range req.Placement.Nodes {
 		if excluded[name] {
 			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName, Hint: fmt.Sprintf("node %s is both required and excluded", name)}
 		}
@@ -221,7 +221,7 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 		switch {
 		case r == nil:
 			return api.Invalid(slurm.TextReservation)
-		case !r.Takes(s.requester(account, qos)):
+		case !r.AcceptsJobsFrom(s.requester(account, qos)):
 			return api.Denied(slurm.TextReservationUse)
 		}
 	}
@@ -231,7 +231,7 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 // requester returns the job owner's identity for partition and reservation access checks.
 func (s *submission) requester(account, qos string) *partition.Requester {
 	return &partition.Requester{UID: s.owner.UID, User: s.owner.User, Account: account, QOS: qos, Groups: s.owner.GroupNames,
-		Waived: s.snap.Registry().QOSNamed(qos).Waives(), Accounts: s.snap.Registry()}
+		Waived: s.snap.Registry().LookupQOS(qos).WaivedLimits(), Accounts: s.snap.Registry()}
 }
 
 // canMeetDeadline reports whether the job would end by its deadline if it started as early as
@@ -271,7 +271,7 @@ func (s *submission) defaultTimeMin(req *job.Request) {
 // paths must stay inside the job's scratch directory, and no path may look like an option to that
 // program.
 func (s *submission) checkStaging(stage *job.Staging) error {
-	if !stage.Any() {
+	if !stage.HasFiles() {
 		return nil
 	}
 	if len(s.cluster.Scratch.Copy) == 0 {
@@ -302,11 +302,11 @@ func (s *submission) checkReboot(req *job.Request) error {
 	switch {
 	case !req.Reboot:
 		return nil
-	case !s.r.Administers(s.snap):
+	case !s.r.IsAdministrator(s.snap):
 		return api.Denied("rebooting of nodes is only allowed for admins\n" + slurm.TextDenied)
 	case s.cluster.Programs.Reboot == "":
-		return service.NoRebootProgram()
+		return service.NoRebootProgramError()
 	}
-	req.Place.Sharing = job.Exclusive
+	req.Placement.Sharing = job.Exclusive
 	return nil
 }

@@ -46,15 +46,15 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		switch {
 		case errors.As(err, &apiErr):
 			reply.Failure = apiErr.Text
-			reply.Failed = uint32(i)
-			return r.Answer(reply)
+			reply.FailedEntry = uint32(i)
+			return r.Reply(reply)
 		case err != nil:
 			return err
 		}
 		blobs = append(blobs, script)
 		reply.Messages = append(reply.Messages, s.messages...)
 	}
-	result, err := r.Propose(ctx, core, r.Seal(core, cmd), blobs...)
+	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd), blobs...)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		return err
 	}
 	reply.Jobs = result.Jobs
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // admitEntry validates one crontab entry and fills in out as a job that is pending until the
@@ -75,10 +75,10 @@ func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env []
 	if e.Job.Array != "" {
 		return api.Invalid("A crontab entry cannot be a job array")
 	}
-	if len(e.Cron.Spec) > service.MaxText {
+	if len(e.Cron.Spec) > service.MaxTextLen {
 		return api.Invalid("The time specification of the crontab entry is too long")
 	}
-	next, err := service.NextRun(s.snap, e.Cron.Spec, max(s.now, e.Job.Request.Timing.Begin))
+	next, err := service.NextCronRun(s.snap, e.Cron.Spec, max(s.now, e.Job.Request.Timing.Begin))
 	if err != nil {
 		return api.Invalid(err.Error())
 	}

@@ -64,7 +64,7 @@ func (s *submission) inMemory(d job.Dependency) bool {
 	if s.snap.Job(d.On) != nil {
 		return true
 	}
-	for range s.snap.Array(d.On) {
+	for range s.snap.ArrayJobs(d.On) {
 		return true
 	}
 	return false
@@ -94,6 +94,6 @@ func (s *submission) resolveFromLedger(ctx context.Context, d *job.Dependency) (
 	case succeeded == (d.Kind != job.DependAfterNotOK):
 		return true, nil
 	}
-	d.State = job.FailedDep
+	d.State = job.DependFailed
 	return false, nil
 }

@@ -16,7 +16,7 @@ func checkComponents(jobs []api.SubmitJob) error {
 		if i > 0 && req.Licenses != "" {
 			return api.Invalid(fmt.Sprintf("%d: license request allowed only on leader job\n%s", i, slurm.TextLicense))
 		}
-		for _, node := range req.Place.Nodes {
+		for _, node := range req.Placement.Nodes {
 			if k, ok := named[node]; ok && k != i {
 				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName,
 					Hint: fmt.Sprintf("components %d and %d both require node %s, but components cannot share a node", k, i, node)}

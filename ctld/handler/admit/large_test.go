@@ -20,18 +20,18 @@ import (
 // each.
 func newLargeCore(t testing.TB, nodes int) *handlertest.Core {
 	t.Helper()
-	c := handlertest.Empty(Methods())
+	c := handlertest.NewUnconfigured(Methods())
 	cluster := partition.Cluster{Name: "test", Limits: partition.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20, MaxJobs: 1 << 24},
 		Policy:     partition.Policy{AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}},
 		Partitions: []partition.Partition{{Name: "all", NodeList: "ALL", Default: true}}}
 	for i := range nodes {
-		n := partition.Node{Name: fmt.Sprintf("n%d", i+1), Declared: partition.Shape{Boards: 1, Sockets: 2, CoresPerSocket: 32, ThreadsPerCore: 1, CPUs: 64, MemoryMB: 256000}}
+		n := partition.Node{Name: fmt.Sprintf("n%d", i+1), Declared: partition.Hardware{Boards: 1, Sockets: 2, CoresPerSocket: 32, ThreadsPerCore: 1, CPUs: 64, MemoryMB: 256000}}
 		for g := 0; i >= nodes*9/10 && g < 8; g++ {
-			n.Gres.Devices = append(n.Gres.Devices, gres.Device{Name: "gpu", Type: "h100", Index: g})
+			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "h100", Index: g})
 		}
 		cluster.Nodes = append(cluster.Nodes, n)
 	}
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return c
 }
 
@@ -55,10 +55,10 @@ func TestSampleCandidates_MatchesAllNodes(t *testing.T) {
 			}
 		}
 		some := rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 100), func(i int) string { return fmt.Sprintf("n%d", i) }), 0, 20)
-		req.Place.Nodes = some.Draw(t, "named")
+		req.Placement.Nodes = some.Draw(t, "named")
 		for _, name := range some.Draw(t, "excluded") {
-			if !slices.Contains(req.Place.Nodes, name) {
-				req.Place.Exclude = append(req.Place.Exclude, name)
+			if !slices.Contains(req.Placement.Nodes, name) {
+				req.Placement.Exclude = append(req.Placement.Exclude, name)
 			}
 		}
 		s := &submission{snap: snap, cluster: snap.Cluster()}
@@ -82,8 +82,8 @@ func BenchmarkSubmit(b *testing.B) {
 		for name, edit := range map[string]func(*api.SubmitJob){
 			"plain": nil,
 			"named": func(j *api.SubmitJob) {
-				j.Request.Place.Nodes = []string{"n5"}
-				j.Request.Place.Exclude = []string{"n6"}
+				j.Request.Placement.Nodes = []string{"n5"}
+				j.Request.Placement.Exclude = []string{"n6"}
 			},
 			"gpu": func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 8}} },
 		} {
@@ -102,7 +102,7 @@ func BenchmarkSubmit(b *testing.B) {
 func TestSubmitSeesChangedNodes(t *testing.T) {
 	c := newCore(t)
 	wants := func(feature string) error {
-		_, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Place.Constraint = feature })
+		_, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Placement.Constraint = feature })
 		return err
 	}
 	if err := wants("fast"); err != nil {
@@ -111,7 +111,7 @@ func TestSubmitSeesChangedNodes(t *testing.T) {
 	if wants("new") == nil {
 		t.Error("job was accepted before any node had the feature")
 	}
-	c.Must(t, &state.NodeAdmin{Names: []string{"n1", "n2"}, Features: []string{"new"}, SetFeat: true})
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"new"}, SetFeatures: true})
 	if err := wants("new"); err != nil {
 		t.Errorf("job was rejected although nodes have the feature: %v", err)
 	}

@@ -39,7 +39,7 @@ func (s *submission) checkPartitions(req *job.Request, account, qos string) erro
 		if p == nil {
 			return api.Invalid("invalid partition specified: " + name + "\n" + slurm.TextPartition)
 		}
-		if !p.Accepts() {
+		if !p.AcceptsJobs() {
 			rejections = append(rejections, api.Invalid(slurm.TextPartitionDown))
 			continue
 		}
@@ -80,7 +80,7 @@ func (s *submission) raiseMinNodes(req *job.Request) {
 			minNodes = min(minNodes, p.MinNodes)
 		}
 	}
-	if minNodes != math.MaxUint32 && partition.TakesNodes(req, minNodes) {
+	if minNodes != math.MaxUint32 && partition.GrowsToMinNodes(req, minNodes) {
 		req.Size.MinNodes = minNodes
 	}
 }
@@ -88,14 +88,14 @@ func (s *submission) raiseMinNodes(req *job.Request) {
 // checkAccess applies a partition's access rules and limits. rejection rules out this partition
 // only, while err rejects the whole job.
 func (s *submission) checkAccess(req *job.Request, p *partition.Partition, requester *partition.Requester) (rejection, err error) {
-	reason, detail := p.Permit(req, requester)
+	reason, detail := p.CheckJob(req, requester)
 	enforce := s.cluster.Policy.EnforcePartLimits
 	lenient := enforce == "" || enforce == "NO" // the job is accepted and stays pending with a reason
 	switch reason {
 	case job.ReasonNone:
 		return nil, nil
 	case job.ReasonPartitionConfig:
-		if p.AdmitsGroups(requester) {
+		if p.AllowsGroups(requester) {
 			break
 		}
 		if lenient {
@@ -180,20 +180,20 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 // checkFeatureCounts checks that enough hosts match each counted group of --constraint, and
 // returns the sum of the counts.
 func checkFeatureCounts(req *job.Request, hosts []placement.Candidate) (nodes int, rejection error) {
-	f, err := partition.ParseFeatures(req.Place.Constraint)
+	f, err := partition.ParseConstraint(req.Placement.Constraint)
 	if err != nil {
-		return 0, api.InvalidFor(slurm.TextFeature, err)
+		return 0, api.InvalidWithHint(slurm.TextFeature, err)
 	}
-	for i := range f.Groups {
-		g := &f.Groups[i]
+	for i := range f.Counts {
+		g := &f.Counts[i]
 		have := 0
 		for k := range hosts {
-			if g.Expr.Matches(hosts[k].Host.Node.FeaturesOf()) {
+			if g.Expr.Matches(hosts[k].Host.Node.ActiveFeatures()) {
 				have++
 			}
 		}
 		if have < g.Count {
-			return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("need %d nodes for --constraint=%s, but only %d match", g.Count, req.Place.Constraint, have)}
+			return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("need %d nodes for --constraint=%s, but only %d match", g.Count, req.Placement.Constraint, have)}
 		}
 		nodes += g.Count
 	}
@@ -217,7 +217,7 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	case len(hosts) == 0:
 	case int64(minNodeMemory(need)) > memory:
 		text = "Memory specification can not be satisfied\n" + text
-	case max(need.CPUsPerTask*max(need.PerNode, 1), need.MinCPUs) > cpus:
+	case max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs) > cpus:
 		text = "CPU count per node can not be satisfied\n" + text
 	}
 	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: oneTypeHint(need, hosts)}
@@ -256,7 +256,7 @@ func (s *submission) shapeExcludesNodes(req *job.Request, p *partition.Partition
 	bare.Size.SocketsPerNode = 0
 	bare.Size.CoresPerSocket = 0
 	bare.Size.ThreadsPerCore = 0
-	return slices.ContainsFunc(s.snap.Kinds(p), func(k placement.Kind) bool {
+	return slices.ContainsFunc(s.snap.NodeKinds(p), func(k placement.NodeClass) bool {
 		return placement.Suits(&bare, k.Host) && !placement.Suits(req, k.Host)
 	})
 }
@@ -265,37 +265,37 @@ func (s *submission) shapeExcludesNodes(req *job.Request, p *partition.Partition
 // each hardware model as the job could use. The feasibility result is the same and the cost does
 // not grow with the cluster.
 func (s *submission) sampleCandidates(req *job.Request, p *partition.Partition, need *placement.Requirements) (hosts []placement.Candidate, missing string) {
-	features, err := partition.ParseFeatures(req.Place.Constraint)
-	if err != nil || len(features.Groups) > 0 {
+	features, err := partition.ParseConstraint(req.Placement.Constraint)
+	if err != nil || len(features.Counts) > 0 {
 		return s.candidates(req, p)
 	}
 	if need.Contiguous || s.bindingReservation(req) != nil {
 		return s.candidates(req, p) // nodes of the same model are not interchangeable
 	}
 	suits := func(h *placement.Host) bool {
-		return placement.Suits(req, h) && (req.Place.Constraint == "" || mayMatch(features, h.Node.FeaturesOf()))
+		return placement.Suits(req, h) && (req.Placement.Constraint == "" || mayMatch(features, h.Node.ActiveFeatures()))
 	}
 	add := func(h *placement.Host, required bool) {
-		free := h.All()
-		if limit := int(p.MaxCPUsNode); limit > 0 {
+		free := h.Total()
+		if limit := int(p.MaxCPUsPerNode); limit > 0 {
 			free.Cores = min(free.Cores, limit/h.Threads)
 		}
-		hosts = append(hosts, placement.Candidate{Host: h, Free: free, Place: len(hosts), Required: required})
+		hosts = append(hosts, placement.Candidate{Host: h, Free: free, Position: len(hosts), Required: required})
 	}
 	listed := map[string]int{} // number of named or excluded nodes, by model
-	picks := placement.PicksNodes(req)
-	for name := range setof.List(req.Place.Exclude) {
+	picks := placement.ChoosesFromNodelist(req)
+	for name := range setof.List(req.Placement.Exclude) {
 		if h := s.hostIn(p, name); h != nil {
-			listed[h.Model()]++
+			listed[h.HardwareKey()]++
 		}
 	}
 	added := map[string]bool{}
-	for _, name := range req.Place.Nodes {
+	for _, name := range req.Placement.Nodes {
 		switch h := s.hostIn(p, name); {
 		case added[name]:
 		case h != nil && suits(h):
 			added[name] = true
-			listed[h.Model()]++
+			listed[h.HardwareKey()]++
 			add(h, !picks)
 		case !picks:
 			return hosts, name
@@ -304,10 +304,10 @@ func (s *submission) sampleCandidates(req *job.Request, p *partition.Partition, 
 	if picks {
 		return hosts, ""
 	}
-	limit := need.MostNodes()
-	for _, k := range s.snap.Kinds(p) {
+	limit := need.MaxUsableNodes()
+	for _, k := range s.snap.NodeKinds(p) {
 		if suits(k.Host) {
-			for range min(limit, k.Count-listed[k.Host.Model()]) {
+			for range min(limit, k.Count-listed[k.Host.HardwareKey()]) {
 				add(k.Host, false)
 			}
 		}
@@ -317,7 +317,7 @@ func (s *submission) sampleCandidates(req *job.Request, p *partition.Partition, 
 
 // hostIn returns the named node of partition p, or nil if p has no such node.
 func (s *submission) hostIn(p *partition.Partition, name string) *placement.Host {
-	if n := s.snap.NodeNamed(name); n != nil && slices.Contains(p.Nodes, n.ID) {
+	if n := s.snap.NodeByName(name); n != nil && slices.Contains(p.Nodes, n.ID) {
 		return placement.NewHost(n)
 	}
 	return nil
@@ -326,14 +326,14 @@ func (s *submission) hostIn(p *partition.Partition, name string) *placement.Host
 // candidates returns the nodes of p that the request does not rule out, with all their resources
 // free. missing names a required node (--nodelist) that is not among them.
 func (s *submission) candidates(req *job.Request, p *partition.Partition) (hosts []placement.Candidate, missing string) {
-	var features *partition.Features
-	if req.Place.Constraint != "" {
-		features, _ = partition.ParseFeatures(req.Place.Constraint) // already validated
+	var features *partition.Constraint
+	if req.Placement.Constraint != "" {
+		features, _ = partition.ParseConstraint(req.Placement.Constraint) // already validated
 	}
 	found := make(map[string]bool)
-	picks := placement.PicksNodes(req)
-	excluded := setof.List(req.Place.Exclude)
-	named := setof.List(req.Place.Nodes)
+	picks := placement.ChoosesFromNodelist(req)
+	excluded := setof.List(req.Placement.Exclude)
+	named := setof.List(req.Placement.Nodes)
 	var reserved map[job.NodeID]bool
 	if r := s.bindingReservation(req); r != nil {
 		reserved = setof.List(r.Nodes)
@@ -345,7 +345,7 @@ func (s *submission) candidates(req *job.Request, p *partition.Partition) (hosts
 			continue
 		}
 		h := placement.NewHost(n)
-		if !placement.Suits(req, h) || features != nil && !mayMatch(features, n.FeaturesOf()) {
+		if !placement.Suits(req, h) || features != nil && !mayMatch(features, n.ActiveFeatures()) {
 			continue
 		}
 		required := named[n.Name]
@@ -353,9 +353,9 @@ func (s *submission) candidates(req *job.Request, p *partition.Partition) (hosts
 			continue
 		}
 		found[n.Name] = required
-		hosts = append(hosts, placement.Candidate{Host: h, Free: h.All(), Place: i, Required: required && !picks})
+		hosts = append(hosts, placement.Candidate{Host: h, Free: h.Total(), Position: i, Required: required && !picks})
 	}
-	for _, name := range req.Place.Nodes {
+	for _, name := range req.Placement.Nodes {
 		if !picks && !found[name] {
 			return hosts, name
 		}
@@ -374,25 +374,25 @@ func (s *submission) bindingReservation(req *job.Request) *partition.Reservation
 		return nil
 	}
 	r := s.snap.Reservation(req.Reservation) // nil if the job lists several
-	if r == nil || !r.BindsNodes() || !r.Active(s.now+reservationStartSlack) {
+	if r == nil || !r.ConfinesToNodes() || !r.Active(s.now+reservationStartSlack) {
 		return nil
 	}
 	return r
 }
 
 // nodeNames returns the names of the hosts that a placement uses.
-func nodeNames(hosts []placement.Candidate, placed []placement.Placed) []string {
+func nodeNames(hosts []placement.Candidate, placed []placement.Assignment) []string {
 	var names []string
 	for _, p := range placed {
-		names = append(names, hosts[p.At].Host.Node.Name)
+		names = append(names, hosts[p.Candidate].Host.Node.Name)
 	}
 	return names
 }
 
 // mayMatch reports whether a node with the given features could be part of an allocation that
 // satisfies f.
-func mayMatch(f *partition.Features, has []string) bool {
-	if len(f.Groups) > 0 {
+func mayMatch(f *partition.Constraint, has []string) bool {
+	if len(f.Counts) > 0 {
 		return true // nodes outside the counted groups may have any features
 	}
 	for i := range f.Any {

@@ -13,7 +13,7 @@ import (
 
 // Some infeasible jobs are rejected at submit, while others are left pending.
 func TestSubmit_Feasibility(t *testing.T) {
-	nowhere := func(j *api.SubmitJob) { j.Request.Place.Exclude = []string{"n1", "n2"} }
+	nowhere := func(j *api.SubmitJob) { j.Request.Placement.Exclude = []string{"n1", "n2"} }
 	tests := []struct {
 		name, enforce, err string
 		edit               func(*api.SubmitJob)
@@ -24,11 +24,11 @@ func TestSubmit_Feasibility(t *testing.T) {
 			j.Hold = true
 		}},
 		{name: "required and excluded", edit: func(j *api.SubmitJob) {
-			j.Request.Place.Nodes = []string{"n1"}
-			j.Request.Place.Exclude = []string{"n1"}
+			j.Request.Placement.Nodes = []string{"n1"}
+			j.Request.Placement.Exclude = []string{"n1"}
 		}, err: "Invalid node name specified"},
 		{name: "a choice of nodes", edit: func(j *api.SubmitJob) {
-			j.Request.Place.Nodes = []string{"n1", "n2"}
+			j.Request.Placement.Nodes = []string{"n1", "n2"}
 			j.Request.Size.MinNodes = 1
 			j.Request.Size.MaxNodes = 1
 		}},
@@ -39,7 +39,7 @@ func TestSubmit_Feasibility(t *testing.T) {
 		c := newCore(t)
 		cluster := *c.Snapshot().Cluster()
 		cluster.Policy.EnforcePartLimits = tt.enforce
-		c.Must(t, &state.Configure{Cluster: cluster})
+		c.MustApply(t, &state.Configure{Cluster: cluster})
 		_, err := c.Submit(t, 1000, tt.edit)
 		switch {
 		case tt.err == "" && err != nil, tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)):
@@ -102,7 +102,7 @@ func TestAlternatePartitions(t *testing.T) {
 			}
 		}
 		cluster.Partitions = append(cluster.Partitions, partition.Partition{Name: "shut", NodeList: "n1", State: partition.PartitionInactive, Alternate: tt.third})
-		c.Must(t, &state.Configure{Cluster: cluster})
+		c.MustApply(t, &state.Configure{Cluster: cluster})
 		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Partitions = []string{tt.asked} })
 		switch {
 		case tt.err != "":
@@ -122,7 +122,7 @@ func TestSubmit_MaxJobs(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Limits.MaxJobs = 2
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for range 2 {
 		if _, err := c.Submit(t, 1000, nil); err != nil {
 			t.Fatal(err)
@@ -132,7 +132,7 @@ func TestSubmit_MaxJobs(t *testing.T) {
 		t.Errorf("a third job: %v", err)
 	}
 	cluster.Limits.MaxJobs = 3
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	if _, err := c.Submit(t, 1000, nil); err != nil {
 		t.Errorf("after raising the limit: %v", err)
 	}

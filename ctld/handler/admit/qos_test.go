@@ -16,7 +16,7 @@ import (
 func TestRequiresReservation(t *testing.T) {
 	c := newAccountingCore(t)
 	for _, line := range []string{"add qos rr flags=requiresreservation", "modify user alice set qos+=rr"} {
-		if _, err := c.Manage(t, 0, line); err != nil {
+		if _, err := c.Sacctmgr(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 	}

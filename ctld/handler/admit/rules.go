@@ -12,17 +12,17 @@ import (
 
 // ruleInput returns the job attributes that submit rules match on. An unspecified account or QOS
 // is replaced by its default, so that omitting it cannot bypass a rule.
-func (s *submission) ruleInput(req *job.Request, account, qos string) *partition.Asked {
+func (s *submission) ruleInput(req *job.Request, account, qos string) *partition.RuleInput {
 	account, qos = s.withDefaultAccount(req, account, qos)
-	a := &partition.Asked{
+	a := &partition.RuleInput{
 		User: s.owner.User, Groups: append([]string{s.owner.Group}, s.owner.GroupNames...),
 		Account: account, QOS: qos, Partitions: slices.Clone(req.Partitions),
-		Devices: partition.DevicesAsked(&req.Gres), Nodes: partition.NodesAsked(req), Limit: req.Timing.Limit,
+		Devices: partition.RequestedGRESNames(&req.Gres), Nodes: partition.RequestedNodes(req), Limit: req.Timing.Limit,
 	}
 	if a.Limit == 0 {
 		for _, name := range req.Partitions {
 			if p := s.snap.Partition(name); p != nil {
-				a.Limit = max(a.Limit, p.Limit(req))
+				a.Limit = max(a.Limit, p.TimeLimitFor(req))
 			}
 		}
 	}
@@ -34,11 +34,11 @@ func (s *submission) withDefaultAccount(req *job.Request, account, qos string) (
 	registry := s.snap.Registry()
 	if account == "" {
 		if u := registry.User(s.owner.User); u != nil {
-			account = u.Default
+			account = u.DefaultAccount
 		}
 	}
 	if qos == "" {
-		qos = registry.DefaultOf(s.association(req, account))
+		qos = registry.DefaultQOSFor(s.association(req, account))
 		if qos == "" {
 			qos = accounting.DefaultQOS
 		}
@@ -56,7 +56,7 @@ func (s *submission) applyRules(req *job.Request) error {
 	before := s.ruleInput(req, req.Account, req.QOS)
 	after := *before
 	if r := partition.ApplyRules(s.cluster.Rules, &after); r != nil {
-		return api.Denied(r.Refuse)
+		return api.Denied(r.Reject)
 	}
 	if !slices.Equal(before.Partitions, after.Partitions) {
 		s.setPartitions(req, after.Partitions)
@@ -84,7 +84,7 @@ func (s *submission) setPartitions(req *job.Request, names []string) {
 // that a user cannot turn an accepted job into a forbidden one. Rules run only if an attribute
 // they match on changed. Updates by root are exempt.
 func (u *jobUpdate) applyRules() error {
-	hasPolicy := len(u.cluster.Rules) > 0 || u.cluster.JobSubmit.Text != ""
+	hasPolicy := len(u.cluster.Rules) > 0 || u.cluster.JobSubmit.Source != ""
 	if !hasPolicy || u.callerIsRoot() || u.job.State != job.Pending {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (u *jobUpdate) applyRules() error {
 	if !reflect.DeepEqual(before, wanted) {
 		after := *wanted
 		if r := partition.ApplyRules(u.cluster.Rules, &after); r != nil {
-			return &api.Error{Kind: api.ErrDenied, Text: r.Refuse}
+			return &api.Error{Kind: api.ErrDenied, Text: r.Reject}
 		}
 		u.mergeRuleChanges(wanted, &after)
 		account = after.Account
@@ -111,7 +111,7 @@ func (u *jobUpdate) applyRules() error {
 
 // mergeRuleChanges adds to the update the partitions, account and QOS that differ between wanted
 // and after.
-func (u *jobUpdate) mergeRuleChanges(wanted, after *partition.Asked) {
+func (u *jobUpdate) mergeRuleChanges(wanted, after *partition.RuleInput) {
 	if !slices.Equal(wanted.Partitions, after.Partitions) {
 		u.request.Partitions = after.Partitions
 		u.changed = true

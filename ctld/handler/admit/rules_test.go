@@ -21,7 +21,7 @@ func newRuleCore(t *testing.T, rules ...partition.SubmitRule) *handlertest.Core 
 	c := newAccountingCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Rules = rules
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return c
 }
 
@@ -43,8 +43,8 @@ func updateField(t *testing.T, c *handlertest.Core, uid uint32, id job.ID, name,
 // Rules match on default values as if the user had given them, and reject with their own message.
 func TestRulesAtSubmit(t *testing.T) {
 	c := newRuleCore(t,
-		partition.SubmitRule{Name: "bio", Accounts: []string{"bio"}, Device: "gpu", Refuse: "bio has no GPUs"},
-		partition.SubmitRule{Name: "wheel", Groups: []string{"wheel"}, Partitions: []string{"debug"}, NodesOver: 1, Refuse: "one node only"},
+		partition.SubmitRule{Name: "bio", Accounts: []string{"bio"}, Device: "gpu", Reject: "bio has no GPUs"},
+		partition.SubmitRule{Name: "wheel", Groups: []string{"wheel"}, Partitions: []string{"debug"}, NodesOver: 1, Reject: "one node only"},
 		partition.SubmitRule{Name: "long", TimeOver: 60, SetPartitions: []string{"one"}},
 		partition.SubmitRule{Name: "root", Users: []string{"root"}, SetAccount: "phys"},
 	)
@@ -94,7 +94,7 @@ func TestRulesAtSubmit(t *testing.T) {
 // changed, and root is exempt.
 func TestRulesAtUpdate(t *testing.T) {
 	c := newRuleCore(t,
-		partition.SubmitRule{Name: "one", Partitions: []string{"one"}, TimeOver: 30, Refuse: "30 minutes at most"},
+		partition.SubmitRule{Name: "one", Partitions: []string{"one"}, TimeOver: 30, Reject: "30 minutes at most"},
 		partition.SubmitRule{Name: "wide", NodesOver: 1, SetPartitions: []string{"debug"}},
 	)
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Timing.Limit = 60 })
@@ -125,7 +125,7 @@ func TestRulesAtUpdate(t *testing.T) {
 func TestRulesSetAccountAndQOS(t *testing.T) {
 	c := newRuleCore(t, partition.SubmitRule{Name: "short", Partitions: []string{"one"}, SetAccount: "bio", SetQOS: "short"})
 	for _, line := range []string{"add user alice account=bio", "modify user alice set qos+=short"} {
-		if _, err := c.Manage(t, 0, line); err != nil {
+		if _, err := c.Sacctmgr(t, 0, line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
 	}
@@ -160,7 +160,7 @@ func TestUpdate_PendingTimeLimit(t *testing.T) {
 	cluster := *c.Snapshot().Cluster()
 	cluster.Partitions = slices.Clone(cluster.Partitions)
 	cluster.Partitions[0].MaxTime = 60
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 		j.Request.Timing.Limit = 30
 		j.Hold = true

@@ -14,8 +14,8 @@ import (
 func TestSiteOptions(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Options = []partition.SiteOption{{Name: "image", Help: "x", Value: true}}
-	c.Must(t, &state.Configure{Cluster: cluster})
+	cluster.Options = []partition.SiteOption{{Name: "image", Help: "x", TakesValue: true}}
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, tt := range []struct{ name, value, err string }{
 		{"image", "a.sqsh", ""}, {"image", "a\nb", "line break"}, {"other", "1", "unrecognized option '--other'"},
 	} {

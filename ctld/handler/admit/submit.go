@@ -45,17 +45,17 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	snap := core.Snapshot()
-	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok {
+	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok {
 		if err := service.ResultError(result); err != nil {
 			return err
 		}
-		return r.Answer(&api.SubmitReply{Jobs: result.Jobs, Cluster: snap.Cluster().Name})
+		return r.Reply(&api.SubmitReply{Jobs: result.Jobs, Cluster: snap.Cluster().Name})
 	}
-	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.AtOnce}
+	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate}
 	if err := s.checkRequest(&req); err != nil {
 		return err
 	}
-	if s.cluster.JobSubmit.Text != "" {
+	if s.cluster.JobSubmit.Source != "" {
 		s.script = scriptHead(req.Script)
 	}
 	script := newBlob(req.Script)
@@ -77,9 +77,9 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		}
 		reply.Test = test
 		reply.Messages = s.messages
-		return r.Answer(reply)
+		return r.Reply(reply)
 	}
-	result, err := r.Propose(ctx, core, r.Seal(core, cmd), script, env)
+	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd), script, env)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	reply.Jobs = result.Jobs
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // newBlob returns data as a content-addressed blob. Empty data yields the zero Blob.
@@ -174,7 +174,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	req.Size.ByAdmin = false
 	req.QOSByAdmin = false
 	s.applyDefaults(j, out)
-	s.held = out.Held.Is()
+	s.held = out.Hold.IsHeld()
 	if err := s.applyRules(req); err != nil {
 		return err
 	}
@@ -234,12 +234,12 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 		req.Requeue = s.cluster.Policy.Requeue
 	}
 	if j.Hold {
-		out.Held = job.HeldByUser
+		out.Hold = job.HeldByUser
 	}
 	if j.HasPriority {
 		switch {
 		case s.callerIsOperator() && j.Priority == 0:
-			out.Held = job.HeldByUser
+			out.Hold = job.HeldByUser
 		case s.callerIsOperator():
 			out.Priority = j.Priority
 		default:
@@ -252,7 +252,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	for i, name := range req.Partitions {
 		req.Partitions[i] = s.resolveAlternate(name)
 	}
-	if out.Held.Is() {
+	if out.Hold.IsHeld() {
 		req.Partitions = dedupe(req.Partitions)
 	} else {
 		s.sortPartitions(req)
@@ -264,7 +264,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req.AdminComment = ""
 	req.SitePriority = 0
 	req.Interactive = s.r.Method == api.MethodAllocate
-	req.Batch.Limits = s.propagatedLimits(req.Batch.Limits)
+	req.Batch.Rlimits = s.propagatedLimits(req.Batch.Rlimits)
 	req.Size.MinCPUs = MinCPUs(&req.Size)
 	req.Timing.DelayEnd = false
 }
@@ -293,7 +293,7 @@ func (s *submission) resolveAlternate(name string) string {
 		switch {
 		case p == nil:
 			return name
-		case p.Accepts():
+		case p.AcceptsJobs():
 			return at
 		case p.Alternate == "":
 			return name
@@ -333,12 +333,12 @@ func (s *submission) sortPartitions(req *job.Request) {
 func (s *submission) callerIsRoot() bool { return s.r.Caller.UID == 0 }
 
 // callerIsOperator reports whether the caller has operator rights.
-func (s *submission) callerIsOperator() bool { return s.r.Operates(s.snap) }
+func (s *submission) callerIsOperator() bool { return s.r.IsOperator(s.snap) }
 
 // propagatedLimits returns the resource limits (rlimits) that Slurm knows and that the cluster
 // does not exclude from propagation.
-func (s *submission) propagatedLimits(limits []job.Limit) []job.Limit {
-	var out []job.Limit
+func (s *submission) propagatedLimits(limits []job.Rlimit) []job.Rlimit {
+	var out []job.Rlimit
 	for _, l := range limits {
 		if _, ok := slurm.LimitNumber(l.Name); ok && !slices.Contains(s.cluster.Policy.PropagateExcept, l.Name) {
 			out = append(out, l)
@@ -372,7 +372,7 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 		return api.Invalid(err.Error())
 	}
 	out.Tasks = a.Tasks
-	out.Limit = a.Limit
+	out.Throttle = a.Limit
 	out.Bounds = a.Bounds
 	out.Range = slurm.FormatIndices(a.Tasks)
 	return nil

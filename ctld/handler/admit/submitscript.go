@@ -13,23 +13,23 @@ import (
 // and after it ran. Both are nil if there is no script, or if it failed and is configured to admit
 // jobs on failure.
 func (s *submission) runSubmitScript(req *job.Request, account, qos string, update bool) (before, after *jobsubmit.Job, err error) {
-	p, scriptErr := s.core.Judge()
+	p, scriptErr := s.core.JobSubmitScript()
 	if p == nil && scriptErr == nil {
 		return nil, nil, nil
 	}
 	a := s.ruleInput(req, account, qos)
 	before = &jobsubmit.Job{
-		Account: a.Account, QOS: a.QOS, Partitions: a.Partitions, TimeLimit: int64(a.Limit), Comment: req.Comment, Constraint: req.Place.Constraint,
+		Account: a.Account, QOS: a.QOS, Partitions: a.Partitions, TimeLimit: int64(a.Limit), Comment: req.Comment, Constraint: req.Placement.Constraint,
 		Reservation: req.Reservation, Update: update, User: a.User, UID: s.owner.UID, Groups: a.Groups, Name: req.Name, Nodes: a.Nodes,
 		Tasks: req.Size.Tasks, CPUs: uint32(max(1, req.Size.CPUsPerTask)), Memory: req.Memory.MB, Devices: a.Devices, Script: s.script,
 	}
 	modified := *before
-	var v jobsubmit.Verdict
+	var v jobsubmit.Result
 	if scriptErr == nil {
 		v, scriptErr = p.Run(&modified)
 	}
 	switch {
-	case scriptErr != nil && s.cluster.JobSubmit.Admit:
+	case scriptErr != nil && s.cluster.JobSubmit.FailOpen:
 		s.messages = append(s.messages, "warning: the job submit script failed; the job was accepted unchanged")
 		return nil, nil, nil
 	case scriptErr != nil:
@@ -69,8 +69,8 @@ func (u *jobUpdate) applySubmitScript(account, qos string) error {
 	if err != nil || after == nil {
 		return err
 	}
-	u.mergeRuleChanges(&partition.Asked{Account: before.Account, QOS: before.QOS, Partitions: before.Partitions},
-		&partition.Asked{Account: after.Account, QOS: after.QOS, Partitions: after.Partitions})
+	u.mergeRuleChanges(&partition.RuleInput{Account: before.Account, QOS: before.QOS, Partitions: before.Partitions},
+		&partition.RuleInput{Account: after.Account, QOS: after.QOS, Partitions: after.Partitions})
 	if copyScriptChanges(&u.request, before, after) {
 		u.changed = true
 		u.placementChanged = true
@@ -90,7 +90,7 @@ func copyScriptChanges(req *job.Request, before, after *jobsubmit.Job) bool {
 		to       *string
 		was, now string
 	}{
-		{&req.Comment, before.Comment, after.Comment}, {&req.Place.Constraint, before.Constraint, after.Constraint},
+		{&req.Comment, before.Comment, after.Comment}, {&req.Placement.Constraint, before.Constraint, after.Constraint},
 		{&req.Reservation, before.Reservation, after.Reservation},
 	} {
 		if f.now != f.was {

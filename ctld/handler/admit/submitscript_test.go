@@ -18,8 +18,8 @@ func newScriptCore(t *testing.T, admit bool, text string) *handlertest.Core {
 	t.Helper()
 	c := newAccountingCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.JobSubmit = partition.JobSubmitScript{Text: text, Steps: 10_000, Admit: admit}
-	c.Must(t, &state.Configure{Cluster: cluster})
+	cluster.JobSubmit = partition.JobSubmitScript{Source: text, MaxSteps: 10_000, FailOpen: admit}
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return c
 }
 

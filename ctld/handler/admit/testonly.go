@@ -23,7 +23,7 @@ const maxReleases = 512
 // estimate with a warning. As in Slurm, the result is the time when resources become free.
 // Anything else that would delay the job produces a warning.
 func (s *submission) estimateStart(ctx context.Context, n *state.NewJob) (api.TestResult, error) {
-	if n.Held.Is() {
+	if n.Hold.IsHeld() {
 		s.warnIgnored("that the job is held until it is released")
 	}
 	if len(n.Deps) > 0 {
@@ -44,7 +44,7 @@ func (s *submission) estimateStart(ctx context.Context, n *state.NewJob) (api.Te
 		for _, id := range f.Nodes {
 			names = append(names, s.snap.Node(id).Name)
 		}
-		return api.TestResult{Job: s.snap.NextJob(), Start: f.Start, CPUs: f.CPUs, Nodes: hostlist.Compress(names), Partition: f.Partition}, nil
+		return api.TestResult{Job: s.snap.NextJobID(), Start: f.Start, CPUs: f.CPUs, Nodes: hostlist.Compress(names), Partition: f.Partition}, nil
 	}
 	s.messages = append(s.messages, "warning: "+reason+"; this estimate ignores pending jobs, reservations, limits and partition states")
 	return s.estimateIgnoringQueue(n)
@@ -91,7 +91,7 @@ func (s *submission) estimateInPartition(req *job.Request, p *partition.Partitio
 	var placer placement.Placer
 	for i := 0; ; i++ {
 		if placed, _, ok := placer.Place(need, hosts); ok {
-			r := api.TestResult{Job: s.snap.NextJob(), Start: start, Nodes: hostlist.Compress(nodeNames(hosts, placed)), Partition: p.Name}
+			r := api.TestResult{Job: s.snap.NextJobID(), Start: start, Nodes: hostlist.Compress(nodeNames(hosts, placed)), Partition: p.Name}
 			for _, one := range placed {
 				r.CPUs += uint32(one.CPUs)
 			}
@@ -113,10 +113,10 @@ func (s *submission) subtractRunning(hosts []placement.Candidate) []*job.Job {
 	for i := range hosts {
 		h := &hosts[i]
 		h.Free.Devices = slices.Clone(h.Free.Devices)
-		for j := range s.snap.OnNode(h.Host.Node.ID) {
+		for j := range s.snap.JobsOnNode(h.Host.Node.ID) {
 			for k := range j.Alloc.Nodes {
 				if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
-					addResources(&h.Free, h.Host.Of(share), -1)
+					addResources(&h.Free, h.Host.ResourcesOf(share), -1)
 				}
 			}
 			if !seen[j.ID] {
@@ -137,7 +137,7 @@ func (s *submission) release(hosts []placement.Candidate, j *job.Job) {
 		h := &hosts[i]
 		for k := range j.Alloc.Nodes {
 			if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
-				addResources(&h.Free, h.Host.Of(share), 1)
+				addResources(&h.Free, h.Host.ResourcesOf(share), 1)
 			}
 		}
 	}

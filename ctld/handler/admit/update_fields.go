@@ -59,10 +59,10 @@ var jobFields = []field{
 	{name: "Partition", placement: true, set: setPartition},
 	{name: "ReservationName", running: true, placement: true, set: setReservation},
 	{name: "Licenses", running: true, placement: true, set: setLicenses},
-	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Place.Constraint })},
-	{name: "Prefer", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Place.Prefer })},
+	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
+	{name: "Prefer", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Prefer })},
 	{name: "ReqNodeList", running: true, placement: true, set: setNodes},
-	{name: "ExcNodeList", placement: true, set: nodeListSetter(func(req *job.Request) *[]string { return &req.Place.Exclude })},
+	{name: "ExcNodeList", placement: true, set: nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude })},
 	{name: "StdErr", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stderr })},
 	{name: "StdIn", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdin })},
 	{name: "StdOut", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdout })},
@@ -99,7 +99,7 @@ var jobFields = []field{
 func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		if len(p.Value) > maxRecordBytes/8 {
-			return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
+			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
 		*get(&u.request) = p.Value
 		u.changed = true
@@ -111,7 +111,7 @@ func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) err
 func parseCount(p api.Pair, max uint64) (uint64, error) {
 	n, err := strconv.ParseUint(p.Value, 10, 64)
 	if err != nil || n < 1 || n > max {
-		return 0, service.BadValue(p)
+		return 0, service.InvalidValueError(p)
 	}
 	return n, nil
 }
@@ -147,7 +147,7 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 		}
 		mb, err := slurm.ParseMegabytes(p.Value)
 		if err != nil {
-			return service.BadValue(p)
+			return service.InvalidValueError(p)
 		}
 		u.request.Memory = job.Memory{Per: per, MB: mb}
 		u.changed = true
@@ -181,7 +181,7 @@ func nodeListSetter(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair)
 		if p.Value != "" {
 			var err error
 			if names, err = hostlist.Expand(p.Value); err != nil {
-				return api.InvalidFor(slurm.TextNodeName, err)
+				return api.InvalidWithHint(slurm.TextNodeName, err)
 			}
 		}
 		*get(&u.request) = names
@@ -195,13 +195,13 @@ func resetAccrueTime(u *jobUpdate, p api.Pair) error {
 	if p.Op != "!" {
 		return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + p.Value)
 	}
-	u.cmd.AgeAnew = true
+	u.cmd.ResetAccrueTime = true
 	return nil
 }
 
 func setMailUser(u *jobUpdate, p api.Pair) error {
 	if !slurm.ValidMailUser(p.Value) {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.request.Mail.User = p.Value
 	u.changed = true
@@ -211,7 +211,7 @@ func setMailUser(u *jobUpdate, p api.Pair) error {
 func setMailType(u *jobUpdate, p api.Pair) error {
 	types, err := slurm.ParseMailTypes(p.Value)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.request.Mail.Types = types
 	u.changed = true
@@ -225,7 +225,7 @@ func setRequeue(u *jobUpdate, p api.Pair) error {
 	case "1":
 		u.request.Requeue = true
 	default:
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.changed = true
 	return nil
@@ -234,7 +234,7 @@ func setRequeue(u *jobUpdate, p api.Pair) error {
 func setThrottle(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 31)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	if !u.array {
 		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", slurm.TextNotSupported}
@@ -249,20 +249,20 @@ func setThrottle(u *jobUpdate, p api.Pair) error {
 func setPriority(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 32)
 	if err != nil || n >= math.MaxUint32-1 {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	if n == 0 {
 		held := job.HeldByUser
-		if u.callerIsOperator() || u.job.Held == job.HeldByAdmin {
+		if u.callerIsOperator() || u.job.Hold == job.HeldByAdmin {
 			held = job.HeldByAdmin
 		}
-		u.cmd.Held = &held
+		u.cmd.Hold = &held
 		return nil
 	}
 	switch {
 	case u.job.State != job.Pending && !u.callerIsOperator():
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextPriority}
-	case u.job.State == job.Pending && u.job.Held.Is():
+	case u.job.State == job.Pending && u.job.Hold.IsHeld():
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextHeld}
 	case !u.callerIsOperator() && uint32(n) >= u.job.Priority:
 		return api.Denied(slurm.TextDenied)
@@ -278,7 +278,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 	case p.Value == "":
 		n = 100
 	case err != nil || n > math.MaxInt32-3 || n < 3-math.MaxInt32:
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	case n < 0 && !u.callerIsOperator():
 		return api.Denied(slurm.TextDenied)
 	}
@@ -393,9 +393,9 @@ func setNumCPUs(u *jobUpdate, p api.Pair) error {
 func setTmpDisk(u *jobUpdate, p api.Pair) error {
 	mb, err := slurm.ParseMegabytes(p.Value)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
-	u.request.Place.TmpDiskMB = mb
+	u.request.Placement.TmpDiskMB = mb
 	u.changed = true
 	return nil
 }
@@ -403,11 +403,11 @@ func setTmpDisk(u *jobUpdate, p api.Pair) error {
 func setSharing(u *jobUpdate, p api.Pair) error {
 	switch strings.ToUpper(p.Value) {
 	case "YES", "1":
-		u.request.Place.Sharing = job.Oversubscribe
+		u.request.Placement.Sharing = job.Oversubscribe
 	case "NO", "0":
-		u.request.Place.Sharing = job.ShareDefault
+		u.request.Placement.Sharing = job.ShareDefault
 	default:
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.changed = true
 	return nil
@@ -423,11 +423,11 @@ func setReboot(u *jobUpdate, p api.Pair) error {
 func setContiguous(u *jobUpdate, p api.Pair) error {
 	switch strings.ToUpper(p.Value) {
 	case "YES", "1":
-		u.request.Place.Contiguous = true
+		u.request.Placement.Contiguous = true
 	case "NO", "0":
-		u.request.Place.Contiguous = false
+		u.request.Placement.Contiguous = false
 	default:
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.changed = true
 	return nil
@@ -439,9 +439,9 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 	count, wait, timed := strings.Cut(p.Value, "@")
 	n, err := strconv.ParseUint(count, 10, 31)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
-	place := &u.request.Place
+	place := &u.request.Placement
 	place.Switches = uint32(n)
 	u.changed = true
 	if !timed {
@@ -449,7 +449,7 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 	}
 	m, err := slurm.ParseTimeLimit(wait)
 	if err != nil || m >= job.Unlimited {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	place.SwitchWait = uint32(m) * 60
 	return nil
@@ -458,9 +458,9 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 func setSwitchWait(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 31)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
-	u.request.Place.SwitchWait = uint32(n)
+	u.request.Placement.SwitchWait = uint32(n)
 	u.changed = true
 	return nil
 }
@@ -476,7 +476,7 @@ func rejectUnsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.Te
 func setSiteFactor(u *jobUpdate, p api.Pair) error {
 	n, err := strconv.ParseUint(p.Value, 10, 31)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	u.request.SitePriority = uint32(n)
 	u.changed = true

@@ -43,7 +43,7 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 		names, failure = findJobsByName(core.Snapshot(), fields, userIDs)
 		if failure != nil {
 			reply.Failures = append(reply.Failures, *failure)
-			return r.Answer(&reply)
+			return r.Reply(&reply)
 		}
 	}
 	c := &updateCall{core: core, r: r, fields: fields}
@@ -54,7 +54,7 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		reply.Failures = append(reply.Failures, failed...)
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // findJobsByName returns the IDs to update when no JobId is given: the unfinished jobs with the
@@ -62,11 +62,11 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string, *api.Failure) {
 	i := slices.IndexFunc(fields, func(p api.Pair) bool { return p.Name == "JobName" })
 	if i < 0 {
-		return nil, &api.Failure{Text: "No job ID specified", Own: true}
+		return nil, &api.Failure{Text: "No job ID specified", UsageError: true}
 	}
 	name := fields[i].Value
 	var ids []string
-	for j := range snap.JobsNamed(name) {
+	for j := range snap.JobsByName(name) {
 		if len(userIDs) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != userIDs[0].Value {
 			continue
 		}
@@ -78,11 +78,11 @@ func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string,
 	case len(ids) > 0 && len(ids) <= service.MaxTargets:
 		return ids, nil
 	case len(ids) == 0 && len(userIDs) > 0:
-		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with user ID %s and name '%s'", userIDs[0].Value, name), Own: true}
+		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with user ID %s and name '%s'", userIDs[0].Value, name), UsageError: true}
 	case len(ids) == 0:
-		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with name '%s'", name), Own: true}
+		return nil, &api.Failure{Text: fmt.Sprintf("No jobs with name '%s'", name), UsageError: true}
 	}
-	return nil, &api.Failure{Text: fmt.Sprintf("%d jobs are named '%s'; select them by job ID", len(ids), name), Own: true}
+	return nil, &api.Failure{Text: fmt.Sprintf("%d jobs are named '%s'; select them by job ID", len(ids), name), UsageError: true}
 }
 
 // updateCall holds the state of one job.update request.
@@ -106,21 +106,21 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 		failure = &api.Failure{Target: name, Text: slurm.TextNoSuchJob}
 	case len(t.Records) == 0:
 		failure = t.Failure(slurm.TextNoSuchJob)
-	case !r.MayChange(snap, t.Records):
+	case !r.CanModify(snap, t.Records):
 		failure = t.Failure(slurm.TextInvalidUser)
 	case t.Records[0].Request.Cron.Spec != "":
 		failure = t.Failure(slurm.TextCronModify)
 	}
 	if failure != nil {
-		if result, ok := r.Answered(c.core, r.Nth(n)); ok {
-			return t.Answer(&result), nil
+		if result, ok := r.PriorResult(c.core, r.CommandID(n)); ok {
+			return t.Failures(&result), nil
 		}
 		return []api.Failure{*failure}, nil
 	}
 	t.Array = t.State.Tasks == nil && t.Records[0].Array.JobID == t.State.Job
 	var failed []api.Failure
-	for i, part := range t.Alike() {
-		id := r.Nth(n)
+	for i, part := range t.SplitByRequest() {
+		id := r.CommandID(n)
 		if i > 0 { // stable across retries, whatever has changed in between
 			id = groupCommandID(id, part.Records[0].ID)
 		}
@@ -145,8 +145,8 @@ func groupCommandID(id state.RequestID, first job.ID) state.RequestID {
 // updateGroup updates records that share the same request with a single command.
 func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *service.JobTarget, id state.RequestID) ([]api.Failure, error) {
 	r, core := c.r, c.core
-	if result, ok := r.Answered(core, id); ok {
-		return t.Answer(&result), nil
+	if result, ok := r.PriorResult(core, id); ok {
+		return t.Failures(&result), nil
 	}
 	j := t.Records[0]
 	u := &jobUpdate{
@@ -156,13 +156,13 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	if err := u.apply(c.fields); err != nil {
 		return toFailures(t, err)
 	}
-	e := r.SealAsked(core, u.cmd, new(service.Words).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
-	e.Request = id
+	e := r.NewAuditedEnvelope(core, u.cmd, new(service.CommandLine).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
+	e.RequestID = id
 	result, err := r.Propose(ctx, core, e)
 	if err != nil {
 		return nil, err
 	}
-	return t.Answer(&result), nil
+	return t.Failures(&result), nil
 }
 
 // toFailures converts a validation error into failures for one target. Any other error is returned
@@ -171,14 +171,14 @@ func toFailures(t *service.JobTarget, err error) ([]api.Failure, error) {
 	var scontrolErr scontrolError
 	if errors.As(err, &scontrolErr) {
 		if scontrolErr.jobText == "" {
-			return []api.Failure{{Text: scontrolErr.text, Own: true}}, nil
+			return []api.Failure{{Text: scontrolErr.text, UsageError: true}}, nil
 		}
 		jobFailure := *t.Failure(scontrolErr.jobText)
-		if jobFailure.Listed { // for array tasks the reason goes on the same line
+		if jobFailure.PerTask { // for array tasks the reason goes on the same line
 			jobFailure.Text += " (" + scontrolErr.text + ")"
 			return []api.Failure{jobFailure}, nil
 		}
-		return []api.Failure{{Text: scontrolErr.text, Own: true}, jobFailure}, nil
+		return []api.Failure{{Text: scontrolErr.text, UsageError: true}, jobFailure}, nil
 	}
 	var e *api.Error
 	if errors.As(err, &e) && isRejection(e.Kind) {
@@ -225,7 +225,7 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 			return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
 		case f.operator && f.running && !u.callerIsOperator():
 			return api.Denied(slurm.TextDenied)
-		case u.job.State.Ended():
+		case u.job.State.HasEnded():
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextEnded}
 		case u.job.State != job.Pending && !f.running:
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}

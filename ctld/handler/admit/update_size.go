@@ -22,7 +22,7 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	case want > len(have) || len(c.Sizes) > 0:
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotSupported}
 	case want < len(have):
-		u.cmd.Keep = have[:want]
+		u.cmd.KeepNodes = have[:want]
 		u.cmd.Split = true
 	}
 	return nil
@@ -31,11 +31,11 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 // setNodes sets the required nodes of a pending job, or the nodes that a running job keeps.
 func setNodes(u *jobUpdate, p api.Pair) error {
 	if u.job.State == job.Pending {
-		return nodeListSetter(func(req *job.Request) *[]string { return &req.Place.Nodes })(u, p)
+		return nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Nodes })(u, p)
 	}
 	names, err := hostlist.Expand(p.Value)
 	if err != nil {
-		return api.InvalidFor(slurm.TextNodeName, err)
+		return api.InvalidWithHint(slurm.TextNodeName, err)
 	}
 	var keep []job.NodeID
 	for _, s := range u.job.Alloc.Nodes {
@@ -43,11 +43,11 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 			keep = append(keep, s.Node)
 		}
 	}
-	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.job.Alloc.Nodes[max(0, u.job.Alloc.OnNode(u.job.Alloc.BatchNode))].Node) {
+	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.job.Alloc.Nodes[max(0, u.job.Alloc.ShareIndex(u.job.Alloc.BatchNode))].Node) {
 		return api.Invalid(slurm.TextNodeName)
 	}
 	if len(keep) < len(u.job.Alloc.Nodes) {
-		u.cmd.Keep = keep
+		u.cmd.KeepNodes = keep
 		u.cmd.Split = true
 	}
 	return nil
@@ -81,7 +81,7 @@ func setLicenses(u *jobUpdate, p api.Pair) error {
 	if l.Any {
 		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextLicense, Hint: "a running job cannot have alternative licenses; list exactly the licenses it should hold"}
 	}
-	u.cmd.Relicense = true
+	u.cmd.SetLicenses = true
 	u.cmd.Licenses = l.List
 	return nil
 }

@@ -15,16 +15,16 @@ import (
 func setTimeLimit(u *jobUpdate, p api.Pair) error {
 	m, err := slurm.ParseTimeLimit(p.Value)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	old := u.currentLimit()
 	if s, _ := slurm.ParseSeconds(p.Value); s == 0 && p.Op == "" { // here 0 means no time left; at submit it means no limit
-		if u.job.State.Active() {
+		if u.job.State.IsActive() {
 			u.cmd.Limit = new(job.Minutes)
 			return nil
 		}
 		err := u.changeLimit(1, old)
-		u.request.Timing.NoTime = true
+		u.request.Timing.ZeroLimit = true
 		return err
 	}
 	if p.Op != "" {
@@ -36,7 +36,7 @@ func setTimeLimit(u *jobUpdate, p api.Pair) error {
 		case p.Op == "-":
 			m = old - m
 		case old+m < old || old+m >= job.Unlimited:
-			return service.BadValue(p)
+			return service.InvalidValueError(p)
 		default:
 			m += old
 		}
@@ -75,7 +75,7 @@ func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 		t := &u.request.Timing
 		t.Limit = m
 		t.ByPolicy = false
-		t.NoTime = false
+		t.ZeroLimit = false
 		t.ByAdmin = u.callerIsOperator()
 		u.changed = true
 		u.cmd.Limit = &m
@@ -96,15 +96,15 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 		return err
 	}
 	start := u.job.Times.Start
-	if !u.job.State.Active() {
+	if !u.job.State.IsActive() {
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotRunning}
 	}
 	if t <= start {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	minutes := (int64(t-start) + 59_999) / 60_000
 	if minutes >= int64(job.Unlimited) {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	return u.changeLimit(job.Minutes(minutes), u.job.Times.Limit)
 }
@@ -112,7 +112,7 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 func setTimeMin(u *jobUpdate, p api.Pair) error {
 	m, err := slurm.ParseTimeLimit(p.Value)
 	if err != nil {
-		return service.BadValue(p)
+		return service.InvalidValueError(p)
 	}
 	if u.job.State != job.Pending {
 		return nil // the time limit of a started job is already fixed

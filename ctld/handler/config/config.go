@@ -20,14 +20,14 @@ import (
 
 // Methods returns the RPC that changes the configuration.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodConfigure, Leader: true, Site: true, Handle: configure}}
+	return []service.Method{{Name: api.MethodConfigure, LeaderOnly: true, ClusterWide: true, Handle: configure}}
 }
 
 // describeRequest describes a configuration change for the audit log.
 func describeRequest(q *api.ConfigureRequest) string {
-	w := new(service.Words)
-	if q.Undo != 0 {
-		w.Add("configuration", "back", "to", strconv.FormatUint(q.Undo, 10))
+	w := new(service.CommandLine)
+	if q.RollbackTo != 0 {
+		w.Add("configuration", "back", "to", strconv.FormatUint(q.RollbackTo, 10))
 	} else {
 		w.Add("configuration", "from", q.Name)
 	}
@@ -42,7 +42,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		return err
 	}
 	snap := core.Snapshot()
-	if !r.Administers(snap) {
+	if !r.IsAdministrator(snap) {
 		return api.Denied(slurm.TextInvalidUser)
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
@@ -60,21 +60,21 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	reply.Warnings = after.WarningLines(req.Name)
 	if req.Source == snap.Cluster().Source {
-		reply.Same = true
-		return r.Answer(&reply)
+		reply.Unchanged = true
+		return r.Reply(&reply)
 	}
-	p := preview{snap: snap, after: after, newControllers: req.Undo != 0 || matchesMembers(after, core.Controllers())}
+	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || matchesMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
 		return api.Invalid(req.Name + ": " + err.Error())
 	}
 	reply.Changes = p.changes
 	reply.Effects = p.effects
-	reply.Ends = p.ends
+	reply.Displaced = p.ends
 	if !req.Commit {
-		return r.Answer(&reply)
+		return r.Reply(&reply)
 	}
-	cmd := &state.Configure{Cluster: after.Cluster, Base: req.Base, Force: req.Force, Undo: req.Undo}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, describeRequest(&req)))
+	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: req.Base, Force: req.Force, RollbackTo: req.RollbackTo}
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeRequest(&req)))
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		return err
 	}
 	reply.Serial = now.Configuration().Serial
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // matchesMembers reports whether the controllers in file are exactly the current Raft members.
@@ -103,7 +103,7 @@ func matchesMembers(file *conf.File, members []service.Controller) bool {
 	for _, m := range members {
 		d, ok := file.Controller(m.Name)
 		at := func(host string) bool { return net.JoinHostPort(host, strconv.Itoa(int(d.Port))) == m.Address }
-		if !ok || d.Votes != m.Votes || !slices.ContainsFunc(d.Addresses, at) {
+		if !ok || d.Voter != m.Voter || !slices.ContainsFunc(d.Addresses, at) {
 			return false
 		}
 	}
@@ -113,9 +113,9 @@ func matchesMembers(file *conf.File, members []service.Controller) bool {
 // Apply makes source the active cluster.toml on behalf of another RPC, such as scontrol create,
 // and sends the reply. commandLine goes into the audit log. It fails rather than terminate running
 // jobs.
-func Revise(ctx context.Context, core service.Core, r *service.Request, source, commandLine string) error {
+func Apply(ctx context.Context, core service.Core, r *service.Request, source, commandLine string) error {
 	snap := core.Snapshot()
-	if !r.Administers(snap) {
+	if !r.IsAdministrator(snap) {
 		return api.Denied(slurm.TextDenied)
 	}
 	after, err := conf.Parse("cluster.toml", []byte(source))
@@ -126,42 +126,42 @@ func Revise(ctx context.Context, core service.Core, r *service.Request, source, 
 	if err := p.compute(); err != nil {
 		return api.Invalid(err.Error())
 	}
-	cmd := &state.Configure{Cluster: after.Cluster, Base: snap.Configuration().Serial}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, commandLine))
+	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: snap.Configuration().Serial}
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, commandLine))
 	if err != nil {
 		return err
 	}
 	if result.Code != state.OK {
 		return &api.Error{Kind: api.ErrState, Text: service.ResultText(result.Code, result.Text)}
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // resolveUndo replaces the request's text with that of an earlier configuration if the request is
 // an undo.
 func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) error {
 	list := snap.Configurations()
-	if req.Before {
+	if req.RollbackPrevious {
 		if len(list) < 2 {
 			return &api.Error{Kind: api.ErrState, Text: "there is no previous configuration to restore"}
 		}
-		req.Undo = list[len(list)-2].Serial
+		req.RollbackTo = list[len(list)-2].Serial
 	}
-	if req.Undo == 0 {
+	if req.RollbackTo == 0 {
 		if req.Source == "" {
 			return api.Invalid("the configuration file is empty")
 		}
 		return nil
 	}
 	for _, c := range list {
-		if c.Serial == req.Undo {
+		if c.Serial == req.RollbackTo {
 			req.Name = fmt.Sprintf("configuration %d", c.Serial)
 			req.Source = c.Source
-			reply.Undo = c.Serial
+			reply.RollbackTo = c.Serial
 			return nil
 		}
 	}
-	return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not in the history", req.Undo), Hint: "list the available ones with muster conf history"}
+	return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not in the history", req.RollbackTo), Hint: "list the available ones with muster conf history"}
 }
 
 // Errors for settings that cannot be changed by applying a file.

@@ -35,16 +35,16 @@ func edited(pairs ...string) *api.ConfigureRequest {
 }
 
 func TestConfigure_Preview(t *testing.T) {
-	c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
-	c.Running(t, "n3")
-	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n2").ID}})
+	c := handlertest.NewFromConfig(t, activeConfig, Methods(), admit.Methods())
+	c.RunJob(t, "n3")
+	c.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeByName("n2").ID}})
 	weight := uint32(9)
-	c.Must(t, &state.NodeAdmin{Names: []string{"n1"}, Weight: &weight})
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n1"}, Weight: &weight})
 	debug := *c.Snapshot().Partition("debug")
 	debug.MaxTime = 5
-	c.Must(t, &state.Partition{Value: debug})
+	c.MustApply(t, &state.SetPartition{Value: debug})
 	made := partition.Partition{Name: "made", NodeList: "n1"}
-	c.Must(t, &state.Partition{Value: made})
+	c.MustApply(t, &state.SetPartition{Value: made})
 	lines := func(s ...string) []string { return s }
 	always := lines("partition debug: changes made with scontrol will be reverted", "partition made: created with scontrol and will be removed", "node n1: weight and features changed with scontrol", "node n2: not responding")
 	for name, tt := range map[string]struct {
@@ -79,7 +79,7 @@ func TestConfigure_Preview(t *testing.T) {
 					}
 				}
 			}
-			if got.Same != tt.same || !hasPrefixes(got.Changes, tt.changes) || !hasPrefixes(got.Ends, tt.ends) || !hasPrefixes(got.Effects, effects) || got.Serial != 1 {
+			if got.Unchanged != tt.same || !hasPrefixes(got.Changes, tt.changes) || !hasPrefixes(got.Displaced, tt.ends) || !hasPrefixes(got.Effects, effects) || got.Serial != 1 {
 				t.Errorf("got  %+v\nwant %q, %q, %q", got, tt.changes, effects, tt.ends)
 			}
 		})
@@ -92,11 +92,11 @@ func TestConfigure_Preview(t *testing.T) {
 // Earlier versions stored node names in place of ALL. That must not be reported as a change made
 // with scontrol.
 func TestConfigure_ExpandedNodeListIsNotReverted(t *testing.T) {
-	c := handlertest.OfFile(t, activeConfig, Methods())
+	c := handlertest.NewFromConfig(t, activeConfig, Methods())
 	earlier := *c.Snapshot().Cluster()
 	earlier.Partitions = slices.Clone(earlier.Partitions)
 	earlier.Partitions[0].NodeList = "n[1-3]"
-	c.Must(t, &state.Configure{Cluster: earlier})
+	c.MustApply(t, &state.Configure{Cluster: earlier})
 	var got api.ConfigureReply
 	if err := c.Call(t, 0, api.MethodConfigure, edited("[[node]]", "# hm\n[[node]]"), &got); err != nil || len(got.Effects) > 0 {
 		t.Errorf("effects %q (%v)", got.Effects, err)
@@ -128,15 +128,15 @@ func TestConfigure_Rejects(t *testing.T) {
 		"a Slurm option":       {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"--time conflicts with a Slurm option"}},
 		"another name":         {0, edited(`"test"`, `"other"`), api.ErrInvalid, []string{"the cluster name", "cannot be changed"}},
 		"another controller":   {0, edited(`"c1"`, `"c2"`), api.ErrInvalid, []string{"controller c2", "controllers cannot be changed"}},
-		"nothing to undo":      {0, &api.ConfigureRequest{Before: true}, api.ErrState, []string{"no previous configuration"}},
-		"unknown serial":       {0, &api.ConfigureRequest{Undo: 9}, api.ErrNotFound, []string{"configuration 9 is not in the history"}},
+		"nothing to undo":      {0, &api.ConfigureRequest{RollbackPrevious: true}, api.ErrState, []string{"no previous configuration"}},
+		"unknown serial":       {0, &api.ConfigureRequest{RollbackTo: 9}, api.ErrNotFound, []string{"configuration 9 is not in the history"}},
 		"a running job":        {0, edited("n[1-3]", "n[1-2]"), api.ErrState, []string{"job 1 on n3: the node would be removed"}},
 		"another was in force": {0, old, api.ErrState, []string{"is now version 1", "based on version 7"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
-			c.Running(t, "n3")
-			c.Admin(t, "bob", accounting.Operator)
+			c := handlertest.NewFromConfig(t, activeConfig, Methods(), admit.Methods())
+			c.RunJob(t, "n3")
+			c.SetAdminLevel(t, "bob", accounting.Operator)
 			err := c.Call(t, tt.uid, api.MethodConfigure, commit(tt.req), &api.ConfigureReply{})
 			var e *api.Error
 			if !errors.As(err, &e) || e.Kind != tt.kind {
@@ -156,9 +156,9 @@ func TestConfigure_Rejects(t *testing.T) {
 
 // A non-root administrator can apply, force, undo and redo configurations.
 func TestConfigureAndUndo(t *testing.T) {
-	c := handlertest.OfFile(t, activeConfig, Methods(), admit.Methods())
-	id := c.Running(t, "n3")
-	c.Admin(t, "bob", accounting.Administrator)
+	c := handlertest.NewFromConfig(t, activeConfig, Methods(), admit.Methods())
+	id := c.RunJob(t, "n3")
+	c.SetAdminLevel(t, "bob", accounting.Administrator)
 	do := func(r *api.ConfigureRequest) api.ConfigureReply {
 		t.Helper()
 		var reply api.ConfigureReply
@@ -177,28 +177,28 @@ func TestConfigureAndUndo(t *testing.T) {
 	if got := c.Snapshot().Job(id).State; got != job.NodeFail && got != job.Pending {
 		t.Errorf("job state is %s, want NODE_FAIL or PENDING", got)
 	}
-	if got := do(&api.ConfigureRequest{Before: true}); got.Serial != 3 || got.Undo != 1 || !hasPrefixes(got.Changes, []string{"+ node n3"}) {
+	if got := do(&api.ConfigureRequest{RollbackPrevious: true}); got.Serial != 3 || got.RollbackTo != 1 || !hasPrefixes(got.Changes, []string{"+ node n3"}) {
 		t.Errorf("undo: %+v", got)
 	}
-	if got := do(&api.ConfigureRequest{Before: true}); got.Serial != 4 || got.Undo != 2 || c.Snapshot().NodeNamed("n3") != nil {
+	if got := do(&api.ConfigureRequest{RollbackPrevious: true}); got.Serial != 4 || got.RollbackTo != 2 || c.Snapshot().NodeByName("n3") != nil {
 		t.Errorf("undo of the undo: %+v", got)
 	}
-	if got := do(&api.ConfigureRequest{Undo: 1}); got.Serial != 5 || c.Snapshot().Cluster().Source != activeConfig {
+	if got := do(&api.ConfigureRequest{RollbackTo: 1}); got.Serial != 5 || c.Snapshot().Cluster().Source != activeConfig {
 		t.Errorf("back to the first: %+v", got)
 	}
-	if got := do(edited()); !got.Same || got.Serial != 5 {
+	if got := do(edited()); !got.Unchanged || got.Serial != 5 {
 		t.Errorf("the same again: %+v", got)
 	}
 	now := c.Snapshot().Configuration()
-	if now.By.User != "bob" || now.Undo != 1 || now.Forced || c.Snapshot().NodeNamed("n3").State != partition.NodeUnknown {
+	if now.By.User != "bob" || now.RollbackTo != 1 || now.Forced || c.Snapshot().NodeByName("n3").State != partition.NodeUnknown {
 		t.Errorf("active configuration: %+v", now)
 	}
 }
 
 // A file may change its [[controller]] tables only to match the current members.
 func TestConfigure_ControllersMustMatchMembers(t *testing.T) {
-	c := handlertest.OfFile(t, activeConfig, Methods())
-	c.Members = []service.Controller{{Name: "c2", Address: "c2:6817", Votes: true}}
+	c := handlertest.NewFromConfig(t, activeConfig, Methods())
+	c.Members = []service.Controller{{Name: "c2", Address: "c2:6817", Voter: true}}
 	for table, ok := range map[string]bool{`"c1"`: true, `"c2"`: true, `"c3"`: false, "\"c2\"\nport = 7": false} {
 		if err := c.Call(t, 0, api.MethodConfigure, edited(`"c1"`, table), new(api.ConfigureReply)); (err == nil) != ok {
 			t.Errorf("controller %s: %v, want it accepted: %t", table, err, ok)

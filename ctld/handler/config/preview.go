@@ -43,7 +43,7 @@ func (p *preview) compute() error {
 		p.changes = append(p.changes, c.String())
 		p.noteDaemonEffects(&c)
 	}
-	p.noteShorterRetention(&before.Cluster.Limits.Keep, &p.after.Cluster.Limits.Keep)
+	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
 	p.noteLosses()
 	p.noteRemovedPartitions()
 	p.noteRevertedChanges(before)
@@ -93,9 +93,9 @@ func (p *preview) noteShorterRetention(old, next *partition.Retention) {
 
 // noteLosses lists the running jobs and reservations that the new configuration has no room for.
 func (p *preview) noteLosses() {
-	jobs, reservations := p.snap.Losses(&p.after.Cluster)
+	jobs, reservations := p.snap.ConfigConflicts(&p.after.Cluster)
 	for _, l := range jobs {
-		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Why)
+		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Reason)
 		if l.Fenced {
 			text += "; its partition is fenced, so cancel the job first"
 		}
@@ -113,12 +113,12 @@ func (p *preview) noteRemovedPartitions() {
 	}
 	pending := map[string]int{}
 	running := map[string]int{}
-	for j := range p.snap.Waiting() {
+	for j := range p.snap.PendingJobs() {
 		if list := j.Request.Partitions; len(list) > 0 && !slices.ContainsFunc(list, exists) {
 			pending[list[0]]++
 		}
 	}
-	for j := range p.snap.Holding() {
+	for j := range p.snap.AllocatedJobs() {
 		if j.State != job.Pending && !exists(j.Alloc.Partition) {
 			running[j.Alloc.Partition]++
 		}
@@ -166,7 +166,7 @@ func (p *preview) noteRevertedChanges(before *conf.File) {
 func (p *preview) noteUnresponsiveNodes() {
 	var names []string
 	for n := range p.snap.Nodes() {
-		unresponsive := n.State == partition.NodeDown || n.Admin&partition.NodeNotResponding != 0
+		unresponsive := n.State == partition.NodeDown || n.Flags&partition.NodeNotResponding != 0
 		if n.BootID != "" && unresponsive && nodeNamed(p.after, n.Name) != nil {
 			names = append(names, n.Name)
 		}

@@ -46,13 +46,13 @@ func TestParse_Errors(t *testing.T) {
 
 // The output matches that of sacctmgr 26.05.3 for the same registry.
 func TestLines_MatchSlurm(t *testing.T) {
-	b, err := accounting.Initial().With([]accounting.Change{
+	b, err := accounting.NewRegistry().With([]accounting.Change{
 		{QOS: &accounting.QOS{Name: "high", Description: "high", Priority: 1000, Preempt: []string{"normal"}, GraceTime: 60, Limits: accounting.Limits{MaxWall: accounting.AtMost(1440)}}},
 		{Account: &accounting.Account{Name: "lab", Description: "one's", Organization: "phys", Coordinators: []string{"alice"}}}, {Account: &accounting.Account{Name: "phys", Description: "physics", Organization: "sci"}},
 		{Assoc: &accounting.Association{Account: "phys", Parent: "root", Shares: 1}},
-		{Assoc: &accounting.Association{Account: "lab", Parent: "phys", Shares: 7, Limits: accounting.Limits{GrpJobs: accounting.AtMost(8), MaxTRES: accounting.Amounts{{Name: "cpu", Count: 2}, {Name: "mem", Count: 2048}}}}},
-		{User: &accounting.User{Name: "alice", Default: "phys"}}, {Assoc: &accounting.Association{Account: "phys", User: "alice", Shares: 1}},
-		{Assoc: &accounting.Association{Account: "lab", User: "alice", Partition: "debug", Shares: accounting.SharesOfParent, QOS: []string{"+high"}, Default: "high"}},
+		{Assoc: &accounting.Association{Account: "lab", Parent: "phys", Shares: 7, Limits: accounting.Limits{GrpJobs: accounting.AtMost(8), MaxTRES: accounting.TRESList{{Name: "cpu", Count: 2}, {Name: "mem", Count: 2048}}}}},
+		{User: &accounting.User{Name: "alice", DefaultAccount: "phys"}}, {Assoc: &accounting.Association{Account: "phys", User: "alice", Shares: 1}},
+		{Assoc: &accounting.Association{Account: "lab", User: "alice", Partition: "debug", Shares: accounting.SharesOfParent, QOS: []string{"+high"}, DefaultQOS: "high"}},
 	})
 	if err != nil {
 		t.Fatal(err)

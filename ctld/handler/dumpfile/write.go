@@ -37,7 +37,7 @@ func Lines(registry *accounting.Registry, cluster string) []Line {
 	if root == nil {
 		return out
 	}
-	out = append(out, Line{Kind: "Cluster", Name: cluster, Options: OfAssociation(root)})
+	out = append(out, Line{Kind: "Cluster", Name: cluster, Options: AssociationOptions(root)})
 	children := registry.Tree()
 	coordinates := map[string][]string{}
 	for _, a := range registry.Accounts {
@@ -117,9 +117,9 @@ func qosOptions(q *accounting.QOS) []Option {
 	o.addBound("GrpJobs", l.GrpJobs)
 	o.addBound("GrpJobsAccrue", l.GrpJobsAccrue)
 	o.addBound("GrpSubmitJobs", l.GrpSubmit)
-	o.add("GrpTRES", Sorted(l.GrpTRES))
-	o.add("GrpTRESMins", Sorted(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", Sorted(l.GrpTRESRunMins))
+	o.add("GrpTRES", FormatTRESSorted(l.GrpTRES))
+	o.add("GrpTRESMins", FormatTRESSorted(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", FormatTRESSorted(l.GrpTRESRunMins))
 	o.addBound("GrpWall", l.GrpWall)
 	o.addFactor("LimitFactor", q.LimitFactor)
 	o.addBound("MaxJobsAccruePA", q.PerAccount.JobsAccrue)
@@ -128,21 +128,21 @@ func qosOptions(q *accounting.QOS) []Option {
 	o.addBound("MaxJobsPU", q.PerUser.Jobs)
 	o.addBound("MaxSubmitJobsPA", q.PerAccount.Submit)
 	o.addBound("MaxSubmitJobsPU", q.PerUser.Submit)
-	o.add("MaxTRESMinsPerJob", Sorted(l.MaxTRESMins))
-	o.add("MaxTRESPerAccount", Sorted(q.PerAccount.TRES))
-	o.add("MaxTRESPerJob", Sorted(l.MaxTRES))
-	o.add("MaxTRESPerNode", Sorted(l.MaxTRESPerNode))
-	o.add("MaxTRESPerUser", Sorted(q.PerUser.TRES))
-	o.add("MaxTRESRunMinsPerAccount", Sorted(q.PerAccount.TRESRunMins))
-	o.add("MaxTRESRunMinsPerUser", Sorted(q.PerUser.TRESRunMins))
+	o.add("MaxTRESMinsPerJob", FormatTRESSorted(l.MaxTRESMins))
+	o.add("MaxTRESPerAccount", FormatTRESSorted(q.PerAccount.TRES))
+	o.add("MaxTRESPerJob", FormatTRESSorted(l.MaxTRES))
+	o.add("MaxTRESPerNode", FormatTRESSorted(l.MaxTRESPerNode))
+	o.add("MaxTRESPerUser", FormatTRESSorted(q.PerUser.TRES))
+	o.add("MaxTRESRunMinsPerAccount", FormatTRESSorted(q.PerAccount.TRESRunMins))
+	o.add("MaxTRESRunMinsPerUser", FormatTRESSorted(q.PerUser.TRESRunMins))
 	o.addBound("MaxWallDurationPerJob", l.MaxWall)
 	o.addBound("MinPrioThresh", l.MinPrio)
-	o.add("MinTRESPerJob", Sorted(q.MinTRES))
+	o.add("MinTRESPerJob", FormatTRESSorted(q.MinTRES))
 	o.addQuoted("Preempt", strings.Join(q.Preempt, ","))
-	if text := q.PreemptText(); text != "cluster" {
+	if text := q.PreemptModeString(); text != "cluster" {
 		o.addQuoted("PreemptMode", text)
 	}
-	o.addBound("PreemptExemptTime", q.Exempt)
+	o.addBound("PreemptExemptTime", q.PreemptExemptTime)
 	if q.Priority > 0 {
 		o.add("Priority", strconv.FormatUint(uint64(q.Priority), 10))
 	}
@@ -156,21 +156,21 @@ func qosOptions(q *accounting.QOS) []Option {
 }
 
 // AssociationOptions returns the options set on an association itself, without inherited ones.
-func OfAssociation(a *accounting.Association) []Option {
+func AssociationOptions(a *accounting.Association) []Option {
 	var o options
 	l := &a.Limits
-	o.addQuoted("DefaultQOS", a.Default)
+	o.addQuoted("DefaultQOS", a.DefaultQOS)
 	o.add("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
-	o.add("GrpTRESMins", Sorted(l.GrpTRESMins))
-	o.add("GrpTRESRunMins", Sorted(l.GrpTRESRunMins))
-	o.add("GrpTRES", Sorted(l.GrpTRES))
+	o.add("GrpTRESMins", FormatTRESSorted(l.GrpTRESMins))
+	o.add("GrpTRESRunMins", FormatTRESSorted(l.GrpTRESRunMins))
+	o.add("GrpTRES", FormatTRESSorted(l.GrpTRES))
 	o.addBound("GrpJobs", l.GrpJobs)
 	o.addBound("GrpJobsAccrue", l.GrpJobsAccrue)
 	o.addBound("GrpSubmitJobs", l.GrpSubmit)
 	o.addBound("GrpWall", l.GrpWall)
-	o.add("MaxTRESMinsPerJob", Sorted(l.MaxTRESMins))
-	o.add("MaxTRESPerJob", Sorted(l.MaxTRES))
-	o.add("MaxTRESPerNode", Sorted(l.MaxTRESPerNode))
+	o.add("MaxTRESMinsPerJob", FormatTRESSorted(l.MaxTRESMins))
+	o.add("MaxTRESPerJob", FormatTRESSorted(l.MaxTRES))
+	o.add("MaxTRESPerNode", FormatTRESSorted(l.MaxTRESPerNode))
 	o.addBound("MaxJobs", l.MaxJobs)
 	o.addBound("MaxJobsAccrue", l.MaxJobsAccrue)
 	o.addBound("MaxSubmitJobs", l.MaxSubmit)
@@ -186,18 +186,18 @@ func accountLine(registry *accounting.Registry, a *accounting.Association) Line 
 	if account := registry.Account(a.Account); account != nil {
 		o.addQuoted("Description", account.Description)
 		o.addQuoted("Organization", account.Organization)
-		if account.UsersCoordinate {
+		if account.UsersAreCoords {
 			o.addQuoted("Flags", "UsersAreCoords")
 		}
 	}
-	return Line{Kind: "Account", Name: a.Account, Options: append(o, OfAssociation(a)...)}
+	return Line{Kind: "Account", Name: a.Account, Options: append(o, AssociationOptions(a)...)}
 }
 
 func userLine(registry *accounting.Registry, a *accounting.Association, coordinates []string) Line {
 	var o options
 	o.addQuoted("Partition", a.Partition)
 	if u := registry.User(a.User); u != nil {
-		o.addQuoted("DefaultAccount", u.Default)
+		o.addQuoted("DefaultAccount", u.DefaultAccount)
 		o.addQuoted("DefaultWCKey", u.DefaultWCKey)
 		o.addQuoted("WCKeys", strings.Join(u.WCKeys, ","))
 		if u.Admin != accounting.AdminNone {
@@ -205,23 +205,23 @@ func userLine(registry *accounting.Registry, a *accounting.Association, coordina
 		}
 		o.addQuoted("Coordinator", strings.Join(coordinates, ","))
 	}
-	return Line{Kind: "User", Name: a.User, Options: append(o, OfAssociation(a)...)}
+	return Line{Kind: "User", Name: a.User, Options: append(o, AssociationOptions(a)...)}
 }
 
 // FormatTRES formats a TRES list in Slurm's order, with the built-in TRES first.
-func Amounts(l accounting.Amounts) string {
+func FormatTRES(l accounting.TRESList) string {
 	var out []string
-	add := func(a accounting.Amount) {
+	add := func(a accounting.TRESCount) {
 		text := strconv.FormatUint(a.Count, 10)
 		if a.Name == "mem" {
-			text = slurm.Size(a.Count, slurm.Mega)
+			text = slurm.FormatSize(a.Count, slurm.Mega)
 		}
 		out = append(out, a.Name+"="+text)
 	}
 	first := []string{"cpu", "mem", "energy", "node", "billing"}
 	for _, name := range first {
 		if n, ok := l.Get(name); ok {
-			add(accounting.Amount{Name: name, Count: n})
+			add(accounting.TRESCount{Name: name, Count: n})
 		}
 	}
 	for _, a := range l {
@@ -233,8 +233,8 @@ func Amounts(l accounting.Amounts) string {
 }
 
 // FormatTRESSorted is like FormatTRES but sorts by name, as listings and dumps do for limits.
-func Sorted(l accounting.Amounts) string {
-	items := strings.Split(Amounts(l), ",")
+func FormatTRESSorted(l accounting.TRESList) string {
+	items := strings.Split(FormatTRES(l), ",")
 	slices.Sort(items)
 	return strings.Join(items, ",")
 }

@@ -13,7 +13,7 @@ import (
 
 // describeCancel formats a cancel request as a scancel command line for the audit log.
 func describeCancel(req *api.CancelRequest) string {
-	w := new(service.Words).Add("scancel").Option("--user=", req.Users...).Option("--name=", req.Names...).Option("--partition=", req.Partitions...).
+	w := new(service.CommandLine).Add("scancel").Option("--user=", req.Users...).Option("--name=", req.Names...).Option("--partition=", req.Partitions...).
 		Option("--account=", req.Accounts...).Option("--qos=", req.QOS...).Option("--reservation=", req.Reservations...).
 		Option("--wckey=", req.WCKeys...).Option("--nodelist=", req.Nodes...)
 	for _, s := range req.States {
@@ -31,7 +31,7 @@ func (c *canceller) auditSignal(ctx context.Context, signal uint8) error {
 	var names []string
 	for _, target := range c.targets {
 		for _, j := range target.target.Records {
-			if j.State.Active() && j.Owner.UID != c.r.Caller.UID {
+			if j.State.IsActive() && j.Owner.UID != c.r.Caller.UID {
 				names = append(names, auditName(j))
 			}
 		}
@@ -41,8 +41,8 @@ func (c *canceller) auditSignal(ctx context.Context, signal uint8) error {
 	}
 	p := accounting.AuditPart{Kind: accounting.AuditJob}
 	p.SetObjects(hostlist.Compress(names), len(names))
-	p.Note("Signal", "", strconv.Itoa(int(signal)))
-	return c.r.Note(ctx, c.core, describeCancel(c.req), 1, p)
+	p.AddChange("Signal", "", strconv.Itoa(int(signal)))
+	return c.r.RecordAudit(ctx, c.core, describeCancel(c.req), 1, p)
 }
 
 // auditName returns the ID under which a running job appears in audit records.

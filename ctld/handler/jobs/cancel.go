@@ -41,7 +41,7 @@ func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 			return err
 		}
 	}
-	return r.Answer(&c.reply)
+	return r.Reply(&c.reply)
 }
 
 // canceller holds the state of one job.cancel request.
@@ -63,7 +63,7 @@ type cancelTarget struct {
 
 // isRunning reports whether any of the target's records is active and so has processes.
 func (target cancelTarget) isRunning() bool {
-	return slices.ContainsFunc(target.target.Records, func(j *job.Job) bool { return j.State.Active() })
+	return slices.ContainsFunc(target.target.Records, func(j *job.Job) bool { return j.State.IsActive() })
 }
 
 // selectTargets resolves the job IDs and filters of the request. Jobs that cannot be canceled get
@@ -71,7 +71,7 @@ func (target cancelTarget) isRunning() bool {
 func (c *canceller) selectTargets() error {
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
-			if !j.State.Ended() && c.matches(j) {
+			if !j.State.HasEnded() && c.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
 		}
@@ -83,7 +83,7 @@ func (c *canceller) selectTargets() error {
 		if err != nil {
 			return api.Invalid(err.Error())
 		}
-		n, _ := slurm.ParseJobName(text) // Find has already validated it
+		n, _ := slurm.ParseJobSpec(text) // Find has already validated it
 		if c.hasFilters() {
 			for _, j := range t.Records {
 				if c.matches(j) {
@@ -124,7 +124,7 @@ func (c *canceller) matches(j *job.Job) bool {
 	case len(req.Nodes) == 0:
 		return true
 	}
-	return j.Alloc != nil && j.State.Active() &&
+	return j.Alloc != nil && j.State.IsActive() &&
 		slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return slices.Contains(req.Nodes, n.Name) })
 }
 
@@ -159,7 +159,7 @@ func (c *canceller) add(t service.JobTarget, step *job.StepID) {
 		result.Failure = slurm.TextNoSuchJob // no job that a signal could reach
 	case len(t.Records) == 0, service.AllFinished(t.Records):
 		result.Finished = true // scancel is silent about finished and unknown jobs
-	case !c.r.MayChange(c.snap, t.Records):
+	case !c.r.CanModify(c.snap, t.Records):
 		result.Failure = slurm.TextDenied
 	case t.Component && c.req.Signal == 0 && t.Records[0].State == job.Pending:
 		result.Failure = slurm.TextWholeHet // pending components can only be canceled together
@@ -187,7 +187,7 @@ func first(list []string) string {
 // terminate cancels all selected jobs with a single command. Selected steps are killed
 // individually.
 func (c *canceller) terminate(ctx context.Context) error {
-	cmd := &state.End{To: job.Cancelled, EvenInGrace: true}
+	cmd := &state.Terminate{FinalState: job.Cancelled, EvenInGrace: true}
 	if slices.ContainsFunc(c.targets, func(target cancelTarget) bool { return target.step != nil && *target.step != job.BatchStep }) {
 		if err := c.auditSignal(ctx, sigkill); err != nil {
 			return err
@@ -203,7 +203,7 @@ func (c *canceller) terminate(ctx context.Context) error {
 	if len(cmd.Targets) == 0 {
 		return nil
 	}
-	result, err := c.r.Propose(ctx, c.core, c.r.SealAsked(c.core, cmd, describeCancel(c.req)))
+	result, err := c.r.Propose(ctx, c.core, c.r.NewAuditedEnvelope(c.core, cmd, describeCancel(c.req)))
 	if err != nil {
 		return err
 	}
@@ -221,8 +221,8 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 		if j.State == job.Pending {
 			continue // it has no steps yet, and Slurm reports no error
 		}
-		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *target.step && s.Active() })
-		if !j.State.Active() || !running {
+		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *target.step && s.IsActive() })
+		if !j.State.IsActive() || !running {
 			result.Failure = slurm.TextFinished
 			continue
 		}
@@ -277,8 +277,8 @@ func (c *canceller) signal(ctx context.Context) error {
 	}
 	for _, target := range c.targets {
 		for _, j := range target.target.Records {
-			if !j.State.Active() {
-				if !j.State.Ended() && !c.req.Batch {
+			if !j.State.IsActive() {
+				if !j.State.HasEnded() && !c.req.Batch {
 					c.reply.Jobs[target.index].Failure = slurm.TextNoSuchJob // no job that a signal could reach
 				}
 				continue

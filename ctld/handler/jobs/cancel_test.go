@@ -27,21 +27,21 @@ func TestCancel_Filters(t *testing.T) {
 // state.
 func TestSignal_AuditedForOtherUsers(t *testing.T) {
 	c := newCore(t)
-	id := c.Running(t, "n1")
+	id := c.RunJob(t, "n1")
 	for _, uid := range []uint32{1000, 0} {
 		if err := c.Call(t, uid, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}, Signal: 10}, &api.CancelReply{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if want := fmt.Sprintf("0: scancel --signal=10 %d | job %d Signal=>10\n", id, id); c.Asked() != want || len(c.Signals) != 2 {
-		t.Errorf("got %q and %d signals, want %q", c.Asked(), len(c.Signals), want)
+	if want := fmt.Sprintf("0: scancel --signal=10 %d | job %d Signal=>10\n", id, id); c.AuditLog() != want || len(c.Signals) != 2 {
+		t.Errorf("got %q and %d signals, want %q", c.AuditLog(), len(c.Signals), want)
 	}
 }
 
 // As in Slurm, a suspended job rejects all signals except SIGKILL.
 func TestSignal_RejectedWhileSuspended(t *testing.T) {
 	c := newCore(t)
-	id := c.Running(t, "n1")
+	id := c.RunJob(t, "n1")
 	if err := c.Call(t, 0, api.MethodControlJob, &api.ControlRequest{Verb: "suspend", Jobs: []string{id.String()}}, &api.ChangeReply{}); err != nil {
 		t.Fatal(err)
 	}

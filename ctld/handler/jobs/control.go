@@ -31,7 +31,7 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 	var reply api.ChangeReply
 	n := 0
 	for _, text := range req.Jobs {
-		ids, err := c.finder.Named(text)
+		ids, err := c.finder.ExpandName(text)
 		if err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 			n++
 		}
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // requeueDelay is how long a job that a user requeued must wait before it can start again, as in
@@ -63,7 +63,7 @@ type controlCall struct {
 // success.
 func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Failure, error) {
 	t, err := c.finder.Find(text)
-	if result, ok := c.r.Answered(c.core, c.r.Nth(n)); ok {
+	if result, ok := c.r.PriorResult(c.core, c.r.CommandID(n)); ok {
 		return c.failures(&t, &result), nil
 	}
 	if err != nil || len(t.Records) == 0 {
@@ -73,7 +73,7 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 		}
 		return []api.Failure{*t.Failure(reason)}, nil
 	}
-	if c.req.Incomplete && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.Active() }) {
+	if c.req.Incomplete && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.IsActive() }) {
 		return nil, nil // no part of the job is running
 	}
 	cmd, reason := c.buildCommand(&t)
@@ -85,7 +85,7 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 	case reason != "" && len(t.Records) > 1 && t.Records[0].Array.JobID != 0:
 		return c.perTaskResults(&t), nil
 	case reason != "" && (requeueVerb || suspendVerb):
-		return []api.Failure{*t.Refusal(reason)}, nil
+		return []api.Failure{*t.PendingArrayFailure(reason)}, nil
 	case reason != "":
 		return []api.Failure{*t.Failure(reason)}, nil
 	case cmd == nil:
@@ -96,13 +96,13 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 			return nil, err
 		}
 	}
-	commandLine := new(service.Words).Add("scontrol", c.req.Verb).
+	commandLine := new(service.CommandLine).Add("scontrol", c.req.Verb).
 		Flag("State=SpecialExit", c.req.Special).
 		Flag("Incomplete", c.req.Incomplete).
 		Add(text).
 		Flag(c.req.Text, c.req.Text != "")
-	e := c.r.SealAsked(c.core, cmd, commandLine.String())
-	e.Request = c.r.Nth(n)
+	e := c.r.NewAuditedEnvelope(c.core, cmd, commandLine.String())
+	e.RequestID = c.r.CommandID(n)
 	result, err := c.r.Propose(ctx, c.core, e)
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 // some tasks of an array, Slurm reports on all tasks, grouped by outcome, including those that
 // succeeded.
 func (c *controlCall) failures(t *service.JobTarget, r *state.Result) []api.Failure {
-	if f := t.Unchanged(r); f != nil {
+	if f := t.FailureIfUnchanged(r); f != nil {
 		return []api.Failure{*f}
 	}
 	if len(t.Skipped(r)) == 0 || t.Records[0].Array.JobID == 0 {
@@ -137,8 +137,8 @@ func (c *controlCall) perTaskResults(t *service.JobTarget) []api.Failure {
 // buildCommand returns the state command for the verb, or the reason for rejecting it. Both are
 // empty if there is nothing to do.
 func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string) {
-	isOperator := c.r.Operates(c.finder.Snapshot)
-	canModify := c.r.MayChange(c.finder.Snapshot, t.Records)
+	isOperator := c.r.IsOperator(c.finder.Snapshot)
+	canModify := c.r.CanModify(c.finder.Snapshot, t.Records)
 	switch c.req.Verb {
 	case "hold", "uhold", "release":
 		if !canModify {
@@ -165,7 +165,7 @@ func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string)
 // hold, and a user's hold does not replace it.
 func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command, string) {
 	for _, j := range t.Records {
-		if c.req.Verb == "release" && j.Held == job.HeldByAdmin && !isOperator {
+		if c.req.Verb == "release" && j.Hold == job.HeldByAdmin && !isOperator {
 			return nil, slurm.TextDenied
 		}
 	}
@@ -186,10 +186,10 @@ func (c *controlCall) hold(t *service.JobTarget, isOperator bool) (state.Command
 	case c.req.Verb == "hold" && isOperator:
 		held = job.HeldByAdmin
 	}
-	return &state.Update{Target: t.State, Held: &held}, ""
+	return &state.Update{Target: t.State, Hold: &held}, ""
 }
 
-func heldByAdmin(j *job.Job) bool { return j.Held == job.HeldByAdmin }
+func heldByAdmin(j *job.Job) bool { return j.Hold == job.HeldByAdmin }
 
 // maxNotice is the maximum length in bytes of a notify message, which is stored in the job record.
 const maxNotice = 1024
@@ -201,7 +201,7 @@ func (c *controlCall) notify(t *service.JobTarget, canModify bool) (state.Comman
 		return nil, slurm.TextInvalidUser
 	case service.AllFinished(t.Records):
 		return nil, slurm.TextFinished
-	case !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.Active() }):
+	case !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.IsActive() }):
 		return nil, slurm.TextDisabled
 	case len(c.req.Text) > maxNotice:
 		return nil, fmt.Sprintf("the message is longer than %d bytes", maxNotice)
@@ -250,10 +250,10 @@ func (c *controlCall) requeue(t *service.JobTarget, isOperator bool) (state.Comm
 func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) error {
 	held := job.HeldByAdmin
 	for _, j := range t.Records {
-		if j.State != job.Suspended || !j.Request.Requeue || j.Held.Is() {
+		if j.State != job.Suspended || !j.Request.Requeue || j.Hold.IsHeld() {
 			continue
 		}
-		cmd := &state.Update{Target: service.TargetOfRecord(j), Held: &held}
+		cmd := &state.Update{Target: service.TargetOfRecord(j), Hold: &held}
 		if _, err := c.r.Propose(ctx, c.core, state.NewEnvelope(cmd, c.r.Actor(), state.RequestID{})); err != nil {
 			return err
 		}
@@ -263,7 +263,7 @@ func (c *controlCall) holdSuspended(ctx context.Context, t *service.JobTarget) e
 
 // skipCronRun implements requeue for a cron job, which skips its next run (scrontab(1)).
 func (c *controlCall) skipCronRun(j *job.Job) (state.Command, string) {
-	next, err := service.NextRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
+	next, err := service.NextCronRun(c.finder.Snapshot, j.Request.Cron.Spec, max(c.core.Now(), j.Request.Timing.Begin))
 	if err != nil {
 		return nil, err.Error()
 	}

@@ -10,10 +10,10 @@ import (
 // Methods returns the RPCs that control jobs or wait for them.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodCancel, Leader: true, Handle: cancel},
-		{Name: api.MethodControlJob, Leader: true, Handle: controlJob},
-		{Name: api.MethodComplete, Leader: true, Handle: complete},
-		{Name: api.MethodWaitJob, Leader: false, Handle: waitJob},
-		{Name: api.MethodReady, Leader: false, Handle: waitReady},
+		{Name: api.MethodCancel, LeaderOnly: true, Handle: cancel},
+		{Name: api.MethodControlJob, LeaderOnly: true, Handle: controlJob},
+		{Name: api.MethodComplete, LeaderOnly: true, Handle: complete},
+		{Name: api.MethodWaitJob, LeaderOnly: false, Handle: waitJob},
+		{Name: api.MethodReady, LeaderOnly: false, Handle: waitReady},
 	}
 }

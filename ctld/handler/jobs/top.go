@@ -25,21 +25,21 @@ const (
 // the user gains nothing over other users.
 func (c *controlCall) top(ctx context.Context) error {
 	names := strings.Join(c.req.Jobs, ",")
-	result, answered := c.r.Answered(c.core, c.r.Nth(0))
+	result, answered := c.r.PriorResult(c.core, c.r.CommandID(0))
 	if !answered {
 		cmd, reason := c.buildTop()
 		if reason != "" {
-			return c.r.Answer(&api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}})
+			return c.r.Reply(&api.ChangeReply{Failures: []api.Failure{{Target: names, Text: reason}}})
 		}
 		var err error
-		if result, err = c.r.Propose(ctx, c.core, c.r.SealAsked(c.core, cmd, "scontrol top "+names)); err != nil {
+		if result, err = c.r.Propose(ctx, c.core, c.r.NewAuditedEnvelope(c.core, cmd, "scontrol top "+names)); err != nil {
 			return err
 		}
 	}
 	if err := service.ResultError(result); err != nil {
 		return err
 	}
-	return c.r.Answer(&api.ChangeReply{})
+	return c.r.Reply(&api.ChangeReply{})
 }
 
 // peerKey identifies a group of jobs that may swap priorities.
@@ -64,7 +64,7 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 		groups[peerKeyFor(snap.Job(id))] = nil
 	}
 	rank := c.rankFunc()
-	for j := range snap.Waiting() {
+	for j := range snap.PendingJobs() {
 		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == "" {
 			groups[peerKeyFor(j)] = append(group, rank(j))
 		}
@@ -83,7 +83,7 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 // topPositions numbers the named jobs from 1. As in Slurm, running and held jobs are skipped, and
 // it is an error only if no job remains.
 func (c *controlCall) topPositions() (positions map[job.ID]int, reason string) {
-	operator := c.r.Operates(c.finder.Snapshot)
+	operator := c.r.IsOperator(c.finder.Snapshot)
 	if !operator && !c.finder.Snapshot.Cluster().Policy.Priority.UserTop {
 		return nil, slurm.TextDenied
 	}
@@ -119,7 +119,7 @@ func immovableReason(j *job.Job) string {
 		return slurm.TextNotPending
 	case len(j.Request.Partitions) > 1:
 		return textSeveralPartitions
-	case j.Held.Is():
+	case j.Hold.IsHeld():
 		return slurm.TextHeld
 	case j.FixedPriority:
 		return textFixedPriority
@@ -140,7 +140,7 @@ type rankedJob struct {
 // rankFunc returns a function that recomputes a job's priority. The stored one may be a full
 // calculation period old.
 func (c *controlCall) rankFunc() func(*job.Job) rankedJob {
-	ranker := service.Ranker(c.finder.Snapshot)
+	ranker := service.NewRanker(c.finder.Snapshot)
 	now := c.core.Now()
 	return func(j *job.Job) rankedJob {
 		r := rankedJob{id: j.ID, priority: int64(j.Priority), base: int64(j.Priority) + int64(j.Request.Nice), nice: j.Request.Nice}
@@ -160,13 +160,13 @@ func (c *controlCall) rankFunc() func(*job.Job) rankedJob {
 // swapPriorities reassigns a group's priorities: the highest go to the jobs in positions, and the
 // rest to the other jobs in their existing order. Ties are broken by lowering priorities. It
 // returns false if that would need a priority below 1.
-func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.Priority, bool) {
+func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.JobPriority, bool) {
 	slices.SortFunc(group, func(a, b rankedJob) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.id, b.id)) })
 	order := slices.Clone(group)
 	slices.SortStableFunc(order, func(a, b rankedJob) int {
 		return cmp.Compare(cmp.Or(positions[a.id], math.MaxInt), cmp.Or(positions[b.id], math.MaxInt))
 	})
-	out := make([]state.Priority, len(order))
+	out := make([]state.JobPriority, len(order))
 	var lowest job.ID // last job in positions that got priority 1
 	for i, j := range order {
 		priority := group[i].priority
@@ -186,7 +186,7 @@ func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.Priori
 		if priority != j.priority {
 			j.nice = int32(max(-math.MaxInt32, min(j.base-priority, math.MaxInt32)))
 		}
-		out[i] = state.Priority{Job: j.id, Priority: uint32(priority), SetNice: true, Nice: j.nice}
+		out[i] = state.JobPriority{Job: j.id, Priority: uint32(priority), SetNice: true, Nice: j.nice}
 	}
 	return out, true
 }

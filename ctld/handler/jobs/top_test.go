@@ -34,7 +34,7 @@ func TestTop_ReordersOneUsersJobs(t *testing.T) {
 		{"", 0, 0, "5", textLowestPriority},
 		{"", 0, 0, "9", slurm.TextNoSuchJob},
 	} {
-		c := handlertest.OfFile(t, file+tt.conf, Methods(), admit.Methods())
+		c := handlertest.NewFromConfig(t, file+tt.conf, Methods(), admit.Methods())
 		for i, uid := range []uint32{1001, 1000, 1001, 1000, 1000} {
 			if _, err := c.Submit(t, uid, func(j *api.SubmitJob) { j.Request.Nice = int32(i) * tt.niceStep }); err != nil {
 				t.Fatal(err)
@@ -54,8 +54,8 @@ func TestTop_ReordersOneUsersJobs(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%+v: %s", tt, got)
 		}
-		for j := range snap.Waiting() {
-			if r := service.Ranker(snap); r != nil && r.Rank(j, c.Now()).Priority != j.Priority {
+		for j := range snap.PendingJobs() {
+			if r := service.NewRanker(snap); r != nil && r.Rank(j, c.Now()).Priority != j.Priority {
 				t.Errorf("%+v: the next calculation changes the priority of job %d", tt, j.ID)
 			}
 		}

@@ -24,15 +24,15 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
-	cmd := &state.Complete{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal}
-	result, err := r.Propose(ctx, core, r.Seal(core, cmd))
+	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal}
+	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 	if err == nil {
 		err = service.ResultError(result)
 	}
 	if err != nil {
 		return err
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // waitReady handles job.ready. It blocks until the job is no longer pending and its nodes have
@@ -50,7 +50,7 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 	for {
 		snap := core.Snapshot()
 		j := snap.Job(req.Job)
-		if j == nil || j.State != job.Pending && !(j.State.Active() && j.Alloc.Booting) {
+		if j == nil || j.State != job.Pending && !(j.State.IsActive() && j.Alloc.Booting) {
 			reply := &api.ReadyReply{Known: j != nil}
 			if j != nil {
 				reply.State = j.State
@@ -59,7 +59,7 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 				reply.Detail = j.Detail
 			}
 			r.Index = snap.Index()
-			return r.Answer(reply)
+			return r.Reply(reply)
 		}
 		select {
 		case <-core.Changed(snap):
@@ -91,22 +91,22 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 			if err != nil {
 				return err
 			}
-			return r.Answer(reply)
+			return r.Reply(reply)
 		}
-		if req.Start && slices.ContainsFunc(records, func(j *job.Job) bool { return j.State.Active() }) {
-			return r.Answer(&api.WaitReply{Known: true, State: job.Running})
+		if req.Start && slices.ContainsFunc(records, func(j *job.Job) bool { return j.State.IsActive() }) {
+			return r.Reply(&api.WaitReply{Known: true, State: job.Running})
 		}
 		if req.Steps && !hasRunningSteps(snap.Job(req.Job)) {
-			return r.Answer(&api.WaitReply{Known: true, State: job.Running})
+			return r.Reply(&api.WaitReply{Known: true, State: job.Running})
 		}
 		if service.AllFinished(records) {
 			r.Index = snap.Index()
-			return r.Answer(combinedOutcome(records))
+			return r.Reply(combinedOutcome(records))
 		}
 		if n := records[0].Notice; req.Notices && n != nil && n.Number != seen {
 			seen = n.Number
 			if watching {
-				if err := r.Answer(&api.WaitReply{Notice: n.Text}); err != nil {
+				if err := r.Reply(&api.WaitReply{Notice: n.Text}); err != nil {
 					return err
 				}
 			}
@@ -124,12 +124,12 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 // entry and an array may have a million tasks, so while any task is unfinished it returns just
 // that one.
 func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
-	if use := snap.ArrayUse(req.Job); !req.Start && use.Waiting+use.Active > 0 {
-		if own := snap.Job(req.Job); own != nil && !own.State.Ended() {
+	if use := snap.ArrayCounts(req.Job); !req.Start && use.Pending+use.Active > 0 {
+		if own := snap.Job(req.Job); own != nil && !own.State.HasEnded() {
 			return []*job.Job{own}
 		}
-		for j := range snap.Holding() {
-			if j.Array.JobID == req.Job && !j.State.Ended() {
+		for j := range snap.AllocatedJobs() {
+			if j.Array.JobID == req.Job && !j.State.HasEnded() {
 				return []*job.Job{j}
 			}
 		}
@@ -141,7 +141,7 @@ func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 // hasRunningSteps reports whether the job has a running step other than the batch script or
 // salloc's shell.
 func hasRunningSteps(j *job.Job) bool {
-	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.Active() && s.ID < job.InteractiveStep })
+	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.IsActive() && s.ID < job.InteractiveStep })
 }
 
 // combinedOutcome returns the result of the record with the highest exit code.
@@ -154,13 +154,13 @@ func combinedOutcome(records []*job.Job) *api.WaitReply {
 }
 
 func addOutcome(reply *api.WaitReply, j *job.Job) {
-	code := j.End.ExitCode
-	if code == 0 && (j.End.Signal != 0 || j.State != job.Completed) {
+	code := j.Result.ExitCode
+	if code == 0 && (j.Result.Signal != 0 || j.State != job.Completed) {
 		code = 1 // killed or never started
 	}
 	if code >= reply.Exit {
 		reply.Exit = code
-		reply.Signal = j.End.Signal
+		reply.Signal = j.Result.Signal
 		reply.State = j.State
 	}
 }

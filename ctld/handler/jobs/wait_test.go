@@ -15,7 +15,7 @@ func TestReady_JobCanceledWhileBooting(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Programs.Reboot = "/sbin/reboot"
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	id, err := c.Submit(t, 0, func(j *api.SubmitJob) {
 		j.Request.Reboot = true
 		j.Request.Interactive = true
@@ -24,7 +24,7 @@ func TestReady_JobCanceledWhileBooting(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.StartOn(t, id, "n1")
-	c.Must(t, &state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
+	c.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
 	var reply api.ReadyReply
 	if err := c.Call(t, 0, api.MethodReady, &api.ReadyRequest{Job: id}, &reply); err != nil || reply.State != job.Cancelled {
 		t.Errorf("%+v, %v", reply, err)
@@ -38,7 +38,7 @@ func TestWait_WatchesOneArrayTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	for task, want := range []int{1, 1, 3} {
-		c.Must(t, &state.End{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, To: job.Cancelled})
+		c.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, FinalState: job.Cancelled})
 		records := recordsToWatch(c.Snapshot(), &api.WaitRequest{Job: id})
 		if over := service.AllFinished(records); len(records) > want || over != (want == 3) {
 			t.Errorf("after %d tasks: %d records, finished: %t", task+1, len(records), over)

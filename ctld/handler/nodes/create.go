@@ -43,7 +43,7 @@ func nodeTable(fields []api.Pair) (text string, names []string, err error) {
 		param := strings.ToUpper(p.Name)
 		if param == "NODENAME" {
 			if names, err = hostlist.Expand(p.Value); err != nil {
-				return "", nil, api.InvalidFor(textCreateNode+slurm.TextNodeName, err)
+				return "", nil, api.InvalidWithHint(textCreateNode+slurm.TextNodeName, err)
 			}
 			fmt.Fprintf(&b, "names = %s\n", strconv.Quote(p.Value))
 			continue
@@ -66,7 +66,7 @@ func nodeTable(fields []api.Pair) (text string, names []string, err error) {
 			}
 			fmt.Fprintf(&b, "%s = [%s]\n", k.key, strings.Join(words, ", "))
 		case err != nil:
-			return "", nil, api.Invalid(textCreateNode + service.BadValue(p).Error())
+			return "", nil, api.Invalid(textCreateNode + service.InvalidValueError(p).Error())
 		default:
 			fmt.Fprintf(&b, "%s = %s\n", k.key, p.Value)
 		}
@@ -85,12 +85,12 @@ func createNode(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	snap := core.Snapshot()
 	for _, n := range names {
-		if snap.NodeNamed(n) != nil {
+		if snap.NodeByName(n) != nil {
 			return &api.Error{Kind: api.ErrState, Text: textCreateNode + "Invalid node name specified", Hint: "node " + n + " already exists"}
 		}
 	}
 	source := strings.TrimRight(snap.Cluster().Source, "\n") + "\n" + table
-	return prefixRejection(textCreateNode, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
+	return prefixRejection(textCreateNode, config.Apply(ctx, core, r, source, service.DescribeUpdate(req)))
 }
 
 // deleteNode implements scontrol delete NodeName= for nodes that scontrol created.
@@ -106,7 +106,7 @@ func deleteNode(ctx context.Context, core service.Core, r *service.Request, req 
 		names = append(names, list...)
 	}
 	for _, name := range names {
-		if use := snap.NodeUse(snap.NodeNamed(name).ID); use != nil && use.Jobs > 0 {
+		if use := snap.NodeUse(snap.NodeByName(name).ID); use != nil && use.Jobs > 0 {
 			return &api.Error{Kind: api.ErrState, Text: failed + "Requested nodes are busy", Hint: "node " + name + " has running jobs; drain it and wait for them to finish"}
 		}
 	}
@@ -115,7 +115,7 @@ func deleteNode(ctx context.Context, core service.Core, r *service.Request, req 
 		return &api.Error{Kind: api.ErrState, Text: failed + "Invalid node state specified",
 			Hint: "node " + left[0] + " was not created by scontrol create, or was created together with other nodes; remove it from cluster.toml and run muster conf apply"}
 	}
-	return prefixRejection(failed, config.Revise(ctx, core, r, source, service.DescribeUpdate(req)))
+	return prefixRejection(failed, config.Apply(ctx, core, r, source, service.DescribeUpdate(req)))
 }
 
 // removeNodeTables removes from source each table that scontrol created and whose nodes are all in

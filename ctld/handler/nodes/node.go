@@ -33,14 +33,14 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 		return rebootNodes(ctx, core, r, &req)
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "NodeName")
-	cmd := &state.NodeAdmin{}
+	cmd := &state.UpdateNodes{}
 	for _, p := range fields {
 		if err := setNodeField(cmd, p); err != nil {
 			return err
 		}
 	}
-	if !r.Administers(core.Snapshot()) {
-		return api.Denied(service.TextUpdate + slurm.TextInvalidUser)
+	if !r.IsAdministrator(core.Snapshot()) {
+		return api.Denied(service.UpdateErrorPrefix + slurm.TextInvalidUser)
 	}
 	needsReason := cmd.State == "DOWN" || cmd.State == "DRAIN" || cmd.State == "FAIL"
 	if needsReason && (cmd.Reason == nil || *cmd.Reason == "") {
@@ -57,29 +57,29 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	if len(cmd.Names) == 0 || len(fields) == 0 {
 		return api.Invalid("No changes specified")
 	}
-	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return canResume(snap.NodeNamed(name)) }) {
-		return api.Invalid(service.TextUpdate + "Invalid node state transition")
+	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return canResume(snap.NodeByName(name)) }) {
+		return api.Invalid(service.UpdateErrorPrefix + "Invalid node state transition")
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
 	if err != nil {
 		return err
 	}
 	if result.Code != state.OK {
-		return &api.Error{Kind: api.ErrState, Text: service.TextUpdate + service.ResultText(result.Code, result.Text)}
+		return &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + service.ResultText(result.Code, result.Text)}
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // canResume reports whether a node is out of service in a way that State=RESUME clears.
 func canResume(n *partition.Node) bool {
-	return n.State != partition.NodeUp || n.Reason != "" || n.Admin&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg) != 0
+	return n.State != partition.NodeUp || n.Reason != "" || n.Flags&(partition.NodeDrain|partition.NodeFail|partition.NodeMaint|partition.NodeRebootRequested|partition.NodeInvalidReg) != 0
 }
 
 // setNodeField applies one Name=Value assignment to cmd.
-func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
+func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 	value := p.Value
-	if len(value) > service.MaxText {
-		return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
+	if len(value) > service.MaxTextLen {
+		return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 	}
 	if p.Op != "" {
 		return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
@@ -88,7 +88,7 @@ func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
 	case "State":
 		word, ok := parseNodeState(value)
 		if strings.HasPrefix(strings.ToUpper(value), "POWER_") {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + "Invalid power action", Hint: "power saving is not supported"}
+			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + "Invalid power action", Hint: "power saving is not supported"}
 		}
 		if !ok {
 			return api.Invalid("Invalid input: state=" + value + "\nRequest aborted\n" +
@@ -112,16 +112,16 @@ func setNodeField(cmd *state.NodeAdmin, p api.Pair) error {
 	case "Features", "ActiveFeatures":
 		list := strings.FieldsFunc(value, func(r rune) bool { return r == ',' })
 		switch active := p.Name == "ActiveFeatures"; {
-		case active && cmd.SetFeat:
+		case active && cmd.SetFeatures:
 			cmd.SetActive = true
 			cmd.Active = list
 		case !active && cmd.SetActive:
-			cmd.SetFeat = true
+			cmd.SetFeatures = true
 			cmd.Active = cmd.Features
 			cmd.Features = list
 		default:
 			cmd.SetActive = active
-			cmd.SetFeat = !active
+			cmd.SetFeatures = !active
 			cmd.Features = list
 		}
 	default:

@@ -10,7 +10,7 @@ import (
 // Methods returns the RPCs that change nodes and partitions.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodUpdateNode, Leader: true, Handle: updateNode},
-		{Name: api.MethodUpdatePart, Leader: true, Handle: updatePartition},
+		{Name: api.MethodUpdateNode, LeaderOnly: true, Handle: updateNode},
+		{Name: api.MethodUpdatePartition, LeaderOnly: true, Handle: updatePartition},
 	}
 }

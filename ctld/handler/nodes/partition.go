@@ -25,23 +25,23 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 	}
 	names, fields := service.SplitTargetPair(req.Pairs, "PartitionName")
 	snap := core.Snapshot()
-	prefix := service.TextUpdate
+	prefix := service.UpdateErrorPrefix
 	switch req.Action {
 	case "create":
 		prefix = "Error creating the partition: "
 	case "delete":
 		prefix = "" // scontrol adds its own prefix
 	}
-	if !r.Administers(snap) {
+	if !r.IsAdministrator(snap) {
 		return api.Denied(prefix + slurm.TextInvalidUser)
 	}
-	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK {
-		return r.Answer(&api.ChangeReply{})
+	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK {
+		return r.Reply(&api.ChangeReply{})
 	}
 	if len(names) != 1 || len(fields) == 0 && req.Action == "update" {
 		return api.Invalid("No changes specified")
 	}
-	cmd := &state.Partition{Create: req.Action == "create", Delete: req.Action == "delete"}
+	cmd := &state.SetPartition{Create: req.Action == "create", Delete: req.Action == "delete"}
 	p := snap.Partition(names[0])
 	switch {
 	case cmd.Create && p != nil:
@@ -68,14 +68,14 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 		}
 	}
 	cmd.Value = value
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
 	if err != nil {
 		return err
 	}
 	if result.Code != state.OK {
 		return &api.Error{Kind: api.ErrState, Text: prefix + service.ResultText(result.Code, result.Text)}
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // replacePrefix replaces scontrol's update prefix in err with the prefix of another action.
@@ -84,7 +84,7 @@ func replacePrefix(err error, prefix string) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	rest, ok := strings.CutPrefix(e.Text, service.TextUpdate)
+	rest, ok := strings.CutPrefix(e.Text, service.UpdateErrorPrefix)
 	if !ok {
 		return err
 	}
@@ -95,7 +95,7 @@ func replacePrefix(err error, prefix string) error {
 
 // isValidName reports whether name is a partition name that cluster.toml would accept.
 func isValidName(name string) bool {
-	return name != "" && len(name) <= service.MaxText && !strings.ContainsFunc(name, func(r rune) bool {
+	return name != "" && len(name) <= service.MaxTextLen && !strings.ContainsFunc(name, func(r rune) bool {
 		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
 		isDigit := r >= '0' && r <= '9'
 		return !isLetter && !isDigit && !strings.ContainsRune("-_.", r)
@@ -123,11 +123,11 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 	case "MinNodes":
 		return setPartitionCount(&v.MinNodes, f)
 	case "MaxCPUsPerNode":
-		return setPartitionCount(&v.MaxCPUsNode, f)
+		return setPartitionCount(&v.MaxCPUsPerNode, f)
 	case "PreemptMode":
 		m, ok := partition.ParsePreemptMode(f.Value)
 		if !ok {
-			return service.BadValue(f)
+			return service.InvalidValueError(f)
 		}
 		v.PreemptMode = m.String()
 		return nil
@@ -167,8 +167,8 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		if err := list(field); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().QOSNamed(q) == nil }) {
-			return api.Invalid(service.TextUpdate + slurm.TextQOS)
+		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().LookupQOS(q) == nil }) {
+			return api.Invalid(service.UpdateErrorPrefix + slurm.TextQOS)
 		}
 		return nil
 	case "Nodes":
@@ -216,7 +216,7 @@ func setPartitionState(v *partition.Partition, f api.Pair) error {
 func setPartitionTime(field *job.Minutes, f api.Pair) error {
 	m, err := slurm.ParseTimeLimit(f.Value)
 	if err != nil {
-		return service.BadValue(f)
+		return service.InvalidValueError(f)
 	}
 	*field = m
 	return nil
@@ -230,7 +230,7 @@ func setPartitionCount(field *uint32, f api.Pair) error {
 	}
 	n, err := strconv.ParseUint(f.Value, 10, 31)
 	if err != nil {
-		return service.BadValue(f)
+		return service.InvalidValueError(f)
 	}
 	*field = uint32(n)
 	return nil
@@ -239,7 +239,7 @@ func setPartitionCount(field *uint32, f api.Pair) error {
 func setPartitionPriority(field *uint16, f api.Pair) error {
 	n, err := strconv.ParseUint(f.Value, 10, 16)
 	if err != nil {
-		return service.BadValue(f)
+		return service.InvalidValueError(f)
 	}
 	*field = uint16(n)
 	return nil
@@ -276,7 +276,7 @@ func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		for _, id := range v.Nodes {
 			held = append(held, snap.Node(id).Name)
 		}
-		if err := service.ChangeList(&held, api.Pair{Op: f.Op, Value: strings.Join(names, ",")}); err != nil {
+		if err := service.UpdateList(&held, api.Pair{Op: f.Op, Value: strings.Join(names, ",")}); err != nil {
 			return err
 		}
 		names = held
@@ -288,7 +288,7 @@ func setPartitionNodes(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		v.NodeList = "ALL"
 	}
 	for _, n := range names {
-		v.Nodes = append(v.Nodes, snap.NodeNamed(n).ID)
+		v.Nodes = append(v.Nodes, snap.NodeByName(n).ID)
 	}
 	return nil
 }
@@ -309,9 +309,9 @@ func splitSigned(list string) []string {
 // setPartitionSharing parses OverSubscribe=, which controls whether jobs may share cores. scontrol
 // itself rejects unknown values with Slurm's text.
 func setPartitionSharing(v *partition.Partition, f api.Pair) error {
-	word, ok := partition.ParseSharing(f.Value)
-	if !ok || word == partition.ForUser {
-		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE"}
+	word, ok := partition.ParseOverSubscribe(f.Value)
+	if !ok || word == partition.OverSubscribeUser {
+		return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNotSupported, Hint: "OverSubscribe must be NO, YES[:count], FORCE[:count] or EXCLUSIVE"}
 	}
 	v.OverSubscribe = word
 	return nil
@@ -324,7 +324,7 @@ func setPartitionBilling(v *partition.Partition, f api.Pair) error {
 	for _, text := range strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' }) {
 		w, ok := partition.ParseBillingWeight(text)
 		if !ok {
-			return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextTRES, Hint: "use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G"}
+			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextTRES, Hint: "use NAME=WEIGHT with at most three decimals, as in CPU=1.0,Mem=0.25G"}
 		}
 		v.Billing = append(v.Billing, w)
 	}
@@ -342,18 +342,18 @@ func setPartitionExclusive(v *partition.Partition, f api.Pair) error {
 	case "NODE":
 		v.OverSubscribe = "EXCLUSIVE"
 	case "USER":
-		v.OverSubscribe = partition.ForUser
+		v.OverSubscribe = partition.OverSubscribeUser
 	case "NO", "NONE":
 		v.OverSubscribe = "NO"
 	default:
-		return &api.Error{Kind: api.ErrInvalid, Text: service.TextUpdate + slurm.TextNotSupported, Hint: "Exclusive must be NO, NODE or USER"}
+		return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNotSupported, Hint: "Exclusive must be NO, NODE or USER"}
 	}
 	return nil
 }
 
 func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
-	if f.Value != "" && snap.Registry().QOSNamed(f.Value) == nil {
-		return api.Invalid(service.TextUpdate + slurm.TextQOS)
+	if f.Value != "" && snap.Registry().LookupQOS(f.Value) == nil {
+		return api.Invalid(service.UpdateErrorPrefix + slurm.TextQOS)
 	}
 	v.QOS = f.Value
 	return nil
@@ -361,7 +361,7 @@ func setPartitionQOS(snap *state.Snapshot, v *partition.Partition, f api.Pair) e
 
 func setPartitionAlternate(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
 	if f.Value != "" && snap.Partition(f.Value) == nil {
-		return api.Invalid(service.TextUpdate + slurm.TextPartition)
+		return api.Invalid(service.UpdateErrorPrefix + slurm.TextPartition)
 	}
 	v.Alternate = f.Value
 	return nil
@@ -373,7 +373,7 @@ func setPartitionMemory(field *job.Memory, per job.MemoryUnit, f api.Pair) error
 	if !strings.EqualFold(f.Value, "UNLIMITED") {
 		var err error
 		if mb, err = strconv.ParseUint(f.Value, 10, 40); err != nil {
-			return service.BadValue(f)
+			return service.InvalidValueError(f)
 		}
 	}
 	*field = job.Memory{Per: per, MB: mb}

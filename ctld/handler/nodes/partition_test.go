@@ -16,7 +16,7 @@ func TestPartitionCreateDelete(t *testing.T) {
 			name, value, _ := strings.Cut(f, "=")
 			req.Pairs = append(req.Pairs, api.Pair{Name: name, Value: value})
 		}
-		return c.Call(t, uid, api.MethodUpdatePart, req, &api.ChangeReply{})
+		return c.Call(t, uid, api.MethodUpdatePartition, req, &api.ChangeReply{})
 	}
 	for _, tt := range []struct {
 		uid    uint32
@@ -52,7 +52,7 @@ func TestPartition_AddAndRemoveNodes(t *testing.T) {
 		{"create", "n1", "n1"}, {"update", "+n2", "n[1-2]"}, {"update", "-n2,+n1", "n1"}, {"update", "+n2,-n1", "n2"}, {"update", "n1", "n1"},
 	} {
 		req := &api.UpdateRequest{Action: tt.action, Pairs: []api.Pair{{Name: "PartitionName", Value: "p"}, {Name: "Nodes", Value: tt.value}}}
-		if err := c.Call(t, 0, api.MethodUpdatePart, req, &api.ChangeReply{}); err != nil {
+		if err := c.Call(t, 0, api.MethodUpdatePartition, req, &api.ChangeReply{}); err != nil {
 			t.Fatalf("%s Nodes=%s: %v", tt.action, tt.value, err)
 		}
 		if got := c.Snapshot().Partition("p").NodeList; got != tt.want {

@@ -14,17 +14,17 @@ import (
 // rebootNodes implements scontrol reboot. Each node reboots once it has no jobs.
 func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) error {
 	snap := core.Snapshot()
-	if !r.Administers(snap) {
+	if !r.IsAdministrator(snap) {
 		return api.Denied(textReboot + slurm.TextInvalidUser)
 	}
 	if snap.Cluster().Programs.Reboot == "" {
-		return service.NoRebootProgram()
+		return service.NoRebootProgramError()
 	}
 	cmd := &state.Reboot{}
 	var names []string
 	for _, p := range req.Pairs {
-		if len(p.Value) > service.MaxText {
-			return service.BadValue(api.Pair{Name: p.Name, Value: "too long"})
+		if len(p.Value) > service.MaxTextLen {
+			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
 		switch p.Name {
 		case "NodeName":
@@ -43,15 +43,15 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 			cmd.Down = p.Value == "DOWN"
 			cmd.Resume = p.Value == "RESUME"
 			if !cmd.Down && !cmd.Resume {
-				return service.BadValue(p)
+				return service.InvalidValueError(p)
 			}
 		default:
-			return service.BadValue(p)
+			return service.InvalidValueError(p)
 		}
 	}
 	var skipped []string
 	for _, name := range names {
-		if state.Reboots(snap.NodeNamed(name), cmd.Force) {
+		if state.CanReboot(snap.NodeByName(name), cmd.Force) {
 			cmd.Names = append(cmd.Names, name)
 		} else {
 			skipped = append(skipped, name)
@@ -60,10 +60,10 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 	reply := &api.ChangeReply{}
 	if len(skipped) > 0 {
 		slices.Sort(skipped)
-		reply.Failures = []api.Failure{{Own: true, Text: "Skipping reboot of nodes " + hostlist.Compress(skipped) + " due to current node state."}}
+		reply.Failures = []api.Failure{{UsageError: true, Text: "Skipping reboot of nodes " + hostlist.Compress(skipped) + " due to current node state."}}
 	}
 	if len(cmd.Names) > 0 {
-		result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, describeReboot(req)))
+		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeReboot(req)))
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 			return &api.Error{Kind: api.ErrState, Text: textReboot + service.ResultText(result.Code, result.Text)}
 		}
 	}
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // textReboot is the prefix that scontrol prints before the reason why a reboot was rejected.
@@ -79,7 +79,7 @@ const textReboot = "scontrol_reboot_nodes error: "
 
 // describeReboot formats a reboot request as a scontrol command line for the audit log.
 func describeReboot(req *api.UpdateRequest) string {
-	cmdline := new(service.Words).Add("scontrol", "reboot")
+	cmdline := new(service.CommandLine).Add("scontrol", "reboot")
 	for _, p := range req.Pairs {
 		switch p.Name {
 		case "ASAP", "FORCE":

@@ -29,14 +29,14 @@ func TestReboot_Permissions(t *testing.T) {
 	refused("without a program", 0, api.ErrState)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Programs.Reboot = "/sbin/reboot"
-	c.Must(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
 	refused("a user", 1000, api.ErrDenied)
 
 	id, err := c.Submit(t, 0, boots)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := c.Snapshot().Job(id).Request.Place.Sharing; got != job.Exclusive {
+	if got := c.Snapshot().Job(id).Request.Placement.Sharing; got != job.Exclusive {
 		t.Errorf("job with --reboot is not exclusive: %v", got)
 	}
 	odd := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "n1"}, {Name: "NextState", Value: "IDLE"}}}
@@ -47,8 +47,8 @@ func TestReboot_Permissions(t *testing.T) {
 	if err := c.Call(t, 0, api.MethodUpdateNode, req, &first); err != nil || len(first.Failures) != 0 {
 		t.Fatalf("%+v, %v", first, err)
 	}
-	if n := c.Snapshot().NodeNamed("n1"); n.Admin != partition.NodeRebootRequested|partition.NodeDrain {
-		t.Errorf("flags of n1: %b", n.Admin)
+	if n := c.Snapshot().NodeByName("n1"); n.Flags != partition.NodeRebootRequested|partition.NodeDrain {
+		t.Errorf("flags of n1: %b", n.Flags)
 	}
 	if err := c.Call(t, 0, api.MethodUpdateNode, req, &again); err != nil || len(again.Failures) != 1 || !strings.Contains(again.Failures[0].Text, "Skipping reboot of nodes n1") {
 		t.Errorf("second request: %+v, %v", again, err)

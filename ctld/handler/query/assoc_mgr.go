@@ -19,10 +19,10 @@ import (
 func (t *tableBuilder) assocMgr(now job.Time) {
 	t.setColumns("kind account user qos")
 	for _, u := range t.registry.Users {
-		t.addRow("users", "", u.Name, "", fmt.Sprintf("UserName=%s() DefAccount=%s DefWckey=%s AdminLevel=%s", u.Name, u.Default, u.DefaultWCKey, u.Admin))
+		t.addRow("users", "", u.Name, "", fmt.Sprintf("UserName=%s() DefAccount=%s DefWckey=%s AdminLevel=%s", u.Name, u.DefaultAccount, u.DefaultWCKey, u.Admin))
 	}
 	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: t.tresNames(), now: now}
-	for _, s := range accounting.SharesOf(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
 		t.addRow(append([]string{"assoc", s.Assoc.Account, s.Assoc.User, ""}, m.assocRecord(s)...)...)
 	}
 	for _, q := range t.registry.QOS {
@@ -41,7 +41,7 @@ type assocMgrFormatter struct {
 
 func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
 	a := s.Assoc
-	l := m.registry.Effective(a)
+	l := m.registry.EffectiveLimits(a)
 	use := m.inUse(a)
 	user := ""
 	parent := ""
@@ -51,26 +51,26 @@ func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
 		factor = float64(s.Factor) / float64(accounting.One)
 	}
 	if a.Parent != "" {
-		parent = fmt.Sprintf("%s(%d)", a.Parent, slurm.AssociationNumber(a.Parent, "", ""))
+		parent = fmt.Sprintf("%s(%d)", a.Parent, slurm.AssociationID(a.Parent, "", ""))
 	}
 	norm := float64(0)
 	normal := float64(0)
 	effective := float64(0)
-	if s.Norm != nil {
-		norm, _ = s.Norm.Float64()
+	if s.NormShares != nil {
+		norm, _ = s.NormShares.Float64()
 	}
-	if s.Normal != nil {
-		normal, _ = s.Normal.Float64()
+	if s.NormUsage != nil {
+		normal, _ = s.NormUsage.Float64()
 	}
-	if s.Effective != nil {
-		effective, _ = s.Effective.Float64()
+	if s.EffectiveUsage != nil {
+		effective, _ = s.EffectiveUsage.Float64()
 	}
 	return slices.Concat([]string{
-		fmt.Sprintf("ClusterName=%s Account=%s UserName=%s Partition=%s Priority=%s ID=%d", m.cluster, a.Account, user, a.Partition, cmp.Or(formatBound(a.Priority), "0"), slurm.AssociationNumber(a.Account, a.User, a.Partition)),
+		fmt.Sprintf("ClusterName=%s Account=%s UserName=%s Partition=%s Priority=%s ID=%d", m.cluster, a.Account, user, a.Partition, cmp.Or(formatBound(a.Priority), "0"), slurm.AssociationID(a.Account, a.User, a.Partition)),
 		fmt.Sprintf("SharesRaw/Norm/Level/Factor=%s/%.2f/%d/%.2f", formatShares(a), norm, m.levelShares(a), factor),
-		fmt.Sprintf("UsageRaw/Norm/Efctv=%d.00/%.2f/%.2f", s.Used.Raw.Whole(), normal, effective),
+		fmt.Sprintf("UsageRaw/Norm/Efctv=%d.00/%.2f/%.2f", s.Usage.Raw.Seconds(), normal, effective),
 		fmt.Sprintf("ParentAccount=%s Lineage=%s DefAssoc=%s", parent, lineage(m.registry, a), yesOrNo(a.User != "" && m.defaultAccount(a.User) == a.Account)),
-	}, m.groupLimits(&l, &use, &s.Used), []string{
+	}, m.groupLimits(&l, &use, &s.Usage), []string{
 		fmt.Sprintf("MaxJobs=%s MaxJobsAccrue=%s MaxSubmitJobs=%s MaxWallPJ=%s", limitOrEmpty(l.MaxJobs, use.Jobs), limitOrEmpty(l.MaxJobsAccrue, use.Accruing), limitOrEmpty(l.MaxSubmit, use.Submitted), formatBound(l.MaxWall)),
 		"MaxTRESPJ=" + m.formatLimits(l.MaxTRES), "MaxTRESPN=" + m.formatLimits(l.MaxTRESPerNode), "MaxTRESMinsPJ=" + m.formatLimits(l.MaxTRESMins),
 		"MinPrioThresh=" + formatBound(l.MinPrio), "Comment=(null)",
@@ -79,21 +79,21 @@ func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
 
 func (m *assocMgrFormatter) qosRecord(q *accounting.QOS) []string {
 	l := &q.Limits
-	use := m.snap.Use(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: q.Name})
+	use := m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: q.Name})
 	used := m.snap.Usage("", "", "", q.Name)
-	lines := slices.Concat([]string{fmt.Sprintf("QOS=%s(%d)", q.Name, slurm.QOSNumber(q.Name)), fmt.Sprintf("UsageRaw=%d.000000", used.Raw.Whole())}, m.groupLimits(l, &use, used), []string{
+	lines := slices.Concat([]string{fmt.Sprintf("QOS=%s(%d)", q.Name, slurm.QOSID(q.Name)), fmt.Sprintf("UsageRaw=%d.000000", used.Raw.Seconds())}, m.groupLimits(l, &use, used), []string{
 		"MaxWallPJ=" + formatBound(l.MaxWall), "MaxTRESPJ=" + m.formatLimits(l.MaxTRES), "MaxTRESPN=" + m.formatLimits(l.MaxTRESPerNode), "MaxTRESMinsPJ=" + m.formatLimits(l.MaxTRESMins),
-		"MinPrioThresh=" + formatBound(l.MinPrio), "MinTRESPJ=" + m.formatLimits(q.MinTRES), "PreemptMode=" + cmp.Or(strings.TrimPrefix(strings.ToUpper(q.PreemptText()), "CLUSTER"), "OFF"),
+		"MinPrioThresh=" + formatBound(l.MinPrio), "MinTRESPJ=" + m.formatLimits(q.MinTRES), "PreemptMode=" + cmp.Or(strings.TrimPrefix(strings.ToUpper(q.PreemptModeString()), "CLUSTER"), "OFF"),
 		"Priority=" + strconv.Itoa(int(q.Priority)), "Account Limits",
 	})
 	lines = append(lines, m.perEntityLimits("PA", q, "Accounts", func(yield func(string, accounting.InUse)) {
 		for _, a := range m.registry.Accounts {
-			yield(a.Name, m.snap.Use(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name}))
+			yield(a.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name}))
 		}
 	})...)
 	return append(append(lines, "User Limits"), m.perEntityLimits("PU", q, "Users", func(yield func(string, accounting.InUse)) {
 		for _, u := range m.registry.Users {
-			yield(u.Name, m.snap.Use(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: q.Name, User: u.Name}))
+			yield(u.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: q.Name, User: u.Name}))
 		}
 	})...)
 }
@@ -107,7 +107,7 @@ func (m *assocMgrFormatter) perEntityLimits(suffix string, q *accounting.QOS, no
 	}
 	var lines []string
 	each(func(name string, use accounting.InUse) {
-		if use.Empty() {
+		if use.IsEmpty() {
 			return
 		}
 		if suffix == "PU" {
@@ -126,9 +126,9 @@ func (m *assocMgrFormatter) perEntityLimits(suffix string, q *accounting.QOS, no
 func (m *assocMgrFormatter) groupLimits(l *accounting.Limits, use *accounting.InUse, used *accounting.Usage) []string {
 	return []string{
 		fmt.Sprintf("GrpJobs=%s GrpJobsAccrue=%s", limitOrN(l.GrpJobs, use.Jobs), limitOrN(l.GrpJobsAccrue, use.Accruing)),
-		fmt.Sprintf("GrpSubmitJobs=%s GrpWall=%s(%d.%02d)", limitOrN(l.GrpSubmit, use.Submitted), cmp.Or(formatBound(l.GrpWall), "N"), used.Wall.Whole()/60, used.Wall.Whole()%60*100/60),
+		fmt.Sprintf("GrpSubmitJobs=%s GrpWall=%s(%d.%02d)", limitOrN(l.GrpSubmit, use.Submitted), cmp.Or(formatBound(l.GrpWall), "N"), used.Wall.Seconds()/60, used.Wall.Seconds()%60*100/60),
 		"GrpTRES=" + m.formatLimitsWithUsage(l.GrpTRES, use.Get),
-		"GrpTRESMins=" + m.formatLimitsWithUsage(l.GrpTRESMins, func(name string) uint64 { return used.Get(name).Whole() / 60 }),
+		"GrpTRESMins=" + m.formatLimitsWithUsage(l.GrpTRESMins, func(name string) uint64 { return used.Get(name).Seconds() / 60 }),
 		"GrpTRESRunMins=" + m.formatLimitsWithUsage(l.GrpTRESRunMins, m.remainingMinutes(use)),
 	}
 }
@@ -136,11 +136,11 @@ func (m *assocMgrFormatter) groupLimits(l *accounting.Limits, use *accounting.In
 // remainingMinutes returns a function that gives, per TRES, the TRES-minutes left until running
 // jobs reach their time limits.
 func (m *assocMgrFormatter) remainingMinutes(use *accounting.InUse) func(string) uint64 {
-	return func(name string) uint64 { return use.LeftAt(name, m.now).Whole() / 60 }
+	return func(name string) uint64 { return use.RemainingAt(name, m.now).Seconds() / 60 }
 }
 
 // formatLimitsWithUsage formats every TRES as name=limit(usage), with N for no limit.
-func (m *assocMgrFormatter) formatLimitsWithUsage(limits accounting.Amounts, held func(string) uint64) string {
+func (m *assocMgrFormatter) formatLimitsWithUsage(limits accounting.TRESList, held func(string) uint64) string {
 	out := make([]string, len(m.names))
 	for i, name := range m.names {
 		limit := "N"
@@ -153,7 +153,7 @@ func (m *assocMgrFormatter) formatLimitsWithUsage(limits accounting.Amounts, hel
 }
 
 // formatLimits formats the TRES that have a limit.
-func (m *assocMgrFormatter) formatLimits(limits accounting.Amounts) string {
+func (m *assocMgrFormatter) formatLimits(limits accounting.TRESList) string {
 	var out []string
 	for _, name := range m.names {
 		if n, ok := limits.Get(name); ok {
@@ -168,20 +168,20 @@ func (m *assocMgrFormatter) formatLimits(limits accounting.Amounts) string {
 func (m *assocMgrFormatter) inUse(a *accounting.Association) accounting.InUse {
 	switch {
 	case a.User == "":
-		return m.registry.SumOf(m.snap, a.Account)
+		return m.registry.SubtreeInUse(m.snap, a.Account)
 	case a.Partition != "":
-		return m.snap.Use(accounting.UsageKey{Kind: accounting.HeldByPart, Account: a.Account, User: a.User, Partition: a.Partition})
+		return m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByPartition, Account: a.Account, User: a.User, Partition: a.Partition})
 	}
-	return m.snap.Use(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
+	return m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User})
 }
 
 // levelShares returns the total shares of an association and its siblings.
 func (m *assocMgrFormatter) levelShares(a *accounting.Association) (sum uint32) {
-	above := m.registry.Above(a)
+	above := m.registry.ParentAssoc(a)
 	if above == nil {
 		return 1
 	}
-	for _, b := range m.registry.Below(above.Account) {
+	for _, b := range m.registry.Children(above.Account) {
 		if b.Shares != accounting.SharesOfParent {
 			sum += b.Shares
 		}
@@ -199,7 +199,7 @@ func lineage(registry *accounting.Registry, a *accounting.Association) string {
 		}
 		a = registry.Assoc(a.Account, "", "")
 	}
-	for ; a != nil && a.Account != accounting.RootAccount; a = registry.Above(a) {
+	for ; a != nil && a.Account != accounting.RootAccount; a = registry.ParentAssoc(a) {
 		path = a.Account + "/" + path
 	}
 	return "/" + path
@@ -207,7 +207,7 @@ func lineage(registry *accounting.Registry, a *accounting.Association) string {
 
 func (m *assocMgrFormatter) defaultAccount(user string) string {
 	if u := m.registry.User(user); u != nil {
-		return u.Default
+		return u.DefaultAccount
 	}
 	return ""
 }

@@ -24,14 +24,14 @@ func listAudits(ctx context.Context, core service.Core, r *service.Request) erro
 		return err
 	}
 	snap := core.Snapshot()
-	if !r.Operates(snap) {
+	if !r.IsOperator(snap) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
 	}
 	r.Index = snap.Index()
 	out := api.AuditList{Zone: snap.Cluster().TimeZone}
 	var sendErr error
 	flush := func() {
-		sendErr = r.Answer(&out)
+		sendErr = r.Reply(&out)
 		out.Records = out.Records[:0]
 	}
 	err := core.Ledger().Audits(ctx, q.From, q.To, func(a *accounting.Audit) bool {
@@ -62,12 +62,12 @@ func auditMatches(q *api.AuditQuery, a *accounting.Audit) bool {
 		return false
 	}
 	in := func(kind accounting.AuditKind, is func(string) bool) bool {
-		return a.Left > 0 || slices.ContainsFunc(a.Parts, func(p accounting.AuditPart) bool {
+		return a.Omitted > 0 || slices.ContainsFunc(a.Parts, func(p accounting.AuditPart) bool {
 			if p.Kind != kind {
 				return false
 			}
 			names, err := hostlist.Expand(p.Objects)
-			return p.Cut || err != nil || slices.ContainsFunc(names, is)
+			return p.Truncated || err != nil || slices.ContainsFunc(names, is)
 		})
 	}
 	if q.Node != "" && !in(accounting.AuditNode, func(s string) bool { return s == q.Node }) {
@@ -77,9 +77,9 @@ func auditMatches(q *api.AuditQuery, a *accounting.Audit) bool {
 }
 
 func auditRecord(a *accounting.Audit) api.AuditRecord {
-	out := api.AuditRecord{At: a.At, UID: a.UID, User: a.User, Host: a.Host, Asked: a.Asked, Left: a.Left}
+	out := api.AuditRecord{At: a.At, UID: a.UID, User: a.User, Host: a.Host, Request: a.Request, Omitted: a.Omitted}
 	for _, p := range a.Parts {
-		part := api.AuditPart{Kind: p.Kind.String(), Objects: p.Objects, Count: p.Count, Cut: p.Cut, Left: p.Left}
+		part := api.AuditPart{Kind: p.Kind.String(), Objects: p.Objects, Count: p.Count, Truncated: p.Truncated, Omitted: p.Omitted}
 		for _, c := range p.Changes {
 			part.Changes = append(part.Changes, api.AuditChange(c))
 		}

@@ -19,7 +19,7 @@ func TestAuditList(t *testing.T) {
 		c.index++
 		c.now += 1000
 		e := state.NewEnvelope(cmd, state.Actor{UID: uid, User: user, Host: "login"}, state.RequestID{})
-		e.Asked = commandLine
+		e.AuditText = commandLine
 		if _, err := c.m.Apply(c.index, &state.Entry{Now: c.now, Commands: []state.Envelope{e}}); err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +27,7 @@ func TestAuditList(t *testing.T) {
 	weight := uint32(9)
 	priority := uint32(3)
 	begin := c.now
-	applyAs(0, "root", "weight", &state.NodeAdmin{Names: []string{"n1", "n2"}, Weight: &weight})
+	applyAs(0, "root", "weight", &state.UpdateNodes{Names: []string{"n1", "n2"}, Weight: &weight})
 	applyAs(1001, "oper", "priority", &state.Update{Target: state.Target{Job: id}, Priority: &priority})
 	list := func(q api.AuditQuery) string {
 		t.Helper()
@@ -37,7 +37,7 @@ func TestAuditList(t *testing.T) {
 		}
 		var out []string
 		for _, a := range reply.Records {
-			out = append(out, fmt.Sprintf("%s@%s %s %s %s", a.User, a.Host, a.Asked, a.Parts[0].Objects, a.Parts[0].Changes[0].After))
+			out = append(out, fmt.Sprintf("%s@%s %s %s %s", a.User, a.Host, a.Request, a.Parts[0].Objects, a.Parts[0].Changes[0].After))
 		}
 		return strings.Join(out, "; ")
 	}

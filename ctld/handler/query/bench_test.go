@@ -40,7 +40,7 @@ func BenchmarkSqueue10000(b *testing.B) {
 			for b.Loop() {
 				if name == "json" {
 					w := dataparser.NewWriter(io.Discard, false)
-					err := dataparser.Jobs(w, len(chunks), func(i int) (*api.JobList, error) {
+					err := dataparser.WriteJobs(w, len(chunks), func(i int) (*api.JobList, error) {
 						list := &api.JobList{}
 						list.Grow(1, fields)
 						return list, wire.Decode(chunks[i], list)
@@ -57,8 +57,8 @@ func BenchmarkSqueue10000(b *testing.B) {
 						b.Fatal(err)
 					}
 				}
-				table := format.Letters("%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", format.JobFields())
-				order, _ := format.JobOrder("")
+				table := format.ParseLetterFormat("%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R", format.JobFields())
+				order, _ := format.ParseJobOrder("")
 				x := &format.Context{Now: list.Now, Times: times}
 				jobs := make([]*api.JobRecord, len(list.Jobs))
 				for i := range list.Jobs {
@@ -122,9 +122,9 @@ func BenchmarkAssociations(b *testing.B) {
 		if n%4 == 0 {
 			account(group, faculty)
 		}
-		list = append(list, accounting.Change{User: &accounting.User{Name: user, Default: group}}, accounting.Change{Assoc: &accounting.Association{Account: group, User: user, Shares: 1}})
+		list = append(list, accounting.Change{User: &accounting.User{Name: user, DefaultAccount: group}}, accounting.Change{Assoc: &accounting.Association{Account: group, User: user, Shares: 1}})
 	}
-	c.mustApply(b, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
+	c.mustApply(b, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: list})
 	for _, entity := range []string{"assoc", "share", "dump"} {
 		b.Run(entity, func(b *testing.B) {
 			for b.Loop() {

@@ -23,10 +23,10 @@ func ping(_ context.Context, core service.Core, r *service.Request) error {
 	reply := api.PingReply{Cluster: snap.Cluster().Name}
 	for _, c := range core.Controllers() {
 		reply.Controllers = append(reply.Controllers, api.ControllerRecord{
-			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Votes: c.Votes, Index: c.Index,
+			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Voter: c.Voter, Index: c.Index,
 		})
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // listPartitions serves scontrol show partition and topology.
@@ -40,8 +40,8 @@ func listPartitions(_ context.Context, core service.Core, r *service.Request) er
 	if isPrivate(snap, r, "partitions") {
 		return errPrivate()
 	}
-	if q.Network {
-		return r.Answer(&api.PartitionList{Cluster: snap.Cluster().Name, Network: topologyUnits(snap.Cluster().Topologies)})
+	if q.Topology {
+		return r.Reply(&api.PartitionList{Cluster: snap.Cluster().Name, Topology: topologyUnits(snap.Cluster().Topologies)})
 	}
 	n := newNodeView(core, snap)
 	list := api.PartitionList{Cluster: snap.Cluster().Name}
@@ -50,12 +50,12 @@ func listPartitions(_ context.Context, core service.Core, r *service.Request) er
 			list.Partitions = append(list.Partitions, n.partitionRecord(p, false))
 		}
 	}
-	return r.Answer(&list)
+	return r.Reply(&list)
 }
 
 // topologyUnits lists the switches and blocks of the given topologies.
-func topologyUnits(topologies []*partition.Topology) []api.NetworkUnit {
-	var out []api.NetworkUnit
+func topologyUnits(topologies []*partition.Topology) []api.TopologyUnit {
+	var out []api.TopologyUnit
 	for _, t := range topologies {
 		for _, u := range t.Units() {
 			if u.Level > 0 { // a leaf's list is shared with the state and keeps the file's order
@@ -65,9 +65,9 @@ func topologyUnits(topologies []*partition.Topology) []api.NetworkUnit {
 			if len(t.Sizes) > 0 {
 				size = t.Sizes[u.Level]
 			}
-			out = append(out, api.NetworkUnit{
+			out = append(out, api.TopologyUnit{
 				Topology: t.Name, Name: u.Name, Block: t.Block, Level: uint32(u.Level),
-				Nodes: hostlist.Compress(u.Nodes), Switches: hostlist.Compress(u.Below), Size: size,
+				Nodes: hostlist.Compress(u.Nodes), Switches: hostlist.Compress(u.Children), Size: size,
 			})
 		}
 	}
@@ -84,7 +84,7 @@ func reservedCoreIDs(snap *state.Snapshot, res *partition.Reservation, id job.No
 			break
 		}
 		at := slices.Index(other.Nodes, id)
-		if at >= 0 && at < len(other.Cores) && other.Covers(res.Start, res.End) {
+		if at >= 0 && at < len(other.Cores) && other.Overlaps(res.Start, res.End) {
 			first += other.Cores[at]
 		}
 	}
@@ -102,7 +102,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 	list := api.ReservationList{Now: core.Now(), Cluster: snap.Cluster().Name}
 	private := isPrivate(snap, r, "reservations")
 	for res := range snap.Reservations() {
-		if private && !service.MayUseReservation(snap, r, res.Name) {
+		if private && !service.CanUseReservation(snap, r, res.Name) {
 			continue
 		}
 		if len(q.Names) > 0 && !slices.Contains(q.Names, res.Name) {
@@ -117,7 +117,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 		for i, id := range res.Nodes {
 			if n := snap.Node(id); n != nil {
 				names = append(names, n.Name)
-				for _, g := range res.GresOf(id) {
+				for _, g := range res.GRESOn(id) {
 					rec.Gres = addItem(rec.Gres, g.Name, g.Count)
 				}
 				if i < len(res.Cores) {
@@ -137,7 +137,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 		}
 		list.Reservations = append(list.Reservations, rec)
 	}
-	return r.Answer(&list)
+	return r.Reply(&list)
 }
 
 // reservedLicenses returns how many licenses with the given name active reservations hold.
@@ -169,7 +169,7 @@ func listLicenses(_ context.Context, core service.Core, r *service.Request) erro
 		}
 	}
 	slices.SortFunc(list.Licenses, func(a, b api.LicenseRecord) int { return strings.Compare(a.Name, b.Name) })
-	return r.Answer(&list)
+	return r.Reply(&list)
 }
 
 // getScript returns a job's batch script or environment to its owner or an operator.
@@ -184,7 +184,7 @@ func getScript(ctx context.Context, core service.Core, r *service.Request) error
 	if err != nil {
 		return err
 	}
-	if r.Caller.UID != j.Owner.UID && !r.Operates(snap) {
+	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
 		return api.Errorf(api.ErrDenied, "Invalid user id")
 	}
 	hash := j.Request.Batch.Script
@@ -198,7 +198,7 @@ func getScript(ctx context.Context, core service.Core, r *service.Request) error
 	if err != nil {
 		return api.Errorf(api.ErrNotFound, "job %d: the batch script is no longer stored", j.ID)
 	}
-	return r.Answer(&api.ScriptReply{ID: j.ID, Data: data})
+	return r.Reply(&api.ScriptReply{ID: j.ID, Data: data})
 }
 
 // findScriptJob looks up a job in the snapshot or, if it has been purged, in the ledger.
@@ -235,10 +235,10 @@ func getStats(_ context.Context, core service.Core, r *service.Request) error {
 			QueueLen: c.QueueLen, LastDepth: c.LastDepth, DepthSum: c.DepthSum,
 		},
 	}
-	for range snap.Waiting() {
+	for range snap.PendingJobs() {
 		reply.Jobs.Pending++
 	}
-	for range snap.Holding() {
+	for range snap.AllocatedJobs() {
 		reply.Jobs.Running++
 	}
 	for name, n := range c.Calls {
@@ -259,5 +259,5 @@ func getStats(_ context.Context, core service.Core, r *service.Request) error {
 		}
 		return strings.Compare(a.Method, b.Method)
 	})
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }

@@ -34,7 +34,7 @@ func showConfig(_ context.Context, core service.Core, r *service.Request) error 
 	if r.Caller.UID == 0 {
 		reply.Source = c.Source
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // configPairs returns the configuration as Slurm parameters, sorted by name.
@@ -47,13 +47,13 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(c), ",")},
 		{Key: "AccountingStorageType", Value: "accounting_storage/muster"},
 		{Key: "AcctGatherNodeFreq", Value: "0 sec"},
-		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStart)},
+		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStartTimeout)},
 		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
 		{Key: "ClusterName", Value: c.Name},
 		memorySetting("DefMem", p.DefMemory),
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
 		{Key: "Epilog", Value: orDefault(c.Programs.Epilog, "(null)")},
-		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.Damp)))},
+		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
 		{Key: "FirstJobId", Value: "1"},
 		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
 		{Key: "InactiveLimit", Value: "0 sec"},
@@ -63,7 +63,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TaskPlugin", Value: "task/cgroup,task/affinity"},
 		{Key: "TmpFS", Value: "/tmp"},
 		{Key: "TrackWCKey", Value: yesIf(slices.Contains(p.Enforce, "wckeys"))},
-		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.Sampling))},
+		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.SampleInterval))},
 		{Key: "JobCompType", Value: jobCompType(p)},
 		{Key: "JobFileAppend", Value: "0"},
 		{Key: "JobRequeue", Value: oneIf(p.Requeue)},
@@ -77,8 +77,8 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MinJobAge", Value: formatSeconds(t.MinJobAge)},
 		{Key: "MpiDefault", Value: orDefault(c.Programs.MPI, "(null)")},
 		{Key: "MpiParams", Value: mpiParams(&c.Programs)},
-		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTime)},
-		{Key: "PreemptExemptTime", Value: string(slurm.AppendSpan(nil, int64(p.Preempt.Exempt)))},
+		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTimeLimit)},
+		{Key: "PreemptExemptTime", Value: string(slurm.AppendDuration(nil, int64(p.Preempt.ExemptTime)))},
 		{Key: "PreemptMode", Value: preemptMode(p)},
 		{Key: "PreemptType", Value: preemptType(p)},
 		{Key: "PriorityCalcPeriod", Value: formatSpan(p.Priority.CalcPeriod)},
@@ -97,11 +97,11 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "PriorityWeightTRES", Value: cmp.Or(formatTRESWeights(p.Priority.TRES), "(null)")},
 		{Key: "PrivateData", Value: orNone(p.PrivateData)},
 		{Key: "Prolog", Value: orDefault(c.Programs.Prolog, "(null)")},
-		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Time))},
+		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Timeout))},
 		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},
 		{Key: "PropagateResourceLimitsExcept", Value: orDefault(strings.Join(p.PropagateExcept, ","), "(null)")},
 		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
-		{Key: "ResumeTimeout", Value: formatSeconds(t.Reboot)},
+		{Key: "ResumeTimeout", Value: formatSeconds(t.RebootTimeout)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
 		{Key: "SchedulerParameters", Value: "(null)"},
@@ -117,7 +117,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TopologyPlugin", Value: topologyPlugin(c)},
 		{Key: "UsePam", Value: "no"},
 		{Key: "WaitTime", Value: "0 sec"},
-		{Key: "SlurmctldDebug", Value: slurm.LogWord(int32(core.LogLevel()))},
+		{Key: "SlurmctldDebug", Value: slurm.LogLevelName(int32(core.LogLevel()))},
 		{Key: "SlurmUser", Value: processUser()},
 		{Key: "SlurmdUser", Value: "root(0)"},
 		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
@@ -162,7 +162,7 @@ func yesIf(b bool) string {
 }
 
 // formatSpan formats seconds as a Slurm time span.
-func formatSpan(s uint32) string { return string(slurm.AppendSpan(nil, int64(s))) }
+func formatSpan(s uint32) string { return string(slurm.AppendDuration(nil, int64(s))) }
 
 // jobCompType returns the JobCompType that corresponds to the job completion settings.
 func jobCompType(p *partition.Policy) string {
@@ -177,7 +177,7 @@ func jobCompType(p *partition.Policy) string {
 
 // topologyPlugin returns the TopologyPlugin that corresponds to the default topology.
 func topologyPlugin(c *partition.Cluster) string {
-	switch t := c.Network(); {
+	switch t := c.MainTopology(); {
 	case t == nil:
 		return "topology/flat"
 	case t.Block:
@@ -204,10 +204,10 @@ func gresTypes(c *partition.Cluster) []string {
 		}
 	}
 	for i := range c.Nodes {
-		for k := range c.Nodes[i].Gres.Devices {
-			add(c.Nodes[i].Gres.Devices[k].Name)
+		for k := range c.Nodes[i].GRES.Devices {
+			add(c.Nodes[i].GRES.Devices[k].Name)
 		}
-		for _, g := range c.Nodes[i].Gres.Counts {
+		for _, g := range c.Nodes[i].GRES.Counts {
 			add(g.Name)
 		}
 	}
@@ -254,7 +254,7 @@ func priorityFlags(p *partition.Priority) string {
 	switch p.Billing {
 	case partition.BillMax:
 		out = append(out, "MAX_TRES")
-	case partition.BillMaxAndGres:
+	case partition.BillMaxAndGRES:
 		out = append(out, "MAX_TRES_GRES")
 	}
 	return strings.Join(out, ",")

@@ -14,23 +14,23 @@ import (
 // listConfigHistory handles config.history, which lists the stored configurations. Only
 // administrators may fetch the text of one.
 func listConfigHistory(_ context.Context, core service.Core, r *service.Request) error {
-	var q api.ConfigsRequest
+	var q api.ConfigHistoryRequest
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	reply := api.ConfigsReply{Zone: snap.Cluster().TimeZone}
+	reply := api.ConfigHistoryReply{Zone: snap.Cluster().TimeZone}
 	found := q.Serial == 0
 	for _, c := range snap.Configurations() {
 		reply.Configs = append(reply.Configs, api.ConfigRecord{Serial: c.Serial, At: c.At, By: cmp.Or(c.By.User, c.By.Host),
-			Host: c.By.Host, Undo: c.Undo, Forced: c.Forced})
+			Host: c.By.Host, RollbackTo: c.RollbackTo, Forced: c.Forced})
 		if c.Serial == q.Serial {
 			found = true
 			reply.Source = c.Source
 		}
 	}
-	if q.Serial != 0 && !r.Administers(snap) {
+	if q.Serial != 0 && !r.IsAdministrator(snap) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser}
 	}
 	if !found {
@@ -38,10 +38,10 @@ func listConfigHistory(_ context.Context, core service.Core, r *service.Request)
 	}
 	var stale []string
 	for n := range snap.Nodes() {
-		if n.Admin&partition.NodeConfigStale != 0 {
+		if n.Flags&partition.NodeConfigStale != 0 {
 			stale = append(stale, n.Name)
 		}
 	}
-	reply.Behind = hostlist.Compress(stale)
-	return r.Answer(&reply)
+	reply.StaleNodes = hostlist.Compress(stale)
+	return r.Reply(&reply)
 }

@@ -52,7 +52,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
 		{Key: "MessageTimeout", Value: formatSeconds(uint32(api.ReadTimeout / time.Second))},
 		{Key: "MULTIPLE_SLURMD", Value: "yes"},
-		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJob().String()},
+		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJobID().String()},
 		{Key: "PropagatePrioProcess", Value: "0"},
 		{Key: "ScronParameters", Value: "enable"},
 		{Key: "SlurmdDebug", Value: "info"},
@@ -82,7 +82,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 // submitPlugin returns JobSubmitPlugins: the language of the job submit script, like Slurm's
 // "lua".
 func submitPlugin(c *partition.Cluster) string {
-	if c.JobSubmit.Text == "" {
+	if c.JobSubmit.Source == "" {
 		return "(null)"
 	}
 	return "starlark"

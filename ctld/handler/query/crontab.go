@@ -15,5 +15,5 @@ func getCrontab(_ context.Context, core service.Core, r *service.Request) error 
 	if t := snap.Crontab(r.Caller.UID); t != nil {
 		reply.Text = t.Text
 	}
-	return r.Answer(reply)
+	return r.Reply(reply)
 }

@@ -54,7 +54,7 @@ func toSet(list []string) map[string]bool {
 func (f *filter) match(j *job.Job) bool {
 	q := f.q
 	switch {
-	case !f.visibility.canSeeJob(j), j.Forgotten() && !f.includeHidden:
+	case !f.visibility.canSeeJob(j), j.IsUnlistedTask() && !f.includeHidden:
 		return false
 	case len(q.Users) > 0 && (f.uids[j.Owner.UID] || f.users[j.Owner.User]) == q.NotUser:
 		return false
@@ -76,7 +76,7 @@ func (f *filter) match(j *job.Job) bool {
 
 // inState reports whether the job is in one of the requested states.
 func (f *filter) inState(j *job.Job) bool {
-	if f.q.Plain && j.Flags&job.Shown != 0 {
+	if f.q.FlagsMaskState && j.Flags&job.DisplayFlags != 0 {
 		return j.Flags&f.q.Flags != 0
 	}
 	return f.q.AnyState || f.q.States>>j.State&1 != 0 || j.Flags&f.q.Flags != 0

@@ -32,7 +32,7 @@ func newFragmentationModel(snap *state.Snapshot) *fragmentationModel {
 }
 
 func (f *fragmentationModel) requests(yield func(*job.Request) bool) {
-	for _, jobs := range []iter.Seq[*job.Job]{f.snap.Waiting(), f.snap.Holding()} {
+	for _, jobs := range []iter.Seq[*job.Job]{f.snap.PendingJobs(), f.snap.AllocatedJobs()} {
 		left := mixJobs
 		for j := range jobs {
 			if !yield(j.Request) {
@@ -47,31 +47,31 @@ func (f *fragmentationModel) requests(yield func(*job.Request) bool) {
 }
 
 // freeResources returns a node's free CPUs, memory and GPU fractions, or false if it has no GPUs.
-func (f *fragmentationModel) freeResources(n *partition.Node) (gres.Room, bool) {
+func (f *fragmentationModel) freeResources(n *partition.Node) (gres.NodeFree, bool) {
 	if f.fleet == nil {
-		return gres.Room{}, false
+		return gres.NodeFree{}, false
 	}
 	size := n.Size()
-	r := gres.Room{CPUs: int64(size.CPUs), Memory: int64(size.MemoryMB), Type: f.fleet.Type(n)}
+	r := gres.NodeFree{CPUs: int64(size.CPUs), Memory: int64(size.MemoryMB), Type: f.fleet.Type(n)}
 	use := f.snap.NodeUse(n.ID)
 	if use != nil {
 		r.CPUs -= int64(use.BusyCPUs(&size))
 		r.Memory -= int64(use.MemoryMB)
 	}
-	shards := n.Gres.Shards()
-	for i := range n.Gres.Devices {
-		d := &n.Gres.Devices[i]
-		if !d.Computes() {
+	shards := n.GRES.Shards()
+	for i := range n.GRES.Devices {
+		d := &n.GRES.Devices[i]
+		if !d.IsAccelerator() {
 			continue
 		}
-		free := int32(gres.Whole)
+		free := int32(gres.WholeDevice)
 		if use != nil {
-			for _, u := range use.Devices {
+			for _, u := range use.Gres {
 				if u.Name == d.Name && u.Index.Has(d.Index) {
 					free = 0
 				}
 				if u.Name == gres.Shard {
-					free -= int32(shards.Of(d.Index, u.Index) * gres.Whole / max(1, shards.Per))
+					free -= int32(shards.CountOnGPU(d.Index, u.Index) * gres.WholeDevice / max(1, shards.PerGPU))
 				}
 			}
 		}
@@ -90,7 +90,7 @@ func (f *fragmentationModel) forNode(n *partition.Node) (frag, free int64) {
 	for _, x := range r.Free {
 		free += int64(x)
 	}
-	return f.mix.Frag(&r), free
+	return f.mix.Fragmentation(&r), free
 }
 
 // Fragmentation returns how many of the cluster's free GPUs the next job is expected to be unable
@@ -103,5 +103,5 @@ func Fragmentation(snap *state.Snapshot) (frag, free float64) {
 		totalFrag += nodeFrag
 		totalFree += nodeFree
 	}
-	return float64(totalFrag) / gres.Whole, float64(totalFree) / gres.Whole
+	return float64(totalFrag) / gres.WholeDevice, float64(totalFree) / gres.WholeDevice
 }

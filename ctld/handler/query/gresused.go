@@ -10,7 +10,7 @@ import (
 // gresDetails describes, for each GRES kind, which of the node's devices are in use, excluding
 // completing jobs.
 func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string {
-	if len(node.Gres.Devices) == 0 {
+	if len(node.GRES.Devices) == 0 {
 		return nil
 	}
 	held := map[string]*bitset.Set{}
@@ -18,17 +18,17 @@ func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string
 		held[k.Name] = &bitset.Set{}
 	}
 	if use := n.snap.NodeUse(node.ID); use != nil {
-		for _, d := range use.Devices {
+		for _, d := range use.Gres {
 			if set := held[d.Name]; set != nil {
 				set.Union(d.Index)
 			}
 		}
 	}
-	for j := range n.snap.OnNode(node.ID) {
+	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing == 0 {
 			continue
 		}
-		for _, d := range j.Alloc.Nodes[j.Alloc.OnNode(node.ID)].Devices {
+		for _, d := range j.Alloc.Nodes[j.Alloc.ShareIndex(node.ID)].Gres {
 			if set := held[d.Name]; set != nil {
 				set.Subtract(d.Index)
 			}
@@ -36,7 +36,7 @@ func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string
 	}
 	out := make([]string, len(kinds))
 	for i, k := range kinds {
-		out[i] = node.Gres.UsedDetail(k, held)
+		out[i] = node.GRES.UsedDetail(k, held)
 	}
 	return out
 }

@@ -24,7 +24,7 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request) error 
 	v := newJobView(core, snap, q.Fields)
 	s := &jobStream{ctx: ctx, r: r, fields: q.Fields, list: api.JobList{Now: core.Now(), Cluster: v.cluster.Name, Zone: v.cluster.TimeZone}}
 	for _, name := range q.Nodes {
-		if snap.NodeNamed(name) == nil {
+		if snap.NodeByName(name) == nil {
 			return api.Errorf(api.ErrNotFound, "%s%s", api.InvalidNode, name)
 		}
 	}
@@ -49,7 +49,7 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request) error 
 // possible.
 func (v *jobView) candidates(q *api.JobQuery) func(func(*job.Job) bool) {
 	if len(q.Names) == 1 {
-		return v.snap.JobsNamed(q.Names[0])
+		return v.snap.JobsByName(q.Names[0])
 	}
 	return v.snap.Jobs()
 }
@@ -63,7 +63,7 @@ func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
 		found := v.find(&q.Jobs[i])
 		if len(found) == 1 && grouped[found[0].ID] != nil {
 			rest := *v.snap.Job(found[0].ID)
-			rest.Array.Waiting = grouped[rest.ID]
+			rest.Array.Pending = grouped[rest.ID]
 			found[0] = &rest
 		}
 		if len(found) == 0 && len(q.Jobs) == 1 && !v.isMissingPart(&q.Jobs[i]) {
@@ -91,7 +91,7 @@ func (v *jobView) groupPendingTasks(refs []api.JobRef) map[job.ID]*bitset.Set {
 		if !refs[i].HasTask || refs[i].Task == job.NoTask || len(refs) == 1 {
 			continue
 		}
-		if j := v.snap.ArrayTask(refs[i].ID, refs[i].Task); j != nil && j.IsArrayRest() {
+		if j := v.snap.ArrayTask(refs[i].ID, refs[i].Task); j != nil && j.IsArrayMeta() {
 			if grouped == nil {
 				grouped = map[job.ID]*bitset.Set{}
 			}
@@ -119,7 +119,7 @@ func (v *jobView) isMissingPart(ref *api.JobRef) bool {
 // markListed records that j is being listed and reports whether it already was. Disjoint task sets
 // of an array's pending remainder count as different jobs.
 func markListed(seen map[job.ID]*bitset.Set, j *job.Job) bool {
-	tasks := j.Array.Waiting
+	tasks := j.Array.Pending
 	if tasks == nil && j.Array.JobID != 0 {
 		tasks = bitset.Of(int(j.Array.Task))
 	} else if tasks == nil {
@@ -161,7 +161,7 @@ func (v *jobView) find(ref *api.JobRef) []*job.Job {
 		}
 		return found
 	}
-	for j := range snap.Array(ref.ID) {
+	for j := range snap.ArrayJobs(ref.ID) {
 		found = append(found, j)
 	}
 	if len(found) > 0 {
@@ -187,11 +187,11 @@ func (v *jobView) find(ref *api.JobRef) []*job.Job {
 // singleTask narrows an array's pending remainder to one task. Other records are returned
 // unchanged.
 func singleTask(j *job.Job, task uint32) *job.Job {
-	if !j.IsArrayRest() {
+	if !j.IsArrayMeta() {
 		return j
 	}
 	one := *j
-	one.Array.Waiting = nil
+	one.Array.Pending = nil
 	one.Array.Task = task
 	return &one
 }

@@ -67,8 +67,8 @@ func TestJobRecord_CPUsPerGPU(t *testing.T) {
 		if err := c.call(t, 0, api.MethodJobs, &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: id}}, Fields: api.JobResources}, &list); err != nil {
 			t.Fatal(err)
 		}
-		if r := list.Jobs[0]; r.Count.CPUs != tt.cpus || r.Asked.CPUs != tt.cpus {
-			t.Errorf("%s: %d CPUs, %d in TRES, want %d", tt.name, r.Count.CPUs, r.Asked.CPUs, tt.cpus)
+		if r := list.Jobs[0]; r.Count.CPUs != tt.cpus || r.Requested.CPUs != tt.cpus {
+			t.Errorf("%s: %d CPUs, %d in TRES, want %d", tt.name, r.Count.CPUs, r.Requested.CPUs, tt.cpus)
 		}
 	}
 }

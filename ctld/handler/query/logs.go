@@ -19,12 +19,12 @@ func getLogs(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	snap := core.Snapshot()
-	if !r.Operates(snap) {
+	if !r.IsOperator(snap) {
 		return api.Errorf(api.ErrDenied, "%s", slurm.TextDenied)
 	}
 	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
-	reply.Lines, reply.Silent = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
-	return r.Answer(reply)
+	reply.Lines, reply.Unresponsive = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
+	return r.Reply(reply)
 }
 
 // getLocalLogs returns this controller's log lines about a job at the request of another
@@ -34,5 +34,5 @@ func getLocalLogs(_ context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
-	return r.Answer(&api.LogsReply{Lines: core.OwnLogs(q.Job)})
+	return r.Reply(&api.LogsReply{Lines: core.LocalLogs(q.Job)})
 }

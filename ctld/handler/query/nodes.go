@@ -48,7 +48,7 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 			continue
 		}
 		if len(list.Nodes) == chunkNodes {
-			if err := r.Answer(&list); err != nil {
+			if err := r.Reply(&list); err != nil {
 				return err
 			}
 			list = api.NodeList{}
@@ -64,7 +64,7 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		list.Nodes = append(list.Nodes, record)
 	}
-	return r.Answer(&list)
+	return r.Reply(&list)
 }
 
 // nodeView converts the nodes and partitions of one snapshot to API records.
@@ -118,7 +118,7 @@ func (n *nodeView) inAnyPartition(node *partition.Node, names []string) bool {
 // record converts a node to its API record.
 func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	r := api.NodeRecord{
-		Name: node.Name, Shape: toNodeShape(node.Declared), Found: toNodeShape(node.Found),
+		Name: node.Name, Shape: toNodeShape(node.Declared), Reported: toNodeShape(node.Reported),
 		Features: node.Features, Active: node.Active, Partitions: n.partitions[node.ID],
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
@@ -128,7 +128,7 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
 	}
-	r.Gres = inventory(&node.Gres)
+	r.Gres = inventory(&node.GRES)
 	r.GresUsed.Details = n.gresDetails(node, r.Gres)
 	r.NodeLive, r.HasLive = n.core.Live(node.Name)
 	r.LastBusy = max(r.LastBusy, node.LastBusy)
@@ -143,18 +143,18 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 // jobs are shown as free although they cannot be allocated yet.
 func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state.NodeUse) {
 	var completing api.Resources
-	whole := use.Whole
-	for j := range n.snap.OnNode(node.ID) {
+	whole := use.WholeNode
+	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing == 0 {
 			continue
 		}
-		s := &j.Alloc.Nodes[j.Alloc.OnNode(node.ID)]
+		s := &j.Alloc.Nodes[j.Alloc.ShareIndex(node.ID)]
 		completing.CPUs += s.CPUs
 		completing.MemoryMB += s.MemoryMB
-		if s.Whole {
+		if s.WholeNode {
 			whole--
 		}
-		for _, d := range s.Devices {
+		for _, d := range s.Gres {
 			completing.Gres = addItem(completing.Gres, d.Name+":"+d.Type, d.Count)
 		}
 	}
@@ -164,7 +164,7 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 	} else if busy := use.BusyCPUs(&size); busy > completing.CPUs {
 		r.Used.CPUs = busy - completing.CPUs
 	}
-	for _, d := range use.Devices {
+	for _, d := range use.Gres {
 		count := d.Count
 		for _, l := range completing.Gres {
 			if l.Name == d.Name+":"+d.Type {
@@ -181,12 +181,12 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 // fillState derives the node state that Slurm shows from the node's jobs, promises and
 // reservations.
 func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
-	r.Flags = api.NodeFlag(node.Admin)
-	for j := range n.snap.OnNode(node.ID) {
+	r.Flags = api.NodeFlag(node.Flags)
+	for j := range n.snap.JobsOnNode(node.ID) {
 		if j.Flags&job.Completing != 0 {
 			r.Flags |= api.NodeCompleting
 		}
-		if p := n.snap.Partition(j.Alloc.Partition); p != nil && p.NodesForUser(j.Request) {
+		if p := n.snap.Partition(j.Alloc.Partition); p != nil && p.IsUserExclusive(j.Request) {
 			r.Owner = j.Owner.User
 			r.OwnerUID = j.Owner.UID
 		}
@@ -231,7 +231,7 @@ func inventory(inv *gres.Inventory) []gres.Item {
 	return append(items, inv.Counts...)
 }
 
-func toNodeShape(s partition.Shape) api.NodeShape {
+func toNodeShape(s partition.Hardware) api.NodeShape {
 	return api.NodeShape{
 		Boards: s.Boards, Sockets: s.Sockets, CoresPerSocket: s.CoresPerSocket, ThreadsPerCore: s.ThreadsPerCore,
 		CPUs: s.CPUs, MemoryMB: s.MemoryMB, TmpDiskMB: s.TmpDiskMB, CoreSpec: s.CoreSpec, MemSpecMB: s.MemSpecMB,
@@ -244,12 +244,12 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 	r := api.PartitionRecord{
 		Name: p.Name, NodeList: p.NodeList, Default: p.Default, State: partitionStateName(p.State),
 		MaxTime: p.MaxTime, DefaultTime: p.DefaultTime, MaxNodes: p.MaxNodes, MinNodes: p.MinNodes,
-		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsNode,
+		PriorityTier: p.PriorityTier, JobFactor: p.JobFactor, MaxCPUsNode: p.MaxCPUsPerNode,
 		DefMemory: api.JobMemory{Per: p.DefMemory.Per, MB: p.DefMemory.MB}, MaxMemory: api.JobMemory{Per: p.MaxMemory.Per, MB: p.MaxMemory.MB},
 		OverSubscribe: p.OverSubscribe, AllowAccounts: p.AllowAccounts, DenyAccounts: p.DenyAccounts,
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
-		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.BillingText(p.Billing),
+		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
 	}
 	list := make([]string, 0, len(p.Nodes))
 	for _, id := range p.Nodes {
@@ -261,7 +261,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		r.Total.Nodes++
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
-		for _, it := range inventory(&node.Gres) {
+		for _, it := range inventory(&node.GRES) {
 			r.Total.Gres = addItem(r.Total.Gres, it.Name, it.Count)
 		}
 	}

@@ -15,7 +15,7 @@ func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) e
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	if snap.NodeNamed(q.Node) == nil {
+	if snap.NodeByName(q.Node) == nil {
 		return api.Errorf(api.ErrNotFound, "node %s does not exist in this cluster", q.Node)
 	}
 	steps, err := core.NodeSteps(ctx, q.Node)
@@ -36,5 +36,5 @@ func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) e
 		}
 		reply.Steps = append(reply.Steps, s)
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }

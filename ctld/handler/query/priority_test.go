@@ -9,7 +9,7 @@ import (
 
 // sprio shows TRES factors rounded when weighted and as fractions when normalized.
 func TestFormatTRESPriority(t *testing.T) {
-	parts := []priority.TRESPart{{Name: "cpu", Asked: 2, Total: 3, Weight: 1_000_000}, {Name: "gres/gpu", Asked: 1, Total: 8, Weight: 2_500}}
+	parts := []priority.TRESTerm{{Name: "cpu", Requested: 2, Total: 3, Weight: 1_000_000}, {Name: "gres/gpu", Requested: 1, Total: 8, Weight: 2_500}}
 	if got, want := formatWeightedTRES(parts), "cpu=667,gres/gpu=0"; got != want {
 		t.Errorf("weighted: %s, want %s", got, want)
 	}

@@ -13,7 +13,7 @@ import (
 // isPrivate reports whether a PrivateData category, such as "jobs", is hidden from the caller
 // (slurm.conf(5)). Root and operators see everything.
 func isPrivate(snap *state.Snapshot, r *service.Request, category string) bool {
-	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.Operates(snap)
+	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.IsOperator(snap)
 }
 
 // visibility says whose jobs and usage a caller may see: everyone's, or only the caller's own and
@@ -32,12 +32,12 @@ func visibilityFor(snap *state.Snapshot, r *service.Request, category string) *v
 	}
 	v := &visibility{uid: r.Caller.UID, user: r.Caller.User}
 	registry := snap.Registry()
-	if r.Caller.Plain || len(registry.Coordinated(v.user)) == 0 {
+	if r.Caller.Unprivileged || len(registry.CoordinatedAccounts(v.user)) == 0 {
 		return v
 	}
 	v.accounts = map[string]bool{}
 	for _, a := range registry.Accounts {
-		v.accounts[a.Name] = registry.Coordinates(v.user, a.Name)
+		v.accounts[a.Name] = registry.IsCoordinator(v.user, a.Name)
 	}
 	return v
 }

@@ -17,7 +17,7 @@ import (
 func TestPrivateData(t *testing.T) {
 	c := newSharesCore(t)
 	id := c.submit(t, nil) // owned by UID 1001
-	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: "carol", Admin: accounting.Operator}},
+	c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{User: &accounting.User{Name: "carol", Admin: accounting.Operator}},
 		{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	for name, res := range map[string]partition.Reservation{
 		"all": {}, "alices": {Users: []string{"alice"}}, "bobs": {Users: []string{"bob"}}, "phys": {Accounts: []string{"phys"}}, "notphys": {Accounts: []string{"-phys"}},
@@ -26,7 +26,7 @@ func TestPrivateData(t *testing.T) {
 		res.Start = c.now + job.Time(3_600_000)
 		res.End = c.now + job.Time(7_200_000)
 		res.Nodes = []job.NodeID{1}
-		c.mustApply(t, &state.Reservation{Create: true, Value: res})
+		c.mustApply(t, &state.SetReservation{Create: true, Value: res})
 	}
 	as := func(user string, uid uint32, method string, q, reply wire.Message) string {
 		for _, m := range Methods() {
@@ -85,12 +85,12 @@ func TestPrivateData(t *testing.T) {
 
 func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
 	c := newSharesCore(t)
-	c.mustApply(t, &state.Accounting{Seen: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
+	c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for _, plain := range []bool{false, true} {
-		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Plain: plain}}
+		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Unprivileged: plain}}
 		if vis := visibilityFor(c.Snapshot(), r, "jobs").canSeeJob(&job.Job{Owner: &job.Owner{}, Account: "phys"}); vis == plain {
 			t.Errorf("from a compute node: %t, sees another's job: %t", plain, vis)
 		}

@@ -23,23 +23,23 @@ func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodPing, Handle: ping},
 		{Name: api.MethodJobs, Handle: listJobs},
-		{Name: api.MethodScript, Own: true, Handle: getScript},
-		{Name: api.MethodNodes, Live: true, Handle: listNodes},
+		{Name: api.MethodScript, OwnerOnly: true, Handle: getScript},
+		{Name: api.MethodNodes, NeedsLiveStatus: true, Handle: listNodes},
 		{Name: api.MethodPartitions, Handle: listPartitions},
 		{Name: api.MethodReservations, Handle: listReservations},
 		{Name: api.MethodLicenses, Handle: listLicenses},
-		{Name: api.MethodConfig, Live: true, Handle: showConfig},
-		{Name: api.MethodAccounting, Live: true, Handle: listAccounting},
-		{Name: api.MethodStats, Live: true, Handle: getStats},
+		{Name: api.MethodConfig, NeedsLiveStatus: true, Handle: showConfig},
+		{Name: api.MethodAccounting, NeedsLiveStatus: true, Handle: listAccounting},
+		{Name: api.MethodStats, NeedsLiveStatus: true, Handle: getStats},
 		{Name: api.MethodWhy, Handle: explainJob},
-		{Name: api.MethodConfigs, Handle: listConfigHistory},
-		{Name: api.MethodBookList, Handle: listTable},
-		{Name: api.MethodCrontab, Own: true, Handle: getCrontab},
-		{Name: api.MethodUse, Live: true, Handle: reportUsage},
-		{Name: api.MethodNodeSteps, Live: true, Handle: listNodeSteps},
-		{Name: api.MethodAudit, Site: true, Handle: listAudits},
-		{Name: api.MethodLogs, Leader: true, Site: true, Handle: getLogs},
-		{Name: api.MethodOwnLogs, Controllers: true, Handle: getLocalLogs},
+		{Name: api.MethodConfigHistory, Handle: listConfigHistory},
+		{Name: api.MethodAccountingList, Handle: listTable},
+		{Name: api.MethodCrontab, OwnerOnly: true, Handle: getCrontab},
+		{Name: api.MethodUsage, NeedsLiveStatus: true, Handle: reportUsage},
+		{Name: api.MethodNodeSteps, NeedsLiveStatus: true, Handle: listNodeSteps},
+		{Name: api.MethodAudit, ClusterWide: true, Handle: listAudits},
+		{Name: api.MethodLogs, LeaderOnly: true, ClusterWide: true, Handle: getLogs},
+		{Name: api.MethodLocalLogs, ControllersOnly: true, Handle: getLocalLogs},
 	}
 }
 
@@ -56,7 +56,7 @@ type jobStream struct {
 // next appends an empty record and returns it, sending the current chunk first if it is full. The
 // record is valid until the next call.
 func (s *jobStream) next() (*api.JobRecord, error) {
-	if len(s.list.Jobs) == api.ChunkRecords(s.fields) {
+	if len(s.list.Jobs) == api.RecordsPerChunk(s.fields) {
 		if err := s.flush(); err != nil {
 			return nil, err
 		}
@@ -103,7 +103,7 @@ func truncateStepText(steps []job.Step) []job.Step {
 	steps = slices.Clone(steps)
 	for i := range steps {
 		s := &steps[i]
-		for _, text := range []*string{&s.Name, &s.Host, &s.Line, &s.Stdin, &s.Stdout, &s.Stderr} {
+		for _, text := range []*string{&s.Name, &s.Host, &s.CommandLine, &s.Stdin, &s.Stdout, &s.Stderr} {
 			*text = (*text)[:min(len(*text), maxLen)]
 		}
 	}

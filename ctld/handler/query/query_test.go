@@ -48,7 +48,7 @@ func (c *fakeCore) Counters() service.Counters                             { ret
 func (c *fakeCore) Controllers() []service.Controller {
 	return []service.Controller{{Name: "c1", Leader: true, Up: true}}
 }
-func (c *fakeCore) Verdict(id job.ID) (v sched.Diagnosis, ok bool) {
+func (c *fakeCore) Diagnosis(id job.ID) (v sched.Diagnosis, ok bool) {
 	v, ok = c.diagnoses[id]
 	return
 }
@@ -71,11 +71,11 @@ func (c *fakeCore) Audits(_ context.Context, from, to job.Time, f func(*accounti
 
 // Jobs implements service.Ledger from the snapshot's outbox.
 func (c *fakeCore) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
-	return c.During(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
+	return c.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
 // JobsDuring implements service.Ledger.
-func (c *fakeCore) During(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
+func (c *fakeCore) JobsDuring(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for n, j := range c.m.Snapshot().OutboxJobs(0) {
 		if (from == 0 || j.Times.End >= from) && !f(n, j) {
 			return nil
@@ -85,13 +85,13 @@ func (c *fakeCore) During(_ context.Context, from, _ job.Time, _ []string, f fun
 }
 
 // JobsOnNodes implements service.Ledger.
-func (c *fakeCore) On(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
-	return c.During(ctx, from, to, nil, f)
+func (c *fakeCore) JobsOnNodes(ctx context.Context, _ []string, from, to job.Time, f func(uint64, *job.Job) bool) error {
+	return c.JobsDuring(ctx, from, to, nil, f)
 }
 
 // JobsByNumber implements service.Ledger.
-func (c *fakeCore) Numbered(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
-	return c.During(ctx, 0, 0, nil, func(n uint64, j *job.Job) bool { return !slices.Contains(numbers, n) || f(n, j) })
+func (c *fakeCore) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+	return c.JobsDuring(ctx, 0, 0, nil, func(n uint64, j *job.Job) bool { return !slices.Contains(numbers, n) || f(n, j) })
 }
 
 func (c *fakeCore) mustApply(t testing.TB, cmd state.Command) state.Result {
@@ -123,8 +123,8 @@ func newCore(t testing.TB) *fakeCore {
 	for i := range 4 {
 		cluster.Nodes = append(cluster.Nodes, partition.Node{
 			Name: fmt.Sprintf("n%d", i+1), Features: []string{"fast"}, Weight: 1,
-			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000},
-			Gres:     gres.Inventory{Devices: []gres.Device{{Name: "gpu", Index: 0}, {Name: "gpu", Index: 1}, {Name: "gpu", Index: 2}, {Name: "gpu", Index: 3}}},
+			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000},
+			GRES:     gres.Inventory{Devices: []gres.Device{{Name: "gpu", Index: 0}, {Name: "gpu", Index: 1}, {Name: "gpu", Index: 2}, {Name: "gpu", Index: 3}}},
 		})
 	}
 	c.mustApply(t, &state.Configure{Cluster: cluster})
@@ -148,7 +148,7 @@ func (c *fakeCore) submit(t *testing.T, change func(*state.NewJob)) job.ID {
 
 func (c *fakeCore) start(t *testing.T, id job.ID, task uint32, node string) {
 	t.Helper()
-	n := c.m.Snapshot().NodeNamed(node)
+	n := c.m.Snapshot().NodeByName(node)
 	use := c.m.Snapshot().NodeUse(n.ID)
 	first := 0
 	if use != nil {
@@ -163,7 +163,7 @@ func (c *fakeCore) start(t *testing.T, id job.ID, task uint32, node string) {
 func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 	t.Helper()
 	j := c.m.Snapshot().Job(id)
-	c.mustApply(t, &state.Report{Job: id, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
+	c.mustApply(t, &state.AttemptReport{Job: id, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, BootID: "b", Ended: true, Released: true, Result: job.Result{ExitCode: code}, At: c.now})
 }
 
 // call invokes an RPC as uid and decodes all chunks into reply.
@@ -202,7 +202,7 @@ func formatJobs(list *api.JobList) string {
 	var s []string
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
-		s = append(s, string(format.AppendJobID(nil, r))+":"+job.Word(r.State, r.Flags, true))
+		s = append(s, string(format.AppendJobID(nil, r))+":"+job.StateName(r.State, r.Flags, true))
 	}
 	return strings.Join(s, " ")
 }
@@ -218,7 +218,7 @@ func TestJobFilters(t *testing.T) {
 	})
 	array := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = bitset.Of(1, 2, 3, 5)
-		n.Limit = 2
+		n.Throttle = 2
 	})
 	c.start(t, a, job.NoTask, "n2")
 	c.start(t, array, 1, "n1")
@@ -263,7 +263,7 @@ func TestJobRecord(t *testing.T) {
 		n.Request.Size.MinCPUs = 6
 		n.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
 	})
-	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeNamed("n3").ID},
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeByName("n3").ID},
 		Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	r := &list.Jobs[0]
@@ -273,10 +273,10 @@ func TestJobRecord(t *testing.T) {
 	if r.Count != (api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}) || r.Times.Limit != 10 || r.Memory.MB != 100 || r.Memory.Per != job.MemoryPerCPU {
 		t.Errorf("defaults: %+v, limit %d, memory %+v", r.Count, r.Times.Limit, r.Memory)
 	}
-	if a := r.Asked; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.Gres) != 1 || a.Gres[0] != (gres.Item{Name: "gpu", Count: 1}) {
+	if a := r.Requested; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.Gres) != 1 || a.Gres[0] != (gres.Item{Name: "gpu", Count: 1}) {
 		t.Errorf("requested TRES: %+v", a)
 	}
-	if base := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0]; base.Request != nil || base.Alloc != nil || base.Asked.CPUs != 0 || base.End != nil || base.SchedNodes != "" {
+	if base := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0]; base.Request != nil || base.Alloc != nil || base.Requested.CPUs != 0 || base.End != nil || base.SchedNodes != "" {
 		t.Errorf("record has parts that were not requested: %+v", base)
 	}
 	c.start(t, id, job.NoTask, "n2")
@@ -288,7 +288,7 @@ func TestJobRecord(t *testing.T) {
 
 func TestChunks(t *testing.T) {
 	c := newCore(t)
-	for range api.ChunkRecords(0) + 5 {
+	for range api.RecordsPerChunk(0) + 5 {
 		c.submit(t, nil)
 	}
 	chunks := 0
@@ -301,7 +301,7 @@ func TestChunks(t *testing.T) {
 	if err := listJobs(t.Context(), c, r); err != nil {
 		t.Fatal(err)
 	}
-	if chunks != 2 || len(list.Jobs) != api.ChunkRecords(0)+5 {
+	if chunks != 2 || len(list.Jobs) != api.RecordsPerChunk(0)+5 {
 		t.Errorf("%d jobs in %d chunks", len(list.Jobs), chunks)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -375,7 +375,7 @@ func TestNodes(t *testing.T) {
 	id := c.submit(t, nil)
 	c.start(t, id, job.NoTask, "n2")
 	reason := "bad disk"
-	c.mustApply(t, &state.NodeAdmin{Names: []string{"n4"}, State: "DRAIN", Reason: &reason})
+	c.mustApply(t, &state.UpdateNodes{Names: []string{"n4"}, State: "DRAIN", Reason: &reason})
 	var list api.NodeList
 	if err := c.call(t, 1001, api.MethodNodes, &api.NodeQuery{}, &list); err != nil {
 		t.Fatal(err)
@@ -446,16 +446,16 @@ func (*badMessage) Code(w *wire.Coder) {
 
 // UsageRollup implements service.Ledger by summing the snapshot's outbox, running jobs and
 // reservations.
-func (c *fakeCore) Use(_ context.Context, from, to job.Time) (*rollup.Use, error) {
-	u := rollup.NewUse(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix())
+func (c *fakeCore) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Report, error) {
+	u := rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix())
 	for _, r := range c.m.Snapshot().Outbox(0) {
 		u.Add(&r, c.now.Unix())
 	}
-	for j := range c.m.Snapshot().Holding() {
+	for j := range c.m.Snapshot().AllocatedJobs() {
 		u.Add(&accounting.Record{Job: j}, c.now.Unix())
 	}
 	for v := range c.m.Snapshot().Reservations() {
-		if e := c.m.Snapshot().ReservationStretch(v, c.now); e != nil {
+		if e := c.m.Snapshot().ReservationEvent(v, c.now); e != nil {
 			u.Add(&accounting.Record{Event: e}, c.now.Unix())
 		}
 	}
@@ -470,7 +470,7 @@ func TestReason_NodesDown(t *testing.T) {
 		id := c.submit(t, func(n *state.NewJob) {
 			n.Request.Size.MinNodes = uint32(len(c.m.Snapshot().Partition(n.Request.Partitions[0]).Nodes))
 			if named != "" {
-				n.Request.Place.Nodes = []string{named}
+				n.Request.Placement.Nodes = []string{named}
 			}
 		})
 		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
@@ -496,7 +496,7 @@ func TestReason_ArrayThrottled(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = bitset.Range(0, 3)
-		n.Limit = 1
+		n.Throttle = 1
 	})
 	reason := func() (r job.Reason) {
 		list := c.jobs(t, api.JobQuery{AnyState: true})
@@ -521,21 +521,21 @@ func TestJobRecord_LastPendingTask(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = bitset.Range(0, 3)
-		n.Limit = 2
+		n.Throttle = 2
 	})
 	waiting := func() api.JobArray {
-		return c.jobs(t, api.JobQuery{States: 1 << job.Pending, Plain: true}).Jobs[0].Array
+		return c.jobs(t, api.JobQuery{States: 1 << job.Pending, FlagsMaskState: true}).Jobs[0].Array
 	}
 	c.start(t, id, 0, "n1")
-	if a := waiting(); a.Waiting != "1-2" {
+	if a := waiting(); a.Pending != "1-2" {
 		t.Errorf("two pending tasks: %+v", a)
 	}
 	c.start(t, id, 1, "n1")
-	if a := waiting(); a.Waiting != "" || a.Task != 2 {
+	if a := waiting(); a.Pending != "" || a.Task != 2 {
 		t.Errorf("one pending task: %+v", a)
 	}
 	one := c.submit(t, func(n *state.NewJob) { n.Tasks = bitset.Of(5) })
-	if a := c.jobs(t, api.JobQuery{Jobs: []api.JobRef{{ID: one}}, AnyState: true}).Jobs[0].Array; a.Waiting != "5" {
+	if a := c.jobs(t, api.JobQuery{Jobs: []api.JobRef{{ID: one}}, AnyState: true}).Jobs[0].Array; a.Pending != "5" {
 		t.Errorf("an array of one: %+v", a)
 	}
 }
@@ -547,7 +547,7 @@ func TestReason_PartitionDown(t *testing.T) {
 	id := c.submit(t, nil)
 	p := *c.m.Snapshot().Partition(c.m.Snapshot().Job(id).Request.Partitions[0])
 	p.State = partition.PartitionDown
-	c.mustApply(t, &state.Partition{Value: p})
+	c.mustApply(t, &state.SetPartition{Value: p})
 	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonJobHeldUser}}}
 	for range 2 {
 		if got := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0].Reason; got != job.ReasonPartitionDown {
@@ -565,9 +565,9 @@ func TestJobStream_SplitsLargeRecords(t *testing.T) {
 		}
 		return wire.Decode(b, &got)
 	}}}
-	steps := slices.Repeat([]job.Step{{Line: strings.Repeat("x", 4096)}}, 5000)
+	steps := slices.Repeat([]job.Step{{CommandLine: strings.Repeat("x", 4096)}}, 5000)
 	s.list.Jobs = []api.JobRecord{{Steps: steps[:2500]}, {Steps: steps[:2500]}, {Steps: steps}}
-	if err := s.close(); err != nil || len(got.Jobs) != 3 || got.Jobs[1].Steps[0].Line != steps[0].Line || len(got.Jobs[2].Steps) != len(steps) {
+	if err := s.close(); err != nil || len(got.Jobs) != 3 || got.Jobs[1].Steps[0].CommandLine != steps[0].CommandLine || len(got.Jobs[2].Steps) != len(steps) {
 		t.Errorf("got %d records, want 3 with all their steps; error %v", len(got.Jobs), err)
 	}
 }

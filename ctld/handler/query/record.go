@@ -23,7 +23,7 @@ type jobView struct {
 	fields   api.JobFields
 	now      job.Time
 	maxSizes map[string]nodeSize // by partition name; computed on first use
-	sluids   state.SLUIDs
+	sluids   state.SLUIDFinder
 }
 
 // nodeSize holds the largest CPU count and memory size among a partition's nodes.
@@ -55,7 +55,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	r.Owner = api.JobOwner{User: j.Owner.User, Group: j.Owner.Group, UID: j.Owner.UID, GID: j.Owner.GID}
 	r.Attempt = j.Attempt
 	r.SLUID = j.SLUID
-	r.Held = j.Held
+	r.Held = j.Hold
 	r.Times = j.Times
 	r.Reservation = jobReservation(j)
 	v.fillPlacement(r, j)
@@ -75,7 +75,7 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 	if v.wants(api.JobRequest) {
 		r.Request = v.displayedRequest(j.Request, p)
 		r.Preemptable = v.preemptableAt(j, p)
-		if open := j.OpenDeps(); len(open) > 0 {
+		if open := j.UnfulfilledDeps(); len(open) > 0 {
 			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.isArray)
 		}
 	}
@@ -86,7 +86,7 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 		r.Steps = v.snap.WithSteps(j).Steps
 	}
 	if v.wants(api.JobResources) {
-		r.Asked = v.requestedTRES(j, &r.Count, r.Memory, p)
+		r.Requested = v.requestedTRES(j, &r.Count, r.Memory, p)
 		if j.State != job.Pending && j.Alloc != nil {
 			r.Used = allocatedTRES(withoutLeavingNodes(j.Alloc))
 		}
@@ -102,23 +102,23 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 // displayedRequest returns a job's request as Slurm shows it. In a partition that forces
 // oversubscription, every job appears to have requested it.
 func (v *jobView) displayedRequest(q *job.Request, p *partition.Partition) *job.Request {
-	if p == nil || q.Place.Sharing == job.Oversubscribe {
+	if p == nil || q.Placement.Sharing == job.Oversubscribe {
 		return q
 	}
-	if _, forced := p.Sharers(); !forced {
+	if _, forced := p.JobsPerCore(); !forced {
 		return q
 	}
 	shown := *q
-	shown.Place.Sharing = job.Oversubscribe
+	shown.Placement.Sharing = job.Oversubscribe
 	return &shown
 }
 
 // result returns a job's result, with the latest usage sample if it is still running.
 func (v *jobView) result(j *job.Job) *job.Result {
-	if !j.State.Active() {
-		return &j.End
+	if !j.State.IsActive() {
+		return &j.Result
 	}
-	end := j.End
+	end := j.Result
 	if u, ok := v.core.Usage(j.ID); ok {
 		end.Usage = u
 	}
@@ -126,7 +126,7 @@ func (v *jobView) result(j *job.Job) *job.Result {
 }
 
 func (v *jobView) isArray(id job.ID) bool {
-	for range v.snap.Array(id) {
+	for range v.snap.ArrayJobs(id) {
 		return true
 	}
 	return false
@@ -180,17 +180,17 @@ func allocatedNodeList(a *job.Allocation) string {
 // fillArrayAndHet fills in the job's position in its array or heterogeneous job.
 func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 	if a := &j.Array; a.JobID != 0 {
-		r.Array = api.JobArray{JobID: a.JobID, Limit: a.Limit}
-		if v.fields&api.JobRequest != 0 && a.Waiting == nil {
+		r.Array = api.JobArray{JobID: a.JobID, Limit: a.Throttle}
+		if v.fields&api.JobRequest != 0 && a.Pending == nil {
 			r.Array.Bounds = a.Bounds
 		}
 		switch {
-		case a.Waiting == nil:
+		case a.Pending == nil:
 			r.Array.Task = a.Task
 		case v.isLastPendingTask(j):
-			r.Array.Task = uint32(a.Waiting.Max())
+			r.Array.Task = uint32(a.Pending.Max())
 		default:
-			r.Array.Waiting = slurm.FormatTasks(a.Waiting)
+			r.Array.Pending = slurm.FormatTasks(a.Pending)
 		}
 	}
 	if h := &j.Het; h.Leader != 0 {
@@ -204,13 +204,13 @@ func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 // isLastPendingTask reports whether j holds the only task left after other tasks of its array were
 // started or updated. Slurm shows that task by its index rather than as a one-element list.
 func (v *jobView) isLastPendingTask(j *job.Job) bool {
-	if j.State != job.Pending || j.Array.Waiting.Len() != 1 {
+	if j.State != job.Pending || j.Array.Pending.Len() != 1 {
 		return false
 	}
-	if use := v.snap.ArrayUse(j.Array.JobID); use.Waiting > 1 || use.Active+use.Good > 0 {
+	if use := v.snap.ArrayCounts(j.Array.JobID); use.Pending > 1 || use.Active+use.Completed > 0 {
 		return true
 	}
-	for other := range v.snap.Array(j.Array.JobID) {
+	for other := range v.snap.ArrayJobs(j.Array.JobID) {
 		if other.ID != j.ID && (other.State != job.Cancelled || other.Times.Start != 0) { // tasks canceled before starting do not count
 			return true
 		}
@@ -222,26 +222,26 @@ func (v *jobView) isLastPendingTask(j *job.Job) bool {
 func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
 	r.Reason = j.Reason
 	if j.State != job.Pending {
-		r.Waited = lastPendingReason(j)
-		if j.Reason == job.ReasonRaisedSignal && j.End.Signal != 0 {
-			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.End.Signal)) + "(" + signalText(j.End.Signal) + ")"
+		r.LastPendingReason = lastPendingReason(j)
+		if j.Reason == job.ReasonRaisedSignal && j.Result.Signal != 0 {
+			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.Result.Signal)) + "(" + signalText(j.Result.Signal) + ")"
 		}
 		return
 	}
 	switch {
-	case j.Held.Is() && j.Reason == job.ReasonReservationDeleted:
+	case j.Hold.IsHeld() && j.Reason == job.ReasonReservationDeleted:
 		r.Detail = j.Detail
 		return
-	case j.Held == job.HeldByUser:
+	case j.Hold == job.HeldByUser:
 		// Detail may be, for example, "job requeued in held state".
 		r.Reason = job.ReasonJobHeldUser
 		r.Detail = j.Detail
 		return
-	case j.Held == job.HeldByAdmin:
+	case j.Hold == job.HeldByAdmin:
 		r.Reason = job.ReasonJobHeldAdmin
 		return
 	}
-	diagnosis, ok := v.core.Verdict(cmp.Or(j.Het.Leader, j.ID)) // components share the leader's diagnosis
+	diagnosis, ok := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID)) // components share the leader's diagnosis
 	if ok && len(diagnosis.Reasons) > 0 {
 		was := diagnosis.Reasons[0].Reason
 		ok = was != job.ReasonJobHeldUser && was != job.ReasonJobHeldAdmin // a hold reason is stale: the job has since been released
@@ -266,10 +266,10 @@ func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
 // lastPendingReason returns the last pending reason of a job that started. As in Slurm, none is
 // kept for other jobs.
 func lastPendingReason(j *job.Job) job.Reason {
-	if j.Waits == nil {
+	if j.WaitTimes == nil {
 		return job.ReasonNone
 	}
-	return j.Waits.Last
+	return j.WaitTimes.LastReason
 }
 
 // fallbackReason returns the pending reason of a job that no full scheduling cycle has diagnosed
@@ -281,11 +281,11 @@ func (v *jobView) fallbackReason(j *job.Job) job.Reason {
 	reason := job.ReasonNone
 	for _, name := range j.Request.Partitions {
 		p := v.snap.Partition(name)
-		if p == nil || p.Holds() == job.ReasonNone {
+		if p == nil || p.StateReason() == job.ReasonNone {
 			return job.ReasonNone
 		}
 		if reason == job.ReasonNone {
-			reason = p.Holds()
+			reason = p.StateReason()
 		}
 	}
 	return reason
@@ -293,7 +293,7 @@ func (v *jobView) fallbackReason(j *job.Job) job.Reason {
 
 // isThrottled reports whether an array has reached its limit on running tasks.
 func (v *jobView) isThrottled(j *job.Job) bool {
-	return j.IsArrayRest() && j.Array.Limit > 0 && v.snap.ArrayUse(j.Array.JobID).Active >= j.Array.Limit
+	return j.IsArrayMeta() && j.Array.Throttle > 0 && v.snap.ArrayCounts(j.Array.JobID).Active >= j.Array.Throttle
 }
 
 // fillEarliestStart delays a pending job's planned start to its begin time or the start of its
@@ -343,7 +343,7 @@ func (v *jobView) maxDefaultLimit(q *job.Request) (limit job.Minutes) {
 // timeLimit returns the job's time limit, falling back to its partition's defaults.
 func (v *jobView) timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 	switch {
-	case j.Request.Timing.NoTime:
+	case j.Request.Timing.ZeroLimit:
 		return 0
 	case j.Times.Limit != 0, j.Times.LimitEnd != 0:
 		return j.Times.Limit // 0 if the limit was set to zero while it ran

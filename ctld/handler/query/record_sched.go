@@ -14,7 +14,7 @@ import (
 // expires.
 func fillPreemption(r *api.JobRecord, j *job.Job) {
 	switch c := j.Cancel; {
-	case c != nil && c.To == job.Preempted:
+	case c != nil && c.FinalState == job.Preempted:
 		r.Preempted = c.At
 		if end := c.At + job.Time(c.Grace)*1000; r.Times.LimitEnd == 0 || end < r.Times.LimitEnd {
 			r.Times.LimitEnd = end
@@ -62,7 +62,7 @@ func (v *jobView) plannedNodes(j *job.Job, all []job.NodeID) []job.NodeID {
 		return all
 	}
 	var own []job.NodeID
-	if p := v.snap.PromiseOf(j.ID); p != nil {
+	if p := v.snap.PromiseFor(j.ID); p != nil {
 		for i := range p.Nodes {
 			own = append(own, p.Nodes[i].Node)
 		}

@@ -33,12 +33,12 @@ func TestJobRecord_PreemptionTimes(t *testing.T) {
 	c.reconfigure(t, func(x *partition.Cluster) {
 		x.Policy.Preempt.Type = partition.PreemptByTier
 		x.Policy.Preempt.Mode = partition.PreemptCancel
-		x.Policy.Preempt.Exempt = 1
+		x.Policy.Preempt.ExemptTime = 1
 	})
 	if r := record(); r.Preemptable != start+1000 || r.Preempted != 0 {
 		t.Errorf("started at %d, preemptable at %d, preempted at %d", start, r.Preemptable, r.Preempted)
 	}
-	c.mustApply(t, &state.End{Targets: []state.Target{{Job: id}}, To: job.Preempted, Grace: 30})
+	c.mustApply(t, &state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Preempted, Grace: 30})
 	if r := record(); r.Preempted != c.now || format.EndTime(r) != c.now+30_000 {
 		t.Errorf("at %d: preempted at %d, ends at %d", c.now, r.Preempted, format.EndTime(r))
 	}
@@ -52,10 +52,10 @@ func TestJobRecord_RanksPerPartition(t *testing.T) {
 		n.Priority = 0
 	})
 	c.submit(t, func(n *state.NewJob) { n.Priority = 950 })
-	c.mustApply(t, &state.Reprioritize{List: []state.Priority{{Job: 1, Priority: 900, Offsets: []uint32{800, 0}}}})
+	c.mustApply(t, &state.Reprioritize{List: []state.JobPriority{{Job: 1, Priority: 900, Offsets: []uint32{800, 0}}}})
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobRanked})
 	rows := format.SplitPartitions([]*api.JobRecord{&list.Jobs[0], &list.Jobs[1]}, nil)
-	order, err := format.JobOrder("-p")
+	order, err := format.ParseJobOrder("-p")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,11 +73,11 @@ func TestJobRecord_HetPlannedNodes(t *testing.T) {
 	c := newCore(t)
 	part := state.NewJob{Owner: job.Owner{UID: 1001, User: "alice"}, Request: job.Request{Partitions: []string{"debug"}, Batch: job.Batch{Script: job.Hash{1}}}}
 	ids := c.mustApply(t, &state.Submit{Jobs: []state.NewJob{part, part}}).Jobs
-	nodes := []job.NodeID{c.m.Snapshot().NodeNamed("n2").ID, c.m.Snapshot().NodeNamed("n3").ID}
+	nodes := []job.NodeID{c.m.Snapshot().NodeByName("n2").ID, c.m.Snapshot().NodeByName("n3").ID}
 	start := c.now + 600_000
 	c.diagnoses[ids[0]] = sched.Diagnosis{Job: ids[0], Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}, Planned: start, Nodes: nodes}
 	for i, id := range ids {
-		c.mustApply(t, &state.Promise{Set: []state.Planned{{Job: id, Task: job.NoTask, Start: start, Partition: "debug", Nodes: []state.PlannedShare{{Node: nodes[i]}}}}})
+		c.mustApply(t, &state.UpdatePromises{Set: []state.PromisedStart{{Job: id, Task: job.NoTask, Start: start, Partition: "debug", Nodes: []state.PromisedShare{{Node: nodes[i]}}}}})
 	}
 	if list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs; list[0].SchedNodes != "n2" || list[1].SchedNodes != "n3" {
 		t.Errorf("got planned nodes %q and %q, want n2 and n3", list[0].SchedNodes, list[1].SchedNodes)
@@ -87,7 +87,7 @@ func TestJobRecord_HetPlannedNodes(t *testing.T) {
 func TestJobRecord_StartsWithReservation(t *testing.T) {
 	c := newCore(t)
 	start := c.now + 3600_000
-	c.mustApply(t, &state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
+	c.mustApply(t, &state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
 	id := c.submit(t, func(n *state.NewJob) { n.Request.Reservation = "r" })
 	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReservation}}}
 	if got := format.StartTime(&c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]); got != start {

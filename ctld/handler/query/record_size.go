@@ -40,7 +40,7 @@ const textNodesDown = "Nodes required for job are DOWN, DRAINED or reserved for 
 // the missing ones, given as a hostlist.
 func (v *jobView) lacksNodes(j *job.Job, missing string) bool {
 	q := j.Request
-	if len(q.Place.Nodes) > 0 || len(q.Partitions) == 0 {
+	if len(q.Placement.Nodes) > 0 || len(q.Partitions) == 0 {
 		return false
 	}
 	p := v.snap.Partition(q.Partitions[0])
@@ -94,7 +94,7 @@ func (v *jobView) maxNodeSize(p *partition.Partition) nodeSize {
 		return s
 	}
 	var s nodeSize
-	for _, k := range v.snap.Kinds(p) {
+	for _, k := range v.snap.NodeKinds(p) {
 		s.cpus = max(s.cpus, k.Host.Node.Declared.CPUs)
 		s.memoryMB = max(s.memoryMB, k.Host.Node.Declared.MemoryMB)
 	}
@@ -126,8 +126,8 @@ func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 		c.CPUs = max(s.MinCPUs, nodes)
 	}
 	fillPendingNodeRange(&c, j, nodes, v.maxNodeSize(p).cpus)
-	prefersMoreNodes := s.MaxNodes > c.Nodes && !j.Request.Place.MinimalN
-	if prefersMoreNodes && !j.Held.Is() && p != nil {
+	prefersMoreNodes := s.MaxNodes > c.Nodes && !j.Request.Placement.UseMinNodes
+	if prefersMoreNodes && !j.Hold.IsHeld() && p != nil {
 		c.Nodes = max(c.Nodes, min(s.MaxNodes, uint32(len(p.Nodes)))) // up to the partition's size
 	}
 	if per := j.Request.Gres.CPUsPerGPU; per > 0 {
@@ -158,7 +158,7 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 		c.MaxNodes = max(c.Tasks, lowest)
 	}
 	switch {
-	case s.LikelyNodes != 0 && !j.Held.Is():
+	case s.LikelyNodes != 0 && !j.Hold.IsHeld():
 		c.Nodes = s.LikelyNodes
 	case s.TasksPerNode != 0:
 		c.Nodes = max(lowest, c.Tasks/uint32(s.TasksPerNode))
@@ -168,7 +168,7 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 		c.Nodes = max(lowest, (c.Tasks+cpus-1)/cpus)
 	default:
 		c.Nodes = max(lowest, (c.CPUs+cpus-1)/cpus)
-		if j.Held.Is() {
+		if j.Hold.IsHeld() {
 			c.MaxNodes = max(c.MaxNodes, c.Nodes)
 		}
 	}
@@ -211,7 +211,7 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 	q := j.Request
 	requested := *c
 	requested.Nodes = minNodes(&q.Size) // as requested, not as the tasks will be spread
-	if q.Size.MinCPUs > 0 && (q.Place.Sharing == job.Exclusive || j.Imported) {
+	if q.Size.MinCPUs > 0 && (q.Placement.Sharing == job.Exclusive || j.Imported) {
 		requested.CPUs = q.Size.MinCPUs // not all CPUs of the nodes
 	}
 	c = &requested
@@ -242,9 +242,9 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	a := job.Allocation{CPUs: r.CPUs, MemoryMB: r.MemoryMB, Nodes: make([]job.Share, max(1, r.Nodes))}
 	for _, d := range r.Gres {
-		a.Nodes[0].Devices = append(a.Nodes[0].Devices, job.DeviceShare{Name: d.Name, Type: d.Type, Count: d.Count})
+		a.Nodes[0].Gres = append(a.Nodes[0].Gres, job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
-	accounting.Bill(&a, p.Billing, v.cluster.Policy.Priority.Billing)
+	accounting.SetBilling(&a, p.Billing, v.cluster.Policy.Priority.Billing)
 	return a.Billing
 }
 
@@ -273,7 +273,7 @@ func allocatedTRES(a *job.Allocation) api.Resources {
 		r.Billing = uint64(a.CPUs)
 	}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Devices {
+		for _, d := range a.Nodes[i].Gres {
 			r.Gres = addItem(r.Gres, d.Name, d.Count)
 		}
 	}

@@ -23,7 +23,7 @@ func TestRequestedGres(t *testing.T) {
 
 // Checks the node range shown for a pending job on nodes with 8 CPUs.
 func TestFillPendingNodeRange(t *testing.T) {
-	held := job.Job{Held: job.HeldByUser}
+	held := job.Job{Hold: job.HeldByUser}
 	for name, c := range map[string]struct {
 		job         job.Job
 		size        job.Size

@@ -72,9 +72,9 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 	case len(a.q.Filter.Jobs) > 0:
 		err = ledgerRecords(ctx, ledger, a.view.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
 	case len(users) == 0 && len(nodes) > 0:
-		err = ledger.On(ctx, nodes, a.q.From, a.q.To, visit)
+		err = ledger.JobsOnNodes(ctx, nodes, a.q.From, a.q.To, visit)
 	default:
-		err = ledger.During(ctx, a.q.From, a.q.To, users, visit)
+		err = ledger.JobsDuring(ctx, a.q.From, a.q.To, users, visit)
 	}
 	if err != nil {
 		return err
@@ -189,7 +189,7 @@ func (a *sacctQuery) isReferenced(j *job.Job) bool {
 		ref := &refs[i]
 		switch {
 		case ref.HasTask:
-			if j.Array.JobID == ref.ID && j.Array.Waiting == nil && j.Array.Task == ref.Task {
+			if j.Array.JobID == ref.ID && j.Array.Pending == nil && j.Array.Task == ref.Task {
 				return true
 			}
 		case ref.HasHet:
@@ -228,7 +228,7 @@ func (a *sacctQuery) inWindow(j *job.Job) bool {
 	t := &j.Times
 	from, to := a.q.From, a.q.To
 	end := t.End
-	if !j.State.Ended() {
+	if !j.State.HasEnded() {
 		end = 0
 	}
 	if !a.q.ByState {
@@ -246,7 +246,7 @@ func (a *sacctQuery) inWindow(j *job.Job) bool {
 	wantsRunning := wants(job.Running) && (j.State == job.Running || from != 0)
 	hasStarted := t.Start != 0 && j.State != job.Pending
 	switch {
-	case j.State.Ended() && wants(j.State) && overlaps(t.End, t.End, from, to):
+	case j.State.HasEnded() && wants(j.State) && overlaps(t.End, t.End, from, to):
 		return true
 	case j.Flags&a.q.Filter.Flags != 0 && overlaps(t.End, t.End, from, to):
 		return true

@@ -48,7 +48,7 @@ func (a *sacctQuery) each(ctx context.Context, ledger service.Ledger, f func(*jo
 		slices.Sort(numbers)
 		reread := make(map[uint64]*job.Job, len(numbers))
 		if len(numbers) > 0 {
-			if err := ledger.Numbered(ctx, numbers, func(n uint64, j *job.Job) bool {
+			if err := ledger.JobsByNumber(ctx, numbers, func(n uint64, j *job.Job) bool {
 				reread[n] = afterResize(j)
 				return true
 			}); err != nil {

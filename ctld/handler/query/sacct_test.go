@@ -110,7 +110,7 @@ type fakeLedger struct {
 }
 
 // JobsByNumber implements service.Ledger.
-func (l *fakeLedger) Numbered(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
+func (l *fakeLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
 	for _, n := range numbers {
 		if j := l.jobs[n]; j != nil {
 			f(n, j)

@@ -15,12 +15,12 @@ func (t *tableBuilder) shares() {
 	t.setColumns("cluster account user partition rawshares normshares rawusage normusage effectvusage fairshare levelfs grptresmins tresrunmins grptresraw depth parentname tresseconds tresrunseconds")
 	names := t.tresNames()
 	left := t.remainingUsage()
-	for _, s := range accounting.SharesOf(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
 		a := s.Assoc
 		raw := formatShares(a)
 		factor := ""
-		level := formatRatio(s.Level)
-		normal := formatRatio(s.Normal)
+		level := formatRatio(s.LevelFS)
+		normal := formatRatio(s.NormUsage)
 		if s.Depth == 0 {
 			raw = ""
 			level = ""
@@ -36,10 +36,10 @@ func (t *tableBuilder) shares() {
 		if running == nil {
 			running = &accounting.Usage{}
 		}
-		t.addRow(t.cluster, a.Account, a.User, a.Partition, raw, formatRatio(s.Norm), strconv.FormatUint(s.Used.Raw.Whole(), 10), normal, formatRatio(s.Effective),
-			factor, level, dumpfile.Amounts(a.Limits.GrpTRESMins),
-			formatUsage(names, running.Get, 60), formatUsage(names, s.Used.Get, 60), strconv.Itoa(s.Depth), a.Parent,
-			formatUsage(names, s.Used.Get, 1), formatUsage(names, running.Get, 1))
+		t.addRow(t.cluster, a.Account, a.User, a.Partition, raw, formatRatio(s.NormShares), strconv.FormatUint(s.Usage.Raw.Seconds(), 10), normal, formatRatio(s.EffectiveUsage),
+			factor, level, dumpfile.FormatTRES(a.Limits.GrpTRESMins),
+			formatUsage(names, running.Get, 60), formatUsage(names, s.Usage.Get, 60), strconv.Itoa(s.Depth), a.Parent,
+			formatUsage(names, s.Usage.Get, 1), formatUsage(names, running.Get, 1))
 	}
 }
 
@@ -61,10 +61,10 @@ func formatRatio(r *big.Rat) string {
 }
 
 // formatUsage formats the usage of each named TRES, in whole units of the given number of seconds.
-func formatUsage(names []string, get func(string) accounting.Spent, seconds uint64) string {
+func formatUsage(names []string, get func(string) accounting.TRESSeconds, seconds uint64) string {
 	out := make([]string, len(names))
 	for i, name := range names {
-		out[i] = name + "=" + strconv.FormatUint(get(name).Whole()/seconds, 10)
+		out[i] = name + "=" + strconv.FormatUint(get(name).Seconds()/seconds, 10)
 	}
 	return strings.Join(out, ",")
 }
@@ -74,13 +74,13 @@ func formatUsage(names []string, get func(string) accounting.Spent, seconds uint
 // without a limit are left out.
 func (t *tableBuilder) remainingUsage() map[*accounting.Association]*accounting.Usage {
 	left := map[*accounting.Association]*accounting.Usage{}
-	for j := range t.snap.Holding() {
+	for j := range t.snap.AllocatedJobs() {
 		seconds := j.Times.LimitEnd.Unix() - max(t.snap.UsageAt(), j.Times.Start).Unix()
-		if !j.State.Active() || j.Times.LimitEnd == 0 || seconds <= 0 {
+		if !j.State.IsActive() || j.Times.LimitEnd == 0 || seconds <= 0 {
 			continue
 		}
-		use := accounting.UsageOver(j.Alloc, uint64(seconds))
-		for a := t.registry.Of(j.Account, j.Owner.User, j.Alloc.Partition); a != nil; a = t.registry.Above(a) {
+		use := accounting.AllocationUsage(j.Alloc, uint64(seconds))
+		for a := t.registry.AssocForJob(j.Account, j.Owner.User, j.Alloc.Partition); a != nil; a = t.registry.ParentAssoc(a) {
 			if left[a] == nil {
 				left[a] = &accounting.Usage{}
 			}

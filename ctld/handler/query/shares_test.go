@@ -14,11 +14,11 @@ import (
 func (c *fakeCore) runJob(t *testing.T, user string, seconds int64) {
 	t.Helper()
 	id := c.mustApply(t, &state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1001, User: user}, Account: "phys", QOS: "normal", Request: job.Request{Partitions: []string{"debug"}}}}}).Jobs[0]
-	n := c.m.Snapshot().NodeNamed("n1")
+	n := c.m.Snapshot().NodeByName("n1")
 	c.mustApply(t, &state.Start{Job: id, Task: job.NoTask, Limit: 60, Alloc: job.Allocation{Partition: "debug", CPUs: 2, MemoryMB: 120, Billing: 2, BatchNode: n.ID,
 		Nodes: []job.Share{{Node: n.ID, Name: n.Name, CPUs: 2, MemoryMB: 120, Cores: bitset.Range(0, 2)}}}})
 	c.now += job.Time(seconds * 1000)
-	c.mustApply(t, &state.Report{Job: id, Node: "n1", Ended: true, Released: true, At: c.now})
+	c.mustApply(t, &state.AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: c.now})
 }
 
 // Checks the usage columns of sshare.
@@ -27,7 +27,7 @@ func TestShares_Usage(t *testing.T) {
 	c.runJob(t, "alice", 300)
 	c.runJob(t, "bob", 100)
 	j := c.m.Snapshot()
-	raw := func(user string) uint64 { return j.Usage("phys", user, "", "").Raw.Whole() }
+	raw := func(user string) uint64 { return j.Usage("phys", user, "", "").Raw.Seconds() }
 	if raw("alice") != 600 || raw("bob") != 200 {
 		t.Fatalf("alice used %d, bob %d", raw("alice"), raw("bob"))
 	}

@@ -38,12 +38,12 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 		t.users()
 	case "assoc":
 		t.assocs(func(a *accounting.Association) (accounting.Limits, []string) {
-			return t.registry.Effective(a), t.registry.Allowed(a)
+			return t.registry.EffectiveLimits(a), t.registry.AllowedQOS(a)
 		})
 	case "ownassoc":
 		t.assocs(func(a *accounting.Association) (accounting.Limits, []string) {
 			if a.Parent == "" && a.User == "" {
-				return a.Limits, t.registry.Allowed(a)
+				return a.Limits, t.registry.AllowedQOS(a)
 			}
 			return a.Limits, a.QOS
 		})
@@ -83,7 +83,7 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 		}
 	}
 	t.hidePrivateRows(q.Entity, r)
-	return r.Answer(&t.out)
+	return r.Reply(&t.out)
 }
 
 // hidePrivateRows applies PrivateData. It keeps only the caller's own rows and those of accounts
@@ -98,7 +98,7 @@ func (t *tableBuilder) hidePrivateRows(entity string, r *service.Request) {
 	}
 	vis := visibilityFor(t.snap, r, category)
 	own := map[string]bool{}
-	for _, a := range t.registry.OfUser(r.Caller.User) {
+	for _, a := range t.registry.UserAssocs(r.Caller.User) {
 		own[a.Account] = true
 	}
 	user := slices.Index(t.out.Fields, "user")
@@ -133,7 +133,7 @@ func (t *tableBuilder) accounts() {
 	t.setColumns("account descr org coord flags")
 	coordinators := t.coordinators()
 	for _, a := range t.registry.Accounts {
-		t.addRow(a.Name, a.Description, a.Organization, strings.Join(coordinators[a.Name], ","), map[bool]string{true: "UsersAreCoords"}[a.UsersCoordinate])
+		t.addRow(a.Name, a.Description, a.Organization, strings.Join(coordinators[a.Name], ","), map[bool]string{true: "UsersAreCoords"}[a.UsersAreCoords])
 	}
 }
 
@@ -141,11 +141,11 @@ func (t *tableBuilder) accounts() {
 func (t *tableBuilder) coordinators() map[string][]string {
 	out := make(map[string][]string)
 	children := t.registry.Tree()
-	coordinated := func(a *accounting.Account) bool { return len(a.Coordinators) > 0 || a.UsersCoordinate }
+	coordinated := func(a *accounting.Account) bool { return len(a.Coordinators) > 0 || a.UsersAreCoords }
 	var visit func(account string, above []string)
 	visit = func(account string, above []string) {
 		if a := t.registry.Account(account); a != nil && coordinated(a) {
-			above = slices.Concat(above, t.registry.CoordinatorsOf(a))
+			above = slices.Concat(above, t.registry.Coordinators(a))
 			slices.Sort(above)
 			above = slices.Compact(above)
 		}
@@ -172,7 +172,7 @@ func (t *tableBuilder) users() {
 		}
 	}
 	for _, u := range t.registry.Users {
-		t.addRow(u.Name, u.Default, u.Admin.String(), strings.Join(accounts[u.Name], ","), u.DefaultWCKey)
+		t.addRow(u.Name, u.DefaultAccount, u.Admin.String(), strings.Join(accounts[u.Name], ","), u.DefaultWCKey)
 	}
 }
 
@@ -209,17 +209,17 @@ depth parentname defaccount adminlevel defwckey lineage`)
 		l, qos := limitsFor(a)
 		var def, admin, key string
 		if u := t.registry.User(a.User); u != nil {
-			def = u.Default
+			def = u.DefaultAccount
 			admin = u.Admin.String()
 			key = u.DefaultWCKey
 		}
-		tres := dumpfile.Sorted
+		tres := dumpfile.FormatTRESSorted
 		t.addRow(
 			t.cluster, a.Account, a.User, a.Partition, formatShares(a), formatBound(a.Priority),
 			formatBound(l.GrpJobs), tres(l.GrpTRES), formatBound(l.GrpSubmit),
 			formatBound(l.MaxJobs), tres(l.MaxTRES), formatBound(l.MaxSubmit), formatWall(l.MaxWall),
 			tres(l.GrpTRESMins), formatWall(l.GrpWall), tres(l.MaxTRESMins), tres(l.GrpTRESRunMins), tres(l.MaxTRESPerNode),
-			formatBound(l.MinPrio), formatBound(l.GrpJobsAccrue), formatBound(l.MaxJobsAccrue), "None", strings.Join(qos, ","), a.Default,
+			formatBound(l.MinPrio), formatBound(l.GrpJobsAccrue), formatBound(l.MaxJobsAccrue), "None", strings.Join(qos, ","), a.DefaultQOS,
 			strconv.Itoa(depth), a.Parent, def, admin, key, lineage(t.registry, a),
 		)
 	})
@@ -232,11 +232,11 @@ maxtrespu maxjobspu maxsubmitpu maxtrespa maxjobspa maxsubmitpa
 mintres grptresmins grpwall maxtresmins grptresrunmins maxtrespernode
 maxtresrunminspa maxtresrunminspu limitfactor minprio
 grpjobsaccrue maxjobsaccruepa maxjobsaccruepu usagethreshold description`)
-	tres := dumpfile.Sorted
+	tres := dumpfile.FormatTRESSorted
 	for _, q := range t.registry.QOS {
 		l := &q.Limits
 		t.addRow(
-			q.Name, strconv.Itoa(int(q.Priority)), formatDuration(uint64(q.GraceTime)), q.PreemptText(),
+			q.Name, strconv.Itoa(int(q.Priority)), formatDuration(uint64(q.GraceTime)), q.PreemptModeString(),
 			strings.Join(q.Preempt, ","), formatExemptTime(q), formatUsageFactor(q), q.Flags.String(),
 			tres(l.GrpTRES), formatBound(l.GrpJobs), formatBound(l.GrpSubmit), tres(l.MaxTRES), formatWall(l.MaxWall),
 			tres(q.PerUser.TRES), formatBound(q.PerUser.Jobs), formatBound(q.PerUser.Submit),
@@ -309,7 +309,7 @@ func (t *tableBuilder) clusters(core service.Core) {
 	total := map[string]uint64{}
 	for n := range t.snap.Nodes() {
 		names = append(names, n.Name)
-		for _, a := range state.NodeHas(n) {
+		for _, a := range state.NodeTRES(n) {
 			total[a.Name] += a.Count
 		}
 	}
@@ -322,7 +322,7 @@ func (t *tableBuilder) clusters(core service.Core) {
 		}
 		all = append(all, name+"="+strconv.FormatUint(total[name], 10)+unit)
 	}
-	t.addRow(t.cluster, host, port, formatShares(top), strings.Join(t.registry.Allowed(top), ","), top.Default,
+	t.addRow(t.cluster, host, port, formatShares(top), strings.Join(t.registry.AllowedQOS(top), ","), top.DefaultQOS,
 		hostlist.Compress(names), strconv.Itoa(len(names)), strings.Join(all, ","))
 }
 
@@ -346,10 +346,10 @@ func (t *tableBuilder) tresNames() []string {
 	names := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
 	var kinds []string
 	for n := range t.snap.Nodes() {
-		for _, d := range n.Gres.Devices {
+		for _, d := range n.GRES.Devices {
 			kinds = append(kinds, "gres/"+d.Name)
 		}
-		for _, c := range n.Gres.Counts {
+		for _, c := range n.GRES.Counts {
 			kinds = append(kinds, "gres/"+c.Name)
 		}
 	}
@@ -365,17 +365,17 @@ func (t *tableBuilder) tresNames() []string {
 // row per job and partition (sprio).
 func (t *tableBuilder) priorities(now job.Time, vis *visibility) {
 	t.setColumns("jobid partition user account priority site age assoc fairshare jobsize partitionprio qosname qos nice nage nassoc nfairshare njobsize npartition nqos sluid cluster tres ntres")
-	ranker := service.Ranker(t.snap)
+	ranker := service.NewRanker(t.snap)
 	if ranker == nil {
 		return
 	}
-	for j := range t.snap.Waiting() {
+	for j := range t.snap.PendingJobs() {
 		eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
-		if !vis.canSeeJob(j) || j.Held.Is() || !eligible {
+		if !vis.canSeeJob(j) || j.Hold.IsHeld() || !eligible {
 			continue
 		}
 		for _, name := range j.Request.Partitions {
-			t.addPriorityRow(j, name, ranker.Standing(j, name, t.snap.UsageAt()), ranker.Weights)
+			t.addPriorityRow(j, name, ranker.Breakdown(j, name, t.snap.UsageAt()), ranker.Weights)
 		}
 	}
 }
@@ -403,7 +403,7 @@ func jobLabel(j *job.Job) string {
 }
 
 // formatWeightedTRES formats each TRES's contribution to a job's priority.
-func formatWeightedTRES(parts []priority.TRESPart) string {
+func formatWeightedTRES(parts []priority.TRESTerm) string {
 	var out []string
 	for i := range parts {
 		out = append(out, fmt.Sprintf("%s=%d", parts[i].Name, (parts[i].Thousandths()+500)/1000))
@@ -412,7 +412,7 @@ func formatWeightedTRES(parts []priority.TRESPart) string {
 }
 
 // formatNormalizedTRES formats each TRES's priority factor before weighting.
-func formatNormalizedTRES(parts []priority.TRESPart) string {
+func formatNormalizedTRES(parts []priority.TRESTerm) string {
 	var out []string
 	for i := range parts {
 		n := parts[i].Hundredths()
@@ -458,12 +458,12 @@ func formatBound(b accounting.Bound) string {
 }
 
 // formatDuration formats seconds as [days-]HH:MM:SS.
-func formatDuration(s uint64) string { return string(slurm.AppendSpan(nil, int64(s))) }
+func formatDuration(s uint64) string { return string(slurm.AppendDuration(nil, int64(s))) }
 
 // formatExemptTime formats how long jobs of a QOS run before they may be preempted, or "" if it is
 // unset.
 func formatExemptTime(q *accounting.QOS) string {
-	if n, ok := q.Exempt.Get(); ok {
+	if n, ok := q.PreemptExemptTime.Get(); ok {
 		return formatDuration(n)
 	}
 	return ""

@@ -20,11 +20,11 @@ func newSharesCore(t *testing.T) *fakeCore {
 	}
 	list := append(own("phys", 2), own("bio", 1)...)
 	for name, shares := range map[string]uint32{"alice": 3, "bob": 1} {
-		list = append(list, accounting.Change{User: &accounting.User{Name: name, Default: "phys"}},
+		list = append(list, accounting.Change{User: &accounting.User{Name: name, DefaultAccount: "phys"}},
 			accounting.Change{Assoc: &accounting.Association{Account: "phys", User: name, Shares: shares, Limits: accounting.Limits{
-				GrpTRES: accounting.Amounts{}.With("mem", 2048).With("gres/gpu", 2).With("cpu", 4), MaxWall: accounting.AtMost(1440)}}})
+				GrpTRES: accounting.TRESList{}.With("mem", 2048).With("gres/gpu", 2).With("cpu", 4), MaxWall: accounting.AtMost(1440)}}})
 	}
-	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: list})
+	c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: list})
 	return c
 }
 
@@ -84,7 +84,7 @@ func TestPrivateAccounts(t *testing.T) {
 	if got := c.table(t, "root", "user", "user"); got != "alice bob root" {
 		t.Errorf("an administrator sees %q", got)
 	}
-	c.mustApply(t, &state.Accounting{Seen: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
+	c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	for entity, want := range map[string]string{"user": "bob", "assoc": "phys| phys|alice phys|bob", "share": "phys| phys|alice phys|bob"} {
 		if got := c.table(t, "bob", entity, "account", "user"); got != want {
 			t.Errorf("%s: the coordinator sees %q, want %q", entity, got, want)

@@ -22,13 +22,13 @@ const maxHistoryRows = 100_000
 // history implements sacctmgr show transactions, events and reservations. Times are Unix seconds,
 // which the client formats in its own time zone.
 func (t *tableBuilder) history(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
-	if !r.Operates(t.snap) && isPrivate(t.snap, r, "events") {
+	if !r.IsOperator(t.snap) && isPrivate(t.snap, r, "events") {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied}
 	}
 	if q.Entity != "transaction" {
 		return t.events(ctx, core, r, q)
 	}
-	if !r.Operates(t.snap) {
+	if !r.IsOperator(t.snap) {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied, Hint: "only operators and administrators may read the audit log"}
 	}
 	t.setColumns("time action actor where info accounts users")
@@ -90,14 +90,14 @@ func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service
 	if to == 0 || to > now {
 		to = now + 1000
 	}
-	use, err := core.Ledger().Use(ctx, from, to)
+	use, err := core.Ledger().UsageRollup(ctx, from, to)
 	if err != nil {
 		return err
 	}
 	slices.SortStableFunc(use.Events, func(a, b accounting.Event) int { return int(a.From/1000 - b.From/1000) })
 	if q.Entity == "reservation" {
 		if isPrivate(t.snap, r, "reservations") {
-			use.Events = slices.DeleteFunc(use.Events, func(e accounting.Event) bool { return !service.MayUseReservation(t.snap, r, e.Name) })
+			use.Events = slices.DeleteFunc(use.Events, func(e accounting.Event) bool { return !service.CanUseReservation(t.snap, r, e.Name) })
 		}
 		t.reservations(use, from, to)
 		return nil
@@ -109,9 +109,9 @@ func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service
 		if !isOutage || e.To < from || e.From >= to {
 			continue
 		}
-		duration := string(slurm.AppendSpan(nil, e.To.Unix()-e.From.Unix()))
+		duration := string(slurm.AppendDuration(nil, e.To.Unix()-e.From.Unix()))
 		t.addRow(t.cluster, e.Name, strconv.FormatInt(e.From.Unix(), 10), t.eventEnd(e), duration,
-			"Node", e.Kind.String(), e.Reason, e.By, formatAmounts(e.Has))
+			"Node", e.Kind.String(), e.Reason, e.User, formatAmounts(e.TRES))
 		if len(t.out.Rows) == maxHistoryRows {
 			break
 		}
@@ -121,18 +121,18 @@ func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service
 
 // reservations lists reservation periods. UnusedWall is a reservation's idle CPU time over all its
 // periods, divided by its CPU count.
-func (t *tableBuilder) reservations(use *rollup.Use, from, to job.Time) {
+func (t *tableBuilder) reservations(use *rollup.Report, from, to job.Time) {
 	t.setColumns("cluster name tres timestart timeend unusedwall")
 	reserved := map[string]uint64{}
 	used := map[string]uint64{}
 	for i := range use.Events {
 		if e := &use.Events[i]; e.Kind == accounting.Reserved {
-			cpus, _ := e.Has.Get("cpu")
+			cpus, _ := e.TRES.Get("cpu")
 			reserved[e.Name] += cpus * uint64(max(0, min(e.To, to).Unix()-max(e.From, from).Unix()))
 		}
 	}
-	for k, s := range use.Sums {
-		cpus, _ := s.Held.Get("cpu")
+	for k, s := range use.Totals {
+		cpus, _ := s.Allocated.Get("cpu")
 		used[k.Reservation] += cpus
 	}
 	for i := range use.Events {
@@ -141,23 +141,23 @@ func (t *tableBuilder) reservations(use *rollup.Use, from, to job.Time) {
 		if e.Kind != accounting.Reserved || !inPeriod || len(t.out.Rows) == maxHistoryRows {
 			continue
 		}
-		cpus, _ := e.Has.Get("cpu")
+		cpus, _ := e.TRES.Get("cpu")
 		idle := (reserved[e.Name] - min(reserved[e.Name], used[e.Name])) / max(1, cpus)
 		end := plannedEnd(t.snap, e.Name, e.From, e.To)
-		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.Has)),
+		t.addRow(t.cluster, e.Name, formatAmounts(reservableTRES(e.TRES)),
 			strconv.FormatInt(e.From.Unix(), 10), strconv.FormatInt(end.Unix(), 10), strconv.FormatUint(idle, 10))
 	}
 }
 
 // eventEnd formats the end time of an event, or "" if the node is still in that state.
 func (t *tableBuilder) eventEnd(e *accounting.Event) string {
-	if n := t.snap.NodeNamed(e.Name); n != nil && n.Since == e.From {
+	if n := t.snap.NodeByName(e.Name); n != nil && n.Since == e.From {
 		return ""
 	}
 	return strconv.FormatInt(max(e.To, job.Time(1)).Unix(), 10)
 }
 
-func formatAmounts(l accounting.Amounts) string {
+func formatAmounts(l accounting.TRESList) string {
 	var out []string
 	for _, a := range l {
 		out = append(out, fmt.Sprintf("%s=%d", a.Name, a.Count))

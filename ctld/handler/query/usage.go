@@ -19,7 +19,7 @@ const maxReportLookahead = 366 * 24 * time.Hour
 
 // reportUsage serves sreport and muster report.
 func reportUsage(ctx context.Context, core service.Core, r *service.Request) error {
-	var q api.UseQuery
+	var q api.UsageQuery
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
@@ -28,99 +28,99 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 	if q.From >= q.To {
 		return api.Errorf(api.ErrInvalid, "the report period must start before it ends and at most a year from now")
 	}
-	u, err := core.Ledger().Use(ctx, q.From, q.To)
+	u, err := core.Ledger().UsageRollup(ctx, q.From, q.To)
 	if err != nil {
 		return err
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	reply := api.UseReply{
+	reply := api.UsageReply{
 		Now: core.Now(), From: job.Time(u.Begin * 1000), To: job.Time(u.To * 1000),
 		Cluster: snap.Cluster().Name, Zone: snap.Cluster().TimeZone, Accounts: accountTree(snap.Registry()),
 	}
 	policy := &snap.Cluster().Policy
 	reply.Currency = policy.Currency
 	for _, p := range policy.Prices {
-		reply.Prices = append(reply.Prices, api.UsePrice{Resource: p.TRES, Millionths: p.Millionths})
+		reply.Prices = append(reply.Prices, api.UsagePrice{Resource: p.TRES, Millionths: p.Millionths})
 	}
 	vis := visibilityFor(snap, r, "usage")
 	private := isPrivate(snap, r, "reservations")
 	reply.Rows = usageRows(u, vis)
 	for _, a := range snap.Registry().Assocs {
 		if a.Partition != "" && vis.canSeeUsage(a.Account, a.User) {
-			reply.Partitioned = append(reply.Partitioned, api.UsePartition{Account: a.Account, User: a.User, Partition: a.Partition})
+			reply.Partitioned = append(reply.Partitioned, api.UsagePartition{Account: a.Account, User: a.User, Partition: a.Partition})
 		}
 	}
 	reply.Accounts = withDeletedAccounts(reply.Accounts, reply.Rows)
 	if q.Sizes {
-		if reply.Sizes, err = usageBySize(ctx, core, snap, u, vis, &q.Only); err != nil {
+		if reply.Sizes, err = usageBySize(ctx, core, snap, u, vis, &q.Filter); err != nil {
 			return err
 		}
 	}
 	for _, name := range u.Resources() {
-		p := u.Parts(name)
-		reply.Parts = append(reply.Parts, api.UseParts{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
-			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Over: p.Over})
+		p := u.Utilization(name)
+		reply.Utilization = append(reply.Utilization, api.Utilization{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
+			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Overcommitted: p.Overcommitted})
 	}
-	reserved := &reservationUsage{core: core, snap: snap, now: reply.Now.Unix(), wholeHours: u.Whole, visibility: vis}
+	reserved := &reservationUsage{core: core, snap: snap, now: reply.Now.Unix(), wholeHours: u.WholeHours, visibility: vis}
 	for i := range u.Events {
 		e := &u.Events[i]
 		if e.To <= reply.From {
 			continue // no usage data exists for that time
 		}
-		if e.Kind == accounting.Reserved && private && !service.MayUseReservation(snap, r, e.Name) {
+		if e.Kind == accounting.Reserved && private && !service.CanUseReservation(snap, r, e.Name) {
 			continue
 		}
-		event := api.UseEvent{Kind: e.Kind.String(), Name: e.Name, Reason: e.Reason, By: e.By, From: e.From, To: e.To, Has: toUseAmounts(e.Has), Nodes: e.Nodes}
+		event := api.UsageEvent{Kind: e.Kind.String(), Name: e.Name, Reason: e.Reason, By: e.User, From: e.From, To: e.To, Resources: toUseAmounts(e.TRES), Nodes: e.Nodes}
 		if e.Kind == accounting.Reserved && q.Reserved {
-			event.Has = toUseAmounts(reservableTRES(e.Has))
+			event.Resources = toUseAmounts(reservableTRES(e.TRES))
 			if err := reserved.fill(ctx, &event); err != nil {
 				return err
 			}
 		}
 		reply.Events = append(reply.Events, event)
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // usageRows returns the visible usage, merging the sums that differ only in group ID or job size.
-func usageRows(u *rollup.Use, vis *visibility) []api.UseRow {
-	sums := map[rollup.Key]*rollup.Sum{}
-	for k, s := range u.Sums {
+func usageRows(u *rollup.Report, vis *visibility) []api.UsageRow {
+	sums := map[rollup.Key]*rollup.Totals{}
+	for k, s := range u.Totals {
 		if !vis.canSeeUsage(k.Account, k.User) {
 			continue
 		}
 		k.GID = 0
 		k.CPUs = 0
 		if sums[k] == nil {
-			sums[k] = &rollup.Sum{}
+			sums[k] = &rollup.Totals{}
 		}
 		sums[k].Add(s)
 	}
-	var rows []api.UseRow
+	var rows []api.UsageRow
 	for _, k := range slices.SortedFunc(maps.Keys(sums), rollup.Key.Compare) {
 		s := sums[k]
-		rows = append(rows, api.UseRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
-			Held: toUseAmounts(s.Held), Done: api.UseDone(s.Done)})
+		rows = append(rows, api.UsageRow{Account: k.Account, User: k.User, Partition: k.Partition, QOS: k.QOS, WCKey: k.WCKey, Reservation: k.Reservation,
+			Allocated: toUseAmounts(s.Allocated), Totals: api.UsageTotals(s.Finished)})
 	}
 	return rows
 }
 
-func toUseAmounts(l accounting.Amounts) []api.UseAmount {
-	out := make([]api.UseAmount, len(l))
+func toUseAmounts(l accounting.TRESList) []api.UsageAmount {
+	out := make([]api.UsageAmount, len(l))
 	for i, a := range l {
-		out[i] = api.UseAmount{Name: a.Name, Seconds: a.Count}
+		out[i] = api.UsageAmount{Name: a.Name, Seconds: a.Count}
 	}
 	return out
 }
 
 // accountTree lists all accounts, each after its parent.
-func accountTree(registry *accounting.Registry) []api.UseAccount {
-	var out []api.UseAccount
+func accountTree(registry *accounting.Registry) []api.UsageAccount {
+	var out []api.UsageAccount
 	children := registry.Tree()
 	var walk func(name, parent string)
 	walk = func(name, parent string) {
-		out = append(out, api.UseAccount{Name: name, Parent: parent})
+		out = append(out, api.UsageAccount{Name: name, Parent: parent})
 		for _, a := range children[name] {
 			if a.User == "" {
 				walk(a.Account, name)
@@ -135,7 +135,7 @@ func accountTree(registry *accounting.Registry) []api.UseAccount {
 
 // withDeletedAccounts adds deleted accounts that have usage as children of root, so that totals
 // over the tree are complete.
-func withDeletedAccounts(tree []api.UseAccount, rows []api.UseRow) []api.UseAccount {
+func withDeletedAccounts(tree []api.UsageAccount, rows []api.UsageRow) []api.UsageAccount {
 	known := map[string]bool{"": true} // jobs without an account
 	for _, a := range tree {
 		known[a.Name] = true
@@ -146,7 +146,7 @@ func withDeletedAccounts(tree []api.UseAccount, rows []api.UseRow) []api.UseAcco
 	for i := range rows {
 		if name := rows[i].Account; !known[name] {
 			known[name] = true
-			tree = append(tree, api.UseAccount{Name: name, Parent: accounting.RootAccount})
+			tree = append(tree, api.UsageAccount{Name: name, Parent: accounting.RootAccount})
 		}
 	}
 	return tree

@@ -24,14 +24,14 @@ type reservationUsage struct {
 // fill adds to e, a period in which a reservation was unchanged, its jobs' usage of the reserved
 // TRES. If the period is ongoing it sets the planned end. As in Slurm, nothing is clipped to the
 // report period.
-func (u *reservationUsage) fill(ctx context.Context, e *api.UseEvent) error {
+func (u *reservationUsage) fill(ctx context.Context, e *api.UsageEvent) error {
 	amounts, err := u.sumUsage(ctx, e.Name, e.From.Unix(), e.To.Unix())
 	if err != nil {
 		return err
 	}
-	for _, a := range e.Has {
+	for _, a := range e.Resources {
 		n, _ := amounts.Get(a.Name)
-		e.Held = append(e.Held, api.UseAmount{Name: a.Name, Seconds: n})
+		e.Allocated = append(e.Allocated, api.UsageAmount{Name: a.Name, Seconds: n})
 	}
 	e.To = plannedEnd(u.snap, e.Name, e.From, e.To)
 	return nil
@@ -39,19 +39,19 @@ func (u *reservationUsage) fill(ctx context.Context, e *api.UseEvent) error {
 
 // sumUsage returns the usage of a reservation's jobs between two Unix times. Whole hours come from
 // the rollups, and the partial hours at either end from job records.
-func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to int64) (accounting.Amounts, error) {
+func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to int64) (accounting.TRESList, error) {
 	first, last := u.wholeHours(from, to)
-	var sum accounting.Amounts
+	var sum accounting.TRESList
 	if first >= last {
 		return sum, u.addFromRecords(ctx, &sum, name, from, to)
 	}
-	whole, err := u.core.Ledger().Use(ctx, job.Time(first*1000), job.Time(last*1000))
+	whole, err := u.core.Ledger().UsageRollup(ctx, job.Time(first*1000), job.Time(last*1000))
 	if err != nil {
 		return nil, err
 	}
-	for k, s := range whole.Sums {
+	for k, s := range whole.Totals {
 		if k.Reservation == name && u.visibility.canSeeUsage(k.Account, k.User) {
-			addScaled(&sum, s.Held, 1)
+			addScaled(&sum, s.Allocated, 1)
 		}
 	}
 	if err := u.addFromRecords(ctx, &sum, name, from, first); err != nil {
@@ -63,7 +63,7 @@ func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to i
 // addFromRecords adds the usage between two Unix times to sum, computed from job records. Running
 // jobs come from the snapshot, which is older than the ledger. A job that ended in between is in
 // both and is counted once, as finished.
-func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.Amounts, name string, from, to int64) error {
+func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.TRESList, name string, from, to int64) error {
 	if from >= to {
 		return nil
 	}
@@ -71,15 +71,15 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.A
 		if j.Alloc == nil || j.Alloc.Reservation != name || !u.visibility.canSeeUsage(j.Account, j.Owner.User) {
 			return
 		}
-		if first, last := rollup.Runs(j, u.now); max(first, from) < min(last, to) {
-			addScaled(sum, rollup.HeldBy(j.Alloc), uint64(min(last, to)-max(first, from)))
+		if first, last := rollup.RunInterval(j, u.now); max(first, from) < min(last, to) {
+			addScaled(sum, rollup.AllocatedTRES(j.Alloc), uint64(min(last, to)-max(first, from)))
 		}
 	}
 	running := map[uint64]*job.Job{}
-	for j := range u.snap.Holding() {
+	for j := range u.snap.AllocatedJobs() {
 		running[j.SLUID] = j
 	}
-	err := u.core.Ledger().During(ctx, job.Time(from*1000), job.Time(to*1000), nil, func(_ uint64, j *job.Job) bool {
+	err := u.core.Ledger().JobsDuring(ctx, job.Time(from*1000), job.Time(to*1000), nil, func(_ uint64, j *job.Job) bool {
 		if r := running[j.SLUID]; r != nil && r.Attempt == j.Attempt && j.Flags&job.Resizing == 0 {
 			delete(running, j.SLUID)
 		}
@@ -93,7 +93,7 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.A
 }
 
 // addScaled adds list, multiplied by times, to a sum.
-func addScaled(to *accounting.Amounts, list accounting.Amounts, times uint64) {
+func addScaled(to *accounting.TRESList, list accounting.TRESList, times uint64) {
 	for _, a := range list {
 		have, _ := to.Get(a.Name)
 		*to = to.With(a.Name, have+a.Count*times)
@@ -101,8 +101,8 @@ func addScaled(to *accounting.Amounts, list accounting.Amounts, times uint64) {
 }
 
 // reservableTRES returns the TRES that Slurm shows for a reservation: CPUs and licenses.
-func reservableTRES(has accounting.Amounts) accounting.Amounts {
-	var out accounting.Amounts
+func reservableTRES(has accounting.TRESList) accounting.TRESList {
+	var out accounting.TRESList
 	for _, a := range has {
 		if a.Name == "cpu" || strings.HasPrefix(a.Name, "license/") {
 			out = append(out, a)

@@ -14,34 +14,34 @@ import (
 
 // usageBySize groups the usage of the selected jobs by CPU count. The rollups in u suffice unless
 // the filter names jobs or nodes, in which case job records are read.
-func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Use, vis *visibility, only *api.UseOnly) ([]api.UseSize, error) {
+func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Report, vis *visibility, only *api.UsageFilter) ([]api.UsageBySize, error) {
 	if len(only.Jobs)+len(only.Nodes) > 0 {
 		var err error
-		if u, err = addSelectedJobs(ctx, core, snap, u.Blank(), only); err != nil {
+		if u, err = addSelectedJobs(ctx, core, snap, u.CloneEmpty(), only); err != nil {
 			return nil, err
 		}
 	}
-	sums := map[api.UseSize]*api.UseSize{}
-	for k, s := range u.Sums {
-		ran := s.Begun + s.Before
+	sums := map[api.UsageBySize]*api.UsageBySize{}
+	for k, s := range u.Totals {
+		ran := s.Started + s.AlreadyRunning
 		selected := emptyOrContains(only.Partitions, k.Partition) && emptyOrContains(only.GIDs, k.GID)
 		if ran == 0 || !selected || !vis.canSeeUsage(k.Account, k.User) {
 			continue
 		}
-		key := api.UseSize{Account: k.Account, User: k.User, WCKey: k.WCKey, CPUs: k.CPUs}
+		key := api.UsageBySize{Account: k.Account, User: k.User, WCKey: k.WCKey, CPUs: k.CPUs}
 		if sums[key] == nil {
 			sum := key
 			sums[key] = &sum
 		}
-		held, _ := s.Held.Get(only.Resource)
-		sums[key].Held += held
+		held, _ := s.Allocated.Get(only.Resource)
+		sums[key].Allocated += held
 		sums[key].Jobs += ran
 	}
-	out := make([]api.UseSize, 0, len(sums))
+	out := make([]api.UsageBySize, 0, len(sums))
 	for _, sum := range sums {
 		out = append(out, *sum)
 	}
-	slices.SortFunc(out, func(a, b api.UseSize) int {
+	slices.SortFunc(out, func(a, b api.UsageBySize) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.User, b.User), cmp.Compare(a.WCKey, b.WCKey), cmp.Compare(a.CPUs, b.CPUs))
 	})
 	return out, nil
@@ -55,10 +55,10 @@ func emptyOrContains[T comparable](list []T, value T) bool {
 // addSelectedJobs adds to u the usage of the jobs that match the filter's job IDs and nodes.
 // Running jobs come from the snapshot, which is older than the ledger. A job that ended in between
 // is in both and is counted once, as finished.
-func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Use, only *api.UseOnly) (*rollup.Use, error) {
+func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Report, only *api.UsageFilter) (*rollup.Report, error) {
 	now := core.Now().Unix()
 	running := map[uint64]*job.Job{}
-	for j := range snap.Holding() {
+	for j := range snap.AllocatedJobs() {
 		running[j.SLUID] = j
 	}
 	visit := func(j *job.Job) bool {
@@ -66,7 +66,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 			delete(running, j.SLUID)
 		}
 		if isSelected(j, only) {
-			u.Count(j, now)
+			u.AddJobTotals(j, now)
 		}
 		return ctx.Err() == nil
 	}
@@ -74,18 +74,18 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 	if len(only.Jobs) > 0 {
 		err = ledgerRecords(ctx, core.Ledger(), snap, only.Jobs, visit)
 	} else {
-		err = core.Ledger().On(ctx, only.Nodes, job.Time(u.Begin*1000), job.Time(u.To*1000), func(_ uint64, j *job.Job) bool { return visit(j) })
+		err = core.Ledger().JobsOnNodes(ctx, only.Nodes, job.Time(u.Begin*1000), job.Time(u.To*1000), func(_ uint64, j *job.Job) bool { return visit(j) })
 	}
 	for _, j := range running {
 		if isSelected(j, only) {
-			u.Count(j, now)
+			u.AddJobTotals(j, now)
 		}
 	}
 	return u, cmp.Or(err, ctx.Err())
 }
 
 // isSelected reports whether a job had an allocation and matches the filter's job IDs and nodes.
-func isSelected(j *job.Job, only *api.UseOnly) bool {
+func isSelected(j *job.Job, only *api.UsageFilter) bool {
 	refersToJob := func(r api.JobRef) bool { return r.ID == j.ID || r.ID == j.Array.JobID || r.ID == j.Het.Leader }
 	if j.Alloc == nil || len(only.Jobs) > 0 && !slices.ContainsFunc(only.Jobs, refersToJob) {
 		return false

@@ -18,19 +18,19 @@ import (
 func TestUsage_Period(t *testing.T) {
 	c := newCore(t)
 	from := c.now - c.now%3_600_000
-	var reply api.UseReply
-	if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: from + 1, To: c.now + 1}, &reply); err != nil {
+	var reply api.UsageReply
+	if err := c.call(t, 0, api.MethodUsage, &api.UsageQuery{From: from + 1, To: c.now + 1}, &reply); err != nil {
 		t.Fatal(err)
 	}
 	if reply.From != from || reply.To != from+3_600_000 || reply.Cluster == "" {
 		t.Errorf("got %d to %d of cluster %q, want one whole hour from %d", reply.From, reply.To, reply.Cluster, from)
 	}
-	var all api.UseReply
-	if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: -1 << 60, To: 1 << 60}, &all); err != nil || all.From != 0 || all.To < c.now {
+	var all api.UsageReply
+	if err := c.call(t, 0, api.MethodUsage, &api.UsageQuery{From: -1 << 60, To: 1 << 60}, &all); err != nil || all.From != 0 || all.To < c.now {
 		t.Errorf("unbounded period: %v, %d to %d", err, all.From, all.To)
 	}
-	for _, q := range []api.UseQuery{{From: 5000, To: 5000}, {From: -5, To: -1}, {From: job.Time(1) << 50, To: job.Time(1) << 51}} {
-		if err := c.call(t, 0, api.MethodUse, &q, &reply); err == nil {
+	for _, q := range []api.UsageQuery{{From: 5000, To: 5000}, {From: -5, To: -1}, {From: job.Time(1) << 50, To: job.Time(1) << 51}} {
+		if err := c.call(t, 0, api.MethodUsage, &q, &reply); err == nil {
 			t.Errorf("%+v was accepted, want an error", q)
 		}
 	}
@@ -46,18 +46,18 @@ func TestUsage_SizeFilters(t *testing.T) {
 	c.now += 60_000
 	c.exit(t, other, 0)
 	for _, tt := range []struct {
-		only api.UseOnly
+		only api.UsageFilter
 		want string
 	}{
-		{api.UseOnly{}, "alice bob"},
-		{api.UseOnly{Jobs: []api.JobRef{{ID: other}}}, "bob"},
-		{api.UseOnly{GIDs: []uint32{100}}, "alice"},
-		{api.UseOnly{GIDs: []uint32{200, 100}, Partitions: []string{"debug"}}, "alice bob"},
-		{api.UseOnly{Partitions: []string{"short"}}, ""},
-		{api.UseOnly{Nodes: []string{"n2", "n3"}}, "bob"},
+		{api.UsageFilter{}, "alice bob"},
+		{api.UsageFilter{Jobs: []api.JobRef{{ID: other}}}, "bob"},
+		{api.UsageFilter{GIDs: []uint32{100}}, "alice"},
+		{api.UsageFilter{GIDs: []uint32{200, 100}, Partitions: []string{"debug"}}, "alice bob"},
+		{api.UsageFilter{Partitions: []string{"short"}}, ""},
+		{api.UsageFilter{Nodes: []string{"n2", "n3"}}, "bob"},
 	} {
-		var reply api.UseReply
-		if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: c.now - 3_600_000, To: c.now + 1, Sizes: true, Only: tt.only}, &reply); err != nil {
+		var reply api.UsageReply
+		if err := c.call(t, 0, api.MethodUsage, &api.UsageQuery{From: c.now - 3_600_000, To: c.now + 1, Sizes: true, Filter: tt.only}, &reply); err != nil {
 			t.Fatal(err)
 		}
 		var users []string
@@ -72,12 +72,12 @@ func TestUsage_SizeFilters(t *testing.T) {
 
 // Usage of a deleted account is reported under root.
 func TestUsage_DeletedAccount(t *testing.T) {
-	tree := []api.UseAccount{{Name: "root"}, {Name: "lab", Parent: "root"}}
-	got := withDeletedAccounts(tree, []api.UseRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
-	if want := append(tree, api.UseAccount{Name: "gone", Parent: "root"}); !slices.Equal(got, want) {
+	tree := []api.UsageAccount{{Name: "root"}, {Name: "lab", Parent: "root"}}
+	got := withDeletedAccounts(tree, []api.UsageRow{{Account: "lab"}, {Account: "gone"}, {Account: ""}, {Account: "gone", User: "ann"}})
+	if want := append(tree, api.UsageAccount{Name: "gone", Parent: "root"}); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := withDeletedAccounts(nil, []api.UseRow{{Account: "gone"}}); len(got) != 0 {
+	if got := withDeletedAccounts(nil, []api.UsageRow{{Account: "gone"}}); len(got) != 0 {
 		t.Errorf("without any accounts: %v", got)
 	}
 }
@@ -90,12 +90,12 @@ func TestUsage_Reservations(t *testing.T) {
 	at := func(minutes job.Time) { c.now = begun + minutes*60_000 - 1000 } // the next command adds one second
 	r := partition.Reservation{Name: "r", Start: begun, End: begun + 8*3_600_000, Nodes: []job.NodeID{1}}
 	at(0)
-	c.mustApply(t, &state.Reservation{Create: true, Value: r})
+	c.mustApply(t, &state.SetReservation{Create: true, Value: r})
 	run := func(node string, from, to job.Time, reservation string) {
 		at(from)
 		id := c.submit(t, nil)
 		at(from)
-		n := c.m.Snapshot().NodeNamed(node)
+		n := c.m.Snapshot().NodeByName(node)
 		c.mustApply(t, &state.Start{Job: id, Task: job.NoTask, Limit: 600, Alloc: job.Allocation{
 			Partition: "debug", Reservation: reservation, CPUs: 2, MemoryMB: 200, BatchNode: n.ID,
 			Nodes: []job.Share{{Node: n.ID, Name: node, CPUs: 2, Tasks: 2, MemoryMB: 200, Cores: bitset.Of(0, 1)}},
@@ -111,19 +111,19 @@ func TestUsage_Reservations(t *testing.T) {
 	at(30)
 	r.End = r.End + 3_600_000
 	r.Nodes = []job.NodeID{1, 3}
-	c.mustApply(t, &state.Reservation{Value: r})
+	c.mustApply(t, &state.SetReservation{Value: r})
 	run("n1", 40, 190, "r")
 	run("n1", 200, 0, "r") // still running
 	at(210)
 	c.now += 1000
-	var reply api.UseReply
-	if err := c.call(t, 0, api.MethodUse, &api.UseQuery{From: begun, To: begun + 3_600_000, Reserved: true}, &reply); err != nil {
+	var reply api.UsageReply
+	if err := c.call(t, 0, api.MethodUsage, &api.UsageQuery{From: begun, To: begun + 3_600_000, Reserved: true}, &reply); err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for _, e := range reply.Events {
 		if e.Kind == "RESERVED" {
-			got = append(got, fmt.Sprintf("%d-%d %v held %v", (e.From-begun)/60_000, (e.To-begun)/60_000, e.Has, e.Held))
+			got = append(got, fmt.Sprintf("%d-%d %v held %v", (e.From-begun)/60_000, (e.To-begun)/60_000, e.Resources, e.Allocated))
 		}
 	}
 	// Two CPUs for 10 minutes in the first period, and for 150 plus 10 minutes in the second.

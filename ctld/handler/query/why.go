@@ -30,7 +30,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
-		return r.Answer(&reply)
+		return r.Reply(&reply)
 	}
 	x, ok, err := core.Explain(ctx, j.ID)
 	if err != nil {
@@ -43,25 +43,25 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	reply.Planned = x.Planned
 	reply.Nodes = v.nodeNames(x.Nodes)
 	for _, w := range x.Reasons {
-		if w.Reason == job.ReasonJobLaunchFailure && j.End.SystemComment != "" {
-			w.Detail += ": " + j.End.SystemComment
+		if w.Reason == job.ReasonJobLaunchFailure && j.Result.SystemComment != "" {
+			w.Detail += ": " + j.Result.SystemComment
 		}
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	for _, b := range x.Before {
-		reply.Before = append(reply.Before, api.WhyBefore{Job: b.Job, Start: b.Start, Nodes: uint32(b.Nodes)})
+		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: b.Job, Start: b.Start, Nodes: uint32(b.Nodes)})
 	}
 	for _, c := range x.Sooner {
-		reply.Sooner = append(reply.Sooner, api.WhyChange{What: c.What, Start: c.Start})
+		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: c.What, Start: c.Start})
 	}
-	return r.Answer(&reply)
+	return r.Reply(&reply)
 }
 
 // displayID formats a job ID for muster why. An array's pending remainder is shown with the
 // array's original index range.
 func displayID(j *job.Job) string {
 	switch {
-	case j.Array.JobID != 0 && !j.IsArrayRest():
+	case j.Array.JobID != 0 && !j.IsArrayMeta():
 		return fmt.Sprintf("%d_%d", j.Array.JobID, j.Array.Task)
 	case j.Array.JobID != 0:
 		return fmt.Sprintf("%d_[%s]", j.Array.JobID, j.Array.Range)

@@ -15,11 +15,11 @@ import (
 
 // supportedFlags lists the supported reservation flags in the order in which Slurm prints them.
 var supportedFlags = []string{
-	partition.Maint, partition.Flex, partition.Overlap, partition.IgnoreJobs,
-	partition.Hourly, partition.Daily, partition.Weekday, partition.Weekend, partition.Weekly,
-	reservation.SpecNodes, reservation.AllNodes, partition.AnyNodes, partition.StaticAlloc, reservation.PartNodes,
-	partition.Replace, partition.ReplaceDown, partition.PurgeComp, partition.NoHoldJobsAfter,
-	partition.Magnetic, partition.UserDelete, partition.TimeFloat, partition.ForceStart,
+	partition.FlagMaint, partition.FlagFlex, partition.FlagOverlap, partition.FlagIgnoreJobs,
+	partition.FlagHourly, partition.FlagDaily, partition.FlagWeekday, partition.FlagWeekend, partition.FlagWeekly,
+	reservation.SpecNodes, reservation.AllNodes, partition.FlagAnyNodes, partition.FlagStatic, reservation.PartNodes,
+	partition.FlagReplace, partition.FlagReplaceDown, partition.FlagPurgeComp, partition.FlagNoHoldJobsAfterEnd,
+	partition.FlagMagnetic, partition.FlagUserDelete, partition.FlagTimeFloat, partition.FlagForceStart,
 }
 
 // flagSpelling maps a keyword, which may be abbreviated to minLen letters, to a flag.
@@ -32,18 +32,18 @@ type flagSpelling struct {
 // flagSpellings is searched in order, so that an ambiguous abbreviation resolves as it does in
 // Slurm.
 var flagSpellings = []flagSpelling{
-	{"MAINTENANCE", 3, partition.Maint}, {"OVERLAP", 1, partition.Overlap}, {"FLEX", 1, partition.Flex}, {"IGNORE_JOBS", 1, partition.IgnoreJobs},
-	{"HOURLY", 1, partition.Hourly}, {"DAILY", 1, partition.Daily}, {"WEEKDAY", 1, partition.Weekday}, {"WEEKEND", 1, partition.Weekend},
-	{"WEEKLY", 1, partition.Weekly}, {"ANY_NODES", 1, partition.AnyNodes}, {"LICENSE_ONLY", 1, partition.AnyNodes}, {"STATIC_ALLOC", 1, partition.StaticAlloc},
-	{"PART_NODES", 2, reservation.PartNodes}, {"MAGNETIC", 3, partition.Magnetic}, {"PROMISCUOUS", 2, partition.Magnetic}, {"PURGE_COMP", 2, partition.PurgeComp},
-	{"TIME_FLOAT", 1, partition.TimeFloat}, {"REPLACE", 1, partition.Replace}, {"REPLACE_DOWN", 8, partition.ReplaceDown},
-	{"NO_HOLD_JOBS_AFTER_END", 1, partition.NoHoldJobsAfter}, {"USER_DELETE", 1, partition.UserDelete}, {"FORCE_START", 1, partition.ForceStart},
+	{"MAINTENANCE", 3, partition.FlagMaint}, {"OVERLAP", 1, partition.FlagOverlap}, {"FLEX", 1, partition.FlagFlex}, {"IGNORE_JOBS", 1, partition.FlagIgnoreJobs},
+	{"HOURLY", 1, partition.FlagHourly}, {"DAILY", 1, partition.FlagDaily}, {"WEEKDAY", 1, partition.FlagWeekday}, {"WEEKEND", 1, partition.FlagWeekend},
+	{"WEEKLY", 1, partition.FlagWeekly}, {"ANY_NODES", 1, partition.FlagAnyNodes}, {"LICENSE_ONLY", 1, partition.FlagAnyNodes}, {"STATIC_ALLOC", 1, partition.FlagStatic},
+	{"PART_NODES", 2, reservation.PartNodes}, {"MAGNETIC", 3, partition.FlagMagnetic}, {"PROMISCUOUS", 2, partition.FlagMagnetic}, {"PURGE_COMP", 2, partition.FlagPurgeComp},
+	{"TIME_FLOAT", 1, partition.FlagTimeFloat}, {"REPLACE", 1, partition.FlagReplace}, {"REPLACE_DOWN", 8, partition.FlagReplaceDown},
+	{"NO_HOLD_JOBS_AFTER_END", 1, partition.FlagNoHoldJobsAfterEnd}, {"USER_DELETE", 1, partition.FlagUserDelete}, {"FORCE_START", 1, partition.FlagForceStart},
 }
 
 // recurrencePeriods maps each recurrence flag to the time between occurrences, or to 0 if that
 // varies.
-var recurrencePeriods = map[string]job.Time{partition.Hourly: 3_600_000, partition.Daily: 24 * 3_600_000, partition.Weekly: 7 * 24 * 3_600_000,
-	partition.Weekday: 0, partition.Weekend: 0}
+var recurrencePeriods = map[string]job.Time{partition.FlagHourly: 3_600_000, partition.FlagDaily: 24 * 3_600_000, partition.FlagWeekly: 7 * 24 * 3_600_000,
+	partition.FlagWeekday: 0, partition.FlagWeekend: 0}
 
 // setFlags adds flags, or removes those that follow a minus sign. As in Slurm, flags that are not
 // mentioned are kept, even with a plain Flags=.
@@ -76,14 +76,14 @@ func parseFlag(word string) (flag string, ok bool) {
 		return "", false
 	}
 	flag = flagSpellings[at].flag
-	if flag != partition.PurgeComp {
+	if flag != partition.FlagPurgeComp {
 		return flag, !timed
 	}
 	if !timed {
 		span = "5" // default in minutes (scontrol(1))
 	}
 	seconds, err := slurm.ParseSeconds(span)
-	return flag + "=" + string(slurm.AppendSpan(nil, seconds)), err == nil && seconds >= 0
+	return flag + "=" + string(slurm.AppendDuration(nil, seconds)), err == nil && seconds >= 0
 }
 
 // flagName strips the =duration suffix from a flag.
@@ -96,37 +96,37 @@ func flagName(flag string) string {
 // TIME_FLOAT offset.
 func (u *reservationUpdate) resolveFlags() error {
 	v := &u.value
-	v.Every = 0
-	floats := v.Has(partition.TimeFloat)
-	v.Float = 0
+	v.Period = 0
+	floats := v.HasFlag(partition.FlagTimeFloat)
+	v.FloatOffset = 0
 	if floats {
-		v.Float = v.Start - u.now
+		v.FloatOffset = v.Start - u.now
 	}
-	if floats && v.Float <= 0 {
+	if floats && v.FloatOffset <= 0 {
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTime, Hint: "a TIME_FLOAT reservation must start in the future, for example StartTime=now+10minutes"}
 	}
 	recurs := 0
 	for _, f := range v.Flags {
 		if every, ok := recurrencePeriods[f]; ok {
 			recurs++
-			v.Every = every
+			v.Period = every
 		}
 	}
 	wholePartition := v.Partition != "" && u.allNodes
-	replacesNodes := v.Has(partition.Replace) || v.Has(partition.ReplaceDown)
+	replacesNodes := v.HasFlag(partition.FlagReplace) || v.HasFlag(partition.FlagReplaceDown)
 	switch {
-	case v.Has(partition.ForceStart) && recurs == 0:
+	case v.HasFlag(partition.FlagForceStart) && recurs == 0:
 		return api.Invalid("scontrol: error: FORCE_START flag requires a reoccuring reservation. No reservation created.")
-	case v.Has(reservation.PartNodes) && u.create && !wholePartition:
+	case v.HasFlag(reservation.PartNodes) && u.create && !wholePartition:
 		return api.Invalid("scontrol: error: PART_NODES flag requires specifying a Partition and ALL nodes" + u.errorSuffix())
 	case u.create && u.demand.NodesNamed && replacesNodes:
 		return api.Invalid("scontrol: error: REPLACE or REPLACE_DOWN flags should be used with the NodeCnt reservation option; do not specify Nodes\n" + u.prefix + slurm.TextNodeName)
 	case recurs > 1,
 		recurs == 1 && v.End == 0,
-		v.Has(partition.Replace) && v.Has(partition.StaticAlloc),
-		v.Has(partition.AnyNodes) && len(v.Licenses) == 0 && !u.demand.NodesNamed:
+		v.HasFlag(partition.FlagReplace) && v.HasFlag(partition.FlagStatic),
+		v.HasFlag(partition.FlagAnyNodes) && len(v.Licenses) == 0 && !u.demand.NodesNamed:
 		return api.Invalid(u.prefix + slurm.TextReservation)
-	case v.Every != 0 && v.End-v.Start > v.Every:
+	case v.Period != 0 && v.End-v.Start > v.Period:
 		return api.Invalid(u.prefix + textOverlap)
 	}
 	return nil

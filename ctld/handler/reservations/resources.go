@@ -86,7 +86,7 @@ func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
 	it := gres.Item{Name: kind, Count: n}
 	it.Name, it.Type, _ = strings.Cut(kind, ":")
 	for node := range u.snap.Nodes() {
-		if slices.ContainsFunc(node.Gres.Kinds(), func(k gres.Kind) bool { return reservation.MatchesGres(&k, &it) }) {
+		if slices.ContainsFunc(node.GRES.Kinds(), func(k gres.Kind) bool { return reservation.MatchesGres(&k, &it) }) {
 			*to = append(*to, it)
 			return nil
 		}
@@ -96,7 +96,7 @@ func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
 
 // selectPartialNodes reserves cores or GRES on nodes, as opposed to whole nodes.
 func (u *reservationUpdate) selectPartialNodes(allocate func(*reservation.Demand) bool) error {
-	if f, err := partition.ParseFeatures(u.value.Features); err == nil && (len(f.Groups) > 0 || len(f.Any) > 1) {
+	if f, err := partition.ParseConstraint(u.value.Features); err == nil && (len(f.Counts) > 0 || len(f.Any) > 1) {
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextFeature,
 			Hint: "feature counts and brackets apply only to whole-node reservations; list the nodes with Nodes="}
 	}

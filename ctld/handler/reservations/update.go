@@ -42,7 +42,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	}
 	snap := core.Snapshot()
 	now := core.Now()
-	u := &reservationUpdate{snap: snap, now: now, user: r.Caller.User, create: req.Action == "create", prefix: service.TextUpdate}
+	u := &reservationUpdate{snap: snap, now: now, user: r.Caller.User, create: req.Action == "create", prefix: service.UpdateErrorPrefix}
 	u.selector = reservation.NewSelector(snap, now, &u.value)
 	if u.create {
 		u.prefix = textCreate
@@ -51,17 +51,17 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if req.Action == "delete" {
 		u.prefix = "" // scontrol adds its own prefix
 	}
-	if !r.Operates(u.snap) && !u.userCanDelete(&req, names, r) {
+	if !r.IsOperator(u.snap) && !u.userCanDelete(&req, names, r) {
 		return api.Denied(u.prefix + slurm.TextInvalidUser)
 	}
-	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && len(names) == 1 {
-		return r.Answer(successReply(req.Action, names[0]))
+	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && len(names) == 1 {
+		return r.Reply(successReply(req.Action, names[0]))
 	}
 	cmd, err := u.buildCommand(req.Action, names, fields)
 	if err != nil {
 		return err
 	}
-	result, err := r.Propose(ctx, core, r.SealAsked(core, cmd, service.DescribeUpdate(&req)))
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	default:
 		return &api.Error{Kind: api.ErrState, Text: u.prefix + service.ResultText(result.Code, result.Text)}
 	}
-	return r.Answer(successReply(req.Action, cmd.Value.Name))
+	return r.Reply(successReply(req.Action, cmd.Value.Name))
 }
 
 // successReply returns scontrol's output for a successful action.
@@ -95,7 +95,7 @@ func (u *reservationUpdate) userCanDelete(req *api.UpdateRequest, names []string
 		return false
 	}
 	v := u.snap.Reservation(names[0])
-	return v != nil && v.Has(partition.UserDelete) && service.MayUseReservation(u.snap, r, v.Name)
+	return v != nil && v.HasFlag(partition.FlagUserDelete) && service.CanUseReservation(u.snap, r, v.Name)
 }
 
 // reservationUpdate holds the state of one reservation.update request.
@@ -114,23 +114,23 @@ type reservationUpdate struct {
 }
 
 // buildCommand validates the request and returns the state command that carries it out.
-func (u *reservationUpdate) buildCommand(action string, names []string, fields []api.Pair) (*state.Reservation, error) {
+func (u *reservationUpdate) buildCommand(action string, names []string, fields []api.Pair) (*state.SetReservation, error) {
 	name := ""
 	if len(names) > 0 {
 		name = names[0]
 	}
 	old := u.snap.Reservation(name)
 	switch {
-	case len(names) > 1 || len(name) > service.MaxText || strings.ContainsAny(name, " ,\n\x00"):
+	case len(names) > 1 || len(name) > service.MaxTextLen || strings.ContainsAny(name, " ,\n\x00"):
 		return nil, api.Invalid(u.prefix + "Invalid reservation name")
 	case u.create && old != nil:
 		return nil, api.Invalid(u.prefix + textDuplicateName)
 	case !u.create && old == nil:
 		return nil, &api.Error{Kind: api.ErrNotFound, Text: u.prefix + slurm.TextReservation}
-	case action == "delete" && reservation.Wanted(u.snap, name):
+	case action == "delete" && reservation.HasJobs(u.snap, name):
 		return nil, api.Invalid(u.prefix + textInUse)
 	case action == "delete":
-		return &state.Reservation{Delete: true, Value: *old}, nil
+		return &state.SetReservation{Delete: true, Value: *old}, nil
 	case action != "create" && action != "update":
 		return nil, api.Invalid("scontrol " + action + " is not supported by this controller")
 	}
@@ -150,7 +150,7 @@ func (u *reservationUpdate) buildCommand(action string, names []string, fields [
 	if v := &u.value; v.MaxStartDelay > 0 && (len(v.Cores) > 0 || len(v.Nodes) == 0) {
 		return nil, &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextNotSupported, Hint: "MaxStartDelay applies only to whole nodes; reserve whole nodes or omit it"}
 	}
-	return &state.Reservation{Create: u.create, Value: u.value}, nil
+	return &state.SetReservation{Create: u.create, Value: u.value}, nil
 }
 
 // setField applies one Name=Value assignment.
@@ -170,7 +170,7 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 				v.End += t - v.Start // changing the start keeps the duration
 			}
 			v.Start = t
-			v.Shift = 0
+			v.DSTShift = 0
 		} else {
 			v.End = t
 		}
@@ -184,7 +184,7 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 	case "Users":
 		return u.updateAccessList(&v.Users, f)
 	case "Groups":
-		return service.ChangeList(&v.Groups, f)
+		return service.UpdateList(&v.Groups, f)
 	case "Accounts":
 		return u.updateAccessList(&v.Accounts, f)
 	case "QOS":
@@ -211,11 +211,11 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		v.Partition = f.Value
 		return nil
 	case "Comment":
-		v.Comment = f.Value[:min(len(f.Value), service.MaxText)]
+		v.Comment = f.Value[:min(len(f.Value), service.MaxTextLen)]
 		return nil
 	case "Features":
-		if _, err := partition.ParseFeatures(f.Value); err != nil {
-			return api.InvalidFor(u.prefix+slurm.TextFeature, err)
+		if _, err := partition.ParseConstraint(f.Value); err != nil {
+			return api.InvalidWithHint(u.prefix+slurm.TextFeature, err)
 		}
 		if !u.create && f.Value != v.Features && u.demand.Nodes == 0 {
 			return api.Invalid(u.prefix + slurm.TextNotSupported) // its nodes were selected by the old features
@@ -276,11 +276,11 @@ func (u *reservationUpdate) errorSuffix() string {
 
 // setQOS updates the list of QOS that may use the reservation. Each must exist.
 func (u *reservationUpdate) setQOS(f api.Pair) error {
-	if err := service.ChangeList(&u.value.QOS, f); err != nil {
+	if err := service.UpdateList(&u.value.QOS, f); err != nil {
 		return err
 	}
 	for _, name := range u.value.QOS {
-		if u.snap.Registry().QOSNamed(strings.TrimPrefix(name, "-")) == nil {
+		if u.snap.Registry().LookupQOS(strings.TrimPrefix(name, "-")) == nil {
 			return api.Invalid(u.prefix + slurm.TextQOS)
 		}
 	}
@@ -296,10 +296,10 @@ func (u *reservationUpdate) updateAccessList(list *[]string, f api.Pair) error {
 	allSigned := len(words) > 0 && !slices.ContainsFunc(words, func(w string) bool { return !signed(w) })
 	incremental := !u.create && f.Op == "" && allSigned
 	if !incremental || slices.ContainsFunc(*list, signed) {
-		return service.ChangeList(list, f)
+		return service.UpdateList(list, f)
 	}
 	for _, w := range words {
-		if err := service.ChangeList(list, api.Pair{Name: f.Name, Op: w[:1], Value: w[1:]}); err != nil {
+		if err := service.UpdateList(list, api.Pair{Name: f.Name, Op: w[:1], Value: w[1:]}); err != nil {
 			return err
 		}
 	}
@@ -340,7 +340,7 @@ func (u *reservationUpdate) resolve() error {
 	switch {
 	case hasGres:
 		return u.selectPartialNodes(u.selector.AllocateGres)
-	case len(v.Gres) > 0 && (u.demand.Nodes+u.demand.Cores > 0 || u.demand.NodesNamed):
+	case len(v.GRES) > 0 && (u.demand.Nodes+u.demand.Cores > 0 || u.demand.NodesNamed):
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextReservation, Hint: "the reservation holds GRES; also give TRES= to say what it should hold on the new nodes"}
 	case u.demand.Cores > 0:
 		return u.selectPartialNodes(u.selector.AllocateCores)
@@ -364,11 +364,11 @@ func (u *reservationUpdate) validate() error {
 		return api.Invalid("scontrol: error: Start time cannot be after end time.  No reservation created.")
 	case v.End != 0 && v.End <= v.Start:
 		return api.Invalid(u.prefix + slurm.TextTime)
-	case u.create && v.Start < u.now.Add(-maxStartInPast) && !(v.Has(partition.ForceStart) && v.End >= u.now.Add(-maxStartInPast)):
+	case u.create && v.Start < u.now.Add(-maxStartInPast) && !(v.HasFlag(partition.FlagForceStart) && v.End >= u.now.Add(-maxStartInPast)):
 		return api.Invalid(u.prefix + slurm.TextTime)
-	case !v.Open() && u.create:
+	case !v.HasAccessList() && u.create:
 		return api.Invalid(textNeedsUsers)
-	case !v.Open():
+	case !v.HasAccessList():
 		return api.Invalid(u.prefix + "Reservation request lacks users, groups or accounts")
 	case len(v.Users) > 0 && len(v.Groups) > 0 && u.create:
 		return api.Invalid("scontrol: error: Users and Groups are mutually exclusive.  You can have one or the other, but not both.  No reservation created.")

@@ -190,7 +190,7 @@ func TestReservation_GPUs(t *testing.T) {
 		r := c.Snapshot().Reservation("r")
 		var gpus []uint64
 		for _, id := range r.Nodes {
-			gpus = append(gpus, r.GresOf(id).Count("gpu"))
+			gpus = append(gpus, r.GRESOn(id).Count("gpu"))
 		}
 		if r.NodeList != tt.nodes || !slices.Equal(r.Cores, tt.cores) || !slices.Equal(gpus, tt.gpus) {
 			t.Errorf("%s: %s with %v cores and %v GPUs", tt.name, r.NodeList, r.Cores, gpus)
@@ -214,13 +214,13 @@ func TestReplaceNodes_KeepsCoreCounts(t *testing.T) {
 	cluster.Nodes = append(slices.Clip(cluster.Nodes), third)
 	cluster.Partitions = slices.Clone(cluster.Partitions)
 	cluster.Partitions[0].NodeList = "n[1-3]"
-	c.Must(t, &state.Configure{Cluster: cluster})
-	c.Must(t, &state.NodeRegister{Name: "n3", BootID: "b", Journal: "j"})
+	c.MustApply(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.NodeRegister{Name: "n3", BootID: "b", Journal: "j"})
 	if _, err := c.Reserve(t, "create", "r", "Users=alice", "CoreCnt=10", "NodeCnt=2", "Flags=REPLACE_DOWN", handlertest.Tomorrow, "Duration=60"); err != nil {
 		t.Fatal(err)
 	}
-	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n1").ID}, Down: true})
-	next, ok := reservation.Replenished(c.Snapshot(), c.Now(), c.Snapshot().Reservation("r"))
+	c.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeByName("n1").ID}, Down: true})
+	next, ok := reservation.ReplaceNodes(c.Snapshot(), c.Now(), c.Snapshot().Reservation("r"))
 	if !ok || next.NodeList != "n[2-3]" || !slices.Equal(next.Cores, []uint32{2, 8}) {
 		t.Errorf("after n1 (8 cores) went down: got %+v, %t", next, ok)
 	}
@@ -260,7 +260,7 @@ func TestReservation_UpdateWithMissingNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.Must(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n2").ID}, Down: true})
+	c.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeByName("n2").ID}, Down: true})
 	if _, err := c.Reserve(t, "update", "cores", "Users=alice,bob"); err != nil {
 		t.Errorf("while n2 is down: %v", err)
 	}
@@ -268,7 +268,7 @@ func TestReservation_UpdateWithMissingNodes(t *testing.T) {
 	cluster.Nodes = cluster.Nodes[:1]
 	cluster.Partitions = slices.Clone(cluster.Partitions)
 	cluster.Partitions[0].NodeList = "n1"
-	c.Must(t, &state.Configure{Cluster: cluster, Force: true})
+	c.MustApply(t, &state.Configure{Cluster: cluster, Force: true})
 	if _, err := c.Reserve(t, "update", "nodes", "Nodes=+n1"); err != nil || c.Snapshot().Reservation("nodes").NodeList != "n1" {
 		t.Errorf("without n2: %v, nodes %s", err, c.Snapshot().Reservation("nodes").NodeList)
 	}

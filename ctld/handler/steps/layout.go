@@ -22,7 +22,7 @@ import (
 type stepLayout struct {
 	req     *api.StepRequest
 	nodes   []stepNode
-	perTask []job.DeviceShare
+	perTask []job.GresShare
 	ports   job.Ports
 	// jobGPUs is set if the step inherited its job's --gpus. It then gets the job's GPUs on each
 	// of its nodes.
@@ -40,10 +40,10 @@ type stepNode struct {
 	busy      bool   // another step is running on the node
 	part      job.StepPart
 	ranks     []uint32
-	unused    job.StepRoom // resources not used by other steps
-	threads   uint32       // per core
-	equipped  bool         // the job has the GRES and memory that the step needs here
-	available bool         // and no other step is using them
+	unused    job.StepCapacity // resources not used by other steps
+	threads   uint32           // per core
+	equipped  bool             // the job has the GRES and memory that the step needs here
+	available bool             // and no other step is using them
 }
 
 // layoutStep places a step within its job's allocation. If other steps hold resources that it
@@ -57,7 +57,7 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 	// With a node range, use just the nodes that have free CPUs instead of waiting.
 	fewer := *req
 	fewer.MaxNodes = 0
-	for _, unused := range j.RoomsForStep(nil) {
+	for _, unused := range j.FreeStepCapacity(nil) {
 		if free := unused.CPUs; free == unused.Share.CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
 			fewer.MaxNodes++
 		}
@@ -73,7 +73,7 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 // layoutOnMaxNodes is layoutStep on the largest number of nodes that the request allows.
 func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
 	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{},
-		jobGPUs: req.GPUsOfJob && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
+		jobGPUs: req.GPUsFromEnv && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
 	if l.isArbitrary() && len(req.Nodes) == 0 {
 		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE"}
 	}
@@ -150,13 +150,13 @@ func (l *stepLayout) tasksForGPUs() (uint32, error) {
 // candidates returns the job's nodes that the step may use.
 func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, error) {
 	req := l.req
-	features, err := partition.ParseFeatures(req.Constraint)
+	features, err := partition.ParseConstraint(req.Constraint)
 	if err != nil {
-		return nil, api.InvalidFor(slurm.TextFeature, err)
+		return nil, api.InvalidWithHint(slurm.TextFeature, err)
 	}
 	var out []stepNode
 	lacking := 0
-	unusedByNode := j.RoomsForStep(nil)
+	unusedByNode := j.FreeStepCapacity(nil)
 	busy := nodesWithSteps(j)
 	excluded := setof.List(req.Exclude)
 	missing := setof.List(req.Nodes)
@@ -170,7 +170,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 		if n == nil {
 			continue
 		}
-		if !slices.ContainsFunc(features.Any, func(e partition.Expr) bool { return e.Matches(n.FeaturesOf()) }) {
+		if !slices.ContainsFunc(features.Any, func(e partition.Expr) bool { return e.Matches(n.ActiveFeatures()) }) {
 			lacking++
 			continue
 		}
@@ -315,7 +315,7 @@ func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
 func nodesWithSteps(j *job.Job) *bitset.Set {
 	set := &bitset.Set{}
 	for i := range j.Steps {
-		if s := &j.Steps[i]; s.Active() {
+		if s := &j.Steps[i]; s.IsActive() {
 			for _, id := range s.Nodes {
 				set.Add(int(id))
 			}
@@ -366,7 +366,7 @@ func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
 
 // gpus returns the number of GPUs that the step holds on the node.
 func (n *stepNode) gpus() (count uint64) {
-	for _, d := range n.part.Devices {
+	for _, d := range n.part.Gres {
 		if d.Name == "gpu" {
 			count += d.Count
 		}
@@ -436,7 +436,7 @@ func (l *stepLayout) busyReason(j *job.Job) string {
 		if !cores.Empty() {
 			return l.describeBusy(j, "CPUs", here)
 		}
-		for _, d := range n.part.Devices {
+		for _, d := range n.part.Gres {
 			if d.Index == nil {
 				continue
 			}
@@ -460,7 +460,7 @@ func (l *stepLayout) describeBusy(j *job.Job, resource string, nodes []stepNode)
 	}
 	for i := range j.Steps {
 		s := &j.Steps[i]
-		if s.Active() && !s.Overlap && slices.ContainsFunc(s.Nodes, func(id job.NodeID) bool { return ids.Has(int(id)) }) {
+		if s.IsActive() && !s.Overlap && slices.ContainsFunc(s.Nodes, func(id job.NodeID) bool { return ids.Has(int(id)) }) {
 			steps = append(steps, strconv.FormatUint(uint64(s.ID), 10))
 		}
 	}

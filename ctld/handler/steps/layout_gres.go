@@ -13,7 +13,7 @@ import (
 // there. As in Slurm, GRES that the job holds only because it has the node exclusively go only to
 // steps that request them.
 func (l *stepLayout) assignGres(j *job.Job, n *stepNode) error {
-	if l.req.NoDevices {
+	if l.req.NoGres {
 		return nil
 	}
 	want, requested := l.requestedGres(n, n.part.Tasks)
@@ -21,10 +21,10 @@ func (l *stepLayout) assignGres(j *job.Job, n *stepNode) error {
 		return nil
 	}
 	free := n.unused.Devices
-	for k := range n.share.Devices {
-		d := &n.share.Devices[k]
+	for k := range n.share.Gres {
+		d := &n.share.Gres[k]
 		if !requested {
-			n.part.Devices = append(n.part.Devices, *d)
+			n.part.Gres = append(n.part.Gres, *d)
 			continue
 		}
 		at := slices.IndexFunc(want, func(it gres.Item) bool { return it.Name == d.Name && (it.Type == "" || it.Type == d.Type) })
@@ -33,10 +33,10 @@ func (l *stepLayout) assignGres(j *job.Job, n *stepNode) error {
 		}
 		take := min(want[at].Count, d.Count)
 		want[at].Count -= take
-		n.part.Devices = append(n.part.Devices, pickDevices(d, take, free[d.Name]))
+		n.part.Gres = append(n.part.Gres, pickDevices(d, take, free[d.Name]))
 	}
 	for _, it := range want {
-		if it.Count > 0 && len(l.req.Gres.PerTask) > 0 && slices.ContainsFunc(n.share.Devices, func(d job.DeviceShare) bool { return d.Name == it.Name }) {
+		if it.Count > 0 && len(l.req.Gres.PerTask) > 0 && slices.ContainsFunc(n.share.Gres, func(d job.GresShare) bool { return d.Name == it.Name }) {
 			return tooLargeError("the job has too few %s on node %s", it.Name, n.share.Name)
 		}
 		if it.Count > 0 {
@@ -52,7 +52,7 @@ func (l *stepLayout) requestedGres(n *stepNode, tasks uint32) (want gres.Spec, r
 	q := &l.req.Gres
 	l.perTask = nil
 	for _, it := range q.PerTask {
-		l.perTask = append(l.perTask, job.DeviceShare{Name: it.Name, Type: it.Type, Count: it.Count})
+		l.perTask = append(l.perTask, job.GresShare{Name: it.Name, Type: it.Type, Count: it.Count})
 		it.Count *= uint64(tasks)
 		want = append(want, it)
 	}
@@ -76,7 +76,7 @@ func (l *stepLayout) requestedGres(n *stepNode, tasks uint32) (want gres.Spec, r
 // holds.
 func countGres(s *job.Share, kind gres.Item) uint64 {
 	has := uint64(0)
-	for _, d := range s.Devices {
+	for _, d := range s.Gres {
 		if d.Name == kind.Name && (kind.Type == "" || d.Type == kind.Type) {
 			has += d.Count
 		}
@@ -126,8 +126,8 @@ func (l *stepLayout) distributeGres(want gres.Item) []uint64 {
 }
 
 // pickDevices takes count devices from d, free ones first.
-func pickDevices(d *job.DeviceShare, count uint64, free *bitset.Set) job.DeviceShare {
-	out := job.DeviceShare{Name: d.Name, Type: d.Type, Count: count}
+func pickDevices(d *job.GresShare, count uint64, free *bitset.Set) job.GresShare {
+	out := job.GresShare{Name: d.Name, Type: d.Type, Count: count}
 	if d.Index == nil {
 		return out
 	}

@@ -14,7 +14,7 @@ func (l *stepLayout) taskCount(j *job.Job) uint32 {
 		return l.req.Tasks
 	case l.req.TasksPerNode > 0:
 		return l.req.TasksPerNode * uint32(len(l.nodes))
-	case l.req.Fill:
+	case l.req.FillCPUs:
 		count := uint32(0)
 		for i := range l.nodes {
 			count += max(1, l.nodes[i].usable/l.cpusPerTask())

@@ -18,7 +18,7 @@ func newRunningJob(c *handlertest.Core) *job.Job {
 	j := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{CPUs: 8}}
 	for n := range c.Snapshot().Nodes() {
 		j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Node: n.ID, Name: n.Name, CPUs: 4, Tasks: 1, MemoryMB: 400,
-			Devices: []job.DeviceShare{{Name: "gpu", Count: 2, Index: bitset.Of(1, 3)}}})
+			Gres: []job.GresShare{{Name: "gpu", Count: 2, Index: bitset.Of(1, 3)}}})
 	}
 	return j
 }
@@ -76,7 +76,7 @@ func TestLayout(t *testing.T) {
 		{"too many", api.StepRequest{Tasks: 9}, textMoreCPUs},
 		{"too many CPUs per task", api.StepRequest{Tasks: 1, CPUsPerTask: 5}, textMoreCPUs},
 		{"overcommitted", api.StepRequest{Tasks: 10, Overcommit: true}, "n1:[0 1 2 3 4]/4 n2:[5 6 7 8 9]/4"},
-		{"fill the CPUs", api.StepRequest{CPUsPerTask: 2, Fill: true}, "n1:[0 1]/4 n2:[2 3]/4"},
+		{"fill the CPUs", api.StepRequest{CPUsPerTask: 2, FillCPUs: true}, "n1:[0 1]/4 n2:[2 3]/4"},
 		{"node outside the job", api.StepRequest{Nodes: []string{"n9"}}, textStepNodes},
 		{"more nodes than there are", api.StepRequest{MinNodes: 3}, textStepNodes},
 		{"too much memory", api.StepRequest{Memory: job.Memory{Per: job.MemoryPerNode, MB: 401}}, textMemory},
@@ -151,13 +151,13 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.Overlap = true
 		}, "n1:[0]/4"},
 		{"the other node has no GPU", func(j *job.Job, r *api.StepRequest) {
-			j.Alloc.Nodes[1].Devices = nil
+			j.Alloc.Nodes[1].Gres = nil
 			r.Exact = true
 			r.Gres = perTask(1)
 		}, "n1:[0]/1"},
 		{"both are busy, one has a free GPU", func(j *job.Job, r *api.StepRequest) {
 			extendStep(j)
-			j.Steps[0].Parts[0].Devices = j.Alloc.Nodes[0].Devices
+			j.Steps[0].Parts[0].Gres = j.Alloc.Nodes[0].Gres
 			r.Exact = true
 			r.Gres = perTask(1)
 		}, "n2:[0]/1"},
@@ -172,7 +172,7 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.MaxNodes = 2
 		}, "n2:[0 1]/4"},
 		{"GPUs are taken where they are free", func(j *job.Job, r *api.StepRequest) {
-			j.Steps[0].Parts[0].Devices = []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			j.Steps[0].Parts[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
 			r.Tasks = 2
 			r.MinNodes = 2
 			r.MaxNodes = 2
@@ -198,14 +198,14 @@ func TestLayout_WithRunningSteps(t *testing.T) {
 	c := newCore(t)
 	j := newRunningJob(c)
 	j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
-		{CPUs: 3, MemoryMB: 100, Devices: []job.DeviceShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
+		{CPUs: 3, MemoryMB: 100, Gres: []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
 	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1, Nodes: []string{"n1"}, Exact: true,
 		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, Gres: perTask(1)}
 	l, busy, err := layoutStep(c.Snapshot(), j, &one)
 	if err != nil || busy != "" {
 		t.Fatalf("one CPU is free: busy %q, err %v", busy, err)
 	}
-	if d := l.nodes[0].part.Devices; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
+	if d := l.nodes[0].part.Gres; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
 		t.Errorf("devices %+v, want GPU 3, which is free", d)
 	}
 	two := one

@@ -29,7 +29,7 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 	case count < 1 || count > int(pool.Count):
 		return "", &api.Error{Kind: api.ErrInvalid, Text: textPorts, Hint: "the cluster reserves ports " + pool.String() + "; request fewer with --resv-ports=COUNT"}
 	}
-	held := snap.PortsOn(nodes)
+	held := snap.ReservedPorts(nodes)
 	offsets := int(pool.Count) - count + 1
 	// Start at a different offset for each step, because a port that was just closed may not be
 	// bindable yet.

@@ -42,7 +42,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		return err
 	}
 	req.Host = req.Host[:min(len(req.Host), maxHostLen)]
-	if result, ok := r.Answered(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && !req.Attach {
+	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && !req.Attach {
 		return resendGrant(core, r, &req, result.Step)
 	}
 	for {
@@ -95,7 +95,7 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 		return nil, api.Denied(slurm.TextDenied)
 	case j.State == job.Pending:
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextPending}
-	case !j.State.Active() || j.Cancel != nil && !j.InGrace():
+	case !j.State.IsActive() || j.Cancel != nil && !j.InGraceTime():
 		return nil, &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 	}
 	return j, nil
@@ -103,10 +103,10 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 
 // proposeStep proposes the new step. retry is true if another step took the resources first.
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (id job.StepID, retry bool, err error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), Numbered: l.req.Numbered, EvenInGrace: true}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
 	cmd.Step.ID = l.req.Step
-	result, err := r.Propose(ctx, core, r.Seal(core, cmd))
-	if err != nil || result.Code == state.StepWaits {
+	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
+	if err != nil || result.Code == state.StepMustWait {
 		return 0, true, err
 	}
 	return result.Step, false, service.ResultError(result)
@@ -132,7 +132,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
-			Devices: placement.WithGPUs(snap.Node(n.share.Node), n.part.Devices), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
+			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.Gres), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
@@ -141,16 +141,16 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	if reply.Signature, reply.Certificate, err = core.Sign(reply.Grant); err != nil {
 		return api.Errorf(api.ErrInternal, "sign the grant for step %d.%d: %v", j.ID, id, err)
 	}
-	return r.Answer(reply)
+	return r.Reply(reply)
 }
 
 // attach replies with a grant to read the output of a running step.
 func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) error {
-	if at := j.Alloc.OnNode(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
+	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
 		return sendGrant(core, r, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
 	}
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.Active() })
+	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
 		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
@@ -162,7 +162,7 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 	l := &stepLayout{req: req}
 	var tasks []uint32
 	for i, n := range s.Nodes {
-		if at := j.Alloc.OnNode(n); at >= 0 {
+		if at := j.Alloc.ShareIndex(n); at >= 0 {
 			l.nodes = append(l.nodes, stepNode{share: &j.Alloc.Nodes[at], index: at, part: s.Parts[i]})
 			tasks = append(tasks, s.Parts[i].Tasks)
 		}
@@ -180,7 +180,7 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, id
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.Active() })
+	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
 		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
@@ -219,23 +219,23 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	j := core.Snapshot().Job(req.Job)
 	switch {
 	case j == nil:
-		return r.Answer(&api.ChangeReply{}) // purged; the job's end already closed the step
+		return r.Reply(&api.ChangeReply{}) // purged; the job's end already closed the step
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
 		Usage: req.Usage, At: core.Now(), Ranges: usageRanges(j, &req)}
-	if _, err := r.Propose(ctx, core, r.Seal(core, cmd)); err != nil {
+	if _, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd)); err != nil {
 		return err
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the
 // step. It returns nil for a single task, whose totals say everything.
-func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UseRange {
+func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
 	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == req.Step })
-	if at < 0 || j.Steps[at].Tasks < 2 || !j.Steps[at].MayHave(req.Ranges) {
+	if at < 0 || j.Steps[at].Tasks < 2 || !j.Steps[at].AcceptsRanges(req.Ranges) {
 		return nil
 	}
 	return req.Ranges
@@ -248,7 +248,7 @@ const maxStepTextLen = 4096
 func (l *stepLayout) toStep() job.Step {
 	cut := func(text string) string { return text[:min(len(text), maxStepTextLen)] }
 	s := job.Step{Name: cut(l.req.Name), Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
-		Line: cut(l.req.Line), Stdin: cut(l.req.Stdin), Stdout: cut(l.req.Stdout), Stderr: cut(l.req.Stderr)}
+		CommandLine: cut(l.req.CommandLine), Stdin: cut(l.req.Stdin), Stdout: cut(l.req.Stdout), Stderr: cut(l.req.Stderr)}
 	if l.stride() > 0 {
 		s.Dist = l.req.Dist
 	}
@@ -261,13 +261,13 @@ func (l *stepLayout) toStep() job.Step {
 		s.Tasks += part.Tasks
 		s.CPUs += part.CPUs
 		s.MemoryMB += part.MemoryMB
-		for _, d := range part.Devices {
-			at := slices.IndexFunc(s.Devices, func(x job.DeviceShare) bool { return x.Name == d.Name && x.Type == d.Type })
+		for _, d := range part.Gres {
+			at := slices.IndexFunc(s.Gres, func(x job.GresShare) bool { return x.Name == d.Name && x.Type == d.Type })
 			if at < 0 {
-				at = len(s.Devices)
-				s.Devices = append(s.Devices, job.DeviceShare{Name: d.Name, Type: d.Type})
+				at = len(s.Gres)
+				s.Gres = append(s.Gres, job.GresShare{Name: d.Name, Type: d.Type})
 			}
-			s.Devices[at].Count += d.Count
+			s.Gres[at].Count += d.Count
 		}
 	}
 	return s

@@ -14,8 +14,8 @@ import (
 // Methods returns the RPCs that create, update and end steps.
 func Methods() []service.Method {
 	return []service.Method{
-		{Name: api.MethodStep, Leader: true, Handle: createStep},
-		{Name: api.MethodStepEnd, Leader: true, Handle: endStep},
-		{Name: api.MethodLimit, Leader: true, Handle: updateTimeLimit},
+		{Name: api.MethodStep, LeaderOnly: true, Handle: createStep},
+		{Name: api.MethodStepEnd, LeaderOnly: true, Handle: endStep},
+		{Name: api.MethodStepLimit, LeaderOnly: true, Handle: updateTimeLimit},
 	}
 }

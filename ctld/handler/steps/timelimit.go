@@ -23,14 +23,14 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request)
 	switch {
 	case j == nil:
 		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
-	case j.Owner.UID != r.Caller.UID && !r.Operates(snap):
+	case j.Owner.UID != r.Caller.UID && !r.IsOperator(snap):
 		return api.Denied(slurm.TextDenied)
-	case !j.State.Active():
+	case !j.State.IsActive():
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
 	}
 	found := false
 	for _, s := range j.Steps {
-		if !s.Active() || !req.All && s.ID != req.Step {
+		if !s.IsActive() || !req.All && s.ID != req.Step {
 			continue
 		}
 		found = true
@@ -41,7 +41,7 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request)
 	if !found && !req.All {
 		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	}
-	return r.Answer(&api.ChangeReply{})
+	return r.Reply(&api.ChangeReply{})
 }
 
 // updateStepLimit changes one step's time limit and retries if it was changed concurrently. It
@@ -61,10 +61,10 @@ func updateStepLimit(ctx context.Context, core service.Core, r *service.Request,
 		if err != nil {
 			return err
 		}
-		e := r.Seal(core, &state.StepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, Was: was, Limit: limit})
+		e := r.NewEnvelope(core, &state.SetStepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, OldLimit: was, Limit: limit})
 		// One request may change many steps, and each command needs its own ID.
-		e.Request[0] ^= byte(id)
-		e.Request[1] ^= byte(id >> 8)
+		e.RequestID[0] ^= byte(id)
+		e.RequestID[1] ^= byte(id >> 8)
 		result, err := r.Propose(ctx, core, e)
 		if err != nil || result.Code == state.AlreadyDone {
 			return err

@@ -8,7 +8,7 @@ import (
 )
 
 // SendCommand sends cmd to a node and waits for the result. It assigns cmd's ID.
-func (d *Dispatcher) Order(ctx context.Context, node string, cmd *pb.Order) (*pb.Answer, error) {
+func (d *Dispatcher) SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
 	done, err := d.startCommand(node, cmd)
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (d *Dispatcher) Order(ctx context.Context, node string, cmd *pb.Order) (*pb
 	}
 }
 
-func (d *Dispatcher) startCommand(node string, cmd *pb.Order) (<-chan *pb.Answer, error) {
+func (d *Dispatcher) startCommand(node string, cmd *pb.NodeCommand) (<-chan *pb.NodeCommandResult, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.sessions[node]
@@ -38,10 +38,10 @@ func (d *Dispatcher) startCommand(node string, cmd *pb.Order) (<-chan *pb.Answer
 	}
 	d.lastRequestID++
 	cmd.Id = d.lastRequestID
-	done := make(chan *pb.Answer, 1)
+	done := make(chan *pb.NodeCommandResult, 1)
 	d.commands[cmd.Id] = pendingCommand{node, done}
 	m := d.newMessage(d.snap)
-	m.Order = cmd
+	m.Command = cmd
 	s.out.Send(m)
 	return done, nil
 }
@@ -49,12 +49,12 @@ func (d *Dispatcher) startCommand(node string, cmd *pb.Order) (<-chan *pb.Answer
 // pendingCommand is a command that is waiting for its node's result.
 type pendingCommand struct {
 	node string
-	done chan *pb.Answer
+	done chan *pb.NodeCommandResult
 }
 
 // handleCommandResult delivers a result to the waiting caller, provided that the command was sent
 // to this node. The caller must hold d.mu.
-func (d *Dispatcher) handleCommandResult(node string, result *pb.Answer) {
+func (d *Dispatcher) handleCommandResult(node string, result *pb.NodeCommandResult) {
 	if w, ok := d.commands[result.Id]; ok && w.node == node {
 		delete(d.commands, result.Id)
 		w.done <- result

@@ -21,19 +21,19 @@ func (d *Dispatcher) reconfigure(snap *state.Snapshot) {
 		if !s.synced {
 			continue
 		}
-		n := snap.NodeNamed(s.name)
+		n := snap.NodeByName(s.name)
 		if n == nil || n.ID != s.node {
 			s.evict(snap)
 			continue
 		}
 		isInvalid := s.problem(snap) != ""
-		wasInvalid := n.Admin&partition.NodeInvalidReg != 0
+		wasInvalid := n.Flags&partition.NodeInvalidReg != 0
 		if isInvalid != wasInvalid {
 			s.out.Close(errRevalidate)
 			continue
 		}
 		m := d.newMessage(snap)
-		m.Welcome = s.nodeConfig(snap)
+		m.Config = s.nodeConfig(snap)
 		s.out.Send(m)
 	}
 }
@@ -53,7 +53,7 @@ func (s *Session) evict(snap *state.Snapshot) {
 
 // ConfigSerial returns the serial number of the configuration that a node last reported using, or
 // false if the node has not connected during this term.
-func (d *Dispatcher) Config(node string) (serial uint64, ok bool) {
+func (d *Dispatcher) ConfigSerial(node string) (serial uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	serial, ok = d.configSerials[node]

@@ -19,7 +19,7 @@ func (c *fakeCluster) reconfigure(killWait uint32, nodes ...string) {
 	next.Nodes = nil
 	for _, name := range nodes {
 		next.Nodes = append(next.Nodes, partition.Node{Name: name,
-			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 1000}})
+			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 1000}})
 	}
 	next.Partitions = slices.Clone(next.Partitions)
 	next.Partitions[0].NodeList = "ALL"
@@ -32,25 +32,25 @@ func TestReconfigure_ConfigPrecedesLaunch(t *testing.T) {
 	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n1, first := c.connect(d, "n1", "boot1")
-	if first.Welcome.Config != 1 {
-		t.Fatalf("initial configuration serial = %d, want 1", first.Welcome.Config)
+	if first.Config.Serial != 1 {
+		t.Fatalf("initial configuration serial = %d, want 1", first.Config.Serial)
 	}
 	c.reconfigure(77, "n1", "n2")
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
-	configured := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
+	configured := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return m.Config.GetSerial() == 2 })
 	launched := slices.IndexFunc(n1.received, func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
-	if configured < 0 || configured > launched || n1.received[configured].Welcome.KillWaitS != 77 {
+	if configured < 0 || configured > launched || n1.received[configured].Config.KillWaitS != 77 {
 		t.Errorf("configuration at position %d and launch at %d, want the configuration first: %v", configured, launched, n1.received)
 	}
-	if serial, heard := d.Config("n1"); serial != 0 || !heard {
+	if serial, heard := d.ConfigSerial("n1"); serial != 0 || !heard {
 		t.Errorf("before the heartbeat: got serial %d, %t; want 0, true", serial, heard)
 	}
-	n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Config: 2}})
-	if serial, _ := d.Config("n1"); serial != 2 {
+	n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{ConfigSerial: 2}})
+	if serial, _ := d.ConfigSerial("n1"); serial != 2 {
 		t.Errorf("after the heartbeat: got serial %d, want 2", serial)
 	}
-	if _, heard := d.Config("n2"); heard {
+	if _, heard := d.ConfigSerial("n2"); heard {
 		t.Error("got a serial for n2, which never connected")
 	}
 }
@@ -65,7 +65,7 @@ func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
 	c.reconfigure(5, "n2")
-	n2.waitFor(func(m *pb.ToNode) bool { return m.Welcome.GetConfig() == 2 })
+	n2.waitFor(func(m *pb.ToNode) bool { return m.Config.GetSerial() == 2 })
 	var list []*pb.ToNode
 	var err error
 	for err == nil {
@@ -76,8 +76,8 @@ func TestReconfigure_RemovedNodeKillsJobs(t *testing.T) {
 	}
 	ended := false
 	for _, m := range list {
-		for _, e := range m.GetDesired().GetEnding() {
-			ended = ended || e.Attempt.Job == uint32(id) && e.Now
+		for _, e := range m.GetDesired().GetTerminate() {
+			ended = ended || e.Attempt.Job == uint32(id) && e.Immediate
 		}
 	}
 	if !ended {
@@ -99,10 +99,10 @@ func TestNodeConfig_IncludesNICsAndHugePages(t *testing.T) {
 	c := newFakeCluster(t)
 	next := *c.Snapshot().Cluster()
 	next.Nodes = slices.Clone(next.Nodes)
-	next.Nodes[0].Gres = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.Storage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}
+	next.Nodes[0].GRES = gres.Inventory{Roles: []gres.NIC{{Name: "mlx5_0", Role: gres.RoleStorage}}, Counts: []gres.Item{{Name: gres.HugePages, Type: "2MB", Count: 8}}}
 	c.mustApply(&state.Configure{Cluster: next})
 	_, m := c.connect(c.startDispatcher(1), "n1", "boot1")
-	if w := m.Welcome; len(w.NicRoles) != 1 || w.NicRoles[0].Role != uint32(gres.Storage) || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
+	if w := m.Config; len(w.NicRoles) != 1 || w.NicRoles[0].Role != uint32(gres.RoleStorage) || !slices.Equal(w.HugePageSizes, []uint64{2 << 20}) {
 		t.Errorf("got node config %v, want one storage NIC and 2 MB huge pages", w)
 	}
 }

@@ -8,14 +8,14 @@ import (
 // declaredDevices returns a node's devices as declared in cluster.toml. The node's own record
 // mixes these with the devices that it detected.
 func declaredDevices(snap *state.Snapshot, name string) []gres.Device {
-	n := snap.NodeNamed(name)
-	if n == nil || n.Gres.Found || len(n.Gres.Devices) == 0 {
+	n := snap.NodeByName(name)
+	if n == nil || n.GRES.Detected || len(n.GRES.Devices) == 0 {
 		return nil
 	}
 	nodes := snap.Cluster().Nodes
 	for i := range nodes { // IDs mostly follow file order, so start the search there
 		if d := &nodes[(int(n.ID)-1+i)%len(nodes)]; d.Name == name {
-			return d.Gres.Devices
+			return d.GRES.Devices
 		}
 	}
 	return nil

@@ -14,16 +14,16 @@ func TestRegister_DeclaredDeviceKeepsDetectedTopology(t *testing.T) {
 	c := newFakeCluster(t)
 	conf := *c.m.Snapshot().Cluster()
 	conf.Nodes = slices.Clone(conf.Nodes)
-	conf.Nodes[0].Gres = gres.Inventory{Devices: []gres.Device{{Name: "gpu", File: "/dev/b"}}}
+	conf.Nodes[0].GRES = gres.Inventory{Devices: []gres.Device{{Name: "gpu", File: "/dev/b"}}}
 	c.mustApply(&state.Configure{Cluster: conf})
 	n := &fakeNode{c: c, name: "n1", boot: "b", mailbox: nodeconn.NewMailbox()}
 	h := c.hello("n1", "b")
-	h.Found.Devices = []*pb.Device{{Name: "gpu", File: "/dev/a"}, {Name: "gpu", Index: 1, File: "/dev/b", Cores: []uint32{4}}}
-	h.Found.Nics = []*pb.NIC{{Name: "mlx5_0"}}
-	h.Found.Links = []uint32{1, 2, 3, 4, 5, 6, 7, 8, 9}
+	h.Inventory.Devices = []*pb.Device{{Name: "gpu", File: "/dev/a"}, {Name: "gpu", Index: 1, File: "/dev/b", Cores: []uint32{4}}}
+	h.Inventory.Nics = []*pb.NIC{{Name: "mlx5_0"}}
+	h.Inventory.Links = []uint32{1, 2, 3, 4, 5, 6, 7, 8, 9}
 	n.session = c.startDispatcher(1).Attach(h, n.mailbox)
-	n.waitFor(func(m *pb.ToNode) bool { return m.Welcome != nil })
-	got := c.m.Snapshot().NodeNamed("n1").Gres
+	n.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
+	got := c.m.Snapshot().NodeByName("n1").GRES
 	if d := got.Devices[0]; d.File != "/dev/b" || !d.Cores.Has(4) || !slices.Equal(got.Links, gres.Links{5, 6, 8, 9}) {
 		t.Errorf("got %+v, want the cores and links of the second detected device", got)
 	}

@@ -110,7 +110,7 @@ func (d *Dispatcher) SetControllers(addrs []string) {
 	for _, s := range d.sessions {
 		if s.synced {
 			m := d.newMessage(d.snap)
-			m.Welcome = s.nodeConfig(d.snap)
+			m.Config = s.nodeConfig(d.snap)
 			s.out.Send(m)
 		}
 	}
@@ -166,7 +166,7 @@ func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
 	d.sendReboots(snap)
 	for id := range snap.DiffJobs(d.snap) {
 		j := snap.Job(id)
-		if j == nil || !j.State.Active() {
+		if j == nil || !j.State.IsActive() {
 			delete(d.usage, id)
 		}
 		for i, s := range d.jobSessions(j) {
@@ -227,7 +227,7 @@ func (d *Dispatcher) shutdown() {
 	}
 	clear(d.signals)
 	for _, w := range d.commands {
-		w.done <- &pb.Answer{Error: "the leader changed; retry"}
+		w.done <- &pb.NodeCommandResult{Error: "the leader changed; retry"}
 	}
 	clear(d.commands)
 }
@@ -242,7 +242,7 @@ func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 
 // LastHeard returns when the node last sent a message. For a node not yet heard in this term it
 // returns the start of the term, so every node gets a full timeout after an election.
-func (d *Dispatcher) Heard(node string) time.Time {
+func (d *Dispatcher) LastHeard(node string) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if status, ok := d.status[node]; ok {

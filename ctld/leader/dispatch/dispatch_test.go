@@ -39,11 +39,11 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	c := &fakeCluster{t: t, m: state.New(), now: 1_800_000_000_000, changes: make(chan struct{}), clock: clock.NewFake(time.Unix(1_800_000_000, 0))}
 	conf := partition.Cluster{Name: "test", TimeZone: "UTC",
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n[1-2]", Default: true, Nodes: []job.NodeID{1, 2}}},
-		Timers:     partition.Timers{KillWait: 5, Heartbeat: 1000, NodeTimeout: 300, Silent: 30, MinJobAge: 300},
+		Timers:     partition.Timers{KillWait: 5, HeartbeatInterval: 1000, NodeTimeout: 300, NotRespondingTimeout: 30, MinJobAge: 300},
 		Policy:     partition.Policy{Requeue: true}}
 	for _, name := range []string{"n1", "n2"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: name,
-			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 1000}})
+			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 1000}})
 	}
 	c.mustApply(&state.Configure{Cluster: conf})
 	return c
@@ -160,7 +160,7 @@ func (c *fakeCluster) allocate(id job.ID, nodes ...string) {
 	c.t.Helper()
 	a := job.Allocation{Partition: "debug"}
 	for _, name := range nodes {
-		n := c.m.Snapshot().NodeNamed(name)
+		n := c.m.Snapshot().NodeByName(name)
 		a.Nodes = append(a.Nodes, job.Share{Node: n.ID, Name: name, CPUs: 1, Cores: bitset.Of(int(id) % 8), MemoryMB: 10, Tasks: 1})
 		a.CPUs++
 		a.MemoryMB += 10
@@ -182,7 +182,7 @@ type fakeNode struct {
 
 func (c *fakeCluster) hello(name, boot string, running ...*pb.Attempt) *pb.Hello {
 	return &pb.Hello{Name: name, BootId: boot, JournalId: "j-" + name, StartedMs: int64(len(boot)), Running: running,
-		Found: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}
+		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}
 }
 
 // connect attaches a node and returns it together with its initial sync message.
@@ -190,7 +190,7 @@ func (c *fakeCluster) connect(d *Dispatcher, name, boot string, running ...*pb.A
 	c.t.Helper()
 	n := &fakeNode{c: c, name: name, boot: boot, mailbox: nodeconn.NewMailbox()}
 	n.session = d.Attach(c.hello(name, boot, running...), n.mailbox)
-	m := n.waitFor(func(m *pb.ToNode) bool { return m.Welcome != nil })
+	m := n.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
 	if m.Desired == nil || !m.Desired.Full {
 		c.t.Fatalf("node %s: the first message lacks the full desired state: %v", name, m)
 	}
@@ -234,11 +234,11 @@ func (n *fakeNode) waitLaunch(id job.ID) *pb.Launch {
 	return found
 }
 
-func (n *fakeNode) waitTermination(id job.ID) *pb.Ending {
+func (n *fakeNode) waitTermination(id job.ID) *pb.Termination {
 	n.c.t.Helper()
-	var found *pb.Ending
+	var found *pb.Termination
 	n.waitFor(func(m *pb.ToNode) bool {
-		for _, e := range m.GetDesired().GetEnding() {
+		for _, e := range m.GetDesired().GetTerminate() {
 			if e.Attempt.Job == uint32(id) {
 				found = e
 			}
@@ -283,7 +283,7 @@ func TestDispatcher_JobLifecycle(t *testing.T) {
 	c := newFakeCluster(t)
 	d := c.startDispatcher(3)
 	n1, m := c.connect(d, "n1", "boot1")
-	if m.Term != 3 || m.Welcome.KillWaitS != 5 || m.Welcome.Cluster != "test" || len(m.Desired.Launch) != 0 {
+	if m.Term != 3 || m.Config.KillWaitS != 5 || m.Config.Cluster != "test" || len(m.Desired.Launch) != 0 {
 		t.Errorf("unexpected initial message: %v", m)
 	}
 	id := c.startJob("n1")
@@ -298,12 +298,12 @@ func TestDispatcher_JobLifecycle(t *testing.T) {
 		t.Errorf("launch has the wrong time limit, nodes or array task: %v", l)
 	}
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true, ExitCode: 3, Released: true})
-	if j := c.job(id); j.State != job.Failed || j.End.ExitCode != 3 || !j.Terminal() {
-		t.Errorf("after the report: got state %v, flags %v, exit code %d; want failed with code 3", j.State, j.Flags, j.End.ExitCode)
+	if j := c.job(id); j.State != job.Failed || j.Result.ExitCode != 3 || !j.IsTerminal() {
+		t.Errorf("after the report: got state %v, flags %v, exit code %d; want failed with code 3", j.State, j.Flags, j.Result.ExitCode)
 	}
 	n1.expectNoUpdate("after the job ended")
 	// The node has cached the script, so a second launch carries only its hash.
-	if l := n1.waitLaunch(c.startJob("n1")); len(l.Script.ScriptData) != 0 || len(l.Script.Script) == 0 {
+	if l := n1.waitLaunch(c.startJob("n1")); len(l.Script.ScriptData) != 0 || len(l.Script.ScriptHash) == 0 {
 		t.Errorf("the second launch should carry the script's hash but not its content")
 	}
 }
@@ -320,9 +320,9 @@ func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
 	if l := n2.waitLaunch(id); l.Batch || l.NodeIndex != 1 || l.Script != nil {
 		t.Errorf("unexpected launch on the second node: %v", l)
 	}
-	c.mustApply(&state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
+	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
 	for _, n := range []*fakeNode{n1, n2} {
-		if e := n.waitTermination(id); e.Why != "CANCELLED" || e.Now {
+		if e := n.waitTermination(id); e.Reason != "CANCELLED" || e.Immediate {
 			t.Errorf("node %s: got %v, want a graceful cancellation", n.name, e)
 		}
 	}
@@ -332,7 +332,7 @@ func TestDispatcher_CancelMultiNodeJob(t *testing.T) {
 		t.Errorf("got %v with flags %v, want completing while a node is still cleaning up", j.State, j.Flags)
 	}
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Released: true})
-	if j := c.job(id); j.State != job.Cancelled || !j.Terminal() {
+	if j := c.job(id); j.State != job.Cancelled || !j.IsTerminal() {
 		t.Errorf("got %v with flags %v, want cancelled and terminal", j.State, j.Flags)
 	}
 }
@@ -346,7 +346,7 @@ func TestDispatcher_ScriptExitTerminatesOtherNodes(t *testing.T) {
 	n1.waitLaunch(id)
 	n2.waitLaunch(id)
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true})
-	if e := n2.waitTermination(id); e.Why != "" {
+	if e := n2.waitTermination(id); e.Reason != "" {
 		t.Errorf("second node: got %v, want a termination without a reason", e)
 	}
 	n1.expectNoUpdate("the batch node cleans up on its own")
@@ -363,7 +363,7 @@ func TestSync_Reconnect(t *testing.T) {
 		n1.waitLaunch(id)
 	}
 	n1.session.Close()
-	c.mustApply(&state.End{Targets: []state.Target{{Job: ended}}, To: job.Cancelled})
+	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: ended}}, FinalState: job.Cancelled})
 	_, m := c.connect(d, "n1", "b1", attempt(kept, 0), attempt(ended, 0))
 	full := m.Desired
 	if len(full.Keep) != 1 || full.Keep[0].Job != uint32(kept) {
@@ -372,8 +372,8 @@ func TestSync_Reconnect(t *testing.T) {
 	if len(full.Launch) != 1 || full.Launch[0].Attempt.Job != uint32(lost) {
 		t.Errorf("launch %v, want job %d", full.Launch, lost)
 	}
-	if len(full.Ending) != 1 || full.Ending[0].Attempt.Job != uint32(ended) {
-		t.Errorf("terminate %v, want job %d", full.Ending, ended)
+	if len(full.Terminate) != 1 || full.Terminate[0].Attempt.Job != uint32(ended) {
+		t.Errorf("terminate %v, want job %d", full.Terminate, ended)
 	}
 }
 
@@ -405,7 +405,7 @@ func TestSync_RebootedNodeGetsNoOldAttempt(t *testing.T) {
 	if len(m.Desired.Launch) != 0 || len(m.Desired.Keep) != 0 {
 		t.Errorf("after a reboot: got %v, want no attempts", m.Desired)
 	}
-	if j := c.job(id); j.State == job.Running || j.Attempt == 0 && !j.State.Ended() {
+	if j := c.job(id); j.State == job.Running || j.Attempt == 0 && !j.State.HasEnded() {
 		t.Errorf("job from before the reboot: got %v, attempt %d; want it ended or requeued", j.State, j.Attempt)
 	}
 }
@@ -416,8 +416,8 @@ func TestDispatcher_TimedOutNodeKillsJobs(t *testing.T) {
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
-	c.mustApply(&state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeNamed("n1").ID}, Down: true, Reason: "Not responding"})
-	if e := n1.waitTermination(id); !e.Now || e.Attempt.Attempt != 0 {
+	c.mustApply(&state.NodeUnresponsive{Nodes: []job.NodeID{c.Snapshot().NodeByName("n1").ID}, Down: true, Reason: "Not responding"})
+	if e := n1.waitTermination(id); !e.Immediate || e.Attempt.Attempt != 0 {
 		t.Errorf("got %v, want an immediate termination of attempt 0", e)
 	}
 }
@@ -430,11 +430,11 @@ func TestDispatcher_AdminDownNodeTerminatesJobs(t *testing.T) {
 	n1, _ := c.connect(d, "n1", "b1")
 	id := c.startJob("n1")
 	n1.waitLaunch(id)
-	c.mustApply(&state.NodeAdmin{Names: []string{"n1"}, State: "DOWN"})
-	if e := n1.waitTermination(id); e.Now || e.Why != "NODE_FAIL" {
+	c.mustApply(&state.UpdateNodes{Names: []string{"n1"}, State: "DOWN"})
+	if e := n1.waitTermination(id); e.Immediate || e.Reason != "NODE_FAIL" {
 		t.Errorf("got %v, want a graceful termination with reason NODE_FAIL", e)
 	}
-	if j := c.job(id); j.Terminal() || j.State != job.NodeFail {
+	if j := c.job(id); j.IsTerminal() || j.State != job.NodeFail {
 		t.Errorf("before the report: got %v with flags %v, want NODE_FAIL and not terminal", j.State, j.Flags)
 	}
 	n1.report(&pb.Report{Attempt: attempt(id, 0), Ended: true, ExitSignal: 15, Released: true})
@@ -451,8 +451,8 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 	n1.waitLaunch(id)
 	limit := job.Minutes(60)
 	c.mustApply(&state.Update{Target: state.Target{Job: id}, Limit: &limit})
-	m := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetLimits()) > 0 })
-	if got, want := m.Desired.Limits[0].EndMs, int64(c.job(id).Times.Start)+3_600_000; got != want {
+	m := n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetTimeLimits()) > 0 })
+	if got, want := m.Desired.TimeLimits[0].EndMs, int64(c.job(id).Times.Start)+3_600_000; got != want {
 		t.Errorf("end time = %d, want %d", got, want)
 	}
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}})
@@ -460,7 +460,7 @@ func TestDispatcher_TimeLimitSuspendAndStrays(t *testing.T) {
 	c.mustApply(&state.Suspend{Targets: []state.Target{{Job: id}}, Resume: true})
 	n1.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetResume()) == 1 })
 	n1.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{HasRunning: true, Running: []*pb.Attempt{attempt(id, 0), attempt(999, 2)}}})
-	if e := n1.waitTermination(999); !e.Now || e.Attempt.Attempt != 2 {
+	if e := n1.waitTermination(999); !e.Immediate || e.Attempt.Attempt != 2 {
 		t.Errorf("stray attempt: got %v, want an immediate termination of attempt 2", e)
 	}
 }
@@ -526,7 +526,7 @@ func TestReport_RetriedAfterCommitFailure(t *testing.T) {
 			acked = acked || len(m.ReportAcks) == 1 && m.ReportAcks[0] == 7
 		}
 	}
-	if !c.job(id).Terminal() {
+	if !c.job(id).IsTerminal() {
 		t.Errorf("the report was acknowledged, but the job is %v", c.job(id).State)
 	}
 }
@@ -543,7 +543,7 @@ func TestDispatcher_Signal(t *testing.T) {
 	if s := m.Signal; s.Number != 10 || !s.BatchOnly || s.Attempt.Job != uint32(id) {
 		t.Errorf("unexpected signal message: %v", s)
 	}
-	n1.session.Receive(&pb.FromNode{SignalDone: &pb.SignalDone{Id: m.Signal.Id}})
+	n1.session.Receive(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}})
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -570,15 +570,15 @@ func TestSession_CannotSpeakForOtherNodes(t *testing.T) {
 	go func() { signalled <- d.Signal(t.Context(), Signal{Job: id, Number: 10, Batch: true}) }()
 	signal := n1.waitFor(func(m *pb.ToNode) bool { return m.Signal != nil }).Signal.Id
 	go func() {
-		a, err := d.Order(t.Context(), "n1", &pb.Order{LogJob: uint32(id)})
+		a, err := d.SendCommand(t.Context(), "n1", &pb.NodeCommand{LogJob: uint32(id)})
 		logs <- fmt.Sprint(a.GetLines(), err)
 	}()
-	commandID := n1.waitFor(func(m *pb.ToNode) bool { return m.Order != nil }).Order.Id
+	commandID := n1.waitFor(func(m *pb.ToNode) bool { return m.Command != nil }).Command.Id
 	for i, n := range []*fakeNode{n2, n1} {
-		n.session.Receive(&pb.FromNode{SignalDone: &pb.SignalDone{Id: signal, Error: []string{"forged", ""}[i]}})
-		n.session.Receive(&pb.FromNode{Answer: &pb.Answer{Id: commandID, Lines: []*pb.LogLine{{Text: []string{"forged", "true"}[i]}}}})
-		use := &pb.StepUsage{Attempt: attempt(id, 0), Usage: &pb.Usage{MaxRssKb: []uint64{1 << 40, 7}[i]}}
-		n.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Usage: []*pb.StepUsage{use}}})
+		n.session.Receive(&pb.FromNode{SignalResult: &pb.SignalResult{Id: signal, Error: []string{"forged", ""}[i]}})
+		n.session.Receive(&pb.FromNode{CommandResult: &pb.NodeCommandResult{Id: commandID, Lines: []*pb.LogLine{{Text: []string{"forged", "true"}[i]}}}})
+		use := &pb.AttemptUsage{Attempt: attempt(id, 0), Usage: &pb.Usage{MaxRssKb: []uint64{1 << 40, 7}[i]}}
+		n.session.Receive(&pb.FromNode{Heartbeat: &pb.Heartbeat{Usage: []*pb.AttemptUsage{use}}})
 	}
 	if err := <-signalled; err != nil {
 		t.Errorf("signal to n1 failed: %v", err)
@@ -597,12 +597,12 @@ func TestAttach_IgnoresSupersededStream(t *testing.T) {
 	d := c.startDispatcher(1)
 	hello := func(stream uint64) *pb.Hello {
 		h := c.hello("n1", "b1")
-		h.Stream = stream
+		h.StreamSeq = stream
 		return h
 	}
 	n1 := &fakeNode{c: c, name: "n1", boot: "b1", mailbox: nodeconn.NewMailbox()}
 	n1.session = d.Attach(hello(2), n1.mailbox)
-	n1.waitFor(func(m *pb.ToNode) bool { return m.Welcome != nil })
+	n1.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
 	abandoned := nodeconn.NewMailbox()
 	old := d.Attach(hello(1), abandoned)
 	<-abandoned.Ready()
@@ -639,11 +639,11 @@ func TestReboot_RepeatedUntilRebooted(t *testing.T) {
 	c.mustApply(&state.Configure{Cluster: cluster})
 	n1, _ := c.connect(c.startDispatcher(1), "n1", "b1")
 	c.mustApply(&state.Reboot{Names: []string{"n1"}})
-	c.mustApply(&state.Reboot{Issue: []job.NodeID{c.Snapshot().NodeNamed("n1").ID}})
+	c.mustApply(&state.Reboot{Issue: []job.NodeID{c.Snapshot().NodeByName("n1").ID}})
 	first := n1.waitFor(func(m *pb.ToNode) bool { return m.Desired.GetReboot() != nil }).Desired.Reboot
 	d := c.startDispatcher(2)
 	_, m := c.connect(d, "n1", "b1")
-	if r := m.Desired.Reboot; r == nil || r.Program != "/sbin/reboot" || r.AskedMs != first.AskedMs {
+	if r := m.Desired.Reboot; r == nil || r.Program != "/sbin/reboot" || r.RequestedMs != first.RequestedMs {
 		t.Errorf("the next leader sent %v, want the same reboot as the first: %v", m.Desired, first)
 	}
 	_, m = c.connect(d, "n1", "boot2")

@@ -17,7 +17,7 @@ type jobDescription struct {
 	job  *job.Job
 
 	full, brief *pb.JobInfo
-	nodes       []*pb.NodePart
+	nodes       []*pb.AllocatedNode
 	hostList    string
 }
 
@@ -50,8 +50,8 @@ func (d *jobDescription) addBrief(l *pb.Launch) {
 	if d.brief == nil {
 		request := *d.job.Request
 		// Each of these fields may list thousands of nodes.
-		request.Place.Nodes = nil
-		request.Place.Exclude = nil
+		request.Placement.Nodes = nil
+		request.Placement.Exclude = nil
 		request.SubmitLine = ""
 		d.brief = newJobInfo(d.snap, d.job, &request)
 	}

@@ -41,7 +41,7 @@ func newWideCluster(t *testing.T, count int) (c *fakeCluster, nodes []*fakeNode,
 func TestLaunch_SizeIndependentOfNodeCount(t *testing.T) {
 	const count = 500
 	c, nodes, names := newWideCluster(t, count)
-	request := job.Request{Name: "j", Partitions: []string{"debug"}, Place: job.Placement{Nodes: names},
+	request := job.Request{Name: "j", Partitions: []string{"debug"}, Placement: job.Placement{Nodes: names},
 		SubmitLine: "sbatch -w " + strings.Join(names, ","), Batch: job.Batch{Script: job.Hash{1}, WorkDir: "/"}}
 	id := c.mustApply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "user"}, Request: request, Priority: 1}}}).Jobs[0]
 	var before, after runtime.MemStats

@@ -51,19 +51,19 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Attempt: toAttempt(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
-		Part: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start), LeaseS: j.Alloc.Lease,
+		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start), LeaseS: j.Alloc.Lease,
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
-		l.Signal = &pb.SignalBefore{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
+		l.Signal = &pb.WarningSignal{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
 	}
 	if p := snap.Cluster().Programs; p.Prolog+p.Epilog+p.TaskProlog+p.TaskEpilog != "" {
-		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeS: p.Time, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}
+		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeoutS: p.Timeout, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}
 	}
-	if stage := &j.Request.Stage; n.Scratch != "" || stage.Any() {
+	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
 		c := snap.Cluster().Scratch
 		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private}
-		if stage.Any() {
-			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeS: c.CopyTime, In: stage.In, Begun: j.Flags&job.Configuring == 0}
+		if stage.HasFiles() {
+			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0}
 			for _, o := range stage.Out {
 				l.Scratch.Staging.Out = append(l.Scratch.Staging.Out, &pb.Copy{From: o.From, To: o.To})
 			}
@@ -76,7 +76,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	}
 	if l.Batch {
 		b := &j.Request.Batch
-		l.Script = &pb.Batch{Script: hashBytes(b.Script), Environment: hashBytes(b.Environment),
+		l.Script = &pb.BatchScript{ScriptHash: hashBytes(b.Script), EnvironmentHash: hashBytes(b.Environment),
 			ScriptData: s.inlineBlob(b.Script), EnvironmentData: s.inlineBlob(b.Environment)}
 	}
 	return l
@@ -121,8 +121,8 @@ func newJobInfo(snap *state.Snapshot, j *job.Job, r *job.Request) *pb.JobInfo {
 
 // newHetComponent describes one component of a heterogeneous job for the job's environment. A
 // component that no longer has an allocation is listed without nodes.
-func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetPart {
-	p := &pb.HetPart{Job: uint32(id)}
+func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetComponent {
+	p := &pb.HetComponent{Job: uint32(id)}
 	j := snap.Job(id)
 	if j == nil {
 		return p
@@ -140,11 +140,11 @@ func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetPart {
 	return p
 }
 
-func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.NodePart {
-	nodes := make([]*pb.NodePart, len(a.Nodes))
+func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.AllocatedNode {
+	nodes := make([]*pb.AllocatedNode, len(a.Nodes))
 	for i := range a.Nodes {
 		share := &a.Nodes[i]
-		nodes[i] = &pb.NodePart{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
+		nodes[i] = &pb.AllocatedNode{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
 		if n := snap.Node(share.Node); n != nil && len(n.Address) > 0 {
 			nodes[i].Address = n.Address[0]
 		}
@@ -152,17 +152,17 @@ func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.NodePart {
 	return nodes
 }
 
-func newNodeResources(n *partition.Node, share *job.Share) *pb.Part {
-	p := &pb.Part{Cpus: share.CPUs, MemoryMb: share.MemoryMB, Whole: share.Whole}
+func newNodeResources(n *partition.Node, share *job.Share) *pb.NodeResources {
+	p := &pb.NodeResources{Cpus: share.CPUs, MemoryMb: share.MemoryMB, WholeNode: share.WholeNode}
 	if share.Cores != nil {
 		for c := range share.Cores.All {
 			p.Cores = append(p.Cores, uint32(c))
 		}
 	}
-	devices := placement.WithGPUs(n, share.Devices)
+	devices := placement.WithShardedGPUs(n, share.Gres)
 	for i := range devices {
 		d := &devices[i]
-		pd := &pb.PartDevice{Name: d.Name, Type: d.Type, Count: d.Count}
+		pd := &pb.AllocatedGres{Name: d.Name, Type: d.Type, Count: d.Count}
 		if d.Index != nil {
 			for x := range d.Index.All {
 				pd.Index = append(pd.Index, uint32(x))

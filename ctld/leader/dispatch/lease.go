@@ -86,7 +86,7 @@ func (d *Dispatcher) canRenew(s *Session) bool {
 // RevokeLease revokes the node's leases of up to the given duration, provided that
 // the node has been silent for at least silence, and reports whether it did. The
 // node gets no renewals until RestoreLease.
-func (d *Dispatcher) Revoke(node string, seconds uint32, silence time.Duration) bool {
+func (d *Dispatcher) RevokeLease(node string, seconds uint32, silence time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.silentFor(node) < silence {
@@ -107,7 +107,7 @@ func (d *Dispatcher) silentFor(node string) time.Duration {
 
 // RevokedLease returns the duration in seconds up to which the node's leases are revoked, or 0 if
 // none is.
-func (d *Dispatcher) Revoked(node string) uint32 {
+func (d *Dispatcher) RevokedLease(node string) uint32 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.leases[node].revokedSeconds
@@ -115,7 +115,7 @@ func (d *Dispatcher) Revoked(node string) uint32 {
 
 // RestoreLease resumes renewals for a node once the sessions are reconciled up to index, which
 // must include the command that recorded the lease's expiry.
-func (d *Dispatcher) Restore(node string, index uint64) {
+func (d *Dispatcher) RestoreLease(node string, index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.leases[node] = leaseState{resumeIndex: index}

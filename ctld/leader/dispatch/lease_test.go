@@ -72,15 +72,15 @@ func TestLease_RevokedOnlyAfterSilence(t *testing.T) {
 	c := newFakeCluster(t)
 	d := c.startDispatcher(1)
 	n, _ := c.connect(d, "n1", "boot")
-	if d.Revoke("n1", 10, time.Nanosecond) {
+	if d.RevokeLease("n1", 10, time.Nanosecond) {
 		t.Error("the lease was revoked although the node was just heard from")
 	}
 	c.clock.Advance(11 * time.Second)
-	if d.Revoke("n1", 10, 12*time.Second) {
+	if d.RevokeLease("n1", 10, 12*time.Second) {
 		t.Error("the lease was revoked too early")
 	}
-	if !d.Revoke("n1", 10, 11*time.Second) || d.Revoked("n1") != 10 || d.Revoked("n2") != 0 {
-		t.Errorf("revoked lease = %d s, want 10", d.Revoked("n1"))
+	if !d.RevokeLease("n1", 10, 11*time.Second) || d.RevokedLease("n1") != 10 || d.RevokedLease("n2") != 0 {
+		t.Errorf("revoked lease = %d s, want 10", d.RevokedLease("n1"))
 	}
 	n.requestRenewal(7) // n1 is back, but the revocation is not committed yet
 	n2, _ := c.connect(d, "n2", "boot")
@@ -91,7 +91,7 @@ func TestLease_RevokedOnlyAfterSilence(t *testing.T) {
 	if hasRenewal(n.received, 7) {
 		t.Error("a revoked lease was renewed")
 	}
-	d.Restore("n1", c.Snapshot().Index())
+	d.RestoreLease("n1", c.Snapshot().Index())
 	n.requestRenewal(9)
 	n.waitRenewal(9)
 }
@@ -104,16 +104,16 @@ func TestLease_TerminationPrecedesRenewal(t *testing.T) {
 	id := c.startJob("n1")
 	n.waitLaunch(id)
 	c.clock.Advance(time.Minute)
-	if !d.Revoke("n1", 10, time.Minute) {
+	if !d.RevokeLease("n1", 10, time.Minute) {
 		t.Fatal("the lease was not revoked")
 	}
-	d.Restore("n1", c.Snapshot().Index()+1) // as if the termination were committed but not yet reconciled
+	d.RestoreLease("n1", c.Snapshot().Index()+1) // as if the termination were committed but not yet reconciled
 	n.requestRenewal(3)
 	c.waitVerified(1)
 	if hasRenewal(n.received, 3) {
 		t.Fatal("the lease was renewed before the terminating snapshot was reconciled")
 	}
-	c.mustApply(&state.End{Targets: []state.Target{{Job: id}}, To: job.Cancelled})
+	c.mustApply(&state.Terminate{Targets: []state.Target{{Job: id}}, FinalState: job.Cancelled})
 	n.waitTermination(id)
 	n.requestRenewal(4)
 	n.waitRenewal(4)
@@ -121,7 +121,7 @@ func TestLease_TerminationPrecedesRenewal(t *testing.T) {
 		if m.LeaseNs != 0 {
 			t.Fatal("the renewal arrived before the termination")
 		}
-		if len(m.GetDesired().GetEnding()) > 0 {
+		if len(m.GetDesired().GetTerminate()) > 0 {
 			return
 		}
 	}

@@ -26,9 +26,9 @@ func (d *Dispatcher) sendReboots(snap *state.Snapshot) {
 // yet, and nil for any other node.
 func (s *Session) rebootMessage(snap *state.Snapshot, n *partition.Node) *pb.Reboot {
 	program := snap.Cluster().Programs.Reboot
-	if n.Admin&partition.NodeRebootIssued == 0 || n.BootID != s.hello.BootId || program == "" {
+	if n.Flags&partition.NodeRebootIssued == 0 || n.BootID != s.hello.BootId || program == "" {
 		return nil
 	}
 	s.d.cfg.Log.Info("asking node to reboot", "node", n.Name)
-	return &pb.Reboot{Program: program, AskedMs: int64(n.Reboot.Issued)}
+	return &pb.Reboot{Program: program, RequestedMs: int64(n.Reboot.Issued)}
 }

@@ -12,7 +12,7 @@ func heldShareOn(j *job.Job, n job.NodeID) int {
 	if j == nil {
 		return -1
 	}
-	return heldShare(j, j.Alloc.OnNode(n))
+	return heldShare(j, j.Alloc.ShareIndex(n))
 }
 
 // heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise.
@@ -20,7 +20,7 @@ func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
-	holdsResources := j.State.Active() || j.Flags&job.Completing != 0
+	holdsResources := j.State.IsActive() || j.Flags&job.Completing != 0
 	if !holdsResources || j.Alloc.Nodes[i].Released {
 		return -1
 	}
@@ -28,7 +28,7 @@ func heldShare(j *job.Job, i int) int {
 }
 
 // shouldRun reports whether the current attempt of an allocated job should keep running.
-func shouldRun(j *job.Job) bool { return j.State.Active() && j.Cancel == nil }
+func shouldRun(j *job.Job) bool { return j.State.IsActive() && j.Cancel == nil }
 
 // shouldRunOn is like shouldRun for the node at index i of the allocation.
 func shouldRunOn(j *job.Job, i int) bool { return shouldRun(j) && !j.Alloc.Nodes[i].Leaving }
@@ -60,15 +60,15 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 	case shouldRunOn(j, i):
 		s.reconcileRunning(snap, j, t)
 	case t == nil:
-		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGrace()}
-		s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, newTermination(j))
-	case !t.terminating, t.inGrace && !j.InGrace():
+		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGraceTime()}
+		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
+	case !t.terminating, t.inGrace && !j.InGraceTime():
 		t.terminating = true
-		t.inGrace = j.InGrace()
+		t.inGrace = j.InGraceTime()
 		if t.ended {
 			return // the node cleans up on its own
 		}
-		s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, newTermination(j))
+		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
 	}
 }
 
@@ -79,8 +79,8 @@ func (s *Session) forget(id job.ID, t *sentAttempt) {
 	if t.released {
 		return
 	}
-	s.pendingUpdate().Ending = append(s.pendingUpdate().Ending, &pb.Ending{
-		Attempt: &pb.Attempt{Job: uint32(id), Attempt: t.attempt}, Now: true, AtMs: int64(s.d.cfg.Core.Now())})
+	s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, &pb.Termination{
+		Attempt: &pb.Attempt{Job: uint32(id), Attempt: t.attempt}, Immediate: true, AtMs: int64(s.d.cfg.Core.Now())})
 }
 
 // lastNotice returns the number of j's latest notice, or 0 if it has none. A notice that was not
@@ -97,7 +97,7 @@ func lastNotice(j *job.Job) uint32 {
 func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAttempt) {
 	if end := s.endMS(snap, j); end != t.endMS {
 		t.endMS = end
-		s.pendingUpdate().Limits = append(s.pendingUpdate().Limits, &pb.Limit{Attempt: toAttempt(j), EndMs: end})
+		s.pendingUpdate().TimeLimits = append(s.pendingUpdate().TimeLimits, &pb.TimeLimit{Attempt: toAttempt(j), EndMs: end})
 	}
 	if t.staging && j.Flags&job.Configuring == 0 {
 		t.staging = false
@@ -121,9 +121,9 @@ func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAtte
 
 // pendingUpdate returns the message that collects the node's changes for the current snapshot,
 // creating it if necessary.
-func (s *Session) pendingUpdate() *pb.Desired {
+func (s *Session) pendingUpdate() *pb.DesiredState {
 	if s.pending == nil {
-		s.pending = &pb.Desired{}
+		s.pending = &pb.DesiredState{}
 		s.d.dirty = append(s.d.dirty, s)
 	}
 	return s.pending
@@ -148,7 +148,7 @@ func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 	}
 	var overTimeMS int64
 	if c := snap.Cluster(); c != nil {
-		overTimeMS = int64(c.Timers.OverTime) * 60_000
+		overTimeMS = int64(c.Timers.OverTimeLimit) * 60_000
 	}
 	return int64(j.Times.LimitEnd) + overTimeMS
 }
@@ -170,24 +170,24 @@ func toAttempt(j *job.Job) *pb.Attempt {
 
 // newTermination builds the request to stop j's attempt, including the reason for the message in
 // the job's output.
-func newTermination(j *job.Job) *pb.Ending {
-	e := &pb.Ending{Attempt: toAttempt(j)}
+func newTermination(j *job.Job) *pb.Termination {
+	e := &pb.Termination{Attempt: toAttempt(j)}
 	c := j.Cancel
 	if c == nil {
-		e.AtMs = int64(j.Times.End) // the job ended on another node, or on its own
-		e.Now = j.State.Active()    // the job continues without this node
+		e.AtMs = int64(j.Times.End)      // the job ended on another node, or on its own
+		e.Immediate = j.State.IsActive() // the job continues without this node
 		if j.State == job.NodeFail || j.State == job.Failed {
-			e.Why = j.State.String()
+			e.Reason = j.State.String()
 		}
 		return e
 	}
 	e.AtMs = int64(c.At)
-	e.Why = c.To.String()
-	if j.InGrace() {
+	e.Reason = c.FinalState.String()
+	if j.InGraceTime() {
 		e.GraceS = c.Grace
 	}
-	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.To != job.Preempted && c.To != job.NodeFail {
-		e.Why = "REQUEUED"
+	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.FinalState != job.Preempted && c.FinalState != job.NodeFail {
+		e.Reason = "REQUEUED"
 	}
 	return e
 }

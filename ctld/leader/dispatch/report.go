@@ -53,7 +53,7 @@ func (s *Session) proposeReport(r *pb.Report) {
 	report := toStateReport(s.name, s.hello.BootId, r)
 	// The attempt ended while there was no leader, or the node's clock is ahead.
 	if report.At > d.cfg.Core.Now() {
-		report.Latest = d.cfg.Core.WallNow()
+		report.NotAfter = d.cfg.Core.WallNow()
 	}
 	err := d.cfg.Core.Submit(state.NewEnvelope(report, nodeActor(s.name), state.RequestID{}),
 		func(res state.Result, _ uint64, err error) { s.reportDone(r, res, err) })
@@ -124,11 +124,11 @@ func (d *Dispatcher) retryReports() {
 }
 
 // toStateReport converts a node's report to a state command.
-func toStateReport(node, boot string, r *pb.Report) *state.Report {
-	out := &state.Report{
+func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
+	out := &state.AttemptReport{
 		Job: job.ID(r.Attempt.Job), Attempt: r.Attempt.Attempt, Node: node, BootID: boot,
 		Ended: r.Ended, OOM: r.Oom, TimedOut: r.TimedOut, Released: r.Released, Failed: r.Failed, Staged: r.Staged, Joules: r.Joules,
-		Detail: sanitize(r.Detail), Drain: sanitize(r.Drain), At: job.Time(r.AtMs),
+		Detail: sanitize(r.Detail), DrainReason: sanitize(r.DrainReason), At: job.Time(r.AtMs),
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	if r.Usage != nil {
@@ -178,16 +178,16 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	for _, a := range h.Running {
 		r.Running = append(r.Running, state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt})
 	}
-	f := h.Found
+	f := h.Inventory
 	if f == nil {
 		return r
 	}
-	r.Found = partition.Shape{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
+	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
 		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
 	for _, dev := range f.Devices[:min(len(f.Devices), maxDevices)] {
-		r.Gres.Gres.Devices = append(r.Gres.Gres.Devices, toDevice(dev))
+		r.Gres.GRES.Devices = append(r.Gres.GRES.Devices, toDevice(dev))
 	}
-	addTopology(&r.Gres.Gres, f)
+	addTopology(&r.Gres.GRES, f)
 	return r
 }
 
@@ -214,7 +214,7 @@ func addTopology(inv *gres.Inventory, f *pb.Inventory) {
 		return
 	}
 	for _, c := range f.Nics {
-		inv.NICs = append(inv.NICs, gres.NIC{Name: sanitize(c.Name), Role: gres.Role(min(c.Role, uint32(gres.Control))), RDMA: c.Rdma})
+		inv.NICs = append(inv.NICs, gres.NIC{Name: sanitize(c.Name), Role: gres.NICRole(min(c.Role, uint32(gres.RoleControl))), RDMA: c.Rdma})
 	}
 	for _, l := range f.Links {
 		inv.Links = append(inv.Links, gres.Link(l&0xffff))
@@ -224,7 +224,7 @@ func addTopology(inv *gres.Inventory, f *pb.Inventory) {
 func toDevice(d *pb.Device) gres.Device {
 	g := gres.Device{
 		Name: sanitize(d.Name), Type: sanitize(d.Type), Index: int(d.Index),
-		File: sanitize(d.File), UUID: sanitize(d.Uuid), Visible: sanitize(d.Visible),
+		File: sanitize(d.File), UUID: sanitize(d.Uuid), VisibleEnv: sanitize(d.Visible),
 	}
 	for _, c := range d.Cores {
 		if c >= maxCore {

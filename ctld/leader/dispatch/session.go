@@ -25,7 +25,7 @@ type Session struct {
 
 	attempts   map[job.ID]*sentAttempt
 	blobs      sentBlobs
-	pending    *pb.Desired           // changes collected for the current snapshot
+	pending    *pb.DesiredState      // changes collected for the current snapshot
 	reports    map[uint64]*pb.Report // uncommitted reports, by number
 	needsRetry bool                  // some reports must be proposed again
 
@@ -66,7 +66,7 @@ func (s *Session) isNewerThan(h *pb.Hello) bool {
 		return false
 	}
 	sameDaemon := s.hello.BootId == h.BootId && s.hello.StartedMs == h.StartedMs
-	return sameDaemon && s.hello.Stream > h.Stream
+	return sameDaemon && s.hello.StreamSeq > h.StreamSeq
 }
 
 // Attach creates a session for a node and registers the node if necessary. The session replaces
@@ -83,7 +83,7 @@ func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	}
 	d.sessions[hello.Name] = s
 	d.markAlive(hello.Name, nil)
-	d.configSerials[hello.Name] = hello.Config
+	d.configSerials[hello.Name] = hello.ConfigSerial
 	known := s.isRegistered(d.cfg.Core.Snapshot())
 	if known {
 		s.scheduleSync(1)
@@ -100,13 +100,13 @@ func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 // isRegistered reports whether the state already matches the node's hello, which means that the
 // node has merely reconnected.
 func (s *Session) isRegistered(snap *state.Snapshot) bool {
-	n := snap.NodeNamed(s.name)
+	n := snap.NodeByName(s.name)
 	if n == nil || n.State != partition.NodeUp {
 		return false
 	}
 	h := s.hello
 	sameDaemon := n.BootID == h.BootId && n.Journal == h.JournalId && int64(n.Started) == h.StartedMs
-	isFlagged := n.Admin&(partition.NodeNotResponding|partition.NodeInvalidReg) != 0
+	isFlagged := n.Flags&(partition.NodeNotResponding|partition.NodeInvalidReg) != 0
 	return sameDaemon && !isFlagged && s.problem(snap) == ""
 }
 
@@ -117,7 +117,7 @@ func (s *Session) register() {
 	snap := d.cfg.Core.Snapshot()
 	command := newRegistration(s.hello, s.problem(snap))
 	command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
-	command.Gres.Gres = command.Gres.Gres.As(declaredDevices(snap, s.name))
+	command.Gres.GRES = command.Gres.GRES.Relabel(declaredDevices(snap, s.name))
 	err := d.cfg.Core.Submit(state.NewEnvelope(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
 			if err == nil && r.Code != state.OK {
@@ -166,14 +166,14 @@ func (s *Session) Receive(m *pb.FromNode) {
 		return
 	}
 	d.markAlive(s.name, m.Heartbeat)
-	if m.SignalDone != nil {
-		d.handleSignalResult(s.name, m.SignalDone)
+	if m.SignalResult != nil {
+		d.handleSignalResult(s.name, m.SignalResult)
 	}
-	if m.Answer != nil {
-		d.handleCommandResult(s.name, m.Answer)
+	if m.CommandResult != nil {
+		d.handleCommandResult(s.name, m.CommandResult)
 	}
 	if h := m.Heartbeat; h != nil {
-		d.configSerials[s.name] = h.Config
+		d.configSerials[s.name] = h.ConfigSerial
 		d.recordUsage(s.name, h.Usage)
 		if h.SentNs != 0 {
 			d.queueRenewal(s, h.SentNs)
@@ -196,15 +196,15 @@ func (d *Dispatcher) markAlive(node string, h *pb.Heartbeat) {
 }
 
 // recordUsage stores a node's usage samples, ignoring attempts that do not run on that node.
-func (d *Dispatcher) recordUsage(node string, list []*pb.StepUsage) {
+func (d *Dispatcher) recordUsage(node string, list []*pb.AttemptUsage) {
 	snap := d.cfg.Core.Snapshot()
-	n := snap.NodeNamed(node)
+	n := snap.NodeByName(node)
 	for _, u := range list {
 		if u.Attempt == nil || u.Usage == nil || n == nil {
 			continue
 		}
 		j := snap.Job(job.ID(u.Attempt.Job))
-		isCurrent := j != nil && j.Attempt == u.Attempt.Attempt && j.State.Active()
+		isCurrent := j != nil && j.Attempt == u.Attempt.Attempt && j.State.IsActive()
 		if !isCurrent || heldShareOn(j, n.ID) < 0 {
 			continue
 		}
@@ -219,7 +219,7 @@ func (d *Dispatcher) recordUsage(node string, list []*pb.StepUsage) {
 
 // syncFull sends the node its configuration and its full desired state.
 func (s *Session) syncFull(snap *state.Snapshot) {
-	n := snap.NodeNamed(s.name)
+	n := snap.NodeByName(s.name)
 	if n == nil {
 		s.out.Close(fmt.Errorf("node %s is not in the cluster file", s.name))
 		return
@@ -231,8 +231,8 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 	for _, a := range s.hello.Running {
 		running[state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt}] = true
 	}
-	full := &pb.Desired{Full: true, Reboot: s.rebootMessage(snap, n)}
-	for j := range snap.OnNode(n.ID) {
+	full := &pb.DesiredState{Full: true, Reboot: s.rebootMessage(snap, n)}
+	for j := range snap.JobsOnNode(n.ID) {
 		i := heldShareOn(j, n.ID)
 		if i < 0 || j.Alloc.Booting && shouldRun(j) {
 			continue
@@ -243,12 +243,12 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		switch {
 		case !shouldRunOn(j, i):
 			t.terminating = true
-			t.inGrace = j.InGrace()
-			full.Ending = append(full.Ending, newTermination(j))
+			t.inGrace = j.InGraceTime()
+			full.Terminate = append(full.Terminate, newTermination(j))
 		case running[key]:
 			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})
-			full.Limits = append(full.Limits, &pb.Limit{Attempt: toAttempt(j), EndMs: t.endMS})
-			if len(j.Request.Stage.In) > 0 && !t.staging {
+			full.TimeLimits = append(full.TimeLimits, &pb.TimeLimit{Attempt: toAttempt(j), EndMs: t.endMS})
+			if len(j.Request.Staging.In) > 0 && !t.staging {
 				full.Begin = append(full.Begin, toAttempt(j))
 			}
 		default:
@@ -263,31 +263,31 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		}
 	}
 	m := s.d.newMessage(snap)
-	m.Welcome = s.nodeConfig(snap)
+	m.Config = s.nodeConfig(snap)
 	m.Desired = full
 	nodeconn.SendDesired(s.out, m)
 }
 
 // nodeConfig builds the node's configuration message.
-func (s *Session) nodeConfig(snap *state.Snapshot) *pb.Welcome {
+func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	c := snap.Cluster()
 	if c == nil {
-		return &pb.Welcome{}
+		return &pb.NodeConfig{}
 	}
-	cfg := &pb.Welcome{HeartbeatMs: c.Timers.Heartbeat, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
-		ControllerRoutes: s.d.cfg.Controllers, SamplingS: c.Timers.Sampling,
-		OpenDevices: c.Policy.Devices.Open, NicVariables: c.Policy.Devices.NICVariables, Config: snap.Configuration().Serial}
+	cfg := &pb.NodeConfig{HeartbeatMs: c.Timers.HeartbeatInterval, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
+		ControllerAddresses: s.d.cfg.Controllers, SamplingS: c.Timers.SampleInterval,
+		OpenDevices: c.Policy.GRES.Unconstrained, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
 	if n := snap.Node(s.node); n != nil {
-		cfg.Scratch = n.Scratch
-		cfg.TopologyAddress, cfg.TopologyPattern = c.Network().Address(n.Name)
+		cfg.ScratchDir = n.Scratch
+		cfg.TopologyAddress, cfg.TopologyPattern = c.MainTopology().Address(n.Name)
 		for _, d := range declaredDevices(snap, n.Name) {
-			cfg.Devices = append(cfg.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.Visible})
+			cfg.Devices = append(cfg.Devices, &pb.Device{Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Uuid: d.UUID, Visible: d.VisibleEnv})
 		}
-		for _, c := range n.Gres.Roles {
+		for _, c := range n.GRES.Roles {
 			cfg.NicRoles = append(cfg.NicRoles, &pb.NIC{Name: c.Name, Role: uint32(c.Role)})
 		}
-		for _, c := range n.Gres.Counts {
-			if size, ok := gres.PageSize(c.Type); ok && c.Name == gres.HugePages {
+		for _, c := range n.GRES.Counts {
+			if size, ok := gres.ParsePageSize(c.Type); ok && c.Name == gres.HugePages {
 				cfg.HugePageSizes = append(cfg.HugePageSizes, size)
 			}
 		}
@@ -308,7 +308,7 @@ func (s *Session) killStrays(running []*pb.Attempt) {
 			continue // not sent yet; the Run loop will get to it
 		}
 		m := s.d.newMessage(s.d.snap)
-		m.Desired = &pb.Desired{Ending: []*pb.Ending{{Attempt: a, Now: true, AtMs: int64(s.d.cfg.Core.Now())}}}
+		m.Desired = &pb.DesiredState{Terminate: []*pb.Termination{{Attempt: a, Immediate: true, AtMs: int64(s.d.cfg.Core.Now())}}}
 		s.out.Send(m)
 	}
 }

@@ -12,12 +12,12 @@ import (
 
 // Signal describes a signal to send to a running job.
 type Signal struct {
-	Job    job.ID
-	Number uint8
-	Batch  bool        // signal only the batch shell
-	Full   bool        // signal the batch shell and all steps
-	Step   *job.StepID // if set, signal only this step
-	Late   bool        // the step reached its time limit; note that in its output
+	Job      job.ID
+	Number   uint8
+	Batch    bool        // signal only the batch shell
+	Full     bool        // signal the batch shell and all steps
+	Step     *job.StepID // if set, signal only this step
+	TimedOut bool        // the step reached its time limit; note that in its output
 }
 
 // Signal sends a signal to the processes of a running job, and waits until each node has confirmed
@@ -55,7 +55,7 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 	defer d.mu.Unlock()
 	snap := d.cfg.Core.Snapshot()
 	j := snap.Job(sig.Job)
-	if j == nil || !j.State.Active() || j.Alloc == nil {
+	if j == nil || !j.State.IsActive() || j.Alloc == nil {
 		return nil, api.Errorf(api.ErrState, "job %d is not running", sig.Job)
 	}
 	targets := d.signalTargets(j, sig.Batch)
@@ -71,7 +71,7 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 		d.signals[d.lastRequestID] = w
 		waits[d.lastRequestID] = w
 		m := d.newMessage(snap)
-		m.Signal = &pb.Signal{Id: d.lastRequestID, Attempt: toAttempt(j), Number: uint32(sig.Number), BatchOnly: sig.Batch, Full: sig.Full, Late: sig.Late}
+		m.Signal = &pb.Signal{Id: d.lastRequestID, Attempt: toAttempt(j), Number: uint32(sig.Number), BatchOnly: sig.Batch, Full: sig.Full, TimedOut: sig.TimedOut}
 		if sig.Step != nil {
 			m.Signal.HasStep = true
 			m.Signal.Step = uint32(*sig.Step)
@@ -95,7 +95,7 @@ func (d *Dispatcher) signalTargets(j *job.Job, batchOnly bool) []string {
 
 // handleSignalResult delivers a result to the waiting caller, provided that the signal was sent to
 // this node. The caller must hold d.mu.
-func (d *Dispatcher) handleSignalResult(node string, m *pb.SignalDone) {
+func (d *Dispatcher) handleSignalResult(node string, m *pb.SignalResult) {
 	if w, ok := d.signals[m.Id]; ok && w.node == node {
 		delete(d.signals, m.Id)
 		w.done <- m.Error

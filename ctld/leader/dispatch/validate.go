@@ -12,11 +12,11 @@ import (
 // problem returns why the node must not run jobs, or "" if it may. The reason is either reported
 // by the node or a shortfall against its declared resources.
 func (s *Session) problem(snap *state.Snapshot) string {
-	n := snap.NodeNamed(s.name)
+	n := snap.NodeByName(s.name)
 	if s.hello.Problem != "" || n == nil || snap.Cluster().Policy.ConfigOverrides {
 		return s.hello.Problem
 	}
-	return resourceShortfall(n, s.hello.Found)
+	return resourceShortfall(n, s.hello.Inventory)
 }
 
 // minMemoryPercent is the share of its declared memory that a node must have. Kernels reserve
@@ -56,10 +56,10 @@ func countGPUs(n *partition.Node, found *pb.Inventory) (detected, declared uint6
 			detected++
 		}
 	}
-	if n.Gres.Found { // the GPUs are autodetected, not declared
+	if n.GRES.Detected { // the GPUs are autodetected, not declared
 		return detected, 0
 	}
-	for _, k := range n.Gres.Kinds() {
+	for _, k := range n.GRES.Kinds() {
 		if k.Name == "gpu" {
 			declared += k.Total
 		}

@@ -19,20 +19,20 @@ func TestRegister_ValidatesResources(t *testing.T) {
 	attach := func(boot string, memory uint64) *fakeNode {
 		n := &fakeNode{c: c, name: "n1", boot: boot, mailbox: nodeconn.NewMailbox()}
 		h := c.hello("n1", boot)
-		h.Found.MemoryMb = memory
+		h.Inventory.MemoryMb = memory
 		n.session = d.Attach(h, n.mailbox)
-		n.waitFor(func(m *pb.ToNode) bool { return m.Welcome != nil })
+		n.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
 		return n
 	}
-	node := func() *partition.Node { return c.m.Snapshot().NodeNamed("n1") }
+	node := func() *partition.Node { return c.m.Snapshot().NodeByName("n1") }
 
 	attach("first", 979)
 	if n := node(); n.Available() || n.Reason != "has fewer resources than configured: RealMemory 979 of 1000" {
-		t.Errorf("node short of memory: got flags %v, reason %q", n.Admin, n.Reason)
+		t.Errorf("node short of memory: got flags %v, reason %q", n.Flags, n.Reason)
 	}
 	attach("second", 980)
 	if n := node(); !n.Available() || n.Reason != "" {
-		t.Errorf("node with enough memory again: got flags %v, reason %q", n.Admin, n.Reason)
+		t.Errorf("node with enough memory again: got flags %v, reason %q", n.Flags, n.Reason)
 	}
 
 	// A configuration change that invalidates a connected node makes it register again.
@@ -41,7 +41,7 @@ func TestRegister_ValidatesResources(t *testing.T) {
 	conf.Nodes = nil
 	for _, name := range []string{"n1", "n2"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: name,
-			Declared: partition.Shape{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 2000}})
+			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 2000}})
 	}
 	c.mustApply(&state.Configure{Cluster: conf})
 	for ended := false; !ended; {
@@ -68,9 +68,9 @@ func TestResourceShortfall(t *testing.T) {
 		}
 		return list
 	}
-	declared := partition.Node{Declared: partition.Shape{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: 2, MemoryMB: 1000},
-		Gres: gres.Inventory{Counts: []gres.Item{{Name: "gpu", Count: 8}}}}
-	undeclared := partition.Node{Gres: gres.Inventory{Found: true, Counts: declared.Gres.Counts}}
+	declared := partition.Node{Declared: partition.Hardware{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: 2, MemoryMB: 1000},
+		GRES: gres.Inventory{Counts: []gres.Item{{Name: "gpu", Count: 8}}}}
+	undeclared := partition.Node{GRES: gres.Inventory{Detected: true, Counts: declared.GRES.Counts}}
 	for _, c := range []struct {
 		name  string
 		node  *partition.Node

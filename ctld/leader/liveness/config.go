@@ -15,7 +15,7 @@ const configAckTimeout = 3 * time.Second
 // WatchConfig marks nodes that have not acknowledged the active configuration as stale, and clears
 // the mark once they do, until ctx is canceled. The delay before marking is harmless, because on a
 // node's stream the configuration always precedes the launches made under it.
-func (m *Monitor) Configuration(ctx context.Context) {
+func (m *Monitor) WatchConfig(ctx context.Context) {
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	serial := m.Core.Snapshot().Configuration().Serial
@@ -33,11 +33,11 @@ func (m *Monitor) Configuration(ctx context.Context) {
 			changedAt = m.Clock.Now()
 		}
 		timedOut := m.Clock.Now().Sub(changedAt) > configAckTimeout
-		cmd := configStatusCommand(snap, m.Nodes.Config, timedOut, timedOut && serial != initialSerial)
+		cmd := configStatusCommand(snap, m.Nodes.ConfigSerial, timedOut, timedOut && serial != initialSerial)
 		if cmd == nil {
 			continue
 		}
-		m.Log.Warn("node configuration status changed", "serial", serial, "stale", len(cmd.Behind), "current", len(cmd.Follow))
+		m.Log.Warn("node configuration status changed", "serial", serial, "stale", len(cmd.Stale), "current", len(cmd.Current))
 		m.Propose(ctx, "node configuration status", cmd)
 	}
 }
@@ -55,16 +55,16 @@ func configStatusCommand(snap *state.Snapshot, reported func(node string) (uint6
 			continue // never registered
 		}
 		serial, heard := reported(n.Name)
-		marked := n.Admin&partition.NodeConfigStale != 0
+		marked := n.Flags&partition.NodeConfigStale != 0
 		switch {
 		case serial == cmd.Serial && marked:
-			cmd.Follow = append(cmd.Follow, n.ID)
+			cmd.Current = append(cmd.Current, n.ID)
 		case serial == cmd.Serial || marked:
 		case heard && markOutdated, !heard && markUnheard:
-			cmd.Behind = append(cmd.Behind, n.ID)
+			cmd.Stale = append(cmd.Stale, n.ID)
 		}
 	}
-	if len(cmd.Behind)+len(cmd.Follow) == 0 {
+	if len(cmd.Stale)+len(cmd.Current) == 0 {
 		return nil
 	}
 	return cmd

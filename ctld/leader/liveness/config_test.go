@@ -32,7 +32,7 @@ func TestConfigStatusCommand(t *testing.T) {
 			apply(&state.NodeRegister{Name: n, BootID: "b", Journal: "j"})
 		}
 	}
-	apply(&state.SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{5, 6}})
+	apply(&state.SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{5, 6}})
 	reported := func(node string) (uint64, bool) {
 		serial := map[string]uint64{"current": 2, "older": 1, "marked": 1, "marked current": 2}[node]
 		heard := node != "unheard"
@@ -51,10 +51,10 @@ func TestConfigStatusCommand(t *testing.T) {
 		if got == nil || got.Serial != 2 {
 			t.Fatalf("%s: got %+v, want a command for serial 2", x.name, got)
 		}
-		checkEqual(t, x.name+": stale", got.Behind, x.stale)
-		checkEqual(t, x.name+": current", got.Follow, x.current)
+		checkEqual(t, x.name+": stale", got.Stale, x.stale)
+		checkEqual(t, x.name+": current", got.Current, x.current)
 	}
-	apply(&state.SetNodeConfigStatus{Serial: 2, Behind: []job.NodeID{2, 3}, Follow: []job.NodeID{6}})
+	apply(&state.SetNodeConfigStatus{Serial: 2, Stale: []job.NodeID{2, 3}, Current: []job.NodeID{6}})
 	if got := configStatusCommand(m.Snapshot(), reported, true, true); got != nil {
 		t.Errorf("got %+v, want no command when nothing changed", got)
 	}

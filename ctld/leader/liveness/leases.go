@@ -47,7 +47,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 	case silence < minLeaseSilence:
 		return
 	}
-	for j := range snap.OnNode(n.ID) {
+	for j := range snap.JobsOnNode(n.ID) {
 		if s := j.Alloc.Lease; silence > leaseTimeout(s) && holdsNode(j, n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
@@ -59,7 +59,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 
 // holdsNode reports whether j has not yet released node n.
 func holdsNode(j *job.Job, n job.NodeID) bool {
-	i := j.Alloc.OnNode(n)
+	i := j.Alloc.ShareIndex(n)
 	return i >= 0 && !j.Alloc.Nodes[i].Released
 }
 
@@ -82,13 +82,13 @@ func (sv *survey) shouldRevoke(lease expiredLease) bool {
 // renewal and its attempts stay frozen.
 func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 	for _, lease := range sv.leases {
-		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.Revoke(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))
+		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.RevokeLease(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))
 		if !revoked {
 			continue
 		}
 		m.Log.Warn("node lease expired; requeuing its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
-		if m.Propose(ctx, "lease expiry", &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, LeaseOver: lease.seconds}) {
-			m.Nodes.Restore(lease.node.Name, m.Core.Snapshot().Index())
+		if m.Propose(ctx, "lease expiry", &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, ExpiredLease: lease.seconds}) {
+			m.Nodes.RestoreLease(lease.node.Name, m.Core.Snapshot().Index())
 		}
 	}
 }

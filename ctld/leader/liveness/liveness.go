@@ -39,19 +39,19 @@ type Core interface {
 // Nodes provides the leader's view of the node daemons. dispatch.Dispatcher implements it.
 type Nodes interface {
 	// LastHeard returns when the node last sent a message.
-	Heard(node string) time.Time
+	LastHeard(node string) time.Time
 	// ConfigSerial returns the serial number of the configuration that the node reports using, or
 	// false if it has reported none.
-	Config(node string) (serial uint64, heard bool)
+	ConfigSerial(node string) (serial uint64, heard bool)
 	// RevokeLease revokes the node's leases of up to the given duration, provided that the node
 	// has been silent for at least silence, and reports whether it did. The node gets no renewals
 	// until RestoreLease.
-	Revoke(node string, seconds uint32, silence time.Duration) bool
+	RevokeLease(node string, seconds uint32, silence time.Duration) bool
 	// RevokedLease returns the duration in seconds up to which the node's leases are revoked, or 0
 	// if none is.
-	Revoked(node string) uint32
+	RevokedLease(node string) uint32
 	// RestoreLease resumes renewals. index is a Raft index that includes the revocation.
-	Restore(node string, index uint64)
+	RestoreLease(node string, index uint64)
 }
 
 // Monitor watches the nodes during one term of leadership.
@@ -66,7 +66,7 @@ type Monitor struct {
 
 // WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired
 // leases, until ctx is canceled.
-func (m *Monitor) Silence(ctx context.Context) {
+func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
@@ -80,12 +80,12 @@ func (m *Monitor) Silence(ctx context.Context) {
 		if c == nil {
 			continue
 		}
-		sv := survey{unresponsiveAfter: time.Duration(c.Timers.Silent) * time.Second, downAfter: time.Duration(c.Timers.NodeTimeout) * time.Second}
+		sv := survey{unresponsiveAfter: time.Duration(c.Timers.NotRespondingTimeout) * time.Second, downAfter: time.Duration(c.Timers.NodeTimeout) * time.Second}
 		now := m.Clock.Now()
 		for n := range snap.Nodes() {
-			silence := now.Sub(m.Nodes.Heard(n.Name))
+			silence := now.Sub(m.Nodes.LastHeard(n.Name))
 			sv.add(n, silence)
-			sv.checkLeases(snap, n, silence, m.Nodes.Revoked(n.Name))
+			sv.checkLeases(snap, n, silence, m.Nodes.RevokedLease(n.Name))
 		}
 		if list := sv.commands(); len(list) > 0 {
 			m.Log.Warn("node liveness changed", "unresponsive", len(sv.toMark), "recovered", len(sv.toClear), "down", len(sv.nodesToSetDown()))
@@ -115,11 +115,11 @@ type silentNode struct {
 
 // add classifies a node that has been silent for the given time.
 func (sv *survey) add(n *partition.Node, silence time.Duration) {
-	if n.State != partition.NodeUp || n.Admin&partition.NodeRebootIssued != 0 {
+	if n.State != partition.NodeUp || n.Flags&partition.NodeRebootIssued != 0 {
 		return
 	}
 	sv.numUp++
-	marked := n.Admin&partition.NodeNotResponding != 0
+	marked := n.Flags&partition.NodeNotResponding != 0
 	switch {
 	case silence > sv.unresponsiveAfter:
 		sv.unresponsive = append(sv.unresponsive, silentNode{n.ID, silence})
@@ -181,7 +181,7 @@ func (sv *survey) commands() []state.Command {
 		list = append(list, &state.NodeUnresponsive{Nodes: sv.toMark, Reason: "Not responding"})
 	}
 	if len(sv.toClear) > 0 {
-		list = append(list, &state.NodeUnresponsive{Nodes: sv.toClear, Heard: true})
+		list = append(list, &state.NodeUnresponsive{Nodes: sv.toClear, Responding: true})
 	}
 	if down := sv.nodesToSetDown(); len(down) > 0 {
 		list = append(list, &state.NodeUnresponsive{Nodes: down, Down: true, Reason: "Not responding"})

@@ -33,7 +33,7 @@ func TestSurvey_ClassifiesNodes(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			v := survey{unresponsiveAfter: 30 * s, downAfter: 300 * s}
 			for i, n := range c.nodes {
-				v.add(&partition.Node{ID: job.NodeID(i + 1), State: partition.NodeUp, Admin: n.admin}, n.silence)
+				v.add(&partition.Node{ID: job.NodeID(i + 1), State: partition.NodeUp, Flags: n.admin}, n.silence)
 			}
 			checkEqual(t, "newly unresponsive", v.toMark, c.mark)
 			checkEqual(t, "recovered", v.toClear, c.clear)
@@ -49,7 +49,7 @@ func TestSurvey_MassOutageThreshold(t *testing.T) {
 		if i < 5 {
 			silence = 301 * time.Second
 		}
-		v.add(&partition.Node{ID: job.NodeID(i + 1), State: partition.NodeUp, Admin: partition.NodeNotResponding}, silence)
+		v.add(&partition.Node{ID: job.NodeID(i + 1), State: partition.NodeUp, Flags: partition.NodeNotResponding}, silence)
 	}
 	if got := len(v.nodesToSetDown()); got != 5 {
 		t.Errorf("5 of 100 nodes silent together: %d set down, want 5", got)

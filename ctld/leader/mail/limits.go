@@ -40,7 +40,7 @@ func (l *limitWatcher) dueEvents(snap *state.Snapshot, now job.Time) []state.Lim
 // wantsLimitMail reports whether j is running under a time limit and has time limit
 // mails outstanding.
 func wantsLimitMail(j *job.Job) bool {
-	return j.State == job.Running && j.Times.LimitEnd != 0 && j.Request.Mail.Types&job.MailLimits != 0
+	return j.State == job.Running && j.Times.LimitEnd != 0 && j.Request.Mail.Types&job.MailTimeLimitMask != 0
 }
 
 // reachedEvents returns the requested time limit events whose threshold a running

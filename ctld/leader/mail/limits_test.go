@@ -10,7 +10,7 @@ import (
 
 // The job has a limit of 100 minutes and was suspended for one minute.
 func TestReachedEvents(t *testing.T) {
-	all := job.MailLimits
+	all := job.MailTimeLimitMask
 	for _, c := range []struct {
 		minutes job.Time
 		types   uint32
@@ -32,7 +32,7 @@ func TestLimitWatcher_DueEvents(t *testing.T) {
 	c.apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	submit := func(types uint32) job.ID {
 		id := c.apply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{User: "anna"}, Request: job.Request{Partitions: []string{"main"}, Mail: job.Mail{Types: types}}}}})[0].Jobs[0]
-		n := c.Snapshot().NodeNamed("n1").ID
+		n := c.Snapshot().NodeByName("n1").ID
 		res := c.apply(&state.Start{Job: id, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{Partition: "main", CPUs: 1, BatchNode: n,
 			Nodes: []job.Share{{Node: n, Name: "n1", CPUs: 1, Cores: bitset.Of(int(id))}}}})
 		if res[0].Code != state.OK {
@@ -51,7 +51,7 @@ func TestLimitWatcher_DueEvents(t *testing.T) {
 	if len(list) != 1 || list[0].Job != id || list[0].Events != job.MailTimeLimit50 {
 		t.Fatalf("after 6 of 10 minutes: got %+v, want TIME_LIMIT_50", list)
 	}
-	c.apply(&state.MailDue{List: list})
+	c.apply(&state.QueueLimitMail{List: list})
 	if list := l.dueEvents(c.Snapshot(), c.now); len(list) != 0 || len(l.watched) != 0 {
 		t.Errorf("after the commit: got events %v and watched jobs %v, want none", list, l.watched)
 	}

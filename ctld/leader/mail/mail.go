@@ -39,7 +39,7 @@ type Sender struct {
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Deliver sends one mail. If nil, the configured mail program is run.
-	Run func(ctx context.Context, m *Message) error
+	Deliver func(ctx context.Context, m *Message) error
 
 	dropped uint64   // count of dropped mails when it was last logged
 	sent    []uint64 // mails that were sent but are not yet removed from the state
@@ -53,9 +53,9 @@ type Message struct {
 
 // Run sends mails until ctx is canceled. It then kills the running mail programs and waits for
 // them.
-func (s *Sender) RunUntil(ctx context.Context) {
-	if s.Run == nil {
-		s.Run = runProgram
+func (s *Sender) Run(ctx context.Context) {
+	if s.Deliver == nil {
+		s.Deliver = runProgram
 	}
 	work := make(chan queuedMail)
 	done := make(chan uint64, numWorkers)
@@ -110,7 +110,7 @@ func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan u
 		case <-limitCheck:
 			s.commitSent(ctx, done, inProgress)
 			if list := watcher.dueEvents(snap, s.Core.Now()); len(list) > 0 {
-				s.Propose(ctx, "time limit mails", &state.MailDue{List: list})
+				s.Propose(ctx, "time limit mails", &state.QueueLimitMail{List: list})
 			}
 			limitCheck = s.Clock.After(limitCheckInterval)
 		case <-s.changedIfIdle(snap, out != nil):
@@ -147,7 +147,7 @@ func (s *Sender) commitSent(ctx context.Context, done <-chan uint64, inProgress 
 			more = false
 		}
 	}
-	if len(s.sent) == 0 || !s.Propose(ctx, "sent mails", &state.MailDone{Numbers: s.sent}) {
+	if len(s.sent) == 0 || !s.Propose(ctx, "sent mails", &state.AckMail{Numbers: s.sent}) {
 		return
 	}
 	for _, n := range s.sent {
@@ -160,14 +160,14 @@ func (s *Sender) commitSent(ctx context.Context, done <-chan uint64, inProgress 
 func (s *Sender) send(ctx context.Context, m *queuedMail) {
 	runCtx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()
-	if err := s.Run(runCtx, &m.message); err != nil && ctx.Err() == nil {
+	if err := s.Deliver(runCtx, &m.message); err != nil && ctx.Err() == nil {
 		s.Log.Error("failed to send mail", "to", m.message.To, "subject", m.message.Subject, "program", m.message.Program, "err", err)
 	}
 }
 
 // logDropped logs any mails newly dropped because the queue was full.
 func (s *Sender) logDropped(snap *state.Snapshot) {
-	if n := snap.MailsLost(); n > s.dropped {
+	if n := snap.DroppedMails(); n > s.dropped {
 		s.Log.Error("mail queue overflowed; check whether the mail program hangs", "dropped", n-s.dropped)
 		s.dropped = n
 	}

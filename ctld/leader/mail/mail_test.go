@@ -36,7 +36,7 @@ func newFakeCore(t *testing.T) *fakeCore {
 	c.apply(&state.Configure{Cluster: partition.Cluster{
 		Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy: partition.Policy{MailProg: "/bin/mail", MailDomain: "example.org"},
-		Nodes:  []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
+		Nodes:  []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
 	}})
 	return c
 }
@@ -94,7 +94,7 @@ func (c *fakeCore) queueMails(n int) {
 			Owner:   job.Owner{UID: 1000, User: "anna"},
 			Request: job.Request{Name: "sim", Partitions: []string{"main"}, Mail: job.Mail{Types: job.MailEnd}},
 		}}})
-		c.apply(&state.End{Targets: []state.Target{{Job: res[0].Jobs[0]}}, To: job.Cancelled})
+		c.apply(&state.Terminate{Targets: []state.Target{{Job: res[0].Jobs[0]}}, FinalState: job.Cancelled})
 	}
 }
 
@@ -136,7 +136,7 @@ func startSender(c *fakeCore, s *Sender) (stop func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		s.RunUntil(ctx)
+		s.Run(ctx)
 	}()
 	return func() {
 		cancel()
@@ -149,7 +149,7 @@ func TestSender_SendsEachMailOnce(t *testing.T) {
 	c.queueMails(30)
 	var mu sync.Mutex
 	var sent []string
-	stop := startSender(c, &Sender{Run: func(_ context.Context, m *Message) error {
+	stop := startSender(c, &Sender{Deliver: func(_ context.Context, m *Message) error {
 		mu.Lock()
 		defer mu.Unlock()
 		sent = append(sent, m.To+" "+m.Subject)
@@ -176,7 +176,7 @@ func TestSender_SurvivesHungPrograms(t *testing.T) {
 	c := newFakeCore(t)
 	c.queueMails(3)
 	hung := make(chan struct{}, 3)
-	stop := startSender(c, &Sender{Run: func(ctx context.Context, m *Message) error {
+	stop := startSender(c, &Sender{Deliver: func(ctx context.Context, m *Message) error {
 		if strings.Contains(m.Subject, "Job_id=1 ") || strings.Contains(m.Subject, "Job_id=2 ") || strings.Contains(m.Subject, "Job_id=3 ") {
 			hung <- struct{}{}
 			<-ctx.Done()
@@ -201,7 +201,7 @@ func TestSender_BoundsConcurrency(t *testing.T) {
 	running, peak := 0, 0
 	full := make(chan struct{})
 	release := make(chan struct{})
-	stop := startSender(c, &Sender{Run: func(context.Context, *Message) error {
+	stop := startSender(c, &Sender{Deliver: func(context.Context, *Message) error {
 		mu.Lock()
 		running++
 		if running == numWorkers && peak < numWorkers {
@@ -232,7 +232,7 @@ func TestSender_RetriesCommit(t *testing.T) {
 	c.queueMails(1)
 	fake := clock.NewFake(time.Unix(1_700_000_000, 0))
 	sent := make(chan struct{}, 10)
-	stop := startSender(c, &Sender{Clock: fake, Run: func(context.Context, *Message) error {
+	stop := startSender(c, &Sender{Clock: fake, Deliver: func(context.Context, *Message) error {
 		sent <- struct{}{}
 		return nil
 	}})
@@ -265,7 +265,7 @@ func TestRunProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	e := &job.MailEvent{Event: job.MailFail, Job: 4, Task: job.NoTask, Name: "a b", Owner: "anna", User: "bert", State: job.Failed, Low: 512, High: 512, Timed: true, Seconds: 9}
+	e := &job.MailEvent{Event: job.MailFail, Job: 4, Task: job.NoTask, Name: "a b", Owner: "anna", Recipient: "bert", State: job.Failed, MinStatus: 512, MaxStatus: 512, HasSeconds: true, Seconds: 9}
 	m := compose(&partition.Cluster{Name: "c", Policy: partition.Policy{MailProg: script, MailDomain: "example.org"}}, e)
 	write("{ for a in \"$@\"; do echo \"[$a]\"; done; env | grep SLURM | sort; cat; } >" + dir + "/out\n")
 	if err := runProgram(context.Background(), m); err != nil {

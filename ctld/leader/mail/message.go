@@ -20,7 +20,7 @@ import (
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
 // to its mail program (MailProg in slurm.conf(5)).
 func compose(c *partition.Cluster, e *job.MailEvent) *Message {
-	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e), To: e.User}
+	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e), To: e.Recipient}
 	if m.To == "" {
 		m.To = e.Owner
 		if c.Policy.MailDomain != "" {
@@ -42,18 +42,18 @@ func compose(c *partition.Cluster, e *job.MailEvent) *Message {
 		}
 	}
 	switch {
-	case e.Timed && e.Event == job.MailBegin:
-		set("SLURM_JOB_QUEUED_TIME", slurm.MailSpan(e))
-	case e.Timed:
-		set("SLURM_JOB_RUN_TIME", slurm.MailSpan(e))
+	case e.HasSeconds && e.Event == job.MailBegin:
+		set("SLURM_JOB_QUEUED_TIME", slurm.MailDuration(e))
+	case e.HasSeconds:
+		set("SLURM_JOB_RUN_TIME", slurm.MailDuration(e))
 	}
 	if e.Event == job.MailEnd || e.Event == job.MailFail {
-		set("SLURM_JOB_EXIT_CODE_MAX", strconv.Itoa(int(e.High/256)))
+		set("SLURM_JOB_EXIT_CODE_MAX", strconv.Itoa(int(e.MaxStatus/256)))
 		if e.Summary {
-			set("SLURM_JOB_EXIT_CODE_MIN", strconv.Itoa(int(e.Low/256)))
+			set("SLURM_JOB_EXIT_CODE_MIN", strconv.Itoa(int(e.MinStatus/256)))
 		}
-		if e.High%256 != 0 {
-			set("SLURM_JOB_TERM_SIGNAL_MAX", strconv.Itoa(int(e.High%256)))
+		if e.MaxStatus%256 != 0 {
+			set("SLURM_JOB_TERM_SIGNAL_MAX", strconv.Itoa(int(e.MaxStatus%256)))
 		}
 	}
 	return m

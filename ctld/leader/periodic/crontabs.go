@@ -19,10 +19,10 @@ func (c *cronRequeuer) commands(snap *state.Snapshot, now job.Time) []state.Comm
 	var list []state.Command
 	for id := range snap.DiffJobs(c.snap) {
 		j := snap.Job(id)
-		if j == nil || j.Request.Cron.Spec == "" || !j.Terminal() {
+		if j == nil || j.Request.Cron.Spec == "" || !j.IsTerminal() {
 			continue
 		}
-		next, err := service.NextRun(snap, j.Request.Cron.Spec, now)
+		next, err := service.NextCronRun(snap, j.Request.Cron.Spec, now)
 		if err != nil {
 			c.log.Error("failed to compute the next run of a cron job", "job", id, "user", j.Owner.User, "err", err)
 			continue

@@ -15,7 +15,7 @@ import (
 func TestCronRequeuer(t *testing.T) {
 	m := state.New()
 	index := uint64(0)
-	now := job.TimeOf(time.Date(2026, 12, 1, 10, 30, 0, 0, time.UTC))
+	now := job.NewTime(time.Date(2026, 12, 1, 10, 30, 0, 0, time.UTC))
 	apply := func(c state.Command) state.Result {
 		t.Helper()
 		index++
@@ -36,7 +36,7 @@ func TestCronRequeuer(t *testing.T) {
 		t.Fatalf("before any job ended: got %v, want no commands", list)
 	}
 	// A missed deadline stands in for a finished run.
-	apply(&state.End{Targets: []state.Target{{Job: ids[0]}, {Job: plain}}, To: job.Deadline})
+	apply(&state.Terminate{Targets: []state.Target{{Job: ids[0]}, {Job: plain}}, FinalState: job.Deadline})
 	list := c.commands(m.Snapshot(), now)
 	if len(list) != 1 {
 		t.Fatalf("after two jobs ended: got %v, want one requeue", list)

@@ -65,7 +65,7 @@ func (r *Runner) Run(ctx context.Context) {
 			continue
 		}
 		var list []state.Command
-		list = append(list, overdueJobs(snap, now, c.Timers.OverTime, c.Timers.KillWait)...)
+		list = append(list, overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)...)
 		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
 		list = append(list, pending.commands(snap, now)...)
 		list = append(list, cron.commands(snap, now)...)
@@ -93,9 +93,9 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 }
 
 // timeoutCommand returns the command that ends j's current attempt with state TIMEOUT.
-func timeoutCommand(j *job.Job) *state.End {
+func timeoutCommand(j *job.Job) *state.Terminate {
 	attempt := j.Attempt
-	return &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
+	return &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
 }
 
 // purgeCommands removes jobs that finished before t from memory. Their accounting
@@ -130,10 +130,10 @@ func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Com
 	p.nextEvent = 0
 	var list []state.Command
 	tick := false
-	for j := range snap.Waiting() {
+	for j := range snap.PendingJobs() {
 		t := &j.Request.Timing
-		if t.Deadline != 0 && t.Deadline <= now && !j.Held.Is() {
-			list = append(list, &state.End{Targets: []state.Target{{Job: j.ID}}, To: job.Deadline})
+		if t.Deadline != 0 && t.Deadline <= now && !j.Hold.IsHeld() {
+			list = append(list, &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Deadline})
 			continue
 		}
 		becameEligible := t.Begin != 0 && t.Begin <= now && t.Begin > snap.Now()

@@ -18,7 +18,7 @@ const maxBatch = 4096
 // canceled. It recomputes all priorities after each usage update (every PriorityCalcPeriod) and
 // whenever the accounts or the configuration change. A requeued job has the minimum priority, so
 // it is recomputed immediately.
-func (r *Runner) Rank(ctx context.Context) {
+func (r *Runner) RunPriorities(ctx context.Context) {
 	var prev *state.Snapshot
 	var ranker *priority.Ranker
 	for {
@@ -30,7 +30,7 @@ func (r *Runner) Rank(ctx context.Context) {
 		}
 		if all {
 			r.startAccrual(ctx, snap)
-			ranker = service.Ranker(snap)
+			ranker = service.NewRanker(snap)
 		}
 		if ranker != nil {
 			r.updatePriorities(ctx, ranker, snap, prev, all)
@@ -48,8 +48,8 @@ func (r *Runner) Rank(ctx context.Context) {
 // startAccrual lets pending jobs start accruing age priority if an accrual limit prevented that
 // when they became eligible.
 func (r *Runner) startAccrual(ctx context.Context, snap *state.Snapshot) {
-	for list := range slices.Chunk(priority.Aging(snap.Rules(), snap, snap.Waiting(), r.Core.Now()), maxBatch) {
-		if !r.Propose(ctx, "age accrual", &state.Age{Jobs: list}) {
+	for list := range slices.Chunk(priority.StartAccruing(snap.Rules(), snap, snap.PendingJobs(), r.Core.Now()), maxBatch) {
+		if !r.Propose(ctx, "age accrual", &state.StartAccrual{Jobs: list}) {
 			return
 		}
 	}
@@ -58,7 +58,7 @@ func (r *Runner) startAccrual(ctx context.Context, snap *state.Snapshot) {
 // updateTimeLimits applies changed QOS and association limits to pending jobs that did not request
 // a time limit, as Slurm does.
 func (r *Runner) updateTimeLimits(ctx context.Context, snap *state.Snapshot) {
-	for list := range slices.Chunk(snap.Limits(), maxBatch) {
+	for list := range slices.Chunk(snap.OutdatedTimeLimits(), maxBatch) {
 		if !r.Propose(ctx, "default time limits", &state.SetTimeLimits{List: list}) {
 			return
 		}
@@ -81,24 +81,24 @@ func needsNewPriority(old, j *job.Job) bool {
 // updatePriorities commits the priorities that have changed. It examines every pending job if all
 // is set, and otherwise only the jobs that changed since prev.
 func (r *Runner) updatePriorities(ctx context.Context, ranker *priority.Ranker, snap, prev *state.Snapshot, all bool) {
-	var list []state.Priority
+	var list []state.JobPriority
 	now := r.Core.Now()
 	check := func(j *job.Job) {
 		if j == nil || j.State != job.Pending {
 			return
 		}
-		if j.Held.Is() || j.FixedPriority {
+		if j.Hold.IsHeld() || j.FixedPriority {
 			return
 		}
 		if !all && !needsNewPriority(prev.Job(j.ID), j) {
 			return
 		}
 		if rank := ranker.Rank(j, now); rank.Differs(j) {
-			list = append(list, state.Priority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
+			list = append(list, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
 		}
 	}
 	if all {
-		for j := range snap.Waiting() {
+		for j := range snap.PendingJobs() {
 			check(j)
 		}
 	} else {

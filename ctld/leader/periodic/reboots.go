@@ -11,26 +11,26 @@ import (
 // rebootCommands issues the requested reboots of idle nodes, and reports the nodes that did not
 // come back in time.
 func rebootCommands(snap *state.Snapshot, now job.Time) []state.Command {
-	timeout := time.Duration(snap.Cluster().Timers.Reboot) * time.Second
+	timeout := time.Duration(snap.Cluster().Timers.RebootTimeout) * time.Second
 	cmd := &state.Reboot{}
 	for n := range snap.Nodes() {
 		switch {
-		case n.Admin&partition.NodeRebootIssued != 0:
+		case n.Flags&partition.NodeRebootIssued != 0:
 			if now > n.Reboot.Issued.Add(timeout) {
-				cmd.Late = append(cmd.Late, n.ID)
+				cmd.TimedOut = append(cmd.TimedOut, n.ID)
 			}
-		case n.Admin&partition.NodeRebootRequested != 0 && n.Admin&partition.NodeNotResponding == 0 && isIdle(snap, n.ID):
+		case n.Flags&partition.NodeRebootRequested != 0 && n.Flags&partition.NodeNotResponding == 0 && isIdle(snap, n.ID):
 			cmd.Issue = append(cmd.Issue, n.ID)
 		}
 	}
-	if len(cmd.Issue)+len(cmd.Late) == 0 {
+	if len(cmd.Issue)+len(cmd.TimedOut) == 0 {
 		return nil
 	}
 	return []state.Command{cmd}
 }
 
 func isIdle(snap *state.Snapshot, n job.NodeID) bool {
-	for range snap.OnNode(n) {
+	for range snap.JobsOnNode(n) {
 		return false
 	}
 	return true

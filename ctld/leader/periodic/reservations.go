@@ -39,11 +39,11 @@ func (u *reservationUpdater) commands(snap *state.Snapshot, now job.Time) []stat
 		default:
 			next, ok := reservation.SyncNodes(snap, r)
 			if !ok {
-				next, ok = reservation.Replenished(snap, now, r)
+				next, ok = reservation.ReplaceNodes(snap, now, r)
 			}
 			if ok {
 				u.log.Info("replacing nodes of reservation", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)
-				list = append(list, &state.Reservation{Value: *next})
+				list = append(list, &state.SetReservation{Value: *next})
 			}
 		}
 	}
@@ -52,12 +52,12 @@ func (u *reservationUpdater) commands(snap *state.Snapshot, now job.Time) []stat
 }
 
 // endOutlastingJobs terminates the jobs in an ended reservation whose allocation does not record
-// its end (Allocation.Until), because they started while it had the FLEX flag.
+// its end (Allocation.ReservationEnd), because they started while it had the FLEX flag.
 func endOutlastingJobs(snap *state.Snapshot, r *partition.Reservation) []state.Command {
 	var list []state.Command
-	for j := range snap.Holding() {
-		isUnbounded := r.Binds() && j.Alloc.Reservation == r.Name && j.Alloc.Until == 0
-		if isUnbounded && j.State.Active() && j.Cancel == nil {
+	for j := range snap.AllocatedJobs() {
+		isUnbounded := r.ConfinesJobs() && j.Alloc.Reservation == r.Name && j.Alloc.ReservationEnd == 0
+		if isUnbounded && j.State.IsActive() && j.Cancel == nil {
 			list = append(list, timeoutCommand(j))
 		}
 	}
@@ -78,17 +78,17 @@ func (u *reservationUpdater) expire(snap *state.Snapshot, r *partition.Reservati
 			if reservation.InUse(snap, r.Name) {
 				return nil
 			}
-			return []state.Command{&state.Reservation{Delete: true, Hold: true, Value: *r}}
+			return []state.Command{&state.SetReservation{Delete: true, HoldJobs: true, Value: *r}}
 		}
 	}
-	return []state.Command{&state.Reservation{Value: next}}
+	return []state.Command{&state.SetReservation{Value: next}}
 }
 
 // shouldPurge reports whether a PURGE_COMP reservation has been without jobs for long enough, and
 // records in idle since when. The count restarts after a leader change.
 func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Reservation, now job.Time, idle map[string]job.Time) bool {
 	wait, ok := purgeDelay(r)
-	if !ok || reservation.Wanted(snap, r.Name) {
+	if !ok || reservation.HasJobs(snap, r.Name) {
 		return false
 	}
 	since, ok := u.idleSince[r.Name]
@@ -104,7 +104,7 @@ func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Rese
 func purgeDelay(r *partition.Reservation) (time.Duration, bool) {
 	for _, f := range r.Flags {
 		name, text, timed := strings.Cut(f, "=")
-		if name != partition.PurgeComp {
+		if name != partition.FlagPurgeComp {
 			continue
 		}
 		if seconds, err := slurm.ParseSeconds(text); timed && err == nil {

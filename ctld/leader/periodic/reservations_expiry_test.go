@@ -19,7 +19,7 @@ import (
 // newReservedCluster returns a one-CPU cluster with consecutive ten-minute reservations of the
 // given names.
 func newReservedCluster(t *testing.T, flags string, names ...string) *handlertest.Core {
-	c := handlertest.OfFile(t, fmt.Sprintf(configTemplate, "UTC"), admit.Methods(), reservations.Methods())
+	c := handlertest.NewFromConfig(t, fmt.Sprintf(configTemplate, "UTC"), admit.Methods(), reservations.Methods())
 	for i, name := range names {
 		start := fmt.Sprint("StartTime=", c.Time/1000+job.Time(i)*600)
 		if _, err := c.Reserve(t, "create", name, "Nodes=n1", "Users=-root", "Duration=10", "Flags="+flags, start); err != nil {
@@ -42,10 +42,10 @@ func submitTo(t *testing.T, c *handlertest.Core, names string) job.ID {
 func advance(t *testing.T, c *handlertest.Core, v *reservationUpdater, minutes job.Time) {
 	c.Time += minutes * 60_000
 	for _, cmd := range v.commands(c.Snapshot(), c.Time) {
-		c.Must(t, cmd)
+		c.MustApply(t, cmd)
 	}
 	for _, cmd := range feed.Commands(feed.New().Update(c.Snapshot()).Plan(c.Time, sched.Budget{}), c.Snapshot()) {
-		c.Must(t, cmd)
+		c.MustApply(t, cmd)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestReservationExpiry_HoldsJobUntilReleased(t *testing.T) {
 	if j := c.Snapshot().Job(id); j.State != job.Pending || j.Priority != 0 || j.Reason != job.ReasonReservationDeleted || j.Detail != "Reservation r was deleted" {
 		t.Fatalf("got state %v, priority %d, reason %v, detail %q; want the job held", j.State, j.Priority, j.Reason, j.Detail)
 	}
-	c.Must(t, &state.Update{Target: state.Target{Job: id}, Held: new(job.NotHeld)})
+	c.MustApply(t, &state.Update{Target: state.Target{Job: id}, Hold: new(job.NotHeld)})
 	if j := c.Snapshot().Job(id); j.Reason != job.ReasonNone {
 		t.Errorf("reason after release = %v, want none", j.Reason)
 	}
@@ -95,7 +95,7 @@ func TestReservationExpiry_EndsJobAfterFlexRemoved(t *testing.T) {
 		if ends {
 			v.Flags = nil
 		}
-		c.Must(t, &state.Reservation{Value: v})
+		c.MustApply(t, &state.SetReservation{Value: v})
 		advance(t, c, newTestUpdater(), 10)
 		if (c.Snapshot().Job(id).State == job.Timeout) != ends {
 			t.Errorf("%s: unexpected job state %v", flags, c.Snapshot().Job(id).State)
@@ -120,7 +120,7 @@ func TestReservationUpdater_AllNodesIncludesNewNodes(t *testing.T) {
 		if _, err := c.Reserve(t, "create", "r", append(strings.Fields(fields), "Users=root", "Duration=10", handlertest.Tomorrow)...); err != nil {
 			t.Fatal(err)
 		}
-		larger := handlertest.OfFile(t, strings.Replace(fmt.Sprintf(configTemplate, "UTC"), "n1", "n[1-2]", 1))
+		larger := handlertest.NewFromConfig(t, strings.Replace(fmt.Sprintf(configTemplate, "UTC"), "n1", "n[1-2]", 1))
 		c.Configure(t, *larger.Snapshot().Cluster())
 		v := newTestUpdater()
 		advance(t, c, v, 1)

@@ -30,8 +30,8 @@ func TestRecurringReservation_JobsStartInEachOccurrence(t *testing.T) {
 	}
 	for _, friday := range []time.Time{time.Date(2037, 3, 27, 8, 0, 0, 0, zone), time.Date(2037, 10, 23, 8, 0, 0, 0, zone)} {
 		for flag, days := range map[string][]int{"DAILY": {0, 1, 2, 3, 4, 5, 6, 7, 8}, "WEEKLY": {0, 7}, "WEEKDAY": {0, 3, 4, 5, 6, 7}} {
-			c := handlertest.OfFile(t, fmt.Sprintf(configTemplate, zone), admit.Methods(), reservations.Methods())
-			c.Time = job.TimeOf(friday.Add(-time.Hour))
+			c := handlertest.NewFromConfig(t, fmt.Sprintf(configTemplate, zone), admit.Methods(), reservations.Methods())
+			c.Time = job.NewTime(friday.Add(-time.Hour))
 			if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags="+flag, fmt.Sprint("StartTime=", friday.Unix())); err != nil {
 				t.Fatal(err)
 			}
@@ -50,7 +50,7 @@ func TestRecurringReservation_JobsStartInEachOccurrence(t *testing.T) {
 				want = append(want, friday.AddDate(0, 0, day).String())
 			}
 			for hour := range time.Duration(9*24 - 2) {
-				if now := friday.Add(hour * time.Hour); jobStartsAt(t, c, job.TimeOf(now)) {
+				if now := friday.Add(hour * time.Hour); jobStartsAt(t, c, job.NewTime(now)) {
 					got = append(got, now.String())
 				}
 			}
@@ -65,8 +65,8 @@ func TestRecurringReservation_JobsStartInEachOccurrence(t *testing.T) {
 // scheduling cycle may run before or after the reservation is advanced, so it runs one of each.
 func jobStartsAt(t *testing.T, c *handlertest.Core, now job.Time) (started bool) {
 	c.Time = now
-	for _, j := range slices.Collect(c.Snapshot().Holding()) {
-		c.Must(t, &state.Report{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: now})
+	for _, j := range slices.Collect(c.Snapshot().AllocatedJobs()) {
+		c.MustApply(t, &state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: now})
 	}
 	v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 	for range 2 {
@@ -78,7 +78,7 @@ func jobStartsAt(t *testing.T, c *handlertest.Core, now job.Time) (started bool)
 			}
 		}
 		for _, cmd := range append(feed.Commands(plan, c.Snapshot()), v.commands(c.Snapshot(), c.Time)...) {
-			c.Must(t, cmd)
+			c.MustApply(t, cmd)
 		}
 	}
 	return started
@@ -98,7 +98,7 @@ func TestRecurringReservation_SkippedHourShiftsOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := handlertest.OfFile(t, fmt.Sprintf(configTemplate, name), reservations.Methods())
+		c := handlertest.NewFromConfig(t, fmt.Sprintf(configTemplate, name), reservations.Methods())
 		if _, err := c.Reserve(t, "create", "r", "Nodes=n1", "Users=-root", "Duration=60", "Flags=DAILY", fmt.Sprint("StartTime=", first.Unix())); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 		t.Skip("no time zone database: ", err)
 	}
 	at := func(day, hour, minute int) job.Time {
-		return job.TimeOf(time.Date(2026, 10, day, hour, minute, 0, 0, zone))
+		return job.NewTime(time.Date(2026, 10, day, hour, minute, 0, 0, zone))
 	}
 	saturday := at(24, 8, 0) // daylight saving ends on the 25th
 	for _, c := range []struct {
@@ -29,14 +29,14 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 		now   job.Time
 		start job.Time // 0 if the reservation should be deleted
 	}{
-		{"still active", []string{partition.Daily}, at(24, 8, 30), saturday},
+		{"still active", []string{partition.FlagDaily}, at(24, 8, 30), saturday},
 		{"not recurring", nil, at(24, 9, 0), 0},
-		{"hourly", []string{partition.Hourly}, at(24, 9, 0), at(24, 9, 0)},
-		{"daily", []string{partition.Daily}, at(24, 9, 0), at(25, 8, 0)},
-		{"no leader for days", []string{partition.Daily}, at(28, 12, 0), at(29, 8, 0)},
-		{"weekly", []string{partition.Weekly}, at(24, 9, 0), at(31, 8, 0)},
-		{"on weekdays", []string{partition.Weekday}, at(24, 9, 0), at(26, 8, 0)},
-		{"at weekends", []string{partition.Weekend}, at(25, 12, 0), at(31, 8, 0)},
+		{"hourly", []string{partition.FlagHourly}, at(24, 9, 0), at(24, 9, 0)},
+		{"daily", []string{partition.FlagDaily}, at(24, 9, 0), at(25, 8, 0)},
+		{"no leader for days", []string{partition.FlagDaily}, at(28, 12, 0), at(29, 8, 0)},
+		{"weekly", []string{partition.FlagWeekly}, at(24, 9, 0), at(31, 8, 0)},
+		{"on weekdays", []string{partition.FlagWeekday}, at(24, 9, 0), at(26, 8, 0)},
+		{"at weekends", []string{partition.FlagWeekend}, at(25, 12, 0), at(31, 8, 0)},
 		{"unused, but not for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 29), saturday},
 		{"unused for long enough", []string{"PURGE_COMP=00:30:00"}, at(24, 8, 30), 0},
 	} {
@@ -52,7 +52,7 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 				}
 			}
 			apply(&state.Configure{Cluster: partition.Cluster{Name: "c", TimeZone: "Europe/Berlin", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}}}})
-			apply(&state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags}})
+			apply(&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: saturday, End: at(24, 9, 0), Users: []string{"a"}, Flags: c.flags}})
 			v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 			for _, now := range []job.Time{saturday, c.now} {
 				for _, cmd := range v.commands(m.Snapshot(), now) {
@@ -73,11 +73,11 @@ func TestReservationUpdater_Lifecycle(t *testing.T) {
 // A TIME_FLOAT reservation has its down nodes replaced like any other.
 func TestReservationUpdater_ReplacesNodesOfFloating(t *testing.T) {
 	m := state.New()
-	shape := partition.Shape{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}
+	shape := partition.Hardware{Sockets: 1, CoresPerSocket: 2, ThreadsPerCore: 1, CPUs: 2, MemoryMB: 100}
 	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Nodes: []partition.Node{{Name: "n1", Declared: shape}, {Name: "n2", Declared: shape}}}},
 		&state.NodeRegister{Name: "n1", BootID: "b"}, &state.NodeRegister{Name: "n2", BootID: "b"},
-		&state.Reservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1000, End: 2000, Float: 999, Nodes: []job.NodeID{1}, Users: []string{"a"},
-			Flags: []string{partition.ReplaceDown, partition.TimeFloat}}},
+		&state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1000, End: 2000, FloatOffset: 999, Nodes: []job.NodeID{1}, Users: []string{"a"},
+			Flags: []string{partition.FlagReplaceDown, partition.FlagTimeFloat}}},
 		&state.NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
 	v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 	statetest.Apply(t, m, v.commands(m.Snapshot(), 1_000_000)...)

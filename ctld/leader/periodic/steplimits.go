@@ -47,24 +47,24 @@ func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.D
 	var out []expiredStep
 	for _, id := range slices.Sorted(maps.Keys(s.jobs)) {
 		j := snap.Job(id)
-		if j.State != job.Running || j.Cancel != nil && !j.InGrace() {
+		if j.State != job.Running || j.Cancel != nil && !j.InGraceTime() {
 			continue
 		}
 		for i := range j.Steps {
 			step := &j.Steps[i]
-			deadline := step.Start.Add(step.Limit.Duration()) + j.Times.Suspended() + step.Suspended
-			if step.Late {
+			deadline := step.Start.Add(step.Limit.Duration()) + j.Times.TotalSuspended() + step.Suspended
+			if step.TimedOut {
 				deadline = deadline.Add(killWait)
 			}
 			if hasLimit(*step) && now >= deadline {
-				out = append(out, expiredStep{id, j.Attempt, step.ID, step.Late})
+				out = append(out, expiredStep{id, j.Attempt, step.ID, step.TimedOut})
 			}
 		}
 	}
 	return out
 }
 
-func hasLimit(s job.Step) bool { return s.Active() && s.Limit != 0 && s.Limit != job.Unlimited }
+func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit != job.Unlimited }
 
 // terminateSteps ends expired steps the way jobs are ended: with SIGTERM first, and SIGKILL after
 // KillWait.
@@ -72,7 +72,7 @@ func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 	for _, s := range expired {
 		signals := []syscall.Signal{syscall.SIGKILL}
 		if !s.kill {
-			if !r.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, Late: true}) {
+			if !r.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) {
 				continue // retried on the next tick
 			}
 			signals = []syscall.Signal{syscall.SIGTERM, syscall.SIGCONT}
@@ -81,7 +81,7 @@ func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 			defer cancel()
 			for i, number := range signals {
-				sig := service.Signal{Job: s.job, Number: uint8(number), Step: &s.step, Late: !s.kill && i == 0}
+				sig := service.Signal{Job: s.job, Number: uint8(number), Step: &s.step, TimedOut: !s.kill && i == 0}
 				if err := r.Core.Signal(ctx, sig); err != nil {
 					r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
 				}

@@ -24,10 +24,10 @@ func TestStepLimits_Expired(t *testing.T) {
 		return res
 	}
 	apply(&state.Configure{Cluster: partition.Cluster{Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL"}},
-		Nodes: []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}})
+		Nodes: []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}}}})
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
-	id := statetest.Waiting(t, m, 1)[0]
-	node := m.Snapshot().NodeNamed("n1").ID
+	id := statetest.SubmitPending(t, m, 1)[0]
+	node := m.Snapshot().NodeByName("n1").ID
 	apply(&state.Start{Job: id, Task: job.NoTask, Limit: 100, Alloc: job.Allocation{Partition: "main", BatchNode: node, CPUs: 1,
 		Nodes: []job.Share{{Node: node, Name: "n1", CPUs: 1, Tasks: 1, Cores: bitset.Of(0)}}}})
 	for _, limit := range []job.Minutes{2, 0, 3} {
@@ -49,11 +49,11 @@ func TestStepLimits_Expired(t *testing.T) {
 	}
 	expect(119 * time.Second)
 	expect(2*time.Minute, expiredStep{job: id, step: 0})
-	apply(&state.StepCancel{Job: id, Step: 0, Late: true})
+	apply(&state.StepCancel{Job: id, Step: 0, TimedOut: true})
 	expect(2*time.Minute + 29*time.Second)
 	expect(2*time.Minute+30*time.Second, expiredStep{job: id, step: 0, kill: true})
 	apply(&state.StepEnd{Job: id, Step: 0, Signal: 15})
-	apply(&state.StepLimit{Job: id, Step: 2, Was: 3, Limit: 5})
+	apply(&state.SetStepLimit{Job: id, Step: 2, OldLimit: 3, Limit: 5})
 	expect(4 * time.Minute)
 	expect(5*time.Minute, expiredStep{job: id, step: 2})
 

@@ -15,7 +15,7 @@ func (r *Runner) updateUsage(ctx context.Context, snap *state.Snapshot) *state.S
 	if r.untilUsageUpdate(snap) > 0 {
 		return snap
 	}
-	if !r.Propose(ctx, "usage decay", &state.Decay{Reset: lastUsageReset(snap.Cluster(), r.Core.Now())}) {
+	if !r.Propose(ctx, "usage decay", &state.DecayUsage{Reset: lastUsageReset(snap.Cluster(), r.Core.Now())}) {
 		return snap
 	}
 	r.enforceUsageLimits(ctx, r.Core.Snapshot())
@@ -56,5 +56,5 @@ func lastUsageReset(c *partition.Cluster, now job.Time) job.Time {
 	default:
 		return 0
 	}
-	return job.TimeOf(time.Date(year, month, day, 0, 0, 0, 0, zone))
+	return job.NewTime(time.Date(year, month, day, 0, 0, 0, 0, zone))
 }

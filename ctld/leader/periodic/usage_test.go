@@ -34,7 +34,7 @@ func TestLastUsageReset(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return job.TimeOf(when)
+			return job.NewTime(when)
 		}
 		cluster := &partition.Cluster{TimeZone: c.zone}
 		cluster.Policy.Priority.Reset = c.reset

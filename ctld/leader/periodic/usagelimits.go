@@ -30,13 +30,13 @@ func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
 
 // jobsOverUsageLimits returns a termination command for each running job that has exhausted a
 // usage limit.
-func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.End {
+func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.Terminate {
 	rules := snap.Rules()
 	if !rules.Limits || rules.Safe {
 		return nil
 	}
-	var list []*state.End
-	for j := range snap.Holding() {
+	var list []*state.Terminate
+	for j := range snap.AllocatedJobs() {
 		if j.State != job.Running || j.Cancel != nil {
 			continue
 		}
@@ -45,10 +45,10 @@ func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.End {
 			User:      j.Owner.User,
 			Partition: j.Alloc.Partition,
 			QOS:       j.QOS,
-			Want:      accounting.UseOf(j.Alloc),
+			Want:      accounting.AllocationInUse(j.Alloc),
 			Wall:      runMinutes(j, now),
 		}
-		if violation := rules.Overspent(&req); violation.Is() {
+		if violation := rules.CheckRunning(&req); violation.Refused() {
 			end := timeoutCommand(j)
 			end.Detail = violation.Detail
 			list = append(list, end)
@@ -61,7 +61,7 @@ func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.End {
 func runMinutes(j *job.Job, now job.Time) job.Minutes {
 	span := now - j.Times.Start
 	if j.Times.Suspend != 0 {
-		span = now - j.Times.Suspend + j.Times.PreSusp
+		span = now - j.Times.Suspend + j.Times.PreSuspend
 	}
 	return job.Minutes(max(0, span) / 60_000)
 }

@@ -18,7 +18,7 @@ func newPromise(id job.ID, start job.Time) sched.Promise {
 
 func TestPromiseThrottle(t *testing.T) {
 	m := state.New()
-	id := statetest.Waiting(t, m, 1)[0]
+	id := statetest.SubmitPending(t, m, 1)[0]
 	p := &promiseThrottle{}
 	now := time.UnixMilli(1_800_000_000_000)
 	list, wait := p.commands(&sched.Plan{Promises: []sched.Promise{newPromise(id, 10)}}, m.Snapshot(), now)

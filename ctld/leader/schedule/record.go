@@ -19,10 +19,10 @@ type recordingPlanner struct {
 
 // withRecording wraps p in a recordingPlanner if recording is enabled.
 func (s *Scheduler) withRecording(p planner) planner {
-	if s.Cycles == "" {
+	if s.RecordDir == "" {
 		return p
 	}
-	cycles, err := cyclelog.Open(s.Cycles, s.KeepCycles)
+	cycles, err := cyclelog.Open(s.RecordDir, s.KeepCycles)
 	if err != nil {
 		s.Log.Warn("failed to open the cycle log; scheduling cycles will not be recorded", "err", err)
 		return p

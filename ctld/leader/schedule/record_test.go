@@ -24,13 +24,13 @@ func TestRecordingPlanner(t *testing.T) {
 		}
 	}
 	apply(&state.Configure{Cluster: partition.Cluster{
-		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Shape{Sockets: 1, CoresPerSocket: 1, ThreadsPerCore: 1, CPUs: 1, MemoryMB: 100}}},
+		Nodes:      []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 1, ThreadsPerCore: 1, CPUs: 1, MemoryMB: 100}}},
 		Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
 		Policy:     partition.Policy{AllocCores: true},
 	}})
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	dir := filepath.Join(t.TempDir(), "cycles")
-	c := &Scheduler{Cycles: dir, KeepCycles: 10, Log: slog.New(slog.DiscardHandler)}
+	c := &Scheduler{RecordDir: dir, KeepCycles: 10, Log: slog.New(slog.DiscardHandler)}
 	p := c.withRecording(newPlanner())
 	p.plan(m.Snapshot(), m.Snapshot().Now(), false) // no pending jobs, so not recorded
 	for _, quick := range []bool{false, true} {
@@ -42,7 +42,7 @@ func TestRecordingPlanner(t *testing.T) {
 		t.Fatalf("got %v, %v; want two recorded cycles", files, err)
 	}
 	for i, f := range files {
-		if r, err := cyclelog.Replay(f); err != nil || !r.Same || r.Waiting != i+1 || r.Starts != 1 {
+		if r, err := cyclelog.Replay(f); err != nil || !r.Same || r.Pending != i+1 || r.Starts != 1 {
 			t.Errorf("replay: got %+v, %v; want the same plan with one start", r, err)
 		}
 	}

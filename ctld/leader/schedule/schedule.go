@@ -55,14 +55,14 @@ type Scheduler struct {
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Publish makes the diagnoses of a full cycle visible to queries.
-	Show func(*sched.Plan)
+	Publish func(*sched.Plan)
 	// OnCPUTime is called with the CPU time of each cycle.
-	Planned func(cpu time.Duration)
+	OnCPUTime func(cpu time.Duration)
 	// OnCycle is called after each cycle with its end time, duration and result.
-	Cycle func(end time.Time, took time.Duration, plan *sched.Plan)
+	OnCycle func(end time.Time, took time.Duration, plan *sched.Plan)
 	// RecordDir is the directory in which the last KeepCycles cycles are recorded. Empty disables
 	// recording.
-	Cycles     string
+	RecordDir  string
 	KeepCycles int
 
 	planner    planner
@@ -105,7 +105,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 	now := s.Core.Now()
 	var plan *sched.Plan
 	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, untilFull > 0) })
-	s.Planned(cpu)
+	s.OnCPUTime(cpu)
 	end := s.Clock.Now()
 	list := feed.Commands(plan, snap)
 	s.waits.annotateStarts(list, now)
@@ -120,7 +120,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 		s.fullCycles.record(start, end)
 		promised, wait := s.promises.commands(plan, snap, start)
 		list = append(list, promised...)
-		s.Show(plan)
+		s.Publish(plan)
 		s.waits.update(plan, snap, now)
 		s.logDelays(plan, promised)
 		if wait > 0 {
@@ -131,7 +131,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 		left := min(int64(plan.Wake-s.Core.Now()), maxCycleInterval.Milliseconds()) // clamp first: a distant time would overflow Duration
 		timeout = min(timeout, time.Duration(left)*time.Millisecond)
 	}
-	s.Cycle(end, end.Sub(start), plan)
+	s.OnCycle(end, end.Sub(start), plan)
 	if len(list) > 0 && !s.Propose(ctx, "job starts", list...) {
 		return false, pause, maxCycleInterval
 	}

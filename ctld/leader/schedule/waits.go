@@ -16,13 +16,13 @@ type waitTracker struct {
 
 // jobWait is the wait history of one pending job.
 type jobWait struct {
-	totals job.Waits  // accumulated up to since
-	reason job.Reason // current pending reason
-	since  job.Time   // when reason took effect
+	totals job.WaitTimes // accumulated up to since
+	reason job.Reason    // current pending reason
+	since  job.Time      // when reason took effect
 }
 
 // totalsAt returns the job's wait totals up to now.
-func (n *jobWait) totalsAt(now job.Time) job.Waits {
+func (n *jobWait) totalsAt(now job.Time) job.WaitTimes {
 	sum := n.totals
 	sum.Add(n.reason, uint32(max(0, now.Unix()-n.since.Unix())))
 	return sum
@@ -31,7 +31,7 @@ func (n *jobWait) totalsAt(now job.Time) job.Waits {
 // update records the pending reasons from a full cycle. Jobs that a truncated cycle did not reach
 // keep their previous reason.
 func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Time) {
-	standing := plan.Standing(w.previous, snap.Waits)
+	standing := plan.Standing(w.previous, snap.IsPending)
 	changed, removed := sched.Differences(w.previous, standing)
 	w.previous = standing
 	if w.jobs == nil || len(standing) == 0 { // maps never shrink, so replace it when the queue is empty
@@ -49,7 +49,7 @@ func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Tim
 				continue
 			}
 			n = &jobWait{reason: reason, since: j.Times.Eligible}
-			n.totals.Hold(reason)
+			n.totals.RecordReason(reason)
 			if n.since == 0 {
 				n.since = now
 			}
@@ -58,7 +58,7 @@ func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Tim
 			n.totals = n.totalsAt(now)
 			n.reason = reason
 			n.since = now
-			n.totals.Hold(reason)
+			n.totals.RecordReason(reason)
 		}
 		w.jobs[d.Job] = n
 	}
@@ -68,8 +68,8 @@ func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Tim
 func (w *waitTracker) annotateStarts(list []state.Command, now job.Time) {
 	annotate := func(c *state.Start) {
 		if n := w.jobs[c.Job]; n != nil {
-			if sum := n.totalsAt(now); sum != (job.Waits{}) {
-				c.Waits = &sum
+			if sum := n.totalsAt(now); sum != (job.WaitTimes{}) {
+				c.WaitTimes = &sum
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // them.
 func TestWaitTracker_SplitsByReason(t *testing.T) {
 	m := state.New()
-	statetest.Waiting(t, m, 1)
+	statetest.SubmitPending(t, m, 1)
 	w := &waitTracker{}
 	diagnose := func(at job.Time, r job.Reason) {
 		w.update(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 1, Reasons: []sched.PendingReason{{Reason: r}}}}}, state.New().Snapshot(), at*1000)
@@ -32,9 +32,9 @@ func TestWaitTracker_SplitsByReason(t *testing.T) {
 	start := &state.Start{Job: 1}
 	het := &state.StartHet{Components: []state.Start{{Job: 2}, {Job: 1}}}
 	w.annotateStarts([]state.Command{start, het}, 1_010_000)
-	want := job.Waits{Priority: 30, Resources: 20, Unavailable: 3, Limits: 7, Last: job.ReasonReqNodeNotAvail}
-	if start.Waits == nil || *start.Waits != want || het.Components[1].Waits == nil || het.Components[0].Waits != nil {
-		t.Errorf("got %+v and %+v, want %+v", start.Waits, het.Components, want)
+	want := job.WaitTimes{Priority: 30, Resources: 20, Unavailable: 3, Limits: 7, LastReason: job.ReasonReqNodeNotAvail}
+	if start.WaitTimes == nil || *start.WaitTimes != want || het.Components[1].WaitTimes == nil || het.Components[0].WaitTimes != nil {
+		t.Errorf("got %+v and %+v, want %+v", start.WaitTimes, het.Components, want)
 	}
 	w.update(&sched.Plan{}, state.New().Snapshot(), 1_011_000)
 	if len(w.jobs) != 0 {

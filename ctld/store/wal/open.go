@@ -36,7 +36,7 @@ func Open(dir string, backing Store) (*Log, error) {
 	}
 	segments, err := openSegments(dir)
 	if err != nil { // truncated or missing
-		return nil, fmt.Errorf("open Raft log segments in %s: %w%s", dir, err, Remedy)
+		return nil, fmt.Errorf("open Raft log segments in %s: %w%s", dir, err, DamageHint)
 	}
 	l := newLog(backing, segments)
 	err = l.start(dir, isNew, id)
@@ -95,14 +95,14 @@ func (l *Log) format(id uint64) error {
 
 // DamageHint tells the operator how to deal with a damaged log. It is appended to the error
 // message.
-const Remedy = ": this controller may have lost acknowledged changes; give it an empty data directory, start it with --join, " +
+const DamageHint = ": this controller may have lost acknowledged changes; give it an empty data directory, start it with --join, " +
 	"and run \"muster controllers replace\" with its name while the others have a quorum, so that they replicate the state to it"
 
 // recover replays the entries in the segments into the backing store.
 func (l *Log) recover(id uint64) error {
 	list, err := l.readSegments(id)
 	if err != nil {
-		return fmt.Errorf("%w%s", err, Remedy)
+		return fmt.Errorf("%w%s", err, DamageHint)
 	}
 	if len(list) == 0 {
 		return nil

@@ -181,7 +181,7 @@ func segmentPaths(dir string) [2]string {
 // openDisk opens a segment file for synchronous writes.
 func openDisk(path string) (disk, error) {
 	flags := os.O_RDWR | syscall.O_DSYNC
-	if faults.On(faults.TailNoSync) {
+	if faults.Enabled(faults.TailNoSync) {
 		flags = os.O_RDWR
 	}
 	f, err := os.OpenFile(path, flags, 0)
@@ -195,7 +195,7 @@ func openDisk(path string) (disk, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	if faults.On(faults.SlowSync) {
+	if faults.Enabled(faults.SlowSync) {
 		return slowDisk{f}, nil
 	}
 	return f, nil

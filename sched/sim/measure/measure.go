@@ -48,7 +48,7 @@ type Summary struct {
 
 // Summarize computes the metrics of a list of outcomes. Slowdowns are summed in list order, which
 // affects rounding.
-func Of(list []Outcome) Summary {
+func Summarize(list []Outcome) Summary {
 	s := Summary{Jobs: len(list)}
 	if len(list) == 0 {
 		return s

@@ -25,7 +25,7 @@ func TestBoundedSlowdown(t *testing.T) {
 }
 
 func TestSummarize(t *testing.T) {
-	s := Of([]Outcome{
+	s := Summarize([]Outcome{
 		{Submit: 10, Start: 10, End: 110, Procs: 2},
 		{Submit: 20, Start: 110, End: 120, Procs: 4}, // slowdown 10
 	})
@@ -42,7 +42,7 @@ func TestSummarize(t *testing.T) {
 	if got := s.UtilizationToLastStart(4); got != 240.0/(4*100) {
 		t.Errorf("utilization to the last start %g", got)
 	}
-	s = Of(nil)
+	s = Summarize(nil)
 	if s.Jobs != 0 || s.Utilization(4) != 0 || s.MeanSlowdown != 0 {
 		t.Errorf("empty list: %+v", s)
 	}

@@ -8,7 +8,7 @@ import (
 
 // DetectFormat returns the format of a trace, judging by its first non-empty line: "swf", "sacct",
 // "openb" or "scenario".
-func Kind(data []byte) string {
+func DetectFormat(data []byte) string {
 	for raw := range bytes.Lines(data) {
 		line := bytes.TrimSpace(raw)
 		if len(line) == 0 {

@@ -39,7 +39,7 @@ type GPUPod struct {
 
 // ParseOpenbNodes parses a CSV node list with a header. The columns may be in any order. Errors
 // name the line and column.
-func OpenbNodes(data []byte) ([]GPUNode, error) {
+func ParseOpenbNodes(data []byte) ([]GPUNode, error) {
 	var out []GPUNode
 	err := eachRow(data, []string{"sn", "cpu_milli", "memory_mib", "gpu"}, func(r *row) error {
 		out = append(out, GPUNode{Name: r.text("sn"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"), GPUs: int(r.number("gpu")), Model: r.text("model")})
@@ -50,7 +50,7 @@ func OpenbNodes(data []byte) ([]GPUNode, error) {
 
 // ParseOpenbPods parses a CSV pod list with a header and sorts the pods by name. Optional columns
 // that are missing yield zero values.
-func OpenbPods(data []byte) ([]GPUPod, error) {
+func ParseOpenbPods(data []byte) ([]GPUPod, error) {
 	var out []GPUPod
 	err := eachRow(data, []string{"name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli"}, func(r *row) error {
 		out = append(out, GPUPod{Name: r.text("name"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"),
@@ -64,8 +64,8 @@ func OpenbPods(data []byte) ([]GPUPod, error) {
 
 // ParseOpenb converts a pod list into a workload of single-node jobs without time limits.
 // Fractional GPU requests are rounded up to whole GPUs.
-func Openb(data []byte) (*Workload, error) {
-	pods, err := OpenbPods(data)
+func ParseOpenb(data []byte) (*Workload, error) {
+	pods, err := ParseOpenbPods(data)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func Openb(data []byte) (*Workload, error) {
 			Memory: job.Memory{Per: job.MemoryPerNode, MB: uint64(max(1, p.MiB))}}
 		if p.GPUs > 0 {
 			r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: uint64(p.GPUs)}}
-			r.Place.Constraint = p.Models
+			r.Placement.Constraint = p.Models
 		}
 		timed = timed || p.Deleted > 0
 		w.Jobs = append(w.Jobs, Job{ID: int64(i + 1), Submit: p.Created, Run: p.Deleted - p.Scheduled, Limit: -1, Procs: cpus, Held: cpus, Request: r})

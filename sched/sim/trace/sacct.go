@@ -18,7 +18,7 @@ import (
 //
 // Steps and jobs that never started are skipped. Array tasks with the same submit time and request
 // become one job with an Array; sacct does not report the array's throttle. Errors name the line.
-func Sacct(data []byte) (*Workload, error) {
+func ParseSacct(data []byte) (*Workload, error) {
 	w := &Workload{}
 	var r *row
 	arrays := map[string]int{} // array key to index in w.Jobs
@@ -101,7 +101,7 @@ func sacctJob(r *row) (Job, bool, error) {
 		q.Partitions = strings.Split(p, ",")
 	}
 	if c := r.firstValue("Constraints"); c != "" {
-		q.Place.Constraint = c
+		q.Placement.Constraint = c
 	}
 	cpus, err := sacctNumber(r, "ReqCPUS", "NCPUS", "AllocCPUS")
 	if err != nil {

@@ -25,7 +25,7 @@ const maxScenarioJobs = 10_000_000
 //
 // The words after -- are sbatch options, which are passed to options. Times are in seconds or have
 // a unit: s, m, h or d. Words may be quoted, and # starts a comment. Errors name the line.
-func Scenario(data []byte, options func(words []string, resolve Named) (*Ask, error)) (*Workload, error) {
+func ParseScenario(data []byte, options func(words []string, resolve NameResolver) (*Submission, error)) (*Workload, error) {
 	w := &Workload{}
 	s := scenarioParser{w: w, options: options, names: map[string][]int{}}
 	err := eachLine(data, func(n int, line []byte) error {
@@ -42,7 +42,7 @@ func Scenario(data []byte, options func(words []string, resolve Named) (*Ask, er
 }
 
 // Submission is the parsed form of the sbatch options on one scenario line.
-type Ask struct {
+type Submission struct {
 	Request *job.Request
 	Array   *Array // nil if not an array
 	Deps    []job.Dependency
@@ -51,18 +51,18 @@ type Ask struct {
 
 // NameResolver returns the IDs of the jobs on the earlier line with the given id=, or an error if
 // there is none.
-type Named func(name string) ([]int64, error)
+type NameResolver func(name string) ([]int64, error)
 
 // scenarioParser holds the state of ParseScenario.
 type scenarioParser struct {
 	w       *Workload
-	options func(words []string, resolve Named) (*Ask, error)
+	options func(words []string, resolve NameResolver) (*Submission, error)
 	names   map[string][]int // id= name to indexes in w.Jobs
 }
 
 // resolver returns the NameResolver for a line submitted at time from. It rejects jobs that are
 // submitted later.
-func (s *scenarioParser) resolver(from int64) Named {
+func (s *scenarioParser) resolver(from int64) NameResolver {
 	return func(name string) ([]int64, error) {
 		indexes, ok := s.names[name]
 		if !ok {

@@ -23,7 +23,7 @@ const (
 
 // ParseSWF parses the Standard Workload Format. The machine size comes from the MaxProcs header,
 // or else from MaxNodes. Errors name the line.
-func SWF(data []byte) (*Workload, error) {
+func ParseSWF(data []byte) (*Workload, error) {
 	w := &Workload{Jobs: make([]Job, 0, bytes.Count(data, []byte{'\n'}))}
 	users := map[int64]string{}
 	nodes := 0

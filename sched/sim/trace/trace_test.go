@@ -20,7 +20,7 @@ func TestSWF(t *testing.T) {
 		"    1        0 964980  97225   56     -1    -1   64 210000    -1  1   7   1  -1 -1 -1 -1 -1\r\n" +
 		"2 5 -1 10.75 4 1.5 -1 -1 -1 -1 1 7 1 -1 -1 -1 -1 -1\n" +
 		"3 6 -1 -1 -1\n"
-	w, err := SWF([]byte(text))
+	w, err := ParseSWF([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestSWF(t *testing.T) {
 	if got := w.Jobs[1].Estimate(); got != 10 {
 		t.Errorf("Estimate() of a job without a limit = %d s, want its run time, 10", got)
 	}
-	w, err = SWF([]byte("; MaxNodes: 9\n"))
+	w, err = ParseSWF([]byte("; MaxNodes: 9\n"))
 	if err != nil || w.Procs != 9 {
 		t.Errorf("header with only MaxNodes: %d processors, %v", w.Procs, err)
 	}
@@ -49,7 +49,7 @@ func TestSWFRefusesBadLines(t *testing.T) {
 		{"1 2 3 4 -\n", `column 5 is "-"`},
 		{"1 2 3 4 1234567890123456789\n", "column 5"},
 	} {
-		if _, err := SWF([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ParseSWF([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
 		}
 	}
@@ -91,16 +91,16 @@ func TestLoad_Decompresses(t *testing.T) {
 }
 
 func TestOpenb(t *testing.T) {
-	nodes, err := OpenbNodes([]byte("sn,cpu_milli,memory_mib,gpu,model\nn1,64000,262144,2,P100\nn2,96000,1,0,\n"))
+	nodes, err := ParseOpenbNodes([]byte("sn,cpu_milli,memory_mib,gpu,model\nn1,64000,262144,2,P100\nn2,96000,1,0,\n"))
 	if err != nil || !reflect.DeepEqual(nodes, []GPUNode{{"n1", 64000, 262144, 2, "P100"}, {"n2", 96000, 1, 0, ""}}) {
 		t.Errorf("nodes %+v, %v", nodes, err)
 	}
-	pods, err := OpenbPods([]byte("gpu_milli,name,cpu_milli,memory_mib,num_gpu,gpu_spec\n460,p2,6000,12288,1,A10|T4\n1000,p1,1,2,8,\n"))
+	pods, err := ParseOpenbPods([]byte("gpu_milli,name,cpu_milli,memory_mib,num_gpu,gpu_spec\n460,p2,6000,12288,1,A10|T4\n1000,p1,1,2,8,\n"))
 	if err != nil || !reflect.DeepEqual(pods, []GPUPod{{Name: "p1", CPU: 1, MiB: 2, GPUs: 8, Milli: 1000},
 		{Name: "p2", CPU: 6000, MiB: 12288, GPUs: 1, Milli: 460, Models: "A10|T4"}}) {
 		t.Errorf("pods %+v, %v", pods, err)
 	}
-	pods, err = OpenbPods([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
+	pods, err = ParseOpenbPods([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
 	if err != nil || pods[0].Models != "" {
 		t.Errorf("a list without gpu_spec: %+v, %v", pods, err)
 	}
@@ -110,7 +110,7 @@ func TestOpenb(t *testing.T) {
 		{"name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\np,-1,2,3,4\n", `line 3: cpu_milli is "-1"`},
 		{"name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2\n", "wrong number of fields"},
 	} {
-		if _, err := OpenbPods([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ParseOpenbPods([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
 		}
 	}
@@ -121,14 +121,14 @@ func FuzzReaders(f *testing.F) {
 	f.Add([]byte("1 2 3 4 5\n"))
 	f.Add([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if w, err := SWF(data); err == nil {
+		if w, err := ParseSWF(data); err == nil {
 			for _, j := range w.Jobs {
 				if j.Procs < 0 || j.Held < 0 {
 					t.Fatalf("a job of %d processors", j.Procs)
 				}
 			}
 		}
-		_, _ = OpenbPods(data)
+		_, _ = ParseOpenbPods(data)
 		_, _ = decompress(bytes.NewReader(data))
 	})
 }
@@ -141,7 +141,7 @@ const sacctText = `JobID|User|Account|QOS|Partition|Submit|Start|End|Timelimit|N
 `
 
 func TestSacct(t *testing.T) {
-	w, err := Sacct([]byte(sacctText))
+	w, err := ParseSacct([]byte(sacctText))
 	if err != nil || len(w.Jobs) != 2 {
 		t.Fatalf("%+v, %v", w, err)
 	}
@@ -159,7 +159,7 @@ func TestSacct(t *testing.T) {
 		t.Errorf("%+v %+v", b, b.Request)
 	}
 	raw := "JobID|Submit|ElapsedRaw|TimelimitRaw|ReqMem\n7|1000|60|5|\n"
-	w, err = Sacct([]byte(raw))
+	w, err = ParseSacct([]byte(raw))
 	if err != nil || w.Jobs[0].Submit != 1000 || w.Jobs[0].Run != 60 || w.Jobs[0].Limit != 300 || w.Jobs[0].Procs != 1 {
 		t.Errorf("raw fields: %+v, %v", w, err)
 	}
@@ -167,7 +167,7 @@ func TestSacct(t *testing.T) {
 
 // When memory is not tracked, ReqTRES lists a node's entire memory and AllocTRES lists none.
 func TestSacct_UntrackedMemory(t *testing.T) {
-	w, err := Sacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS|ReqTRES|AllocTRES
+	w, err := ParseSacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS|ReqTRES|AllocTRES
 5|1000|60|1|billing=1,cpu=1,mem=62.50G,node=1|billing=1,cpu=1,node=1
 6|1000|60|1|cpu=1,mem=2G,node=1|cpu=1,mem=2G,node=1
 `))
@@ -181,7 +181,7 @@ func TestSacct_UntrackedMemory(t *testing.T) {
 
 // Array tasks with the same submit time and request are merged into one job.
 func TestSacct_MergesArrayTasks(t *testing.T) {
-	w, err := Sacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS
+	w, err := ParseSacct([]byte(`JobID|Submit|ElapsedRaw|NCPUS
 20_1|1000|60|2
 20_7|1000|90|2
 20_3|1000|30|4
@@ -211,7 +211,7 @@ func TestSacctRefusesBadLines(t *testing.T) {
 		{"JobID|Submit|ElapsedRaw|ReqTRES\n5|1|1|mem=much\n", `mem is "much"`},
 		{"JobID|Submit|ElapsedRaw|ReqTRES\n5|1|1|gres/gpu=x\n", `gres/gpu is "x"`},
 	} {
-		if _, err := Sacct([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ParseSacct([]byte(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
 		}
 	}
@@ -219,15 +219,15 @@ func TestSacctRefusesBadLines(t *testing.T) {
 
 func TestScenario(t *testing.T) {
 	var seen [][]string
-	options := func(words []string, _ Named) (*Ask, error) {
+	options := func(words []string, _ NameResolver) (*Submission, error) {
 		seen = append(seen, words)
 		r := &job.Request{Account: "chem"}
 		if len(words) > 0 {
 			r.Timing.Limit = 10
 		}
-		return &Ask{Request: r}, nil
+		return &Submission{Request: r}, nil
 	}
-	w, err := Scenario([]byte("# by hand\n\nat=1m run=2h user=ann count=3 every=30s -- -n 4 -C 'a & b' # so\nrun=5\n"), options)
+	w, err := ParseScenario([]byte("# by hand\n\nat=1m run=2h user=ann count=3 every=30s -- -n 4 -C 'a & b' # so\nrun=5\n"), options)
 	if err != nil || len(w.Jobs) != 4 {
 		t.Fatalf("%+v, %v", w, err)
 	}
@@ -245,9 +245,9 @@ func TestScenario(t *testing.T) {
 }
 
 func TestScenarioRefusesBadLines(t *testing.T) {
-	options := func(words []string, resolve Named) (*Ask, error) {
+	options := func(words []string, resolve NameResolver) (*Submission, error) {
 		if len(words) == 0 {
-			return &Ask{Request: &job.Request{}}, nil
+			return &Submission{Request: &job.Request{}}, nil
 		}
 		if _, err := resolve(words[0]); err != nil && words[0] != "--nice" {
 			return nil, err
@@ -270,7 +270,7 @@ func TestScenarioRefusesBadLines(t *testing.T) {
 		{"run=1 -- a\n", "no earlier line has id=a"},
 		{"at=9 run=1 id=a\nat=5 run=1 -- a\n", "line 2: a job with id=a is submitted 4 s after this one"},
 	} {
-		if _, err := Scenario([]byte(c.text), options); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := ParseScenario([]byte(c.text), options); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v, want %q", c.text, err, c.want)
 		}
 	}
@@ -280,7 +280,7 @@ func TestKind(t *testing.T) {
 	for text, want := range map[string]string{
 		"\n; Version: 2\n": "swf", "1 0 5 10 4\n": "swf", sacctText: "sacct", "run=5\n": "scenario", "# hello\n1 2 3 4 5\n": "scenario", "": "scenario",
 	} {
-		if got := Kind([]byte(text)); got != want {
+		if got := DetectFormat([]byte(text)); got != want {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
 	}
