@@ -4,7 +4,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -12,13 +11,13 @@ import (
 // changed. The state machine creates it while applying the change, so it is identical on all
 // replicas. Rejected requests leave no record.
 type Audit struct {
-	At      job.Time // state time
-	UID     uint32
-	User    string
-	Host    string // host of the agent that forwarded the request
-	Request string // human-readable request, at most MaxAuditRequestBytes
-	Parts   []AuditPart
-	Omitted uint32 // number of parts dropped beyond MaxAuditParts
+	At      job.Time    `wire:"1"` // state time
+	UID     uint32      `wire:"2"`
+	User    string      `wire:"3"`
+	Host    string      `wire:"4"` // host of the agent that forwarded the request
+	Request string      `wire:"5"` // human-readable request, at most MaxAuditRequestBytes
+	Parts   []AuditPart `wire:"6"`
+	Omitted uint32      `wire:"7"` // number of parts dropped beyond MaxAuditParts
 }
 
 // Size limits of an audit record, so that no request can produce a large one.
@@ -32,12 +31,12 @@ const (
 
 // AuditPart groups objects of one kind that received identical changes.
 type AuditPart struct {
-	Kind      AuditKind
-	Objects   string // hostlist expression of nodes or jobs, or a single name
-	Count     uint32 // number of objects
-	Truncated bool   // Objects was cut short
-	Changes   []AuditChange
-	Omitted   uint32 // number of changes dropped beyond MaxAuditChanges
+	Kind      AuditKind     `wire:"1"`
+	Objects   string        `wire:"2"` // hostlist expression of nodes or jobs, or a single name
+	Count     uint32        `wire:"3"` // number of objects
+	Truncated bool          `wire:"4"` // Objects was cut short
+	Changes   []AuditChange `wire:"5"`
+	Omitted   uint32        `wire:"6"` // number of changes dropped beyond MaxAuditChanges
 }
 
 // AuditKind is the type of object that an audit record refers to. The numeric values are
@@ -72,7 +71,11 @@ func (k AuditKind) String() string {
 
 // AuditChange holds the old and new value of one field. Before is empty for a created object,
 // After for a deleted one.
-type AuditChange struct{ Field, Before, After string }
+type AuditChange struct {
+	Field  string `wire:"1"`
+	Before string `wire:"2"`
+	After  string `wire:"3"`
+}
 
 // Truncate shortens s to at most maxBytes bytes without splitting a UTF-8 character. A shortened
 // string ends in "...".
@@ -123,32 +126,4 @@ func (a *Audit) Add(p AuditPart) {
 		return
 	}
 	a.Parts = append(a.Parts, p)
-}
-
-// Code implements wire.Message.
-func (a *Audit) Code(c *wire.Coder) {
-	wire.Int(c, 1, &a.At)
-	wire.Uint(c, 2, &a.UID)
-	c.String(3, &a.User)
-	c.String(4, &a.Host)
-	c.String(5, &a.Request)
-	wire.Slice(c, 6, &a.Parts)
-	wire.Uint(c, 7, &a.Omitted)
-}
-
-// Code implements wire.Message.
-func (p *AuditPart) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &p.Kind)
-	c.String(2, &p.Objects)
-	wire.Uint(c, 3, &p.Count)
-	c.Bool(4, &p.Truncated)
-	wire.Slice(c, 5, &p.Changes)
-	wire.Uint(c, 6, &p.Omitted)
-}
-
-// Code implements wire.Message.
-func (v *AuditChange) Code(c *wire.Coder) {
-	c.String(1, &v.Field)
-	c.String(2, &v.Before)
-	c.String(3, &v.After)
 }

@@ -9,17 +9,17 @@ import (
 // Change inserts, replaces or deletes one registry record. Exactly one of Account, User, Assoc and
 // QOS is set.
 type Change struct {
-	Delete bool
+	Delete bool `wire:"1"`
 	// ResetUsage clears the usage of the QOS, or of the association and everything below it
 	// (RawUsage=0).
-	ResetUsage bool
+	ResetUsage bool `wire:"6"`
 	// RenamedFrom is the previous name of a new association's user. Usage recorded under that name
 	// moves to the new association.
-	RenamedFrom string
-	Account     *Account
-	User        *User
-	Assoc       *Association
-	QOS         *QOS
+	RenamedFrom string       `wire:"7"`
+	Account     *Account     `wire:"2"`
+	User        *User        `wire:"3"`
+	Assoc       *Association `wire:"4"`
+	QOS         *QOS         `wire:"5"`
 }
 
 // With returns a new registry with the changes applied atomically. References between records are

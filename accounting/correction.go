@@ -1,23 +1,20 @@
 package accounting
 
-import (
-	"muster/internal/wire"
-	"muster/job"
-)
+import "muster/job"
 
 // Correction amends the history records of finished attempts (sacctmgr modify job). The stored
 // records are not rewritten; readers apply the correction on top of them.
 type Correction struct {
-	At       job.Time // state time
-	Attempts []Attempt
-	CorrectedFields
+	At              job.Time  `wire:"1"` // state time
+	Attempts        []Attempt `wire:"2"`
+	CorrectedFields `wire:"3"`
 }
 
 // Attempt identifies the history record of one run of a job.
 type Attempt struct {
-	ID     job.ID
-	SLUID  uint64
-	Number uint32 // job.Job.Attempt
+	ID     job.ID `wire:"1"`
+	SLUID  uint64 `wire:"2"`
+	Number uint32 `wire:"3"` // job.Job.Attempt
 }
 
 // AttemptOf returns the attempt that a job record describes.
@@ -26,9 +23,13 @@ func AttemptOf(j *job.Job) Attempt { return Attempt{ID: j.ID, SLUID: j.SLUID, Nu
 // CorrectedFields holds replacement values for a job record. A nil field leaves the value
 // unchanged.
 type CorrectedFields struct {
-	Comment, AdminComment, SystemComment, Extra, WCKey *string
-	Exit                                               *uint32  // the derived exit code
-	TRES                                               TRESList // cpu, mem, billing and energy; omitted TRES are unchanged
+	Comment       *string  `wire:"1"`
+	AdminComment  *string  `wire:"2"`
+	SystemComment *string  `wire:"3"`
+	Extra         *string  `wire:"4"`
+	WCKey         *string  `wire:"5"`
+	Exit          *uint32  `wire:"6"` // the derived exit code
+	TRES          TRESList `wire:"7"` // cpu, mem, billing and energy; omitted TRES are unchanged
 }
 
 // MaxCorrectedAttempts is the maximum number of attempts in one correction.
@@ -119,27 +120,4 @@ func (c Corrections) Apply(j *job.Job) *job.Job {
 		return fields.Apply(j)
 	}
 	return j
-}
-
-// Code implements wire.Message.
-func (c *Correction) Code(w *wire.Coder) {
-	wire.Int(w, 1, &c.At)
-	wire.Slice(w, 2, &c.Attempts)
-	wire.Struct(w, 3, &c.CorrectedFields)
-}
-
-// Code implements wire.Message.
-func (a *Attempt) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &a.ID)
-	w.Uint64(2, &a.SLUID)
-	wire.Uint(w, 3, &a.Number)
-}
-
-// Code implements wire.Message.
-func (c *CorrectedFields) Code(w *wire.Coder) {
-	for i, t := range c.stringFields() {
-		wire.OptString(w, 1+i, t)
-	}
-	wire.OptUint(w, 6, &c.Exit)
-	c.TRES.code(w, 7)
 }

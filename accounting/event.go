@@ -1,22 +1,20 @@
 package accounting
 
-import (
-	"muster/internal/wire"
-	"muster/job"
-)
+import "muster/job"
 
 // Event is a closed time interval during which a node's state and size, or a reservation, did not
 // change. Together with job records, events yield the cluster's capacity and utilization
 // (sreport(1), Utilization).
 type Event struct {
-	Kind     EventKind
-	Name     string // node or reservation name
-	From, To job.Time
-	Reason   string // why the node was out of service
-	User     string // user who took the node out of service, if any
-	TRES     TRESList
-	Nodes    []string // reserved nodes
-	Maint    bool     // the reservation has the MAINT flag
+	Kind   EventKind `wire:"1"`
+	Name   string    `wire:"2"` // node or reservation name
+	From   job.Time  `wire:"3"`
+	To     job.Time  `wire:"4"`
+	Reason string    `wire:"5"` // why the node was out of service
+	User   string    `wire:"6"` // user who took the node out of service, if any
+	TRES   TRESList  `wire:"7"`
+	Nodes  []string  `wire:"8"` // reserved nodes
+	Maint  bool      `wire:"9"` // the reservation has the MAINT flag
 }
 
 // EventKind is the node state or reservation that an event records. The numeric values are
@@ -46,31 +44,18 @@ func (k EventKind) String() string {
 	return "UNKNOWN"
 }
 
-// Code implements wire.Message.
-func (e *Event) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &e.Kind)
-	c.String(2, &e.Name)
-	wire.Int(c, 3, &e.From)
-	wire.Int(c, 4, &e.To)
-	c.String(5, &e.Reason)
-	c.String(6, &e.User)
-	e.TRES.code(c, 7)
-	wire.Texts(c, 8, &e.Nodes)
-	c.Bool(9, &e.Maint)
-}
-
 // Record is one numbered entry of the outbox and the ledger: a finished job attempt, an event, an
 // audit record or a correction. Exactly one field is set.
 type Record struct {
-	Job   *job.Job
-	Event *Event
-	Audit *Audit
+	Job   *job.Job `wire:"1"`
+	Event *Event   `wire:"2"`
+	Audit *Audit   `wire:"3"`
 
-	Correction *Correction
+	Correction *Correction `wire:"6"`
 
 	// A purged record (see Retention.Reduce) keeps one of the following.
-	UsageOnly *job.Job // the job fields that usage rollups need
-	PurgedEnd job.Time // end time of a fully purged record
+	UsageOnly *job.Job `wire:"4"` // the job fields that usage rollups need
+	PurgedEnd job.Time `wire:"5"` // end time of a fully purged record
 }
 
 // IsValid reports whether exactly one field is set.
@@ -106,14 +91,4 @@ func (r *Record) JobForUsage() *job.Job {
 		return r.Job
 	}
 	return r.UsageOnly
-}
-
-// Code implements wire.Message.
-func (r *Record) Code(c *wire.Coder) {
-	wire.Pointer(c, 1, &r.Job)
-	wire.Pointer(c, 2, &r.Event)
-	wire.Pointer(c, 3, &r.Audit)
-	wire.Pointer(c, 4, &r.UsageOnly)
-	wire.Int(c, 5, &r.PurgedEnd)
-	wire.Pointer(c, 6, &r.Correction)
 }

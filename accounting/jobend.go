@@ -14,12 +14,10 @@ func DecodeJobEnd(record []byte) (job.Time, error) {
 }
 
 // endTimeRecord and endTimeJob mirror the wire field numbers of Record and job.Job.
-type endTimeRecord struct{ job endTimeJob }
+type endTimeRecord struct {
+	job endTimeJob `wire:"1"`
+}
 
-// Code implements wire.Message.
-func (e *endTimeRecord) Code(c *wire.Coder) { wire.Struct(c, 1, &e.job) }
-
-type endTimeJob struct{ times job.Times }
-
-// Code implements wire.Message.
-func (j *endTimeJob) Code(c *wire.Coder) { wire.Struct(c, 15, &j.times) }
+type endTimeJob struct {
+	times job.Times `wire:"15"`
+}

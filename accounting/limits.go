@@ -21,8 +21,8 @@ func (b Bound) ExceededBy(n uint64) bool { return b != 0 && n > uint64(b)-1 }
 // TRESCount is a quantity of one trackable resource (TRES): cpu, mem (in MB), node, billing,
 // gres/NAME, gres/NAME:TYPE or license/NAME.
 type TRESCount struct {
-	Name  string
-	Count uint64
+	Name  string `wire:"1"`
+	Count uint64 `wire:"2"`
 }
 
 // Energy is the name of the energy TRES. Jobs do not request it; their consumption is known once
@@ -61,23 +61,26 @@ func (l TRESList) Without(name string) TRESList {
 // together. The Max limits of an association apply to it alone and are inherited where unset;
 // those of a QOS apply per job.
 type Limits struct {
-	GrpJobs, GrpSubmit Bound
-	GrpTRES            TRESList
-	MaxJobs, MaxSubmit Bound    // associations only
-	MaxTRES            TRESList // per job
-	MaxWall            Bound    // minutes per job
+	GrpJobs   Bound    `wire:"1"`
+	GrpSubmit Bound    `wire:"2"`
+	GrpTRES   TRESList `wire:"3"`
+	// MaxJobs and MaxSubmit apply to associations only.
+	MaxJobs   Bound    `wire:"4"`
+	MaxSubmit Bound    `wire:"5"`
+	MaxTRES   TRESList `wire:"6"` // per job
+	MaxWall   Bound    `wire:"7"` // minutes per job
 
-	GrpTRESMins TRESList // total TRES-minutes of past usage
-	GrpWall     Bound    // total wall-clock minutes of past usage
-	MaxTRESMins TRESList // TRES-minutes per job, based on its time limit
+	GrpTRESMins TRESList `wire:"8"`  // total TRES-minutes of past usage
+	GrpWall     Bound    `wire:"9"`  // total wall-clock minutes of past usage
+	MaxTRESMins TRESList `wire:"10"` // TRES-minutes per job, based on its time limit
 
-	GrpTRESRunMins TRESList // TRES-minutes that running jobs have left until their time limits
-	MaxTRESPerNode TRESList // per job, averaged over its nodes
+	GrpTRESRunMins TRESList `wire:"11"` // TRES-minutes that running jobs have left until their time limits
+	MaxTRESPerNode TRESList `wire:"12"` // per job, averaged over its nodes
 
-	MinPrio Bound // MinPrioThreshold: minimum priority for a backfill reservation
+	MinPrio Bound `wire:"13"` // MinPrioThreshold: minimum priority for a backfill reservation
 
-	GrpJobsAccrue Bound // pending jobs that may accrue age priority at once
-	MaxJobsAccrue Bound // like GrpJobsAccrue; associations only
+	GrpJobsAccrue Bound `wire:"14"` // pending jobs that may accrue age priority at once
+	MaxJobsAccrue Bound `wire:"15"` // like GrpJobsAccrue; associations only
 }
 
 // FirstRaised returns the name of the first limit that is higher in l than in old, or "" if there

@@ -31,24 +31,24 @@ type Registry struct {
 // Account is a node of the account tree (sacctmgr(1), Account). Its parent and its limits are
 // stored in the account association, the one with an empty User.
 type Account struct {
-	Name         string
-	Description  string
-	Organization string
+	Name         string `wire:"1"`
+	Description  string `wire:"2"`
+	Organization string `wire:"3"`
 	// Coordinators are the users who manage the account and its sub-accounts (sacctmgr(1),
 	// Coordinator).
-	Coordinators []string
+	Coordinators []string `wire:"4"`
 
-	UsersAreCoords bool // all members are coordinators too (UsersAreCoords)
+	UsersAreCoords bool `wire:"5"` // all members are coordinators too (UsersAreCoords)
 }
 
 // User is a user that may have associations (sacctmgr(1), User).
 type User struct {
-	Name           string
-	DefaultAccount string // account for jobs that specify none
-	Admin          AdminLevel
+	Name           string     `wire:"1"`
+	DefaultAccount string     `wire:"2"` // account for jobs that specify none
+	Admin          AdminLevel `wire:"3"`
 
-	WCKeys       []string // sorted workload characterization keys (sacctmgr(1), WCKeys)
-	DefaultWCKey string   // for jobs that specify none; one of WCKeys, or ""
+	WCKeys       []string `wire:"4"` // sorted workload characterization keys (sacctmgr(1), WCKeys)
+	DefaultWCKey string   `wire:"5"` // for jobs that specify none; one of WCKeys, or ""
 }
 
 // AdminLevel is a user's level of administrative privilege (sacctmgr(1), AdminLevel).
@@ -69,15 +69,15 @@ func (l AdminLevel) String() string {
 // Association binds a user to an account, optionally for a single partition. With an empty User it
 // is the account association, whose settings apply to everything below the account.
 type Association struct {
-	Account    string
-	User       string // "" for an account association
-	Partition  string // "" for all partitions
-	Parent     string // parent account of an account association; "" for root
-	Shares     uint32 // Fairshare; may be SharesOfParent
-	Priority   Bound
-	QOS        []string // allowed QOS; a + or - prefix modifies the inherited list
-	DefaultQOS string   // QOS for jobs that specify none
-	Limits     Limits
+	Account    string   `wire:"1"`
+	User       string   `wire:"2"` // "" for an account association
+	Partition  string   `wire:"3"` // "" for all partitions
+	Parent     string   `wire:"4"` // parent account of an account association; "" for root
+	Shares     uint32   `wire:"5"` // Fairshare; may be SharesOfParent
+	Priority   Bound    `wire:"6"`
+	QOS        []string `wire:"7"` // allowed QOS; a + or - prefix modifies the inherited list
+	DefaultQOS string   `wire:"8"` // QOS for jobs that specify none
+	Limits     Limits   `wire:"9"`
 }
 
 // SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association
@@ -86,39 +86,42 @@ const SharesOfParent uint32 = 0x7fffffff
 
 // QOS is a quality of service (sacctmgr(1), QOS).
 type QOS struct {
-	Name        string
-	Description string
-	Priority    uint32
-	Flags       QOSFlags
+	Name        string   `wire:"1"`
+	Description string   `wire:"2"`
+	Priority    uint32   `wire:"3"`
+	Flags       QOSFlags `wire:"4"`
 	// UsageFactor, in thousandths, scales the usage charged for jobs in this QOS. Unset means a
 	// factor of 1.
-	UsageFactor Bound
+	UsageFactor Bound `wire:"13"`
 	// LimitFactor, in thousandths, scales the GrpTRES and MaxTRES limits of associations. Unset or
 	// 0 leaves them unchanged.
-	LimitFactor Bound
+	LimitFactor Bound `wire:"14"`
 	// UsageThreshold, in millionths, is the fair-share factor that a job needs in order to start
 	// if the EnforceUsageThreshold flag is set.
-	UsageThreshold Bound
-	Limits         Limits
+	UsageThreshold Bound  `wire:"15"`
+	Limits         Limits `wire:"5"`
 	// PerUser and PerAccount limit the jobs that a single user or account has in this QOS.
-	PerUser, PerAccount MemberLimits
-	MinTRES             TRESList
+	PerUser    MemberLimits `wire:"6"`
+	PerAccount MemberLimits `wire:"7"`
+	MinTRES    TRESList     `wire:"8"`
 	// Preempt lists the QOS whose jobs may be preempted by jobs of this QOS.
-	Preempt     []string
-	PreemptMode partition.PreemptMode // applied when a job of this QOS is preempted
+	Preempt     []string              `wire:"9"`
+	PreemptMode partition.PreemptMode `wire:"10"` // applied when a job of this QOS is preempted
 	// Within allows preempting lower-priority jobs of the same QOS (PreemptMode WITHIN).
 	// ByPriority restricts preemption of other QOS to jobs of lower priority (PRIORITY).
-	Within, ByPriority bool
-	GraceTime          uint32 // seconds between the preemption notice and termination
-	PreemptExemptTime  Bound  // seconds that a job must run before it can be preempted
+	Within            bool   `wire:"16"`
+	ByPriority        bool   `wire:"17"`
+	GraceTime         uint32 `wire:"11"` // seconds between the preemption notice and termination
+	PreemptExemptTime Bound  `wire:"12"` // seconds that a job must run before it can be preempted
 }
 
 // MemberLimits are the limits that a QOS applies to each user or to each account.
 type MemberLimits struct {
-	Jobs, Submit Bound
-	TRES         TRESList
-	TRESRunMins  TRESList // TRES-minutes that running jobs have left until their time limits
-	JobsAccrue   Bound    // pending jobs that may accrue age priority at once
+	Jobs        Bound    `wire:"1"`
+	Submit      Bound    `wire:"2"`
+	TRES        TRESList `wire:"3"`
+	TRESRunMins TRESList `wire:"4"` // TRES-minutes that running jobs have left until their time limits
+	JobsAccrue  Bound    `wire:"5"` // pending jobs that may accrue age priority at once
 }
 
 // NewRegistry returns the registry of a new cluster: the root account, the root user and the

@@ -3,7 +3,6 @@ package accounting
 import (
 	"time"
 
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -11,17 +10,10 @@ import (
 // purged. Each cutoff is the start of a month in UTC, or 0 to keep everything. Cutoffs only
 // advance, because purged data cannot come back.
 type Retention struct {
-	Jobs   job.Time // job records
-	Steps  job.Time // steps of retained jobs
-	Events job.Time // node events, reservation events and audit records
-	Usage  job.Time // usage data for reports
-}
-
-// Code implements wire.Message.
-func (k *Retention) Code(c *wire.Coder) {
-	for i, t := range k.cutoffs() {
-		wire.Int(c, i+1, t)
-	}
+	Jobs   job.Time `wire:"1"` // job records
+	Steps  job.Time `wire:"2"` // steps of retained jobs
+	Events job.Time `wire:"3"` // node events, reservation events and audit records
+	Usage  job.Time `wire:"4"` // usage data for reports
 }
 
 func (r *Retention) cutoffs() []*job.Time { return []*job.Time{&r.Jobs, &r.Steps, &r.Events, &r.Usage} }

@@ -3,7 +3,6 @@ package accounting
 import (
 	"math/bits"
 
-	"muster/internal/wire"
 	"muster/partition"
 )
 
@@ -13,7 +12,10 @@ import (
 //
 // Arithmetic saturates at 0 and at 2^128-1. For scale, 10,000 nodes of 2 TB for ten years come to
 // 2^93 without a weight.
-type TRESSeconds struct{ Hi, Lo uint64 }
+type TRESSeconds struct {
+	Hi uint64 `wire:"1"`
+	Lo uint64 `wire:"2"`
+}
 
 // UnitsPerTRESSecond is the fixed-point scale of TRESSeconds.
 const UnitsPerTRESSecond = partition.BillingUnit
@@ -113,12 +115,6 @@ func (s TRESSeconds) Compare(o TRESSeconds) int {
 		return -1
 	}
 	return 1
-}
-
-// Code implements wire.Message.
-func (s *TRESSeconds) Code(c *wire.Coder) {
-	c.Uint64(1, &s.Hi)
-	c.Uint64(2, &s.Lo)
 }
 
 // Fraction is a fixed-point number between 0 and One.

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 )
@@ -12,35 +11,21 @@ import (
 // Usage is the decayed past usage of one association or one QOS (slurm.conf(5),
 // PriorityDecayHalfLife). The usage of an account is the sum over the user associations below it.
 type Usage struct {
-	Account, User, Partition string // identify an association
-	QOS                      string // identifies a QOS; the fields above are then empty
+	// Account, User and Partition identify an association.
+	Account   string `wire:"1"`
+	User      string `wire:"2"`
+	Partition string `wire:"3"`
+	QOS       string `wire:"4"` // identifies a QOS; the fields above are then empty
 
-	Raw  TRESSeconds // billing times seconds (RawUsage)
-	Wall TRESSeconds // run time regardless of job size (for GrpWall)
-	TRES []TRESUsage
+	Raw  TRESSeconds `wire:"5"` // billing times seconds (RawUsage)
+	Wall TRESSeconds `wire:"6"` // run time regardless of job size (for GrpWall)
+	TRES []TRESUsage `wire:"7"`
 }
 
 // TRESUsage is the past usage of one resource.
 type TRESUsage struct {
-	Name string // TRES name, as in TRESCount
-	Used TRESSeconds
-}
-
-// Code implements wire.Message.
-func (u *Usage) Code(c *wire.Coder) {
-	c.String(1, &u.Account)
-	c.String(2, &u.User)
-	c.String(3, &u.Partition)
-	c.String(4, &u.QOS)
-	wire.Struct(c, 5, &u.Raw)
-	wire.Struct(c, 6, &u.Wall)
-	wire.Slice(c, 7, &u.TRES)
-}
-
-// Code implements wire.Message.
-func (t *TRESUsage) Code(c *wire.Coder) {
-	c.String(1, &t.Name)
-	wire.Struct(c, 2, &t.Used)
+	Name string      `wire:"1"` // TRES name, as in TRESCount
+	Used TRESSeconds `wire:"2"`
 }
 
 // Compare orders usages by QOS, account, user and partition.

@@ -1,7 +1,5 @@
 package api
 
-import "muster/internal/wire"
-
 // Kinds of BackupPart, in the order in which they appear in a backup.
 const (
 	BackupHead   = "head"   // First: Raft index; Name: cluster; Data: current cluster.toml
@@ -14,24 +12,14 @@ const (
 
 // BackupPart is one element of a backup stream. Kind determines which other fields are set.
 type BackupPart struct {
-	Kind  string
-	Name  string
-	First uint64
-	Data  []byte
-	List  []BackupRecord
-}
-
-// Code implements wire.Message.
-func (p *BackupPart) Code(w *wire.Coder) {
-	w.String(1, &p.Kind)
-	w.String(2, &p.Name)
-	w.Uint64(3, &p.First)
-	w.Bytes(4, &p.Data)
-	wire.Slice(w, 5, &p.List)
+	Kind  string         `wire:"1"`
+	Name  string         `wire:"2"`
+	First uint64         `wire:"3"`
+	Data  []byte         `wire:"4"`
+	List  []BackupRecord `wire:"5"`
 }
 
 // BackupRecord is one ledger record in its on-disk encoding.
-type BackupRecord struct{ Data []byte }
-
-// Code implements wire.Message.
-func (r *BackupRecord) Code(w *wire.Coder) { w.Bytes(1, &r.Data) }
+type BackupRecord struct {
+	Data []byte `wire:"1"`
+}

@@ -4,21 +4,19 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-
-	"muster/internal/wire"
 )
 
 // Call is one RPC request from a client. Body holds the wire-encoded request message of Method.
 type Call struct {
-	Method    string
-	Body      []byte
-	RequestID [16]byte // identifies a write; the same for all of its retries
-	FirstTry  int64    // when a write was first sent: Unix milliseconds, client's clock
-	Read      ReadLevel
-	MinIndex  uint64 // the response must reflect at least this Raft index
-	Version   uint32 // the client's protocol version
-	AgeMS     uint64 // milliseconds between a write's first try and this one
-	Token     string // user token (MethodUserToken) to act under; "" for the caller
+	Method    string    `wire:"1"`
+	Body      []byte    `wire:"2,nocopy"`
+	RequestID [16]byte  `wire:"3"` // identifies a write; the same for all of its retries
+	FirstTry  int64     `wire:"4"` // when a write was first sent: Unix milliseconds, client's clock
+	Read      ReadLevel `wire:"5"`
+	MinIndex  uint64    `wire:"6"` // the response must reflect at least this Raft index
+	Version   uint32    `wire:"7"` // the client's protocol version
+	AgeMS     uint64    `wire:"8"` // milliseconds between a write's first try and this one
+	Token     string    `wire:"9"` // user token (MethodUserToken) to act under; "" for the caller
 }
 
 // Version is the protocol version of this build. Add a line here for each change:
@@ -35,65 +33,32 @@ const (
 	ReadLinearizable                  // reflects every write acknowledged before the call
 )
 
-// Code implements wire.Message.
-func (c *Call) Code(w *wire.Coder) {
-	w.String(1, &c.Method)
-	w.BytesNoCopy(2, &c.Body)
-	w.Fixed(3, c.RequestID[:])
-	w.Int64(4, &c.FirstTry)
-	wire.Uint(w, 5, &c.Read)
-	w.Uint64(6, &c.MinIndex)
-	wire.Uint(w, 7, &c.Version)
-	w.Uint64(8, &c.AgeMS)
-	w.String(9, &c.Token)
-}
-
 // Caller identifies the user behind an RPC. The agent fills it in from the socket's peer
 // credentials and the name service. A controller trusts it only as far as the agent's role allows.
 type Caller struct {
-	UID, GID uint32
-	User     string
-	Group    string
-	Groups   []uint32
-	Host     string // host name of the agent
-	PID      int32
+	UID    uint32   `wire:"1"`
+	GID    uint32   `wire:"2"`
+	User   string   `wire:"3"`
+	Group  string   `wire:"4"`
+	Groups []uint32 `wire:"5"`
+	Host   string   `wire:"6"` // host name of the agent
+	PID    int32    `wire:"7"`
 	// GroupNames lists the user's groups according to the name service, or is nil if they are
 	// unknown. Groups, in contrast, holds the group IDs of the calling process.
-	GroupNames []string
+	GroupNames []string `wire:"8"`
 	// Unprivileged is set by the controller when the identity comes from a compute node. Such a
 	// caller may act only on the user's own objects.
-	Unprivileged bool
-}
-
-// Code implements wire.Message.
-func (c *Caller) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &c.UID)
-	wire.Uint(w, 2, &c.GID)
-	w.String(3, &c.User)
-	w.String(4, &c.Group)
-	wire.Ints(w, 5, &c.Groups)
-	w.String(6, &c.Host)
-	wire.Int(w, 7, &c.PID)
-	wire.Texts(w, 8, &c.GroupNames)
-	w.Bool(9, &c.Unprivileged)
+	Unprivileged bool `wire:"9"`
 }
 
 // End terminates the response to a Call. It follows the last chunk, if there is any.
 type End struct {
-	Err   *Error
-	Index uint64 // Raft index that a read reflects or a write was committed at
-	AgeMS uint64 // maximum staleness of a local read, in milliseconds
+	Err   *Error `wire:"1"`
+	Index uint64 `wire:"2"` // Raft index that a read reflects or a write was committed at
+	AgeMS uint64 `wire:"3"` // maximum staleness of a local read, in milliseconds
 	// Leader is the leader's address if the controller had to forward the call. The agent sends
 	// its next call there.
-	Leader string
-}
-
-// Code implements wire.Message.
-func (e *End) Code(w *wire.Coder) {
-	wire.Pointer(w, 1, &e.Err)
-	w.Uint64(2, &e.Index)
-	w.Uint64(3, &e.AgeMS)
-	w.String(4, &e.Leader)
+	Leader string `wire:"4"`
 }
 
 // Error is an RPC failure in the form that the client prints.
@@ -102,18 +67,10 @@ func (e *End) Code(w *wire.Coder) {
 // is one additional line that tells the user what to do. Output is printed to standard output
 // before the error, for cases in which Slurm's command has already printed something.
 type Error struct {
-	Kind   ErrorKind
-	Text   string
-	Hint   string
-	Output string
-}
-
-// Code implements wire.Message.
-func (e *Error) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &e.Kind)
-	w.String(2, &e.Text)
-	w.String(3, &e.Hint)
-	w.String(4, &e.Output)
+	Kind   ErrorKind `wire:"1"`
+	Text   string    `wire:"2"`
+	Hint   string    `wire:"3"`
+	Output string    `wire:"4"`
 }
 
 // Error implements error.

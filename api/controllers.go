@@ -1,7 +1,5 @@
 package api
 
-import "muster/internal/wire"
-
 // Verbs of a ControllersRequest.
 const (
 	VerbAdd      = "add"      // add a non-voting member
@@ -13,16 +11,8 @@ const (
 
 // ControllersRequest makes one change to the membership or leadership of the controllers.
 type ControllersRequest struct {
-	Verb    string
-	Name    string
-	Address string // host:port, for VerbAdd
-	Force   bool   // proceed even if the remaining voters would lack a quorum
-}
-
-// Code implements wire.Message.
-func (c *ControllersRequest) Code(w *wire.Coder) {
-	w.String(1, &c.Verb)
-	w.String(2, &c.Name)
-	w.String(3, &c.Address)
-	w.Bool(4, &c.Force)
+	Verb    string `wire:"1"`
+	Name    string `wire:"2"`
+	Address string `wire:"3"` // host:port, for VerbAdd
+	Force   bool   `wire:"4"` // proceed even if the remaining voters would lack a quorum
 }

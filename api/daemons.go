@@ -1,9 +1,6 @@
 package api
 
-import (
-	"muster/internal/wire"
-	"muster/job"
-)
+import "muster/job"
 
 // RPC methods that inspect or control the daemons themselves.
 const (
@@ -15,99 +12,54 @@ const (
 )
 
 // NodeStepsRequest asks a node which steps are running on it.
-type NodeStepsRequest struct{ Node string }
-
-// Code implements wire.Message.
-func (r *NodeStepsRequest) Code(w *wire.Coder) { w.String(1, &r.Node) }
+type NodeStepsRequest struct {
+	Node string `wire:"1"`
+}
 
 // NodeStepsReply lists the steps on a node, sorted by job and step.
-type NodeStepsReply struct{ Steps []NodeStep }
-
-// Code implements wire.Message.
-func (r *NodeStepsReply) Code(w *wire.Coder) { wire.Slice(w, 1, &r.Steps) }
+type NodeStepsReply struct {
+	Steps []NodeStep `wire:"1"`
+}
 
 // NodeStep is a step running on one node. The batch script counts as a step (job.BatchStep).
 type NodeStep struct {
-	Job       job.ID
-	Step      job.StepID
-	UID       uint32
-	End       job.Time // when the job's time limit expires; 0 if it has none
-	Processes []Process
-}
-
-// Code implements wire.Message.
-func (s *NodeStep) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &s.Job)
-	wire.Uint(w, 2, &s.Step)
-	wire.Uint(w, 3, &s.UID)
-	wire.Int(w, 4, &s.End)
-	wire.Slice(w, 5, &s.Processes)
+	Job       job.ID     `wire:"1"`
+	Step      job.StepID `wire:"2"`
+	UID       uint32     `wire:"3"`
+	End       job.Time   `wire:"4"` // when the job's time limit expires; 0 if it has none
+	Processes []Process  `wire:"5"`
 }
 
 // Process is one process of a step.
 type Process struct {
-	PID       uint32
-	IsTask    bool   // the task itself rather than one of its descendants
-	Rank      uint32 // the task's global rank
-	LocalRank uint32 // the task's index on its node
-}
-
-// Code implements wire.Message.
-func (p *Process) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &p.PID)
-	w.Bool(2, &p.IsTask)
-	wire.Uint(w, 3, &p.Rank)
-	wire.Uint(w, 4, &p.LocalRank)
+	PID       uint32 `wire:"1"`
+	IsTask    bool   `wire:"2"` // the task itself rather than one of its descendants
+	Rank      uint32 `wire:"3"` // the task's global rank
+	LocalRank uint32 `wire:"4"` // the task's index on its node
 }
 
 // LogLevelRequest sets the log level of daemons until they restart.
 type LogLevelRequest struct {
-	Level int32    // a log/slog level
-	Nodes []string // nodes to change; empty for the controllers
-}
-
-// Code implements wire.Message.
-func (r *LogLevelRequest) Code(w *wire.Coder) {
-	wire.Int(w, 1, &r.Level)
-	wire.Texts(w, 2, &r.Nodes)
+	Level int32    `wire:"1"` // a log/slog level
+	Nodes []string `wire:"2"` // nodes to change; empty for the controllers
 }
 
 // LogsRequest requests the daemon log lines that mention a job.
 type LogsRequest struct {
-	Job   job.ID
-	Nodes []string // nodes to query in addition to the controllers
-}
-
-// Code implements wire.Message.
-func (r *LogsRequest) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Job)
-	wire.Texts(w, 2, &r.Nodes)
+	Job   job.ID   `wire:"1"`
+	Nodes []string `wire:"2"` // nodes to query in addition to the controllers
 }
 
 // LogsReply holds the matching lines that the daemons still have buffered, oldest first.
 type LogsReply struct {
-	Lines        []LogLine
-	Unresponsive []string // daemons that did not respond
-	Zone         string   // the cluster's time zone
-}
-
-// Code implements wire.Message.
-func (r *LogsReply) Code(w *wire.Coder) {
-	wire.Slice(w, 1, &r.Lines)
-	wire.Texts(w, 2, &r.Unresponsive)
-	w.String(3, &r.Zone)
+	Lines        []LogLine `wire:"1"`
+	Unresponsive []string  `wire:"2"` // daemons that did not respond
+	Zone         string    `wire:"3"` // the cluster's time zone
 }
 
 // LogLine is one line of a daemon's log.
 type LogLine struct {
-	At   job.Time // by the clock of the daemon's host
-	From string   // name of the controller or node
-	Text string
-}
-
-// Code implements wire.Message.
-func (l *LogLine) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.At)
-	w.String(2, &l.From)
-	w.String(3, &l.Text)
+	At   job.Time `wire:"1"` // by the clock of the daemon's host
+	From string   `wire:"2"` // name of the controller or node
+	Text string   `wire:"3"`
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"slices"
 
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -26,75 +25,43 @@ const (
 // JobRef is a job reference as accepted by squeue -j, scontrol show job and sacct -j: a job, a
 // whole array, an array task, a heterogeneous job component, or a step.
 type JobRef struct {
-	ID      job.ID
-	Task    uint32
-	HasTask bool // the reference has the form ID_Task
-	Offset  uint32
-	HasHet  bool // the reference has the form ID+Offset
-	Step    job.StepID
-	HasStep bool
-	SLUID   uint64 // used instead of ID if not 0
-}
-
-// Code implements wire.Message.
-func (r *JobRef) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.ID)
-	wire.Uint(w, 2, &r.Task)
-	w.Bool(3, &r.HasTask)
-	wire.Uint(w, 4, &r.Offset)
-	w.Bool(5, &r.HasHet)
-	wire.Uint(w, 6, &r.Step)
-	w.Bool(7, &r.HasStep)
-	w.Uint64(8, &r.SLUID)
+	ID      job.ID     `wire:"1"`
+	Task    uint32     `wire:"2"`
+	HasTask bool       `wire:"3"` // the reference has the form ID_Task
+	Offset  uint32     `wire:"4"`
+	HasHet  bool       `wire:"5"` // the reference has the form ID+Offset
+	Step    job.StepID `wire:"6"`
+	HasStep bool       `wire:"7"`
+	SLUID   uint64     `wire:"8"` // used instead of ID if not 0
 }
 
 // JobQuery selects job records. A job must match at least one element of every non-empty list.
 type JobQuery struct {
-	Fields       JobFields
-	Jobs         []JobRef
-	Users        []string // names or numeric UIDs
-	NotUser      bool     // invert the Users filter
-	Names        []string
-	Accounts     []string
-	Partitions   []string
-	QOS          []string
-	Reservations []string
-	Licenses     []string
-	Nodes        []string // matches jobs allocated any of these nodes
-	States       uint32   // bit mask of 1<<job.State
-	Flags        job.Flag // matches jobs with any of these flags
-	AnyState     bool     // ignore States and Flags
-	OnlyState    bool     // only job IDs and states are needed
+	Fields       JobFields `wire:"1"`
+	Jobs         []JobRef  `wire:"2"`
+	Users        []string  `wire:"3"` // names or numeric UIDs
+	NotUser      bool      `wire:"4"` // invert the Users filter
+	Names        []string  `wire:"5"`
+	Accounts     []string  `wire:"6"`
+	Partitions   []string  `wire:"7"`
+	QOS          []string  `wire:"8"`
+	Reservations []string  `wire:"9"`
+	Licenses     []string  `wire:"10"`
+	Nodes        []string  `wire:"11"` // matches jobs allocated any of these nodes
+	States       uint32    `wire:"12"` // bit mask of 1<<job.State
+	Flags        job.Flag  `wire:"13"` // matches jobs with any of these flags
+	AnyState     bool      `wire:"14"` // ignore States and Flags
+	OnlyState    bool      `wire:"15"` // only job IDs and states are needed
 	// A job whose displayed state is a flag, such as COMPLETING, does not match States.
-	FlagsMaskState bool
-}
-
-// Code implements wire.Message.
-func (q *JobQuery) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &q.Fields)
-	wire.Slice(w, 2, &q.Jobs)
-	wire.Texts(w, 3, &q.Users)
-	w.Bool(4, &q.NotUser)
-	wire.Texts(w, 5, &q.Names)
-	wire.Texts(w, 6, &q.Accounts)
-	wire.Texts(w, 7, &q.Partitions)
-	wire.Texts(w, 8, &q.QOS)
-	wire.Texts(w, 9, &q.Reservations)
-	wire.Texts(w, 10, &q.Licenses)
-	wire.Texts(w, 11, &q.Nodes)
-	wire.Uint(w, 12, &q.States)
-	wire.Uint(w, 13, &q.Flags)
-	w.Bool(14, &q.AnyState)
-	w.Bool(15, &q.OnlyState)
-	w.Bool(16, &q.FlagsMaskState)
+	FlagsMaskState bool `wire:"16"`
 }
 
 // JobList is one chunk of the response to a JobQuery or an AcctQuery.
 type JobList struct {
-	Now     job.Time // time of the snapshot; elapsed times are measured up to it
-	Cluster string
-	Zone    string // the cluster's IANA time zone
-	Jobs    []JobRecord
+	Now     job.Time    `wire:"1"` // time of the snapshot; elapsed times are measured up to it
+	Cluster string      `wire:"2"`
+	Zone    string      `wire:"3"` // the cluster's IANA time zone
+	Jobs    []JobRecord `wire:"4"`
 }
 
 // RecordsPerChunk returns the maximum number of job records with the given fields in one chunk.
@@ -116,40 +83,19 @@ func (l *JobList) Grow(chunks int, fields JobFields) {
 // InvalidNode is the prefix of the error text for a query that names an unknown node.
 const InvalidNode = "Invalid node name "
 
-// Code implements wire.Message.
-func (l *JobList) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.Now)
-	w.String(2, &l.Cluster)
-	w.String(3, &l.Zone)
-	wire.Slice(w, 4, &l.Jobs)
-}
-
 // AcctQuery selects finished, running and pending jobs for sacct. With Duplicates, a requeued job
 // has one record per attempt.
 type AcctQuery struct {
-	Filter     JobQuery
-	From, To   job.Time // jobs that existed during [From, To); 0 leaves an end open
-	ByState    bool     // Filter.States must have applied within the time window
-	Duplicates bool
-	Groups     []string
-	MinNodes   uint32
-	MaxNodes   uint32
-	MinCPUs    uint32
-	MaxCPUs    uint32
-	WCKeys     []string
-}
-
-// Code implements wire.Message.
-func (q *AcctQuery) Code(w *wire.Coder) {
-	wire.Struct(w, 1, &q.Filter)
-	wire.Int(w, 2, &q.From)
-	wire.Int(w, 3, &q.To)
-	w.Bool(4, &q.ByState)
-	w.Bool(5, &q.Duplicates)
-	wire.Texts(w, 6, &q.Groups)
-	wire.Uint(w, 7, &q.MinNodes)
-	wire.Uint(w, 8, &q.MaxNodes)
-	wire.Uint(w, 9, &q.MinCPUs)
-	wire.Uint(w, 10, &q.MaxCPUs)
-	wire.Texts(w, 11, &q.WCKeys)
+	Filter JobQuery `wire:"1"`
+	// From and To select the jobs that existed during [From, To). 0 leaves that end open.
+	From       job.Time `wire:"2"`
+	To         job.Time `wire:"3"`
+	ByState    bool     `wire:"4"` // Filter.States must have applied within the time window
+	Duplicates bool     `wire:"5"`
+	Groups     []string `wire:"6"`
+	MinNodes   uint32   `wire:"7"`
+	MaxNodes   uint32   `wire:"8"`
+	MinCPUs    uint32   `wire:"9"`
+	MaxCPUs    uint32   `wire:"10"`
+	WCKeys     []string `wire:"11"`
 }

@@ -2,294 +2,167 @@ package api
 
 import (
 	"muster/gres"
-	"muster/internal/wire"
 	"muster/job"
 )
 
 // PingReply lists the controllers as seen by the responding one.
 type PingReply struct {
-	Cluster     string
-	Controllers []ControllerRecord
-}
-
-// Code implements wire.Message.
-func (p *PingReply) Code(w *wire.Coder) {
-	w.String(1, &p.Cluster)
-	wire.Slice(w, 2, &p.Controllers)
+	Cluster     string             `wire:"1"`
+	Controllers []ControllerRecord `wire:"2"`
 }
 
 // ControllerRecord is the status of one controller.
 type ControllerRecord struct {
-	Name, Address string
-	Leader, Up    bool
-	Voter         bool
-	Index         uint64 // its last known applied Raft index
-}
-
-// Code implements wire.Message.
-func (c *ControllerRecord) Code(w *wire.Coder) {
-	w.String(1, &c.Name)
-	w.String(2, &c.Address)
-	w.Bool(3, &c.Leader)
-	w.Bool(4, &c.Up)
-	w.Bool(5, &c.Voter)
-	w.Uint64(6, &c.Index)
+	Name    string `wire:"1"`
+	Address string `wire:"2"`
+	Leader  bool   `wire:"3"`
+	Up      bool   `wire:"4"`
+	Voter   bool   `wire:"5"`
+	Index   uint64 `wire:"6"` // its last known applied Raft index
 }
 
 // ConfigReply is the current configuration for scontrol show config. Pairs uses Slurm's parameter
 // names, values and order.
 type ConfigReply struct {
-	Now     job.Time
-	Cluster string
-	Pairs   []ConfigPair
-	Source  string // text of cluster.toml
-	Options []SiteOption
+	Now     job.Time     `wire:"1"`
+	Cluster string       `wire:"2"`
+	Pairs   []ConfigPair `wire:"3"`
+	Source  string       `wire:"4"` // text of cluster.toml
+	Options []SiteOption `wire:"5"`
 }
 
 // SiteOption is a site-defined option of sbatch, salloc and srun.
 type SiteOption struct {
-	Name, Help string
-	TakesValue bool // the option takes a value
-}
-
-// Code implements wire.Message.
-func (o *SiteOption) Code(w *wire.Coder) {
-	w.String(1, &o.Name)
-	w.String(2, &o.Help)
-	w.Bool(3, &o.TakesValue)
-}
-
-// Code implements wire.Message.
-func (c *ConfigReply) Code(w *wire.Coder) {
-	wire.Int(w, 1, &c.Now)
-	w.String(2, &c.Cluster)
-	wire.Slice(w, 3, &c.Pairs)
-	w.String(4, &c.Source)
-	wire.Slice(w, 5, &c.Options)
+	Name       string `wire:"1"`
+	Help       string `wire:"2"`
+	TakesValue bool   `wire:"3"` // the option takes a value
 }
 
 // ConfigPair is one configuration parameter and its value.
-type ConfigPair struct{ Key, Value string }
-
-// Code implements wire.Message.
-func (p *ConfigPair) Code(w *wire.Coder) {
-	w.String(1, &p.Key)
-	w.String(2, &p.Value)
+type ConfigPair struct {
+	Key   string `wire:"1"`
+	Value string `wire:"2"`
 }
 
 // ScriptRequest requests the script or environment that a job was submitted with. Only the job's
 // owner and root may read them.
 type ScriptRequest struct {
-	Job         JobRef
-	Environment bool // return the environment instead of the script
-}
-
-// Code implements wire.Message.
-func (r *ScriptRequest) Code(w *wire.Coder) {
-	wire.Struct(w, 1, &r.Job)
-	w.Bool(2, &r.Environment)
+	Job         JobRef `wire:"1"`
+	Environment bool   `wire:"2"` // return the environment instead of the script
 }
 
 // ScriptReply holds a job's script, or its environment as NUL-separated NAME=value entries.
 type ScriptReply struct {
-	ID   job.ID
-	Data []byte
-}
-
-// Code implements wire.Message.
-func (r *ScriptReply) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.ID)
-	w.Bytes(2, &r.Data)
+	ID   job.ID `wire:"1"`
+	Data []byte `wire:"2"`
 }
 
 // NameQuery selects reservations or licenses by name. An empty list selects all.
-type NameQuery struct{ Names []string }
-
-// Code implements wire.Message.
-func (q *NameQuery) Code(w *wire.Coder) { wire.Texts(w, 1, &q.Names) }
+type NameQuery struct {
+	Names []string `wire:"1"`
+}
 
 // ReservationList is the response to MethodReservations.
 type ReservationList struct {
-	Now          job.Time
-	Cluster      string
-	Reservations []ReservationRecord
-}
-
-// Code implements wire.Message.
-func (l *ReservationList) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.Now)
-	w.String(2, &l.Cluster)
-	wire.Slice(w, 3, &l.Reservations)
+	Now          job.Time            `wire:"1"`
+	Cluster      string              `wire:"2"`
+	Reservations []ReservationRecord `wire:"3"`
 }
 
 // ReservationRecord is the read-only view of a reservation.
 type ReservationRecord struct {
-	Name       string
-	Start, End job.Time
-	Nodes      string
-	NodeCount  uint32
-	Cores      uint32
-	CPUs       uint32
-	Users      []string
-	Accounts   []string
-	Partition  string
-	Flags      []string
-	Features   string
-	Licenses   []job.License
-	Comment    string
-	Groups     []string
-	QOS        []string
-	Gres       []gres.Item
-	Parts      []NodeCores // set if the reservation has cores rather than whole nodes
+	Name      string        `wire:"1"`
+	Start     job.Time      `wire:"2"`
+	End       job.Time      `wire:"3"`
+	Nodes     string        `wire:"4"`
+	NodeCount uint32        `wire:"5"`
+	Cores     uint32        `wire:"6"`
+	CPUs      uint32        `wire:"7"`
+	Users     []string      `wire:"8"`
+	Accounts  []string      `wire:"9"`
+	Partition string        `wire:"10"`
+	Flags     []string      `wire:"11"`
+	Features  string        `wire:"12"`
+	Licenses  []job.License `wire:"13"`
+	Comment   string        `wire:"14"`
+	Groups    []string      `wire:"15"`
+	QOS       []string      `wire:"16"`
+	Gres      []gres.Item   `wire:"17"`
+	Parts     []NodeCores   `wire:"18"` // set if the reservation has cores rather than whole nodes
 
-	MaxStartDelay uint32 // seconds; 0 for none
+	MaxStartDelay uint32 `wire:"19"` // seconds; 0 for none
 }
 
 // NodeCores lists core numbers on one node.
-type NodeCores struct{ Node, Cores string }
-
-// Code implements wire.Message.
-func (n *NodeCores) Code(w *wire.Coder) {
-	w.String(1, &n.Node)
-	w.String(2, &n.Cores)
-}
-
-// Code implements wire.Message.
-func (r *ReservationRecord) Code(w *wire.Coder) {
-	w.String(1, &r.Name)
-	wire.Int(w, 2, &r.Start)
-	wire.Int(w, 3, &r.End)
-	w.String(4, &r.Nodes)
-	wire.Uint(w, 5, &r.NodeCount)
-	wire.Uint(w, 6, &r.Cores)
-	wire.Uint(w, 7, &r.CPUs)
-	wire.Texts(w, 8, &r.Users)
-	wire.Texts(w, 9, &r.Accounts)
-	w.String(10, &r.Partition)
-	wire.Texts(w, 11, &r.Flags)
-	w.String(12, &r.Features)
-	wire.Slice(w, 13, &r.Licenses)
-	w.String(14, &r.Comment)
-	wire.Texts(w, 15, &r.Groups)
-	wire.Texts(w, 16, &r.QOS)
-	wire.Slice(w, 17, &r.Gres)
-	wire.Slice(w, 18, &r.Parts)
-	wire.Uint(w, 19, &r.MaxStartDelay)
+type NodeCores struct {
+	Node  string `wire:"1"`
+	Cores string `wire:"2"`
 }
 
 // LicenseList is the response to MethodLicenses.
 type LicenseList struct {
-	Cluster  string
-	Licenses []LicenseRecord
-}
-
-// Code implements wire.Message.
-func (l *LicenseList) Code(w *wire.Coder) {
-	w.String(1, &l.Cluster)
-	wire.Slice(w, 2, &l.Licenses)
+	Cluster  string          `wire:"1"`
+	Licenses []LicenseRecord `wire:"2"`
 }
 
 // LicenseRecord holds the total and used counts of one license.
 type LicenseRecord struct {
-	Name        string
-	Total, Used uint32
-	Reserved    uint32 // held by active reservations
-}
-
-// Code implements wire.Message.
-func (l *LicenseRecord) Code(w *wire.Coder) {
-	w.String(1, &l.Name)
-	wire.Uint(w, 2, &l.Total)
-	wire.Uint(w, 3, &l.Used)
-	wire.Uint(w, 4, &l.Reserved)
+	Name     string `wire:"1"`
+	Total    uint32 `wire:"2"`
+	Used     uint32 `wire:"3"`
+	Reserved uint32 `wire:"4"` // held by active reservations
 }
 
 // StatsReply holds the responding controller's counters for sdiag. Durations are in microseconds.
 type StatsReply struct {
-	Now, Started job.Time
-	Jobs         StatsJobs
-	Cycles       StatsCycles
-	Backfilled   uint64
-	Calls        []StatsCall
-	Threads      int
-	Users        []StatsUser
-	LastCycle    job.Time // end of the last scheduling cycle; 0 before the first
-}
-
-// Code implements wire.Message.
-func (s *StatsReply) Code(w *wire.Coder) {
-	wire.Int(w, 1, &s.Now)
-	wire.Int(w, 2, &s.Started)
-	wire.Struct(w, 3, &s.Jobs)
-	wire.Struct(w, 4, &s.Cycles)
-	w.Uint64(5, &s.Backfilled)
-	wire.Slice(w, 6, &s.Calls)
-	wire.Int(w, 7, &s.Threads)
-	wire.Slice(w, 8, &s.Users)
-	wire.Int(w, 9, &s.LastCycle)
+	Now        job.Time    `wire:"1"`
+	Started    job.Time    `wire:"2"`
+	Jobs       StatsJobs   `wire:"3"`
+	Cycles     StatsCycles `wire:"4"`
+	Backfilled uint64      `wire:"5"`
+	Calls      []StatsCall `wire:"6"`
+	Threads    int         `wire:"7"`
+	Users      []StatsUser `wire:"8"`
+	LastCycle  job.Time    `wire:"9"` // end of the last scheduling cycle; 0 before the first
 }
 
 // StatsJobs counts job events since the controller started, and the jobs that are currently
 // pending and running.
 type StatsJobs struct {
-	Submitted, Started, Completed, Cancelled, Failed uint64
-	Pending, Running                                 uint64
-}
-
-// Code implements wire.Message.
-func (s *StatsJobs) Code(w *wire.Coder) {
-	w.Uint64(1, &s.Submitted)
-	w.Uint64(2, &s.Started)
-	w.Uint64(3, &s.Completed)
-	w.Uint64(4, &s.Cancelled)
-	w.Uint64(5, &s.Failed)
-	w.Uint64(6, &s.Pending)
-	w.Uint64(7, &s.Running)
+	Submitted uint64 `wire:"1"`
+	Started   uint64 `wire:"2"`
+	Completed uint64 `wire:"3"`
+	Cancelled uint64 `wire:"4"`
+	Failed    uint64 `wire:"5"`
+	Pending   uint64 `wire:"6"`
+	Running   uint64 `wire:"7"`
 }
 
 // StatsCycles holds statistics about scheduling cycles.
 type StatsCycles struct {
-	Count, Last, Max, Sum         uint64
-	QueueLen, LastDepth, DepthSum uint64
-}
-
-// Code implements wire.Message.
-func (s *StatsCycles) Code(w *wire.Coder) {
-	w.Uint64(1, &s.Count)
-	w.Uint64(2, &s.Last)
-	w.Uint64(3, &s.Max)
-	w.Uint64(4, &s.Sum)
-	w.Uint64(5, &s.QueueLen)
-	w.Uint64(6, &s.LastDepth)
-	w.Uint64(7, &s.DepthSum)
+	Count     uint64 `wire:"1"`
+	Last      uint64 `wire:"2"`
+	Max       uint64 `wire:"3"`
+	Sum       uint64 `wire:"4"`
+	QueueLen  uint64 `wire:"5"`
+	LastDepth uint64 `wire:"6"`
+	DepthSum  uint64 `wire:"7"`
 }
 
 // StatsCall holds the number and total duration of the calls to one RPC method.
 type StatsCall struct {
-	Method     string
-	Count, Sum uint64
-}
-
-// Code implements wire.Message.
-func (s *StatsCall) Code(w *wire.Coder) {
-	w.String(1, &s.Method)
-	w.Uint64(2, &s.Count)
-	w.Uint64(3, &s.Sum)
+	Method string `wire:"1"`
+	Count  uint64 `wire:"2"`
+	Sum    uint64 `wire:"3"`
 }
 
 // StatsUser holds the number and total duration of one user's RPCs.
 type StatsUser struct {
-	UID        uint32
-	User       string
-	Count, Sum uint64 // Sum is in microseconds
-}
-
-// Code implements wire.Message.
-func (s *StatsUser) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &s.UID)
-	w.String(2, &s.User)
-	w.Uint64(3, &s.Count)
-	w.Uint64(4, &s.Sum)
+	UID  uint32 `wire:"1"`
+	User string `wire:"2"`
+	// Count is the number of RPCs and Sum their total duration in microseconds.
+	Count uint64 `wire:"3"`
+	Sum   uint64 `wire:"4"`
 }
 
 // SlurmVersion is the Slurm release whose commands this build is compatible with.

@@ -2,41 +2,24 @@ package api
 
 import (
 	"muster/gres"
-	"muster/internal/wire"
 	"muster/job"
 )
 
 // NodeQuery selects node records. An empty list matches all nodes.
 type NodeQuery struct {
-	Names      []string // individual names, not hostlist expressions
-	Partitions []string
-	WithUsage  bool // include the GRES that jobs hold on each node
-	WithFrag   bool // include GPU fragmentation
-}
-
-// Code implements wire.Message.
-func (q *NodeQuery) Code(w *wire.Coder) {
-	wire.Texts(w, 1, &q.Names)
-	wire.Texts(w, 2, &q.Partitions)
-	w.Bool(3, &q.WithUsage)
-	w.Bool(4, &q.WithFrag)
+	Names      []string `wire:"1"` // individual names, not hostlist expressions
+	Partitions []string `wire:"2"`
+	WithUsage  bool     `wire:"3"` // include the GRES that jobs hold on each node
+	WithFrag   bool     `wire:"4"` // include GPU fragmentation
 }
 
 // NodeList is one chunk of the response to a NodeQuery. The first chunk carries all partitions,
 // because nodes are displayed by partition.
 type NodeList struct {
-	Now        job.Time
-	Cluster    string
-	Nodes      []NodeRecord
-	Partitions []PartitionRecord
-}
-
-// Code implements wire.Message.
-func (l *NodeList) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.Now)
-	w.String(2, &l.Cluster)
-	wire.Slice(w, 3, &l.Nodes)
-	wire.Slice(w, 4, &l.Partitions)
+	Now        job.Time          `wire:"1"`
+	Cluster    string            `wire:"2"`
+	Nodes      []NodeRecord      `wire:"3"`
+	Partitions []PartitionRecord `wire:"4"`
 }
 
 // NodeBase is a node's base state as Slurm displays it. Unlike the stored state, it reflects the
@@ -75,239 +58,132 @@ const (
 
 // NodeRecord is the read-only view of a node. Memory and disk sizes are in MB.
 type NodeRecord struct {
-	Name     string
-	Base     NodeBase
-	Flags    NodeFlag
-	Shape    NodeShape
-	Reported NodeShape // hardware that the node reported
-	Used     Resources
-	NodeLive
-	HasLive     bool // Load and FreeMemory are known
-	Gres        []gres.Item
-	Features    []string
-	Active      []string
-	Partitions  []string
-	Weight      uint32
-	Comment     string
-	Extra       string
-	Reason      string
-	ReasonBy    string
-	ReasonUID   uint32
-	ReasonAt    job.Time
-	Address     string
-	Port        uint16
-	HostName    string
-	OS, Arch    string
-	Version     string
-	BootTime    job.Time
-	Started     job.Time
-	LastSeen    job.Time
-	Reservation string
-	GresUsed    GresUsage
+	Name        string    `wire:"1"`
+	Base        NodeBase  `wire:"2"`
+	Flags       NodeFlag  `wire:"3"`
+	Shape       NodeShape `wire:"4"`
+	Reported    NodeShape `wire:"5"` // hardware that the node reported
+	Used        Resources `wire:"6"`
+	NodeLive    `wire:"inline"`
+	HasLive     bool        `wire:"9"` // Load and FreeMemory are known
+	Gres        []gres.Item `wire:"10"`
+	Features    []string    `wire:"11"`
+	Active      []string    `wire:"12"`
+	Partitions  []string    `wire:"13"`
+	Weight      uint32      `wire:"14"`
+	Comment     string      `wire:"15"`
+	Extra       string      `wire:"16"`
+	Reason      string      `wire:"17"`
+	ReasonBy    string      `wire:"18"`
+	ReasonUID   uint32      `wire:"19"`
+	ReasonAt    job.Time    `wire:"20"`
+	Address     string      `wire:"21"`
+	Port        uint16      `wire:"22"`
+	HostName    string      `wire:"23"`
+	OS          string      `wire:"24"`
+	Arch        string      `wire:"25"`
+	Version     string      `wire:"26"`
+	BootTime    job.Time    `wire:"27"`
+	Started     job.Time    `wire:"28"`
+	LastSeen    job.Time    `wire:"30"`
+	Reservation string      `wire:"31"`
+	GresUsed    GresUsage   `wire:"inline"`
 	// FreeGPU is the node's free GPU capacity, and FragGPU the part of it that the next job is
 	// expected to be unable to use. Both are in thousandths of a GPU and set only with
 	// NodeQuery.WithFrag.
-	FreeGPU, FragGPU uint64
+	FreeGPU uint64 `wire:"33"`
+	FragGPU uint64 `wire:"34"`
 	// Owner is the user who has exclusive use of the node (--exclusive=user), or "".
-	Owner    string
-	OwnerUID uint32
+	Owner    string `wire:"35"`
+	OwnerUID uint32 `wire:"36"`
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
 // is not replicated. The dispatcher fills it from heartbeats and reports, and it
 // reaches NodeRecord unchanged.
 type NodeLive struct {
-	Load       uint32   // load average, in hundredths
-	FreeMemory uint64   // MB
-	LastBusy   job.Time // when a job last left the node; 0 if unknown
+	Load       uint32   `wire:"7"`  // load average, in hundredths
+	FreeMemory uint64   `wire:"8"`  // MB
+	LastBusy   job.Time `wire:"29"` // when a job last left the node; 0 if unknown
 }
 
 // GresUsage describes the GRES that jobs hold on a node.
 type GresUsage struct {
-	Counts []gres.Item // per GRES kind
+	Counts []gres.Item `wire:"32"` // per GRES kind
 	// Allocated indexes for each entry of NodeRecord.Gres (gres.Inventory.UsedDetail), or empty.
-	Details []string
+	Details []string `wire:"37"`
 }
 
 // NodeShape describes a node's hardware: CPU topology, memory and temporary disk.
 type NodeShape struct {
-	Boards, Sockets, CoresPerSocket, ThreadsPerCore uint16
-	CPUs                                            uint32
-	MemoryMB, TmpDiskMB                             uint64
-	CoreSpec                                        uint16
-	MemSpecMB                                       uint64
-}
-
-// Code implements wire.Message.
-func (n *NodeRecord) Code(w *wire.Coder) {
-	w.String(1, &n.Name)
-	wire.Uint(w, 2, &n.Base)
-	wire.Uint(w, 3, &n.Flags)
-	wire.Struct(w, 4, &n.Shape)
-	wire.Struct(w, 5, &n.Reported)
-	wire.Struct(w, 6, &n.Used)
-	wire.Uint(w, 7, &n.Load)
-	w.Uint64(8, &n.FreeMemory)
-	w.Bool(9, &n.HasLive)
-	wire.Slice(w, 10, &n.Gres)
-	wire.Texts(w, 11, &n.Features)
-	wire.Texts(w, 12, &n.Active)
-	wire.Texts(w, 13, &n.Partitions)
-	wire.Uint(w, 14, &n.Weight)
-	w.String(15, &n.Comment)
-	w.String(16, &n.Extra)
-	w.String(17, &n.Reason)
-	w.String(18, &n.ReasonBy)
-	wire.Uint(w, 19, &n.ReasonUID)
-	wire.Int(w, 20, &n.ReasonAt)
-	w.String(21, &n.Address)
-	wire.Uint(w, 22, &n.Port)
-	w.String(23, &n.HostName)
-	w.String(24, &n.OS)
-	w.String(25, &n.Arch)
-	w.String(26, &n.Version)
-	wire.Int(w, 27, &n.BootTime)
-	wire.Int(w, 28, &n.Started)
-	wire.Int(w, 29, &n.LastBusy)
-	wire.Int(w, 30, &n.LastSeen)
-	w.String(31, &n.Reservation)
-	wire.Slice(w, 32, &n.GresUsed.Counts)
-	w.Uint64(33, &n.FreeGPU)
-	w.Uint64(34, &n.FragGPU)
-	w.String(35, &n.Owner)
-	wire.Uint(w, 36, &n.OwnerUID)
-	wire.Texts(w, 37, &n.GresUsed.Details)
-}
-
-// Code implements wire.Message.
-func (s *NodeShape) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &s.Boards)
-	wire.Uint(w, 2, &s.Sockets)
-	wire.Uint(w, 3, &s.CoresPerSocket)
-	wire.Uint(w, 4, &s.ThreadsPerCore)
-	wire.Uint(w, 5, &s.CPUs)
-	w.Uint64(6, &s.MemoryMB)
-	w.Uint64(7, &s.TmpDiskMB)
-	wire.Uint(w, 8, &s.CoreSpec)
-	w.Uint64(9, &s.MemSpecMB)
+	Boards         uint16 `wire:"1"`
+	Sockets        uint16 `wire:"2"`
+	CoresPerSocket uint16 `wire:"3"`
+	ThreadsPerCore uint16 `wire:"4"`
+	CPUs           uint32 `wire:"5"`
+	MemoryMB       uint64 `wire:"6"`
+	TmpDiskMB      uint64 `wire:"7"`
+	CoreSpec       uint16 `wire:"8"`
+	MemSpecMB      uint64 `wire:"9"`
 }
 
 // PartitionQuery selects partitions by name. An empty list selects all.
 type PartitionQuery struct {
-	Names []string
+	Names []string `wire:"1"`
 	// Topology requests the network topologies instead of partitions.
-	Topology bool
-}
-
-// Code implements wire.Message.
-func (q *PartitionQuery) Code(w *wire.Coder) {
-	wire.Texts(w, 1, &q.Names)
-	w.Bool(2, &q.Topology)
+	Topology bool `wire:"2"`
 }
 
 // PartitionList is the response to a PartitionQuery.
 type PartitionList struct {
-	Cluster    string
-	Partitions []PartitionRecord
-	Topology   []TopologyUnit // units of all topologies
-}
-
-// Code implements wire.Message.
-func (l *PartitionList) Code(w *wire.Coder) {
-	w.String(1, &l.Cluster)
-	wire.Slice(w, 2, &l.Partitions)
-	wire.Slice(w, 3, &l.Topology)
+	Cluster    string            `wire:"1"`
+	Partitions []PartitionRecord `wire:"2"`
+	Topology   []TopologyUnit    `wire:"3"` // units of all topologies
 }
 
 // TopologyUnit is a switch, a block or a group of blocks in a network topology.
 type TopologyUnit struct {
-	Topology, Name string
-	Block          bool
-	Level          uint32 // 0 for a leaf, to which nodes attach directly
-	Nodes          string // hostlist of all nodes below the unit
-	Switches       string // hostlist of the direct child switches
-	Size           uint32 // a block's node count, or its enforced block size
-}
-
-// Code implements wire.Message.
-func (u *TopologyUnit) Code(w *wire.Coder) {
-	w.String(1, &u.Topology)
-	w.String(2, &u.Name)
-	w.Bool(3, &u.Block)
-	wire.Uint(w, 4, &u.Level)
-	w.String(5, &u.Nodes)
-	w.String(6, &u.Switches)
-	wire.Uint(w, 7, &u.Size)
+	Topology string `wire:"1"`
+	Name     string `wire:"2"`
+	Block    bool   `wire:"3"`
+	Level    uint32 `wire:"4"` // 0 for a leaf, to which nodes attach directly
+	Nodes    string `wire:"5"` // hostlist of all nodes below the unit
+	Switches string `wire:"6"` // hostlist of the direct child switches
+	Size     uint32 `wire:"7"` // a block's node count, or its enforced block size
 }
 
 // PartitionRecord is the read-only view of a partition.
 type PartitionRecord struct {
-	Name          string
-	Nodes         string // hostlist
-	NodeList      string // as written in cluster.toml
-	Total         Resources
-	Default       bool
-	State         string // UP, DOWN, DRAIN, INACTIVE
-	MaxTime       job.Minutes
-	DefaultTime   job.Minutes
-	MaxNodes      uint32
-	MinNodes      uint32
-	PriorityTier  uint16
-	JobFactor     uint16
-	DefMemory     JobMemory
-	MaxMemory     JobMemory
-	MaxCPUsNode   uint32
-	OverSubscribe string
-	AllowAccounts []string
-	DenyAccounts  []string
-	AllowGroups   []string
-	AllowQOS      []string
-	DenyQOS       []string
-	QOS           string
-	Hidden        bool
-	RootOnly      bool
-	ReqResv       bool
-	DisableRoot   bool
-	LLN           bool
-	PreemptMode   string
-	GraceTime     uint32
-	Alternate     string
-	NodeNames     []string // set only in a NodeList response
-	Billing       string   // TRESBillingWeights
-}
-
-// Code implements wire.Message.
-func (p *PartitionRecord) Code(w *wire.Coder) {
-	w.String(1, &p.Name)
-	w.String(2, &p.Nodes)
-	w.String(3, &p.NodeList)
-	wire.Struct(w, 4, &p.Total)
-	w.Bool(5, &p.Default)
-	w.String(6, &p.State)
-	wire.Uint(w, 7, &p.MaxTime)
-	wire.Uint(w, 8, &p.DefaultTime)
-	wire.Uint(w, 9, &p.MaxNodes)
-	wire.Uint(w, 10, &p.MinNodes)
-	wire.Uint(w, 11, &p.PriorityTier)
-	wire.Uint(w, 12, &p.JobFactor)
-	wire.Struct(w, 13, &p.DefMemory)
-	wire.Struct(w, 14, &p.MaxMemory)
-	wire.Uint(w, 15, &p.MaxCPUsNode)
-	w.String(16, &p.OverSubscribe)
-	wire.Texts(w, 17, &p.AllowAccounts)
-	wire.Texts(w, 18, &p.DenyAccounts)
-	wire.Texts(w, 19, &p.AllowGroups)
-	wire.Texts(w, 20, &p.AllowQOS)
-	wire.Texts(w, 21, &p.DenyQOS)
-	w.String(22, &p.QOS)
-	w.Bool(23, &p.Hidden)
-	w.Bool(24, &p.RootOnly)
-	w.Bool(25, &p.ReqResv)
-	w.Bool(26, &p.DisableRoot)
-	w.Bool(27, &p.LLN)
-	w.String(28, &p.PreemptMode)
-	wire.Uint(w, 29, &p.GraceTime)
-	w.String(30, &p.Alternate)
-	wire.Texts(w, 31, &p.NodeNames)
-	w.String(32, &p.Billing)
+	Name          string      `wire:"1"`
+	Nodes         string      `wire:"2"` // hostlist
+	NodeList      string      `wire:"3"` // as written in cluster.toml
+	Total         Resources   `wire:"4"`
+	Default       bool        `wire:"5"`
+	State         string      `wire:"6"` // UP, DOWN, DRAIN, INACTIVE
+	MaxTime       job.Minutes `wire:"7"`
+	DefaultTime   job.Minutes `wire:"8"`
+	MaxNodes      uint32      `wire:"9"`
+	MinNodes      uint32      `wire:"10"`
+	PriorityTier  uint16      `wire:"11"`
+	JobFactor     uint16      `wire:"12"`
+	DefMemory     JobMemory   `wire:"13"`
+	MaxMemory     JobMemory   `wire:"14"`
+	MaxCPUsNode   uint32      `wire:"15"`
+	OverSubscribe string      `wire:"16"`
+	AllowAccounts []string    `wire:"17"`
+	DenyAccounts  []string    `wire:"18"`
+	AllowGroups   []string    `wire:"19"`
+	AllowQOS      []string    `wire:"20"`
+	DenyQOS       []string    `wire:"21"`
+	QOS           string      `wire:"22"`
+	Hidden        bool        `wire:"23"`
+	RootOnly      bool        `wire:"24"`
+	ReqResv       bool        `wire:"25"`
+	DisableRoot   bool        `wire:"26"`
+	LLN           bool        `wire:"27"`
+	PreemptMode   string      `wire:"28"`
+	GraceTime     uint32      `wire:"29"`
+	Alternate     string      `wire:"30"`
+	NodeNames     []string    `wire:"31"` // set only in a NodeList response
+	Billing       string      `wire:"32"` // TRESBillingWeights
 }

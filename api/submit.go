@@ -1,262 +1,142 @@
 package api
 
-import (
-	"muster/internal/wire"
-	"muster/job"
-)
+import "muster/job"
 
 // SubmitRequest submits a batch job, a job array, or the components of a heterogeneous job. Script
 // and Environment are shared by all components.
 type SubmitRequest struct {
-	Jobs        []SubmitJob
-	Script      []byte // the batch script, unmodified
-	Environment []byte // NUL-separated NAME=value
-	TestOnly    bool   // only estimate when and where the job would start
-	Keep        bool   // MethodAllocate: the allocation outlives the connection
-	Immediate   bool   // MethodAllocate: the caller waits at most a second (--immediate)
-}
-
-// Code implements wire.Message.
-func (r *SubmitRequest) Code(w *wire.Coder) {
-	wire.Slice(w, 1, &r.Jobs)
-	w.BytesNoCopy(2, &r.Script)
-	w.BytesNoCopy(3, &r.Environment)
-	w.Bool(4, &r.TestOnly)
-	w.Bool(5, &r.Keep)
-	w.Bool(6, &r.Immediate)
+	Jobs        []SubmitJob `wire:"1"`
+	Script      []byte      `wire:"2,nocopy"` // the batch script, unmodified
+	Environment []byte      `wire:"3,nocopy"` // NUL-separated NAME=value
+	TestOnly    bool        `wire:"4"`        // only estimate when and where the job would start
+	Keep        bool        `wire:"5"`        // MethodAllocate: the allocation outlives the connection
+	Immediate   bool        `wire:"6"`        // MethodAllocate: the caller waits at most a second (--immediate)
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in
 // the user's time zone. The controller fills in the hashes, owner and priority.
 type SubmitJob struct {
-	Request     job.Request
-	Array       string // --array as given
-	Dependency  string // --dependency as given
-	Hold        bool
-	HasPriority bool
-	Priority    uint32
-	Requeue     job.TriState // --requeue, --no-requeue or the cluster's default
-}
-
-// Code implements wire.Message.
-func (j *SubmitJob) Code(w *wire.Coder) {
-	wire.Struct(w, 1, &j.Request)
-	w.String(2, &j.Array)
-	w.String(3, &j.Dependency)
-	w.Bool(4, &j.Hold)
-	w.Bool(5, &j.HasPriority)
-	wire.Uint(w, 6, &j.Priority)
-	wire.Uint(w, 7, &j.Requeue)
+	Request     job.Request  `wire:"1"`
+	Array       string       `wire:"2"` // --array as given
+	Dependency  string       `wire:"3"` // --dependency as given
+	Hold        bool         `wire:"4"`
+	HasPriority bool         `wire:"5"`
+	Priority    uint32       `wire:"6"`
+	Requeue     job.TriState `wire:"7"` // --requeue, --no-requeue or the cluster's default
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.
 type SubmitReply struct {
-	Jobs     []job.ID // one for each component
-	Messages []string
-	Cluster  string
-	Test     TestResult // set for a TestOnly request
-}
-
-// Code implements wire.Message.
-func (r *SubmitReply) Code(w *wire.Coder) {
-	wire.Ints(w, 1, &r.Jobs)
-	wire.Texts(w, 2, &r.Messages)
-	w.String(3, &r.Cluster)
-	wire.Struct(w, 4, &r.Test)
+	Jobs     []job.ID   `wire:"1"` // one for each component
+	Messages []string   `wire:"2"`
+	Cluster  string     `wire:"3"`
+	Test     TestResult `wire:"4"` // set for a TestOnly request
 }
 
 // TestResult is the estimate of where and when a job would start.
 type TestResult struct {
-	Job       job.ID
-	Start     job.Time
-	CPUs      uint32
-	Nodes     string // hostlist
-	Partition string
-}
-
-// Code implements wire.Message.
-func (r *TestResult) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Job)
-	wire.Int(w, 2, &r.Start)
-	wire.Uint(w, 3, &r.CPUs)
-	w.String(4, &r.Nodes)
-	w.String(5, &r.Partition)
+	Job       job.ID   `wire:"1"`
+	Start     job.Time `wire:"2"`
+	CPUs      uint32   `wire:"3"`
+	Nodes     string   `wire:"4"` // hostlist
+	Partition string   `wire:"5"`
 }
 
 // CancelRequest cancels or signals jobs for scancel. The other selectors filter Jobs or, if Jobs
 // is empty, all jobs.
 type CancelRequest struct {
-	Jobs         []string // 12, 12_3, 12_[1-3,7], 12+1, 12.0
-	Users        []string // names or UIDs
-	Names        []string
-	Partitions   []string
-	Accounts     []string
-	QOS          []string
-	Reservations []string
-	WCKeys       []string
-	Nodes        []string
-	States       []job.State // pending, running, suspended
-	Signal       uint8       // 0 cancels the jobs
-	Batch        bool        // signal only the batch shell
-	Full         bool        // signal the batch shell and all steps
-	List         bool        // only list the matching jobs
-	Cron         bool        // include scrontab jobs
-}
-
-// Code implements wire.Message.
-func (r *CancelRequest) Code(w *wire.Coder) {
-	wire.Texts(w, 1, &r.Jobs)
-	wire.Texts(w, 2, &r.Users)
-	wire.Texts(w, 3, &r.Names)
-	wire.Texts(w, 4, &r.Partitions)
-	wire.Texts(w, 5, &r.Accounts)
-	wire.Texts(w, 6, &r.QOS)
-	wire.Texts(w, 7, &r.Reservations)
-	wire.Texts(w, 8, &r.WCKeys)
-	wire.Texts(w, 9, &r.Nodes)
-	wire.Ints(w, 10, &r.States)
-	wire.Uint(w, 11, &r.Signal)
-	w.Bool(12, &r.Batch)
-	w.Bool(13, &r.Full)
-	w.Bool(14, &r.List)
-	w.Bool(15, &r.Cron)
+	Jobs         []string    `wire:"1"` // 12, 12_3, 12_[1-3,7], 12+1, 12.0
+	Users        []string    `wire:"2"` // names or UIDs
+	Names        []string    `wire:"3"`
+	Partitions   []string    `wire:"4"`
+	Accounts     []string    `wire:"5"`
+	QOS          []string    `wire:"6"`
+	Reservations []string    `wire:"7"`
+	WCKeys       []string    `wire:"8"`
+	Nodes        []string    `wire:"9"`
+	States       []job.State `wire:"10"` // pending, running, suspended
+	Signal       uint8       `wire:"11"` // 0 cancels the jobs
+	Batch        bool        `wire:"12"` // signal only the batch shell
+	Full         bool        `wire:"13"` // signal the batch shell and all steps
+	List         bool        `wire:"14"` // only list the matching jobs
+	Cron         bool        `wire:"15"` // include scrontab jobs
 }
 
 // CancelReply holds the outcome for each selected job.
-type CancelReply struct{ Jobs []CancelResult }
-
-// Code implements wire.Message.
-func (r *CancelReply) Code(w *wire.Coder) { wire.Slice(w, 1, &r.Jobs) }
+type CancelReply struct {
+	Jobs []CancelResult `wire:"1"`
+}
 
 // CancelResult is the outcome for one selected job. Failure is Slurm's error text, or "" if the
 // job was canceled or signaled.
 type CancelResult struct {
-	Job       string // as scancel prints it: 12, 12_3, 12_[1-3]
-	Name      string
-	Partition string
-	Failure   string
-	Finished  bool // the job had already ended
-	Known     bool // the job exists
-	Step      bool // the target is a step of the job
-}
-
-// Code implements wire.Message.
-func (r *CancelResult) Code(w *wire.Coder) {
-	w.String(1, &r.Job)
-	w.String(2, &r.Name)
-	w.String(3, &r.Partition)
-	w.String(4, &r.Failure)
-	w.Bool(5, &r.Finished)
-	w.Bool(6, &r.Known)
-	w.Bool(7, &r.Step)
+	Job       string `wire:"1"` // as scancel prints it: 12, 12_3, 12_[1-3]
+	Name      string `wire:"2"`
+	Partition string `wire:"3"`
+	Failure   string `wire:"4"`
+	Finished  bool   `wire:"5"` // the job had already ended
+	Known     bool   `wire:"6"` // the job exists
+	Step      bool   `wire:"7"` // the target is a step of the job
 }
 
 // UpdateRequest is an scontrol update, create or delete command for a job, node, partition or
 // reservation. Pairs holds the arguments as typed, except that the client has converted times to
 // Unix seconds.
 type UpdateRequest struct {
-	Action string // update, create, delete
-	Pairs  []Pair
-}
-
-// Code implements wire.Message.
-func (r *UpdateRequest) Code(w *wire.Coder) {
-	w.String(1, &r.Action)
-	wire.Slice(w, 2, &r.Pairs)
+	Action string `wire:"1"` // update, create, delete
+	Pairs  []Pair `wire:"2"`
 }
 
 // Pair is one Name=Value argument. Op is "", "+" or "-" for =, += and -=.
-type Pair struct{ Name, Op, Value string }
-
-// Code implements wire.Message.
-func (p *Pair) Code(w *wire.Coder) {
-	w.String(1, &p.Name)
-	w.String(2, &p.Op)
-	w.String(3, &p.Value)
+type Pair struct {
+	Name  string `wire:"1"`
+	Op    string `wire:"2"`
+	Value string `wire:"3"`
 }
 
 // ControlRequest applies an scontrol command to jobs: hold, uhold, release, requeue, requeuehold,
 // suspend, resume or top.
 type ControlRequest struct {
-	Verb    string
-	Jobs    []string
-	Special bool   // requeuehold State=SpecialExit
-	Text    string // message for notify
+	Verb    string   `wire:"1"`
+	Jobs    []string `wire:"2"`
+	Special bool     `wire:"3"` // requeuehold State=SpecialExit
+	Text    string   `wire:"4"` // message for notify
 	// Incomplete makes requeue and requeuehold skip jobs that are not running.
-	Incomplete bool
-}
-
-// Code implements wire.Message.
-func (r *ControlRequest) Code(w *wire.Coder) {
-	w.String(1, &r.Verb)
-	wire.Texts(w, 2, &r.Jobs)
-	w.Bool(3, &r.Special)
-	w.String(4, &r.Text)
-	w.Bool(5, &r.Incomplete)
+	Incomplete bool `wire:"5"`
 }
 
 // ChangeReply is the outcome of a write. The write fully succeeded if Failures is empty.
 type ChangeReply struct {
-	Failures []Failure
-	Output   string // a line for stdout
-}
-
-// Code implements wire.Message.
-func (r *ChangeReply) Code(w *wire.Coder) {
-	wire.Slice(w, 1, &r.Failures)
-	w.String(2, &r.Output)
+	Failures []Failure `wire:"1"`
+	Output   string    `wire:"2"` // a line for stdout
 }
 
 // Failure names a target that could not be changed, with Slurm's error text.
 type Failure struct {
-	Target, Text string
+	Target string `wire:"1"`
+	Text   string `wire:"2"`
 	// PerTask marks a target in a job array, for which Slurm reports each task separately.
-	PerTask bool
+	PerTask bool `wire:"3"`
 	// UsageError marks a nonsensical request, which scontrol reports as its own error.
-	UsageError bool
-}
-
-// Code implements wire.Message.
-func (f *Failure) Code(w *wire.Coder) {
-	w.String(1, &f.Target)
-	w.String(2, &f.Text)
-	w.Bool(3, &f.PerTask)
-	w.Bool(4, &f.UsageError)
+	UsageError bool `wire:"4"`
 }
 
 // WaitRequest blocks until a job, array or heterogeneous job ends. With Start it returns as soon
 // as the job is running or has ended; with Steps, once none of its steps is running.
 type WaitRequest struct {
-	Job     job.ID
-	Start   bool
-	Steps   bool
-	Notices bool // also stream messages for the job's user as they arrive
-}
-
-// Code implements wire.Message.
-func (r *WaitRequest) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Job)
-	w.Bool(2, &r.Start)
-	w.Bool(3, &r.Notices)
-	w.Bool(4, &r.Steps)
+	Job     job.ID `wire:"1"`
+	Start   bool   `wire:"2"`
+	Steps   bool   `wire:"4"`
+	Notices bool   `wire:"3"` // also stream messages for the job's user as they arrive
 }
 
 // WaitReply holds the highest exit code of all tasks. Signal is set if the script was killed.
 type WaitReply struct {
-	Exit   uint32
-	Signal uint8
-	Known  bool // false if there is no such job
-	State  job.State
+	Exit   uint32    `wire:"1"`
+	Signal uint8     `wire:"2"`
+	Known  bool      `wire:"3"` // false if there is no such job
+	State  job.State `wire:"4"`
 	// Notice is a message for the job's user. A reply that carries one is followed by another
 	// reply.
-	Notice string
-}
-
-// Code implements wire.Message.
-func (r *WaitReply) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Exit)
-	wire.Uint(w, 2, &r.Signal)
-	w.Bool(3, &r.Known)
-	wire.Uint(w, 4, &r.State)
-	w.String(5, &r.Notice)
+	Notice string `wire:"5"`
 }

@@ -1,76 +1,40 @@
 package api
 
-import (
-	"muster/internal/wire"
-	"muster/job"
-)
+import "muster/job"
 
 // WhyRequest asks why a job is pending (muster why).
-type WhyRequest struct{ Job JobRef }
-
-// Code implements wire.Message.
-func (r *WhyRequest) Code(w *wire.Coder) { wire.Struct(w, 1, &r.Job) }
+type WhyRequest struct {
+	Job JobRef `wire:"1"`
+}
 
 // WhyReply is the scheduler's explanation for a pending job. Unknown times are 0.
 type WhyReply struct {
-	Job         string // job ID as squeue prints it
-	State       job.State
-	Reasons     []WhyReason // the decisive reason comes first
-	Ahead       uint32      // number of jobs ahead in the queue
-	Planned     job.Time
-	Nodes       string          // hostlist of the planned nodes
-	Blockers    []WhyBlocker    // jobs ahead that take nodes this job could use
-	Suggestions []WhySuggestion // changes that would each let the job start sooner
-	Zone        string          // the cluster's IANA time zone
-}
-
-// Code implements wire.Message.
-func (r *WhyReply) Code(w *wire.Coder) {
-	w.String(1, &r.Job)
-	wire.Uint(w, 2, &r.State)
-	wire.Slice(w, 3, &r.Reasons)
-	wire.Uint(w, 4, &r.Ahead)
-	wire.Int(w, 5, &r.Planned)
-	w.String(6, &r.Nodes)
-	wire.Slice(w, 7, &r.Blockers)
-	wire.Slice(w, 8, &r.Suggestions)
-	w.String(9, &r.Zone)
+	Job         string          `wire:"1"` // job ID as squeue prints it
+	State       job.State       `wire:"2"`
+	Reasons     []WhyReason     `wire:"3"` // the decisive reason comes first
+	Ahead       uint32          `wire:"4"` // number of jobs ahead in the queue
+	Planned     job.Time        `wire:"5"`
+	Nodes       string          `wire:"6"` // hostlist of the planned nodes
+	Blockers    []WhyBlocker    `wire:"7"` // jobs ahead that take nodes this job could use
+	Suggestions []WhySuggestion `wire:"8"` // changes that would each let the job start sooner
+	Zone        string          `wire:"9"` // the cluster's IANA time zone
 }
 
 // WhyReason is one constraint that keeps a job pending.
 type WhyReason struct {
-	Reason job.Reason
-	Detail string
-}
-
-// Code implements wire.Message.
-func (r *WhyReason) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &r.Reason)
-	w.String(2, &r.Detail)
+	Reason job.Reason `wire:"1"`
+	Detail string     `wire:"2"`
 }
 
 // WhyBlocker is a job that is scheduled first on some of the nodes that the pending job could use.
 type WhyBlocker struct {
-	Job   job.ID
-	Start job.Time
-	Nodes uint32
-}
-
-// Code implements wire.Message.
-func (b *WhyBlocker) Code(w *wire.Coder) {
-	wire.Uint(w, 1, &b.Job)
-	wire.Int(w, 2, &b.Start)
-	wire.Uint(w, 3, &b.Nodes)
+	Job   job.ID   `wire:"1"`
+	Start job.Time `wire:"2"`
+	Nodes uint32   `wire:"3"`
 }
 
 // WhySuggestion is a change to a job's request and the start time that it would give.
 type WhySuggestion struct {
-	Change string
-	Start  job.Time
-}
-
-// Code implements wire.Message.
-func (c *WhySuggestion) Code(w *wire.Coder) {
-	w.String(1, &c.Change)
-	wire.Int(w, 2, &c.Start)
+	Change string   `wire:"1"`
+	Start  job.Time `wire:"2"`
 }

@@ -16,9 +16,9 @@ import (
 
 // Item is a count of one GRES, optionally of a specific type.
 type Item struct {
-	Name  string // such as gpu, nic or shard
-	Type  string // such as a100 or 1g.10gb; empty means any
-	Count uint64
+	Name  string `wire:"1"` // such as gpu, nic or shard
+	Type  string `wire:"2"` // such as a100 or 1g.10gb; empty means any
+	Count uint64 `wire:"3"`
 }
 
 // NoType is an Item.Type that matches only devices without a type. Users cannot write it.
@@ -35,19 +35,19 @@ type Spec []Item
 
 // Device is one individually allocatable device of a node.
 type Device struct {
-	Name  string
-	Type  string
-	Index int    // number among the node's devices of this name
-	File  string // device file; empty if it has none
-	UUID  string
-	Cores *bitset.Set // cores near the device; nil means all
+	Name  string      `wire:"1"`
+	Type  string      `wire:"2"`
+	Index int         `wire:"3"` // number among the node's devices of this name
+	File  string      `wire:"4"` // device file; empty if it has none
+	UUID  string      `wire:"5"`
+	Cores *bitset.Set `wire:"6"` // cores near the device; nil means all
 	// VisibleEnv lists, separated by commas, the environment variables that tell programs which
 	// devices they may use, such as CUDA_VISIBLE_DEVICES. Empty selects the default for the
 	// device's name and type.
-	VisibleEnv string
+	VisibleEnv string `wire:"7"`
 	// Linked marks an accelerator that is declared under a name other than "gpu" but is treated
 	// like a GPU, with a row in Inventory.Links.
-	Linked bool
+	Linked bool `wire:"8"`
 }
 
 // IsAccelerator reports whether the device is a GPU or is treated like one.
@@ -55,10 +55,10 @@ func (d *Device) IsAccelerator() bool { return d.Name == gpuName || d.Linked }
 
 // Inventory lists all GRES of a node.
 type Inventory struct {
-	Devices  []Device // sorted by name, then index
-	Counts   []Item   // GRES that are only counted, without individual devices
-	NICs     []NIC
-	Roles    []NIC // NIC roles declared in cluster.toml; see NICRole
-	Links    Links
-	Detected bool // detected by the node; cluster.toml declares none
+	Devices  []Device `wire:"1"` // sorted by name, then index
+	Counts   []Item   `wire:"2"` // GRES that are only counted, without individual devices
+	NICs     []NIC    `wire:"3"`
+	Roles    []NIC    `wire:"6"` // NIC roles declared in cluster.toml; see NICRole
+	Links    Links    `wire:"4"`
+	Detected bool     `wire:"5"` // detected by the node; cluster.toml declares none
 }

@@ -127,9 +127,9 @@ func ParseNICRole(text string) NICRole {
 
 // NIC is a network interface card.
 type NIC struct {
-	Name string // RDMA device name (mlx5_0), or else the interface name
-	Role NICRole
-	RDMA bool
+	Name string  `wire:"1"` // RDMA device name (mlx5_0), or else the interface name
+	Role NICRole `wire:"2"`
+	RDMA bool    `wire:"3"`
 }
 
 // Links is a square, row-major matrix of the connections within a node. GPUs come first, in order

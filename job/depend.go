@@ -27,12 +27,12 @@ const (
 
 // Dependency is a condition on another job that must be met before a job may start.
 type Dependency struct {
-	Kind  DependKind
-	On    ID      // job depended on; 0 for DependSingleton
-	Task  uint32  // array task index; NoTask means the whole job or array
-	Delay Minutes // the +time of after:job_id+time
-	State DependState
-	Due   Time // when Delay expires; 0 until the delay has begun
+	Kind  DependKind  `wire:"1"`
+	On    ID          `wire:"2"` // job depended on; 0 for DependSingleton
+	Task  uint32      `wire:"3"` // array task index; NoTask means the whole job or array
+	Delay Minutes     `wire:"4"` // the +time of after:job_id+time
+	State DependState `wire:"5"`
+	Due   Time        `wire:"6"` // when Delay expires; 0 until the delay has begun
 }
 
 // UnfulfilledDeps returns the dependencies that job listings show: those that are not fulfilled.

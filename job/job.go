@@ -11,84 +11,91 @@ const NoTask uint32 = 1<<32 - 2
 //
 // A record is immutable once it is stored in a table. To change it, modify a copy and store that.
 type Job struct {
-	ID       ID
-	Array    Array
-	Het      Het
-	Owner    *Owner
-	Request  *Request
-	State    State
-	Flags    Flag
-	Attempt  uint32 // number of times the job was requeued (Slurm's Restarts)
-	Priority uint32 // 0 while the job is held
-	Hold     Hold
-	Reason   Reason
-	Detail   string // human-readable explanation of Reason
-	Deps     []Dependency
-	AnyDep   bool // one fulfilled dependency suffices (Deps were joined by "?")
-	Times    Times
-	Alloc    *Allocation // resources of the current or most recent attempt
-	Result   Result
-	Cancel   *Cancel // set once termination of the running attempt is requested
+	ID       ID           `wire:"1"`
+	Array    Array        `wire:"2"`
+	Het      Het          `wire:"3"`
+	Owner    *Owner       `wire:"4"`
+	Request  *Request     `wire:"5"`
+	State    State        `wire:"6"`
+	Flags    Flag         `wire:"7"`
+	Attempt  uint32       `wire:"8"` // number of times the job was requeued (Slurm's Restarts)
+	Priority uint32       `wire:"9"` // 0 while the job is held
+	Hold     Hold         `wire:"10"`
+	Reason   Reason       `wire:"11"`
+	Detail   string       `wire:"12"` // human-readable explanation of Reason
+	Deps     []Dependency `wire:"13"`
+	AnyDep   bool         `wire:"14"` // one fulfilled dependency suffices (Deps were joined by "?")
+	Times    Times        `wire:"15"`
+	Alloc    *Allocation  `wire:"16"` // resources of the current or most recent attempt
+	Result   Result       `wire:"17"`
+	Cancel   *Cancel      `wire:"18"` // set once termination of the running attempt is requested
 	// Steps holds the running steps of an active attempt, or all steps of one that has ended. Use
 	// state.Snapshot.WithSteps to get all steps in either case.
-	Steps   []Step
-	StepSeq uint32 // next step number
-	Account string // account that is charged, with the default resolved
-	QOS     string
-	SLUID   uint64 // unique for all time; orders jobs by submission or requeue
+	Steps   []Step `wire:"19"`
+	StepSeq uint32 `wire:"20"` // next step number
+	Account string `wire:"21"` // account that is charged, with the default resolved
+	QOS     string `wire:"22"`
+	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
 	// LaunchFailures counts consecutive attempts that failed to launch.
-	LaunchFailures uint8
+	LaunchFailures uint8 `wire:"24"`
 	// Delays records the most recent postponements of the job's promised start.
-	Delays []Delay
+	Delays []Delay `wire:"26"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
-	FixedPriority bool
+	FixedPriority bool `wire:"25"`
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
 	// partition is below Priority. It is nil if the priority is the same in all of them.
-	PriorityOffsets []uint32
+	PriorityOffsets []uint32 `wire:"30"`
 	// Imported is set if the record was imported from another workload manager.
-	Imported bool
+	Imported bool `wire:"27"`
 	// Notice is the latest message sent to the running attempt, or nil.
-	Notice *Notice
+	Notice *Notice `wire:"28"`
 	// WaitTimes breaks down why the attempt was pending. It is nil if the attempt did not wait or
 	// the reasons are unknown.
-	WaitTimes *WaitTimes
+	WaitTimes *WaitTimes `wire:"29"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
 type Notice struct {
-	Number uint32 // per-job sequence number
-	Text   string
+	Number uint32 `wire:"1"` // per-job sequence number
+	Text   string `wire:"2"`
 }
 
 // Delay records that a job's promised start was postponed. To is 0 if no new start time was known
 // at the time.
 type Delay struct {
-	At, From, To Time
-	Cause        string // human-readable cause, which is external to the scheduler
+	At    Time   `wire:"1"`
+	From  Time   `wire:"2"`
+	To    Time   `wire:"3"`
+	Cause string `wire:"4"` // human-readable cause, which is external to the scheduler
 }
 
 // Array describes a job's membership in a job array.
 type Array struct {
-	JobID    ID          // ID of the array; 0 if the job is not part of one
-	Task     uint32      // task index; NoTask for an ordinary job or a meta record
-	Pending  *bitset.Set // indices that have not started; nil except in a meta record
-	Range    string      // index list as the user wrote it, without the throttle
-	Throttle uint32      // maximum number of simultaneous tasks; 0 means no limit
+	JobID    ID          `wire:"1"` // ID of the array; 0 if the job is not part of one
+	Task     uint32      `wire:"2"` // task index; NoTask for an ordinary job or a meta record
+	Pending  *bitset.Set `wire:"3"` // indices that have not started; nil except in a meta record
+	Range    string      `wire:"4"` // index list as the user wrote it, without the throttle
+	Throttle uint32      `wire:"5"` // maximum number of simultaneous tasks; 0 means no limit
 	// Accruing is how many of the Pending tasks, counted from the next to start, accrue age
 	// priority. 0 means all of them, provided Times.Accrue is set.
-	Accruing uint32
-	Bounds   *ArrayBounds // shared by all tasks
+	Accruing uint32       `wire:"7"`
+	Bounds   *ArrayBounds `wire:"6"` // shared by all tasks
 }
 
 // ArrayBounds holds the values of the SLURM_ARRAY_TASK_COUNT, _MIN, _MAX and _STEP variables,
 // which are the same for every task.
-type ArrayBounds struct{ Count, Min, Max, Step uint32 }
+type ArrayBounds struct {
+	Count uint32 `wire:"1"`
+	Min   uint32 `wire:"2"`
+	Max   uint32 `wire:"3"`
+	Step  uint32 `wire:"4"`
+}
 
 // Het describes a job's membership in a heterogeneous job.
 type Het struct {
-	Leader ID     // ID of component 0; 0 if the job is not heterogeneous
-	Offset uint32 // index of this component
-	IDs    []ID   // IDs of all components; set only in the leader
+	Leader ID     `wire:"1"` // ID of component 0; 0 if the job is not heterogeneous
+	Offset uint32 `wire:"2"` // index of this component
+	IDs    []ID   `wire:"3"` // IDs of all components; set only in the leader
 }
 
 // Hold records whether a job is held, and by whom.
@@ -103,20 +110,20 @@ const (
 
 // Times holds a job's timestamps and time limit. A timestamp is 0 if the event has not happened.
 type Times struct {
-	Submit   Time
-	Eligible Time // when dependencies, begin time and hold allowed it to start
-	Start    Time // start of the current or most recent attempt
-	End      Time // actual end; for a running job, when its time limit expires
+	Submit   Time `wire:"1"`
+	Eligible Time `wire:"2"` // when dependencies, begin time and hold allowed it to start
+	Start    Time `wire:"3"` // start of the current or most recent attempt
+	End      Time `wire:"4"` // actual end; for a running job, when its time limit expires
 	// LimitEnd is when the job times out: Start plus Limit plus the time spent suspended, or
 	// Allocation.ReservationEnd if that is earlier. 0 means never.
-	LimitEnd   Time
-	Suspend    Time // most recent suspend or resume
-	PreSuspend Time // milliseconds of run time before Suspend
-	Planned    Time // promised start of a pending job
-	Accrue     Time // when the job began to accrue age priority
-	Requeued   Time // most recent requeue
-	Resized    Time // when the job last shrank; 0 if it has its original size
-	Limit      Minutes
+	LimitEnd   Time    `wire:"5"`
+	Suspend    Time    `wire:"6"`  // most recent suspend or resume
+	PreSuspend Time    `wire:"7"`  // milliseconds of run time before Suspend
+	Planned    Time    `wire:"8"`  // promised start of a pending job
+	Accrue     Time    `wire:"9"`  // when the job began to accrue age priority
+	Requeued   Time    `wire:"10"` // most recent requeue
+	Resized    Time    `wire:"12"` // when the job last shrank; 0 if it has its original size
+	Limit      Minutes `wire:"11"`
 }
 
 // Earliest returns the earliest of the submit, eligible and start times that are set.
@@ -141,25 +148,28 @@ func (t *Times) TotalSuspended() Time {
 
 // Result describes how an attempt ended.
 type Result struct {
-	ExitCode        uint32 // exit code of the batch script, 0 to 255
-	Signal          uint8  // signal that killed the script, 0 if none
-	DerivedExitCode uint32 // highest exit code of any step
-	DerivedSignal   uint8
-	CancelledBy     uint32 // UID that cancelled the job, if State is Cancelled
-	UserCancelled   bool   // whether CancelledBy is valid
-	FailedNode      string
-	Usage           Usage // resources used by the batch script and its descendants
+	ExitCode        uint32 `wire:"1"` // exit code of the batch script, 0 to 255
+	Signal          uint8  `wire:"2"` // signal that killed the script, 0 if none
+	DerivedExitCode uint32 `wire:"3"` // highest exit code of any step
+	DerivedSignal   uint8  `wire:"4"`
+	CancelledBy     uint32 `wire:"5"` // UID that cancelled the job, if State is Cancelled
+	UserCancelled   bool   `wire:"6"` // whether CancelledBy is valid
+	FailedNode      string `wire:"7"`
+	Usage           Usage  `wire:"8"` // resources used by the batch script and its descendants
 
-	SystemComment string // note added to the record afterwards
+	SystemComment string `wire:"9"` // note added to the record afterwards
 }
 
 // Usage is the resource usage of a set of processes. Values that could not be measured are 0.
 type Usage struct {
-	UserUS, SystemUS  uint64 // CPU time in microseconds
-	MaxRSSKB          uint64
-	MaxVMKB           uint64
-	MaxPages          uint64
-	ReadKB, WrittenKB uint64
+	// UserUS and SystemUS are the CPU times in microseconds.
+	UserUS    uint64 `wire:"1"`
+	SystemUS  uint64 `wire:"2"`
+	MaxRSSKB  uint64 `wire:"3"`
+	MaxVMKB   uint64 `wire:"4"`
+	MaxPages  uint64 `wire:"5"`
+	ReadKB    uint64 `wire:"6"`
+	WrittenKB uint64 `wire:"7"`
 }
 
 // UpdatePeaks raises the peak values of u to those of sample. Peaks can only be sampled while a
@@ -172,74 +182,75 @@ func (u *Usage) UpdatePeaks(sample *Usage) {
 
 // Cancel is a committed request to terminate the running attempt.
 type Cancel struct {
-	By         uint32 // UID of the requester
-	At         Time
-	FinalState State  // Cancelled, Timeout, Preempted, NodeFail or Deadline
-	Flags      Flag   // may contain Requeued or RequeueHold
-	Reason     Reason // reason to record for the attempt
-	Grace      uint32 // seconds between the warning signal and SIGKILL; 0 means KillWait
+	By         uint32 `wire:"1"` // UID of the requester
+	At         Time   `wire:"2"`
+	FinalState State  `wire:"3"` // Cancelled, Timeout, Preempted, NodeFail or Deadline
+	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
+	Reason     Reason `wire:"5"` // reason to record for the attempt
+	Grace      uint32 `wire:"6"` // seconds between the warning signal and SIGKILL; 0 means KillWait
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
 type Allocation struct {
-	Partition   string
-	Reservation string
-	Nodes       []Share
-	CPUs        uint32 // total over all nodes
-	MemoryMB    uint64
-	Billing     uint64
+	Partition   string  `wire:"1"`
+	Reservation string  `wire:"2"`
+	Nodes       []Share `wire:"3"`
+	CPUs        uint32  `wire:"4"` // total over all nodes
+	MemoryMB    uint64  `wire:"5"`
+	Billing     uint64  `wire:"6"`
 	// Joules is the energy that the nodes consumed while the attempt held them, including energy
 	// used by other jobs on those nodes. Each node's part is added when the node is released. It
 	// is 0 if nothing has been measured.
-	Joules          uint64
-	BillingFraction uint64 // fractional part of Billing, in units of 1/partition.BillingUnit
-	Licenses        []License
-	BatchNode       NodeID
+	Joules          uint64    `wire:"13"`
+	BillingFraction uint64    `wire:"9"` // fractional part of Billing, in units of 1/partition.BillingUnit
+	Licenses        []License `wire:"7"`
+	BatchNode       NodeID    `wire:"8"`
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
-	Lease uint32
+	Lease uint32 `wire:"10"`
 	// Booting is set until all nodes have rebooted for Request.Reboot. Nothing runs before then.
-	Booting bool
+	Booting bool `wire:"11"`
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
-	AdminSuspended bool
+	AdminSuspended bool `wire:"12"`
 	// ReservationEnd is the end of the job's reservation, at which the job ends regardless of its
 	// time limit. It is 0 if no reservation bounds the job.
-	ReservationEnd Time
+	ReservationEnd Time `wire:"14"`
 }
 
 // License is a number of licenses of one name.
 type License struct {
-	Name  string
-	Count uint32
+	Name  string `wire:"1"`
+	Count uint32 `wire:"2"`
 }
 
 // Share is the part of an allocation that lies on one node.
 type Share struct {
-	Node      NodeID
-	Name      string
-	CPUs      uint32
-	Cores     *bitset.Set // node-wide core indices
-	MemoryMB  uint64
-	Tasks     uint32
-	Gres      []GresShare
-	WholeNode bool // the node is allocated exclusively
-	Shared    bool // jobs of the same partition may share the cores (OverSubscribe)
-	Released  bool // the node has reported that the attempt is cleaned up
+	Node      NodeID      `wire:"1"`
+	Name      string      `wire:"2"`
+	CPUs      uint32      `wire:"3"`
+	Cores     *bitset.Set `wire:"4"` // node-wide core indices
+	MemoryMB  uint64      `wire:"5"`
+	Tasks     uint32      `wire:"6"`
+	Gres      []GresShare `wire:"7"`
+	WholeNode bool        `wire:"8"`  // the node is allocated exclusively
+	Shared    bool        `wire:"11"` // jobs of the same partition may share the cores (OverSubscribe)
+	Released  bool        `wire:"9"`  // the node has reported that the attempt is cleaned up
 	// PreemptSuspended is set while the job is suspended for a preemptor, which may use its cores.
 	// The job keeps its memory and GRES.
-	PreemptSuspended bool
+	PreemptSuspended bool `wire:"13"`
 	// Leaving is set if the job continues without this node and the node has not yet reported that
 	// it has cleaned up.
-	Leaving bool
-	Staging bool // the node is still staging in the job's data
+	Leaving bool `wire:"10"`
+	Staging bool `wire:"12"` // the node is still staging in the job's data
 }
 
 // GresShare is the amount of one GRES that a job holds on one node.
 type GresShare struct {
-	Name, Type string
-	Count      uint64
-	Index      *bitset.Set // device indices; nil for a GRES without device files
+	Name  string      `wire:"1"`
+	Type  string      `wire:"2"`
+	Count uint64      `wire:"3"`
+	Index *bitset.Set `wire:"4"` // device indices; nil for a GRES without device files
 }
 
 // StepID identifies a step within a job. As in Slurm, the special steps have the highest values.
@@ -254,36 +265,37 @@ const (
 
 // Step is a job step. It is kept after it ends, for accounting.
 type Step struct {
-	ID            StepID
-	Name          string
-	State         State
-	Start, End    Time
-	Nodes         []NodeID
-	Tasks         uint32
-	CPUs          uint32
-	MemoryMB      uint64
-	Gres          []GresShare // totals over all nodes, without device indices
-	ExitCode      uint32
-	Signal        uint8
-	Usage         Usage
-	Parts         []StepPart // resources held on each of Nodes
-	Overlap       bool       // --overlap: the step shares its resources with other steps
-	CancelledBy   uint32     // UID that cancelled only this step, if State is Cancelled
-	UserCancelled bool       // whether CancelledBy is valid
-	Limit         Minutes    // srun --time; 0 and Unlimited mean the job's limit
-	TimedOut      bool       // the step was terminated for exceeding Limit
+	ID            StepID      `wire:"1"`
+	Name          string      `wire:"2"`
+	State         State       `wire:"3"`
+	Start         Time        `wire:"4"`
+	End           Time        `wire:"5"`
+	Nodes         []NodeID    `wire:"6"`
+	Tasks         uint32      `wire:"7"`
+	CPUs          uint32      `wire:"8"`
+	MemoryMB      uint64      `wire:"9"`
+	Gres          []GresShare `wire:"10"` // totals over all nodes, without device indices
+	ExitCode      uint32      `wire:"11"`
+	Signal        uint8       `wire:"12"`
+	Usage         Usage       `wire:"13"`
+	Parts         []StepPart  `wire:"14"` // resources held on each of Nodes
+	Overlap       bool        `wire:"15"` // --overlap: the step shares its resources with other steps
+	CancelledBy   uint32      `wire:"16"` // UID that cancelled only this step, if State is Cancelled
+	UserCancelled bool        `wire:"17"` // whether CancelledBy is valid
+	Limit         Minutes     `wire:"18"` // srun --time; 0 and Unlimited mean the job's limit
+	TimedOut      bool        `wire:"19"` // the step was terminated for exceeding Limit
 	// Suspended is the number of milliseconds that the step was suspended. While the step runs, it
 	// holds the negated suspended time of the job at the step's start.
-	Suspended   Time
-	Host        string // host on which srun runs
-	PID         uint32 // process ID of srun
-	Dist        string // --distribution, if tasks are not numbered node by node
-	CommandLine string // srun command line
-	Stdin       string // file name patterns for the tasks; "" means srun's own stream
-	Stdout      string
-	Stderr      string
-	Ranges      []UsageRange // per-task usage by metric; empty for a single-task step
-	Ports       Ports        // --resv-ports; exclusive to this step on its nodes
+	Suspended   Time         `wire:"23"`
+	Host        string       `wire:"20"` // host on which srun runs
+	PID         uint32       `wire:"21"` // process ID of srun
+	Dist        string       `wire:"22"` // --distribution, if tasks are not numbered node by node
+	CommandLine string       `wire:"24"` // srun command line
+	Stdin       string       `wire:"25"` // file name patterns for the tasks; "" means srun's own stream
+	Stdout      string       `wire:"26"`
+	Stderr      string       `wire:"27"`
+	Ranges      []UsageRange `wire:"28"` // per-task usage by metric; empty for a single-task step
+	Ports       Ports        `wire:"29"` // --resv-ports; exclusive to this step on its nodes
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have

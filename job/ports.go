@@ -3,17 +3,12 @@ package job
 import (
 	"fmt"
 	"strconv"
-
-	"muster/internal/wire"
 )
 
 // Ports is a contiguous range of network ports. The zero value is an empty range.
-type Ports struct{ First, Count uint16 }
-
-// Code implements wire.Message.
-func (p *Ports) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &p.First)
-	wire.Uint(c, 2, &p.Count)
+type Ports struct {
+	First uint16 `wire:"1"`
+	Count uint16 `wire:"2"`
 }
 
 // End returns the first port after the range.

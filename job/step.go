@@ -1,26 +1,14 @@
 package job
 
-import (
-	"muster/internal/bitset"
-	"muster/internal/wire"
-)
+import "muster/internal/bitset"
 
 // StepPart is the part of a job's share of one node that a step holds.
 type StepPart struct {
-	CPUs     uint32
-	Tasks    uint32
-	MemoryMB uint64
-	Gres     []GresShare
-	Cores    *bitset.Set // subset of the share's cores; nil if no specific cores are held
-}
-
-// Code implements wire.Message.
-func (p *StepPart) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &p.CPUs)
-	wire.Uint(c, 2, &p.Tasks)
-	c.Uint64(3, &p.MemoryMB)
-	wire.Slice(c, 4, &p.Gres)
-	wire.Pointer(c, 5, &p.Cores)
+	CPUs     uint32      `wire:"1"`
+	Tasks    uint32      `wire:"2"`
+	MemoryMB uint64      `wire:"3"`
+	Gres     []GresShare `wire:"4"`
+	Cores    *bitset.Set `wire:"5"` // subset of the share's cores; nil if no specific cores are held
 }
 
 // IsActive reports whether the step has not ended.

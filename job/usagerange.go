@@ -1,7 +1,5 @@
 package job
 
-import "muster/internal/wire"
-
 // Per-task usage metrics. They index Step.Ranges.
 const (
 	MetricCPU     = iota // user plus system time in microseconds
@@ -15,20 +13,14 @@ const (
 
 // UsageRange summarizes one usage metric over the tasks of a step.
 type UsageRange struct {
-	Total, Max, Min  uint64
-	MaxTask, MinTask uint32
-	MaxNode, MinNode uint32 // indices into the step's Nodes
-}
-
-// Code implements wire.Message.
-func (u *UsageRange) Code(c *wire.Coder) {
-	c.Uint64(1, &u.Total)
-	c.Uint64(2, &u.Max)
-	c.Uint64(3, &u.Min)
-	wire.Uint(c, 4, &u.MaxTask)
-	wire.Uint(c, 5, &u.MinTask)
-	wire.Uint(c, 6, &u.MaxNode)
-	wire.Uint(c, 7, &u.MinNode)
+	Total   uint64 `wire:"1"`
+	Max     uint64 `wire:"2"`
+	Min     uint64 `wire:"3"`
+	MaxTask uint32 `wire:"4"`
+	MinTask uint32 `wire:"5"`
+	// MaxNode and MinNode are indices into the step's Nodes.
+	MaxNode uint32 `wire:"6"`
+	MinNode uint32 `wire:"7"`
 }
 
 // metrics returns the usage of one task, indexed by metric.

@@ -1,25 +1,14 @@
 package job
 
-import "muster/internal/wire"
-
 // WaitTimes breaks down by cause the seconds that an eligible job was pending.
 type WaitTimes struct {
-	Priority    uint32 // jobs with higher priority went first
-	Resources   uint32 // the required resources were busy
-	Unavailable uint32 // required nodes, partitions or reservations were out of service
-	Limits      uint32 // association, QOS or partition limits, or the array throttle
+	Priority    uint32 `wire:"1"` // jobs with higher priority went first
+	Resources   uint32 `wire:"2"` // the required resources were busy
+	Unavailable uint32 `wire:"3"` // required nodes, partitions or reservations were out of service
+	Limits      uint32 `wire:"4"` // association, QOS or partition limits, or the array throttle
 	// LastReason is the most recent pending reason other than Priority and Resources, whether or
 	// not the job was eligible at the time.
-	LastReason Reason
-}
-
-// Code implements wire.Message.
-func (w *WaitTimes) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &w.Priority)
-	wire.Uint(c, 2, &w.Resources)
-	wire.Uint(c, 3, &w.Unavailable)
-	wire.Uint(c, 4, &w.Limits)
-	wire.Uint(c, 5, &w.LastReason)
+	LastReason Reason `wire:"5"`
 }
 
 // RecordReason updates LastReason with the job's current pending reason.

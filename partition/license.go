@@ -88,6 +88,6 @@ func (l *LicenseRequest) Validate(text string, total func(name string) uint32) e
 
 // License is a cluster-wide countable resource, such as a software license.
 type License struct {
-	Name  string
-	Total uint32
+	Name  string `wire:"1"`
+	Total uint32 `wire:"2"`
 }

@@ -4,74 +4,64 @@ import (
 	"cmp"
 
 	"muster/gres"
-	"muster/internal/wire"
 	"muster/job"
 )
 
 // Node is a compute node: its configuration, the values it reported, and its administrative state.
 // A Node is immutable once it is stored in the state.
 type Node struct {
-	ID       job.NodeID
-	Name     string
-	Declared Hardware // from cluster.toml
-	Reported Hardware // reported by noded; zero until the node registers
-	GRES     gres.Inventory
-	Features []string // available features
-	Active   []string // active features; nil means the same as Features
-	Weight   uint32
-	Comment  string
-	Extra    string
-	State    NodeState
-	Flags    NodeFlag // set by an administrator or the controller, with Reason
-	Reason   string
-	ReasonBy string
-	ReasonAt job.Time
-	Address  []string
-	Port     uint16
-	HostName string
-	OS, Arch string
-	Version  string
-	BootID   string
-	Journal  string // ID of noded's on-disk journal
-	BootTime job.Time
-	Started  job.Time // start time of noded
-	LastSeen job.Time // when the node last registered or became unresponsive
-	LastBusy job.Time
-	Since    job.Time // when its current state and size took effect
-	Scratch  string   // parent of per-job directories; empty disables them
-	Reboot   Reboot
+	ID       job.NodeID     `wire:"1"`
+	Name     string         `wire:"2"`
+	Declared Hardware       `wire:"3"` // from cluster.toml
+	Reported Hardware       `wire:"4"` // reported by noded; zero until the node registers
+	GRES     gres.Inventory `wire:"5"`
+	Features []string       `wire:"6"` // available features
+	Active   []string       `wire:"7"` // active features; nil means the same as Features
+	Weight   uint32         `wire:"8"`
+	Comment  string         `wire:"9"`
+	Extra    string         `wire:"10"`
+	State    NodeState      `wire:"11"`
+	Flags    NodeFlag       `wire:"12"` // set by an administrator or the controller, with Reason
+	Reason   string         `wire:"13"`
+	ReasonBy string         `wire:"14"`
+	ReasonAt job.Time       `wire:"15"`
+	Address  []string       `wire:"16"`
+	Port     uint16         `wire:"17"`
+	HostName string         `wire:"18"`
+	OS       string         `wire:"19"`
+	Arch     string         `wire:"20"`
+	Version  string         `wire:"21"`
+	BootID   string         `wire:"22"`
+	Journal  string         `wire:"23"` // ID of noded's on-disk journal
+	BootTime job.Time       `wire:"24"`
+	Started  job.Time       `wire:"25"` // start time of noded
+	LastSeen job.Time       `wire:"26"` // when the node last registered or became unresponsive
+	LastBusy job.Time       `wire:"27"`
+	Since    job.Time       `wire:"40"` // when its current state and size took effect
+	Scratch  string         `wire:"41"` // parent of per-job directories; empty disables them
+	Reboot   Reboot         `wire:"42"`
 }
 
 // Reboot describes a pending `scontrol reboot`. It is meaningful while the node has
 // NodeRebootRequested or NodeRebootIssued.
 type Reboot struct {
-	Issued  job.Time // when the reboot command was issued; 0 if not yet
-	Drained bool     // the request drained the node, until the reboot completes
-	Resume  bool     // resume the node afterwards, even if it was already drained
-	Down    bool     // keep the node down afterwards
-}
-
-// Code implements wire.Message.
-func (s *Hardware) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &s.Boards)
-	wire.Uint(c, 2, &s.Sockets)
-	wire.Uint(c, 3, &s.CoresPerSocket)
-	wire.Uint(c, 4, &s.ThreadsPerCore)
-	wire.Uint(c, 5, &s.CPUs)
-	c.Uint64(6, &s.MemoryMB)
-	c.Uint64(7, &s.TmpDiskMB)
-	wire.Uint(c, 8, &s.CoreSpec)
-	c.Uint64(9, &s.MemSpecMB)
+	Issued  job.Time `wire:"1"` // when the reboot command was issued; 0 if not yet
+	Drained bool     `wire:"2"` // the request drained the node, until the reboot completes
+	Resume  bool     `wire:"3"` // resume the node afterwards, even if it was already drained
+	Down    bool     `wire:"4"` // keep the node down afterwards
 }
 
 // Hardware describes a node's processors, memory and disk. MB means 2^20 bytes.
 type Hardware struct {
-	Boards, Sockets, CoresPerSocket, ThreadsPerCore uint16
-	CPUs                                            uint32
-	MemoryMB                                        uint64
-	TmpDiskMB                                       uint64
-	CoreSpec                                        uint16 // cores reserved for the system
-	MemSpecMB                                       uint64 // memory reserved for the system
+	Boards         uint16 `wire:"1"`
+	Sockets        uint16 `wire:"2"`
+	CoresPerSocket uint16 `wire:"3"`
+	ThreadsPerCore uint16 `wire:"4"`
+	CPUs           uint32 `wire:"5"`
+	MemoryMB       uint64 `wire:"6"`
+	TmpDiskMB      uint64 `wire:"7"`
+	CoreSpec       uint16 `wire:"8"` // cores reserved for the system
+	MemSpecMB      uint64 `wire:"9"` // memory reserved for the system
 }
 
 // Cores returns the total number of cores.

@@ -12,38 +12,38 @@ const MaxOrderClasses = 100
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).
 type Partition struct {
-	Name           string
-	Nodes          []job.NodeID // in the order of cluster.toml
-	NodeList       string       // host list as written in cluster.toml
-	Default        bool
-	State          PartitionState
-	MaxTime        job.Minutes // 0 or Unlimited means no limit
-	DefaultTime    job.Minutes
-	MaxNodes       uint32 // 0 means no limit
-	MinNodes       uint32
-	PriorityTier   uint16
-	JobFactor      uint16 // PriorityJobFactor
-	DefMemory      job.Memory
-	MaxMemory      job.Memory
-	MaxCPUsPerNode uint32
-	OverSubscribe  string // as returned by ParseOverSubscribe; empty means NO
-	AllowAccounts  []string
-	DenyAccounts   []string
-	AllowGroups    []string
-	AllowQOS       []string
-	DenyQOS        []string
-	QOS            string
-	Hidden         bool
-	RootOnly       bool
-	ReqResv        bool
-	DisableRoot    bool
-	LLN            bool
-	PreemptMode    string
-	GraceTime      uint32 // seconds
-	Fence          Fence
-	Alternate      string
-	Billing        []TRESWeight // TRESBillingWeights; if empty, CPUs are billed
-	Topology       string       // name of the Topology, "" for a flat network
+	Name           string         `wire:"1"`
+	Nodes          []job.NodeID   `wire:"2"` // in the order of cluster.toml
+	NodeList       string         `wire:"3"` // host list as written in cluster.toml
+	Default        bool           `wire:"4"`
+	State          PartitionState `wire:"5"`
+	MaxTime        job.Minutes    `wire:"6"` // 0 or Unlimited means no limit
+	DefaultTime    job.Minutes    `wire:"7"`
+	MaxNodes       uint32         `wire:"8"` // 0 means no limit
+	MinNodes       uint32         `wire:"9"`
+	PriorityTier   uint16         `wire:"10"`
+	JobFactor      uint16         `wire:"11"` // PriorityJobFactor
+	DefMemory      job.Memory     `wire:"12"`
+	MaxMemory      job.Memory     `wire:"13"`
+	MaxCPUsPerNode uint32         `wire:"14"`
+	OverSubscribe  string         `wire:"15"` // as returned by ParseOverSubscribe; empty means NO
+	AllowAccounts  []string       `wire:"16"`
+	DenyAccounts   []string       `wire:"17"`
+	AllowGroups    []string       `wire:"18"`
+	AllowQOS       []string       `wire:"19"`
+	DenyQOS        []string       `wire:"20"`
+	QOS            string         `wire:"21"`
+	Hidden         bool           `wire:"22"`
+	RootOnly       bool           `wire:"23"`
+	ReqResv        bool           `wire:"24"`
+	DisableRoot    bool           `wire:"25"`
+	LLN            bool           `wire:"26"`
+	PreemptMode    string         `wire:"27"`
+	GraceTime      uint32         `wire:"28"` // seconds
+	Fence          Fence          `wire:"29"`
+	Alternate      string         `wire:"30"`
+	Billing        []TRESWeight   `wire:"31"` // TRESBillingWeights; if empty, CPUs are billed
+	Topology       string         `wire:"32"` // name of the Topology, "" for a flat network
 }
 
 // PartitionState determines whether a partition accepts and starts jobs (scontrol(1), State=).

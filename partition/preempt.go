@@ -52,13 +52,13 @@ func (m PreemptMode) String() string {
 
 // Preemption holds the cluster-wide preemption settings.
 type Preemption struct {
-	Type       string      // PreemptByQOS, PreemptByTier, or empty for no preemption
-	Mode       PreemptMode // used if neither the QOS nor the partition sets a mode
-	ExemptTime uint32      // seconds that a job runs before it can be preempted
+	Type       string      `wire:"1"` // PreemptByQOS, PreemptByTier, or empty for no preemption
+	Mode       PreemptMode `wire:"2"` // used if neither the QOS nor the partition sets a mode
+	ExemptTime uint32      `wire:"3"` // seconds that a job runs before it can be preempted
 	// Within lets a job preempt lower-priority jobs of its own QOS. A QOS can also set it.
-	Within bool
+	Within bool `wire:"4"`
 	// ByPriority prevents a job from preempting jobs of higher priority. A QOS can also set it.
-	ByPriority bool
+	ByPriority bool `wire:"5"`
 }
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into

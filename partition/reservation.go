@@ -12,32 +12,33 @@ import (
 // Reservation sets nodes, cores or licenses aside for certain users during a time window, which
 // may recur.
 type Reservation struct {
-	Name        string
-	Start, End  job.Time
-	Nodes       []job.NodeID
-	NodeList    string
-	Users       []string
-	Accounts    []string
-	Groups      []string // Unix groups whose members may use it
-	QOS         []string
-	Partition   string
-	Flags       []string
-	Features    string
-	CoreCount   uint32
-	Cores       []uint32       // cores reserved on each of Nodes; empty means whole nodes
-	GRES        []ReservedGRES // set only with Cores; whole nodes include all their GRES
-	Licenses    []job.License
-	CreatedBy   string
-	Comment     string
-	Since       job.Time // when it was created or last updated
-	Period      job.Time // recurrence period in ms; 0 if it is one-off or irregular
-	FloatOffset job.Time // TIME_FLOAT: the start stays this many ms in the future; 0 if fixed
+	Name        string         `wire:"1"`
+	Start       job.Time       `wire:"2"`
+	End         job.Time       `wire:"3"`
+	Nodes       []job.NodeID   `wire:"4"`
+	NodeList    string         `wire:"5"`
+	Users       []string       `wire:"6"`
+	Accounts    []string       `wire:"7"`
+	Groups      []string       `wire:"17"` // Unix groups whose members may use it
+	QOS         []string       `wire:"18"`
+	Partition   string         `wire:"8"`
+	Flags       []string       `wire:"9"`
+	Features    string         `wire:"10"`
+	CoreCount   uint32         `wire:"11"`
+	Cores       []uint32       `wire:"19"` // cores reserved on each of Nodes; empty means whole nodes
+	GRES        []ReservedGRES `wire:"21"` // set only with Cores; whole nodes include all their GRES
+	Licenses    []job.License  `wire:"12"`
+	CreatedBy   string         `wire:"13"`
+	Comment     string         `wire:"14"`
+	Since       job.Time       `wire:"15"` // when it was created or last updated
+	Period      job.Time       `wire:"16"` // recurrence period in ms; 0 if it is one-off or irregular
+	FloatOffset job.Time       `wire:"20"` // TIME_FLOAT: the start stays this many ms in the future; 0 if fixed
 	// MaxStartDelay is the longest time, in seconds, that jobs borrowing the reserved nodes may
 	// delay the reservation's own jobs. 0 disables borrowing.
-	MaxStartDelay uint32
+	MaxStartDelay uint32 `wire:"22"`
 	// DSTShift is the number of milliseconds by which Start is later than the usual time of day
 	// because a daylight saving change skipped that time.
-	DSTShift job.Time
+	DSTShift job.Time `wire:"23"`
 }
 
 // Supported reservation flags (scontrol(1), Flags=).
@@ -131,8 +132,8 @@ func (r *Reservation) Active(now job.Time) bool {
 
 // ReservedGRES is a count of one GRES name and type that a reservation holds on one node.
 type ReservedGRES struct {
-	Node job.NodeID
-	gres.Item
+	Node      job.NodeID `wire:"1"`
+	gres.Item `wire:"2"`
 }
 
 // GRESOn returns the GRES that the reservation holds on a node.

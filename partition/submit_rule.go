@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"muster/gres"
-	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -13,20 +12,20 @@ import (
 // every non-empty condition; a list matches if any entry does. A rule either rejects the job or
 // sets some of its fields.
 type SubmitRule struct {
-	Name       string
-	Users      []string
-	Groups     []string
-	Accounts   []string
-	Partitions []string
-	QOS        []string
-	Device     string      // GRES name that the job requests
-	NodesOver  uint32      // matches jobs with more nodes than this; 0 matches all
-	TimeOver   job.Minutes // matches jobs with a longer time limit; 0 matches all
+	Name       string      `wire:"1"`
+	Users      []string    `wire:"2"`
+	Groups     []string    `wire:"3"`
+	Accounts   []string    `wire:"4"`
+	Partitions []string    `wire:"5"`
+	QOS        []string    `wire:"6"`
+	Device     string      `wire:"7"` // GRES name that the job requests
+	NodesOver  uint32      `wire:"8"` // matches jobs with more nodes than this; 0 matches all
+	TimeOver   job.Minutes `wire:"9"` // matches jobs with a longer time limit; 0 matches all
 
-	Reject        string   // if set, the job is rejected with this message
-	SetPartitions []string // like SetAccount and SetQOS, replaces the job's value
-	SetAccount    string
-	SetQOS        string
+	Reject        string   `wire:"10"` // if set, the job is rejected with this message
+	SetPartitions []string `wire:"11"` // like SetAccount and SetQOS, replaces the job's value
+	SetAccount    string   `wire:"12"`
+	SetQOS        string   `wire:"13"`
 }
 
 // RuleInput holds the job attributes that submit rules match and modify.
@@ -103,21 +102,4 @@ func RequestedNodes(q *job.Request) uint32 {
 		nodes = max(nodes, (s.Tasks-1)/per+1)
 	}
 	return nodes
-}
-
-// Code implements wire.Message.
-func (r *SubmitRule) Code(c *wire.Coder) {
-	c.String(1, &r.Name)
-	wire.Texts(c, 2, &r.Users)
-	wire.Texts(c, 3, &r.Groups)
-	wire.Texts(c, 4, &r.Accounts)
-	wire.Texts(c, 5, &r.Partitions)
-	wire.Texts(c, 6, &r.QOS)
-	c.String(7, &r.Device)
-	wire.Uint(c, 8, &r.NodesOver)
-	wire.Uint(c, 9, &r.TimeOver)
-	c.String(10, &r.Reject)
-	wire.Texts(c, 11, &r.SetPartitions)
-	c.String(12, &r.SetAccount)
-	c.String(13, &r.SetQOS)
 }

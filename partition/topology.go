@@ -12,20 +12,20 @@ const DefaultTopology = "default"
 // Topology describes a network as either a tree of switches (Slurm's topology/tree) or a list of
 // blocks of closely connected nodes (topology/block).
 type Topology struct {
-	Name   string
-	Block  bool
-	Leaves []Leaf // in the order of cluster.toml
+	Name   string `wire:"1"`
+	Block  bool   `wire:"2"`
+	Leaves []Leaf `wire:"3"` // in the order of cluster.toml
 	// Sizes are the enforced block sizes in nodes, ascending: the base block size followed by
 	// power-of-two multiples of it (topology.conf(5), BlockSizes). If empty, jobs are packed on a
 	// best-effort basis. See BlockSelector.
-	Sizes []uint32
+	Sizes []uint32 `wire:"4"`
 }
 
 // Leaf is a leaf switch or a base block.
 type Leaf struct {
-	Name      string
-	Nodes     []string // node names
-	Ancestors []string // ancestor switches, parent first
+	Name      string   `wire:"1"`
+	Nodes     []string `wire:"2"` // node names
+	Ancestors []string `wire:"3"` // ancestor switches, parent first
 }
 
 // TopologyUnit is a switch, a block or a group of blocks, with all the nodes it contains.

@@ -8,7 +8,9 @@ import (
 // StartAccrual lets pending jobs start to accrue age priority after a limit on accruing jobs
 // (GrpJobsAccrue in sacctmgr(1)) prevented that when they became eligible. Jobs that are still
 // over the limit are skipped.
-type StartAccrual struct{ Jobs []job.ID }
+type StartAccrual struct {
+	Jobs []job.ID `wire:"1"`
+}
 
 // Kind implements Command.
 func (*StartAccrual) Kind() Kind { return KindStartAccrual }

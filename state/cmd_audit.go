@@ -4,7 +4,9 @@ import "muster/accounting"
 
 // AuditEvent adds an audit record for an action that happens outside the state machine, such as a
 // change of controller membership or a signal to another user's job. It has no other effect.
-type AuditEvent struct{ Parts []accounting.AuditPart }
+type AuditEvent struct {
+	Parts []accounting.AuditPart `wire:"1"`
+}
 
 // Kind implements Command.
 func (*AuditEvent) Kind() Kind { return KindAuditEvent }

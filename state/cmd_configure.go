@@ -21,10 +21,10 @@ import (
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
 // ConfigConflict.Fenced).
 type Configure struct {
-	Cluster    partition.Cluster
-	BaseSerial uint64 // serial of the configuration that was edited; 0 skips the check
-	Force      bool
-	RollbackTo uint64 // serial of the earlier configuration being restored, or 0
+	Cluster    partition.Cluster `wire:"1"`
+	BaseSerial uint64            `wire:"2"` // serial of the configuration that was edited; 0 skips the check
+	Force      bool              `wire:"3"`
+	RollbackTo uint64            `wire:"4"` // serial of the earlier configuration being restored, or 0
 }
 
 // Kind implements Command.
@@ -286,9 +286,9 @@ const staleConfigReason = "Configuration not applied"
 // SetNodeConfigStatus records which nodes have failed to apply the current configuration and which
 // have caught up. A node with a stale configuration gets no new jobs.
 type SetNodeConfigStatus struct {
-	Serial  uint64       // the command fails with Stale if this is not the current serial
-	Stale   []job.NodeID // nodes that have not applied the configuration
-	Current []job.NodeID // nodes that have applied it
+	Serial  uint64       `wire:"1"` // the command fails with Stale if this is not the current serial
+	Stale   []job.NodeID `wire:"2"` // nodes that have not applied the configuration
+	Current []job.NodeID `wire:"3"` // nodes that have applied it
 }
 
 // Kind implements Command.

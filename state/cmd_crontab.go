@@ -9,8 +9,8 @@ import (
 // SetCrontab replaces a user's crontab and its jobs; an empty text removes it. Pending jobs of the
 // old crontab are cancelled. Running ones continue but do not recur.
 type SetCrontab struct {
-	Table Crontab
-	Jobs  []NewJob // one job per crontab entry
+	Table Crontab  `wire:"1"`
+	Jobs  []NewJob `wire:"2"` // one job per crontab entry
 }
 
 // Kind implements Command.

@@ -15,12 +15,12 @@ const maxImportedID = 1<<26 - 1
 // ledger, as if they had ended here. The sender must ensure that none was imported before. New
 // jobs get higher IDs than the imported ones.
 type ImportJobs struct {
-	Jobs []job.Job
+	Jobs []job.Job `wire:"1"`
 	// Charge adds the jobs' usage, decayed by its age, to fair share and to the limits on used
 	// minutes.
-	Charge bool
+	Charge bool `wire:"2"`
 	// Events are node events of the source cluster.
-	Events []accounting.Event
+	Events []accounting.Event `wire:"3"`
 }
 
 // Kind implements Command.

@@ -12,7 +12,9 @@ import (
 
 // AckOutbox removes the outbox records numbered up to and including Through, once all voters have
 // written them to their ledgers.
-type AckOutbox struct{ Through uint64 }
+type AckOutbox struct {
+	Through uint64 `wire:"1"`
+}
 
 // Kind implements Command.
 func (*AckOutbox) Kind() Kind { return KindAckOutbox }
@@ -82,7 +84,9 @@ func (c *AmendHistory) auditPart() accounting.AuditPart {
 
 // SetRetention sets the end times from which the ledgers keep each kind of record. The cutoffs
 // only move forward, so records that an earlier command dropped do not return.
-type SetRetention struct{ From accounting.Retention }
+type SetRetention struct {
+	From accounting.Retention `wire:"1"`
+}
 
 // Kind implements Command.
 func (*SetRetention) Kind() Kind { return KindSetRetention }
@@ -101,7 +105,9 @@ func (s *Snapshot) Retention() accounting.Retention { return s.counters.Retentio
 // SetJobCompCursor stores the number of the first outbox record that has not been passed to the
 // job completion program (partition.Policy.CompletionProgram). 0 means that no such program is
 // configured.
-type SetJobCompCursor struct{ Next uint64 }
+type SetJobCompCursor struct {
+	Next uint64 `wire:"1"`
+}
 
 // Kind implements Command.
 func (*SetJobCompCursor) Kind() Kind { return KindSetJobCompCursor }

@@ -4,13 +4,15 @@ import "muster/job"
 
 // QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
 // events are cleared from the job's request so that each is sent only once.
-type QueueLimitMail struct{ List []LimitMail }
+type QueueLimitMail struct {
+	List []LimitMail `wire:"1"`
+}
 
 // LimitMail names an attempt and the events of job.MailTimeLimitMask that are due for it.
 type LimitMail struct {
-	Job     job.ID
-	Attempt uint32
-	Events  uint32
+	Job     job.ID `wire:"1"`
+	Attempt uint32 `wire:"2"`
+	Events  uint32 `wire:"3"`
 }
 
 // Kind implements Command.
@@ -40,7 +42,9 @@ func (c *QueueLimitMail) apply(m *Machine) Result {
 }
 
 // AckMail removes mails from the queue after they were sent or given up on.
-type AckMail struct{ Numbers []uint64 }
+type AckMail struct {
+	Numbers []uint64 `wire:"1"`
+}
 
 // Kind implements Command.
 func (*AckMail) Kind() Kind { return KindAckMail }

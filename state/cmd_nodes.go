@@ -14,26 +14,27 @@ const notRespondingReason = "Not responding"
 // NodeRegister registers a noded that has started or reconnected, along with the hardware it
 // detected.
 type NodeRegister struct {
-	Name     string
-	BootID   string
-	Journal  string
-	BootTime job.Time
-	Started  job.Time
-	Address  []string
-	Port     uint16
-	HostName string
-	OS, Arch string
-	Version  string
-	Found    partition.Hardware
-	Gres     partition.Node // only the Gres field is used
-	Running  []AttemptID    // attempts that are still present on the node
-	Problem  string         // why the node must not run jobs; "" if it is healthy
+	Name     string             `wire:"1"`
+	BootID   string             `wire:"2"`
+	Journal  string             `wire:"3"`
+	BootTime job.Time           `wire:"4"`
+	Started  job.Time           `wire:"5"`
+	Address  []string           `wire:"6"`
+	Port     uint16             `wire:"7"`
+	HostName string             `wire:"8"`
+	OS       string             `wire:"9"`
+	Arch     string             `wire:"10"`
+	Version  string             `wire:"11"`
+	Found    partition.Hardware `wire:"12"`
+	Gres     partition.Node     `wire:"13"` // only the Gres field is used
+	Running  []AttemptID        `wire:"14"` // attempts that are still present on the node
+	Problem  string             `wire:"15"` // why the node must not run jobs; "" if it is healthy
 }
 
 // AttemptID identifies one attempt of a job.
 type AttemptID struct {
-	Job     job.ID
-	Attempt uint32
+	Job     job.ID `wire:"1"`
+	Attempt uint32 `wire:"2"`
 }
 
 // Kind implements Command.
@@ -156,13 +157,13 @@ func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
 // NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
 // end as NODE_FAIL or are requeued.
 type NodeUnresponsive struct {
-	Nodes      []job.NodeID
-	Down       bool
-	Responding bool // the nodes respond again; clears the mark
-	Reason     string
+	Nodes      []job.NodeID `wire:"1"`
+	Down       bool         `wire:"2"`
+	Responding bool         `wire:"3"` // the nodes respond again; clears the mark
+	Reason     string       `wire:"4"`
 	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
 	// lease is at most this many seconds. The nodes have frozen those attempts by now.
-	ExpiredLease uint32
+	ExpiredLease uint32 `wire:"5"`
 }
 
 // Kind implements Command.
@@ -239,18 +240,18 @@ func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
 
 // UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
 type UpdateNodes struct {
-	Names       []string
-	State       string // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
-	Reason      *string
-	Weight      *uint32
-	Features    []string // available features with SetFeatures, otherwise active features
-	SetFeatures bool
-	Comment     *string
-	Extra       *string
+	Names       []string `wire:"1"`
+	State       string   `wire:"2"` // DOWN, DRAIN, RESUME, UNDRAIN, FAIL, IDLE, FUTURE, CANCEL_REBOOT or ""
+	Reason      *string  `wire:"3"`
+	Weight      *uint32  `wire:"4"`
+	Features    []string `wire:"5"` // available features with SetFeatures, otherwise active features
+	SetFeatures bool     `wire:"6"`
+	Comment     *string  `wire:"7"`
+	Extra       *string  `wire:"8"`
 	// SetActive sets the active features: the subset of available features that jobs may request.
 	// They are taken from Active if SetFeatures is also set, and from Features otherwise.
-	SetActive bool
-	Active    []string
+	SetActive bool     `wire:"9"`
+	Active    []string `wire:"10"`
 }
 
 // Kind implements Command.

@@ -11,9 +11,9 @@ import (
 // SetPartition creates, replaces or deletes a partition (scontrol create, update or delete
 // PartitionName=). The change lasts until the next Configure.
 type SetPartition struct {
-	Value  partition.Partition
-	Create bool // fail if the name is taken
-	Delete bool // fail if a job is pending or running in the partition
+	Value  partition.Partition `wire:"1"`
+	Create bool                `wire:"2"` // fail if the name is taken
+	Delete bool                `wire:"3"` // fail if a job is pending or running in the partition
 }
 
 // Kind implements Command.

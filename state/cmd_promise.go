@@ -13,17 +13,18 @@ const maxDelays = 8
 // UpdatePromises changes the set of promises, the committed backfill reservations. It lists only
 // the differences from the current set.
 type UpdatePromises struct {
-	Set     []PromisedStart
-	Drop    []job.ID
-	Delayed []PromiseDelay
+	Set     []PromisedStart `wire:"1"`
+	Drop    []job.ID        `wire:"2"`
+	Delayed []PromiseDelay  `wire:"3"`
 }
 
 // PromiseDelay reports that a promise cannot be kept, for a cause external to the scheduler. To is
 // the new promised start, or 0 if there is none yet.
 type PromiseDelay struct {
-	Job      job.ID
-	From, To job.Time
-	Cause    string
+	Job   job.ID   `wire:"1"`
+	From  job.Time `wire:"2"`
+	To    job.Time `wire:"3"`
+	Cause string   `wire:"4"`
 }
 
 // Kind implements Command.

@@ -7,7 +7,9 @@ import "muster/job"
 const maxPurgeBatch = 2000
 
 // Purge removes finished jobs from memory. Their records remain in the ledger.
-type Purge struct{ Jobs []job.ID }
+type Purge struct {
+	Jobs []job.ID `wire:"1"`
+}
 
 // Kind implements Command.
 func (*Purge) Kind() Kind { return KindPurge }

@@ -11,15 +11,16 @@ import (
 // Reboot requests a reboot of nodes (scontrol reboot), or advances reboots that were requested
 // earlier.
 type Reboot struct {
-	Names  []string // nodes to reboot as soon as they are idle
-	Reason string   // "" keeps the current reason or sets a default
-	ASAP   bool     // drain the nodes until they have rebooted
-	Force  bool     // terminate the jobs on the nodes
-	Resume bool     // return the nodes to service afterwards, even if they were drained
-	Down   bool     // leave the nodes DOWN afterwards
+	Names  []string `wire:"1"` // nodes to reboot as soon as they are idle
+	Reason string   `wire:"2"` // "" keeps the current reason or sets a default
+	ASAP   bool     `wire:"3"` // drain the nodes until they have rebooted
+	Force  bool     `wire:"4"` // terminate the jobs on the nodes
+	Resume bool     `wire:"5"` // return the nodes to service afterwards, even if they were drained
+	Down   bool     `wire:"6"` // leave the nodes DOWN afterwards
 	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
 	// nodes that did not come back in time.
-	Issue, TimedOut []job.NodeID
+	Issue    []job.NodeID `wire:"7"`
+	TimedOut []job.NodeID `wire:"8"`
 }
 
 // Kind implements Command.

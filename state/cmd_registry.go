@@ -6,8 +6,8 @@ import "muster/accounting"
 type UpdateRegistry struct {
 	// BaseSerial is the serial number of the registry that Changes were computed from. If the
 	// registry has changed since, the command fails with Conflict and must be recomputed.
-	BaseSerial uint64
-	Changes    []accounting.Change
+	BaseSerial uint64              `wire:"1"`
+	Changes    []accounting.Change `wire:"2"`
 }
 
 // Kind implements Command.

@@ -16,34 +16,34 @@ const oomSignal = 125
 // AttemptReport is a node's report on an attempt, for example that the batch script has exited or
 // that cleanup is complete.
 type AttemptReport struct {
-	Job     job.ID
-	Attempt uint32
-	Node    string
-	BootID  string
+	Job     job.ID `wire:"1"`
+	Attempt uint32 `wire:"2"`
+	Node    string `wire:"3"`
+	BootID  string `wire:"4"`
 	// Ended is set if the batch script on this node has exited, with the outcome in Result.
-	Ended  bool
-	Result job.Result
-	OOM    bool
+	Ended  bool       `wire:"5"`
+	Result job.Result `wire:"6"`
+	OOM    bool       `wire:"7"`
 	// TimedOut is set if the node is killing, or has killed, the attempt for exceeding its time
 	// limit.
-	TimedOut bool
+	TimedOut bool `wire:"8"`
 	// Released is set once all processes have exited and cleanup is complete.
-	Released bool
+	Released bool `wire:"9"`
 	// Failed is set if the attempt could not be launched, with the cause in Detail. It implies
 	// Released.
-	Failed bool
-	Detail string
-	At     job.Time
+	Failed bool     `wire:"10"`
+	Detail string   `wire:"11"`
+	At     job.Time `wire:"12"`
 	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
 	// which are ahead of state time after all controllers were paused. 0 means the current state
 	// time.
-	NotAfter job.Time
+	NotAfter job.Time `wire:"13"`
 	// DrainReason, if set, drains the node because its prolog or epilog failed.
-	DrainReason string
+	DrainReason string `wire:"14"`
 	// Staged is set once the node has staged in the job's data.
-	Staged bool
+	Staged bool `wire:"15"`
 	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
-	Joules uint64
+	Joules uint64 `wire:"16"`
 }
 
 // Kind implements Command.

@@ -7,17 +7,19 @@ import (
 )
 
 // Reprioritize stores recomputed priorities of pending jobs.
-type Reprioritize struct{ List []JobPriority }
+type Reprioritize struct {
+	List []JobPriority `wire:"1"`
+}
 
 // JobPriority is the new priority of a pending job.
 type JobPriority struct {
-	Job      job.ID
-	Priority uint32
-	Offsets  []uint32 // see job.Job.PriorityOffsets
+	Job      job.ID   `wire:"1"`
+	Priority uint32   `wire:"2"`
+	Offsets  []uint32 `wire:"5"` // see job.Job.PriorityOffsets
 	// SetNice also sets the job's nice value to Nice, so that the change survives the next
 	// priority calculation.
-	SetNice bool
-	Nice    int32
+	SetNice bool  `wire:"3"`
+	Nice    int32 `wire:"4"`
 }
 
 // Kind implements Command.

@@ -8,11 +8,11 @@ import (
 
 // Requeue returns running or ended batch jobs to the queue.
 type Requeue struct {
-	Targets []Target
-	Hold    job.Hold
-	Special bool // hold the jobs in the SPECIAL_EXIT state
-	Detail  string
-	Begin   job.Time // earliest time of the next start; 0 means immediately
+	Targets []Target `wire:"1"`
+	Hold    job.Hold `wire:"2"`
+	Special bool     `wire:"3"` // hold the jobs in the SPECIAL_EXIT state
+	Detail  string   `wire:"4"`
+	Begin   job.Time `wire:"5"` // earliest time of the next start; 0 means immediately
 }
 
 // Kind implements Command.

@@ -11,12 +11,12 @@ import (
 
 // SetReservation creates, replaces or deletes a reservation.
 type SetReservation struct {
-	Delete bool
-	Create bool // fail if the name is taken
-	Value  partition.Reservation
+	Delete bool                  `wire:"1"`
+	Create bool                  `wire:"2"` // fail if the name is taken
+	Value  partition.Reservation `wire:"3"`
 	// HoldJobs, with Delete, removes the reservation from the requests of pending jobs and holds
 	// those jobs, unless the reservation has the flag NO_HOLD_JOBS_AFTER_END.
-	HoldJobs bool
+	HoldJobs bool `wire:"4"`
 }
 
 // Kind implements Command.

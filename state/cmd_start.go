@@ -13,11 +13,11 @@ import (
 // Start allocates resources to a pending job. The allocation is validated against the current
 // state, and the command fails with NoLongerFits if it is no longer possible.
 type Start struct {
-	Job       job.ID
-	Task      uint32 // array index to start; job.NoTask for an ordinary job
-	Alloc     job.Allocation
-	Limit     job.Minutes
-	WaitTimes *job.WaitTimes // why the job was pending; nil if it did not wait or is unknown
+	Job       job.ID         `wire:"1"`
+	Task      uint32         `wire:"2"` // array index to start; job.NoTask for an ordinary job
+	Alloc     job.Allocation `wire:"3"`
+	Limit     job.Minutes    `wire:"4"`
+	WaitTimes *job.WaitTimes `wire:"5"` // why the job was pending; nil if it did not wait or is unknown
 }
 
 // Kind implements Command.
@@ -27,7 +27,9 @@ func (c *Start) apply(m *Machine) Result { return m.startJobs(c) }
 
 // StartHet starts all pending components of a heterogeneous job atomically. If one component no
 // longer fits, none is started.
-type StartHet struct{ Components []Start }
+type StartHet struct {
+	Components []Start `wire:"1"`
+}
 
 // Kind implements Command.
 func (*StartHet) Kind() Kind { return KindStartHet }

@@ -18,13 +18,13 @@ const (
 // when the command is applied. With KeepID the given ID is used, so that all components of a
 // heterogeneous step share one.
 type StepCreate struct {
-	Job     job.ID
-	Attempt uint32
-	Step    job.Step
-	KeepID  bool
+	Job     job.ID   `wire:"1"`
+	Attempt uint32   `wire:"2"`
+	Step    job.Step `wire:"3"`
+	KeepID  bool     `wire:"4"`
 	// EvenInGrace allows the step during the job's grace time. Log entries that predate this field
 	// leave it unset.
-	EvenInGrace bool
+	EvenInGrace bool `wire:"5"`
 }
 
 // Kind implements Command.
@@ -147,14 +147,14 @@ func checkStepPart(capacity *job.StepCapacity, p *job.StepPart, overlap bool) st
 
 // StepEnd records the end of a step.
 type StepEnd struct {
-	Job      job.ID
-	Attempt  uint32
-	Step     job.StepID
-	ExitCode uint32
-	Signal   uint8
-	Usage    job.Usage
-	At       job.Time
-	Ranges   []job.UsageRange // see job.Step.Ranges
+	Job      job.ID           `wire:"1"`
+	Attempt  uint32           `wire:"2"`
+	Step     job.StepID       `wire:"3"`
+	ExitCode uint32           `wire:"4"`
+	Signal   uint8            `wire:"5"`
+	Usage    job.Usage        `wire:"6"`
+	At       job.Time         `wire:"7"`
+	Ranges   []job.UsageRange `wire:"8"` // see job.Step.Ranges
 }
 
 // Kind implements Command.
@@ -212,10 +212,10 @@ func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
 // StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it
 // records that the step reached its time limit instead.
 type StepCancel struct {
-	Job      job.ID
-	Attempt  uint32
-	Step     job.StepID
-	TimedOut bool
+	Job      job.ID     `wire:"1"`
+	Attempt  uint32     `wire:"2"`
+	Step     job.StepID `wire:"3"`
+	TimedOut bool       `wire:"4"`
 }
 
 // Kind implements Command.
@@ -243,10 +243,11 @@ func (c *StepCancel) apply(m *Machine) Result {
 // SetStepLimit changes the time limit of a running step. It fails with Conflict if the current
 // limit is not OldLimit.
 type SetStepLimit struct {
-	Job             job.ID
-	Attempt         uint32
-	Step            job.StepID
-	OldLimit, Limit job.Minutes
+	Job      job.ID      `wire:"1"`
+	Attempt  uint32      `wire:"2"`
+	Step     job.StepID  `wire:"3"`
+	OldLimit job.Minutes `wire:"4"`
+	Limit    job.Minutes `wire:"5"`
 }
 
 // Kind implements Command.
@@ -273,10 +274,10 @@ func (c *SetStepLimit) apply(m *Machine) Result {
 
 // CompleteAllocation ends an allocation without a batch script when its salloc or srun exits.
 type CompleteAllocation struct {
-	Job      job.ID
-	Attempt  uint32
-	ExitCode uint32
-	Signal   uint8
+	Job      job.ID `wire:"1"`
+	Attempt  uint32 `wire:"2"`
+	ExitCode uint32 `wire:"3"`
+	Signal   uint8  `wire:"4"`
 }
 
 // Kind implements Command.

@@ -11,25 +11,26 @@ import (
 // Submit queues a job, a job array, or the components of a heterogeneous job. Everything that
 // needs a clock, a name service or randomness is resolved before the command is created.
 type Submit struct {
-	Jobs []NewJob // more than one makes a heterogeneous job
+	Jobs []NewJob `wire:"1"` // more than one makes a heterogeneous job
 }
 
 // NewJob describes a job to be created by Submit.
 type NewJob struct {
-	Owner           job.Owner
-	Request         job.Request
-	Account         string
-	QOS             string
-	Hold            job.Hold
-	Priority        uint32
-	FixedPriority   bool        // Priority was requested explicitly and is never recomputed
-	Tasks           *bitset.Set // array indices; nil if the job is not an array
-	Range           string      // array indices as written, for display
-	Throttle        uint32      // maximum number of simultaneous array tasks
-	Bounds          job.ArrayBounds
-	Deps            []job.Dependency
-	AnyDep          bool
-	PriorityOffsets []uint32 // see job.Job.PriorityOffsets
+	Owner           job.Owner        `wire:"1"`
+	Request         job.Request      `wire:"2"`
+	Account         string           `wire:"3"`
+	QOS             string           `wire:"4"`
+	Hold            job.Hold         `wire:"5"`
+	Priority        uint32           `wire:"6"`
+	FixedPriority   bool             `wire:"14"` // Priority was requested explicitly and is never recomputed
+	Tasks           *bitset.Set      `wire:"7"`  // array indices; nil if the job is not an array
+	Range           string           `wire:"8"`  // array indices as written, for display
+	Throttle        uint32           `wire:"9"`  // maximum number of simultaneous array tasks
+	Bounds          job.ArrayBounds  `wire:"10"`
+	Deps            []job.Dependency `wire:"11"`
+	AnyDep          bool             `wire:"12"`
+	PriorityOffsets []uint32         `wire:"15"` // see job.Job.PriorityOffsets
+	// Wire number 13 is reserved.
 }
 
 // Kind implements Command.

@@ -8,12 +8,12 @@ import (
 
 // Suspend suspends or resumes running jobs.
 type Suspend struct {
-	Targets []Target
-	Resume  bool
+	Targets []Target `wire:"1"`
+	Resume  bool     `wire:"2"`
 	// Preempt marks a suspension by preemption, which lets other jobs use the cores. Combined with
 	// Resume it means that the preemptors have ended; the jobs resume unless they were also
 	// suspended explicitly.
-	Preempt bool
+	Preempt bool `wire:"3"`
 }
 
 // Kind implements Command.

@@ -9,16 +9,16 @@ import (
 // FinalState is Cancelled, Timeout, Deadline, Preempted or NodeFail, and Flags may contain
 // Requeued or RequeueHold.
 type Terminate struct {
-	Targets    []Target
-	FinalState job.State
-	Flags      job.Flag
-	Reason     job.Reason
-	Detail     string
-	Attempt    *uint32 // if set, apply only to this attempt; used by the controller itself
-	Grace      uint32  // seconds between the warning signal and SIGKILL; 0 means KillWait
+	Targets    []Target   `wire:"1"`
+	FinalState job.State  `wire:"2"`
+	Flags      job.Flag   `wire:"3"`
+	Reason     job.Reason `wire:"4"`
+	Detail     string     `wire:"5"`
+	Attempt    *uint32    `wire:"6"` // if set, apply only to this attempt; used by the controller itself
+	Grace      uint32     `wire:"7"` // seconds between the warning signal and SIGKILL; 0 means KillWait
 	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
 	// termination request stands.
-	EvenInGrace bool
+	EvenInGrace bool `wire:"8"`
 }
 
 // Kind implements Command.

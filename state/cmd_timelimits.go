@@ -7,12 +7,14 @@ import (
 
 // SetTimeLimits updates the time limits of pending jobs that did not request one, after a change
 // to accounts, QOS or partitions has changed their default.
-type SetTimeLimits struct{ List []JobTimeLimit }
+type SetTimeLimits struct {
+	List []JobTimeLimit `wire:"1"`
+}
 
 // JobTimeLimit is the new time limit of a job. A Limit of 0 selects the partition's default.
 type JobTimeLimit struct {
-	Job   job.ID
-	Limit job.Minutes
+	Job   job.ID      `wire:"1"`
+	Limit job.Minutes `wire:"2"`
 }
 
 // Kind implements Command.

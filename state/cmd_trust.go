@@ -8,17 +8,17 @@ import (
 // ChangeTrust creates, deletes or uses a join token, or revokes certificates. Exactly one field is
 // set.
 type ChangeTrust struct {
-	Create *JoinToken
-	Delete uint64 // token ID
-	Use    *TokenUse
-	Revoke *Revocation
+	Create *JoinToken  `wire:"1"`
+	Delete uint64      `wire:"2"` // token ID
+	Use    *TokenUse   `wire:"3"`
+	Revoke *Revocation `wire:"4"`
 }
 
 // TokenUse is a host's presentation of a join token.
 type TokenUse struct {
-	ID   uint64
-	Hash []byte // hash of the presented secret
-	Name string // name requested for the certificate
+	ID   uint64 `wire:"1"`
+	Hash []byte `wire:"2"` // hash of the presented secret
+	Name string `wire:"3"` // name requested for the certificate
 }
 
 // Kind implements Command.

@@ -4,30 +4,30 @@ import "muster/job"
 
 // Update modifies a job. Nil and zero fields leave the job unchanged.
 type Update struct {
-	Target          Target
-	Request         *job.Request
-	Hold            *job.Hold
-	Priority        *uint32
-	Deps            *Dependencies
-	Limit           *job.Minutes // new time limit
-	Throttle        *uint32      // maximum number of simultaneous array tasks
-	Account         *string
-	QOS             *string
-	Comment         *string      // other texts, such as the admin comment, are set through Request
-	Notice          *string      // message for a running job (scontrol notify)
-	KeepNodes       []job.NodeID // shrink a running job to these nodes
-	Split           bool         // with KeepNodes, write an accounting record for the old size
-	ResetAccrueTime bool         // restart the age priority of a pending job
-	Stopped         job.TriState // Yes after SIGSTOP was sent to the job, No after SIGCONT
+	Target          Target        `wire:"1"`
+	Request         *job.Request  `wire:"2"`
+	Hold            *job.Hold     `wire:"3"`
+	Priority        *uint32       `wire:"4"`
+	Deps            *Dependencies `wire:"5"`
+	Limit           *job.Minutes  `wire:"6"` // new time limit
+	Throttle        *uint32       `wire:"7"` // maximum number of simultaneous array tasks
+	Account         *string       `wire:"8"`
+	QOS             *string       `wire:"9"`
+	Comment         *string       `wire:"10"` // other texts, such as the admin comment, are set through Request
+	Notice          *string       `wire:"11"` // message for a running job (scontrol notify)
+	KeepNodes       []job.NodeID  `wire:"12"` // shrink a running job to these nodes
+	Split           bool          `wire:"14"` // with KeepNodes, write an accounting record for the old size
+	ResetAccrueTime bool          `wire:"13"` // restart the age priority of a pending job
+	Stopped         job.TriState  `wire:"15"` // Yes after SIGSTOP was sent to the job, No after SIGCONT
 	// SetLicenses replaces the licenses that a running job holds with Licenses.
-	SetLicenses bool
-	Licenses    []job.License
+	SetLicenses bool          `wire:"16"`
+	Licenses    []job.License `wire:"17"`
 }
 
 // Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
 type Dependencies struct {
-	List []job.Dependency
-	Any  bool
+	List []job.Dependency `wire:"1"`
+	Any  bool             `wire:"2"`
 }
 
 // Kind implements Command.

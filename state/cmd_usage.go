@@ -11,7 +11,7 @@ type DecayUsage struct {
 	// Reset is the most recent time at which usage was scheduled to be reset
 	// (PriorityUsageResetPeriod), computed in the cluster's time zone, or 0 for never. Usage is
 	// cleared when Reset is later than in the previous command.
-	Reset job.Time
+	Reset job.Time `wire:"1"`
 }
 
 // Kind implements Command.

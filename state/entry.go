@@ -19,29 +19,29 @@ const entryFormat = 1
 // Entry is the payload of one Raft log entry: a batch of the commands that arrived while earlier
 // entries were being replicated.
 type Entry struct {
-	Now      job.Time // timestamp assigned by the leader
-	Commands []Envelope
+	Now      job.Time   `wire:"1"` // timestamp assigned by the leader
+	Commands []Envelope `wire:"2"`
 	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
 	// state machine only counts references.
-	Blobs []Blob
+	Blobs []Blob `wire:"3"`
 }
 
 // Blob is a large part of a submission: a batch script or an environment.
 type Blob struct {
-	Hash job.Hash
-	Data []byte
+	Hash job.Hash `wire:"1"`
+	Data []byte   `wire:"2,nocopy"`
 }
 
 // Envelope is an encoded command together with its sender and request metadata.
 type Envelope struct {
-	Kind      Kind
-	Body      []byte // the wire-encoded command
-	Actor     Actor
-	RequestID RequestID // zero disables deduplication, as for the daemons' own commands
-	FirstSent job.Time  // when the client first sent the request, by the leader's clock
+	Kind      Kind      `wire:"1"`
+	Body      []byte    `wire:"2,nocopy"` // the wire-encoded command
+	Actor     Actor     `wire:"3"`
+	RequestID RequestID `wire:"4"` // zero disables deduplication, as for the daemons' own commands
+	FirstSent job.Time  `wire:"5"` // when the client first sent the request, by the leader's clock
 	// AuditText describes the user's request for the audit log. If it is empty, the command is not
 	// audited. Text beyond the audit log's length limit is truncated.
-	AuditText string
+	AuditText string `wire:"6"`
 }
 
 // RequestID identifies a client request for deduplication. The client generates it at random and
@@ -50,9 +50,9 @@ type RequestID [16]byte
 
 // Actor identifies the user who requested a change and the host they called from.
 type Actor struct {
-	UID  uint32
-	User string
-	Host string
+	UID  uint32 `wire:"1"`
+	User string `wire:"2"`
+	Host string `wire:"3"`
 }
 
 // Encode appends the Raft log encoding of e to dst.

@@ -33,13 +33,13 @@ var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
 // snapshotHeader holds the parts of the state that belong to no table.
 type snapshotHeader struct {
-	format uint32
-	index  uint64
-	now    job.Time
-	hash   Hash
-	counts counters
-	order  []job.NodeID
-	jobs   uint64 // number of job records
+	format uint32       `wire:"1"`
+	index  uint64       `wire:"2"`
+	now    job.Time     `wire:"3"`
+	hash   Hash         `wire:"4"`
+	counts counters     `wire:"5"`
+	order  []job.NodeID `wire:"6"`
+	jobs   uint64       `wire:"7"` // number of job records
 }
 
 // snapshotWriter writes records to a snapshot file, grouped into sections.

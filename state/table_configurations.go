@@ -12,12 +12,12 @@ const MaxConfigurations = 32
 
 // Configuration is one version of cluster.toml in the configuration history.
 type Configuration struct {
-	Serial     uint64   // version number, starting at 1
-	At         job.Time // when it took effect
-	By         Actor
-	Forced     bool   // applied with Force, which may have ended jobs
-	RollbackTo uint64 // serial of the earlier version that it restores, or 0
-	Source     string // text of cluster.toml
+	Serial     uint64   `wire:"1"` // version number, starting at 1
+	At         job.Time `wire:"2"` // when it took effect
+	By         Actor    `wire:"3"`
+	Forced     bool     `wire:"4"` // applied with Force, which may have ended jobs
+	RollbackTo uint64   `wire:"5"` // serial of the earlier version that it restores, or 0
+	Source     string   `wire:"6"` // text of cluster.toml
 }
 
 // configurationRow is an immutable Configuration with its hash.

@@ -8,8 +8,8 @@ import (
 // Crontab is a user's list of recurring jobs (scrontab(1)). Each entry is represented by a job
 // whose request holds the schedule; the text is kept only so that the user can edit it.
 type Crontab struct {
-	UID  uint32
-	Text string
+	UID  uint32 `wire:"1"`
+	Text string `wire:"2"`
 }
 
 type crontabRow struct {

@@ -13,43 +13,43 @@ const MaxPromises = 1000
 // PromisedStart is a promise: the start time and resources reserved for a pending job or array
 // task.
 type PromisedStart struct {
-	Job       job.ID
-	Task      uint32 // array index; job.NoTask for an ordinary job
-	Start     job.Time
-	Partition string
-	Nodes     []PromisedShare
-	Licenses  []job.License
+	Job       job.ID          `wire:"1"`
+	Task      uint32          `wire:"4"` // array index; job.NoTask for an ordinary job
+	Start     job.Time        `wire:"2"`
+	Partition string          `wire:"5"`
+	Nodes     []PromisedShare `wire:"3"`
+	Licenses  []job.License   `wire:"6"`
 	// Fingerprint identifies the request and rules that Nodes was computed from. The scheduler
 	// discards a promise whose fingerprint no longer matches.
-	Fingerprint uint64
-	Limit       job.Minutes // reduced time limit of a --time-min job, or 0
+	Fingerprint uint64      `wire:"7"`
+	Limit       job.Minutes `wire:"8"` // reduced time limit of a --time-min job, or 0
 	// Rank is the job's priority tier and priority when the promise was made. The scheduler uses
 	// it to detect jobs that have overtaken this one since.
-	Rank         uint64
-	HasPreempted bool // jobs were preempted for this start
+	Rank         uint64 `wire:"9"`
+	HasPreempted bool   `wire:"11"` // jobs were preempted for this start
 	// NextTasks holds the planned starts of the following tasks of an array.
-	NextTasks []PromisedTask
+	NextTasks []PromisedTask `wire:"10"`
 }
 
 // PromisedTask holds the fields of PromisedStart that differ between the tasks of an array.
 type PromisedTask struct {
-	Task     uint32
-	Start    job.Time
-	Nodes    []PromisedShare
-	Licenses []job.License
-	Limit    job.Minutes
+	Task     uint32          `wire:"1"`
+	Start    job.Time        `wire:"2"`
+	Nodes    []PromisedShare `wire:"3"`
+	Licenses []job.License   `wire:"4"`
+	Limit    job.Minutes     `wire:"5"`
 }
 
 // PromisedShare is the part of a promise that lies on one node. It counts cores and GRES but does
 // not identify them.
 type PromisedShare struct {
-	Node     job.NodeID
-	Tasks    uint32
-	CPUs     uint32
-	Cores    uint32
-	MemoryMB uint64
-	Gres     []uint64 // counts, indexed by the node's GRES kinds
-	Booked   uint64   // see placement.NodeShare
+	Node     job.NodeID `wire:"1"`
+	Tasks    uint32     `wire:"2"`
+	CPUs     uint32     `wire:"3"`
+	Cores    uint32     `wire:"4"`
+	MemoryMB uint64     `wire:"5"`
+	Gres     []uint64   `wire:"6"` // counts, indexed by the node's GRES kinds
+	Booked   uint64     `wire:"7"` // see placement.NodeShare
 }
 
 // promiseRow is a promise with its hash.

@@ -63,21 +63,21 @@ type reservationRow struct {
 
 // counters holds the sequence counters and other scalar values of the state.
 type counters struct {
-	Job         job.ID     // next job ID
-	Node        job.NodeID // next node ID
-	SLUID       uint64     // next SLUID
-	Outbox      uint64     // next outbox number, starting at 1
-	Result      uint64     // next key in the results table
-	Priority    uint32     // next default job priority; counts down
-	Version     uint32     // cluster version
-	Mail        uint64     // number of the most recently queued mail
-	MailDropped uint64     // mails dropped because the queue was full
+	Job         job.ID     `wire:"1"` // next job ID
+	Node        job.NodeID `wire:"2"` // next node ID
+	SLUID       uint64     `wire:"3"` // next SLUID
+	Outbox      uint64     `wire:"4"` // next outbox number, starting at 1
+	Result      uint64     `wire:"5"` // next key in the results table
+	Priority    uint32     `wire:"6"` // next default job priority; counts down
+	Version     uint32     `wire:"7"` // cluster version
+	Mail        uint64     `wire:"8"` // number of the most recently queued mail
+	MailDropped uint64     `wire:"9"` // mails dropped because the queue was full
 
-	UsageAt       job.Time // time up to which running jobs have been charged
-	UsageReset    job.Time // most recent scheduled usage reset
-	JobCompCursor uint64   // see SetJobCompCursor
+	UsageAt       job.Time `wire:"10"` // time up to which running jobs have been charged
+	UsageReset    job.Time `wire:"11"` // most recent scheduled usage reset
+	JobCompCursor uint64   `wire:"12"` // see SetJobCompCursor
 
-	Retention accounting.Retention // retention cutoffs of the ledgers
+	Retention accounting.Retention `wire:"13"` // retention cutoffs of the ledgers
 }
 
 // firstPriority is the value from which default job priorities count down, as in Slurm.

@@ -12,28 +12,29 @@ import (
 // Trust holds the join tokens with which new hosts obtain certificates, and the certificate
 // revocations. It is immutable; each change creates a new value.
 type Trust struct {
-	Tokens      []JoinToken  // sorted by ID
-	Revocations []Revocation // sorted by role and name
+	Tokens      []JoinToken  `wire:"1"` // sorted by ID
+	Revocations []Revocation `wire:"2"` // sorted by role and name
 }
 
 // JoinToken authorizes hosts to obtain certificates.
 type JoinToken struct {
-	ID        uint64
-	Hash      []byte   // hash of the secret; the secret itself is not stored
-	Role      string   // role of the certificates it issues
-	Names     string   // host list that the certificate's name must be in; "" allows any
-	Subnets   []string // allowed source subnets, such as 10.1.0.0/16; empty allows any
-	MaxUses   uint32   // 0 means unlimited
-	Used      uint32
-	Created   job.Time
-	Expires   job.Time
-	CreatedBy string // user name
+	ID        uint64   `wire:"1"`
+	Hash      []byte   `wire:"2"` // hash of the secret; the secret itself is not stored
+	Role      string   `wire:"3"` // role of the certificates it issues
+	Names     string   `wire:"4"` // host list that the certificate's name must be in; "" allows any
+	Subnets   []string `wire:"5"` // allowed source subnets, such as 10.1.0.0/16; empty allows any
+	MaxUses   uint32   `wire:"6"` // 0 means unlimited
+	Used      uint32   `wire:"7"`
+	Created   job.Time `wire:"8"`
+	Expires   job.Time `wire:"9"`
+	CreatedBy string   `wire:"10"` // user name
 }
 
 // Revocation invalidates the certificates of a daemon that were issued at or before Through.
 type Revocation struct {
-	Role, Name string
-	Through    job.Time
+	Role    string   `wire:"1"`
+	Name    string   `wire:"2"`
+	Through job.Time `wire:"3"`
 }
 
 // Limits on the size of Trust.

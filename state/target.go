@@ -9,9 +9,9 @@ import (
 
 // Target selects a job, a whole array, or some tasks of an array.
 type Target struct {
-	Job           job.ID
-	Tasks         *bitset.Set // array indices; nil selects the whole job or array
-	ComponentOnly bool        // select only this component of a heterogeneous job
+	Job           job.ID      `wire:"1"`
+	Tasks         *bitset.Set `wire:"2"` // array indices; nil selects the whole job or array
+	ComponentOnly bool        `wire:"3"` // select only this component of a heterogeneous job
 }
 
 // forEachTarget calls f with a mutable copy of each record that t selects: array tasks in

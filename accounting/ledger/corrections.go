@@ -31,14 +31,8 @@ const (
 // mergedCorrection is the combined effect on one attempt of all corrections up to record number
 // Through.
 type mergedCorrection struct {
-	Through uint64
-	accounting.CorrectedFields
-}
-
-// Code implements wire.Message.
-func (h *mergedCorrection) Code(c *wire.Coder) {
-	c.Uint64(1, &h.Through)
-	wire.Struct(c, 2, &h.CorrectedFields)
+	Through                    uint64 `wire:"1"`
+	accounting.CorrectedFields `wire:"2"`
 }
 
 func attemptKey(a accounting.Attempt) []byte {

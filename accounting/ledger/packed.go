@@ -31,20 +31,12 @@ const (
 
 // packedHeader summarizes a packed segment, so that queries can skip it without unpacking.
 type packedHeader struct {
-	Meta     segmentMeta
-	FirstEnd job.Time // earliest job end time; 0 if there are no jobs
+	Meta     segmentMeta `wire:"1"`
+	FirstEnd job.Time    `wire:"2"` // earliest job end time; 0 if there are no jobs
 	// LowID and HighID bound the job and array IDs in the segment.
-	LowID, HighID  job.ID
-	HasCorrections bool
-}
-
-// Code implements wire.Message.
-func (h *packedHeader) Code(c *wire.Coder) {
-	wire.Struct(c, 1, &h.Meta)
-	wire.Int(c, 2, &h.FirstEnd)
-	wire.Uint(c, 3, &h.LowID)
-	wire.Uint(c, 4, &h.HighID)
-	c.Bool(5, &h.HasCorrections)
+	LowID          job.ID `wire:"3"`
+	HighID         job.ID `wire:"4"`
+	HasCorrections bool   `wire:"5"`
 }
 
 // buildHeader computes the packedHeader from an open segment file.

@@ -37,16 +37,9 @@ func grainBucket(g rollup.Grain) []byte {
 
 // rollupMeta records what the rollup file was built from.
 type rollupMeta struct {
-	Version uint32
-	Zone    string
-	Through uint64 // number of the last record rolled up
-}
-
-// Code implements wire.Message.
-func (m *rollupMeta) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &m.Version)
-	c.String(2, &m.Zone)
-	c.Uint64(3, &m.Through)
+	Version uint32 `wire:"1"`
+	Zone    string `wire:"2"`
+	Through uint64 `wire:"3"` // number of the last record rolled up
 }
 
 func openRollups(dir string) (*bolt.DB, error) {

@@ -38,23 +38,14 @@ const (
 
 // segmentMeta is updated in the same transaction as the records.
 type segmentMeta struct {
-	Version uint32
-	Before  uint64 // number of the record preceding the segment
-	Last    uint64 // number of the segment's last record
+	Version uint32 `wire:"1"`
+	Before  uint64 `wire:"2"` // number of the record preceding the segment
+	Last    uint64 `wire:"3"` // number of the segment's last record
 	// Hash is a hash chain over the records in key order. Each step covers the previous hash, the
 	// key and the record.
-	Hash [32]byte
+	Hash [32]byte `wire:"4"`
 	// Retention holds the cutoffs with which the segment was last purged.
-	Retention accounting.Retention
-}
-
-// Code implements wire.Message.
-func (m *segmentMeta) Code(c *wire.Coder) {
-	wire.Uint(c, 1, &m.Version)
-	c.Uint64(2, &m.Before)
-	c.Uint64(3, &m.Last)
-	c.Fixed(4, m.Hash[:])
-	wire.Struct(c, 5, &m.Retention)
+	Retention accounting.Retention `wire:"5"`
 }
 
 // chainHash extends the hash chain by one record.

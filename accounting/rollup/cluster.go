@@ -4,25 +4,17 @@ import (
 	"cmp"
 
 	"muster/accounting"
-	"muster/internal/wire"
 	"muster/job"
 )
 
 // ClusterTotals holds the cluster's capacity and its use over one or more hours, in
 // resource-seconds.
 type ClusterTotals struct {
-	Reported  accounting.TRESList // capacity of all registered nodes
-	Allocated accounting.TRESList
-	Down      accounting.TRESList // nodes down or drained
-	Maint     accounting.TRESList // reservations with the MAINT flag
-	Pending   accounting.TRESList // CPUs requested by eligible pending jobs
-}
-
-// Code implements wire.Message.
-func (u *ClusterTotals) Code(c *wire.Coder) {
-	for i, l := range u.lists() {
-		wire.Slice(c, i+1, (*[]accounting.TRESCount)(l))
-	}
+	Reported  accounting.TRESList `wire:"1"` // capacity of all registered nodes
+	Allocated accounting.TRESList `wire:"2"`
+	Down      accounting.TRESList `wire:"3"` // nodes down or drained
+	Maint     accounting.TRESList `wire:"4"` // reservations with the MAINT flag
+	Pending   accounting.TRESList `wire:"5"` // CPUs requested by eligible pending jobs
 }
 
 func (c *ClusterTotals) lists() []*accounting.TRESList {

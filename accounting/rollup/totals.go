@@ -6,28 +6,21 @@ import (
 	"strings"
 
 	"muster/accounting"
-	"muster/internal/wire"
 	"muster/job"
 )
 
 // Key is the set of job attributes by which usage is grouped. Names are those in effect when the
 // job ran, so deleted users and accounts keep their usage.
 type Key struct {
-	Account, User, Partition string
-	QOS, WCKey, Reservation  string
-	GID, CPUs                uint32 // group ID and CPU count of each job
-}
-
-// Code implements wire.Message.
-func (k *Key) Code(c *wire.Coder) {
-	c.String(1, &k.Account)
-	c.String(2, &k.User)
-	c.String(3, &k.Partition)
-	c.String(4, &k.QOS)
-	c.String(5, &k.WCKey)
-	c.String(6, &k.Reservation)
-	wire.Uint(c, 7, &k.GID)
-	wire.Uint(c, 8, &k.CPUs)
+	Account     string `wire:"1"`
+	User        string `wire:"2"`
+	Partition   string `wire:"3"`
+	QOS         string `wire:"4"`
+	WCKey       string `wire:"5"`
+	Reservation string `wire:"6"`
+	// GID and CPUs are the group ID and CPU count of each job.
+	GID  uint32 `wire:"7"`
+	CPUs uint32 `wire:"8"`
 }
 
 // Compare orders keys by account, then user, then the remaining fields.
@@ -39,38 +32,33 @@ func (k Key) Compare(o Key) int {
 
 // Totals is the usage of the jobs of one Key in a period.
 type Totals struct {
-	Allocated accounting.TRESList // resource-seconds per TRES; memory in MB-seconds
-	Finished  JobStats            // attempts that ended in the period
+	Allocated accounting.TRESList `wire:"1"` // resource-seconds per TRES; memory in MB-seconds
+	Finished  JobStats            `wire:"2"` // attempts that ended in the period
 	// Started and AlreadyRunning count the attempts that ran for at least a second in the period:
 	// those that started in it and those that started earlier. A resize starts a new attempt.
-	Started, AlreadyRunning uint64
+	Started        uint64 `wire:"3"`
+	AlreadyRunning uint64 `wire:"4"`
 }
 
 // JobStats summarizes finished attempts over their whole lifetime.
 type JobStats struct {
-	Jobs, Failed     uint64 // all attempts, and those that did not end as COMPLETED
-	Waited           uint64 // seconds spent eligible but pending
-	Wall             uint64 // seconds from start to end
-	CPUHeld, CPUUsed uint64 // CPU-seconds
-	MemHeld, MemUsed uint64 // MB-seconds; MemUsed assumes peak use throughout
+	// Jobs counts all attempts, and Failed those that did not end as COMPLETED.
+	Jobs   uint64 `wire:"1"`
+	Failed uint64 `wire:"2"`
+	Waited uint64 `wire:"3"` // seconds spent eligible but pending
+	Wall   uint64 `wire:"4"` // seconds from start to end
+	// CPUHeld and CPUUsed are the allocated and the consumed CPU-seconds.
+	CPUHeld uint64 `wire:"5"`
+	CPUUsed uint64 `wire:"6"`
+	// MemHeld and MemUsed are in MB-seconds. MemUsed assumes peak usage throughout.
+	MemHeld uint64 `wire:"7"`
+	MemUsed uint64 `wire:"8"`
 
 	// Breakdown of Waited by cause (job.WaitTimes). The cause of the remainder is unknown.
-	ForPriority, ForResources, ForUnavailable, ForLimits uint64
-}
-
-// Code implements wire.Message.
-func (s *Totals) Code(c *wire.Coder) {
-	wire.Slice(c, 1, (*[]accounting.TRESCount)(&s.Allocated))
-	wire.Struct(c, 2, &s.Finished)
-	c.Uint64(3, &s.Started)
-	c.Uint64(4, &s.AlreadyRunning)
-}
-
-// Code implements wire.Message.
-func (d *JobStats) Code(c *wire.Coder) {
-	for i, v := range d.fields() {
-		c.Uint64(i+1, v)
-	}
+	ForPriority    uint64 `wire:"9"`
+	ForResources   uint64 `wire:"10"`
+	ForUnavailable uint64 `wire:"11"`
+	ForLimits      uint64 `wire:"12"`
 }
 
 func (d *JobStats) fields() []*uint64 {

@@ -6,10 +6,9 @@ import (
 )
 
 // wireList is the encoding of pb.PlansReply.Diagnoses.
-type wireList struct{ Diagnoses []wireDiagnosis }
-
-// Code implements wire.Message.
-func (l *wireList) Code(c *wire.Coder) { wire.Slice(c, 1, &l.Diagnoses) }
+type wireList struct {
+	Diagnoses []wireDiagnosis `wire:"1"`
+}
 
 // wireDiagnosis adds a codec to sched.Diagnosis.
 type wireDiagnosis struct{ sched.Diagnosis }

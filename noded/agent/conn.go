@@ -135,16 +135,10 @@ func (c *conn) refuse(err error) error {
 }
 
 // callHeader holds the fields of an api.Call that the agent needs. The rest, which may be large,
-// is forwarded without decoding.
+// is forwarded without decoding. The field numbers are those of api.Call.
 type callHeader struct {
-	method   string
-	minIndex uint64
-}
-
-// Code implements wire.Message using the field numbers of api.Call.
-func (h *callHeader) Code(w *wire.Coder) {
-	w.String(1, &h.method)
-	w.Uint64(6, &h.minIndex)
+	method   string `wire:"1"`
+	minIndex uint64 `wire:"6"`
 }
 
 // handleRequest forwards a request to a controller and streams the response back. Step runs and

@@ -48,73 +48,32 @@ func Host() error {
 
 // HostRequest is a message from noded to a host. Exactly one field is set.
 type HostRequest struct {
-	Begin       *Program // first message; carries the socket on which noded reconnects
-	Task        *Task    // carries the socket on which the task connects
-	FenceResult *Fence   // data gathered from all nodes
-	End         bool     // all processes have exited
+	Begin       *Program `wire:"1"` // first message; carries the socket on which noded reconnects
+	Task        *Task    `wire:"2"` // carries the socket on which the task connects
+	FenceResult *Fence   `wire:"3"` // data gathered from all nodes
+	End         bool     `wire:"4"` // all processes have exited
 }
 
 // Program describes the MPI program that a host serves.
 type Program struct {
-	Name         string
-	Size         uint32
-	Ranks        []uint32 // on this node
-	Component    uint32
-	Mapping      string
-	InitialPairs []Pair // initial key-value pairs, from the program that spawned it
+	Name         string   `wire:"1"`
+	Size         uint32   `wire:"2"`
+	Ranks        []uint32 `wire:"3"` // on this node
+	Component    uint32   `wire:"4"`
+	Mapping      string   `wire:"5"`
+	InitialPairs []Pair   `wire:"6"` // initial key-value pairs, from the program that spawned it
 }
 
 // Task announces a process that is about to start.
-type Task struct{ Rank uint32 }
+type Task struct {
+	Rank uint32 `wire:"1"`
+}
 
 // HostMessage is a message from a host to noded.
 type HostMessage struct {
-	Fence *Fence
-	Abort string // if set, the reason to terminate the program
-	Acked uint64 // Fence.Number of the last result received
-}
-
-// Code implements wire.Message.
-func (o *HostRequest) Code(c *wire.Coder) {
-	wire.Pointer(c, 1, &o.Begin)
-	wire.Pointer(c, 2, &o.Task)
-	wire.Pointer(c, 3, &o.FenceResult)
-	c.Bool(4, &o.End)
-}
-
-// Code implements wire.Message.
-func (p *Program) Code(c *wire.Coder) {
-	c.String(1, &p.Name)
-	wire.Uint(c, 2, &p.Size)
-	wire.Ints(c, 3, &p.Ranks)
-	wire.Uint(c, 4, &p.Component)
-	c.String(5, &p.Mapping)
-	wire.Slice(c, 6, &p.InitialPairs)
-}
-
-// Code implements wire.Message.
-func (t *Task) Code(c *wire.Coder) { wire.Uint(c, 1, &t.Rank) }
-
-// Code implements wire.Message.
-func (m *Fence) Code(c *wire.Coder) {
-	c.String(1, &m.Name)
-	c.Bool(2, &m.Broadcast)
-	wire.Slice(c, 3, &m.Pairs)
-	c.Bool(4, &m.More)
-	c.Uint64(5, &m.Number)
-}
-
-// Code implements wire.Message.
-func (p *Pair) Code(c *wire.Coder) {
-	c.String(1, &p.Key)
-	c.String(2, &p.Value)
-}
-
-// Code implements wire.Message.
-func (w *HostMessage) Code(c *wire.Coder) {
-	wire.Pointer(c, 1, &w.Fence)
-	c.String(2, &w.Abort)
-	c.Uint64(3, &w.Acked)
+	Fence *Fence `wire:"1"`
+	Abort string `wire:"2"` // if set, the reason to terminate the program
+	Acked uint64 `wire:"3"` // Fence.Number of the last result received
 }
 
 // host is the state of the process that runs Host.

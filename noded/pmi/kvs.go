@@ -11,7 +11,10 @@ const (
 )
 
 // Pair is an entry of the key-value store.
-type Pair struct{ Key, Value string }
+type Pair struct {
+	Key   string `wire:"1"`
+	Value string `wire:"2"`
+}
 
 func (p Pair) size() int { return len(p.Key) + len(p.Value) + pairOverhead }
 

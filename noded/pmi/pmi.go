@@ -29,11 +29,11 @@ const (
 // completes when all nodes have contributed under the same name. A Broadcast fence has a single
 // contributor and is delivered to all nodes at once.
 type Fence struct {
-	Name      string
-	Broadcast bool
-	Pairs     []Pair
-	More      bool   // further parts of the result follow
-	Number    uint64 // sequence number of the result, starting at 1
+	Name      string `wire:"1"`
+	Broadcast bool   `wire:"2"`
+	Pairs     []Pair `wire:"3"`
+	More      bool   `wire:"4"` // further parts of the result follow
+	Number    uint64 `wire:"5"` // sequence number of the result, starting at 1
 }
 
 // Server serves the processes of one MPI program on one node.

@@ -6,39 +6,22 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
-
-	"muster/internal/wire"
 )
 
 // JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount
 // namespace. The process must be single-threaded and owned by root.
 type JoinRequest struct {
-	PID            int
-	Key            Key // the attempt to join
-	UID            uint32
-	GID            uint32
-	MountNamespace MountNamespace
-}
-
-// Code implements wire.Message.
-func (e *JoinRequest) Code(w *wire.Coder) {
-	wire.Int(w, 1, &e.PID)
-	wire.Struct(w, 2, &e.Key)
-	wire.Uint(w, 3, &e.UID)
-	wire.Uint(w, 4, &e.GID)
-	wire.Struct(w, 5, &e.MountNamespace)
+	PID            int            `wire:"1"`
+	Key            Key            `wire:"2"` // the attempt to join
+	UID            uint32         `wire:"3"`
+	GID            uint32         `wire:"4"`
+	MountNamespace MountNamespace `wire:"5"`
 }
 
 // JoinResult is the response to a JoinRequest.
 type JoinResult struct {
-	PID int
-	Err string // "" on success
-}
-
-// Code implements wire.Message.
-func (e *JoinResult) Code(w *wire.Coder) {
-	wire.Int(w, 1, &e.PID)
-	w.String(2, &e.Err)
+	PID int    `wire:"1"`
+	Err string `wire:"2"` // "" on success
 }
 
 // joinNamespace handles a JoinRequest on a launch thread, because all ptrace calls must come from

@@ -12,32 +12,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/faults"
-	"muster/internal/wire"
 )
 
 // Lease limits how long a process may keep running after the last renewal. The shepherd enforces
 // it, so it holds even if noded is stopped or dead.
 type Lease struct {
-	Duration    time.Duration // 0 means no lease
-	FreezerFile string        // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
-}
-
-// Code implements wire.Message.
-func (l *Lease) Code(w *wire.Coder) {
-	wire.Int(w, 1, &l.Duration)
-	w.String(2, &l.FreezerFile)
+	Duration    time.Duration `wire:"1"` // 0 means no lease
+	FreezerFile string        `wire:"2"` // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
 }
 
 // Renewal restarts all leases.
 type Renewal struct {
-	From       int64 // start of the new lease period, as returned by SinceBoot
-	KeepFrozen []Key // attempts (by AttemptKey) that are frozen for another reason
-}
-
-// Code implements wire.Message.
-func (r *Renewal) Code(w *wire.Coder) {
-	w.Int64(1, &r.From)
-	wire.Slice(w, 2, &r.KeepFrozen)
+	From       int64 `wire:"1"` // start of the new lease period, as returned by SinceBoot
+	KeepFrozen []Key `wire:"2"` // attempts (by AttemptKey) that are frozen for another reason
 }
 
 // SinceBoot returns the nanoseconds since the machine booted. Unlike Go's monotonic clock, it

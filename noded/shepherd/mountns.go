@@ -9,35 +9,21 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"muster/internal/wire"
 )
 
 // MountNamespace describes the private mounts shared by the processes of one attempt. Creating it
 // requires root.
 type MountNamespace struct {
-	Mounts []Mount
+	Mounts []Mount `wire:"1"`
 	// Keep lists directories of noded that must stay visible even if one of the mounts covers
 	// them.
-	Keep []string
+	Keep []string `wire:"2"`
 }
 
 // Mount describes one private directory.
 type Mount struct {
-	Target string // mount point
-	Source string // directory to bind-mount there; "" mounts an empty tmpfs
-}
-
-// Code implements wire.Message.
-func (v *MountNamespace) Code(w *wire.Coder) {
-	wire.Slice(w, 1, &v.Mounts)
-	wire.Texts(w, 2, &v.Keep)
-}
-
-// Code implements wire.Message.
-func (m *Mount) Code(w *wire.Coder) {
-	w.String(1, &m.Target)
-	w.String(2, &m.Source)
+	Target string `wire:"1"` // mount point
+	Source string `wire:"2"` // directory to bind-mount there; "" mounts an empty tmpfs
 }
 
 // namespaceTable holds the mount namespaces of attempts. An empty namespace is kept alive only by
