@@ -400,7 +400,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestReference(t *testing.T) {
-	const page = "../docs/cluster-toml.md"
+	const page = "../docs/reference/cluster-toml.md"
 	if os.Getenv("MUSTER_GENERATE") != "" {
 		if err := os.WriteFile(page, []byte(Reference()), 0o644); err != nil {
 			t.Fatal(err)

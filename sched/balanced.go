@@ -22,7 +22,7 @@ import (
 //     dueTurnaround of its submission comes before all others of its priority.
 //
 // The numbers were chosen by simulation, one set for all traces
-// (docs/simulator.md).
+// (docs/admin/simulator.md).
 
 // dueTurnaround is the turnaround in seconds after which a job is overdue.
 const dueTurnaround = 4 * 86_400

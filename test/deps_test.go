@@ -10,102 +10,104 @@ import (
 
 const module = "muster/"
 
-// rule says what a package, and the packages below it that have no rule of their
-// own, may import of this module. All may import internal.
-type rule struct {
-	pkg    string
-	may    string // separated by blanks; name/... is the package and all below
-	reason string
+// importRule lists the packages of this module that a package may import. It also applies to
+// subpackages without a rule of their own. Every package may import internal/....
+type importRule struct {
+	pkg     string
+	allowed string // space-separated; "name/..." includes subpackages
+	reason  string
 }
 
-// house is the import table of docs/architecture.md.
-func house() []rule {
+// importRules returns the allowed imports within the module. docs/internals/packages.md describes the packages.
+func importRules() []importRule {
 	const controller = "state sched sched/... accounting accounting/... partition/... job gres conf conf/jobsubmit api api/..."
-	return []rule{
-		{"cmd/slurm", "cmd/slurm/... api api/slurm/... job", "the commands start in 2 ms: flags in, frames out, no daemon code"},
-		{"cmd/slurm/cli", "api api/slurm/... job", "what all commands share knows none of them"},
-		{"cmd/muster", "cmd/muster/... api api/... job partition/... conf conf/jobsubmit conf/migrate sched/sim sched/sim/... sched/cyclelog gres/topo ctld/recovery", "the admin tool starts daemons as programs; it is none"},
-		{"cmd/musterd", "ctld ctld/... noded noded/... api api/... conf job", "the main of the daemons puts their parts together"},
-		{"cmd/muster-nvml", "gres/topo", "it asks one library and prints what that says"},
-		{"cmd/muster-pmix", "api", "it turns what one library asks into messages for the node's daemon"},
-		{"cmd/muster-shepherd", "noded/shepherd noded/pmi", "the shepherd outlives the node daemon and stays tiny; beside it the program also serves MPI"},
-		{"ctld", "ctld/... " + controller, "a controller knows everything but what is only of nodes"},
-		{"ctld/store", "ctld/store/wal state api job partition/...", "the store carries commands; it does not judge them"},
-		{"ctld/recovery", "ctld/store conf api api/identity state accounting/ledger job", "it works on the files of controllers that do not run"},
-		{"ctld/store/wal", "", "entries on disk; it does not look inside"},
-		{"ctld/leader/dispatch", "ctld/nodeconn state api api/pb job partition/... gres", "the reconciler compares state with reports"},
-		{"ctld/leader/periodic", "ctld/service ctld/reservation state sched/priority api/slurm/... job partition/... accounting", "what comes with time is found in the state"},
-		{"ctld/leader/liveness", "state job partition/...", "silence is a matter of clocks and of the state"},
-		{"ctld/history", "ctld/service state api api/pb accounting accounting/... job partition/...", "records of what has ended know nobody who asks for them"},
-		{"ctld/leader/schedule", "sched sched/feed sched/cyclelog state job", "when to plan is a matter of clocks and of the state"},
-		{"ctld/nodeconn", "api api/pb api/rpc api/identity", "node streams do not depend on the state, the handlers or the leader's loops"},
+	return []importRule{
+		{"accounting", "job partition/...", "accounting rules must not depend on Raft or daemons"},
+		{"accounting/auditfields", "accounting job partition/...", "audit fields depend only on the records they describe"},
+		{"accounting/jobcomp", "job", "completion records depend only on jobs"},
+		{"accounting/ledger", "accounting accounting/rollup job", "the ledger only stores records"},
+		{"accounting/rollup", "accounting job", "rollups are computed in memory"},
+		{"api", "job gres", "the protocol must not depend on its handlers"},
+		{"api/identity", "", "certificates and roles depend on nothing else"},
+		{"api/pb", "", "it is generated code"},
+		{"api/rpc", "api api/pb api/identity", "it only dials and serves gRPC"},
+		{"api/slurm", "api api/slurm/... job gres", "Slurm's formats do no I/O"},
+		{"cmd/muster", "cmd/muster/... api api/... job partition/... conf conf/jobsubmit conf/migrate sched/sim sched/sim/... sched/cyclelog gres/topo ctld/recovery", "the admin tool runs the daemons as separate programs"},
+		{"cmd/muster-nvml", "gres/topo", "it only queries NVML"},
+		{"cmd/muster-pmix", "api", "it only translates between PMIx and noded"},
+		{"cmd/muster-shepherd", "noded/shepherd noded/pmi", "the shepherd outlives noded and must stay small"},
+		{"cmd/musterd", "ctld ctld/... noded noded/... api api/... conf job", "main only wires the daemons together"},
+		{"cmd/slurm", "cmd/slurm/... api api/slurm/... job", "the commands must start in milliseconds and so link no daemon code"},
+		{"cmd/slurm/cli", "api api/slurm/... job", "shared command code must not depend on a specific command"},
+		{"conf", "conf/jobsubmit job gres partition/... accounting", "cluster.toml is parsed without daemons"},
+		{"conf/jobsubmit", "", "the job submit script sees only its input"},
+		{"conf/migrate", "conf api/slurm/...", "the importer only generates cluster.toml"},
+		{"ctld", "ctld/... " + controller, "the controller must not depend on node code"},
 		{"ctld/authz", "ctld/service ctld/store state api api/identity job", "authorization runs before any handler"},
-		{"ctld/peers", "ctld/service ctld/store conf api api/pb api/rpc api/identity job", "controller connections do not depend on the handlers or the leader's loops"},
-		{"ctld/divergence", "ctld/peers ctld/store state api/pb", "divergence is detected from hashes alone"},
-		{"ctld/diagnoses", "sched api/pb job", "the cache holds scheduler output and does not read the state"},
-		{"ctld/revocation", "ctld/service state api/pb api/rpc api/identity", "revocations are only copied from the state to hosts"},
-		{"ctld/join", "ctld/service api api/identity job", "the leader's handler validates join requests"},
 		{"ctld/backup", "ctld/history ctld/store state api job", "a backup only reads the store and the ledger"},
+		{"ctld/diagnoses", "sched api/pb job", "the cache holds scheduler output and does not read the state"},
+		{"ctld/divergence", "ctld/peers ctld/store state api/pb", "divergence is detected from hashes alone"},
+		{"ctld/flowcontrol", "api", "flow control does not depend on the content of a request"},
 		{"ctld/forecast", "ctld/service sched sched/feed state job", "forecasts never change the state"},
-		{"ctld/submitfilter", "conf/jobsubmit partition", "the cache needs only the script's source"},
-		{"ctld/metrics", "ctld/service ctld/store ctld/history ctld/handler/query sched api job", "metrics only observe the controller"},
-		{"ctld/web", "ctld/authz ctld/service ctld/store ctld/history api api/slurm/... job gres", "the HTTP endpoints are read-only"},
-		{"ctld/flowcontrol", "api", "whose turn it is does not depend on what is asked"},
-		{"ctld/leader/mail", "state api/slurm/... job partition/...", "mails are made of the state alone"},
-		{"ctld/service", "state sched sched/priority api api/slurm/... job partition/... accounting accounting/rollup conf/jobsubmit", "the contract between core and handlers"},
-		{"ctld/handler/dumpfile", "api/slurm/... accounting", "the text form of the accounts, of records alone"},
-		{"ctld/handler/accounts", "ctld/service ctld/handler/dumpfile state api api/slurm/... accounting partition/... job", "handlers reach the core by its contract only"},
-		{"ctld/handler/admit", "ctld/service state api api/slurm/... partition/... accounting job gres conf/jobsubmit", "handlers reach the core by its contract only"},
-		{"ctld/handler/jobs", "ctld/service state api api/slurm/... accounting job", "handlers reach the core by its contract only"},
-		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers reach the core by its contract only"},
-		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job", "handlers reach the core by its contract only"},
+		{"ctld/handler", "ctld/service state api api/slurm/... job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/accounts", "ctld/service ctld/handler/dumpfile state api api/slurm/... accounting partition/... job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/admin", "conf ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/admit", "ctld/service state api api/slurm/... partition/... accounting job gres conf/jobsubmit", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/config", "ctld/service state api api/slurm/... partition/... job conf", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/dumpfile", "api/slurm/... accounting", "the dump format depends only on accounting records"},
+		{"ctld/handler/jobs", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/priority api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reservations", "ctld/service ctld/reservation state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
+		{"ctld/history", "ctld/service state api api/pb accounting accounting/... job partition/...", "the job history must not depend on its readers"},
+		{"ctld/join", "ctld/service api api/identity job", "the leader's handler validates join requests"},
+		{"ctld/leader", "ctld/service state job", "the leader's loops must not depend on the handlers"},
+		{"ctld/leader/dispatch", "ctld/nodeconn state api api/pb job partition/... gres", "the dispatcher only reconciles nodes with the state"},
+		{"ctld/leader/liveness", "state job partition/...", "liveness depends only on heartbeats and the state"},
+		{"ctld/leader/mail", "state api/slurm/... job partition/...", "mail is generated from the state alone"},
+		{"ctld/leader/periodic", "ctld/service ctld/reservation state sched/priority api/slurm/... job partition/... accounting", "periodic tasks only read the state and propose commands"},
+		{"ctld/leader/schedule", "sched sched/feed sched/cyclelog state job", "the scheduling loop only connects the state and the scheduler"},
+		{"ctld/metrics", "ctld/service ctld/store ctld/history ctld/handler/query sched api job", "metrics only observe the controller"},
+		{"ctld/nodeconn", "api api/pb api/rpc api/identity", "node streams do not depend on the state, the handlers or the leader's loops"},
+		{"ctld/peers", "ctld/service ctld/store conf api api/pb api/rpc api/identity job", "controller connections do not depend on the handlers or the leader's loops"},
+		{"ctld/recovery", "ctld/store conf api api/identity state accounting/ledger job", "recovery works offline, on the files of stopped controllers"},
 		{"ctld/reservation", "state partition/... job gres", "node selection is shared by the handler and the leader and depends only on a snapshot"},
-		{"ctld/handler/config", "ctld/service state api api/slurm/... partition/... job conf", "handlers reach the core by its contract only"},
-		{"ctld/handler/admin", "conf ctld/service state api api/slurm/... accounting job", "handlers reach the core by its contract only"},
-		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/priority api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers reach the core by its contract only"},
-		{"noded", "noded/... api api/... job gres conf gres/topo", "a node knows nothing of state, scheduling and priorities"},
-		{"noded/agent", "api api/... job", "the agent passes calls on without looking inside"},
-		{"noded/inventory", "api/pb api/slurm/... gres gres/topo conf", "what a machine has does not depend on who uses it"},
-		{"noded/journal", "api/pb", "files that outlive the daemon say what was and judge nothing"},
-		{"noded/procs", "noded/cgroup noded/shepherd job", "processes are found by what the kernel says of them"},
-		{"noded/pmi", "", "a protocol between processes and whoever has started them"},
-		{"noded/energy", "", "counters of a machine say nothing of jobs"},
-		{"noded/bind", "api/slurm/...", "which CPUs a task gets is worked out from numbers alone"},
-		{"noded/shepherd", "", "standard library, golang.org/x/sys and leaf tools"},
-		{"noded/steps", "api api/pb api/slurm/... job gres noded/bind noded/cgroup noded/inventory noded/pmi noded/procs noded/shepherd", "steps reach the node's daemon by the interface steps.Node only"},
-		{"sched", "sched/demand sched/limits sched/priority job gres partition/... accounting", "the planner is a pure function of its view"},
-		{"sched/demand", "job gres partition/...", "what jobs will ask for does not depend on who gets it"},
-		{"sched/limits", "job accounting", "limits are of accounts, wherever their jobs run"},
-		{"sched/priority", "job gres partition/... accounting", "how urgent a job is does not depend on what is free"},
-		{"sched/feed", "sched sched/limits state job gres partition/... accounting", "feed turns roots of state into the planner's view"},
-		{"sched/cyclelog", "sched sched/feed state job", "recorded cycles are planned again without daemons"},
-		{"sched/sim", "sched/sim/... sched sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs state and planner in virtual time, without daemons"},
-		{"state", "job gres partition/... accounting accounting/auditfields", "the replicated machine knows no daemon, network or storage"},
-		{"accounting", "job partition/...", "who may use what does not depend on raft or daemons"},
-		{"accounting/rollup", "accounting job", "sums over records need no disk"},
-		{"accounting/auditfields", "accounting job partition/...", "words about records need nothing but these"},
-		{"accounting/jobcomp", "job", "lines of ended jobs, of records alone"},
-		{"accounting/ledger", "accounting accounting/rollup job", "finished jobs on disk"},
-		{"partition", "job gres partition", "where a job may be does not depend on who asks"},
-		{"job", "gres", "what a job is needs no storage and no calls"},
-		{"gres", "", "devices know nothing of jobs"},
-		{"gres/topo", "gres", "descriptions of devices are read without any daemon"},
-		{"conf/jobsubmit", "", "the site's program sees what it is given and nothing else"},
-		{"conf", "conf/jobsubmit job gres partition/... accounting", "the cluster file is read without any daemon"},
-		{"conf/migrate", "conf api/slurm/...", "it writes a cluster file as an administrator would"},
-		{"api", "job gres", "calls and records know no handler"},
-		{"api/pb", "", "generated"},
-		{"api/identity", "", "certificates and roles"},
-		{"api/rpc", "api api/pb api/identity", "dialling and serving with an identity"},
-		{"api/slurm", "api api/slurm/... job gres", "Slurm's outward forms open no socket"},
-		{"internal", "", "leaf tools with no domain word in them"},
-		{"test", "...", "tests may use everything"},
+		{"ctld/revocation", "ctld/service state api/pb api/rpc api/identity", "revocations are only copied from the state to hosts"},
+		{"ctld/service", "state sched sched/priority api api/slurm/... job partition/... accounting accounting/rollup conf/jobsubmit", "it defines the interface between the controller and its handlers"},
+		{"ctld/store", "ctld/store/wal state api job partition/...", "the store replicates commands without interpreting requests"},
+		{"ctld/store/wal", "", "the write-ahead log treats entries as opaque"},
+		{"ctld/submitfilter", "conf/jobsubmit partition", "the cache needs only the script's source"},
+		{"ctld/web", "ctld/authz ctld/service ctld/store ctld/history api api/slurm/... job gres", "the HTTP endpoints are read-only"},
+		{"gres", "", "devices must not depend on jobs"},
+		{"gres/topo", "gres", "topologies are parsed without daemons"},
+		{"internal", "", "internal packages must not depend on the domain"},
+		{"job", "gres", "the job model must not depend on storage or RPCs"},
+		{"noded", "noded/... api api/... job gres conf gres/topo", "nodes must not depend on the replicated state or the scheduler"},
+		{"noded/agent", "api api/... job", "the agent forwards requests without interpreting them"},
+		{"noded/bind", "api/slurm/...", "CPU binding is a pure computation"},
+		{"noded/energy", "", "energy counters do not depend on jobs"},
+		{"noded/inventory", "api/pb api/slurm/... gres gres/topo conf", "hardware detection does not depend on jobs"},
+		{"noded/journal", "api/pb", "the journal only stores records"},
+		{"noded/pmi", "", "the PMI protocol is independent of Muster"},
+		{"noded/procs", "noded/cgroup noded/shepherd job", "process tracking depends only on the kernel"},
+		{"noded/shepherd", "", "the shepherd runs as root for the life of all jobs and must stay small"},
+		{"noded/steps", "api api/pb api/slurm/... job gres noded/bind noded/cgroup noded/inventory noded/pmi noded/procs noded/shepherd", "steps use noded only through the steps.Node interface"},
+		{"partition", "job gres partition", "the cluster model must not depend on the state or daemons"},
+		{"sched", "sched/demand sched/limits sched/priority job gres partition/... accounting", "the scheduler is a pure function of its view"},
+		{"sched/cyclelog", "sched sched/feed state job", "recorded cycles must replay without daemons"},
+		{"sched/demand", "job gres partition/...", "demand estimates do not depend on scheduling decisions"},
+		{"sched/feed", "sched sched/limits state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
+		{"sched/limits", "job accounting", "limits do not depend on placement"},
+		{"sched/priority", "job gres partition/... accounting", "priorities do not depend on free resources"},
+		{"sched/sim", "sched/sim/... sched sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs without daemons"},
+		{"state", "job gres partition/... accounting accounting/auditfields", "the state machine must not depend on daemons, the network or storage"},
+		{"test", "...", "tests may import anything"},
 	}
 }
 
-// outsiders says which packages may import which modules of others.
-func outsiders() map[string]string {
+// thirdPartyRules maps each third-party module to the packages that may import it.
+func thirdPartyRules() map[string]string {
 	return map[string]string{
 		"google.golang.org/grpc":              "api/pb api/rpc ctld/... noded/... cmd/musterd",
 		"google.golang.org/protobuf":          "api/pb api/rpc ctld/... noded/...",
@@ -132,7 +134,7 @@ func outsiders() map[string]string {
 	}
 }
 
-// within tells whether a package is named by a list such as "job ctld/...".
+// within reports whether pkg matches a pattern list such as "job ctld/...".
 func within(list, pkg string) bool {
 	for _, item := range strings.Fields(list) {
 		tree, all := strings.CutSuffix(item, "...")
@@ -144,10 +146,10 @@ func within(list, pkg string) bool {
 	return false
 }
 
-// ruleOf is the rule with the longest name that covers a package.
-func ruleOf(pkg string) (rule, bool) {
-	var best rule
-	for _, r := range house() {
+// ruleFor returns the most specific rule that covers a package.
+func ruleFor(pkg string) (importRule, bool) {
+	var best importRule
+	for _, r := range importRules() {
 		if within(r.pkg+"/...", pkg) && len(r.pkg) > len(best.pkg) {
 			best = r
 		}
@@ -155,14 +157,14 @@ func ruleOf(pkg string) (rule, bool) {
 	return best, best.pkg != ""
 }
 
-// complaint says why a package may not import another, or nothing.
-func complaint(pkg, imported string) string {
+// checkImport returns why pkg may not import the other package, or "" if it may.
+func checkImport(pkg, imported string) string {
 	if ours, ok := strings.CutPrefix(imported, module); ok {
-		r, known := ruleOf(pkg)
+		r, known := ruleFor(pkg)
 		if !known {
-			return "package " + pkg + " is not in the table; add it to docs/architecture.md and test/deps_test.go"
+			return "package " + pkg + " has no import rule; add it to docs/internals/packages.md and test/deps_test.go"
 		}
-		if within("internal/... "+r.may, ours) {
+		if within("internal/... "+r.allowed, ours) {
 			return ""
 		}
 		return pkg + " imports " + ours + ", but " + r.reason
@@ -170,16 +172,16 @@ func complaint(pkg, imported string) string {
 	if !strings.Contains(strings.SplitN(imported, "/", 2)[0], ".") {
 		return "" // standard library
 	}
-	for mod, who := range outsiders() {
+	for mod, allowed := range thirdPartyRules() {
 		rest, ok := strings.CutPrefix(imported, mod)
 		if ok && (rest == "" || rest[0] == '/') {
-			if within(who, pkg) {
+			if within(allowed, pkg) {
 				return ""
 			}
-			return pkg + " imports " + imported + ", which only these may: " + who
+			return pkg + " imports " + imported + ", which is restricted to: " + allowed
 		}
 	}
-	return pkg + " imports " + imported + ", which is not in docs/dependencies.md and test/deps_test.go"
+	return pkg + " imports " + imported + ", which is not in docs/internals/dependencies.md and test/deps_test.go"
 }
 
 func load(t *testing.T, mode packages.LoadMode, patterns ...string) []*packages.Package {
@@ -206,14 +208,14 @@ func TestImports(t *testing.T) {
 	}
 	for _, p := range pkgs {
 		for imported := range p.Imports {
-			if c := complaint(strings.TrimPrefix(p.PkgPath, module), imported); c != "" {
+			if c := checkImport(strings.TrimPrefix(p.PkgPath, module), imported); c != "" {
 				t.Error(c)
 			}
 		}
 	}
 }
 
-func TestImportRulesBite(t *testing.T) {
+func TestImports_DetectsViolations(t *testing.T) {
 	for _, c := range []struct {
 		pkg, imported string
 		allowed       bool
@@ -227,12 +229,15 @@ func TestImportRulesBite(t *testing.T) {
 		{"state", "github.com/hashicorp/raft", false},
 		{"sched", "muster/state", false},
 		{"sched/feed", "muster/state", true},
-		{"noded", "muster/state gres/topo", false},
+		{"noded", "muster/state", false},
 		{"noded/cgroup", "muster/noded", true},
 		{"noded/cgroup", "muster/sched", false},
 		{"noded/shepherd", "muster/job", false},
 		{"ctld/handler/query", "muster/ctld/store", false},
 		{"ctld", "muster/noded", false},
+		{"ctld/handler/new", "muster/ctld/leader/dispatch", false},
+		{"ctld/leader/new", "muster/ctld/handler/query", false},
+		{"ctld/nodeconn", "muster/ctld/leader/dispatch", false},
 		{"cmd/slurm", "google.golang.org/grpc", false},
 		{"cmd/slurm", "muster/conf", false},
 		{"cmd/slurm", "muster/api/slurm/format", true},
@@ -241,28 +246,28 @@ func TestImportRulesBite(t *testing.T) {
 		{"ctld/store", "github.com/hashicorp/raft-boltdb/v2", true},
 		{"ctld/handler/query", "github.com/hashicorp/raft-boltdb/v2", false},
 	} {
-		if got := complaint(c.pkg, c.imported); (got == "") != c.allowed {
-			t.Errorf("%s importing %s: complaint %q", c.pkg, c.imported, got)
+		if got := checkImport(c.pkg, c.imported); (got == "") != c.allowed {
+			t.Errorf("%s importing %s: got %q", c.pkg, c.imported, got)
 		}
 	}
 }
 
-// The page and the table of this file name the same packages.
-func TestTableIsOnThePage(t *testing.T) {
-	page, err := os.ReadFile("../docs/architecture.md")
+// Every package with an import rule is described in the documentation.
+func TestPackagesAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/internals/packages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range house() {
+	for _, r := range importRules() {
 		top, _, _ := strings.Cut(r.pkg, "/")
 		if !strings.Contains(string(page), "| `"+r.pkg+"`") && !strings.Contains(string(page), "`"+top+"/*`") && r.pkg != "test" {
-			t.Errorf("docs/architecture.md has no row of %s", r.pkg)
+			t.Errorf("docs/internals/packages.md has no row for %s", r.pkg)
 		}
 	}
 }
 
-// The commands must not link what makes a start slow, however indirectly.
-func TestCommandsStayLean(t *testing.T) {
+// The commands must not link packages with slow initialization, even indirectly.
+func TestCommandsAvoidHeavyImports(t *testing.T) {
 	pkgs := load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/slurm")
 	seen := 0
 	packages.Visit(pkgs, func(p *packages.Package) bool {
@@ -279,16 +284,15 @@ func TestCommandsStayLean(t *testing.T) {
 	}
 }
 
-// Every module that the code imports, tests included, is on the page of
-// dependencies with its licence.
-func TestDependenciesAreOnThePage(t *testing.T) {
-	page, err := os.ReadFile("../docs/dependencies.md")
+// Every module that the code or its tests import is listed in the documentation, and vice versa.
+func TestDependenciesAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/internals/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for mod := range outsiders() {
+	for mod := range thirdPartyRules() {
 		if !strings.Contains(string(page), "| `"+mod) {
-			t.Errorf("docs/dependencies.md lacks %s, which test/deps_test.go allows", mod)
+			t.Errorf("docs/internals/dependencies.md lacks %s, which test/deps_test.go allows", mod)
 		}
 	}
 	pkgs, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedImports | packages.NeedModule, Dir: "..", Tests: true}, "./...")
@@ -301,7 +305,7 @@ func TestDependenciesAreOnThePage(t *testing.T) {
 			if m := imported.Module; m != nil && !m.Main && !seen[m.Path] {
 				seen[m.Path] = true
 				if !strings.Contains(string(page), "| `"+m.Path+"` |") {
-					t.Errorf("docs/dependencies.md lacks %s, which %s imports", m.Path, p.PkgPath)
+					t.Errorf("docs/internals/dependencies.md lacks %s, which %s imports", m.Path, p.PkgPath)
 				}
 			}
 		}
@@ -309,7 +313,7 @@ func TestDependenciesAreOnThePage(t *testing.T) {
 	for _, line := range strings.Split(string(page), "\n") {
 		mod, _, row := strings.Cut(strings.TrimPrefix(line, "| `"), "` |")
 		if row && strings.HasPrefix(line, "| `") && !seen[mod] {
-			t.Errorf("docs/dependencies.md has %s, which nothing imports", mod)
+			t.Errorf("docs/internals/dependencies.md has %s, which nothing imports", mod)
 		}
 	}
 	if len(seen) < 5 {

@@ -74,7 +74,7 @@ func (m *machines) muster(args ...string) {
 	m.must(exec.Command(filepath.Join(m.bin, "muster"), args...))
 }
 
-// start does what docs/installing.md says, with certificates made in one place.
+// start does what docs/admin/installation.md says, with certificates made in one place.
 func (m *machines) start() {
 	m.t.Helper()
 	text := fmt.Sprintf(machineFile, len(m.nodes))

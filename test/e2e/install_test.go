@@ -21,7 +21,7 @@ import (
 // nobody is a user whom each host's name service knows.
 const nobody = 65534
 
-// install is a cluster that is set up by hand, as docs/installing.md says.
+// install is a cluster that is set up by hand, as docs/admin/installation.md says.
 type install struct {
 	t        *testing.T
 	bin, dir string
@@ -80,7 +80,7 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// TestInstallation sets a cluster up by the commands of docs/installing.md: an
+// TestInstallation sets a cluster up by the commands of docs/admin/installation.md: an
 // authority, a controller, the agent of its host, and a node that joins with a token;
 // then a job runs. As root the controller becomes a user of its own. Its first address
 // does not answer, and the daemons have the umask of a careful administrator.

@@ -95,7 +95,7 @@ func TestAStolenControllerKey(t *testing.T) {
 }
 
 // The key of the authority was stolen: all hosts get certificates of another one, while their
-// jobs run on, as docs/installing.md says.
+// jobs run on, as docs/admin/installation.md says.
 func TestTheAuthorityIsReplacedUnderJobs(t *testing.T) {
 	b := attack(t)
 	for range 8 {

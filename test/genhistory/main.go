@@ -1,7 +1,7 @@
 // Command genhistory prints the history of a cluster that never was, as sacct -P prints one, for
 // muster import; or with -tree its accounts and users, for sacctmgr load. With -ledger it writes the
 // jobs into the ledger of a controller that is stopped, which is faster than an import. It is the
-// same each time for the same options. docs/benchmarks.md says what was measured with it.
+// same each time for the same options. docs/internals/benchmarks.md says what was measured with it.
 package main
 
 import (

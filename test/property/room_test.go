@@ -121,7 +121,7 @@ func (s *search) judgePlace(p *sched.Plan, j *job.Job, a *job.Allocation) {
 	}
 }
 
-// lengthClass is the class of a job in the balanced order (docs/simulator.md).
+// lengthClass is the class of a job in the balanced order (docs/admin/simulator.md).
 func (s *search) lengthClass(j *job.Job) int {
 	root := math.Floor(256*math.Sqrt(math.Sqrt(float64(8*s.nodes)/float64(j.Request.Size.MinCPUs)))) / 256
 	class, _ := slices.BinarySearch([]float64{75, 1050, 1260}, float64(j.Request.Timing.Limit)*60/root)

@@ -55,7 +55,7 @@ func timed(t *testing.T, what string, f func()) {
 
 // TestCycles measures a cold cycle that plans for all jobs, one as a controller makes
 // it, and those after 100 ends and 100 submits, and checks that state takes what is
-// planned. docs/benchmarks.md has the figures of SCHEDBENCH=100. Short, it leaves the
+// planned. docs/internals/benchmarks.md has the figures of SCHEDBENCH=100. Short, it leaves the
 // first out.
 func TestCycles(t *testing.T) { cycles(t, sizeOf()) }
 

@@ -18,7 +18,7 @@ import (
 //
 // Dependencies name running jobs by ID, so submit those first and in order. Users,
 // accounts, QOS and their limits are left out: they need Slurm's database.
-// docs/benchmarks.md has the commands.
+// docs/internals/benchmarks.md has the commands.
 func (w *World) ForSlurm() map[string][]string {
 	c := cluster(w.size)
 	f := slurmFiles{}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Reason is a difference that is meant, for docs/compatibility.md.
+// Reason is a difference that is meant, for docs/reference/slurm-compatibility.md.
 type Reason struct {
 	Cases string // pattern of the command lines, or the options that are in them; "": any
 	Where string // pattern of what differs
