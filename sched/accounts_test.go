@@ -17,7 +17,7 @@ func ofRoot(j *job.Job) {
 // the counts yet; what is barred keeps no place that others could have.
 func TestPlanKeepsToLimits(t *testing.T) {
 	w := newWorld(1, 4)
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, accounting.QOS{Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 3}}}}), []string{"limits"})}
+	w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(accounts.RegistryWithQOS(t, accounting.QOS{Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 3}}}}), []string{"limits"})}
 	two := func(j *job.Job) { ofRoot(j); j.Request.Size.MinCPUs, j.Request.Size.Tasks = 2, 2 }
 	a, b := w.submit(two), w.submit(two)
 	c := w.submit(ofRoot)
@@ -30,7 +30,7 @@ func TestPlanKeepsToLimits(t *testing.T) {
 
 func TestStrangersWait(t *testing.T) {
 	w := newWorld(1, 4)
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, accounting.QOS{}), []string{"associations"})}
+	w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(accounts.RegistryWithQOS(t, accounting.QOS{}), []string{"associations"})}
 	id := w.submit(func(j *job.Job) { ofRoot(j); j.Account = "other" })
 	p := w.plan()
 	wantStarts(t, p)
@@ -41,7 +41,7 @@ func TestStrangersWait(t *testing.T) {
 func TestPlanKeepsToMinutesOfRunningJobs(t *testing.T) {
 	w := newWorld(1, 4)
 	q := accounting.QOS{Limits: accounting.Limits{GrpTRESRunMins: accounting.TRESList{{Name: "cpu", Count: 30}}}}
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, q), []string{"limits"})}
+	w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(accounts.RegistryWithQOS(t, q), []string{"limits"})}
 	of := func(limit job.Minutes) func(*job.Job) {
 		return func(j *job.Job) { ofRoot(j); j.Request.Timing.Limit = limit }
 	}
@@ -60,13 +60,13 @@ func (q everywhere) QOSFor(string) string { return string(q) }
 // The QOS of a partition bounds jobs of others, in one plan.
 func TestPlanKeepsToTheQOSOfAPartition(t *testing.T) {
 	w := newWorld(1, 4)
-	b, err := accounts.Book(t, accounting.QOS{}).With([]accounting.Change{{QOS: &accounting.QOS{Name: "p", Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 1}}}}}})
+	b, err := accounts.RegistryWithQOS(t, accounting.QOS{}).With([]accounting.Change{{QOS: &accounting.QOS{Name: "p", Limits: accounting.Limits{GrpTRES: accounting.TRESList{{Name: "cpu", Count: 1}}}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	rules := accounting.NewRules(b, []string{"limits"})
 	rules.Partitions = everywhere("p")
-	w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: rules}
+	w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: rules}
 	first, second := w.submit(ofRoot), w.submit(ofRoot)
 	p := w.plan()
 	wantStarts(t, p, first)
@@ -92,9 +92,9 @@ func TestUsageThreshold(t *testing.T) {
 		{0, accounting.AtMost(100_001), job.ReasonNone},
 	} {
 		w := newWorld(1, 4)
-		rules := accounting.NewRules(accounts.Book(t, accounting.QOS{Flags: x.flags, UsageThreshold: x.threshold}), []string{"associations"})
+		rules := accounting.NewRules(accounts.RegistryWithQOS(t, accounting.QOS{Flags: x.flags, UsageThreshold: x.threshold}), []string{"associations"})
 		rules.Fair = poor{}
-		w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: rules}
+		w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: rules}
 		id := w.submit(ofRoot)
 		if p := w.plan(); x.want == job.ReasonNone {
 			wantStarts(t, p, id)
@@ -119,8 +119,8 @@ func TestJobsForWhichNoRoomIsKept(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			w := newWorld(2, 4)
-			w.Registry = accounts.Book(t, x.q)
-			w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(w.Registry, []string{"limits"})}
+			w.Registry = accounts.RegistryWithQOS(t, x.q)
+			w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(w.Registry, []string{"limits"})}
 			w.submit(func(j *job.Job) {
 				ofRoot(j)
 				j.Request.Size.MinCPUs, j.Request.Size.Tasks, j.Request.Timing.Limit = 4, 4, 30
@@ -161,7 +161,7 @@ func TestQOSLiftsLimitsOfPartitions(t *testing.T) {
 		{accounting.PartitionMaxNodes | accounting.PartitionTimeLimit, job.ReasonNone},
 	} {
 		w := newWorld(2, 4)
-		w.Registry = accounts.Book(t, accounting.QOS{Flags: x.flags})
+		w.Registry = accounts.RegistryWithQOS(t, accounting.QOS{Flags: x.flags})
 		w.Partitions[0].MaxNodes, w.Partitions[0].MaxTime = 1, 10
 		id := w.submit(func(j *job.Job) {
 			ofRoot(j)

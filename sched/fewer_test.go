@@ -14,8 +14,8 @@ func TestNodeLimitsCutARange(t *testing.T) {
 	nodes := func(n uint64) accounting.TRESList { return accounting.TRESList{{Name: "node", Count: n}} }
 	for _, plan := range []func(*world) *Plan{(*world).plan, (*world).quick} {
 		w := newWorld(6, 4)
-		book := accounts.Book(t, accounting.QOS{Limits: accounting.Limits{MaxTRES: nodes(3), GrpTRES: nodes(5)}})
-		w.Limits = &limits.Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(book, []string{"limits"})}
+		book := accounts.RegistryWithQOS(t, accounting.QOS{Limits: accounting.Limits{MaxTRES: nodes(3), GrpTRES: nodes(5)}})
+		w.Limits = &limits.Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(book, []string{"limits"})}
 		ranged := func(j *job.Job) { ofRoot(j); j.Request.Size = job.Size{MinNodes: 1, MaxNodes: 6} }
 		a, b := w.submit(ranged), w.submit(ranged)
 		w.submit(ranged)

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs those of Debian's packages that tests need and this host lacks; make test-full
-# runs it before it builds. Where it may not install, it names them, and those tests are skipped.
+# Installs the Debian packages that the tests need and this host lacks. make test-full
+# runs it before building. If it cannot install them, it lists them, and the tests that
+# need them are skipped.
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config \
 	chromium libnss-extrausers qemu-system-x86 cpio iproute2 nftables python3 tzdata; do
@@ -8,10 +9,10 @@ for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev l
 done
 [ -n "$missing" ] || exit 0
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-	echo "not installed, since that takes root and apt-get:$missing; tests that need them are skipped"
+	echo "missing packages (installing needs root and apt-get):$missing; tests that need them are skipped"
 	exit 0
 fi
-echo "installing on this host, for the tests:$missing"
+echo "installing test dependencies on this host:$missing"
 apt-get update -qq
 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove $missing ||
 	echo "could not install:$missing; tests that need them are skipped"

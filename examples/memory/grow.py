@@ -3,7 +3,7 @@
 #SBATCH --mem=100M
 #SBATCH --time=5
 #SBATCH --output=grow.txt
-"""Takes 10 MB of memory twenty times a second, up to 1000 MB."""
+"""Allocates 10 MB twenty times a second, up to 1000 MB."""
 import time
 
 held = []

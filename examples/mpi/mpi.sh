@@ -7,12 +7,12 @@
 
 mpicc -O2 -o pi pi.c
 
-# The processes find each other through srun: those of Open MPI by PMIx, those of MPICH and
-# its relatives (Intel MPI, MVAPICH) by PMI-2.
+# Ranks find each other through srun. Open MPI uses PMIx; MPICH and its derivatives
+# (Intel MPI, MVAPICH) use PMI-2.
 case $(mpicc -show) in
 *openmpi*) srun --mpi=pmix ./pi ;;
 *) srun --mpi=pmi2 ./pi ;;
 esac
 
-# The launcher of the library works, too, and starts its own daemons with srun:
+# The library's own launcher also works. It starts its daemons with srun:
 #   mpirun ./pi

@@ -1,4 +1,4 @@
-/* Each process adds up its share of a row whose sum is pi. */
+/* Computes pi by integrating 4 / (1 + x^2) over [0, 1]. Each rank sums part of the terms. */
 #include <mpi.h>
 #include <stdio.h>
 

@@ -5,7 +5,7 @@
 #SBATCH --mem=200M
 #SBATCH --time=5
 #SBATCH --output=primes_%j.out
-"""Counts the primes below a number with all CPUs of the job."""
+"""Counts the primes below the given number, using one process per allocated CPU."""
 import json
 import multiprocessing
 import os

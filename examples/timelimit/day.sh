@@ -7,7 +7,8 @@
 save() { echo "saved after $SECONDS s" > saved.txt; }
 trap save USR1
 
-# A shell runs a trap when the command before it returns: wait does at once.
+# The shell runs a trap only after the foreground command returns. Run the work in
+# the background and use wait, which returns as soon as a signal arrives.
 sleep 86400 &
 while kill -0 $! 2>/dev/null; do wait $!; done
 echo "a day has passed"

@@ -1,5 +1,7 @@
-"""What the processes of a training do before each step, without a framework: each
-has a gradient of its own, and all need the mean. The first process gathers."""
+"""Averages a gradient across all ranks, as a training framework does at each step.
+
+Rank 0 collects the values and sends the mean back. Only the standard library is used.
+"""
 
 import os
 import socket
@@ -11,7 +13,7 @@ gradient = float(rank + 1)
 
 
 def connect():
-    """The first process may begin after the others."""
+    """Connects to rank 0, retrying because it may start after the other ranks."""
     end = time.monotonic() + 60
     while True:
         try:
@@ -34,5 +36,5 @@ else:
         print(gradient, file=first, flush=True)
         mean = float(first.readline())
 
-# In one piece, end of line included: all ranks write into the same file.
+# Write the line and its newline together, because all ranks share one output file.
 print(f"rank {rank} of {size}: mean {mean}\n", end="", flush=True)

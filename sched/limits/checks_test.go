@@ -21,7 +21,7 @@ func TestCheckCache_AgreesWithRules(t *testing.T) {
 			MaxWall: accounting.Bound(rapid.Uint64Range(0, 30).Draw(rt, "wall")),
 			GrpJobs: accounting.Bound(rapid.Uint64Range(0, 8).Draw(rt, "jobs")),
 		}}
-		limits := &Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, q), []string{"limits"})}
+		limits := &Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(accounts.RegistryWithQOS(t, q), []string{"limits"})}
 		l := limits.Begin(0)
 		for range rapid.IntRange(1, 40).Draw(rt, "asks") {
 			k := accounting.LimitRequest{Account: "root", User: "root", Partition: "p", QOS: "q", Wall: job.Minutes(rapid.Uint32Range(1, 40).Draw(rt, "limit"))}
@@ -63,7 +63,7 @@ func TestBudgetAllowance_WithinLimits(t *testing.T) {
 		var q accounting.QOS
 		on := rapid.SampledFrom([]*accounting.TRESList{&q.Limits.GrpTRESMins, &q.Limits.GrpTRESRunMins, &q.Limits.MaxTRESMins, &q.PerUser.TRESRunMins, &q.PerAccount.TRESRunMins}).Draw(rt, "limit")
 		*on = on.With(rapid.SampledFrom([]string{"cpu", "node", "gres/gpu"}).Draw(rt, "of"), 1<<rapid.IntRange(16, 32).Draw(rt, "minutes"))
-		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(accounts.Book(t, q), []string{"limits", "safe"})}).Begin(0)
+		l := (&Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(accounts.RegistryWithQOS(t, q), []string{"limits", "safe"})}).Begin(0)
 		subject := &Subject{Number: 1, Account: "root", User: "root", QOS: "q"}
 		l.CheckMinimum(subject, &accounting.InUse{Jobs: 1}, "p", 1)
 		for range 30 {

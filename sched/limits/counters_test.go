@@ -69,7 +69,7 @@ func drawRegistry(t *rapid.T) *accounting.Registry {
 func TestCounters_AgreeWithRules(t *testing.T) {
 	kinds := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {
-		l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(drawRegistry(rt), []string{"limits", "qos"})}).Begin(0)
+		l := (&Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(drawRegistry(rt), []string{"limits", "qos"})}).Begin(0)
 		said := map[string]bool{}
 		for range rapid.IntRange(1, 60).Draw(rt, "asks") {
 			who := rapid.SampledFrom([][2]string{{"a", "x"}, {"a", "y"}, {"b", "y"}}).Draw(rt, "who")

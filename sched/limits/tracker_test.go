@@ -12,7 +12,7 @@ import (
 // The cached total of an account's subtree equals the recomputed sum after starts in any
 // subaccount.
 func TestBelow_TracksStarts(t *testing.T) {
-	b := accounts.Book(t, accounting.QOS{})
+	b := accounts.RegistryWithQOS(t, accounting.QOS{})
 	for _, x := range [][2]string{{"a", "root"}, {"b", "a"}, {"c", "a"}, {"d", "root"}} {
 		next, err := b.With([]accounting.Change{{Account: &accounting.Account{Name: x[0]}},
 			{Assoc: &accounting.Association{Account: x[0], Parent: x[1], Shares: 1}}})
@@ -21,7 +21,7 @@ func TestBelow_TracksStarts(t *testing.T) {
 		}
 		b = next
 	}
-	l := (&Accounts{Uses: accounts.Idle{}, Rules: accounting.NewRules(b, []string{"limits"})}).Begin(0)
+	l := (&Accounts{Uses: accounts.NoUsage{}, Rules: accounting.NewRules(b, []string{"limits"})}).Begin(0)
 	for i, account := range []string{"b", "d", "a", "b", "c", "root"} {
 		l.SubtreeInUse([]string{"root", "a", "b", "c", "d", "a"}[i])
 		j := &job.Job{Owner: &job.Owner{User: "root"}, Account: account, QOS: "q"}

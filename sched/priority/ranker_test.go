@@ -22,7 +22,7 @@ type thirdShare struct{}
 func (thirdShare) FairShare(*accounting.Association) accounting.Fraction { return accounting.One / 3 }
 
 func TestRank_FairShare(t *testing.T) {
-	r := New(&partition.Priority{Multifactor: true, FairShare: 9000}, nil, 8, accounts.Book(t, accounting.QOS{}), thirdShare{})
+	r := New(&partition.Priority{Multifactor: true, FairShare: 9000}, nil, 8, accounts.RegistryWithQOS(t, accounting.QOS{}), thirdShare{})
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", Request: &job.Request{}}
 	if got := r.Rank(j, 0).Priority; got != 3000 {
 		t.Errorf("a third of 9000: got %d", got)
@@ -32,7 +32,7 @@ func TestRank_FairShare(t *testing.T) {
 func TestRank(t *testing.T) {
 	weights := &partition.Priority{Multifactor: true, QOS: 1000, FairShare: 10000, Partition: 100, JobSize: 40}
 	parts := []*partition.Partition{{Name: "a", JobFactor: 1}, {Name: "b", JobFactor: 2}}
-	r := New(weights, parts, 8, accounts.Book(t, accounting.QOS{Priority: 50}), wholeShare{})
+	r := New(weights, parts, 8, accounts.RegistryWithQOS(t, accounting.QOS{Priority: 50}), wholeShare{})
 	for _, c := range []struct {
 		account, qos string
 		parts        []string

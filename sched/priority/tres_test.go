@@ -19,7 +19,7 @@ func TestRank_TRESWeights(t *testing.T) {
 		node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: i})
 	}
 	weigh := func(list ...partition.TRESWeight) *Ranker {
-		r := New(&partition.Priority{Multifactor: true, MaxAge: 1, TRES: list}, []*partition.Partition{p}, 8, accounts.Book(t, accounting.QOS{}), wholeShare{})
+		r := New(&partition.Priority{Multifactor: true, MaxAge: 1, TRES: list}, []*partition.Partition{p}, 8, accounts.RegistryWithQOS(t, accounting.QOS{}), wholeShare{})
 		r.Sizes = PartitionTRES([]*partition.Partition{p}, func(job.NodeID) *partition.Node { return node }, []partition.License{{Name: "foo", Total: 4}})
 		r.DefMemory = job.Memory{Per: job.MemoryPerCPU, MB: 200}
 		return r

@@ -1,4 +1,5 @@
-// Package accounts makes small books of accounts for tests.
+// Package accounts provides accounting fixtures for tests: a minimal registry and an empty usage
+// source.
 package accounts
 
 import (
@@ -7,20 +8,21 @@ import (
 	"muster/accounting"
 )
 
-// Book has QOS q as given, which the user root of the account root may use.
-func Book(t testing.TB, q accounting.QOS) *accounting.Registry {
+// RegistryWithQOS returns a registry that contains q under the name "q" and allows user root in
+// account root to use it.
+func RegistryWithQOS(t testing.TB, q accounting.QOS) *accounting.Registry {
 	t.Helper()
 	q.Name = "q"
-	b, err := accounting.NewRegistry().With([]accounting.Change{{QOS: &q},
+	registry, err := accounting.NewRegistry().With([]accounting.Change{{QOS: &q},
 		{Assoc: &accounting.Association{Account: "root", User: "root", Shares: 1, QOS: []string{"+q"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return registry
 }
 
-// Idle is a cluster in which nobody holds anything.
-type Idle struct{}
+// NoUsage is a usage source for an idle cluster: it reports no resources in use for any key.
+type NoUsage struct{}
 
-// InUse implements accounting.InUseSource.
-func (Idle) InUse(accounting.UsageKey) accounting.InUse { return accounting.InUse{} }
+// InUse always returns zero usage.
+func (NoUsage) InUse(accounting.UsageKey) accounting.InUse { return accounting.InUse{} }

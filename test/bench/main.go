@@ -1,6 +1,6 @@
-// Command bench measures a cluster through the Slurm commands that are first in
-// PATH, so it runs on any product that has them. test/bench/run.sh runs it on a
-// cluster of its own.
+// Command bench measures submit latency, job throughput and daemon CPU time per job. It uses only
+// the Slurm commands found on PATH, so it can also measure Slurm itself. test/bench/run.sh runs it
+// on a temporary Muster cluster.
 package main
 
 import (
@@ -23,9 +23,9 @@ import (
 
 func main() {
 	b := &bench{}
-	flag.IntVar(&b.jobs, "jobs", 1000, "jobs of each measurement")
-	flag.StringVar(&b.programs, "programs", "", "directory of the daemons' programs, to find their processes")
-	pids := flag.String("pids", "", "more daemons, as name:pid,name:pid")
+	flag.IntVar(&b.jobs, "jobs", 1000, "number of jobs per measurement")
+	flag.StringVar(&b.binDir, "programs", "", "directory of the daemon binaries, used to find their processes")
+	pids := flag.String("pids", "", "additional daemons to measure, as name:pid,name:pid")
 	flag.Parse()
 	if err := b.run(*pids); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -33,18 +33,18 @@ func main() {
 	}
 }
 
-// bench is one run.
+// bench holds the settings and files of a benchmark run.
 type bench struct {
-	jobs     int
-	programs string
-	more     []daemons.Daemon
-	dir      string // scripts and what they write
-	script   string // does nothing
+	jobs         int
+	binDir       string
+	extraDaemons []daemons.Daemon
+	dir          string // temporary directory for scripts and their output
+	script       string // path of a job script that does nothing
 }
 
 func (b *bench) run(pids string) error {
 	var err error
-	if b.more, err = daemons.Parse(pids); err != nil {
+	if b.extraDaemons, err = daemons.Parse(pids); err != nil {
 		return err
 	}
 	if b.dir, err = os.MkdirTemp("", "bench."); err != nil {
@@ -54,10 +54,10 @@ func (b *bench) run(pids string) error {
 	if err := os.Chmod(b.dir, 0o755); err != nil {
 		return err
 	}
-	if b.script, err = b.write("true", "true"); err != nil {
+	if b.script, err = b.writeScript("true", "true"); err != nil {
 		return err
 	}
-	for _, m := range []func() error{b.floor, b.idle, b.one, b.eight, b.array, b.huge} {
+	for _, m := range []func() error{b.measureBaseline, b.measureLatency, b.measureOneClient, b.measureEightClients, b.measureArray, b.measureHugeArray} {
 		if err := m(); err != nil {
 			return err
 		}
@@ -65,38 +65,38 @@ func (b *bench) run(pids string) error {
 	return nil
 }
 
-// write makes a script.
-func (b *bench) write(name, body string) (string, error) {
+// writeScript writes an executable shell script and returns its path.
+func (b *bench) writeScript(name, body string) (string, error) {
 	name = filepath.Join(b.dir, name+".sh")
 	return name, os.WriteFile(name, []byte("#!/bin/sh\n"+body+"\n"), 0o755)
 }
 
-// floor measures how often the machine can start the script with no cluster about:
-// no cluster can be faster.
-func (b *bench) floor() error {
+// measureBaseline measures how fast this host can run the script without a cluster, which is an
+// upper bound on job throughput.
+func (b *bench) measureBaseline() error {
 	const workers = 4
 	begin := time.Now()
-	var failed [workers]error
-	var all sync.WaitGroup
+	var errs [workers]error
+	var wg sync.WaitGroup
 	for w := range workers {
-		all.Go(func() {
+		wg.Go(func() {
 			for range b.jobs / workers {
-				failed[w] = errors.Join(failed[w], exec.Command(b.script).Run())
+				errs[w] = errors.Join(errs[w], exec.Command(b.script).Run())
 			}
 		})
 	}
-	all.Wait()
-	fmt.Printf("without a cluster: the machine starts the script %.0f times a second\n", float64(b.jobs)/time.Since(begin).Seconds())
-	return errors.Join(failed[:]...)
+	wg.Wait()
+	fmt.Printf("baseline without a cluster: %.0f script starts/s\n", float64(b.jobs)/time.Since(begin).Seconds())
+	return errors.Join(errs[:]...)
 }
 
-// idle measures single jobs on an idle cluster: sbatch, and the time from its
-// return to the first line of the script.
-func (b *bench) idle() error {
+// measureLatency submits single jobs to an idle cluster. It measures how long sbatch takes, and
+// the time from its return until the script's first line runs.
+func (b *bench) measureLatency() error {
 	var submit, start []time.Duration
 	for i := range 50 {
 		out := filepath.Join(b.dir, "first"+strconv.Itoa(i))
-		script, err := b.write("first", "date +%s%N > "+out)
+		script, err := b.writeScript("first", "date +%s%N > "+out)
 		if err != nil {
 			return err
 		}
@@ -106,52 +106,53 @@ func (b *bench) idle() error {
 		}
 		returned := time.Now()
 		submit = append(submit, d)
-		if err := drained("first"); err != nil {
+		if err := waitForJobs("first"); err != nil {
 			return err
 		}
 		text, err := os.ReadFile(out)
 		if err != nil {
-			return fmt.Errorf("the job wrote nothing: %w", err)
+			return fmt.Errorf("read job output: %w", err)
 		}
 		ns, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 		if err != nil {
-			return fmt.Errorf("the job wrote %q: %w", text, err)
+			return fmt.Errorf("parse job output %q: %w", text, err)
 		}
 		start = append(start, time.Unix(0, ns).Sub(returned))
 	}
-	fmt.Printf("idle cluster: sbatch %s; from its return to the first line %s\n", spread(submit), spread(start))
+	fmt.Printf("idle cluster: sbatch %s; from sbatch return to script start %s\n", formatLatencies(submit), formatLatencies(start))
 	return nil
 }
 
-// one measures one client.
-func (b *bench) one() error {
+// measureOneClient measures throughput with one client that submits sequentially.
+func (b *bench) measureOneClient() error {
 	n := b.jobs / 5
 	return b.measure("one client", n, func(name string) (string, error) {
 		begin := time.Now()
 		times, err := b.submit(name, n, 1)
-		return fmt.Sprintf("sbatch %s, %.0f submits/s", spread(times), float64(n)/time.Since(begin).Seconds()), err
+		return fmt.Sprintf("sbatch %s, %.0f submits/s", formatLatencies(times), float64(n)/time.Since(begin).Seconds()), err
 	})
 }
 
-// eight measures eight clients that submit one job each, again and again.
-func (b *bench) eight() error {
+// measureEightClients measures throughput with eight concurrent clients.
+func (b *bench) measureEightClients() error {
 	return b.measure("eight clients", b.jobs, func(name string) (string, error) {
 		begin := time.Now()
 		times, err := b.submit(name, b.jobs, 8)
-		return fmt.Sprintf("sbatch %s, %.0f submits/s", spread(times), float64(b.jobs)/time.Since(begin).Seconds()), err
+		return fmt.Sprintf("sbatch %s, %.0f submits/s", formatLatencies(times), float64(b.jobs)/time.Since(begin).Seconds()), err
 	})
 }
 
-// array measures the tasks of one array.
-func (b *bench) array() error {
+// measureArray measures throughput for the tasks of a single job array.
+func (b *bench) measureArray() error {
 	return b.measure("array", b.jobs, func(name string) (string, error) {
 		d, err := sbatch("-J", name, "--array=0-"+strconv.Itoa(b.jobs-1), b.script)
-		return "sbatch " + text(d), err
+		return "sbatch " + formatMillis(d), err
 	})
 }
 
-// huge measures a held array as long as any may be.
-func (b *bench) huge() error {
+// measureHugeArray measures submitting and canceling a held array of the maximum size. A rejected
+// submission is reported but is not an error.
+func (b *bench) measureHugeArray() error {
 	d, err := sbatch("-J", "huge", "--hold", "--array=0-999999", b.script)
 	if err != nil {
 		fmt.Printf("held array of 1,000,000 tasks: %v\n", err)
@@ -161,49 +162,50 @@ func (b *bench) huge() error {
 	if err := exec.Command("scancel", "-n", "huge").Run(); err != nil {
 		return fmt.Errorf("scancel: %w", err)
 	}
-	fmt.Printf("held array of 1,000,000 tasks: sbatch %s, scancel %s\n", text(d), text(time.Since(begin)))
-	return drained("huge")
+	fmt.Printf("held array of 1,000,000 tasks: sbatch %s, scancel %s\n", formatMillis(d), formatMillis(time.Since(begin)))
+	return waitForJobs("huge")
 }
 
-// measure runs n jobs to their end and prints the rate and what the daemons used.
-func (b *bench) measure(what string, n int, submit func(name string) (string, error)) error {
-	before := b.used()
+// measure calls submit, waits for the n jobs to finish, and prints the throughput and the daemons'
+// CPU time. submit must give its jobs the name it is passed, and returns text for the report.
+func (b *bench) measure(label string, n int, submit func(name string) (string, error)) error {
+	before := b.cpuByDaemon()
 	begin := time.Now()
-	name := strings.ReplaceAll(what, " ", "")
-	said, err := submit(name)
+	name := strings.ReplaceAll(label, " ", "")
+	details, err := submit(name)
 	if err != nil {
 		return err
 	}
-	if err := drained(name); err != nil {
+	if err := waitForJobs(name); err != nil {
 		return err
 	}
-	took := time.Since(begin)
-	fmt.Printf("%s: %d jobs, %s; to the end %.0f jobs/s; %s\n", what, n, said, float64(n)/took.Seconds(), cost(before, b.used(), n))
+	elapsed := time.Since(begin)
+	fmt.Printf("%s: %d jobs, %s; end to end %.0f jobs/s; %s\n", label, n, details, float64(n)/elapsed.Seconds(), formatCPUPerJob(before, b.cpuByDaemon(), n))
 	return nil
 }
 
-// submit has n jobs submitted by some clients at once.
+// submit submits n jobs from concurrent clients and returns the latency of each sbatch call.
 func (b *bench) submit(name string, n, clients int) ([]time.Duration, error) {
 	var mu sync.Mutex
 	var times []time.Duration
-	var failed []error
-	var all sync.WaitGroup
+	var errs []error
+	var wg sync.WaitGroup
 	for range clients {
-		all.Go(func() {
+		wg.Go(func() {
 			for range n / clients {
 				d, err := sbatch("-J", name, b.script)
 				mu.Lock()
 				times = append(times, d)
-				failed = append(failed, err)
+				errs = append(errs, err)
 				mu.Unlock()
 			}
 		})
 	}
-	all.Wait()
-	return times, errors.Join(failed...)
+	wg.Wait()
+	return times, errors.Join(errs...)
 }
 
-// sbatch submits a job without output and returns what it took.
+// sbatch submits a job whose output is discarded and returns how long sbatch took.
 func sbatch(args ...string) (time.Duration, error) {
 	begin := time.Now()
 	out, err := exec.Command("sbatch", append([]string{"-o", "/dev/null"}, args...)...).CombinedOutput()
@@ -213,10 +215,11 @@ func sbatch(args ...string) (time.Duration, error) {
 	return time.Since(begin), nil
 }
 
-// drained waits until no job of a name is left. It looks with squeue, as scripts do.
-func drained(name string) error {
-	const pause, most = 50 * time.Millisecond, 10 * time.Minute
-	for begin := time.Now(); time.Since(begin) < most; time.Sleep(pause) {
+// waitForJobs polls squeue, as user scripts do, until no job with the given name is pending or
+// running.
+func waitForJobs(name string) error {
+	const pollInterval, timeout = 50 * time.Millisecond, 10 * time.Minute
+	for begin := time.Now(); time.Since(begin) < timeout; time.Sleep(pollInterval) {
 		out, err := exec.Command("squeue", "-h", "-n", name, "-t", "PD,R,CG,CF", "-o", "%i").Output()
 		if err != nil {
 			return fmt.Errorf("squeue: %w", err)
@@ -225,32 +228,35 @@ func drained(name string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("jobs %s are not through after %v", name, most)
+	return fmt.Errorf("jobs named %s did not finish within %v", name, timeout)
 }
 
-// spread is the median and the 95th percentile.
-func spread(list []time.Duration) string {
+// formatLatencies formats the median and 95th percentile of list, which it sorts.
+func formatLatencies(list []time.Duration) string {
 	slices.Sort(list)
-	return fmt.Sprintf("%s (95 %%: %s)", text(list[len(list)/2]), text(list[len(list)*95/100]))
+	return fmt.Sprintf("%s (p95: %s)", formatMillis(list[len(list)/2]), formatMillis(list[len(list)*95/100]))
 }
 
-func text(d time.Duration) string { return fmt.Sprintf("%.1f ms", float64(d.Microseconds())/1000) }
+func formatMillis(d time.Duration) string {
+	return fmt.Sprintf("%.1f ms", float64(d.Microseconds())/1000)
+}
 
-// used is the CPU time of all daemons until now, by name, in milliseconds.
-func (b *bench) used() map[string]int {
-	list := b.more
-	if b.programs != "" {
-		list = append(slices.Clip(list), daemons.Of(b.programs)...)
+// cpuByDaemon returns the cumulative CPU time in milliseconds for each kind of daemon.
+func (b *bench) cpuByDaemon() map[string]int {
+	list := b.extraDaemons
+	if b.binDir != "" {
+		list = append(slices.Clip(list), daemons.Find(b.binDir)...)
 	}
 	sum := map[string]int{}
 	for _, d := range list {
-		sum[d.Name] += d.CPU()
+		sum[d.Name] += d.CPUMillis()
 	}
 	return sum
 }
 
-// cost is the CPU time of a job in all daemons, and in each kind.
-func cost(before, after map[string]int, jobs int) string {
+// formatCPUPerJob formats the CPU time per job between two cpuByDaemon samples, in total and for
+// each kind of daemon.
+func formatCPUPerJob(before, after map[string]int, jobs int) string {
 	var parts []string
 	sum := 0
 	for _, name := range slices.Sorted(maps.Keys(after)) {
@@ -258,5 +264,5 @@ func cost(before, after map[string]int, jobs int) string {
 		sum += ms
 		parts = append(parts, fmt.Sprintf("%s %.2f", name, float64(ms)/float64(jobs)))
 	}
-	return fmt.Sprintf("%.2f ms CPU a job in all daemons (%s)", float64(sum)/float64(jobs), strings.Join(parts, ", "))
+	return fmt.Sprintf("%.2f ms CPU per job in all daemons (%s)", float64(sum)/float64(jobs), strings.Join(parts, ", "))
 }

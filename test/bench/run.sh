@@ -1,21 +1,22 @@
 #!/bin/sh
-# Measures a cluster of three controllers and four nodes on this host. Numbers
-# mean something only where nothing else runs; what the host did is printed.
+# Runs a benchmark on a temporary cluster of three controllers and four nodes. Results are
+# meaningful only on an idle host, so the load average is printed before and after.
 #
-#   BIN    directory of the programs (make bench sets it)
-#   BENCH  another program to run on the cluster instead of test/bench; it finds the
-#          commands in BENCH_BIN, the daemons, as name:pid,..., in BENCH_PIDS, and the
-#          cluster's directory in BENCH_DIR
-#   BENCH_CTLD  a further argument of the controllers
+#   BIN         directory of the binaries (set by make bench)
+#   BENCH       program to run instead of test/bench. Its environment has:
+#                 BENCH_BIN   directory of the commands
+#                 BENCH_PIDS  the daemons, as name:pid,name:pid
+#                 BENCH_DIR   the cluster directory
+#   BENCH_CTLD  extra argument for the controllers
 #
-# Arguments go to the program: -jobs 10000.
+# Arguments are passed to the program, for example: -jobs 10000
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 : "${BIN:?BIN is not set; run make bench}"
 
 dir=$(mktemp -d /tmp/muster-bench.XXXXXX)
 chmod 755 "$dir"
-# The processes are found by their programs, so the cluster has its own copy.
+# Daemons are identified by executable path, so the cluster gets its own copy.
 cp -a "$BIN" "$dir/bin"
 finish() {
 	code=$?

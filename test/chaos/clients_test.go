@@ -16,8 +16,9 @@ import (
 	"muster/api"
 )
 
-// call runs a command with little patience through one of the agents.
-func (n *network) call(socket, name string, args ...string) (string, bool) {
+// runCommand runs a client command through the agent at socket, with a 5-second timeout. It
+// returns the combined output and whether the command succeeded.
+func (n *networkRig) runCommand(socket, name string, args ...string) (string, bool) {
 	cmd := exec.Command(filepath.Join(n.c.Bin, name), args...)
 	cmd.Dir = n.c.Dir
 	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+socket, "MUSTER_TIMEOUT=5")
@@ -25,150 +26,153 @@ func (n *network) call(socket, name string, args ...string) (string, bool) {
 	return string(out), err == nil
 }
 
-var comment = regexp.MustCompile(`(?m)^\s*Comment=(\S*)`)
+var commentPattern = regexp.MustCompile(`(?m)^\s*Comment=(\S*)`)
 
-// since is the time of a history.
-func (n *network) since() int64 { return int64(time.Since(n.begun)) }
+// elapsed returns the current history timestamp: nanoseconds since the rig was created.
+func (n *networkRig) elapsed() int64 { return int64(time.Since(n.startTime)) }
 
-// note adds what a client did to the history. One that got no answer may have done
-// something, or may do it later; its next call is another client's to porcupine, for
-// which a client has one call at a time.
-func (n *network) note(o porcupine.Operation) {
+// record appends an operation to the history under a new client ID. Porcupine allows one
+// outstanding operation per client, and an operation without a response may still take effect at
+// any later time, so IDs cannot be reused.
+func (n *networkRig) record(o porcupine.Operation) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lastClient++
-	o.ClientId = n.lastClient
+	n.lastClientID++
+	o.ClientId = n.lastClientID
 	n.history = append(n.history, o)
 }
 
-// choose takes one of the newest jobs.
-func (n *network) choose(chance *rand.Rand) string {
+// pickJob returns the ID of one of the activeJobs newest jobs in the history.
+func (n *networkRig) pickJob(rng *rand.Rand) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	newest := n.held[max(0, len(n.held)-heldJobs):]
-	return newest[chance.IntN(len(newest))]
+	newest := n.heldJobs[max(0, len(n.heldJobs)-activeJobs):]
+	return newest[rng.IntN(len(newest))]
 }
 
-// client writes and reads comments of jobs through an agent until ctx ends.
-func (n *network) client(ctx context.Context, id int, socket string) {
-	chance := rand.New(rand.NewPCG(uint64(id), 7))
+// runAgentClient writes and reads job comments through the agent at socket until ctx is done.
+func (n *networkRig) runAgentClient(ctx context.Context, id int, socket string) {
+	rng := rand.New(rand.NewPCG(uint64(id), 7))
 	for i := 0; ctx.Err() == nil; i++ {
-		s := step{job: n.choose(chance), verb: "read"}
-		o := porcupine.Operation{Call: n.since()}
-		if chance.IntN(2) == 0 {
-			s.verb = "comment"
-			s.value = fmt.Sprintf("v%d.%d", id, i)
-			text, ok := n.call(socket, "scontrol", "update", "JobId="+s.job, "Comment="+s.value)
-			out := answer{refused: !ok && ended(text)}
+		op := jobOp{job: n.pickJob(rng), verb: "read"}
+		o := porcupine.Operation{Call: n.elapsed()}
+		if rng.IntN(2) == 0 {
+			op.verb = "comment"
+			op.value = fmt.Sprintf("v%d.%d", id, i)
+			text, ok := n.runCommand(socket, "scontrol", "update", "JobId="+op.job, "Comment="+op.value)
+			out := opResult{refused: !ok && isJobGoneError(text)}
 			out.unknown = !ok && !out.refused
-			o.Input = s
+			o.Input = op
 			o.Output = out
-			o.Return = n.since()
+			o.Return = n.elapsed()
 			if out.unknown {
-				o.Return = never
+				o.Return = neverReturned
 			}
-			n.note(o)
+			n.record(o)
 			continue
 		}
-		out, ok := n.call(socket, "scontrol", "show", "job", s.job)
+		out, ok := n.runCommand(socket, "scontrol", "show", "job", op.job)
 		if !ok {
-			continue // nothing was learned
+			continue // a failed read tells nothing about the job
 		}
-		v := view{there: true, held: strings.Contains(out, "Priority=0 "), cancelled: strings.Contains(out, "JobState=CANCELLED")}
+		v := jobState{exists: true, held: strings.Contains(out, "Priority=0 "), cancelled: strings.Contains(out, "JobState=CANCELLED")}
 		v.held = v.held && !v.cancelled
-		if m := comment.FindStringSubmatch(out); m != nil {
+		if m := commentPattern.FindStringSubmatch(out); m != nil {
 			v.comment = m[1]
 		}
-		o.Input = s
-		o.Output = answer{seen: v}
-		o.Return = n.since()
-		n.note(o)
+		o.Input = op
+		o.Output = opResult{state: v}
+		o.Return = n.elapsed()
+		n.record(o)
 	}
 }
 
-// pinned changes and reads jobs at controllers of its own choice, until ctx ends. A
-// change without an answer is tried again elsewhere, with the same request id.
-func (n *network) pinned(ctx context.Context, id int) {
-	chance := rand.New(rand.NewPCG(uint64(id), 8))
+// runDirectClient updates and reads jobs at randomly chosen controllers until ctx is done. An
+// update that gets no response is retried at another controller with the same request ID.
+func (n *networkRig) runDirectClient(ctx context.Context, id int) {
+	rng := rand.New(rand.NewPCG(uint64(id), 8))
 	verbs := []string{"read", "read", "read", "read", "comment", "comment", "hold", "release"}
 	for i := 0; ctx.Err() == nil; i++ {
-		s := step{job: n.choose(chance), verb: verbs[chance.IntN(len(verbs))]}
-		if chance.IntN(40) == 0 {
-			s.verb = "cancel"
+		op := jobOp{job: n.pickJob(rng), verb: verbs[rng.IntN(len(verbs))]}
+		if rng.IntN(40) == 0 {
+			op.verb = "cancel"
 		}
-		if s.verb == "comment" {
-			s.value = fmt.Sprintf("p%d.%d", id, i)
+		if op.verb == "comment" {
+			op.value = fmt.Sprintf("p%d.%d", id, i)
 		}
-		if s.verb == "read" {
-			if !n.read(ctx, n.names[chance.IntN(len(n.names))], s.job) {
-				time.Sleep(pause)
+		if op.verb == "read" {
+			if !n.read(ctx, n.names[rng.IntN(len(n.names))], op.job) {
+				time.Sleep(retryDelay)
 			}
 			continue
 		}
-		start := chance.IntN(len(n.names))
-		n.change(ctx, append(n.names[start:len(n.names):len(n.names)], n.names[:start]...), s)
+		start := rng.IntN(len(n.names))
+		n.update(ctx, append(n.names[start:len(n.names):len(n.names)], n.names[:start]...), op)
 	}
 }
 
-// tryTime is how long one controller is waited for.
-const tryTime = 1500 * time.Millisecond
+// rpcTimeout bounds a single RPC to one controller.
+const rpcTimeout = 1500 * time.Millisecond
 
-// read notes what a controller says of a job, if it says something.
-func (n *network) read(ctx context.Context, controller, id string) (learned bool) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTime)
+// read reads a job from the given controller and, on success, records the result in the history.
+// It reports whether the read succeeded.
+func (n *networkRig) read(ctx context.Context, controller, id string) (ok bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
-	o := porcupine.Operation{Call: n.since(), Input: step{job: id, verb: "read"}}
+	o := porcupine.Operation{Call: n.elapsed(), Input: jobOp{job: id, verb: "read"}}
 	v, err := n.direct.read(ctx, controller, id)
 	if err != nil {
 		return false
 	}
-	o.Output = answer{seen: v}
-	o.Return = n.since()
-	n.note(o)
+	o.Output = opResult{state: v}
+	o.Return = n.elapsed()
+	n.record(o)
 	return true
 }
 
-// pause is how long one waits whom nobody answered.
-const pause = 50 * time.Millisecond
+// retryDelay is how long a client waits after getting no response.
+const retryDelay = 50 * time.Millisecond
 
-// readTime is longer than a leader is stopped for: its late answers are wanted.
-const readTime = 10 * time.Second
+// readTimeout is longer than a leader stays stopped, so that its late responses get into the
+// history.
+const readTimeout = 10 * time.Second
 
-// changeTime is how long a change is tried, longer than most faults last.
-const changeTime = 8 * time.Second
+// updateTimeout bounds all retries of one update. It is longer than most faults last.
+const updateTimeout = 8 * time.Second
 
-// change makes a change at the first of some controllers that answers, and notes it.
-func (n *network) change(ctx context.Context, at []string, s step) (made bool) {
+// update sends op to the given controllers in turn until one responds or updateTimeout passes, and
+// records the outcome in the history. It reports whether a response arrived.
+func (n *networkRig) update(ctx context.Context, targets []string, op jobOp) (responded bool) {
 	id := api.NewRequestID()
-	first := time.Now()
-	o := porcupine.Operation{Call: n.since(), Input: s, Return: never}
-	out := answer{unknown: true}
-	for i := 0; out.unknown && time.Since(first) < changeTime; i++ {
-		if i > 0 && i%len(at) == 0 {
-			time.Sleep(pause)
+	firstTry := time.Now()
+	o := porcupine.Operation{Call: n.elapsed(), Input: op, Return: neverReturned}
+	out := opResult{unknown: true}
+	for i := 0; out.unknown && time.Since(firstTry) < updateTimeout; i++ {
+		if i > 0 && i%len(targets) == 0 {
+			time.Sleep(retryDelay)
 		}
-		controller := at[i%len(at)]
-		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), tryTime)
-		refused, err := n.direct.change(limited, controller, s, id, first)
+		controller := targets[i%len(targets)]
+		rpcCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rpcTimeout)
+		refused, err := n.direct.update(rpcCtx, controller, op, id, firstTry)
 		cancel()
 		if err == nil {
-			out = answer{refused: refused}
-			o.Return = n.since()
+			out = opResult{refused: refused}
+			o.Return = n.elapsed()
 		}
 	}
 	o.Output = out
-	n.note(o)
+	n.record(o)
 	return !out.unknown
 }
 
-// heldJobs are how many jobs clients change and read at a time: the newest.
-const heldJobs = 5
+// activeJobs is how many of the newest jobs the clients update and read.
+const activeJobs = 5
 
-// turnover adds a job now and then until ctx ends.
-func (n *network) turnover(ctx context.Context) {
+// rotateJobs adds a held job every second until ctx is done.
+func (n *networkRig) rotateJobs(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := n.add(); err != nil {
-			n.wrong(err)
+		if err := n.addHeldJob(); err != nil {
+			n.recordError(err)
 			return
 		}
 		select {
@@ -178,26 +182,27 @@ func (n *network) turnover(ctx context.Context) {
 	}
 }
 
-// wrong notes what must not be.
-func (n *network) wrong(err error) {
+// recordError saves a failure for verify to report. It is safe for concurrent use.
+func (n *networkRig) recordError(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.errs = append(n.errs, err)
 }
 
-// add submits a held job, which waits for tomorrow even if it is released.
-func (n *network) add() error {
-	o := porcupine.Operation{Call: n.since(), Output: answer{}}
+// addHeldJob submits a held job and records it in the history. The job's begin time is a day away,
+// so it stays pending even when released.
+func (n *networkRig) addHeldJob() error {
+	o := porcupine.Operation{Call: n.elapsed(), Output: opResult{}}
 	out := n.c.Run(context.Background(), n.c.Dir, "", "sbatch", "--parsable", "-H", "--begin=now+1day", "--mem=10", "--wrap", "true")
 	if out.Code != 0 {
-		return fmt.Errorf("sbatch: exit code %d: %s", out.Code, out.Stderr) // it tries for a minute
+		return fmt.Errorf("sbatch: exit code %d: %s", out.Code, out.Stderr) // sbatch has already retried for a minute
 	}
 	id := strings.TrimSpace(out.Stdout)
-	o.Input = step{job: id, verb: "submit"}
-	o.Return = n.since()
-	n.note(o)
+	o.Input = jobOp{job: id, verb: "submit"}
+	o.Return = n.elapsed()
+	n.record(o)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.held = append(n.held, id)
+	n.heldJobs = append(n.heldJobs, id)
 	return nil
 }

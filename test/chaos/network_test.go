@@ -19,111 +19,113 @@ import (
 	"muster/test/cluster"
 )
 
-// network is a cluster whose network is attacked, and what its clients did.
-type network struct {
-	t       *testing.T
-	c       *cluster.Cluster
-	links   *links
-	names   []string
-	chance  *rand.Rand
-	kinds   []int // of faults that are to come before any comes again
-	begun   time.Time
-	stopped map[string]int  // pids of controllers under SIGSTOP
-	frozen  []int           // and of nodes' daemons
-	dead    map[string]bool // controllers that were killed
-	other   string          // directory of another commit's programs, which every other start takes; may be ""
-	starts  int
-	socket  string   // of the login agent; those of the nodes lie beside it
-	proof   string   // where jobs write that they ran
-	acked   []string // jobs that were acknowledged, but for the held ones
+// networkRig is a cluster under network and process faults, together with the history of its
+// clients' operations.
+type networkRig struct {
+	t             *testing.T
+	c             *cluster.Cluster
+	proxies       *proxyNetwork
+	names         []string // controller names
+	rng           *rand.Rand
+	nextFaults    []int // fault kinds to inject before any kind repeats
+	startTime     time.Time
+	stopped       map[string]int  // PIDs of controllers under SIGSTOP, by name
+	stoppedNodeds []int           // PIDs of noded processes under SIGSTOP
+	dead          map[string]bool // controllers that were killed
+	otherBin      string          // binaries of another commit, used for every second restart; optional
+	restarts      int
+	socket        string   // login agent's socket; the nodes' are in the same directory
+	proofFile     string   // file in which jobs record that they ran
+	acked         []string // IDs of acknowledged jobs, except the held ones
 
-	count      map[string]int // of faults, by name
-	calls      int            // that clients made
-	unknown    int            // of them, changes without an answer
-	configured int            // how often the cluster got another configuration
+	faultCounts   map[string]int // injected faults, by name
+	numOps        int            // operations checked so far
+	numUnknown    int            // checked updates that got no response
+	configChanges int            // acknowledged configuration changes
 
-	direct *direct
+	direct *directClient
 
-	mu         sync.Mutex
-	history    []porcupine.Operation
-	lastClient int      // in the history
-	held       []string // jobs of the history
-	errs       []error
+	mu           sync.Mutex // guards the fields below
+	history      []porcupine.Operation
+	lastClientID int      // last client ID used in the history
+	heldJobs     []string // IDs of the jobs that the history operates on
+	errs         []error
 }
 
-// between are the ways between one controller and all others.
-func (n *network) between(one string, out, in bool) (ways []way) {
+// routes returns the outbound and/or inbound routes between one controller and all others.
+func (n *networkRig) routes(name string, out, in bool) (list []route) {
 	for _, other := range n.names {
-		if other == one {
+		if other == name {
 			continue
 		}
 		if out {
-			ways = append(ways, way{one, other})
+			list = append(list, route{name, other})
 		}
 		if in {
-			ways = append(ways, way{other, one})
+			list = append(list, route{other, name})
 		}
 	}
-	return ways
+	return list
 }
 
-// Kinds of attack that tests ask for; the latter is the last.
-const slowLinks, stoppedLeader = 6, 11
+// Fault kinds that tests request by name. faultStopLeader is the highest kind.
+const faultDelay, faultStopLeader = 6, 11
 
-// attack chooses a fault: what it cuts, how it delays, and what it is called.
-func (n *network) attack(leader string) (what string, delay time.Duration, cut []way) {
-	follower := n.names[n.chance.IntN(len(n.names))]
-	if len(n.kinds) == 0 {
-		n.kinds = n.chance.Perm(stoppedLeader + 1)
+// injectFault picks the next fault and returns its name. Process faults take effect at once; for
+// network faults it returns the delay and the routes to block, which the caller applies.
+func (n *networkRig) injectFault(leader string) (fault string, delay time.Duration, blocked []route) {
+	follower := n.names[n.rng.IntN(len(n.names))]
+	if len(n.nextFaults) == 0 {
+		n.nextFaults = n.rng.Perm(faultStopLeader + 1)
 	}
-	kind := n.kinds[0]
-	n.kinds = n.kinds[1:]
+	kind := n.nextFaults[0]
+	n.nextFaults = n.nextFaults[1:]
 	switch kind {
 	case 0:
-		return "leader alone", 0, n.between(leader, true, true)
+		return "leader isolated", 0, n.routes(leader, true, true)
 	case 1:
-		return "leader is not heard", 0, n.between(leader, true, false)
+		return "leader cannot send", 0, n.routes(leader, true, false)
 	case 2:
-		return "leader does not hear", 0, n.between(leader, false, true)
+		return "leader cannot receive", 0, n.routes(leader, false, true)
 	case 3:
-		return "one alone", 0, n.between(follower, true, true)
+		return "random controller isolated", 0, n.routes(follower, true, true)
 	case 4:
 		for _, name := range n.names {
-			cut = append(cut, n.between(name, true, false)...)
+			blocked = append(blocked, n.routes(name, true, false)...)
 		}
-		return "all alone", 0, cut
+		return "all controllers isolated", 0, blocked
 	case 5:
-		return "one way between two", 0, n.between(follower, true, false)[:1]
-	case slowLinks:
-		return "delay", time.Duration(10+n.chance.IntN(60)) * time.Millisecond, nil
+		return "one route blocked", 0, n.routes(follower, true, false)[:1]
+	case faultDelay:
+		return "delay", time.Duration(10+n.rng.IntN(60)) * time.Millisecond, nil
 	case 7:
 		n.kill(n.names...)
 		return "all controllers killed", 0, nil
 	case 8:
-		node := []string{"n1", "n2"}[n.chance.IntN(2)]
+		node := []string{"n1", "n2"}[n.rng.IntN(2)]
 		pid := n.c.PID(node)
 		must(n.t, syscall.Kill(pid, syscall.SIGSTOP))
-		n.frozen = append(n.frozen, pid)
-		return "node's daemon stopped", 0, nil
+		n.stoppedNodeds = append(n.stoppedNodeds, pid)
+		return "noded stopped", 0, nil
 	case 9:
 		n.kill(leader)
 		return "leader killed", 0, nil
 	case 10:
 		n.kill(follower)
-		return "one killed", 0, nil
+		return "random controller killed", 0, nil
 	}
 	if n.dead[leader] {
-		return "leader killed", 0, nil // it can't be stopped any more
+		return "leader killed", 0, nil // a dead process cannot be stopped
 	}
-	n.warm(leader)
+	n.warmConnection(leader)
 	pid := n.c.PID(leader)
 	must(n.t, syscall.Kill(pid, syscall.SIGSTOP))
 	n.stopped[leader] = pid
 	return "leader stopped", 0, nil
 }
 
-// kill kills controllers that are not dead yet.
-func (n *network) kill(names ...string) {
+// kill kills the named controllers, skipping any that are already dead.
+func (n *networkRig) kill(names ...string) {
 	for _, name := range names {
 		if !n.dead[name] {
 			n.c.Kill("ctld/" + name)
@@ -133,226 +135,232 @@ func (n *network) kill(names ...string) {
 	}
 }
 
-// start brings back what was killed.
-func (n *network) start() {
+// restartKilled restarts all daemons that were killed.
+func (n *networkRig) restartKilled() {
 	c := *n.c
-	n.starts++
-	if n.other != "" && n.starts%2 == 1 {
-		c.Bin = n.other
+	n.restarts++
+	if n.otherBin != "" && n.restarts%2 == 1 {
+		c.Bin = n.otherBin
 	}
 	c.Start("")
 	clear(n.dead)
 }
 
-// silence is a little more than what an agent waits for before it asks another controller.
-const silence = 5 * time.Second
+// agentFailoverTime is slightly longer than an agent waits before it tries another controller.
+const agentFailoverTime = 5 * time.Second
 
-// round injects one fault or two at once for about two seconds, then heals all.
-func (n *network) round() string {
-	leader := n.leader()
-	what, delay, cut := n.attack(leader)
-	if n.chance.IntN(2) == 0 {
-		also, d, more := n.attack(leader)
-		what = what + " + " + also
+// runRound injects one or two simultaneous faults for about two seconds, heals them, and returns
+// their names joined by " + ".
+func (n *networkRig) runRound() string {
+	leader := n.waitForLeader()
+	fault, delay, blocked := n.injectFault(leader)
+	if n.rng.IntN(2) == 0 {
+		second, d, more := n.injectFault(leader)
+		fault = fault + " + " + second
 		delay = max(delay, d)
-		cut = append(cut, more...)
+		blocked = append(blocked, more...)
 	}
-	n.links.set(delay, cut...)
-	lasts := time.Duration(1000+n.chance.IntN(1500)) * time.Millisecond
-	if len(n.stopped)+len(n.frozen) > 0 && n.chance.IntN(2) == 0 {
-		lasts += silence
+	n.proxies.setFaults(delay, blocked...)
+	duration := time.Duration(1000+n.rng.IntN(1500)) * time.Millisecond
+	if len(n.stopped)+len(n.stoppedNodeds) > 0 && n.rng.IntN(2) == 0 {
+		duration += agentFailoverTime
 	}
-	time.Sleep(lasts)
+	time.Sleep(duration)
 	n.heal()
-	return what
+	return fault
 }
 
-// heal takes all faults back.
-func (n *network) heal() {
-	n.links.set(0)
-	for _, pid := range n.frozen { // before controllers are started, which waits for the nodes
+// heal undoes all faults.
+func (n *networkRig) heal() {
+	n.proxies.setFaults(0)
+	for _, pid := range n.stoppedNodeds { // first, because restarting controllers waits for the nodes
 		must(n.t, syscall.Kill(pid, syscall.SIGCONT))
 	}
-	n.frozen = nil
+	n.stoppedNodeds = nil
 	if len(n.dead) > 0 {
-		n.start()
+		n.restartKilled()
 	}
 	for name, pid := range n.stopped {
-		asked := n.askAsleep(name)
+		reads := n.queueReadsAtStopped(name)
 		must(n.t, syscall.Kill(pid, syscall.SIGCONT))
-		asked.Wait()
+		reads.Wait()
 		delete(n.stopped, name)
 	}
 }
 
-// leader waits until a controller leads.
-func (n *network) leader() string {
+// waitForLeader waits up to a minute for a leader and returns its name.
+func (n *networkRig) waitForLeader() string {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		out, _ := n.call(n.socket, "scontrol", "ping")
+		out, _ := n.runCommand(n.socket, "scontrol", "ping")
 		if _, rest, ok := strings.Cut(out, "(primary) at "); ok {
 			if name, _, _ := strings.Cut(rest, " "); name != "" {
 				return name
 			}
 		}
 		if time.Now().After(deadline) {
-			n.t.Fatal("no controller leads a minute after the last fault")
+			n.t.Fatal("no leader a minute after the last fault")
 		}
 	}
 }
 
-// warm has the test's connection to a controller made.
-func (n *network) warm(name string) {
-	n.read(context.Background(), name, n.choose(n.chance))
+// warmConnection makes sure that the direct connection to a controller is established.
+func (n *networkRig) warmConnection(name string) {
+	n.read(context.Background(), name, n.pickJob(n.rng))
 }
 
-// wakers is how many reads wait for a stopped leader: it goes on with the first of them
-// before it has looked at the time.
-const wakers = 48
+// queuedReads is how many reads are queued at a stopped leader. On resuming, it handles the first
+// of them before it has checked the clock.
+const queuedReads = 48
 
-// askAsleep has the others make a change and then asks a stopped controller for it. What
-// it says when it wakes must include the change, though it knows nothing yet of the
-// new leader that made it.
-func (n *network) askAsleep(name string) (asked *sync.WaitGroup) {
-	asked = new(sync.WaitGroup)
-	id := n.choose(n.chance)
+// queueReadsAtStopped commits an update through the other controllers, then sends reads of that
+// job to the stopped one. When it resumes, its responses must include the update, although it does
+// not know about the new leader yet. The returned group is done when the reads have returned.
+func (n *networkRig) queueReadsAtStopped(name string) (reads *sync.WaitGroup) {
+	reads = new(sync.WaitGroup)
+	id := n.pickJob(n.rng)
 	others := slices.DeleteFunc(slices.Clone(n.names), func(s string) bool { return s == name })
-	until := time.Now().Add(silence)
-	for i := 0; !n.change(context.Background(), others, step{id, "comment", fmt.Sprintf("a%d.%d", n.since(), i)}); i++ {
+	until := time.Now().Add(agentFailoverTime)
+	for i := 0; !n.update(context.Background(), others, jobOp{id, "comment", fmt.Sprintf("a%d.%d", n.elapsed(), i)}); i++ {
 		if time.Now().After(until) {
-			return asked // no other leads
+			return reads // no other controller became the leader
 		}
 	}
-	for range wakers {
-		asked.Go(func() { n.read(context.Background(), name, id) })
+	for range queuedReads {
+		reads.Go(func() { n.read(context.Background(), name, id) })
 	}
-	time.Sleep(sendTime) // nobody says when the questions have left this process
-	return asked
+	time.Sleep(sendDelay) // nothing signals when the requests have been sent
+	return reads
 }
 
-// sendTime is enough for some questions to get into the socket of a stopped process.
-const sendTime = 100 * time.Millisecond
+// sendDelay is long enough for the queued reads to reach the socket of a stopped process.
+const sendDelay = 100 * time.Millisecond
 
-// TestNetwork cuts and delays what controllers say to each other, and stops leaders for
-// longer than their lease, while clients write and read. What they saw must have one order
-// in which each read gives the write before it, also across a change of leader; what was
-// submitted must run once, and no node may be down. CHAOS_ROUNDS and CHAOS_SEED set
-// how many rounds and which. CHAOS_OTHER_BIN may name programs of another commit: what was
-// killed is started with these and with ours in turns, as in an upgrade that takes long.
-func TestNetwork(t *testing.T) {
-	n := newNetwork(t, uint64(number(t, "CHAOS_SEED", 1)))
-	n.other = os.Getenv("CHAOS_OTHER_BIN")
-	if i, err := n.campaign(number(t, "CHAOS_ROUNDS", 4)); err != nil {
+// TestNetworkFaults partitions and delays traffic between controllers, and stops leaders for
+// longer than their lease, while clients write and read. The history must be linearizable, also
+// across failovers; every submitted job must run once; and no node may be marked down.
+//
+// CHAOS_ROUNDS sets the number of rounds and CHAOS_SEED the random seed. If CHAOS_OTHER_BIN names
+// a directory with the binaries of another commit, killed daemons are restarted alternately with
+// those and with the current ones, as in a long rolling upgrade.
+func TestNetworkFaults(t *testing.T) {
+	n := newNetworkRig(t, uint64(envInt(t, "CHAOS_SEED", 1)))
+	n.otherBin = os.Getenv("CHAOS_OTHER_BIN")
+	if i, err := n.runRounds(envInt(t, "CHAOS_ROUNDS", 4)); err != nil {
 		t.Errorf("by round %d: %v", i, err)
 	}
-	t.Logf("faults %v, %d jobs, %d calls, of %d the end is not known, %d configurations", n.count, len(n.acked), n.calls, n.unknown, n.configured)
+	t.Logf("faults %v, %d jobs, %d operations (%d with unknown outcome), %d configuration changes", n.faultCounts, len(n.acked), n.numOps, n.numUnknown, n.configChanges)
 }
 
-func newNetwork(t *testing.T, seed uint64) *network {
+func newNetworkRig(t *testing.T, seed uint64) *networkRig {
 	t.Helper()
-	n := &network{t: t, begun: time.Now(), stopped: map[string]int{}, dead: map[string]bool{}, count: map[string]int{}, chance: rand.New(rand.NewPCG(seed, 2))}
+	n := &networkRig{t: t, startTime: time.Now(), stopped: map[string]int{}, dead: map[string]bool{}, faultCounts: map[string]int{}, rng: rand.New(rand.NewPCG(seed, 2))}
 	var ports map[string]string
-	n.c, n.links, n.names, ports = linked(t, 3)
-	n.direct = newDirect(t, n.c, ports)
+	n.c, n.proxies, n.names, ports = startProxiedCluster(t, 3)
+	n.direct = newDirectClient(t, n.c, ports)
 	n.socket = n.c.Socket()
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o777))
-	n.proof = filepath.Join(dir, "proof")
-	must(t, twoConfigurations(n.c))
+	n.proofFile = filepath.Join(dir, "proof")
+	must(t, applySecondConfig(n.c))
 	return n
 }
 
-// batchRounds is how many rounds go by between two looks at what the clients saw.
+// batchRounds is the number of rounds between two checks of the history.
 const batchRounds = 10
 
-// campaign attacks for so many rounds, or until something is wrong; it returns how many
-// it did.
-func (n *network) campaign(rounds int) (int, error) {
+// runRounds injects faults for the given number of rounds, or until a check fails, and returns the
+// number of rounds run.
+func (n *networkRig) runRounds(rounds int) (int, error) {
 	n.t.Helper()
 	for done := 0; done < rounds; {
-		some := min(batchRounds, rounds-done)
-		if err := n.batch(some); err != nil {
-			return done + some, err
+		batchSize := min(batchRounds, rounds-done)
+		if err := n.runBatch(batchSize); err != nil {
+			return done + batchSize, err
 		}
-		done += some
+		done += batchSize
 	}
 	return rounds, nil
 }
 
-// batch attacks for some rounds while clients work, and then judges.
-func (n *network) batch(rounds int) error {
+// runBatch injects faults for the given number of rounds while clients run, then verifies the
+// outcome.
+func (n *networkRig) runBatch(rounds int) error {
 	n.t.Helper()
-	if err := n.begin(); err != nil {
+	if err := n.resetHistory(); err != nil {
 		return err
 	}
-	askers := n.ask()
-	submitters := n.load()
+	stopClients := n.startClients()
+	stopLoad := n.startLoad()
 	for range rounds {
-		for what := range strings.SplitSeq(n.round(), " + ") {
-			n.count[what]++
+		for fault := range strings.SplitSeq(n.runRound(), " + ") {
+			n.faultCounts[fault]++
 		}
 	}
-	askers()
-	submitters()
-	return n.verdict()
+	stopClients()
+	stopLoad()
+	return n.verify()
 }
 
-// begin begins a new history, with some jobs to change and to read.
-func (n *network) begin() error {
+// resetHistory starts a new history and submits the jobs for the clients to operate on.
+func (n *networkRig) resetHistory() error {
 	n.history = nil
-	n.held = nil
+	n.heldJobs = nil
 	n.errs = nil
-	for range heldJobs {
-		if err := n.add(); err != nil {
+	for range activeJobs {
+		if err := n.addHeldJob(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ask has clients change and read jobs until end is called. They take it that nobody answers.
-func (n *network) ask() (end func()) {
-	// Each through an agent of its own: agents believe in different leaders for a while.
+// startClients starts clients that update and read jobs until stop is called. They tolerate
+// getting no response.
+func (n *networkRig) startClients() (stop func()) {
+	// Use several agents, since they can disagree about the leader for a while.
 	var clients []func(context.Context)
 	for id, agent := range []string{"login", "n1", "n2"} {
 		socket := filepath.Join(filepath.Dir(n.socket), agent+".sock")
-		clients = append(clients, func(ctx context.Context) { n.client(ctx, id, socket) }, func(ctx context.Context) { n.pinned(ctx, id) })
+		clients = append(clients, func(ctx context.Context) { n.runAgentClient(ctx, id, socket) }, func(ctx context.Context) { n.runDirectClient(ctx, id) })
 	}
-	return n.together(clients...)
+	return n.startWorkers(clients...)
 }
 
-// load has jobs submitted and the configuration changed until end is called. A submit that
-// gets no answer within a minute is a finding.
-func (n *network) load() (end func()) {
-	return n.together(n.submit, n.turnover, func(ctx context.Context) { n.configured += reconfigure(ctx, n.c) })
+// startLoad submits jobs and changes the configuration until stop is called. A submission that
+// gets no response within a minute fails the test.
+func (n *networkRig) startLoad() (stop func()) {
+	return n.startWorkers(n.submitJobs, n.rotateJobs, func(ctx context.Context) { n.configChanges += toggleConfig(ctx, n.c) })
 }
 
-// together runs some until end is called, which returns when they have ended, or until the test ends.
-func (n *network) together(clients ...func(context.Context)) (end func()) {
+// startWorkers runs each function in a goroutine until stop is called or the test ends. stop waits
+// for them to return.
+func (n *networkRig) startWorkers(clients ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, client := range clients {
-		all.Go(func() { client(ctx) })
+		wg.Go(func() { client(ctx) })
 	}
-	end = func() {
+	stop = func() {
 		cancel()
-		all.Wait()
+		wg.Wait()
 	}
-	n.t.Cleanup(end)
-	return end
+	n.t.Cleanup(stop)
+	return stop
 }
 
-// verdict is what is wrong with what clients saw since the history began, and with the jobs.
-func (n *network) verdict() error {
+// verify returns all errors found in the current history and in the jobs' runs.
+func (n *networkRig) verify() error {
 	n.t.Helper()
 	if err := errors.Join(n.errs...); err != nil {
 		return err
 	}
-	n.c.Good(n.c.Dir, "scancel", n.held...)
-	return errors.Join(n.ranOnce(), n.judge(), n.allAnswer())
+	n.c.MustRun(n.c.Dir, "scancel", n.heldJobs...)
+	return errors.Join(n.checkRanOnce(), n.checkHistory(), n.checkControllersRespond())
 }
 
-// withGPU says besides which device of which node the job has.
-const withGPU = `#!/bin/sh
+// gpuJobScript is like jobScript, but also records when it takes and releases its GPU, by node and
+// index.
+const gpuJobScript = `#!/bin/sh
 say() { echo "$*" >> "$PROOF"; }
 say start $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0}
 say take $SLURMD_NODENAME $SLURM_JOB_GPUS
@@ -360,45 +368,46 @@ say leave $SLURMD_NODENAME $SLURM_JOB_GPUS
 say end $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0}
 `
 
-// submit adds jobs that write what they do, until ctx ends.
-func (n *network) submit(ctx context.Context) {
+// submitJobs submits gpuJobScript repeatedly until ctx is done.
+func (n *networkRig) submitJobs(ctx context.Context) {
 	for ctx.Err() == nil {
-		o := n.c.Run(context.Background(), n.c.Dir, withGPU, "sbatch", "--parsable", "-J", "short", "--gres=gpu:1", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF="+n.proof)
+		o := n.c.Run(context.Background(), n.c.Dir, gpuJobScript, "sbatch", "--parsable", "-J", "short", "--gres=gpu:1", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF="+n.proofFile)
 		if o.Code != 0 {
-			n.wrong(fmt.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)) // it tries for a minute
+			n.recordError(fmt.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)) // sbatch has already retried for a minute
 			return
 		}
 		n.acked = append(n.acked, strings.TrimSpace(o.Stdout))
 		select {
 		case <-ctx.Done():
-		case <-time.After(submitEvery):
+		case <-time.After(submitInterval):
 		}
 	}
 }
 
-// submitEvery is the pause between two jobs, so that the queue stays short.
-const submitEvery = 50 * time.Millisecond
+// submitInterval spaces submissions so that the queue stays short.
+const submitInterval = 50 * time.Millisecond
 
-// ranOnce waits until no job is left but the held ones, and compares what jobs wrote with
-// what was acknowledged.
-func (n *network) ranOnce() error {
+// checkRanOnce waits until only the held jobs remain, then checks in the proof file that each
+// acknowledged job ran exactly once, that no other job ran, and that no two jobs had the same GPU
+// at once.
+func (n *networkRig) checkRanOnce() error {
 	n.t.Helper()
-	for deadline := time.Now().Add(time.Minute); n.c.Good(n.c.Dir, "squeue", "-h", "-n", "short", "-o", "%i") != ""; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); n.c.MustRun(n.c.Dir, "squeue", "-h", "-n", "short", "-o", "%i") != ""; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			return errors.New("after a minute jobs are left that take a moment")
+			return errors.New("short jobs are still queued after a minute")
 		}
 	}
-	text, err := os.ReadFile(n.proof)
+	text, err := os.ReadFile(n.proofFile)
 	must(n.t, err)
 	seen := map[string]int{}
 	taken := map[string]bool{}
 	errs := []error(nil)
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
-		switch what, device, _ := strings.Cut(line, " "); what {
+		switch mark, device, _ := strings.Cut(line, " "); mark {
 		case "take":
 			if taken[device] || len(strings.Fields(device)) != 2 {
-				errs = append(errs, fmt.Errorf("two jobs at once have device %q", device))
+				errs = append(errs, fmt.Errorf("GPU %q was allocated to two jobs at once", device))
 			}
 			taken[device] = true
 		case "leave":
@@ -408,61 +417,61 @@ func (n *network) ranOnce() error {
 		}
 	}
 	for _, id := range n.acked {
-		if begun, ended := seen["start "+id+" 0"], seen["end "+id+" 0"]; begun != 1 || ended != 1 {
-			errs = append(errs, fmt.Errorf("job %s began %d times and ended %d times, want once", id, begun, ended))
+		if started, ended := seen["start "+id+" 0"], seen["end "+id+" 0"]; started != 1 || ended != 1 {
+			errs = append(errs, fmt.Errorf("job %s started %d times and ended %d times, want once each", id, started, ended))
 		}
 	}
 	if len(seen) != 2*len(n.acked) {
-		errs = append(errs, fmt.Errorf("%d lines of jobs, want %d: a job was made twice, or nobody knows it", len(seen), 2*len(n.acked)))
+		errs = append(errs, fmt.Errorf("proof file has %d distinct job lines, want %d: a job was duplicated or ran unacknowledged", len(seen), 2*len(n.acked)))
 	}
 	return errors.Join(errs...)
 }
 
-// allAnswer waits until each controller answers, and takes changes: one that has found
-// its state to be another than that of the others does neither.
-func (n *network) allAnswer() error {
+// checkControllersRespond waits until every controller serves a read. A controller that has found
+// its state to diverge from the others' serves neither reads nor updates.
+func (n *networkRig) checkControllersRespond() error {
 	n.t.Helper()
 	for _, name := range n.names {
 		for deadline := time.Now().Add(20 * time.Second); ; {
-			ctx, cancel := context.WithTimeout(context.Background(), tryTime)
-			_, err := n.direct.read(ctx, name, n.held[0])
+			ctx, cancel := context.WithTimeout(context.Background(), rpcTimeout)
+			_, err := n.direct.read(ctx, name, n.heldJobs[0])
 			cancel()
 			if err == nil {
 				break
 			}
 			if time.Now().After(deadline) {
-				return fmt.Errorf("controller %s does not answer long after the last fault: %w", name, err)
+				return fmt.Errorf("controller %s is still unresponsive after the last fault: %w", name, err)
 			}
 		}
 	}
 	return nil
 }
 
-// errUndecided finds nothing, whether something is wrong or not.
-var errUndecided = errors.New("a minute was not enough to look for an order in what the clients saw")
+// errCheckTimeout means that the linearizability check was inconclusive.
+var errCheckTimeout = errors.New("linearizability check timed out after a minute")
 
-// judge looks for an order that explains what the clients saw, and for nodes that are down.
-func (n *network) judge() error {
+// checkHistory checks that the history is linearizable and that no node is down.
+func (n *networkRig) checkHistory() error {
 	n.t.Helper()
 	for _, o := range n.history {
-		n.calls++
-		if o.Return == never {
-			n.unknown++
+		n.numOps++
+		if o.Return == neverReturned {
+			n.numUnknown++
 		}
 	}
 	if len(n.history) == 0 {
-		return errors.New("no call was answered: nothing was tried")
+		return errors.New("the history is empty, so the test checked nothing")
 	}
-	for _, h := range byJob(telling(n.history)) {
-		switch porcupine.CheckOperationsTimeout(jobs(), h, time.Minute) {
+	for _, h := range partitionByJob(pruneHistory(n.history)) {
+		switch porcupine.CheckOperationsTimeout(jobModel(), h, time.Minute) {
 		case porcupine.Illegal:
-			n.t.Log("this has no order:\n" + written(h))
-			return errors.New("what the clients saw has no order")
+			n.t.Log("non-linearizable history:\n" + formatHistory(h))
+			return errors.New("history is not linearizable")
 		case porcupine.Unknown:
-			return errUndecided
+			return errCheckTimeout
 		}
 	}
-	if out := n.c.Good(n.c.Dir, "sinfo", "-h", "-N", "-o", "%N %t"); strings.Contains(out, "down") {
+	if out := n.c.MustRun(n.c.Dir, "sinfo", "-h", "-N", "-o", "%N %t"); strings.Contains(out, "down") {
 		return fmt.Errorf("nodes are down:\n%s", out)
 	}
 	return nil

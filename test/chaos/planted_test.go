@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// faulty builds programs with the tag faults, or takes those in CHAOS_FAULTY_BIN.
-func faulty(t *testing.T) string {
+// buildFaultyBinaries returns a directory of binaries built with the "faults" tag:
+// CHAOS_FAULTY_BIN if set, otherwise a fresh build.
+func buildFaultyBinaries(t *testing.T) string {
 	t.Helper()
 	if dir := os.Getenv("CHAOS_FAULTY_BIN"); dir != "" {
 		return dir
@@ -23,50 +24,54 @@ func faulty(t *testing.T) string {
 	return dir
 }
 
-// A node that does not freeze what it must is found out.
-func TestLeasesFindPlantedFaults(t *testing.T) {
-	t.Setenv("MUSTER_BIN", faulty(t))
+// TestLeases_DetectsPlantedFault checks that the lease test catches a node that fails to freeze
+// its jobs.
+func TestLeases_DetectsPlantedFault(t *testing.T) {
+	t.Setenv("MUSTER_BIN", buildFaultyBinaries(t))
 	t.Setenv("FAULTS", "no-freeze")
-	rounds, _, err := newFenced(t, uint64(number(t, "CHAOS_SEED", 1))).campaign(100)
+	rounds, _, err := newFencedCluster(t, uint64(envInt(t, "CHAOS_SEED", 1))).runRounds(100)
 	if err == nil {
-		t.Fatal("nothing was noticed in 100 rounds")
+		t.Fatal("planted fault not detected in 100 rounds")
 	}
-	t.Logf("found in round %d: %v", rounds, err)
+	t.Logf("detected in round %d: %v", rounds, err)
 }
 
-// The attack finds what is wrong with programs that do wrong.
-func TestNetworkFindsPlantedFaults(t *testing.T) {
-	bin := faulty(t)
+// TestNetworkFaults_DetectsPlantedFaults checks that the network test catches each bug planted in
+// the binaries.
+func TestNetworkFaults_DetectsPlantedFaults(t *testing.T) {
+	bin := buildFaultyBinaries(t)
 	for _, fault := range []string{"early-reply", "no-requests", "stale-read", "drop-report", "start-twice", "unsorted"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Setenv("MUSTER_BIN", bin)
 			t.Setenv("FAULTS", fault)
-			n := newNetwork(t, uint64(number(t, "CHAOS_SEED", 1)))
-			if fault == "stale-read" { // it shows only in a race when a leader wakes, which the usual mix can miss
-				n.kinds = slices.Repeat([]int{stoppedLeader, slowLinks}, 100)
+			n := newNetworkRig(t, uint64(envInt(t, "CHAOS_SEED", 1)))
+			// Shows only in a race when a leader resumes, which the usual mix of faults can miss.
+			if fault == "stale-read" {
+				n.nextFaults = slices.Repeat([]int{faultStopLeader, faultDelay}, 100)
 			}
-			i, err := n.campaign(100)
-			if err == nil || err.Error() == errUndecided.Error() {
-				t.Fatalf("%s: nothing was noticed in %d rounds: %v", fault, i, err)
+			i, err := n.runRounds(100)
+			if err == nil || err.Error() == errCheckTimeout.Error() {
+				t.Fatalf("%s: planted fault not detected in %d rounds: %v", fault, i, err)
 			}
-			t.Logf("found by round %d: %v", i, err)
+			t.Logf("detected by round %d: %v", i, err)
 		})
 	}
 }
 
-// A planted fault must be found, or the harness proves nothing.
-func TestPowerLossFindsPlantedFaults(t *testing.T) {
-	bin := faulty(t)
+// TestPowerLoss_DetectsPlantedFaults checks that the power loss test catches each missing sync
+// planted in the binaries. Otherwise its passing would prove nothing.
+func TestPowerLoss_DetectsPlantedFaults(t *testing.T) {
+	bin := buildFaultyBinaries(t)
 	for _, fault := range []string{"bolt-no-sync", "no-dir-sync", "tail-no-sync"} {
 		t.Run(fault, func(t *testing.T) {
 			t.Setenv("MUSTER_BIN", bin)
 			t.Setenv("FAULTS", fault)
-			r := newRig(t, uint64(number(t, "CHAOS_SEED", 1)))
-			i, err := r.campaign(20)
+			r := newRig(t, uint64(envInt(t, "CHAOS_SEED", 1)))
+			i, err := r.runRounds(20)
 			if err == nil {
-				t.Fatalf("%s: nothing was lost in 20 rounds", fault)
+				t.Fatalf("%s: planted fault not detected in 20 rounds", fault)
 			}
-			t.Logf("found in round %d: %v", i, err)
+			t.Logf("detected in round %d: %v", i, err)
 		})
 	}
 }

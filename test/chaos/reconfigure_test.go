@@ -10,9 +10,9 @@ import (
 	"muster/test/cluster"
 )
 
-// twoConfigurations gives a throw-away cluster a second configuration, with one partition
-// more. `muster conf undo` goes from the one to the other from now on, and back.
-func twoConfigurations(c *cluster.Cluster) error {
+// applySecondConfig applies a configuration with one extra partition to a test cluster. From then
+// on `muster conf undo` toggles between the two.
+func applySecondConfig(c *cluster.Cluster) error {
 	text, err := os.ReadFile(filepath.Join(c.Dir, "cluster.toml"))
 	if err != nil {
 		return err
@@ -27,9 +27,9 @@ func twoConfigurations(c *cluster.Cluster) error {
 	return nil
 }
 
-// reconfigure goes from one configuration to the other until ctx ends, and returns how
-// often that was acknowledged. What is refused, since nobody leads, is no finding.
-func reconfigure(ctx context.Context, c *cluster.Cluster) (done int) {
+// toggleConfig switches between the two configurations every second until ctx is done, and returns
+// the number of acknowledged changes. Failures are ignored, since there may be no leader.
+func toggleConfig(ctx context.Context, c *cluster.Cluster) (done int) {
 	for ctx.Err() == nil {
 		if o := c.Run(context.Background(), c.Dir, "", "muster", "conf", "undo"); o.Code == 0 {
 			done++

@@ -17,36 +17,36 @@ import (
 	"muster/test/faultfs"
 )
 
-// script writes one line when the job starts and one when it ends, each with a
-// single write, to a file outside Muster.
-const script = `#!/bin/sh
+// jobScript appends one line to the proof file when the job starts and one when it ends, each with
+// a single write.
+const jobScript = `#!/bin/sh
 say() { echo "$1 $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0}" >> "$PROOF"; }
 say start
 say end
 `
 
-// rig is a cluster whose daemons may have their data on disks that lose their power, with
-// what was acknowledged to its clients.
+// rig is a test cluster together with the jobs it has acknowledged. Its daemons may keep their
+// data on faultfs disks.
 type rig struct {
-	t          *testing.T
-	c          *cluster.Cluster
-	ctx        context.Context
-	disks      map[string]*faultfs.Disk // by name of the controller or node; may be empty
-	chance     *rand.Rand
-	dir, proof string
-	turned     int // votes that were taken and given back
-	configured int // how often the cluster got another configuration
+	t              *testing.T
+	c              *cluster.Cluster
+	ctx            context.Context
+	disks          map[string]*faultfs.Disk // by controller or node name; may be empty
+	rng            *rand.Rand
+	dir, proofFile string
+	voterCycles    int // voters demoted and promoted again
+	configChanges  int // acknowledged configuration changes
 
 	mu    sync.Mutex
-	acked []string
+	acked []string // IDs of acknowledged jobs
 }
 
-// number is a setting from the environment.
-func number(t *testing.T, name string, otherwise int) int {
+// envInt returns the integer value of an environment variable, or fallback if it is unset.
+func envInt(t *testing.T, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {
@@ -55,8 +55,8 @@ func number(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// where is the data directory of a daemon below the cluster's.
-func where(name string) string {
+// dataDir returns a daemon's data directory, relative to the cluster directory.
+func dataDir(name string) string {
 	kind := "ctld"
 	if name[0] == 'n' {
 		kind = "noded"
@@ -64,21 +64,21 @@ func where(name string) string {
 	return filepath.Join(kind, name, "data")
 }
 
-// newRig starts three controllers, which take a snapshot each 40 commands, and two
-// nodes, all with disks of ours.
+// newRig starts three controllers and two nodes, all on faultfs disks. The controllers write a
+// Raft snapshot every 40 commands.
 func newRig(t *testing.T, seed uint64) *rig {
 	t.Helper()
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs /dev/fuse and root")
+		t.Skip("requires /dev/fuse and root")
 	}
 	dir := t.TempDir()
 	must(t, os.Chmod(dir, 0o777))
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	t.Cleanup(cancel)
-	r := &rig{t: t, ctx: ctx, disks: map[string]*faultfs.Disk{}, chance: rand.New(rand.NewPCG(seed, 1)),
-		dir: dir, proof: filepath.Join(dir, "proof")}
-	r.c = cluster.UpOn(t, r.mount, "--controllers", "3", "--nodes", "2", "--cpus", "8", "--ctld=--snapshot-commands=40")
-	must(t, twoConfigurations(r.c))
+	r := &rig{t: t, ctx: ctx, disks: map[string]*faultfs.Disk{}, rng: rand.New(rand.NewPCG(seed, 1)),
+		dir: dir, proofFile: filepath.Join(dir, "proof")}
+	r.c = cluster.UpWithSetup(t, r.mountDisks, "--controllers", "3", "--nodes", "2", "--cpus", "8", "--ctld=--snapshot-commands=40")
+	must(t, applySecondConfig(r.c))
 	return r
 }
 
@@ -89,10 +89,10 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (r *rig) mount(dir string) {
-	r.t.Cleanup(r.unmount) // also if the cluster does not start
+func (r *rig) mountDisks(dir string) {
+	r.t.Cleanup(r.unmountDisks) // also runs if the cluster fails to start
 	for _, name := range []string{"c1", "c2", "c3", "n1", "n2"} {
-		path := filepath.Join(dir, where(name))
+		path := filepath.Join(dir, dataDir(name))
 		must(r.t, os.MkdirAll(path, 0o755))
 		d, err := faultfs.Mount(path)
 		must(r.t, err)
@@ -100,12 +100,12 @@ func (r *rig) mount(dir string) {
 	}
 }
 
-// unmount ends those who use the disks first.
-func (r *rig) unmount() {
+// unmountDisks kills the daemons that use the disks, then unmounts them.
+func (r *rig) unmountDisks() {
 	for name, d := range r.disks {
 		if r.c != nil { // the cluster has started
-			r.kill(name) // it may be dead already
-			if spool, err := os.Readlink(filepath.Join(r.c.Dir, where(name), "spool.memory")); err == nil {
+			r.kill(name) // may already be dead
+			if spool, err := os.Readlink(filepath.Join(r.c.Dir, dataDir(name), "spool.memory")); err == nil {
 				os.RemoveAll(spool)
 			}
 		}
@@ -116,20 +116,20 @@ func (r *rig) unmount() {
 }
 
 func (r *rig) kill(name string) error {
-	what := "ctld/" + name
+	target := "ctld/" + name
 	if name[0] == 'n' {
-		what = "node/" + name
+		target = "node/" + name
 	}
-	out, err := r.c.Muster("dev", "kill", "--dir", r.c.Dir, what)
+	out, err := r.c.Muster("dev", "kill", "--dir", r.c.Dir, target)
 	if err != nil {
-		return fmt.Errorf("kill %s: %w: %s", what, err, out)
+		return fmt.Errorf("kill %s: %w: %s", target, err, out)
 	}
 	return nil
 }
 
-// cut takes the power from some at once and gives it back. Half of the disks keep
-// some of what was not synced.
-func (r *rig) cut(names []string) error {
+// powerCycle cuts the power to the named daemons at the same time, then restarts them. Each disk
+// has an even chance of keeping some of its unsynced data.
+func (r *rig) powerCycle(names []string) error {
 	for _, name := range names {
 		r.disks[name].Stop()
 	}
@@ -139,21 +139,22 @@ func (r *rig) cut(names []string) error {
 		}
 	}
 	for _, name := range names {
-		chance := r.chance
-		if r.chance.IntN(2) == 0 {
-			chance = nil
+		rng := r.rng
+		if r.rng.IntN(2) == 0 {
+			rng = nil
 		}
-		if err := r.disks[name].PowerLoss(chance); err != nil {
+		if err := r.disks[name].PowerLoss(rng); err != nil {
 			return err
 		}
 	}
 	if out, err := r.c.Muster("dev", "start", "--dir", r.c.Dir); err != nil {
-		return fmt.Errorf("after the power loss of %v: %w: %s", names, err, out)
+		return fmt.Errorf("restart after power loss of %v: %w: %s", names, err, out)
 	}
 	return nil
 }
 
-// run runs a command, which must succeed.
+// run runs a client command and returns its trimmed standard output, or an error if it exits with
+// a non-zero code.
 func (r *rig) run(ctx context.Context, input, name string, args ...string) (string, error) {
 	o := r.c.Run(ctx, r.dir, input, name, args...)
 	if o.Code != 0 {
@@ -162,9 +163,10 @@ func (r *rig) run(ctx context.Context, input, name string, args ...string) (stri
 	return strings.TrimSpace(o.Stdout), nil
 }
 
-// submit adds a job with a script, which says to the proof what it does.
+// submit submits a batch script that writes to the proof file, and records the job ID once it is
+// acknowledged.
 func (r *rig) submit(ctx context.Context, script string) error {
-	id, err := r.run(ctx, script, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=50", "--export=ALL,PROOF="+r.proof)
+	id, err := r.run(ctx, script, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=50", "--export=ALL,PROOF="+r.proofFile)
 	if err != nil {
 		return err
 	}
@@ -174,13 +176,13 @@ func (r *rig) submit(ctx context.Context, script string) error {
 	return nil
 }
 
-// service is how long a cluster that has its power back may take to answer. One that
-// takes longer has lost its service, which is a finding, too.
-const service = 2 * time.Minute
+// recoveryTimeout is how long a cluster may take to respond after power is restored. Taking longer
+// is a loss of availability and also fails the test.
+const recoveryTimeout = 2 * time.Minute
 
-// turnover takes the vote from one controller after the other and gives it back, until
-// ctx ends. What is refused, since a member is dead or nobody leads, is no finding.
-func (r *rig) turnover(ctx context.Context) {
+// cycleVoters demotes and promotes each controller in turn until ctx is done. Failures are
+// ignored, since a member may be dead or there may be no leader.
+func (r *rig) cycleVoters(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		name := []string{"c1", "c2", "c3"}[i%3]
 		list, err := r.run(ctx, "", "muster", "controllers", "list")
@@ -189,72 +191,73 @@ func (r *rig) turnover(ctx context.Context) {
 			continue
 		}
 		_, err = r.run(r.ctx, "", "muster", "controllers", "demote", name)
-		_, back := r.run(r.ctx, "", "muster", "controllers", "add", "--wait", "10s", name, strings.Fields(list[at:])[1])
-		if err == nil && back == nil {
-			r.turned++
+		_, addErr := r.run(r.ctx, "", "muster", "controllers", "add", "--wait", "10s", name, strings.Fields(list[at:])[1])
+		if err == nil && addErr == nil {
+			r.voterCycles++
 		}
 	}
 }
 
-// load submits jobs from two clients until the function it returns is called, and has
-// something changed meanwhile. A submit that is refused is no loss. If the cluster is
-// lost, nobody waits for its answers.
-func (r *rig) load(change func(context.Context)) (end func(lost bool)) {
-	work, stop := context.WithCancel(r.ctx)
+// startLoad submits jobs from two clients and runs activity alongside them until stop is called. A
+// rejected submission does not count as a lost job. stop waits for the submissions in flight,
+// unless failed is true, in which case it cancels them.
+func (r *rig) startLoad(activity func(context.Context)) (end func(failed bool)) {
+	workCtx, stopWork := context.WithCancel(r.ctx)
 	ctx, cancel := context.WithCancel(r.ctx)
 	var clients sync.WaitGroup
-	clients.Go(func() { change(work) })
+	clients.Go(func() { activity(workCtx) })
 	for range 2 {
 		clients.Go(func() {
-			for work.Err() == nil {
-				if err := r.submit(ctx, script); err != nil {
+			for workCtx.Err() == nil {
+				if err := r.submit(ctx, jobScript); err != nil {
 					r.t.Logf("not acknowledged: %v", err)
 				}
 			}
 		})
 	}
-	return func(lost bool) {
-		stop()
-		if lost {
+	return func(failed bool) {
+		stopWork()
+		if failed {
 			cancel()
 		}
-		limit := time.AfterFunc(service, cancel)
+		limit := time.AfterFunc(recoveryTimeout, cancel)
 		clients.Wait()
 		limit.Stop()
 		cancel()
 	}
 }
 
-// present says which acknowledged jobs the accounting does not know, or knows twice.
-func (r *rig) present() error {
-	ctx, cancel := context.WithTimeout(r.ctx, service)
+// checkAccounted checks that each acknowledged job has a unique ID and appears in accounting
+// exactly once.
+func (r *rig) checkAccounted() error {
+	ctx, cancel := context.WithTimeout(r.ctx, recoveryTimeout)
 	defer cancel()
 	out, err := r.run(ctx, "", "sacct", "-X", "-n", "-P", "-a", "-S", "1970-01-01", "-o", "JobID,State")
 	if err != nil {
 		return err
 	}
 	count := map[string]int{}
-	given := map[string]bool{}
+	seen := map[string]bool{}
 	for _, l := range strings.Split(out, "\n") {
 		id, _, _ := strings.Cut(l, "|")
 		count[id]++
 	}
 	var errs []error
 	for _, id := range r.acked {
-		if given[id] {
-			errs = append(errs, fmt.Errorf("id %s was given twice", id))
+		if seen[id] {
+			errs = append(errs, fmt.Errorf("job ID %s was assigned twice", id))
 		}
-		given[id] = true
+		seen[id] = true
 		if count[id] != 1 {
-			errs = append(errs, fmt.Errorf("job %s was acknowledged, accounting has it %d times", id, count[id]))
+			errs = append(errs, fmt.Errorf("acknowledged job %s appears %d times in accounting, want once", id, count[id]))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// drained waits until no job is left.
-func (r *rig) drained() error {
-	ctx, cancel := context.WithTimeout(r.ctx, 5*service)
+// waitForEmptyQueue waits until squeue shows no jobs.
+func (r *rig) waitForEmptyQueue() error {
+	ctx, cancel := context.WithTimeout(r.ctx, 5*recoveryTimeout)
 	defer cancel()
 	for {
 		out, err := r.run(ctx, "", "squeue", "-h", "-o", "%i %t %r")
@@ -262,15 +265,16 @@ func (r *rig) drained() error {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("jobs are left: %s: %w", out, errors.Join(ctx.Err(), err))
+			return fmt.Errorf("jobs are still queued: %s: %w", out, errors.Join(ctx.Err(), err))
 		}
-		time.Sleep(200 * time.Millisecond) // squeue has no event to wait for
+		time.Sleep(200 * time.Millisecond) // polling: squeue offers no event to wait for
 	}
 }
 
-// ran compares what the jobs wrote with what was acknowledged.
-func (r *rig) ran() error {
-	text, err := os.ReadFile(r.proof)
+// checkRan checks in the proof file that each acknowledged job ran to completion and no attempt
+// started twice, and that no node is marked down.
+func (r *rig) checkRan() error {
+	text, err := os.ReadFile(r.proofFile)
 	if err != nil {
 		return err
 	}
@@ -288,12 +292,12 @@ func (r *rig) ran() error {
 	var errs []error
 	for attempt, n := range starts {
 		if n > 1 {
-			errs = append(errs, fmt.Errorf("attempt (job and count) %s ran %d times", attempt, n))
+			errs = append(errs, fmt.Errorf("attempt %q (job ID and restart count) ran %d times", attempt, n))
 		}
 	}
 	for _, id := range r.acked {
 		if !ended[id] {
-			errs = append(errs, fmt.Errorf("job %s was acknowledged and never ran to its end", id))
+			errs = append(errs, fmt.Errorf("acknowledged job %s never ran to completion", id))
 		}
 	}
 	down, err := r.run(r.ctx, "", "sinfo", "-h", "-N", "-t", "down,drain,fail", "-o", "%N %T")

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// soakScript is a job of some seconds; one in three has a step.
+// soakScript is a job that runs for a few seconds. Every third job also runs a step.
 const soakScript = `#!/bin/sh
 say() { echo "$1 $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0}" >> "$PROOF"; }
 say start
@@ -21,29 +21,31 @@ sleep $((SLURM_JOB_ID % 5))
 say end
 `
 
-// soak is a cluster that works for long while something fails now and then.
+// soak is a cluster that runs for a long time under periodic faults.
 type soak struct {
 	*rig
-	n     *network
-	nodes []string
-	lives *lives
+	network *networkRig
+	nodes   []string
+	usage   *usageTracker
 
-	seconds, good int           // in which a job was submitted, and was acknowledged within one
-	longest       time.Duration // until a job was acknowledged
+	// Submissions (one per second): all, and those acknowledged within a second.
+	submitted, fast int
+	maxLatency      time.Duration // longest submission latency
 }
 
 func newSoak(t *testing.T, seed uint64) *soak {
-	n := newNetwork(t, seed)
-	s := &soak{n: n, nodes: []string{"n1", "n2"}, lives: newLives(n.c),
-		rig: &rig{t: t, c: n.c, ctx: context.Background(), chance: n.chance, dir: n.c.Dir, proof: n.proof}}
-	for range heldJobs { // stopped leaders are asked for them
-		must(t, n.add())
+	n := newNetworkRig(t, seed)
+	s := &soak{network: n, nodes: []string{"n1", "n2"}, usage: newUsageTracker(n.c),
+		rig: &rig{t: t, c: n.c, ctx: context.Background(), rng: n.rng, dir: n.c.Dir, proofFile: n.proofFile}}
+	for range activeJobs { // needed for the reads queued at a stopped leader
+		must(t, n.addHeldJob())
 	}
 	return s
 }
 
-// load submits a job each second until ctx ends, and returns when all are answered.
-func (s *soak) load(ctx context.Context) {
+// submitJobs submits one job per second until ctx is done, then waits for the submissions in
+// flight.
+func (s *soak) submitJobs(ctx context.Context) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for tick := time.NewTicker(time.Second); ; {
@@ -54,80 +56,83 @@ func (s *soak) load(ctx context.Context) {
 		case <-tick.C:
 		}
 		clients.Go(func() {
-			begun := time.Now()
+			start := time.Now()
 			err := s.submit(s.ctx, soakScript)
-			took := time.Since(begun)
+			latency := time.Since(start)
 			if err != nil {
 				s.t.Logf("not acknowledged: %v", err)
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.seconds++
-			s.longest = max(s.longest, took)
-			if err == nil && took <= time.Second {
-				s.good++
+			s.submitted++
+			s.maxLatency = max(s.maxLatency, latency)
+			if err == nil && latency <= time.Second {
+				s.fast++
 			}
 		})
 	}
 }
 
-// away is how long something is dead, as until a service manager or an admin starts it.
-const away = 10 * time.Second
+// restartDelay is how long a killed daemon stays down, standing in for the reaction time of a
+// service manager or an administrator.
+const restartDelay = 10 * time.Second
 
-// fault has something fail and heals it: in turns the network, or what stands still, and
-// the death of a daemon or a node.
-func (s *soak) fault(i int) (what string) {
+// injectFault injects and heals the i-th fault and returns its name. Even faults are a networkRig
+// round; odd ones kill a daemon or a whole node.
+func (s *soak) injectFault(i int) (name string) {
 	if i%2 == 0 {
-		return s.n.round()
+		return s.network.runRound()
 	}
-	what = []string{"ctld/leader", "noded/n2", "node/n1"}[i/2%3]
-	s.c.Kill(what)
-	time.Sleep(away) // the fault itself
+	name = []string{"ctld/leader", "noded/n2", "node/n1"}[i/2%3]
+	s.c.Kill(name)
+	time.Sleep(restartDelay) // duration of the fault
 	s.c.Start("")
-	return what + " killed"
+	return name + " killed"
 }
 
-// run has a fault each so often, for so long, and looks at the daemons in between.
-func (s *soak) run(long, every time.Duration) {
-	ctx, cancel := context.WithTimeout(s.ctx, long)
+// run injects a fault every interval for the given duration, sampling the daemons' resource usage
+// before each.
+func (s *soak) run(duration, interval time.Duration) {
+	ctx, cancel := context.WithTimeout(s.ctx, duration)
 	defer cancel()
 	var clients sync.WaitGroup
-	clients.Go(func() { s.load(ctx) })
+	clients.Go(func() { s.submitJobs(ctx) })
 	defer clients.Wait()
-	for i, tick := 0, time.NewTicker(every); ; i++ {
+	for i, tick := 0, time.NewTicker(interval); ; i++ {
 		select {
 		case <-ctx.Done():
 			tick.Stop()
 			return
 		case <-tick.C:
 		}
-		s.lives.look(s.lives.daemons(s.n.names, s.nodes))
-		what := s.fault(i)
-		busy, _ := os.ReadFile("/proc/loadavg")
+		s.usage.sample(s.usage.daemonPIDs(s.network.names, s.nodes))
+		fault := s.injectFault(i)
+		loadavg, _ := os.ReadFile("/proc/loadavg")
 		s.mu.Lock()
-		s.t.Logf("%s: %d of %d seconds good, longest submit %s; load %s", what, s.good, s.seconds, s.longest.Round(time.Millisecond), strings.TrimSpace(string(busy)))
+		s.t.Logf("%s: %d of %d submissions acknowledged within a second, slowest %s; load average %s", fault, s.fast, s.submitted, s.maxLatency.Round(time.Millisecond), strings.TrimSpace(string(loadavg)))
 		s.mu.Unlock()
 	}
 }
 
-// A cluster works on while something fails every two minutes: nothing that was acknowledged
-// is lost, and no daemon holds more and more. CHAOS_SOAK says for how long (a minute, with
-// shorter pauses); CHAOS_SEED which faults.
+// TestSoak runs a cluster under load with a fault every two minutes. No acknowledged job may be
+// lost and no daemon may leak resources. CHAOS_SOAK sets the duration (default one minute, with
+// faults closer together) and CHAOS_SEED the random seed.
 func TestSoak(t *testing.T) {
-	long := time.Minute
+	duration := time.Minute
 	if text := os.Getenv("CHAOS_SOAK"); text != "" {
 		var err error
-		long, err = time.ParseDuration(text)
+		duration, err = time.ParseDuration(text)
 		must(t, err)
 	}
-	s := newSoak(t, uint64(number(t, "CHAOS_SEED", 1)))
-	s.run(long, min(2*time.Minute, long/6))
-	s.lives.look(s.lives.daemons(s.n.names, s.nodes))
-	t.Logf("%d jobs acknowledged; within a second in %d of %d seconds; the longest submit took %s", len(s.acked), s.good, s.seconds, s.longest)
-	s.c.Good(s.dir, "scancel", s.n.held...)
-	// Jobs are kept for five minutes; a controller that is older holds as many all the time.
-	err := errors.Join(s.drained(), s.present(), s.ran(), s.n.judge(), s.n.allAnswer(),
-		leftOver(s.c, s.nodes, s.proof), s.lives.grown(min(6*time.Minute, long/4), t.Logf))
+	s := newSoak(t, uint64(envInt(t, "CHAOS_SEED", 1)))
+	s.run(duration, min(2*time.Minute, duration/6))
+	s.usage.sample(s.usage.daemonPIDs(s.network.names, s.nodes))
+	t.Logf("%d jobs acknowledged; %d of %d submissions within a second; slowest took %s", len(s.acked), s.fast, s.submitted, s.maxLatency)
+	s.c.MustRun(s.dir, "scancel", s.network.heldJobs...)
+	// Finished jobs stay in memory for five minutes, so a controller's usage should be steady
+	// after that.
+	err := errors.Join(s.waitForEmptyQueue(), s.checkAccounted(), s.checkRan(), s.network.checkHistory(), s.network.checkControllersRespond(),
+		checkNoLeftovers(s.c, s.nodes, s.proofFile), s.usage.checkGrowth(min(6*time.Minute, duration/4), t.Logf))
 	if err != nil {
 		t.Error(err)
 	}

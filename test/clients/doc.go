@@ -1,3 +1,4 @@
-// Package clients asks a real cluster what the programs that drive Slurm ask, in
-// their own words, and reads the answers as they do.
+// Package clients tests compatibility with third-party tools that drive Slurm, such as Snakemake,
+// Nextflow and Open OnDemand. It runs their command lines on a real cluster and checks that the
+// output has the form they parse.
 package clients

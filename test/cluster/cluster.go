@@ -1,5 +1,6 @@
-// Package cluster brings up throw-away clusters of the real programs for tests:
-// real controllers over real raft on loopback, real node daemons, real jobs.
+// Package cluster starts temporary Muster clusters for tests. A Cluster wraps `muster dev`, so it
+// runs the real binaries: controllers that replicate over Raft on the loopback interface, node
+// daemons, and jobs.
 package cluster
 
 import (
@@ -15,33 +16,34 @@ import (
 	"time"
 )
 
-// Cluster is one running throw-away cluster.
+// Cluster is a running temporary cluster. Methods that do not return an error fail the test that
+// started the cluster.
 type Cluster struct {
-	Dir string // of `muster dev`
-	Bin string // directory of the programs
+	Dir string // cluster directory, as passed to `muster dev --dir`
+	Bin string // directory of the binaries under test
 	t   testing.TB
 }
 
-// Bin is the directory of the programs under test: $MUSTER_BIN, which `make
-// test` sets, or a fresh build in a temporary directory.
-func Bin(t testing.TB) string {
+// BinDir returns the directory of the binaries under test: $MUSTER_BIN, which `make test` sets, or
+// else a fresh build in a temporary directory.
+func BinDir(t testing.TB) string {
 	t.Helper()
 	if dir := os.Getenv("MUSTER_BIN"); dir != "" {
 		return dir
 	}
 	dir := t.TempDir()
-	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // jobs of other users run some of the programs
+	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // jobs of other users execute some of the binaries
 		t.Fatal(err)
 	}
-	cmd := exec.Command("make", "-s", "-C", root(t), "build", "BIN="+dir)
+	cmd := exec.Command("make", "-s", "-C", repoRoot(t), "build", "BIN="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("make build: %v\n%s", err, out)
 	}
 	return dir
 }
 
-// root is the top of the checkout.
-func root(t testing.TB) string {
+// repoRoot returns the nearest directory at or above the working directory that contains go.mod.
+func repoRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
 	if err != nil {
@@ -52,36 +54,36 @@ func root(t testing.TB) string {
 			return dir
 		}
 		if dir == filepath.Dir(dir) {
-			t.Fatal("no go.mod above the test's directory")
+			t.Fatal("no go.mod in the test's directory or its parents")
 		}
 		dir = filepath.Dir(dir)
 	}
 }
 
-// Up starts a cluster with the given further arguments of `muster dev up` and
-// takes it down when the test ends.
+// Up starts a cluster, passing args to `muster dev up`, and stops it when the test ends. The
+// cluster directory is kept if the test fails.
 func Up(t testing.TB, args ...string) *Cluster {
 	t.Helper()
-	return UpOn(t, func(string) {}, args...)
+	return UpWithSetup(t, func(string) {}, args...)
 }
 
-// UpOn is Up with a function that may prepare the cluster's directory, such as mount
-// something there, before the cluster starts.
-func UpOn(t testing.TB, prepare func(dir string), args ...string) *Cluster {
+// UpWithSetup is like Up, but first calls prepare with the path of the cluster directory, for
+// example to mount a file system there.
+func UpWithSetup(t testing.TB, prepare func(dir string), args ...string) *Cluster {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "muster-test-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Jobs of other users must be able to pass through it.
+	// Jobs of other users must be able to traverse the directory.
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c := &Cluster{Dir: filepath.Join(dir, "c"), Bin: Bin(t), t: t}
+	c := &Cluster{Dir: filepath.Join(dir, "c"), Bin: BinDir(t), t: t}
 	t.Cleanup(func() {
 		c.Muster("dev", "down", "--dir", c.Dir)
 		if t.Failed() {
-			t.Logf("the cluster's files and logs are kept in %s", dir)
+			t.Logf("cluster files and logs are kept in %s", dir)
 			return
 		}
 		os.RemoveAll(dir)
@@ -93,39 +95,41 @@ func UpOn(t testing.TB, prepare func(dir string), args ...string) *Cluster {
 	return c
 }
 
-// Muster runs the admin tool and returns what it printed on both streams.
+// Muster runs the muster command and returns its combined stdout and stderr.
 func (c *Cluster) Muster(args ...string) (string, error) {
 	cmd := exec.Command(filepath.Join(c.Bin, "muster"), args...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
-// Kill sends SIGKILL to a part of the cluster, as `muster dev kill` names it.
-func (c *Cluster) Kill(what string) {
+// Kill sends SIGKILL to target, which is named as for `muster dev kill`, for example "ctld/leader"
+// or "noded/n1".
+func (c *Cluster) Kill(target string) {
 	c.t.Helper()
-	if out, err := c.Muster("dev", "kill", "--dir", c.Dir, what); err != nil {
-		c.t.Fatalf("muster dev kill %s: %v\n%s", what, err, out)
+	if out, err := c.Muster("dev", "kill", "--dir", c.Dir, target); err != nil {
+		c.t.Fatalf("muster dev kill %s: %v\n%s", target, err, out)
 	}
 }
 
-// Start brings back what was killed; what may be empty for everything.
-func (c *Cluster) Start(what string) {
+// Start restarts a target that was killed. An empty target starts everything that is not running.
+func (c *Cluster) Start(target string) {
 	c.t.Helper()
 	args := []string{"dev", "start", "--dir", c.Dir}
-	if what != "" {
-		args = append(args, what)
+	if target != "" {
+		args = append(args, target)
 	}
 	if out, err := c.Muster(args...); err != nil {
-		c.t.Fatalf("muster dev start %s: %v\n%s", what, err, out)
+		c.t.Fatalf("muster dev start %s: %v\n%s", target, err, out)
 	}
 }
 
-// Env is the environment in which the cluster's commands run.
+// Env returns the process environment with PATH and MUSTER_SOCKET set so that commands use this
+// cluster.
 func (c *Cluster) Env() []string {
 	return append(os.Environ(), "PATH="+c.Bin+":"+os.Getenv("PATH"), "MUSTER_SOCKET="+c.Socket())
 }
 
-// Socket is the path of the login agent's socket.
+// Socket returns the path of the login agent's socket.
 func (c *Cluster) Socket() string {
 	c.t.Helper()
 	out, err := c.Muster("dev", "env", "--dir", c.Dir)
@@ -137,17 +141,17 @@ func (c *Cluster) Socket() string {
 			return strings.Trim(v, `"'`)
 		}
 	}
-	c.t.Fatalf("muster dev env names no MUSTER_SOCKET:\n%s", out)
+	c.t.Fatalf("muster dev env did not set MUSTER_SOCKET:\n%s", out)
 	return ""
 }
 
-// Output is what a command printed and how it ended.
+// Output holds the output and exit status of a command.
 type Output struct {
 	Stdout, Stderr string
-	Code           int
+	Code           int // exit code; -1 if the command did not start or was killed
 }
 
-// Run runs a command of the cluster in dir, with input on its standard input.
+// Run runs the binary name from c.Bin in dir, with input on its stdin.
 func (c *Cluster) Run(ctx context.Context, dir, input string, name string, args ...string) Output {
 	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, name), args...)
 	cmd.Dir = dir
@@ -165,8 +169,9 @@ func (c *Cluster) Run(ctx context.Context, dir, input string, name string, args 
 	return o
 }
 
-// Good runs a command that must succeed and returns its standard output.
-func (c *Cluster) Good(dir, name string, args ...string) string {
+// MustRun runs a command and returns its stdout. It fails the test unless the command exits with 0
+// within two minutes.
+func (c *Cluster) MustRun(dir, name string, args ...string) string {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -177,7 +182,8 @@ func (c *Cluster) Good(dir, name string, args ...string) string {
 	return o.Stdout
 }
 
-// PID is the process id of a daemon: a controller ("c1") or a node's ("n1").
+// PID returns the process ID of the daemon with the given name, such as "c1" for a controller or
+// "n1" for a node.
 func (c *Cluster) PID(name string) int {
 	c.t.Helper()
 	text, err := os.ReadFile(filepath.Join(c.Dir, "dev.json"))
@@ -202,14 +208,14 @@ func (c *Cluster) PID(name string) int {
 	return 0
 }
 
-// Leader is the name of the controller that leads.
+// Leader returns the name of the controller that is currently the leader.
 func (c *Cluster) Leader() string {
 	c.t.Helper()
-	out := c.Good(c.Dir, "scontrol", "ping")
+	out := c.MustRun(c.Dir, "scontrol", "ping")
 	_, rest, ok := strings.Cut(out, "(primary) at ")
 	name, _, _ := strings.Cut(rest, " ")
 	if !ok || name == "" {
-		c.t.Fatalf("scontrol ping names no leader:\n%s", out)
+		c.t.Fatalf("scontrol ping reports no leader:\n%s", out)
 	}
 	return name
 }

@@ -1,18 +1,18 @@
 #!/bin/sh
-# Runs the black-box conformance suite on a cluster of its own. It needs root,
-# since the suite becomes alice and bob, and a host where nothing else runs.
+# Runs the black-box conformance suite on a temporary cluster. It needs an otherwise
+# idle host, and root because the suite runs commands as the users alice and bob.
 #
-#   BIN              directory of the programs (make conformance sets it)
+#   BIN              directory of the binaries (set by make conformance)
 #   CONFORMANCE_DIR  directory of the suite
 #
-# Arguments go to the suite: --only 'ARR*', -j 2.
+# Arguments are passed to the suite, for example: --only 'ARR*' -j 2
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 : "${BIN:?BIN is not set; run make conformance}"
 : "${CONFORMANCE_DIR:?CONFORMANCE_DIR is not set; run make conformance}"
 
 if [ "$(id -u)" != 0 ]; then
-	echo "conformance: root is needed" >&2
+	echo "conformance: must be run as root" >&2
 	exit 1
 fi
 if [ ! -x "$CONFORMANCE_DIR/run" ]; then
@@ -25,7 +25,7 @@ done
 
 dir=$(mktemp -d /tmp/muster-conformance.XXXXXX)
 chmod 755 "$dir"
-# Other users have to reach the programs, and a build meanwhile must not change them.
+# Copy the binaries so that other users can run them and a concurrent build cannot change them.
 cp -a "$BIN" "$dir/bin"
 chmod 755 "$dir/bin"
 finish() {

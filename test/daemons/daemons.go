@@ -1,4 +1,5 @@
-// Package daemons finds the daemons of a running cluster and reads what they use.
+// Package daemons finds the daemon processes of a running cluster and reads their CPU and memory
+// usage from /proc. The benchmark and load tools use it to report the cost per job.
 package daemons
 
 import (
@@ -10,13 +11,14 @@ import (
 	"strings"
 )
 
-// Daemon is one process. Several may have the same name, which says their kind.
+// Daemon is a daemon process. Name identifies the kind of daemon, so several processes may share
+// it.
 type Daemon struct {
 	Name string
 	PID  int
 }
 
-// Parse reads a list such as slurmctld:123,slurmd:124.
+// Parse parses a comma-separated list of name:pid pairs, such as "slurmctld:123,slurmd:124".
 func Parse(list string) ([]Daemon, error) {
 	var out []Daemon
 	for item := range strings.SplitSeq(list, ",") {
@@ -33,13 +35,13 @@ func Parse(list string) ([]Daemon, error) {
 	return out, nil
 }
 
-// Of finds the processes of the programs in a directory.
-func Of(programs string) []Daemon {
+// Find returns the running musterd and muster-shepherd processes whose executable is in binDir.
+func Find(binDir string) []Daemon {
 	var list []Daemon
-	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is right
+	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
 	for _, dir := range dirs {
 		exe, err := os.Readlink(dir + "/exe")
-		if err != nil || filepath.Dir(exe) != programs {
+		if err != nil || filepath.Dir(exe) != binDir {
 			continue
 		}
 		line, err := os.ReadFile(dir + "/cmdline")
@@ -60,26 +62,27 @@ func Of(programs string) []Daemon {
 	return list
 }
 
-// CPU is the user and system time in milliseconds; 0 if the process is gone.
-func (d Daemon) CPU() int {
+// CPUMillis returns the user plus system CPU time of the process in milliseconds, or 0 if it has
+// exited.
+func (d Daemon) CPUMillis() int {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(d.PID) + "/stat")
 	if err != nil {
 		return 0
 	}
-	// proc(5): utime and stime are fields 14 and 15, in hundredths of a second;
-	// the name, field 2, may hold anything.
+	// proc(5): utime and stime are fields 14 and 15, in hundredths of a second. Field 2, the
+	// command name, may contain spaces and parentheses.
 	f := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	user, _ := strconv.Atoi(f[11])
 	system, _ := strconv.Atoi(f[12])
 	return 10 * (user + system)
 }
 
-// ResidentMB is the memory that the process has in use; 0 if it is gone.
+// ResidentMB returns the resident set size of the process in MiB, or 0 if it has exited.
 func (d Daemon) ResidentMB() int {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(d.PID) + "/statm")
 	if err != nil {
 		return 0
 	}
-	pages, _ := strconv.Atoi(strings.Fields(string(text))[1]) // proc(5): the second number
+	pages, _ := strconv.Atoi(strings.Fields(string(text))[1]) // proc(5): field 2 is the resident page count
 	return pages * os.Getpagesize() >> 20
 }

@@ -11,15 +11,16 @@ import (
 	"muster/test/cluster"
 )
 
-// site is a cluster with a directory that jobs write to.
-type site struct {
+// session is a test cluster together with the working directory in which commands run and jobs
+// write their files. Its methods fail t on error, and take file names relative to dir.
+type session struct {
 	*cluster.Cluster
 	t   *testing.T
 	dir string
 }
 
-// script writes a batch script and returns its path.
-func (s *site) script(name, text string) string {
+// script writes an executable file and returns its path.
+func (s *session) script(name, text string) string {
 	s.t.Helper()
 	path := filepath.Join(s.dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
@@ -28,33 +29,34 @@ func (s *site) script(name, text string) string {
 	return path
 }
 
-// submit submits and returns the job id.
-func (s *site) submit(args ...string) string {
+// submit runs sbatch and returns the job ID.
+func (s *session) submit(args ...string) string {
 	s.t.Helper()
-	return strings.TrimSpace(s.Good(s.dir, "sbatch", append([]string{"--parsable"}, args...)...))
+	return strings.TrimSpace(s.MustRun(s.dir, "sbatch", append([]string{"--parsable"}, args...)...))
 }
 
-// await asks until ok says so. Commands have no event to wait for.
-func (s *site) await(what string, ok func() bool) {
+// await polls ok until it returns true, for up to a minute. The commands offer no event to block
+// on. desc describes the condition for the failure message.
+func (s *session) await(desc string, ok func() bool) {
 	s.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			s.t.Fatalf("not within a minute: %s\n%s", what, s.Good(s.dir, "squeue"))
+			s.t.Fatalf("timed out waiting for condition: %s\n%s", desc, s.MustRun(s.dir, "squeue"))
 		}
 	}
 }
 
-// awaitRecord waits until accounting has a job's state and exit code.
-func (s *site) awaitRecord(id, want string) {
+// awaitRecord waits until sacct shows the job as want, in the form "STATE|EXITCODE".
+func (s *session) awaitRecord(id, want string) {
 	s.t.Helper()
 	var got string
-	s.await(fmt.Sprintf("sacct has job %s as %s", id, want), func() bool {
-		got = strings.TrimSpace(s.Good(s.dir, "sacct", "-X", "-n", "-P", "-j", id, "-o", "State,ExitCode"))
+	s.await(fmt.Sprintf("sacct shows job %s as %s", id, want), func() bool {
+		got = strings.TrimSpace(s.MustRun(s.dir, "sacct", "-X", "-n", "-P", "-j", id, "-o", "State,ExitCode"))
 		return got == want
 	})
 }
 
-func (s *site) read(name string) string {
+func (s *session) read(name string) string {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.dir, name))
 	if err != nil {
@@ -63,64 +65,68 @@ func (s *site) read(name string) string {
 	return string(text)
 }
 
-func (s *site) exists(name string) bool {
+func (s *session) exists(name string) bool {
 	_, err := os.Stat(filepath.Join(s.dir, name))
 	return err == nil
 }
 
-// gated is a job that says where it runs and ends when its gate is opened.
-const gated = `#!/bin/sh
+// gatedScript is a job script that writes its node name to $1.up, waits for $1.gate to appear, and
+// exits with 7.
+const gatedScript = `#!/bin/sh
 echo "$SLURMD_NODENAME" > "$1.up.new" && mv "$1.up.new" "$1.up"
 while [ ! -e "$1.gate" ]; do sleep 0.05; done
 echo done
 exit 7
 `
 
-// running submits a gated job and returns its id once it runs.
-func (s *site) running(name string, args ...string) string {
+// startGatedJob submits gatedScript and returns the job ID once it is running. openGate(name) lets
+// the job finish.
+func (s *session) startGatedJob(name string, args ...string) string {
 	s.t.Helper()
-	path := s.script(name+".sh", gated)
+	path := s.script(name+".sh", gatedScript)
 	id := s.submit(append(args, path, filepath.Join(s.dir, name))...)
 	s.await("job "+id+" runs", func() bool { return s.exists(name + ".up") })
 	return id
 }
 
-func (s *site) open(name string) {
+// openGate lets the gated job with the given name finish.
+func (s *session) openGate(name string) {
 	s.t.Helper()
 	if err := os.WriteFile(filepath.Join(s.dir, name+".gate"), nil, 0o644); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func newSite(t *testing.T) *site {
+// newSession starts a cluster of three controllers and four nodes.
+func newSession(t *testing.T) *session {
 	dir := t.TempDir()
-	return &site{Cluster: cluster.Up(t, "--controllers", "3", "--nodes", "4", "--cpus", "4", "--mem", "4000"), t: t, dir: dir}
+	return &session{Cluster: cluster.Up(t, "--controllers", "3", "--nodes", "4", "--cpus", "4", "--mem", "4000"), t: t, dir: dir}
 }
 
-func TestMainJob(t *testing.T) {
-	s := newSite(t)
+func TestBatchJob_SurvivesFailures(t *testing.T) {
+	s := newSession(t)
 	steps := []struct {
 		name string
-		run  func(*site)
+		run  func(*session)
 	}{
-		{"script, output, exit code, record", mainJob},
-		{"the leader is killed", leaderKilled},
-		{"a node daemon is killed under a running job", nodedKilled},
-		{"a node loses power", powerCut},
-		{"all controllers are killed at once", allControllersKilled},
-		{"nothing is left", down},
+		{"output, exit code and accounting record", testBatchJob},
+		{"leader is killed", testLeaderKilled},
+		{"noded is killed while a job runs", testNodedKilled},
+		{"node loses power", testPowerLoss},
+		{"all controllers are killed at once", testAllControllersKilled},
+		{"shutdown leaves nothing behind", testShutdown},
 	}
 	for _, step := range steps {
 		ok := t.Run(step.name, func(t *testing.T) {
-			step.run(&site{Cluster: s.Cluster, t: t, dir: s.dir})
+			step.run(&session{Cluster: s.Cluster, t: t, dir: s.dir})
 		})
 		if !ok {
-			return // what follows would only say the same
+			return // later steps would fail for the same reason
 		}
 	}
 }
 
-func mainJob(s *site) {
+func testBatchJob(s *session) {
 	path := s.script("main.sh", `#!/bin/bash
 #SBATCH --job-name=main
 #SBATCH --ntasks=2
@@ -130,10 +136,10 @@ echo "$SLURM_JOB_NAME $SLURM_NTASKS $1"
 echo "to stderr" >&2
 exit 3
 `)
-	out := s.Good(s.dir, "sbatch", path, "argument")
+	out := s.MustRun(s.dir, "sbatch", path, "argument")
 	var id int
 	if _, err := fmt.Sscanf(out, "Submitted batch job %d\n", &id); err != nil {
-		s.t.Fatalf("sbatch said %q", out)
+		s.t.Fatalf("unexpected sbatch output %q", out)
 	}
 	s.awaitRecord(fmt.Sprint(id), "FAILED|3:0")
 	if got := s.read(fmt.Sprintf("main-%d.out", id)); got != "main 2 argument\n" {
@@ -144,53 +150,53 @@ exit 3
 	}
 }
 
-func leaderKilled(s *site) {
-	before := s.running("leader")
+func testLeaderKilled(s *session) {
+	before := s.startGatedJob("leader")
 	s.Kill("ctld/leader")
 	after := s.submit("-o", "after.out", "--wrap", "echo after")
 	s.awaitRecord(after, "COMPLETED|0:0")
-	s.open("leader")
+	s.openGate("leader")
 	s.awaitRecord(before, "FAILED|7:0")
 	s.Start("")
-	if down := s.Good(s.dir, "sinfo", "-h", "-N", "-t", "down,drain,no_respond"); down != "" {
-		s.t.Errorf("nodes suffered:\n%s", down)
+	if down := s.MustRun(s.dir, "sinfo", "-h", "-N", "-t", "down,drain,no_respond"); down != "" {
+		s.t.Errorf("nodes are unavailable after the failover:\n%s", down)
 	}
 }
 
-func nodedKilled(s *site) {
-	id := s.running("noded", "-w", "n2")
+func testNodedKilled(s *session) {
+	id := s.startGatedJob("noded", "-w", "n2")
 	s.Kill("noded/n2")
-	s.open("noded") // it ends while nobody watches
+	s.openGate("noded") // the job exits while noded is down
 	s.Start("noded/n2")
 	s.awaitRecord(id, "FAILED|7:0")
 }
 
-func powerCut(s *site) {
-	id := s.running("power", "-w", "n3", "--no-requeue")
-	again := s.running("again", "-w", "n3", "--requeue")
+func testPowerLoss(s *session) {
+	id := s.startGatedJob("power", "-w", "n3", "--no-requeue")
+	requeued := s.startGatedJob("again", "-w", "n3", "--requeue")
 	s.Kill("node/n3")
 	s.Start("node/n3")
 	s.awaitRecord(id, "NODE_FAIL|1:0")
-	s.open("again")
-	s.awaitRecord(again, "FAILED|7:0")
-	if restarts := s.Good(s.dir, "sacct", "-X", "-n", "-P", "-D", "-j", again, "-o", "State"); strings.Count(restarts, "\n") != 2 {
-		s.t.Errorf("want two attempts of job %s, the first lost with its node:\n%s", again, restarts)
+	s.openGate("again")
+	s.awaitRecord(requeued, "FAILED|7:0")
+	if restarts := s.MustRun(s.dir, "sacct", "-X", "-n", "-P", "-D", "-j", requeued, "-o", "State"); strings.Count(restarts, "\n") != 2 {
+		s.t.Errorf("want two attempts of job %s, the first lost with its node:\n%s", requeued, restarts)
 	}
 }
 
-func allControllersKilled(s *site) {
-	id := s.running("all")
+func testAllControllersKilled(s *session) {
+	id := s.startGatedJob("all")
 	for _, c := range []string{"ctld/1", "ctld/2", "ctld/3"} {
 		s.Kill(c)
 	}
-	s.open("all")
+	s.openGate("all")
 	s.Start("")
 	s.awaitRecord(id, "FAILED|7:0")
 	s.awaitRecord(s.submit("--wrap", "true", "-o", "/dev/null"), "COMPLETED|0:0")
 }
 
-func down(s *site) {
-	s.running("last")
+func testShutdown(s *session) {
+	s.startGatedJob("last")
 	inMemory, err := filepath.Glob(filepath.Join(s.Dir, "node", "*", "data", "spool.memory"))
 	if err != nil {
 		s.t.Fatal(err)
@@ -208,16 +214,16 @@ func down(s *site) {
 			s.t.Errorf("the cluster left %s behind (%v)", dir, err)
 		}
 	}
-	if left := processesOf(s.t, s.Dir, s.dir); len(left) > 0 {
-		s.t.Errorf("processes are left:\n%s", strings.Join(left, "\n"))
+	if left := findProcesses(s.t, s.Dir, s.dir); len(left) > 0 {
+		s.t.Errorf("processes are still running:\n%s", strings.Join(left, "\n"))
 	}
 	if _, err := os.Stat(filepath.Join(s.Dir, "dev.json")); !os.IsNotExist(err) {
-		s.t.Errorf("dev.json is left: %v", err)
+		s.t.Errorf("dev.json was not removed: %v", err)
 	}
 }
 
-// processesOf lists the command lines that name one of the directories.
-func processesOf(t *testing.T, dirs ...string) []string {
+// findProcesses returns the command lines of the processes whose arguments mention one of dirs.
+func findProcesses(t *testing.T, dirs ...string) []string {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -227,7 +233,7 @@ func processesOf(t *testing.T, dirs ...string) []string {
 	for _, f := range files {
 		text, err := os.ReadFile(f)
 		if err != nil {
-			continue // it has ended
+			continue // the process has exited
 		}
 		line := strings.TrimRight(strings.ReplaceAll(string(text), "\x00", " "), " ")
 		for _, dir := range dirs {

@@ -11,9 +11,9 @@ import (
 	"muster/test/cluster"
 )
 
-// linked is a node of eight GPUs: NVLink pairs, two pairs on each of two NUMA
-// domains, one card for RDMA in each domain.
-func linked() string {
+// gpuTopology returns the topology matrix of a node with eight GPUs in four NVLink pairs. Each of
+// its two NUMA domains has two pairs and one RDMA NIC.
+func gpuTopology() string {
 	var b strings.Builder
 	for i := range 8 {
 		fmt.Fprintf(&b, "\tGPU%d", i)
@@ -41,73 +41,74 @@ func linked() string {
 	return b.String() + "\nNIC Legend:\n\n  NIC0: mlx5_0\n  NIC1: mlx5_1\n"
 }
 
-// TestDevices: what jobs and steps get of devices, and can open.
-func TestDevices(t *testing.T) {
+// TestGRES_GPUs checks which GPUs jobs and steps are allocated, and which device files they can
+// open.
+func TestGRES_GPUs(t *testing.T) {
 	dir := t.TempDir()
 	topology := filepath.Join(dir, "topology")
-	if err := os.WriteFile(topology, []byte(linked()), 0o644); err != nil {
+	if err := os.WriteFile(topology, []byte(gpuTopology()), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, dir: dir, Cluster: cluster.Up(t, "--nodes", "2", "--cpus", "16", "--mem", "4000", "--gres", "gpu:a100:8", "--topology", topology)}
-	for _, x := range []struct {
+	s := &session{t: t, dir: dir, Cluster: cluster.Up(t, "--nodes", "2", "--cpus", "16", "--mem", "4000", "--gres", "gpu:a100:8", "--topology", topology)}
+	for _, tc := range []struct {
 		name string
-		run  func(*site)
+		run  func(*session)
 	}{
-		{"the best of what is free", devicesByLinks},
-		{"by node, job and task", devicesByOption},
-		{"steps with fewer than their job", devicesOfSteps},
-		{"tasks are bound", tasksBound},
-		{"what is refused", devicesRefused},
+		{"topology-aware selection", testGPUTopology},
+		{"per-node, per-job and per-task options", testGPUOptions},
+		{"steps with a subset of the GPUs", testStepGPUs},
+		{"task binding", testGPUBinding},
+		{"invalid requests", testInvalidGPURequests},
 	} {
-		t.Run(x.name, func(t *testing.T) {
-			one := *s
-			one.t = t
-			x.run(&one)
+		t.Run(tc.name, func(t *testing.T) {
+			sub := *s
+			sub.t = t
+			tc.run(&sub)
 		})
 	}
 }
 
-// devicesByLinks holds some GPUs of one node and looks at what the next job gets.
-func devicesByLinks(s *site) {
+// testGPUTopology occupies one GPU of a node and checks which GPUs later jobs get.
+func testGPUTopology(s *session) {
 	hold := func(gpus string) string {
 		return s.submit("-w", "n1", "--gres=gpu:"+gpus, "-o", "/dev/null", "--wrap", "sleep 300")
 	}
-	first := hold("1") // 0
-	s.runs(first)
-	// Of 1 to 7 two with NVLink between them: 2 and 3; with the cores and the card of
-	// their domain.
-	out := s.Good(s.dir, "srun", "-w", "n1", "-n1", "-c4", "--gres=gpu:2", "sh", "-c",
+	first := hold("1") // GPU 0
+	s.awaitRunning(first)
+	// The first free NVLink pair is 2 and 3. The job also gets the cores and the NIC of their NUMA
+	// domain.
+	out := s.MustRun(s.dir, "srun", "-w", "n1", "-n1", "-c4", "--gres=gpu:2", "sh", "-c",
 		`echo $SLURM_STEP_GPUS $MUSTER_JOB_NICS; scontrol show job -d $SLURM_JOB_ID | grep IDX`)
 	if !strings.HasPrefix(out, "2,3 mlx5_0\n") || !strings.Contains(out, "IDX:2-3") || !strings.Contains(out, "CPU_IDs=1-4") {
-		s.t.Errorf("two GPUs beside one that is held: %s", out)
+		s.t.Errorf("with GPU 0 taken, want GPUs 2-3, NIC mlx5_0 and CPUs 1-4, got %s", out)
 	}
-	// One GPU breaks no pair: the partner of the held one.
-	if out := s.gpus("--gres=gpu:1"); out != "1" {
-		s.t.Errorf("one GPU beside one that is held is %s, want 1", out)
+	// A single GPU must not break up a free pair, so it is the partner of GPU 0.
+	if out := s.allocatedGPUs("--gres=gpu:1"); out != "1" {
+		s.t.Errorf("with GPU 0 taken, got GPU %s, want 1", out)
 	}
-	if out := s.gpus("--gres=gpu:4", "-c8"); out != "4,5,6,7" {
-		s.t.Errorf("four GPUs are %s, want those of one domain", out)
+	if out := s.allocatedGPUs("--gres=gpu:4", "-c8"); out != "4,5,6,7" {
+		s.t.Errorf("got GPUs %s, want 4,5,6,7 from one NUMA domain", out)
 	}
-	s.Good(s.dir, "scancel", first)
+	s.MustRun(s.dir, "scancel", first)
 }
 
-// runs waits until a job runs.
-func (s *site) runs(id string) {
+// awaitRunning waits until the job is running.
+func (s *session) awaitRunning(id string) {
 	s.t.Helper()
-	s.await("job "+id+" runs", func() bool { return strings.TrimSpace(s.Good(s.dir, "squeue", "-h", "-j", id, "-o", "%t")) == "R" })
+	s.await("job "+id+" runs", func() bool { return strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-j", id, "-o", "%t")) == "R" })
 }
 
-// gpus are the numbers that a batch job on n1 is given.
-func (s *site) gpus(args ...string) string {
+// allocatedGPUs runs a batch job on n1 and returns its SLURM_JOB_GPUS.
+func (s *session) allocatedGPUs(args ...string) string {
 	s.t.Helper()
-	return s.batch(append([]string{"-w", "n1"}, args...), "echo $SLURM_JOB_GPUS")[0]
+	return s.runBatch(append([]string{"-w", "n1"}, args...), "echo $SLURM_JOB_GPUS")[0]
 }
 
-// batch runs a script and returns its lines.
-func (s *site) batch(args []string, script string) []string {
+// runBatch runs script as a batch job, waits for it and returns its output lines.
+func (s *session) runBatch(args []string, script string) []string {
 	s.t.Helper()
 	file := filepath.Join(s.t.TempDir(), "out")
-	s.Good(s.dir, "sbatch", append(append([]string{"-W", "-o", file}, args...), "--wrap", script)...)
+	s.MustRun(s.dir, "sbatch", append(append([]string{"-W", "-o", file}, args...), "--wrap", script)...)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		s.t.Fatal(err)
@@ -115,12 +116,13 @@ func (s *site) batch(args []string, script string) []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// devicesByOption opens the devices, in addition to reading the variables.
-func devicesByOption(s *site) {
-	look := fmt.Sprintf(`echo $SLURM_GPUS_ON_NODE $CUDA_VISIBLE_DEVICES; for i in 0 1 2 3 4 5 6 7; do (: < %s/dev/$SLURMD_NODENAME/gpu$i) 2>&1 | grep -q "No such device" && echo $i; done; true`, s.Dir)
+// testGPUOptions checks, for each way of requesting GPUs, the environment variables and which
+// device files the job can open.
+func testGPUOptions(s *session) {
+	probe := fmt.Sprintf(`echo $SLURM_GPUS_ON_NODE $CUDA_VISIBLE_DEVICES; for i in 0 1 2 3 4 5 6 7; do (: < %s/dev/$SLURMD_NODENAME/gpu$i) 2>&1 | grep -q "No such device" && echo $i; done; true`, s.Dir)
 	cases := []struct {
 		args []string
-		want string // number, numbers seen
+		want string // SLURM_GPUS_ON_NODE and CUDA_VISIBLE_DEVICES
 	}{
 		{[]string{"-w", "n1", "--gres=gpu:2"}, "2 0,1"},
 		{[]string{"-w", "n1", "--gres=gpu:a100"}, "1 0"},
@@ -131,27 +133,28 @@ func devicesByOption(s *site) {
 		{[]string{"-w", "n1", "--ntasks-per-gpu=2", "-n4"}, "2 0,1"},
 		{[]string{"-w", "n1", "--gpus-per-socket=2", "--sockets-per-node=1"}, "2 0,1"},
 	}
-	hold := s.submit("-w", "n1", "--gres=gpu:2", "-o", "/dev/null", "--wrap", "sleep 300") // so numbers differ from the node's
-	s.runs(hold)
+	hold := s.submit("-w", "n1", "--gres=gpu:2", "-o", "/dev/null", "--wrap", "sleep 300") // Occupy two GPUs so that a job's indexes differ from the node's.
+	s.awaitRunning(hold)
 	for _, c := range cases {
-		lines := s.batch(c.args, look)
+		lines := s.runBatch(c.args, probe)
 		if os.Getuid() != 0 {
-			continue // no device files: numbers are the node's
+			continue // without device files the indexes are the node's
 		}
 		if lines[0] != c.want {
 			s.t.Errorf("%v: %q, want %q", c.args, lines[0], c.want)
 		}
 		if n := strings.Count(c.want, ",") + 1; len(lines) != n+1 {
-			s.t.Errorf("%v: devices that open are %v, want %d", c.args, lines[1:], n)
+			s.t.Errorf("%v: can open GPUs %v, want %d of them", c.args, lines[1:], n)
 		}
 	}
-	s.Good(s.dir, "scancel", hold)
+	s.MustRun(s.dir, "scancel", hold)
 }
 
-// devicesOfSteps looks at what two steps at once can open of a job with three devices, one without any, and the job itself.
-func devicesOfSteps(s *site) {
+// testStepGPUs checks which of a job's three GPUs can be opened by two concurrent steps, a step
+// without GPUs, a step with all of them, and the batch script.
+func testStepGPUs(s *session) {
 	if os.Getuid() != 0 {
-		s.t.Skip("device rules need root")
+		s.t.Skip("needs root: device cgroup rules")
 	}
 	s.script("look", fmt.Sprintf(`#!/bin/sh
 open=$(for i in 0 1 2 3 4 5 6 7; do (: < %s/dev/$SLURMD_NODENAME/gpu$i) 2>&1 | grep -q "No such device" && printf $i; done)
@@ -159,25 +162,25 @@ echo "$1 has ${CUDA_VISIBLE_DEVICES-none}, opens ${#open}: $open"
 touch looked.$1
 [ $# = 1 ] || until [ -e looked.$2 ]; do sleep 0.02; done
 `, s.Dir))
-	lines := s.batch([]string{"-w", "n1", "-n2", "--gres=gpu:3", "-D", s.dir}, `srun -n1 --exact --gres=gpu:2 ./look a b & srun -n1 --exact --gres=gpu:1 ./look b a & wait
+	lines := s.runBatch([]string{"-w", "n1", "-n2", "--gres=gpu:3", "-D", s.dir}, `srun -n1 --exact --gres=gpu:2 ./look a b & srun -n1 --exact --gres=gpu:1 ./look b a & wait
 		srun -n1 --gres=none ./look none; srun -n1 ./look all; ./look job`)
 	slices.Sort(lines[:2])
 	want := []string{"a has 0,1, opens 2", "b has 0, opens 1", "none has none, opens 0", "all has 0,1,2, opens 3", "job has 0,1,2, opens 3"}
 	seen := map[string]bool{}
 	for i, line := range lines {
-		what, files, _ := strings.Cut(line, ": ")
-		if i >= len(want) || what != want[i] || i < 2 && seen[files] {
-			s.t.Fatalf("of three devices: %q, want %q and other devices for each of the first two", lines, want)
+		summary, files, _ := strings.Cut(line, ": ")
+		if i >= len(want) || summary != want[i] || i < 2 && seen[files] {
+			s.t.Fatalf("got %q, want %q with different GPUs for the first two steps", lines, want)
 		}
 		seen[files] = true
 	}
 }
 
-// tasksBound reads what each task of a step is given, and as root also what it can open.
-func tasksBound(s *site) {
+// testGPUBinding checks which GPUs each task of a step is given and, as root, which it can open.
+func testGPUBinding(s *session) {
 	cases := []struct {
 		args []string
-		want string // by task: its devices, by their numbers among those of the step
+		want string // rank and GPUs of each task, as indexes into the step's GPUs
 	}{
 		{[]string{"-n2", "--gpus-per-task=2"}, "0 0,1;1 2,3"},
 		{[]string{"-n2", "--gpus-per-task=1", "--gpu-bind=none"}, "0 0,1;1 0,1"},
@@ -188,11 +191,13 @@ func tasksBound(s *site) {
 		{[]string{"--gpus=2", "--ntasks-per-gpu=2"}, "0 0;1 0;2 1;3 1"},
 	}
 	for _, c := range cases {
-		// Without root the numbers are the node's, which are those of the list above
-		// only when nothing else holds the first ones.
-		s.await("n2 is idle", func() bool { return strings.TrimSpace(s.Good(s.dir, "sinfo", "-h", "-n", "n2", "-o", "%t")) == "idle" })
+		// Without root, tasks see the node's indexes. These match the table only if no other job
+		// holds the first GPUs.
+		s.await("n2 is idle", func() bool {
+			return strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-h", "-n", "n2", "-o", "%t")) == "idle"
+		})
 		byTask := func(flags, script string) string {
-			out := s.Good(s.dir, "srun", append(append([]string{"-N1", "-w", "n2", "--gres-flags=" + flags}, c.args...), "sh", "-c", script)...)
+			out := s.MustRun(s.dir, "srun", append(append([]string{"-N1", "-w", "n2", "--gres-flags=" + flags}, c.args...), "sh", "-c", script)...)
 			lines := strings.Split(strings.TrimSpace(out), "\n")
 			slices.Sort(lines)
 			return strings.Join(lines, ";")
@@ -207,19 +212,19 @@ func tasksBound(s *site) {
 		if opened != c.want {
 			s.t.Errorf("%v: the tasks can open %s, want %s", c.args, opened, c.want)
 		}
-		// A library numbers what it can open.
+		// GPU libraries number the devices that they can open from 0.
 		for task := range strings.SplitSeq(byTask("", "echo $SLURM_PROCID $CUDA_VISIBLE_DEVICES"), ";") {
 			rank, numbers, _ := strings.Cut(task, " ")
 			_, mine, _ := strings.Cut(";"+c.want, ";"+rank+" ")
 			mine, _, _ = strings.Cut(mine, ";")
 			if want := "0,1,2,3"[:len(mine)]; numbers != want {
-				s.t.Errorf("%v: task %s has the numbers %s, want %s", c.args, rank, numbers, want)
+				s.t.Errorf("%v: task %s has CUDA_VISIBLE_DEVICES=%s, want %s", c.args, rank, numbers, want)
 			}
 		}
 	}
 }
 
-func devicesRefused(s *site) {
+func testInvalidGPURequests(s *session) {
 	for _, c := range []struct{ option, text string }{
 		{"--gres=gpu:", "Invalid generic resource (gres) specification"},
 		{"--gres=gpu:a100:x", "Invalid generic resource (gres) specification"},

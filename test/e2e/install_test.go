@@ -18,34 +18,35 @@ import (
 	"muster/test/cluster"
 )
 
-// nobody is a user whom each host's name service knows.
+// nobody is the UID of a user that exists on every host.
 const nobody = 65534
 
-// install is a cluster that is set up by hand, as docs/installing.md says.
+// install is a cluster set up manually, following docs/admin/installation.md.
 type install struct {
 	t        *testing.T
 	bin, dir string
-	socket   string // of the host from which commands are given
+	socket   string // agent socket of the host on which commands run
 }
 
-// run runs one of our programs to its end.
+// run runs a Muster binary, fails the test if it fails, and returns its stdout.
 func (i *install) run(stdin, program string, args ...string) string {
 	i.t.Helper()
 	cmd := exec.Command(filepath.Join(i.bin, program), args...)
 	cmd.Dir = i.dir
 	cmd.Stdin = strings.NewReader(stdin)
 	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+i.socket)
-	var out, said bytes.Buffer
+	var out, stderr bytes.Buffer
 	cmd.Stdout = &out
-	cmd.Stderr = &said
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil {
-		i.t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, &out, &said)
+		i.t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, &out, &stderr)
 	}
 	return out.String()
 }
 
-// daemon starts one that ends with the test, and returns its process id.
-func (i *install) daemon(name string, args ...string) int {
+// startDaemon starts musterd with args and returns its PID. The daemon is stopped when the test
+// ends.
+func (i *install) startDaemon(name string, args ...string) int {
 	i.t.Helper()
 	log, err := os.Create(filepath.Join(i.dir, name+".log"))
 	if err != nil {
@@ -80,11 +81,11 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-// TestInstallation sets a cluster up by the commands of docs/installing.md: an
-// authority, a controller, the agent of its host, and a node that joins with a token;
-// then a job runs. As root the controller becomes a user of its own. Its first address
-// does not answer, and the daemons have the umask of a careful administrator.
-func TestInstallation(t *testing.T) {
+// TestInstall_ManualSetup follows docs/admin/installation.md: it sets up a certificate authority,
+// a controller, the agent on the controller's host and a node that joins with a token, and then
+// runs a job. As root, the controller switches to a dedicated user. The controller's first address
+// is unreachable, and the daemons run with umask 077.
+func TestInstall_ManualSetup(t *testing.T) {
 	dir, err := os.MkdirTemp("", "muster-install-")
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +95,7 @@ func TestInstallation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &install{t: t, bin: cluster.Bin(t), dir: dir, socket: filepath.Join(dir, "admin.sock")}
+	i := &install{t: t, bin: cluster.BinDir(t), dir: dir, socket: filepath.Join(dir, "admin.sock")}
 	port := freePort(t)
 	file := filepath.Join(dir, "cluster.toml")
 	text := fmt.Sprintf("name = \"byhand\"\n[[controller]]\nname = \"c1\"\naddresses = [\"::1\", \"127.0.0.1\"]\ndata_dir = \"lib/c1-data\"\nbind = \"127.0.0.1\"\nport = %d\n"+
@@ -111,95 +112,96 @@ func TestInstallation(t *testing.T) {
 	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--dir", "ca")
 	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--out", "etc/c1-certs")
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	ctld := i.daemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs")
-	i.daemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
-	i.await("a controller leads", func() bool {
+	ctld := i.startDaemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs")
+	i.startDaemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
+	i.await("a leader is elected", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil
 	})
 	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", ctld)); err != nil || !strings.Contains(string(status), strings.Repeat("\t"+controller, 4)+"\n") {
-		t.Errorf("the controller is not user %s alone: %v\n%s", controller, err, status)
+		t.Errorf("controller's UIDs are not all %s: %v\n%s", controller, err, status)
 	}
 	token := i.run("", "muster", "token", "create", "--names", "n1")
-	if said := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs", "-"); !strings.Contains(said, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
-		!strings.Contains(said, ","+address) {
-		t.Errorf("muster join does not tell what the cluster file says:\n%s", said)
+	if out := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs", "-"); !strings.Contains(out, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
+		!strings.Contains(out, ","+address) {
+		t.Errorf("muster join does not print the settings from cluster.toml:\n%s", out)
 	}
-	i.t.Cleanup(i.endShepherd)
-	i.daemon("noded", "noded", "--name", "n1", "--certs", "n1-certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
+	i.t.Cleanup(i.killShepherd)
+	i.startDaemon("noded", "noded", "--name", "n1", "--certs", "n1-certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
 	i.await("n1 is idle", func() bool { return i.run("", "sinfo", "-h", "-N", "-o", "%N %T") == "n1 idle\n" })
 	out := i.run("", "srun", "-n1", "sh", "-c", "echo here: $SLURMD_NODENAME; \"$0\" -ho %o", filepath.Join(i.bin, "sinfo"))
 	if out != "here: n1\n127.0.0.2\n" {
 		t.Errorf("the job printed %q", out)
 	}
-	i.await("n1 was busy", func() bool { return strings.Contains(i.run("", "scontrol", "show", "node"), "LastBusyTime=2") })
+	i.await("n1 has a LastBusyTime", func() bool { return strings.Contains(i.run("", "scontrol", "show", "node"), "LastBusyTime=2") })
 	if host := i.run("", "sacctmgr", "-nP", "show", "cluster", "format=controlhost"); host != "::1\n" {
-		t.Errorf("the controller's host is %q", host)
+		t.Errorf("got control host %q, want ::1", host)
 	}
-	if out, err := i.asUser("srun", "true"); err != nil {
-		t.Errorf("a step of an ordinary user: %v: %s", err, out)
+	if out, err := i.runAsUser("srun", "true"); err != nil {
+		t.Errorf("srun as an unprivileged user: %v: %s", err, out)
 	}
 	if used := i.run("", "muster", "token", "list"); !strings.Contains(used, "1 of 1") {
-		t.Errorf("tokens after the join:\n%s", used)
+		t.Errorf("token list does not show the token as used:\n%s", used)
 	}
-	i.remote(address)
+	i.checkRemoteHost(address)
 }
 
-// endShepherd ends what outlives the node's daemon, which has ended by then.
-func (i *install) endShepherd() {
+// killShepherd kills the shepherd, which outlives noded, and removes its in-memory spool. It must
+// run after noded has exited.
+func (i *install) killShepherd() {
 	data := filepath.Join(i.dir, "n1-data")
 	text, err := os.ReadFile(filepath.Join(data, "shepherd.pid"))
 	if err != nil {
-		return // the test has failed before there was one
+		return // the test failed before a shepherd started
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err == nil {
 		err = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	if err != nil {
-		i.t.Errorf("the shepherd %q is not ended: %v", text, err)
+		i.t.Errorf("kill shepherd %q: %v", text, err)
 	}
 	if spool, err := os.Readlink(filepath.Join(data, "spool.memory")); err == nil {
 		os.RemoveAll(spool)
 	}
 }
 
-// remote adds a host that is not of the cluster, whose users need tokens.
-func (i *install) remote(address string) {
+// checkRemoteHost joins a host outside the cluster and checks that its users need a token.
+func (i *install) checkRemoteHost(address string) {
 	i.t.Helper()
 	token := i.run("", "muster", "token", "create", "--role", "remote", "--names", "laptop")
 	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs", "-")
 	socket := filepath.Join(i.dir, "laptop.sock")
-	i.daemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
-	i.await("the agent of the laptop answers", func() bool {
+	i.startDaemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
+	i.await("the remote host's agent listens", func() bool {
 		_, err := os.Stat(socket)
 		return err == nil
 	})
-	out, err := i.asUser("scontrol", "token", "lifespan=60")
+	out, err := i.runAsUser("scontrol", "token", "lifespan=60")
 	jwt, ok := strings.CutPrefix(strings.TrimSpace(out), "SLURM_JWT=")
 	if err != nil || !ok {
 		i.t.Fatalf("scontrol token: %v: %s", err, out)
 	}
 	i.socket = socket
-	if out, err := i.asUser("squeue"); err == nil || !strings.Contains(out, "scontrol token") {
+	if out, err := i.runAsUser("squeue"); err == nil || !strings.Contains(out, "scontrol token") {
 		i.t.Errorf("squeue without a token: %v: %s", err, out)
 	}
 	i.t.Setenv("SLURM_JWT", jwt)
-	if out, err := i.asUser("sbatch", "--hold", "--output=/dev/null", "--wrap=true"); err != nil || !strings.HasPrefix(out, "Submitted batch job") {
+	if out, err := i.runAsUser("sbatch", "--hold", "--output=/dev/null", "--wrap=true"); err != nil || !strings.HasPrefix(out, "Submitted batch job") {
 		i.t.Errorf("sbatch with a token: %v: %s", err, out)
 	}
 }
 
-// asUser runs one of our programs as somebody else than root. They are copied to where
-// everybody may read them.
-func (i *install) asUser(program string, args ...string) (string, error) {
+// runAsUser runs a Slurm command as an unprivileged user and returns its combined output. It first
+// copies the binary to a directory that every user can read.
+func (i *install) runAsUser(program string, args ...string) (string, error) {
 	i.t.Helper()
-	all := filepath.Join(i.dir, "muster-cmds")
+	binary := filepath.Join(i.dir, "muster-cmds")
 	if text, err := os.ReadFile(filepath.Join(i.bin, "muster-cmds")); err != nil {
 		i.t.Fatal(err)
-	} else if err := os.WriteFile(all, text, 0o755); err != nil {
+	} else if err := os.WriteFile(binary, text, 0o755); err != nil {
 		i.t.Fatal(err)
 	}
-	cmd := exec.Command(all, append([]string{program}, args...)...)
+	cmd := exec.Command(binary, append([]string{program}, args...)...)
 	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+i.socket)
 	cmd.Dir = "/tmp"
 	if os.Geteuid() == 0 {
@@ -209,21 +211,21 @@ func (i *install) asUser(program string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// await asks until ok. Commands have no event to wait for.
-func (i *install) await(what string, ok func() bool) {
+// await polls ok until it returns true, for up to a minute.
+func (i *install) await(desc string, ok func() bool) {
 	i.t.Helper()
 	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			i.t.Fatalf("not within a minute: %s", what)
+			i.t.Fatalf("timed out waiting for condition: %s", desc)
 		}
 	}
 }
 
-// The services of systemd start the daemons with options that these have.
-func TestServices(t *testing.T) {
+// The systemd units pass only flags that musterd accepts.
+func TestSystemdUnits_UseValidFlags(t *testing.T) {
 	files, err := filepath.Glob("../../docs/systemd/*.service")
 	if err != nil || len(files) != 3 {
-		t.Fatalf("services: %v, %v", files, err)
+		t.Fatalf("got unit files %v (error: %v), want 3", files, err)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -234,10 +236,10 @@ func TestServices(t *testing.T) {
 		command, _, _ = strings.Cut(command, "\n")
 		words := strings.Fields(command)
 		if len(words) < 5 {
-			t.Errorf("%s starts no daemon: %q", file, command)
+			t.Errorf("%s: ExecStart is not a complete musterd command: %q", file, command)
 			continue
 		}
-		help, err := exec.Command(filepath.Join(cluster.Bin(t), "musterd"), words[0], "--help").CombinedOutput()
+		help, err := exec.Command(filepath.Join(cluster.BinDir(t), "musterd"), words[0], "--help").CombinedOutput()
 		if err != nil {
 			t.Fatalf("musterd %s --help: %v\n%s", words[0], err, help)
 		}

@@ -9,56 +9,56 @@ import (
 	"muster/test/cluster"
 )
 
-// TestReboot has nodes boot anew, by a program that only notes which node was to: the test
-// takes the node's power and gives it back, as its machine would.
+// TestReboot reboots nodes with scontrol reboot and sbatch --reboot. The reboot program only
+// records the request; the test then simulates the power cycle.
 func TestReboot(t *testing.T) {
-	s := &site{t: t, dir: t.TempDir()}
+	s := &session{t: t, dir: t.TempDir()}
 	if err := os.Chmod(s.dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	program := s.script("boot", fmt.Sprintf("#!/bin/sh\necho asked >%s/$SLURM_NODE_NAME.boot\n", s.dir))
 	s.Cluster = cluster.Up(t, "--conf", s.script("cluster.toml", fmt.Sprintf(
-		"[programs]\nreboot = %q\n[[node]]\nnames = \"n[1-2]\"\ncpus = 4\nmemory = 4000\n[[partition]]\nname = \"debug\"\nnodes = \"n[1-2]\"\ndefault = true\n", program)+administrator(t)))
+		"[programs]\nreboot = %q\n[[node]]\nnames = \"n[1-2]\"\ncpus = 4\nmemory = 4000\n[[partition]]\nname = \"debug\"\nnodes = \"n[1-2]\"\ndefault = true\n", program)+adminPolicy(t)))
 
-	first := s.running("first", "-w", "n1")
-	s.Good(s.dir, "scontrol", "reboot", "ASAP", "nextstate=RESUME", "reason=new kernel", "n1")
-	s.stateIs("n1", "draining@")
-	waits := s.submit("-w", "n1", "--wrap", "true")
+	first := s.startGatedJob("first", "-w", "n1")
+	s.MustRun(s.dir, "scontrol", "reboot", "ASAP", "nextstate=RESUME", "reason=new kernel", "n1")
+	s.awaitNodeState("n1", "draining@")
+	pending := s.submit("-w", "n1", "--wrap", "true")
 	if s.exists("n1.boot") {
-		t.Error("the node booted under a running job")
+		t.Error("node rebooted while a job was running")
 	}
-	s.open("first")
-	s.boots("n1")
-	s.awaitRecord(first, "FAILED|7:0") // as the job itself ended
-	s.awaitRecord(waits, "COMPLETED|0:0")
-	s.stateIs("n1", "idle")
+	s.openGate("first")
+	s.completeReboot("n1")
+	s.awaitRecord(first, "FAILED|7:0") // the job's own exit code, not a node failure
+	s.awaitRecord(pending, "COMPLETED|0:0")
+	s.awaitNodeState("n1", "idle")
 
-	second := s.running("second", "-w", "n2")
-	s.Good(s.dir, "scontrol", "reboot", "n2")
-	s.stateIs("n2", "mixed@")
-	s.Good(s.dir, "scontrol", "cancel_reboot", "n2")
-	s.open("second")
+	second := s.startGatedJob("second", "-w", "n2")
+	s.MustRun(s.dir, "scontrol", "reboot", "n2")
+	s.awaitNodeState("n2", "mixed@")
+	s.MustRun(s.dir, "scontrol", "cancel_reboot", "n2")
+	s.openGate("second")
 	s.awaitRecord(second, "FAILED|7:0")
-	s.stateIs("n2", "idle")
+	s.awaitNodeState("n2", "idle")
 	if s.exists("n2.boot") {
-		t.Error("the node booted though that was taken back")
+		t.Error("node rebooted after cancel_reboot")
 	}
 
-	s.Good(s.dir, "scontrol", "reboot", "nextstate=DOWN", "n2")
-	s.boots("n2")
-	s.stateIs("n2", "down")
-	s.Good(s.dir, "scontrol", "update", "nodename=n2", "state=resume")
+	s.MustRun(s.dir, "scontrol", "reboot", "nextstate=DOWN", "n2")
+	s.completeReboot("n2")
+	s.awaitNodeState("n2", "down")
+	s.MustRun(s.dir, "scontrol", "update", "nodename=n2", "state=resume")
 
-	own := s.submit("--reboot", "-w", "n2", "--wrap", "true")
-	s.boots("n2")
-	s.awaitRecord(own, "COMPLETED|0:0")
-	s.stateIs("n2", "idle")
+	rebootJob := s.submit("--reboot", "-w", "n2", "--wrap", "true")
+	s.completeReboot("n2")
+	s.awaitRecord(rebootJob, "COMPLETED|0:0")
+	s.awaitNodeState("n2", "idle")
 }
 
-// boots waits until the site's program was run on a node, and starts the node anew.
-func (s *site) boots(node string) {
+// completeReboot waits until the reboot program has run on the node, then power-cycles the node.
+func (s *session) completeReboot(node string) {
 	s.t.Helper()
-	s.await(node+" is told to boot", func() bool { return s.exists(node + ".boot") })
+	s.await(node+" runs the reboot program", func() bool { return s.exists(node + ".boot") })
 	if err := os.Remove(s.dir + "/" + node + ".boot"); err != nil {
 		s.t.Fatal(err)
 	}
@@ -66,12 +66,12 @@ func (s *site) boots(node string) {
 	s.Start("node/" + node)
 }
 
-// stateIs waits until sinfo shows a node in a state.
-func (s *site) stateIs(node, want string) {
+// awaitNodeState waits until sinfo shows the node in the state want.
+func (s *session) awaitNodeState(node, want string) {
 	s.t.Helper()
 	got := ""
 	s.await(node+" is "+want, func() bool {
-		now := strings.TrimSpace(s.Good(s.dir, "sinfo", "-h", "-n", node, "-o", "%T"))
+		now := strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-h", "-n", node, "-o", "%T"))
 		if now != got {
 			s.t.Logf("%s is %s", node, now)
 			got = now

@@ -11,9 +11,9 @@ import (
 	"muster/test/cluster"
 )
 
-// Reports that cron makes come whole while no controller leads, twice at once and from an
-// environment that has next to nothing.
-func TestReportsWhileTheLeadMoves(t *testing.T) {
+// Reports run as cron would run them, with a minimal environment and two at a time, are complete
+// even during a leader failover.
+func TestReport_DuringFailover(t *testing.T) {
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
 	file := filepath.Join(t.TempDir(), "usage.json")
 	socket := c.Socket()
@@ -24,16 +24,16 @@ func TestReportsWhileTheLeadMoves(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 			t.Errorf("muster report: %v: %s", err, out)
 		} else if text, err := os.ReadFile(file); err != nil || !json.Valid(text) {
-			t.Errorf("the report is %q (%v)", text, err)
+			t.Errorf("report is not valid JSON: %q (%v)", text, err)
 		}
 	}
 	for range 2 {
 		c.Kill("ctld/leader")
 		for range 3 {
-			var both sync.WaitGroup
-			both.Go(report)
-			both.Go(report)
-			both.Wait()
+			var wg sync.WaitGroup
+			wg.Go(report)
+			wg.Go(report)
+			wg.Wait()
 		}
 		c.Start("")
 	}

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// ownDirectories has each job of a cluster find an empty /var/tmp of its own.
-func ownDirectories(t *testing.T, dir string) []byte {
+// scratchConfig returns the cluster.toml section that gives each job a private, empty /var/tmp.
+func scratchConfig(t *testing.T, dir string) []byte {
 	t.Helper()
 	base := filepath.Join(dir, "local")
 	if err := os.Mkdir(base, 0o755); err != nil {
@@ -20,15 +20,16 @@ func ownDirectories(t *testing.T, dir string) []byte {
 	return fmt.Appendf(nil, "\n[scratch]\nbase = %q\nprivate = [\"/var/tmp\"]\ncopy = [\"/bin/cp\", \"-a\"]\n", base)
 }
 
-// directoriesAreOwn: the steps of a job share its /var/tmp, which nobody else sees.
-func directoriesAreOwn(s *site) {
-	l := s.lines(s.as("", "-n1", "-o", "tmp.out", "--wrap", `ls /var/tmp | wc -l; srun --overlap sh -c "echo step > /var/tmp/muster-mine"; cat /var/tmp/muster-mine`), "tmp.out")
+// testPrivateDirs checks that the steps of a job share a /var/tmp that is invisible outside the
+// job.
+func testPrivateDirs(s *session) {
+	l := s.outputLines(s.submitAsUser("", "-n1", "-o", "tmp.out", "--wrap", `ls /var/tmp | wc -l; srun --overlap sh -c "echo step > /var/tmp/muster-mine"; cat /var/tmp/muster-mine`), "tmp.out")
 	if len(l) != 2 || l[0] != "0" || l[1] != "step" {
-		s.t.Errorf("files in the job's /var/tmp at first, and what its step left there: %q", l)
+		s.t.Errorf("got %q, want an initially empty /var/tmp and then the step's file", l)
 	}
 	if _, err := os.Stat("/var/tmp/muster-mine"); err == nil {
 		os.Remove("/var/tmp/muster-mine")
-		s.t.Error("the file of the step lies in the node's own /var/tmp")
+		s.t.Error("the step's file is visible in the host's /var/tmp")
 	}
 	s.await("the job's directories are removed", func() bool {
 		left, err := os.ReadDir(filepath.Join(s.dir, "local", "n1"))
@@ -36,9 +37,9 @@ func directoriesAreOwn(s *site) {
 	})
 }
 
-// loginsAreAdopted: a login is let in while its user has a job on the node, is in the
-// job's groups and sees its /var/tmp, whether PAM asks or ssh runs a forced command.
-func loginsAreAdopted(s *site) {
+// testLoginAdoption checks that a login is admitted while its user has a job on the node, joins
+// the job's cgroups and sees its /var/tmp, both through PAM and through an SSH forced command.
+func testLoginAdoption(s *session) {
 	login := func(socket string, env []string, uid uint32, script string) string {
 		cmd := exec.Command("sh", "-c", script)
 		cmd.Dir = "/"
@@ -49,39 +50,39 @@ func loginsAreAdopted(s *site) {
 	}
 	byPAM := []string{"PAM_TYPE=account", "PAM_USER=nobody"}
 	enter := "muster adopt --socket $MUSTER_SOCKET && cat /var/tmp/muster-mine && exec sleep 60"
-	id := s.as("", "-o", "login.out", "--wrap", `echo $MUSTER_SOCKET > socket; echo job > /var/tmp/muster-mine; echo up; exec sleep 600`)
+	id := s.submitAsUser("", "-o", "login.out", "--wrap", `echo $MUSTER_SOCKET > socket; echo job > /var/tmp/muster-mine; echo up; exec sleep 600`)
 	s.await("the job runs", func() bool { return s.exists("login.out") && s.read("login.out") == "up\n" })
 	socket := strings.TrimSpace(s.read("socket"))
-	if got := login(socket, []string{"SSH_ORIGINAL_COMMAND=cat /var/tmp/muster-mine; exit 7", "SHELL=/bin/sh"}, user, "muster adopt; echo $?"); !strings.HasPrefix(got, "job\n") || !strings.HasSuffix(got, "7\n") {
-		s.t.Errorf("the forced command says %q", got)
+	if got := login(socket, []string{"SSH_ORIGINAL_COMMAND=cat /var/tmp/muster-mine; exit 7", "SHELL=/bin/sh"}, testUID, "muster adopt; echo $?"); !strings.HasPrefix(got, "job\n") || !strings.HasSuffix(got, "7\n") {
+		s.t.Errorf("forced command printed %q, want the job's file and exit code 7", got)
 	}
 	if got := login(socket, []string{"PAM_TYPE=account", "PAM_USER=root"}, 0, "muster adopt && cat /proc/self/cgroup"); strings.Contains(got, "slot_") || got == "" {
-		s.t.Errorf("root's login is in %q", got)
+		s.t.Errorf("root's login is in cgroups %q, want it outside the job", got)
 	}
 	in := make(chan string, 1)
 	go func() {
 		in <- login(socket, byPAM, 0, "muster adopt --socket $MUSTER_SOCKET && cat /var/tmp/muster-mine && echo in && : > "+s.dir+"/in && exec sleep 600")
 	}()
-	s.await("the login is in", func() bool { return s.exists("in") })
-	s.Good(s.dir, "scancel", id)
+	s.await("the login is admitted", func() bool { return s.exists("in") })
+	s.MustRun(s.dir, "scancel", id)
 	if got := <-in; got != "job\nin\n" {
-		s.t.Errorf("the login says %q", got)
+		s.t.Errorf("login printed %q, want the job's file", got)
 	}
 	s.awaitRecord(id, "CANCELLED by 0|0:0")
 	if got := login(socket, byPAM, 0, enter); !strings.Contains(got, "you have no job on node n1") {
-		s.t.Errorf("a user without a job is told %q", got)
+		s.t.Errorf("login without a job printed %q, want a rejection", got)
 	}
 }
 
-// dataIsStaged: what sbatch names is in the job's directory when it begins, and what it
-// leaves there under another name is where it is to be when it has ended.
-func dataIsStaged(s *site) {
+// testStaging checks that --stage-in files are in the job's scratch directory when it starts, and
+// that --stage-out files are copied to their destination when it ends.
+func testStaging(s *session) {
 	if err := os.WriteFile(filepath.Join(s.dir, "stage.data"), []byte("data\n"), 0o644); err != nil {
 		s.t.Fatal(err)
 	}
-	id := s.as("", "--stage-in=stage.data", "--stage-out=result:result.%j", "-o", "stage.out", "--wrap", "cd $MUSTER_SCRATCH; tee result < stage.data")
-	if l := s.lines(id, "stage.out"); len(l) != 1 || l[0] != "data" {
-		s.t.Errorf("the job finds %q", l)
+	id := s.submitAsUser("", "--stage-in=stage.data", "--stage-out=result:result.%j", "-o", "stage.out", "--wrap", "cd $MUSTER_SCRATCH; tee result < stage.data")
+	if l := s.outputLines(id, "stage.out"); len(l) != 1 || l[0] != "data" {
+		s.t.Errorf("job read %q from the staged file, want data", l)
 	}
 	s.await("the result is copied", func() bool { return s.exists("result."+id) && s.read("result."+id) == "data\n" })
 }

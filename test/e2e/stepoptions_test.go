@@ -5,22 +5,23 @@ import (
 	"testing"
 )
 
-// TestStepEndings: when a step ends, and with which exit code.
-func TestStepEndings(t *testing.T) {
+// TestStep_ExitCodes checks when a step ends and with which exit code.
+func TestStep_ExitCodes(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
 		{"signal", `id=$(srun sh -c 'echo $SLURM_JOB_ID; kill -9 $$'); sacct -XnP -j $id -o exitcode`, "0:9\n"},
 		{"-K across components", `mkfifo up; srun -K -n1 sh -c 'cat up; exit 3' : -n1 sh -c ': >up; exec sleep 100'; echo $?`, "143\n"},
 		{"wait for children", `srun --wait-for-children sh -c 'setsid sh -c "while kill -0 $$; do :; done; echo child" & exit 3'; echo $?`, "child\n3\n"},
-		{"wait for children, but -K", `srun -K --wait-for-children sh -c 'sleep 100 & exit 3'; echo $?`, "3\n"},
+		{"wait for children with -K", `srun -K --wait-for-children sh -c 'sleep 100 & exit 3'; echo $?`, "3\n"},
 		{"wait for children of a killed task", `srun --wait-for-children sh -c 'kill -SEGV $SLURM_TASK_PID' 2>&1 | grep -c 'Segmentation fault'`, "1\n"},
-		{"salloc hung up", `mkfifo end; salloc sh -c 'trap "" HUP; kill -HUP $PPID; cat end'; echo left >end`, "left\n"},
+		{"salloc receives SIGHUP", `mkfifo end; salloc sh -c 'trap "" HUP; kill -HUP $PPID; cat end'; echo left >end`, "left\n"},
 		{"-W across components", `srun -W1 -n1 true : -n1 sleep 100; echo $?`, "137\n"},
 	})
 }
 
-// TestOOMKillStep: the option of srun, or of its job, ends the tasks on other nodes.
-func TestOOMKillStep(t *testing.T) {
+// With --oom-kill-step on srun or on the job, an OOM kill also terminates the tasks on other
+// nodes.
+func TestStep_OOMKillStep(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("memory limits need root")
 	}
@@ -32,11 +33,11 @@ func TestOOMKillStep(t *testing.T) {
 	})
 }
 
-// TestStepRequests: options that say what a step runs, and when.
-func TestStepRequests(t *testing.T) {
+// TestStep_LaunchOptions covers options that control what a step runs, where and when.
+func TestStep_LaunchOptions(t *testing.T) {
 	runShellCases(t, []shellCase{
-		{"multi-prog gives the number of tasks", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
-		{"multi-prog with tasks by node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
+		{"multi-prog sets the task count", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
+		{"multi-prog with tasks per node", `echo '* echo %t' >conf; srun -N2 --ntasks-per-node=2 --multi-prog conf | sort | xargs`, "0 1 2 3\n"},
 		{"relative 0 after another step", `salloc -N2 sh -c 'srun -N1 -n1 true; srun -r0 -N1 -n1 printenv SLURMD_NODENAME'`, "n1\n"},
 		{"salloc with a dot in PATH", `printf '#!/bin/sh\necho ran' >mine; chmod +x mine; PATH=$PATH:. salloc mine`, "ran\n"},
 		{"a suspended job is busy", `salloc sh -c 'scontrol suspend $SLURM_JOB_ID; srun -I true 2>&1 | grep -c "busy\|suspended"
@@ -47,9 +48,9 @@ srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 	})
 }
 
-// TestBroadcastTargets: which nodes get a file. They share a directory here, so a dirname in PATH
-// reports each node that runs the receiving script.
-func TestBroadcastTargets(t *testing.T) {
+// TestSbcast_TargetNodes checks which nodes receive a file. The nodes share a directory, so a fake
+// dirname on PATH records each node that runs the receiving script.
+func TestSbcast_TargetNodes(t *testing.T) {
 	const spy = `printf '#!/bin/sh\necho $SLURMD_NODENAME >>nodes; echo .' >dirname; chmod +x dirname; PATH=$PWD:$PATH; `
 	runShellCases(t, []shellCase{
 		{"all components", spy + `salloc -w n1 : -w n2 sbcast -f dirname copy; sort nodes`, "n1\nn2\n"},
@@ -60,16 +61,16 @@ func TestBroadcastTargets(t *testing.T) {
 	})
 }
 
-// TestStepsInheritFromTheirJob: srun accepts the variables that its job's options have set.
-func TestStepsInheritFromTheirJob(t *testing.T) {
+// srun accepts the environment variables set by its job's options.
+func TestStep_InheritsJobOptions(t *testing.T) {
 	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
 	runShellCases(t, []shellCase{
-		{"CPUs by GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
+		{"CPUs per GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
 		{"one task on a whole node of a component", `sbatch -Q -W -o out --exclusive : -n1 --wrap 'srun echo a : echo b'; sort out`, "a\nb\n"},
-		{"memory by GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
-		{"CPUs by GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
-		{"GPUs of the job, on one node", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},
-		{"each component from its own", `for o in --gpus --gpus-per-node --gpus-per-task; do
+		{"memory per GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
+		{"CPUs per GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
+		{"job-wide GPU count in a one-node step", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},
+		{"each component inherits its own options", `for o in --gpus --gpus-per-node --gpus-per-task; do
 sbatch -Q -W -o out -n1 $o=2 --mem=900 : -n1 $o=1 --mem=90 --wrap 'srun --het-group=0,1 printenv SLURM_GPUS_ON_NODE'; sort out; done | xargs`, "1 2 1 2 1 2\n"},
 		{"plane", `salloc -N2 --ntasks-per-node=3 -m plane=2 srun` + nodes, "n1 n1 n2 n2 n1 n2\n"},
 		{"arbitrary", `salloc -n3 -m arbitrary -w n2,n1,n2 srun` + nodes, "n2 n1 n2\n"},

@@ -8,9 +8,9 @@ import (
 	"muster/test/cluster"
 )
 
-// TestSuspendedStepsStandStill: a job that is suspended stands still on all of its nodes, also
-// where no script of it runs; it goes on when it is resumed, and can be ended meanwhile.
-func TestSuspendedStepsStandStill(t *testing.T) {
+// A suspended job is frozen on all its nodes, including those without a batch script. It continues
+// when resumed and can be canceled while suspended.
+func TestSuspend_FreezesSteps(t *testing.T) {
 	c := cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000")
 	cmd := exec.Command("timeout", "120", "sh", "-c", `
 id=$(salloc -N2 --no-shell 2>&1 | sed -n 's/.*Granted job allocation //p')
@@ -38,30 +38,30 @@ wait $! || echo ended`)
 	}
 }
 
-// TestEndsOfSuspendedJobs: as in Slurm 26.05.3 a suspended job that is cancelled is killed at once,
-// one that is requeued comes back held, and the output of a script says that it got SIGTERM.
-func TestEndsOfSuspendedJobs(t *testing.T) {
-	s := &site{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
+// As in Slurm 26.05.3, a suspended job that is canceled is killed at once, one that is requeued
+// becomes held, and a batch script's output records that it received SIGTERM.
+func TestSuspend_CancelAndRequeue(t *testing.T) {
+	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	state := func(id, fields string) string {
-		return strings.TrimSpace(s.Good(s.dir, "squeue", "-h", "-t", "all", "-j", id, "-O", fields))
+		return strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-t", "all", "-j", id, "-O", fields))
 	}
-	id := s.running("cancelled")
-	s.Good(s.dir, "scontrol", "suspend", id)
-	s.Good(s.dir, "scancel", id)
+	id := s.startGatedJob("cancelled")
+	s.MustRun(s.dir, "scontrol", "suspend", id)
+	s.MustRun(s.dir, "scancel", id)
 	s.await("the job was killed", func() bool {
-		text := s.Good(s.dir, "scontrol", "show", "job", id)
+		text := s.MustRun(s.dir, "scontrol", "show", "job", id)
 		return strings.Contains(text, "JobState=CANCELLED ") && strings.Contains(text, " ExitCode=0:9\n")
 	})
 
-	id = s.running("requeued")
-	s.Good(s.dir, "scontrol", "suspend", id)
-	s.Good(s.dir, "scontrol", "requeue", id)
+	id = s.startGatedJob("requeued")
+	s.MustRun(s.dir, "scontrol", "suspend", id)
+	s.MustRun(s.dir, "scontrol", "requeue", id)
 	s.await("the job is held", func() bool { return state(id, "State:.10,Reason:.20") == "PENDING        JobHeldAdmin" })
 
 	s.script("term.sh", "#!/bin/sh\ntrap 'echo got; exit 4' TERM\ntouch ready\nwhile :; do sleep 0.05; done\n")
 	id = s.submit("-o", "term.out", "term.sh")
 	s.await("the script runs", func() bool { return s.exists("ready") })
-	s.Good(s.dir, "scancel", "--batch", "--signal=TERM", id)
+	s.MustRun(s.dir, "scancel", "--batch", "--signal=TERM", id)
 	s.awaitRecord(id, "FAILED|4:0")
 	if out := s.read("term.out"); !strings.Contains(out, "*** JOB "+id+" ON n1 CANCELLED AT ") || !strings.HasSuffix(out, " DUE to SIGNAL Terminated ***\ngot\n") {
 		t.Errorf("output of a script that got SIGTERM: %q", out)

@@ -18,11 +18,12 @@ func TestExamples(t *testing.T) {
 	}
 	checks, err := filepath.Glob("../../examples/*/check")
 	if err != nil || len(checks) != 8 {
-		t.Fatalf("examples with a check: %v, %v; want 8", checks, err)
+		t.Fatalf("got check scripts %v (error: %v), want 8", checks, err)
 	}
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "4", "--cpus", "4", "--mem", "2000", "--gres", "gpu:a100:2")
 	env := c.Env()
-	// A group ends only when its parts have: the cluster outlives them.
+	// The enclosing subtest returns only after its parallel subtests have finished, so the cluster
+	// outlives them.
 	t.Run("all", func(t *testing.T) {
 		for _, check := range checks {
 			t.Run(filepath.Base(filepath.Dir(check)), func(t *testing.T) {
@@ -33,6 +34,8 @@ func TestExamples(t *testing.T) {
 	})
 }
 
+// runCheck runs the check script of one example and maps its verdict ("ok" or "skip") to the test
+// result.
 func runCheck(t *testing.T, env []string, check string) {
 	path, err := filepath.Abs(check)
 	if err != nil {
@@ -43,19 +46,20 @@ func runCheck(t *testing.T, env []string, check string) {
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Dir = t.TempDir()
 	cmd.Env = env
-	// PWD must say the same, since the check works below it.
+	// The script creates its work directory under $PWD, which must match cmd.Dir.
 	cmd.Env = append(cmd.Env, "PWD="+cmd.Dir)
 	out, err := cmd.CombinedOutput()
-	if lacks, ok := strings.CutPrefix(string(out), "skip "); ok && err == nil {
-		t.Skip(lacks)
+	if reason, ok := strings.CutPrefix(string(out), "skip "); ok && err == nil {
+		t.Skip(reason)
 	}
 	if err != nil || !strings.HasPrefix(string(out), "ok ") {
-		t.Errorf("%v\n%s%s", err, out, outputs(cmd.Dir))
+		t.Errorf("%v\n%s%s", err, out, jobOutputs(cmd.Dir))
 	}
 }
 
-// outputs are the files that a failed example left, to see why.
-func outputs(dir string) string {
+// jobOutputs returns the names and contents of the output files that a failed example left under
+// dir.
+func jobOutputs(dir string) string {
 	var b strings.Builder
 	files, _ := filepath.Glob(filepath.Join(dir, "*", "*.txt"))
 	for _, f := range files {

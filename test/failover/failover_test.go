@@ -15,34 +15,35 @@ import (
 	"muster/test/cluster"
 )
 
-// script writes one line when the job starts and one when it ends, each with a
-// single O_APPEND write: `mark job attempt pid boot-id nanoseconds`.
-const script = `#!/bin/sh
+// jobScript appends one line to the proof file when the job starts and one when it ends, each with
+// a single O_APPEND write: `mark job attempt pid boot-id nanoseconds`.
+const jobScript = `#!/bin/sh
 say() { echo "$1 $SLURM_JOB_ID ${SLURM_RESTART_COUNT:-0} $$ $MUSTER_BOOT_ID $(date +%s%N)" >> "$PROOF"; }
 say start
 say end
 `
 
-// jobs is how many jobs go through: 400 in `make test`, 10,000 in `make test-full`.
-func jobs(t *testing.T) int {
-	if s := os.Getenv("SURVIVE_JOBS"); s != "" {
+// jobCount returns the number of jobs to run: FAILOVER_JOBS, which is 10,000 in `make test-full`,
+// or 400 by default.
+func jobCount(t *testing.T) int {
+	if s := os.Getenv("FAILOVER_JOBS"); s != "" {
 		n, err := strconv.Atoi(s)
 		if err != nil {
-			t.Fatalf("SURVIVE_JOBS: %v", err)
+			t.Fatalf("FAILOVER_JOBS: %v", err)
 		}
 		return n
 	}
 	return 400
 }
 
-func TestNothingIsLostWhenDaemonsAreKilled(t *testing.T) {
-	n := jobs(t)
+func TestNoJobLostWhenDaemonsKilled(t *testing.T) {
+	n := jobCount(t)
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "4", "--cpus", "8")
 	dir := t.TempDir()
 	if err := os.Chmod(dir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	proof := filepath.Join(dir, "proof")
+	proofFile := filepath.Join(dir, "proof")
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
 
@@ -51,8 +52,8 @@ func TestNothingIsLostWhenDaemonsAreKilled(t *testing.T) {
 	for k := range 8 {
 		clients.Go(func() {
 			for i := k; i < n; i += 8 {
-				o := c.Run(ctx, dir, script, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=10",
-					"--export=ALL,PROOF="+proof)
+				o := c.Run(ctx, dir, jobScript, "sbatch", "--parsable", "-o", "/dev/null", "--requeue", "--mem=10",
+					"--export=ALL,PROOF="+proofFile)
 				if o.Code != 0 {
 					t.Errorf("sbatch: exit code %d: %s", o.Code, o.Stderr)
 					continue
@@ -61,27 +62,27 @@ func TestNothingIsLostWhenDaemonsAreKilled(t *testing.T) {
 			}
 		})
 	}
-	quarrel(t, c, proof, n)
+	killAndRestart(t, c, proofFile, n)
 	clients.Wait()
 	close(acked)
 	var ids []string
 	for id := range acked {
 		ids = append(ids, id)
 	}
-	c.Start("") // whatever is still down
-	waitDone(t, ctx, c, dir)
-	compare(t, c, dir, proof, ids)
-	sameLedgers(t, ctx, c, ids, "c1", "c2", "c3")
-	newcomers(t, c, "c4", "c5")
-	sameLedgers(t, ctx, c, ids, "c1", "c2", "c3", "c4", "c5")
+	c.Start("") // restart anything that is still down
+	waitForEmptyQueue(t, ctx, c, dir)
+	verifyJobs(t, c, dir, proofFile, ids)
+	checkLedgersMatch(t, ctx, c, ids, "c1", "c2", "c3")
+	addControllers(t, c, "c4", "c5")
+	checkLedgersMatch(t, ctx, c, ids, "c1", "c2", "c3", "c4", "c5")
 }
 
-// quarrel kills parts of the cluster as the proof grows: each kill comes when a
-// further part of the jobs has run, so the queue is never empty meanwhile.
-func quarrel(t *testing.T, c *cluster.Cluster, proof string, n int) {
+// killAndRestart kills and restarts parts of the cluster in random order. The kills are spread
+// over the progress of the n jobs, so the queue is never empty during one.
+func killAndRestart(t *testing.T, c *cluster.Cluster, proofFile string, n int) {
 	kills := []struct {
-		name       string
-		what, back []string
+		name          string
+		kill, restart []string
 	}{
 		{"the leader", []string{"ctld/leader"}, []string{""}},
 		{"a node daemon", []string{"noded/n2"}, []string{"noded/n2"}},
@@ -92,33 +93,33 @@ func quarrel(t *testing.T, c *cluster.Cluster, proof string, n int) {
 	}
 	rand.Shuffle(len(kills), func(i, j int) { kills[i], kills[j] = kills[j], kills[i] })
 	for i, k := range kills {
-		waitLines(t, proof, n*2*(i+1)/(len(kills)+2))
+		waitForLines(t, proofFile, n*2*(i+1)/(len(kills)+2))
 		t.Logf("kill %s", k.name)
-		for _, w := range k.what {
+		for _, w := range k.kill {
 			c.Kill(w)
 		}
-		for _, b := range k.back {
+		for _, b := range k.restart {
 			c.Start(b)
 		}
 	}
 }
 
-// waitLines waits until the proof has that many lines.
-func waitLines(t *testing.T, path string, n int) {
+// waitForLines waits up to five minutes for a file to have at least n lines.
+func waitForLines(t *testing.T, path string, n int) {
 	t.Helper()
 	for deadline := time.Now().Add(5 * time.Minute); ; {
-		if len(lines(t, path)) >= n {
+		if len(readLines(t, path)) >= n {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s has %d lines after five minutes, want %d", path, len(lines(t, path)), n)
+			t.Fatalf("%s has %d lines after five minutes, want %d", path, len(readLines(t, path)), n)
 		}
-		// A file that grows gives no event to wait for on every file system.
+		// Poll, since not every file system signals that a file has grown.
 		time.Sleep(20*time.Millisecond + time.Duration(rand.Intn(20))*time.Millisecond)
 	}
 }
 
-func lines(t *testing.T, path string) []string {
+func readLines(t *testing.T, path string) []string {
 	t.Helper()
 	f, err := os.Open(path)
 	if os.IsNotExist(err) {
@@ -135,8 +136,8 @@ func lines(t *testing.T, path string) []string {
 	return out
 }
 
-// waitDone waits until squeue shows no job.
-func waitDone(t *testing.T, ctx context.Context, c *cluster.Cluster, dir string) {
+// waitForEmptyQueue waits until squeue shows no jobs.
+func waitForEmptyQueue(t *testing.T, ctx context.Context, c *cluster.Cluster, dir string) {
 	t.Helper()
 	for {
 		o := c.Run(ctx, dir, "", "squeue", "-h", "-o", "%i %t %r")
@@ -144,54 +145,55 @@ func waitDone(t *testing.T, ctx context.Context, c *cluster.Cluster, dir string)
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("jobs are left: %s%s", o.Stdout, o.Stderr)
+			t.Fatalf("jobs are still queued: %s%s", o.Stdout, o.Stderr)
 		}
-		time.Sleep(200 * time.Millisecond) // squeue has no event to wait for
+		time.Sleep(200 * time.Millisecond) // polling: squeue offers no event to wait for
 	}
 }
 
-// attempt is one attempt of one job, as the job itself wrote it down.
+// attempt holds the start and end of one run of a job, in Unix nanoseconds, from the proof file.
+// end is 0 if the run did not finish.
 type attempt struct{ start, end int64 }
 
-// compare holds what the jobs wrote against what was acknowledged and against
-// the accounting records.
-func compare(t *testing.T, c *cluster.Cluster, dir, proof string, ids []string) {
+// verifyJobs checks each acknowledged job against the proof file and the accounting records, and
+// checks that no node is marked down.
+func verifyJobs(t *testing.T, c *cluster.Cluster, dir, proofFile string, ids []string) {
 	t.Helper()
-	seen := attempts(t, proof)
+	seen := readAttempts(t, proofFile)
 	unique := map[string]bool{}
 	for _, id := range ids {
 		if unique[id] {
-			t.Errorf("id %s was acknowledged twice", id)
+			t.Errorf("job ID %s was acknowledged twice", id)
 		}
 		unique[id] = true
-		if !finished(seen[id]) {
-			t.Errorf("job %s was acknowledged but never ran to its end", id)
+		if !anyFinished(seen[id]) {
+			t.Errorf("acknowledged job %s never ran to completion", id)
 		}
-		overlaps(t, id, seen[id])
+		checkNoOverlap(t, id, seen[id])
 	}
-	states := accounts(c, dir)
+	states := accountedStates(c, dir)
 	for _, id := range ids {
 		if len(states[id]) != 1 || states[id][0] != "COMPLETED" {
 			t.Errorf("accounting has job %s as %q, want COMPLETED once", id, states[id])
 		}
 	}
-	healthy(t, c, dir)
-	t.Logf("%d jobs acknowledged, %d seen to run, %d lines", len(ids), len(seen), len(lines(t, proof)))
+	checkNodesHealthy(t, c, dir)
+	t.Logf("%d jobs acknowledged, %d jobs and %d lines in the proof file", len(ids), len(seen), len(readLines(t, proofFile)))
 }
 
-// healthy fails the test if a node was taken out of service.
-func healthy(t *testing.T, c *cluster.Cluster, dir string) {
+// checkNodesHealthy fails the test if any node is down, drained or failed.
+func checkNodesHealthy(t *testing.T, c *cluster.Cluster, dir string) {
 	t.Helper()
-	if down := strings.TrimSpace(c.Good(dir, "sinfo", "-h", "-N", "-t", "down,drain,fail", "-o", "%N %T")); down != "" {
+	if down := strings.TrimSpace(c.MustRun(dir, "sinfo", "-h", "-N", "-t", "down,drain,fail", "-o", "%N %T")); down != "" {
 		t.Errorf("nodes were marked down: %s", down)
 	}
 }
 
-// accounts reads the states in which the accounting has each job.
-func accounts(c *cluster.Cluster, dir string, more ...string) map[string][]string {
+// accountedStates returns the states of each job's sacct records, by job ID.
+func accountedStates(c *cluster.Cluster, dir string, extraArgs ...string) map[string][]string {
 	states := map[string][]string{}
-	args := append([]string{"-X", "-n", "-P", "-a", "-S", "1970-01-01", "-o", "JobID,State"}, more...)
-	for _, l := range strings.Split(c.Good(dir, "sacct", args...), "\n") {
+	args := append([]string{"-X", "-n", "-P", "-a", "-S", "1970-01-01", "-o", "JobID,State"}, extraArgs...)
+	for _, l := range strings.Split(c.MustRun(dir, "sacct", args...), "\n") {
 		if id, state, ok := strings.Cut(l, "|"); ok {
 			states[id] = append(states[id], state)
 		}
@@ -199,18 +201,18 @@ func accounts(c *cluster.Cluster, dir string, more ...string) map[string][]strin
 	return states
 }
 
-// attempts reads the proof: what each job wrote, by job and attempt.
-func attempts(t *testing.T, proof string) map[string]map[string]*attempt {
+// readAttempts parses the proof file into attempts, by job ID and attempt number.
+func readAttempts(t *testing.T, proofFile string) map[string]map[string]*attempt {
 	t.Helper()
 	seen := map[string]map[string]*attempt{}
-	for _, l := range lines(t, proof) {
+	for _, l := range readLines(t, proofFile) {
 		f := strings.Fields(l)
 		if len(f) != 6 {
-			t.Fatalf("a line of the proof is torn: %q", l)
+			t.Fatalf("torn line in proof file: %q", l)
 		}
 		mark := f[0]
 		id := f[1]
-		try := f[2]
+		number := f[2]
 		ns, err := strconv.ParseInt(f[5], 10, 64)
 		if err != nil {
 			t.Fatalf("line %q: %v", l, err)
@@ -218,14 +220,14 @@ func attempts(t *testing.T, proof string) map[string]map[string]*attempt {
 		if seen[id] == nil {
 			seen[id] = map[string]*attempt{}
 		}
-		a := seen[id][try]
+		a := seen[id][number]
 		switch {
 		case mark == "start" && a != nil:
-			t.Errorf("job %s attempt %s was started twice", id, try)
+			t.Errorf("job %s attempt %s was started twice", id, number)
 		case mark == "start":
-			seen[id][try] = &attempt{start: ns}
+			seen[id][number] = &attempt{start: ns}
 		case a == nil:
-			t.Errorf("job %s attempt %s ended without a start", id, try)
+			t.Errorf("job %s attempt %s ended without a start", id, number)
 		default:
 			a.end = ns
 		}
@@ -233,7 +235,7 @@ func attempts(t *testing.T, proof string) map[string]map[string]*attempt {
 	return seen
 }
 
-func finished(attempts map[string]*attempt) bool {
+func anyFinished(attempts map[string]*attempt) bool {
 	for _, a := range attempts {
 		if a.end != 0 {
 			return true
@@ -242,8 +244,8 @@ func finished(attempts map[string]*attempt) bool {
 	return false
 }
 
-// overlaps reports two attempts of one job that ran at the same time.
-func overlaps(t *testing.T, id string, attempts map[string]*attempt) {
+// checkNoOverlap fails the test if two attempts of a job ran at the same time.
+func checkNoOverlap(t *testing.T, id string, attempts map[string]*attempt) {
 	for k, a := range attempts {
 		for l, b := range attempts {
 			if k < l && a.end != 0 && b.end != 0 && a.start < b.end && b.start < a.end {

@@ -12,10 +12,11 @@ import (
 	"muster/test/cluster"
 )
 
-// sameLedgers kills all controllers at once and reads their ledgers from disk: each has every
-// acknowledged job, completed once, no attempt twice, and what all the others have. What is
-// only in the state yet is written after a start, so it starts and kills until all is there.
-func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []string, names ...string) {
+// checkLedgersMatch kills the named controllers and reads their ledgers from disk. The ledgers
+// must be identical, have every acknowledged job completed once, and have no attempt twice.
+// Records that are still only in the replicated state are written after a restart, so it restarts
+// and kills the controllers until the ledgers are complete or ctx is done.
+func checkLedgersMatch(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []string, names ...string) {
 	t.Helper()
 	for rounds := 1; ; rounds++ {
 		for _, name := range names {
@@ -28,7 +29,7 @@ func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []st
 			if err != nil {
 				t.Fatal(err)
 			}
-			missing += lacks(t, name, l, ids)
+			missing += countMissing(t, name, l, ids)
 			sums = append(sums, l.Checksums())
 			if err := l.Close(); err != nil {
 				t.Error(err)
@@ -40,18 +41,19 @@ func sameLedgers(t *testing.T, ctx context.Context, c *cluster.Cluster, ids []st
 		}
 		same := !slices.ContainsFunc(sums, func(s []ledger.Checksum) bool { return !slices.Equal(s, sums[0]) })
 		if missing == 0 && same {
-			t.Logf("the ledgers of %v are the same, seen in round %d", names, rounds)
+			t.Logf("ledgers of %v match in round %d", names, rounds)
 			return
 		}
-		c.Good(c.Dir, "squeue") // somebody leads again
+		c.MustRun(c.Dir, "squeue") // waits for a new leader
 		if ctx.Err() != nil {
-			t.Fatalf("ledgers of %v: %d jobs are missing in them; they are the same: %t: %+v", names, missing, same, sums)
+			t.Fatalf("ledgers of %v: %d jobs missing, checksums equal: %t: %+v", names, missing, same, sums)
 		}
 	}
 }
 
-// lacks counts the jobs that a ledger has not got. What it has twice is an error.
-func lacks(t *testing.T, name string, l *ledger.Ledger, ids []string) int {
+// countMissing returns how many of the jobs have no completed record in a ledger. Duplicate
+// records fail the test.
+func countMissing(t *testing.T, name string, l *ledger.Ledger, ids []string) int {
 	t.Helper()
 	type attempt struct {
 		sluid  uint64
@@ -85,11 +87,12 @@ func lacks(t *testing.T, name string, l *ledger.Ledger, ids []string) int {
 	return missing
 }
 
-// newcomers adds controllers, which have a vote only once their ledgers have all there was.
-func newcomers(t *testing.T, c *cluster.Cluster, names ...string) {
+// addControllers starts new controllers and adds them to the cluster. Each becomes a voter only
+// once its ledger has caught up.
+func addControllers(t *testing.T, c *cluster.Cluster, names ...string) {
 	t.Helper()
-	for i, address := range declare(t, c, names...) {
+	for i, address := range declareControllers(t, c, names...) {
 		c.Start("ctld/" + names[i])
-		controllers(t, c, "add", names[i], address)
+		runControllersCmd(t, c, "add", names[i], address)
 	}
 }

@@ -16,9 +16,8 @@ import (
 	"muster/test/cluster"
 )
 
-// BenchmarkTakeover kills the leader again and again and measures how long it
-// takes until the next sbatch is acknowledged, which is sent at once. Run it with
-// -benchtime=20x for 20 kills.
+// BenchmarkTakeover repeatedly kills the leader and measures how long an sbatch issued immediately
+// afterward takes to be acknowledged. Run it with -benchtime=20x for 20 kills.
 func BenchmarkTakeover(b *testing.B) {
 	c := cluster.Up(b, "--controllers", "3", "--nodes", "1")
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -29,29 +28,29 @@ func BenchmarkTakeover(b *testing.B) {
 			b.Fatalf("sbatch: exit code %d: %s", o.Code, o.Stderr)
 		}
 	}
-	var took []time.Duration
+	var latencies []time.Duration
 	for b.Loop() {
 		b.StopTimer()
 		c.Start("")
-		submit() // the cluster is whole and takes jobs
+		submit() // wait until the cluster accepts jobs again
 		pid := c.PID(c.Leader())
 		b.StartTimer()
-		begin := time.Now()
+		start := time.Now()
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			b.Fatal(err)
 		}
 		submit()
-		took = append(took, time.Since(begin))
+		latencies = append(latencies, time.Since(start))
 	}
-	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Milliseconds()), "ms-median")
-	b.ReportMetric(float64(took[0].Milliseconds()), "ms-min")
-	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "ms-max")
+	slices.Sort(latencies)
+	b.ReportMetric(float64(latencies[len(latencies)/2].Milliseconds()), "ms-median")
+	b.ReportMetric(float64(latencies[0].Milliseconds()), "ms-min")
+	b.ReportMetric(float64(latencies[len(latencies)-1].Milliseconds()), "ms-max")
 }
 
-// Who has a srun or an allocation when the leader dies goes on: no line is lost, further steps
-// start in the allocation, and all end as they would have.
-func TestNobodyAtWorkNoticesANewLeader(t *testing.T) {
+// TestInteractiveJobsSurviveFailover checks that srun and salloc are unaffected by the leader's
+// death: no output is lost, new steps start in the allocation, and exit codes are preserved.
+func TestInteractiveJobsSurviveFailover(t *testing.T) {
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "4")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -66,7 +65,7 @@ func TestNobodyAtWorkNoticesANewLeader(t *testing.T) {
 	} {
 		running.Go(func() { outputs[i] = c.Run(ctx, c.Dir, "", command[0], command[1:]...) })
 	}
-	waitFor(t, "all three run", func() bool { return len(strings.Fields(c.Good(c.Dir, "squeue", "-h", "-t", "R", "-o", "%i"))) == 3 })
+	waitFor(t, "all three jobs are running", func() bool { return len(strings.Fields(c.MustRun(c.Dir, "squeue", "-h", "-t", "R", "-o", "%i"))) == 3 })
 	for range 3 {
 		c.Kill("ctld/" + c.Leader())
 		submit(t, c)
@@ -93,5 +92,5 @@ func TestNobodyAtWorkNoticesANewLeader(t *testing.T) {
 			t.Errorf("command %d ends with %q, want %q", i, lines[len(lines)-1], want)
 		}
 	}
-	healthy(t, c, c.Dir)
+	checkNodesHealthy(t, c, c.Dir)
 }

@@ -12,11 +12,12 @@ import (
 	"muster/test/cluster"
 )
 
-// programs are those that daemons run.
-var programs = []string{"musterd", "muster-shepherd", "muster", "muster-cmds"}
+// daemonBinaries lists the binaries that an upgrade replaces.
+var daemonBinaries = []string{"musterd", "muster-shepherd", "muster", "muster-cmds"}
 
-// earlier builds the programs of another commit: $UPGRADE_FROM, or the one before.
-func earlier(t *testing.T) string {
+// buildOldVersion builds the commit named by $UPGRADE_FROM (default HEAD~1) and returns the
+// directory of its binaries. It skips the test if that commit cannot be built.
+func buildOldVersion(t *testing.T) string {
 	t.Helper()
 	from := os.Getenv("UPGRADE_FROM")
 	if from == "" {
@@ -26,28 +27,28 @@ func earlier(t *testing.T) string {
 	bin := filepath.Join(t.TempDir(), "bin")
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
-		t.Skip("no git checkout to take another commit from")
+		t.Skip("requires a git checkout")
 	}
 	script := `git -C "$1" archive "$2" | tar -x -C "$3" && make -s -C "$3" build BIN="$4" VERSION=earlier`
 	out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "build", strings.TrimSpace(string(top)), from, source, bin).CombinedOutput()
 	if err != nil {
-		t.Skipf("commit %s cannot be built: %v\n%s", from, err, out)
+		t.Skipf("failed to build commit %s: %v\n%s", from, err, out)
 	}
 	return bin
 }
 
-// put puts programs in the place of others that run, as an installation does: the old
-// files stay for those that have them open.
-func put(t *testing.T, from, to string) {
+// installBinaries replaces the binaries in directory to with those in from. Like a package
+// manager, it renames them into place, so running processes keep the old files.
+func installBinaries(t *testing.T, from, to string) {
 	t.Helper()
-	for _, name := range programs {
+	for _, name := range daemonBinaries {
 		data, err := os.ReadFile(filepath.Join(from, name))
-		aside := filepath.Join(to, name+".new")
+		tmp := filepath.Join(to, name+".new")
 		if err == nil {
-			err = os.WriteFile(aside, data, 0o755)
+			err = os.WriteFile(tmp, data, 0o755)
 		}
 		if err == nil {
-			err = os.Rename(aside, filepath.Join(to, name))
+			err = os.Rename(tmp, filepath.Join(to, name))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -55,32 +56,33 @@ func put(t *testing.T, from, to string) {
 	}
 }
 
-// The daemons are changed for those of this commit one after the other, with jobs
-// running that the earlier ones started, and jobs submitted in between.
-func TestAClusterIsUpgradedUnderJobs(t *testing.T) {
-	ours := cluster.Bin(t)
-	bin := earlier(t)
+// TestRollingUpgrade restarts the daemons one by one with the current binaries, while jobs started
+// by the old version keep running and new jobs are submitted.
+func TestRollingUpgrade(t *testing.T) {
+	newBin := cluster.BinDir(t)
+	bin := buildOldVersion(t)
 	t.Setenv("MUSTER_BIN", bin)
-	b := attack(t)
+	b := newTestBed(t)
 	for range 8 {
 		b.submit("upgraded")
 	}
-	waitFor(t, "eight jobs run", func() bool { return strings.Count(b.c.Good(b.dir, "squeue", "-h", "-t", "R"), "\n") == 8 })
-	put(t, ours, bin)
-	for _, what := range []string{"ctld/1", "noded/n1", "ctld/2", "noded/n2", "ctld/3", "noded/n3", "noded/n4"} {
-		b.c.Kill(what)
+	waitFor(t, "eight jobs are running", func() bool { return strings.Count(b.c.MustRun(b.dir, "squeue", "-h", "-t", "R"), "\n") == 8 })
+	installBinaries(t, newBin, bin)
+	for _, daemon := range []string{"ctld/1", "noded/n1", "ctld/2", "noded/n2", "ctld/3", "noded/n3", "noded/n4"} {
+		b.c.Kill(daemon)
 		b.submit("")
-		b.c.Start(what)
+		b.c.Start(daemon)
 		for range 4 {
 			b.submit("")
 		}
-		// What the state keeps of these may be new: controllers that do not know it must not come to differ.
-		b.c.Good(b.dir, "srun", "-n2", "true")
-		held := strings.TrimSpace(b.c.Good(b.dir, "sbatch", "--parsable", "--hold", "--wrap", "true"))
-		b.c.Good(b.dir, "scontrol", "release", held)
+		// Steps and holds may write state that is new in this version; old controllers must not
+		// diverge on it.
+		b.c.MustRun(b.dir, "srun", "-n2", "true")
+		held := strings.TrimSpace(b.c.MustRun(b.dir, "sbatch", "--parsable", "--hold", "--wrap", "true"))
+		b.c.MustRun(b.dir, "scontrol", "release", held)
 	}
-	b.open("upgraded")
-	b.done()
-	onlyFirst(t, b)
-	waitFor(t, "all controllers stand at one index", func() bool { return level(t, b.c) })
+	b.openGate("upgraded")
+	b.drainAndVerify()
+	checkFirstAttemptsOnly(t, b)
+	waitFor(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, b.c) })
 }

@@ -1,11 +1,11 @@
-// Command fakenodes plays many compute nodes in one process. Each has a certificate and a
-// stream of its own and speaks the protocol of a real node, but its jobs are no
-// processes: a batch job ends after a while on the node of its script. It says every
-// ten seconds how many nodes are connected and how many jobs have ended.
+// Command fakenodes simulates many compute nodes in one process, for scale tests of the
+// controllers. Each node has its own certificate and stream and speaks the real node protocol, but
+// starts no processes: the batch node of a job reports its end after a fixed time. Every ten
+// seconds the command prints how many nodes are connected and how many jobs have ended.
 //
 //	muster dev up --dir /tmp/x
-//	swarm -text -nodes 1000            # the nodes for the cluster file: muster conf apply
-//	swarm -dir /tmp/x -nodes 1000
+//	fakenodes -text -nodes 1000   # add the output to cluster.toml, then muster conf apply
+//	fakenodes -dir /tmp/x -nodes 1000
 package main
 
 import (
@@ -26,12 +26,12 @@ import (
 )
 
 func main() {
-	s := &swarm{shaking: make(chan struct{}, 128)}
-	flag.StringVar(&s.dir, "dir", "", "directory of a throw-away cluster (muster dev up)")
-	flag.IntVar(&s.nodes, "nodes", 1000, "how many")
-	flag.IntVar(&s.cpus, "cpus", 8, "of each node")
-	flag.DurationVar(&s.runs, "job", time.Second, "how long each job lasts")
-	text := flag.Bool("text", false, "only print the nodes for the cluster file")
+	s := &swarm{handshakes: make(chan struct{}, 128)}
+	flag.StringVar(&s.dir, "dir", "", "directory of a cluster started with muster dev up")
+	flag.IntVar(&s.nodes, "nodes", 1000, "number of nodes")
+	flag.IntVar(&s.cpus, "cpus", 8, "CPUs per node")
+	flag.DurationVar(&s.jobDuration, "job", time.Second, "run time of each job")
+	text := flag.Bool("text", false, "print the cluster.toml section for the nodes and exit")
 	flag.Parse()
 	if *text {
 		fmt.Printf("[[node]]\nnames = \"s[1-%d]\"\ncores = %d\nmemory = %d\n", s.nodes, s.cpus, memoryMB)
@@ -40,25 +40,28 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	if err := s.run(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "swarm:", err)
+		fmt.Fprintln(os.Stderr, "fakenodes:", err)
 		os.Exit(1)
 	}
 }
 
-// memoryMB is what each node says to have.
+// memoryMB is the memory size that each node reports.
 const memoryMB = 64_000
 
-// swarm is all nodes.
+// swarm holds the settings and counters shared by all simulated nodes.
 type swarm struct {
 	dir         string
 	nodes, cpus int
-	runs        time.Duration
+	jobDuration time.Duration
 	controllers []string // host:port
 
-	shaking                 chan struct{} // has an element for each node that shakes hands
-	connected, ended, beats atomic.Int64  // connected: nodes that a leader has answered
-	broken                  atomic.Int64  // streams
-	why                     atomic.Value  // string: of the last of them
+	handshakes chan struct{} // semaphore that limits concurrent handshakes
+
+	connected     atomic.Int64 // nodes that a leader has welcomed on their current stream
+	ended         atomic.Int64 // jobs that ran for their full time
+	heartbeats    atomic.Int64 // heartbeats sent
+	brokenStreams atomic.Int64 // streams that failed
+	lastError     atomic.Value // string: error of the most recent failed stream
 }
 
 func (s *swarm) run(ctx context.Context) error {
@@ -73,23 +76,23 @@ func (s *swarm) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	nodes, err := s.certify(ca)
+	nodes, err := s.createNodes(ca)
 	if err != nil {
 		return err
 	}
-	fmt.Println(time.Now().Format(time.TimeOnly), "all nodes start")
-	var all sync.WaitGroup
-	defer all.Wait()
+	fmt.Println(time.Now().Format(time.TimeOnly), "starting all nodes")
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for i, n := range nodes {
-		all.Go(func() { n.run(ctx, i) })
+		wg.Go(func() { n.run(ctx, i) })
 	}
 	return s.report(ctx)
 }
 
-// certify makes the nodes with their certificates, which share a key. They are files
-// for a moment, in memory where there is such a directory: to sync so many would take
-// minutes, and the controllers' disks with it.
-func (s *swarm) certify(ca *identity.Authority) ([]*node, error) {
+// createNodes creates the nodes and their certificates, which share one key. Each identity passes
+// through temporary files, in /dev/shm if possible: syncing that many files to disk would take
+// minutes and stall the controllers' disks too.
+func (s *swarm) createNodes(ca *identity.Authority) ([]*node, error) {
 	certs, err := os.MkdirTemp("/dev/shm", "swarm.")
 	if err != nil {
 		certs, err = os.MkdirTemp("", "swarm.")
@@ -121,10 +124,10 @@ func (s *swarm) certify(ca *identity.Authority) ([]*node, error) {
 	return nodes, nil
 }
 
-// report prints how things stand until ctx ends.
+// report prints the counters every ten seconds until ctx is canceled.
 func (s *swarm) report(ctx context.Context) error {
-	const every = 10 * time.Second
-	tick := time.NewTicker(every)
+	const interval = 10 * time.Second
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	var ended, beats int64
 	for {
@@ -134,11 +137,15 @@ func (s *swarm) report(ctx context.Context) error {
 		case <-tick.C:
 		}
 		e := s.ended.Load()
-		b := s.beats.Load()
-		fmt.Println(strings.Join([]string{time.Now().Format(time.TimeOnly), fmt.Sprintf("%d nodes registered, %d streams broken", s.connected.Load(), s.broken.Load()),
-			fmt.Sprintf("%d jobs ended, %.0f/s", e, float64(e-ended)/every.Seconds()), fmt.Sprintf("%.0f heartbeats/s", float64(b-beats)/every.Seconds())}, ", "))
-		if why := s.why.Swap(""); why != nil && why != "" {
-			fmt.Println("  last broken stream:", why)
+		b := s.heartbeats.Load()
+		fmt.Println(strings.Join([]string{
+			time.Now().Format(time.TimeOnly),
+			fmt.Sprintf("%d nodes registered, %d streams broken", s.connected.Load(), s.brokenStreams.Load()),
+			fmt.Sprintf("%d jobs ended, %.0f/s", e, float64(e-ended)/interval.Seconds()),
+			fmt.Sprintf("%.0f heartbeats/s", float64(b-beats)/interval.Seconds()),
+		}, ", "))
+		if lastErr := s.lastError.Swap(""); lastErr != nil && lastErr != "" {
+			fmt.Println("  last broken stream:", lastErr)
 		}
 		ended = e
 		beats = b

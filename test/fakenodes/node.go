@@ -12,32 +12,33 @@ import (
 	"muster/api/rpc"
 )
 
-// node is one that is played.
+// node is a simulated compute node.
 type node struct {
 	swarm   *swarm
 	name    string
 	id      *identity.Identity
-	started int64
+	started int64 // Unix milliseconds
 
-	running map[uint32]uint32     // attempts, by job
-	reports map[uint64]*pb.Report // not yet acknowledged
-	number  uint64                // of the last report
-	ends    chan *pb.Attempt      // jobs whose time is over
-	config  uint64                // that the node goes by
-	changed bool                  // running is not what the last heartbeat said
-	life    context.Context
+	running    map[uint32]uint32     // attempt number by job ID
+	reports    map[uint64]*pb.Report // unacknowledged reports by number
+	lastReport uint64                // number of the most recent report
+	finished   chan *pb.Attempt      // receives attempts whose run time is over
+	config     uint64                // configuration version in use
+	changed    bool                  // whether running changed since the last heartbeat
+	ctx        context.Context       // canceled when the node shuts down
 }
 
-// run holds a stream until ctx ends, to one controller after the other.
+// run keeps a stream to a controller open until ctx is canceled. It starts with the controller at
+// index first and moves to the next one after each failure.
 func (n *node) run(ctx context.Context, first int) {
-	n.life = ctx
+	n.ctx = ctx
 	n.running = map[uint32]uint32{}
 	n.reports = map[uint64]*pb.Report{}
-	n.ends = make(chan *pb.Attempt)
+	n.finished = make(chan *pb.Attempt)
 	for next := first; ctx.Err() == nil; next++ {
 		if err := n.stream(ctx, n.swarm.controllers[next%len(n.swarm.controllers)]); err != nil && ctx.Err() == nil {
-			n.swarm.broken.Add(1)
-			n.swarm.why.Store(fmt.Sprintf("%s: %v", n.name, err))
+			n.swarm.brokenStreams.Add(1)
+			n.swarm.lastError.Store(fmt.Sprintf("%s: %v", n.name, err))
 		}
 		select {
 		case <-ctx.Done():
@@ -49,7 +50,7 @@ func (n *node) run(ctx context.Context, first int) {
 func (n *node) hello() *pb.Hello {
 	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
 		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", ConfigSerial: n.config,
-		Port:      1, // steps are granted, but nothing serves them
+		Port:      1, // steps are granted, but nothing listens on this port
 		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
 	h.Running = n.attempts()
 	return h
@@ -62,15 +63,15 @@ func (n *node) attempts() (list []*pb.Attempt) {
 	return list
 }
 
-// connect shakes hands with a controller. Not all nodes do at a time: they would have
-// processors of their own, but this process has not.
+// connect opens a stream to a controller. Concurrent handshakes are limited because, unlike real
+// nodes, the simulated ones share the CPUs of one process.
 func (n *node) connect(ctx context.Context, controller string) (io.Closer, pb.Controller_SyncClient, error) {
 	select {
-	case n.swarm.shaking <- struct{}{}:
+	case n.swarm.handshakes <- struct{}{}:
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	}
-	defer func() { <-n.swarm.shaking }()
+	defer func() { <-n.swarm.handshakes }()
 	conn, err := rpc.Dial(n.id, controller)
 	if err != nil {
 		return nil, nil, err
@@ -83,10 +84,10 @@ func (n *node) connect(ctx context.Context, controller string) (io.Closer, pb.Co
 	return conn, s, nil
 }
 
-// answerTime is how long a controller may take for its first word, as for a real node.
-const answerTime = 5 * time.Second
+// welcomeTimeout is how long to wait for the controller's welcome. A real node waits equally long.
+const welcomeTimeout = 5 * time.Second
 
-// stream speaks to one controller until the stream breaks.
+// stream connects to a controller and exchanges messages until the stream fails.
 func (n *node) stream(ctx context.Context, controller string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -95,8 +96,8 @@ func (n *node) stream(ctx context.Context, controller string) error {
 		return err
 	}
 	defer conn.Close()
-	first := time.AfterFunc(answerTime, cancel)
-	defer first.Stop()
+	welcomeTimer := time.AfterFunc(welcomeTimeout, cancel)
+	defer welcomeTimer.Stop()
 	if err := s.Send(&pb.FromNode{Hello: n.hello()}); err != nil {
 		return err
 	}
@@ -105,58 +106,58 @@ func (n *node) stream(ctx context.Context, controller string) error {
 			return err
 		}
 	}
-	welcome := false
+	welcomed := false
 	defer func() {
-		if welcome {
+		if welcomed {
 			n.swarm.connected.Add(-1)
 		}
 	}()
-	heard := make(chan *pb.ToNode)
-	broken := make(chan error, 1)
-	go func() { // ends with the stream
+	received := make(chan *pb.ToNode)
+	recvErr := make(chan error, 1)
+	go func() { // exits when the stream ends
 		for {
 			m, err := s.Recv()
 			if err != nil {
-				broken <- err
+				recvErr <- err
 				return
 			}
 			select {
-			case heard <- m:
+			case received <- m:
 			case <-ctx.Done():
-				broken <- ctx.Err()
+				recvErr <- ctx.Err()
 				return
 			}
 		}
 	}()
-	beat := time.NewTicker(time.Hour) // until the controller says how often
-	defer beat.Stop()
+	heartbeat := time.NewTicker(time.Hour) // the welcome sets the real interval
+	defer heartbeat.Stop()
 	for {
 		select {
-		case err := <-broken:
+		case err := <-recvErr:
 			return err
-		case m := <-heard:
+		case m := <-received:
 			if w := m.Config; w != nil {
-				if !welcome {
-					welcome = true
-					first.Stop()
+				if !welcomed {
+					welcomed = true
+					welcomeTimer.Stop()
 					n.swarm.connected.Add(1)
 				}
 				n.config = w.Serial
-				beat.Reset(time.Duration(w.HeartbeatMs) * time.Millisecond)
+				heartbeat.Reset(time.Duration(w.HeartbeatMs) * time.Millisecond)
 			}
-			err = n.obey(m, s.Send)
-		case <-beat.C:
+			err = n.handleMessage(m, s.Send)
+		case <-heartbeat.C:
 			h := &pb.Heartbeat{ConfigSerial: n.config, FreeMemoryMb: memoryMB, HasRunning: n.changed}
 			if n.changed {
 				h.Running = n.attempts()
 				n.changed = false
 			}
-			n.swarm.beats.Add(1)
+			n.swarm.heartbeats.Add(1)
 			err = s.Send(&pb.FromNode{Heartbeat: h})
-		case a := <-n.ends:
+		case a := <-n.finished:
 			if attempt, ok := n.running[a.Job]; ok && attempt == a.Attempt {
 				n.swarm.ended.Add(1)
-				err = n.end(a, true, s.Send)
+				err = n.endAttempt(a, true, s.Send)
 			}
 		}
 		if err != nil {
@@ -165,8 +166,9 @@ func (n *node) stream(ctx context.Context, controller string) error {
 	}
 }
 
-// obey does what the leader wants to run or to end.
-func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
+// handleMessage applies a message from the leader: it drops acknowledged reports, confirms
+// signals, and launches and ends attempts.
+func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error {
 	for _, number := range m.ReportAcks {
 		delete(n.reports, number)
 	}
@@ -180,31 +182,32 @@ func (n *node) obey(m *pb.ToNode, send func(*pb.FromNode) error) error {
 	}
 	for _, l := range m.Desired.Launch {
 		a := l.Attempt
-		if n.knows(a) {
+		if n.hasAttempt(a) {
 			continue
 		}
 		n.running[a.Job] = a.Attempt
 		n.changed = true
 		if !l.Batch {
-			continue // it holds its share until it is told to end
+			continue // other nodes hold the allocation until told to end it
 		}
-		time.AfterFunc(n.swarm.runs, func() {
+		time.AfterFunc(n.swarm.jobDuration, func() {
 			select {
-			case n.ends <- a:
-			case <-n.life.Done():
+			case n.finished <- a:
+			case <-n.ctx.Done():
 			}
 		})
 	}
 	for _, e := range m.Desired.Terminate {
-		if err := n.end(e.Attempt, false, send); err != nil {
+		if err := n.endAttempt(e.Attempt, false, send); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// knows tells whether an attempt runs or has ended here: a launch may come twice.
-func (n *node) knows(a *pb.Attempt) bool {
+// hasAttempt reports whether the attempt is running or has an unacknowledged end report. It
+// detects duplicate launch messages.
+func (n *node) hasAttempt(a *pb.Attempt) bool {
 	if attempt, ok := n.running[a.Job]; ok && attempt == a.Attempt {
 		return true
 	}
@@ -216,12 +219,13 @@ func (n *node) knows(a *pb.Attempt) bool {
 	return false
 }
 
-// end reports that nothing is left of an attempt.
-func (n *node) end(a *pb.Attempt, byItself bool, send func(*pb.FromNode) error) error {
+// endAttempt removes an attempt and reports its resources as released. completed is true if the
+// job ran for its full time, and false if the leader ended it.
+func (n *node) endAttempt(a *pb.Attempt, completed bool, send func(*pb.FromNode) error) error {
 	delete(n.running, a.Job)
-	n.number++
+	n.lastReport++
 	n.changed = true
-	r := &pb.Report{Number: n.number, Attempt: a, Ended: byItself, Released: true, AtMs: time.Now().UnixMilli()}
+	r := &pb.Report{Number: n.lastReport, Attempt: a, Ended: completed, Released: true, AtMs: time.Now().UnixMilli()}
 	n.reports[r.Number] = r
 	return send(&pb.FromNode{Report: r})
 }

@@ -1,9 +1,12 @@
-// Package faultfs is a file system in memory, mounted with FUSE, that has power
-// losses: what was not synced is gone, names in directories included. It may also
-// refuse or delay syncs, and be full.
+// Package faultfs is an in-memory FUSE file system for testing durability. It simulates power
+// losses, which discard all unsynced file data and directory entries. It can also fail or delay
+// syncs and report that it is full.
 //
-// It is stricter than common file systems, as POSIX allows: a sync of a file does
-// not make its name durable, only a sync of the directory does.
+// Mount returns a Disk, whose methods inject the faults. MountHome instead imitates an NFS home
+// directory with root_squash.
+//
+// The file system is stricter than common ones, as POSIX allows: syncing a file does not make its
+// directory entry durable; only syncing the directory does.
 package faultfs
 
 import (
@@ -17,198 +20,203 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// sector is how many bytes reach the disk together.
-const sector = 512
+// sectorSize is the unit, in bytes, in which data reaches the disk atomically.
+const sectorSize = 512
 
-// rootID is FUSE's number of the root directory.
+// rootID is the FUSE node ID of the root directory.
 const rootID = fuse.FUSE_ROOT_ID
 
-// Event is an operation that is about to change the disk.
+// Event describes an operation that is about to modify the disk.
 type Event struct {
 	Op   string // write, sync, syncdir, create, mkdir, rename, unlink, rmdir, truncate
-	Path string // below the mount point; of a rename the new one
+	Path string // relative to the mount point; for a rename, the new path
 }
 
-// Faults are what the disk does wrong while it has power.
+// Faults describes how a disk misbehaves while it has power. The zero value is a healthy disk.
 type Faults struct {
-	SyncError syscall.Errno // each sync fails with it; 0: none does
-	SyncDelay time.Duration // each sync takes longer by this
-	Full      bool          // nothing new fits: ENOSPC
+	SyncError syscall.Errno // error returned by every sync; 0 for none
+	SyncDelay time.Duration // latency added to every sync
+	Full      bool          // creating or growing a file fails with ENOSPC
 }
 
-// Disk is one disk. What it holds survives a PowerLoss as far as it was synced.
+// Disk is a mounted in-memory file system. Only synced contents are guaranteed to survive
+// PowerLoss.
 type Disk struct {
 	dir    string
-	home   bool // see MountHome
+	isHome bool // see MountHome
 	server *fuse.Server
 
-	mu      sync.Mutex
-	nodes   map[uint64]*node
-	next    uint64
-	pending [][]entry // changes of directories not synced yet, in order
-	faults  Faults
-	trap    func(Event) bool
-	sprung  chan struct{} // closed when trap has said yes
-	stopped bool          // no change is done any more
-	off     chan struct{} // closed when the power is off
+	mu       sync.Mutex
+	inodes   map[uint64]*inode
+	nextID   uint64
+	pending  [][]dirChange // unsynced directory changes, oldest first; each is atomic
+	faults   Faults
+	trap     func(Event) bool
+	trapped  chan struct{} // closed when trap returns true
+	stopped  bool          // modifications block
+	powerOff chan struct{} // closed when the power goes off
 }
 
-// node is a file or a directory.
-type node struct {
-	id    uint64
-	path  string // the last it had
-	attr  attr
-	data  []byte            // of a file; of a symbolic link where it leads
-	names map[string]uint64 // of a directory
-	dirty map[int]bool      // sectors not synced
-	safe  image             // what is on the disk
+// inode is a file, directory or symbolic link.
+type inode struct {
+	id      uint64
+	path    string // most recent path
+	attr    attr
+	data    []byte            // file contents or symbolic link target
+	entries map[string]uint64 // directory entries: inode IDs by name
+	dirty   map[int]bool      // unsynced sectors, by index
+	durable image             // contents that survive a power loss
 }
 
-// attr is what chmod, chown and so on set. It is always durable: nothing of Muster
-// depends on it.
+// attr holds the metadata set by chmod, chown and the like. It is always durable, since Muster
+// does not depend on its durability.
 type attr struct {
 	mode, uid, gid uint32
-	changed        time.Time
+	mtime          time.Time
 }
 
-// image is what is on the disk of a node.
+// image is the durable contents of an inode.
 type image struct {
-	data  []byte
-	names map[string]uint64
+	data    []byte
+	entries map[string]uint64
 }
 
-// entry is a name in a directory that was set, or removed if id is 0.
-type entry struct {
+// dirChange sets a directory entry, or removes it if id is 0.
+type dirChange struct {
 	dir  uint64
 	name string
 	id   uint64
 }
 
 func newDisk(dir string) *Disk {
-	d := &Disk{dir: dir, nodes: map[uint64]*node{}, next: rootID + 1}
-	d.nodes[rootID] = &node{id: rootID, attr: attr{mode: syscall.S_IFDIR | 0o755, changed: time.Now()},
-		names: map[string]uint64{}, safe: image{names: map[string]uint64{}}}
+	d := &Disk{dir: dir, inodes: map[uint64]*inode{}, nextID: rootID + 1}
+	d.inodes[rootID] = &inode{id: rootID, attr: attr{mode: syscall.S_IFDIR | 0o755, mtime: time.Now()},
+		entries: map[string]uint64{}, durable: image{entries: map[string]uint64{}}}
 	return d
 }
 
-// Set sets what the disk does wrong from now on.
-func (d *Disk) Set(f Faults) {
+// SetFaults replaces the disk's faults.
+func (d *Disk) SetFaults(f Faults) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults = f
 }
 
-// Stop lets nothing reach the disk any more. Who tries waits until he is killed or
-// the power is off.
+// Stop blocks all further modifications. A process that attempts one waits until it is killed or
+// the power goes off.
 func (d *Disk) Stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.stopped = true
 }
 
-// Trap stops the disk in the middle of the first change for which f says yes. The
-// channel is closed when that happens.
+// Trap stops the disk in the middle of the first modification for which f returns true, and then
+// closes the returned channel. f is called with the disk locked.
 func (d *Disk) Trap(f func(Event) bool) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.trap = f
-	d.sprung = make(chan struct{})
-	return d.sprung
+	d.trapped = make(chan struct{})
+	return d.trapped
 }
 
-// begin is called with the lock held before each change; it says whether the change
-// may be done. If not it has waited for the end, without the lock. half is done
-// to the disk when the power fails in the middle of the change.
-func (d *Disk) begin(cancel <-chan struct{}, e Event, half func()) fuse.Status {
+// beginChange is called with d.mu held before each modification, and returns fuse.OK if it may
+// proceed. On a stopped disk it releases the lock, waits for the power to go off or the request to
+// be interrupted, and returns an error. If e triggers the trap, partial (which may be nil) applies
+// the part of the modification that precedes the power failure.
+func (d *Disk) beginChange(cancel <-chan struct{}, e Event, partial func()) fuse.Status {
 	if !d.stopped && d.trap != nil && d.trap(e) {
 		d.trap = nil
 		d.stopped = true
-		if half != nil {
-			half()
+		if partial != nil {
+			partial()
 		}
-		close(d.sprung)
+		close(d.trapped)
 	}
 	if !d.stopped {
 		return fuse.OK
 	}
-	off := d.off
+	off := d.powerOff
 	d.mu.Unlock()
 	defer d.mu.Lock()
 	select {
 	case <-off:
 		return fuse.EIO
-	case <-cancel: // by a signal: one that does not kill has the kernel or the program try again
+	// Interrupted by a signal; unless it is fatal, the kernel or the program retries.
+	case <-cancel:
 		return fuse.EINTR
 	}
 }
 
-// write changes a file's data in memory. The lock is held.
-func (n *node) write(data []byte, at int) {
-	n.resize(max(len(n.data), at+len(data)))
-	copy(n.data[at:], data)
-	for s := at / sector; s*sector < at+len(data); s++ {
+// write updates a file's data without making it durable. The disk's lock must be held.
+func (n *inode) write(data []byte, offset int) {
+	n.resize(max(len(n.data), offset+len(data)))
+	copy(n.data[offset:], data)
+	for s := offset / sectorSize; s*sectorSize < offset+len(data); s++ {
 		n.dirty[s] = true
 	}
-	n.attr.changed = time.Now()
+	n.attr.mtime = time.Now()
 }
 
-// resize cuts a file or fills it up with zeros.
-func (n *node) resize(size int) {
+// resize truncates a file or extends it with zeros.
+func (n *inode) resize(size int) {
 	if size <= len(n.data) {
 		n.data = n.data[:size]
 		return
 	}
-	for s := len(n.data) / sector; s*sector < size; s++ {
+	for s := len(n.data) / sectorSize; s*sectorSize < size; s++ {
 		n.dirty[s] = true
 	}
 	n.data = append(n.data, make([]byte, size-len(n.data))...)
 }
 
-// sync puts a file's data on the disk. The lock is held.
-func (n *node) sync() { n.keep(len(n.data), func() bool { return true }) }
+// sync makes a file's data durable. The disk's lock must be held.
+func (n *inode) sync() { n.persist(len(n.data), func() bool { return true }) }
 
-// keep puts a size and some of the sectors that are not synced on the disk.
-func (n *node) keep(size int, chosen func() bool) {
-	if size <= len(n.safe.data) {
-		n.safe.data = n.safe.data[:size]
+// persist sets the file's durable size and persists each dirty sector for which shouldWrite
+// returns true.
+func (n *inode) persist(size int, shouldWrite func() bool) {
+	if size <= len(n.durable.data) {
+		n.durable.data = n.durable.data[:size]
 	} else {
-		n.safe.data = append(n.safe.data, make([]byte, size-len(n.safe.data))...)
+		n.durable.data = append(n.durable.data, make([]byte, size-len(n.durable.data))...)
 	}
 	for _, s := range slices.Sorted(maps.Keys(n.dirty)) {
-		if from, to := s*sector, min((s+1)*sector, size, len(n.data)); from < to && chosen() {
-			copy(n.safe.data[from:to], n.data[from:to])
+		if from, to := s*sectorSize, min((s+1)*sectorSize, size, len(n.data)); from < to && shouldWrite() {
+			copy(n.durable.data[from:to], n.data[from:to])
 		}
 	}
 	n.dirty = map[int]bool{}
 }
 
-// change sets names in directories, all or none of them. The lock is held.
-func (d *Disk) change(list ...entry) {
+// changeEntries atomically applies directory changes, without making them durable. d.mu must be
+// held.
+func (d *Disk) changeEntries(list ...dirChange) {
 	for _, e := range list {
-		dir := d.nodes[e.dir]
+		dir := d.inodes[e.dir]
 		if e.id == 0 {
-			delete(dir.names, e.name)
+			delete(dir.entries, e.name)
 			continue
 		}
-		dir.names[e.name] = e.id
-		d.nodes[e.id].path = join(dir.path, e.name)
+		dir.entries[e.name] = e.id
+		d.inodes[e.id].path = joinPath(dir.path, e.name)
 	}
 	d.pending = append(d.pending, list)
 }
 
-func join(dir, name string) string {
+func joinPath(dir, name string) string {
 	if dir == "" {
 		return name
 	}
 	return dir + "/" + name
 }
 
-// syncDir puts all changes on the disk that touch a directory. The lock is held.
+// syncDir makes all pending changes that touch a directory durable. d.mu must be held.
 func (d *Disk) syncDir(id uint64) {
-	var left [][]entry
+	var left [][]dirChange
 	for _, c := range d.pending {
-		if slices.ContainsFunc(c, func(e entry) bool { return e.dir == id }) {
-			d.commit(c)
+		if slices.ContainsFunc(c, func(e dirChange) bool { return e.dir == id }) {
+			d.persistEntries(c)
 		} else {
 			left = append(left, c)
 		}
@@ -216,9 +224,9 @@ func (d *Disk) syncDir(id uint64) {
 	d.pending = left
 }
 
-func (d *Disk) commit(list []entry) {
+func (d *Disk) persistEntries(list []dirChange) {
 	for _, e := range list {
-		if names := d.nodes[e.dir].safe.names; e.id == 0 {
+		if names := d.inodes[e.dir].durable.entries; e.id == 0 {
 			delete(names, e.name)
 		} else {
 			names[e.name] = e.id
@@ -226,44 +234,46 @@ func (d *Disk) commit(list []entry) {
 	}
 }
 
-// forget goes back to what is on the disk. With chance a disk may have written more
-// than it was asked for: some of the sectors, and the first of the names.
-func (d *Disk) forget(chance *rand.Rand) {
+// discardUnsynced reverts the disk to its durable contents. If rng is not nil, some unsynced
+// changes survive: a random subset of the dirty sectors and a random prefix of the directory
+// changes.
+func (d *Disk) discardUnsynced(rng *rand.Rand) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if chance != nil {
-		for _, id := range slices.Sorted(maps.Keys(d.nodes)) {
-			if n := d.nodes[id]; len(n.dirty) > 0 || len(n.data) != len(n.safe.data) {
-				size := len(n.safe.data)
-				if chance.IntN(2) == 0 {
+	if rng != nil {
+		for _, id := range slices.Sorted(maps.Keys(d.inodes)) {
+			if n := d.inodes[id]; len(n.dirty) > 0 || len(n.data) != len(n.durable.data) {
+				size := len(n.durable.data)
+				if rng.IntN(2) == 0 {
 					size = len(n.data)
 				}
-				n.keep(size, func() bool { return chance.IntN(2) == 0 })
+				n.persist(size, func() bool { return rng.IntN(2) == 0 })
 			}
 		}
-		for _, c := range d.pending[:chance.IntN(len(d.pending)+1)] {
-			d.commit(c)
+		for _, c := range d.pending[:rng.IntN(len(d.pending)+1)] {
+			d.persistEntries(c)
 		}
 	}
 	d.pending = nil
-	d.restore()
+	d.restoreDurable()
 }
 
-// restore makes what is on the disk what is seen, without what has no name.
-func (d *Disk) restore() {
-	found := map[uint64]*node{}
+// restoreDurable resets every inode to its durable image and drops those that are unreachable from
+// the root.
+func (d *Disk) restoreDurable() {
+	found := map[uint64]*inode{}
 	var visit func(id uint64, path string)
 	visit = func(id uint64, path string) {
-		n := d.nodes[id]
+		n := d.inodes[id]
 		n.path = path
-		n.data = slices.Clone(n.safe.data)
-		n.names = maps.Clone(n.safe.names)
+		n.data = slices.Clone(n.durable.data)
+		n.entries = maps.Clone(n.durable.entries)
 		n.dirty = map[int]bool{}
 		found[id] = n
-		for name, child := range n.names {
-			visit(child, join(path, name))
+		for name, child := range n.entries {
+			visit(child, joinPath(path, name))
 		}
 	}
 	visit(rootID, "")
-	d.nodes = found
+	d.inodes = found
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 )
 
-// mounted is a disk for a test, which is skipped where there can be none.
-func mounted(t *testing.T) *Disk {
+// mountTestDisk mounts a disk until the test ends, or skips the test if FUSE is unavailable.
+func mountTestDisk(t *testing.T) *Disk {
 	t.Helper()
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs /dev/fuse and root")
+		t.Skip("requires /dev/fuse and root")
 	}
 	d, err := Mount(t.TempDir())
 	if err != nil {
@@ -36,8 +36,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// file writes a file, with a sync if wanted.
-func file(t *testing.T, path, text string, flags int, sync bool) {
+// writeFile writes text to a file opened with the extra flags, and syncs it if sync is set.
+func writeFile(t *testing.T, path, text string, flags int, sync bool) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|flags, 0o600)
 	must(t, err)
@@ -57,20 +57,20 @@ func syncDir(t *testing.T, path string) {
 	must(t, f.Close())
 }
 
-func TestAPowerLossTakesWhatWasNotSynced(t *testing.T) {
-	d := mounted(t)
+func TestPowerLoss_DiscardsUnsynced(t *testing.T) {
+	d := mountTestDisk(t)
 	in := func(name string) string { return filepath.Join(d.dir, name) }
-	file(t, in("name and data"), "whole", 0, true)
-	file(t, in("name only"), "lost", 0, false)
-	file(t, in("by flag"), "whole", syscall.O_DSYNC, false)
+	writeFile(t, in("name and data"), "whole", 0, true)
+	writeFile(t, in("name only"), "lost", 0, false)
+	writeFile(t, in("by flag"), "whole", syscall.O_DSYNC, false)
 	must(t, os.Mkdir(in("dir"), 0o755))
-	file(t, in("moved.new"), "moved", 0, true)
+	writeFile(t, in("moved.new"), "moved", 0, true)
 	syncDir(t, d.dir)
-	file(t, in("data only"), "no name", 0, true)
-	file(t, in("dir/inside"), "no name", 0, true)
+	writeFile(t, in("data only"), "no name", 0, true)
+	writeFile(t, in("dir/inside"), "no name", 0, true)
 	must(t, os.Rename(in("moved.new"), in("moved")))
 	must(t, os.Remove(in("by flag")))
-	file(t, in("name and data"), " and more", os.O_APPEND, false)
+	writeFile(t, in("name and data"), " and more", os.O_APPEND, false)
 	must(t, d.PowerLoss(nil))
 	want := map[string]string{"name and data": "whole", "name only": "", "by flag": "whole", "dir": "", "moved.new": "moved"}
 	list, err := os.ReadDir(d.dir)
@@ -78,18 +78,18 @@ func TestAPowerLossTakesWhatWasNotSynced(t *testing.T) {
 	for _, e := range list {
 		text, ok := want[e.Name()]
 		if !ok {
-			t.Errorf("%s is there", e.Name())
+			t.Errorf("%s unexpectedly survived the power loss", e.Name())
 		}
 		delete(want, e.Name())
 		if e.IsDir() {
 			inside, err := os.ReadDir(in(e.Name()))
 			if err != nil || len(inside) > 0 {
-				t.Errorf("%s holds %v, %v", e.Name(), inside, err)
+				t.Errorf("ReadDir(%s) = %v, %v, want an empty directory", e.Name(), inside, err)
 			}
 			continue
 		}
 		if got, err := os.ReadFile(in(e.Name())); err != nil || string(got) != text {
-			t.Errorf("%s holds %q, %v, want %q", e.Name(), got, err, text)
+			t.Errorf("ReadFile(%s) = %q, %v, want %q", e.Name(), got, err, text)
 		}
 	}
 	if len(want) > 0 {
@@ -97,20 +97,21 @@ func TestAPowerLossTakesWhatWasNotSynced(t *testing.T) {
 	}
 }
 
-// With luck sectors are there that were not synced, but each only as a whole.
-func TestWithChanceSomeSectorsSurvive(t *testing.T) {
-	d := mounted(t)
+// TestPowerLoss_KeepsRandomWholeSectors checks that, given a random source, some unsynced sectors
+// survive and none is torn.
+func TestPowerLoss_KeepsRandomWholeSectors(t *testing.T) {
+	d := mountTestDisk(t)
 	path := filepath.Join(d.dir, "f")
-	file(t, path, strings.Repeat("a", 64*sector), 0, true)
+	writeFile(t, path, strings.Repeat("a", 64*sectorSize), 0, true)
 	syncDir(t, d.dir)
-	file(t, path, strings.Repeat("b", 64*sector), 0, false)
+	writeFile(t, path, strings.Repeat("b", 64*sectorSize), 0, false)
 	must(t, d.PowerLoss(rand.New(rand.NewPCG(1, 2))))
 	got, err := os.ReadFile(path)
 	must(t, err)
 	count := map[byte]int{}
 	for s := range 64 {
-		part := got[s*sector:][:sector]
-		if !bytes.Equal(part, bytes.Repeat(part[:1], sector)) {
+		part := got[s*sectorSize:][:sectorSize]
+		if !bytes.Equal(part, bytes.Repeat(part[:1], sectorSize)) {
 			t.Fatalf("sector %d is torn", s)
 		}
 		count[part[0]]++
@@ -121,35 +122,35 @@ func TestWithChanceSomeSectorsSurvive(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	d := mounted(t)
+	d := mountTestDisk(t)
 	path := filepath.Join(d.dir, "f")
-	file(t, path, "text", 0, true)
+	writeFile(t, path, "text", 0, true)
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	must(t, err)
 	defer f.Close()
-	d.Set(Faults{SyncError: syscall.EIO})
+	d.SetFaults(Faults{SyncError: syscall.EIO})
 	if err := f.Sync(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("sync: %v, want EIO", err)
 	}
-	d.Set(Faults{Full: true})
+	d.SetFaults(Faults{Full: true})
 	if _, err := f.WriteAt([]byte("more"), 100); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("write: %v, want ENOSPC", err)
 	}
 	if _, err := os.Create(path + "2"); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("create: %v, want ENOSPC", err)
 	}
-	d.Set(Faults{})
+	d.SetFaults(Faults{})
 	if _, err := f.WriteAt([]byte("more"), 100); err != nil {
 		t.Error(err)
 	}
 }
 
-// A trap stops the disk at the operation that was named.
-func TestATrapStopsTheDisk(t *testing.T) {
-	d := mounted(t)
-	file(t, filepath.Join(d.dir, "f"), "text", 0, true)
+// TestTrap_StopsDisk checks that the disk stops at the operation that the trap matches.
+func TestTrap_StopsDisk(t *testing.T) {
+	d := mountTestDisk(t)
+	writeFile(t, filepath.Join(d.dir, "f"), "text", 0, true)
 	syncDir(t, d.dir)
-	sprung := d.Trap(func(e Event) bool { return e == Event{"sync", "f"} })
+	trapped := d.Trap(func(e Event) bool { return e == Event{"sync", "f"} })
 	done := make(chan error)
 	go func() {
 		f, err := os.OpenFile(filepath.Join(d.dir, "f"), os.O_RDWR, 0)
@@ -159,15 +160,15 @@ func TestATrapStopsTheDisk(t *testing.T) {
 		}
 		done <- err
 	}()
-	<-sprung
-	close(d.off) // as PowerLoss does, which first wants those dead who have files open
+	<-trapped
+	close(d.powerOff) // as PowerLoss would, but it requires all files to be closed first
 	if err := <-done; err == nil {
-		t.Error("a sync on a stopped disk succeeds")
+		t.Error("sync on a stopped disk succeeded, want an error")
 	}
-	d.off = make(chan struct{})
+	d.powerOff = make(chan struct{})
 	must(t, d.PowerLoss(nil))
 	got, err := os.ReadFile(filepath.Join(d.dir, "f"))
 	if err != nil || string(got) != "text" {
-		t.Errorf("the file holds %q, %v, want what was synced", got, err)
+		t.Errorf("ReadFile = %q, %v, want only the synced contents", got, err)
 	}
 }

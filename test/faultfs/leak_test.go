@@ -7,10 +7,11 @@ import (
 	"testing"
 )
 
-// A program that is started has no part in the disks of the one that starts it.
-func TestStartedProgramsDoNotHoldTheDisk(t *testing.T) {
+// TestMount_ChildDoesNotInheritFUSE checks that child processes do not inherit the /dev/fuse
+// descriptor.
+func TestMount_ChildDoesNotInheritFUSE(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs root and /dev/fuse")
+		t.Skip("requires /dev/fuse and root")
 	}
 	d, err := Mount(t.TempDir())
 	if err != nil {
@@ -19,6 +20,6 @@ func TestStartedProgramsDoNotHoldTheDisk(t *testing.T) {
 	defer d.Close()
 	out, err := exec.Command("ls", "-l", "/proc/self/fd").Output()
 	if err != nil || strings.Contains(string(out), "/dev/fuse") {
-		t.Errorf("%v; it has\n%s", err, out)
+		t.Errorf("want no /dev/fuse among the child's descriptors (error: %v):\n%s", err, out)
 	}
 }

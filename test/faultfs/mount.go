@@ -11,8 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Mount makes an empty disk and mounts it at a directory that is there. It needs
-// /dev/fuse and root.
+// Mount mounts a new, empty disk on the existing directory dir. It requires /dev/fuse and root.
 func Mount(dir string) (*Disk, error) {
 	d := newDisk(dir)
 	return d, d.mount()
@@ -23,68 +22,69 @@ func (d *Disk) mount() error {
 	d.stopped = false
 	d.trap = nil
 	d.faults = Faults{}
-	d.off = make(chan struct{})
+	d.powerOff = make(chan struct{})
 	d.mu.Unlock()
-	answers := &files{RawFileSystem: fuse.NewDefaultRawFileSystem(), disk: d, lists: map[uint64][]fuse.DirEntry{}}
+	base := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), disk: d, openDirs: map[uint64][]fuse.DirEntry{}}
 	options := &fuse.MountOptions{AllowOther: true, DirectMountStrict: true, FsName: "faultfs", Name: "faultfs",
 		DisableXAttrs: true, DisableReadDirPlus: true, MaxWrite: 1 << 20}
-	var all fuse.RawFileSystem = home{answers}
-	if !d.home {
-		all = answers
+	var fs fuse.RawFileSystem = homeFS{base}
+	if !d.isHome {
+		fs = base
 		options.Options = []string{"default_permissions"}
 	}
-	server, err := newServer(all, d.dir, options)
+	server, err := newServer(fs, d.dir, options)
 	if err != nil {
-		return fmt.Errorf("mount a disk at %s: %w", d.dir, err)
+		return fmt.Errorf("mount disk at %s: %w", d.dir, err)
 	}
 	d.server = server
-	go server.Serve() // ends when the disk is unmounted
+	go server.Serve() // returns when the disk is unmounted
 	if err := server.WaitMount(); err != nil {
-		return fmt.Errorf("mount a disk at %s: %w", d.dir, err)
+		return fmt.Errorf("mount disk at %s: %w", d.dir, err)
 	}
 	return nil
 }
 
-// newServer mounts. No process that is started meanwhile, or later, has the file by which the
-// kernel is answered: the disk would not be gone until it ends, and who uses it would wait.
-func newServer(all fuse.RawFileSystem, dir string, options *fuse.MountOptions) (*fuse.Server, error) {
+// newServer mounts the file system and keeps child processes, including any forked concurrently,
+// from inheriting the /dev/fuse descriptor. An inherited descriptor would keep the mount alive
+// until the child exits, and its users would hang.
+func newServer(fs fuse.RawFileSystem, dir string, options *fuse.MountOptions) (*fuse.Server, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	server, err := fuse.NewServer(all, dir, options)
+	server, err := fuse.NewServer(fs, dir, options)
 	if err != nil {
 		return nil, err
 	}
-	const own = "/proc/self/fd"
-	list, err := os.ReadDir(own)
+	const fdDir = "/proc/self/fd"
+	list, err := os.ReadDir(fdDir)
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range list {
-		if to, err := os.Readlink(filepath.Join(own, e.Name())); err == nil && to == "/dev/fuse" {
-			fd, _ := strconv.Atoi(e.Name()) // it is a number
+		if target, err := os.Readlink(filepath.Join(fdDir, e.Name())); err == nil && target == "/dev/fuse" {
+			fd, _ := strconv.Atoi(e.Name()) // names in /proc/self/fd are always numeric
 			syscall.CloseOnExec(fd)
 		}
 	}
 	return server, nil
 }
 
-// PowerLoss forgets what was not synced and mounts the disk again. Those who had
-// files on it must be dead. With chance some of what was not synced is there all
-// the same, as on a real disk.
-func (d *Disk) PowerLoss(chance *rand.Rand) error {
+// PowerLoss discards unsynced changes and remounts the disk. All processes with open files on it
+// must have exited. If rng is not nil, a random part of the unsynced changes survives, as on a
+// real disk.
+func (d *Disk) PowerLoss(rng *rand.Rand) error {
 	d.Stop()
 	if err := d.Close(); err != nil {
 		return err
 	}
-	d.forget(chance)
+	d.discardUnsynced(rng)
 	return d.mount()
 }
 
 // Close unmounts the disk.
 func (d *Disk) Close() error {
-	close(d.off)
+	close(d.powerOff)
 	if err := d.server.Unmount(); err != nil {
-		return fmt.Errorf("unmount the disk at %s: %w", d.dir, err)
+		return fmt.Errorf("unmount disk at %s: %w", d.dir, err)
 	}
 	d.server.Wait()
 	return nil

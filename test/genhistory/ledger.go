@@ -10,9 +10,9 @@ import (
 	"muster/api/slurm/sacctfile"
 )
 
-// write puts the jobs into a ledger as muster import would. One that was interrupted goes on
-// where it stopped.
-func (h *history) write(dir string) error {
+// writeLedger appends the jobs to the ledger in dir, as muster import would. It continues after
+// the last record, so an interrupted run can be resumed.
+func (h *history) writeLedger(dir string) error {
 	l, err := ledger.Open(dir)
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (h *history) write(dir string) error {
 		var list []ledger.NumberedRecord
 		for ; n <= h.lastJob() && len(list) < 20_000; n++ {
 			text.Reset()
-			h.job(&text, n)
+			h.printJob(&text, n)
 			j, err := table.ParseJob(strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"))
 			if err != nil {
 				return err

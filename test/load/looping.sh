@@ -1,17 +1,17 @@
 #!/bin/sh
-# Submits of one user beside those of another for whom the site's program loops until it
-# runs out of steps, then alone. (What waits slows submits down, too: the first run has the
-# empty cluster.) Run it by test/bench/run.sh, as root,
-# with a program built before:
+# Measures one user's submit rate while the job submit script loops until its step limit
+# for every job of another user, and then without that user. Pending jobs also slow down
+# submission, so note that only the first run starts with an empty queue.
+# Run it as root through test/bench/run.sh:
 #
 #   go build -o /tmp/load ./test/load
 #   LOAD=/tmp/load USERS="alice bob" BENCH=$PWD/test/load/looping.sh make bench
 #
-#   SECONDS_LONG  how long each time (20)
+#   SECONDS_LONG  duration of each run (default 20)
 set -eu
-: "${LOAD:?LOAD is not set: the program of test/load}"
-long=${SECONDS_LONG:-20}
-set -- ${USERS:?USERS is not set: two users of this host}
+: "${LOAD:?LOAD is not set; set it to the test/load binary}"
+duration=${SECONDS_LONG:-20}
+set -- ${USERS:?USERS is not set; set it to two users of this host}
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 
@@ -28,8 +28,8 @@ def job(j):
 END
 "$BENCH_BIN/muster" conf apply "$out/cluster.toml" >"$out/applied"
 
-"$LOAD" -as "$2" -connections 1 -for "${long}s" -programs /none >"$out/loops" 2>&1 &
-echo "$1 beside $2: $("$LOAD" -as "$1" -for "${long}s" -programs /none)"
+"$LOAD" -as "$2" -connections 1 -for "${duration}s" -programs /none >"$out/loops" 2>&1 &
+echo "$1 competing with $2: $("$LOAD" -as "$1" -for "${duration}s" -programs /none)"
 wait
 echo "$2: $(cat "$out/loops")"
-echo "$1 alone: $("$LOAD" -as "$1" -for "${long}s" -programs /none)"
+echo "$1 alone: $("$LOAD" -as "$1" -for "${duration}s" -programs /none)"

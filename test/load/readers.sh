@@ -1,78 +1,78 @@
 #!/bin/sh
-# Times the commands that read a queue of many waiting jobs, and tells what the cycles of
-# the scheduler cost without and with 20 users who run squeue in a loop. Run it by
-# test/bench/run.sh; the argument is the number of jobs (10000):
+# Times commands that read a queue of many pending jobs, and measures the CPU cost of a
+# scheduling cycle with and without 20 clients that run squeue in a loop. Run it through
+# test/bench/run.sh. The argument is the number of jobs (default 10000):
 #
 #   go build -o /tmp/load ./test/load
 #   LOAD=/tmp/load BENCH_CTLD=--web=127.0.0.1:0 BENCH=$PWD/test/load/readers.sh make bench BENCH_FLAGS=10000
 #
-#   PROFILE       directory for the leader's profiles of ten seconds with the readers
-#   SECONDS_LONG  of each measurement of cycles (10)
-#   RUNS          of each command that is timed (9)
+#   PROFILE       directory that receives ten-second profiles of the leader under read load
+#   SECONDS_LONG  duration of each cycle measurement (default 10)
+#   RUNS          number of runs of each timed command (default 9)
 set -eu
-: "${LOAD:?LOAD is not set: the program of test/load}"
+: "${LOAD:?LOAD is not set; set it to the test/load binary}"
 jobs=${1:-10000}
-long=${SECONDS_LONG:-10}
+duration=${SECONDS_LONG:-10}
 runs=${RUNS:-9}
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
 
-# timed NAME COMMAND...: how long runs of it take.
+# timed NAME COMMAND... runs the command RUNS times and prints the median and range.
 timed() {
 	name=$1
 	shift
 	for _ in $(seq "$runs"); do
-		begun=$(date +%s%N)
+		start=$(date +%s%N)
 		"$@" >/dev/null
-		echo $((($(date +%s%N) - begun) / 1000))
+		echo $((($(date +%s%N) - start) / 1000))
 	done | sort -n | awk -v name="$name" '{ t[NR] = $1 / 1000 } END { printf "%s: median %.1f ms, %.1f to %.1f ms\n", name, t[int((NR + 1) / 2)], t[1], t[NR] }'
 }
 
 piped() { squeue --json | cat; }
 
-# leader prints the name of the controller that leads.
+# leader prints the name of the current leader.
 leader() { scontrol ping | sed -n "s/^Slurmctld(primary) at \([^ ]*\) is UP.*/\1/p"; }
 
-# cycles prints the number of cycles so far and their CPU time in seconds, of all controllers.
+# cycles prints the total number of scheduling cycles on all controllers and their CPU seconds.
 cycles() {
 	for log in "$BENCH_DIR"/log/c?.log; do
-		curl -s "http://$(sed -n 's/.*metrics are served.*address=\([0-9.:]*\).*/\1/p' "$log" | tail -1)/metrics"
+		curl -s "http://$(sed -n 's/.*serving status page and metrics.*address=\([0-9.:]*\).*/\1/p' "$log" | tail -1)/metrics"
 	done | awk '/^muster_scheduler_cycle_seconds_count/ { n += $2 } /^muster_scheduler_cpu_seconds_total/ { s += $2 } END { printf "%d %.6f\n", n, s }'
 }
 
-# measured NAME: what a cycle costs while jobs are submitted, some 20 a second.
-measured() {
+# measure_cycles NAME prints the CPU time per cycle while about 20 jobs per second are submitted.
+measure_cycles() {
 	before=$(cycles)
-	"$LOAD" -connections 1 -pause 50ms -hold=false -for "${long}s" -programs /none >"$out/load"
+	"$LOAD" -connections 1 -pause 50ms -hold=false -for "${duration}s" -programs /none >"$out/load"
 	echo "$before $(cycles)" | awk -v name="$1" '{ printf "%s: %d cycles, %.3f ms CPU each\n", name, $3 - $1, ($4 - $2) * 1000 / ($3 - $1) }'
 }
 
 first=$(leader)
-sbatch -Q -N4 --exclusive -t 1-0 -o /dev/null --wrap 'sleep 3600' # all others wait
+sbatch -Q -N4 --exclusive -t 1-0 -o /dev/null --wrap 'sleep 3600' # keeps all other jobs pending
 "$LOAD" -jobs "$jobs" -connections 16 -hold=false -script 200 -environment 400 -programs /none
 timed squeue squeue
 timed "squeue --json into a file" squeue --json
 timed "squeue --json into a pipe" piped
 timed "squeue -t R" squeue -t R
 
-measured "without readers"
+measure_cycles "without readers"
 for _ in $(seq 20); do
 	nice -n 19 sh -c 'while [ ! -e "$1/stop" ] && squeue >/dev/null; do echo >>"$1/reads"; done' sh "$out" &
 done
-measured "with 20 readers"
+measure_cycles "with 20 readers"
 if [ -n "${PROFILE:-}" ]; then
 	pid=$(echo "$BENCH_PIDS" | tr , '\n' | sed -n "s/^ctld-$first://p")
 	kill -USR2 "$pid"
-	measured "with 20 readers and profiles"
+	measure_cycles "with 20 readers and profiles"
 	sleep 2
 	find "$BENCH_DIR" -name '*.pprof' -exec cp {} "$PROFILE" \;
 fi
 : >"$out/stop"
 wait
 echo "squeue was run $(wc -l <"$out/reads") times by the readers"
-measured "without readers again"
-echo "leader: $first before, $(leader) after; times that one lost the lead: $(cat "$BENCH_DIR"/log/c?.log | grep -c 'no longer the leader' || true)"
+measure_cycles "without readers again"
+echo "leader: $first before, $(leader) after; leadership losses: $(cat "$BENCH_DIR"/log/c?.log | grep -c 'no longer the leader' || true)"
 
-begun=$(date +%s%N)
+start=$(date +%s%N)
 scancel -u "$(id -un)" -t PENDING
-echo "scancel of all: $((($(date +%s%N) - begun) / 1000000)) ms; then squeue shows $(squeue -h -t PD | wc -l) waiting jobs"
+echo "scancel of all: $((($(date +%s%N) - start) / 1000000)) ms; then squeue shows $(squeue -h -t PD | wc -l) pending jobs"

@@ -1,2 +1,3 @@
-// Package mpi runs real MPI programs on a real cluster.
+// Package mpi tests MPICH and Open MPI programs on a real cluster, launched by srun (PMI-2 and
+// PMIx) and by mpirun. Tests are skipped if the library they need is not installed.
 package mpi

@@ -21,29 +21,37 @@ import (
 	"muster/test/cluster"
 )
 
-// library is one of those that programs are built with.
+// library describes an MPI implementation under test.
 type library struct {
-	name, packages, option string
-	refuses                string // what its programs are told that start others; Debian's MPICH does not ask
+	name     string // suffix of its mpicc and mpirun commands
+	packages string // Debian packages that provide it
+	option   string // srun option that selects its PMI protocol
+	// spawnError is the message expected from MPI_Comm_spawn. Debian's MPICH
+	// fails without sending the request.
+	spawnError string
 }
 
 func libraries() []library {
-	return []library{{"mpich", "mpich libmpich-dev", "--mpi=pmi2", "Error in spawn call"}, {"openmpi", "openmpi-bin libopenmpi-dev", "--mpi=pmix", "error: MPI_Comm_spawn is not supported"}}
+	return []library{
+		{"mpich", "mpich libmpich-dev", "--mpi=pmi2", "Error in spawn call"},
+		{"openmpi", "openmpi-bin libopenmpi-dev", "--mpi=pmix", "error: MPI_Comm_spawn is not supported"},
+	}
 }
 
-// site is a cluster and a directory that its nodes see.
-type site struct {
+// session is a test cluster and a working directory that all of its nodes can access.
+type session struct {
 	*cluster.Cluster
 	dir string
 }
 
-// shell runs a command line whose programs are those under test.
-func (s *site) shell(line string) (stdout, stderr string, code int) {
+// shell runs a shell command line in s.dir with the cluster's commands on PATH.
+func (s *session) shell(line string) (stdout, stderr string, code int) {
 	cmd := exec.Command("sh", "-c", line)
-	cmd.Dir, cmd.Env = s.dir, append(s.Env(),
-		// The processes are more than the CPUs: they give them away while they wait.
+	cmd.Dir = s.dir
+	cmd.Env = append(s.Env(),
+		// There are more ranks than CPUs, so ranks must yield while they wait.
 		"MPIR_CVAR_POLLS_BEFORE_YIELD=1", "OMPI_MCA_mpi_yield_when_idle=1",
-		// The nodes are one machine, and the one network that it is sure to have is its own.
+		// All nodes share one machine, where only the loopback interface is sure to exist.
 		"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
 		"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1")
 	var out, errs bytes.Buffer
@@ -53,11 +61,12 @@ func (s *site) shell(line string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-// compile compiles a program, or skips the test where what it needs is missing.
-func (s *site) compile(t *testing.T, source, packages, compiler string, more ...string) string {
+// compile builds a C program and returns its path. It skips the test if the compiler or a header
+// is missing.
+func (s *session) compile(t *testing.T, source, packages, compiler string, extraArgs ...string) string {
 	t.Helper()
 	program := filepath.Join(s.dir, compiler+"-"+strings.TrimSuffix(filepath.Base(source), ".c"))
-	out, err := exec.Command(compiler, append([]string{"-o", program, source}, more...)...).CombinedOutput()
+	out, err := exec.Command(compiler, append([]string{"-o", program, source}, extraArgs...)...).CombinedOutput()
 	if errors.Is(err, exec.ErrNotFound) || strings.Contains(string(out), ".h: No such file") {
 		t.Skip("needs the packages " + packages + ", which make test-full installs as root")
 	}
@@ -67,22 +76,22 @@ func (s *site) compile(t *testing.T, source, packages, compiler string, more ...
 	return program
 }
 
-// said is what the processes of testdata/ring.c print: a token was passed round, and each
-// has heard from each.
-func said(size int) string {
+// ringOutput returns the sorted output of testdata/ring.c for size ranks. The program passes a
+// token around the ring and sums a value from every rank.
+func ringOutput(size int) string {
 	var b strings.Builder
 	for rank := range size {
-		at := rank + 1 // numbers that the token has summed up
+		n := rank + 1 // the token has summed the numbers 1 to n
 		if rank == 0 {
-			at = size
+			n = size
 		}
-		fmt.Fprintf(&b, "rank %d of %d ring %d sum %d\n", rank, size, at*(at+1)/2, size*(size-1)/2)
+		fmt.Fprintf(&b, "rank %d of %d ring %d sum %d\n", rank, size, n*(n+1)/2, size*(size-1)/2)
 	}
 	return b.String()
 }
 
-// settings are those of a cluster whose steps speak PMI-2 where srun has no --mpi.
-const settings = `
+// pmi2Config is a cluster.toml that makes PMI-2 the default for srun --mpi.
+const pmi2Config = `
 [programs]
 mpi = "pmi2"
 ports = "12000-12002"
@@ -96,20 +105,21 @@ nodes = "n[1-4]"
 default = true
 `
 
-// TestUnderSrun: the processes of a program find each other on one node, over four and over
-// the components of a step, and all end when one calls for it.
-func TestUnderSrun(t *testing.T) {
+// TestMPI_Srun checks that ranks find each other on one node, on four nodes and across the
+// components of a heterogeneous step, and that MPI_Abort terminates them all.
+func TestMPI_Srun(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "cluster.toml")
-	if err := os.WriteFile(file, []byte(settings), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(pmi2Config), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if os.Getuid() == 0 {
 		shareMounts(t)
 	}
-	s := &site{cluster.Up(t, "--conf", file), dir}
+	s := &session{cluster.Up(t, "--conf", file), dir}
 	t.Run("reserved ports", func(t *testing.T) {
-		// The second step finds all ports held, the third has them again, and the last asks for too many.
+		// The second step finds all ports taken, the third gets them after their release, and the
+		// last requests too many.
 		stdout, stderr, _ := s.shell(`mkfifo end; salloc -N1 -n2 sh -c '
 srun -n1 --resv-ports=3 sh -c "printenv SLURM_STEP_RESV_PORTS; cat end" | (grep -m1 . || exit; srun -I --overlap --resv-ports=1 true; echo $?; : >end)
 srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo $?'`)
@@ -120,7 +130,7 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil && l.option == "--mpi=pmix" {
-				t.Skip("needs muster-pmix, for which make build needs a C compiler, pkg-config and libpmix-dev")
+				t.Skip("needs muster-pmix; make build needs a C compiler, pkg-config and libpmix-dev to build it")
 			}
 			program := s.compile(t, "testdata/ring.c", l.packages, "mpicc."+l.name)
 			run := "srun " + l.option + " "
@@ -133,25 +143,25 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 				{"salloc -Q -N3 -n3 " + run + "-N1 -n1 " + program + " : -N2 -n2 " + program, 3},
 			} {
 				stdout, stderr, _ := s.shell(c.line + " | sort")
-				if want := said(c.size); stdout != want {
+				if want := ringOutput(c.size); stdout != want {
 					t.Errorf("%s:\n%s%swant\n%s", c.line, stdout, stderr, want)
 				}
 			}
 			if stdout, stderr, code := s.shell(run + "-N2 -n2 " + program + " abort"); code == 0 || stdout != "" {
-				t.Errorf("after MPI_Abort srun ends with %d and says\n%s%s", code, stdout, stderr)
+				t.Errorf("MPI_Abort: srun exited with %d, want a failure and no stdout:\n%s%s", code, stdout, stderr)
 			}
 			if stdout, stderr, code := s.shell("timeout 60 " + run + "-n2 /none"); code != 2 || stdout != "" || !strings.Contains(stderr, "No such file or directory") {
-				t.Errorf("of a program that is not there srun says with %d\n%s%s", code, stdout, stderr)
+				t.Errorf("missing program: srun exited with %d, want 2 and an ENOENT message:\n%s%s", code, stdout, stderr)
 			}
 			if stdout, stderr, code := s.shell(run + "-n1 -e /dev/null/%t true"); code != 1 || strings.Contains(stderr, "Node failure") {
-				t.Errorf("with a file for errors that can't be opened srun ends with %d and says\n%s%s", code, stdout, stderr)
+				t.Errorf("unopenable error file: srun exited with %d, want 1 and no node failure:\n%s%s", code, stdout, stderr)
 			}
-			if stdout, stderr, code := s.shell(run + "-n2 " + program + " spawn"); code == 0 || stdout != "" || !strings.Contains(stderr, l.refuses) {
-				t.Errorf("after MPI_Comm_spawn srun ends with %d and says\n%s%s", code, stdout, stderr)
+			if stdout, stderr, code := s.shell(run + "-n2 " + program + " spawn"); code == 0 || stdout != "" || !strings.Contains(stderr, l.spawnError) {
+				t.Errorf("MPI_Comm_spawn: srun exited with %d, want a failure with the spawn error:\n%s%s", code, stdout, stderr)
 			}
-			byItsOwnLauncher(t, s, l, program)
-			savesWhenCancelled(t, s, l)
-			findEachOther(t, s, l)
+			checkMpirunInBatchJob(t, s, l, program)
+			checkGracefulCancel(t, s, l)
+			checkNameLookup(t, s, l)
 		})
 	}
 	t.Run("spawn", func(t *testing.T) {
@@ -159,10 +169,10 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 		stdout, stderr, code := s.shell("srun -N2 -n1 " + program + " | sort")
 		const found = ", two words: cmd=get_result rc=0 msg=success value=tag#0$x\n"
 		if want := "0 of 2" + found + "1 of 2" + found + "starts others: cmd=spawn_result rc=0\n"; stdout != want {
-			t.Errorf("a program that starts another ends with %d and says\n%s%swant\n%s", code, stdout, stderr, want)
+			t.Errorf("spawn: exit code %d, got\n%s%swant\n%s", code, stdout, stderr, want)
 		}
 		if stdout, stderr, code := s.shell("timeout 60 srun -n1 " + program + " /none"); code != 2 {
-			t.Errorf("a program that starts one that is not there ends with %d and says\n%s%s", code, stdout, stderr)
+			t.Errorf("spawn of a missing program: exit code %d, want 2:\n%s%s", code, stdout, stderr)
 		}
 	})
 	t.Run("libpmi2", func(t *testing.T) {
@@ -179,10 +189,11 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 	})
 }
 
-// shareMounts takes the calling goroutine, and what it starts, into a mount name space as systemd
-// makes that of a host: there a throw-away cluster has its nodes' names resolved.
+// shareMounts moves the calling goroutine and the processes it starts into a new mount namespace
+// with shared propagation, as systemd sets up on a host. A temporary cluster needs this to make
+// its node names resolve.
 func shareMounts(t *testing.T) {
-	runtime.LockOSThread() // the thread ends with the test
+	runtime.LockOSThread() // never unlocked: the thread exits with the test
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		t.Fatal(err)
 	}
@@ -191,59 +202,61 @@ func shareMounts(t *testing.T) {
 	}
 }
 
-// byItsOwnLauncher: mpirun in a batch script starts its daemons on all nodes by srun, and these
-// find it by its node's name.
-func byItsOwnLauncher(t *testing.T, s *site, l library, program string) {
+// checkMpirunInBatchJob checks that mpirun in a batch script starts its daemons on all nodes
+// through srun, and that they connect back to it by node name.
+func checkMpirunInBatchJob(t *testing.T, s *session, l library, program string) {
 	if os.Getuid() != 0 {
-		t.Log("mpirun is left out: the nodes' names are known to their processes only where root started the cluster")
+		t.Log("skipping mpirun: node names resolve only in a cluster started by root")
 		return
 	}
 	stdout, stderr, code := s.shell("timeout 60 sbatch -W -N4 -n4 -o mpirun.out --wrap 'mpirun." + l.name + " " + program + "' && sort mpirun.out")
-	if _, out, _ := strings.Cut(stdout, "\n"); out != said(4) || code != 0 {
-		t.Errorf("mpirun in a batch script: sbatch ends with %d and says\n%s%swant\n%s", code, stdout, stderr, said(4))
+	if _, out, _ := strings.Cut(stdout, "\n"); out != ringOutput(4) || code != 0 {
+		t.Errorf("mpirun in a batch script: sbatch exited with %d, got\n%s%swant\n%s", code, stdout, stderr, ringOutput(4))
 	}
 }
 
-// findEachOther: a process finds another by the name that this has published, and connects to it.
-func findEachOther(t *testing.T, s *site, l library) {
+// checkNameLookup checks that a rank can look up a name that another rank has published, and
+// connect to that rank.
+func checkNameLookup(t *testing.T, s *session, l library) {
 	program := s.compile(t, "testdata/names.c", l.packages, "mpicc."+l.name)
 	for arg, want := range map[string]string{"": "found 0\n", "connect": "found 2\n"} {
 		if arg != "" && l.name == "mpich" {
-			continue // Debian's has no ports, under no launcher
+			continue // Debian's MPICH supports no ports under any launcher
 		}
 		if stdout, stderr, code := s.shell("timeout 60 srun " + l.option + " -N3 -n3 " + program + " " + arg); stdout != want || code != 0 {
-			t.Errorf("names, %s: srun ends with %d and says\n%s%swant\n%s", arg, code, stdout, stderr, want)
+			t.Errorf("name lookup %q: srun exited with %d, got\n%s%swant\n%s", arg, code, stdout, stderr, want)
 		}
 	}
 }
 
-// savesWhenCancelled: processes that are told to end have time to save what they have, as
-// long as they need what serves them, and nothing of that is left. The end of the first does not disturb the other.
-func savesWhenCancelled(t *testing.T, s *site, l library) {
-	files := filepath.Join(s.dir, l.name)
-	if err := os.Mkdir(files, 0o755); err != nil {
+// checkGracefulCancel checks that the ranks of a canceled step have time to save their state, that
+// the exit of the first rank does not disturb the second, and that the PMI server leaves no
+// temporary files behind.
+func checkGracefulCancel(t *testing.T, s *session, l library) {
+	tmpDir := filepath.Join(s.dir, l.name)
+	if err := os.Mkdir(tmpDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	defer os.Remove(filepath.Join(s.dir, "up.0"))
-	stdout, stderr, _ := s.shell("TMPDIR=" + files + ` srun ` + l.option + ` -J ` + l.name + ` -n2 sh -c '
+	stdout, stderr, _ := s.shell("TMPDIR=" + tmpDir + ` srun ` + l.option + ` -J ` + l.name + ` -n2 sh -c '
 		trap "echo told; sleep 1.$((5 * SLURM_PROCID)); echo saved; exit 1" TERM
 		: > up.$SLURM_PROCID
 		[ $SLURM_PROCID = 0 ] || { until [ -e up.0 ]; do sleep 0.01; done; scancel -n ` + l.name + `; }
 		while :; do sleep 0.01; done'`)
 	if strings.Count(stdout, "told\n") != 2 || strings.ReplaceAll(stdout, "told\n", "") != "saved\nsaved\n" {
-		t.Errorf("a program that was cancelled says\n%s%s", stdout, stderr)
+		t.Errorf("want both canceled ranks to get SIGTERM and save, got\n%s%s", stdout, stderr)
 	}
-	if left, err := os.ReadDir(files); err != nil || len(left) > 0 {
-		t.Errorf("it leaves %v, %v in its directory for temporary files", left, err)
+	if left, err := os.ReadDir(tmpDir); err != nil || len(left) > 0 {
+		t.Errorf("TMPDIR contains %v (error: %v), want it empty", left, err)
 	}
 }
 
-// TestLostConnections: the daemons through which srun speaks with the processes of a program are
-// killed and started again while these meet all the time. No meeting is lost.
-func TestLostConnections(t *testing.T) {
-	s := &site{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
+// TestPMI_SurvivesDaemonRestarts repeatedly kills and restarts the daemons between srun and the
+// ranks while the ranks run one fence after another. No fence may be lost.
+func TestPMI_SurvivesDaemonRestarts(t *testing.T) {
+	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	program := s.compile(t, "../../noded/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
-	until := filepath.Join(s.dir, "until")
+	stopFile := filepath.Join(s.dir, "until")
 	if _, stderr, code := s.shell("salloc -Q --no-shell -N2 -n2 -J held"); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -251,7 +264,7 @@ func TestLostConnections(t *testing.T) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", "exec srun --mpi=pmi2 --jobid=$(squeue -h -n held -o %i) "+program)
 	cmd.Dir = s.dir
-	cmd.Env = append(s.Env(), "UNTIL="+until)
+	cmd.Env = append(s.Env(), "UNTIL="+stopFile)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -263,12 +276,12 @@ func TestLostConnections(t *testing.T) {
 	lines := bufio.NewScanner(out)
 	for _, daemon := range []string{"login", "noded/n1", "noded/n2", "login", "noded/n1"} {
 		if !lines.Scan() || lines.Text() != "met" {
-			t.Fatalf("the processes say %q and do not meet any more", lines.Text())
+			t.Fatalf("got line %q, want another completed fence", lines.Text())
 		}
 		s.Kill(daemon)
 		s.Start(daemon)
 	}
-	if err := os.WriteFile(until, nil, 0o644); err != nil {
+	if err := os.WriteFile(stopFile, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	ended := 0
@@ -278,28 +291,28 @@ func TestLostConnections(t *testing.T) {
 		}
 	}
 	if err := cmd.Wait(); err != nil || ended != 2 {
-		t.Errorf("%d of 2 processes came to their end, srun with %v", ended, err)
+		t.Errorf("%d of 2 ranks finished; srun error: %v", ended, err)
 	}
 }
 
-// TestNodeStartedAnew: a program comes to its end although the daemon of a node, by which that
-// spoke with the others, was killed and started again.
-func TestNodeStartedAnew(t *testing.T) {
-	s := &site{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
+// TestMPI_SurvivesNodedRestart checks that a program finishes although the noded through which one
+// node communicates with the other is killed and restarted.
+func TestMPI_SurvivesNodedRestart(t *testing.T) {
+	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil && l.option == "--mpi=pmix" {
 				t.Skip("needs muster-pmix")
 			}
 			program := s.compile(t, "testdata/wait.c", l.packages, "mpicc."+l.name)
-			until := filepath.Join(s.dir, l.name+".until")
-			said := filepath.Join(s.dir, l.name+".said")
+			stopFile := filepath.Join(s.dir, l.name+".until")
+			outFile := filepath.Join(s.dir, l.name+".said")
 			ended := make(chan string, 1)
 			go func() {
-				stdout, stderr, code := s.shell("timeout 60 srun " + l.option + " -N2 -n4 " + program + " " + until + " | tee " + said)
+				stdout, stderr, code := s.shell("timeout 60 srun " + l.option + " -N2 -n4 " + program + " " + stopFile + " | tee " + outFile)
 				ended <- fmt.Sprint(stdout, stderr, code)
 			}()
-			for b := []byte(nil); len(b) == 0; b, _ = os.ReadFile(said) {
+			for b := []byte(nil); len(b) == 0; b, _ = os.ReadFile(outFile) {
 				select {
 				case text := <-ended:
 					t.Fatal(text)
@@ -308,20 +321,20 @@ func TestNodeStartedAnew(t *testing.T) {
 			}
 			s.Kill("noded/n1")
 			s.Start("noded/n1")
-			if err := os.WriteFile(until, nil, 0o644); err != nil {
+			if err := os.WriteFile(stopFile, nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
 			if text := <-ended; text != "up\n4\n0" {
-				t.Errorf("the program says %s", text)
+				t.Errorf("unexpected output and exit code: %s", text)
 			}
 		})
 	}
 }
 
-// TestAStoppedServer: the processes of a program get their signals, and end, although their user
-// has stopped the program that serves them.
-func TestAStoppedServer(t *testing.T) {
-	s := &site{cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t.TempDir()}
+// TestPMI_StoppedServer checks that ranks still receive signals and exit after their user has
+// stopped the PMI server with SIGSTOP.
+func TestPMI_StoppedServer(t *testing.T) {
+	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, server := range []struct{ option, program string }{{"--mpi=pmi2", "muster-shepherd\x00pmi\x00"}, {"--mpi=pmix", "muster-pmix\x00"}} {
 		if _, err := os.Stat(filepath.Join(s.Bin, "muster-pmix")); err != nil && server.option == "--mpi=pmix" {
 			continue
@@ -340,19 +353,20 @@ func TestAStoppedServer(t *testing.T) {
 		}
 		lines := bufio.NewScanner(out)
 		lines.Scan()
-		if err := syscall.Kill(s.process(t, server.program), syscall.SIGSTOP); err != nil {
+		if err := syscall.Kill(s.findProcess(t, server.program), syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		cmd.Process.Signal(syscall.SIGUSR1)
 		lines.Scan()
 		if err := cmd.Wait(); lines.Text() != "got" || cmd.ProcessState.ExitCode() != 4 {
-			t.Errorf("%s: the process says %q and srun ends with %v", server.option, lines.Text(), err)
+			t.Errorf("%s: task printed %q, srun error: %v; want the signal handled and exit code 4", server.option, lines.Text(), err)
 		}
 	}
 }
 
-// process finds a process with OF in its environment by how its command line ends.
-func (s *site) process(t *testing.T, program string) int {
+// findProcess returns the PID of a process whose command line ends in program and whose
+// environment has OF set to s.dir.
+func (s *session) findProcess(t *testing.T, program string) int {
 	t.Helper()
 	all, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -365,14 +379,14 @@ func (s *site) process(t *testing.T, program string) int {
 			return pid
 		}
 	}
-	t.Fatalf("there is no process %q", program)
+	t.Fatalf("no process matches %q", program)
 	return 0
 }
 
-// TestMpirun: the launchers that come with the libraries find the nodes of an allocation,
-// and start their daemons there with srun.
-func TestMpirun(t *testing.T) {
-	s := &site{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
+// TestMPI_Mpirun checks that each library's own launcher finds the nodes of an allocation and
+// starts its daemons there with srun.
+func TestMPI_Mpirun(t *testing.T) {
+	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
 	for _, l := range libraries() {
 		t.Run(l.name, func(t *testing.T) {
 			program := s.compile(t, "testdata/ring.c", l.packages, "mpicc."+l.name)
@@ -381,7 +395,7 @@ func TestMpirun(t *testing.T) {
 			}
 			for _, nodes := range []string{"1", "2"} {
 				stdout, stderr, _ := s.shell("salloc -Q -n2 -N" + nodes + " mpirun." + l.name + " " + program + " | sort")
-				if want := said(2); stdout != want {
+				if want := ringOutput(2); stdout != want {
 					t.Errorf("%s nodes:\n%s%swant\n%s", nodes, stdout, stderr, want)
 				}
 			}

@@ -9,8 +9,9 @@ import (
 	"muster/sched/feed"
 )
 
-// submitAs submits a plain job and returns its record after the next plan; nil if it is refused.
-func (s *site) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
+// submitAs submits a default job, modified by edit, as uid and runs a scheduling cycle. It returns
+// the job's record, or nil if the job was rejected.
+func (s *testCluster) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
 	id, err := s.Submit(s.t, uid, func(j *api.SubmitJob) { edit(&j.Request) })
 	if err != nil {
 		return nil
@@ -21,62 +22,62 @@ func (s *site) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
 	return s.Snapshot().Job(id)
 }
 
-func runs(j *job.Job) bool { return j != nil && j.State == job.Running }
+func isRunning(j *job.Job) bool { return j != nil && j.State == job.Running }
 
-func TestListsOfAccountsIncludeThoseBelow(t *testing.T) {
+func TestAccess_AccountListsIncludeSubaccounts(t *testing.T) {
 	const partitions = "[[partition]]\nname = \"allow\"\nallow_accounts = [\"phys\"]\n[[partition]]\nname = \"deny\"\ndeny_accounts = [\"phys\"]\n"
-	for account, below := range map[string]bool{"lasers": true, "bio": false} {
-		s := newPair(t, partitions)
+	for account, isSubaccount := range map[string]bool{"lasers": true, "bio": false} {
+		s := newTwoNodeCluster(t, partitions)
 		for _, line := range []string{"add account phys,bio", "add account optics parent=phys", "add account lasers parent=optics", "add user alice account=lasers,bio"} {
 			if _, err := s.Sacctmgr(t, 0, line); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for name, accounts := range map[string]string{"allow": "phys", "deny": "-phys"} {
-			if _, err := s.Reserve(t, "create", name, strings.Fields(s.fromNow()+" CoreCnt=1 Accounts="+accounts)...); err != nil {
+			if _, err := s.Reserve(t, "create", name, strings.Fields(s.nextHalfHour()+" CoreCnt=1 Accounts="+accounts)...); err != nil {
 				t.Fatal(err)
 			}
-			want := below == (name == "allow")
+			want := isSubaccount == (name == "allow")
 			if j := s.submitAs(1000, func(r *job.Request) {
 				r.Account = account
 				r.Partitions = []string{name}
-			}); runs(j) != want {
-				t.Errorf("account %s runs in partition %s: %v", account, name, !want)
+			}); isRunning(j) != want {
+				t.Errorf("account %s in partition %s: running = %t, want %t", account, name, !want, want)
 			}
 			if j := s.submitAs(1000, func(r *job.Request) {
 				r.Account = account
 				r.Reservation = name
-			}); runs(j) != want {
-				t.Errorf("account %s runs in reservation %s: %v", account, name, !want)
+			}); isRunning(j) != want {
+				t.Errorf("account %s in reservation %s: running = %t, want %t", account, name, !want, want)
 			}
 		}
 	}
 }
 
-func TestRootRunsInTheReservationsOfOthers(t *testing.T) {
+func TestAccess_RootMayUseAnyReservation(t *testing.T) {
 	for _, names := range []string{"a", "a,b"} {
-		s := newPair(t, "")
+		s := newTwoNodeCluster(t, "")
 		s.reserve("a", "Nodes=n1")
 		s.reserve("b", "Nodes=n2")
-		if !runs(s.submitAs(0, func(r *job.Request) { r.Reservation = names })) {
-			t.Errorf("root's job does not run in %s", names)
+		if !isRunning(s.submitAs(0, func(r *job.Request) { r.Reservation = names })) {
+			t.Errorf("root's job is not running in reservation %s", names)
 		}
 	}
 }
 
-func TestNoJobWaitsForAReservationThatFloats(t *testing.T) {
-	s := newPair(t, "")
+func TestAccess_FloatingReservationRejectsJobs(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserveAt(s.Time+600_000, "r", "Nodes=n1 Duration=30 Flags=TIME_FLOAT")
 	if s.submitAs(1000, func(r *job.Request) { r.Reservation = "r" }) != nil {
-		t.Error("the job is admitted")
+		t.Error("job in a TIME_FLOAT reservation was accepted, want it rejected")
 	}
 }
 
-func TestAJobGoesToThePartitionOfItsReservation(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_SetsDefaultPartition(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserve("r", "PartitionName=short")
 	for line, want := range map[string]string{"": "short", "partition=main": "main"} {
-		if got := s.runsAfter(s.sbatch("time=5 reservation=r "+line).ID, 0).Alloc.Partition; got != want {
+		if got := s.requireRunningAfter(s.sbatch("time=5 reservation=r "+line).ID, 0).Alloc.Partition; got != want {
 			t.Errorf("%q: runs in %s, want %s", line, got, want)
 		}
 	}

@@ -1,4 +1,14 @@
-// Package property tests that jobs get what their options ask for: random command lines of sbatch
-// go through its grammar, admission, the planner and the state, and what comes out is held against
-// sbatch(1) by rules that share no code with them.
+// Package property tests scheduling end to end, in process and on a simulated clock. sbatch
+// command lines pass through the real option parser, admission, scheduler and state machine; only
+// the nodes are simulated.
+//
+// The harness is testCluster. Three kinds of tests build on it:
+//
+//   - Property tests submit random options and check each allocation against sbatch(1), using
+//     rules that share no code with the scheduler.
+//   - TestSearch simulates random queues in many configurations and checks every plan with the
+//     oracles in oracles_test.go.
+//   - Hand-written cases cover single features such as limits, preemption and reservations.
+//
+// Setting MUSTER_FULL runs more seeds and larger clusters.
 package property

@@ -7,40 +7,40 @@ import (
 	"muster/job"
 )
 
-func TestARunningJobGetsOtherLicences(t *testing.T) {
+func TestLicenses_UpdateRunningJob(t *testing.T) {
 	const alice, root = 1000, 0
 	for _, c := range []struct {
 		by       uint32
 		licenses string
-		a, b     uint32 // in use afterwards
+		a, b     uint32 // licenses in use after the update
 		ok       bool
 	}{
 		{alice, "", 0, 1, true}, {alice, "a:1", 2, 1, false}, {root, "a:1", 1, 1, true}, {root, "a:2,b", 2, 2, true},
 		{root, "b:2", 2, 1, false}, {root, "a|b", 2, 1, false}, {root, "nosuch", 2, 1, false},
 	} {
-		s := newPair(t, "")
-		s.oneUser = true
+		s := newTwoNodeCluster(t, "")
+		s.singleUser = true
 		id := s.sbatch("time=10 licenses=a:2").ID
 		s.sbatch("time=10 licenses=b")
 		waiting := s.sbatch("time=10 licenses=a").ID
 		var reply api.ChangeReply
 		err := s.Call(t, c.by, api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: "1"}, {Name: "Licenses", Value: c.licenses}}}, &reply)
 		if ok := err == nil && len(reply.Failures) == 0; ok != c.ok || (s.Snapshot().Job(id).Request.Licenses == c.licenses) != c.ok {
-			t.Errorf("%+v: %v, %+v; the job shows %q", c, err, reply.Failures, s.Snapshot().Job(id).Request.Licenses)
+			t.Errorf("%+v: update returned %v, %+v; job has licenses %q", c, err, reply.Failures, s.Snapshot().Job(id).Request.Licenses)
 		}
 		if a, b := s.Snapshot().LicenseUse("a"), s.Snapshot().LicenseUse("b"); a != c.a || b != c.b {
-			t.Errorf("%+v: %d and %d are in use", c, a, b)
+			t.Errorf("%+v: licenses in use: a=%d, b=%d", c, a, b)
 		}
-		s.plan(false)
+		s.runCycle(false)
 		if (s.Snapshot().Job(waiting).State == job.Running) != (c.a < 2) {
-			t.Errorf("%+v: the next job is %v", c, s.Snapshot().Job(waiting).State)
+			t.Errorf("%+v: the job waiting for license a is %v", c, s.Snapshot().Job(waiting).State)
 		}
 		for range 25 {
-			s.minute()
+			s.advanceMinute()
 		}
-		s.minute()
+		s.advanceMinute()
 		if s.Snapshot().LicenseUse("a")+s.Snapshot().LicenseUse("b") != 0 {
-			t.Errorf("%+v: licences are in use after all jobs", c)
+			t.Errorf("%+v: licenses are still in use after all jobs ended", c)
 		}
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"muster/test/cluster"
 )
 
-// srun takes a job's options from its environment, so whatever a job was given must do for a step
-// that says nothing.
-func TestAPlainSrunRunsInEachJob(t *testing.T) {
+// srun reads the job's options from its environment, so an srun without options must be able to
+// run in any allocation.
+func TestSrun_WithoutOptionsRunsInAnyAllocation(t *testing.T) {
 	dir := t.TempDir()
 	jobs := 40
 	if os.Getenv("MUSTER_FULL") != "" {
 		jobs = 800
 	}
 	conf := filepath.Join(dir, "cluster.toml")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, clusterFile, 2, "", ""), 0o644); err != nil {
+	if err := os.WriteFile(conf, fmt.Appendf(nil, mixedConfig, 2, "", ""), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c := cluster.Up(t, "--conf", conf)
@@ -32,16 +32,16 @@ func TestAPlainSrunRunsInEachJob(t *testing.T) {
 	for _, o := range list {
 		for _, name := range []string{"mem", "mem-per-cpu", "mem-per-gpu"} {
 			if o.has(name) {
-				o[name] = max(o[name], 100) // these are real processes
+				o[name] = max(o[name], 100) // real processes need some memory
 			}
 		}
-		out := c.Run(t.Context(), dir, "", "sbatch", append(o.words(), "--wait", "-o", "out", "-e", "err", "--wrap", "srun printenv SLURM_PROCID")...)
-		ranks, _ := os.ReadFile(filepath.Join(dir, "out")) // without it there are too few
+		out := c.Run(t.Context(), dir, "", "sbatch", append(o.args(), "--wait", "-o", "out", "-e", "err", "--wrap", "srun printenv SLURM_PROCID")...)
+		ranks, _ := os.ReadFile(filepath.Join(dir, "out")) // a missing file fails the task count below
 		tasks := len(strings.Fields(string(ranks)))
 		want := max(o["ntasks"], o["nodes"]*o["ntasks-per-node"])
 		if out.Code != 0 || tasks == 0 || want > 0 && tasks != want {
-			said, _ := os.ReadFile(filepath.Join(dir, "err"))
-			t.Errorf("srun fails: %v: %d tasks, %q", o, tasks, out.Stderr+string(said))
+			text, _ := os.ReadFile(filepath.Join(dir, "err"))
+			t.Errorf("srun failed in job %v: %d tasks, stderr %q", o, tasks, out.Stderr+string(text))
 		}
 	}
 }

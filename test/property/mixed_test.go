@@ -12,9 +12,10 @@ import (
 	"muster/state"
 )
 
-// Jobs of all sorts come faster than they are served, and all run in the end. In Slurm's order no promise moves later.
-func TestALargeSiteRunsThroughAMixedQueue(t *testing.T) {
-	racks := fewRacks
+// Jobs of all kinds arrive faster than they finish, and all eventually run. With order = "slurm",
+// no promise is ever delayed.
+func TestLargeCluster_DrainsMixedQueue(t *testing.T) {
+	racks := gridRacks
 	minutes := 4
 	longest := 4
 	if os.Getenv("MUSTER_FULL") != "" {
@@ -25,25 +26,25 @@ func TestALargeSiteRunsThroughAMixedQueue(t *testing.T) {
 	for topology, large := range twoRackJobs() {
 		for _, order := range []string{"slurm", "balanced"} {
 			t.Run(topology+" "+order, func(t *testing.T) {
-				s := newLarge(t, racks, topology, fmt.Sprintf("order = %q", order))
+				s := newLargeCluster(t, racks, topology, fmt.Sprintf("order = %q", order))
 				r := rand.New(rand.NewPCG(1, 4))
 				s.MustApply(t, &state.UpdateNodes{Names: []string{"n7", "n100"}, State: "DRAIN", Reason: new("fan")})
 				s.reserveAt(s.Time/60_000*60_000+600_000, "r", "Nodes=n[30-40] Duration=10 Flags=MAINT")
-				s.toTheLimit = false
-				s.watch = func(p *sched.Plan) {
-					s.checkHoldings()
+				s.runToLimit = false
+				s.onPlan = func(p *sched.Plan) {
+					s.checkAllocations()
 					if order == "slurm" && len(p.Delays) > 0 {
-						t.Fatalf("promise broken: %v: %+v", s.optionsOf(p.Delays[0].Job), p.Delays[0])
+						t.Fatalf("promise broken: %v: %+v", s.jobOptions(p.Delays[0].Job), p.Delays[0])
 					}
 				}
 				for i := 0; i < minutes || s.Snapshot().PendingCount() > 0; i++ {
 					for k := 0; i < minutes && k < 4*racks; k++ {
 						limit := fmt.Sprint("time=", 1+r.IntN(longest))
-						s.add("%s", strings.ReplaceAll(mixedJob(r, large)+" time=60", "time=60", limit))
+						s.submitf("%s", strings.ReplaceAll(randomMixedJob(r, large)+" time=60", "time=60", limit))
 					}
-					s.minute()
+					s.advanceMinute()
 					if i > 2*minutes*longest {
-						t.Fatalf("%d jobs still wait", s.Snapshot().PendingCount())
+						t.Fatalf("%d jobs are still pending", s.Snapshot().PendingCount())
 					}
 				}
 			})
@@ -51,7 +52,7 @@ func TestALargeSiteRunsThroughAMixedQueue(t *testing.T) {
 	}
 }
 
-func mixedJob(r *rand.Rand, large []string) string {
+func randomMixedJob(r *rand.Rand, large []string) string {
 	switch r.IntN(12) {
 	case 0:
 		return large[r.IntN(len(large))]
@@ -65,13 +66,14 @@ func mixedJob(r *rand.Rand, large []string) string {
 	return fmt.Sprint("gres=gpu:", 1+r.IntN(nodeGPUs), " cpus-per-task=", 1+r.IntN(nodeCPUs))
 }
 
-// checkHoldings checks that running jobs have no more of a node than is there, and lie in racks as they asked to.
-func (s *site) checkHoldings() {
+// checkAllocations checks that no node is overallocated and that running jobs are placed in racks
+// as they requested.
+func (s *testCluster) checkAllocations() {
 	cpus := map[job.NodeID]uint32{}
 	gpus := map[job.NodeID]uint64{}
-	// by rack
+	// Both maps are keyed by rack.
 	jobs := map[int]int{}
-	apart := map[int]bool{}
+	exclusive := map[int]bool{}
 	for j := range s.Snapshot().AllocatedJobs() {
 		for _, n := range j.Alloc.Nodes {
 			for _, d := range n.Gres {
@@ -79,14 +81,14 @@ func (s *site) checkHoldings() {
 			}
 			cpus[n.Node] += n.CPUs
 			if cpus[n.Node] > nodeCPUs || gpus[n.Node] > nodeGPUs {
-				s.t.Fatalf("more than all of %s is given away", n.Name)
+				s.t.Fatalf("node %s is overallocated", n.Name)
 			}
 		}
-		for rack, nodes := range byRack(j.Alloc) {
+		for rack, nodes := range nodesPerRack(j.Alloc) {
 			jobs[rack]++
-			apart[rack] = apart[rack] || j.Request.Placement.Sharing == job.ExclusiveTopo
-			if nodes%max(1, int(j.Request.Placement.Segment)) != 0 || apart[rack] && jobs[rack] > 1 {
-				s.t.Fatalf("%v has %d nodes of rack %d, where %d jobs run", s.optionsOf(j.ID), nodes, rack, jobs[rack])
+			exclusive[rack] = exclusive[rack] || j.Request.Placement.Sharing == job.ExclusiveTopo
+			if nodes%max(1, int(j.Request.Placement.Segment)) != 0 || exclusive[rack] && jobs[rack] > 1 {
+				s.t.Fatalf("job %v has %d nodes in rack %d, which runs %d jobs", s.jobOptions(j.ID), nodes, rack, jobs[rack])
 			}
 		}
 	}

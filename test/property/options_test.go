@@ -10,10 +10,12 @@ import (
 	"muster/job"
 )
 
-// options are those of one job, by their long names. Those without a value have 0.
+// options maps the long option names of one job to their values. 0 means the option takes no
+// value, or has it in its name. A name that ends in ":" or "-" is a prefix to which the value is
+// appended.
 type options map[string]int
 
-func (o options) words() []string {
+func (o options) args() []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(o)) {
 		switch {
@@ -28,86 +30,90 @@ func (o options) words() []string {
 	return out
 }
 
-func (o options) String() string { return strings.Join(o.words(), " ") }
+func (o options) String() string { return strings.Join(o.args(), " ") }
 
 func (o options) has(name string) bool {
 	_, given := o[name]
 	return given
 }
 
-// oneOf adds one of several ways to say something.
-func (o options) oneOf(r *rand.Rand, ways ...options) { maps.Copy(o, ways[r.IntN(len(ways))]) }
+// addOneOf adds one of the alternatives to o, chosen at random.
+func (o options) addOneOf(r *rand.Rand, alternatives ...options) {
+	maps.Copy(o, alternatives[r.IntN(len(alternatives))])
+}
 
-// randomOptions draws a layout that fits the nodes a2 to a4, and says it in one of many ways. So
-// there is always a way to run the job.
+// randomOptions picks a layout that fits on nodes a2 to a4 and expresses it with a random
+// combination of options, so the job can always run.
 func randomOptions(r *rand.Rand) options {
-	// tasks and gpus are of each node
+	// tasks and gpus are per node.
 	nodes := 1 + r.IntN(3)
 	tasks := 1 + r.IntN(4)
 	cpus := 1 + r.IntN(8/tasks)
 	gpus := r.IntN(5)
 	o := options{"time": 1 + r.IntN(20)}
-	o.oneOf(r, options{"ntasks": nodes * tasks}, options{"nodes": nodes, "ntasks": nodes * tasks},
+	o.addOneOf(r, options{"ntasks": nodes * tasks}, options{"nodes": nodes, "ntasks": nodes * tasks},
 		options{"nodes": nodes, "ntasks-per-node": tasks}, options{"ntasks": nodes * tasks, "ntasks-per-node": tasks},
 		options{"nodes": nodes}, options{"nodes=1-": nodes, "ntasks": nodes * tasks}, options{"nodes=1-": nodes, "ntasks-per-node": tasks})
-	cpuWays := []options{nil, {"cpus-per-task": cpus}, {"mincpus": cpus * tasks}}
-	memoryWays := []options{nil, {"mem": 1 + r.IntN(8000)}, {"mem-per-cpu": 1 + r.IntN(500)}}
+	cpuChoices := []options{nil, {"cpus-per-task": cpus}, {"mincpus": cpus * tasks}}
+	memoryChoices := []options{nil, {"mem": 1 + r.IntN(8000)}, {"mem-per-cpu": 1 + r.IntN(500)}}
 	if gpus > 0 {
-		ways := []options{{"gpus": nodes * gpus}, {"gpus=a100:": nodes * gpus}, {"gres=gpu:": gpus}, {"gpus-per-node": gpus}}
-		if gpus%2 == 0 && o.has("ntasks") { // without, sockets count as tasks
-			ways = append(ways, options{"gpus-per-socket": gpus / 2, "sockets-per-node": 2})
+		gpuChoices := []options{{"gpus": nodes * gpus}, {"gpus=a100:": nodes * gpus}, {"gres=gpu:": gpus}, {"gpus-per-node": gpus}}
+		if gpus%2 == 0 && o.has("ntasks") { // without --ntasks, sockets count as tasks
+			gpuChoices = append(gpuChoices, options{"gpus-per-socket": gpus / 2, "sockets-per-node": 2})
 		}
 		if gpus%tasks == 0 && (o.has("ntasks") || o.has("nodes") && o.has("ntasks-per-node")) {
-			ways = append(ways, options{"gpus-per-task": gpus / tasks})
+			gpuChoices = append(gpuChoices, options{"gpus-per-task": gpus / tasks})
 		}
 		if tasks%gpus == 0 && o.has("ntasks") && !o.has("ntasks-per-node") {
-			ways = append(ways, options{"ntasks-per-gpu": tasks / gpus, "gpus": nodes * gpus})
+			gpuChoices = append(gpuChoices, options{"ntasks-per-gpu": tasks / gpus, "gpus": nodes * gpus})
 		}
-		o.oneOf(r, ways...)
-		cpuWays = append(cpuWays, options{"cpus-per-gpu": 8 / gpus})
-		memoryWays = append(memoryWays, options{"mem-per-gpu": 1 + r.IntN(2000)})
+		o.addOneOf(r, gpuChoices...)
+		cpuChoices = append(cpuChoices, options{"cpus-per-gpu": 8 / gpus})
+		memoryChoices = append(memoryChoices, options{"mem-per-gpu": 1 + r.IntN(2000)})
 	}
-	o.oneOf(r, cpuWays...)
-	o.oneOf(r, memoryWays...)
+	o.addOneOf(r, cpuChoices...)
+	o.addOneOf(r, memoryChoices...)
 	for range r.IntN(3) {
-		// The wait for switches ends at a full minute, when the sites plan. A controller is woken for it (Plan.Wake).
-		o.oneOf(r, options{"exclusive": 0}, options{"contiguous": 0}, options{"spread-job": 0}, options{"hint=nomultithread": 0},
+		// The wait for switches ends on a full minute, when the test cluster runs a cycle. A real
+		// controller is woken by Plan.Wake.
+		o.addOneOf(r, options{"exclusive": 0}, options{"contiguous": 0}, options{"spread-job": 0}, options{"hint=nomultithread": 0},
 			options{"nodelist=a2": 0}, options{"exclude=a1": 0}, options{"constraint=fast": 0}, options{"prefer=fast": 0},
 			options{"licenses=foo:": 1 + r.IntN(3)}, options{"switches=1@4:": 59}, options{"use-min-nodes": 0}, options{"exclusive=user": 0},
 			options{"constraint=[fast*1]": 0}, options{"constraint=[slow|fast]": 0}, options{"ntasks-per-core": 1}, options{"threads-per-core": 1})
 	}
 	if o.has("ntasks-per-core") || o.has("threads-per-core") || o.has("sockets-per-node") {
-		delete(o, "hint=nomultithread") // sbatch passes it over then
+		delete(o, "hint=nomultithread") // sbatch ignores the hint with these options
 	}
 	if o.has("exclusive") {
-		delete(o, "exclusive=user") // the later one would count
+		delete(o, "exclusive=user") // the later option would override the earlier
 	}
 	return o
 }
 
-// unmet names an option that an allocation does not meet; "" if it meets all.
-func (o options) unmet(a *job.Allocation) string {
+// violatedOption returns the name of an option that the allocation does not satisfy, or "" if it
+// satisfies all.
+func (o options) violatedOption(a *job.Allocation) string {
 	tasks := 0
 	gpus := 0
 	types := map[string]bool{}
 	for i := range a.Nodes {
 		s := &a.Nodes[i]
-		here := 0
+		gpusOnNode := 0
 		for _, d := range s.Gres {
-			here += d.Index.Len()
+			gpusOnNode += d.Index.Len()
 			types[d.Type] = true
 		}
-		if name := o.unmetOn(s, here); name != "" {
+		if name := o.violatedOptionOnNode(s, gpusOnNode); name != "" {
 			return name
 		}
-		tasks = tasks + int(s.Tasks)
-		gpus = gpus + here
+		tasks += int(s.Tasks)
+		gpus += gpusOnNode
 	}
-	return o.firstOf(map[string]bool{
+	return o.firstViolated(map[string]bool{
 		"nodes":               len(a.Nodes) == o["nodes"],
 		"ntasks":              tasks == o["ntasks"],
-		"gpus":                o.gets(gpus, o["gpus"]) && len(types) == 1,
-		"gpus=a100:":          o.gets(gpus, o["gpus=a100:"]) && len(types) == 1 && types["a100"],
+		"gpus":                o.gpusMatch(gpus, o["gpus"]) && len(types) == 1,
+		"gpus=a100:":          o.gpusMatch(gpus, o["gpus=a100:"]) && len(types) == 1 && types["a100"],
 		"gres=gpu:":           len(types) == 1,
 		"nodelist=a2":         slices.ContainsFunc(a.Nodes, func(s job.Share) bool { return s.Name == "a2" }),
 		"nodes=1-":            len(a.Nodes) <= o["nodes=1-"],
@@ -116,40 +122,45 @@ func (o options) unmet(a *job.Allocation) string {
 	})
 }
 
-// unmetOn is unmet for one node, of which the job has so many GPUs.
-func (o options) unmetOn(s *job.Share, gpus int) string {
+// violatedOptionOnNode is like violatedOption for one node, on which the job has the given number
+// of GPUs.
+func (o options) violatedOptionOnNode(s *job.Share, gpus int) string {
 	tasks := int(s.Tasks)
 	cpus := int(s.CPUs)
 	memory := int(s.MemoryMB)
-	counted := o.has("ntasks") || o.has("ntasks-per-node") || !o.has("exclusive") // else each CPU is there for a task
-	return o.firstOf(map[string]bool{
+	hasTaskCount := o.has("ntasks") || o.has("ntasks-per-node") || !o.has("exclusive") // otherwise there is one task per CPU
+	return o.firstViolated(map[string]bool{
 		"ntasks":             tasks > 0 && cpus >= tasks,
 		"ntasks-per-node":    tasks == o["ntasks-per-node"] || o.has("ntasks") && tasks < o["ntasks-per-node"],
 		"ntasks-per-gpu":     tasks <= gpus*o["ntasks-per-gpu"],
 		"cpus-per-task":      cpus >= tasks*o["cpus-per-task"],
 		"cpus-per-gpu":       cpus >= gpus*o["cpus-per-gpu"] || o.has("exclusive"),
 		"gpus":               gpus > 0,
-		"gres=gpu:":          o.gets(gpus, o["gres=gpu:"]),
-		"gpus-per-node":      o.gets(gpus, o["gpus-per-node"]),
-		"gpus-per-task":      o.gets(gpus, tasks*o["gpus-per-task"]),
-		"gpus-per-socket":    o.gets(gpus, 2*o["gpus-per-socket"]),
-		"ntasks-per-core":    s.Cores.Len() >= tasks || !counted,
-		"threads-per-core":   s.Cores.Len() >= tasks*max(1, o["cpus-per-task"]) || !counted,
+		"gres=gpu:":          o.gpusMatch(gpus, o["gres=gpu:"]),
+		"gpus-per-node":      o.gpusMatch(gpus, o["gpus-per-node"]),
+		"gpus-per-task":      o.gpusMatch(gpus, tasks*o["gpus-per-task"]),
+		"gpus-per-socket":    o.gpusMatch(gpus, 2*o["gpus-per-socket"]),
+		"ntasks-per-core":    s.Cores.Len() >= tasks || !hasTaskCount,
+		"threads-per-core":   s.Cores.Len() >= tasks*max(1, o["cpus-per-task"]) || !hasTaskCount,
 		"mem":                memory == o["mem"],
 		"mem-per-cpu":        memory >= tasks*max(1, o["cpus-per-task"])*o["mem-per-cpu"],
 		"mem-per-gpu":        memory == gpus*o["mem-per-gpu"],
-		"hint=nomultithread": s.Cores.Len() >= tasks*max(1, o["cpus-per-task"]) || !counted,
-		"exclusive":          s.WholeNode || s.Shared && s.Cores.Len() == 8, // with FORCE whole nodes are shared
+		"hint=nomultithread": s.Cores.Len() >= tasks*max(1, o["cpus-per-task"]) || !hasTaskCount,
+		"exclusive":          s.WholeNode || s.Shared && s.Cores.Len() == 8, // OverSubscribe=FORCE shares even whole nodes
 		"exclude=a1":         s.Name != "a1",
 		"constraint=fast":    s.Name[0] == 'a',
 	})
 }
 
-// gets tells whether a job has as many GPUs as it wants; an exclusive one has all of its nodes'.
-func (o options) gets(has, wants int) bool { return has == wants || has > wants && o.has("exclusive") }
+// gpusMatch reports whether a job got the number of GPUs it wants. An exclusive job may get more:
+// all those of its nodes.
+func (o options) gpusMatch(got, want int) bool {
+	return got == want || got > want && o.has("exclusive")
+}
 
-// firstOf names the first option that is given and not met.
-func (o options) firstOf(met map[string]bool) string {
+// firstViolated returns the first option, by name, that is set in o and false in met, or "" if
+// there is none.
+func (o options) firstViolated(met map[string]bool) string {
 	for _, name := range slices.Sorted(maps.Keys(met)) {
 		if o.has(name) && !met[name] {
 			return name

@@ -6,11 +6,12 @@ import (
 	"muster/job"
 )
 
-// How much an exclusive job takes is known only once it has nodes.
-func TestNobodyIsPreemptedForAJobThatALimitWouldHold(t *testing.T) {
+// The resources that an exclusive job counts against a limit are known only once its nodes are
+// chosen.
+func TestPreempt_NotForJobBlockedByLimit(t *testing.T) {
 	for limit, stays := range map[string]bool{"cpu=4": true, "gres/gpu=2": true, "cpu=16": false} {
 		for components := 1; components <= 2; components++ {
-			s := newPair(t, `preempt = "partition_prio"`+urgent)
+			s := newTwoNodeCluster(t, `preempt = "partition_prio"`+urgentPartition)
 			s.EnforceAccounts(t)
 			victim := s.sbatch("time=50 nodes=2 ntasks=16").ID
 			if _, err := s.Sacctmgr(t, 0, "modify qos normal set maxtres="+limit); err != nil {
@@ -18,7 +19,7 @@ func TestNobodyIsPreemptedForAJobThatALimitWouldHold(t *testing.T) {
 			}
 			o := options{"time": 5, "partition=urgent": 0, "exclusive": 0, "gres=gpu:": 1}
 			s.submit([]options{o, o}[:components]...)
-			s.plan(false)
+			s.runCycle(false)
 			if state := s.Snapshot().Job(victim).State; (state == job.Running) != stays {
 				t.Errorf("limit %s, %d components: the running job is %v", limit, components, state)
 			}
@@ -26,11 +27,11 @@ func TestNobodyIsPreemptedForAJobThatALimitWouldHold(t *testing.T) {
 	}
 }
 
-func TestTheExemptTimeOfAPartitionsQOSGoesFirst(t *testing.T) {
-	for own, stays := range map[string]bool{"preemptexempttime=0": true, "preemptexempttime=0 flags=OverPartQOS": false, "flags=OverPartQOS": true} {
-		s := newPair(t, `preempt = "partition_prio"`+urgent+"\n[[partition]]\nname = \"safe\"\nqos = \"safe\"")
+func TestPreempt_PartitionQOSExemptTimeTakesPrecedence(t *testing.T) {
+	for jobQOS, stays := range map[string]bool{"preemptexempttime=0": true, "preemptexempttime=0 flags=OverPartQOS": false, "flags=OverPartQOS": true} {
+		s := newTwoNodeCluster(t, `preempt = "partition_prio"`+urgentPartition+"\n[[partition]]\nname = \"safe\"\nqos = \"safe\"")
 		s.EnforceAccounts(t)
-		for _, line := range []string{"add qos safe preemptexempttime=10", "modify qos normal set " + own} {
+		for _, line := range []string{"add qos safe preemptexempttime=10", "modify qos normal set " + jobQOS} {
 			if _, err := s.Sacctmgr(t, 0, line); err != nil {
 				t.Fatal(err)
 			}
@@ -38,7 +39,7 @@ func TestTheExemptTimeOfAPartitionsQOSGoesFirst(t *testing.T) {
 		victim := s.sbatch("time=50 nodes=2 ntasks=16 partition=safe").ID
 		s.sbatch("time=5 partition=urgent")
 		if state := s.Snapshot().Job(victim).State; (state == job.Running) != stays {
-			t.Errorf("%s: the running job is %v", own, state)
+			t.Errorf("%s: the running job is %v", jobQOS, state)
 		}
 	}
 }

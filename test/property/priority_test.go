@@ -8,10 +8,10 @@ import (
 	"muster/state"
 )
 
-func TestAQOSTierGoesBeforePriority(t *testing.T) {
+func TestPriority_QOSTierTakesPrecedence(t *testing.T) {
 	for _, order := range []string{"slurm", "balanced"} {
 		for _, tier := range []bool{false, true} {
-			s := newPair(t, fmt.Sprintf("order = %q\n[priority]\njob_size = 1000\nqos_tier = %t", order, tier))
+			s := newTwoNodeCluster(t, fmt.Sprintf("order = %q\n[priority]\njob_size = 1000\nqos_tier = %t", order, tier))
 			if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 				t.Fatal(err)
 			}
@@ -23,8 +23,8 @@ func TestAQOSTierGoesBeforePriority(t *testing.T) {
 	}
 }
 
-func TestJobSizeCountsNodesAndCPUs(t *testing.T) {
-	s := newPair(t, "[priority]\njob_size = 1000")
+func TestPriority_JobSizeCountsNodesAndCPUs(t *testing.T) {
+	s := newTwoNodeCluster(t, "[priority]\njob_size = 1000")
 	for line, want := range map[string]uint32{"nodes=1 ntasks=4": 375, "nodes=2 ntasks=4": 625, "nodes=2 ntasks=16": 1000} {
 		id := s.enqueue(line)
 		if got := s.Snapshot().Job(id).Priority; got != want {
@@ -33,9 +33,9 @@ func TestJobSizeCountsNodesAndCPUs(t *testing.T) {
 	}
 }
 
-func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
+func TestPriority_IsPerPartition(t *testing.T) {
 	for _, order := range []string{"slurm", "balanced"} {
-		s := newPair(t, fmt.Sprintf("order = %q\n[priority]\npartition = 3000\n", order)+
+		s := newTwoNodeCluster(t, fmt.Sprintf("order = %q\n[priority]\npartition = 3000\n", order)+
 			"[[partition]]\nname = \"favoured\"\nnodes = \"n1\"\npriority_job_factor = 3")
 		s.sbatch("time=60 nodelist=n1 exclusive")
 		var ids []job.ID
@@ -43,21 +43,21 @@ func TestAJobHasAPriorityInEachOfItsPartitions(t *testing.T) {
 			ids = append(ids, s.enqueue("time=1 exclusive partition="+in))
 		}
 		for range 2 * len(ids) {
-			s.minute()
+			s.advanceMinute()
 		}
 		for i, id := range ids[1:] {
 			if s.Snapshot().Job(id).Times.Start <= s.Snapshot().Job(ids[i]).Times.Start {
-				t.Errorf("order %s: job %d has not started after job %d", order, id, ids[i])
+				t.Errorf("order %s: job %d did not start after job %d", order, id, ids[i])
 			}
 		}
 	}
 }
 
-func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
+func TestPriority_ChangeReordersPromisedJobs(t *testing.T) {
 	for _, order := range []string{"slurm", "balanced"} {
 		for _, more := range []string{"", "array=1-2", "partition=main,short"} {
 			t.Run(order+" "+more, func(t *testing.T) {
-				onBothSearches(t, fmt.Sprintf("order = %q", order), func(t *testing.T, s *site) {
+				withAndWithoutGrid(t, fmt.Sprintf("order = %q", order), func(t *testing.T, s *testCluster) {
 					const line = "time=2 nodelist=n1 exclusive "
 					s.sbatch(line)
 					a := s.sbatch(line).ID
@@ -65,14 +65,14 @@ func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
 					c := s.sbatch(line + more).ID
 					s.commit(&state.Reprioritize{List: []state.JobPriority{{Job: c, Priority: 30}, {Job: b, Priority: 20}}})
 					for range 15 {
-						s.minute()
+						s.advanceMinute()
 					}
 					if s.Snapshot().Job(c).Array.JobID != 0 {
-						c++ // its first task, which alone has a promise
+						c++ // the first task, the only one with a promise
 					}
 					start := func(id job.ID) job.Time { return s.Snapshot().Job(id).Times.Start }
 					if start(c) == 0 || start(c) >= start(b) || start(b) >= start(a) {
-						t.Errorf("by descending priority they started at %d, %d, %d", start(c), start(b), start(a))
+						t.Errorf("start times by descending priority are %d, %d, %d; want them ascending", start(c), start(b), start(a))
 					}
 				})
 			})
@@ -80,8 +80,8 @@ func TestJobsWithPromisesStartByTheirNewPriorities(t *testing.T) {
 	}
 }
 
-func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
-	s := newPair(t, "[priority]\nqos_tier = true")
+func TestPriority_RaisedQOSTierOvertakes(t *testing.T) {
+	s := newTwoNodeCluster(t, "[priority]\nqos_tier = true")
 	high := "high"
 	if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 		t.Fatal(err)
@@ -91,56 +91,56 @@ func TestAJobThatGetsAHigherQOSTierOvertakes(t *testing.T) {
 	first := s.sbatch(line).ID
 	second := s.sbatch(line).ID
 	s.commit(&state.Update{Target: state.Target{Job: second}, QOS: &high})
-	s.plan(false)
+	s.runCycle(false)
 	if a, b := s.Snapshot().PromiseFor(first).Start, s.Snapshot().PromiseFor(second).Start; b >= a {
-		t.Errorf("promised for %d, and the job of the lower tier for %d", b, a)
+		t.Errorf("higher-tier job is promised %d, want it before the lower-tier job's %d", b, a)
 	}
 }
 
-func TestVacatedRoomGoesToTheHigherQOSTier(t *testing.T) {
-	onBothSearches(t, "[priority]\nqos_tier = true", func(t *testing.T, s *site) {
+func TestPriority_FreedLicensesGoToHigherQOSTier(t *testing.T) {
+	withAndWithoutGrid(t, "[priority]\nqos_tier = true", func(t *testing.T, s *testCluster) {
 		if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 			t.Fatal(err)
 		}
 		running := []*job.Job{s.sbatch("time=5 nodelist=n1 exclusive"), s.sbatch("time=30 nodelist=n2 exclusive licenses=a:2")}
 		long := s.sbatch("time=60 qos=high nodelist=n2 exclusive licenses=b:2").ID
-		s.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised b, in five minutes
+		s.sbatch("time=10 qos=high exclusive licenses=a:2|b:2") // promised license b in five minutes
 		s.enqueue("time=1 nodelist=n2")
 		for _, j := range running {
 			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 		}
-		s.plan(false)
+		s.runCycle(false)
 		if s.Snapshot().Job(long).State != job.Running {
-			t.Error("the job of the higher tier waits, though the one behind it has taken other licences")
+			t.Error("the higher-tier job is pending although the job behind it switched to other licenses")
 		}
 	})
 }
 
-func TestResourcesAreWeighedInEachPartition(t *testing.T) {
+func TestPriority_TRESFactorIsPerPartition(t *testing.T) {
 	for _, in := range []string{"main,short", "short,main"} {
 		for nice, want := range map[int]job.State{0: job.Running, 1: job.Pending} {
 			for rival, excluded := range map[string]string{"main": "n1", "short": "n2"} {
-				s := newPair(t, "[priority]\ntres = [\"cpu=1001\"]")
+				s := newTwoNodeCluster(t, "[priority]\ntres = [\"cpu=1001\"]")
 				line := "time=5 ntasks=5 nodes=1 exclude=" + excluded + " partition="
 				id := s.enqueue(fmt.Sprintf("%s%s nice=%d", line, in, nice))
 				s.sbatch(line + rival)
 				if got := s.Snapshot().Job(id).State; got != want {
-					t.Errorf("in %s with nice %d, ahead of its like in %s: %v, want %v", in, nice, rival, got, want)
+					t.Errorf("partitions %s, nice %d, competing with an equal job in %s: got %v, want %v", in, nice, rival, got, want)
 				}
 			}
 		}
 	}
 }
 
-func TestAJobHasOneAssociationInAllItsPartitions(t *testing.T) {
-	s := newPair(t, "[priority]\nassociation = 1000\n[[partition]]\nname = \"favoured\"\npriority_job_factor = 3")
-	s.limitBy("user alice set priority=1")
+func TestPriority_OneAssociationForAllPartitions(t *testing.T) {
+	s := newTwoNodeCluster(t, "[priority]\nassociation = 1000\n[[partition]]\nname = \"favoured\"\npriority_job_factor = 3")
+	s.enforceLimit("user alice set priority=1")
 	if _, err := s.Sacctmgr(t, 0, "add user alice account=phys partition=favoured priority=4"); err != nil {
 		t.Fatal(err)
 	}
 	for in, want := range map[string]uint32{"main,favoured": 250, "favoured,main": 1000} {
 		if j := s.sbatch("partition=" + in); j.Priority != want || j.PriorityOffsets != nil {
-			t.Errorf("in %s: %d less %v, want %d", in, j.Priority, j.PriorityOffsets, want)
+			t.Errorf("partitions %s: priority %d with offsets %v, want %d with none", in, j.Priority, j.PriorityOffsets, want)
 		}
 	}
 }

@@ -21,9 +21,10 @@ import (
 	"muster/test/handlertest"
 )
 
-// clusterFile has smaller nodes ahead of those that all jobs fit on. It takes the threads of a
-// core of these, the partition's topology, and more lines.
-const clusterFile = `
+// mixedConfig is a cluster.toml format string that lists smaller nodes before the nodes a[1-4], on
+// which every generated job fits. Its arguments are the threads per core of a[1-4], the
+// partition's topology, and extra lines that start in [policy].
+const mixedConfig = `
 name = "mixed"
 [[controller]]
 name = "c1"
@@ -84,44 +85,47 @@ def_mem_per_cpu = 100
 %s
 `
 
-// site is a controller with its planner, whose nodes are played.
-type site struct {
+// testCluster is an in-process controller and scheduler with simulated nodes and a simulated
+// clock.
+type testCluster struct {
 	*handlertest.Core
-	t      *testing.T
-	feed   *feed.Feed
-	memory sched.Cache
-	budget sched.Budget
-	asked  map[string]options // by the names of the jobs
-	// overtaking: later jobs may go ahead, so that not all have a planned start, nor keep it.
-	overtaking bool
-	toTheLimit bool              // no job ends early
-	quickFirst bool              // each minute has a quick plan before the complete one
-	oneUser    bool              // alice submits all jobs; else bob does every other
-	watch      func(*sched.Plan) // sees each plan before it is committed; may be nil
+	t         *testing.T
+	feed      *feed.Feed
+	cache     sched.Cache
+	budget    sched.Budget
+	submitted map[string]options // submitted options, by job name
+	// allowOvertaking permits later jobs to go first. It disables the checks that every pending
+	// job has a planned start and keeps it.
+	allowOvertaking bool
+	runToLimit      bool              // no job ends before its time limit
+	quickCycleFirst bool              // run a quick cycle before every full one
+	singleUser      bool              // alice submits all jobs instead of alternating with bob
+	onPlan          func(*sched.Plan) // if not nil, called with each plan before it is committed
 }
 
-func newSite(t *testing.T, threads uint64, topology, more string) *site {
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(clusterFile, threads, topology, more), admit.Methods(), reservations.Methods(), accounts.Methods())
-	return &site{Core: core, t: t, feed: feed.New(), asked: map[string]options{}}
+func newMixedCluster(t *testing.T, threads uint64, topology, extraConfig string) *testCluster {
+	core := handlertest.NewFromConfig(t, fmt.Sprintf(mixedConfig, threads, topology, extraConfig), admit.Methods(), reservations.Methods(), accounts.Methods())
+	return &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}}
 }
 
-// eachSite calls f with sites of all sorts, each with random numbers of its own.
-func eachSite(t *testing.T, count uint64, more string, f func(*site, *rand.Rand)) {
+// forEachCluster calls f with count clusters (ten times as many with MUSTER_FULL) that vary in
+// threads, topology and search method, each with its own random source.
+func forEachCluster(t *testing.T, count uint64, extraConfig string, f func(*testCluster, *rand.Rand)) {
 	if os.Getenv("MUSTER_FULL") != "" {
 		count *= 10
 	}
 	for seed := range count {
-		s := newSite(t, 1+seed%2, []string{"", "net", "racks"}[seed%3], more)
+		s := newMixedCluster(t, 1+seed%2, []string{"", "net", "racks"}[seed%3], extraConfig)
 		s.budget.GridNodes = int(seed / 6 % 2)
 		f(s, rand.New(rand.NewPCG(seed, 120)))
 		if t.Failed() {
-			t.Fatalf("that was site %d", seed)
+			t.Fatalf("failed with seed %d", seed)
 		}
 	}
 }
 
-func parse(o options) (*opt.Options, error) {
-	given, _, err := opt.Getopt(o.words(), opt.Flags(opt.Sbatch), true)
+func parseOptions(o options) (*opt.Options, error) {
+	given, _, err := opt.Getopt(o.args(), opt.Flags(opt.Sbatch), true)
 	if err != nil {
 		return nil, err
 	}
@@ -132,53 +136,57 @@ func parse(o options) (*opt.Options, error) {
 	return parsed, parsed.Finish()
 }
 
-// submit submits a job; a heterogeneous one if there are several components.
-func (s *site) submit(components ...options) job.ID {
+// submit submits a job, heterogeneous if there are several components, and returns its ID. If the
+// job is rejected, it fails the test and returns 0.
+func (s *testCluster) submit(components ...options) job.ID {
 	req := handlertest.MinimalSubmit()
 	batch := req.Jobs[0].Request.Batch
 	req.Jobs = nil
 	for _, o := range components {
-		parsed, err := parse(o)
+		parsed, err := parseOptions(o)
 		if err != nil {
-			s.t.Errorf("sbatch refuses: %v: %v", o, err)
+			s.t.Errorf("sbatch rejected %v: %v", o, err)
 			return 0
 		}
-		parsed.Job.Name = fmt.Sprint("j", len(s.asked))
+		parsed.Job.Name = fmt.Sprint("j", len(s.submitted))
 		parsed.Job.Batch = batch
-		s.asked[parsed.Job.Name] = o
+		s.submitted[parsed.Job.Name] = o
 		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array, Hold: parsed.Hold})
 	}
 	uid := uint32(1000)
-	if !s.oneUser {
-		uid += uint32(len(s.asked) % 2)
+	if !s.singleUser {
+		uid += uint32(len(s.submitted) % 2)
 	}
 	var reply api.SubmitReply
 	if err := s.Call(s.t, uid, api.MethodSubmit, req, &reply); err != nil {
-		s.t.Errorf("not admitted: %v: %q", components, err)
+		s.t.Errorf("controller rejected %v: %q", components, err)
 		return 0
 	}
 	return reply.Jobs[0]
 }
 
-func (s *site) optionsOf(id job.ID) options { return s.asked[s.Snapshot().Job(id).Request.Name] }
+func (s *testCluster) jobOptions(id job.ID) options {
+	return s.submitted[s.Snapshot().Job(id).Request.Name]
+}
 
-// commit applies a command, in no time.
-func (s *site) commit(c state.Command) {
+// commit applies a command without advancing the clock.
+func (s *testCluster) commit(c state.Command) {
 	s.Time--
 	res, _, err := s.Propose(s.t.Context(), state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
 	if start, ok := c.(*state.Start); ok && res.Code != state.OK {
-		s.t.Errorf("start refused: %v: %s", s.optionsOf(start.Job), res.Text)
+		s.t.Errorf("state machine rejected the start of %v: %s", s.jobOptions(start.Job), res.Text)
 	} else if err != nil || res.Code != state.OK {
 		s.t.Errorf("%T: %+v, %v", c, res, err)
 	}
 }
 
-// minute ends what is due at the next full minute, plans, and checks the plan.
-func (s *site) minute() {
+// advanceMinute moves the clock to the next full minute, ends the jobs that are due, and runs the
+// scheduler.
+func (s *testCluster) advanceMinute() {
 	s.Time += 60_000 - s.Time%60_000
 	for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
-		j = s.Snapshot().Job(j.ID) // components end with the first one
-		early := !s.toTheLimit && (job.Time(j.ID)+s.Time/60_000)%17 == 0
+		j = s.Snapshot().Job(j.ID) // reload: components end together with the first one
+		early := !s.runToLimit && (job.Time(j.ID)+s.Time/60_000)%17 == 0
 		ends := j.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= s.Time)
 		for i := 0; ends && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]
@@ -186,21 +194,22 @@ func (s *site) minute() {
 		}
 	}
 	if s.Time/60_000%2 == 0 {
-		s.plan(true)
+		s.runCycle(true)
 	}
-	if s.quickFirst {
-		s.plan(true)
+	if s.quickCycleFirst {
+		s.runCycle(true)
 	}
-	s.plan(false)
+	s.runCycle(false)
 }
 
-func (s *site) plan(quick bool) {
+// runCycle runs a quick or full scheduling cycle, checks the plan and commits it.
+func (s *testCluster) runCycle(quick bool) {
 	snap := s.Snapshot()
 	s.budget.Quick = quick
-	plan := s.memory.Plan(s.feed.Update(snap), s.Time, s.budget)
-	s.check(plan)
-	if s.watch != nil {
-		s.watch(plan)
+	plan := s.cache.Plan(s.feed.Update(snap), s.Time, s.budget)
+	s.checkPlan(plan)
+	if s.onPlan != nil {
+		s.onPlan(plan)
 	}
 	for _, c := range feed.Commands(plan, snap) {
 		s.commit(c)
@@ -210,51 +219,53 @@ func (s *site) plan(quick bool) {
 	}
 }
 
-func (s *site) check(plan *sched.Plan) {
+// checkPlan checks that each allocation satisfies its job's options and, unless allowOvertaking is
+// set, that every pending job has a planned start that was not delayed.
+func (s *testCluster) checkPlan(plan *sched.Plan) {
 	for _, start := range plan.Starts {
-		if name := s.optionsOf(start.Job).unmet(&start.Alloc); name != "" {
-			s.t.Errorf("unmet %s: %v: %+v", name, s.optionsOf(start.Job), start.Alloc.Nodes)
+		if name := s.jobOptions(start.Job).violatedOption(&start.Alloc); name != "" {
+			s.t.Errorf("allocation violates %s: %v: %+v", name, s.jobOptions(start.Job), start.Alloc.Nodes)
 		}
 	}
-	if s.overtaking {
+	if s.allowOvertaking {
 		return
 	}
 	for _, v := range plan.Diagnoses {
 		if v.Planned == 0 {
-			s.t.Errorf("no planned start: %v: %+v", s.optionsOf(v.Job), v.Reasons)
+			s.t.Errorf("no planned start: %v: %+v", s.jobOptions(v.Job), v.Reasons)
 		}
 	}
 	for _, d := range plan.Delays {
-		s.t.Errorf("promise broken: %v: %s", s.optionsOf(d.Job), d.Cause)
+		s.t.Errorf("promise broken: %v: %s", s.jobOptions(d.Job), d.Cause)
 	}
 }
 
-func TestWhatFitsStartsAtOnce(t *testing.T) {
-	eachSite(t, 600, "", func(s *site, r *rand.Rand) {
-		for _, node := range []string{"t1", "u1", "a1"} { // what is left of these is of use to some jobs only
+func TestAllocation_FittingJobStartsImmediately(t *testing.T) {
+	forEachCluster(t, 600, "", func(s *testCluster, r *rand.Rand) {
+		for _, node := range []string{"t1", "u1", "a1"} { // partly fill these nodes, so that only some jobs fit
 			if r.IntN(2) == 0 {
 				s.submit(options{"nodelist=" + node: 0, "gres=gpu:": 1 + r.IntN(2), "cpus-per-task": 1 + r.IntN(2), "mem": 1 + r.IntN(4000), "time": 60})
 			}
 		}
 		o := randomOptions(r)
 		s.submit(o)
-		s.minute()
+		s.advanceMinute()
 		if s.Snapshot().PendingCount() > 0 {
-			t.Errorf("has to wait: %v: topology %q, %d others", o, s.Snapshot().Partition("main").Topology, len(s.asked)-1)
+			t.Errorf("job %v is pending, want it running (topology %q, %d other jobs)", o, s.Snapshot().Partition("main").Topology, len(s.submitted)-1)
 		}
 	})
 }
 
-// How many nodes these take follows from their tasks, their GPUs or a range.
-func TestJobsWithoutANodeCountKeepToOneSwitch(t *testing.T) {
+// The node count of these jobs follows from their tasks, their GPUs or a range.
+func TestAllocation_ImplicitNodeCountStaysOnOneSwitch(t *testing.T) {
 	for want, o := range map[string]options{
 		"a1 a2 a3":    {"ntasks": 20},
 		"a1 a2":       {"gpus=a100:": 8},
 		"a1 a2 a3 a4": {"nodes=1-": 4, "gres=gpu:a100:": 1},
 	} {
-		s := newSite(t, 1, "net", "")
+		s := newMixedCluster(t, 1, "net", "")
 		s.submit(o)
-		s.minute()
+		s.advanceMinute()
 		var got []string
 		for j := range s.Snapshot().AllocatedJobs() {
 			for _, n := range j.Alloc.Nodes {

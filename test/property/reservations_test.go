@@ -11,7 +11,7 @@ import (
 	"muster/state"
 )
 
-func TestWhoRunsWhereReservationsOverlap(t *testing.T) {
+func TestReservation_OverlapPrecedence(t *testing.T) {
 	for _, c := range []struct {
 		first, second     string
 		inFirst, inSecond job.State
@@ -23,7 +23,7 @@ func TestWhoRunsWhereReservationsOverlap(t *testing.T) {
 		{"Flags=OVERLAP", "Flags=MAINT", job.Pending, job.Running},
 	} {
 		t.Run(c.first+" under "+c.second, func(t *testing.T) {
-			s := newPair(t, "")
+			s := newTwoNodeCluster(t, "")
 			s.reserve("first", "Nodes=n1 "+c.first)
 			s.reserve("second", "Nodes=n1 "+c.second)
 			a := s.sbatch("time=5 reservation=first").State
@@ -35,8 +35,8 @@ func TestWhoRunsWhereReservationsOverlap(t *testing.T) {
 	}
 }
 
-func TestAMagneticReservationCutsNoJobShort(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_MagneticAttractsOnlyJobsThatFit(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserve("r", "Nodes=n1 Flags=MAGNETIC")
 	for line, want := range map[string]string{"time=20": "r", "time=600": "", "time=600 time-min=60": "", "time=600 time-min=10": "r"} {
 		if j := s.sbatch(line); j.Alloc.Reservation != want {
@@ -45,7 +45,7 @@ func TestAMagneticReservationCutsNoJobShort(t *testing.T) {
 	}
 }
 
-func TestJobsCombineWhatIsReservedWithWhatIsFree(t *testing.T) {
+func TestReservation_JobsCombineReservedAndFreeResources(t *testing.T) {
 	for _, c := range []struct {
 		reserved, line string
 		running        int
@@ -57,41 +57,41 @@ func TestJobsCombineWhatIsReservedWithWhatIsFree(t *testing.T) {
 		{"CoreCnt=2", "cpus-per-task=1", 2},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			s := newPair(t, "")
+			s := newTwoNodeCluster(t, "")
 			s.reserve("r", "Nodes=n1 "+c.reserved)
 			const jobs = 5
 			for range jobs {
 				s.enqueue("time=5 reservation=r " + c.line)
 			}
 			for range 2 {
-				s.plan(false)
+				s.runCycle(false)
 				if jobs-int(s.Snapshot().PendingCount()) != c.running {
-					t.Errorf("%d of %d jobs wait", s.Snapshot().PendingCount(), jobs)
+					t.Errorf("%d of %d jobs are pending", s.Snapshot().PendingCount(), jobs)
 				}
 			}
 		})
 	}
 }
 
-func TestPreemptionWithinAReservation(t *testing.T) {
+func TestReservation_PreemptsWithinReservation(t *testing.T) {
 	for _, mode := range []string{"CANCEL", "SUSPEND"} {
-		s := newPair(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgent)
+		s := newTwoNodeCluster(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgentPartition)
 		s.reserve("r", "Nodes=n1")
 		s.sbatch("time=20 reservation=r ntasks=8")
 		outside := s.sbatch("time=20 ntasks=8").ID
 		id := s.sbatch("time=5 reservation=r partition=urgent").ID
-		s.minute()
+		s.advanceMinute()
 		if a, b := s.Snapshot().Job(id).State, s.Snapshot().Job(outside).State; a != job.Running || b != job.Running {
 			t.Errorf("%s: the urgent job is %v, the one outside %v", mode, a, b)
 		}
 	}
 }
 
-func TestFlexibleJobsPreferTheirReservation(t *testing.T) {
+func TestReservation_FlexJobsPreferReservedNodes(t *testing.T) {
 	for _, fields := range []string{"Flags=FLEX", "Flags=FLEX CoreCnt=4", "Flags=ANY_NODES"} {
-		s := newPair(t, "")
+		s := newTwoNodeCluster(t, "")
 		s.reserve("r", "Nodes=n2 "+fields)
-		s.sbatch("time=5 gres=gpu:1 nodelist=n1") // packing would fill this one up
+		s.sbatch("time=5 gres=gpu:1 nodelist=n1") // GPU packing alone would choose this node
 		for _, want := range []string{"n2", "n1"} {
 			if j := s.sbatch("time=5 reservation=r gres=gpu:3"); j.Alloc.Nodes[0].Name != want {
 				t.Errorf("%s: job %d runs on %s, want %s", fields, j.ID, j.Alloc.Nodes[0].Name, want)
@@ -100,83 +100,83 @@ func TestFlexibleJobsPreferTheirReservation(t *testing.T) {
 	}
 }
 
-func TestMaintenanceGoesBeforeReservedCores(t *testing.T) {
-	onBothSearches(t, "", func(t *testing.T, s *site) {
+func TestReservation_MaintOverridesReservedCores(t *testing.T) {
+	withAndWithoutGrid(t, "", func(t *testing.T, s *testCluster) {
 		s.reserve("cores", "Nodes=n1 CoreCnt=4")
 		s.reserveAt(s.Time, "work", "Nodes=n1 Flags=MAINT Duration=10")
 		inCores := s.sbatch("time=5 reservation=cores ntasks=4")
 		outside := s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=5")
 		if inCores.State != job.Pending {
-			t.Error("a job runs during maintenance")
+			t.Error("a job started during the maintenance reservation")
 		}
-		s.plannedIn(outside.ID, 30)
-		s.runsAfter(s.sbatch("time=5 reservation=work ntasks=8").ID, 0)
-		s.runsAfter(inCores.ID, 11)
+		s.checkPlannedIn(outside.ID, 30)
+		s.requireRunningAfter(s.sbatch("time=5 reservation=work ntasks=8").ID, 0)
+		s.requireRunningAfter(inCores.ID, 11)
 	})
 }
 
-func TestAJobLargerThanItsReservedCoresIsToldSo(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_ReasonForJobExceedingReservedCores(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserve("r", "Nodes=n1 CoreCnt=2")
 	id := s.sbatch("time=5 reservation=r ntasks=3").ID
-	why := s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget).Diagnoses[0].Reasons[0]
-	if why.Reason != job.ReasonReservation || !strings.Contains(why.Detail, "more than reservation r") {
-		t.Errorf("it waits for %+v", why)
+	reason := s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget).Diagnoses[0].Reasons[0]
+	if reason.Reason != job.ReasonReservation || !strings.Contains(reason.Detail, "more than reservation r") {
+		t.Errorf("pending reason is %+v, want one that says the job exceeds reservation r", reason)
 	}
 	if _, err := s.Reserve(t, "update", "r", "CoreCnt=4"); err != nil {
 		t.Fatal(err)
 	}
-	s.runsAfter(id, 1)
+	s.requireRunningAfter(id, 1)
 }
 
-func TestAReservationLendsItsNodes(t *testing.T) {
+func TestReservation_MaxStartDelayLendsNodes(t *testing.T) {
 	const conf = "preempt = \"qos\"\npreempt_exempt_time = \"1h\""
-	onBothSearches(t, conf, func(t *testing.T, s *site) {
+	withAndWithoutGrid(t, conf, func(t *testing.T, s *testCluster) {
 		s.reserve("r", "Nodes=ALL MaxStartDelay=2")
 		for _, line := range []string{"", "signal=USR1@60", "signal=R:USR1@121"} {
 			if j := s.sbatch("time=20 " + line); j.State != job.Pending {
-				t.Errorf("%q: runs on reserved nodes", line)
+				t.Errorf("%q: job started on reserved nodes", line)
 			}
 		}
 		const borrower = "time=10 nodes=2 exclusive signal=R:USR1@90"
-		s.runsAfter(s.sbatch(borrower).ID, 0)
+		s.requireRunningAfter(s.sbatch(borrower).ID, 0)
 		s.sbatch(borrower) // ahead in the queue
 		id := s.enqueue("time=15 reservation=r")
 		if list := s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget).Preempt; len(list) != 1 || list[0].Grace != 90 {
-			t.Errorf("preempted: %+v, want one job with 90 s to go", list)
+			t.Errorf("preempted %+v, want one job with a grace time of 90 s", list)
 		}
-		s.runsAfter(id, 2)
+		s.requireRunningAfter(id, 2)
 	})
 }
 
-func TestAHeterogeneousJobTakesLentNodesBack(t *testing.T) {
-	onBothSearches(t, `preempt = "qos"`, func(t *testing.T, s *site) {
+func TestReservation_HetJobReclaimsLentNodes(t *testing.T) {
+	withAndWithoutGrid(t, `preempt = "qos"`, func(t *testing.T, s *testCluster) {
 		s.reserve("r", "Nodes=ALL MaxStartDelay=2")
-		s.runsAfter(s.sbatch("time=10 nodes=2 exclusive signal=R:USR1@30").ID, 0)
-		s.submit(optionsIn("time=15 reservation=r"), optionsIn("time=15 reservation=r"))
-		s.runsAfter(2, 2)
+		s.requireRunningAfter(s.sbatch("time=10 nodes=2 exclusive signal=R:USR1@30").ID, 0)
+		s.submit(splitOptions("time=15 reservation=r"), splitOptions("time=15 reservation=r"))
+		s.requireRunningAfter(2, 2)
 	})
 }
 
-func TestAReservationReplacesNodesWithOnesThatNobodyWasPromised(t *testing.T) {
-	s := newSearch(t, scenario{}, 4, 0).site
-	s.watch = nil
+func TestReservation_ReplacePrefersUnpromisedNodes(t *testing.T) {
+	s := newSimulation(t, scenario{}, 4, 0).testCluster
+	s.onPlan = nil
 	s.reserve("r", "NodeCnt=1 Flags=REPLACE")
 	s.sbatch("time=10 nodelist=n3")
 	s.sbatch("time=10 nodelist=n[2-3] exclusive")
 	s.sbatch("time=10 reservation=r")
 	if next, ok := reservation.ReplaceNodes(s.Snapshot(), s.Time, s.Snapshot().Reservation("r")); !ok || next.NodeList != "n4" {
-		t.Errorf("it becomes %+v, want n4 in it", next)
+		t.Errorf("replenished reservation is %+v, want node n4", next)
 	}
 }
 
-func TestOnlyALostNodeIsReplacedByAPromisedOne(t *testing.T) {
+func TestReservation_PromisedNodeReplacesOnlyLostNode(t *testing.T) {
 	for _, c := range []struct {
 		until, want string
 		lost        bool
 	}{{"time=10", "n1", false}, {"time=10", "n2", true}, {"time=60", "n2", false}} {
-		s := newSearch(t, scenario{}, 4, 0).site
-		s.watch = nil
+		s := newSimulation(t, scenario{}, 4, 0).testCluster
+		s.onPlan = nil
 		s.reserve("r", "NodeCnt=1 Flags=REPLACE")
 		s.sbatch("nodelist=n3 " + c.until)
 		s.sbatch("time=10 nodelist=n[2-4] exclusive")
@@ -189,23 +189,23 @@ func TestOnlyALostNodeIsReplacedByAPromisedOne(t *testing.T) {
 			r = next
 		}
 		if r.NodeList != c.want {
-			t.Errorf("%+v: it has %s", c, r.NodeList)
+			t.Errorf("%+v: reservation has nodes %s", c, r.NodeList)
 		}
 	}
 }
 
-func TestJobsOfAReservationComeFirstUnlessOthersMayPreemptThem(t *testing.T) {
+func TestReservation_JobsGoFirstUnlessPreemptible(t *testing.T) {
 	for policy, want := range map[string]job.State{"": job.Running, `order = "balanced"`: job.Running, `preempt = "partition_prio"`: job.Pending} {
-		s := newPair(t, policy+"\n[[partition]]\nname = \"upper\"\npriority_tier = 2")
+		s := newTwoNodeCluster(t, policy+"\n[[partition]]\nname = \"upper\"\npriority_tier = 2")
 		s.reserve("r", "Nodes=n1")
 		s.enqueue("time=5 licenses=a:2 partition=upper")
 		if j := s.sbatch("time=5 licenses=a:2 reservation=r"); j.State != want {
-			t.Errorf("%q: the job of the reservation is %v, want %v", policy, j.State, want)
+			t.Errorf("%q: the job in the reservation is %v, want %v", policy, j.State, want)
 		}
 	}
 }
 
-func TestDrawnJobsComeFirstInTheReservationAlone(t *testing.T) {
+func TestReservation_MagneticJobsGoFirstOnlyInside(t *testing.T) {
 	for _, order := range []string{"", `order = "balanced"`} {
 		for _, c := range []struct {
 			lines   []string
@@ -218,13 +218,13 @@ func TestDrawnJobsComeFirstInTheReservationAlone(t *testing.T) {
 			{[]string{"exclusive array=1-3"}, []job.ID{2, 3}},
 			{[]string{"exclusive array=1-3%1"}, []job.ID{2}},
 		} {
-			s := newPair(t, order)
+			s := newTwoNodeCluster(t, order)
 			s.reserve("r", "Nodes=n1 Flags=MAGNETIC")
 			for _, line := range c.lines {
 				s.enqueue("time=5 " + line)
 			}
-			s.plan(true)
-			s.plan(false)
+			s.runCycle(true)
+			s.runCycle(false)
 			var running []job.ID
 			for j := range s.Snapshot().AllocatedJobs() {
 				running = append(running, j.ID)
@@ -237,39 +237,39 @@ func TestDrawnJobsComeFirstInTheReservationAlone(t *testing.T) {
 	}
 }
 
-func TestAJobsOwnPromiseDoesNotKeepItOutOfAMagneticReservation(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_OwnPromiseDoesNotBlockMagnetic(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserveAt(s.Time+60_000, "r", "Nodes=n1 Flags=MAGNETIC Duration=60")
 	s.sbatch("time=10 exclusive")
-	s.runsAfter(s.sbatch("time=20 licenses=a:2").ID, 2)
+	s.requireRunningAfter(s.sbatch("time=20 licenses=a:2").ID, 2)
 }
 
-func TestMaintenanceOfCoresTakesReservedOnesIfItMust(t *testing.T) {
+func TestReservation_MaintTakesReservedCoresAsLastResort(t *testing.T) {
 	for _, first := range []string{"Nodes=n1", "Nodes=n1 CoreCnt=8"} {
-		s := newPair(t, "")
+		s := newTwoNodeCluster(t, "")
 		s.reserve("first", first)
 		s.reserve("anywhere", "CoreCnt=1 Flags=MAINT")
 		if nodes := s.Snapshot().Reservation("anywhere").Nodes; nodes[0] != s.Snapshot().NodeByName("n2").ID {
-			t.Errorf("%s: reserved cores are taken though others are free", first)
+			t.Errorf("%s: reserved cores were chosen although others are free", first)
 		}
 		s.reserve("work", "Nodes=n1 CoreCnt=4 Flags=MAINT")
-		s.runsAfter(s.sbatch("time=5 reservation=work ntasks=4").ID, 0)
-		s.runsAfter(s.sbatch("time=5 reservation=first ntasks=4").ID, 0)
+		s.requireRunningAfter(s.sbatch("time=5 reservation=work ntasks=4").ID, 0)
+		s.requireRunningAfter(s.sbatch("time=5 reservation=first ntasks=4").ID, 0)
 	}
 }
 
-func TestReservedCoresThatOthersUseAreNotOffered(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_SkipsCoresUsedByOverlappingReservation(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserve("first", "Nodes=n[1-2] CoreCnt=16")
 	s.reserve("second", "Nodes=n1 CoreCnt=8 Flags=OVERLAP")
-	s.runsAfter(s.sbatch("time=5 reservation=second ntasks=8").ID, 0)
-	s.runsAfter(s.sbatch("time=5 reservation=first").ID, 0)
+	s.requireRunningAfter(s.sbatch("time=5 reservation=second ntasks=8").ID, 0)
+	s.requireRunningAfter(s.sbatch("time=5 reservation=first").ID, 0)
 }
 
-func TestAReservationTakesFreeNodesFirst(t *testing.T) {
+func TestReservation_PrefersFreeNodes(t *testing.T) {
 	for _, size := range []string{"NodeCnt=1", "CoreCnt=1"} {
 		for _, c := range [][2]string{{"", "Flags=MAINT"}, {"", "Flags=OVERLAP"}, {"Flags=MAINT", ""}, {"job", "Flags=IGNORE_JOBS"}} {
-			s := newPair(t, "")
+			s := newTwoNodeCluster(t, "")
 			if c[0] == "job" {
 				s.sbatch("time=5 exclusive")
 			} else {
@@ -277,13 +277,13 @@ func TestAReservationTakesFreeNodesFirst(t *testing.T) {
 			}
 			s.reserve("r", size+" "+c[1])
 			if s.Snapshot().Reservation("r").Nodes[0] != s.Snapshot().NodeByName("n2").ID {
-				t.Errorf("%s %q: it has the node that is taken", size, c)
+				t.Errorf("%s %q: reservation got the occupied node, want n2", size, c)
 			}
 		}
 	}
 }
 
-func TestWhatAReservationMayTakeOfOthers(t *testing.T) {
+func TestReservation_UpdateConflicts(t *testing.T) {
 	for _, c := range []struct {
 		first, second, update string
 		ok                    bool
@@ -296,33 +296,33 @@ func TestWhatAReservationMayTakeOfOthers(t *testing.T) {
 		{"Nodes=n2", "Nodes=n1 Flags=MAGNETIC", "Duration=40", true},
 		{"Nodes=n2", "Nodes=n1 CoreCnt=8 Flags=MAGNETIC", "Duration=40", true},
 	} {
-		s := newPair(t, "")
+		s := newTwoNodeCluster(t, "")
 		s.reserve("first", c.first)
 		s.reserve("second", c.second)
-		s.runsAfter(s.sbatch("time=5 nodelist=n1").ID, 0)
+		s.requireRunningAfter(s.sbatch("time=5 nodelist=n1").ID, 0)
 		if _, err := s.Reserve(t, "update", "second", strings.Fields(c.update)...); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
 
-func TestLaterOccurrencesOfAReservationConflictToo(t *testing.T) {
-	for _, what := range []string{"Nodes=n1", "Licenses=a:2"} {
+func TestReservation_LaterOccurrencesConflict(t *testing.T) {
+	for _, resource := range []string{"Nodes=n1", "Licenses=a:2"} {
 		for hours, ok := range map[job.Time]bool{49: false, 50: true} {
-			s := newPair(t, "")
-			s.reserveAt(s.Time+hours*3600_000, "once", what+" Duration=30")
-			_, err := s.Reserve(t, "create", "daily", what, "Flags=DAILY", "Users=root", "Duration=30", fmt.Sprint("StartTime=", s.Time/1000+3600))
+			s := newTwoNodeCluster(t, "")
+			s.reserveAt(s.Time+hours*3600_000, "once", resource+" Duration=30")
+			_, err := s.Reserve(t, "create", "daily", resource, "Flags=DAILY", "Users=root", "Duration=30", fmt.Sprint("StartTime=", s.Time/1000+3600))
 			if (err == nil) != ok {
-				t.Errorf("%s, reserved in %d hours: %v", what, hours, err)
+				t.Errorf("%s, reserved in %d hours: %v", resource, hours, err)
 			}
 		}
 	}
 }
 
-const featuredNodes = "[[node]]\nnames = \"x[1-2]\"\ncpus = 1\nmemory = 500\nfeatures = [\"x\"]\n" +
+const featureNodesConfig = "[[node]]\nnames = \"x[1-2]\"\ncpus = 1\nmemory = 500\nfeatures = [\"x\"]\n" +
 	"[[node]]\nnames = \"y[1-3]\"\ncpus = 1\nmemory = 500\nfeatures = [\"y\"]\n"
 
-func TestWhichNodesAReservationChoosesAndReplaces(t *testing.T) {
+func TestReservation_NodeSelectionAndReplacement(t *testing.T) {
 	for _, c := range []struct{ fields, nodes, withoutY1 string }{
 		{"NodeCnt=1 Features=y Flags=REPLACE_DOWN", "y1", "y2"},
 		{"NodeCnt=1 Features=y", "y1", "y2"},
@@ -331,7 +331,7 @@ func TestWhichNodesAReservationChoosesAndReplaces(t *testing.T) {
 		{"NodeCnt=3 Features=[x*1&y*2]", "x1,y[1-2]", "x1,y[2-3]"},
 		{"NodeCnt=3 Features=[x|y]", "y[1-3]", "y[1-3]"},
 	} {
-		s := newPair(t, featuredNodes)
+		s := newTwoNodeCluster(t, featureNodesConfig)
 		s.reserve("r", c.fields)
 		r := s.Snapshot().Reservation("r")
 		s.MustApply(t, &state.UpdateNodes{Names: []string{"y1"}, State: "DRAIN", Reason: new("fan")})
@@ -340,38 +340,38 @@ func TestWhichNodesAReservationChoosesAndReplaces(t *testing.T) {
 			next = r
 		}
 		if r.NodeList != c.nodes || next.NodeList != c.withoutY1 {
-			t.Errorf("%+v: it has %s, then %s", c, r.NodeList, next.NodeList)
+			t.Errorf("%+v: reservation has %s, and %s after draining y1", c, r.NodeList, next.NodeList)
 		}
 	}
 }
 
-func TestAReservationThatShrinksKeepsTheNodesOfItsJobs(t *testing.T) {
-	s := newPair(t, "")
+func TestReservation_ShrinkKeepsBusyNodes(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.reserve("r", "NodeCnt=2")
 	s.sbatch("time=5 reservation=r nodelist=n2")
 	if _, err := s.Reserve(t, "update", "r", "NodeCnt=1"); err != nil || s.Snapshot().Reservation("r").NodeList != "n2" {
-		t.Errorf("it has %s: %v", s.Snapshot().Reservation("r").NodeList, err)
+		t.Errorf("reservation has nodes %s, want n2 (error: %v)", s.Snapshot().Reservation("r").NodeList, err)
 	}
 }
 
-func TestAJobStartsInAnyOfItsReservations(t *testing.T) {
-	onBothSearches(t, "", func(t *testing.T, s *site) {
+func TestReservation_JobStartsInAnyListed(t *testing.T) {
+	withAndWithoutGrid(t, "", func(t *testing.T, s *testCluster) {
 		s.reserve("a", "Nodes=n1")
 		s.reserve("b", "Nodes=n2")
 		const line = "exclusive reservation=a,b time="
 		first := s.sbatch(line + "20")
 		second := s.sbatch(line + "2")
 		third := s.sbatch(line + "60")
-		if got := first.Alloc.Reservation + s.runsAfter(second.ID, 0).Alloc.Reservation + s.runsAfter(third.ID, 3).Alloc.Reservation; got != "abb" {
-			t.Errorf("they run in %s", got)
+		if got := first.Alloc.Reservation + s.requireRunningAfter(second.ID, 0).Alloc.Reservation + s.requireRunningAfter(third.ID, 3).Alloc.Reservation; got != "abb" {
+			t.Errorf("jobs ran in reservations %s, want abb", got)
 		}
 	})
 }
 
-func TestCountedFeaturesAreRefusedForCores(t *testing.T) {
-	s := newPair(t, featuredNodes)
+func TestReservation_RejectsFeatureCountsWithCoreCnt(t *testing.T) {
+	s := newTwoNodeCluster(t, featureNodesConfig)
 	_, err := s.Reserve(t, "create", "r", "CoreCnt=2", "Features=[x*1&y*1]", "Users=root", "Duration=5", fmt.Sprint("StartTime=", s.Time/1000))
 	if err == nil || !strings.Contains(err.Error(), "feature") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error about features", err)
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"muster/test/handlertest"
 )
 
-// wouldStartIn wants the answer to --test-only to be in so many minutes, or within the minute after.
-func (s *site) wouldStartIn(minutes job.Time, line string, begin job.Time) *api.SubmitReply {
+// checkEstimatedStart submits line with --test-only and checks that the estimated start is the
+// given number of minutes away, rounded down. It returns the response.
+func (s *testCluster) checkEstimatedStart(minutes job.Time, line string, begin job.Time) *api.SubmitReply {
 	s.t.Helper()
-	o, err := parse(optionsIn(line))
+	o, err := parseOptions(splitOptions(line))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -26,44 +27,45 @@ func (s *site) wouldStartIn(minutes job.Time, line string, begin job.Time) *api.
 	o.Job.Timing.Begin = begin
 	req.TestOnly = true
 	req.Jobs[0].Request = o.Job
-	req.Jobs[0].Hold, req.Jobs[0].Dependency = o.Hold, o.Dependency
+	req.Jobs[0].Hold = o.Hold
+	req.Jobs[0].Dependency = o.Dependency
 	if err := s.Call(s.t, 1000, api.MethodSubmit, req, reply); err != nil {
 		s.t.Fatal(line, err)
 	}
 	if got := (reply.Test.Start - s.Time + 1000) / 60_000; got != minutes || reply.Test.CPUs == 0 || reply.Test.Nodes == "" {
-		s.t.Errorf("%s: in %d minutes, want %d: %+v", line, got, minutes, reply)
+		s.t.Errorf("%s: estimated start in %d minutes, want %d: %+v", line, got, minutes, reply)
 	}
 	return reply
 }
 
-func TestTestOnlySeesQueueAndReservations(t *testing.T) {
+func TestTestOnly_ConsidersQueueAndReservations(t *testing.T) {
 	for _, order := range []string{"", `order = "balanced"`} {
-		s := newPair(t, order)
+		s := newTwoNodeCluster(t, order)
 		s.sbatch("exclusive time=100")
 		s.sbatch("exclusive nodes=2 time=100")
 		s.sbatch("exclusive nodes=2 time=100")
-		s.wouldStartIn(0, "time=5", 0)
-		s.wouldStartIn(300, "exclusive nodes=2 time=100", 0)
-		s.wouldStartIn(300, "exclusive nodes=2 time=100", s.Time+150*60_000)
-		s.wouldStartIn(400, "time=100", s.Time+400*60_000)
+		s.checkEstimatedStart(0, "time=5", 0)
+		s.checkEstimatedStart(300, "exclusive nodes=2 time=100", 0)
+		s.checkEstimatedStart(300, "exclusive nodes=2 time=100", s.Time+150*60_000)
+		s.checkEstimatedStart(400, "time=100", s.Time+400*60_000)
 
-		s = newPair(t, order)
+		s = newTwoNodeCluster(t, order)
 		s.reserve("r", "Nodes=n[1-2]")
-		s.wouldStartIn(30, "time=5", 0)
-		s.wouldStartIn(0, "time=5 reservation=r", 0)
+		s.checkEstimatedStart(30, "time=5", 0)
+		s.checkEstimatedStart(0, "time=5 reservation=r", 0)
 	}
 }
 
-func TestTestOnlyBehindAJobWithoutLimit(t *testing.T) {
-	s := newPair(t, "")
+func TestTestOnly_BehindUnlimitedJob(t *testing.T) {
+	s := newTwoNodeCluster(t, "")
 	s.sbatch("exclusive nodes=2")
-	if reply := s.wouldStartIn(365*24*60, "time=5", 0); len(reply.Messages) != 1 {
-		t.Errorf("%q, want a word that this is no plan", reply.Messages)
+	if reply := s.checkEstimatedStart(365*24*60, "time=5", 0); len(reply.Messages) != 1 {
+		t.Errorf("got messages %q, want one saying that the estimate is not a planned start", reply.Messages)
 	}
 }
 
-func TestAForecastIsWhatTheJobThenGets(t *testing.T) {
-	eachSite(t, 12, "", func(s *site, r *rand.Rand) {
+func TestTestOnly_ForecastMatchesPlannedStart(t *testing.T) {
+	forEachCluster(t, 12, "", func(s *testCluster, r *rand.Rand) {
 		for range 15 {
 			before := s.Snapshot()
 			j := s.submit(randomOptions(r))
@@ -76,20 +78,20 @@ func TestAForecastIsWhatTheJobThenGets(t *testing.T) {
 				}
 			}
 			if want != 0 && (f == nil || f.Start != want) {
-				t.Errorf("%v: forecast %+v, planned for %d", s.optionsOf(j), f, want)
+				t.Errorf("%v: forecast %+v, planned for %d", s.jobOptions(j), f, want)
 			}
 			n.Request.Timing.Begin = s.Time + job.Time(1)<<r.IntN(40)
 			if f := feed.Forecast(before, s.Time, s.budget, &n); f != nil && f.Start < n.Request.Timing.Begin {
-				t.Errorf("%v: forecast %+v before its begin", s.optionsOf(j), f)
+				t.Errorf("%v: forecast %+v is before the job's begin time", s.jobOptions(j), f)
 			}
-			s.plan(false)
+			s.runCycle(false)
 		}
 	})
 }
 
-func TestTestOnlyWarnsOfWhatElseHoldsTheJob(t *testing.T) {
-	s := newPair(t, "[[partition]]\nname = \"closed\"\nstate = \"down\"")
-	s.limitBy("qos normal set grptres=cpu=4")
+func TestTestOnly_WarnsOfOtherPendingReasons(t *testing.T) {
+	s := newTwoNodeCluster(t, "[[partition]]\nname = \"closed\"\nstate = \"down\"")
+	s.enforceLimit("qos normal set grptres=cpu=4")
 	s.sbatch("time=5")
 	for line, want := range map[string]string{
 		"":                        "",
@@ -101,11 +103,11 @@ func TestTestOnlyWarnsOfWhatElseHoldsTheJob(t *testing.T) {
 		"ntasks=4":                "QOSGrpCpuLimit",
 		"exclusive":               "QOSGrpCpuLimit",
 	} {
-		if got := strings.Join(s.wouldStartIn(0, line, 0).Messages, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%q: told %q, want %q", line, got, want)
+		if got := strings.Join(s.checkEstimatedStart(0, line, 0).Messages, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: got messages %q, want %q", line, got, want)
 		}
 	}
-	if got := s.wouldStartIn(10, "", s.Time+10*60_000).Messages; len(got) > 0 {
-		t.Errorf("with a begin time: %q", got)
+	if got := s.checkEstimatedStart(10, "", s.Time+10*60_000).Messages; len(got) > 0 {
+		t.Errorf("with a begin time: got messages %q, want none", got)
 	}
 }

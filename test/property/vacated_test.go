@@ -8,9 +8,9 @@ import (
 	"muster/state"
 )
 
-// A small job is promised a gap before the first of the queue. Room comes free early, and the first does not take it
-// because of that promise. Then the small one moves to a third node.
-func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
+// A small job is promised a gap before the head of the queue. Nodes become free early, but that
+// promise keeps the head from taking them. Then the small job moves to a third node.
+func TestBackfill_VacatedNodesGoToHigherQOS(t *testing.T) {
 	const conf = "[priority]\nqos_tier = true\n[[node]]\nnames = \"n3\"\ncpus = 8\nmemory = 8000\n"
 	const high = " qos=high exclusive exclude=n3"
 	for name, first := range map[string]string{
@@ -22,20 +22,20 @@ func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
 		"shortened":  "nodes=2 time=500 time-min=20",
 	} {
 		t.Run(name, func(t *testing.T) {
-			onBothSearches(t, conf, func(t *testing.T, s *site) {
+			withAndWithoutGrid(t, conf, func(t *testing.T, s *testCluster) {
 				if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 					t.Fatal(err)
 				}
 				s.reserveAt(s.Time+200*60_000, "r", "Nodes=ALL Duration=60")
 				running := []*job.Job{s.sbatch("exclusive nodelist=n1 time=10"), s.sbatch("exclusive nodelist=n2 time=30"), s.sbatch("exclusive nodelist=n3 time=60")}
-				s.add("%s", strings.ReplaceAll(first, " :", high+" :")+high)
-				s.add("qos=high exclusive time=15")
-				lower := s.add("exclude=n3 time=5")
-				s.plan(false)
+				s.submitf("%s", strings.ReplaceAll(first, " :", high+" :")+high)
+				s.submitf("qos=high exclusive time=15")
+				lower := s.submitf("exclude=n3 time=5")
+				s.runCycle(false)
 				for _, j := range running {
 					s.endNow(j)
 				}
-				s.plan(false)
+				s.runCycle(false)
 				if s.Snapshot().Job(lower).State != job.Pending {
 					t.Error("the job of the lower QOS has started")
 				}
@@ -47,7 +47,7 @@ func TestVacatedRoomGoesToTheHigherQOS(t *testing.T) {
 	}
 }
 
-// endNow ends a job of one node.
-func (s *site) endNow(j *job.Job) {
+// endNow ends a single-node job.
+func (s *testCluster) endNow(j *job.Job) {
 	s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
 }

@@ -1,5 +1,9 @@
-// Package schedbench makes the cluster and the queue that the planner is measured
-// with: always the same for the same size.
+// Package schedbench generates the synthetic cluster and job queue used to benchmark the
+// scheduler.
+//
+// New builds a World of a given Size, deterministically. Benchmarks schedule its snapshots and
+// advance it by starting, finishing and submitting jobs. World.ExportSlurm writes the same
+// workload for Slurm, for comparison.
 package schedbench
 
 import (
@@ -13,36 +17,37 @@ import (
 	"muster/state"
 )
 
-// Size says how much of everything there is. The zero value of a field is none.
+// Size describes the dimensions of a World. A zero field means none.
 type Size struct {
 	Nodes        int // a multiple of 100
-	Pending      int
+	Pending      int // number of pending jobs
 	Shapes       int // distinct requests among the pending jobs
 	Reservations int
-	Full         int      // per cent of its cores that each node is filled to at least
-	Idle         int      // per cent of all cores that are free once some of these jobs have ended
-	BlockSizes   []uint32 // that are enforced; without them blocks are a preference
-	Preempt      bool     // jobs of QOS high, a quarter of the queue, preempt those of spare, a fifth of what runs
+	FillPercent  int      // minimum percentage of each node's cores to fill with jobs at first
+	IdlePercent  int      // percentage of all cores to free afterward by finishing jobs
+	BlockSizes   []uint32 // enforced block sizes; if empty, blocks are only a preference
+	// QOS high (a quarter of the queue) preempts QOS spare (a fifth of the running jobs).
+	Preempt bool
 }
 
-// Full is the size of the published figures.
-func Full() Size {
-	return Size{Nodes: 10_000, Pending: 100_000, Shapes: 20_000, Reservations: 40, Full: 97, Idle: 3}
+// FullSize returns the size used for the published benchmark results.
+func FullSize() Size {
+	return Size{Nodes: 10_000, Pending: 100_000, Shapes: 20_000, Reservations: 40, FillPercent: 97, IdlePercent: 3}
 }
 
 const (
-	blocks     = "blocks" // the topology
-	blockNodes = 20       // nodes of a block, neighbours in the cluster file
-	accounts   = 40
-	users      = 400
-	start      = job.Time(1_700_000_000_000)
+	topologyName  = "blocks"
+	nodesPerBlock = 20 // nodes per block, consecutive in the configuration
+	numAccounts   = 40
+	numUsers      = 400
+	startTime     = job.Time(1_700_000_000_000)
 )
 
-// model is a kind of node.
-type model struct {
+// nodeModel describes one type of node hardware.
+type nodeModel struct {
 	name     string
-	share    int    // nodes of each hundred
-	weight   uint32 // the dear ones are taken last
+	percent  int    // percentage of all nodes
+	weight   uint32 // scheduling weight: expensive nodes are allocated last
 	cores    uint16
 	memoryMB uint64
 	gpu      string
@@ -50,20 +55,20 @@ type model struct {
 	features []string
 }
 
-// models are in the order of the cluster file.
-func models() []model {
-	return []model{
-		{name: "cpu", share: 60, weight: 20, cores: 64, memoryMB: 256_000, features: []string{"genoa", "ib"}},
-		{name: "big", share: 10, weight: 30, cores: 64, memoryMB: 2_000_000, features: []string{"genoa", "ib", "fat"}},
-		{name: "old", share: 10, weight: 10, cores: 32, memoryMB: 128_000, features: []string{"rome"}},
-		{name: "h100", share: 12, weight: 50, cores: 96, memoryMB: 1_000_000, gpu: "h100", gpus: 8, features: []string{"sapphire", "ib", "nvlink"}},
-		{name: "a100", share: 8, weight: 40, cores: 64, memoryMB: 512_000, gpu: "a100", gpus: 4, features: []string{"milan", "ib"}},
+// nodeModels returns the node types in configuration order.
+func nodeModels() []nodeModel {
+	return []nodeModel{
+		{name: "cpu", percent: 60, weight: 20, cores: 64, memoryMB: 256_000, features: []string{"genoa", "ib"}},
+		{name: "big", percent: 10, weight: 30, cores: 64, memoryMB: 2_000_000, features: []string{"genoa", "ib", "fat"}},
+		{name: "old", percent: 10, weight: 10, cores: 32, memoryMB: 128_000, features: []string{"rome"}},
+		{name: "h100", percent: 12, weight: 50, cores: 96, memoryMB: 1_000_000, gpu: "h100", gpus: 8, features: []string{"sapphire", "ib", "nvlink"}},
+		{name: "a100", percent: 8, weight: 40, cores: 64, memoryMB: 512_000, gpu: "a100", gpus: 4, features: []string{"milan", "ib"}},
 	}
 }
 
-// cluster is the configuration: nodes in a block topology, and twelve partitions of which
-// each node is in several.
-func cluster(s Size) partition.Cluster {
+// newCluster returns the cluster configuration: nodes in a block topology and twelve overlapping
+// partitions.
+func newCluster(s Size) partition.Cluster {
 	c := partition.Cluster{
 		Name:     "bench",
 		Licenses: []partition.License{{Name: "matlab", Total: 200}, {Name: "ansys", Total: 50}, {Name: "vcs", Total: 1000}},
@@ -75,10 +80,10 @@ func cluster(s Size) partition.Cluster {
 		c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByQOS, Mode: partition.PreemptRequeue}
 	}
 	bounds := map[string][2]int{"all": {1, s.Nodes}}
-	for _, m := range models() {
+	for _, m := range nodeModels() {
 		first := len(c.Nodes) + 1
-		for range s.Nodes * m.share / 100 {
-			c.Nodes = append(c.Nodes, m.node(len(c.Nodes)+1))
+		for range s.Nodes * m.percent / 100 {
+			c.Nodes = append(c.Nodes, m.newNode(len(c.Nodes)+1))
 		}
 		bounds[m.name] = [2]int{first, len(c.Nodes)}
 	}
@@ -91,20 +96,20 @@ func cluster(s Size) partition.Cluster {
 	for _, p := range partitions() {
 		b := bounds[p.Name]
 		p.NodeList = fmt.Sprintf("n[%05d-%05d]", b[0], b[1])
-		p.Topology = blocks
+		p.Topology = topologyName
 		c.Partitions = append(c.Partitions, p)
 	}
-	c.Topologies = []*partition.Topology{topology(c.Nodes)}
+	c.Topologies = []*partition.Topology{blockTopology(c.Nodes)}
 	c.Topologies[0].Sizes = s.BlockSizes
 	return c
 }
 
-// topology puts neighbours in the cluster file into one block.
-func topology(nodes []partition.Node) *partition.Topology {
-	t := &partition.Topology{Name: blocks, Block: true}
+// blockTopology groups consecutive nodes into blocks of nodesPerBlock.
+func blockTopology(nodes []partition.Node) *partition.Topology {
+	t := &partition.Topology{Name: topologyName, Block: true}
 	for i := range nodes {
-		if i%blockNodes == 0 {
-			t.Leaves = append(t.Leaves, partition.Leaf{Name: fmt.Sprintf("block%03d", i/blockNodes)})
+		if i%nodesPerBlock == 0 {
+			t.Leaves = append(t.Leaves, partition.Leaf{Name: fmt.Sprintf("block%03d", i/nodesPerBlock)})
 		}
 		last := &t.Leaves[len(t.Leaves)-1]
 		last.Nodes = append(last.Nodes, nodes[i].Name)
@@ -121,8 +126,8 @@ func partitions() []partition.Partition {
 	}
 }
 
-func (m *model) node(number int) partition.Node {
-	block := (number - 1) / blockNodes
+func (m *nodeModel) newNode(number int) partition.Node {
+	block := (number - 1) / nodesPerBlock
 	n := partition.Node{
 		Name:     fmt.Sprintf("n%05d", number),
 		Weight:   m.weight,
@@ -135,8 +140,9 @@ func (m *model) node(number int) partition.Node {
 	return n
 }
 
-// book has limits on half of the accounts and on two of four QOS.
-func book() []accounting.Change {
+// registryChanges returns the changes that create the QOS, accounts and users. Half of the
+// accounts have limits, as do two of the four QOS that pending jobs use.
+func registryChanges() []accounting.Change {
 	var out []accounting.Change
 	all := []string{"low", "plain", "capped", "high", "spare"}
 	for i, name := range all {
@@ -150,26 +156,27 @@ func book() []accounting.Change {
 		}
 		out = append(out, accounting.Change{QOS: q})
 	}
-	for i := range accounts {
+	for i := range numAccounts {
 		name := fmt.Sprintf("acct%02d", i)
-		own := &accounting.Association{Account: name, Parent: accounting.RootAccount, Shares: 1, QOS: all}
+		assoc := &accounting.Association{Account: name, Parent: accounting.RootAccount, Shares: 1, QOS: all}
 		if i%2 == 0 {
-			own.Limits.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 40_000}, {Name: "gres/gpu", Count: 600}}
-			own.Limits.MaxJobs = accounting.AtMost(500)
+			assoc.Limits.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 40_000}, {Name: "gres/gpu", Count: 600}}
+			assoc.Limits.MaxJobs = accounting.AtMost(500)
 		}
-		out = append(out, accounting.Change{Account: &accounting.Account{Name: name}}, accounting.Change{Assoc: own})
+		out = append(out, accounting.Change{Account: &accounting.Account{Name: name}}, accounting.Change{Assoc: assoc})
 	}
-	for i := range users {
+	for i := range numUsers {
 		name := fmt.Sprintf("u%03d", i)
-		acct := fmt.Sprintf("acct%02d", i%accounts)
+		acct := fmt.Sprintf("acct%02d", i%numAccounts)
 		out = append(out, accounting.Change{User: &accounting.User{Name: name, DefaultAccount: acct}},
 			accounting.Change{Assoc: &accounting.Association{Account: acct, User: name, Shares: 1}})
 	}
 	return out
 }
 
-// reservations are of 10 to 100 neighbours, for some hours within the next week.
-func (w *World) reserve(r *rand.Rand, n int) {
+// createReservations creates n reservations, each of 10 to 100 consecutive nodes for up to 24
+// hours, starting within the next week.
+func (w *World) createReservations(r *rand.Rand, n int) {
 	for i := range n {
 		first := r.IntN(w.size.Nodes * 9 / 10)
 		size := 10 + r.IntN(max(1, min(90, w.size.Nodes/20)))
@@ -177,8 +184,8 @@ func (w *World) reserve(r *rand.Rand, n int) {
 		v := partition.Reservation{Name: fmt.Sprintf("resv%02d", i), Start: begin, End: begin + job.Time(1+r.IntN(24))*3_600_000,
 			Users: []string{fmt.Sprintf("u%03d", i)}}
 		for k := first; k < min(first+size, w.size.Nodes); k++ {
-			v.Nodes = append(v.Nodes, w.ids[k])
+			v.Nodes = append(v.Nodes, w.nodeIDs[k])
 		}
-		w.do(&state.SetReservation{Create: true, Value: v})
+		w.mustApply(&state.SetReservation{Create: true, Value: v})
 	}
 }

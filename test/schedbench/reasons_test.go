@@ -8,12 +8,12 @@ import (
 	"muster/sched/feed"
 )
 
-// What the planner says of each waiting job, by classes, sets and proofs, is what looking
-// at every node for every class says.
-func TestReasonsAreThoseOfEveryNode(t *testing.T) {
-	s := sizeOf()
+// TestReasonsMatchExhaustiveSearch checks that the starts and diagnoses computed with classes,
+// node sets and lower bounds equal those from examining every node for every class.
+func TestReasonsMatchExhaustiveSearch(t *testing.T) {
+	s := sizeFromEnv()
 	s.Nodes = max(s.Nodes, 300)
-	s.Full = 90
+	s.FillPercent = 90
 	w, err := New(s)
 	if err != nil {
 		t.Fatal(err)
@@ -24,10 +24,10 @@ func TestReasonsAreThoseOfEveryNode(t *testing.T) {
 	b.GridNodes = s.Nodes + 1
 	full := view.Plan(w.Now(), b)
 	if len(quick.Starts) == 0 || len(quick.Diagnoses) < 200 {
-		t.Fatalf("%d starts and %d verdicts: there is nothing to compare", len(quick.Starts), len(quick.Diagnoses))
+		t.Fatalf("only %d starts and %d diagnoses: too few to compare", len(quick.Starts), len(quick.Diagnoses))
 	}
 	if !reflect.DeepEqual(quick.Starts, full.Starts) {
-		t.Errorf("%d jobs start, %d by looking at every node", len(quick.Starts), len(full.Starts))
+		t.Errorf("got %d starts, exhaustive search has %d", len(quick.Starts), len(full.Starts))
 		for i := range full.Starts {
 			if !reflect.DeepEqual(quick.Starts[i], full.Starts[i]) {
 				t.Fatalf("%+v\n%+v\n%+v\n%+v", quick.Starts[i], full.Starts[i], w.Snapshot().Job(quick.Starts[i].Job).Request, w.Snapshot().Job(full.Starts[i].Job).Request)
@@ -36,7 +36,7 @@ func TestReasonsAreThoseOfEveryNode(t *testing.T) {
 	}
 	for i := range full.Diagnoses {
 		if !reflect.DeepEqual(quick.Diagnoses[i], full.Diagnoses[i]) {
-			t.Fatalf("job %d: %+v, by looking at every node %+v", full.Diagnoses[i].Job, quick.Diagnoses[i], full.Diagnoses[i])
+			t.Fatalf("job %d: got %+v, exhaustive search has %+v", full.Diagnoses[i].Job, quick.Diagnoses[i], full.Diagnoses[i])
 		}
 	}
 }

@@ -9,25 +9,26 @@ import (
 	"muster/partition"
 )
 
-// ForSlurm returns a new world as lines of files for Slurm, by file name:
+// ExportSlurm renders a newly created World as input files for Slurm. It returns their lines by
+// file name:
 //
 //	cluster.conf, nodes.conf, partitions.conf  parts of slurm.conf
 //	gres.conf, topology.conf                   whole files
 //	reservations                               arguments of "scontrol create reservation"
-//	running, pending                           arguments of sbatch, for root
+//	running, pending                           arguments of sbatch, to be run as root
 //
-// Dependencies name running jobs by ID, so submit those first and in order. Users,
-// accounts, QOS and their limits are left out: they need Slurm's database.
-// docs/benchmarks.md has the commands.
-func (w *World) ForSlurm() map[string][]string {
-	c := cluster(w.size)
+// Dependencies refer to running jobs by ID, so submit those first and in order. Users, accounts,
+// QOS and their limits are omitted because they need Slurm's database. See
+// docs/internals/benchmarks.md for the commands.
+func (w *World) ExportSlurm() map[string][]string {
+	c := newCluster(w.size)
 	f := slurmFiles{}
-	f.cluster(&c)
-	// Slurm's scheduler works through each NodeName line, so like neighbours share one.
+	f.addCluster(&c)
+	// Slurm's scheduler iterates over NodeName lines, so consecutive identical nodes share one.
 	first := 0
 	for i := range c.Nodes {
 		if i+1 == len(c.Nodes) || !slices.Equal(c.Nodes[i].Features, c.Nodes[i+1].Features) {
-			f.nodes(fmt.Sprintf("n[%05d-%05d]", first+1, i+1), &c.Nodes[i])
+			f.addNodes(fmt.Sprintf("n[%05d-%05d]", first+1, i+1), &c.Nodes[i])
 			first = i + 1
 		}
 	}
@@ -36,7 +37,7 @@ func (w *World) ForSlurm() map[string][]string {
 		for _, id := range v.Nodes {
 			names = append(names, w.Snapshot().Node(id).Name)
 		}
-		// The generator lays reservations over running jobs and over each other. No job asks for one.
+		// Generated reservations may overlap running jobs and each other. No job requests one.
 		f.add("reservations", "ReservationName=%s StartTime=now+%dminutes Duration=%d Users=daemon Flags=IGNORE_JOBS,OVERLAP Nodes=%s",
 			v.Name, (v.Start-w.now)/60_000, (v.End-v.Start)/60_000, strings.Join(names, ","))
 	}
@@ -58,8 +59,8 @@ func (f slurmFiles) add(file, format string, args ...any) {
 	f[file] = append(f[file], fmt.Sprintf(format, args...))
 }
 
-// cluster adds licences, partitions and blocks.
-func (f slurmFiles) cluster(c *partition.Cluster) {
+// addCluster adds the licenses, partitions and topology blocks.
+func (f slurmFiles) addCluster(c *partition.Cluster) {
 	var licenses []string
 	for _, l := range c.Licenses {
 		licenses = append(licenses, fmt.Sprintf("%s:%d", l.Name, l.Total))
@@ -79,11 +80,12 @@ func (f slurmFiles) cluster(c *partition.Cluster) {
 	for _, b := range c.Topologies[0].Leaves {
 		f.add("topology.conf", "BlockName=%s Nodes=%s", b.Name, strings.Join(b.Nodes, ","))
 	}
-	f.add("topology.conf", "BlockSizes=%d", blockNodes)
+	f.add("topology.conf", "BlockSizes=%d", nodesPerBlock)
 }
 
-// nodes adds nodes like n as cloud nodes, which Slurm allocates although no slurmd answers.
-func (f slurmFiles) nodes(names string, n *partition.Node) {
+// addNodes declares the nodes in the hostlist names with the hardware of n. They are cloud nodes,
+// which Slurm allocates even though no slurmd responds.
+func (f slurmFiles) addNodes(names string, n *partition.Node) {
 	gpus := ""
 	if d := n.GRES.Devices; len(d) > 0 {
 		gpus = fmt.Sprintf(" Gres=gpu:%s:%d", d[0].Type, len(d))
@@ -94,7 +96,8 @@ func (f slurmFiles) nodes(names string, n *partition.Node) {
 		names, s.Sockets, s.CoresPerSocket, s.ThreadsPerCore, s.MemoryMB, n.Weight, strings.Join(n.Features, ","), gpus)
 }
 
-// sbatchArgs spells out what shape and Submit put into a job. No argument has a space.
+// sbatchArgs returns the sbatch arguments for the job fields that randomRequest and Submit set. No
+// argument contains a space.
 func sbatchArgs(j *job.Job) string {
 	q := j.Request
 	args := fmt.Sprintf("--partition=%s --time=%d --priority=%d", strings.Join(q.Partitions, ","), q.Timing.Limit, j.Priority)

@@ -7,25 +7,25 @@ import (
 	"testing"
 )
 
-// TestForSlurm checks that the files for Slurm hold the whole world, and writes them
-// into the directory SCHEDBENCH_SLURM if that is set.
-func TestForSlurm(t *testing.T) {
-	s := sizeOf()
-	s.Idle = 0 // Slurm numbers the jobs without gaps
+// TestExportSlurm checks that the exported files cover the whole World. If SCHEDBENCH_SLURM is
+// set, it also writes them to that directory.
+func TestExportSlurm(t *testing.T) {
+	s := sizeFromEnv()
+	s.IdlePercent = 0 // Slurm assigns job IDs without gaps
 	w, err := New(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := w.ForSlurm()
+	files := w.ExportSlurm()
 	for name, want := range map[string]int{"pending": s.Pending, "running": len(w.running), "reservations": s.Reservations,
-		"partitions.conf": len(partitions()), "topology.conf": s.Nodes/blockNodes + 1} {
+		"partitions.conf": len(partitions()), "topology.conf": s.Nodes/nodesPerBlock + 1} {
 		if got := len(files[name]); got != want {
 			t.Errorf("%s has %d lines, want %d", name, got, want)
 		}
 	}
 	for i, id := range w.running {
 		if int(id) != i+1 || !strings.HasPrefix(files["running"][i], sbatchArgs(w.Snapshot().Job(id))) {
-			t.Fatalf("line %d of the running jobs is not job %d: dependencies would name other jobs", i+1, id)
+			t.Fatalf("line %d of the running jobs is not job %d, so dependencies would refer to the wrong jobs", i+1, id)
 		}
 	}
 	for name, parts := range map[string][]string{

@@ -14,114 +14,116 @@ import (
 	"muster/state"
 )
 
-// World is a machine of state with a full cluster and a long queue.
+// World is a state machine populated with a busy cluster and a long queue. It is not safe for
+// concurrent use.
 type World struct {
 	size    Size
-	m       *state.Machine
+	machine *state.Machine
 	now     job.Time
-	index   uint64
-	ids     []job.NodeID // by place in the cluster file
+	index   uint64       // index of the last applied log entry
+	nodeIDs []job.NodeID // in configuration order
 	running []job.ID
 	shapes  []job.Request
-	rand    *rand.Rand
+	rng     *rand.Rand
 }
 
-// New makes a world. It stops at the first command that state refuses.
+// New builds a World of the given size. It returns an error if the state machine rejects a
+// command.
 func New(s Size) (w *World, err error) {
 	defer func() {
 		switch stop := recover().(type) {
 		case nil:
-		case refused:
+		case applyError:
 			w = nil
-			err = stop.error
+			err = stop.err
 		default:
 			panic(stop)
 		}
 	}()
-	w = &World{size: s, m: state.New(), now: start, rand: rand.New(rand.NewPCG(1, 2))}
-	conf := cluster(s)
-	w.do(&state.Configure{Cluster: conf})
-	w.do(&state.UpdateRegistry{BaseSerial: w.m.Snapshot().Registry().Serial, Changes: book()})
+	w = &World{size: s, machine: state.New(), now: startTime, rng: rand.New(rand.NewPCG(1, 2))}
+	conf := newCluster(s)
+	w.mustApply(&state.Configure{Cluster: conf})
+	w.mustApply(&state.UpdateRegistry{BaseSerial: w.machine.Snapshot().Registry().Serial, Changes: registryChanges()})
 	for i := range conf.Nodes {
 		n := &conf.Nodes[i]
-		w.do(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{GRES: n.GRES}})
-		w.ids = append(w.ids, w.m.Snapshot().NodeByName(n.Name).ID)
+		w.mustApply(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{GRES: n.GRES}})
+		w.nodeIDs = append(w.nodeIDs, w.machine.Snapshot().NodeByName(n.Name).ID)
 	}
-	w.reserve(w.rand, s.Reservations)
+	w.createReservations(w.rng, s.Reservations)
 	for i := range conf.Nodes {
-		w.fill(&conf.Nodes[i], w.ids[i])
+		w.fillNode(&conf.Nodes[i], w.nodeIDs[i])
 	}
 	for range s.Shapes {
-		w.shapes = append(w.shapes, shape(w.rand, &w.size))
+		w.shapes = append(w.shapes, randomRequest(w.rng, &w.size))
 	}
 	w.Submit(s.Pending)
-	w.thin(&conf)
+	w.freeIdleCores(&conf)
 	return w, nil
 }
 
-// thin ends running jobs until as many cores are idle as the size says.
-func (w *World) thin(conf *partition.Cluster) {
-	all, held := 0, 0
+// freeIdleCores finishes random running jobs until Size.IdlePercent of all cores are free.
+func (w *World) freeIdleCores(conf *partition.Cluster) {
+	total, allocated := 0, 0
 	for i := range conf.Nodes {
-		all += int(conf.Nodes[i].Declared.CPUs)
+		total += int(conf.Nodes[i].Declared.CPUs)
 	}
 	for _, id := range w.running {
-		held += int(w.Snapshot().Job(id).Alloc.CPUs)
+		allocated += int(w.Snapshot().Job(id).Alloc.CPUs)
 	}
 	var ids []job.ID
-	for held*100 > all*(100-w.size.Idle) {
-		id := w.anyRunning()
-		held -= int(w.Snapshot().Job(id).Alloc.CPUs)
+	for allocated*100 > total*(100-w.size.IdlePercent) {
+		id := w.popRandomRunning()
+		allocated -= int(w.Snapshot().Job(id).Alloc.CPUs)
 		ids = append(ids, id)
 	}
-	w.end(ids)
+	w.finish(ids)
 }
 
-// anyRunning takes a job off the list of those that run.
-func (w *World) anyRunning() job.ID {
-	i := w.rand.IntN(len(w.running))
+// popRandomRunning removes a random job from w.running and returns its ID.
+func (w *World) popRandomRunning() job.ID {
+	i := w.rng.IntN(len(w.running))
 	last := len(w.running) - 1
 	id := w.running[i]
 	w.running[i], w.running = w.running[last], w.running[:last]
 	return id
 }
 
-// refused is a command that the machine did not take.
-type refused struct{ error }
+// applyError is the panic value that mustApply raises for a rejected command.
+type applyError struct{ err error }
 
-// Snapshot is the state now.
-func (w *World) Snapshot() *state.Snapshot { return w.m.Snapshot() }
+// Snapshot returns the current state.
+func (w *World) Snapshot() *state.Snapshot { return w.machine.Snapshot() }
 
-// Now is the time of the last change.
+// Now returns the simulated time.
 func (w *World) Now() job.Time { return w.now }
 
-// do applies commands in one entry.
-func (w *World) do(list ...state.Command) []state.Result {
+// mustApply applies commands as one log entry. It panics with an applyError if any is rejected.
+func (w *World) mustApply(list ...state.Command) []state.Result {
 	e := &state.Entry{Now: w.now}
 	for _, c := range list {
 		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{User: "root"}, state.RequestID{}))
 	}
 	w.index++
-	res, err := w.m.Apply(w.index, e)
+	res, err := w.machine.Apply(w.index, e)
 	if err != nil {
-		panic(refused{err})
+		panic(applyError{err})
 	}
 	for i := range res {
 		if res[i].Code != state.OK {
-			panic(refused{fmt.Errorf("%T: %s", list[i], res[i].Text)})
+			panic(applyError{fmt.Errorf("%T: %s", list[i], res[i].Text)})
 		}
 	}
 	return res
 }
 
-// fill starts jobs on a node until so many per cent of its cores are held.
-func (w *World) fill(n *partition.Node, id job.NodeID) {
+// fillNode starts jobs on a node until at least Size.FillPercent of its cores are allocated.
+func (w *World) fillNode(n *partition.Node, id job.NodeID) {
 	cores := int(n.Declared.CPUs)
 	gpus := len(n.GRES.Devices)
 	free := cores
-	for gpu := 0; free*100 > cores*(100-w.size.Full) && free > 0; {
-		take := min(free, 4+w.rand.IntN(max(1, cores/2)))
-		if free-take < cores/16 && w.rand.IntN(3) > 0 {
+	for gpu := 0; free*100 > cores*(100-w.size.FillPercent) && free > 0; {
+		take := min(free, 4+w.rng.IntN(max(1, cores/2)))
+		if free-take < cores/16 && w.rng.IntN(3) > 0 {
 			take = free
 		}
 		share := job.Share{Node: id, Name: n.Name, CPUs: uint32(take), Cores: bitset.Range(cores-free, cores-free+take), Tasks: uint32(take),
@@ -134,84 +136,84 @@ func (w *World) fill(n *partition.Node, id job.NodeID) {
 			gpu += k
 		}
 		free -= take
-		w.run(share, spec)
+		w.runJob(share, spec)
 	}
 }
 
-// run submits and starts one job on one node, with 1 minute to 2 days left.
-func (w *World) run(share job.Share, spec gres.Spec) {
+// runJob submits and starts a single-node job with a time limit between 1 minute and 2 days.
+func (w *World) runJob(share job.Share, spec gres.Spec) {
 	r := job.Request{Name: "r", Partitions: []string{"all"}, Gres: job.GresRequest{PerNode: spec}}
 	r.Size.Tasks = share.Tasks
-	r.Timing.Limit = job.Minutes(1 + w.rand.IntN(2880))
-	user := w.rand.IntN(users/2)*2 + 1 // of the accounts without limits
+	r.Timing.Limit = job.Minutes(1 + w.rng.IntN(2880))
+	user := w.rng.IntN(numUsers/2)*2 + 1 // odd users belong to accounts without limits
 	qos := "plain"
-	if w.size.Preempt && w.rand.IntN(5) == 0 {
+	if w.size.Preempt && w.rng.IntN(5) == 0 {
 		qos = "spare"
 	}
-	n := w.job(r, user, qos)
-	id := w.do(&state.Submit{Jobs: []state.NewJob{n}})[0].Jobs[0]
-	w.do(&state.Start{Job: id, Task: job.NoTask, Limit: r.Timing.Limit,
+	n := w.newJob(r, user, qos)
+	id := w.mustApply(&state.Submit{Jobs: []state.NewJob{n}})[0].Jobs[0]
+	w.mustApply(&state.Start{Job: id, Task: job.NoTask, Limit: r.Timing.Limit,
 		Alloc: job.Allocation{Partition: "all", Nodes: []job.Share{share}, CPUs: share.CPUs, MemoryMB: share.MemoryMB, BatchNode: share.Node}})
 	w.running = append(w.running, id)
 }
 
-func (w *World) job(r job.Request, user int, qos string) state.NewJob {
+func (w *World) newJob(r job.Request, user int, qos string) state.NewJob {
 	return state.NewJob{
 		Owner:   job.Owner{UID: uint32(1000 + user), GID: 100, User: fmt.Sprintf("u%03d", user), Group: "users"},
-		Request: r, Account: fmt.Sprintf("acct%02d", user%accounts), QOS: qos, Priority: 1 + w.rand.Uint32N(1_000_000),
+		Request: r, Account: fmt.Sprintf("acct%02d", user%numAccounts), QOS: qos, Priority: 1 + w.rng.Uint32N(1_000_000),
 	}
 }
 
-// Submit puts so many jobs into the queue, in entries of a thousand. One in forty
-// depends on another, one in forty is an array.
+// Submit queues n jobs, 1,000 per log entry. One in forty has a dependency and one in forty is an
+// array.
 func (w *World) Submit(n int) {
 	var list []state.Command
 	for i := range n {
-		j := w.job(w.shapes[w.rand.IntN(len(w.shapes))], w.rand.IntN(users), []string{"low", "plain", "capped", "high"}[w.rand.IntN(4)])
-		switch w.rand.IntN(40) {
+		j := w.newJob(w.shapes[w.rng.IntN(len(w.shapes))], w.rng.IntN(numUsers), []string{"low", "plain", "capped", "high"}[w.rng.IntN(4)])
+		switch w.rng.IntN(40) {
 		case 0:
-			on := w.running[w.rand.IntN(len(w.running))]
+			on := w.running[w.rng.IntN(len(w.running))]
 			j.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: on, Task: job.NoTask}}
 		case 1:
 			j.Tasks = bitset.Range(0, 10)
 			j.Range = "0-9"
-			j.Throttle = uint32(w.rand.IntN(5))
+			j.Throttle = uint32(w.rng.IntN(5))
 		}
 		list = append(list, &state.Submit{Jobs: []state.NewJob{j}})
 		if len(list) == 1000 || i == n-1 {
-			w.do(list...)
+			w.mustApply(list...)
 			list = list[:0]
 		}
 	}
 }
 
-// End lets so many running jobs end, a second later.
-func (w *World) End(n int) {
+// FinishJobs advances the clock by a second and finishes up to n random running jobs.
+func (w *World) FinishJobs(n int) {
 	w.now += 1000
 	var ids []job.ID
 	for range min(n, len(w.running)) {
-		ids = append(ids, w.anyRunning())
+		ids = append(ids, w.popRandomRunning())
 	}
-	w.end(ids)
+	w.finish(ids)
 }
 
-// Displace ends the jobs that a plan preempts.
-func (w *World) Displace(list []sched.Preemption) {
+// Preempt applies a plan's preemptions and finishes the victims.
+func (w *World) Preempt(list []sched.Preemption) {
 	gone := map[job.ID]bool{}
 	var ids []job.ID
 	for _, c := range feed.Commands(&sched.Plan{Preempt: list}, w.Snapshot()) {
-		w.do(c)
+		w.mustApply(c)
 	}
 	for _, v := range list {
 		gone[v.Victim] = true
 		ids = append(ids, v.Victim)
 	}
 	w.running = slices.DeleteFunc(w.running, func(id job.ID) bool { return gone[id] })
-	w.end(ids)
+	w.finish(ids)
 }
 
-// end lets running jobs end.
-func (w *World) end(ids []job.ID) {
+// finish reports the given running jobs as ended and their resources as released.
+func (w *World) finish(ids []job.ID) {
 	var list []state.Command
 	for _, id := range ids {
 		j := w.Snapshot().Job(id)
@@ -224,16 +226,16 @@ func (w *World) end(ids []job.ID) {
 			list = append(list, &ended, &released)
 		}
 	}
-	w.do(list...)
+	w.mustApply(list...)
 }
 
-// Start commits the starts of a plan and tells how many state took. Most of a big
-// plan's starts are of jobs alone; a heterogeneous job is not made here.
+// Start commits one job start from a plan, and returns an error if the state machine rejects it.
+// Heterogeneous jobs are not supported; a World has none.
 func (w *World) Start(id job.ID, task uint32, a job.Allocation, limit job.Minutes) error {
 	e := &state.Entry{Now: w.now, Commands: []state.Envelope{
 		state.NewEnvelope(&state.Start{Job: id, Task: task, Alloc: a, Limit: limit}, state.Actor{User: "root"}, state.RequestID{})}}
 	w.index++
-	res, err := w.m.Apply(w.index, e)
+	res, err := w.machine.Apply(w.index, e)
 	if err != nil {
 		return err
 	}

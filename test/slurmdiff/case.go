@@ -5,19 +5,20 @@ import (
 	"strings"
 )
 
-// Case is one command line of a generator.
+// Case is one generated command line. It is stored as JSON in a Recording.
 type Case struct {
-	Options    []string `json:",omitempty"` // long names of the options in it, for the list of known differences
-	Command    string   // sbatch, squeue, …
-	Args       []string `json:",omitempty"` // without the script
+	Options    []string `json:",omitempty"` // long names of the options used, to match known differences
+	Command    string   // sbatch, squeue, etc.
+	Args       []string `json:",omitempty"` // excluding the script path
 	Env        []string `json:",omitempty"` // NAME=value
-	Directives []string `json:",omitempty"` // what stands after #SBATCH, one a line
-	Runs       bool     `json:",omitempty"` // the job runs, and its environment is compared
-	Family     string   `json:",omitempty"` // of a case that changes something: what is there before it, and what is looked at after it
-	Root       bool     `json:",omitempty"` // who runs such a case; else the user
+	Directives []string `json:",omitempty"` // text after #SBATCH, one entry per line
+	Runs       bool     `json:",omitempty"` // the job runs and its environment is compared
+	Family     string   `json:",omitempty"` // for change cases: the family that sets up and inspects state
+	Root       bool     `json:",omitempty"` // for change cases: run as root instead of the test user
 }
 
-// Key is the case as a line of shell: its name in the recording.
+// Key formats the case like a shell command line. The result identifies the case in recordings and
+// in the patterns of known differences.
 func (c *Case) Key() string {
 	var b strings.Builder
 	if c.Runs {
@@ -30,43 +31,46 @@ func (c *Case) Key() string {
 		b.WriteString("root: ")
 	}
 	for _, e := range c.Env {
-		fmt.Fprintf(&b, "%s ", shorten(quote(e)))
+		fmt.Fprintf(&b, "%s ", abbreviate(shellQuote(e)))
 	}
 	b.WriteString(c.Command)
 	for _, a := range c.Args {
-		fmt.Fprintf(&b, " %s", shorten(quote(a)))
+		fmt.Fprintf(&b, " %s", abbreviate(shellQuote(a)))
 	}
 	for _, d := range c.Directives {
-		fmt.Fprintf(&b, " #SBATCH %s", shorten(d))
+		fmt.Fprintf(&b, " #SBATCH %s", abbreviate(d))
 	}
 	return b.String()
 }
 
-// quote writes a word as a shell would need it.
-func quote(s string) string {
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
+// shellQuote quotes s for a POSIX shell if it needs quoting.
+func shellQuote(s string) string {
+	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !isShellSafe(r) }) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-func plain(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_=./:,+@%", r)
+// isShellSafe reports whether r needs no quoting in a shell word.
+func isShellSafe(r rune) bool {
+	isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+	isDigit := r >= '0' && r <= '9'
+	return isLetter || isDigit || strings.ContainsRune("-_=./:,+@%", r)
 }
 
-// shorten keeps huge values out of keys.
-func shorten(s string) string {
+// abbreviate replaces a string longer than 120 bytes by its prefix and length, to keep keys short.
+func abbreviate(s string) string {
 	if len(s) <= 120 {
 		return s
 	}
 	return fmt.Sprintf("%s…(%d bytes)", s[:40], len(s))
 }
 
-// Answer is what a cluster made of a case.
+// Answer is the normalized result of running a Case on a cluster.
 type Answer struct {
-	Code   int
+	Code   int               // exit code; -1 if the command could not be run
 	Stdout string            `json:",omitempty"`
 	Stderr string            `json:",omitempty"`
-	Record map[string]string `json:",omitempty"` // scontrol show job
-	Env    map[string]string `json:",omitempty"` // of the job
+	Record map[string]string `json:",omitempty"` // fields of the job or other object after the command
+	Env    map[string]string `json:",omitempty"` // the job's environment
 }

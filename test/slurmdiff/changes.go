@@ -9,23 +9,22 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// family is a kind of case that changes something. Each case finds what before
-// makes, and what look prints after it is part of the answer.
+// family is a group of change cases that share setup, inspection and cleanup commands.
+//
+// In all its command lines, words are separated by one space and "~" stands for a space within a
+// word. A line that begins with "r " runs as root, any other as the test user.
 type family struct {
-	name    string
-	before  []string // lines of words; jobs that they submit are @0@, @1@, …
-	running bool     // the first job runs before the case begins
-	look    string   // a line
-	undo    []string // lines, for what is no job
-	lines   string   // the cases, a line each
+	name         string
+	setup        []string // run before each case; the jobs submitted are @0@, @1@, ...
+	awaitRunning bool     // wait for the first job to run before the case
+	inspect      string   // run after each case; its output is part of the answer
+	cleanup      []string // removes objects other than jobs
+	lines        string   // the cases, one per line
 }
 
-// Lines have one blank between words, and ~ for a blank in a word. One that
-// begins with "r " is root's, others are the user's.
-
-// Changes makes the cases of commands that change jobs, accounts, reservations
-// and partitions, and of those that make allocations.
-func Changes() []Case {
+// ChangeCases returns the cases for commands that modify jobs, accounts, reservations, partitions
+// and nodes, or that create allocations.
+func ChangeCases() []Case {
 	var out []Case
 	for _, f := range families() {
 		out = append(out, f.cases()...)
@@ -36,14 +35,15 @@ func Changes() []Case {
 func (f *family) cases() []Case {
 	var out []Case
 	for line := range strings.SplitSeq(strings.TrimSpace(f.lines), "\n") {
-		words, root := wordsOf(line)
-		out = append(out, Case{Options: namesIn(words), Command: words[0], Args: words[1:], Family: f.name, Root: root})
+		words, root := splitCommandLine(line)
+		out = append(out, Case{Options: longOptionNames(words), Command: words[0], Args: words[1:], Family: f.name, Root: root})
 	}
-	return distinct(out)
+	return dedupe(out)
 }
 
-// wordsOf reads a line.
-func wordsOf(line string) (words []string, root bool) {
+// splitCommandLine splits a line in the syntax described at family into words and reports whether
+// it runs as root.
+func splitCommandLine(line string) (words []string, root bool) {
 	line, root = strings.CutPrefix(line, "r ")
 	for w := range strings.SplitSeq(line, " ") {
 		words = append(words, strings.ReplaceAll(w, "~", " "))
@@ -51,8 +51,8 @@ func wordsOf(line string) (words []string, root bool) {
 	return words, root
 }
 
-// allocationLines are the command lines of srun and salloc: each option in some
-// forms of value, with a program that ends at once, or with --test-only.
+// allocationLines returns command lines for srun --test-only and salloc that try each option with
+// sample values and a program that exits immediately.
 func allocationLines() string {
 	var b strings.Builder
 	for _, command := range []struct {
@@ -60,10 +60,10 @@ func allocationLines() string {
 		of          opt.Program
 	}{{"srun", "--test-only", opt.Srun}, {"salloc", "-I1", opt.Salloc}} {
 		for _, o := range opt.Describe(command.of) {
-			if waits(o.Name) {
+			if isUnsuitableForAllocation(o.Name) {
 				continue
 			}
-			for _, v := range someValues(o) {
+			for _, v := range sampleValues(o) {
 				word := "--" + o.Name
 				if o.Arg != opt.NoArg && v != "" {
 					word += "=" + strings.ReplaceAll(v, " ", "~")
@@ -75,9 +75,9 @@ func allocationLines() string {
 	return b.String()
 }
 
-// waits tells of options with which an allocation would not end by itself, or
-// which depend on what else is there.
-func waits(name string) bool {
+// isUnsuitableForAllocation reports whether the named option would keep an allocation from ending
+// by itself, or makes the result depend on other cluster state.
+func isUnsuitableForAllocation(name string) bool {
 	switch name {
 	case "begin", "hold", "dependency", "immediate", "test-only", "no-shell", "pty", "jobid", "het-group", "get-user-env", "clusters", "cluster", "multi-prog", "async", "no-allocate":
 		return true
@@ -85,18 +85,18 @@ func waits(name string) bool {
 	return false
 }
 
-// Change answers the cases of Changes, one after the other.
-func (c *Cluster) Change(cases []Case) ([]Answer, error) {
+// RunChanges runs change cases sequentially and returns their answers.
+func (c *Cluster) RunChanges(cases []Case) ([]Answer, error) {
 	byName := make(map[string]family)
 	for _, f := range families() {
 		byName[f.name] = f
 	}
-	if err := c.useUpIDs(); err != nil {
+	if err := c.advanceJobIDs(); err != nil {
 		return nil, err
 	}
 	answers := make([]Answer, len(cases))
 	for i := range cases {
-		a, err := c.change(&cases[i], byName[cases[i].Family])
+		a, err := c.runChange(&cases[i], byName[cases[i].Family])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", cases[i].Key(), err)
 		}
@@ -105,75 +105,77 @@ func (c *Cluster) Change(cases []Case) ([]Answer, error) {
 	return answers, nil
 }
 
-func (c *Cluster) change(cs *Case, f family) (Answer, error) {
-	c.queue = nil
-	for _, line := range f.before {
-		out := c.line(line)
+// runChange runs one case between the setup and cleanup commands of its family.
+func (c *Cluster) runChange(cs *Case, f family) (Answer, error) {
+	c.jobIDs = nil
+	for _, line := range f.setup {
+		out := c.runLine(line)
 		if out.Code != 0 {
 			return Answer{}, fmt.Errorf("%s: exit code %d: %s", line, out.Code, out.Stderr)
 		}
-		if id := submitted.FindStringSubmatch(strings.TrimSpace(out.Stdout)); id != nil {
-			c.queue = append(c.queue, id[1])
+		if id := submittedJobID.FindStringSubmatch(strings.TrimSpace(out.Stdout)); id != nil {
+			c.jobIDs = append(c.jobIDs, id[1])
 		}
 	}
-	if f.running {
-		if err := c.awaitRunning(c.queue[0]); err != nil {
+	if f.awaitRunning {
+		if err := c.awaitRunning(c.jobIDs[0]); err != nil {
 			return Answer{}, err
 		}
 	}
-	run := c.command
+	run := c.runAsUser
 	if cs.Root {
 		run = func(name string, args, _ []string) Answer { return c.AsRoot(name, args...) }
 	}
-	a := run(cs.Command, c.fillAll(cs.Args), nil)
-	a.Stdout, a.Stderr = c.changed(a.Stdout), c.changed(a.Stderr)
-	if f.look != "" {
-		a.Record = c.seen(c.line(f.look).Stdout)
+	a := run(cs.Command, c.expandArgs(cs.Args), nil)
+	a.Stdout, a.Stderr = c.normalizeChangeOutput(a.Stdout), c.normalizeChangeOutput(a.Stderr)
+	if f.inspect != "" {
+		a.Record = c.parseInspection(c.runLine(f.inspect).Stdout)
 	}
-	for _, line := range f.undo {
-		c.line(line)
+	for _, line := range f.cleanup {
+		c.runLine(line)
 	}
-	if len(c.queue) > 0 {
-		c.AsRoot("scancel", append([]string{"-Q"}, c.queue...)...)
+	if len(c.jobIDs) > 0 {
+		c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
 	}
 	return a, nil
 }
 
-// line runs a line, and gives its answer as it is.
-func (c *Cluster) line(line string) Answer {
-	words, root := wordsOf(line)
+// runLine runs a command line in the syntax described at family and returns the answer without
+// normalizing it.
+func (c *Cluster) runLine(line string) Answer {
+	words, root := splitCommandLine(line)
 	if root {
-		return c.AsRoot(words[0], c.fillAll(words[1:])...)
+		return c.AsRoot(words[0], c.expandArgs(words[1:])...)
 	}
-	return c.command(words[0], c.fillAll(words[1:]), nil)
+	return c.runAsUser(words[0], c.expandArgs(words[1:]), nil)
 }
 
-func (c *Cluster) fillAll(args []string) []string {
+func (c *Cluster) expandArgs(args []string) []string {
 	var out []string
 	for _, a := range args {
-		out = append(out, c.fillQueue(a))
+		out = append(out, c.expandJobRefs(a))
 	}
 	return out
 }
 
 func (c *Cluster) awaitRunning(id string) error {
-	for end := time.Now().Add(jobTime); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(jobTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if c.AsRoot("squeue", "-h", "-t", "R", "-o", "%i", "-j", id).Stdout != "" {
 			return nil
 		}
 	}
-	return fmt.Errorf("job %s does not run: %s", id, c.AsRoot("squeue", "-j", id).Stdout)
+	return fmt.Errorf("job %s did not start: %s", id, c.AsRoot("squeue", "-j", id).Stdout)
 }
 
-var (
-	newAllocation = regexp.MustCompile(`(?i)\b(job allocation|job|allocation|jobid) (\d+)`)
-)
+// jobIDMention matches a job ID in a message, with the word that introduces it.
+var jobIDMention = regexp.MustCompile(`(?i)\b(job allocation|job|allocation|jobid) (\d+)`)
 
-// changed normalises what a command printed: ids, moments, and blanks at the ends.
-func (c *Cluster) changed(text string) string {
-	text = newAllocation.ReplaceAllStringFunc(text, func(m string) string {
-		sub := newAllocation.FindStringSubmatch(m)
-		for _, id := range c.queue {
+// normalizeChangeOutput normalizes the job IDs, paths, timestamps and spacing in the output of a
+// change case.
+func (c *Cluster) normalizeChangeOutput(text string) string {
+	text = jobIDMention.ReplaceAllStringFunc(text, func(m string) string {
+		sub := jobIDMention.FindStringSubmatch(m)
+		for _, id := range c.jobIDs {
 			if id == sub[2] {
 				return m
 			}
@@ -183,30 +185,30 @@ func (c *Cluster) changed(text string) string {
 		}
 		return sub[1] + " <ID>"
 	})
-	return c.shown(strings.ReplaceAll(text, c.Dir, "DIR"))
+	return c.normalizeListing(strings.ReplaceAll(text, c.Dir, "DIR"))
 }
 
-// seen makes fields of what a look printed: those of scontrol's records by their
-// names, else each line by its first word.
-func (c *Cluster) seen(text string) map[string]string {
+// parseInspection converts the output of a family's inspect command to fields. scontrol records
+// are keyed by field name, any other output by line number.
+func (c *Cluster) parseInspection(text string) map[string]string {
 	if records := parseRecords(text); len(records) > 0 {
-		id := c.queue[0]
+		id := c.jobIDs[0]
 		if record := records[id]; record != nil {
-			return c.record(record, id)
+			return c.normalizeRecord(record, id)
 		}
 	}
-	out := map[string]string{"seen": "yes"} // so that nothing is told from no look
+	out := map[string]string{"seen": "yes"} // distinguishes empty output from no inspection
 	if strings.Contains(text, "Name=") {
 		for line := range strings.Lines(text) {
-			parseLine(out, strings.TrimSpace(line))
+			parseFields(out, strings.TrimSpace(line))
 		}
 		for key, value := range out {
-			out[key] = c.changed(value)
+			out[key] = c.normalizeChangeOutput(value)
 		}
 		return out
 	}
 	for i, line := range strings.Split(strings.TrimSpace(text), "\n") {
-		out[fmt.Sprintf("line%d", i)] = c.changed(line)
+		out[fmt.Sprintf("line%d", i)] = c.normalizeChangeOutput(line)
 	}
 	return out
 }

@@ -7,32 +7,32 @@ import (
 	"strings"
 )
 
-// Difference is one thing in which two answers to a case are not the same.
+// Difference is one mismatch between Slurm's and Muster's answers to a case.
 type Difference struct {
 	Case      *Case
 	Where     string // code, stdout, stderr, record:FIELD, env:NAME
-	Want, Got string // Slurm's and ours
+	Want, Got string // Slurm's value and Muster's
 }
 
-// String is the difference on a few lines.
+// String formats the difference on several lines.
 func (d *Difference) String() string {
-	return fmt.Sprintf("%s\n  %s\n    slurm %q\n    ours  %q", d.Case.Key(), d.Where, d.Want, d.Got)
+	return fmt.Sprintf("%s\n  %s\n    Slurm  %q\n    Muster %q", d.Case.Key(), d.Where, d.Want, d.Got)
 }
 
-// Compare lists the differences of our answer from Slurm's. Where one of the
-// two made no job, the records are not compared.
+// Compare returns the differences between Slurm's answer (want) and Muster's (got). Records and
+// environments are compared only if both answers have them.
 func Compare(c *Case, want, got *Answer) []Difference {
 	var out []Difference
-	differ := func(where, want, got string) {
+	compare := func(where, want, got string) {
 		if want != got {
 			out = append(out, Difference{c, where, want, got})
 		}
 	}
-	differ("code", fmt.Sprint(want.Code), fmt.Sprint(got.Code))
-	if !saysHelp(c) {
-		differ("stdout", want.Stdout, got.Stdout)
+	compare("code", fmt.Sprint(want.Code), fmt.Sprint(got.Code))
+	if !printsHelp(c) {
+		compare("stdout", want.Stdout, got.Stdout)
 	}
-	differ("stderr", want.Stderr, got.Stderr)
+	compare("stderr", want.Stderr, got.Stderr)
 	for _, m := range []struct {
 		what      string
 		want, got map[string]string
@@ -43,30 +43,37 @@ func Compare(c *Case, want, got *Answer) []Difference {
 		all := maps.Clone(m.want)
 		maps.Copy(all, m.got)
 		for _, key := range slices.Sorted(maps.Keys(all)) {
-			differ(m.what+key, value(m.want, key), value(m.got, key))
+			compare(m.what+key, valueOrMissing(m.want, key), valueOrMissing(m.got, key))
 		}
 	}
 	return out
 }
 
-func value(m map[string]string, key string) string {
+// valueOrMissing returns m[key], or a placeholder that patterns of known differences can match.
+func valueOrMissing(m map[string]string, key string) string {
 	if v, ok := m[key]; ok {
 		return v
 	}
 	return "(not there)"
 }
 
-// saysHelp tells whether the answer is a text in our own words.
-func saysHelp(c *Case) bool {
+// printsHelp reports whether the case prints help, version or verbose text, which Muster words
+// differently from Slurm.
+func printsHelp(c *Case) bool {
 	for _, o := range c.Options {
-		if o == "help" || o == "hint" && slices.Contains(c.Args, "--hint=help") || o == "usage" || o == "version" || o == "verbose" {
+		switch o {
+		case "help", "usage", "version", "verbose":
 			return true
+		case "hint":
+			if slices.Contains(c.Args, "--hint=help") {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// Summary counts differences by where they are and what they are.
+// Summary returns a table of the number of differences per location, most frequent first.
 func Summary(all []Difference) string {
 	count := make(map[string]int)
 	for _, d := range all {

@@ -1,20 +1,27 @@
-// Package slurmdiff finds differences from Slurm by a generator instead of by hand:
-// it makes every job option in every form of value, every pair of options, and
-// listing commands with every letter and selector, runs them on a cluster, and
-// compares the answers with those that Slurm 26.05 gave to the same cases.
+// Package slurmdiff compares Muster with Slurm by differential testing. It generates command lines
+// (each a [Case]), runs them on a Muster [Cluster], and compares each [Answer] with the one that
+// Slurm 26.05 gave. Slurm's answers are stored in testdata, so the comparison needs no Slurm
+// installation.
 //
-// Slurm's answers lie in testdata, so that the comparison needs no Slurm. They
-// are made anew with
+// There are four suites:
 //
-//	DIFFER_PEER=DIR go test -tags record ./test/slurmdiff -run TestRecord
+//   - TestSubmit runs sbatch with every option in every form of value, and with every pair of
+//     options.
+//   - TestListings runs the listing commands with every format letter, field and filter.
+//   - TestChanges runs commands that modify state. Each case starts from the objects that its
+//     family sets up (a job, an account, a reservation) and runs one command; the resulting state
+//     is compared too.
+//   - TestScenarios runs the hand-written command sequences in testdata/scenarios.txt.
 //
-// where DIR holds Slurm's commands and SLURM_CONF names a cluster of the shape of
-// test/conformance/cluster.toml with the name conform. A difference that is not
-// in known.go or judged.go, with its reason, fails the test, unless testdata/open.txt has it:
-// those nobody has judged yet. DIFFER_OPEN=1 and MUSTER_FULL=1 make that list anew;
-// it should only become shorter.
+// In the generated suites, a difference fails the test unless it is a known difference, listed
+// with its reason in known*.go, or an open difference, listed in testdata/*open.txt because nobody
+// has triaged it yet. SLURMDIFF_OPEN=1 together with MUSTER_FULL=1 regenerates the open lists,
+// which should only ever shrink.
 //
-// TestChanges does the same for commands that change things: each case finds
-// what its family makes (a job, an account, a reservation), runs one command, and
-// what is there afterwards is compared too.
+// To record Slurm's answers again, run
+//
+//	SLURMDIFF_PEER=DIR go test -tags record ./test/slurmdiff -run TestRecord
+//
+// where DIR contains Slurm's commands and SLURM_CONF points to a cluster named "conform" with the
+// layout of test/conformance/cluster.toml.
 package slurmdiff

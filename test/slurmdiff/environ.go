@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// runCases are jobs that run, one option or a few each, for their environment.
-func runCases() []Case {
+// environmentCases returns cases whose jobs actually run, each with a few options or one input
+// variable, so that their environments can be compared.
+func environmentCases() []Case {
 	lines := []string{
 		"", "-n2", "-n3 -N2", "-N2", "-N1-2", "-N4", "-c2", "-c2 -n3", "-n2 --ntasks-per-node=2", "--ntasks-per-node=2 -N2", "--ntasks-per-core=1", "--ntasks-per-socket=2",
 		"--mem=200", "--mem-per-cpu=50", "--mem=0", "--gres=gpu:2", "--gres=gpu", "--gpus=2", "--gpus-per-node=1", "--gpus-per-task=1 -n2", "--gpus-per-socket=1 --sockets-per-node=1",
@@ -32,21 +33,21 @@ func runCases() []Case {
 	}
 	var out []Case
 	for _, l := range lines {
-		out = append(out, runCase(strings.Fields(l), nil))
+		out = append(out, environmentCase(strings.Fields(l), nil))
 	}
 	for _, v := range variables {
-		out = append(out, runCase(nil, []string{v}))
+		out = append(out, environmentCase(nil, []string{v}))
 	}
 	return out
 }
 
-func runCase(args, env []string) Case {
-	return Case{Options: namesIn(args), Command: "sbatch", Args: args, Env: env, Runs: true,
+func environmentCase(args, env []string) Case {
+	return Case{Options: longOptionNames(args), Command: "sbatch", Args: args, Env: env, Runs: true,
 		Directives: []string{"--output=/dev/null"}}
 }
 
-// namesIn are the long names of options as they stand on a command line.
-func namesIn(args []string) []string {
+// longOptionNames returns the names of the long options in args.
+func longOptionNames(args []string) []string {
 	var out []string
 	for _, a := range args {
 		if name, ok := strings.CutPrefix(a, "--"); ok {
@@ -57,16 +58,16 @@ func namesIn(args []string) []string {
 	return out
 }
 
-// jobTime bounds the wait for one job.
-const jobTime = 40 * time.Second
+// jobTimeout limits how long to wait for a job to start or end.
+const jobTimeout = 40 * time.Second
 
-// Execute answers cases whose jobs run, one after the other, so that each finds
-// the cluster empty.
-func (c *Cluster) Execute(cases []Case) ([]Answer, error) {
+// RunJobs runs cases whose jobs execute and returns their answers. It runs them sequentially so
+// that each job finds the cluster idle.
+func (c *Cluster) RunJobs(cases []Case) ([]Answer, error) {
 	answers := make([]Answer, len(cases))
 	for i := range cases {
-		c.dirs++
-		number := 100000 + c.dirs
+		c.scriptDirs++
+		number := 100000 + c.scriptDirs
 		a, id := c.submit(&cases[i], number)
 		if id != "" {
 			env, err := c.awaitEnvironment(number, id)
@@ -80,10 +81,12 @@ func (c *Cluster) Execute(cases []Case) ([]Answer, error) {
 	return answers, nil
 }
 
-// awaitEnvironment waits until the job has ended and reads what it wrote.
+// awaitEnvironment waits for the job to end and returns the normalized environment that it wrote.
+// If the job is still queued after jobTimeout, it is canceled and the result holds only its state
+// and reason.
 func (c *Cluster) awaitEnvironment(number int, id string) (map[string]string, error) {
 	pattern := filepath.Join(c.Dir, fmt.Sprintf("s%d/job.sh.env*", number))
-	for end := time.Now().Add(jobTime); ; {
+	for end := time.Now().Add(jobTimeout); ; {
 		out := c.AsRoot("squeue", "-h", "-o", "%t %r", "-j", id)
 		found, _ := filepath.Glob(pattern)
 		if strings.TrimSpace(out.Stdout) == "" {
@@ -91,7 +94,7 @@ func (c *Cluster) awaitEnvironment(number int, id string) (map[string]string, er
 				return nil, fmt.Errorf("job %s left no environment", id)
 			}
 			data, err := os.ReadFile(found[0])
-			return c.environment(string(data), number, id), err
+			return c.normalizeEnvironment(string(data), number, id), err
 		}
 		if time.Now().After(end) {
 			c.AsRoot("scancel", id)
@@ -101,23 +104,24 @@ func (c *Cluster) awaitEnvironment(number int, id string) (map[string]string, er
 	}
 }
 
-// volatile variables tell of the machine or of the moment.
-var volatile = regexp.MustCompile(`^(SLURM_CONF|MUSTER_\w+|SLURM_JOB_(START|END)_TIME|SLURM_TOPOLOGY_\w+|SLURM_SUBMIT_HOST|HOSTNAME|_|SLURM_TASK_PID|SLURM_JOB_SLUID|TMPDIR|PWD|OLDPWD)$`)
+// volatileVariable matches the variables whose values depend on the host or the time.
+var volatileVariable = regexp.MustCompile(`^(SLURM_CONF|MUSTER_\w+|SLURM_JOB_(START|END)_TIME|SLURM_TOPOLOGY_\w+|` +
+	`SLURM_SUBMIT_HOST|HOSTNAME|_|SLURM_TASK_PID|SLURM_JOB_SLUID|TMPDIR|PWD|OLDPWD)$`)
 
-// environment normalises the variables of a job.
-func (c *Cluster) environment(data string, number int, id string) map[string]string {
-	paths := c.replacer(fmt.Sprintf("s%d/job.sh", number))
+// normalizeEnvironment parses the output of "env -0" and masks volatile values, job IDs and paths.
+func (c *Cluster) normalizeEnvironment(data string, number int, id string) map[string]string {
+	paths := c.pathReplacer(fmt.Sprintf("s%d/job.sh", number))
 	out := make(map[string]string)
 	for entry := range strings.SplitSeq(data, "\x00") {
 		name, value, ok := strings.Cut(entry, "=")
 		if !ok {
 			continue
 		}
-		if volatile.MatchString(name) {
+		if volatileVariable.MatchString(name) {
 			value = "(set)"
 		}
-		if withIDs.MatchString(name) {
-			value = c.ids(value, id)
+		if jobIDField.MatchString(name) {
+			value = c.maskJobIDs(value, id)
 		}
 		out[name] = paths.Replace(value)
 	}

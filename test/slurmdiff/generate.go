@@ -10,29 +10,30 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// DefaultSeed makes the cases of the recording. The seed picks the values and
-// spellings of pairs.
+// DefaultSeed is the seed of the recorded cases. It selects the values and spellings used in
+// option pairs.
 const DefaultSeed = 26053
 
-// Submits makes the cases of sbatch: each option in every form of value, each
-// spelling of an option, every pair of options, and jobs that run.
-func Submits(seed uint64) []Case {
-	table := options()
+// SubmitCases returns the sbatch cases: each option with every form of value and in every
+// spelling, every pair of options, and finally the jobs that run.
+func SubmitCases(seed uint64) []Case {
+	table := sbatchOptions()
 	var out []Case
 	for _, o := range table {
 		out = append(out, valueCases(o)...)
 		out = append(out, spellingCases(o, table)...)
-		out = append(out, twiceCases(o)...)
+		out = append(out, repeatedCases(o)...)
 	}
 	out = append(out, pairCases(table, seed)...)
-	return distinct(append(out, runCases()...))
+	return dedupe(append(out, environmentCases()...))
 }
 
-// options are the lines of sbatch's table that a case can be made of.
-func options() []opt.Option {
+// sbatchOptions returns the sbatch options to generate cases for, sorted by name. It omits
+// Muster's extensions and --wait.
+func sbatchOptions() []opt.Option {
 	var out []opt.Option
 	for _, o := range opt.Describe(opt.Sbatch) {
-		if o.Name != "wait" && !o.Extension { // that would wait for the end of a job that never starts
+		if o.Name != "wait" && !o.Extension { // --wait would block on a job that never starts
 			out = append(out, o)
 		}
 	}
@@ -40,8 +41,8 @@ func options() []opt.Option {
 	return out
 }
 
-// distinct drops cases that were made twice.
-func distinct(cases []Case) []Case {
+// dedupe returns cases without those whose key has already appeared.
+func dedupe(cases []Case) []Case {
 	seen := make(map[string]bool, len(cases))
 	var out []Case
 	for _, c := range cases {
@@ -53,14 +54,15 @@ func distinct(cases []Case) []Case {
 	return out
 }
 
-// newCase is a job that waits for years, so that its record stays as it was made.
+// newCase returns an sbatch case whose job stays pending, so that its record does not change after
+// submission. names lists the options under test.
 func newCase(names []string, args ...string) Case {
 	c := Case{Options: names, Command: "sbatch", Args: args}
 	wait := "--begin=2035-01-01T00:00:00"
 	if slices.Contains(names, "begin") || slices.Contains(names, "deadline") {
 		wait = "--hold"
 	}
-	if slices.Contains(names, "wrap") { // then no directive is read
+	if slices.Contains(names, "wrap") { // with --wrap, no directives are read
 		c.Args = append([]string{wait}, args...)
 	} else {
 		c.Directives = []string{wait}
@@ -68,14 +70,14 @@ func newCase(names []string, args ...string) Case {
 	return c
 }
 
-// valueCases gives an option every form of value by --name=value.
+// valueCases returns cases that pass each test value of o as --name=value.
 func valueCases(o opt.Option) []Case {
 	names := []string{o.Name}
 	if o.Arg == opt.NoArg {
 		return []Case{newCase(names, "--"+o.Name), newCase(names, "--"+o.Name+"=yes"), newCase(names, "--"+o.Name, "yes")}
 	}
 	var out []Case
-	for _, v := range values(o.Name) {
+	for _, v := range allValues(o.Name) {
 		out = append(out, newCase(names, "--"+o.Name+"="+v))
 	}
 	out = append(out, newCase(names, "--"+o.Name+"="))
@@ -88,14 +90,14 @@ func valueCases(o opt.Option) []Case {
 	return out
 }
 
-// spellingCases writes an option in every way: long, short, cut short, as a
-// directive and as a variable.
+// spellingCases returns cases that pass o in every spelling: long, short, abbreviated, as a
+// directive and as an environment variable.
 func spellingCases(o opt.Option, table []opt.Option) []Case {
 	var out []Case
 	names := []string{o.Name}
-	for _, v := range someValues(o) {
-		for s := range spellings {
-			if c, ok := spelled(names, o, v, s, table); ok {
+	for _, v := range sampleValues(o) {
+		for s := range numSpellings {
+			if c, ok := spellingCase(names, o, v, s, table); ok {
 				out = append(out, c)
 			}
 		}
@@ -105,8 +107,8 @@ func spellingCases(o opt.Option, table []opt.Option) []Case {
 			out = append(out, c)
 		}
 	}
-	for _, name := range o.Env { // the command line wins over a variable, that over a directive
-		v := someValues(o)
+	for _, name := range o.Env { // precedence: command line, then variable, then directive
+		v := sampleValues(o)
 		if o.Arg == opt.NoArg || len(v) < 2 {
 			continue
 		}
@@ -120,10 +122,10 @@ func spellingCases(o opt.Option, table []opt.Option) []Case {
 	return out
 }
 
-// twiceCases gives an option two values.
-func twiceCases(o opt.Option) []Case {
+// repeatedCases returns cases that pass o twice.
+func repeatedCases(o opt.Option) []Case {
 	names := []string{o.Name}
-	v := someValues(o)
+	v := sampleValues(o)
 	if o.Arg == opt.NoArg {
 		return []Case{newCase(names, "--"+o.Name, "--"+o.Name)}
 	}
@@ -135,33 +137,35 @@ func twiceCases(o opt.Option) []Case {
 	}
 }
 
-// The ways to write an option.
+// The spellings of an option. numSpellings counts them.
 const (
-	longEqual = iota
-	longBlank
-	longCut
-	shortGlued
-	shortBlank
-	inDirective
-	inDirectiveShort
-	spellings
+	longWithEquals = iota
+	longWithSpace
+	longAbbreviated
+	shortAttached
+	shortWithSpace
+	directiveLong
+	directiveShort
+	numSpellings
 )
 
-// spelled writes one option in one way; false if it has no such way.
-func spelled(names []string, o opt.Option, value string, how int, table []opt.Option) (Case, bool) {
-	words := spell(o, value, how, table)
+// spellingCase returns a case that passes o in the given spelling, or false if o cannot be spelled
+// that way.
+func spellingCase(names []string, o opt.Option, value string, spelling int, table []opt.Option) (Case, bool) {
+	words := spellOption(o, value, spelling, table)
 	if words == nil {
 		return Case{}, false
 	}
-	if how < inDirective {
+	if spelling < directiveLong {
 		return newCase(names, words...), true
 	}
 	c := newCase(names)
-	c.Directives = append(c.Directives, directive(words))
+	c.Directives = append(c.Directives, formatDirective(words))
 	return c, true
 }
 
-func directive(words []string) string {
+// formatDirective joins words into the text of an #SBATCH line, quoting them where necessary.
+func formatDirective(words []string) string {
 	var out []string
 	for _, w := range words {
 		if strings.ContainsAny(w, " \t#\"'\\") || w == "" {
@@ -172,10 +176,11 @@ func directive(words []string) string {
 	return strings.Join(out, " ")
 }
 
-// spell gives the words of one option in one way, nil if it has no such way.
-func spell(o opt.Option, value string, how int, table []opt.Option) []string {
-	switch how {
-	case shortGlued, shortBlank, inDirectiveShort:
+// spellOption returns the arguments that pass o in the given spelling, or nil if o cannot be
+// spelled that way.
+func spellOption(o opt.Option, value string, spelling int, table []opt.Option) []string {
+	switch spelling {
+	case shortAttached, shortWithSpace, directiveShort:
 		if o.Short == 0 {
 			return nil
 		}
@@ -183,60 +188,63 @@ func spell(o opt.Option, value string, how int, table []opt.Option) []string {
 		switch {
 		case o.Arg == opt.NoArg || o.Arg == opt.OptionalArg && value == "":
 			return []string{letter}
-		case how == shortBlank && o.Arg == opt.RequiredArg:
+		case spelling == shortWithSpace && o.Arg == opt.RequiredArg:
 			return []string{letter, value}
 		}
 		return []string{letter + value}
 	}
 	name := "--" + o.Name
-	if how == longCut {
-		name = "--" + cutShort(o.Name, table)
+	if spelling == longAbbreviated {
+		name = "--" + shortestPrefix(o.Name, table)
 	}
 	switch {
 	case o.Arg == opt.NoArg || o.Arg == opt.OptionalArg && value == "":
 		return []string{name}
-	case how == longBlank && o.Arg == opt.RequiredArg:
+	case spelling == longWithSpace && o.Arg == opt.RequiredArg:
 		return []string{name, value}
 	}
 	return []string{name + "=" + value}
 }
 
-// cutShort is the shortest start of a name that no other option has.
-func cutShort(name string, table []opt.Option) string {
+// shortestPrefix returns the shortest unambiguous abbreviation of an option name.
+func shortestPrefix(name string, table []opt.Option) string {
 	for n := 1; n < len(name); n++ {
-		alone := true
+		isUnique := true
 		for _, o := range table {
 			if o.Name != name && strings.HasPrefix(o.Name, name[:n]) || strings.HasPrefix("wait", name[:n]) {
-				alone = false
+				isUnique = false
 			}
 		}
-		if alone {
+		if isUnique {
 			return name[:n]
 		}
 	}
 	return name
 }
 
-// pairCases joins each option with each other one once, in values and spellings
-// that the seed picks. Options that are refused by name have one pair each.
+// pairCases returns one case for each pair of options, with values and spellings chosen by seed.
+// An option that Muster does not support appears in at most one pair.
 func pairCases(table []opt.Option, seed uint64) []Case {
 	var out []Case
 	for i, a := range table {
 		for k := i + 1; k < len(table); k++ {
 			b := table[k]
-			if solitary(a.Name) || solitary(b.Name) || a.Unsupported != "" && k != i+1 || b.Unsupported != "" {
+			if preventsSubmission(a.Name) || preventsSubmission(b.Name) {
+				continue
+			}
+			if b.Unsupported != "" || (a.Unsupported != "" && k != i+1) {
 				continue
 			}
 			h := fnv.New64a()
-			fmt.Fprint(h, a.Name, " ", b.Name) // so that a new option changes no other pair
+			fmt.Fprint(h, a.Name, " ", b.Name) // seed per pair, so that adding an option changes no other pair
 			out = append(out, pairCase(a, b, table, rand.New(rand.NewPCG(seed, h.Sum64()))))
 		}
 	}
 	return out
 }
 
-// solitary are options that keep sbatch from submitting at all.
-func solitary(name string) bool {
+// preventsSubmission reports whether the named option keeps sbatch from submitting a job at all.
+func preventsSubmission(name string) bool {
 	return slices.Contains([]string{"help", "usage", "version", "uid", "gid"}, name)
 }
 
@@ -245,18 +253,18 @@ func pairCase(a, b opt.Option, table []opt.Option, random *rand.Rand) Case {
 	for _, o := range []opt.Option{a, b} {
 		good := pairValues(o)
 		value := good[random.IntN(len(good))]
-		how := random.IntN(spellings + 1)
-		if how == spellings && len(o.Env) > 0 && o.Arg != opt.NoArg {
+		spelling := random.IntN(numSpellings + 1)
+		if spelling == numSpellings && len(o.Env) > 0 && o.Arg != opt.NoArg {
 			c.Env = append(c.Env, o.Env[random.IntN(len(o.Env))]+"="+value)
 			continue
 		}
-		words := spell(o, value, how, table)
+		words := spellOption(o, value, spelling, table)
 		if words == nil {
-			how = longEqual
-			words = spell(o, value, longEqual, table)
+			spelling = longWithEquals
+			words = spellOption(o, value, longWithEquals, table)
 		}
-		if how == inDirective || how == inDirectiveShort {
-			c.Directives = append(c.Directives, directive(words))
+		if spelling == directiveLong || spelling == directiveShort {
+			c.Directives = append(c.Directives, formatDirective(words))
 		} else {
 			c.Args = append(c.Args, words...)
 		}

@@ -8,102 +8,107 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// entry is a difference that is meant, with the reason.
-type entry struct {
-	where   string   // pattern of the place
-	options []string // one of them is in the case; nil: any
-	key     string   // pattern of the case's key
-	want    string   // pattern of Slurm's value
-	got     string   // pattern of ours
-	same    bool     // the lines must be the same, in whatever order
-	more    string   // pattern of lines that ours has beside Slurm's; without them the two must be the same
-	less    string   // the same for lines that only Slurm's has
-	reason  string
+// knownDifference describes an accepted difference from Slurm. It matches a Difference if all its
+// non-zero conditions hold. where, key, want and got are regular expressions that must match the
+// whole text.
+type knownDifference struct {
+	where        string   // matches Difference.Where
+	options      []string // the case uses at least one of these options
+	key          string   // matches Case.Key
+	want         string   // matches Slurm's value
+	got          string   // matches Muster's value
+	anyOrder     bool     // the values have the same lines, in any order
+	extraLines   string   // the values are equal without Muster's lines that match this
+	missingLines string   // the values are equal without Slurm's lines that match this
+	reason       string   // printed on the compatibility page; write it for Slurm users
 }
 
-const diskOfNode = "where the cluster file gives no tmp_disk, that of the node counts; Slurm counts 0"
+const tmpDiskReason = "If cluster.toml sets no `tmp_disk`, Muster uses the node's actual disk size; Slurm assumes 0."
 
-// entries are the known differences.
-func entries() []entry {
-	return []entry{
-		{where: "env:(MUSTER_.*|SLURM_CONF)", reason: "how a job finds its cluster"},
-		{where: "env:(HYDRA_.*|I_MPI_HYDRA_.*|OMPI_MCA_.*|PRTE_MCA_.*)", reason: "MPI launchers need no word to start their daemons by our srun; --external-launcher is refused"},
-		{where: "env:SLURM_JOB_GROUP", got: userName, reason: "set for all users; Slurm leaves it out for this one"},
-		{where: "env:.*", key: "run: .*--(export=(NONE|NIL|FOO.*|ALL,.*)|export-file=.*|get-user-env).*|run: (SBATCH_EXPORT|SLURM_EXPORT_ENV)=NONE.*", reason: "the user cannot log in: Slurm never starts the job, ours starts without the login's variables"},
-		{where: "env:SLURM_GPUS_PER_TASK", reason: "sbatch(1) has it; Slurm 26.05.3 leaves it out of the script"},
-		{where: "code", options: []string{"tmp"}, want: "1", got: "0", reason: diskOfNode},
-		{where: "stdout", options: []string{"tmp"}, want: "", got: ".*<ID>.*", reason: diskOfNode},
-		{where: "stderr", options: []string{"tmp"}, want: ".*(Temporary disk specification can not be satisfied|Requested node configuration is not available).*", reason: diskOfNode},
-		{where: "stderr", options: []string{"priority"}, got: `(?s).*warning: --priority requires operator rights.*`, reason: "what has no effect is said"},
-		{where: "stderr", more: `: warning: --\S+ has no effect here: `, reason: "what has no effect is said"},
-		{where: "stderr", more: `: warning: this estimate ignores `, reason: "--test-only says what else would hold the job"},
-		{where: "record:(GroupId|Network|CPUFreqReq|TresFreq|SpreadSegments|ConsolidateSegments)", options: []string{"mcs-label", "network", "cpu-freq", "gpu-freq", "spread-segments", "consolidate-segments"}, reason: "what has no effect is not kept"},
+// generalDifferences returns the known differences that are checked before the triaged ones. Most
+// apply to many cases.
+func generalDifferences() []knownDifference {
+	return []knownDifference{
+		{where: "env:(MUSTER_.*|SLURM_CONF)", reason: "These variables tell a job how to reach its cluster."},
+		{where: "env:(HYDRA_.*|I_MPI_HYDRA_.*|OMPI_MCA_.*|PRTE_MCA_.*)", reason: "MPI launchers need no extra options to start their daemons with Muster's srun, which rejects `--external-launcher`."},
+		{where: "env:SLURM_JOB_GROUP", got: userName, reason: "Muster sets the variable for all users; Slurm omits it for the test user."},
+		{where: "env:.*", key: "run: .*--(export=(NONE|NIL|FOO.*|ALL,.*)|export-file=.*|get-user-env).*|run: (SBATCH_EXPORT|SLURM_EXPORT_ENV)=NONE.*", reason: "The test user cannot log in. Slurm never starts the job; Muster starts it without the login environment."},
+		{where: "env:SLURM_GPUS_PER_TASK", reason: "sbatch(1) documents the variable, but Slurm 26.05.3 does not set it for the batch script."},
+		{where: "code", options: []string{"tmp"}, want: "1", got: "0", reason: tmpDiskReason},
+		{where: "stdout", options: []string{"tmp"}, want: "", got: ".*<ID>.*", reason: tmpDiskReason},
+		{where: "stderr", options: []string{"tmp"}, want: ".*(Temporary disk specification can not be satisfied|Requested node configuration is not available).*", reason: tmpDiskReason},
+		{where: "stderr", options: []string{"priority"}, got: `(?s).*warning: --priority requires operator rights.*`, reason: "Muster warns about an option that has no effect."},
+		{where: "stderr", extraLines: `: warning: --\S+ has no effect here: `, reason: "Muster warns about an option that has no effect."},
+		{where: "stderr", extraLines: `: warning: this estimate ignores `, reason: "With `--test-only`, Muster warns about anything else that would keep the job pending."},
+		{where: "record:(GroupId|Network|CPUFreqReq|TresFreq|SpreadSegments|ConsolidateSegments)", options: []string{"mcs-label", "network", "cpu-freq", "gpu-freq", "spread-segments", "consolidate-segments"}, reason: "Muster does not store options that have no effect."},
 		{where: "stdout", key: `(squeue|sinfo) .*(AllocNodes|AllocSID|AssocId|SLUID|Priority|PriorityLong|PendingTime|LastSchedEval|CPUsLoad|FreeMem|Port|NodeAddr).*|squeue .*%s|squeue .*%12s.*|sinfo .*%(12)?[eoO].*|sacct .*(DBIndex|SLUID|Priority|CPUTimeRAW|ElapsedRaw|(Ave|Max|Min|TRESUsage)\\w+).*`,
-			reason: "tells of the machine, of the moment, or of who made the record"},
-		{where: "record:WCKey", reason: "workload keys are kept and shown; Slurm shows them with TrackWCKey only"},
-		{where: "record:Switches", reason: "the wait that was asked for is kept; Slurm cuts it to max_switch_wait"},
+			reason: "The value depends on the host, on when the command runs, or on the process that submitted the job."},
+		{where: "record:WCKey", reason: "Muster always stores and shows the WCKey; Slurm shows it only with `TrackWCKey`."},
+		{where: "record:Switches", reason: "Muster keeps the requested wait time; Slurm caps it at `max_switch_wait`."},
 	}
 }
 
-// Judge knows the differences that are meant.
-type Judge struct {
-	entries []entry
-	used    []bool // whether an entry was needed
+// Classifier decides whether a difference is known, and tracks which known differences have
+// matched. It is not safe for concurrent use.
+type Classifier struct {
+	entries []knownDifference
+	used    []bool // used[i] is set once entries[i] has matched
 }
 
-// NewJudge begins with no entry needed.
-func NewJudge() *Judge {
-	all := slices.Concat(entries(), judged())
-	return &Judge{entries: all, used: make([]bool, len(all))}
+// NewClassifier returns a Classifier with all known differences, none of them used yet.
+func NewClassifier() *Classifier {
+	all := slices.Concat(generalDifferences(), triagedDifferences())
+	return &Classifier{entries: all, used: make([]bool, len(all))}
 }
 
-// Reason says why a difference is meant, "" if it is not.
-func (j *Judge) Reason(d *Difference, got *Answer) string {
-	if reason := refusedByName(d.Case, got); reason != "" {
+// Reason returns why d is accepted, or "" if it is not a known difference. got is Muster's
+// complete answer to the case.
+func (c *Classifier) Reason(d *Difference, got *Answer) string {
+	if reason := unsupportedReason(d.Case, got); reason != "" {
 		return reason
 	}
-	if d.Where == "stderr" && d.Want != "" && adviceAfter(d.Want, d.Got) {
-		return "Slurm's message, followed by a line that says what to do"
+	if d.Where == "stderr" && d.Want != "" && addsOnlyHint(d.Want, d.Got) {
+		return "Muster prints Slurm's message, followed by a hint."
 	}
-	for i := range j.entries {
-		if j.entries[i].matches(d) {
-			j.used[i] = true
-			return j.entries[i].reason
+	for i := range c.entries {
+		if c.entries[i].matches(d) {
+			c.used[i] = true
+			return c.entries[i].reason
 		}
 	}
 	return ""
 }
 
-// Unused lists the patterns of entries that some of the cases fit and none of their
-// differences needed: they may be out of date.
-func (j *Judge) Unused(cases []Case) []string {
+// Unused returns the patterns of known differences that apply to at least one of the cases but
+// have never matched. They may be obsolete.
+func (c *Classifier) Unused(cases []Case) []string {
 	var out []string
-	for i, e := range j.entries {
-		if j.used[i] || e.key == "" {
+	for i, e := range c.entries {
+		if c.used[i] || e.key == "" {
 			continue
 		}
 		key := regexp.MustCompile(`(?s)^(?:` + e.key + `)$`)
-		if slices.ContainsFunc(cases, func(c Case) bool { return key.MatchString(c.Key()) }) {
+		if slices.ContainsFunc(cases, func(cs Case) bool { return key.MatchString(cs.Key()) }) {
 			out = append(out, e.where+" "+e.key)
 		}
 	}
 	return out
 }
 
-func (e entry) matches(d *Difference) bool {
-	if e.options != nil && !slices.ContainsFunc(e.options, func(o string) bool { return slices.Contains(d.Case.Options, o) }) {
+func (k knownDifference) matches(d *Difference) bool {
+	if k.options != nil && !slices.ContainsFunc(k.options, func(o string) bool { return slices.Contains(d.Case.Options, o) }) {
 		return false
 	}
-	if e.same && sortedLines(d.Got) != sortedLines(d.Want) {
+	if k.anyOrder && sortedLines(d.Got) != sortedLines(d.Want) {
 		return false
 	}
-	if e.more != "" && withoutLines(d.Got, regexp.MustCompile(e.more)) != d.Want {
+	if k.extraLines != "" && withoutLines(d.Got, regexp.MustCompile(k.extraLines)) != d.Want {
 		return false
 	}
-	if e.less != "" && withoutLines(d.Want, regexp.MustCompile(e.less)) != d.Got {
+	if k.missingLines != "" && withoutLines(d.Want, regexp.MustCompile(k.missingLines)) != d.Got {
 		return false
 	}
-	for _, p := range [][2]string{{e.where, d.Where}, {e.key, d.Case.Key()}, {e.want, d.Want}, {e.got, d.Got}} {
+	for _, p := range [][2]string{{k.where, d.Where}, {k.key, d.Case.Key()}, {k.want, d.Want}, {k.got, d.Got}} {
 		if p[0] != "" && !regexp.MustCompile(`(?s)^(?:`+p[0]+`)$`).MatchString(p[1]) {
 			return false
 		}
@@ -115,7 +120,7 @@ func sortedLines(text string) string {
 	return strings.Join(slices.Sorted(strings.Lines(text)), "")
 }
 
-// withoutLines drops the lines in which a pattern is found.
+// withoutLines returns text without the lines that contain a match of pattern.
 func withoutLines(text string, pattern *regexp.Regexp) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
@@ -126,9 +131,9 @@ func withoutLines(text string, pattern *regexp.Regexp) string {
 	return b.String()
 }
 
-// refusedByName: an option of the table that we refuse by its name has no answer
-// like Slurm's.
-func refusedByName(c *Case, got *Answer) string {
+// unsupportedReason returns an explanation if Muster rejected the case because it uses an
+// unsupported option or value, and "" otherwise. Such an answer is not expected to match Slurm's.
+func unsupportedReason(c *Case, got *Answer) string {
 	table := opt.Describe(opt.Sbatch)
 	switch c.Command {
 	case "srun":
@@ -152,8 +157,9 @@ func refusedByName(c *Case, got *Answer) string {
 	return ""
 }
 
-// adviceAfter tells whether our text is Slurm's and one more line of advice.
-func adviceAfter(want, got string) bool {
+// addsOnlyHint reports whether got is want followed by one line that is not an error message.
+func addsOnlyHint(want, got string) bool {
 	rest, ok := strings.CutPrefix(got, want)
-	return ok && strings.Count(rest, "\n") == 1 && !strings.Contains(rest, " error: ") && !strings.Contains(rest, " fatal: ")
+	isError := strings.Contains(rest, " error: ") || strings.Contains(rest, " fatal: ")
+	return ok && strings.Count(rest, "\n") == 1 && !isError
 }

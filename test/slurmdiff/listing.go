@@ -9,8 +9,8 @@ import (
 	"muster/api/slurm/format"
 )
 
-// queueJobs are the jobs that listings show, the same on every cluster: the words
-// of sbatch, and who submits (r: root).
+// queueJobs returns the sbatch arguments of the jobs that the listing cases display. A leading "r"
+// submits the job as root.
 func queueJobs() []string {
 	return []string{
 		"-J run1 -w n1 -n2 -t 1:00:00 --comment=first --wrap=sleep_600",
@@ -29,10 +29,10 @@ func queueJobs() []string {
 	}
 }
 
-// PrepareQueue submits the jobs of the listings and waits until those that run
-// do and those that end have ended.
+// PrepareQueue submits the jobs for the listing cases and waits until the long jobs are running
+// and the short ones have ended.
 func (c *Cluster) PrepareQueue() error {
-	if err := c.useUpIDs(); err != nil {
+	if err := c.advanceJobIDs(); err != nil {
 		return err
 	}
 	for _, line := range queueJobs() {
@@ -45,7 +45,7 @@ func (c *Cluster) PrepareQueue() error {
 			words[i] = strings.ReplaceAll(words[i], "\x00", " ")
 		}
 		words = append([]string{"--parsable", "-D", "/tmp", "-o", "/dev/null"}, words...)
-		run := c.command
+		run := c.runAsUser
 		if root {
 			run = func(name string, args, _ []string) Answer { return c.AsRoot(name, args...) }
 		}
@@ -53,32 +53,33 @@ func (c *Cluster) PrepareQueue() error {
 		if out.Code != 0 {
 			return fmt.Errorf("sbatch %s: %s", line, out.Stderr)
 		}
-		c.queue = append(c.queue, strings.TrimSpace(out.Stdout))
+		c.jobIDs = append(c.jobIDs, strings.TrimSpace(out.Stdout))
 	}
-	if out := c.AsRoot("scancel", c.queue[len(c.queue)-1]); out.Code != 0 {
+	if out := c.AsRoot("scancel", c.jobIDs[len(c.jobIDs)-1]); out.Code != 0 {
 		return fmt.Errorf("scancel: %s", out.Stderr)
 	}
-	for end := time.Now().Add(jobTime); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(jobTimeout); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		running := c.AsRoot("squeue", "-h", "-t", "R", "-o", "%i")
 		ended := c.AsRoot("sacct", "-X", "-n", "-P", "-o", "State", "--name=done,bad", "-u", userName, "-s", "CD,F", "-S", "now-1hours", "-E", "now")
-		ending := c.AsRoot("squeue", "-h", "-t", "CG")
-		if strings.Count(running.Stdout, "\n") == 4 && ending.Stdout == "" && strings.Contains(ended.Stdout, "COMPLETED") && strings.Contains(ended.Stdout, "FAILED") {
+		completing := c.AsRoot("squeue", "-h", "-t", "CG")
+		shortJobsEnded := strings.Contains(ended.Stdout, "COMPLETED") && strings.Contains(ended.Stdout, "FAILED")
+		if strings.Count(running.Stdout, "\n") == 4 && completing.Stdout == "" && shortJobsEnded {
 			return nil
 		}
 	}
-	return fmt.Errorf("the queue of the listings did not come to rest:\n%s", c.AsRoot("squeue").Stdout)
+	return fmt.Errorf("timed out waiting for the listing jobs to start or end:\n%s", c.AsRoot("squeue").Stdout)
 }
 
-// useUpIDs makes a heterogeneous job of many components and cancels it, so that
-// the ids of the next jobs have three digits and are told from other numbers.
-func (c *Cluster) useUpIDs() error {
+// advanceJobIDs submits and cancels a heterogeneous job with many components, so that later job
+// IDs have three digits and can be told apart from other numbers in the output.
+func (c *Cluster) advanceJobIDs() error {
 	args := []string{"--parsable", "-H", "-o", "/dev/null", "--wrap=true"}
 	for range 110 {
 		args = append(args, ":", "-n1")
 	}
 	out := c.AsRoot("sbatch", args...)
 	if out.Code != 0 {
-		return fmt.Errorf("sbatch of many components: %s", out.Stderr)
+		return fmt.Errorf("submit heterogeneous job: %s", out.Stderr)
 	}
 	if out := c.AsRoot("scancel", strings.TrimSpace(out.Stdout)); out.Code != 0 {
 		return fmt.Errorf("scancel: %s", out.Stderr)
@@ -86,19 +87,19 @@ func (c *Cluster) useUpIDs() error {
 	return nil
 }
 
-// ClearQueue ends all jobs.
+// ClearQueue cancels all pending and running jobs.
 func (c *Cluster) ClearQueue() {
 	for _, state := range []string{"PENDING", "RUNNING"} {
 		c.AsRoot("scancel", "-t", state)
 	}
 }
 
-// Listings makes the cases of the commands that show things: letters and names
-// of fields, widths, suffixes, sort orders, filters, bad values.
-func Listings() []Case {
+// ListingCases returns the cases for the listing commands: format letters, field names, widths,
+// suffixes, sort orders, filters and invalid values.
+func ListingCases() []Case {
 	var out []Case
 	add := func(command string, args ...string) {
-		out = append(out, Case{Options: namesIn(args), Command: command, Args: args})
+		out = append(out, Case{Options: longOptionNames(args), Command: command, Args: args})
 	}
 	for _, c := range "aAbBcCdDfFgGhHiIjJkKlLmMnNoOPqrRsStTuUvVwWxXyYzZe!0" {
 		add("squeue", "-h", "-S", "j", "-o", fmt.Sprintf("%%%c", c))
@@ -108,7 +109,7 @@ func Listings() []Case {
 		add("sinfo", "-o", fmt.Sprintf("%%%c", c))
 		add("sinfo", "-N", "-o", fmt.Sprintf("%%N|%%12%c|%%.12%c|%%4%c|", c, c, c))
 	}
-	for _, name := range fieldNames() {
+	for _, name := range squeueFieldNames() {
 		add("squeue", "-S", "j", "-O", name)
 		add("squeue", "-h", "-S", "j", "-O", "name:24,"+name+":12,"+name+":.9,"+name+":|")
 	}
@@ -128,11 +129,11 @@ func Listings() []Case {
 		}
 		add(words[0], words[1:]...)
 	}
-	return distinct(out)
+	return dedupe(out)
 }
 
-// fieldNames are the names that squeue -O knows.
-func fieldNames() []string {
+// squeueFieldNames returns the field names that squeue -O accepts.
+func squeueFieldNames() []string {
 	var out []string
 	for _, f := range format.JobFields() {
 		out = append(out, f.Name)
@@ -140,70 +141,71 @@ func fieldNames() []string {
 	return out
 }
 
-// List answers cases of commands that show things.
-func (c *Cluster) List(cases []Case) []Answer {
+// RunListings runs listing cases and returns their normalized answers. Call PrepareQueue first.
+func (c *Cluster) RunListings(cases []Case) []Answer {
 	answers := make([]Answer, len(cases))
 	for i := range cases {
 		var args []string
 		for _, a := range cases[i].Args {
-			args = append(args, c.fillQueue(a))
+			args = append(args, c.expandJobRefs(a))
 		}
-		a := c.command(cases[i].Command, args, cases[i].Env)
-		a.Stdout, a.Stderr = c.shown(a.Stdout), c.shown(a.Stderr)
+		a := c.runAsUser(cases[i].Command, args, cases[i].Env)
+		a.Stdout, a.Stderr = c.normalizeListing(a.Stdout), c.normalizeListing(a.Stderr)
 		answers[i] = a
 	}
 	return answers
 }
 
-var queueRef = regexp.MustCompile(`@(\d+)@`)
+var jobRefPattern = regexp.MustCompile(`@(\d+)@`)
 
-// fillQueue puts the id of the n-th job of the queue in for @n@.
-func (c *Cluster) fillQueue(text string) string {
-	return queueRef.ReplaceAllStringFunc(text, func(m string) string {
+// expandJobRefs replaces each @n@ in text with the ID of job n in c.jobIDs.
+func (c *Cluster) expandJobRefs(text string) string {
+	return jobRefPattern.ReplaceAllStringFunc(text, func(m string) string {
 		n := 0
 		fmt.Sscanf(m, "@%d@", &n)
-		if n < len(c.queue) {
-			return c.queue[n]
+		if n < len(c.jobIDs) {
+			return c.jobIDs[n]
 		}
 		return m
 	})
 }
 
 var (
-	shownNumber = regexp.MustCompile(`\d+`)
-	shownMoment = regexp.MustCompile(`20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d`)
-	shownSpan   = regexp.MustCompile(`\b\d+:\d\d(:\d\d)?(\.\d+)?\b`)
-	shownDay    = regexp.MustCompile(`[A-Z][a-z]{2} [A-Z][a-z]{2} \d\d \d\d:\d\d:\d\d 20\d\d`)
-	// shownPart is a moment near now of which a column shows the beginning only; those
-	// of the queue's own are in 2035.
-	shownPart = regexp.MustCompile(`20([0-24-9]\d|3[0-46-9])(-[\d:T-]*|\b)`)
-	blanks    = regexp.MustCompile(` +`)
+	numberPattern    = regexp.MustCompile(`\d+`)
+	timestampPattern = regexp.MustCompile(`20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d`)
+	durationPattern  = regexp.MustCompile(`\b\d+:\d\d(:\d\d)?(\.\d+)?\b`)
+	ctimePattern     = regexp.MustCompile(`[A-Z][a-z]{2} [A-Z][a-z]{2} \d\d \d\d:\d\d:\d\d 20\d\d`)
+	// partialTimestampPattern matches a recent timestamp that a narrow column has truncated. It
+	// excludes 2035, the year of the queued jobs' fixed begin times.
+	partialTimestampPattern = regexp.MustCompile(`20([0-24-9]\d|3[0-46-9])(-[\d:T-]*|\b)`)
+	spacesPattern           = regexp.MustCompile(` +`)
 )
 
-// shown normalises a listing: ids by their place in the queue, moments near now
-// and spans of seconds, and then blanks, whose number depends on those.
-func (c *Cluster) shown(text string) string {
-	mapped := shownNumber.ReplaceAllStringFunc(text, func(n string) string {
-		for i, id := range c.queue {
+// normalizeListing replaces job IDs with their index in c.jobIDs and masks recent timestamps and
+// durations. If anything was replaced it also collapses spaces, since column padding depends on
+// those values.
+func (c *Cluster) normalizeListing(text string) string {
+	mapped := numberPattern.ReplaceAllStringFunc(text, func(n string) string {
+		for i, id := range c.jobIDs {
 			if n == id && len(id) > 2 {
 				return fmt.Sprintf("<J%d>", i)
 			}
 		}
 		return n
 	})
-	mapped = shownDay.ReplaceAllString(mapped, "<now>")
-	mapped = shownMoment.ReplaceAllStringFunc(mapped, func(m string) string {
+	mapped = ctimePattern.ReplaceAllString(mapped, "<now>")
+	mapped = timestampPattern.ReplaceAllStringFunc(mapped, func(m string) string {
 		if t, err := time.Parse(isoTime, m); err == nil && t.Before(time.Now().Add(48*time.Hour)) {
 			return "<now>"
 		}
 		return m
 	})
-	mapped = shownPart.ReplaceAllString(mapped, "<now>")
-	mapped = shownSpan.ReplaceAllString(mapped, "<span>")
+	mapped = partialTimestampPattern.ReplaceAllString(mapped, "<now>")
+	mapped = durationPattern.ReplaceAllString(mapped, "<span>")
 	if mapped == text {
 		return text
 	}
-	lines := strings.Split(blanks.ReplaceAllString(mapped, " "), "\n")
+	lines := strings.Split(spacesPattern.ReplaceAllString(mapped, " "), "\n")
 	for i := range lines {
 		lines[i] = strings.TrimSpace(lines[i])
 	}

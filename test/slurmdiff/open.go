@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// Open is the list of differences that nobody has judged or mended yet. It may
-// only become shorter: a new difference fails, one in the list that is gone is
+// OpenSet is the set of differences that have been neither accepted nor fixed yet. It may only
+// shrink: a difference that is not in it fails the test, and an entry that no longer occurs is
 // logged.
-type Open map[string]bool
+type OpenSet map[string]bool
 
-// place names a difference in the list: where it is and the key of its case.
-func (d *Difference) place() string {
+// openKey returns the line that identifies d in an OpenSet file: its location and case key,
+// separated by a tab.
+func (d *Difference) openKey() string {
 	return d.Where + "\t" + strings.ReplaceAll(d.Case.Key(), "\n", "\\n")
 }
 
-// ReadOpen reads the list: a line each, its place and the case's key with a tab
-// between them.
-func ReadOpen(name string) (Open, error) {
+// ReadOpen reads an OpenSet from a file written by WriteOpen.
+func ReadOpen(name string) (OpenSet, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return nil, fmt.Errorf("reading the open differences: %w", err)
+		return nil, fmt.Errorf("read open differences: %w", err)
 	}
-	out := make(Open)
+	out := make(OpenSet)
 	for line := range strings.Lines(string(data)) {
 		line = strings.TrimSuffix(line, "\n")
 		if line != "" {
@@ -34,11 +34,11 @@ func ReadOpen(name string) (Open, error) {
 	return out, nil
 }
 
-// WriteOpen makes the list anew.
+// WriteOpen overwrites the named file with the given differences, one per line.
 func WriteOpen(name string, all []Difference) error {
 	var lines []string
 	for i := range all {
-		lines = append(lines, all[i].place())
+		lines = append(lines, all[i].openKey())
 	}
 	slices.Sort(lines)
 	lines = slices.Compact(lines)

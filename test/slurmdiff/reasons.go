@@ -5,18 +5,17 @@ import (
 	"strings"
 )
 
-// Reason is a difference that is meant, for docs/compatibility.md.
+// Reason is a row in the table of known differences on the Slurm compatibility page.
 type Reason struct {
-	Cases string // pattern of the command lines, or the options that are in them; "": any
-	Where string // pattern of what differs
-	Why   string
+	Cases string // pattern of command lines or options; "" means all
+	Where string // pattern of the parts of the answer that differ
+	Why   string // explanation for Slurm users
 }
 
-// Reasons lists the differences that are meant, those of the same cases and the same
-// reason as one.
+// Reasons returns all known differences, merging those that have the same cases and explanation.
 func Reasons() []Reason {
 	var out []Reason
-	for _, e := range slices.Concat(entries(), judged()) {
+	for _, e := range slices.Concat(generalDifferences(), triagedDifferences()) {
 		r := Reason{Cases: e.key, Where: e.where, Why: e.reason}
 		if r.Cases == "" && len(e.options) > 0 {
 			r.Cases = "--" + strings.Join(e.options, "|--")
@@ -26,9 +25,9 @@ func Reasons() []Reason {
 			out = append(out, r)
 			continue
 		}
-		for place := range strings.SplitSeq(r.Where, "|") {
-			if !slices.Contains(strings.Split(out[i].Where, "|"), place) {
-				out[i].Where += "|" + place
+		for location := range strings.SplitSeq(r.Where, "|") {
+			if !slices.Contains(strings.Split(out[i].Where, "|"), location) {
+				out[i].Where += "|" + location
 			}
 		}
 	}

@@ -9,88 +9,88 @@ import (
 	"testing"
 )
 
-// peer is the cluster that is recorded.
-func peer(t *testing.T) *Cluster {
+// slurmCluster returns the Slurm cluster to record, whose commands are in $SLURMDIFF_PEER.
+func slurmCluster(t *testing.T) *Cluster {
 	t.Helper()
-	bin := os.Getenv("DIFFER_PEER")
+	bin := os.Getenv("SLURMDIFF_PEER")
 	if bin == "" {
-		t.Fatal("DIFFER_PEER names no directory of Slurm's commands")
+		t.Fatal("set SLURMDIFF_PEER to the directory that contains Slurm's commands")
 	}
-	return &Cluster{Bin: bin, Env: []string{"SLURM_CONF=" + os.Getenv("SLURM_CONF")}, Dir: scratch(t)}
+	return &Cluster{Bin: bin, Env: []string{"SLURM_CONF=" + os.Getenv("SLURM_CONF")}, Dir: newScratchDir(t)}
 }
 
-// TestRecord makes the recording anew, on a cluster of Slurm 26.05.
-func TestRecord(t *testing.T) {
-	c := peer(t)
-	cases := Submits(DefaultSeed)
+// TestRecordSubmit records the answers of a Slurm 26.05 cluster to the sbatch cases.
+func TestRecordSubmit(t *testing.T) {
+	c := slurmCluster(t)
+	cases := SubmitCases(DefaultSeed)
 	t.Logf("seed %d, %d cases", DefaultSeed, len(cases))
-	version := strings.TrimSpace(c.command("sbatch", []string{"--version"}, nil).Stdout)
-	if err := NewRecording(version, DefaultSeed, cases, answer(t, c, cases)).Write(recordingFile); err != nil {
+	version := strings.TrimSpace(c.runAsUser("sbatch", []string{"--version"}, nil).Stdout)
+	if err := NewRecording(version, DefaultSeed, cases, runSubmitCases(t, c, cases)).Write(recordingFile); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestRecordListings makes the recording of the listings anew, on a cluster of
-// Slurm 26.05 with an empty queue.
+// TestRecordListings records the answers to the listing cases. It needs a Slurm 26.05 cluster with
+// an empty queue.
 func TestRecordListings(t *testing.T) {
-	c := peer(t)
-	cases := Listings()
-	if err := NewRecording("", 0, cases, listAll(t, c, cases)).Write(listingFile); err != nil {
+	c := slurmCluster(t)
+	cases := ListingCases()
+	if err := NewRecording("", 0, cases, runListingCases(t, c, cases)).Write(listingFile); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestRecordChanges makes the recording of the commands that change things anew,
-// on a cluster of Slurm 26.05 with an empty queue. DIFFER_FAMILY names the
-// families to record, with commas; the others stay as they are.
+// TestRecordChanges records the answers to the change cases. It needs a Slurm 26.05 cluster with
+// an empty queue. If SLURMDIFF_FAMILY holds a comma-separated list of families, the answers of all
+// others are kept.
 func TestRecordChanges(t *testing.T) {
-	c := peer(t)
-	kept, err := ReadRecording(changeFile)
+	c := slurmCluster(t)
+	recording, err := ReadRecording(changeFile)
 	if err != nil {
-		kept = new(Recording) // the first one
+		recording = new(Recording) // nothing recorded yet
 	}
-	only := os.Getenv("DIFFER_FAMILY")
+	only := os.Getenv("SLURMDIFF_FAMILY")
 	for _, f := range families() {
 		if only != "" && !slices.Contains(strings.Split(only, ","), f.name) {
 			continue
 		}
 		cases := f.cases()
-		answers, err := c.Change(cases)
+		answers, err := c.RunChanges(cases)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range kept.Cases {
-			if kept.Cases[i].Family != f.name {
-				cases = append(cases, kept.Cases[i])
-				answers = append(answers, kept.Answer(i))
+		for i := range recording.Cases {
+			if recording.Cases[i].Family != f.name {
+				cases = append(cases, recording.Cases[i])
+				answers = append(answers, recording.Answer(i))
 			}
 		}
-		kept = NewRecording("", 0, cases, answers)
-		if err := kept.Write(changeFile); err != nil {
+		recording = NewRecording("", 0, cases, answers)
+		if err := recording.Write(changeFile); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// TestRecordScenarios puts Slurm's answers into the file of scenarios, on a cluster
-// of Slurm 26.05 with an empty queue: of those in whose title DIFFER_ABOUT is found.
+// TestRecordScenarios writes Slurm's answers into the scenario file, for the scenarios whose title
+// contains $SLURMDIFF_SCENARIO. It needs a Slurm 26.05 cluster with an empty queue.
 func TestRecordScenarios(t *testing.T) {
-	c := peer(t)
+	c := slurmCluster(t)
 	all, err := readScenarios(scenarioFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out []string
 	for _, s := range all {
-		if !strings.Contains(s.about, os.Getenv("DIFFER_ABOUT")) {
-			out = append(out, s.text())
+		if !strings.Contains(s.title, os.Getenv("SLURMDIFF_SCENARIO")) {
+			out = append(out, s.format())
 			continue
 		}
-		got, err := c.play(s)
+		got, err := c.runScenario(s)
 		if err != nil {
-			t.Fatalf("%s: %v", s.about, err)
+			t.Fatalf("%s: %v", s.title, err)
 		}
-		out = append(out, got.text())
+		out = append(out, got.format())
 	}
 	if err := os.WriteFile(scenarioFile, []byte(strings.Join(out, "\n")), 0o644); err != nil {
 		t.Fatal(err)

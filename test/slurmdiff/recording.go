@@ -10,20 +10,21 @@ import (
 	"slices"
 )
 
-// Recording is what a cluster answered.
+// Recording holds a cluster's answers to a list of cases. To save space, records and environments
+// are stored as deltas from their most common values.
 type Recording struct {
-	Version string // what sbatch --version printed
+	Version string // output of sbatch --version
 	Seed    uint64
-	Record  map[string]string // the most frequent value of each field of a job's record
-	Env     map[string]string // and of each variable of a job
+	Record  map[string]string // most common value of each job record field
+	Env     map[string]string // most common value of each environment variable
 	Cases   []Case
-	Answers []Answer // of the cases; Record and Env hold what is different from the most frequent, absent for what is missing
+	Answers []Answer // parallel to Cases; use the Answer method to expand the deltas
 }
 
-// absent stands for a field that the most frequent record has and this one lacks.
+// absent marks a key in a delta that the base has and the original map lacks.
 const absent = "\x00"
 
-// NewRecording keeps the answers to cases in a short form.
+// NewRecording returns a Recording of the answers, which must be parallel to cases.
 func NewRecording(version string, seed uint64, cases []Case, answers []Answer) *Recording {
 	r := &Recording{Version: version, Seed: seed, Cases: cases}
 	var records, envs []map[string]string
@@ -31,26 +32,26 @@ func NewRecording(version string, seed uint64, cases []Case, answers []Answer) *
 		records = append(records, a.Record)
 		envs = append(envs, a.Env)
 	}
-	r.Record = frequent(records)
-	r.Env = frequent(envs)
+	r.Record = commonValues(records)
+	r.Env = commonValues(envs)
 	for _, a := range answers {
-		a.Record = subtract(a.Record, r.Record)
-		a.Env = subtract(a.Env, r.Env)
+		a.Record = encodeDelta(a.Record, r.Record)
+		a.Env = encodeDelta(a.Env, r.Env)
 		r.Answers = append(r.Answers, a)
 	}
 	return r
 }
 
-// Answer gives the whole answer to case i.
+// Answer returns the complete answer to case i.
 func (r *Recording) Answer(i int) Answer {
 	a := r.Answers[i]
-	a.Record = add(a.Record, r.Record)
-	a.Env = add(a.Env, r.Env)
+	a.Record = applyDelta(a.Record, r.Record)
+	a.Env = applyDelta(a.Env, r.Env)
 	return a
 }
 
-// families are the cases of some families only.
-func (r *Recording) families(names []string) *Recording {
+// filterFamilies returns a Recording with only the cases of the named families.
+func (r *Recording) filterFamilies(names []string) *Recording {
 	out := &Recording{Version: r.Version, Seed: r.Seed, Record: r.Record, Env: r.Env}
 	for i, c := range r.Cases {
 		if slices.Contains(names, c.Family) {
@@ -61,8 +62,9 @@ func (r *Recording) families(names []string) *Recording {
 	return out
 }
 
-// frequent finds the most frequent value of each key that most maps have.
-func frequent(all []map[string]string) map[string]string {
+// commonValues returns the most frequent value of each key that occurs in more than half of the
+// non-empty maps.
+func commonValues(all []map[string]string) map[string]string {
 	seen := make(map[string]map[string]int)
 	total := 0
 	for _, m := range all {
@@ -92,8 +94,9 @@ func frequent(all []map[string]string) map[string]string {
 	return out
 }
 
-// subtract keeps what differs from base; nil stays nil.
-func subtract(m, base map[string]string) map[string]string {
+// encodeDelta returns the entries of m that differ from base, with missing keys set to absent. It
+// returns nil if m is nil.
+func encodeDelta(m, base map[string]string) map[string]string {
 	if m == nil {
 		return nil
 	}
@@ -108,14 +111,14 @@ func subtract(m, base map[string]string) map[string]string {
 			out[k] = absent
 		}
 	}
-	if len(out) == 0 { // so that it is told from none at all
+	if len(out) == 0 { // an empty delta would be read back as nil
 		out[absent] = absent
 	}
 	return out
 }
 
-// add is the other way round.
-func add(m, base map[string]string) map[string]string {
+// applyDelta is the inverse of encodeDelta.
+func applyDelta(m, base map[string]string) map[string]string {
 	if m == nil {
 		return nil
 	}
@@ -125,11 +128,11 @@ func add(m, base map[string]string) map[string]string {
 	return out
 }
 
-// Write keeps a recording in a file.
+// Write stores the recording in the named file as gzipped JSON.
 func (r *Recording) Write(name string) error {
 	f, err := os.Create(name)
 	if err != nil {
-		return fmt.Errorf("writing the recording: %w", err)
+		return fmt.Errorf("write recording: %w", err)
 	}
 	defer f.Close()
 	z, err := gzip.NewWriterLevel(f, gzip.BestCompression)
@@ -139,32 +142,32 @@ func (r *Recording) Write(name string) error {
 	e := json.NewEncoder(z)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(r); err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
+		return fmt.Errorf("write %s: %w", name, err)
 	}
 	if err := z.Close(); err != nil {
-		return fmt.Errorf("writing %s: %w", name, err)
+		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return f.Close()
 }
 
-// ReadRecording reads a file that Write has made.
+// ReadRecording reads a file created by Recording.Write.
 func ReadRecording(name string) (*Recording, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil, fmt.Errorf("reading the recording: %w", err)
+		return nil, fmt.Errorf("read recording: %w", err)
 	}
 	defer f.Close()
 	z, err := gzip.NewReader(f)
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	data, err := io.ReadAll(z)
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	r := new(Recording)
 	if err := json.Unmarshal(data, r); err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	return r, nil
 }

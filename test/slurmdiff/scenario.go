@@ -9,25 +9,25 @@ import (
 	"time"
 )
 
-// A scenario is several commands, one after the other, for what no single one shows.
-// testdata/scenarios.txt has them with Slurm's answers:
+// scenario is a sequence of commands that tests behavior no single command shows.
+// testdata/scenarios.txt stores the scenarios together with Slurm's answers:
 //
-//	# what it is about
+//	# title
 //	$ sbatch --parsable -H --wrap=true
 //	@0@
 //	$ until @0@ RUNNING
 //
-// Words are those of a line of Changes. A line of an answer that begins with "! " was
-// printed as an error, "= 1" is an exit code other than 0. until waits for all records of
-// a job to be in a state. What follows "% " is for a shell, in the scratch directory.
+// Commands use the syntax described at family, with two additions: "until JOB STATE" waits for all
+// records of a job to reach a state, and text after "% " runs in a shell in the scratch directory.
+// In an answer, "! " marks a line of standard error and "= N" a non-zero exit code.
 type scenario struct {
-	about string
+	title string
 	lines []scenarioLine
 }
 
 type scenarioLine struct{ command, answer string }
 
-// readScenarios reads the file.
+// readScenarios parses the named scenario file.
 func readScenarios(name string) ([]scenario, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -35,21 +35,21 @@ func readScenarios(name string) ([]scenario, error) {
 	}
 	var out []scenario
 	for n, line := range strings.Split(strings.TrimSpace(string(data)), "\n") {
-		if about, ok := strings.CutPrefix(line, "# "); ok {
-			out = append(out, scenario{about: about})
+		if title, ok := strings.CutPrefix(line, "# "); ok {
+			out = append(out, scenario{title: title})
 			continue
 		}
 		if line == "" {
 			continue
 		}
 		if len(out) == 0 {
-			return nil, fmt.Errorf("%s: line %d belongs to no scenario", name, n+1)
+			return nil, fmt.Errorf("%s: line %d precedes the first scenario title", name, n+1)
 		}
 		s := &out[len(out)-1]
 		if command, ok := strings.CutPrefix(line, "$ "); ok {
 			s.lines = append(s.lines, scenarioLine{command: command})
 		} else if len(s.lines) == 0 {
-			return nil, fmt.Errorf("%s: line %d answers no command", name, n+1)
+			return nil, fmt.Errorf("%s: line %d is output without a preceding command", name, n+1)
 		} else {
 			s.lines[len(s.lines)-1].answer += line + "\n"
 		}
@@ -57,91 +57,95 @@ func readScenarios(name string) ([]scenario, error) {
 	return out, nil
 }
 
-// text is the scenario as the file has it.
-func (s *scenario) text() string {
+// format returns the scenario in the syntax of the scenario file.
+func (s *scenario) format() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n", s.about)
+	fmt.Fprintf(&b, "# %s\n", s.title)
 	for _, l := range s.lines {
 		fmt.Fprintf(&b, "$ %s\n%s", l.command, l.answer)
 	}
 	return b.String()
 }
 
-// play runs a scenario and gives it with the answers of this cluster.
-func (c *Cluster) play(s scenario) (scenario, error) {
-	c.queue = nil
+// runScenario runs s and returns a copy that holds this cluster's answers.
+func (c *Cluster) runScenario(s scenario) (scenario, error) {
+	c.jobIDs = nil
 	defer func() {
-		if len(c.queue) > 0 {
-			c.AsRoot("scancel", append([]string{"-Q"}, c.queue...)...)
+		if len(c.jobIDs) > 0 {
+			c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
 		}
 	}()
 	s.lines = slices.Clone(s.lines)
 	for i := range s.lines {
 		l := &s.lines[i]
 		if rest, ok := strings.CutPrefix(l.command, "until "); ok {
-			id, state, _ := strings.Cut(c.fillQueue(rest), " ")
-			if err := c.await(id, state); err != nil {
+			id, state, _ := strings.Cut(c.expandJobRefs(rest), " ")
+			if err := c.awaitState(id, state); err != nil {
 				return s, err
 			}
 			continue
 		}
-		a := c.lineOrShell(l.command)
-		if id := submitted.FindStringSubmatch(strings.TrimSpace(a.Stdout)); id != nil {
-			c.queue = append(c.queue, id[1])
+		a := c.runScenarioCommand(l.command)
+		if id := submittedJobID.FindStringSubmatch(strings.TrimSpace(a.Stdout)); id != nil {
+			c.jobIDs = append(c.jobIDs, id[1])
 		}
-		if strings.HasPrefix(l.command, "squeue ") { // nothing says in which order equal jobs are
+		if strings.HasPrefix(l.command, "squeue ") { // the order of jobs that sort equally is unspecified
 			lines := strings.SplitAfter(strings.TrimSuffix(a.Stdout, "\n")+"\n", "\n")
 			slices.Sort(lines)
 			a.Stdout = strings.Join(lines, "")
 		}
-		l.answer = c.told(&a)
+		l.answer = c.formatAnswer(&a)
 	}
 	return s, nil
 }
 
-// lineOrShell runs a line by itself, or what follows "% " in a shell that finds the commands.
-func (c *Cluster) lineOrShell(line string) Answer {
+// runScenarioCommand runs line directly or, if it begins with "% ", in a shell that has the
+// cluster's commands on its PATH.
+func (c *Cluster) runScenarioCommand(line string) Answer {
 	text, ok := strings.CutPrefix(line, "% ")
 	if !ok {
-		return c.line(line)
+		return c.runLine(line)
 	}
-	return c.command("/bin/sh", []string{"-c", "PATH=" + c.Bin + ":$PATH; " + c.fillQueue(text)}, nil)
+	return c.runAsUser("/bin/sh", []string{"-c", "PATH=" + c.Bin + ":$PATH; " + c.expandJobRefs(text)}, nil)
 }
 
-// await waits until all records of a job are in a state.
-func (c *Cluster) await(id, state string) error {
+// awaitState waits up to jobTimeout for all records of job id to reach state.
+func (c *Cluster) awaitState(id, state string) error {
 	var seen string
-	for end := time.Now().Add(jobTime); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(jobTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		seen = c.AsRoot("squeue", "-h", "-r", "-t", "all", "-o", "%T", "-j", id).Stdout
 		if states := strings.Fields(seen); len(states) > 0 && !slices.ContainsFunc(states, func(s string) bool { return s != state }) {
 			return nil
 		}
 	}
-	return fmt.Errorf("job %s is not %s but %q", id, state, seen)
+	return fmt.Errorf("timed out waiting for job %s to be %s; last state %q", id, state, seen)
 }
 
-// hint is a line in which we say more than Slurm does: sbatch: use …
-var hint = regexp.MustCompile(`^[a-z]+: `)
+// hintPrefix matches the start of a hint that Muster prints after an error, such as "sbatch: use
+// ...".
+var hintPrefix = regexp.MustCompile(`^[a-z]+: `)
 
-// stepLog begins a line that slurmstepd wrote, where the recorded cluster has it log times.
-var stepLog = regexp.MustCompile(`(?m)^\[[0-9T:.-]+\] error:`)
+// stepdLogPrefix matches the start of a slurmstepd error, which the recorded cluster prefixes with
+// a timestamp.
+var stepdLogPrefix = regexp.MustCompile(`(?m)^\[[0-9T:.-]+\] error:`)
 
-// told writes an answer as the file has it. Hints after an error are ours alone.
-func (c *Cluster) told(a *Answer) string {
+// formatAnswer returns a in the syntax of the scenario file. It drops hints that follow an error,
+// which Slurm does not print.
+func (c *Cluster) formatAnswer(a *Answer) string {
 	var b strings.Builder
-	for line := range strings.Lines(c.byNumber(a.Stdout)) {
+	for line := range strings.Lines(c.normalizeScenarioOutput(a.Stdout)) {
 		line = strings.TrimRight(line, " \n")
-		if line != "" { // an empty one ends a scenario
+		if line != "" { // blank lines separate scenarios in the file
 			b.WriteString(line + "\n")
 		}
 	}
-	wrong := false
-	for line := range strings.Lines(c.byNumber(a.Stderr)) {
+	afterError := false
+	for line := range strings.Lines(c.normalizeScenarioOutput(a.Stderr)) {
 		line = strings.TrimRight(line, " \n")
-		if wrong && hint.MatchString(line) && !strings.Contains(line, "error: ") {
+		if afterError && hintPrefix.MatchString(line) && !strings.Contains(line, "error: ") {
 			continue
 		}
-		wrong = wrong || strings.Contains(line, "error: ")
+		afterError = afterError || strings.Contains(line, "error: ")
 		b.WriteString("! " + line + "\n")
 	}
 	if a.Code != 0 {
@@ -150,10 +154,11 @@ func (c *Cluster) told(a *Answer) string {
 	return b.String()
 }
 
-// byNumber names the scenario's jobs by their place among them.
-func (c *Cluster) byNumber(text string) string {
-	for i, id := range c.queue {
+// normalizeScenarioOutput replaces the IDs of the scenario's jobs with @n@, and masks the scratch
+// directory and slurmstepd timestamps.
+func (c *Cluster) normalizeScenarioOutput(text string) string {
+	for i, id := range c.jobIDs {
 		text = regexp.MustCompile(`(^|[^0-9.])`+id+`([^0-9]|$)`).ReplaceAllString(text, fmt.Sprintf("${1}@%d@${2}", i))
 	}
-	return stepLog.ReplaceAllString(strings.ReplaceAll(text, c.Dir, "DIR"), "slurmstepd: error:")
+	return stepdLogPrefix.ReplaceAllString(strings.ReplaceAll(text, c.Dir, "DIR"), "slurmstepd: error:")
 }

@@ -22,10 +22,10 @@ const (
 	changeOpenFile = "testdata/changes-open.txt"
 )
 
-// scratch makes a directory that the submitting user may write to.
-func scratch(t *testing.T) string {
+// newScratchDir creates a directory that the test user can write to. It is kept if the test fails.
+func newScratchDir(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "differ-")
+	dir, err := os.MkdirTemp("", "slurmdiff-")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,8 +45,8 @@ func scratch(t *testing.T) string {
 	return dir
 }
 
-// answer runs all cases on a cluster.
-func answer(t *testing.T, c *Cluster, cases []Case) []Answer {
+// runSubmitCases runs sbatch cases on c. Cases whose jobs execute must come last.
+func runSubmitCases(t *testing.T, c *Cluster, cases []Case) []Answer {
 	t.Helper()
 	if err := c.Prepare(); err != nil {
 		t.Fatal(err)
@@ -58,37 +58,37 @@ func answer(t *testing.T, c *Cluster, cases []Case) []Answer {
 			break
 		}
 	}
-	answers, err := c.Submit(cases[:first], 3)
+	answers, err := c.RunSubmits(cases[:first], 3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	more, err := c.Execute(cases[first:])
+	more, err := c.RunJobs(cases[first:])
 	if err != nil {
 		t.Fatal(err)
 	}
 	return append(answers, more...)
 }
 
-// ours starts a cluster of ours of the shape that the recording was made on.
-func ours(t *testing.T) *Cluster {
+// startMuster starts a Muster cluster with the same layout as the recorded Slurm cluster.
+func startMuster(t *testing.T) *Cluster {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("root is needed to submit as the user that the recording has")
+		t.Skip("requires root to submit jobs as the user in the recording")
 	}
-	shape, err := os.ReadFile("../conformance/cluster.toml")
+	layout, err := os.ReadFile("../conformance/cluster.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "cluster.toml")
-	text := strings.Replace(string(shape), `name = "conformance"`, `name = "conform"`, 1)
+	text := strings.Replace(string(layout), `name = "conformance"`, `name = "conform"`, 1)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	up := cluster.Up(t, "--conf", file)
-	dir := scratch(t)
-	bin := filepath.Join(dir, "bin") // where the submitting user can reach it
+	dir := newScratchDir(t)
+	bin := filepath.Join(dir, "bin") // a copy that the test user can access
 	if out, err := exec.Command("cp", "-a", up.Bin, bin).CombinedOutput(); err != nil {
-		t.Fatalf("copying the programs: %v\n%s", err, out)
+		t.Fatalf("copy commands: %v\n%s", err, out)
 	}
 	c := &Cluster{Bin: bin, Env: []string{"MUSTER_SOCKET=" + up.Socket()}, Dir: dir}
 	for _, args := range []string{"add account phys bio", "add user " + userName + " account=phys", "add user bin account=bio"} {
@@ -99,9 +99,9 @@ func ours(t *testing.T) *Cluster {
 	return c
 }
 
-// TestGenerator: the recording has the cases that the generator makes of today's
-// table of options, but for a few that came since.
-func TestGenerator(t *testing.T) {
+// TestGenerator_CasesAreRecorded checks that at least 90% of the cases generated from the
+// current option table have a recorded answer.
+func TestGenerator_CasesAreRecorded(t *testing.T) {
 	recorded, err := ReadRecording(recordingFile)
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestGenerator(t *testing.T) {
 		have[recorded.Cases[i].Key()] = true
 	}
 	missing := 0
-	cases := Submits(recorded.Seed)
+	cases := SubmitCases(recorded.Seed)
 	for i := range cases {
 		if !have[cases[i].Key()] {
 			missing++
@@ -119,12 +119,13 @@ func TestGenerator(t *testing.T) {
 	}
 	t.Logf("seed %d: %d cases, %d of them not recorded", recorded.Seed, len(cases), missing)
 	if len(cases) < 3000 || missing*10 > len(cases) {
-		t.Errorf("%d of %d cases are not recorded: record anew (see the package's comment)", missing, len(cases))
+		t.Errorf("%d of %d cases are not recorded; record Slurm again (see the package comment)", missing, len(cases))
 	}
 }
 
-// TestAsSlurm compares our answers with Slurm's: a sample, with MUSTER_FULL all.
-func TestAsSlurm(t *testing.T) {
+// TestSubmit compares Muster's answers to the sbatch cases with Slurm's. It runs a sample unless
+// MUSTER_FULL is set.
+func TestSubmit(t *testing.T) {
 	recorded, err := ReadRecording(recordingFile)
 	if err != nil {
 		t.Fatal(err)
@@ -133,14 +134,14 @@ func TestAsSlurm(t *testing.T) {
 	if os.Getenv("MUSTER_FULL") != "" {
 		step = 1
 	}
-	c := ours(t)
-	cases, want := every(recorded, step)
+	c := startMuster(t)
+	cases, want := sampleCases(recorded, step)
 	t.Logf("seed %d, %d of %d cases, answers of %s", recorded.Seed, len(cases), len(recorded.Cases), recorded.Version)
-	compareAll(t, openFile, cases, want, answer(t, c, cases))
+	compareAll(t, openFile, cases, want, runSubmitCases(t, c, cases))
 }
 
-// every takes each step-th case of a recording.
-func every(r *Recording, step int) (cases []Case, want []Answer) {
+// sampleCases returns every step-th case of r with its recorded answer.
+func sampleCases(r *Recording, step int) (cases []Case, want []Answer) {
 	for i := 0; i < len(r.Cases); i += step {
 		cases = append(cases, r.Cases[i])
 		want = append(want, r.Answer(i))
@@ -148,6 +149,8 @@ func every(r *Recording, step int) (cases []Case, want []Answer) {
 	return cases, want
 }
 
+// compareAll fails the test for each difference between want and got that is neither known nor
+// listed in openFile.
 func compareAll(t *testing.T, openFile string, cases []Case, want, got []Answer) {
 	t.Helper()
 	open, err := ReadOpen(openFile)
@@ -155,7 +158,7 @@ func compareAll(t *testing.T, openFile string, cases []Case, want, got []Answer)
 		t.Fatal(err)
 	}
 	var found, all []Difference
-	judge := NewJudge()
+	classifier := NewClassifier()
 	known := 0
 	ran := make(map[string]bool)
 	seen := make(map[string]bool)
@@ -163,46 +166,46 @@ func compareAll(t *testing.T, openFile string, cases []Case, want, got []Answer)
 		ran[cases[i].Key()] = true
 		for _, d := range Compare(&cases[i], &want[i], &got[i]) {
 			switch {
-			case judge.Reason(&d, &got[i]) != "":
+			case classifier.Reason(&d, &got[i]) != "":
 				known++
 				continue
-			case !open[d.place()]:
+			case !open[d.openKey()]:
 				found = append(found, d)
 			}
 			all = append(all, d)
-			seen[d.place()] = true
+			seen[d.openKey()] = true
 		}
 	}
-	t.Logf("%d cases, %d known differences, %d open ones, %d new ones", len(cases), known, len(all)-len(found), len(found))
-	if os.Getenv("DIFFER_OPEN") != "" {
+	t.Logf("%d cases; differences: %d known, %d open, %d new", len(cases), known, len(all)-len(found), len(found))
+	if os.Getenv("SLURMDIFF_OPEN") != "" {
 		if err := WriteOpen(openFile, all); err != nil {
 			t.Fatal(err)
 		}
-		report(t, all)
+		reportDifferences(t, all)
 		return
 	}
-	report(t, found)
+	reportDifferences(t, found)
 	if os.Getenv("MUSTER_FULL") != "" {
-		for _, pattern := range judge.Unused(cases) {
-			t.Logf("no difference needed this entry: %s", pattern)
+		for _, pattern := range classifier.Unused(cases) {
+			t.Logf("known difference never matched: %s", pattern)
 		}
 	}
-	for place := range open {
-		if _, key, _ := strings.Cut(place, "\t"); ran[key] && !seen[place] {
-			t.Logf("no longer a difference, take it out of %s: %s", openFile, place)
+	for openKey := range open {
+		if _, key, _ := strings.Cut(openKey, "\t"); ran[key] && !seen[openKey] {
+			t.Logf("difference no longer occurs, remove it from %s: %s", openFile, openKey)
 		}
 	}
 }
 
-// report fails the test with the differences; DIFFER_REPORT names a file for
-// all of them.
-func report(t *testing.T, found []Difference) {
+// reportDifferences fails the test with a summary and the first 20 differences, if there are any.
+// If SLURMDIFF_REPORT is set, it writes all of them to that file.
+func reportDifferences(t *testing.T, found []Difference) {
 	t.Helper()
 	if len(found) == 0 {
 		return
 	}
-	t.Errorf("differences by place:\n%s", Summary(found))
-	if name := os.Getenv("DIFFER_REPORT"); name != "" {
+	t.Errorf("differences by location:\n%s", Summary(found))
+	if name := os.Getenv("SLURMDIFF_REPORT"); name != "" {
 		var b strings.Builder
 		for _, d := range found {
 			fmt.Fprintln(&b, d.String())
@@ -216,17 +219,17 @@ func report(t *testing.T, found []Difference) {
 	}
 }
 
-// listAll answers the listings on a queue of its own.
-func listAll(t *testing.T, c *Cluster, cases []Case) []Answer {
+// runListingCases fills the queue, runs the listing cases and clears the queue again.
+func runListingCases(t *testing.T, c *Cluster, cases []Case) []Answer {
 	t.Helper()
 	defer c.ClearQueue()
 	if err := c.PrepareQueue(); err != nil {
 		t.Fatal(err)
 	}
-	return c.List(cases)
+	return c.RunListings(cases)
 }
 
-// TestListings compares what the commands that show things print.
+// TestListings compares the output of the listing commands with Slurm's.
 func TestListings(t *testing.T) {
 	recorded, err := ReadRecording(listingFile)
 	if err != nil {
@@ -236,11 +239,12 @@ func TestListings(t *testing.T) {
 	if os.Getenv("MUSTER_FULL") != "" {
 		step = 1
 	}
-	cases, want := every(recorded, step)
-	compareAll(t, listingOpenFile, cases, want, listAll(t, ours(t), cases))
+	cases, want := sampleCases(recorded, step)
+	compareAll(t, listingOpenFile, cases, want, runListingCases(t, startMuster(t), cases))
 }
 
-// TestChanges compares what commands that change things print and leave.
+// TestChanges compares the output of commands that modify state, and the resulting state, with
+// Slurm's.
 func TestChanges(t *testing.T) {
 	recorded, err := ReadRecording(changeFile)
 	if err != nil {
@@ -250,11 +254,11 @@ func TestChanges(t *testing.T) {
 	if os.Getenv("MUSTER_FULL") != "" {
 		step = 1
 	}
-	if only := os.Getenv("DIFFER_FAMILY"); only != "" {
-		recorded = recorded.families(strings.Split(only, ","))
+	if only := os.Getenv("SLURMDIFF_FAMILY"); only != "" {
+		recorded = recorded.filterFamilies(strings.Split(only, ","))
 	}
-	cases, want := every(recorded, step)
-	got, err := ours(t).Change(cases)
+	cases, want := sampleCases(recorded, step)
+	got, err := startMuster(t).RunChanges(cases)
 	if err != nil {
 		t.Fatal(err)
 	}

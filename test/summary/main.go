@@ -1,6 +1,6 @@
-// Command summary runs go test with the arguments given and says how many tests
-// ran, which ones failed and which were skipped, and why. Its exit code is that
-// of go test.
+// Command summary runs go test with the given arguments and summarizes the run: the output of
+// failed tests, the reason for each skip, and the totals. It exits with the exit code of go test,
+// or with 1 if no test ran.
 package main
 
 import (
@@ -24,7 +24,8 @@ func main() {
 	os.Exit(code)
 }
 
-// run runs go test and returns its exit code.
+// run runs go test, writes the summary to w and returns the exit code of go test. It returns an
+// error if go test succeeds without any test passing.
 func run(args []string, w io.Writer) (int, error) {
 	cmd := exec.Command("go", append([]string{"test", "-json"}, args...)...)
 	cmd.Stderr = os.Stderr
@@ -54,24 +55,25 @@ func run(args []string, w io.Writer) (int, error) {
 type event struct {
 	Action      string
 	Package     string
-	ImportPath  string // of build output
+	ImportPath  string // set for build events
 	Test        string
 	Output      string
 	Elapsed     float64
 	FailedBuild string
 }
 
-// summary counts tests; a test with parts counts as each of its parts.
+// summary accumulates test results. A passing or skipped test that has subtests is not counted
+// itself; its subtests are.
 type summary struct {
 	w       io.Writer
-	output  map[string][]string // of tests and builds not yet ended
-	parents map[string]bool     // tests with parts
+	output  map[string][]string // buffered output of unfinished tests and builds
+	parents map[string]bool     // tests that have subtests
 	passed  int
 	failed  []string
 	skipped []string
 }
 
-// read takes events until the stream ends.
+// read processes events until EOF. Lines that are not JSON are copied to s.w.
 func (s *summary) read(r io.Reader) error {
 	s.parents = map[string]bool{}
 	lines := bufio.NewReader(r)
@@ -80,7 +82,7 @@ func (s *summary) read(r io.Reader) error {
 		if len(line) > 0 {
 			var e event
 			if json.Unmarshal(line, &e) == nil {
-				s.take(e)
+				s.handleEvent(e)
 			} else {
 				fmt.Fprintf(s.w, "%s", line)
 			}
@@ -94,7 +96,7 @@ func (s *summary) read(r io.Reader) error {
 	}
 }
 
-func (s *summary) take(e event) {
+func (s *summary) handleEvent(e event) {
 	key := e.Package + e.ImportPath + " " + e.Test
 	switch e.Action {
 	case "run":
@@ -104,49 +106,49 @@ func (s *summary) take(e event) {
 	case "output", "build-output":
 		s.output[key] = append(s.output[key], e.Output)
 	case "pass", "fail", "skip", "build-fail":
-		s.end(e, key)
+		s.finish(e, key)
 		delete(s.output, key)
 	}
 }
 
-// end counts one test or prints what became of one package.
-func (s *summary) end(e event, key string) {
+// finish handles the final event of a test, a build or a package.
+func (s *summary) finish(e event, key string) {
 	name := strings.TrimPrefix(e.Package, "muster/") + " " + e.Test
 	switch {
 	case e.Action == "build-fail":
 		fmt.Fprint(s.w, strings.Join(s.output[key], ""))
 	case e.Test == "":
-		s.endPackage(e, key)
+		s.finishPackage(e, key)
 	case e.Action == "fail":
 		fmt.Fprintf(s.w, "FAIL %s (%.1f s)\n%s", name, e.Elapsed, strings.Join(s.output[key], ""))
 		s.failed = append(s.failed, name)
 	case s.parents[e.Package+" "+e.Test]:
 	case e.Action == "skip":
-		s.skipped = append(s.skipped, name+": "+reason(s.output[key]))
+		s.skipped = append(s.skipped, name+": "+skipReason(s.output[key]))
 	default:
 		s.passed++
 	}
 }
 
-// unended prints what the tests of a package said that had not ended when it died: the last
-// of it tells why.
-func (s *summary) unended(pkg string) {
+// printUnfinished prints the output of the tests that were still running when the test binary of
+// pkg died. The end of that output shows the cause.
+func (s *summary) printUnfinished(pkg string) {
 	for _, key := range slices.Sorted(maps.Keys(s.output)) {
-		if name, of := strings.CutPrefix(key, pkg+" "); of && name != "" {
+		if name, ok := strings.CutPrefix(key, pkg+" "); ok && name != "" {
 			fmt.Fprintf(s.w, "not ended: %s\n%s", name, strings.Join(s.output[key], ""))
 			delete(s.output, key)
 		}
 	}
 }
 
-func (s *summary) endPackage(e event, key string) {
+func (s *summary) finishPackage(e event, key string) {
 	switch e.Action {
 	case "pass":
 		fmt.Fprintf(s.w, "ok   %s (%.1f s)\n", e.Package, e.Elapsed)
 	case "fail":
 		fmt.Fprintf(s.w, "FAIL %s (%.1f s)\n%s", e.Package, e.Elapsed, strings.Join(s.output[key], ""))
-		s.unended(e.Package)
-		// A package that does not build or that dies has no test to blame.
+		s.printUnfinished(e.Package)
+		// A package that fails to build or crashes may have no failed test, so list the package.
 		if !slices.ContainsFunc(s.failed, func(f string) bool {
 			return strings.HasPrefix(f, strings.TrimPrefix(e.Package, "muster/")+" ")
 		}) {
@@ -155,19 +157,20 @@ func (s *summary) endPackage(e event, key string) {
 	}
 }
 
-// reason is what a test said when it was skipped: "    file_test.go:12: no root".
-func reason(output []string) string {
+// skipReason extracts the message from the output of a skipped test, such as "no root" from
+// "file_test.go:12: no root".
+func skipReason(output []string) string {
 	for _, line := range output {
 		if _, text, ok := strings.Cut(line, "_test.go:"); ok {
-			if _, why, ok := strings.Cut(text, ": "); ok {
-				return strings.TrimSpace(why)
+			if _, message, ok := strings.Cut(text, ": "); ok {
+				return strings.TrimSpace(message)
 			}
 		}
 	}
-	return "it gave no reason"
+	return "no reason given"
 }
 
-// print ends with the line that says it all.
+// print lists the skipped and failed tests, followed by the totals.
 func (s *summary) print() {
 	slices.Sort(s.skipped)
 	slices.Sort(s.failed)

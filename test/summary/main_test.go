@@ -23,7 +23,7 @@ const events = `{"Action":"run","Package":"muster/a","Test":"TestParts"}
 not an event
 `
 
-func TestCounts(t *testing.T) {
+func TestSummary_CountsResults(t *testing.T) {
 	var b strings.Builder
 	s := &summary{w: &b, output: map[string][]string{}}
 	if err := s.read(strings.NewReader(events)); err != nil {
@@ -42,21 +42,21 @@ func TestCounts(t *testing.T) {
 		"\n1 passed, 3 failed, 1 skipped\n",
 	} {
 		if !strings.Contains(b.String(), want) {
-			t.Errorf("%q is missing in:\n%s", want, b.String())
+			t.Errorf("output lacks %q:\n%s", want, b.String())
 		}
 	}
 }
 
-func TestRunsGoTest(t *testing.T) {
+func TestRun_ReturnsExitCode(t *testing.T) {
 	var b strings.Builder
 	if code, err := run([]string{"muster/internal/hostlist"}, &b); err != nil || code != 0 || !strings.Contains(b.String(), " 0 failed, 0 skipped\n") {
 		t.Errorf("code %d, %v:\n%s", code, err, b.String())
 	}
 	b.Reset()
 	if code, err := run([]string{"muster/no/such/package"}, &b); err != nil || code == 0 {
-		t.Errorf("a package that is not there: code %d, %v:\n%s", code, err, b.String())
+		t.Errorf("missing package: got exit code %d and error %v, want a nonzero code and no error:\n%s", code, err, b.String())
 	}
 	if code, err := run([]string{"-run", "^$", "muster/internal/hostlist"}, &b); err == nil {
-		t.Errorf("no test ran, and the code is %d without an error", code)
+		t.Errorf("no test ran: got exit code %d and no error, want an error", code)
 	}
 }

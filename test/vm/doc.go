@@ -1,3 +1,3 @@
-// Package vm runs the node's tests in a virtual machine whose kernel has cgroup v2
-// and nothing else, as most machines of today do. Its tests have the build tag full.
+// Package vm runs node daemon tests in a QEMU virtual machine that has only cgroup v2, as most
+// current hosts do. Its tests need the build tag "full".
 package vm

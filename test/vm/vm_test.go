@@ -13,22 +13,40 @@ import (
 	"time"
 )
 
-// kernelVariable names a kernel image to boot; without it one is downloaded.
-const kernelVariable = "MUSTER_VM_KERNEL"
+// kernelEnvVar is the environment variable with the path of the kernel image to boot. If it is
+// unset, a kernel is downloaded.
+const kernelEnvVar = "MUSTER_VM_KERNEL"
 
-// programs are what the tests in the machine use besides themselves.
-const programs = "sh sleep cat grep id head tail uname setsid env getent"
+// guestPrograms lists the host programs that the tests need inside the VM.
+const guestPrograms = "sh sleep cat grep id head tail uname setsid env getent"
 
-// suites are the test programs: package, and the tests of it that run there.
+// nodedTests lists the tests of package noded that run in the VM.
+var nodedTests = []string{
+	"TestScriptRunsAndReports",
+	"TestDevices_UnallocatedAreDenied",
+	"TestCPUs_LimitedToAllocation",
+	"TestSuspend_FreezesJob",
+	"TestRlimit_Propagated",
+	"TestMaxPIDs_StopsForkBomb",
+	"TestLaunch_SetsAllGroups",
+	"TestOrphans_KilledWithJob",
+	"TestRestart_KeepsExitStatus",
+	"TestCancelAndTimeLimit",
+	"TestShepherdDeath_FailsJob",
+	"TestOutOfMemory",
+	"TestHugePages_LimitedToAllocation",
+	"TestBootID_StaleAttemptsRejectedAndRemoved",
+}
+
+// suites maps each package that is tested in the VM to its -test.run pattern.
 func suites() map[string]string {
 	return map[string]string{
 		"noded/cgroup": ".",
-		"noded": "^(TestScriptRunsAndReports|TestDevicesOfOthersAreClosed|TestCPUsAreThoseOfTheJob|TestSuspendedJobStandsStill|TestLimitsAreThoseOfTheSubmitter|TestForkBombStopsAtTheProcessLimit|TestAllGroupsOfTheUser|" +
-			"TestOrphansDoNotOutliveTheJob|TestDaemonRestartLosesNoExit|TestCancelAndTimeLimit|TestDeadShepherdIsNoSuccess|TestOutOfMemory|TestHugePagesAreThoseOfTheJob|TestOtherBootIsRefusedAndBuried)$",
+		"noded":        "^(" + strings.Join(nodedTests, "|") + ")$",
 	}
 }
 
-func TestNodeOnPureCgroup2(t *testing.T) {
+func TestNoded_PureCgroupV2(t *testing.T) {
 	for _, tool := range []string{"qemu-system-x86_64", "cpio", "gzip"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
@@ -36,7 +54,7 @@ func TestNodeOnPureCgroup2(t *testing.T) {
 	}
 	kernel := kernelImage(t)
 	root := t.TempDir()
-	build(t, root)
+	buildRootFS(t, root)
 	initrd := filepath.Join(t.TempDir(), "initrd.gz")
 	sh(t, root, "find . | cpio --quiet -o -H newc -R 0:0 | gzip -1 >"+initrd)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -46,24 +64,25 @@ func TestNodeOnPureCgroup2(t *testing.T) {
 		"-append", "console=ttyS0 quiet hugepages=8 panic=-1 rdinit=/init")
 	out, err := cmd.CombinedOutput()
 	text := strings.ReplaceAll(string(out), "\r", "")
-	t.Logf("the machine said:\n%s", text)
+	t.Logf("VM console output:\n%s", text)
 	if err != nil {
 		t.Fatalf("qemu: %v", err)
 	}
 	for pkg := range suites() {
 		if want := "init: " + filepath.Base(pkg) + ".test ended: <nil>\n"; !strings.Contains(text, want) {
-			t.Errorf("the tests of %s did not pass in the machine", pkg)
+			t.Errorf("tests of %s did not pass in the VM", pkg)
 		}
 	}
 	if skipped := regexp.MustCompile(`(?m)^\s*--- SKIP.*$`).FindAllString(text, -1); len(skipped) > 0 {
-		t.Errorf("skipped in the machine: %q", skipped)
+		t.Errorf("tests were skipped in the VM: %q", skipped)
 	}
 }
 
-// kernelImage is a kernel of Debian's with what is needed built in.
+// kernelImage returns the path of the kernel to boot. The default is Debian's cloud kernel, which
+// has the required features built in.
 func kernelImage(t *testing.T) string {
 	t.Helper()
-	if k := os.Getenv(kernelVariable); k != "" {
+	if k := os.Getenv(kernelEnvVar); k != "" {
 		return k
 	}
 	dir := t.TempDir()
@@ -72,14 +91,14 @@ func kernelImage(t *testing.T) string {
 		dpkg-deb -x linux-image-*.deb .`).CombinedOutput()
 	images, _ := filepath.Glob(filepath.Join(dir, "boot", "vmlinuz-*"))
 	if err != nil || len(images) != 1 {
-		t.Skipf("needs the package linux-image-cloud-amd64, which could not be downloaded (or $%s): %v\n%s", kernelVariable, err, out)
+		t.Skipf("needs the package linux-image-cloud-amd64, which could not be downloaded (or $%s): %v\n%s", kernelEnvVar, err, out)
 	}
 	return images[0]
 }
 
-// build puts init, the test programs, and the programs that they use with their
-// libraries, below root.
-func build(t *testing.T, root string) {
+// buildRootFS populates root with init, the test binaries, and guestPrograms with their shared
+// libraries.
+func buildRootFS(t *testing.T, root string) {
 	t.Helper()
 	for _, dir := range []string{"tests", "etc", "dev", "proc", "sys", "run", "tmp", "usr/bin", "usr/lib", "usr/lib64"} {
 		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
@@ -95,24 +114,24 @@ func build(t *testing.T, root string) {
 			t.Fatal(err)
 		}
 	}
-	top, err := filepath.Abs("../..")
+	repoRoot, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh(t, top, "CGO_ENABLED=0 go build -o "+filepath.Join(root, "init")+" ./test/vm/init")
+	sh(t, repoRoot, "CGO_ENABLED=0 go build -o "+filepath.Join(root, "init")+" ./test/vm/init")
 	for pkg, run := range suites() {
 		file := filepath.Join(root, "tests", filepath.Base(pkg))
-		sh(t, top, "CGO_ENABLED=0 go test -c -o "+file+".test ./"+pkg)
+		sh(t, repoRoot, "CGO_ENABLED=0 go test -c -o "+file+".test ./"+pkg)
 		if err := os.WriteFile(file+".args", []byte("-test.v\n-test.timeout=5m\n-test.run\n"+run+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// Each library as the dynamic linker names it.
+	// Copy each library to the path that the dynamic linker reports.
 	sh(t, root, "ln -s usr/bin usr/lib usr/lib64 .")
 	sh(t, "/", `
 		set -e
 		PATH=/usr/bin:/bin
-		for p in `+programs+`; do
+		for p in `+guestPrograms+`; do
 			file=$(command -v $p)
 			for f in $file $(ldd $file | grep -o '/[^ ]*'); do
 				mkdir -p "`+root+`$(dirname $f)"
@@ -121,7 +140,7 @@ func build(t *testing.T, root string) {
 		done`)
 }
 
-// sh runs a command line in a directory.
+// sh runs a shell command line in dir and fails the test if it fails.
 func sh(t *testing.T, dir, line string) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", line)

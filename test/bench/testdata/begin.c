@@ -1,5 +1,5 @@
-/* Says how long the processes of a program take to begin, in ms: until MPI_Init has ended,
- * for the first sum over all, and for the first message there and back. */
+/* Prints the startup times of an MPI program in ms: until MPI_Init returns, for the first
+ * sum over all ranks, and for the first message round trip. */
 #include <mpi.h>
 #include <stdio.h>
 #include <time.h>

@@ -1,4 +1,4 @@
-/* The last process finds the port of the first by a name, and with an argument connects to it. */
+/* The last rank looks up the port of rank 0 by name and, given an argument, connects to it. */
 #include <mpi.h>
 #include <stdio.h>
 #include <string.h>

@@ -9,8 +9,8 @@ int main(int argc, char **argv) {
 		MPI_Comm others;
 		MPI_Comm_spawn(argv[0], MPI_ARGV_NULL, 1, MPI_INFO_NULL, 0, MPI_COMM_WORLD, &others, MPI_ERRCODES_IGNORE);
 	}
-	if (argc > 1) MPI_Barrier(MPI_COMM_WORLD); /* libraries print errors of a process that goes while they connect to it */
-	if (argc > 1 && rank == size - 1) MPI_Abort(MPI_COMM_WORLD, 3); /* the others wait for it */
+	if (argc > 1) MPI_Barrier(MPI_COMM_WORLD); /* libraries print errors if a rank exits during connection setup */
+	if (argc > 1 && rank == size - 1) MPI_Abort(MPI_COMM_WORLD, 3); /* the other ranks are waiting for this one */
 	if (rank == 0) {
 		token = 1;
 		if (size > 1) { MPI_Send(&token, 1, MPI_INT, 1, 0, MPI_COMM_WORLD);

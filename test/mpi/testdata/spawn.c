@@ -1,4 +1,4 @@
-/* A process that has others started by PMI 1.1, as MPI_Comm_spawn does, and these. */
+/* Spawns processes through PMI 1.1, as MPI_Comm_spawn does. It is also the spawned program. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,7 +9,7 @@ static const char *ask(const char *text)
 	static char answer[4096];
 	int fd = atoi(getenv("PMI_FD"));
 	ssize_t n = write(fd, text, strlen(text)) < 0 ? -1 : read(fd, answer, sizeof answer - 1);
-	answer[n > 0 ? n - 1 : 0] = 0; /* without the end of the line */
+	answer[n > 0 ? n - 1 : 0] = 0; /* strip the newline */
 	return answer;
 }
 

@@ -1,4 +1,4 @@
-/* Says when it has begun, and ends when there is a file. */
+/* Prints a line once it has started, and exits when the given file appears. */
 #include <mpi.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -9,7 +9,7 @@ int main(int argc, char **argv)
 
 	MPI_Init(&argc, &argv);
 	MPI_Comm_rank(MPI_COMM_WORLD, &rank);
-	MPI_Allreduce(&one, &all, 1, MPI_INT, MPI_SUM, MPI_COMM_WORLD); /* now they are connected */
+	MPI_Allreduce(&one, &all, 1, MPI_INT, MPI_SUM, MPI_COMM_WORLD); /* connects the ranks */
 	if (rank == 0) {
 		puts("up");
 		fflush(stdout);

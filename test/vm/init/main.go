@@ -1,6 +1,5 @@
-// Command init is the first process of the virtual machine that the tests boot:
-// it mounts what a program expects, runs the test programs that it finds in
-// /tests, and switches the machine off.
+// Command init is PID 1 of the virtual machine that test/vm boots. It mounts the standard file
+// systems, runs the test binaries in /tests, and powers off.
 package main
 
 import (
@@ -15,21 +14,22 @@ import (
 )
 
 func main() {
-	if os.Getpid() != 1 { // it would mount over this host's directories and switch it off
-		fmt.Fprintln(os.Stderr, "init: this is the first process of a virtual machine of test/vm, and does nothing elsewhere")
+	if os.Getpid() != 1 { // on a host it would mount over /proc and power off
+		fmt.Fprintln(os.Stderr, "init: refusing to run: not PID 1 of a test/vm virtual machine")
 		os.Exit(2)
 	}
-	if err := mounts(); err != nil {
+	if err := setUpSystem(); err != nil {
 		fmt.Println("init:", err)
 	} else {
-		tests()
+		runTests()
 	}
 	unix.Sync()
 	unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 }
 
-// mounts makes the machine one of pure cgroup v2, with its loopback device up.
-func mounts() error {
+// setUpSystem mounts the standard file systems, with cgroup v2 as the only cgroup hierarchy, and
+// brings up the loopback interface.
+func setUpSystem() error {
 	for _, m := range []struct{ kind, at string }{
 		{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tmpfs", "/dev/shm"},
 		{"tmpfs", "/run"}, {"tmpfs", "/tmp"}, {"cgroup2", "/sys/fs/cgroup"},
@@ -44,11 +44,11 @@ func mounts() error {
 	if err := os.Chmod("/tmp", 0o1777); err != nil {
 		return err
 	}
-	return loopback()
+	return enableLoopback()
 }
 
-// loopback is `ip link set lo up`.
-func loopback() error {
+// enableLoopback does the equivalent of `ip link set lo up`.
+func enableLoopback() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
 		return err
@@ -62,12 +62,12 @@ func loopback() error {
 	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, req)
 }
 
-// tests runs each program of /tests with the arguments in the file beside it, and
-// says how it ended. It is in a group of its own, as a daemon is under systemd.
-func tests() {
+// runTests runs each /tests/NAME.test with the arguments in NAME.args and prints its result. Each
+// binary gets its own cgroup, like a daemon under systemd.
+func runTests() {
 	programs, err := filepath.Glob("/tests/*.test")
 	if err != nil || len(programs) == 0 {
-		fmt.Println("init: no test program:", err)
+		fmt.Println("init: no test binaries found:", err)
 		return
 	}
 	for _, p := range programs {
@@ -77,15 +77,17 @@ func tests() {
 			return
 		}
 		name := filepath.Base(p)
-		group := filepath.Join("/sys/fs/cgroup", name)
-		if err := os.Mkdir(group, 0o755); err != nil {
+		cgroup := filepath.Join("/sys/fs/cgroup", name)
+		if err := os.Mkdir(cgroup, 0o755); err != nil {
 			fmt.Println("init:", err)
 			return
 		}
 		cmd := exec.Command(p, strings.Split(string(bytes.TrimSpace(args)), "\n")...)
 		cmd.Env = []string{"PATH=/usr/bin:/bin", "HOME=/", "TMPDIR=/tmp"}
-		cmd.Stdout, cmd.Stderr, cmd.Dir = os.Stdout, os.Stdout, "/tmp"
-		dir, err := os.Open(group)
+		cmd.Stdout = os.Stdout
+		cmd.Stderr = os.Stdout
+		cmd.Dir = "/tmp"
+		dir, err := os.Open(cgroup)
 		if err != nil {
 			fmt.Println("init:", err)
 			return
