@@ -11,15 +11,15 @@ import (
 
 // submitAs submits a default job, modified by edit, as uid and runs a scheduling cycle. It returns
 // the job's record, or nil if the job was rejected.
-func (s *testCluster) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
-	id, err := s.Submit(s.t, uid, func(j *api.SubmitJob) { edit(&j.Request) })
+func (tc *testCluster) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
+	id, err := tc.Submit(tc.t, uid, func(j *api.SubmitJob) { edit(&j.Request) })
 	if err != nil {
 		return nil
 	}
-	for _, c := range feed.Commands(s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget), s.Snapshot()) {
-		s.commit(c)
+	for _, c := range feed.Commands(tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget), tc.Snapshot()) {
+		tc.commit(c)
 	}
-	return s.Snapshot().Job(id)
+	return tc.Snapshot().Job(id)
 }
 
 func isRunning(j *job.Job) bool { return j != nil && j.State == job.Running }
@@ -27,24 +27,24 @@ func isRunning(j *job.Job) bool { return j != nil && j.State == job.Running }
 func TestAccess_AccountListsIncludeSubaccounts(t *testing.T) {
 	const partitions = "[[partition]]\nname = \"allow\"\nallow_accounts = [\"phys\"]\n[[partition]]\nname = \"deny\"\ndeny_accounts = [\"phys\"]\n"
 	for account, isSubaccount := range map[string]bool{"lasers": true, "bio": false} {
-		s := newTwoNodeCluster(t, partitions)
+		tc := newTwoNodeCluster(t, partitions)
 		for _, line := range []string{"add account phys,bio", "add account optics parent=phys", "add account lasers parent=optics", "add user alice account=lasers,bio"} {
-			if _, err := s.Sacctmgr(t, 0, line); err != nil {
+			if _, err := tc.Sacctmgr(t, 0, line); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for name, accounts := range map[string]string{"allow": "phys", "deny": "-phys"} {
-			if _, err := s.Reserve(t, "create", name, strings.Fields(s.nextHalfHour()+" CoreCnt=1 Accounts="+accounts)...); err != nil {
+			if _, err := tc.Reserve(t, "create", name, strings.Fields(tc.nextHalfHour()+" CoreCnt=1 Accounts="+accounts)...); err != nil {
 				t.Fatal(err)
 			}
 			want := isSubaccount == (name == "allow")
-			if j := s.submitAs(1000, func(r *job.Request) {
+			if j := tc.submitAs(1000, func(r *job.Request) {
 				r.Account = account
 				r.Partitions = []string{name}
 			}); isRunning(j) != want {
 				t.Errorf("account %s in partition %s: running = %t, want %t", account, name, !want, want)
 			}
-			if j := s.submitAs(1000, func(r *job.Request) {
+			if j := tc.submitAs(1000, func(r *job.Request) {
 				r.Account = account
 				r.Reservation = name
 			}); isRunning(j) != want {
@@ -56,28 +56,28 @@ func TestAccess_AccountListsIncludeSubaccounts(t *testing.T) {
 
 func TestAccess_RootMayUseAnyReservation(t *testing.T) {
 	for _, names := range []string{"a", "a,b"} {
-		s := newTwoNodeCluster(t, "")
-		s.reserve("a", "Nodes=n1")
-		s.reserve("b", "Nodes=n2")
-		if !isRunning(s.submitAs(0, func(r *job.Request) { r.Reservation = names })) {
+		tc := newTwoNodeCluster(t, "")
+		tc.reserve("a", "Nodes=n1")
+		tc.reserve("b", "Nodes=n2")
+		if !isRunning(tc.submitAs(0, func(r *job.Request) { r.Reservation = names })) {
 			t.Errorf("root's job is not running in reservation %s", names)
 		}
 	}
 }
 
 func TestAccess_FloatingReservationRejectsJobs(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.reserveAt(s.Time+600_000, "r", "Nodes=n1 Duration=30 Flags=TIME_FLOAT")
-	if s.submitAs(1000, func(r *job.Request) { r.Reservation = "r" }) != nil {
+	tc := newTwoNodeCluster(t, "")
+	tc.reserveAt(tc.Time+600_000, "r", "Nodes=n1 Duration=30 Flags=TIME_FLOAT")
+	if tc.submitAs(1000, func(r *job.Request) { r.Reservation = "r" }) != nil {
 		t.Error("job in a TIME_FLOAT reservation was accepted, want it rejected")
 	}
 }
 
 func TestReservation_SetsDefaultPartition(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.reserve("r", "PartitionName=short")
+	tc := newTwoNodeCluster(t, "")
+	tc.reserve("r", "PartitionName=short")
 	for line, want := range map[string]string{"": "short", "partition=main": "main"} {
-		if got := s.requireRunningAfter(s.sbatch("time=5 reservation=r "+line).ID, 0).Alloc.Partition; got != want {
+		if got := tc.requireRunningAfter(tc.sbatch("time=5 reservation=r "+line).ID, 0).Alloc.Partition; got != want {
 			t.Errorf("%q: runs in %s, want %s", line, got, want)
 		}
 	}

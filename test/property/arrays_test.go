@@ -10,20 +10,20 @@ import (
 func TestArray_LateTasksStayAheadOfLowerPriority(t *testing.T) {
 	for _, late := range []job.Time{5, 10} {
 		for _, quick := range []bool{false, true} {
-			withAndWithoutGrid(t, "", func(t *testing.T, s *testCluster) {
+			withAndWithoutGrid(t, "", func(t *testing.T, tc *testCluster) {
 				const all = "nodes=2 exclusive time=5"
-				begin := s.Time
-				s.quickCycleFirst = quick
-				s.Time -= 3 // cancel out the 1 ms that each submission takes
-				s.enqueue(all)
-				array := s.enqueue(all + " array=1-4")
-				lower := s.enqueue(all)
-				for s.runCycle(false); s.Snapshot().Job(lower).State == job.Pending; s.advanceMinute() {
-					if s.Time == begin+(late-1)*60_000 {
-						s.Time += 60_000
+				begin := tc.Time
+				tc.quickCycleFirst = quick
+				tc.Time -= 3 // cancel out the 1 ms that each submission takes
+				tc.enqueue(all)
+				array := tc.enqueue(all + " array=1-4")
+				lower := tc.enqueue(all)
+				for tc.runCycle(false); tc.Snapshot().Job(lower).State == job.Pending; tc.advanceMinute() {
+					if tc.Time == begin+(late-1)*60_000 {
+						tc.Time += 60_000
 					}
 				}
-				if s.Snapshot().Job(array).State == job.Pending {
+				if tc.Snapshot().Job(array).State == job.Pending {
 					t.Errorf("cycle late at minute %d, quick %t: the lower-priority job started before the last array task", late, quick)
 				}
 			})
@@ -32,12 +32,12 @@ func TestArray_LateTasksStayAheadOfLowerPriority(t *testing.T) {
 }
 
 func TestArray_QuickCycleKeepsAllTaskPromises(t *testing.T) {
-	withAndWithoutGrid(t, "", func(t *testing.T, s *testCluster) {
-		s.sbatch("nodes=2 time=5")
-		s.sbatch("exclusive time=5 array=1-2")
-		long := s.enqueue("time=60")
-		s.runCycle(true)
-		if s.Snapshot().Job(long).State != job.Pending {
+	withAndWithoutGrid(t, "", func(t *testing.T, tc *testCluster) {
+		tc.sbatch("nodes=2 time=5")
+		tc.sbatch("exclusive time=5 array=1-2")
+		long := tc.enqueue("time=60")
+		tc.runCycle(true)
+		if tc.Snapshot().Job(long).State != job.Pending {
 			t.Error("a lower-priority job took the node promised to the second array task")
 		}
 	})

@@ -8,16 +8,16 @@ import (
 
 func TestExplain_NamesShortageAndSuggestions(t *testing.T) {
 	for line, wants := range map[string][]string{
-		"time=5 gres=gpu:3":                           {"gpu:3 on each node", "1 GPU in place of 3"},
-		"time=5 gpus=4":                               {"gpu:4 in all", "2 GPUs in place of 4"},
+		"time=5 gres=gpu:3":                           {"gpu:3 on each node", "1 GPU instead of 3"},
+		"time=5 gpus=4":                               {"gpu:4 in total", "2 GPUs instead of 4"},
 		"time=5 mem=4000":                             {"4000 MB for each node", "2000 MB of memory"},
 		"time=5 gres=gpu:2" + enforceBinding:          {"on the sockets of its GPUs"},
-		"time=60 partition=short":                     {"a limit of 30 minutes", "partition main"},
-		"time=5 partition=short,main cpus-per-task=8": {"room for 8 CPUs"},
+		"time=60 partition=short":                     {"a time limit of 30 minutes", "partition main"},
+		"time=5 partition=short,main cpus-per-task=8": {"1 node with 8 CPUs"},
 	} {
-		s := newTwoNodeCluster(t, "")
-		s.sbatch("time=60 nodes=2 gres=gpu:3 mem=6000")
-		x := s.explain(line)
+		tc := newTwoNodeCluster(t, "")
+		tc.sbatch("time=60 nodes=2 gres=gpu:3 mem=6000")
+		x := tc.explain(line)
 		for _, want := range wants {
 			if text := fmt.Sprint(x.Reasons, x.Sooner); strings.Count(text, want) != 1 {
 				t.Errorf("%s: want %q once in %s", line, want, text)
@@ -27,19 +27,19 @@ func TestExplain_NamesShortageAndSuggestions(t *testing.T) {
 }
 
 func TestExplain_SuggestsOnlyEarlierStarts(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.sbatch("time=60 nodelist=n1 mem=5000")
-	s.sbatch("time=30 nodelist=n1 mem=3000")
-	s.sbatch("time=10 nodelist=n2 mem=8000")
-	if x := s.explain("time=5 partition=short,main mem=4000"); len(x.Sooner) > 0 {
+	tc := newTwoNodeCluster(t, "")
+	tc.sbatch("time=60 nodelist=n1 mem=5000")
+	tc.sbatch("time=30 nodelist=n1 mem=3000")
+	tc.sbatch("time=10 nodelist=n2 mem=8000")
+	if x := tc.explain("time=5 partition=short,main mem=4000"); len(x.Sooner) > 0 {
 		t.Errorf("job planned for %d got suggestions %v, want none", x.Planned, x.Sooner)
 	}
 }
 
 func TestExplain_WarnsOfDeadline(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.reserve("course", "Nodes=n[1-2]")
-	text := fmt.Sprint(s.explain("time=10" + s.deadlineIn(20)).Reasons)
+	tc := newTwoNodeCluster(t, "")
+	tc.reserve("course", "Nodes=n[1-2]")
+	text := fmt.Sprint(tc.explain("time=10" + tc.deadlineIn(20)).Reasons)
 	if !strings.Contains(text, "deadline") {
 		t.Errorf("explanation does not mention the deadline: %s", text)
 	}
@@ -56,28 +56,28 @@ func TestExplain_NamesBlockingReservations(t *testing.T) {
 		{"", "Nodes=n1", "nodelist=n2 exclusive", false},
 		{`private_data = "reservations"`, "Nodes=n1", "nodes=2", false},
 	} {
-		s := newTwoNodeCluster(t, c.conf)
-		s.reserve("course", c.fields)
-		s.sbatch("time=5 nodelist=n2")
-		if text := fmt.Sprint(s.explain("time=10 " + c.line).Reasons); strings.Contains(text, "reservation course") != c.named {
+		tc := newTwoNodeCluster(t, c.conf)
+		tc.reserve("course", c.fields)
+		tc.sbatch("time=5 nodelist=n2")
+		if text := fmt.Sprint(tc.explain("time=10 " + c.line).Reasons); strings.Contains(text, "reservation course") != c.named {
 			t.Errorf("%+v: %s", c, text)
 		}
 	}
 }
 
 func TestExplain_CountsJobsAheadByTier(t *testing.T) {
-	s := newTwoNodeCluster(t, urgentPartition)
-	s.sbatch("time=60 nodes=2 exclusive")
-	s.sbatch("time=5")
-	if x := s.explain("time=5 partition=urgent"); x.Ahead != 0 {
+	tc := newTwoNodeCluster(t, urgentPartition)
+	tc.sbatch("time=60 nodes=2 exclusive")
+	tc.sbatch("time=5")
+	if x := tc.explain("time=5 partition=urgent"); x.Ahead != 0 {
 		t.Errorf("got %d jobs ahead of the only higher-tier job, want 0", x.Ahead)
 	}
 }
 
 func TestExplain_MentionsNodelist(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.sbatch("time=10 nodelist=n1 exclusive")
-	if got := s.explain("time=5 nodelist=n1").Reasons[0].Detail; !strings.Contains(got, "--nodelist") {
+	tc := newTwoNodeCluster(t, "")
+	tc.sbatch("time=10 nodelist=n1 exclusive")
+	if got := tc.explain("time=5 nodelist=n1").Reasons[0].Detail; !strings.Contains(got, "--nodelist") {
 		t.Errorf("got %q, want it to mention --nodelist", got)
 	}
 }

@@ -18,11 +18,11 @@ func TestGRES_GPUChoiceFollowsNICRoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for lines, want := range map[string]int{"": 0, `nics = { storage = "mlx5_1" }`: 1, "gres = [\"gpu:2\"]\nnics = { fabric = \"mlx5_[0]\" }": 1} {
-		s := newTwoNodeCluster(t, acceleratorNodeConfig+lines)
+		tc := newTwoNodeCluster(t, acceleratorNodeConfig+lines)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
 		c.Gres.GRES = m.Inventory
-		s.MustApply(t, c)
-		if got := s.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Gres[0].Index; !got.Has(want) {
+		tc.MustApply(t, c)
+		if got := tc.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Gres[0].Index; !got.Has(want) {
 			t.Errorf("%q: GPU %v, want %d", lines, got.Slice(), want)
 		}
 	}
@@ -43,9 +43,9 @@ func TestGRES_RejectsInvalidNICsAndHugePages(t *testing.T) {
 // The allocation must name the page size as its GRES type, because the node sets its limits by
 // type.
 func TestGRES_HugePageAllocationHasSize(t *testing.T) {
-	s := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["hugepages:2MB:8"]`)
+	tc := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["hugepages:2MB:8"]`)
 	for _, line := range []string{"gres=hugepages:2MB:4", "gres=hugepages:4"} {
-		if d := s.sbatch(line).Alloc.Nodes[0].Gres[0]; d.Type != "2MB" || d.Count != 4 {
+		if d := tc.sbatch(line).Alloc.Nodes[0].Gres[0]; d.Type != "2MB" || d.Count != 4 {
 			t.Errorf("%s: %+v", line, d)
 		}
 	}
@@ -60,11 +60,11 @@ func TestGRES_AnyAcceleratorIsChosenByLinks(t *testing.T) {
 		for i := range m.Devices {
 			m.Devices[i].VisibleEnv = variable
 		}
-		s := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["`+name+`:3"]`)
+		tc := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["`+name+`:3"]`)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.Gres.GRES = m.Relabel(s.Snapshot().NodeByName("g1").GRES.Devices)
-		s.MustApply(t, c)
-		if got := s.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Gres[0].Index; got.Has(1) {
+		c.Gres.GRES = m.Relabel(tc.Snapshot().NodeByName("g1").GRES.Devices)
+		tc.MustApply(t, c)
+		if got := tc.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Gres[0].Index; got.Has(1) {
 			t.Errorf("got %s %v, want the two on the same PCIe switch", name, got.Slice())
 		}
 	}
@@ -73,12 +73,12 @@ func TestGRES_AnyAcceleratorIsChosenByLinks(t *testing.T) {
 // Node x1 has all its accelerators free and x2 has one left.
 func TestGRES_AnyAcceleratorIsPacked(t *testing.T) {
 	for _, name := range []string{"npu", "mlu", "dcu"} {
-		withAndWithoutGrid(t, "[[node]]\nnames = \"x[1-2]\"\ncpus = 8\nmemory = 8000\ngres = [\""+name+":4\"]\n", func(t *testing.T, s *testCluster) {
-			s.sbatch("time=10 nodelist=x2 gres=" + name + ":3")
-			if got := s.sbatch("time=10 gres=" + name + ":1").Alloc.Nodes[0].Name; got != "x2" {
+		withAndWithoutGrid(t, "[[node]]\nnames = \"x[1-2]\"\ncpus = 8\nmemory = 8000\ngres = [\""+name+":4\"]\n", func(t *testing.T, tc *testCluster) {
+			tc.sbatch("time=10 nodelist=x2 gres=" + name + ":3")
+			if got := tc.sbatch("time=10 gres=" + name + ":1").Alloc.Nodes[0].Name; got != "x2" {
 				t.Errorf("the job with one %s runs on %s, want x2", name, got)
 			}
-			s.requireRunningAfter(s.sbatch("time=10 gres="+name+":4").ID, 0)
+			tc.requireRunningAfter(tc.sbatch("time=10 gres="+name+":4").ID, 0)
 		})
 	}
 }

@@ -63,19 +63,19 @@ func newLargeCluster(t *testing.T, racks int, topology, extraConfig string) *tes
 	}
 	file := fmt.Sprintf(largeConfig, racks*rackNodes, network, topology, extraConfig)
 	core := handlertest.NewFromConfig(t, file, admit.Methods(), reservations.Methods(), accounts.Methods())
-	s := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true, runToLimit: true}
-	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises}
-	return s
+	tc := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true, runToLimit: true}
+	tc.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises}
+	return tc
 }
 
 // submitf submits a job with formatted options and returns its ID. " : " separates heterogeneous
 // job components.
-func (s *testCluster) submitf(format string, args ...any) job.ID {
+func (tc *testCluster) submitf(format string, args ...any) job.ID {
 	var components []options
 	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), " : ") {
 		components = append(components, splitOptions(line))
 	}
-	return s.submit(components...)
+	return tc.submit(components...)
 }
 
 // nodesPerRack counts an allocation's nodes by rack. Node IDs start at 1 and follow the order in

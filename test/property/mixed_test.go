@@ -26,25 +26,25 @@ func TestLargeCluster_DrainsMixedQueue(t *testing.T) {
 	for topology, large := range twoRackJobs() {
 		for _, order := range []string{"slurm", "balanced"} {
 			t.Run(topology+" "+order, func(t *testing.T) {
-				s := newLargeCluster(t, racks, topology, fmt.Sprintf("order = %q", order))
+				tc := newLargeCluster(t, racks, topology, fmt.Sprintf("order = %q", order))
 				r := rand.New(rand.NewPCG(1, 4))
-				s.MustApply(t, &state.UpdateNodes{Names: []string{"n7", "n100"}, State: "DRAIN", Reason: new("fan")})
-				s.reserveAt(s.Time/60_000*60_000+600_000, "r", "Nodes=n[30-40] Duration=10 Flags=MAINT")
-				s.runToLimit = false
-				s.onPlan = func(p *sched.Plan) {
-					s.checkAllocations()
+				tc.MustApply(t, &state.UpdateNodes{Names: []string{"n7", "n100"}, State: "DRAIN", Reason: new("fan")})
+				tc.reserveAt(tc.Time/60_000*60_000+600_000, "r", "Nodes=n[30-40] Duration=10 Flags=MAINT")
+				tc.runToLimit = false
+				tc.onPlan = func(p *sched.Plan) {
+					tc.checkAllocations()
 					if order == "slurm" && len(p.Delays) > 0 {
-						t.Fatalf("promise broken: %v: %+v", s.jobOptions(p.Delays[0].Job), p.Delays[0])
+						t.Fatalf("promise broken: %v: %+v", tc.jobOptions(p.Delays[0].Job), p.Delays[0])
 					}
 				}
-				for i := 0; i < minutes || s.Snapshot().PendingCount() > 0; i++ {
+				for i := 0; i < minutes || tc.Snapshot().PendingCount() > 0; i++ {
 					for k := 0; i < minutes && k < 4*racks; k++ {
 						limit := fmt.Sprint("time=", 1+r.IntN(longest))
-						s.submitf("%s", strings.ReplaceAll(randomMixedJob(r, large)+" time=60", "time=60", limit))
+						tc.submitf("%s", strings.ReplaceAll(randomMixedJob(r, large)+" time=60", "time=60", limit))
 					}
-					s.advanceMinute()
+					tc.advanceMinute()
 					if i > 2*minutes*longest {
-						t.Fatalf("%d jobs are still pending", s.Snapshot().PendingCount())
+						t.Fatalf("%d jobs are still pending", tc.Snapshot().PendingCount())
 					}
 				}
 			})
@@ -68,27 +68,27 @@ func randomMixedJob(r *rand.Rand, large []string) string {
 
 // checkAllocations checks that no node is overallocated and that running jobs are placed in racks
 // as they requested.
-func (s *testCluster) checkAllocations() {
+func (tc *testCluster) checkAllocations() {
 	cpus := map[job.NodeID]uint32{}
 	gpus := map[job.NodeID]uint64{}
 	// Both maps are keyed by rack.
 	jobs := map[int]int{}
 	exclusive := map[int]bool{}
-	for j := range s.Snapshot().AllocatedJobs() {
+	for j := range tc.Snapshot().AllocatedJobs() {
 		for _, n := range j.Alloc.Nodes {
 			for _, d := range n.Gres {
 				gpus[n.Node] += d.Count
 			}
 			cpus[n.Node] += n.CPUs
 			if cpus[n.Node] > nodeCPUs || gpus[n.Node] > nodeGPUs {
-				s.t.Fatalf("node %s is overallocated", n.Name)
+				tc.t.Fatalf("node %s is overallocated", n.Name)
 			}
 		}
 		for rack, nodes := range nodesPerRack(j.Alloc) {
 			jobs[rack]++
 			exclusive[rack] = exclusive[rack] || j.Request.Placement.Sharing == job.ExclusiveTopo
 			if nodes%max(1, int(j.Request.Placement.Segment)) != 0 || exclusive[rack] && jobs[rack] > 1 {
-				s.t.Fatalf("job %v has %d nodes in rack %d, which runs %d jobs", s.jobOptions(j.ID), nodes, rack, jobs[rack])
+				tc.t.Fatalf("job %v has %d nodes in rack %d, which runs %d jobs", tc.jobOptions(j.ID), nodes, rack, jobs[rack])
 			}
 		}
 	}

@@ -115,9 +115,9 @@ func forEachCluster(t *testing.T, count uint64, extraConfig string, f func(*test
 		count *= 10
 	}
 	for seed := range count {
-		s := newMixedCluster(t, 1+seed%2, []string{"", "net", "racks"}[seed%3], extraConfig)
-		s.budget.GridNodes = int(seed / 6 % 2)
-		f(s, rand.New(rand.NewPCG(seed, 120)))
+		tc := newMixedCluster(t, 1+seed%2, []string{"", "net", "racks"}[seed%3], extraConfig)
+		tc.budget.GridNodes = int(seed / 6 % 2)
+		f(tc, rand.New(rand.NewPCG(seed, 120)))
 		if t.Failed() {
 			t.Fatalf("failed with seed %d", seed)
 		}
@@ -138,120 +138,120 @@ func parseOptions(o options) (*opt.Options, error) {
 
 // submit submits a job, heterogeneous if there are several components, and returns its ID. If the
 // job is rejected, it fails the test and returns 0.
-func (s *testCluster) submit(components ...options) job.ID {
+func (tc *testCluster) submit(components ...options) job.ID {
 	req := handlertest.MinimalSubmit()
 	batch := req.Jobs[0].Request.Batch
 	req.Jobs = nil
 	for _, o := range components {
 		parsed, err := parseOptions(o)
 		if err != nil {
-			s.t.Errorf("sbatch rejected %v: %v", o, err)
+			tc.t.Errorf("sbatch rejected %v: %v", o, err)
 			return 0
 		}
-		parsed.Job.Name = fmt.Sprint("j", len(s.submitted))
+		parsed.Job.Name = fmt.Sprint("j", len(tc.submitted))
 		parsed.Job.Batch = batch
-		s.submitted[parsed.Job.Name] = o
+		tc.submitted[parsed.Job.Name] = o
 		req.Jobs = append(req.Jobs, api.SubmitJob{Request: parsed.Job, Array: parsed.Array, Hold: parsed.Hold})
 	}
 	uid := uint32(1000)
-	if !s.singleUser {
-		uid += uint32(len(s.submitted) % 2)
+	if !tc.singleUser {
+		uid += uint32(len(tc.submitted) % 2)
 	}
 	var reply api.SubmitReply
-	if err := s.Call(s.t, uid, api.MethodSubmit, req, &reply); err != nil {
-		s.t.Errorf("controller rejected %v: %q", components, err)
+	if err := tc.Call(tc.t, uid, api.MethodSubmit, req, &reply); err != nil {
+		tc.t.Errorf("controller rejected %v: %q", components, err)
 		return 0
 	}
 	return reply.Jobs[0]
 }
 
-func (s *testCluster) jobOptions(id job.ID) options {
-	return s.submitted[s.Snapshot().Job(id).Request.Name]
+func (tc *testCluster) jobOptions(id job.ID) options {
+	return tc.submitted[tc.Snapshot().Job(id).Request.Name]
 }
 
 // commit applies a command without advancing the clock.
-func (s *testCluster) commit(c state.Command) {
-	s.Time--
-	res, _, err := s.Propose(s.t.Context(), state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
+func (tc *testCluster) commit(c state.Command) {
+	tc.Time--
+	res, _, err := tc.Propose(tc.t.Context(), state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
 	if start, ok := c.(*state.Start); ok && res.Code != state.OK {
-		s.t.Errorf("state machine rejected the start of %v: %s", s.jobOptions(start.Job), res.Text)
+		tc.t.Errorf("state machine rejected the start of %v: %s", tc.jobOptions(start.Job), res.Text)
 	} else if err != nil || res.Code != state.OK {
-		s.t.Errorf("%T: %+v, %v", c, res, err)
+		tc.t.Errorf("%T: %+v, %v", c, res, err)
 	}
 }
 
 // advanceMinute moves the clock to the next full minute, ends the jobs that are due, and runs the
 // scheduler.
-func (s *testCluster) advanceMinute() {
-	s.Time += 60_000 - s.Time%60_000
-	for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
-		j = s.Snapshot().Job(j.ID) // reload: components end together with the first one
-		early := !s.runToLimit && (job.Time(j.ID)+s.Time/60_000)%17 == 0
-		ends := j.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= s.Time)
+func (tc *testCluster) advanceMinute() {
+	tc.Time += 60_000 - tc.Time%60_000
+	for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
+		j = tc.Snapshot().Job(j.ID) // reload: components end together with the first one
+		early := !tc.runToLimit && (job.Time(j.ID)+tc.Time/60_000)%17 == 0
+		ends := j.Cancel != nil || j.State.HasEnded() || j.State == job.Running && (early || j.Times.LimitEnd <= tc.Time)
 		for i := 0; ends && i < len(j.Alloc.Nodes); i++ {
 			n := &j.Alloc.Nodes[i]
-			s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: s.Time})
+			tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: n.Name, Ended: n.Node == j.Alloc.BatchNode, Released: true, At: tc.Time})
 		}
 	}
-	if s.Time/60_000%2 == 0 {
-		s.runCycle(true)
+	if tc.Time/60_000%2 == 0 {
+		tc.runCycle(true)
 	}
-	if s.quickCycleFirst {
-		s.runCycle(true)
+	if tc.quickCycleFirst {
+		tc.runCycle(true)
 	}
-	s.runCycle(false)
+	tc.runCycle(false)
 }
 
 // runCycle runs a quick or full scheduling cycle, checks the plan and commits it.
-func (s *testCluster) runCycle(quick bool) {
-	snap := s.Snapshot()
-	s.budget.Quick = quick
-	plan := s.cache.Plan(s.feed.Update(snap), s.Time, s.budget)
-	s.checkPlan(plan)
-	if s.onPlan != nil {
-		s.onPlan(plan)
+func (tc *testCluster) runCycle(quick bool) {
+	snap := tc.Snapshot()
+	tc.budget.Quick = quick
+	plan := tc.cache.Plan(tc.feed.Update(snap), tc.Time, tc.budget)
+	tc.checkPlan(plan)
+	if tc.onPlan != nil {
+		tc.onPlan(plan)
 	}
 	for _, c := range feed.Commands(plan, snap) {
-		s.commit(c)
+		tc.commit(c)
 	}
 	if c := feed.Promises(plan, snap); c != nil {
-		s.commit(c)
+		tc.commit(c)
 	}
 }
 
 // checkPlan checks that each allocation satisfies its job's options and, unless allowOvertaking is
 // set, that every pending job has a planned start that was not delayed.
-func (s *testCluster) checkPlan(plan *sched.Plan) {
+func (tc *testCluster) checkPlan(plan *sched.Plan) {
 	for _, start := range plan.Starts {
-		if name := s.jobOptions(start.Job).violatedOption(&start.Alloc); name != "" {
-			s.t.Errorf("allocation violates %s: %v: %+v", name, s.jobOptions(start.Job), start.Alloc.Nodes)
+		if name := tc.jobOptions(start.Job).violatedOption(&start.Alloc); name != "" {
+			tc.t.Errorf("allocation violates %s: %v: %+v", name, tc.jobOptions(start.Job), start.Alloc.Nodes)
 		}
 	}
-	if s.allowOvertaking {
+	if tc.allowOvertaking {
 		return
 	}
 	for _, v := range plan.Diagnoses {
 		if v.Planned == 0 {
-			s.t.Errorf("no planned start: %v: %+v", s.jobOptions(v.Job), v.Reasons)
+			tc.t.Errorf("no planned start: %v: %+v", tc.jobOptions(v.Job), v.Reasons)
 		}
 	}
 	for _, d := range plan.Delays {
-		s.t.Errorf("promise broken: %v: %s", s.jobOptions(d.Job), d.Cause)
+		tc.t.Errorf("promise broken: %v: %s", tc.jobOptions(d.Job), d.Cause)
 	}
 }
 
 func TestAllocation_FittingJobStartsImmediately(t *testing.T) {
-	forEachCluster(t, 600, "", func(s *testCluster, r *rand.Rand) {
+	forEachCluster(t, 600, "", func(tc *testCluster, r *rand.Rand) {
 		for _, node := range []string{"t1", "u1", "a1"} { // partly fill these nodes, so that only some jobs fit
 			if r.IntN(2) == 0 {
-				s.submit(options{"nodelist=" + node: 0, "gres=gpu:": 1 + r.IntN(2), "cpus-per-task": 1 + r.IntN(2), "mem": 1 + r.IntN(4000), "time": 60})
+				tc.submit(options{"nodelist=" + node: 0, "gres=gpu:": 1 + r.IntN(2), "cpus-per-task": 1 + r.IntN(2), "mem": 1 + r.IntN(4000), "time": 60})
 			}
 		}
 		o := randomOptions(r)
-		s.submit(o)
-		s.advanceMinute()
-		if s.Snapshot().PendingCount() > 0 {
-			t.Errorf("job %v is pending, want it running (topology %q, %d other jobs)", o, s.Snapshot().Partition("main").Topology, len(s.submitted)-1)
+		tc.submit(o)
+		tc.advanceMinute()
+		if tc.Snapshot().PendingCount() > 0 {
+			t.Errorf("job %v is pending, want it running (topology %q, %d other jobs)", o, tc.Snapshot().Partition("main").Topology, len(tc.submitted)-1)
 		}
 	})
 }
@@ -263,11 +263,11 @@ func TestAllocation_ImplicitNodeCountStaysOnOneSwitch(t *testing.T) {
 		"a1 a2":       {"gpus=a100:": 8},
 		"a1 a2 a3 a4": {"nodes=1-": 4, "gres=gpu:a100:": 1},
 	} {
-		s := newMixedCluster(t, 1, "net", "")
-		s.submit(o)
-		s.advanceMinute()
+		tc := newMixedCluster(t, 1, "net", "")
+		tc.submit(o)
+		tc.advanceMinute()
 		var got []string
-		for j := range s.Snapshot().AllocatedJobs() {
+		for j := range tc.Snapshot().AllocatedJobs() {
 			for _, n := range j.Alloc.Nodes {
 				got = append(got, n.Name)
 			}

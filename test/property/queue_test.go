@@ -74,17 +74,17 @@ func TestQueue_DrainsUnderAccountLimits(t *testing.T) {
 	}
 }
 
-func (f feature) run(s *testCluster, r *rand.Rand) {
+func (f feature) run(tc *testCluster, r *rand.Rand) {
 	const jobs, minutes = 20, 2000 // long enough to run all jobs one after another
-	s.allowOvertaking = f.allowOvertaking
+	tc.allowOvertaking = f.allowOvertaking
 	if f.limit != "" {
-		s.enforceLimit(f.limit)
-		s.quickCycleFirst = true
+		tc.enforceLimit(f.limit)
+		tc.quickCycleFirst = true
 	}
 	if f.reservation != "" {
-		fields := fmt.Sprint(f.reservation, " Users=root Duration=20 StartTime=", (s.Time/60_000+30)*60)
-		if _, err := s.Reserve(s.t, "create", "r", strings.Fields(fields)...); err != nil {
-			s.t.Fatal(err)
+		fields := fmt.Sprint(f.reservation, " Users=root Duration=20 StartTime=", (tc.Time/60_000+30)*60)
+		if _, err := tc.Reserve(tc.t, "create", "r", strings.Fields(fields)...); err != nil {
+			tc.t.Fatal(err)
 		}
 	}
 	for i := range jobs {
@@ -100,18 +100,18 @@ func (f feature) run(s *testCluster, r *rand.Rand) {
 				delete(o, "time")
 			}
 		}
-		s.submit(components...)
+		tc.submit(components...)
 		if i%2 == 1 {
-			s.advanceMinute()
+			tc.advanceMinute()
 		}
 	}
 	unfinished := func() []*job.Job {
-		return slices.AppendSeq(slices.Collect(s.Snapshot().PendingJobs()), s.Snapshot().AllocatedJobs())
+		return slices.AppendSeq(slices.Collect(tc.Snapshot().PendingJobs()), tc.Snapshot().AllocatedJobs())
 	}
 	for i := 0; i < minutes && len(unfinished()) > 0; i++ {
-		s.advanceMinute()
+		tc.advanceMinute()
 	}
 	for _, j := range unfinished() {
-		s.t.Errorf("job %v never finished: %v", s.jobOptions(j.ID), j.State)
+		tc.t.Errorf("job %v never finished: %v", tc.jobOptions(j.ID), j.State)
 	}
 }

@@ -14,17 +14,17 @@ import (
 const gridRacks = 8
 
 // preview returns the plan of a full scheduling cycle without committing it.
-func (s *testCluster) preview() *sched.Plan {
-	s.budget.Quick = false
-	return s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget)
+func (tc *testCluster) preview() *sched.Plan {
+	tc.budget.Quick = false
+	return tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget)
 }
 
 // fillRacks starts one job on all nodes of each rack. One of the jobs ends every ten minutes.
-func (s *testCluster) fillRacks(line string) {
+func (tc *testCluster) fillRacks(line string) {
 	for i := range gridRacks {
-		s.submitf("%s nodelist=n[%d-%d] time=%d", line, i*rackNodes+1, (i+1)*rackNodes, 10*(i+1))
+		tc.submitf("%s nodelist=n[%d-%d] time=%d", line, i*rackNodes+1, (i+1)*rackNodes, 10*(i+1))
 	}
-	s.advanceMinute()
+	tc.advanceMinute()
 }
 
 // The array at the front of the queue exhausts the budget of promises or of steps, but leaves the
@@ -35,19 +35,19 @@ func TestStarvation_BacklogForScarceResource(t *testing.T) {
 			order, limit string
 			steps        int
 		}{{"slurm", "time=900", 0}, {"slurm", "time=900", 300}, {"balanced", "time=900", 0}, {"slurm", "", 0}} {
-			s := newLargeCluster(t, gridRacks, "", fmt.Sprintf("order = %q", c.order))
-			s.budget.Planned = 20
-			s.budget.Steps = c.steps
-			s.submitf("nodelist=n[19-144] ntasks-per-node=60 %s", c.limit)
-			s.submitf("%s array=1-5000 %s", scarce, c.limit)
-			large := s.submitf("nodes=126 exclude=n[1-18] ntasks-per-node=120 %s", c.limit)
-			small := s.submitf("nodelist=n144 cpus-per-task=30 %s", strings.Replace(c.limit, "900", "2000", 1))
-			s.advanceMinute()
-			s.advanceMinute()
-			if s.Snapshot().Job(small).State != job.Pending {
+			tc := newLargeCluster(t, gridRacks, "", fmt.Sprintf("order = %q", c.order))
+			tc.budget.Planned = 20
+			tc.budget.Steps = c.steps
+			tc.submitf("nodelist=n[19-144] ntasks-per-node=60 %s", c.limit)
+			tc.submitf("%s array=1-5000 %s", scarce, c.limit)
+			large := tc.submitf("nodes=126 exclude=n[1-18] ntasks-per-node=120 %s", c.limit)
+			small := tc.submitf("nodelist=n144 cpus-per-task=30 %s", strings.Replace(c.limit, "900", "2000", 1))
+			tc.advanceMinute()
+			tc.advanceMinute()
+			if tc.Snapshot().Job(small).State != job.Pending {
 				t.Errorf("%s, %+v: a small job delays the large one", scarce, c)
 			}
-			if c.order == "slurm" && s.Snapshot().PromiseFor(large) != nil {
+			if c.order == "slurm" && tc.Snapshot().PromiseFor(large) != nil {
 				t.Errorf("%s, %+v: the large job was promised resources that array tasks ahead of it may need", scarce, c)
 			}
 		}
@@ -55,30 +55,30 @@ func TestStarvation_BacklogForScarceResource(t *testing.T) {
 }
 
 func TestExclusiveTopo_GetsPromise(t *testing.T) {
-	s := newLargeCluster(t, gridRacks, "racks", "")
-	s.allowOvertaking = false
-	s.fillRacks("ntasks-per-node=64")
-	exclusive := s.submitf("nodes=2 exclusive=topo time=30")
-	s.submitf("nodes=18 exclusive time=60")
-	s.advanceMinute()
-	if s.Snapshot().PromiseFor(exclusive) == nil {
+	tc := newLargeCluster(t, gridRacks, "racks", "")
+	tc.allowOvertaking = false
+	tc.fillRacks("ntasks-per-node=64")
+	exclusive := tc.submitf("nodes=2 exclusive=topo time=30")
+	tc.submitf("nodes=18 exclusive time=60")
+	tc.advanceMinute()
+	if tc.Snapshot().PromiseFor(exclusive) == nil {
 		t.Error("the --exclusive=topo job has no promise")
 	}
-	neighbor := s.submitf("nodelist=n18 time=20")
-	s.runCycle(true)
-	s.requireRunningAfter(exclusive, 9)
-	if s.Snapshot().Job(neighbor).State != job.Pending {
+	neighbor := tc.submitf("nodelist=n18 time=20")
+	tc.runCycle(true)
+	tc.requireRunningAfter(exclusive, 9)
+	if tc.Snapshot().Job(neighbor).State != job.Pending {
 		t.Error("another job started in the exclusive job's rack")
 	}
 }
 
 func TestLargeCluster_BlockSizesApplyWithoutNodeCount(t *testing.T) {
 	for line, racks := range map[string]int{"gpus=144": 1, "ntasks=2304": 1, "ntasks=144 gpus-per-task=1": 1, "gpus=576": 4} {
-		s := newLargeCluster(t, gridRacks, "racks", "")
+		tc := newLargeCluster(t, gridRacks, "racks", "")
 		for i := range gridRacks {
-			s.submitf("nodelist=n%d exclusive time=3", i*rackNodes+1)
+			tc.submitf("nodelist=n%d exclusive time=3", i*rackNodes+1)
 		}
-		if got := nodesPerRack(s.requireRunningAfter(s.submitf("%s time=60", line), 4).Alloc); len(got) != racks {
+		if got := nodesPerRack(tc.requireRunningAfter(tc.submitf("%s time=60", line), 4).Alloc); len(got) != racks {
 			t.Errorf("%s: nodes by rack %v, want %d racks", line, got, racks)
 		}
 	}
@@ -86,34 +86,34 @@ func TestLargeCluster_BlockSizesApplyWithoutNodeCount(t *testing.T) {
 
 func TestLargeCluster_BoundsStepsPerNode(t *testing.T) {
 	for _, line := range []string{"gpus=1152", "nodes=144 gpus=1152", "ntasks=18432", "ntasks=1152 gpus-per-task=1", "gpus=1152 contiguous"} {
-		s := newLargeCluster(t, gridRacks, "", "")
-		s.fillRacks("ntasks-per-node=64 gres=gpu:4")
-		s.checkPlannedIn(s.submitf("%s time=60", line), 80)
-		if stepsPerNode := s.preview().Steps / (gridRacks * rackNodes); stepsPerNode > 25 {
+		tc := newLargeCluster(t, gridRacks, "", "")
+		tc.fillRacks("ntasks-per-node=64 gres=gpu:4")
+		tc.checkPlannedIn(tc.submitf("%s time=60", line), 80)
+		if stepsPerNode := tc.preview().Steps / (gridRacks * rackNodes); stepsPerNode > 25 {
 			t.Errorf("%s: %d scheduler steps per node, want at most 25", line, stepsPerNode)
 		}
 	}
 }
 
 func TestLargeCluster_ReasonsDoNotConsumeBackfillBudget(t *testing.T) {
-	s := newLargeCluster(t, gridRacks, "", "")
-	s.reserveAt(s.Time+3600_000, "r", "Nodes=ALL Duration=60 Flags=MAINT")
-	s.budget.Steps = 5000
-	s.allowOvertaking = false
+	tc := newLargeCluster(t, gridRacks, "", "")
+	tc.reserveAt(tc.Time+3600_000, "r", "Nodes=ALL Duration=60 Flags=MAINT")
+	tc.budget.Steps = 5000
+	tc.allowOvertaking = false
 	for i := range 100 {
-		s.submitf("time=%d", 100+i)
+		tc.submitf("time=%d", 100+i)
 	}
-	s.advanceMinute()
+	tc.advanceMinute()
 }
 
 func TestLargeCluster_EachComponentCountsAsPromise(t *testing.T) {
-	s := newLargeCluster(t, gridRacks, "", "")
-	s.fillRacks("exclusive")
-	s.budget.Planned = 10
+	tc := newLargeCluster(t, gridRacks, "", "")
+	tc.fillRacks("exclusive")
+	tc.budget.Planned = 10
 	for range 10 {
-		s.submitf("time=5 : time=5")
+		tc.submitf("time=5 : time=5")
 	}
-	if n := len(s.preview().Promises); n != 10 {
+	if n := len(tc.preview().Promises); n != 10 {
 		t.Errorf("got %d promises, want the budget of 10", n)
 	}
 }
@@ -129,12 +129,12 @@ func TestLargeCluster_ReasonNamesUnmetConstraint(t *testing.T) {
 		{"tree", "nodes=40 switches=1", "--switches"},
 		{"", "nodes=18 exclusive contiguous", "--contiguous"},
 	} {
-		s := newLargeCluster(t, gridRacks, c.topology, "")
+		tc := newLargeCluster(t, gridRacks, c.topology, "")
 		for i := range gridRacks {
-			s.submitf("nodelist=n%d exclusive time=30", i*rackNodes+1)
+			tc.submitf("nodelist=n%d exclusive time=30", i*rackNodes+1)
 		}
-		s.submitf("%s time=60", c.line)
-		if reason := s.preview().Diagnoses[0].Reasons[0]; reason.Reason != job.ReasonResources || !strings.Contains(reason.Detail, c.want) {
+		tc.submitf("%s time=60", c.line)
+		if reason := tc.preview().Diagnoses[0].Reasons[0]; reason.Reason != job.ReasonResources || !strings.Contains(reason.Detail, c.want) {
 			t.Errorf("%s: %v, want %q in it", c.line, reason, c.want)
 		}
 	}
@@ -155,10 +155,10 @@ func twoRackJobs() map[string][]string {
 func TestLargeCluster_FindsEmptyRacks(t *testing.T) {
 	for topology, lines := range twoRackJobs() {
 		for _, line := range lines {
-			s := newLargeCluster(t, gridRacks, topology, "")
-			s.submitf("nodelist=n[1-108] ntasks-per-node=100 gres=gpu:7 time=600")
-			s.submitf("%s time=60", line)
-			if len(s.preview().Diagnoses) > 0 {
+			tc := newLargeCluster(t, gridRacks, topology, "")
+			tc.submitf("nodelist=n[1-108] ntasks-per-node=100 gres=gpu:7 time=600")
+			tc.submitf("%s time=60", line)
+			if len(tc.preview().Diagnoses) > 0 {
 				t.Errorf("%s: %s is pending, want it to start", topology, line)
 			}
 		}
@@ -168,20 +168,20 @@ func TestLargeCluster_FindsEmptyRacks(t *testing.T) {
 func TestLargeCluster_PreemptsOnlyNeededRacks(t *testing.T) {
 	for topology, lines := range twoRackJobs() {
 		for _, line := range lines {
-			s := newLargeCluster(t, gridRacks, topology, fmt.Sprintf("preempt = \"partition_prio\"\n[[partition]]\nname = \"urgent\"\npriority_tier = 2\ntopology = %q", topology))
+			tc := newLargeCluster(t, gridRacks, topology, fmt.Sprintf("preempt = \"partition_prio\"\n[[partition]]\nname = \"urgent\"\npriority_tier = 2\ntopology = %q", topology))
 			for i := range 2 * gridRacks * rackNodes { // spread the cheapest victims over all racks
-				s.submitf("cpus-per-task=%d gres=gpu:4 time=600", 44+i*8%21)
+				tc.submitf("cpus-per-task=%d gres=gpu:4 time=600", 44+i*8%21)
 			}
-			s.advanceMinute()
-			id := s.submitf("partition=urgent time=60 %s", strings.ReplaceAll(line, " : ", " : partition=urgent time=60 "))
+			tc.advanceMinute()
+			id := tc.submitf("partition=urgent time=60 %s", strings.ReplaceAll(line, " : ", " : partition=urgent time=60 "))
 			victims := 0
-			s.onPlan = func(p *sched.Plan) { victims += len(p.Preempt) }
-			s.advanceMinute()
-			s.Time += 3000 // the victims are slow to end
-			s.runCycle(false)
-			s.advanceMinute()
-			if s.Snapshot().Job(id).State != job.Running || victims > 4*rackNodes {
-				t.Errorf("%s: %s is %v after %d jobs were preempted", topology, line, s.Snapshot().Job(id).State, victims)
+			tc.onPlan = func(p *sched.Plan) { victims += len(p.Preempt) }
+			tc.advanceMinute()
+			tc.Time += 3000 // the victims are slow to end
+			tc.runCycle(false)
+			tc.advanceMinute()
+			if tc.Snapshot().Job(id).State != job.Running || victims > 4*rackNodes {
+				t.Errorf("%s: %s is %v after %d jobs were preempted", topology, line, tc.Snapshot().Job(id).State, victims)
 			}
 		}
 	}
@@ -190,28 +190,28 @@ func TestLargeCluster_PreemptsOnlyNeededRacks(t *testing.T) {
 // The scheduler reuses its candidate list, so the search for idle racks must not leave it
 // filtered.
 func TestExclusiveTopo_LeavesCandidateListIntact(t *testing.T) {
-	s := newLargeCluster(t, gridRacks, "tree", "")
-	s.submitf("nodelist=n[1-18] gres=gpu:8 time=60")
-	s.requireRunningAfter(s.submitf("nodes=2 exclusive=topo time=1"), 1)
-	s.submitf("nodelist=n[127-144] gres=gpu:8 time=60")
-	s.requireRunningAfter(s.submitf("prefer=new nodes=108 gres=gpu:8 time=5"), 1)
+	tc := newLargeCluster(t, gridRacks, "tree", "")
+	tc.submitf("nodelist=n[1-18] gres=gpu:8 time=60")
+	tc.requireRunningAfter(tc.submitf("nodes=2 exclusive=topo time=1"), 1)
+	tc.submitf("nodelist=n[127-144] gres=gpu:8 time=60")
+	tc.requireRunningAfter(tc.submitf("prefer=new nodes=108 gres=gpu:8 time=5"), 1)
 }
 
 func TestExclusiveTopo_WaitsForRackOfRequiredNode(t *testing.T) {
-	s := newLargeCluster(t, gridRacks, "racks", "")
-	s.submitf("nodelist=n2 time=10")
-	s.checkPlannedIn(s.submitf("nodelist=n1 exclusive=topo time=10"), 10)
+	tc := newLargeCluster(t, gridRacks, "racks", "")
+	tc.submitf("nodelist=n2 time=10")
+	tc.checkPlannedIn(tc.submitf("nodelist=n1 exclusive=topo time=10"), 10)
 }
 
 func TestBackfill_StartsJobWhosePromiseMovesToNow(t *testing.T) {
-	withAndWithoutGrid(t, urgentPartition, func(t *testing.T, s *testCluster) {
-		s.sbatch("nodelist=n1 exclusive time=10")
-		s.sbatch("nodelist=n2 cpus-per-task=4 time=20")
-		early := s.sbatch("nodelist=n2 cpus-per-task=4 time=20").ID
-		id := s.sbatch("cpus-per-task=4 time=60").ID
-		s.sbatch("nodelist=n2 exclusive time=60")
-		s.commit(&state.AttemptReport{Job: early, Node: "n2", Ended: true, Released: true, At: s.Time})
-		s.sbatch("partition=urgent nodelist=n1 exclusive time=60")
-		s.requireRunningAfter(id, 0)
+	withAndWithoutGrid(t, urgentPartition, func(t *testing.T, tc *testCluster) {
+		tc.sbatch("nodelist=n1 exclusive time=10")
+		tc.sbatch("nodelist=n2 cpus-per-task=4 time=20")
+		early := tc.sbatch("nodelist=n2 cpus-per-task=4 time=20").ID
+		id := tc.sbatch("cpus-per-task=4 time=60").ID
+		tc.sbatch("nodelist=n2 exclusive time=60")
+		tc.commit(&state.AttemptReport{Job: early, Node: "n2", Ended: true, Released: true, At: tc.Time})
+		tc.sbatch("partition=urgent nodelist=n1 exclusive time=60")
+		tc.requireRunningAfter(id, 0)
 	})
 }

@@ -21,23 +21,23 @@ const enforceBinding = " gres-flags=enforce-binding"
 // newSocketCluster returns a two-node cluster whose nodes report two GPUs per socket, each close
 // to half of the socket's cores.
 func newSocketCluster(t *testing.T, extraConfig string) *testCluster {
-	s := newTwoNodeCluster(t, extraConfig)
+	tc := newTwoNodeCluster(t, extraConfig)
 	for _, name := range []string{"n1", "n2"} {
 		c := &state.NodeRegister{Name: name, BootID: "b", Journal: "j"}
 		for i := range 4 {
 			c.Gres.GRES.Devices = append(c.Gres.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
 		}
-		s.MustApply(t, c)
+		tc.MustApply(t, c)
 	}
-	return s
+	return tc
 }
 
 // checkSockets checks that j is running with its cores and GPUs on the sockets that its options
 // require.
-func (s *testCluster) checkSockets(j *job.Job) {
-	s.t.Helper()
+func (tc *testCluster) checkSockets(j *job.Job) {
+	tc.t.Helper()
 	if j.Alloc == nil {
-		s.t.Fatalf("job is pending, want it running: %v", s.jobOptions(j.ID))
+		tc.t.Fatalf("job is pending, want it running: %v", tc.jobOptions(j.ID))
 	}
 	for _, n := range j.Alloc.Nodes {
 		var gpus [2]uint64
@@ -54,7 +54,7 @@ func (s *testCluster) checkSockets(j *job.Job) {
 		low.Intersect(n.Cores)
 		crowded := size.TasksPerSocket > 0 && !n.Shared && max(low.Len(), n.Cores.Len()-low.Len()) > int(size.TasksPerSocket)*int(max(1, size.CPUsPerTask))
 		if uneven || far || crowded || n.Cores.Len() != int(n.CPUs) {
-			s.t.Errorf("%v: cores %v, GPUs by socket %v", s.jobOptions(j.ID), n.Cores.Slice(), gpus)
+			tc.t.Errorf("%v: cores %v, GPUs by socket %v", tc.jobOptions(j.ID), n.Cores.Slice(), gpus)
 		}
 	}
 }
@@ -83,8 +83,8 @@ var socketOptions = []string{
 func TestSockets_IdleNodes(t *testing.T) {
 	for _, line := range socketOptions {
 		t.Run(line, func(t *testing.T) {
-			s := newSocketCluster(t, "")
-			s.checkSockets(s.sbatch(line))
+			tc := newSocketCluster(t, "")
+			tc.checkSockets(tc.sbatch(line))
 		})
 	}
 }
@@ -100,56 +100,56 @@ func TestSockets_RejectsMoreBoundCoresThanSocketHas(t *testing.T) {
 }
 
 func TestGRES_RejectionHintNamesSingleTypeRule(t *testing.T) {
-	s := newTwoNodeCluster(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
+	tc := newTwoNodeCluster(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
 	for count, named := range map[uint64]bool{6: true, 7: false} {
 		req := handlertest.MinimalSubmit()
 		req.Jobs[0].Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: count}}
 		req.Jobs[0].Request.Placement.Exclude = []string{"n1", "n2"}
-		var refusal *api.Error
-		if err := s.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &refusal) || strings.Contains(refusal.Hint, "one type") != named {
+		var rejection *api.Error
+		if err := tc.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &rejection) || strings.Contains(rejection.Hint, "must have the same type") != named {
 			t.Errorf("%d GPUs: %#v", count, err)
 		}
 	}
 }
 
 // fragmentNode leaves n1 with free GPUs on one socket and free cores on the other for ten minutes.
-func (s *testCluster) fragmentNode() {
-	s.sbatch("nodelist=n1 time=10 cpus-per-task=4")
-	s.checkSockets(s.sbatch("nodelist=n1 time=10 gres=gpu:2" + enforceBinding))
+func (tc *testCluster) fragmentNode() {
+	tc.sbatch("nodelist=n1 time=10 cpus-per-task=4")
+	tc.checkSockets(tc.sbatch("nodelist=n1 time=10 gres=gpu:2" + enforceBinding))
 }
 
 func TestSockets_EnforceBindingOnBusyNode(t *testing.T) {
-	s := newSocketCluster(t, "")
-	s.fragmentNode()
-	s.checkSockets(s.sbatch("time=5 gres=gpu:1" + enforceBinding))
-	if x := s.explain("time=5 gres=gpu:1 nodelist=n1" + enforceBinding); x.Planned < s.Time+9*60_000 {
-		t.Errorf("planned for %d at %d; want a start in ten minutes", x.Planned, s.Time)
+	tc := newSocketCluster(t, "")
+	tc.fragmentNode()
+	tc.checkSockets(tc.sbatch("time=5 gres=gpu:1" + enforceBinding))
+	if x := tc.explain("time=5 gres=gpu:1 nodelist=n1" + enforceBinding); x.Planned < tc.Time+9*60_000 {
+		t.Errorf("planned for %d at %d; want a start in ten minutes", x.Planned, tc.Time)
 	}
 }
 
 func TestSockets_SmallJobsDoNotStarveBoundJob(t *testing.T) {
-	s := newSocketCluster(t, "")
+	tc := newSocketCluster(t, "")
 	for i := range 8 {
-		s.sbatch(fmt.Sprint("nodelist=n1 time=", 2+i%4))
+		tc.sbatch(fmt.Sprint("nodelist=n1 time=", 2+i%4))
 	}
-	id := s.sbatch("nodelist=n1 time=5 gres=gpu:1 cpus-per-task=4" + enforceBinding).ID
+	id := tc.sbatch("nodelist=n1 time=5 gres=gpu:1 cpus-per-task=4" + enforceBinding).ID
 	for range 6 {
-		s.enqueue("nodelist=n1 time=30")
-		s.enqueue("nodelist=n1 time=30")
-		s.advanceMinute()
+		tc.enqueue("nodelist=n1 time=30")
+		tc.enqueue("nodelist=n1 time=30")
+		tc.advanceMinute()
 	}
-	s.checkSockets(s.Snapshot().Job(id))
+	tc.checkSockets(tc.Snapshot().Job(id))
 }
 
 const urgentPartition = "\n[[partition]]\nname = \"urgent\"\npriority_tier = 2\n"
 
 func TestSockets_PreemptionFreesSocket(t *testing.T) {
 	for _, mode := range []string{"CANCEL", "SUSPEND"} {
-		s := newSocketCluster(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgentPartition)
-		s.fragmentNode()
-		id := s.sbatch("partition=urgent nodelist=n1 time=5 gres=gpu:1" + enforceBinding).ID
-		s.advanceMinute()
-		s.checkSockets(s.Snapshot().Job(id))
+		tc := newSocketCluster(t, fmt.Sprintf("preempt = \"partition_prio\"\npreempt_mode = %q", mode)+urgentPartition)
+		tc.fragmentNode()
+		id := tc.sbatch("partition=urgent nodelist=n1 time=5 gres=gpu:1" + enforceBinding).ID
+		tc.advanceMinute()
+		tc.checkSockets(tc.Snapshot().Job(id))
 	}
 }
 
@@ -157,19 +157,19 @@ func TestSockets_QueueDrains(t *testing.T) {
 	lines := append([]string{"ntasks=1", "ntasks=3", "gres=gpu:1", "gres=gpu:1 cpus-per-task=2", "gpus=3"}, socketOptions...)
 	confs := []string{urgentPartition, `preempt = "partition_prio"` + urgentPartition, urgentPartition + `oversubscribe = "FORCE:2"`}
 	for seed := range 30 {
-		s := newSocketCluster(t, confs[seed%3])
+		tc := newSocketCluster(t, confs[seed%3])
 		r := rand.New(rand.NewPCG(uint64(seed), 4))
-		s.budget.GridNodes = seed % 2
-		for i := 0; i < 20 || s.Snapshot().PendingCount() > 0; i++ {
+		tc.budget.GridNodes = seed % 2
+		for i := 0; i < 20 || tc.Snapshot().PendingCount() > 0; i++ {
 			if i < 20 {
-				s.enqueue(fmt.Sprint(lines[r.IntN(len(lines))], " time=", 1+r.IntN(9), " partition=", []string{"main", "urgent"}[r.IntN(2)]))
+				tc.enqueue(fmt.Sprint(lines[r.IntN(len(lines))], " time=", 1+r.IntN(9), " partition=", []string{"main", "urgent"}[r.IntN(2)]))
 			}
-			s.advanceMinute()
-			for j := range s.Snapshot().AllocatedJobs() {
-				s.checkSockets(j)
+			tc.advanceMinute()
+			for j := range tc.Snapshot().AllocatedJobs() {
+				tc.checkSockets(j)
 			}
 			if t.Failed() || i > 500 {
-				t.Fatalf("seed %d, minute %d: %d jobs are pending", seed, i, s.Snapshot().PendingCount())
+				t.Fatalf("seed %d, minute %d: %d jobs are pending", seed, i, tc.Snapshot().PendingCount())
 			}
 		}
 	}
@@ -184,11 +184,11 @@ func TestSockets_BoundGPUsMaySplitUnevenly(t *testing.T) {
 		{"nodelist=n1 cpus-per-task=7", "gpus=3 ntasks=7 nodes=2"},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			s := newSocketCluster(t, "")
+			tc := newSocketCluster(t, "")
 			if c.busy != "" {
-				s.sbatch(c.busy)
+				tc.sbatch(c.busy)
 			}
-			s.checkSockets(s.sbatch(c.line + enforceBinding))
+			tc.checkSockets(tc.sbatch(c.line + enforceBinding))
 		})
 	}
 }
@@ -212,19 +212,19 @@ func TestSockets_CoresAreSpreadForTasks(t *testing.T) {
 // which has no GPU left.
 func TestSockets_JobAvoidsPromisedSocket(t *testing.T) {
 	for _, more := range []string{"", ",spare"} {
-		s := newSocketCluster(t, "[[node]]\nnames = \"spare\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:1\"]\nweight = 10")
-		s.sbatch("nodelist=n1 time=10")
-		first := s.sbatch("nodelist=n1 time=60 cpus-per-task=3")
-		s.sbatch("nodelist=n1 time=60 gres=gpu:2" + enforceBinding)
-		second := s.sbatch("nodelist=n1 time=60 cpus-per-task=3")
-		s.endNow(first)
-		ahead := s.sbatch("nodelist=n1 time=5 cpus-per-task=4 gres=gpu:1" + enforceBinding).ID
-		s.endNow(second)
-		j := s.sbatch("time=30 gres=gpu:1" + enforceBinding + " exclude=n2" + more)
-		s.checkPlannedIn(ahead, 10)
+		tc := newSocketCluster(t, "[[node]]\nnames = \"spare\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:1\"]\nweight = 10")
+		tc.sbatch("nodelist=n1 time=10")
+		first := tc.sbatch("nodelist=n1 time=60 cpus-per-task=3")
+		tc.sbatch("nodelist=n1 time=60 gres=gpu:2" + enforceBinding)
+		second := tc.sbatch("nodelist=n1 time=60 cpus-per-task=3")
+		tc.endNow(first)
+		ahead := tc.sbatch("nodelist=n1 time=5 cpus-per-task=4 gres=gpu:1" + enforceBinding).ID
+		tc.endNow(second)
+		j := tc.sbatch("time=30 gres=gpu:1" + enforceBinding + " exclude=n2" + more)
+		tc.checkPlannedIn(ahead, 10)
 		if more == "" {
-			s.requireRunningAfter(j.ID, 0)
-		} else if s.Snapshot().PromiseFor(j.ID) == nil {
+			tc.requireRunningAfter(j.ID, 0)
+		} else if tc.Snapshot().PromiseFor(j.ID) == nil {
 			t.Errorf("job is %v and has no planned start", j.State)
 		}
 	}
@@ -232,58 +232,58 @@ func TestSockets_JobAvoidsPromisedSocket(t *testing.T) {
 
 func TestTasksPerSocket_WaitsForSockets(t *testing.T) {
 	const spread = "time=5 nodes=1 ntasks=4 ntasks-per-socket=2"
-	withAndWithoutGrid(t, "", func(t *testing.T, s *testCluster) {
-		s.enqueue("time=5 nodelist=n1 cpus-per-task=3") // starts in the same cycle
-		if on := s.sbatch(spread).Alloc.Nodes[0]; on.Name != "n2" {
+	withAndWithoutGrid(t, "", func(t *testing.T, tc *testCluster) {
+		tc.enqueue("time=5 nodelist=n1 cpus-per-task=3") // starts in the same cycle
+		if on := tc.sbatch(spread).Alloc.Nodes[0]; on.Name != "n2" {
 			t.Fatalf("job runs on cores %v of %s, want n2", on.Cores.Slice(), on.Name)
 		}
-		id := s.sbatch(spread + " nodelist=n1").ID
-		s.checkPlannedIn(id, 5)
-		s.sbatch("time=60 nodelist=n1 cpus-per-task=4") // would take the other socket
-		if cores := s.requireRunningAfter(id, 6).Alloc.Nodes[0].Cores.Slice(); !slices.Equal(cores, []int{0, 1, 4, 5}) {
+		id := tc.sbatch(spread + " nodelist=n1").ID
+		tc.checkPlannedIn(id, 5)
+		tc.sbatch("time=60 nodelist=n1 cpus-per-task=4") // would take the other socket
+		if cores := tc.requireRunningAfter(id, 6).Alloc.Nodes[0].Cores.Slice(); !slices.Equal(cores, []int{0, 1, 4, 5}) {
 			t.Errorf("job runs on cores %v, want [0 1 4 5]", cores)
 		}
 	})
 }
 
 func TestTasksPerSocket_UsesMoreNodes(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.sbatch("time=5 nodes=2 cpus-per-task=4")
-	if j := s.sbatch("time=5 ntasks=4 ntasks-per-socket=2"); j.Alloc == nil || len(j.Alloc.Nodes) != 2 {
+	tc := newTwoNodeCluster(t, "")
+	tc.sbatch("time=5 nodes=2 cpus-per-task=4")
+	if j := tc.sbatch("time=5 ntasks=4 ntasks-per-socket=2"); j.Alloc == nil || len(j.Alloc.Nodes) != 2 {
 		t.Errorf("got allocation %+v, want the free socket of each node", j.Alloc)
 	}
 }
 
 func TestTasksPerSocket_DelayNamesOccupiedSockets(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	j := s.sbatch("time=1 nodelist=n1 exclusive")
-	s.sbatch("time=5 nodelist=n1 cpus-per-task=4")
-	s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=2 ntasks-per-socket=1")
-	s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: s.Time})
-	s.runCycle(true)
-	s.budget.Quick = false
-	if d := s.preview().Delays; len(d) != 1 || !strings.Contains(d[0].Cause, "sockets of node n1") {
+	tc := newTwoNodeCluster(t, "")
+	j := tc.sbatch("time=1 nodelist=n1 exclusive")
+	tc.sbatch("time=5 nodelist=n1 cpus-per-task=4")
+	tc.sbatch("time=5 nodelist=n1 nodes=1 ntasks=2 ntasks-per-socket=1")
+	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: "n1", Ended: true, Released: true, At: tc.Time})
+	tc.runCycle(true)
+	tc.budget.Quick = false
+	if d := tc.preview().Delays; len(d) != 1 || !strings.Contains(d[0].Cause, "sockets of node n1") {
 		t.Errorf("got delays %+v, want one caused by the sockets of n1", d)
 	}
 }
 
 func TestTasksPerSocket_PromisesShareNodes(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.sbatch("time=5 nodes=2 exclusive")
+	tc := newTwoNodeCluster(t, "")
+	tc.sbatch("time=5 nodes=2 exclusive")
 	for range 4 {
-		s.checkPlannedIn(s.sbatch("time=5 nodes=1 ntasks=4 ntasks-per-socket=2").ID, 5)
+		tc.checkPlannedIn(tc.sbatch("time=5 nodes=1 ntasks=4 ntasks-per-socket=2").ID, 5)
 	}
 }
 
 func TestTasksPerSocket_NotStarvedBySmallJobs(t *testing.T) {
-	s := newTwoNodeCluster(t, "")
-	s.sbatch("time=3 nodelist=n1 cpus-per-task=3")
-	id := s.sbatch("time=5 nodelist=n1 nodes=1 ntasks=4 ntasks-per-socket=2").ID
+	tc := newTwoNodeCluster(t, "")
+	tc.sbatch("time=3 nodelist=n1 cpus-per-task=3")
+	id := tc.sbatch("time=5 nodelist=n1 nodes=1 ntasks=4 ntasks-per-socket=2").ID
 	for range 4 {
-		s.enqueue("time=9 nodelist=n1")
-		s.enqueue("time=9 nodelist=n1")
-		s.runCycle(true)
-		s.advanceMinute()
+		tc.enqueue("time=9 nodelist=n1")
+		tc.enqueue("time=9 nodelist=n1")
+		tc.runCycle(true)
+		tc.advanceMinute()
 	}
-	s.checkSockets(s.Snapshot().Job(id))
+	tc.checkSockets(tc.Snapshot().Job(id))
 }

@@ -111,9 +111,9 @@ func TestStarvation_SmallJobsDoNotStarveLargeJob(t *testing.T) {
 			for i, unit := range []int{1, 1, 1000, 1000, 0, 0} {
 				order := []string{"slurm", "balanced"}[i%3/2]
 				core := handlertest.NewFromConfig(t, fmt.Sprintf(wideConfig, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
-				s := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}
-				s.budget.GridNodes = i % 2
-				if c.starves(s, unit) {
+				tc := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}
+				tc.budget.GridNodes = i % 2
+				if c.starves(tc, unit) {
 					t.Errorf("the large job starves: limits in units of %d minutes, order %s, grid %t", unit, order, i%2 == 1)
 				}
 			}
@@ -124,7 +124,7 @@ func TestStarvation_SmallJobsDoNotStarveLargeJob(t *testing.T) {
 // starves simulates the case and reports whether the large job failed to start. The initial jobs
 // run for 100 to 291 times unit minutes. If unit is 0, they run for 100 to 291 minutes and no job
 // has a time limit.
-func (c starvationCase) starves(s *testCluster, unit int) bool {
+func (c starvationCase) starves(tc *testCluster, unit int) bool {
 	const first, shortest = 192, 100
 	timed := func(line string, units int) string {
 		if unit == 0 {
@@ -133,38 +133,38 @@ func (c starvationCase) starves(s *testCluster, unit int) bool {
 		return fmt.Sprint(line, " time=", units*unit)
 	}
 	if c.reservation != "" {
-		fields := fmt.Sprint(c.reservation, " Users=-root Duration=2000000 StartTime=", s.Time/1000)
-		if _, err := s.Reserve(s.t, "create", "r", strings.Fields(fields)...); err != nil {
-			s.t.Fatal(err)
+		fields := fmt.Sprint(c.reservation, " Users=-root Duration=2000000 StartTime=", tc.Time/1000)
+		if _, err := tc.Reserve(tc.t, "create", "r", strings.Fields(fields)...); err != nil {
+			tc.t.Fatal(err)
 		}
 	}
 	if c.limit != "" {
-		s.enforceLimit(c.limit)
+		tc.enforceLimit(c.limit)
 	}
 	runTime := func(id job.ID) int { return shortest + int(id)*37%first } // spread the last jobs to end over all nodes
 	for id := range job.ID(first) {
-		s.enqueue(timed(c.small, runTime(id+1)))
+		tc.enqueue(timed(c.small, runTime(id+1)))
 	}
-	s.runCycle(false)
-	for _, j := range slices.Collect(s.Snapshot().PendingJobs()) {
-		s.commit(&state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Cancelled})
+	tc.runCycle(false)
+	for _, j := range slices.Collect(tc.Snapshot().PendingJobs()) {
+		tc.commit(&state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Cancelled})
 	}
 	var components []options
 	for line := range strings.SplitSeq(c.large, " : ") {
 		components = append(components, splitOptions(timed(line, 500)))
 	}
-	s.submit(components...)
-	s.enqueue(timed(c.small+" array=1-1000", 500))
-	for begin, at := s.Time, shortest; at <= shortest+first; at += 16 {
-		s.Time = begin + job.Time(at*max(1, unit))*60_000
-		for _, j := range slices.Collect(s.Snapshot().AllocatedJobs()) {
+	tc.submit(components...)
+	tc.enqueue(timed(c.small+" array=1-1000", 500))
+	for begin, at := tc.Time, shortest; at <= shortest+first; at += 16 {
+		tc.Time = begin + job.Time(at*max(1, unit))*60_000
+		for _, j := range slices.Collect(tc.Snapshot().AllocatedJobs()) {
 			if j.ID <= first && runTime(j.ID) <= at {
-				s.commit(&state.AttemptReport{Job: j.ID, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+				tc.commit(&state.AttemptReport{Job: j.ID, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
 			}
 		}
-		s.runCycle(true)
-		s.runCycle(false)
-		if s.Snapshot().Job(first+1).State == job.Running || s.Snapshot().ArrayCounts(first+1).Active > 0 {
+		tc.runCycle(true)
+		tc.runCycle(false)
+		if tc.Snapshot().Job(first+1).State == job.Running || tc.Snapshot().ArrayCounts(first+1).Active > 0 {
 			return false
 		}
 	}
@@ -172,11 +172,11 @@ func (c starvationCase) starves(s *testCluster, unit int) bool {
 }
 
 func TestStarvation_BacklogInOtherPartition(t *testing.T) {
-	s := newTwoNodeCluster(t, "[[partition]]\nname = \"other\"\nnodes = \"n2\"")
-	s.enqueue("partition=short time=30 array=1-1000")
-	s.enqueue("partition=other time=10")
-	s.enqueue("partition=other time=10 exclusive")
-	if j := s.sbatch("partition=other time=20"); j.State != job.Pending {
+	tc := newTwoNodeCluster(t, "[[partition]]\nname = \"other\"\nnodes = \"n2\"")
+	tc.enqueue("partition=short time=30 array=1-1000")
+	tc.enqueue("partition=other time=10")
+	tc.enqueue("partition=other time=10 exclusive")
+	if j := tc.sbatch("partition=other time=20"); j.State != job.Pending {
 		t.Errorf("a job that would delay the head of its partition's queue is %v, want it pending", j.State)
 	}
 }
@@ -189,10 +189,10 @@ func TestStarvation_BackfillAroundJobWithoutPromise(t *testing.T) {
 		"nodelist=n1":                    job.Running,
 		"gres=gpu:1":                     job.Running,
 	} {
-		s := newTwoNodeCluster(t, "")
-		s.enqueue("nodelist=n1 gres=gpu:1")
-		s.enqueue("nodelist=n1 gres=gpu:4")
-		if j := s.sbatch(line); j.State != want {
+		tc := newTwoNodeCluster(t, "")
+		tc.enqueue("nodelist=n1 gres=gpu:1")
+		tc.enqueue("nodelist=n1 gres=gpu:4")
+		if j := tc.sbatch(line); j.State != want {
 			t.Errorf("%s: %v, want %v", line, j.State, want)
 		}
 	}

@@ -57,41 +57,43 @@ func splitOptions(line string) options {
 
 // enqueue submits a job with the options in line and returns its ID, without running the
 // scheduler.
-func (s *testCluster) enqueue(line string) job.ID {
-	s.submit(splitOptions(line))
-	id := job.ID(len(s.submitted))
-	if s.Snapshot().Job(id) == nil {
-		s.t.Fatalf("submitting %q created no job", line)
+func (tc *testCluster) enqueue(line string) job.ID {
+	tc.submit(splitOptions(line))
+	id := job.ID(len(tc.submitted))
+	if tc.Snapshot().Job(id) == nil {
+		tc.t.Fatalf("submitting %q created no job", line)
 	}
 	return id
 }
 
 // sbatch submits a job, runs a full scheduling cycle and returns the job's record.
-func (s *testCluster) sbatch(line string) *job.Job {
-	id := s.enqueue(line)
-	s.runCycle(false)
-	return s.Snapshot().Job(id)
+func (tc *testCluster) sbatch(line string) *job.Job {
+	id := tc.enqueue(line)
+	tc.runCycle(false)
+	return tc.Snapshot().Job(id)
 }
 
 // reserve creates a 30-minute reservation that starts now and admits every user but root.
-func (s *testCluster) reserve(name, fields string) {
-	s.t.Helper()
-	fields += " Users=-root " + s.nextHalfHour()
-	if _, err := s.Reserve(s.t, "create", name, strings.Fields(fields)...); err != nil {
-		s.t.Fatal(err)
+func (tc *testCluster) reserve(name, fields string) {
+	tc.t.Helper()
+	fields += " Users=-root " + tc.nextHalfHour()
+	if _, err := tc.Reserve(tc.t, "create", name, strings.Fields(fields)...); err != nil {
+		tc.t.Fatal(err)
 	}
 }
 
 // nextHalfHour returns the reservation fields for 30 minutes starting now.
-func (s *testCluster) nextHalfHour() string { return fmt.Sprint("Duration=30 StartTime=", s.Time/1000) }
+func (tc *testCluster) nextHalfHour() string {
+	return fmt.Sprint("Duration=30 StartTime=", tc.Time/1000)
+}
 
 // explain submits a job that is expected to stay pending and returns the scheduler's explanation.
-func (s *testCluster) explain(line string) *sched.Explanation {
-	s.t.Helper()
-	id := s.sbatch(line).ID
-	x, isPending := s.feed.Update(s.Snapshot()).Explain(s.Time, s.budget, id)
+func (tc *testCluster) explain(line string) *sched.Explanation {
+	tc.t.Helper()
+	id := tc.sbatch(line).ID
+	x, isPending := tc.feed.Update(tc.Snapshot()).Explain(tc.Time, tc.budget, id)
 	if !isPending {
-		s.t.Fatalf("job is not pending: %s", line)
+		tc.t.Fatalf("job is not pending: %s", line)
 	}
 	return x
 }
@@ -100,8 +102,8 @@ func TestMemPerCPU_CountsOnlyUsableThreads(t *testing.T) {
 	for line, want := range map[string]uint64{
 		"ntasks=2 threads-per-core=1": 2000, "ntasks=4 hint=nomultithread": 4000, "ntasks=1": 2000,
 	} {
-		s := newTwoNodeCluster(t, "[[node]]\nnames = \"smt\"\ncores = 4\nthreads = 2\nmemory = 4000")
-		if got := s.sbatch("nodes=1 nodelist=smt mem-per-cpu=1000 " + line).Alloc.MemoryMB; got != want {
+		tc := newTwoNodeCluster(t, "[[node]]\nnames = \"smt\"\ncores = 4\nthreads = 2\nmemory = 4000")
+		if got := tc.sbatch("nodes=1 nodelist=smt mem-per-cpu=1000 " + line).Alloc.MemoryMB; got != want {
 			t.Errorf("%s: %d MB, want %d", line, got, want)
 		}
 	}

@@ -22,24 +22,24 @@ func TestBackfill_VacatedNodesGoToHigherQOS(t *testing.T) {
 		"shortened":  "nodes=2 time=500 time-min=20",
 	} {
 		t.Run(name, func(t *testing.T) {
-			withAndWithoutGrid(t, conf, func(t *testing.T, s *testCluster) {
-				if _, err := s.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
+			withAndWithoutGrid(t, conf, func(t *testing.T, tc *testCluster) {
+				if _, err := tc.Sacctmgr(t, 0, "add qos high priority=10"); err != nil {
 					t.Fatal(err)
 				}
-				s.reserveAt(s.Time+200*60_000, "r", "Nodes=ALL Duration=60")
-				running := []*job.Job{s.sbatch("exclusive nodelist=n1 time=10"), s.sbatch("exclusive nodelist=n2 time=30"), s.sbatch("exclusive nodelist=n3 time=60")}
-				s.submitf("%s", strings.ReplaceAll(first, " :", high+" :")+high)
-				s.submitf("qos=high exclusive time=15")
-				lower := s.submitf("exclude=n3 time=5")
-				s.runCycle(false)
+				tc.reserveAt(tc.Time+200*60_000, "r", "Nodes=ALL Duration=60")
+				running := []*job.Job{tc.sbatch("exclusive nodelist=n1 time=10"), tc.sbatch("exclusive nodelist=n2 time=30"), tc.sbatch("exclusive nodelist=n3 time=60")}
+				tc.submitf("%s", strings.ReplaceAll(first, " :", high+" :")+high)
+				tc.submitf("qos=high exclusive time=15")
+				lower := tc.submitf("exclude=n3 time=5")
+				tc.runCycle(false)
 				for _, j := range running {
-					s.endNow(j)
+					tc.endNow(j)
 				}
-				s.runCycle(false)
-				if s.Snapshot().Job(lower).State != job.Pending {
+				tc.runCycle(false)
+				if tc.Snapshot().Job(lower).State != job.Pending {
 					t.Error("the job of the lower QOS has started")
 				}
-				if p := s.preview(); len(p.Starts) > 0 || len(p.Delays) > 0 && p.Delays[0].Job != lower {
+				if p := tc.preview(); len(p.Starts) > 0 || len(p.Delays) > 0 && p.Delays[0].Job != lower {
 					t.Errorf("the next plan starts %v and delays %v", p.Starts, p.Delays)
 				}
 			})
@@ -48,6 +48,6 @@ func TestBackfill_VacatedNodesGoToHigherQOS(t *testing.T) {
 }
 
 // endNow ends a single-node job.
-func (s *testCluster) endNow(j *job.Job) {
-	s.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: s.Time})
+func (tc *testCluster) endNow(j *job.Job) {
+	tc.commit(&state.AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[0].Name, Ended: true, Released: true, At: tc.Time})
 }
