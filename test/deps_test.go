@@ -118,6 +118,7 @@ func outsiders() map[string]string {
 		"golang.org/x/tools":                  "test",
 		"github.com/hanwen/go-fuse":           "test/faultfs",
 		"github.com/anishathalye/porcupine":   "test/chaos",
+		"github.com/rogpeppe/go-internal":     "test/scripts",
 	}
 }
 
