@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Defaults returns a cluster file that lists every key with its default. Keys without a default
-// are commented out.
+// referenceIntro is the introduction of the generated reference page.
 const referenceIntro = "# cluster.toml reference\n\n" +
 	"<!-- Generated from conf/schema.go by `make generate`. Do not edit. -->\n\n" +
 	"`cluster.toml` configures the whole cluster. This page lists every key; any other key is an error.\n" +
@@ -27,6 +26,8 @@ const referenceIntro = "# cluster.toml reference\n\n" +
 	"| list | an array; a single string is accepted as a list of one |\n\n" +
 	"Node lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n"
 
+// Defaults returns a cluster file that lists every key with its default. Keys without a default
+// are commented out.
 func Defaults() string {
 	var b strings.Builder
 	b.WriteString("# All cluster.toml keys and their defaults. Keys without a default are commented out.\n")

@@ -567,7 +567,7 @@ func TestRun_RejectsInvalidConfig(t *testing.T) {
 	tc.stop("c1")
 	for want, change := range map[string]func(*Config){
 		"does not list controller": func(c *Config) { c.Name = "c9" },
-		"authority":                func(c *Config) { c.Certs = filepath.Join(tc.dir, "nowhere") },
+		"cluster CA":               func(c *Config) { c.Certs = filepath.Join(tc.dir, "nowhere") },
 		"cluster file":             func(c *Config) { c.File = filepath.Join(tc.dir, "nowhere") },
 	} {
 		cfg := tc.config("c1")

@@ -34,7 +34,7 @@ func TestChangeMember_RejectsInvalidChanges(t *testing.T) {
 		{service.MemberChange{Op: service.RemoveMember, Name: remaining}, "would not form a quorum"},
 		{service.MemberChange{Op: service.Demote, Name: remaining}, "would not form a quorum"},
 		{service.MemberChange{Op: service.RemoveMember, Name: leader.cfg.Name, Force: true}, "transfer"},
-		{service.MemberChange{Op: service.Transfer, Name: "c4"}, "no vote"},
+		{service.MemberChange{Op: service.Transfer, Name: "c4"}, "is not a voter"},
 	} {
 		before := leader.store.Members()
 		err := leader.ChangeMember(t.Context(), c.change)

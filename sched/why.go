@@ -243,7 +243,7 @@ func (t *trial) lack(free, cpus int) string {
 		tasks = max(1, n.TasksPerNode)
 	}
 	return "needs " + count(t.least, "node") + " with " + count(tasks*n.CPUsPerTask, "CPU") + besidesCPUs(n) +
-		"; " + strconv.Itoa(free) + " can run part of it now"
+		"; " + strconv.Itoa(free) + " of the nodes could hold a share of it now"
 }
 
 // namedNodes says that room on other nodes does not replace those that a job names; it is empty if it names none.

@@ -131,6 +131,7 @@ func thirdPartyRules() map[string]string {
 		"golang.org/x/tools":                  "test internal/wire/wiregen",
 		"github.com/hanwen/go-fuse":           "test/faultfs",
 		"github.com/anishathalye/porcupine":   "test/chaos",
+		"github.com/rogpeppe/go-internal":     "test/scripts",
 	}
 }
 

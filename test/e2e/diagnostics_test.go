@@ -40,7 +40,7 @@ func TestScontrol_Diagnostics(t *testing.T) {
 	}
 	id := s.MustRun(s.dir, "sbatch", "--wait", "--parsable", "--wrap", "true")
 	logs := s.MustRun(s.dir, "muster", "logs", strings.TrimSpace(id))
-	if !regexp.MustCompile(`(?s) c\d .*submitted.* n1 .*runs`).MatchString(logs) {
+	if !regexp.MustCompile(`(?s) c\d .*submitted.* n1 .*job started`).MatchString(logs) {
 		t.Errorf("muster logs lacks the controller and node entries for job %s:\n%s", id, logs)
 	}
 	if o := s.Run(t.Context(), s.dir, "", "muster", "logs", "999"); o.Code == 0 || !strings.Contains(o.Stderr, "job 999 not found") {

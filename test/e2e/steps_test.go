@@ -61,7 +61,7 @@ func TestSrun_FailureMessages(t *testing.T) {
 		name, command, want string
 		code                int
 	}{
-		{"an exit code", "exit code",
+		{"exit code", "srun -n2 sh -c 'exit $SLURM_PROCID'",
 			"srun: error: n1: task 1: Exited with exit code 1\n", 1},
 		{"signal", "srun -n1 sh -c 'kill -SEGV $$'", "srun: error: n1: task 0: Segmentation fault\n", 139},
 		{"SIGTERM", "srun -n1 sh -c 'kill -TERM $$'", "srun: error: n1: task 0: Terminated\nsrun: Force Terminated StepId=J.S\n", 143},
