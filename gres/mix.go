@@ -21,7 +21,7 @@ const maxTypical = 128
 
 // singleDeviceWeight is the weight factor of a single-device request; each further device adds 1.
 // With equal weights, rare large jobs wait longer in favor of small ones. Weighted by device
-// count, they keep nodes empty that small jobs could have used (docs/admin/simulator.md).
+// count, they keep nodes empty that small jobs could have used.
 const singleDeviceWeight = 4
 
 // NewMix returns the Mix of the weighted request shapes on a cluster whose idle nodes are given.

@@ -12,7 +12,7 @@ import (
 // what it needs, and its promise hardly ever has to move for shorter ones.
 //
 // Slack is only between jobs of equal priority, and it ends when those that have passed the job hold several times
-// what it asks for. docs/admin/simulator.md has what it gains and costs.
+// what it asks for.
 const (
 	// leastSlack is the slack of a job that asks for a whole partition, mostSlack that of small jobs, in per cent
 	// of their time limits.

@@ -42,7 +42,7 @@ func TestStep_LaunchOptions(t *testing.T) {
 		{"salloc with a dot in PATH", `printf '#!/bin/sh\necho ran' >mine; chmod +x mine; PATH=$PATH:. salloc mine`, "ran\n"},
 		{"a suspended job is busy", `salloc sh -c 'scontrol suspend $SLURM_JOB_ID; srun -I true 2>&1 | grep -c "busy\|suspended"
 srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
-		{"no ports to reserve", `srun --resv-ports true 2>&1 | grep -c "sets none aside"`, "1\n"},
+		{"no ports to reserve", `srun --resv-ports true 2>&1 | grep -c "no port range is configured"`, "1\n"},
 		{"immediate waits", `salloc -n1 sh -c 'srun sh -c "echo; sleep 1" | (read up; srun -I30 echo ran)'`, "ran\n"},
 		{"immediate gives up", `mkfifo end; salloc -n1 sh -c 'srun sh -c "echo; cat end" | (read up; srun -I2 true; echo $? >end; cat); srun echo next'`, "1\nnext\n"},
 	})

@@ -96,7 +96,7 @@ func TestStolenControllerKey(t *testing.T) {
 }
 
 // TestStolenCAKey moves all hosts to a new CA while their jobs keep running, following
-// docs/admin/installation.md.
+// docs/admin/operations.md.
 func TestStolenCAKey(t *testing.T) {
 	b := newTestBed(t)
 	for range 8 {
