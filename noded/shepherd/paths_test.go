@@ -70,7 +70,7 @@ func TestLaunch_RejectsUnsafePaths(t *testing.T) {
 		edit   func(*Spec)
 		want   bool
 	}{
-		"another's directory":           {"working directory via another process", func(s *Spec) { s.Dir = proc + "cwd" }, false},
+		"workdir via another process":   {"test -e private-file", func(s *Spec) { s.Dir = proc + "cwd" }, false},
 		"stdin via another process":     {"true", func(s *Spec) { s.Stdin = proc + "cwd/private-file" }, false},
 		"stdout via another process":    {"true", func(s *Spec) { s.Stdout = proc + "cwd/new/out" }, false},
 		"TMPDIR via another process":    {"test $TMPDIR != /tmp", func(s *Spec) { s.Env = []byte("TMPDIR=" + proc + "cwd/tmp") }, false},
