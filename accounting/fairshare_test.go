@@ -56,8 +56,6 @@ type oracle struct {
 	registry *Registry
 	used     fakeUsage
 	users    int
-	order    []*Association // users, best first
-	level    map[*Association]float64
 }
 
 func (o *oracle) hasOwnShares(a *Association) bool { return a.Shares != SharesOfParent }

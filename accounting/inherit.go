@@ -73,7 +73,8 @@ func (a *Association) inheritsQOS() bool {
 	return len(a.QOS) == 0 || strings.ContainsAny(a.QOS[0][:1], "+-")
 }
 
-// inheritsLimitChange is InheritsChange for limits only.
+// inheritsLimitChange returns a predicate that reports whether a descendant inherits a limit that
+// differs between old and next. Called with nil, it reports whether any inheritable limit differs.
 func inheritsLimitChange(old, next *Limits) func(below *Limits) bool {
 	lacks := func(b Bound) bool {
 		_, ok := b.Get()

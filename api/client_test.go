@@ -110,7 +110,7 @@ func TestClient_RetriesWithSameRequestID(t *testing.T) {
 			t.Errorf("try %d has ID %x and FirstTry %d, want %x and %d", i, ids[i], firsts[i], ids[0], firsts[0])
 		}
 	}
-	if NewRequestID() == NewRequestID() {
+	if first, second := NewRequestID(), NewRequestID(); first == second {
 		t.Error("NewRequestID returned the same ID twice")
 	}
 }

@@ -45,7 +45,7 @@ type ConfigPair struct {
 }
 
 // ScriptRequest requests the script or environment that a job was submitted with. Only the job's
-// owner and root may read them.
+// owner and operators may read them.
 type ScriptRequest struct {
 	Job         JobRef `wire:"1"`
 	Environment bool   `wire:"2"` // return the environment instead of the script

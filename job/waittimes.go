@@ -11,7 +11,7 @@ type WaitTimes struct {
 	LastReason Reason `wire:"5"`
 }
 
-// RecordReason updates LastReason with the job's current pending reason.
+// RecordReason sets LastReason to r, unless r is None, Priority or Resources.
 func (w *WaitTimes) RecordReason(r Reason) {
 	if r != ReasonNone && r != ReasonPriority && r != ReasonResources {
 		w.LastReason = r

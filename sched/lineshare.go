@@ -39,10 +39,10 @@ func (st *lineStore) next() *segments {
 }
 
 // fork takes so many users from segments, and makes a copy for them.
-func (s *segments) fork(users int) *segments {
-	c := s.store.next()
-	c.at, c.free, c.width = append(c.at[:0], s.at...), append(c.free[:0], s.free...), s.width
-	c.users, s.users = users, s.users-users
+func (l *segments) fork(users int) *segments {
+	c := l.store.next()
+	c.at, c.free, c.width = append(c.at[:0], l.at...), append(c.free[:0], l.free...), l.width
+	c.users, l.users = users, l.users-users
 	return c
 }
 

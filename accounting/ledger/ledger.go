@@ -219,7 +219,7 @@ func Decode(b []byte) (accounting.Record, error) {
 	var r accounting.Record
 	err := wire.Decode(b, &r)
 	if err == nil && !r.IsValid() {
-		err = errors.New("exactly one field must be set")
+		err = errors.New("the record holds no entry, or more than one")
 	}
 	if err != nil {
 		return r, fmt.Errorf("ledger: decode record: %w", err)

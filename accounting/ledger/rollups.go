@@ -12,6 +12,7 @@ import (
 	"time"
 
 	bolt "go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"muster/accounting"
 	"muster/accounting/rollup"
@@ -133,11 +134,11 @@ func (l *Ledger) prepareRollups(zone *time.Location) (meta rollupMeta, err error
 	}
 	want.Through = 0
 	err = l.rollups.Update(func(tx *bolt.Tx) error {
-		if err := tx.DeleteBucket([]byte(bucketSummed)); err != nil && !errors.Is(err, bolt.ErrBucketNotFound) {
+		if err := tx.DeleteBucket([]byte(bucketSummed)); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
 			return err
 		}
 		for _, name := range append([][]byte{[]byte(bucketMeta), []byte(bucketCluster), []byte(bucketEvent), []byte(bucketDayIndex)}, grainBuckets()...) {
-			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, bolt.ErrBucketNotFound) {
+			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
 				return err
 			}
 			if _, err := tx.CreateBucket(name); err != nil {

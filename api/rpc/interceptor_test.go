@@ -208,7 +208,9 @@ func TestRevocation_DisconnectsController(t *testing.T) {
 		t.Fatal(err)
 	}
 	revoke(login, "c1")
-	if invoke() == nil || invoke() == nil {
+	for range 2 {
+if invoke() == nil {
 		t.Error("host called a revoked controller")
 	}
+}
 }

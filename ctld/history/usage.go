@@ -79,8 +79,8 @@ func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Repo
 	}
 }
 
-// Usage implements service.Ledger. It reads the rollups before taking the state snapshot, so a job
-// that ends in between is counted exactly once.
+// UsageRollup implements service.Ledger. It reads the rollups before taking the state snapshot, so a
+// job that ends in between is counted exactly once.
 func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error) {
 	const tries = 4
 	for range tries {

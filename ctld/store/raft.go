@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"muster/ctld/store/wal"
 	"muster/internal/faults"
@@ -63,7 +64,7 @@ func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
 	}
 	s.bolt, err = boltdb.New(boltdb.Options{Path: path, MsgpackUseNewTimeFormat: true, NoSync: faults.Enabled(faults.BoltNoSync),
 		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout, InitialMmapSize: logMmapSize}})
-	if errors.Is(err, bbolt.ErrTimeout) {
+	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("Raft log %s is locked; is controller %s already running?", path, s.cfg.Name)
 	}
 	if err != nil {

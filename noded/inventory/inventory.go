@@ -62,37 +62,37 @@ func Detect(declare string, gpus *NVIDIA) (*Inventory, error) {
 
 // withDeclaration returns the inventory that a node of a development cluster declares. Unset
 // values come from the real machine.
-func (machine *Inventory) withDeclaration(declare string) (*Inventory, error) {
+func (inv *Inventory) withDeclaration(declare string) (*Inventory, error) {
 	d, err := conf.LoadDeclaration(declare)
 	if err != nil {
 		return nil, err
 	}
-	inv := &Inventory{
+	declared := &Inventory{
 		Sockets: max(d.Sockets, 1), CoresPerSocket: max(d.CoresPerSocket, 1), ThreadsPerCore: max(d.Threads, 1),
-		MemoryMB: cmp.Or(d.MemoryMB, machine.MemoryMB), TmpDiskMB: cmp.Or(d.TmpDiskMB, machine.TmpDiskMB),
-		HostName: d.HostName, BootTime: machine.BootTime, EnergyDir: d.Counters,
+		MemoryMB: cmp.Or(d.MemoryMB, inv.MemoryMB), TmpDiskMB: cmp.Or(d.TmpDiskMB, inv.TmpDiskMB),
+		HostName: d.HostName, BootTime: inv.BootTime, EnergyDir: d.Counters,
 	}
 	if d.Real {
-		if n := inv.Sockets * inv.CoresPerSocket; int(n) > len(machine.Cores) {
-			return nil, fmt.Errorf("node declaration %s: requests %d real cores, but the machine has %d", declare, n, len(machine.Cores))
+		if n := declared.Sockets * declared.CoresPerSocket; int(n) > len(inv.Cores) {
+			return nil, fmt.Errorf("node declaration %s: requests %d real cores, but the machine has %d", declare, n, len(inv.Cores))
 		}
-		inv.Cores = machine.Cores
+		declared.Cores = inv.Cores
 	}
 	for _, g := range d.Gres {
 		if len(g.Files) > 0 && g.Count != 0 && int(g.Count) != len(g.Files) {
 			return nil, fmt.Errorf("node declaration %s: has %d %s devices but %d files", declare, g.Count, g.Name, len(g.Files))
 		}
-		inv.addDeclared(g)
+		declared.addDeclared(g)
 	}
 	if d.Topology != "" {
 		m, err := loadTopology(d.Topology)
 		if err != nil {
 			return nil, err
 		}
-		inv.presentAsGPUs()
-		inv.applyTopology(m)
+		declared.presentAsGPUs()
+		declared.applyTopology(m)
 	}
-	return inv, nil
+	return declared, nil
 }
 
 // presentAsGPUs makes a declared node without GPUs list its other accelerators as GPUs, the way

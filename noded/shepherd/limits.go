@@ -46,7 +46,7 @@ type inheritedLimits struct {
 	limits map[int]unix.Rlimit
 }
 
-// newInheritedLimits reads the 16 resource limits of this process (getrlimit(2)).
+// newInheritedLimits records this process's resource limits (getrlimit(2)), except RLIMIT_NOFILE.
 func newInheritedLimits() *inheritedLimits {
 	il := &inheritedLimits{limits: map[int]unix.Rlimit{}}
 	for resource := range 16 {

@@ -121,7 +121,7 @@ func (st *step) run(daemonCtx context.Context) {
 }
 
 // cleanUp removes the files and exit records of a finished step once srun has acknowledged all its
-// events. Until then, a restarted noded can still report how the step ended.
+// events, or after resumeTimeout. Until then, a restarted noded can still report how the step ended.
 func (st *step) cleanUp(daemonCtx context.Context) {
 	st.close()
 	timeout := time.AfterFunc(resumeTimeout, st.events.close)

@@ -28,7 +28,7 @@ type allocator struct {
 
 // place puts a pod on the first node with the best score, and reports whether it fit.
 func (a *allocator) place(p *gpuPod) bool {
-	request := &a.requests[a.requestIndex[requestKey{p.kind, p.mib}]]
+	request := &a.requests[a.requestIndex[requestKey(p)]]
 	scorer := a.board.ScorerFor(*request)
 	at := -1
 	best := gres.Fit{}
@@ -50,7 +50,7 @@ func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
 	number := map[requestKey]int{}
 	var requests []gres.Demand
 	for _, p := range o.pods {
-		key := requestKey{p.kind, p.mib}
+		key := requestKey(p)
 		at, ok := number[key]
 		if !ok {
 			k := &o.kinds[p.kind]

@@ -105,7 +105,7 @@ func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, er
 		}
 		return result.Outcomes(), nil
 	})
-	r.Jobs = rlWindow * len(rlWindows())
+	r.Jobs = rlWindow * len(rlWindows)
 	r.MeanSlowdown = m.Slowdown
 	r.Utilization = m.Utilization
 	r.MaxWait = m.MaxWait

@@ -16,9 +16,9 @@ func RLPolicies() []string { return []string{"fcfs", "wfp3", "uni", "sjf", "f1"}
 // rlWindow is the number of jobs in one window.
 const rlWindow = 1024
 
-// rlWindows returns the first job of each of the ten windows that the paper averages over. Its
+// rlWindows holds the first job of each of the ten windows that the paper averages over. Its
 // generator draws them from seed 1 for a trace of 10,000 jobs.
-func rlWindows() [10]int { return [10]int{1981, 2756, 4299, 8850, 3316, 2714, 5228, 7762, 4022, 7085} }
+var rlWindows = [...]int{1981, 2756, 4299, 8850, 3316, 2714, 5228, 7762, 4022, 7085}
 
 // RLResult holds the metrics of one policy, averaged over the windows.
 type RLResult struct {
@@ -50,7 +50,7 @@ func RLJobs(w *trace.Workload) []trace.Job {
 func Windows(w *trace.Workload, f func([]trace.Job) ([]measure.Outcome, error)) (RLResult, error) {
 	jobs := RLJobs(w)
 	var sum RLResult
-	starts := rlWindows()
+	starts := rlWindows
 	if last := slices.Max(starts[:]); last+rlWindow > len(jobs) {
 		return RLResult{}, fmt.Errorf("the trace has %d jobs that ran, the windows need 10,000", len(jobs))
 	}

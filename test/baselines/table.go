@@ -155,7 +155,7 @@ func rlTable(o Options) ([]Row, error) {
 				if err != nil {
 					return nil, fmt.Errorf("%s: %w", name, err)
 				}
-				rows = append(rows, Row{Workload: name, Policy: p, Backfill: &backfill, Jobs: rlWindow * len(rlWindows()),
+				rows = append(rows, Row{Workload: name, Policy: p, Backfill: &backfill, Jobs: rlWindow * len(rlWindows),
 					MeanSlowdown: r.Slowdown, Utilization: r.Utilization, MaxWait: r.MaxWait})
 			}
 		}

@@ -33,7 +33,6 @@ var (
 	fileValues     = valueSet{"out.txt|sub/%j.out|/dev/null", "none|None|%x-%j|%A_%a|%u/%N|%%j|%10j|%3a|%q|a b|/abs/%J.%t|%|trailing%|../up|~/x|./d/%s.%n"}
 	nodeListValues = valueSet{"n1|n[1-2]|n1,n2", "n3|n4|n9|n[1-9]|n[1-|n1,|,n1|n1,,n2|n1,n1|N1|n[2,1]|n01|a b|[1-2]|n[1-4]|./nodes.txt|/nonexistent| n1"}
 	timeValues     = valueSet{"now+1hour|2035-06-01T10:00:00|2036-01-01", "now|now+120|now+2days|now+1week|now-1hour|now+1hours|now+|now+x|now +1hour|NOW+1HOUR|2020-01-01|2035-13-01|2035-02-30|2035-06-01T25:00|2035-06-01T10:00|abc|0|-1|uts1900000000|uts12|2035-06-01 10:00|now+99999999999|2035-06-01T10:00:00Z|2035/06/01|2035-6-1"}
-	flagValues     = valueSet{"", "yes|no|1|0|abc"}
 )
 
 // optionValues maps option names to their test values. Options not listed use nameValues.

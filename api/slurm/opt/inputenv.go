@@ -90,20 +90,20 @@ var srunVariables = []struct{ option, name string }{
 
 // Variables returns the input environment variables that set the option for command p. A later one
 // takes precedence.
-func (opt *Option) Variables(p Program) []string {
+func (o *Option) Variables(p Program) []string {
 	if p == Sbatch {
-		return opt.Env
+		return o.Env
 	}
 	var out []string
 	prefix := "SLURM_"
 	if p == Salloc {
 		prefix = "SALLOC_"
 	}
-	for _, name := range opt.Env {
+	for _, name := range o.Env {
 		rest, ok := strings.CutPrefix(name, "SBATCH_")
 		switch {
-		case p == Salloc && opt.Name == "job-name": // salloc(1) has no variable for the job name
-		case ok && p == Srun && slices.Contains([]string{"export", "input", "output", "error"}, opt.Name):
+		case p == Salloc && o.Name == "job-name": // salloc(1) has no variable for the job name
+		case ok && p == Srun && slices.Contains([]string{"export", "input", "output", "error"}, o.Name):
 			// These have differently named variables in srunVariables.
 		case ok:
 			out = append(out, prefix+rest)
@@ -113,7 +113,7 @@ func (opt *Option) Variables(p Program) []string {
 	}
 	if p == Srun {
 		for _, v := range srunVariables {
-			if v.option == opt.Name {
+			if v.option == o.Name {
 				out = append(out, v.name)
 			}
 		}

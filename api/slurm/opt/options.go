@@ -138,17 +138,17 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 
 // checkAllowed returns an error if the option or the value is unsupported, or if the option is
 // reserved for root and uid is not 0.
-func (opt *Option) checkAllowed(value string, uid uint32) error {
+func (o *Option) checkAllowed(value string, uid uint32) error {
 	switch {
-	case opt.RootOnly && uid != 0:
-		return &Error{Text: "--" + opt.Name + " only permitted by root user", Code: 255}
-	case opt.Unsupported != "":
-		return &Error{Text: "Option --" + opt.Name + " is not supported: " + opt.Unsupported, Code: 1}
+	case o.RootOnly && uid != 0:
+		return &Error{Text: "--" + o.Name + " only permitted by root user", Code: 255}
+	case o.Unsupported != "":
+		return &Error{Text: "Option --" + o.Name + " is not supported: " + o.Unsupported, Code: 1}
 	}
-	for _, r := range opt.Rejected {
+	for _, r := range o.Rejected {
 		for word := range strings.SplitSeq(value, ",") {
 			if strings.EqualFold(word, r.Value) {
-				return &Error{Text: "Option --" + opt.Name + "=" + word + " is not supported: " + r.Hint, Code: 1}
+				return &Error{Text: "Option --" + o.Name + "=" + word + " is not supported: " + r.Hint, Code: 1}
 			}
 		}
 	}

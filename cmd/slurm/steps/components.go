@@ -158,10 +158,3 @@ func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	return h
 }
 
-// leaderID returns the ID of r's heterogeneous job leader, or r's own ID for a regular job.
-func leaderID(r *api.JobRecord) job.ID {
-	if r.Het.Leader != 0 {
-		return r.Het.Leader
-	}
-	return r.ID
-}

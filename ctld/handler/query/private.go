@@ -50,14 +50,6 @@ func (v *visibility) canSeeUsage(account, user string) bool {
 	return v.all || user == v.user || v.accounts[account]
 }
 
-// users returns the users whose records are visible, to narrow a ledger query. It returns nil if
-// visibility is not limited to one user.
-func (v *visibility) users() []string {
-	if v.all || len(v.accounts) > 0 {
-		return nil
-	}
-	return []string{v.user}
-}
 
 // errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
 // instead of filtering.
