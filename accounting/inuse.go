@@ -137,7 +137,7 @@ func AllocationInUse(a *job.Allocation) InUse {
 		u.Others = u.Others.With(name, have+n)
 	}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Gres {
+		for _, d := range a.Nodes[i].GRES {
 			add("gres/"+d.Name, d.Count)
 			if d.Type != "" {
 				add("gres/"+d.Name+":"+d.Type, d.Count)
@@ -181,10 +181,10 @@ func MinRequested(q *job.Request) InUse {
 	case job.MemoryPerCPU:
 		u.MemoryMB = q.Memory.MB * u.CPUs
 	}
-	for _, d := range q.Gres.PerJob {
+	for _, d := range q.GRES.PerJob {
 		u.Others = u.Others.With("gres/"+d.Name, d.Count)
 	}
-	for _, d := range q.Gres.PerNode {
+	for _, d := range q.GRES.PerNode {
 		u.Others = u.Others.With("gres/"+d.Name, d.Count*u.Nodes)
 	}
 	return u

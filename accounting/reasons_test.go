@@ -89,7 +89,7 @@ func limitField(q *QOS, l *Limits, name string) *TRESList {
 }
 
 func TestCheckStart_ReasonPerLimit(t *testing.T) {
-	half := job.Share{CPUs: 2, MemoryMB: 200, Gres: []job.GresShare{{Name: "gpu", Type: "a", Count: 2}}}
+	half := job.Share{CPUs: 2, MemoryMB: 200, GRES: []job.GRESShare{{Name: "gpu", Type: "a", Count: 2}}}
 	want := AllocationInUse(&job.Allocation{Partition: "main", CPUs: 4, MemoryMB: 400, Billing: 4, Nodes: []job.Share{half, half},
 		Licenses: []job.License{{Name: "matlab", Count: 4}}})
 	for line := range strings.Lines(strings.TrimSpace(limitReasons)) {

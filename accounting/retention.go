@@ -126,7 +126,7 @@ func usageOnly(j *job.Job) *job.Job {
 		held := *a
 		held.Nodes = make([]job.Share, len(a.Nodes))
 		for i := range a.Nodes {
-			held.Nodes[i] = job.Share{Gres: a.Nodes[i].Gres}
+			held.Nodes[i] = job.Share{GRES: a.Nodes[i].GRES}
 		}
 		out.Alloc = &held
 	}

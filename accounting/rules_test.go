@@ -24,7 +24,7 @@ func (h fakeInUse) add(a *job.Allocation) fakeInUse {
 }
 
 func alloc(cpus uint32) *job.Allocation {
-	return &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Nodes: []job.Share{{CPUs: cpus, Gres: []job.GresShare{{Name: "gpu", Type: "a", Count: 1}}}}}
+	return &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Nodes: []job.Share{{CPUs: cpus, GRES: []job.GRESShare{{Name: "gpu", Type: "a", Count: 1}}}}}
 }
 
 // newTestRegistry returns the tree root > dept > lab > ann with a QOS q that ann may use, after

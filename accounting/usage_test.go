@@ -11,7 +11,7 @@ func TestSetBilling(t *testing.T) {
 	const unit = partition.BillingUnit
 	weights := []partition.TRESWeight{{TRES: "cpu", Weight: unit}, {TRES: "mem", Weight: unit / 4 / 1024}, {TRES: "gres/gpu", Weight: 2*unit + unit/2}, {TRES: "license/x", Weight: 3 * unit}}
 	a := job.Allocation{CPUs: 3, MemoryMB: 1000, Licenses: []job.License{{Name: "x", Count: 2}},
-		Nodes: []job.Share{{Gres: []job.GresShare{{Name: "gpu", Count: 1}}}, {Gres: []job.GresShare{{Name: "gpu", Count: 2}}}}}
+		Nodes: []job.Share{{GRES: []job.GRESShare{{Name: "gpu", Count: 1}}}, {GRES: []job.GRESShare{{Name: "gpu", Count: 2}}}}}
 	// Weighted terms: cpu 3, mem 0.244140625, gpu 7.5, license 6.
 	for _, c := range []struct {
 		name    string

@@ -95,7 +95,7 @@ type Resources struct {
 	Nodes    uint32        `wire:"2"`
 	MemoryMB uint64        `wire:"3"`
 	Billing  uint64        `wire:"4"`
-	Gres     []gres.Item   `wire:"5"`
+	GRES     []gres.Item   `wire:"5"`
 	Licenses []job.License `wire:"6"`
 	Joules   uint64        `wire:"7"` // energy consumed by the job's nodes
 }

@@ -66,7 +66,7 @@ type NodeRecord struct {
 	Used        Resources `wire:"6"`
 	NodeLive    `wire:"inline"`
 	HasLive     bool        `wire:"9"` // Load and FreeMemory are known
-	Gres        []gres.Item `wire:"10"`
+	GRES        []gres.Item `wire:"10"`
 	Features    []string    `wire:"11"`
 	Active      []string    `wire:"12"`
 	Partitions  []string    `wire:"13"`
@@ -87,7 +87,7 @@ type NodeRecord struct {
 	Started     job.Time    `wire:"28"`
 	LastSeen    job.Time    `wire:"30"`
 	Reservation string      `wire:"31"`
-	GresUsed    GresUsage   `wire:"inline"`
+	GRESUsed    GRESUsage   `wire:"inline"`
 	// FreeGPU is the node's free GPU capacity, and FragGPU the part of it that the next job is
 	// expected to be unable to use. Both are in thousandths of a GPU and set only with
 	// NodeQuery.WithFrag.
@@ -107,10 +107,10 @@ type NodeLive struct {
 	LastBusy   job.Time `wire:"29"` // when a job last left the node; 0 if unknown
 }
 
-// GresUsage describes the GRES that jobs hold on a node.
-type GresUsage struct {
+// GRESUsage describes the GRES that jobs hold on a node.
+type GRESUsage struct {
 	Counts []gres.Item `wire:"32"` // per GRES kind
-	// Allocated indexes for each entry of NodeRecord.Gres (gres.Inventory.UsedDetail), or empty.
+	// Allocated indexes for each entry of NodeRecord.GRES (gres.Inventory.UsedDetail), or empty.
 	Details []string `wire:"37"`
 }
 

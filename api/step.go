@@ -58,7 +58,7 @@ type StepRequest struct {
 	Exclude      []string        `wire:"9"`
 	Relative     int32           `wire:"10"` // index of the first node (--relative); -1 if not given
 	Memory       job.Memory      `wire:"11"`
-	Gres         job.GresRequest `wire:"12"`
+	GRES         job.GRESRequest `wire:"12"`
 	Dist         string          `wire:"13"`
 	Exact        bool            `wire:"14"` // allocate only the CPUs that the tasks need
 	Overlap      bool            `wire:"15"` // share resources with other steps
@@ -69,7 +69,7 @@ type StepRequest struct {
 	Step         job.StepID      `wire:"20"`
 	HasStepID    bool            `wire:"21"` // use Step as the ID, which earlier components already have
 	FillCPUs     bool            `wire:"22"` // without Tasks, run as many tasks as the nodes' CPUs allow
-	NoGres       bool            `wire:"23"` // --gres=none: use none of the job's GRES
+	NoGRES       bool            `wire:"23"` // --gres=none: use none of the job's GRES
 	Limit        job.Minutes     `wire:"24"`
 	Host         string          `wire:"25"` // host on which srun runs
 	PID          uint32          `wire:"26"`
@@ -140,8 +140,8 @@ type GrantNode struct {
 	Tasks     []uint32        `wire:"3"` // ranks
 	CPUs      uint32          `wire:"4"`
 	MemoryMB  uint64          `wire:"5"`
-	Devices   []job.GresShare `wire:"6"`
-	PerTask   []job.GresShare `wire:"7"` // GRES for each task; empty gives every task all of Devices
+	Devices   []job.GRESShare `wire:"6"`
+	PerTask   []job.GRESShare `wire:"7"` // GRES for each task; empty gives every task all of Devices
 	Cores     *bitset.Set     `wire:"8"` // cores on the node; nil means the job's cores
 	Preferred []string        `wire:"9"` // host:port pairs from cluster.toml, tried before Address
 }

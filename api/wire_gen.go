@@ -334,6 +334,12 @@ func (f *Fence) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (g *GRESUsage) Code(coder *wire.Coder) {
+	wire.Slice(coder, 32, &g.Counts)
+	wire.Texts(coder, 37, &g.Details)
+}
+
+// Code implements wire.Message.
 func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(1, &g.Cluster)
 	wire.Uint(coder, 2, &g.Job)
@@ -364,12 +370,6 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &g.PerTask)
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
-}
-
-// Code implements wire.Message.
-func (g *GresUsage) Code(coder *wire.Coder) {
-	wire.Slice(coder, 32, &g.Counts)
-	wire.Texts(coder, 37, &g.Details)
 }
 
 // Code implements wire.Message.
@@ -616,7 +616,7 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	wire.Uint(coder, 7, &n.NodeLive.Load)
 	coder.Uint64(8, &n.NodeLive.FreeMemory)
 	coder.Bool(9, &n.HasLive)
-	wire.Slice(coder, 10, &n.Gres)
+	wire.Slice(coder, 10, &n.GRES)
 	wire.Texts(coder, 11, &n.Features)
 	wire.Texts(coder, 12, &n.Active)
 	wire.Texts(coder, 13, &n.Partitions)
@@ -638,12 +638,12 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 29, &n.NodeLive.LastBusy)
 	wire.Int(coder, 30, &n.LastSeen)
 	coder.String(31, &n.Reservation)
-	wire.Slice(coder, 32, &n.GresUsed.Counts)
+	wire.Slice(coder, 32, &n.GRESUsed.Counts)
 	coder.Uint64(33, &n.FreeGPU)
 	coder.Uint64(34, &n.FragGPU)
 	coder.String(35, &n.Owner)
 	wire.Uint(coder, 36, &n.OwnerUID)
-	wire.Texts(coder, 37, &n.GresUsed.Details)
+	wire.Texts(coder, 37, &n.GRESUsed.Details)
 }
 
 // Code implements wire.Message.
@@ -827,7 +827,7 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	coder.String(14, &r.Comment)
 	wire.Texts(coder, 15, &r.Groups)
 	wire.Texts(coder, 16, &r.QOS)
-	wire.Slice(coder, 17, &r.Gres)
+	wire.Slice(coder, 17, &r.GRES)
 	wire.Slice(coder, 18, &r.Parts)
 	wire.Uint(coder, 19, &r.MaxStartDelay)
 }
@@ -838,7 +838,7 @@ func (r *Resources) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.Nodes)
 	coder.Uint64(3, &r.MemoryMB)
 	coder.Uint64(4, &r.Billing)
-	wire.Slice(coder, 5, &r.Gres)
+	wire.Slice(coder, 5, &r.GRES)
 	wire.Slice(coder, 6, &r.Licenses)
 	coder.Uint64(7, &r.Joules)
 }
@@ -992,7 +992,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Texts(coder, 9, &s.Exclude)
 	wire.Int(coder, 10, &s.Relative)
 	wire.Struct(coder, 11, &s.Memory)
-	wire.Struct(coder, 12, &s.Gres)
+	wire.Struct(coder, 12, &s.GRES)
 	coder.String(13, &s.Dist)
 	coder.Bool(14, &s.Exact)
 	coder.Bool(15, &s.Overlap)
@@ -1003,7 +1003,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 20, &s.Step)
 	coder.Bool(21, &s.HasStepID)
 	coder.Bool(22, &s.FillCPUs)
-	coder.Bool(23, &s.NoGres)
+	coder.Bool(23, &s.NoGRES)
 	wire.Uint(coder, 24, &s.Limit)
 	coder.String(25, &s.Host)
 	wire.Uint(coder, 26, &s.PID)

@@ -366,7 +366,7 @@ func TestInit(t *testing.T) {
 		Name: "dev", TimeZone: "Asia/Tokyo", Order: "balanced",
 		Controllers: []Daemon{{Name: "c1", Addresses: []string{"127.0.0.1"}, Bind: "127.0.0.1", Port: 7001, DataDir: `/tmp/a "b"`}},
 		Nodes: []StarterNodes{
-			{Names: "n[1-2]", Sockets: 2, Cores: 4, MemoryMB: 8000, Gres: []string{"gpu:a100:2"}, Devices: map[string]string{"gpu": "/tmp/gpu[0-1]"},
+			{Names: "n[1-2]", Sockets: 2, Cores: 4, MemoryMB: 8000, GRES: []string{"gpu:a100:2"}, Devices: map[string]string{"gpu": "/tmp/gpu[0-1]"},
 				Addresses: []string{"127.0.0.[1-2]"}, Ports: []uint16{7101, 7102}},
 			{Names: "big", Sockets: 1, Cores: 2, MemoryMB: 64000},
 		},

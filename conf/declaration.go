@@ -16,16 +16,16 @@ type Declaration struct {
 	Threads        uint32         `json:"threads"`   // per core
 	MemoryMB       uint64         `json:"memory_mb"` // 0 means the host's memory
 	TmpDiskMB      uint64         `json:"tmp_disk"`  // 0 means the host's disk space
-	Gres           []DeclaredGres `json:"gres,omitempty"`
+	GRES           []DeclaredGRES `json:"gres,omitempty"`
 	Topology       string         `json:"topology,omitempty"` // GPU topology file; see gres/topo
 	Real           bool           `json:"real,omitempty"`     // bind jobs to the host's real CPUs
 	HostName       string         `json:"hostname,omitempty"` // set in the jobs' own UTS namespace; needs root
 	Counters       string         `json:"counters,omitempty"` // replaces /sys for consumption counters; "" disables them
 }
 
-// DeclaredGres is a group of identical devices in a Declaration. Its indexes continue from earlier
+// DeclaredGRES is a group of identical devices in a Declaration. Its indexes continue from earlier
 // groups with the same name.
-type DeclaredGres struct {
+type DeclaredGRES struct {
 	Name  string   `json:"name"`
 	Type  string   `json:"type,omitempty"`
 	Count uint32   `json:"count,omitempty"` // 0 means len(Files)

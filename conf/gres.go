@@ -19,7 +19,7 @@ type gresTable struct {
 
 // gresPolicy validates and converts the [gres] table.
 func (b *builder) gresPolicy() partition.GRESPolicy {
-	g := &b.schema.Gres
+	g := &b.schema.GRES
 	for _, name := range g.NICVariables {
 		b.checkVariable("gres.nic_variables", name)
 	}

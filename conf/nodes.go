@@ -127,8 +127,8 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 		files[kind] = b.expand(path+".devices", kind, expr)
 	}
 	used := map[string]int{}
-	for _, text := range n.Gres {
-		item, err := parseGresItem(text)
+	for _, text := range n.GRES {
+		item, err := parseGRESItem(text)
 		if err != nil {
 			b.fail(path+".gres", "gres: %v", err)
 			continue
@@ -142,7 +142,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			continue
 		}
 		for range item.Count {
-			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], VisibleEnv: b.schema.Gres.Visible[item.Name]}
+			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], VisibleEnv: b.schema.GRES.Visible[item.Name]}
 			if f := files[item.Name]; d.Index < len(f) {
 				d.File = f[d.Index]
 			}
@@ -183,7 +183,7 @@ func (b *builder) markLinked(devices []gres.Device) {
 // hasVisibilityVariable reports whether an environment variable lists this GRES's devices to jobs,
 // in which case they need indexes.
 func (b *builder) hasVisibilityVariable(item gres.Item) bool {
-	known := slices.Contains([]string{"npu", "mlu", "dcu"}, item.Name) || b.schema.Gres.Visible[item.Name] != ""
+	known := slices.Contains([]string{"npu", "mlu", "dcu"}, item.Name) || b.schema.GRES.Visible[item.Name] != ""
 	return item.Name == "gpu" || known && item.Count <= maxDevices
 }
 
@@ -198,10 +198,10 @@ func (b *builder) checkShards(path string, inv *gres.Inventory) {
 	}
 }
 
-// parseGresCount parses a count with an optional K, M, G or T suffix for powers of 1024
+// parseGRESCount parses a count with an optional K, M, G or T suffix for powers of 1024
 // (slurm.conf(5), Gres). ok is false if text is not numeric, meaning that it is a type name. n is
 // 0 if text is numeric but not a valid count.
-func parseGresCount(text string) (n uint64, ok bool) {
+func parseGRESCount(text string) (n uint64, ok bool) {
 	shift := 0
 	if last := len(text) - 1; last > 0 {
 		if unit := strings.IndexByte("KMGT", text[last]); unit >= 0 {
@@ -217,11 +217,11 @@ func parseGresCount(text string) (n uint64, ok bool) {
 	return n << shift, true
 }
 
-// parseGresItem parses name, name:count, name:type or name:type:count.
-func parseGresItem(text string) (gres.Item, error) {
+// parseGRESItem parses name, name:count, name:type or name:type:count.
+func parseGRESItem(text string) (gres.Item, error) {
 	fields := strings.Split(text, ":")
 	item := gres.Item{Name: fields[0], Count: 1}
-	if n, ok := parseGresCount(fields[len(fields)-1]); ok && len(fields) > 1 {
+	if n, ok := parseGRESCount(fields[len(fields)-1]); ok && len(fields) > 1 {
 		item.Count = n
 		fields = fields[:len(fields)-1]
 	}

@@ -31,7 +31,7 @@ type schema struct {
 	Scratch  scratchTable  `toml:"scratch" doc:"Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."`
 	Limits   limitsTable   `toml:"limits" doc:"Size limits and retention periods for the data that controllers store."`
 	Policy   policyTable   `toml:"policy" doc:"Scheduling policy, access control and job defaults."`
-	Gres     gresTable     `toml:"gres" doc:"How generic resources (GRES) such as GPUs are allocated to jobs."`
+	GRES     gresTable     `toml:"gres" doc:"How generic resources (GRES) such as GPUs are allocated to jobs."`
 	Priority priorityTable `toml:"priority" doc:"Weights and settings of the multifactor job priority."`
 }
 
@@ -57,7 +57,7 @@ type nodeTable struct {
 	Threads   count             `toml:"threads" default:"1" doc:"Hardware threads per core."`
 	Memory    megabytes         `toml:"memory" doc:"Memory available to jobs, in MB or as a size such as 4000M or 64G (RealMemory). Required."`
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space available to jobs (TmpDisk)."`
-	Gres      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests."`
+	GRES      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests."`
 	Devices   map[string]string `toml:"devices" doc:"Device files for each GRES name, in index order: { gpu = \"/dev/nvidia[0-7]\" }."`
 	NICs      map[string]string `toml:"nics" doc:"NICs by role (fabric, storage or control), named as in muster gres show: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Multi-node jobs get GPUs near fabric NICs, and only fabric NICs are reported to jobs. Roles left out are inferred from where the NICs are attached."`
 	Features  []string          `toml:"features" doc:"Features that jobs can request with --constraint."`

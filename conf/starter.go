@@ -26,7 +26,7 @@ type StarterNodes struct {
 	Names                   string // hostlist expression
 	Sockets, Cores, Threads uint32 // Cores is per socket, Threads per core; 0 means 1
 	MemoryMB                uint64
-	Gres                    []string // in cluster.toml syntax, such as gpu:a100:8
+	GRES                    []string // in cluster.toml syntax, such as gpu:a100:8
 	Devices                 map[string]string
 	Features                []string
 	Addresses               []string // hostlist expressions; empty means the node names
@@ -79,7 +79,7 @@ func writeNodes(b *strings.Builder, n StarterNodes) {
 	writeString(b, "names", n.Names)
 	fmt.Fprintf(b, "sockets = %d\ncores = %d # per socket\nthreads = %d # per core\nmemory = \"%dM\"\n",
 		max(n.Sockets, 1), max(n.Cores, 1), max(n.Threads, 1), n.MemoryMB)
-	writeList(b, "gres", n.Gres)
+	writeList(b, "gres", n.GRES)
 	writeList(b, "features", n.Features)
 	writeList(b, "addresses", n.Addresses)
 	writeString(b, "bind", n.Bind)

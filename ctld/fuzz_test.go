@@ -40,7 +40,7 @@ func seedCalls() []seedCall {
 	rich.Jobs[0].Array, rich.Jobs[0].Dependency = "1-5:2%2", "after:1"
 	q := &rich.Jobs[0].Request
 	q.Size = job.Size{MinNodes: 1, MaxNodes: 2, Tasks: 2, CPUsPerTask: 2}
-	q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}}
+	q.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 1}}
 	q.Licenses = "foo:1"
 	q.Placement.Constraint = "[fast*1]"
 	return []seedCall{

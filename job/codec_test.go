@@ -9,10 +9,10 @@ import (
 
 func TestCodecs(t *testing.T) {
 	for _, m := range []wire.Message{
-		new(Owner), new(Request), new(Size), new(Memory), new(GresRequest), new(Placement), new(Timing),
+		new(Owner), new(Request), new(Size), new(Memory), new(GRESRequest), new(Placement), new(Timing),
 		new(Batch), new(Rlimit), new(Signal), new(Mail), new(Option), new(Dependency), new(Job), new(Array),
 		new(ArrayBounds), new(Het), new(Times), new(Result), new(Usage), new(Cancel), new(Allocation),
-		new(License), new(Share), new(GresShare), new(Step), new(Delay),
+		new(License), new(Share), new(GRESShare), new(Step), new(Delay),
 	} {
 		wiretest.RoundTrip(t, m)
 	}

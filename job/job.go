@@ -232,7 +232,7 @@ type Share struct {
 	Cores     *bitset.Set `wire:"4"` // node-wide core indices
 	MemoryMB  uint64      `wire:"5"`
 	Tasks     uint32      `wire:"6"`
-	Gres      []GresShare `wire:"7"`
+	GRES      []GRESShare `wire:"7"`
 	WholeNode bool        `wire:"8"`  // the node is allocated exclusively
 	Shared    bool        `wire:"11"` // jobs of the same partition may share the cores (OverSubscribe)
 	Released  bool        `wire:"9"`  // the node has reported that the attempt is cleaned up
@@ -245,8 +245,8 @@ type Share struct {
 	Staging bool `wire:"12"` // the node is still staging in the job's data
 }
 
-// GresShare is the amount of one GRES that a job holds on one node.
-type GresShare struct {
+// GRESShare is the amount of one GRES that a job holds on one node.
+type GRESShare struct {
 	Name  string      `wire:"1"`
 	Type  string      `wire:"2"`
 	Count uint64      `wire:"3"`
@@ -274,7 +274,7 @@ type Step struct {
 	Tasks         uint32      `wire:"7"`
 	CPUs          uint32      `wire:"8"`
 	MemoryMB      uint64      `wire:"9"`
-	Gres          []GresShare `wire:"10"` // totals over all nodes, without device indices
+	GRES          []GRESShare `wire:"10"` // totals over all nodes, without device indices
 	ExitCode      uint32      `wire:"11"`
 	Signal        uint8       `wire:"12"`
 	Usage         Usage       `wire:"13"`

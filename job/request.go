@@ -44,7 +44,7 @@ type Request struct {
 	SubmitLine       string      `wire:"12"` // the command line as typed
 	Size             Size        `wire:"13"`
 	Memory           Memory      `wire:"14"`
-	Gres             GresRequest `wire:"15"`
+	GRES             GRESRequest `wire:"15"`
 	Placement        Placement   `wire:"16"`
 	Timing           Timing      `wire:"17"`
 	Batch            Batch       `wire:"18"`
@@ -134,8 +134,8 @@ const (
 	MemoryPerGPU
 )
 
-// GresRequest holds the generic resources (GRES) that a job requests.
-type GresRequest struct {
+// GRESRequest holds the generic resources (GRES) that a job requests.
+type GRESRequest struct {
 	PerNode    gres.Spec `wire:"1"` // --gres, --gpus-per-node, --tres-per-node
 	PerJob     gres.Spec `wire:"2"` // --gpus, --tres-per-job
 	PerSocket  gres.Spec `wire:"3"`

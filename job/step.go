@@ -7,7 +7,7 @@ type StepPart struct {
 	CPUs     uint32      `wire:"1"`
 	Tasks    uint32      `wire:"2"`
 	MemoryMB uint64      `wire:"3"`
-	Gres     []GresShare `wire:"4"`
+	GRES     []GRESShare `wire:"4"`
 	Cores    *bitset.Set `wire:"5"` // subset of the share's cores; nil if no specific cores are held
 }
 
@@ -54,7 +54,7 @@ func (j *Job) FreeStepCapacity(only map[NodeID]bool) map[NodeID]*StepCapacity {
 func newStepCapacity(share *Share) *StepCapacity {
 	capacity := &StepCapacity{Share: share, CPUs: share.CPUs, MemoryMB: share.MemoryMB, Devices: map[string]*bitset.Set{}, Cores: &bitset.Set{}}
 	capacity.Cores.Union(share.Cores)
-	for _, d := range share.Gres {
+	for _, d := range share.GRES {
 		if d.Index == nil {
 			continue
 		}
@@ -71,7 +71,7 @@ func (c *StepCapacity) subtract(p *StepPart) {
 	c.CPUs -= min(c.CPUs, p.CPUs)
 	c.MemoryMB -= min(c.MemoryMB, p.MemoryMB)
 	c.Cores.Subtract(p.Cores)
-	for _, d := range p.Gres {
+	for _, d := range p.GRES {
 		if free := c.Devices[d.Name]; free != nil && d.Index != nil {
 			free.Subtract(d.Index)
 		}

@@ -22,7 +22,7 @@ func FormatTRES(spec gres.Spec, sep string) string {
 }
 
 // PerNodeText returns the per-node GRES request as the user typed it.
-func (g *GresRequest) PerNodeText() string {
+func (g *GRESRequest) PerNodeText() string {
 	if g.NodeText != "" {
 		return g.NodeText
 	}
@@ -32,14 +32,14 @@ func (g *GresRequest) PerNodeText() string {
 // PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
 // gres/gpu=N from --gpus-per-task, then --tres-per-task as typed.
 func (r *Request) PerTaskText() string {
-	typed := r.Gres.TaskText
+	typed := r.GRES.TaskText
 	names := strings.ToLower(typed)
 	var parts []string
 	if r.Size.CPUsPerTask > 0 && !strings.Contains(names, "cpu") {
 		parts = append(parts, "cpu="+strconv.Itoa(int(r.Size.CPUsPerTask)))
 	}
-	if len(r.Gres.PerTask) > 0 && !strings.Contains(names, "gres/") {
-		parts = append(parts, FormatTRES(r.Gres.PerTask, "="))
+	if len(r.GRES.PerTask) > 0 && !strings.Contains(names, "gres/") {
+		parts = append(parts, FormatTRES(r.GRES.PerTask, "="))
 	}
 	if typed != "" {
 		parts = append(parts, typed)

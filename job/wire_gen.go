@@ -106,7 +106,7 @@ func (f *FileCopy) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (g *GresRequest) Code(coder *wire.Coder) {
+func (g *GRESRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, (*[]gres.Item)(&g.PerNode))
 	wire.Slice(coder, 2, (*[]gres.Item)(&g.PerJob))
 	wire.Slice(coder, 3, (*[]gres.Item)(&g.PerSocket))
@@ -120,7 +120,7 @@ func (g *GresRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (g *GresShare) Code(coder *wire.Coder) {
+func (g *GRESShare) Code(coder *wire.Coder) {
 	coder.String(1, &g.Name)
 	coder.String(2, &g.Type)
 	coder.Uint64(3, &g.Count)
@@ -266,7 +266,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	coder.String(12, &r.SubmitLine)
 	wire.Struct(coder, 13, &r.Size)
 	wire.Struct(coder, 14, &r.Memory)
-	wire.Struct(coder, 15, &r.Gres)
+	wire.Struct(coder, 15, &r.GRES)
 	wire.Struct(coder, 16, &r.Placement)
 	wire.Struct(coder, 17, &r.Timing)
 	wire.Struct(coder, 18, &r.Batch)
@@ -312,7 +312,7 @@ func (s *Share) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 4, &s.Cores)
 	coder.Uint64(5, &s.MemoryMB)
 	wire.Uint(coder, 6, &s.Tasks)
-	wire.Slice(coder, 7, &s.Gres)
+	wire.Slice(coder, 7, &s.GRES)
 	coder.Bool(8, &s.WholeNode)
 	coder.Bool(9, &s.Released)
 	coder.Bool(10, &s.Leaving)
@@ -369,7 +369,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Uint(coder, 7, &s.Tasks)
 	wire.Uint(coder, 8, &s.CPUs)
 	coder.Uint64(9, &s.MemoryMB)
-	wire.Slice(coder, 10, &s.Gres)
+	wire.Slice(coder, 10, &s.GRES)
 	wire.Uint(coder, 11, &s.ExitCode)
 	wire.Uint(coder, 12, &s.Signal)
 	wire.Struct(coder, 13, &s.Usage)
@@ -396,7 +396,7 @@ func (s *StepPart) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.CPUs)
 	wire.Uint(coder, 2, &s.Tasks)
 	coder.Uint64(3, &s.MemoryMB)
-	wire.Slice(coder, 4, &s.Gres)
+	wire.Slice(coder, 4, &s.GRES)
 	wire.Pointer(coder, 5, &s.Cores)
 }
 

@@ -79,7 +79,7 @@ func matchesAny(list []string, values ...string) bool {
 }
 
 // RequestedGRESNames returns the sorted, distinct names of the GRES in a request.
-func RequestedGRESNames(g *job.GresRequest) []string {
+func RequestedGRESNames(g *job.GRESRequest) []string {
 	var kinds []string
 	for _, spec := range []gres.Spec{g.PerNode, g.PerJob, g.PerSocket, g.PerTask} {
 		for _, item := range spec {

@@ -76,7 +76,7 @@ func TestRulesApplyInOrder(t *testing.T) {
 }
 
 func TestRequestedGRESNames(t *testing.T) {
-	g := &job.GresRequest{PerNode: gres.Spec{{Name: "nic", Count: 1}}, PerJob: gres.Spec{{Name: "gpu", Count: 2}},
+	g := &job.GRESRequest{PerNode: gres.Spec{{Name: "nic", Count: 1}}, PerJob: gres.Spec{{Name: "gpu", Count: 2}},
 		PerTask: gres.Spec{{Name: "gpu", Count: 1}, {Name: "tpu", Count: 0}}, PerSocket: gres.Spec{{Name: "fpga", Count: 1}}}
 	if got := RequestedGRESNames(g); !reflect.DeepEqual(got, []string{"fpga", "gpu", "nic"}) {
 		t.Errorf("got %q", got)

@@ -106,7 +106,7 @@ func (v *View) amounts(t *trial, s *spot) job.Allocation {
 				count = h.RequestedShards(p.Devices)
 			}
 			if count > 0 {
-				share.Gres = append(share.Gres, job.GresShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
+				share.GRES = append(share.GRES, job.GRESShare{Name: h.Kinds[k].Name, Type: h.Kinds[k].Type, Count: uint64(count)})
 			}
 		}
 		a.CPUs, a.MemoryMB, a.Nodes = a.CPUs+share.CPUs, a.MemoryMB+share.MemoryMB, append(a.Nodes, share)
@@ -143,7 +143,7 @@ func (hd *holdings) share(n *placement.Requirements, p *placement.Assignment, sp
 				continue
 			}
 		}
-		d := job.GresShare{Name: kind.Name, Type: kind.Type, Count: uint64(count)}
+		d := job.GRESShare{Name: kind.Name, Type: kind.Type, Count: uint64(count)}
 		if kind.Index != nil {
 			free := kind.Index.Clone()
 			free.Subtract(held[k])
@@ -170,7 +170,7 @@ func (hd *holdings) share(n *placement.Requirements, p *placement.Assignment, sp
 				}
 			}
 		}
-		s.Gres = append(s.Gres, d)
+		s.GRES = append(s.GRES, d)
 	}
 	want := p.Cores
 	if n.Isolated {
@@ -302,8 +302,8 @@ func (hd *holdings) occupy(s *spot, a *job.Allocation) {
 			until[gpu] = max(until[gpu], s.end)
 		}
 		held := hd.heldDevices(at)
-		for k := range share.Gres {
-			hd.view.Nodes[at].Host.MarkHeld(held, &share.Gres[k])
+		for k := range share.GRES {
+			hd.view.Nodes[at].Host.MarkHeld(held, &share.GRES[k])
 		}
 	}
 }

@@ -50,7 +50,7 @@ func Key(r *job.Request) string {
 		uint64(s.MinNodes), uint64(s.MaxNodes), uint64(s.Tasks), uint64(s.CPUsPerTask), uint64(s.TasksPerNode),
 		uint64(s.TasksPerCore), uint64(s.TasksPerSocket), uint64(s.TasksPerGPU), uint64(s.MinCPUsPerNode), uint64(s.MinCPUs),
 		uint64(s.SocketsPerNode), uint64(s.CoresPerSocket), uint64(s.ThreadsPerCore), uint64(s.CoreSpec), uint64(s.ThreadSpec),
-		uint64(r.Memory.Per), r.Memory.MB, uint64(r.Gres.CPUsPerGPU), uint64(r.Placement.Sharing), r.Placement.TmpDiskMB, flags,
+		uint64(r.Memory.Per), r.Memory.MB, uint64(r.GRES.CPUsPerGPU), uint64(r.Placement.Sharing), r.Placement.TmpDiskMB, flags,
 		uint64(r.Timing.Limit), uint64(r.Timing.MinLimit), uint64(r.Placement.Switches), uint64(r.Placement.SwitchWait), uint64(r.Placement.Segment), uint64(len(s.NodeCounts)),
 	} {
 		b = binary.AppendUvarint(b, n)
@@ -58,10 +58,10 @@ func Key(r *job.Request) string {
 	for _, n := range s.NodeCounts {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	for _, spec := range [...]gres.Spec{r.Gres.PerNode, r.Gres.PerJob, r.Gres.PerSocket, r.Gres.PerTask} {
+	for _, spec := range [...]gres.Spec{r.GRES.PerNode, r.GRES.PerJob, r.GRES.PerSocket, r.GRES.PerTask} {
 		b = appendText(b, spec.String())
 	}
-	for _, text := range [...]string{r.Placement.Constraint, r.Placement.Prefer, r.Placement.Hint, r.Licenses, r.Reservation, r.Gres.Flags} {
+	for _, text := range [...]string{r.Placement.Constraint, r.Placement.Prefer, r.Placement.Hint, r.Licenses, r.Reservation, r.GRES.Flags} {
 		b = appendText(b, text)
 	}
 	for _, list := range [...][]string{r.Partitions, r.Placement.Nodes, r.Placement.Exclude} {

@@ -16,7 +16,7 @@ func TestKeyTellsRequestsApart(t *testing.T) {
 	parts := map[string]func(*job.Request) any{
 		"Size":      func(r *job.Request) any { return &r.Size },
 		"Memory":    func(r *job.Request) any { return &r.Memory },
-		"Gres":      func(r *job.Request) any { return &r.Gres },
+		"GRES":      func(r *job.Request) any { return &r.GRES },
 		"Placement": func(r *job.Request) any { return &r.Placement },
 	}
 	// What placement does not look at: display and steps.

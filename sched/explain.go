@@ -280,15 +280,15 @@ func (x *explainer) lessMemory(t *trial, add func(job.Time, string, ...any)) {
 
 // fewerGPUs tries a lower count for a job that has one only, by node or by job.
 func (x *explainer) fewerGPUs(add func(job.Time, string, ...any)) {
-	g := &x.waiting.Job.Request.Gres
+	g := &x.waiting.Job.Request.GRES
 	all := slices.Concat(g.PerNode, g.PerJob)
 	if len(all) != 1 || all[0].Name != "gpu" || len(g.PerTask)+len(g.PerSocket) > 0 {
 		return
 	}
 	set := func(q *job.Request, n int) {
-		list := &q.Gres.PerNode
+		list := &q.GRES.PerNode
 		if len(*list) == 0 {
-			list = &q.Gres.PerJob
+			list = &q.GRES.PerJob
 		}
 		*list = gres.Spec{{Name: "gpu", Type: all[0].Type, Count: uint64(n)}}
 	}

@@ -111,7 +111,7 @@ func TestAScanMissesNothingOnManyNodes(t *testing.T) {
 			r.Timing.Limit = job.Minutes(1 + dice.Intn(40))
 			switch dice.Intn(6) {
 			case 0:
-				r.Size.Tasks, r.Gres.PerJob = 0, gres.Spec{{Name: "gpu", Count: uint64(1 + dice.Intn(400))}}
+				r.Size.Tasks, r.GRES.PerJob = 0, gres.Spec{{Name: "gpu", Count: uint64(1 + dice.Intn(400))}}
 			case 1:
 				r.Licenses = "foo:3"
 			case 2:

@@ -229,7 +229,7 @@ func TestExclusiveTakesAllButMemory(t *testing.T) {
 	p := w.plan()
 	wantStarts(t, p, id)
 	n := p.Starts[0].Alloc.Nodes[0]
-	if n.CPUs != 8 || n.MemoryMB != 120 || !n.WholeNode || n.Gres[0].Count != 4 || n.Cores.Len() != 8 {
+	if n.CPUs != 8 || n.MemoryMB != 120 || !n.WholeNode || n.GRES[0].Count != 4 || n.Cores.Len() != 8 {
 		t.Fatalf("share %+v", n)
 	}
 }
@@ -370,19 +370,19 @@ func TestDevices(t *testing.T) {
 	}{
 		{"by node", func(r *job.Request) {
 			r.Size.MinNodes, r.Size.MaxNodes = 2, 2
-			r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 3}}
+			r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 3}}
 		}, []uint64{3, 3}},
 		{"by job over two nodes", func(r *job.Request) {
 			r.Size.MinNodes, r.Size.MaxNodes = 2, 2
-			r.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 6}}
+			r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 6}}
 		}, []uint64{4, 2}},
-		{"by job, as many nodes as it takes", func(r *job.Request) { r.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 5}} }, []uint64{4, 1}},
+		{"by job, as many nodes as it takes", func(r *job.Request) { r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 5}} }, []uint64{4, 1}},
 		{"by task", func(r *job.Request) {
 			r.Size.Tasks = 2
-			r.Gres.PerTask = gres.Spec{{Name: "gpu", Type: "a100", Count: 2}}
+			r.GRES.PerTask = gres.Spec{{Name: "gpu", Type: "a100", Count: 2}}
 		}, []uint64{4}},
-		{"more than a node has", func(r *job.Request) { r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, nil},
-		{"of a type there is not", func(r *job.Request) { r.Gres.PerNode = gres.Spec{{Name: "gpu", Type: "x", Count: 1}} }, nil},
+		{"more than a node has", func(r *job.Request) { r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, nil},
+		{"of a type there is not", func(r *job.Request) { r.GRES.PerNode = gres.Spec{{Name: "gpu", Type: "x", Count: 1}} }, nil},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -392,9 +392,9 @@ func TestDevices(t *testing.T) {
 			var got []uint64
 			for _, s := range p.Starts {
 				for _, n := range s.Alloc.Nodes {
-					got = append(got, n.Gres[0].Count)
-					if uint64(n.Gres[0].Index.Len()) != n.Gres[0].Count {
-						t.Errorf("%d devices have %d numbers", n.Gres[0].Count, n.Gres[0].Index.Len())
+					got = append(got, n.GRES[0].Count)
+					if uint64(n.GRES[0].Index.Len()) != n.GRES[0].Count {
+						t.Errorf("%d devices have %d numbers", n.GRES[0].Count, n.GRES[0].Index.Len())
 					}
 				}
 			}
@@ -500,7 +500,7 @@ func TestNodesOfOneModelAreFoundBehindOthers(t *testing.T) {
 		})
 		id := w.submit(func(j *job.Job) {
 			j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 3, 3
-			j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 2}}
+			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 2}}
 		})
 		if got := nodesOf(w.plan(), id); !slices.Equal(got, []string{"n2", "n3", "n4"}) {
 			t.Errorf("grid %d: the job gets %v", grid, got)

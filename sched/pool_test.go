@@ -51,7 +51,7 @@ func TestReservationOfGPUs(t *testing.T) {
 	gpus := func(n uint64) func(*job.Job) {
 		return func(j *job.Job) {
 			ask(1, 10)(j)
-			j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: n}}
+			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: n}}
 		}
 	}
 	w := newWorld(1, 8)

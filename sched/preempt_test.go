@@ -240,7 +240,7 @@ func TestSuspendingFreesCoresAlone(t *testing.T) {
 	}{
 		{"cores", func(*job.Request) {}, true},
 		{"memory", func(r *job.Request) { r.Memory = job.Memory{Per: job.MemoryPerNode, MB: 2500} }, false},
-		{"devices", func(r *job.Request) { r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 2}} }, false},
+		{"devices", func(r *job.Request) { r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 2}} }, false},
 		{"a node that is to boot", func(r *job.Request) { r.Reboot = true }, false},
 	} {
 		w := newWorld(1, 8)
@@ -248,7 +248,7 @@ func TestSuspendingFreesCoresAlone(t *testing.T) {
 		low := w.submit(func(j *job.Job) {
 			of("low", 8)(j)
 			j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: 2000}
-			j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 3}}
+			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 3}}
 		})
 		w.apply(w.plan())
 		w.now += minute

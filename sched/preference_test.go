@@ -15,7 +15,7 @@ func TestGPUsStayFreeTogether(t *testing.T) {
 		return func(j *job.Job) {
 			ask(1, 60)(j)
 			if n > 0 {
-				j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: n}}
+				j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: n}}
 			}
 		}
 	}

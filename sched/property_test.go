@@ -30,7 +30,7 @@ func anyJob(t *rapid.T) func(*job.Job) {
 			r.Memory = job.Memory{Per: job.MemoryPerNode, MB: mem}
 		}
 		if gpus > 0 {
-			r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
+			r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
 		}
 		switch kind {
 		case 0:
@@ -41,7 +41,7 @@ func anyJob(t *rapid.T) func(*job.Job) {
 			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5), Throttle: 3}
 		case 3:
 			// Fewer than nodes are refused at submit (api/slurm, checkNodesOfJob).
-			r.Gres = job.GresRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
+			r.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
 		case 4:
 			r.Placement.Nodes = []string{"n2"}
 		case 5:

@@ -22,7 +22,7 @@ func TestOpeningsAreThoseOfEveryNode(t *testing.T) {
 			c.look(&order[i])
 		}
 		r := &job.Request{Size: job.Size{Tasks: 2}, Timing: job.Timing{Limit: job.Minutes(rapid.IntRange(1, 90).Draw(rt, "limit"))}}
-		r.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 2}}
+		r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 2}}
 		tr, o := c.trialOf(NewClass(r), 0, nil), &c.openings
 		c.findOpenings(tr, 1, gridColumns, supply{nodes: 1000})
 		o.rewind(tr)

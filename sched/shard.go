@@ -39,8 +39,8 @@ func sharedGPU(h *placement.Host, s *job.Share) int {
 	if h.ShardKind() < 0 {
 		return -1
 	}
-	for i := range s.Gres {
-		if d := &s.Gres[i]; d.Name == gres.Shard && !d.Index.Empty() {
+	for i := range s.GRES {
+		if d := &s.GRES[i]; d.Name == gres.Shard && !d.Index.Empty() {
 			if gpu := d.Index.Next(0) / h.Shards.PerGPU; gpu < len(h.Shards.GPUs) {
 				return gpu
 			}

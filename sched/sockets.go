@@ -40,8 +40,8 @@ func (f *finder) inUseAt(node int, from job.Time) (busy *bitset.Set, held []*bit
 			if cores {
 				busy.Union(h.Share.Cores)
 			}
-			for k := range h.Share.Gres {
-				n.Host.MarkHeld(held, &h.Share.Gres[k])
+			for k := range h.Share.GRES {
+				n.Host.MarkHeld(held, &h.Share.GRES[k])
 			}
 		}
 	}

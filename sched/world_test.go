@@ -182,7 +182,7 @@ func (n *Node) hold(share *job.Share) {
 		if k < len(n.Held) {
 			held[k].Union(n.Held[k])
 		}
-		for _, d := range share.Gres {
+		for _, d := range share.GRES {
 			if d.Name == n.Host.Kinds[k].Name && d.Type == n.Host.Kinds[k].Type {
 				held[k].Union(d.Index)
 			}

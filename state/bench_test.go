@@ -43,7 +43,7 @@ func benchJob(i int) NewJob {
 			Name: name, Partitions: []string{"main"}, Requeue: true, SubmitLine: "sbatch " + name + ".sh",
 			Size:   job.Size{MinNodes: 1, MaxNodes: 1, Tasks: 1, CPUsPerTask: 1, MinCPUs: 1},
 			Memory: job.Memory{Per: job.MemoryPerCPU, MB: 2000},
-			Gres:   job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}},
+			GRES:   job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}},
 			Timing: job.Timing{Limit: job.Minutes(10 + i/10%600)},
 			Batch: job.Batch{Script: benchHash("script", i/10), Environment: benchHash("environment", i/10),
 				WorkDir: fmt.Sprintf("/home/user%d/run", user), Stdout: "slurm-%j.out", Command: "/home/" + name + ".sh",

@@ -51,8 +51,8 @@ func (s *Snapshot) nodesByID(ids []job.NodeID) iter.Seq[*partition.Node] {
 // HasFeature reports whether any node has the named feature available.
 func (s *Snapshot) HasFeature(name string) bool { return s.loadNodeCache().features[name] }
 
-// HasGres reports whether any node has a GRES with the given name.
-func (s *Snapshot) HasGres(name string) bool { return s.loadNodeCache().devices[name] }
+// HasGRES reports whether any node has a GRES with the given name.
+func (s *Snapshot) HasGRES(name string) bool { return s.loadNodeCache().devices[name] }
 
 // loadNodeCache returns the node cache with its feature and GRES names filled in.
 func (s *Snapshot) loadNodeCache() *nodeCache {

@@ -196,8 +196,8 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Active = def.Active
 	n.Scratch = def.Scratch
 	keepReported := oldDef != nil && old.BootID != ""
-	if !keepReported || !sameGres(oldDef, def) {
-		n.GRES = reconfigureGres(old, def)
+	if !keepReported || !sameGRES(oldDef, def) {
+		n.GRES = reconfigureGRES(old, def)
 	}
 	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
 		n.Address = def.Address
@@ -205,8 +205,8 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	return n
 }
 
-// reconfigureGres returns the GRES inventory of a node whose GRES definition has changed.
-func reconfigureGres(old, def *partition.Node) gres.Inventory {
+// reconfigureGRES returns the GRES inventory of a node whose GRES definition has changed.
+func reconfigureGRES(old, def *partition.Node) gres.Inventory {
 	switch {
 	case len(def.GRES.Devices)+len(def.GRES.Counts) > 0 && old.BootID != "":
 		return def.GRES.Merge(&old.GRES)
@@ -216,7 +216,7 @@ func reconfigureGres(old, def *partition.Node) gres.Inventory {
 	return def.GRES
 }
 
-func sameGres(a, b *partition.Node) bool {
+func sameGRES(a, b *partition.Node) bool {
 	return bytes.Equal(wire.Encode(nil, &a.GRES), wire.Encode(nil, &b.GRES))
 }
 

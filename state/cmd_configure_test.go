@@ -46,7 +46,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			h := newHarness(t)
 			id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
 			start := h.startCmd(id, job.NoTask, 0, "n1")
-			start.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
+			start.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
 			h.must(start)
 			res := h.do(&Configure{Cluster: c.file})
 			if c.wantErr == "" {
@@ -132,7 +132,7 @@ func TestConfigure_KeepsReportedValues(t *testing.T) {
 	found := partition.Node{}
 	found.GRES.Devices = slices.Clone(testCluster("n1").Nodes[0].GRES.Devices)
 	found.GRES.Devices[0].File = "/dev/gpu0"
-	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Address: []string{"10.0.0.1"}, Gres: found})
+	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Address: []string{"10.0.0.1"}, GRES: found})
 	h.must(&Configure{Cluster: clusterWith(func(n *partition.Node) { n.Weight = 3 })})
 	n := h.node("n1")
 	if n.Weight != 3 || len(n.GRES.Devices) != 2 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.1"}) {

@@ -26,7 +26,7 @@ type NodeRegister struct {
 	Arch     string             `wire:"10"`
 	Version  string             `wire:"11"`
 	Found    partition.Hardware `wire:"12"`
-	Gres     partition.Node     `wire:"13"` // only the Gres field is used
+	GRES     partition.Node     `wire:"13"` // only the Gres field is used
 	Running  []AttemptID        `wire:"14"` // attempts that are still present on the node
 	Problem  string             `wire:"15"` // why the node must not run jobs; "" if it is healthy
 }
@@ -62,7 +62,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Arch = c.Arch
 	n.Version = c.Version
 	n.Reported = c.Found
-	n.GRES = n.GRES.Merge(&c.Gres.GRES)
+	n.GRES = n.GRES.Merge(&c.GRES.GRES)
 	n.LastSeen = m.work.now
 	if booted {
 		m.completeReboot(&n)

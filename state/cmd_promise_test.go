@@ -13,7 +13,7 @@ import (
 func newPromise(id job.ID, start job.Time, nodes ...job.NodeID) PromisedStart {
 	p := PromisedStart{Job: id, Task: job.NoTask, Start: start, Partition: "main", Fingerprint: 7}
 	for _, n := range nodes {
-		p.Nodes = append(p.Nodes, PromisedShare{Node: n, Tasks: 1, CPUs: 2, Cores: 1, MemoryMB: 100, Gres: []uint64{0, 1}})
+		p.Nodes = append(p.Nodes, PromisedShare{Node: n, Tasks: 1, CPUs: 2, Cores: 1, MemoryMB: 100, GRES: []uint64{0, 1}})
 	}
 	return p
 }

@@ -325,17 +325,17 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}
-	for i := range s.Gres {
-		if !isGresAvailable(n, u, &s.Gres[i]) {
-			return "device " + s.Gres[i].Name + " is held or does not exist"
+	for i := range s.GRES {
+		if !isGRESAvailable(n, u, &s.GRES[i]) {
+			return "device " + s.GRES[i].Name + " is held or does not exist"
 		}
 	}
 	return ""
 }
 
-// isGresAvailable reports whether the GRES share d is free on node n. GRES with device files are
+// isGRESAvailable reports whether the GRES share d is free on node n. GRES with device files are
 // checked by index, others by count.
-func isGresAvailable(n *partition.Node, u *NodeUse, d *job.GresShare) bool {
+func isGRESAvailable(n *partition.Node, u *NodeUse, d *job.GRESShare) bool {
 	if d.Index == nil {
 		total := uint64(0)
 		held := uint64(0)
@@ -344,8 +344,8 @@ func isGresAvailable(n *partition.Node, u *NodeUse, d *job.GresShare) bool {
 				total += c.Count
 			}
 		}
-		if at, ok := u.findGres(d.Name, d.Type); ok {
-			held = u.Gres[at].Count
+		if at, ok := u.findGRES(d.Name, d.Type); ok {
+			held = u.GRES[at].Count
 		}
 		return held+d.Count <= total
 	}
@@ -362,10 +362,10 @@ func isGresAvailable(n *partition.Node, u *NodeUse, d *job.GresShare) bool {
 			available.Add(dev.Index)
 		}
 	}
-	for i := range u.Gres {
-		if u.Gres[i].Name == d.Name {
-			available.Subtract(u.Gres[i].Index)
-		} else if other, blocked := shards.Blocked(u.Gres[i].Name, u.Gres[i].Index); other == d.Name {
+	for i := range u.GRES {
+		if u.GRES[i].Name == d.Name {
+			available.Subtract(u.GRES[i].Index)
+		} else if other, blocked := shards.Blocked(u.GRES[i].Name, u.GRES[i].Index); other == d.Name {
 			available.Subtract(blocked)
 		}
 	}

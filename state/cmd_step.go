@@ -130,7 +130,7 @@ func checkStepPart(capacity *job.StepCapacity, p *job.StepPart, overlap bool) st
 	case !others.Empty():
 		return "cores are in use by other steps"
 	}
-	for _, d := range p.Gres {
+	for _, d := range p.GRES {
 		if d.Index == nil || overlap {
 			continue
 		}

@@ -11,7 +11,7 @@ import (
 func stepOn(h *harness, node string, cpus uint32, gpus ...int) job.Step {
 	p := job.StepPart{CPUs: cpus, Tasks: 1}
 	if len(gpus) > 0 {
-		p.Gres = []job.GresShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
+		p.GRES = []job.GRESShare{{Name: "gpu", Count: uint64(len(gpus)), Index: bitset.Of(gpus...)}}
 	}
 	return job.Step{Name: "s", Tasks: 1, CPUs: cpus, Nodes: []job.NodeID{h.m.Snapshot().NodeByName(node).ID}, Parts: []job.StepPart{p}}
 }

@@ -78,9 +78,9 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
 	}
 	none := &NodeUse{}
-	for i := range u.Gres {
-		d := &u.Gres[i]
-		if !isGresAvailable(&after, none, &job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
+	for i := range u.GRES {
+		d := &u.GRES[i]
+		if !isGRESAvailable(&after, none, &job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
 			return "jobs hold GRES " + d.Name + " that the node would not have"
 		}
 	}

@@ -64,7 +64,7 @@ func TestHetJob_CheckedTogether(t *testing.T) {
 		},
 		"device": func(_ *harness, c *StartHet) {
 			for i := range c.Components {
-				c.Components[i].Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)}}
+				c.Components[i].Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)}}
 			}
 		},
 		"named twice": func(_ *harness, c *StartHet) { c.Components[1].Job = c.Components[0].Job },

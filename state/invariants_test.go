@@ -55,8 +55,8 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 func normalizeUse(u NodeUse) NodeUse {
 	u.Cores = bitset.Of(u.Cores.Slice()...)
 	u.epoch = 0
-	if len(u.Gres) == 0 {
-		u.Gres = nil
+	if len(u.GRES) == 0 {
+		u.GRES = nil
 	}
 	return u
 }
@@ -104,7 +104,7 @@ func checkInvariants(t tester, r *Snapshot) {
 				cores[s.Node].Union(s.Cores)
 			}
 			memory[s.Node] += s.MemoryMB
-			for _, d := range s.Gres {
+			for _, d := range s.GRES {
 				if d.Index == nil {
 					counts[s.Node] += d.Count
 					continue

@@ -117,7 +117,7 @@ func TestStart_RejectsInvalidAllocations(t *testing.T) {
 	h := newHarness(t)
 	first := h.submit(nil)
 	gpu := h.startCmd(first, job.NoTask, 0, "n1")
-	gpu.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)},
+	gpu.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(1)},
 		{Name: "scratch", Count: 8}}
 	gpu.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}}
 	h.must(gpu)
@@ -131,12 +131,12 @@ func TestStart_RejectsInvalidAllocations(t *testing.T) {
 		"memory":       func(s *Start) { s.Alloc.Nodes[0].MemoryMB = 7901 },
 		"whole":        func(s *Start) { s.Alloc.Nodes[0].WholeNode = true },
 		"device held": func(s *Start) {
-			s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			s.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
 		},
 		"no such device": func(s *Start) {
-			s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
+			s.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(2)}}
 		},
-		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].Gres = []job.GresShare{{Name: "scratch", Count: 3}} },
+		"counted devices":                func(s *Start) { s.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "scratch", Count: 3}} },
 		"licenses":                       func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "lic", Count: 2}} },
 		"unknown license":                func(s *Start) { s.Alloc.Licenses = []job.License{{Name: "other", Count: 1}} },
 		"drained node":                   func(s *Start) { *s = *h.startCmd(id, job.NoTask, 1, "n4") },

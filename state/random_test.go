@@ -156,9 +156,9 @@ func (g *generator) startCmd() Command {
 	sh.MemoryMB = uint64(1000 * g.pick("GB", 9))
 	switch g.pick("extra", 6) {
 	case 0:
-		sh.Gres = []job.GresShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(g.pick("gpu", 3))}}
+		sh.GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(g.pick("gpu", 3))}}
 	case 1:
-		sh.Gres = []job.GresShare{{Name: "scratch", Count: uint64(1 + g.pick("scratch", 8))}}
+		sh.GRES = []job.GRESShare{{Name: "scratch", Count: uint64(1 + g.pick("scratch", 8))}}
 	case 2:
 		s.Alloc.Licenses = []job.License{{Name: "lic", Count: uint32(1 + g.pick("licenses", 3))}}
 	case 3:

@@ -39,7 +39,7 @@ func newPopulatedHarness(t tester) *harness {
 	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{9})
 	h.apply(e)
 	h.apply(NewEnvelope(&Terminate{Targets: []Target{{Job: 99}, {Job: a}}, FinalState: job.Cancelled}, h.actor, RequestID{8}))
-	h.must(&UpdatePromises{Set: []PromisedStart{{Job: h.submit(nil), Task: job.NoTask, Start: h.now, Partition: "debug", Nodes: []PromisedShare{{Node: 1, CPUs: 2, Gres: []uint64{1}}}}}})
+	h.must(&UpdatePromises{Set: []PromisedStart{{Job: h.submit(nil), Task: job.NoTask, Start: h.now, Partition: "debug", Nodes: []PromisedShare{{Node: 1, CPUs: 2, GRES: []uint64{1}}}}}})
 	h.must(&SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: 1, End: 2, Nodes: []job.NodeID{1, 3}}})
 	return h
 }

@@ -40,7 +40,7 @@ type NodeUse struct {
 	Cores            *bitset.Set // allocated cores; never nil
 	CPUs             uint32      // allocated CPUs; a shared core counts once per job
 	MemoryMB         uint64
-	Gres             []GresUse   // sorted by name, then type
+	GRES             []GRESUse   // sorted by name, then type
 	Jobs             uint32      // number of jobs on the node
 	WholeNode        uint32      // number of jobs that hold the node exclusively
 	PreemptSuspended uint32      // number of jobs suspended by preemption; their cores are not counted
@@ -65,8 +65,8 @@ func (u *NodeUse) BusyCPUs(size *partition.Hardware) uint32 {
 	return min(u.CPUs, uint32(u.Cores.Len())*uint32(size.ThreadsPerCore))
 }
 
-// GresUse is the amount of one GRES that jobs hold on a node.
-type GresUse struct {
+// GRESUse is the amount of one GRES that jobs hold on a node.
+type GRESUse struct {
 	Name, Type string
 	Count      uint64
 	Index      *bitset.Set // allocated device indices; nil for a GRES without device files
@@ -138,13 +138,13 @@ func (t *tables) addShare(s *job.Share, part string) {
 	u.Jobs++
 	u.MemoryMB += s.MemoryMB
 	u.addCores(s, part)
-	for i := range s.Gres {
-		d := &s.Gres[i]
-		at, ok := u.findGres(d.Name, d.Type)
+	for i := range s.GRES {
+		d := &s.GRES[i]
+		at, ok := u.findGRES(d.Name, d.Type)
 		if !ok {
-			u.Gres = slices.Insert(u.Gres, at, GresUse{Name: d.Name, Type: d.Type})
+			u.GRES = slices.Insert(u.GRES, at, GRESUse{Name: d.Name, Type: d.Type})
 		}
-		use := &u.Gres[at]
+		use := &u.GRES[at]
 		use.Count += d.Count
 		if d.Index != nil {
 			use.Index = use.Index.Clone()
@@ -160,17 +160,17 @@ func (t *tables) removeShare(s *job.Share, part string) {
 	u.Jobs--
 	u.MemoryMB -= s.MemoryMB
 	u.removeCores(s, part)
-	for i := range s.Gres {
-		d := &s.Gres[i]
-		at, _ := u.findGres(d.Name, d.Type)
-		use := &u.Gres[at]
+	for i := range s.GRES {
+		d := &s.GRES[i]
+		at, _ := u.findGRES(d.Name, d.Type)
+		use := &u.GRES[at]
 		use.Count -= d.Count
 		if d.Index != nil {
 			use.Index = use.Index.Clone()
 			use.Index.Subtract(d.Index)
 		}
 		if use.Count == 0 {
-			u.Gres = slices.Delete(u.Gres, at, at+1)
+			u.GRES = slices.Delete(u.GRES, at, at+1)
 		}
 	}
 	if u.Jobs == 0 {
@@ -197,17 +197,17 @@ func (t *tables) editUse(id job.NodeID) *NodeUse {
 	u := &NodeUse{}
 	if old != nil {
 		*u = *old
-		u.Gres = slices.Clone(old.Gres)
+		u.GRES = slices.Clone(old.GRES)
 	}
 	u.Cores = u.Cores.Clone()
 	u.epoch = t.epoch
 	return u
 }
 
-// findGres returns the index of a GRES in the sorted list, or the index to insert it at, and
+// findGRES returns the index of a GRES in the sorted list, or the index to insert it at, and
 // whether it was found.
-func (u *NodeUse) findGres(name, typ string) (int, bool) {
-	return slices.BinarySearchFunc(u.Gres, GresUse{Name: name, Type: typ}, func(a, b GresUse) int {
+func (u *NodeUse) findGRES(name, typ string) (int, bool) {
+	return slices.BinarySearchFunc(u.GRES, GRESUse{Name: name, Type: typ}, func(a, b GRESUse) int {
 		if c := strings.Compare(a.Name, b.Name); c != 0 {
 			return c
 		}

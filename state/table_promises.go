@@ -48,7 +48,7 @@ type PromisedShare struct {
 	CPUs     uint32     `wire:"3"`
 	Cores    uint32     `wire:"4"`
 	MemoryMB uint64     `wire:"5"`
-	Gres     []uint64   `wire:"6"` // counts, indexed by the node's GRES kinds
+	GRES     []uint64   `wire:"6"` // counts, indexed by the node's GRES kinds
 	Booked   uint64     `wire:"7"` // see placement.NodeShare
 }
 

@@ -203,7 +203,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.String(10, &n.Arch)
 	coder.String(11, &n.Version)
 	wire.Struct(coder, 12, &n.Found)
-	wire.Struct(coder, 13, &n.Gres)
+	wire.Struct(coder, 13, &n.GRES)
 	wire.Slice(coder, 14, &n.Running)
 	coder.String(15, &n.Problem)
 }
@@ -232,7 +232,7 @@ func (p *PromisedShare) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &p.CPUs)
 	wire.Uint(coder, 4, &p.Cores)
 	coder.Uint64(5, &p.MemoryMB)
-	wire.Ints(coder, 6, &p.Gres)
+	wire.Ints(coder, 6, &p.GRES)
 	coder.Uint64(7, &p.Booked)
 }
 

@@ -42,7 +42,7 @@ type completion struct {
 	NodeCount   int               `json:"node_cnt"`
 	CPUs        uint32            `json:"cpus"`
 	MemoryMB    uint64            `json:"memory_mb"`
-	Gres        map[string]uint64 `json:"gres,omitempty"`
+	GRES        map[string]uint64 `json:"gres,omitempty"`
 	CPUSeconds  float64           `json:"cpu_seconds"` // user plus system time of all steps
 	MaxRSSKB    uint64            `json:"max_rss_kb"`  // peak of any step
 	WorkDir     string            `json:"work_dir"`
@@ -100,15 +100,15 @@ func (c *completion) setAllocation(a *job.Allocation) {
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
 		names = append(names, n.Name)
-		for _, d := range n.Gres {
-			if c.Gres == nil {
-				c.Gres = make(map[string]uint64)
+		for _, d := range n.GRES {
+			if c.GRES == nil {
+				c.GRES = make(map[string]uint64)
 			}
 			name := d.Name
 			if d.Type != "" {
 				name += ":" + d.Type
 			}
-			c.Gres[name] += d.Count
+			c.GRES[name] += d.Count
 		}
 	}
 	c.Nodes = hostlist.Compress(names)

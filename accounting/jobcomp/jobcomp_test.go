@@ -15,8 +15,8 @@ func TestAppend(t *testing.T) {
 		Request: &job.Request{Name: "a \"b\"\n", Partitions: []string{"gpu"}, Comment: "x", Batch: job.Batch{WorkDir: "/w"}},
 		Array:   job.Array{JobID: 7, Task: 0}, Result: job.Result{ExitCode: 3, Usage: job.Usage{UserUS: 1_500_000, MaxRSSKB: 10}},
 		Alloc: &job.Allocation{CPUs: 8, MemoryMB: 100, Nodes: []job.Share{
-			{Name: "n1", Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 2}}},
-			{Name: "n2", Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 1}}},
+			{Name: "n1", GRES: []job.GRESShare{{Name: "gpu", Type: "a100", Count: 2}}},
+			{Name: "n2", GRES: []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1}}},
 		}},
 		Steps: []job.Step{{ID: 0, Usage: job.Usage{SystemUS: 500_000, MaxRSSKB: 40}}, {ID: job.BatchStep, Usage: job.Usage{UserUS: 99_000_000}}},
 	}

@@ -49,7 +49,7 @@ func randomHistory(t *rapid.T, from, to int64) []NumberedRecord {
 			Request: &job.Request{WCKey: rapid.SampledFrom([]string{"", "w"}).Draw(t, "wckey")},
 			// Milliseconds must be ignored: as in Slurm, accounting uses whole seconds.
 			Times: job.Times{Eligible: job.Time(eligible*1000 + 999), Start: job.Time(start*1000 + 1), End: job.Time(end*1000 + 500)},
-			Alloc: &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Billing: 3, Joules: rapid.Uint64Range(0, 1e15).Draw(t, "joules"), Nodes: []job.Share{{Gres: []job.GresShare{{Name: "gpu", Type: "a100", Count: 2}}}}},
+			Alloc: &job.Allocation{Partition: "main", CPUs: cpus, MemoryMB: 100, Billing: 3, Joules: rapid.Uint64Range(0, 1e15).Draw(t, "joules"), Nodes: []job.Share{{GRES: []job.GRESShare{{Name: "gpu", Type: "a100", Count: 2}}}}},
 		}
 		out = append(out, NumberedRecord{uint64(n + 1), accounting.Record{Job: j}})
 	}

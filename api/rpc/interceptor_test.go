@@ -209,8 +209,8 @@ func TestRevocation_DisconnectsController(t *testing.T) {
 	}
 	revoke(login, "c1")
 	for range 2 {
-if invoke() == nil {
-		t.Error("host called a revoked controller")
+		if invoke() == nil {
+			t.Error("host called a revoked controller")
+		}
 	}
-}
 }

@@ -18,7 +18,7 @@ func AppendTRES(dst []byte, r *api.Resources, unit Unit) []byte {
 	dst = appendMemory(dst, start, r, unit)
 	dst = appendCount(dst, start, "node", uint64(r.Nodes))
 	dst = appendCount(dst, start, "billing", r.Billing)
-	return appendGres(dst, start, r)
+	return appendGRES(dst, start, r)
 }
 
 // AppendSortedTRES appends r sorted by name, as in Slurm's accounting:
@@ -28,13 +28,13 @@ func AppendSortedTRES(dst []byte, r *api.Resources, unit Unit) []byte {
 	dst = appendCount(dst, start, "billing", r.Billing)
 	dst = appendCount(dst, start, "cpu", uint64(r.CPUs))
 	dst = appendCount(dst, start, "energy", r.Joules)
-	dst = appendGres(dst, start, r)
+	dst = appendGRES(dst, start, r)
 	dst = appendMemory(dst, start, r, unit)
 	return appendCount(dst, start, "node", uint64(r.Nodes))
 }
 
-func appendGres(dst []byte, start int, r *api.Resources) []byte {
-	for _, g := range r.Gres {
+func appendGRES(dst []byte, start int, r *api.Resources) []byte {
+	for _, g := range r.GRES {
 		name := "gres/" + g.Name
 		if g.Type != "" {
 			name += ":" + g.Type

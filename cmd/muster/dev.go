@@ -93,7 +93,7 @@ func devUp(c *cli.Context) error {
 	}
 	cluster, err := dev.Up(c.Context, dev.Options{
 		Dir: c.String("dir"), Programs: programs, Conf: c.String("conf"), Controllers: c.Int("controllers"),
-		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), Gres: devices,
+		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), GRES: devices,
 		Topology: c.String("topology"),
 		Ctld:     c.StringSlice("ctld"),
 	})
@@ -123,7 +123,7 @@ func gresForTopology(file string, requested []string, inConf bool) ([]string, er
 			described++
 		}
 	}
-	name := topologyGresName(requested)
+	name := topologyGRESName(requested)
 	for _, item := range requested {
 		if fields := strings.Split(item, ":"); fields[0] == name {
 			n, err := strconv.Atoi(fields[len(fields)-1])
@@ -142,8 +142,8 @@ func gresForTopology(file string, requested []string, inConf bool) ([]string, er
 	return nil, fmt.Errorf("--topology %s describes %d GPUs, but --gres gives each node %d", file, described, have)
 }
 
-// topologyGresName returns the name of the requested GRES that a topology file describes.
-func topologyGresName(requested []string) string {
+// topologyGRESName returns the name of the requested GRES that a topology file describes.
+func topologyGRESName(requested []string) string {
 	described := "gpu"
 	for _, item := range requested {
 		switch name, _, _ := strings.Cut(item, ":"); name {

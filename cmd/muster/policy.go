@@ -129,7 +129,7 @@ func recordedJob(r *api.JobRecord) *jobsubmit.Job {
 		j.Tasks = q.Size.Tasks
 		j.CPUs = uint32(max(1, q.Size.CPUsPerTask))
 		j.Memory = q.Memory.MB
-		j.Devices = partition.RequestedGRESNames(&q.Gres)
+		j.Devices = partition.RequestedGRESNames(&q.GRES)
 		j.Comment = q.Comment
 		j.Constraint = q.Placement.Constraint
 		if q.Timing.Limit != 0 {

@@ -32,7 +32,7 @@ def job(j):
 	nothing := func(*job.Request) {}
 	jobs := []api.JobRecord{
 		record(1, 0, "a", nothing),
-		record(2, 0, "a", func(q *job.Request) { q.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}} }),
+		record(2, 0, "a", func(q *job.Request) { q.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 1}} }),
 		record(4, 3, "a", func(q *job.Request) { q.Size.MinNodes = 8 }),
 		record(3, 3, "a", func(q *job.Request) { q.Size.MinNodes = 8 }), // same array
 		record(5, 0, "odd", nothing),

@@ -54,7 +54,7 @@ func (v paramSet) with(line []param, aliases map[string]string) paramSet {
 
 // importNodes writes a [[node]] for each NodeName line.
 func (m *migration) importNodes() error {
-	if err := m.readGresConf(); err != nil {
+	if err := m.readGRESConf(); err != nil {
 		return err
 	}
 	aliases := map[string]string{"procs": "cpus", "features": "feature", "socketsperboard": "sockets"}
@@ -96,7 +96,7 @@ func (m *migration) writeNode(v paramSet, names []string) {
 		case "nodeaddr":
 			t.setList("addresses", []string{p.value})
 		case "gres":
-			m.writeGres(t, &p, names)
+			m.writeGRES(t, &p, names)
 		case "state":
 			m.noteNodeState(&p)
 		case "reason", "port":
@@ -166,8 +166,8 @@ func (m *migration) noteNodeState(p *param) {
 	}
 }
 
-// writeGres writes a node's GRES, with their device files if gres.conf lists one per device.
-func (m *migration) writeGres(t *table, p *param, names []string) {
+// writeGRES writes a node's GRES, with their device files if gres.conf lists one per device.
+func (m *migration) writeGRES(t *table, p *param, names []string) {
 	var items []string
 	files := map[string][]string{}
 	total := map[string]int{}
@@ -233,8 +233,8 @@ func parseAmount(s string) (int, bool) {
 	return n << shift, err == nil && ok && digits != ""
 }
 
-// readGresConf reads gres.conf.
-func (m *migration) readGresConf() error {
+// readGRESConf reads gres.conf.
+func (m *migration) readGRESConf() error {
 	lines, err := m.readOptional("gres.conf")
 	for _, line := range lines {
 		for i := range line {

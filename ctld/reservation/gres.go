@@ -9,9 +9,9 @@ import (
 	"muster/partition/placement"
 )
 
-// MatchesGres reports whether a GRES kind satisfies the name and optional type of a requested
+// MatchesGRES reports whether a GRES kind satisfies the name and optional type of a requested
 // item.
-func MatchesGres(k *gres.Kind, it *gres.Item) bool {
+func MatchesGRES(k *gres.Kind, it *gres.Item) bool {
 	return k.Name == it.Name && (it.Type == "" || strings.EqualFold(k.Type, it.Type))
 }
 
@@ -22,9 +22,9 @@ type nodeShare struct {
 	devices     gres.Spec
 }
 
-// allocateGres reserves the GRES in d on the named nodes, evenly on d.Nodes nodes, or by filling
+// allocateGRES reserves the GRES in d on the named nodes, evenly on d.Nodes nodes, or by filling
 // one node after another until the demand is met.
-func (s *Selector) allocateGres(d *Demand) bool {
+func (s *Selector) allocateGRES(d *Demand) bool {
 	v := s.value
 	count := d.Nodes
 	names := s.PartitionNodes()
@@ -34,10 +34,10 @@ func (s *Selector) allocateGres(d *Demand) bool {
 		for _, id := range v.Nodes {
 			names = append(names, s.snap.Node(id).Name)
 		}
-	} else if len(d.GresPerNode) > 0 {
+	} else if len(d.GRESPerNode) > 0 {
 		count = max(1, count)
 	}
-	left := slices.Clone(d.Gres)
+	left := slices.Clone(d.GRES)
 	var shares []nodeShare
 	for _, name := range names {
 		if n := s.snap.NodeByName(name); d.NodesNamed || n.Available() && s.hasFeatures(n) {
@@ -89,7 +89,7 @@ func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes
 	free := s.freeResources(n.ID)
 	p = nodeShare{node: n, cores: d.CoresPerNode, free: free.Cores}
 	switch whole := placement.NewHost(n).Cores; {
-	case len(d.GresPerNode) > 0:
+	case len(d.GRESPerNode) > 0:
 		p.cores = max(1, p.cores)
 	case d.Cores == 0 && free.Cores < whole:
 		return p, false
@@ -100,8 +100,8 @@ func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes
 		return p, false
 	}
 	kinds := n.GRES.Kinds()
-	for _, it := range d.GresPerNode {
-		if takeGres(&p.devices, kinds, free.Devices, &it, it.Count) < it.Count {
+	for _, it := range d.GRESPerNode {
+		if takeGRES(&p.devices, kinds, free.Devices, &it, it.Count) < it.Count {
 			return p, false
 		}
 	}
@@ -110,16 +110,16 @@ func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes
 		if nodes > 0 {
 			limit = (limit + uint64(nodes) - 1) / uint64(nodes)
 		}
-		left[i].Count -= takeGres(&p.devices, kinds, free.Devices, &left[i], limit)
+		left[i].Count -= takeGRES(&p.devices, kinds, free.Devices, &left[i], limit)
 	}
 	return p, len(p.devices) > 0
 }
 
-// takeGres moves up to limit devices that match it from free, which is indexed like kinds, into
+// takeGRES moves up to limit devices that match it from free, which is indexed like kinds, into
 // to. It returns how many it moved.
-func takeGres(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, limit uint64) (got uint64) {
+func takeGRES(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, limit uint64) (got uint64) {
 	for k := range kinds {
-		if !MatchesGres(&kinds[k], it) {
+		if !MatchesGRES(&kinds[k], it) {
 			continue
 		}
 		if n := min(limit-got, uint64(max(0, free[k]))); n > 0 {

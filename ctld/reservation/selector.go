@@ -42,8 +42,8 @@ func NewSelector(snap *state.Snapshot, now job.Time, r *partition.Reservation) *
 type Demand struct {
 	Nodes        int       // NodeCnt=
 	Cores        int       // CoreCnt= or TRES=cpu=
-	Gres         gres.Spec // TRES=gres/
-	GresPerNode  gres.Spec // TRESPerNode=gres/
+	GRES         gres.Spec // TRES=gres/
+	GRESPerNode  gres.Spec // TRESPerNode=gres/
 	CoresPerNode int       // TRESPerNode=cpu=
 	NodesNamed   bool      // Nodes= was given, so the reservation's current nodes must be used
 }
@@ -52,10 +52,10 @@ type Demand struct {
 // reports whether enough were available.
 func (s *Selector) AllocateCores(d *Demand) bool { return s.preferFree(s.allocateCores, d) }
 
-// AllocateGres reserves GRES together with cores (scontrol(1), TRES and TRESPerNode) and reports
+// AllocateGRES reserves GRES together with cores (scontrol(1), TRES and TRESPerNode) and reports
 // whether enough were available. As in Slurm, if no CPUs are requested it reserves all cores of
 // each node, or one core per node if the GRES are requested per node.
-func (s *Selector) AllocateGres(d *Demand) bool { return s.preferFree(s.allocateGres, d) }
+func (s *Selector) AllocateGRES(d *Demand) bool { return s.preferFree(s.allocateGRES, d) }
 
 // preferFree runs allocate on unused resources first. As in Slurm, it shares resources with other
 // reservations and jobs, where the flags allow that, only if the unused ones are not enough.

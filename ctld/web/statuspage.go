@@ -229,8 +229,8 @@ func partitionRows(list *api.NodeList) []partitionRow {
 			row.Nodes++
 			row.CPUs += n.Shape.CPUs
 			row.UsedCPUs += n.Used.CPUs
-			row.GPUs += gres.Spec(n.Gres).Count("gpu")
-			row.UsedGPUs += gres.Spec(n.GresUsed.Counts).Count("gpu")
+			row.GPUs += gres.Spec(n.GRES).Count("gpu")
+			row.UsedGPUs += gres.Spec(n.GRESUsed.Counts).Count("gpu")
 		}
 		row.Percent = 100 * row.UsedCPUs / max(row.CPUs, 1)
 		out = append(out, row)

@@ -78,7 +78,7 @@ func (inv *Inventory) withDeclaration(declare string) (*Inventory, error) {
 		}
 		declared.Cores = inv.Cores
 	}
-	for _, g := range d.Gres {
+	for _, g := range d.GRES {
 		if len(g.Files) > 0 && g.Count != 0 && int(g.Count) != len(g.Files) {
 			return nil, fmt.Errorf("node declaration %s: has %d %s devices but %d files", declare, g.Count, g.Name, len(g.Files))
 		}
@@ -113,7 +113,7 @@ func (inv *Inventory) presentAsGPUs() {
 
 // addDeclared adds the devices of one declared GRES, numbered after existing devices of the same
 // name.
-func (inv *Inventory) addDeclared(g conf.DeclaredGres) {
+func (inv *Inventory) addDeclared(g conf.DeclaredGRES) {
 	var next uint32
 	for _, d := range inv.Devices {
 		if d.Name == g.Name {

@@ -11,13 +11,13 @@ import (
 
 // cloneArgs mirrors struct clone_args of clone3(2).
 type cloneArgs struct {
-flags uintptr
-pidfd uintptr
-_ uintptr // child_tid
-parentTID uintptr
-exitSignal uintptr
-_ [5]uintptr // stack, stack_size, tls, set_tid, set_tid_size
-cgroup uintptr
+	flags      uintptr
+	pidfd      uintptr
+	_          uintptr // child_tid
+	parentTID  uintptr
+	exitSignal uintptr
+	_          [5]uintptr // stack, stack_size, tls, set_tid, set_tid_size
+	cgroup     uintptr
 }
 
 // childCall is a system call that the child makes before its exec. vfork_amd64.s refers to the

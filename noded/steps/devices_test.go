@@ -19,16 +19,16 @@ func TestAssignedDevices(t *testing.T) {
 	}
 	runner := &Runner{}
 	runner.cfg.Inventory = func() *inventory.Inventory { return v }
-	devices := []job.GresShare{{Name: "gpu", Type: "a", Index: bitset.Of(0, 1)}, {Name: "gpu", Type: "b", Index: bitset.Of(2, 3)}}
-	two := []job.GresShare{{Name: "gpu", Count: 2}}
+	devices := []job.GRESShare{{Name: "gpu", Type: "a", Index: bitset.Of(0, 1)}, {Name: "gpu", Type: "b", Index: bitset.Of(2, 3)}}
+	two := []job.GRESShare{{Name: "gpu", Count: 2}}
 	for name, c := range map[string]struct {
-		perTask []job.GresShare
+		perTask []job.GRESShare
 		bind    string
 		cores   [2]binding
 		want    string
 	}{
 		"of any type":      {perTask: two, want: "[0 1] [2 3]"},
-		"one of each type": {perTask: []job.GresShare{{Name: "gpu", Type: "a", Count: 1}, {Name: "gpu", Type: "b", Count: 1}}, want: "[0 2] [1 3]"},
+		"one of each type": {perTask: []job.GRESShare{{Name: "gpu", Type: "a", Count: 1}, {Name: "gpu", Type: "b", Count: 1}}, want: "[0 2] [1 3]"},
 		"by a map":         {bind: "map_gpu:3,0", want: "[3] [0]"},
 		"near its cores":   {perTask: two, cores: [2]binding{{cores: bitset.Of(0)}, {cores: bitset.Of(1)}}, want: "[2 3] [0 1]"},
 	} {

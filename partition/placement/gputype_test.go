@@ -29,22 +29,22 @@ func mixedCandidates() []Candidate {
 func TestPlace_SingleGPUType(t *testing.T) {
 	cases := []struct {
 		name  string
-		gres  job.GresRequest
+		gres  job.GRESRequest
 		nodes uint32
 		mix   bool
 		want  []int // expected nodes; nil if the job does not fit
 	}{
-		{"two fit on the first node", job.GresRequest{PerNode: spec("gpu", "", 2)}, 1, false, []int{0}},
-		{"three of one type need the second node", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, false, []int{1}},
-		{"three of mixed types fit on the first node", job.GresRequest{PerNode: spec("gpu", "", 3)}, 1, true, []int{0}},
-		{"four of one type do not fit", job.GresRequest{PerNode: spec("gpu", "", 4)}, 1, false, nil},
-		{"explicit types", job.GresRequest{PerNode: append(spec("gpu", "a100", 2), spec("gpu", "h100", 1)...)}, 1, false, []int{0}},
-		{"multi-node", job.GresRequest{PerNode: spec("gpu", "", 2)}, 2, false, []int{0, 1}},
-		{"per job: five H100", job.GresRequest{PerJob: spec("gpu", "", 5)}, 2, false, []int{0, 1}},
-		{"per job: six of one type do not fit", job.GresRequest{PerJob: spec("gpu", "", 6)}, 2, false, nil},
+		{"two fit on the first node", job.GRESRequest{PerNode: spec("gpu", "", 2)}, 1, false, []int{0}},
+		{"three of one type need the second node", job.GRESRequest{PerNode: spec("gpu", "", 3)}, 1, false, []int{1}},
+		{"three of mixed types fit on the first node", job.GRESRequest{PerNode: spec("gpu", "", 3)}, 1, true, []int{0}},
+		{"four of one type do not fit", job.GRESRequest{PerNode: spec("gpu", "", 4)}, 1, false, nil},
+		{"explicit types", job.GRESRequest{PerNode: append(spec("gpu", "a100", 2), spec("gpu", "h100", 1)...)}, 1, false, []int{0}},
+		{"multi-node", job.GRESRequest{PerNode: spec("gpu", "", 2)}, 2, false, []int{0, 1}},
+		{"per job: five H100", job.GRESRequest{PerJob: spec("gpu", "", 5)}, 2, false, []int{0, 1}},
+		{"per job: six of one type do not fit", job.GRESRequest{PerJob: spec("gpu", "", 6)}, 2, false, nil},
 	}
 	for _, c := range cases {
-		r := &job.Request{Size: job.Size{MinNodes: c.nodes, MaxNodes: c.nodes}, Gres: c.gres}
+		r := &job.Request{Size: job.Size{MinNodes: c.nodes, MaxNodes: c.nodes}, GRES: c.gres}
 		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{GRES: partition.GRESPolicy{MixTypes: c.mix}})
 		cands := mixedCandidates()
 		placed, _, ok := new(Placer).Place(req, cands)
@@ -78,7 +78,7 @@ func TestPlace_NodeOrderBeforeGPUType(t *testing.T) {
 	list := mixedCandidates()
 	slices.Reverse(list)
 	list[0].Free.Devices = []int64{1} // one H100
-	r := &job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 1}, Gres: job.GresRequest{PerNode: spec("gpu", "", 1)}}
+	r := &job.Request{Size: job.Size{MinNodes: 1, MaxNodes: 1}, GRES: job.GRESRequest{PerNode: spec("gpu", "", 1)}}
 	list[1].Free.Devices = []int64{2, 0}
 	placed, _, ok := new(Placer).Place(NewRequirements(r, &partition.Partition{}, &partition.Policy{}), list)
 	if !ok || placed[0].Candidate != 0 {
@@ -88,10 +88,10 @@ func TestPlace_NodeOrderBeforeGPUType(t *testing.T) {
 
 func TestPlace_UntypedGPUsAreOneType(t *testing.T) {
 	for count, want := range map[uint64]bool{3: true, 4: false} {
-		for _, g := range []job.GresRequest{{PerNode: spec("gpu", "", count)}, {PerJob: spec("gpu", "", count)}} {
+		for _, g := range []job.GRESRequest{{PerNode: spec("gpu", "", count)}, {PerJob: spec("gpu", "", count)}} {
 			list := mixedCandidates()
 			list[1].Host.Kinds[0].Type = ""
-			if _, _, ok := new(Placer).Place(NewRequirements(&job.Request{Gres: g}, &partition.Partition{}, &partition.Policy{}), list); ok != want {
+			if _, _, ok := new(Placer).Place(NewRequirements(&job.Request{GRES: g}, &partition.Partition{}, &partition.Policy{}), list); ok != want {
 				t.Errorf("%+v is placed: %v, want %v", g, ok, want)
 			}
 		}

@@ -164,7 +164,7 @@ func (h *Host) ResourcesOf(s *job.Share) Resources {
 	}
 	r.Devices = make([]int64, len(h.Kinds))
 	defer h.addShardsOfGPUs(r.Devices)
-	for _, d := range s.Gres {
+	for _, d := range s.GRES {
 		for i := range h.Kinds {
 			if h.Kinds[i].Name == d.Name && h.Kinds[i].Type == d.Type {
 				r.Devices[i] += int64(d.Count)

@@ -68,7 +68,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	req := &Requirements{
 		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
 		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
-		CPUsPerGPU: int(r.Gres.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
+		CPUsPerGPU: int(r.GRES.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
 		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
 		ThreadsUsed: r.UsableThreads(), Overcommit: s.Overcommit,
 		Memory: memoryOrDefault(r.Memory, p, pol), WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
@@ -82,8 +82,8 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 		req.MaxCoreSharers = 0
 	}
 	req.MixTypes = pol.GRES.MixTypes
-	req.setGRES(&r.Gres, s)
-	for word := range strings.SplitSeq(strings.ToLower(r.Gres.Flags), ",") {
+	req.setGRES(&r.GRES, s)
+	for word := range strings.SplitSeq(strings.ToLower(r.GRES.Flags), ",") {
 		req.EnforceBinding = req.EnforceBinding || word == "enforce-binding"
 		req.DisableBinding = req.DisableBinding || word == "disable-binding"
 	}
@@ -162,7 +162,7 @@ func (req *Requirements) setNodeCounts(s *job.Size, named int) {
 // since --gpus-per-socket requires --sockets-per-node. Several counts for one GRES name describe
 // the same devices, so only one is kept: per node, else per task, else per job, else per socket.
 // The commands have already checked that they agree.
-func (req *Requirements) setGRES(g *job.GresRequest, s *job.Size) {
+func (req *Requirements) setGRES(g *job.GRESRequest, s *job.Size) {
 	req.GRES.Node = g.PerNode
 	bySocket := withoutNames(withoutNames(g.PerSocket, g.PerNode), g.PerJob)
 	req.GPUsPerSocket = int(min(bySocket.Count("gpu"), math.MaxUint16))

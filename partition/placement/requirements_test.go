@@ -31,19 +31,19 @@ func TestSuits_StagingNeedsScratch(t *testing.T) {
 func TestNewRequirements_MergesGRESCounts(t *testing.T) {
 	disk := gres.Item{Name: "disk", Count: 2}
 	for name, c := range map[string]struct {
-		asked           job.GresRequest
+		asked           job.GRESRequest
 		sockets         uint16
 		node, task, all string
 	}{
-		"node and job":              {job.GresRequest{PerNode: gpus(2), PerJob: gpus(2)}, 0, "gpu:2", "", ""},
-		"task and job":              {job.GresRequest{PerTask: gpus(1), PerJob: gpus(4)}, 0, "", "gpu:1", ""},
-		"node and task":             {job.GresRequest{PerNode: gpus(4), PerTask: gpus(2)}, 0, "gpu:4", "", ""},
-		"socket alone":              {job.GresRequest{PerSocket: gpus(1)}, 2, "gpu:2", "", ""},
-		"socket gives way to job":   {job.GresRequest{PerSocket: gpus(1), PerJob: gpus(4)}, 2, "", "", "gpu:4"},
-		"another kind":              {job.GresRequest{PerNode: gpus(2), PerJob: append(gpus(2), disk)}, 0, "gpu:2", "", "disk:2"},
-		"one by job is of one node": {job.GresRequest{PerJob: gpus(1)}, 0, "gpu:1", "", ""},
+		"node and job":              {job.GRESRequest{PerNode: gpus(2), PerJob: gpus(2)}, 0, "gpu:2", "", ""},
+		"task and job":              {job.GRESRequest{PerTask: gpus(1), PerJob: gpus(4)}, 0, "", "gpu:1", ""},
+		"node and task":             {job.GRESRequest{PerNode: gpus(4), PerTask: gpus(2)}, 0, "gpu:4", "", ""},
+		"socket alone":              {job.GRESRequest{PerSocket: gpus(1)}, 2, "gpu:2", "", ""},
+		"socket gives way to job":   {job.GRESRequest{PerSocket: gpus(1), PerJob: gpus(4)}, 2, "", "", "gpu:4"},
+		"another kind":              {job.GRESRequest{PerNode: gpus(2), PerJob: append(gpus(2), disk)}, 0, "gpu:2", "", "disk:2"},
+		"one by job is of one node": {job.GRESRequest{PerJob: gpus(1)}, 0, "gpu:1", "", ""},
 	} {
-		r := &job.Request{Gres: c.asked, Size: job.Size{SocketsPerNode: c.sockets}}
+		r := &job.Request{GRES: c.asked, Size: job.Size{SocketsPerNode: c.sockets}}
 		req := NewRequirements(r, &partition.Partition{}, &partition.Policy{})
 		if req.GRES.Node.String() != c.node || req.GRES.Task.String() != c.task || req.GRES.Job.String() != c.all {
 			t.Errorf("%s: by node %q, task %q, job %q; want %q, %q, %q", name, req.GRES.Node, req.GRES.Task, req.GRES.Job, c.node, c.task, c.all)

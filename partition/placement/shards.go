@@ -43,7 +43,7 @@ func (h *Host) KindOfShardedGPU(gpu int) int {
 
 // MarkHeld adds the devices of d to held, which is indexed like Kinds. It also adds the devices
 // that they block: a shard blocks its GPU, and a whole GPU blocks its shards.
-func (h *Host) MarkHeld(held []*bitset.Set, d *job.GresShare) {
+func (h *Host) MarkHeld(held []*bitset.Set, d *job.GRESShare) {
 	other, blocked := h.Shards.Blocked(d.Name, d.Index)
 	for k := range h.Kinds {
 		switch kind := &h.Kinds[k]; {
@@ -70,21 +70,21 @@ func (h *Host) AddGPUs(gpus *bitset.Set, devices []int64) {
 
 // WithShardedGPUs returns list with an extra entry, of count 0, for the GPUs on which the job has
 // shards, so that noded grants access to their device files.
-func WithShardedGPUs(n *partition.Node, list []job.GresShare) []job.GresShare {
-	at := slices.IndexFunc(list, func(d job.GresShare) bool { return d.Name == gres.Shard && d.Index != nil })
+func WithShardedGPUs(n *partition.Node, list []job.GRESShare) []job.GRESShare {
+	at := slices.IndexFunc(list, func(d job.GRESShare) bool { return d.Name == gres.Shard && d.Index != nil })
 	if n == nil || at < 0 {
 		return list
 	}
 	shards := n.GRES.Shards()
 	name, gpus := shards.Blocked(gres.Shard, list[at].Index)
-	return append(slices.Clip(list), job.GresShare{Name: name, Index: gpus})
+	return append(slices.Clip(list), job.GRESShare{Name: name, Index: gpus})
 }
 
 // ShardsHeld returns how many shards of the GPU Shards.GPUs[gpu] a job's share blocks.
 func (h *Host) ShardsHeld(gpu int, s *job.Share) int {
 	count := 0
-	for i := range s.Gres {
-		switch d := &s.Gres[i]; {
+	for i := range s.GRES {
+		switch d := &s.GRES[i]; {
 		case d.Name == gres.Shard:
 			count += h.Shards.CountAt(gpu, d.Index)
 		case d.Name == "gpu" && d.Index.Has(h.Shards.GPUs[gpu]):

@@ -115,17 +115,17 @@ func (f *Fleet) Demand(r *job.Request) gres.Demand {
 	nodes := int64(max(1, r.Size.MinNodes))
 	tasks := min(maxCount, cmp.Or(int64(r.Size.TasksPerNode), ceilDiv(int64(r.Size.Tasks), nodes), 1))
 	a := gres.Demand{Share: gres.WholeDevice}
-	f.addGPUs(&a, r.Gres.PerNode, 1, 1)
-	f.addGPUs(&a, r.Gres.PerSocket, int64(max(1, r.Size.SocketsPerNode)), 1)
-	f.addGPUs(&a, r.Gres.PerTask, tasks, 1)
-	f.addGPUs(&a, r.Gres.PerJob, 1, nodes)
+	f.addGPUs(&a, r.GRES.PerNode, 1, 1)
+	f.addGPUs(&a, r.GRES.PerSocket, int64(max(1, r.Size.SocketsPerNode)), 1)
+	f.addGPUs(&a, r.GRES.PerTask, tasks, 1)
+	f.addGPUs(&a, r.GRES.PerJob, 1, nodes)
 	if a.Count > 0 && a.Types == 0 && r.Placement.Constraint != "" {
 		a.Types = f.typesFor(r.Placement.Constraint)
 	}
 	if a.Count > 0 && len(f.named) > 1 {
-		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(&r.Gres)
+		a.Types = cmp.Or(a.Types, math.MaxUint64) & f.typesNamedIn(&r.GRES)
 	}
-	a.CPUs = min(maxCount, max(tasks*int64(max(1, r.Size.CPUsPerTask)), int64(a.Count)*int64(r.Gres.CPUsPerGPU)))
+	a.CPUs = min(maxCount, max(tasks*int64(max(1, r.Size.CPUsPerTask)), int64(a.Count)*int64(r.GRES.CPUsPerGPU)))
 	switch mb := int64(min(r.Memory.MB, 1<<40)); r.Memory.Per {
 	case job.MemoryPerNode:
 		a.Memory = mb
@@ -162,7 +162,7 @@ func (f *Fleet) addGPUs(a *gres.Demand, list gres.Spec, times, nodes int64) {
 
 // typesNamedIn returns the set of types under the GRES names that a job requests, so that an NPU
 // is not offered to a job that needs a GPU.
-func (f *Fleet) typesNamedIn(g *job.GresRequest) (types uint64) {
+func (f *Fleet) typesNamedIn(g *job.GRESRequest) (types uint64) {
 	for _, list := range [...]gres.Spec{g.PerNode, g.PerSocket, g.PerTask, g.PerJob} {
 		for _, it := range list {
 			types |= f.named[it.Name]

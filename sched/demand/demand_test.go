@@ -27,18 +27,18 @@ func TestDemand(t *testing.T) {
 		want gres.Demand
 	}{
 		{"CPUs only", job.Request{Size: job.Size{Tasks: 4, CPUsPerTask: 2}}, gres.Demand{CPUs: 8, Share: gres.WholeDevice}},
-		{"by node, with a type", job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Type: "a100", Count: 2}, {Name: "nvme", Count: 5}}}},
+		{"by node, with a type", job.Request{GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Type: "a100", Count: 2}, {Name: "nvme", Count: 5}}}},
 			gres.Demand{CPUs: 1, Count: 2, Share: gres.WholeDevice, Types: 1}},
-		{"by task", job.Request{Size: job.Size{Tasks: 3}, Gres: job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}, gres.Demand{CPUs: 3, Count: 6, Share: gres.WholeDevice}},
-		{"of several nodes, one node's part", job.Request{Size: job.Size{MinNodes: 2, Tasks: 8, TasksPerNode: 4}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 4}}}},
+		{"by task", job.Request{Size: job.Size{Tasks: 3}, GRES: job.GRESRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}, gres.Demand{CPUs: 3, Count: 6, Share: gres.WholeDevice}},
+		{"of several nodes, one node's part", job.Request{Size: job.Size{MinNodes: 2, Tasks: 8, TasksPerNode: 4}, GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 4}}}},
 			gres.Demand{CPUs: 4, Count: 4, Share: gres.WholeDevice}},
-		{"memory by GPU", job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 100}, Gres: job.GresRequest{PerJob: gres.Spec{{Name: "gpu", Count: 3}}}},
+		{"memory by GPU", job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 100}, GRES: job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: 3}}}},
 			gres.Demand{CPUs: 1, Memory: 300, Count: 3, Share: gres.WholeDevice}},
-		{"GPUs of the job are dealt to its nodes", job.Request{Size: job.Size{MinNodes: 4}, Gres: job.GresRequest{PerJob: gpus(16), CPUsPerGPU: 3}},
+		{"GPUs of the job are dealt to its nodes", job.Request{Size: job.Size{MinNodes: 4}, GRES: job.GRESRequest{PerJob: gpus(16), CPUsPerGPU: 3}},
 			gres.Demand{CPUs: 12, Count: 4, Share: gres.WholeDevice}},
-		{"two lists of the same GPUs", job.Request{Gres: job.GresRequest{PerJob: gpus(2), PerNode: gpus(2)}}, gres.Demand{CPUs: 1, Count: 2, Share: gres.WholeDevice}},
-		{"shards", job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: gres.Shard, Count: 3}}}}, gres.Demand{CPUs: 1, Count: 1, Share: 750}},
-		{"a type by a feature", job.Request{Gres: job.GresRequest{PerNode: gpus(1)}, Placement: job.Placement{Constraint: "new"}},
+		{"two lists of the same GPUs", job.Request{GRES: job.GRESRequest{PerJob: gpus(2), PerNode: gpus(2)}}, gres.Demand{CPUs: 1, Count: 2, Share: gres.WholeDevice}},
+		{"shards", job.Request{GRES: job.GRESRequest{PerNode: gres.Spec{{Name: gres.Shard, Count: 3}}}}, gres.Demand{CPUs: 1, Count: 1, Share: 750}},
+		{"a type by a feature", job.Request{GRES: job.GRESRequest{PerNode: gpus(1)}, Placement: job.Placement{Constraint: "new"}},
 			gres.Demand{CPUs: 1, Count: 1, Share: gres.WholeDevice, Types: 2}},
 	}
 	for _, c := range cases {
@@ -54,14 +54,14 @@ func TestDemand_AcceleratorNames(t *testing.T) {
 		{GRES: gres.Inventory{Devices: []gres.Device{{Name: "npu", Linked: true}}}},
 	}))
 	for name, want := range map[string]uint64{"gpu": 1, "npu": 2} {
-		if a := f.Demand(&job.Request{Gres: job.GresRequest{PerNode: gres.Spec{{Name: name, Count: 1}}}}); a.Count != 1 || a.Types != want {
+		if a := f.Demand(&job.Request{GRES: job.GRESRequest{PerNode: gres.Spec{{Name: name, Count: 1}}}}); a.Count != 1 || a.Types != want {
 			t.Errorf("%s: %+v, want one of types %b", name, a, want)
 		}
 	}
 }
 
 func TestMix_IgnoresCPUJobs(t *testing.T) {
-	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {Gres: job.GresRequest{PerNode: gpus(1)}}, {Gres: job.GresRequest{PerNode: gpus(2)}}}))
+	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {GRES: job.GRESRequest{PerNode: gpus(1)}}, {GRES: job.GRESRequest{PerNode: gpus(2)}}}))
 	if got := mix.Fragmentation(&gres.NodeFree{CPUs: 8, Free: []int32{gres.WholeDevice, 0}}); got != gres.WholeDevice*5/9 {
 		t.Errorf("fragmentation of one free GPU is %d thousandths, want 5/9: the two-GPU request has weight 5, the other 4", got)
 	}

@@ -111,7 +111,7 @@ func (f *Feed) flushNodes() {
 
 // isSimple reports whether a share can be accounted without considering the node's other jobs.
 func isSimple(s *job.Share) bool {
-	return !s.PreemptSuspended && !s.Shared && !s.WholeNode && len(s.Gres) == 0
+	return !s.PreemptSuspended && !s.Shared && !s.WholeNode && len(s.GRES) == 0
 }
 
 // recount recomputes a node's allocated resources and reports whether all its shares are simple.
@@ -163,8 +163,8 @@ func recomputeBusy(d *sched.Node) {
 	for i := range d.Allocs {
 		s := d.Allocs[i].Share
 		d.Busy.Union(s.Cores)
-		for k := range s.Gres {
-			d.Host.MarkHeld(d.Held, &s.Gres[k])
+		for k := range s.GRES {
+			d.Host.MarkHeld(d.Held, &s.GRES[k])
 		}
 	}
 }

@@ -165,7 +165,7 @@ func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
 		return false
 	}
 	sameCount := func(x uint64, y int64) bool { return x == uint64(max(0, y)) }
-	return a.Booked == b.BookedGPUs && slices.EqualFunc(a.Gres, b.Devices, sameCount)
+	return a.Booked == b.BookedGPUs && slices.EqualFunc(a.GRES, b.Devices, sameCount)
 }
 
 // toState converts a scheduler promise to its stored form.
@@ -180,7 +180,7 @@ func toState(p *sched.Promise) state.PromisedStart {
 		n := &p.Nodes[i]
 		s := state.PromisedShare{Node: n.Node, Booked: n.BookedGPUs, Tasks: uint32(n.Tasks), CPUs: uint32(n.CPUs), Cores: uint32(n.Cores), MemoryMB: uint64(max(0, n.MemoryMB))}
 		for _, d := range n.Devices {
-			s.Gres = append(s.Gres, uint64(max(0, d)))
+			s.GRES = append(s.GRES, uint64(max(0, d)))
 		}
 		out.Nodes = append(out.Nodes, s)
 	}

@@ -143,7 +143,7 @@ func shareFromState(s *state.PromisedShare) sched.PromisedNode {
 	n.CPUs = int(s.CPUs)
 	n.Cores = int(s.Cores)
 	n.MemoryMB = int64(s.MemoryMB)
-	for _, d := range s.Gres {
+	for _, d := range s.GRES {
 		n.Devices = append(n.Devices, int64(d))
 	}
 	return n

@@ -88,7 +88,7 @@ func (c *cluster) submit() {
 	case 0:
 		r.Placement.Sharing = job.Exclusive
 	case 1:
-		r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 1}, {Name: "scratch", Count: 4}}
+		r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 1}, {Name: "scratch", Count: 4}}
 	case 2:
 		r.Licenses = "lic:2"
 	case 3:
@@ -100,7 +100,7 @@ func (c *cluster) submit() {
 	case 5:
 		n.Hold = job.HeldByUser
 	case 8, 9:
-		r.Gres.PerNode = gres.Spec{{Name: "shard", Count: rapid.Uint64Range(1, 3).Draw(c.t, "shards")}}
+		r.GRES.PerNode = gres.Spec{{Name: "shard", Count: rapid.Uint64Range(1, 3).Draw(c.t, "shards")}}
 	case 6, 7:
 		r.Partitions = []string{"forced"}
 		r.Timing.Limit = job.Minutes(r.Size.Tasks)

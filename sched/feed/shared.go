@@ -50,11 +50,11 @@ func attributeShardedGPUs(d *sched.Node) {
 	counted := &bitset.Set{}
 	for _, i := range longestFirst(d) {
 		s := d.Allocs[i].Share
-		for k := range s.Gres {
-			if s.Gres[k].Name != gres.Shard {
+		for k := range s.GRES {
+			if s.GRES[k].Name != gres.Shard {
 				continue
 			}
-			_, gpus := d.Host.Shards.Blocked(gres.Shard, s.Gres[k].Index)
+			_, gpus := d.Host.Shards.Blocked(gres.Shard, s.GRES[k].Index)
 			gpus.Subtract(counted)
 			counted.Union(gpus)
 			resources := d.Host.ResourcesOf(s)

@@ -45,7 +45,7 @@ func TestCheckCache_AgreesWithRules(t *testing.T) {
 				j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", QOS: "q"}
 				a := job.Allocation{Partition: "p", CPUs: uint32(k.Want.CPUs), Nodes: make([]job.Share, 1)}
 				if n, ok := k.Want.Others.Get("gres/gpu"); ok {
-					a.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: n}}
+					a.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Count: n}}
 				}
 				l.RecordStart(j, &a, k.Wall)
 			}

@@ -93,7 +93,7 @@ func TestCounters_AgreeWithRules(t *testing.T) {
 				j := &job.Job{Owner: &job.Owner{User: k.User}, Account: k.Account, QOS: "q"}
 				a := job.Allocation{Partition: k.Partition, CPUs: uint32(k.Want.CPUs), Nodes: make([]job.Share, k.Want.Nodes)}
 				if n, ok := k.Want.Others.Get("gres/gpu"); ok {
-					a.Nodes[0].Gres = []job.GresShare{{Name: "gpu", Count: n}}
+					a.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Count: n}}
 				}
 				l.RecordStart(j, &a, k.Wall)
 			}

@@ -22,10 +22,10 @@ func SubjectOf(j *job.Job) Subject {
 func MinimumUsage(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
 	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
-	for _, d := range j.Request.Gres.PerJob {
+	for _, d := range j.Request.GRES.PerJob {
 		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count)
 	}
-	for _, d := range j.Request.Gres.PerNode {
+	for _, d := range j.Request.GRES.PerNode {
 		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count*usage.Nodes)
 	}
 	return accounting.EnforcedUse(j.Request, usage)

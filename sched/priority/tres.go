@@ -93,7 +93,7 @@ func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accou
 	for _, part := range []struct {
 		spec  gres.Spec
 		times uint64
-	}{{q.Gres.PerJob, 1}, {q.Gres.PerNode, nodes}, {q.Gres.PerTask, tasks}, {q.Gres.PerSocket, nodes * uint64(max(1, q.Size.SocketsPerNode))}} {
+	}{{q.GRES.PerJob, 1}, {q.GRES.PerNode, nodes}, {q.GRES.PerTask, tasks}, {q.GRES.PerSocket, nodes * uint64(max(1, q.Size.SocketsPerNode))}} {
 		for _, d := range part.spec {
 			addDevices(sum, d.Name, d.Type, d.Count*part.times)
 		}

@@ -25,7 +25,7 @@ func TestRank_TRESWeights(t *testing.T) {
 		return r
 	}
 	j := &job.Job{Owner: &job.Owner{User: "root"}, Account: "root", QOS: "q", Request: &job.Request{Partitions: []string{"debug"},
-		Size: job.Size{MinCPUs: 2}, Licenses: "foo:1", Gres: job.GresRequest{PerJob: gres.Spec{{Name: "gpu", Count: 1}}}}}
+		Size: job.Size{MinCPUs: 2}, Licenses: "foo:1", GRES: job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: 1}}}}}
 	for _, x := range []struct {
 		weight   partition.TRESWeight
 		want     uint32

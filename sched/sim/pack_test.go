@@ -14,7 +14,7 @@ import (
 
 // newRequest returns a single-task request.
 func newRequest(cpus uint16, devices ...gres.Item) job.Request {
-	return job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: cpus}, Gres: job.GresRequest{PerNode: devices}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1}}
+	return job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: cpus}, GRES: job.GRESRequest{PerNode: devices}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1}}
 }
 
 func gpus(n uint64) gres.Item   { return gres.Item{Name: "gpu", Count: n} }
@@ -36,7 +36,7 @@ func shardedCluster(nodes ...trace.GPUNode) partition.Cluster {
 // In each case, first-fit placement would leave one job unable to start.
 func TestPacking_AvoidsFragmentation(t *testing.T) {
 	ofJob := newRequest(8)
-	ofJob.Gres.PerJob = gres.Spec{gpus(1)}
+	ofJob.GRES.PerJob = gres.Spec{gpus(1)}
 	small := newRequest(4, gpus(1))
 	unequal := []trace.GPUNode{gpuNode("n1", 8, 2, "a"), gpuNode("n2", 16, 2, "a")}
 	for name, c := range map[string]struct {

@@ -125,7 +125,7 @@ func gpuCluster() partition.Cluster {
 
 func TestRunCountsGPUs(t *testing.T) {
 	j := traceJob(0, 600, 600, 1)
-	j.Request = &job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: 1}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
+	j.Request = &job.Request{Size: job.Size{Tasks: 1, CPUsPerTask: 1}, GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
 	r := run(t, gpuCluster(), []trace.Job{j, j, j}, Options{})
 	if r.GPUs != 4 || len(r.Spans) != 3 || r.Spans[0].GPUs != 2 {
 		t.Fatalf("%+v", r)

@@ -222,7 +222,7 @@ func (s *simulation) recordSpan(j *job.Job) {
 	}
 	for i := range j.Alloc.Nodes {
 		span.Nodes[i] = j.Alloc.Nodes[i].Node
-		for _, d := range j.Alloc.Nodes[i].Gres {
+		for _, d := range j.Alloc.Nodes[i].GRES {
 			if d.Name == "gpu" {
 				span.GPUs += d.Count
 			}

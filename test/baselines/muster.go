@@ -28,7 +28,7 @@ type allocator struct {
 
 // place puts a pod on the first node with the best score, and reports whether it fit.
 func (a *allocator) place(p *gpuPod) bool {
-	request := &a.requests[a.requestIndex[requestKey(p)]]
+	request := &a.requests[a.requestIndex[requestKey(*p)]]
 	scorer := a.board.ScorerFor(*request)
 	at := -1
 	best := gres.Fit{}

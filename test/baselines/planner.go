@@ -82,9 +82,9 @@ func (o *Openb) request(p *gpuPod) job.Request {
 	case k.num == 0:
 		return r
 	case k.milli < gpuWhole:
-		r.Gres.PerNode = gres.Spec{{Name: gres.Shard, Count: uint64((k.milli + shardMilli - 1) / shardMilli)}}
+		r.GRES.PerNode = gres.Spec{{Name: gres.Shard, Count: uint64((k.milli + shardMilli - 1) / shardMilli)}}
 	default:
-		r.Gres.PerNode = gres.Spec{{Name: "gpu", Count: uint64(k.num)}}
+		r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: uint64(k.num)}}
 	}
 	if k.models != ^uint64(0) {
 		r.Placement.Constraint = modelNames(k.models)

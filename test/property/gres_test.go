@@ -20,9 +20,9 @@ func TestGRES_GPUChoiceFollowsNICRoles(t *testing.T) {
 	for lines, want := range map[string]int{"": 0, `nics = { storage = "mlx5_1" }`: 1, "gres = [\"gpu:2\"]\nnics = { fabric = \"mlx5_[0]\" }": 1} {
 		tc := newTwoNodeCluster(t, acceleratorNodeConfig+lines)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.Gres.GRES = m.Inventory
+		c.GRES.GRES = m.Inventory
 		tc.MustApply(t, c)
-		if got := tc.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].Gres[0].Index; !got.Has(want) {
+		if got := tc.sbatch("nodelist=g1 gres=gpu:1").Alloc.Nodes[0].GRES[0].Index; !got.Has(want) {
 			t.Errorf("%q: GPU %v, want %d", lines, got.Slice(), want)
 		}
 	}
@@ -45,7 +45,7 @@ func TestGRES_RejectsInvalidNICsAndHugePages(t *testing.T) {
 func TestGRES_HugePageAllocationHasSize(t *testing.T) {
 	tc := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["hugepages:2MB:8"]`)
 	for _, line := range []string{"gres=hugepages:2MB:4", "gres=hugepages:4"} {
-		if d := tc.sbatch(line).Alloc.Nodes[0].Gres[0]; d.Type != "2MB" || d.Count != 4 {
+		if d := tc.sbatch(line).Alloc.Nodes[0].GRES[0]; d.Type != "2MB" || d.Count != 4 {
 			t.Errorf("%s: %+v", line, d)
 		}
 	}
@@ -62,9 +62,9 @@ func TestGRES_AnyAcceleratorIsChosenByLinks(t *testing.T) {
 		}
 		tc := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["`+name+`:3"]`)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.Gres.GRES = m.Relabel(tc.Snapshot().NodeByName("g1").GRES.Devices)
+		c.GRES.GRES = m.Relabel(tc.Snapshot().NodeByName("g1").GRES.Devices)
 		tc.MustApply(t, c)
-		if got := tc.sbatch("gres=" + name + ":2").Alloc.Nodes[0].Gres[0].Index; got.Has(1) {
+		if got := tc.sbatch("gres=" + name + ":2").Alloc.Nodes[0].GRES[0].Index; got.Has(1) {
 			t.Errorf("got %s %v, want the two on the same PCIe switch", name, got.Slice())
 		}
 	}

@@ -76,7 +76,7 @@ func (tc *testCluster) checkAllocations() {
 	exclusive := map[int]bool{}
 	for j := range tc.Snapshot().AllocatedJobs() {
 		for _, n := range j.Alloc.Nodes {
-			for _, d := range n.Gres {
+			for _, d := range n.GRES {
 				gpus[n.Node] += d.Count
 			}
 			cpus[n.Node] += n.CPUs

@@ -99,7 +99,7 @@ func (o options) violatedOption(a *job.Allocation) string {
 	for i := range a.Nodes {
 		s := &a.Nodes[i]
 		gpusOnNode := 0
-		for _, d := range s.Gres {
+		for _, d := range s.GRES {
 			gpusOnNode += d.Index.Len()
 			types[d.Type] = true
 		}

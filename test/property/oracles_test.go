@@ -28,7 +28,7 @@ type bookings map[job.NodeID][]booking
 func (b bookings) add(j *job.Job, a *job.Allocation, from, to job.Time) {
 	for _, n := range a.Nodes {
 		x := booking{job: j, from: from, to: to, cpus: int(n.CPUs)}
-		for _, d := range n.Gres {
+		for _, d := range n.GRES {
 			x.gpus += int(d.Count) // counting a shard as a GPU can only underestimate free resources
 		}
 		b[n.Node] = append(b[n.Node], x)
@@ -91,7 +91,7 @@ func (s *simulation) availableNodes(start job.Time, j *job.Job, partition string
 				return false
 			}
 			cpus := int(r.Size.CPUsPerTask)
-			gpus := int(r.Gres.PerNode.Count("gpu") + r.Gres.PerNode.Count("shard"))
+			gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
 			for _, x := range b[node] {
 				if x.from <= at.from && at.from < x.to && x.job != j && counts(x.job) {
 					cpus += x.cpus
@@ -132,7 +132,7 @@ func (s *simulation) isReady(j *job.Job, p *sched.Plan) bool {
 		return false // the requeue delay after a preemption is set on the first component
 	}
 	isEligible := j.Times.Eligible != 0 && j.Times.Eligible <= s.Time && j.Request.Timing.Begin <= s.Time
-	hasUntrackedConstraint := j.Request.Gres.Flags != "" || j.Array.Throttle != 0 || j.Account == "phys" || j.Request.Licenses != ""
+	hasUntrackedConstraint := j.Request.GRES.Flags != "" || j.Array.Throttle != 0 || j.Account == "phys" || j.Request.Licenses != ""
 	return isEligible && !hasUntrackedConstraint && !startsJob(p, j.ID) && !slices.Contains(p.Expired, j.ID)
 }
 
@@ -236,7 +236,7 @@ func (s *simulation) checkPromises(p *sched.Plan, queue []*job.Job) {
 		if s.Snapshot().PromiseFor(j.ID) == nil && (promised[j.ID] || startsJob(p, j.ID) || j.Request.Reservation != "") || qosRank(j) < qosRank(queue[0]) {
 			return
 		}
-		if j != queue[0] && j.Request.Gres.Flags != "" || j.Account == "phys" {
+		if j != queue[0] && j.Request.GRES.Flags != "" || j.Account == "phys" {
 			return // jobs ahead may take its sockets or exhaust its limit
 		}
 		if s.hasOvertaken(j, queue, math.MaxInt64) {
@@ -368,7 +368,7 @@ func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bo
 			awaited := suspends && j != queue[0] // a job ahead may be waiting for x to end
 			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || x.Times.Start+s.exemptTime() > s.Time)
 		}
-		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.Gres.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {
+		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {
 			delete(s.missedPreemptCycles, j.ID)
 			continue
 		}

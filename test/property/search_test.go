@@ -134,7 +134,7 @@ func newSimulation(t *testing.T, c scenario, nodes, seed int) *simulation {
 	for n := 1; n <= nodes && strings.Contains(fmt.Sprint(c.options), enforceBinding); n++ {
 		r := &state.NodeRegister{Name: fmt.Sprint("n", n), BootID: "b", Journal: "j"}
 		for i := range 4 {
-			r.Gres.GRES.Devices = append(r.Gres.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
+			r.GRES.GRES.Devices = append(r.GRES.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
 		}
 		s.MustApply(t, r)
 	}

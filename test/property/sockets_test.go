@@ -25,7 +25,7 @@ func newSocketCluster(t *testing.T, extraConfig string) *testCluster {
 	for _, name := range []string{"n1", "n2"} {
 		c := &state.NodeRegister{Name: name, BootID: "b", Journal: "j"}
 		for i := range 4 {
-			c.Gres.GRES.Devices = append(c.Gres.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
+			c.GRES.GRES.Devices = append(c.GRES.GRES.Devices, gres.Device{Name: "gpu", Index: i, Cores: bitset.Range(2*i, 2*i+2)})
 		}
 		tc.MustApply(t, c)
 	}
@@ -41,14 +41,14 @@ func (tc *testCluster) checkSockets(j *job.Job) {
 	}
 	for _, n := range j.Alloc.Nodes {
 		var gpus [2]uint64
-		for _, d := range n.Gres {
+		for _, d := range n.GRES {
 			for i := range d.Index.All {
 				gpus[i/2]++
 			}
 		}
-		each := j.Request.Gres.PerSocket.Count("gpu")
+		each := j.Request.GRES.PerSocket.Count("gpu")
 		uneven := each > 0 && slices.ContainsFunc(gpus[:], func(n uint64) bool { return n != 0 && n != each })
-		far := j.Request.Gres.Flags != "" && slices.ContainsFunc(n.Cores.Slice(), func(c int) bool { return gpus[c/4] == 0 })
+		far := j.Request.GRES.Flags != "" && slices.ContainsFunc(n.Cores.Slice(), func(c int) bool { return gpus[c/4] == 0 })
 		size := &j.Request.Size
 		low := bitset.Range(0, 4)
 		low.Intersect(n.Cores)
@@ -93,7 +93,7 @@ func TestSockets_RejectsMoreBoundCoresThanSocketHas(t *testing.T) {
 	req := handlertest.MinimalSubmit()
 	q := &req.Jobs[0].Request
 	q.Size.CPUsPerTask = 5
-	q.Gres = job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}, Flags: "enforce-binding"}
+	q.GRES = job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 1}}, Flags: "enforce-binding"}
 	if newSocketCluster(t, "").Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}) == nil {
 		t.Error("job was accepted although it can never start")
 	}
@@ -103,7 +103,7 @@ func TestGRES_RejectionHintNamesSingleTypeRule(t *testing.T) {
 	tc := newTwoNodeCluster(t, "[[node]]\nnames = \"mixed\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:a:3\", \"gpu:b:3\"]")
 	for count, named := range map[uint64]bool{6: true, 7: false} {
 		req := handlertest.MinimalSubmit()
-		req.Jobs[0].Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: count}}
+		req.Jobs[0].Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: count}}
 		req.Jobs[0].Request.Placement.Exclude = []string{"n1", "n2"}
 		var rejection *api.Error
 		if err := tc.Call(t, 1000, api.MethodSubmit, req, &api.SubmitReply{}); !errors.As(err, &rejection) || strings.Contains(rejection.Hint, "must have the same type") != named {

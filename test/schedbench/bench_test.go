@@ -226,7 +226,7 @@ func hashPlan(p *sched.Plan) uint64 {
 		fmt.Fprint(h, s.Job, s.Task, s.Limit)
 		for k := range s.Alloc.Nodes {
 			x := &s.Alloc.Nodes[k]
-			fmt.Fprint(h, x.Name, x.Cores, x.MemoryMB, len(x.Gres))
+			fmt.Fprint(h, x.Name, x.Cores, x.MemoryMB, len(x.GRES))
 		}
 	}
 	return h.Sum64()

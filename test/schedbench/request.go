@@ -50,7 +50,7 @@ func randomRequest(r *rand.Rand, s *Size) job.Request {
 		if r.IntN(2) == 0 && part != "gpu" {
 			it.Type = part
 		}
-		q.Gres.PerNode = gres.Spec{it}
+		q.GRES.PerNode = gres.Spec{it}
 	}
 	switch x := r.IntN(20); {
 	case x == 0:

@@ -110,7 +110,7 @@ func sbatchArgs(j *job.Job) string {
 	option(q.Size.Tasks > 0, " --ntasks=%d", q.Size.Tasks)
 	option(q.Size.TasksPerNode > 0, " --ntasks-per-node=%d", q.Size.TasksPerNode)
 	option(q.Memory.MB > 0, " --mem=%d", q.Memory.MB)
-	option(len(q.Gres.PerNode) > 0, " --gres=%s", q.Gres.PerNode)
+	option(len(q.GRES.PerNode) > 0, " --gres=%s", q.GRES.PerNode)
 	option(q.Licenses != "", " --licenses=%s", q.Licenses)
 	option(q.Placement.Constraint != "", " --constraint=%s", q.Placement.Constraint)
 	option(q.Placement.Sharing == job.Exclusive, " --exclusive")

@@ -46,7 +46,7 @@ func New(s Size) (w *World, err error) {
 	w.mustApply(&state.UpdateRegistry{BaseSerial: w.machine.Snapshot().Registry().Serial, Changes: registryChanges()})
 	for i := range conf.Nodes {
 		n := &conf.Nodes[i]
-		w.mustApply(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, Gres: partition.Node{GRES: n.GRES}})
+		w.mustApply(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, GRES: partition.Node{GRES: n.GRES}})
 		w.nodeIDs = append(w.nodeIDs, w.machine.Snapshot().NodeByName(n.Name).ID)
 	}
 	w.createReservations(w.rng, s.Reservations)
@@ -132,7 +132,7 @@ func (w *World) fillNode(n *partition.Node, id job.NodeID) {
 		if gpu < gpus {
 			k := min(gpus-gpu, max(1, gpus*take/cores))
 			spec = gres.Spec{{Name: "gpu", Type: n.GRES.Devices[0].Type, Count: uint64(k)}}
-			share.Gres = []job.GresShare{{Name: "gpu", Type: n.GRES.Devices[0].Type, Count: uint64(k), Index: bitset.Range(gpu, gpu+k)}}
+			share.GRES = []job.GRESShare{{Name: "gpu", Type: n.GRES.Devices[0].Type, Count: uint64(k), Index: bitset.Range(gpu, gpu+k)}}
 			gpu += k
 		}
 		free -= take
@@ -142,7 +142,7 @@ func (w *World) fillNode(n *partition.Node, id job.NodeID) {
 
 // runJob submits and starts a single-node job with a time limit between 1 minute and 2 days.
 func (w *World) runJob(share job.Share, spec gres.Spec) {
-	r := job.Request{Name: "r", Partitions: []string{"all"}, Gres: job.GresRequest{PerNode: spec}}
+	r := job.Request{Name: "r", Partitions: []string{"all"}, GRES: job.GRESRequest{PerNode: spec}}
 	r.Size.Tasks = share.Tasks
 	r.Timing.Limit = job.Minutes(1 + w.rng.IntN(2880))
 	user := w.rng.IntN(numUsers/2)*2 + 1 // odd users belong to accounts without limits

@@ -102,9 +102,9 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Strings("features", n.Features)
 	w.Strings("active_features", format.ActiveFeatures(n))
 	w.String("gpu_spec", "")
-	w.String("gres", format.NodeGres(n))
+	w.String("gres", format.NodeGRES(n))
 	w.String("gres_drained", "N/A")
-	w.String("gres_used", format.NodeGresUsed(n))
+	w.String("gres_used", format.NodeGRESUsed(n))
 	w.String("instance_id", "")
 	w.String("instance_type", "")
 	w.SetNumber("last_busy", n.LastBusy.Unix())
@@ -141,8 +141,8 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Int("weight", int64(n.Weight))
 	w.String("topology", "")
 	all := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs)}
-	for _, g := range n.Gres {
-		all.Gres = append(all.Gres, gres.Item{Name: g.Name, Count: g.Count})
+	for _, g := range n.GRES {
+		all.GRES = append(all.GRES, gres.Item{Name: g.Name, Count: g.Count})
 	}
 	w.String("tres", string(slurm.AppendTRES(nil, &all, slurm.AutoExact)))
 	w.String("version", n.Version)
@@ -291,7 +291,7 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				w.String("partition", r.Partition)
 				w.Map("purge_completed", func() { w.Number("time", purge != 0, false, purge) })
 				w.SetNumber("start_time", r.Start.Unix())
-				w.String("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, Gres: r.Gres}, slurm.NoUnit)))
+				w.String("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, GRES: r.GRES}, slurm.NoUnit)))
 				w.String("users", strings.Join(r.Users, ","))
 			})
 		}

@@ -22,7 +22,7 @@ func testJobs() *api.JobList {
 			Nodes: "n1", BatchHost: "n1", Times: job.Times{Submit: 1_700_000_000_000, Start: 1_700_000_010_000, End: 1_700_000_610_000, Limit: 10},
 			Count: api.JobCount{Nodes: 1, CPUs: 2, Tasks: 2}, Memory: api.JobMemory{Per: job.MemoryPerCPU, MB: 100},
 			Request: &job.Request{Comment: "x", Batch: job.Batch{WorkDir: "/home/bob"}}, End: &job.Result{},
-			Requested: api.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, Gres: []gres.Item{{Name: "gpu", Count: 1}}},
+			Requested: api.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}},
 			Alloc:     &job.Allocation{CPUs: 2, Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200}}},
 		},
 		{ID: 14, Array: api.JobArray{JobID: 14, Pending: "1-3"}, State: job.Pending, Reason: job.ReasonPriority},

@@ -89,7 +89,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Number("cpu_frequency_minimum", false, false, 0)
 	w.Number("cpu_frequency_maximum", false, false, 0)
 	w.Number("cpu_frequency_governor", false, false, 0)
-	w.String("cpus_per_tres", perGPU("gres/gpu:", uint64(q.Gres.CPUsPerGPU)))
+	w.String("cpus_per_tres", perGPU("gres/gpu:", uint64(q.GRES.CPUsPerGPU)))
 	w.String("cron", q.Cron.Spec)
 	w.SetNumber("deadline", q.Timing.Deadline.Unix())
 	w.SetNumber("delay_boot", 0)
@@ -115,7 +115,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 			return
 		}
 		for i := range r.Alloc.Nodes {
-			for _, d := range r.Alloc.Nodes[i].Gres {
+			for _, d := range r.Alloc.Nodes[i].GRES {
 				w.String("", formatDeviceShare(&d))
 			}
 		}
@@ -207,10 +207,10 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.SetNumber("time_minimum", int64(q.Timing.MinLimit))
 	w.NonZeroNumber("threads_per_core", int64(q.Size.ThreadsPerCore))
 	w.String("tres_bind", format.TRESBind(q))
-	w.String("tres_freq", q.Gres.Freq)
-	w.String("tres_per_job", job.FormatTRES(q.Gres.PerJob, ":"))
-	w.String("tres_per_node", q.Gres.PerNodeText())
-	w.String("tres_per_socket", job.FormatTRES(q.Gres.PerSocket, ":"))
+	w.String("tres_freq", q.GRES.Freq)
+	w.String("tres_per_job", job.FormatTRES(q.GRES.PerJob, ":"))
+	w.String("tres_per_node", q.GRES.PerNodeText())
+	w.String("tres_per_socket", job.FormatTRES(q.GRES.PerSocket, ":"))
 	w.String("tres_per_task", q.PerTaskText())
 	w.String("tres_req_str", string(slurm.AppendTRES(nil, &r.Requested, x.Unit)))
 	w.String("tres_alloc_str", string(slurm.AppendTRES(nil, &r.Used, x.Unit)))
@@ -317,7 +317,7 @@ func orDefault(s, fallback string) string {
 	return s
 }
 
-func formatDeviceShare(d *job.GresShare) string {
+func formatDeviceShare(d *job.GRESShare) string {
 	s := d.Name
 	if d.Type != "" {
 		s += ":" + d.Type

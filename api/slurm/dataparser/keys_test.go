@@ -124,7 +124,7 @@ func collectTypes(into map[string]string, path string, value any) {
 func fullJobs() *api.JobList {
 	list := testJobs()
 	r := &list.Jobs[0]
-	share := job.Share{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200, Cores: bitset.Of(1), Gres: []job.GresShare{{Name: "gpu", Count: 1}}}
+	share := job.Share{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200, Cores: bitset.Of(1), GRES: []job.GRESShare{{Name: "gpu", Count: 1}}}
 	r.Alloc = &job.Allocation{CPUs: 2, Nodes: []job.Share{share}}
 	r.Used = r.Requested
 	r.Deps = "afterok:3(unfulfilled)"
@@ -159,7 +159,7 @@ func fullTables() *AccountingTables {
 
 func fullNode() api.NodeRecord {
 	return api.NodeRecord{Name: "n1", Base: api.NodeIdle, Features: []string{"fast"}, Partitions: []string{"debug"},
-		Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, Gres: []gres.Item{{Name: "gpu", Count: 4}}}
+		Shape: api.NodeShape{CPUs: 8, MemoryMB: 4000}, GRES: []gres.Item{{Name: "gpu", Count: 4}}}
 }
 
 func fullPartition() api.PartitionRecord {

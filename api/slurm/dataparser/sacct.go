@@ -216,7 +216,7 @@ func writeResources(w *Writer, k string, r *api.Resources) {
 		if r.Billing != 0 {
 			writeItem("billing", "", 5, int64(r.Billing))
 		}
-		for i, g := range r.Gres {
+		for i, g := range r.GRES {
 			writeItem("gres", g.Name, int64(1001+i), int64(g.Count))
 		}
 	})
@@ -272,8 +272,8 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 // stepAllocation returns the resources allocated to a step.
 func stepAllocation(s *job.Step) api.Resources {
 	allocated := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
-	for _, d := range s.Gres {
-		allocated.Gres = append(allocated.Gres, gres.Item{Name: d.Name, Count: d.Count})
+	for _, d := range s.GRES {
+		allocated.GRES = append(allocated.GRES, gres.Item{Name: d.Name, Count: d.Count})
 	}
 	return allocated
 }

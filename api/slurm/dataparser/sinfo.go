@@ -63,8 +63,8 @@ func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 		w.String("active", strings.Join(format.ActiveFeatures(first), ","))
 	})
 	w.Map("gres", func() {
-		w.String("total", format.NodeGres(first))
-		w.String("used", format.NodeGresUsed(first))
+		w.String("total", format.NodeGRES(first))
+		w.String("used", format.NodeGRESUsed(first))
 	})
 	w.String("cluster", "")
 	w.String("comment", first.Comment)

@@ -170,7 +170,7 @@ func yesNo(b bool) string {
 // a task count, this is the number of tasks that fit on those CPUs.
 func (j *Job) displayedTasks(n *NodeTasks) uint32 {
 	s := &j.Request.Size
-	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.Gres.CPUsPerGPU > 0) {
+	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.GRES.CPUsPerGPU > 0) {
 		return max(1, n.CPUs/uint32(max(1, s.CPUsPerTask)))
 	}
 	return max(1, n.Tasks)
@@ -255,7 +255,7 @@ func (j *Job) setTimes(e *environ) {
 func (j *Job) setRequest(e *environ) {
 	r := j.Request
 	s := &r.Size
-	g := &r.Gres
+	g := &r.GRES
 	cpusPerTask := s.CPUsPerTask
 	if j.Het.Size > 0 { // Slurm sets this only per component
 		cpusPerTask = 0

@@ -17,7 +17,7 @@ func batchJob() *Job {
 		Cluster: "peer", Name: "envjob", Partition: "gpu", Account: "optics", QOS: "normal", User: "alice", UID: 1003, GID: 1003,
 		Request: &job.Request{
 			Size: job.Size{MinNodes: 2, MaxNodes: 2, Tasks: 4, CPUsPerTask: 2}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1024},
-			Gres:  job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
+			GRES:  job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{SubmitDir: "/home/alice/work", SubmitHost: "ctl1"},
 		},
 		Nodes: []NodeTasks{{"n03", 6, 3}, {"n04", 2, 1}}, Node: "n03", Address: "top.s1.n03", AddressPattern: "switch.switch.node", CPUs: 6, MemoryMB: 1024,
@@ -104,7 +104,7 @@ func TestForBatchScript_SimpleJob(t *testing.T) {
 
 func TestForBatchScript_GPUOptions(t *testing.T) {
 	j := batchJob()
-	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, Gres: job.GresRequest{
+	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, GRES: job.GRESRequest{
 		PerJob: gres.Spec{{Name: "gpu", Count: 2}}, PerTask: gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}, CPUsPerGPU: 2}}
 	env := ForBatchScript(j, nil)
 	for _, v := range []string{"SLURM_GPUS=2", "SLURM_CPUS_PER_GPU=2", "SLURM_MEM_PER_GPU=64", "SLURM_GPUS_PER_TASK=a100:1", "SLURM_TRES_PER_TASK=gres/gpu:a100=1"} {

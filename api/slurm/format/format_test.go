@@ -45,10 +45,10 @@ func runningJob() *api.JobRecord {
 		Owner: api.JobOwner{User: "bob", Group: "users", UID: 1002, GID: 100}, Partition: "gpu", Account: "bio", QOS: "normal", Nodes: "n[03-04]", BatchHost: "n03",
 		Count: api.JobCount{Nodes: 2, MaxNodes: 2, CPUs: 4, Tasks: 4}, Memory: api.JobMemory{Per: job.MemoryPerNode, MB: 1024},
 		Times: job.Times{Submit: minutesFromNow(-70), Eligible: minutesFromNow(-70), Start: minutesFromNow(-65), End: minutesFromNow(55), Limit: 120},
-		Request: &job.Request{Size: job.Size{Tasks: 4}, Gres: job.GresRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
+		Request: &job.Request{Size: job.Size{Tasks: 4}, GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{WorkDir: "/home/bob", Stdout: "out.%A_%a"}},
-		Requested: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
-		Used:      api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, Gres: []gres.Item{{Name: "gpu", Count: 4}}},
+		Requested: api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
+		Used:      api.Resources{CPUs: 4, MemoryMB: 2048, Nodes: 2, Billing: 4, GRES: []gres.Item{{Name: "gpu", Count: 4}}},
 		Alloc:     &job.Allocation{CPUs: 4, Nodes: []job.Share{{Node: 3, Name: "n03", CPUs: 2, MemoryMB: 1024}, {Node: 4, Name: "n04", CPUs: 2, MemoryMB: 1024}}},
 		End:       &job.Result{Usage: job.Usage{UserUS: 14_000, SystemUS: 2_000, MaxRSSKB: 2876}},
 	}

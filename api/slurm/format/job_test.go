@@ -51,7 +51,7 @@ func TestNewlinesCannotForgeRecords(t *testing.T) {
 }
 
 func TestSqueue_GPUFields(t *testing.T) {
-	r := &api.JobRecord{Memory: api.JobMemory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{Gres: job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
+	r := &api.JobRecord{Memory: api.JobMemory{Per: job.MemoryPerGPU, MB: 70}, Request: &job.Request{GRES: job.GRESRequest{PerTask: gres.Spec{{Name: "gpu", Count: 2}}}}}
 	table := ParseNameFormat("MinMemory:|,tres-bind:|,StdOut:|", JobFields())
 	if got, want := string(table.AppendRow(nil, &Context{Unit: slurm.AutoExact}, r)), "70M|gres/gpu:per_task:2|slurm-%j.out|\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)

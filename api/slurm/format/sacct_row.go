@@ -64,7 +64,7 @@ func batchStep(r *api.JobRecord) job.Step {
 			s.Nodes = []job.NodeID{n.Node}
 			s.CPUs = n.CPUs
 			s.MemoryMB = n.MemoryMB
-			s.Gres = n.Gres
+			s.GRES = n.GRES
 		}
 	}
 	return s
@@ -193,16 +193,16 @@ func (a *AcctRow) allocated() api.Resources {
 		return a.Job.Used
 	}
 	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
-	for _, d := range a.Step.Gres {
+	for _, d := range a.Step.GRES {
 		found := false
-		for i := range r.Gres {
-			if r.Gres[i].Name == d.Name {
-				r.Gres[i].Count += d.Count
+		for i := range r.GRES {
+			if r.GRES[i].Name == d.Name {
+				r.GRES[i].Count += d.Count
 				found = true
 			}
 		}
 		if !found {
-			r.Gres = append(r.Gres, gresItem(d.Name, d.Count))
+			r.GRES = append(r.GRES, gresItem(d.Name, d.Count))
 		}
 	}
 	return r

@@ -29,11 +29,11 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	w.newLine("CPUAlloc", decimal(n.Used.CPUs)).add("CPUEfctv", decimal(effective)).add("CPUTot", decimal(s.CPUs)).add("CPULoad", load)
 	w.newLine("AvailableFeatures", orNull(strings.Join(n.Features, ",")))
 	w.newLine("ActiveFeatures", orNull(strings.Join(ActiveFeatures(n), ",")))
-	w.newLine("Gres", orNull(NodeGres(n)))
+	w.newLine("Gres", orNull(NodeGRES(n)))
 	if details {
 		w.newLine("GresDrain", "N/A")
-		if len(n.Gres) > 0 {
-			w.newLine("GresUsed", NodeGresUsed(n))
+		if len(n.GRES) > 0 {
+			w.newLine("GresUsed", NodeGRESUsed(n))
 		}
 	}
 	host := orDefault(n.HostName, n.Name)
@@ -66,7 +66,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
 	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", "INFINITE")
-	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), Gres: sumGresByName(n.Gres)}
+	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: sumGRESByName(n.GRES)}
 	used := n.Used
 	used.Billing = 0
 	w.newLine("CfgTRES", string(slurm.AppendTRES(nil, &all, x.Unit)))
@@ -92,8 +92,8 @@ func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	}
 }
 
-// sumGresByName sums GRES counts by name, ignoring their types.
-func sumGresByName(items []gres.Item) []gres.Item {
+// sumGRESByName sums GRES counts by name, ignoring their types.
+func sumGRESByName(items []gres.Item) []gres.Item {
 	var out []gres.Item
 	for _, it := range items {
 		found := false
@@ -193,7 +193,7 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 	for _, p := range r.Parts {
 		w.newLine("  NodeName", p.Node).add("CoreIDs", p.Cores)
 	}
-	tres := api.Resources{CPUs: r.CPUs, Gres: r.Gres}
+	tres := api.Resources{CPUs: r.CPUs, GRES: r.GRES}
 	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &tres, x.Unit))))
 	w.newLine("AllowedPartitions", null).add("QOS", joinOrDefault(r.QOS, null))
 	w.newLine("Users", joinOrDefault(r.Users, null)).add("Groups", joinOrDefault(r.Groups, null)).add("Accounts", joinOrDefault(r.Accounts, null)).add("Licenses", orNull(Licenses(r.Licenses))).

@@ -175,7 +175,7 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	var total []string
 	counts := map[string]uint64{}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Gres {
+		for _, d := range a.Nodes[i].GRES {
 			name := deviceName(&d)
 			if counts[name] == 0 {
 				total = append(total, name)
@@ -190,8 +190,8 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	for i := range a.Nodes {
 		n := &a.Nodes[i]
 		var devices []string
-		for k := range n.Gres {
-			d := &n.Gres[k]
+		for k := range n.GRES {
+			d := &n.GRES[k]
 			text := deviceName(d) + ":" + decimal(d.Count)
 			if d.Index != nil {
 				text += "(IDX:" + slurm.FormatIndices(d.Index) + ")"
@@ -206,7 +206,7 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	}
 }
 
-func deviceName(d *job.GresShare) string {
+func deviceName(d *job.GRESShare) string {
 	if d.Type == "" {
 		return d.Name
 	}
@@ -259,16 +259,16 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 		w.newLine("Switches", decimal(n)+"@"+string(slurm.AppendDuration(nil, int64(cmp.Or(q.Placement.SwitchWait, defaultSwitchWait)))))
 	}
 	writeJobFlags(w, q)
-	if q.Gres.CPUsPerGPU != 0 {
-		w.newLine("CpusPerTres", "gres/gpu:"+decimal(q.Gres.CPUsPerGPU))
+	if q.GRES.CPUsPerGPU != 0 {
+		w.newLine("CpusPerTres", "gres/gpu:"+decimal(q.GRES.CPUsPerGPU))
 	}
 	if r.Memory.Per == job.MemoryPerGPU {
 		w.newLine("MemPerTres", "gres/gpu:"+decimal(r.Memory.MB))
 	}
 	for _, p := range [][2]string{
-		{"TresBind", TRESBind(q)}, {"TresFreq", q.Gres.Freq},
-		{"TresPerJob", job.FormatTRES(q.Gres.PerJob, ":")}, {"TresPerNode", q.Gres.PerNodeText()},
-		{"TresPerSocket", job.FormatTRES(q.Gres.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},
+		{"TresBind", TRESBind(q)}, {"TresFreq", q.GRES.Freq},
+		{"TresPerJob", job.FormatTRES(q.GRES.PerJob, ":")}, {"TresPerNode", q.GRES.PerNodeText()},
+		{"TresPerSocket", job.FormatTRES(q.GRES.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},
 	} {
 		if p[1] != "" {
 			w.newLine(p[0], p[1])
@@ -289,7 +289,7 @@ const defaultSwitchWait = 300
 // writeJobFlags writes, on one line, the options that appear only if they were set.
 func writeJobFlags(w *recordWriter, q *job.Request) {
 	var words []string
-	for _, f := range strings.Split(strings.ToLower(q.Gres.Flags), ",") {
+	for _, f := range strings.Split(strings.ToLower(q.GRES.Flags), ",") {
 		switch f {
 		case "allow-task-sharing":
 			words = append(words, "GresAllowTaskSharing=Yes")

@@ -288,9 +288,9 @@ func nodeTextFields() []nodeField {
 		{Name: "Extra", Header: "EXTRA", Text: firstNodeField(null, func(n *api.NodeRecord) string { return n.Extra })},
 		{Name: "Features", Letter: 'f', Header: "AVAIL_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(n.Features, ",") })},
 		{Name: "features_act", Letter: 'b', Header: "ACTIVE_FEATURES", Text: firstNodeField(null, func(n *api.NodeRecord) string { return strings.Join(ActiveFeatures(n), ",") })},
-		{Name: "Gres", Letter: 'G', Header: "GRES", Text: firstNodeField(null, NodeGres)},
+		{Name: "Gres", Letter: 'G', Header: "GRES", Text: firstNodeField(null, NodeGRES)},
 		{Name: "GresFrag", Header: "GRES_FRAG", Text: appendFrag},
-		{Name: "GresUsed", Header: "GRES_USED", Text: firstNodeField(null, NodeGresUsed)},
+		{Name: "GresUsed", Header: "GRES_USED", Text: firstNodeField(null, NodeGRESUsed)},
 		{Name: "NodeAddr", Letter: 'o', Header: "NODE_ADDR", Text: hostlistField(nodeAddress)},
 		{Name: "NodeHost", Letter: 'n', Header: "HOSTNAMES", Text: hostlistField(func(n *api.NodeRecord) string {
 			if n.HostName == "" {
@@ -356,10 +356,10 @@ func ActiveFeatures(n *api.NodeRecord) []string {
 	return n.Features
 }
 
-// NodeGres formats a node's GRES, such as gpu:a100:4,nic:2.
-func NodeGres(n *api.NodeRecord) string {
+// NodeGRES formats a node's GRES, such as gpu:a100:4,nic:2.
+func NodeGRES(n *api.NodeRecord) string {
 	var dst []byte
-	for i, g := range n.Gres {
+	for i, g := range n.GRES {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
@@ -372,10 +372,10 @@ func NodeGres(n *api.NodeRecord) string {
 	return string(dst)
 }
 
-// NodeGresUsed formats a node's allocated GRES with their indexes, such as gpu:a100:2(IDX:0,3).
-func NodeGresUsed(n *api.NodeRecord) string {
+// NodeGRESUsed formats a node's allocated GRES with their indexes, such as gpu:a100:2(IDX:0,3).
+func NodeGRESUsed(n *api.NodeRecord) string {
 	var dst []byte
-	for i, g := range n.Gres {
+	for i, g := range n.GRES {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
@@ -384,14 +384,14 @@ func NodeGresUsed(n *api.NodeRecord) string {
 			dst = append(append(dst, ':'), g.Type...)
 		}
 		var count uint64
-		for _, u := range n.GresUsed.Counts {
+		for _, u := range n.GRESUsed.Counts {
 			if u.Name == g.Name && u.Type == g.Type {
 				count = u.Count
 			}
 		}
 		dst = strconv.AppendUint(append(dst, ':'), count, 10)
-		if i < len(n.GresUsed.Details) && n.GresUsed.Details[i] != "" {
-			dst = append(dst, "("+n.GresUsed.Details[i]+")"...)
+		if i < len(n.GRESUsed.Details) && n.GRESUsed.Details[i] != "" {
+			dst = append(dst, "("+n.GRESUsed.Details[i]+")"...)
 		}
 	}
 	return string(dst)

@@ -183,10 +183,10 @@ func jobRequestFields() []jobField {
 // a binding.
 func TRESBind(q *job.Request) string {
 	const gpus = "gres/gpu:"
-	if q.Gres.Bind != "" {
-		return gpus + q.Gres.Bind
+	if q.GRES.Bind != "" {
+		return gpus + q.GRES.Bind
 	}
-	for _, it := range q.Gres.PerTask {
+	for _, it := range q.GRES.PerTask {
 		if it.Name == "gpu" {
 			return gpus + "per_task:" + decimal(it.Count)
 		}
@@ -220,10 +220,10 @@ func jobSizeFields() []jobField {
 		{Name: "CPUsPerTask", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
 		{Name: "cpus-per-task", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
 		{Name: "cpus-per-tres", Header: "CPUS_PER_TRES", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			if q.Gres.CPUsPerGPU == 0 {
+			if q.GRES.CPUsPerGPU == 0 {
 				return append(dst, "N/A"...)
 			}
-			return appendUint(append(dst, "gres/gpu:"...), q.Gres.CPUsPerGPU)
+			return appendUint(append(dst, "gres/gpu:"...), q.GRES.CPUsPerGPU)
 		})},
 		{Name: "MaxCPUs", Header: "MAX_CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
 		{Name: "MaxNodes", Header: "MAX_NODES", Text: uintField(func(r *api.JobRecord) uint32 { return max(r.Count.MaxNodes, min(r.Count.Nodes, 1)) })},
@@ -258,21 +258,21 @@ func jobSizeFields() []jobField {
 		{Name: "Tres", Header: "TRES_ALLOC", Hidden: true, Needs: needResources, Text: appendJobTRES},
 		{Name: "tres-alloc", Header: "TRES_ALLOC", Needs: needResources, Text: appendJobTRES},
 		{Name: "tres-bind", Header: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, TRESBind(q), "N/A") })},
-		{Name: "tres-freq", Header: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.Gres.Freq, "N/A") })},
+		{Name: "tres-freq", Header: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.GRES.Freq, "N/A") })},
 		{Name: "tres-per-job", Header: "TRES_PER_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			return appendOr(dst, job.FormatTRES(q.Gres.PerJob, ":"), "N/A")
+			return appendOr(dst, job.FormatTRES(q.GRES.PerJob, ":"), "N/A")
 		})},
 		{Name: "tres-per-node", Letter: 'b', Header: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
 		{Name: "Gres", Header: "TRES_PER_NODE", Hidden: true, Needs: needRequest, Text: requestField(appendPerNode)},
 		{Name: "tres-per-socket", Header: "TRES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			return appendOr(dst, job.FormatTRES(q.Gres.PerSocket, ":"), "N/A")
+			return appendOr(dst, job.FormatTRES(q.GRES.PerSocket, ":"), "N/A")
 		})},
 		{Name: "tres-per-task", Header: "TRES_PER_TASK", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.PerTaskText(), "N/A") })},
 	}
 }
 
 func appendPerNode(dst []byte, q *job.Request) []byte {
-	return appendOr(dst, q.Gres.PerNodeText(), "N/A")
+	return appendOr(dst, q.GRES.PerNodeText(), "N/A")
 }
 
 func appendCPUsPerTask(dst []byte, q *job.Request) []byte {

@@ -100,7 +100,7 @@ func describe(jobs []*Options, err error) string {
 		if b := o.Job.Timing.Begin; b != 0 {
 			add("Begin", b.Std().In(jobs[0].in.Now.Location()).Format("2006-01-02T15:04:05"))
 		}
-		add("Gres", o.Job.Gres.PerNode.String())
+		add("Gres", o.Job.GRES.PerNode.String())
 	}
 	return strings.Join(parts, " ")
 }

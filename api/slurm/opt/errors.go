@@ -6,7 +6,7 @@ import "fmt"
 // Text instead of submitting a job and, like Slurm, exits with 1.
 type HelpError struct {
 	Text     string
-	ListGres bool // also list the cluster's GRES types, and exit successfully
+	ListGRES bool // also list the cluster's GRES types, and exit successfully
 }
 
 // Error returns the help text.

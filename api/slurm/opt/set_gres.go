@@ -11,14 +11,14 @@ import (
 	"muster/gres"
 )
 
-// errGres returns Slurm's error for an invalid GRES specification.
-func errGres() error {
+// errGRES returns Slurm's error for an invalid GRES specification.
+func errGRES() error {
 	return &Error{Text: gres.ErrorText, Code: 1}
 }
 
-// replaceGres replaces the items of *field that have the given name with spec. An empty name
+// replaceGRES replaces the items of *field that have the given name with spec. An empty name
 // replaces all items.
-func replaceGres(field *gres.Spec, spec gres.Spec, name string) {
+func replaceGRES(field *gres.Spec, spec gres.Spec, name string) {
 	var kept gres.Spec
 	for _, item := range *field {
 		if name != "" && item.Name != name {
@@ -28,19 +28,19 @@ func replaceGres(field *gres.Spec, spec gres.Spec, name string) {
 	*field = append(kept, spec...)
 }
 
-func setGres(o *Options, v string) error {
+func setGRES(o *Options, v string) error {
 	if v == "help" || v == "list" {
-		return &HelpError{Text: "Valid gres options are:\n", ListGres: true}
+		return &HelpError{Text: "Valid gres options are:\n", ListGRES: true}
 	}
 	v = strings.TrimSuffix(v, ",")
 	spec, err := gres.ParseSpec(strings.ReplaceAll(v, "=", ":"))
 	if err != nil {
-		return errGres()
+		return errGRES()
 	}
-	replaceGres(&o.Job.Gres.PerNode, spec, "")
-	o.Job.Gres.NodeText = ""
+	replaceGRES(&o.Job.GRES.PerNode, spec, "")
+	o.Job.GRES.NodeText = ""
 	if v != "" && !strings.EqualFold(v, "none") {
-		o.Job.Gres.NodeText = withGresPrefix(v)
+		o.Job.GRES.NodeText = withGRESPrefix(v)
 	}
 	o.gresGPU = false
 	for _, item := range spec {
@@ -49,8 +49,8 @@ func setGres(o *Options, v string) error {
 	return nil
 }
 
-// withGresPrefix formats a --gres list as Slurm displays it, with "gres/" before each item.
-func withGresPrefix(v string) string {
+// withGRESPrefix formats a --gres list as Slurm displays it, with "gres/" before each item.
+func withGRESPrefix(v string) string {
 	items := strings.Split(v, ",")
 	for i, item := range items {
 		items[i] = "gres/" + strings.TrimPrefix(item, "gres/")
@@ -61,34 +61,34 @@ func withGresPrefix(v string) string {
 func replaceGPUs(field *gres.Spec, v string) error {
 	spec, err := gres.ParseCounts("gpu", v)
 	if err != nil {
-		return errGres()
+		return errGRES()
 	}
-	replaceGres(field, spec, "gpu")
+	replaceGRES(field, spec, "gpu")
 	return nil
 }
 
 func setGPUsPerNode(o *Options, v string) error {
-	o.Job.Gres.NodeText = "" // the text must now be rebuilt to include the other --gres items
-	return replaceGPUs(&o.Job.Gres.PerNode, v)
+	o.Job.GRES.NodeText = "" // the text must now be rebuilt to include the other --gres items
+	return replaceGPUs(&o.Job.GRES.PerNode, v)
 }
 
-func setGPUs(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerJob, v) }
+func setGPUs(o *Options, v string) error { return replaceGPUs(&o.Job.GRES.PerJob, v) }
 
-func setGPUsPerSocket(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerSocket, v) }
+func setGPUsPerSocket(o *Options, v string) error { return replaceGPUs(&o.Job.GRES.PerSocket, v) }
 
-func setGPUsPerTask(o *Options, v string) error { return replaceGPUs(&o.Job.Gres.PerTask, v) }
+func setGPUsPerTask(o *Options, v string) error { return replaceGPUs(&o.Job.GRES.PerTask, v) }
 
 func setGPUBind(o *Options, v string) error {
 	if _, ok := gres.ParseBinding(v); !ok {
 		return &Error{Text: "Invalid --gpu-bind argument: " + v, Code: 255}
 	}
-	o.Job.Gres.Bind = v
+	o.Job.GRES.Bind = v
 	return nil
 }
 
 func setTRESBind(o *Options, v string) error {
 	if v == "" {
-		o.Job.Gres.Bind = ""
+		o.Job.GRES.Bind = ""
 		return nil
 	}
 	if !strings.HasPrefix(v, "gres/") {
@@ -98,7 +98,7 @@ func setTRESBind(o *Options, v string) error {
 	if _, known := gres.ParseBinding(bind); !ok || !known {
 		return &Error{Text: "Invalid --tres-bind argument: " + v, Code: 255}
 	}
-	o.Job.Gres.Bind = bind
+	o.Job.GRES.Bind = bind
 	return nil
 }
 
@@ -138,11 +138,11 @@ func setTRESPerTask(o *Options, v string) error {
 	}
 	spec, err := gres.ParseSpec(strings.ReplaceAll(strings.Join(devices, ","), "=", ":"))
 	if err != nil {
-		return errGres()
+		return errGRES()
 	}
-	o.Job.Gres.TaskText = v
+	o.Job.GRES.TaskText = v
 	if len(spec) > 0 || !o.isExplicit("gpus-per-task") {
-		replaceGres(&o.Job.Gres.PerTask, spec, "")
+		replaceGRES(&o.Job.GRES.PerTask, spec, "")
 	}
 	return nil
 }
@@ -164,10 +164,10 @@ func AllowsTaskSharing(flags string) bool {
 	return slices.ContainsFunc(strings.Split(flags, ","), func(word string) bool { return strings.EqualFold(word, allowTaskSharing) })
 }
 
-// setGresFlags validates and stores --gres-flags.
-func setGresFlags(o *Options, v string) error {
+// setGRESFlags validates and stores --gres-flags.
+func setGRESFlags(o *Options, v string) error {
 	var seen [2]bool
-	if sharing := "multiple-tasks-per-sharing"; strings.Contains(o.Job.Gres.Flags, sharing) && !strings.Contains(v, sharing) {
+	if sharing := "multiple-tasks-per-sharing"; strings.Contains(o.Job.GRES.Flags, sharing) && !strings.Contains(v, sharing) {
 		v = strings.TrimPrefix(v+","+sharing, ",") // a repeated option replaces all flags but this one
 	}
 	for word := range strings.SplitSeq(v, ",") {
@@ -189,6 +189,6 @@ func setGresFlags(o *Options, v string) error {
 	if seen[0] && seen[1] {
 		return &Error{Text: "Invalid --gres-flags combo: disable-binding and enforce-binding are mutually exclusive.", Code: 255}
 	}
-	o.Job.Gres.Flags = v
+	o.Job.GRES.Flags = v
 	return nil
 }

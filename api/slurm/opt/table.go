@@ -154,7 +154,7 @@ var optionTable = sync.OnceValue(func() []*Option {
 	// creating them.
 	table := make([]Option, 0, 128)
 	table = appendSizeOptions(table)
-	table = appendGresOptions(table)
+	table = appendGRESOptions(table)
 	table = appendPlacementOptions(table)
 	table = appendLifecycleOptions(table)
 	table = appendIOOptions(table)

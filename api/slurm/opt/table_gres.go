@@ -3,9 +3,9 @@ package opt
 // reasonNoBurstBuffers explains why burst buffer options and values are rejected.
 const reasonNoBurstBuffers = "Muster has no burst buffers"
 
-// appendGresOptions appends the options for GPUs, other GRES and licenses, and for binding tasks
+// appendGRESOptions appends the options for GPUs, other GRES and licenses, and for binding tasks
 // to hardware.
-func appendGresOptions(table []Option) []Option {
+func appendGRESOptions(table []Option) []Option {
 	return append(table,
 		unsupported("bb", 0, RequiredArg, reasonNoBurstBuffers, "SBATCH_BURST_BUFFER").perComponent(),
 		unsupported("bbf", 0, RequiredArg, reasonNoBurstBuffers).perComponent(),
@@ -26,9 +26,9 @@ func appendGresOptions(table []Option) []Option {
 		withValue("gpus-per-task", 0, "[TYPE:]COUNT", "number of GPUs per task",
 			setGPUsPerTask, "SBATCH_GPUS_PER_TASK").perComponent(),
 		withValue("gres", 0, "LIST", "generic resources (GRES) per node: NAME[:TYPE][:COUNT],...",
-			setGres, "SBATCH_GRES").perComponent(),
+			setGRES, "SBATCH_GRES").perComponent(),
 		withValue("gres-flags", 0, "FLAGS", "control the binding of CPUs to GRES, e.g. enforce-binding or disable-binding",
-			setGresFlags, "SBATCH_GRES_FLAGS").perComponent().
+			setGRESFlags, "SBATCH_GRES_FLAGS").perComponent().
 			rejectValues("use multiple-tasks-per-sharing", "one-task-per-sharing").
 			differs("enforce-binding applies to whole GPUs of a single type, and does not add cores to a job "+
 				"that has fewer cores than its GPUs have sockets; multiple-tasks-per-sharing is always in effect"),

@@ -12,7 +12,7 @@ func appendSizeOptions(table []Option) []Option {
 		withValue("cores-per-socket", 0, "COUNT", "use only nodes with at least this many cores per socket",
 			uint16Setter("cores-per-socket", func(o *Options) *uint16 { return &o.Job.Size.CoresPerSocket })).perComponent(),
 		withValue("cpus-per-gpu", 0, "COUNT", "number of CPUs per allocated GPU",
-			uint16Setter("cpus-per-gpu", func(o *Options) *uint16 { return &o.Job.Gres.CPUsPerGPU }), "SBATCH_CPUS_PER_GPU").perComponent(),
+			uint16Setter("cpus-per-gpu", func(o *Options) *uint16 { return &o.Job.GRES.CPUsPerGPU }), "SBATCH_CPUS_PER_GPU").perComponent(),
 		withValue("cpus-per-task", 'c', "COUNT", "number of CPUs per task",
 			uint16Setter("cpus-per-task", func(o *Options) *uint16 { return &o.Job.Size.CPUsPerTask })).perComponent(),
 		withValue("extra-node-info", 'B', "S[:C[:T]]", "minimum sockets per node, cores per socket and threads per core",

@@ -31,7 +31,7 @@ func (o *Options) Finish() error {
 		o.checkSegment,
 		o.checkPlane,
 		o.checkThreads,
-		o.checkGres,
+		o.checkGRES,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (o *Options) checkGPUs() error {
 	}
 	for _, other := range []string{"tres-per-task", "gpus-per-task", "gpus-per-socket", "ntasks-per-node"} {
 		// srun inherits SLURM_TRES_PER_TASK from the job's --cpus-per-task, which is no conflict.
-		inheritedCPUsOnly := other == "tres-per-task" && !o.isExplicit(other) && len(o.Job.Gres.PerTask) == 0
+		inheritedCPUsOnly := other == "tres-per-task" && !o.isExplicit(other) && len(o.Job.GRES.PerTask) == 0
 		if o.in.Program == Srun && inheritedCPUsOnly {
 			continue
 		}
@@ -151,7 +151,7 @@ func (o *Options) checkCPUs() error {
 	case task == FromEnvironment:
 		o.Job.Size.CPUsPerTask = 0
 	default:
-		o.Job.Gres.CPUsPerGPU = 0
+		o.Job.GRES.CPUsPerGPU = 0
 	}
 	return nil
 }

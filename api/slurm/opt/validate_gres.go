@@ -7,20 +7,20 @@ import (
 	"muster/gres"
 )
 
-// checkGres validates the GRES counts against each other and against the node, task and CPU
+// checkGRES validates the GRES counts against each other and against the node, task and CPU
 // counts, and derives those that are missing (sbatch(1), --gpus and related options). The error
 // texts are Slurm's.
-func (o *Options) checkGres() error {
+func (o *Options) checkGRES() error {
 	o.dropEmptyCounts()
 	if o.isStep() && o.isExplicit("gpus") && o.set["gpus-per-node"] == FromEnvironment { // inherited from the job
-		o.Job.Gres.PerNode = withoutGres(o.Job.Gres.PerNode, "gpu")
+		o.Job.GRES.PerNode = withoutGRES(o.Job.GRES.PerNode, "gpu")
 	}
 	if err := o.countTasksByGPU(); err != nil {
 		return err
 	}
 	o.countTasksByNode()
-	g := &o.Job.Gres
-	if !o.requestsGres("gpu") && !o.isStep() { // a step inherits its job's GPUs
+	g := &o.Job.GRES
+	if !o.requestsGRES("gpu") && !o.isStep() { // a step inherits its job's GPUs
 		if o.memPerGPU > 0 {
 			return gresCountError("Requested mem_per_tres=gres/gpu:%d but did not request any GPU.", o.memPerGPU)
 		}
@@ -46,7 +46,7 @@ func (o *Options) checkGres() error {
 
 // dropEmptyCounts removes GRES items with a count of 0.
 func (o *Options) dropEmptyCounts() {
-	g := &o.Job.Gres
+	g := &o.Job.GRES
 	for _, list := range []*gres.Spec{&g.PerJob, &g.PerNode, &g.PerSocket, &g.PerTask} {
 		var kept gres.Spec
 		for _, it := range *list {
@@ -58,8 +58,8 @@ func (o *Options) dropEmptyCounts() {
 	}
 }
 
-// withoutGres returns list without the items that have the given name.
-func withoutGres(list gres.Spec, name string) (rest gres.Spec) {
+// withoutGRES returns list without the items that have the given name.
+func withoutGRES(list gres.Spec, name string) (rest gres.Spec) {
 	for _, it := range list {
 		if it.Name != name {
 			rest = append(rest, it)
@@ -82,7 +82,7 @@ func gresCountError(format string, args ...any) error {
 
 // gresNames returns the distinct names of the requested GRES, in order of first appearance.
 func (o *Options) gresNames() []string {
-	g := &o.Job.Gres
+	g := &o.Job.GRES
 	var names []string
 	seen := make(map[string]bool)
 	for _, list := range []gres.Spec{g.PerJob, g.PerNode, g.PerSocket, g.PerTask} {
@@ -101,8 +101,8 @@ func (o *Options) isStep() bool {
 	return o.in.Program == Srun && (o.in.InJob || o.Step.JobID != "")
 }
 
-func (o *Options) requestsGres(name string) bool {
-	g := &o.Job.Gres
+func (o *Options) requestsGRES(name string) bool {
+	g := &o.Job.GRES
 	return g.PerJob.Count(name)+g.PerNode.Count(name)+g.PerSocket.Count(name)+g.PerTask.Count(name) > 0
 }
 
@@ -110,7 +110,7 @@ func (o *Options) requestsGres(name string) bool {
 // versa.
 func (o *Options) countTasksByGPU() error {
 	s := &o.Job.Size
-	g := &o.Job.Gres
+	g := &o.Job.GRES
 	tasksPerGPU := uint64(s.TasksPerGPU)
 	nodes := uint64(max(s.MinNodes, 1))
 	tasks := uint64(s.Tasks)
@@ -140,7 +140,7 @@ func (o *Options) countTasksByGPU() error {
 func (o *Options) countTasksByNode() {
 	s := &o.Job.Size
 	switch {
-	case len(o.Job.Gres.PerTask) == 0, len(o.Job.Gres.PerJob) > 0, o.isStep(), !o.hasExactNodeCount():
+	case len(o.Job.GRES.PerTask) == 0, len(o.Job.GRES.PerJob) > 0, o.isStep(), !o.hasExactNodeCount():
 	case s.TasksPerNode > 0:
 		o.setTaskCount(uint64(s.MinNodes) * uint64(s.TasksPerNode))
 	case s.CPUsPerTask == 0:
@@ -243,7 +243,7 @@ func (o *Options) checkPerTask(c *gresCounts) error {
 // the per-task count.
 func (o *Options) checkTaskLayout(c *gresCounts) error {
 	s := &o.Job.Size
-	cpus := uint64(o.Job.Gres.CPUsPerGPU) * c.task
+	cpus := uint64(o.Job.GRES.CPUsPerGPU) * c.task
 	switch {
 	case c.task == 0:
 	case c.node > 0 && c.node%c.task != 0:

@@ -47,8 +47,8 @@ func TestGPUBind(t *testing.T) {
 		"": false, "bogus": false, "single": false, "quiet": false, "closest:1": false,
 	} {
 		o := NewOptions(&Input{Program: Sbatch})
-		if err := setGPUBind(o, text); (err == nil) != good || good && o.Job.Gres.Bind != text {
-			t.Errorf("setGPUBind(%q): error %v, stored %q", text, err, o.Job.Gres.Bind)
+		if err := setGPUBind(o, text); (err == nil) != good || good && o.Job.GRES.Bind != text {
+			t.Errorf("setGPUBind(%q): error %v, stored %q", text, err, o.Job.GRES.Bind)
 		}
 	}
 }

@@ -257,7 +257,7 @@ func (b *jobBuilder) parseRequest() error {
 	default:
 		q.Memory = job.Memory{Per: job.MemoryPerNode, MB: mb / uint64(max(1, requested.nodes))}
 	}
-	q.Gres.PerJob = requested.devices
+	q.GRES.PerJob = requested.devices
 	return nil
 }
 
@@ -302,7 +302,7 @@ func (b *jobBuilder) parseAllocation() error {
 		b.nodes[name] = s.Node
 		for _, d := range allocated.devices {
 			if count := evenShare(d.Count, n, i); count > 0 {
-				s.Gres = append(s.Gres, job.GresShare{Name: d.Name, Type: d.Type, Count: count})
+				s.GRES = append(s.GRES, job.GRESShare{Name: d.Name, Type: d.Type, Count: count})
 			}
 		}
 	}
@@ -320,10 +320,10 @@ func evenShare(total, n uint64, i int) uint64 {
 }
 
 // toDeviceShares converts a GRES list to device shares.
-func toDeviceShares(list gres.Spec) []job.GresShare {
-	var out []job.GresShare
+func toDeviceShares(list gres.Spec) []job.GRESShare {
+	var out []job.GRESShare
 	for _, d := range list {
-		out = append(out, job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count})
+		out = append(out, job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	return out
 }

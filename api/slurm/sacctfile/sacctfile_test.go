@@ -51,8 +51,8 @@ func TestParseJob(t *testing.T) {
 		t.Errorf("wrong run time: %+v", j.Times)
 	case a.CPUs != 5 || a.MemoryMB != 7680 || a.Billing != 9 || len(a.Nodes) != 2 || a.Nodes[0].CPUs+a.Nodes[1].CPUs != 5:
 		t.Errorf("wrong allocation: %+v", a)
-	case a.Nodes[0].Gres[0] != (job.GresShare{Name: "gpu", Type: "a100", Count: 1}):
-		t.Errorf("devices %+v", a.Nodes[0].Gres)
+	case a.Nodes[0].GRES[0] != (job.GRESShare{Name: "gpu", Type: "a100", Count: 1}):
+		t.Errorf("devices %+v", a.Nodes[0].GRES)
 	}
 }
 

@@ -45,7 +45,7 @@ func (b *jobBuilder) addStep(r *row) error {
 	s.Tasks = uint32(tasks)
 	s.CPUs = allocated.cpus
 	s.MemoryMB = allocated.memoryMB
-	s.Gres = toDeviceShares(allocated.devices)
+	s.GRES = toDeviceShares(allocated.devices)
 	names, err := hostlist.Expand(r.get("nodelist"))
 	if err != nil {
 		return fmt.Errorf("invalid NodeList %.60q", r.get("nodelist"))

@@ -182,7 +182,7 @@ func TestAdaptConfig_MovesControllersToLoopback(t *testing.T) {
 func TestDeclarationAndDevices(t *testing.T) {
 	dir := t.TempDir()
 	c := &Cluster{Dir: dir}
-	file, err := c.writeClusterFile(Options{Nodes: 2, CPUs: 8, MemoryMB: 4000, Gres: []string{"gpu:a100:3"}})
+	file, err := c.writeClusterFile(Options{Nodes: 2, CPUs: 8, MemoryMB: 4000, GRES: []string{"gpu:a100:3"}})
 	if err != nil {
 		t.Fatal(err)
 	}

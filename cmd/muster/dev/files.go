@@ -34,7 +34,7 @@ func generateConfig(o Options) ([]byte, error) {
 	var b bytes.Buffer
 	err = conf.Init(&b, conf.Starter{
 		Name: "dev", TimeZone: conf.HostZone(), Controllers: controllers, Administrators: administrators(),
-		Nodes: []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, Gres: o.Gres}},
+		Nodes: []conf.StarterNodes{{Names: hostlist.Compress(names), Cores: uint32(o.CPUs), MemoryMB: o.MemoryMB, GRES: o.GRES}},
 	})
 	return b.Bytes(), err
 }
@@ -52,7 +52,7 @@ func administrators() []string {
 // Their number and names are preserved.
 func adaptConfig(o Options) ([]byte, error) {
 	sized := o.Nodes != 0 || o.CPUs != 0 || o.MemoryMB != 0
-	if sized || len(o.Gres) != 0 {
+	if sized || len(o.GRES) != 0 {
 		return nil, errors.New("--conf defines the nodes and cannot be combined with --nodes, --cpus, --mem or --gres")
 	}
 	given, err := conf.Load(o.Conf)
@@ -191,7 +191,7 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 		d := conf.Declaration{
 			Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
 			Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
-			Gres: devices, Topology: topology, Real: file.Nodes[i].RealCPUs,
+			GRES: devices, Topology: topology, Real: file.Nodes[i].RealCPUs,
 		}
 		if os.Geteuid() == 0 {
 			d.HostName = n.Name
@@ -209,8 +209,8 @@ func (c *Cluster) writeDeclarations(file *conf.File, topology string) error {
 
 // makeDevices creates a fake file under Dir for each of a node's devices. As root it is a
 // character device, so that cgroup device rules apply; otherwise it is an empty file.
-func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGres, error) {
-	var out []conf.DeclaredGres
+func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGRES, error) {
+	var out []conf.DeclaredGRES
 	dir := c.path("dev", n.Name)
 	for _, d := range n.GRES.Devices {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -220,7 +220,7 @@ func (c *Cluster) makeDevices(n partition.Node) ([]conf.DeclaredGres, error) {
 		if err := makeDevice(path, uint32(len(out))); err != nil {
 			return nil, err
 		}
-		out = append(out, conf.DeclaredGres{Name: d.Name, Type: d.Type, Files: []string{path}})
+		out = append(out, conf.DeclaredGRES{Name: d.Name, Type: d.Type, Files: []string{path}})
 	}
 	return out, nil
 }

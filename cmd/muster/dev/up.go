@@ -29,7 +29,7 @@ type Options struct {
 	Nodes       int
 	CPUs        int
 	MemoryMB    uint64
-	Gres        []string
+	GRES        []string
 	Topology    string   // file that describes each node's GPU topology
 	Ctld        []string // extra arguments for musterd ctld
 }

@@ -194,8 +194,8 @@ func mainSyntax(f opt.Flag) string {
 	return name
 }
 
-// ListGres prints the cluster's GRES types in the syntax of --gres and returns the exit code.
-func (in *Invocation) ListGres() int {
+// ListGRES prints the cluster's GRES types in the syntax of --gres and returns the exit code.
+func (in *Invocation) ListGRES() int {
 	var reply api.ConfigReply
 	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code

@@ -253,7 +253,7 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	}
 	defer c.Close()
 	var list api.NodeList
-	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGresFrag(in)}, &list); err != nil {
+	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGRESFrag(in)}, &list); err != nil {
 		return in.ReportRPCError("slurm_load_partitions", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
@@ -282,9 +282,9 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
-// showsGresFrag reports whether the format includes the GresFrag field, which requires the
+// showsGRESFrag reports whether the format includes the GresFrag field, which requires the
 // controller to scan the job queue.
-func (o *sinfoOptions) showsGresFrag(in *cli.Invocation) bool {
+func (o *sinfoOptions) showsGRESFrag(in *cli.Invocation) bool {
 	text, names := o.selectedFormat(in)
 	return names && strings.Contains(strings.ToLower(text), "gresfrag")
 }

@@ -9,7 +9,6 @@ import (
 	"muster/api/slurm/env"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
-	"muster/job"
 )
 
 // parseStepCommand parses the command line of srun or salloc: options and a program, followed by
@@ -157,4 +156,3 @@ func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	}
 	return h
 }
-

@@ -234,7 +234,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	r := &api.StepRequest{
 		Job: id, Name: q.Name, MinNodes: q.Size.MinNodes, MaxNodes: q.Size.MaxNodes,
 		CPUsPerTask: uint32(q.Size.CPUsPerTask), TasksPerNode: uint32(q.Size.TasksPerNode), Nodes: q.Placement.Nodes,
-		Exclude: q.Placement.Exclude, Relative: stepOpts.Relative, Memory: q.Memory, Gres: q.Gres, Dist: q.Placement.Dist,
+		Exclude: q.Placement.Exclude, Relative: stepOpts.Relative, Memory: q.Memory, GRES: q.GRES, Dist: q.Placement.Dist,
 		Exact:   stepOpts.Exact || exactByExclusive,
 		Overlap: stepOpts.Overlap, Overcommit: q.Size.Overcommit, Immediate: stepOpts.Immediate >= 0,
 		Step: c.stepID, HasStepID: c.hasStepID, PID: uint32(os.Getpid()), Ports: stepOpts.Ports,
@@ -251,14 +251,14 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		r.CPUsPerTask = 0
 		r.TasksPerNode = 0
 		r.Memory = job.Memory{}
-		r.Gres = job.GresRequest{}
+		r.GRES = job.GRESRequest{}
 		r.Exact = false
 	}
 	if c.opts.SetFrom("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
-		r.Gres.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
+		r.GRES.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
 	}
-	if n := q.Size.TasksPerGPU; n > 0 && r.Gres.Bind == "" {
-		r.Gres.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
+	if n := q.Size.TasksPerGPU; n > 0 && r.GRES.Bind == "" {
+		r.GRES.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
 	if c.opts.HasTaskCount {
 		r.Tasks = q.Size.Tasks
@@ -267,7 +267,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	onlyCPUsPerTask := !c.opts.HasTaskCount && c.opts.SetFrom("cpus-per-task") != opt.Unset
 	r.FillCPUs = onlyCPUsPerTask && !stepOpts.ExternalLauncher && (!c.allocated || exclusive)
 	r.GPUsFromEnv = c.opts.SetFrom("gpus") == opt.FromEnvironment
-	r.NoGres = !c.allocated && c.requestsNoGRES()
+	r.NoGRES = !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
 		r.Constraint = q.Placement.Constraint
 		if c.opts.SetFrom("ntasks-per-gpu") == opt.FromCommandLine {
@@ -301,13 +301,13 @@ func (c *StepCommand) recordedPath(pattern string) string {
 // requestsNoGRES reports whether the command line asks for a step without GRES, as with
 // --gres=none or --gpus=0.
 func (c *StepCommand) requestsNoGRES() bool {
-	if c.opts.SetFrom("gres") == opt.FromCommandLine && c.opts.Job.Gres.NodeText == "" {
+	if c.opts.SetFrom("gres") == opt.FromCommandLine && c.opts.Job.GRES.NodeText == "" {
 		return true // overrides the job's GPUs in the environment
 	}
 	for _, name := range []string{"gres", "gpus", "gpus-per-node"} {
 		if c.opts.SetFrom(name) == opt.FromCommandLine {
 			wanted := uint64(0)
-			for _, item := range slices.Concat(c.opts.Job.Gres.PerNode, c.opts.Job.Gres.PerJob) {
+			for _, item := range slices.Concat(c.opts.Job.GRES.PerNode, c.opts.Job.GRES.PerJob) {
 				wanted += item.Count
 			}
 			return wanted == 0
@@ -375,7 +375,7 @@ func (c *StepCommand) allocateAndRun() int {
 func (c *StepCommand) clearJobOptions() {
 	q := &c.opts.Job
 	q.Memory = job.Memory{}
-	q.Gres = job.GresRequest{PerTask: q.Gres.PerTask, Bind: q.Gres.Bind, Flags: q.Gres.Flags}
+	q.GRES = job.GRESRequest{PerTask: q.GRES.PerTask, Bind: q.GRES.Bind, Flags: q.GRES.Flags}
 	q.Placement.Exclude = nil
 	if q.Placement.Dist != "arbitrary" { // with arbitrary, the node list places each task
 		q.Placement.Nodes = nil
@@ -481,7 +481,7 @@ func (c *StepCommand) createStep(id job.ID) *stepRunner {
 // obtainGrant requests the step and decodes the controller's grant.
 func (s *stepRunner) obtainGrant(id job.ID) error {
 	request := s.cmd.stepRequest(id)
-	s.noGRES = request.NoGres
+	s.noGRES = request.NoGRES
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}
 	}

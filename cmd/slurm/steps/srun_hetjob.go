@@ -221,23 +221,23 @@ func (c *StepCommand) inheritResources(component *job.Request) {
 	}
 	q := &c.opts.Job
 	if !onCommandLine("gpus", "ntasks-per-gpu") {
-		q.Gres.PerJob = nil
+		q.GRES.PerJob = nil
 		q.Size.TasksPerGPU = component.Size.TasksPerGPU
 	}
 	if !onCommandLine("gres", "gpus-per-node") {
-		q.Gres.PerNode = nil
+		q.GRES.PerNode = nil
 	}
 	if !onCommandLine("gpus-per-task", "tres-per-task") {
-		q.Gres.PerTask = nil
+		q.GRES.PerTask = nil
 		if !onCommandLine("gpus", "gres", "gpus-per-node") {
-			q.Gres.PerTask = component.Gres.PerTask
+			q.GRES.PerTask = component.GRES.PerTask
 		}
 	}
 	if !onCommandLine("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
-		q.Gres.Bind = component.Gres.Bind
+		q.GRES.Bind = component.GRES.Bind
 	}
 	if !onCommandLine("cpus-per-gpu") {
-		q.Gres.CPUsPerGPU = 0
+		q.GRES.CPUsPerGPU = 0
 	}
 	if !onCommandLine("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
 		q.Memory = component.Memory

@@ -19,7 +19,7 @@ func TestStepRequest_InOwnAllocation(t *testing.T) {
 	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
 	command.clearJobOptions()
-	if r := command.stepRequest(7); r.NoGres || r.FillCPUs {
+	if r := command.stepRequest(7); r.NoGRES || r.FillCPUs {
 		t.Errorf("NoDevices or Fill is set, want neither: %+v", r)
 	}
 }
@@ -68,7 +68,7 @@ func TestStepRequest_InBatchJob(t *testing.T) {
 		for _, f := range []struct {
 			is   bool
 			text string
-		}{{stderr.Len() > 0, ", warning"}, {r.FillCPUs, ", as many as fit"}, {r.NoGres, ", no GRES"}} {
+		}{{stderr.Len() > 0, ", warning"}, {r.FillCPUs, ", as many as fit"}, {r.NoGRES, ", no GRES"}} {
 			if f.is {
 				got += f.text
 			}

@@ -102,7 +102,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.MPI = s.mpiType()
 	st.Fanout = o.Step.TreeWidth
 	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
-	st.ShareDevices = opt.AllowsTaskSharing(o.Job.Gres.Flags)
+	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
 	if b := o.Step.CPUBind; b != nil {
 		st.CPUBind = b.String()
 	}

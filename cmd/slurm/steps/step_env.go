@@ -32,7 +32,7 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 	if !c.allocated && max(o.SetFrom("cpus-per-task"), o.SetFrom("gpus-per-task"), o.SetFrom("tres-per-task")) == opt.FromCommandLine {
 		q := o.Job
 		if o.SetFrom("tres-per-task") != opt.FromCommandLine {
-			q.Gres.TaskText = "" // inherited from the job
+			q.GRES.TaskText = "" // inherited from the job
 		}
 		set = append(set, "SLURM_TRES_PER_TASK="+q.PerTaskText())
 	}
@@ -45,14 +45,14 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 	}
 	if n := o.Job.Size.TasksPerGPU; n > 0 {
 		set = append(set, fmt.Sprintf("SLURM_NTASKS_PER_TRES=%d", n))
-		if o.Job.Gres.Bind == "" {
+		if o.Job.GRES.Bind == "" {
 			set = append(set, fmt.Sprintf("SLURM_TRES_BIND=gres/gpu:single:%d", n))
 		}
 	}
 	if b := o.Step.MemBind; b != nil {
 		set = append(set, b.Variables()...)
 	}
-	if g := env.FormatGPUs(o.Job.Gres.PerJob); g != "" && o.SetFrom("gpus") == opt.FromCommandLine {
+	if g := env.FormatGPUs(o.Job.GRES.PerJob); g != "" && o.SetFrom("gpus") == opt.FromCommandLine {
 		set = append(set, "SLURM_GPUS="+g)
 	}
 	for _, s := range o.Job.Options {

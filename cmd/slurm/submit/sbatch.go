@@ -290,8 +290,8 @@ func (s *Submission) Fail(err error) int {
 	switch {
 	case errors.As(err, &help):
 		s.In.Stdout.WriteString(help.Text)
-		if help.ListGres {
-			return s.In.ListGres()
+		if help.ListGRES {
+			return s.In.ListGRES()
 		}
 		return 1
 	case errors.As(err, &usage):

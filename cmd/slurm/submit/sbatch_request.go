@@ -110,7 +110,7 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 func OptionVariables(o *opt.Options) []string {
 	out := slices.Clone(o.ExtraEnv)
 	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
-		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.Gres.PerNode))
+		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.GRES.PerNode))
 	}
 	if o.Step.KillOnOOM {
 		out = append(out, "SLURM_OOM_KILL_STEP=1")

@@ -26,8 +26,8 @@ func TestSubmit_RejectsInvalid(t *testing.T) {
 		{"root's partition", func(j *api.SubmitJob) { j.Request.Partitions = []string{"rootonly"} }, "Access/permission denied"},
 		{"memory", func(j *api.SubmitJob) { j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: 5000} }, "Memory specification can not be satisfied\nRequested node configuration is not available"},
 		{"CPUs", func(j *api.SubmitJob) { j.Request.Size.CPUsPerTask = 9 }, "CPU count per node can not be satisfied\nRequested node configuration is not available"},
-		{"GPUs", func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, "Requested node configuration is not available"},
-		{"device", func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "tpu", Count: 1}} }, "Invalid generic resource (gres) specification"},
+		{"GPUs", func(j *api.SubmitJob) { j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, "Requested node configuration is not available"},
+		{"device", func(j *api.SubmitJob) { j.Request.GRES.PerNode = gres.Spec{{Name: "tpu", Count: 1}} }, "Invalid generic resource (gres) specification"},
 		{"feature", func(j *api.SubmitJob) { j.Request.Placement.Constraint = "nosuch" }, "Invalid feature specification"},
 		{"node", func(j *api.SubmitJob) { j.Request.Placement.Nodes = []string{"nosuch"} }, "Invalid node name specified"},
 		{"node of another partition", func(j *api.SubmitJob) {

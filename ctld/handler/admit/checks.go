@@ -128,13 +128,13 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 	return nil
 }
 
-// checkGres checks that every requested GRES exists on some node and that the job does not mix
+// checkGRES checks that every requested GRES exists on some node and that the job does not mix
 // whole GPUs and shards.
-func (s *submission) checkGres(req *job.Request) error {
+func (s *submission) checkGRES(req *job.Request) error {
 	whole, shards := false, false
-	for _, spec := range []gres.Spec{req.Gres.PerNode, req.Gres.PerJob, req.Gres.PerSocket, req.Gres.PerTask} {
+	for _, spec := range []gres.Spec{req.GRES.PerNode, req.GRES.PerJob, req.GRES.PerSocket, req.GRES.PerTask} {
 		for _, item := range spec {
-			if !s.snap.HasGres(item.Name) {
+			if !s.snap.HasGRES(item.Name) {
 				return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: fmt.Sprintf("no node in this cluster has GRES %q", item.Name)}
 			}
 		}

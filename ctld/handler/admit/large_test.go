@@ -48,10 +48,10 @@ func TestSampleCandidates_MatchesAllNodes(t *testing.T) {
 			req.Size.MaxNodes = req.Size.MinNodes
 		}
 		if gpus := rapid.Uint64Range(0, 9).Draw(t, "GPUs"); gpus > 0 {
-			req.Gres.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
+			req.GRES.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
 			if rapid.Bool().Draw(t, "GPUs per job") {
-				req.Gres.PerNode = nil
-				req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 3 * gpus}}
+				req.GRES.PerNode = nil
+				req.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 3 * gpus}}
 			}
 		}
 		some := rapid.SliceOfN(rapid.Map(rapid.IntRange(1, 100), func(i int) string { return fmt.Sprintf("n%d", i) }), 0, 20)
@@ -85,7 +85,7 @@ func BenchmarkSubmit(b *testing.B) {
 				j.Request.Placement.Nodes = []string{"n5"}
 				j.Request.Placement.Exclude = []string{"n6"}
 			},
-			"gpu": func(j *api.SubmitJob) { j.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Count: 8}} },
+			"gpu": func(j *api.SubmitJob) { j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 8}} },
 		} {
 			b.Run(fmt.Sprintf("%s/nodes=%d", name, nodes), func(b *testing.B) {
 				for b.Loop() {

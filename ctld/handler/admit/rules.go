@@ -17,7 +17,7 @@ func (s *submission) ruleInput(req *job.Request, account, qos string) *partition
 	a := &partition.RuleInput{
 		User: s.owner.User, Groups: append([]string{s.owner.Group}, s.owner.GroupNames...),
 		Account: account, QOS: qos, Partitions: slices.Clone(req.Partitions),
-		Devices: partition.RequestedGRESNames(&req.Gres), Nodes: partition.RequestedNodes(req), Limit: req.Timing.Limit,
+		Devices: partition.RequestedGRESNames(&req.GRES), Nodes: partition.RequestedNodes(req), Limit: req.Timing.Limit,
 	}
 	if a.Limit == 0 {
 		for _, name := range req.Partitions {

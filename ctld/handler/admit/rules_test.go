@@ -49,7 +49,7 @@ func TestRulesAtSubmit(t *testing.T) {
 		partition.SubmitRule{Name: "root", Users: []string{"root"}, SetAccount: "phys"},
 	)
 	gpu := func(j *api.SubmitJob) {
-		j.Request.Gres.PerJob = gres.Spec{{Name: "gpu", Count: 1}}
+		j.Request.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 1}}
 		j.Request.Timing.Limit = 5
 	}
 	for _, test := range []struct {

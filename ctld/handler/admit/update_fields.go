@@ -79,10 +79,10 @@ var jobFields = []field{
 	{name: "MinMemoryNode", running: true, placement: true, set: memorySetter(job.MemoryPerNode)},
 	{name: "MinMemoryCPU", running: true, placement: true, set: memorySetter(job.MemoryPerCPU)},
 	{name: "MinTmpDiskNode", placement: true, set: setTmpDisk},
-	{name: "TresPerNode", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerNode })},
-	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerJob })},
-	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerSocket })},
-	{name: "TresPerTask", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.Gres.PerTask })},
+	{name: "TresPerNode", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode })},
+	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
+	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
+	{name: "TresPerTask", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerTask })},
 	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
 	{name: "Reboot", placement: true, operator: true, set: setReboot},
 	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
@@ -158,8 +158,8 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		// The original command-line text no longer applies.
-		u.request.Gres.NodeText = ""
-		u.request.Gres.TaskText = ""
+		u.request.GRES.NodeText = ""
+		u.request.GRES.TaskText = ""
 		if p.Value == "0" { // removes the request
 			*get(&u.request) = nil
 			u.changed = true

@@ -76,7 +76,7 @@ func splitFields(s string) ([]string, error) {
 			}
 		case c == '\'' || c == '"':
 			quote = c
-		case c == ':' && !inGres(s[from:i]):
+		case c == ':' && !inGRES(s[from:i]):
 			out = append(out, s[from:i])
 			from = i + 1
 		}
@@ -87,9 +87,9 @@ func splitFields(s string) ([]string, error) {
 	return append(out, s[from:]), nil
 }
 
-// inGres reports whether a colon after s separates a GRES name from its type, as in
+// inGRES reports whether a colon after s separates a GRES name from its type, as in
 // GrpTRES=gres/gpu:a100=4. That is the case if s ends in a gres/ item that has no count yet.
-func inGres(s string) bool {
+func inGRES(s string) bool {
 	item := s[strings.LastIndexAny(s, ",=")+1:]
 	return strings.HasPrefix(item, "gres/")
 }

@@ -66,7 +66,7 @@ func (f *fragmentationModel) freeResources(n *partition.Node) (gres.NodeFree, bo
 		}
 		free := int32(gres.WholeDevice)
 		if use != nil {
-			for _, u := range use.Gres {
+			for _, u := range use.GRES {
 				if u.Name == d.Name && u.Index.Has(d.Index) {
 					free = 0
 				}

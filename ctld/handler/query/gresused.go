@@ -18,7 +18,7 @@ func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string
 		held[k.Name] = &bitset.Set{}
 	}
 	if use := n.snap.NodeUse(node.ID); use != nil {
-		for _, d := range use.Gres {
+		for _, d := range use.GRES {
 			if set := held[d.Name]; set != nil {
 				set.Union(d.Index)
 			}
@@ -28,7 +28,7 @@ func (n *nodeView) gresDetails(node *partition.Node, kinds []gres.Item) []string
 		if j.Flags&job.Completing == 0 {
 			continue
 		}
-		for _, d := range j.Alloc.Nodes[j.Alloc.ShareIndex(node.ID)].Gres {
+		for _, d := range j.Alloc.Nodes[j.Alloc.ShareIndex(node.ID)].GRES {
 			if set := held[d.Name]; set != nil {
 				set.Subtract(d.Index)
 			}

@@ -53,16 +53,16 @@ func TestJobRecord_CPUsPerGPU(t *testing.T) {
 	gpus := func(n uint64) gres.Spec { return gres.Spec{{Name: "gpu", Count: n}} }
 	for _, tt := range []struct {
 		name string
-		gres job.GresRequest
+		gres job.GRESRequest
 		cpus uint32
 	}{
-		{"no CPUs per GPU", job.GresRequest{PerJob: gpus(2)}, 2},
-		{"GPUs per job", job.GresRequest{PerJob: gpus(2), CPUsPerGPU: 3}, 6},
-		{"GPUs per task", job.GresRequest{PerTask: gpus(2), CPUsPerGPU: 2}, 8},
-		{"GPUs per node", job.GresRequest{PerNode: gpus(4), CPUsPerGPU: 1}, 4},
-		{"fewer than the tasks need", job.GresRequest{PerJob: gpus(1), CPUsPerGPU: 1}, 2},
+		{"no CPUs per GPU", job.GRESRequest{PerJob: gpus(2)}, 2},
+		{"GPUs per job", job.GRESRequest{PerJob: gpus(2), CPUsPerGPU: 3}, 6},
+		{"GPUs per task", job.GRESRequest{PerTask: gpus(2), CPUsPerGPU: 2}, 8},
+		{"GPUs per node", job.GRESRequest{PerNode: gpus(4), CPUsPerGPU: 1}, 4},
+		{"fewer than the tasks need", job.GRESRequest{PerJob: gpus(1), CPUsPerGPU: 1}, 2},
 	} {
-		id := c.submit(t, func(n *state.NewJob) { n.Request.Gres = tt.gres })
+		id := c.submit(t, func(n *state.NewJob) { n.Request.GRES = tt.gres })
 		var list api.JobList
 		if err := c.call(t, 0, api.MethodJobs, &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: id}}, Fields: api.JobResources}, &list); err != nil {
 			t.Fatal(err)

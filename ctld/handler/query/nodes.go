@@ -128,8 +128,8 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
 	}
-	r.Gres = inventory(&node.GRES)
-	r.GresUsed.Details = n.gresDetails(node, r.Gres)
+	r.GRES = inventory(&node.GRES)
+	r.GRESUsed.Details = n.gresDetails(node, r.GRES)
 	r.NodeLive, r.HasLive = n.core.Live(node.Name)
 	r.LastBusy = max(r.LastBusy, node.LastBusy)
 	if use := n.snap.NodeUse(node.ID); use != nil {
@@ -154,8 +154,8 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 		if s.WholeNode {
 			whole--
 		}
-		for _, d := range s.Gres {
-			completing.Gres = addItem(completing.Gres, d.Name+":"+d.Type, d.Count)
+		for _, d := range s.GRES {
+			completing.GRES = addItem(completing.GRES, d.Name+":"+d.Type, d.Count)
 		}
 	}
 	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
@@ -164,16 +164,16 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 	} else if busy := use.BusyCPUs(&size); busy > completing.CPUs {
 		r.Used.CPUs = busy - completing.CPUs
 	}
-	for _, d := range use.Gres {
+	for _, d := range use.GRES {
 		count := d.Count
-		for _, l := range completing.Gres {
+		for _, l := range completing.GRES {
 			if l.Name == d.Name+":"+d.Type {
 				count -= l.Count
 			}
 		}
 		if count > 0 {
-			r.Used.Gres = addItem(r.Used.Gres, d.Name, count)
-			r.GresUsed.Counts = append(r.GresUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
+			r.Used.GRES = addItem(r.Used.GRES, d.Name, count)
+			r.GRESUsed.Counts = append(r.GRESUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
 		}
 	}
 }
@@ -262,7 +262,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
 		for _, it := range inventory(&node.GRES) {
-			r.Total.Gres = addItem(r.Total.Gres, it.Name, it.Count)
+			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Count)
 		}
 	}
 	r.Total.Billing = uint64(r.Total.CPUs)

@@ -50,7 +50,6 @@ func (v *visibility) canSeeUsage(account, user string) bool {
 	return v.all || user == v.user || v.accounts[account]
 }
 
-
 // errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
 // instead of filtering.
 func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }

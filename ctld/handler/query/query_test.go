@@ -261,7 +261,7 @@ func TestJobRecord(t *testing.T) {
 	id := c.submit(t, func(n *state.NewJob) {
 		n.Request.Size.CPUsPerTask = 3
 		n.Request.Size.MinCPUs = 6
-		n.Request.Gres.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
+		n.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
 	})
 	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeByName("n3").ID},
 		Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
@@ -273,7 +273,7 @@ func TestJobRecord(t *testing.T) {
 	if r.Count != (api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}) || r.Times.Limit != 10 || r.Memory.MB != 100 || r.Memory.Per != job.MemoryPerCPU {
 		t.Errorf("defaults: %+v, limit %d, memory %+v", r.Count, r.Times.Limit, r.Memory)
 	}
-	if a := r.Requested; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.Gres) != 1 || a.Gres[0] != (gres.Item{Name: "gpu", Count: 1}) {
+	if a := r.Requested; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.GRES) != 1 || a.GRES[0] != (gres.Item{Name: "gpu", Count: 1}) {
 		t.Errorf("requested TRES: %+v", a)
 	}
 	if base := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0]; base.Request != nil || base.Alloc != nil || base.Requested.CPUs != 0 || base.End != nil || base.SchedNodes != "" {
@@ -388,7 +388,7 @@ func TestNodes(t *testing.T) {
 	if want := "n1 idle 0 debug,short; n2 mix 2 debug,short; n3 idle 0 debug; n4 drain 0 debug"; strings.Join(got, "; ") != want {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, "; "), want)
 	}
-	if p := list.Partitions; len(p) != 2 || p[0].Nodes != "n[1-4]" || p[0].Total.CPUs != 32 || p[0].Total.Gres[0].Count != 16 || strings.Join(p[1].NodeNames, ",") != "n1,n2" {
+	if p := list.Partitions; len(p) != 2 || p[0].Nodes != "n[1-4]" || p[0].Total.CPUs != 32 || p[0].Total.GRES[0].Count != 16 || strings.Join(p[1].NodeNames, ",") != "n1,n2" {
 		t.Errorf("partitions: %+v", p)
 	}
 	list = api.NodeList{}

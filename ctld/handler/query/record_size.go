@@ -130,7 +130,7 @@ func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	if prefersMoreNodes && !j.Hold.IsHeld() && p != nil {
 		c.Nodes = max(c.Nodes, min(s.MaxNodes, uint32(len(p.Nodes)))) // up to the partition's size
 	}
-	if per := j.Request.Gres.CPUsPerGPU; per > 0 {
+	if per := j.Request.GRES.CPUsPerGPU; per > 0 {
 		c.CPUs = max(c.CPUs, uint32(per)*requestedGPUs(j.Request, &c))
 	}
 	return c
@@ -176,7 +176,7 @@ func fillPendingNodeRange(c *api.JobCount, j *job.Job, lowest, cpus uint32) {
 
 // requestedGPUs returns the total number of GPUs that a job requests.
 func requestedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
-	for _, it := range requestedGres(q, c) {
+	for _, it := range requestedGRES(q, c) {
 		if it.Name == "gpu" {
 			n += uint32(it.Count)
 		}
@@ -184,10 +184,10 @@ func requestedGPUs(q *job.Request, c *api.JobCount) (n uint32) {
 	return n
 }
 
-// requestedGres returns the total GRES that a job requests. Per-job, per-node, per-task and
+// requestedGRES returns the total GRES that a job requests. Per-job, per-node, per-task and
 // per-socket counts of one GRES describe the same devices, so only the first that is set counts.
-func requestedGres(q *job.Request, c *api.JobCount) (all []gres.Item) {
-	g := &q.Gres
+func requestedGRES(q *job.Request, c *api.JobCount) (all []gres.Item) {
+	g := &q.GRES
 	for _, by := range []struct {
 		spec  gres.Spec
 		times uint64
@@ -216,12 +216,12 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 	}
 	c = &requested
 	r := api.Resources{CPUs: c.CPUs, Nodes: c.Nodes, Billing: uint64(c.CPUs)}
-	r.Gres = requestedGres(q, c)
+	r.GRES = requestedGRES(q, c)
 	switch m.Per {
 	case job.MemoryPerCPU:
 		r.MemoryMB = m.MB * uint64(c.CPUs)
 	case job.MemoryPerGPU:
-		for _, it := range r.Gres {
+		for _, it := range r.GRES {
 			if it.Name == "gpu" {
 				r.MemoryMB += m.MB * it.Count
 			}
@@ -241,8 +241,8 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 // billing returns the billing TRES of r in partition p.
 func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	a := job.Allocation{CPUs: r.CPUs, MemoryMB: r.MemoryMB, Nodes: make([]job.Share, max(1, r.Nodes))}
-	for _, d := range r.Gres {
-		a.Nodes[0].Gres = append(a.Nodes[0].Gres, job.GresShare{Name: d.Name, Type: d.Type, Count: d.Count})
+	for _, d := range r.GRES {
+		a.Nodes[0].GRES = append(a.Nodes[0].GRES, job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	accounting.SetBilling(&a, p.Billing, v.cluster.Policy.Priority.Billing)
 	return a.Billing
@@ -273,8 +273,8 @@ func allocatedTRES(a *job.Allocation) api.Resources {
 		r.Billing = uint64(a.CPUs)
 	}
 	for i := range a.Nodes {
-		for _, d := range a.Nodes[i].Gres {
-			r.Gres = addItem(r.Gres, d.Name, d.Count)
+		for _, d := range a.Nodes[i].GRES {
+			r.GRES = addItem(r.GRES, d.Name, d.Count)
 		}
 	}
 	return r

@@ -41,7 +41,7 @@ func (u *reservationUpdate) setTRES(f api.Pair) error {
 		case strings.EqualFold(name, "node"):
 			err = u.setField(api.Pair{Name: "NodeCnt", Value: count})
 		default:
-			err = u.addGres(&u.demand.Gres, name, count)
+			err = u.addGRES(&u.demand.GRES, name, count)
 		}
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func (u *reservationUpdate) setTRESPerNode(value string) error {
 	for word := range strings.SplitSeq(value, ",") {
 		name, count, _ := strings.Cut(word, "=")
 		if !strings.EqualFold(name, "cpu") {
-			if err := u.addGres(&u.demand.GresPerNode, name, count); err != nil {
+			if err := u.addGRES(&u.demand.GRESPerNode, name, count); err != nil {
 				return err
 			}
 			continue
@@ -69,15 +69,15 @@ func (u *reservationUpdate) setTRESPerNode(value string) error {
 		}
 		u.demand.CoresPerNode = int(n)
 	}
-	if len(u.demand.GresPerNode) == 0 {
+	if len(u.demand.GRESPerNode) == 0 {
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextTRES, Hint: "TRESPerNode must include a GRES; to reserve only cores, use CoreCnt"}
 	}
 	return nil
 }
 
-// addGres parses a count of gres/NAME or gres/NAME:TYPE and appends it to a list. Some node must
+// addGRES parses a count of gres/NAME or gres/NAME:TYPE and appends it to a list. Some node must
 // have that GRES.
-func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
+func (u *reservationUpdate) addGRES(to *gres.Spec, name, count string) error {
 	kind, ok := strings.CutPrefix(strings.ToLower(name), "gres/")
 	n, err := strconv.ParseUint(count, 10, 31)
 	if !ok || err != nil || n == 0 {
@@ -86,7 +86,7 @@ func (u *reservationUpdate) addGres(to *gres.Spec, name, count string) error {
 	it := gres.Item{Name: kind, Count: n}
 	it.Name, it.Type, _ = strings.Cut(kind, ":")
 	for node := range u.snap.Nodes() {
-		if slices.ContainsFunc(node.GRES.Kinds(), func(k gres.Kind) bool { return reservation.MatchesGres(&k, &it) }) {
+		if slices.ContainsFunc(node.GRES.Kinds(), func(k gres.Kind) bool { return reservation.MatchesGRES(&k, &it) }) {
 			*to = append(*to, it)
 			return nil
 		}

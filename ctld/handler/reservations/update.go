@@ -332,14 +332,14 @@ func (u *reservationUpdate) resolve() error {
 	}
 	u.demand.Nodes = cmp.Or(u.demand.Nodes, u.cleared)
 	u.sortFlags()
-	hasGres := len(u.demand.Gres)+len(u.demand.GresPerNode) > 0
+	hasGres := len(u.demand.GRES)+len(u.demand.GRESPerNode) > 0
 	selectsNodes := (u.demand.Nodes > 0 || hasGres) && !u.demand.NodesNamed
 	if (u.demand.Cores > 0 || selectsNodes) && v.Partition == "" {
 		v.Partition = u.defaultPartition()
 	}
 	switch {
 	case hasGres:
-		return u.selectPartialNodes(u.selector.AllocateGres)
+		return u.selectPartialNodes(u.selector.AllocateGRES)
 	case len(v.GRES) > 0 && (u.demand.Nodes+u.demand.Cores > 0 || u.demand.NodesNamed):
 		return &api.Error{Kind: api.ErrInvalid, Text: u.prefix + slurm.TextReservation, Hint: "the reservation holds GRES; also give TRES= to say what it should hold on the new nodes"}
 	case u.demand.Cores > 0:

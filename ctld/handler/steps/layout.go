@@ -22,12 +22,12 @@ import (
 type stepLayout struct {
 	req     *api.StepRequest
 	nodes   []stepNode
-	perTask []job.GresShare
+	perTask []job.GRESShare
 	ports   job.Ports
 	// jobGPUs is set if the step inherited its job's --gpus. It then gets the job's GPUs on each
 	// of its nodes.
 	jobGPUs    bool
-	gresByNode map[gres.Item][]uint64 // cached results of distributeGres
+	gresByNode map[gres.Item][]uint64 // cached results of distributeGRES
 }
 
 // stepNode is one node of a stepLayout.
@@ -73,7 +73,7 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 // layoutOnMaxNodes is layoutStep on the largest number of nodes that the request allows.
 func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
 	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{},
-		jobGPUs: req.GPUsFromEnv && req.Gres.PerJob.Count("gpu") == j.Request.Gres.PerJob.Count("gpu")}
+		jobGPUs: req.GPUsFromEnv && req.GRES.PerJob.Count("gpu") == j.Request.GRES.PerJob.Count("gpu")}
 	if l.isArbitrary() && len(req.Nodes) == 0 {
 		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE"}
 	}
@@ -134,15 +134,15 @@ func (l *stepLayout) tasksForGPUs() (uint32, error) {
 	if l.req.TasksPerGPU == 0 {
 		return 0, nil
 	}
-	gpus := l.req.Gres.PerJob.Count("gpu") + l.req.Gres.PerNode.Count("gpu")*uint64(len(l.nodes))
+	gpus := l.req.GRES.PerJob.Count("gpu") + l.req.GRES.PerNode.Count("gpu")*uint64(len(l.nodes))
 	if gpus == 0 || l.jobGPUs {
 		gpus = 0
 		for i := range l.nodes {
-			gpus += countGres(l.nodes[i].share, gres.Item{Name: "gpu"})
+			gpus += countGRES(l.nodes[i].share, gres.Item{Name: "gpu"})
 		}
 	}
 	if gpus == 0 {
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGres, Hint: "--ntasks-per-gpu requires a job with GPUs"}
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "--ntasks-per-gpu requires a job with GPUs"}
 	}
 	return uint32(min(gpus*uint64(l.req.TasksPerGPU), maxStepTasks)), nil
 }
@@ -235,15 +235,15 @@ func (l *stepLayout) checkResources(n *stepNode, tasks uint32, nodes int) {
 		n.equipped = m.MB <= n.share.MemoryMB
 		n.available = m.MB <= n.unused.MemoryMB
 	}
-	want, requested := l.requestedGres(nil, tasks)
+	want, requested := l.requestedGRES(nil, tasks)
 	if !requested && !l.jobGPUs {
-		for _, it := range l.req.Gres.PerJob {
+		for _, it := range l.req.GRES.PerJob {
 			it.Count = (it.Count + uint64(nodes) - 1) / uint64(nodes)
 			want = append(want, it)
 		}
 	}
 	for _, it := range want {
-		n.equipped = n.equipped && it.Count <= countGres(n.share, it)
+		n.equipped = n.equipped && it.Count <= countGRES(n.share, it)
 		if free := n.unused.Devices[it.Name]; free != nil && uint64(free.Len()) < it.Count {
 			n.available = false
 		}
@@ -337,7 +337,7 @@ func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
 		if l.req.Exact {
 			n.part.CPUs = min(n.share.CPUs, perNode[i]*l.cpusPerTask())
 		}
-		if err := l.assignGres(j, n); err != nil {
+		if err := l.assignGRES(j, n); err != nil {
 			return err
 		}
 		if err := l.applyCPUsPerGPU(n); err != nil {
@@ -354,7 +354,7 @@ func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
 
 // applyCPUsPerGPU sets the step's CPUs on n from --cpus-per-gpu, which implies --exact.
 func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
-	cpus := n.gpus() * uint64(l.req.Gres.CPUsPerGPU)
+	cpus := n.gpus() * uint64(l.req.GRES.CPUsPerGPU)
 	if cpus > uint64(n.share.CPUs) && !l.req.Overcommit {
 		return tooLargeError("--cpus-per-gpu requires %d CPUs on node %s, where the job has only %d", cpus, n.share.Name, n.share.CPUs)
 	}
@@ -366,7 +366,7 @@ func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
 
 // gpus returns the number of GPUs that the step holds on the node.
 func (n *stepNode) gpus() (count uint64) {
-	for _, d := range n.part.Gres {
+	for _, d := range n.part.GRES {
 		if d.Name == "gpu" {
 			count += d.Count
 		}
@@ -436,7 +436,7 @@ func (l *stepLayout) busyReason(j *job.Job) string {
 		if !cores.Empty() {
 			return l.describeBusy(j, "CPUs", here)
 		}
-		for _, d := range n.part.Gres {
+		for _, d := range n.part.GRES {
 			if d.Index == nil {
 				continue
 			}

@@ -9,22 +9,22 @@ import (
 	"muster/job"
 )
 
-// assignGres chooses the step's GRES on a node: those it requests, or else all that the job has
+// assignGRES chooses the step's GRES on a node: those it requests, or else all that the job has
 // there. As in Slurm, GRES that the job holds only because it has the node exclusively go only to
 // steps that request them.
-func (l *stepLayout) assignGres(j *job.Job, n *stepNode) error {
-	if l.req.NoGres {
+func (l *stepLayout) assignGRES(j *job.Job, n *stepNode) error {
+	if l.req.NoGRES {
 		return nil
 	}
-	want, requested := l.requestedGres(n, n.part.Tasks)
-	if g := &j.Request.Gres; !requested && len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) == 0 {
+	want, requested := l.requestedGRES(n, n.part.Tasks)
+	if g := &j.Request.GRES; !requested && len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) == 0 {
 		return nil
 	}
 	free := n.unused.Devices
-	for k := range n.share.Gres {
-		d := &n.share.Gres[k]
+	for k := range n.share.GRES {
+		d := &n.share.GRES[k]
 		if !requested {
-			n.part.Gres = append(n.part.Gres, *d)
+			n.part.GRES = append(n.part.GRES, *d)
 			continue
 		}
 		at := slices.IndexFunc(want, func(it gres.Item) bool { return it.Name == d.Name && (it.Type == "" || it.Type == d.Type) })
@@ -33,26 +33,26 @@ func (l *stepLayout) assignGres(j *job.Job, n *stepNode) error {
 		}
 		take := min(want[at].Count, d.Count)
 		want[at].Count -= take
-		n.part.Gres = append(n.part.Gres, pickDevices(d, take, free[d.Name]))
+		n.part.GRES = append(n.part.GRES, pickDevices(d, take, free[d.Name]))
 	}
 	for _, it := range want {
-		if it.Count > 0 && len(l.req.Gres.PerTask) > 0 && slices.ContainsFunc(n.share.Gres, func(d job.GresShare) bool { return d.Name == it.Name }) {
+		if it.Count > 0 && len(l.req.GRES.PerTask) > 0 && slices.ContainsFunc(n.share.GRES, func(d job.GRESShare) bool { return d.Name == it.Name }) {
 			return tooLargeError("the job has too few %s on node %s", it.Name, n.share.Name)
 		}
 		if it.Count > 0 {
-			return &api.Error{Kind: api.ErrInvalid, Text: textStepGres, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
+			return &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
 		}
 	}
 	return nil
 }
 
-// requestedGres returns the GRES that the given number of tasks need on n, and whether the step
+// requestedGRES returns the GRES that the given number of tasks need on n, and whether the step
 // requests any. If n is nil, per-step counts are left out. It also sets l.perTask.
-func (l *stepLayout) requestedGres(n *stepNode, tasks uint32) (want gres.Spec, requested bool) {
-	q := &l.req.Gres
+func (l *stepLayout) requestedGRES(n *stepNode, tasks uint32) (want gres.Spec, requested bool) {
+	q := &l.req.GRES
 	l.perTask = nil
 	for _, it := range q.PerTask {
-		l.perTask = append(l.perTask, job.GresShare{Name: it.Name, Type: it.Type, Count: it.Count})
+		l.perTask = append(l.perTask, job.GRESShare{Name: it.Name, Type: it.Type, Count: it.Count})
 		it.Count *= uint64(tasks)
 		want = append(want, it)
 	}
@@ -72,11 +72,11 @@ func (l *stepLayout) requestedGres(n *stepNode, tasks uint32) (want gres.Spec, r
 	return want, len(want) > 0
 }
 
-// countGres returns how many devices of the given name, and type if set, a job's share of a node
+// countGRES returns how many devices of the given name, and type if set, a job's share of a node
 // holds.
-func countGres(s *job.Share, kind gres.Item) uint64 {
+func countGRES(s *job.Share, kind gres.Item) uint64 {
 	has := uint64(0)
-	for _, d := range s.Gres {
+	for _, d := range s.GRES {
 		if d.Name == kind.Name && (kind.Type == "" || d.Type == kind.Type) {
 			has += d.Count
 		}
@@ -87,22 +87,22 @@ func countGres(s *job.Share, kind gres.Item) uint64 {
 // gresOnNode returns the part of a per-step GRES count that falls on n.
 func (l *stepLayout) gresOnNode(want gres.Item, n *stepNode) uint64 {
 	if l.jobGPUs {
-		return countGres(n.share, want)
+		return countGRES(n.share, want)
 	}
 	if l.gresByNode[want] == nil {
-		l.gresByNode[want] = l.distributeGres(want)
+		l.gresByNode[want] = l.distributeGRES(want)
 	}
 	i, _ := slices.BinarySearchFunc(l.nodes, n.index, func(o stepNode, at int) int { return o.index - at })
 	return l.gresByNode[want][i]
 }
 
-// distributeGres spreads a per-step GRES count round-robin over the nodes that have such devices,
+// distributeGRES spreads a per-step GRES count round-robin over the nodes that have such devices,
 // using free devices first. Any shortfall is assigned to the last node.
-func (l *stepLayout) distributeGres(want gres.Item) []uint64 {
+func (l *stepLayout) distributeGRES(want gres.Item) []uint64 {
 	has := make([]uint64, len(l.nodes))
 	free := make([]uint64, len(l.nodes))
 	for i := range l.nodes {
-		has[i] = countGres(l.nodes[i].share, want)
+		has[i] = countGRES(l.nodes[i].share, want)
 		free[i] = has[i]
 		if set := l.nodes[i].unused.Devices[want.Name]; set != nil && !l.req.Overlap {
 			free[i] = min(has[i], uint64(max(1, set.Len()))) // every node should get at least one
@@ -126,8 +126,8 @@ func (l *stepLayout) distributeGres(want gres.Item) []uint64 {
 }
 
 // pickDevices takes count devices from d, free ones first.
-func pickDevices(d *job.GresShare, count uint64, free *bitset.Set) job.GresShare {
-	out := job.GresShare{Name: d.Name, Type: d.Type, Count: count}
+func pickDevices(d *job.GRESShare, count uint64, free *bitset.Set) job.GRESShare {
+	out := job.GRESShare{Name: d.Name, Type: d.Type, Count: count}
 	if d.Index == nil {
 		return out
 	}

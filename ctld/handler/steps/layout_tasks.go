@@ -39,7 +39,7 @@ func (l *stepLayout) distributeTasks(count uint32, cpus func(*stepNode) uint32) 
 		if l.req.TasksPerNode > 0 {
 			capacity[i] = min(capacity[i], l.req.TasksPerNode)
 		}
-		capacity[i] = min(capacity[i], l.maxTasksByGres(&l.nodes[i]))
+		capacity[i] = min(capacity[i], l.maxTasksByGRES(&l.nodes[i]))
 	}
 	enough := l.req.Overcommit || taskFits && total >= uint64(count)*uint64(l.cpusPerTask())
 	if l.isArbitrary() {
@@ -60,12 +60,12 @@ func (l *stepLayout) distributeTasks(count uint32, cpus func(*stepNode) uint32) 
 	return d.assigned, enough
 }
 
-// maxTasksByGres returns how many tasks the job's GRES on n suffice for, given the per-task
+// maxTasksByGRES returns how many tasks the job's GRES on n suffice for, given the per-task
 // request.
-func (l *stepLayout) maxTasksByGres(n *stepNode) uint32 {
+func (l *stepLayout) maxTasksByGRES(n *stepNode) uint32 {
 	tasks := uint64(maxStepTasks)
-	for _, want := range l.req.Gres.PerTask {
-		tasks = min(tasks, countGres(n.share, want)/max(1, want.Count))
+	for _, want := range l.req.GRES.PerTask {
+		tasks = min(tasks, countGRES(n.share, want)/max(1, want.Count))
 	}
 	return uint32(tasks)
 }

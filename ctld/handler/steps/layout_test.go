@@ -18,7 +18,7 @@ func newRunningJob(c *handlertest.Core) *job.Job {
 	j := &job.Job{ID: 5, State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{CPUs: 8}}
 	for n := range c.Snapshot().Nodes() {
 		j.Alloc.Nodes = append(j.Alloc.Nodes, job.Share{Node: n.ID, Name: n.Name, CPUs: 4, Tasks: 1, MemoryMB: 400,
-			Gres: []job.GresShare{{Name: "gpu", Count: 2, Index: bitset.Of(1, 3)}}})
+			GRES: []job.GRESShare{{Name: "gpu", Count: 2, Index: bitset.Of(1, 3)}}})
 	}
 	return j
 }
@@ -82,12 +82,12 @@ func TestLayout(t *testing.T) {
 		{"too much memory", api.StepRequest{Memory: job.Memory{Per: job.MemoryPerNode, MB: 401}}, textMemory},
 		{"too much memory per CPU", api.StepRequest{Tasks: 4, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, textMemory},
 		{"enough for the CPUs that are used", api.StepRequest{Tasks: 1, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 201}}, "n1:[0]/4"},
-		{"too much memory per GPU", api.StepRequest{Gres: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
+		{"too much memory per GPU", api.StepRequest{GRES: perTask(2), Memory: job.Memory{Per: job.MemoryPerGPU, MB: 201}}, textMemory},
 		{"overcommitted beyond the per-node limit", api.StepRequest{Tasks: 1025, Overcommit: true}, textMoreCPUs},
-		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, Gres: perTask(1)}, textMoreCPUs},
-		{"missing GRES besides GPUs per task", api.StepRequest{Gres: job.GresRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGres},
-		{"CPUs per GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
-		{"too many CPUs per GPU", api.StepRequest{Tasks: 1, Gres: job.GresRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
+		{"too many GPUs", api.StepRequest{Tasks: 3, MinNodes: 1, MaxNodes: 1, GRES: perTask(1)}, textMoreCPUs},
+		{"missing GRES besides GPUs per task", api.StepRequest{GRES: job.GRESRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGRES},
+		{"CPUs per GPU", api.StepRequest{Tasks: 1, GRES: job.GRESRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
+		{"too many CPUs per GPU", api.StepRequest{Tasks: 1, GRES: job.GRESRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
 		{"tasks per GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
 	} {
 		if tt.req.Relative == 0 {
@@ -109,8 +109,8 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func perTask(gpus uint64) job.GresRequest {
-	return job.GresRequest{PerTask: gres.Spec{{Name: "gpu", Count: gpus}}}
+func perTask(gpus uint64) job.GRESRequest {
+	return job.GRESRequest{PerTask: gres.Spec{{Name: "gpu", Count: gpus}}}
 }
 
 // extendStep adds one CPU on the second node to the job's first step.
@@ -151,15 +151,15 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.Overlap = true
 		}, "n1:[0]/4"},
 		{"the other node has no GPU", func(j *job.Job, r *api.StepRequest) {
-			j.Alloc.Nodes[1].Gres = nil
+			j.Alloc.Nodes[1].GRES = nil
 			r.Exact = true
-			r.Gres = perTask(1)
+			r.GRES = perTask(1)
 		}, "n1:[0]/1"},
 		{"both are busy, one has a free GPU", func(j *job.Job, r *api.StepRequest) {
 			extendStep(j)
-			j.Steps[0].Parts[0].Gres = j.Alloc.Nodes[0].Gres
+			j.Steps[0].Parts[0].GRES = j.Alloc.Nodes[0].GRES
 			r.Exact = true
-			r.Gres = perTask(1)
+			r.GRES = perTask(1)
 		}, "n2:[0]/1"},
 		{"both are busy, one has free memory", func(j *job.Job, r *api.StepRequest) {
 			extendStep(j)
@@ -172,12 +172,12 @@ func TestLayout_PrefersFreeNodes(t *testing.T) {
 			r.MaxNodes = 2
 		}, "n2:[0 1]/4"},
 		{"GPUs are taken where they are free", func(j *job.Job, r *api.StepRequest) {
-			j.Steps[0].Parts[0].Gres = []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
+			j.Steps[0].Parts[0].GRES = []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}
 			r.Tasks = 2
 			r.MinNodes = 2
 			r.MaxNodes = 2
 			r.Exact = true
-			r.Gres.PerJob = perTask(3).PerTask
+			r.GRES.PerJob = perTask(3).PerTask
 		}, "n1:[0]/1 n2:[1]/1"},
 		{"the step has ended", func(j *job.Job, _ *api.StepRequest) { j.Steps[0].State = job.Completed }, "n1:[0]/4"},
 	} {
@@ -198,14 +198,14 @@ func TestLayout_WithRunningSteps(t *testing.T) {
 	c := newCore(t)
 	j := newRunningJob(c)
 	j.Steps = []job.Step{{State: job.Running, Nodes: []job.NodeID{j.Alloc.Nodes[0].Node}, Parts: []job.StepPart{
-		{CPUs: 3, MemoryMB: 100, Gres: []job.GresShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
+		{CPUs: 3, MemoryMB: 100, GRES: []job.GRESShare{{Name: "gpu", Count: 1, Index: bitset.Of(1)}}}}}}
 	one := api.StepRequest{Tasks: 1, MinNodes: 1, MaxNodes: 1, Relative: -1, Nodes: []string{"n1"}, Exact: true,
-		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, Gres: perTask(1)}
+		Memory: job.Memory{Per: job.MemoryPerNode, MB: 10}, GRES: perTask(1)}
 	l, busy, err := layoutStep(c.Snapshot(), j, &one)
 	if err != nil || busy != "" {
 		t.Fatalf("one CPU is free: busy %q, err %v", busy, err)
 	}
-	if d := l.nodes[0].part.Gres; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
+	if d := l.nodes[0].part.GRES; len(d) != 1 || !d[0].Index.Has(3) || d[0].Index.Len() != 1 {
 		t.Errorf("devices %+v, want GPU 3, which is free", d)
 	}
 	two := one
@@ -231,7 +231,7 @@ func TestLayout_WithRunningSteps(t *testing.T) {
 		}, true},
 		{"there are two on the other node", func(r *api.StepRequest) {
 			r.Nodes = nil
-			r.Gres = job.GresRequest{}
+			r.GRES = job.GRESRequest{}
 			r.Tasks = 1
 			r.CPUsPerTask = 2
 		}, false},
@@ -258,7 +258,7 @@ func TestLayout_DistributesGPUsOnce(t *testing.T) {
 	c.Configure(t, cluster)
 	j := newRunningJob(c)
 	req := &api.StepRequest{}
-	req.Gres.PerJob = gres.Spec{{Name: "gpu", Count: nodes + 1}}
+	req.GRES.PerJob = gres.Spec{{Name: "gpu", Count: nodes + 1}}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	l, _, err := layoutStep(c.Snapshot(), j, req)

@@ -31,7 +31,7 @@ const (
 	textNodesBusy = slurm.TextNodesBusy
 	textStepNodes = "Requested node configuration is not available"
 	textMemory    = "Memory required by task is not available"
-	textStepGres  = "Invalid generic resource (gres) specification"
+	textStepGRES  = "Invalid generic resource (gres) specification"
 )
 
 // createStep handles step.create. It allocates part of a running job's resources to a step,
@@ -115,7 +115,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
 func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) error {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt, Step: id, UID: j.Owner.UID,
-		Expires: core.Now() + grantLifetime, KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.Gres.Bind}
+		Expires: core.Now() + grantLifetime, KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog = programs.SrunProlog
 		g.Epilog = programs.SrunEpilog
@@ -132,7 +132,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
-			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.Gres), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
+			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
@@ -168,7 +168,7 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 		}
 	}
 	l.assignRanks(tasks)
-	l.requestedGres(nil, 0) // sets l.perTask
+	l.requestedGRES(nil, 0) // sets l.perTask
 	return l
 }
 
@@ -261,13 +261,13 @@ func (l *stepLayout) toStep() job.Step {
 		s.Tasks += part.Tasks
 		s.CPUs += part.CPUs
 		s.MemoryMB += part.MemoryMB
-		for _, d := range part.Gres {
-			at := slices.IndexFunc(s.Gres, func(x job.GresShare) bool { return x.Name == d.Name && x.Type == d.Type })
+		for _, d := range part.GRES {
+			at := slices.IndexFunc(s.GRES, func(x job.GRESShare) bool { return x.Name == d.Name && x.Type == d.Type })
 			if at < 0 {
-				at = len(s.Gres)
-				s.Gres = append(s.Gres, job.GresShare{Name: d.Name, Type: d.Type})
+				at = len(s.GRES)
+				s.GRES = append(s.GRES, job.GRESShare{Name: d.Name, Type: d.Type})
 			}
-			s.Gres[at].Count += d.Count
+			s.GRES[at].Count += d.Count
 		}
 	}
 	return s

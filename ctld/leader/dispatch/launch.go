@@ -159,7 +159,7 @@ func newNodeResources(n *partition.Node, share *job.Share) *pb.NodeResources {
 			p.Cores = append(p.Cores, uint32(c))
 		}
 	}
-	devices := placement.WithShardedGPUs(n, share.Gres)
+	devices := placement.WithShardedGPUs(n, share.GRES)
 	for i := range devices {
 		d := &devices[i]
 		pd := &pb.AllocatedGres{Name: d.Name, Type: d.Type, Count: d.Count}

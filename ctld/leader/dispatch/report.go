@@ -185,9 +185,9 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
 		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
 	for _, dev := range f.Devices[:min(len(f.Devices), maxDevices)] {
-		r.Gres.GRES.Devices = append(r.Gres.GRES.Devices, toDevice(dev))
+		r.GRES.GRES.Devices = append(r.GRES.GRES.Devices, toDevice(dev))
 	}
-	addTopology(&r.Gres.GRES, f)
+	addTopology(&r.GRES.GRES, f)
 	return r
 }
 

@@ -117,7 +117,7 @@ func (s *Session) register() {
 	snap := d.cfg.Core.Snapshot()
 	command := newRegistration(s.hello, s.problem(snap))
 	command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
-	command.Gres.GRES = command.Gres.GRES.Relabel(declaredDevices(snap, s.name))
+	command.GRES.GRES = command.GRES.GRES.Relabel(declaredDevices(snap, s.name))
 	err := d.cfg.Core.Submit(state.NewEnvelope(command, nodeActor(s.name), state.RequestID{}),
 		func(r state.Result, index uint64, err error) {
 			if err == nil && r.Code != state.OK {

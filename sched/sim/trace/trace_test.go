@@ -152,8 +152,8 @@ func TestSacct(t *testing.T) {
 	}
 	q := a.Request
 	if !reflect.DeepEqual(q.Partitions, []string{"gpu"}) || q.Size.MinNodes != 2 || q.Size.Tasks != 8 || q.Memory.MB != 8192 ||
-		q.Gres.PerJob.String() != "gpu:a100:4" {
-		t.Errorf("%+v %s", q, q.Gres.PerJob)
+		q.GRES.PerJob.String() != "gpu:a100:4" {
+		t.Errorf("%+v %s", q, q.GRES.PerJob)
 	}
 	if b.ID != 11 || b.Limit != -1 || b.Run != 30 || b.Submit-a.Submit != 3355 || len(b.Request.Partitions) != 2 || b.Request.Memory.MB != 4000 {
 		t.Errorf("%+v %+v", b, b.Request)
