@@ -30,8 +30,8 @@ func TestGRES_GPUChoiceFollowsNICRoles(t *testing.T) {
 
 func TestGRES_RejectsInvalidNICsAndHugePages(t *testing.T) {
 	for line, want := range map[string]string{
-		`nics = { fast = "a" }`:                        "no role",
-		`nics = { fabric = "a[1-2]", control = "a2" }`: "named twice",
+		`nics = { fast = "a" }`:                        "unknown role",
+		`nics = { fabric = "a[1-2]", control = "a2" }`: "is listed twice",
 		`gres = ["hugepages:3MB:4"]`:                   "their size",
 	} {
 		if _, err := conf.Parse("cluster.toml", []byte(acceleratorNodeConfig+line)); err == nil || !strings.Contains(err.Error(), want) {
