@@ -46,7 +46,7 @@ func (l *Leader) completionProgramLoop(ctx context.Context) {
 			if program != "" {
 				last, err := l.ledger.lastRecordBefore(ctx, snap.Configuration().At)
 				if err != nil {
-					l.ledger.cfg.Log.Error("failed to find the start position for the job completion program", "err", err)
+					l.ledger.cfg.Log.Error("failed to find the first ledger record to send to the job completion program", "err", err)
 				}
 				from = last + 1
 			}

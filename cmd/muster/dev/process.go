@@ -34,7 +34,7 @@ func parseStat(pid int, text []byte) (process, error) {
 	at := bytes.LastIndexByte(text, ')')
 	fields := strings.Fields(string(text[at+1:]))
 	if at < 0 || len(fields) < 20 {
-		return process{}, fmt.Errorf("/proc/%d/stat: %d fields", pid, len(fields))
+		return process{}, fmt.Errorf("parse /proc/%d/stat: too few fields (%d)", pid, len(fields))
 	}
 	parent, err := strconv.Atoi(fields[1])
 	threads, err2 := strconv.Atoi(fields[17])

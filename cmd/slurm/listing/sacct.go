@@ -308,6 +308,7 @@ func (o *sacctOptions) setUnits(in *cli.Invocation, v string) (int, bool) {
 
 // setRange parses a count or a MIN-MAX range into low and high. resource names the counted
 // resource in errors.
+// On invalid input it prints an error and returns the exit code and true.
 func (o *sacctOptions) setRange(in *cli.Invocation, v, resource string, low, high *uint32) (int, bool) {
 	a, b, ranged := strings.Cut(v, "-")
 	n, ok := parseCount(a)
