@@ -161,11 +161,17 @@ func (n *Node) handleTrackerRemoved(ctx context.Context, a *attempt, o *outcome,
 // steps ended.
 const stepExitTimeout = time.Second
 
+// srunFlushDelay is how long srun may keep running after the last step on this node is gone. It
+// still has to receive the exits from the step's other nodes and print them.
+const srunFlushDelay = 100 * time.Millisecond
+
 // runAfterGrace runs f on a worker. If the attempt is being terminated, processes left by its
 // script first get the rest of the time until SIGKILL, so that srun, for example, can report how
 // its tasks ended.
 func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 	stepDeadline := time.Now().Add(stepExitTimeout)
+	hadSteps := false
+	var flushDeadline time.Time
 	mustWait := func() bool {
 		if a.timeUntilKill() > 0 {
 			pids, err := a.tracker.PIDs()
@@ -173,7 +179,14 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 		} else if time.Now().After(stepDeadline) {
 			return false
 		}
-		return n.steps.HasSteps(a.key)
+		if n.steps.HasSteps(a.key) {
+			hadSteps = true
+			return true
+		}
+		if hadSteps && flushDeadline.IsZero() {
+			flushDeadline = time.Now().Add(srunFlushDelay)
+		}
+		return time.Now().Before(flushDeadline)
 	}
 	if a.tracker == nil || a.ending == nil || !mustWait() {
 		n.runWorker(ctx, f)
