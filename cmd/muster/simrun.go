@@ -36,7 +36,7 @@ func simRunCommand() *cli.Command {
 			classesFlag(),
 			&cli.Int64Flag{Name: "seed", Usage: "shuffle the gaps between submissions with this `SEED`; 0 leaves them unchanged"},
 			&cli.IntFlag{Name: "from", Usage: "zero-based `INDEX` of the first job to simulate"},
-			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs (default: all)"},
+			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs", DefaultText: "all"},
 			&cli.BoolFlag{Name: "clairvoyant", Usage: "set each job's time limit to its actual run time"},
 			&cli.StringFlag{Name: "record", Usage: "record the last scheduling cycles in `DIR` for muster sim replay"},
 			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "keep the last `N` recorded cycles"},
