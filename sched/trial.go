@@ -14,8 +14,8 @@ type trial struct {
 	// What is asked for each waiting job comes first, so that it lies together.
 	part     *Partition
 	after    job.Time        // no job of the class can start before
-	behind   []PendingReason // what is not there now, for those that wait behind others
-	hopeless []PendingReason // it could not start on all usable nodes if they were empty
+	behind   []PendingReason // cached reasons for jobs queued behind other jobs
+	hopeless []PendingReason // reasons the class could not start even if all usable nodes were idle
 	limit    job.Minutes
 	open     bool        // the partition lets in all that ask for this
 	failed   bool        // one could not start now

@@ -19,17 +19,17 @@ type View struct {
 	Versions         []uint64
 	Partitions       []Partition
 	Reservations     []*partition.Reservation
-	Topologies       []*partition.Topology // those that partitions name
+	Topologies       []*partition.Topology // topologies referenced by a partition
 	Licenses         []partition.License
 	LicenseAllocs    []LicenseAlloc
-	PreemptSuspended int                  // jobs that are suspended for others
+	PreemptSuspended int                  // number of jobs suspended by preemption
 	Pending          []PendingJob         // by descending priority, then ascending id
 	Promises         []Promise            // planned starts to be kept, at most one of each job
 	Limits           *limits.Accounts     // nil: none
 	Registry         *accounting.Registry // who may preempt whom, and the tree of accounts; nil: nobody by QOS
 }
 
-// Node is one node with what jobs hold of it.
+// Node is a compute node and its current allocations.
 type Node struct {
 	Place  int // in the cluster file
 	Host   *placement.Host
@@ -40,12 +40,13 @@ type Node struct {
 	Version uint64
 }
 
-// NodeAlloc is what one job holds of a node. Until is when its limit ends it, 0: never.
+// NodeAlloc is a job's allocation on one node. Until is the time at which the job reaches its
+// time limit, or 0 if it has no limit.
 type NodeAlloc struct {
 	Job              job.ID
 	Subject          uint32     // the number of its limits.Subject; 0: not known
-	Of               *job.Job   // its record
-	Share            *job.Share // what the record says of the node
+	Of               *job.Job   // the job's record
+	Share            *job.Share // this node's entry in the job's record
 	Partition        string
 	Until            job.Time
 	Resources        placement.Resources
@@ -53,12 +54,12 @@ type NodeAlloc struct {
 	Apart            bool // it has its leaves of the network for itself
 }
 
-// LicenseAlloc is what one job holds of the licences.
+// LicenseAlloc lists the licenses allocated to a job.
 type LicenseAlloc struct {
 	Job      job.ID
 	Until    job.Time
 	Licenses []job.License
-	// Reservation is what the job runs in.
+	// Reservation is the name of the reservation in which the job runs, if any.
 	Reservation string
 }
 
@@ -76,7 +77,7 @@ type PendingJob struct {
 	Active     uint32   // tasks of the array that run, for its throttle
 	Number     uint32   // of the class, here so that the class need not be looked at; 0: not known
 	Parts      []Part   // components of a heterogeneous job, the leader first; else nil
-	Info       *JobInfo // what follows from the record alone; nil: not worked out
+	Info       *JobInfo // cached values derived from the job record; nil if not computed
 	JobSummary          // of Known
 }
 

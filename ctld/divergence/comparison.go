@@ -18,7 +18,7 @@ const (
 type comparison struct {
 	index  uint64
 	local  state.Hash
-	remote map[string]state.Hash // by controller name; only those that reported a hash
+	remote map[string]state.Hash // reported hashes, by controller name
 }
 
 // differing returns those of names whose hash differs from the local one.

@@ -152,7 +152,7 @@ func (p *Pool) Sweep(ids []string) []string {
 	return busy
 }
 
-// Close removes the free groups.
+// Close removes the pool's unused cgroups. Cgroups assigned to jobs are left in place.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
