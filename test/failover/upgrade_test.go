@@ -15,14 +15,25 @@ import (
 // daemonBinaries lists the binaries that an upgrade replaces.
 var daemonBinaries = []string{"musterd", "muster-shepherd", "muster", "muster-cmds"}
 
-// buildOldVersion builds the commit named by $UPGRADE_FROM (default HEAD~1) and returns the
-// directory of its binaries. It skips the test if that commit cannot be built.
+// upgradeSource returns the commit to upgrade from: $UPGRADE_FROM, or else the latest release tag.
+// Unreleased commits need not be compatible with each other, so without a release it returns HEAD,
+// which tests only the upgrade procedure.
+func upgradeSource() string {
+	if from := os.Getenv("UPGRADE_FROM"); from != "" {
+		return from
+	}
+	tag, err := exec.Command("git", "describe", "--tags", "--abbrev=0", "--match", "v*").Output()
+	if err != nil {
+		return "HEAD"
+	}
+	return strings.TrimSpace(string(tag))
+}
+
+// buildOldVersion builds the commit that upgradeSource returns, and returns the directory of its
+// binaries. It skips the test if that commit cannot be built.
 func buildOldVersion(t *testing.T) string {
 	t.Helper()
-	from := os.Getenv("UPGRADE_FROM")
-	if from == "" {
-		from = "HEAD~1"
-	}
+	from := upgradeSource()
 	source := t.TempDir()
 	bin := filepath.Join(t.TempDir(), "bin")
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
