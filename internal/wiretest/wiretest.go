@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/internal/wire"
 )
 
@@ -36,12 +37,19 @@ func RoundTrip(t *testing.T, m wire.Message) {
 	})
 }
 
-var setType = reflect.TypeFor[bitset.Set]()
+var (
+	setType     = reflect.TypeFor[bitset.Set]()
+	taskSetType = reflect.TypeFor[taskset.Set]()
+)
 
 func fill(v reflect.Value, n *int) {
 	*n++
 	if v.Type() == setType {
 		v.Set(reflect.ValueOf(bitset.Of(*n, *n+70)).Elem())
+		return
+	}
+	if v.Type() == taskSetType {
+		v.Set(reflect.ValueOf(taskset.Of(*n, *n+70)).Elem())
 		return
 	}
 	switch v.Kind() {
