@@ -83,6 +83,15 @@ func (p part) count() int64 {
 	return n
 }
 
+// maxLen returns the length of the longest text that the part expands to.
+func (p part) maxLen() int {
+	n := len(p.text)
+	for _, r := range p.ranges {
+		n = max(n, len(padded(r.hi, r.width)))
+	}
+	return n
+}
+
 func expandItem(names []string, item string) ([]string, error) {
 	parts, err := parse(item)
 	if err != nil {
@@ -92,7 +101,7 @@ func expandItem(names []string, item string) ([]string, error) {
 	longest := 0
 	for _, p := range parts {
 		count *= p.count()
-		longest += len(p.text)
+		longest += p.maxLen()
 		if int64(len(names))+count > Max {
 			return nil, fmt.Errorf("more than %d names; write several shorter lists", Max)
 		}

@@ -161,3 +161,10 @@ func TestApplyEnvironment_Precedence(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
+
+func TestSetNice_Blank(t *testing.T) {
+	var o Options
+	if err := setNice(&o, " "); err == nil {
+		t.Errorf("a blank value was accepted as %d", o.Job.Nice)
+	}
+}

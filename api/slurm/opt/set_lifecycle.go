@@ -72,13 +72,14 @@ func setNice(o *Options, v string) error {
 	digits := strings.TrimLeft(v, "+-")
 	n, ok := slurm.ParseLongDigits(digits)
 	limit := int64(math.MaxInt32 - 3)
-	if v[0] == '-' {
+	negative := strings.HasPrefix(v, "-")
+	if negative {
 		limit++
 	}
 	if !ok || len(digits)+1 < len(v) || int64(n) > limit {
 		return &Error{Text: "Invalid --nice value, out of range (+/- 2147483645)", Code: 255}
 	}
-	if v[0] == '-' {
+	if negative {
 		n = -n
 	}
 	o.Job.Nice = int32(n)
