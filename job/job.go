@@ -1,6 +1,9 @@
 package job
 
-import "muster/internal/bitset"
+import (
+	"muster/internal/bitset"
+	"muster/internal/taskset"
+)
 
 // NoTask is the array task ID of a job that is not an array task. It equals Slurm's NO_VAL, which
 // file name patterns print as 4294967294.
@@ -71,11 +74,10 @@ type Delay struct {
 
 // Array describes a job's membership in a job array.
 type Array struct {
-	JobID    ID          `wire:"1"` // ID of the array; 0 if the job is not part of one
-	Task     uint32      `wire:"2"` // task index; NoTask for an ordinary job or a meta record
-	Pending  *bitset.Set `wire:"3"` // indices that have not started; nil except in a meta record
-	Range    string      `wire:"4"` // index list as the user wrote it, without the throttle
-	Throttle uint32      `wire:"5"` // maximum number of simultaneous tasks; 0 means no limit
+	JobID    ID           `wire:"1"` // ID of the array; 0 if the job is not part of one
+	Task     uint32       `wire:"2"` // task index; NoTask for an ordinary job or a meta record
+	Pending  *taskset.Set `wire:"3"` // indices that have not started; nil except in a meta record
+	Throttle uint32       `wire:"5"` // maximum number of simultaneous tasks; 0 means no limit
 	// Accruing is how many of the Pending tasks, counted from the next to start, accrue age
 	// priority. 0 means all of them, provided Times.Accrue is set.
 	Accruing uint32       `wire:"7"`
@@ -322,6 +324,14 @@ func (j *Job) User() string {
 
 // IsArrayMeta reports whether the record stands for array tasks that have not started.
 func (j *Job) IsArrayMeta() bool { return j.Array.Pending != nil }
+
+// Tasks returns the array indices that the record stands for, or nil if it is not part of an array.
+func (j *Job) Tasks() *taskset.Set {
+	if j.Array.JobID == 0 || j.IsArrayMeta() {
+		return j.Array.Pending
+	}
+	return taskset.Of(int(j.Array.Task))
+}
 
 // IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
 // started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,

@@ -30,7 +30,6 @@ func (a *Array) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.JobID)
 	wire.Uint(coder, 2, &a.Task)
 	wire.Pointer(coder, 3, &a.Pending)
-	coder.String(4, &a.Range)
 	wire.Uint(coder, 5, &a.Throttle)
 	wire.Pointer(coder, 6, &a.Bounds)
 	wire.Uint(coder, 7, &a.Accruing)

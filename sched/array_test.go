@@ -3,7 +3,7 @@ package sched
 import (
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -11,7 +11,7 @@ import (
 func TestArrayThrottle(t *testing.T) {
 	w := newWorld(1, 8)
 	id := w.submit(func(j *job.Job) {
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(1, 6), Throttle: 2}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(1, 6), Throttle: 2}
 	})
 	p := w.plan()
 	wantStarts(t, p, id, id)
@@ -24,7 +24,7 @@ func TestArrayThrottle(t *testing.T) {
 func TestArrayFillsTheNode(t *testing.T) {
 	w := newWorld(1, 8)
 	id := w.submit(func(j *job.Job) {
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 1000000)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 1000000)}
 	})
 	p := w.plan()
 	if len(p.Starts) != 8 {
@@ -41,7 +41,7 @@ func TestAnArrayStartsEachTaskOnce(t *testing.T) {
 		id := w.submit(func(j *job.Job) {
 			ask(1, 10)(j)
 			j.Request.Partitions = []string{"debug", "more"}
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 20), Throttle: 7}
+			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 20), Throttle: 7}
 		})
 		p := w.Plan(w.now, Budget{Quick: quick, Planned: -1})
 		for i, s := range p.Starts {
@@ -64,7 +64,7 @@ func TestThePlannedTaskOfAnArrayHasRoomBesideThoseThatStart(t *testing.T) {
 	id := w.submit(func(j *job.Job) {
 		ask(6, 2)(j)
 		j.Request.Partitions = []string{"short", "debug"}
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5)}
 	})
 	p := w.plan()
 	wantStarts(t, p, id, id)

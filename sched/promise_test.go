@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -315,7 +315,7 @@ func TestAnArrayGetsAllThatIsFreeEarly(t *testing.T) {
 	w.steady()
 	array := w.submit(func(j *job.Job) {
 		ask(1, 60)(j)
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 200)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 200)}
 	})
 	for range 100 {
 		w.submit(ask(1, 60))
@@ -345,7 +345,7 @@ func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
 	array := w.submit(func(j *job.Job) {
 		ask(4, 15)(j)
 		j.Request.Partitions = []string{"short", "debug"}
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 3)}
+		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 3)}
 	})
 	p := w.plan()
 	wantStarts(t, p, array)

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/gres"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -38,7 +38,7 @@ func anyJob(t *rapid.T) func(*job.Job) {
 		case 1:
 			r.Licenses = "foo:2"
 		case 2:
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5), Throttle: 3}
+			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 3}
 		case 3:
 			// Fewer than nodes are refused at submit (api/slurm, checkNodesOfJob).
 			r.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
@@ -52,7 +52,7 @@ func anyJob(t *rapid.T) func(*job.Job) {
 			r.Partitions = []string{"debug", "short"}
 		case 8:
 			r.Partitions = []string{"short", "debug"}
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: bitset.Range(0, 5), Throttle: 4}
+			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 4}
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -106,8 +107,7 @@ func (w *world) run(s Start) {
 	of := x.Job
 	if x.Job.IsArrayMeta() && x.Job.Array.Pending.Len() > 1 {
 		j := *x.Job
-		j.Array.Pending = j.Array.Pending.Clone()
-		j.Array.Pending.Remove(int(s.Task))
+		j.Array.Pending = j.Array.Pending.Without(taskset.Of(int(s.Task)))
 		x.Job = &j
 		x.Active++
 	} else {

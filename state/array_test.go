@@ -5,14 +5,14 @@ import (
 	"slices"
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
 func (h *harness) submitArray(f func(*NewJob), tasks ...int) job.ID {
 	h.t.Helper()
 	return h.submit(func(n *NewJob) {
-		n.Tasks = bitset.Of(tasks...)
+		n.Tasks = taskset.Of(tasks...)
 		if f != nil {
 			f(n)
 		}
@@ -87,13 +87,13 @@ func TestArray_CancelTasks(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 1, 2, 3, 4, 5)
 	h.startTask(a, 1, "n1")
-	h.cancel(Target{Job: a, Tasks: bitset.Of(2, 3)})
+	h.cancel(Target{Job: a, Tasks: taskset.Of(2, 3)})
 	h.wantTasks(a, "RUNNING:1", "PENDING:[4 5]", "CANCELLED:[2 3]")
-	h.cancel(Target{Job: a, Tasks: bitset.Of(1, 5)})
+	h.cancel(Target{Job: a, Tasks: taskset.Of(1, 5)})
 	if j := h.m.Snapshot().ArrayTask(a, 1); j.State != job.Cancelled || j.Flags&job.Completing == 0 {
 		t.Errorf("task 1 is not being cancelled: %+v", j)
 	}
-	if res := h.cancel(Target{Job: a, Tasks: bitset.Of(2)}); res.Code != AlreadyDone {
+	if res := h.cancel(Target{Job: a, Tasks: taskset.Of(2)}); res.Code != AlreadyDone {
 		t.Errorf("task 2 again: %+v", res)
 	}
 	h.cancel(Target{Job: a})
@@ -114,12 +114,12 @@ func TestArray_HoldOneTask(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 1, 2, 3)
 	held, none := job.HeldByUser, job.NotHeld
-	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Hold: &held})
+	h.must(&Update{Target: Target{Job: a, Tasks: taskset.Of(2)}, Hold: &held})
 	h.wantTasks(a, "PENDING:2", "PENDING:[1 3]")
 	two := h.m.Snapshot().ArrayTask(a, 2)
 	h.wantState(two.ID, job.Pending, job.ReasonJobHeldUser)
 	h.wantState(a, job.Pending, job.ReasonNone)
-	h.must(&Update{Target: Target{Job: a, Tasks: bitset.Of(2)}, Hold: &none})
+	h.must(&Update{Target: Target{Job: a, Tasks: taskset.Of(2)}, Hold: &none})
 	h.must(h.startCmd(two.ID, 2, 0, "n1"))
 }
 
@@ -128,7 +128,7 @@ func TestArray_RejectedUpdateKeepsTasks(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 1, 2, 3)
 	zero := uint32(0)
-	h.mustFail(Invalid, &Update{Target: Target{Job: a, Tasks: bitset.Of(1, 2)}, Priority: &zero})
+	h.mustFail(Invalid, &Update{Target: Target{Job: a, Tasks: taskset.Of(1, 2)}, Priority: &zero})
 	if u := h.m.Snapshot().ArrayCounts(a); u.Pending != 3 {
 		t.Errorf("%d tasks are left, want 3: %v", u.Pending, h.tasks(a))
 	}
@@ -164,7 +164,7 @@ func TestArray_RequeueTask(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 0, 1)
 	one := h.startTask(a, 0, "n1")
-	h.must(&Requeue{Targets: []Target{{Job: a, Tasks: bitset.Of(0)}}})
+	h.must(&Requeue{Targets: []Target{{Job: a, Tasks: taskset.Of(0)}}})
 	h.exit(one, 0)
 	h.wantTasks(a, "PENDING:0", "PENDING:[1]")
 	h.must(h.startCmd(one, 0, 0, "n1"))

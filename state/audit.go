@@ -15,7 +15,8 @@ type auditor struct {
 	text         string
 	command      Command
 	jobs         map[job.ID]*job.Job
-	nodes        []*partition.Node // in the command's order; nil for an unknown node
+	metas        map[job.ID]*job.Job // by array ID: a meta record that tasks may have been split off
+	nodes        []*partition.Node   // in the command's order; nil for an unknown node
 	partitions   []*partitionRow
 	reservations []*reservationRow
 	registry     *accounting.Registry
@@ -30,25 +31,27 @@ func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
 		return nil
 	}
 	a := &auditor{
-		text: accounting.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c, jobs: map[job.ID]*job.Job{},
+		text: accounting.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c,
+		jobs: map[job.ID]*job.Job{}, metas: map[job.ID]*job.Job{},
 		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
 	}
 	for _, name := range auditNodes(c) {
 		a.nodes = append(a.nodes, m.work.NodeByName(name))
 	}
-	for _, t := range auditTargets(c) {
-		for _, id := range m.targetIDs(t) {
-			a.jobs[id] = m.work.Job(id)
-		}
-	}
-	if c, ok := c.(*Reprioritize); ok {
-		for _, p := range c.List {
-			if j := m.work.Job(p.Job); j != nil && p.SetNice {
-				a.jobs[p.Job] = j
-			}
-		}
-	}
 	return a
+}
+
+// capture remembers a job record that the command is about to change. It does nothing if a is nil.
+func (a *auditor) capture(j *job.Job) {
+	if a == nil {
+		return
+	}
+	if a.jobs[j.ID] == nil {
+		a.jobs[j.ID] = j
+	}
+	if j.IsArrayMeta() && a.metas[j.Array.JobID] == nil {
+		a.metas[j.Array.JobID] = j
+	}
 }
 
 // auditNodes returns the names of the nodes that c modifies.
@@ -58,21 +61,6 @@ func auditNodes(c Command) []string {
 		return c.Names
 	case *Reboot:
 		return c.Names
-	}
-	return nil
-}
-
-// auditTargets returns the jobs that c modifies.
-func auditTargets(c Command) []Target {
-	switch c := c.(type) {
-	case *Terminate:
-		return c.Targets
-	case *Requeue:
-		return c.Targets
-	case *Suspend:
-		return c.Targets
-	case *Update:
-		return []Target{c.Target}
 	}
 	return nil
 }
@@ -181,9 +169,10 @@ func (a *auditor) addJobs(m *Machine, out *accounting.Audit, ids []job.ID) {
 		}
 		before := a.jobs[id]
 		if before == nil {
-			before = a.jobs[after.Array.JobID]
+			before = a.metas[after.Array.JobID]
 		}
-		g.Add(auditfields.FormatJobID(after), auditfields.Job(before), auditfields.Job(after))
+		oldFields, newFields := auditfields.JobChange(before, after)
+		g.Add(auditfields.FormatJobID(after), oldFields, newFields)
 	}
 	g.AppendTo(out)
 }

@@ -9,7 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/accounting/auditfields"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -60,8 +60,8 @@ func TestAudit_Nodes(t *testing.T) {
 	h.wantAudits("user@login drain: node n[1-2] State=UP>UP+DRAIN Reason=>disk node n3")
 }
 
-// The changes that a request made before it failed are audited.
-func TestAudit_PartialFailure(t *testing.T) {
+// A request that one of its nodes rejects changes nothing and is not audited.
+func TestAudit_RejectedForOneNode(t *testing.T) {
 	h := newHarness(t)
 	h.doAudited("features", &UpdateNodes{Names: []string{"n1"}, Features: []string{"a"}, SetFeatures: true})
 	res := h.doAudited("active", &UpdateNodes{Names: []string{"n1", "n2"}, Features: []string{"a"}, SetActive: true})
@@ -76,7 +76,6 @@ func TestAudit_PartialFailure(t *testing.T) {
 	h.wantAudits(
 		"user@login features: node n1 AvailableFeatures=>a ActiveFeatures=>a",
 		"user@login weights: node n1 ActiveFeatures=a>",
-		"user@login both: node n1 ActiveFeatures=>a node n2",
 	)
 }
 
@@ -84,15 +83,14 @@ func TestAudit_Jobs(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
 	array := h.submit(func(n *NewJob) {
-		n.Tasks = bitset.Of(1, 2, 3, 4)
-		n.Range = "1-4"
+		n.Tasks = taskset.Of(1, 2, 3, 4)
 	})
 	running := h.submit(nil)
 	h.start(running, "n1")
 	held := job.HeldByAdmin
 	priority := uint32(7)
 	h.doAudited("hold", &Update{Target: Target{Job: id}, Hold: &held})
-	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: bitset.Of(2)}, Priority: &priority})
+	h.doAudited("priority", &Update{Target: Target{Job: array, Tasks: taskset.Of(2)}, Priority: &priority})
 	request := *h.job(id).Request
 	request.Name = "other"
 	request.Timing.Limit = 90

@@ -13,6 +13,7 @@ import (
 
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -241,7 +242,7 @@ func BenchmarkHugeArray(b *testing.B) {
 	applyEnvelopes(m, NewEnvelope(&Configure{Cluster: c}, Actor{}, RequestID{}))
 	applyEnvelopes(m, NewEnvelope(&NodeRegister{Name: "n1", BootID: "b", Journal: "j"}, Actor{}, RequestID{}))
 	n := benchJob(0)
-	n.Tasks = bitset.Range(0, 1_000_000)
+	n.Tasks = taskset.Range(0, 1_000_000)
 	id := applyEnvelopes(m, NewEnvelope(&Submit{Jobs: []NewJob{n}}, Actor{}, RequestID{}))[0].Jobs[0]
 	b.ReportAllocs()
 	b.ResetTimer()

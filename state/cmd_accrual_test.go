@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"muster/accounting"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -43,8 +43,7 @@ func TestStartAccrual_RespectsLimit(t *testing.T) {
 	h.cancel(Target{Job: second})
 	array := h.submit(func(n *NewJob) {
 		n.QOS = "q"
-		n.Tasks = bitset.Range(0, 5)
-		n.Range = "0-4"
+		n.Tasks = taskset.Range(0, 5)
 	})
 	accruing(2)
 	since(array, h.now)

@@ -28,6 +28,12 @@ func (c *SetCrontab) apply(m *Machine) Result {
 			old = append(old, j.ID)
 		}
 	}
+	if res := m.work.CheckSubmitCost(c.Jobs); res.Code != OK {
+		return res
+	}
+	if reason := m.checkCrontabLimits(old, c.Jobs); reason != "" {
+		return Result{Code: OverLimit, Text: reason}
+	}
 	for _, id := range old {
 		if r := m.stopRecurring(m.edit(id)); r.State == job.Pending {
 			m.endPending(r, job.Cancelled, job.ReasonNone, true)
@@ -38,15 +44,29 @@ func (c *SetCrontab) apply(m *Machine) Result {
 	m.putCrontab(c.Table)
 	res := Result{}
 	for i := range c.Jobs {
-		submit := Submit{Jobs: c.Jobs[i : i+1]}
-		submitted := submit.apply(m)
-		if submitted.Code != OK { // jobs already submitted stay, since their entries are valid
-			submitted.Jobs = res.Jobs
-			return submitted
-		}
-		res.Jobs = append(res.Jobs, submitted.Jobs...)
+		res.Jobs = append(res.Jobs, m.createJobs(c.Jobs[i:i+1])...)
 	}
 	return res
+}
+
+// checkCrontabLimits returns why the accounting rules reject replacing the old cron jobs with the
+// new ones, or "" if they accept it. It adjusts the in-use counts for the check and restores them.
+func (m *Machine) checkCrontabLimits(old []job.ID, jobs []NewJob) string {
+	for _, id := range old {
+		if r := m.work.jobs.Get(uint64(id)); r.State == job.Pending {
+			m.updateInUse(r, nil)
+			defer m.updateInUse(nil, r)
+		}
+	}
+	for i := range jobs {
+		if reason := m.checkSubmitLimits(jobs[i : i+1]); reason != "" {
+			return reason
+		}
+		draft := &jobRow{Job: *m.work.DraftJob(&jobs[i], m.work.now)}
+		m.updateInUse(nil, draft)
+		defer m.updateInUse(draft, nil)
+	}
+	return ""
 }
 
 // stopRecurring removes the cron schedule from r, which must not have been stored yet, and returns
@@ -70,6 +90,7 @@ func (m *Machine) disableCronEntry(r *jobRow) {
 	if t == nil {
 		return
 	}
+	m.charge(len(t.Text) / bytesPerWork)
 	lines := strings.Split(t.Text, "\n")
 	for n := cron.FirstLine; n <= cron.LastLine && int(n) < len(lines); n++ {
 		lines[n] = cronDisabledPrefix + lines[n]

@@ -257,7 +257,8 @@ type UpdateNodes struct {
 // Kind implements Command.
 func (*UpdateNodes) Kind() Kind { return KindUpdateNodes }
 
-// apply updates the named nodes. If any name is unknown, no node is changed.
+// apply updates the named nodes. If any name is unknown or any node rejects the update, no node is
+// changed.
 func (c *UpdateNodes) apply(m *Machine) Result {
 	for _, name := range c.Names {
 		if m.work.NodeByName(name) == nil {
@@ -265,10 +266,16 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		}
 	}
 	for _, name := range c.Names {
+		trial := *m.work.NodeByName(name)
+		if reason := m.updateNode(&trial, c); reason != "" {
+			return Result{Code: Invalid, Text: reason}
+		}
+	}
+	for _, name := range c.Names {
 		n := *m.work.NodeByName(name)
 		booting := m.isRebooting(n.ID)
-		if reason := m.updateNode(&n, c); reason != "" {
-			return Result{Code: Invalid, Text: reason}
+		if m.updateNode(&n, c) != "" {
+			continue // the name is repeated, and the node is already updated
 		}
 		m.putNode(n)
 		if booting && !m.isRebooting(n.ID) {

@@ -58,8 +58,15 @@ func (m *Machine) checkPurge(r *jobRow) string {
 		return "other tasks of the array have not ended"
 	case r.lastOutbox >= first:
 		return "the job's record is not yet in every voter's ledger"
+	case m.work.deferred.Len() > 0 && (m.isDependedOn(r.ID) || m.isDependedOn(r.Array.JobID) || m.isDependedOn(r.Het.Leader)):
+		return "jobs that depend on the job have not been reevaluated yet"
 	}
 	return ""
+}
+
+// isDependedOn reports whether a pending job waits for the job or array id or any of its tasks.
+func (m *Machine) isDependedOn(id job.ID) bool {
+	return id != 0 && m.work.hasDependents(keyRange{slotKey(id, slotWhole), slotKey(id, slotLast)})
 }
 
 // purgeableTasks returns up to limit records of the array that r belongs to, with the record that

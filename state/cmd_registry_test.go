@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/accounting"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -120,17 +120,26 @@ func TestSubmit_LimitCountsArrayTasks(t *testing.T) {
 	h.submit(withQOS)
 	arr := newJob()
 	arr.QOS = "q"
-	arr.Tasks = bitset.Range(0, 3)
-	arr.Range = "0-2"
+	arr.Tasks = taskset.Range(0, 3)
 	h.mustFail(OverLimit, &Submit{Jobs: []NewJob{arr}})
-	arr.Tasks = bitset.Range(0, 2)
-	arr.Range = "0-1"
+	arr.Tasks = taskset.Range(0, 2)
 	id := h.must(&Submit{Jobs: []NewJob{arr}}).Jobs[0]
 	h.mustFail(OverLimit, &Submit{Jobs: []NewJob{newJob()}})
 	h.must(h.startCmd(id, 0, 0, "n1"))
 	h.mustFail(OverLimit, &Submit{Jobs: []NewJob{newJob()}})
-	h.cancel(Target{Job: id, Tasks: bitset.Of(1)})
+	h.cancel(Target{Job: id, Tasks: taskset.Of(1)})
 	h.must(&Submit{Jobs: []NewJob{newJob()}})
+}
+
+// A crontab that exceeds a submit limit changes nothing. The jobs that it replaces do not count.
+func TestSetCrontab_OverLimitKeepsOldCrontab(t *testing.T) {
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{MaxSubmit: accounting.AtMost(2)})
+	old := h.setCrontab("a\nb\n", cronEntry(0, 0), cronEntry(1, 1))
+	h.mustFail(OverLimit, &SetCrontab{Table: Crontab{UID: 1000, Text: "c\nd\ne\n"}, Jobs: []NewJob{cronEntry(0, 0), cronEntry(1, 1), cronEntry(2, 2)}})
+	h.wantCrontab("a\nb\n")
+	h.wantState(old[0], job.Pending, job.ReasonBeginTime)
+	h.mustFail(OverLimit, &Submit{Jobs: []NewJob{newJob()}})
+	h.setCrontab("c\nd\n", cronEntry(0, 0), cronEntry(1, 1))
 }
 
 // A restore rebuilds the same in-use counts that were maintained incrementally, and preserves the
@@ -141,8 +150,7 @@ func TestRegistry_SurvivesRestore(t *testing.T) {
 	h.start(a, "n1", "n2")
 	arr := h.submit(func(n *NewJob) {
 		n.QOS = "q"
-		n.Tasks = bitset.Range(0, 9)
-		n.Range = "0-8"
+		n.Tasks = taskset.Range(0, 9)
 	})
 	h.must(h.startCmd(arr, 3, 1, "n1"))
 	done := h.submit(withQOS)

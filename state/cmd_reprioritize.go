@@ -27,7 +27,12 @@ func (*Reprioritize) Kind() Kind { return KindReprioritize }
 
 func (c *Reprioritize) apply(m *Machine) Result {
 	res := Result{}
-	for _, p := range c.List {
+	for at := m.resumeAt(len(c.List)); int(at.item) < len(c.List); at.item++ {
+		if m.mustPause() {
+			return m.pause(res, at)
+		}
+		m.charge(lookupWork)
+		p := c.List[at.item]
 		r := m.work.jobs.Get(uint64(p.Job))
 		isAdjustable := r != nil && r.State == job.Pending && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
@@ -36,6 +41,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 		}
 		renice := p.SetNice && p.Nice != r.Request.Nice
 		if renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
+			m.audit.capture(&r.Job)
 			e := m.edit(p.Job)
 			if renice {
 				req := *e.Request

@@ -19,16 +19,14 @@ type Requeue struct {
 func (*Requeue) Kind() Kind { return KindRequeue }
 
 func (c *Requeue) apply(m *Machine) Result {
-	res := Result{}
 	for _, t := range c.Targets {
 		if j := m.work.Job(t.Job); j != nil && j.Het.Leader != 0 && j.Het.Leader != j.ID {
 			// Components must restart together (Slurm's ESLURM_NOT_HET_JOB_LEADER).
-			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: WrongState, Text: fmt.Sprintf("job %d is a component of job %d, which is requeued as a whole", t.Job, j.Het.Leader)})
-			continue
+			text := fmt.Sprintf("job %d is a component of job %d, which is requeued as a whole", t.Job, j.Het.Leader)
+			return Result{Code: WrongState, Text: text, Skipped: []Skip{{Job: t.Job, Code: WrongState, Text: text}}}
 		}
-		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.requeueJob(r, c) })
 	}
-	return res.summarize()
+	return m.forEachTarget(c.Targets, func(r *jobRow) *Skip { return m.requeueJob(r, c) })
 }
 
 // requeueJob applies c to one job, or returns why the job was skipped.
@@ -81,7 +79,7 @@ func deferBegin(r *jobRow, begin job.Time) {
 
 // holdRequeued handles a requeue with hold of a job that is already pending.
 func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
-	r.Hold = job.HeldByUser
+	r.Hold = max(r.Hold, job.HeldByUser) // an administrator's hold stays
 	r.Priority = 0
 	r.Detail = "job requeued in held state"
 	if c.Special {

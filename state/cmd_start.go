@@ -6,6 +6,7 @@ import (
 	"muster/accounting"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -65,7 +66,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 	for i, r := range rows {
 		var started *jobRow
 		if r.Array.Pending != nil {
-			started = m.splitOff(r, bitset.Of(int(list[i].Task)))
+			started = m.splitOff(r, taskset.Of(int(list[i].Task)))
 		} else {
 			started = m.edit(r.ID)
 		}
@@ -91,6 +92,8 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.Flags = 0
 	r.Alloc = alloc
 	r.Cancel = nil
+	r.Deps = nil // fulfilled for good, and every task of an array would repeat them
+	r.AnyDep = false
 	if r.Request.Reboot {
 		// A booting node has no contact with the leader, so the attempt gets no lease yet.
 		r.Flags = job.Configuring

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/accounting"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -23,14 +23,13 @@ type NewJob struct {
 	Hold            job.Hold         `wire:"5"`
 	Priority        uint32           `wire:"6"`
 	FixedPriority   bool             `wire:"14"` // Priority was requested explicitly and is never recomputed
-	Tasks           *bitset.Set      `wire:"7"`  // array indices; nil if the job is not an array
-	Range           string           `wire:"8"`  // array indices as written, for display
+	Tasks           *taskset.Set     `wire:"7"`  // array indices; nil if the job is not an array
 	Throttle        uint32           `wire:"9"`  // maximum number of simultaneous array tasks
 	Bounds          job.ArrayBounds  `wire:"10"`
 	Deps            []job.Dependency `wire:"11"`
 	AnyDep          bool             `wire:"12"`
 	PriorityOffsets []uint32         `wire:"15"` // see job.Job.PriorityOffsets
-	// Wire number 13 is reserved.
+	// Wire numbers 8 and 13 are reserved.
 }
 
 // Kind implements Command.
@@ -47,15 +46,23 @@ func (c *Submit) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: "an array needs at least one index and cannot be part of a heterogeneous job"}
 		}
 	}
+	if res := m.work.CheckSubmitCost(c.Jobs); res.Code != OK {
+		return res
+	}
 	if reason := m.checkSubmitLimits(c.Jobs); reason != "" {
 		return Result{Code: OverLimit, Text: reason}
 	}
-	ids := make([]job.ID, len(c.Jobs))
+	return Result{Jobs: m.createJobs(c.Jobs)}
+}
+
+// createJobs stores a validated job, or the components of a heterogeneous job, and returns the IDs.
+func (m *Machine) createJobs(jobs []NewJob) []job.ID {
+	ids := make([]job.ID, len(jobs))
 	for i := range ids {
 		ids[i] = m.nextJobID()
 	}
-	for i := range c.Jobs {
-		r := m.newRow(&c.Jobs[i], ids[i])
+	for i := range jobs {
+		r := m.newRow(&jobs[i], ids[i])
 		if len(ids) > 1 {
 			r.Het = job.Het{Leader: ids[0], Offset: uint32(i)}
 			if i == 0 {
@@ -64,7 +71,7 @@ func (c *Submit) apply(m *Machine) Result {
 		}
 		m.enqueue(r)
 	}
-	return Result{Jobs: ids}
+	return ids
 }
 
 // checkSubmitLimits returns why the accounting rules reject the new jobs, or "" if they accept
@@ -106,8 +113,7 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 	}}
 	if n.Tasks != nil {
 		bounds := n.Bounds
-		r.Array = job.Array{JobID: id, Task: job.NoTask, Pending: n.Tasks, Range: n.Range, Throttle: n.Throttle, Bounds: &bounds}
-		r.pendingEpoch = m.epoch
+		r.Array = job.Array{JobID: id, Task: job.NoTask, Pending: n.Tasks, Throttle: n.Throttle, Bounds: &bounds}
 	}
 	switch {
 	case r.Hold.IsHeld():
@@ -120,20 +126,8 @@ func (m *Machine) newRow(n *NewJob, id job.ID) *jobRow {
 
 // enqueue evaluates the dependencies of a new row and stores it.
 func (m *Machine) enqueue(r *jobRow) {
-	hasAfterCorr := r.Array.Pending != nil && slices.ContainsFunc(r.Deps, func(d job.Dependency) bool {
-		return d.Kind == job.DependAfterCorr && d.State == job.DependUnfulfilled
-	})
-	if hasAfterCorr {
-		m.putPending(r)
-		m.splitAllCorresponding(r.ID)
-		r = m.edit(r.ID)
-		if r.State != job.Pending || r.Array.Pending == nil {
-			return // all its tasks were split off
-		}
-	}
-	if len(r.Deps) > 0 {
-		m.updateDependencies(r)
-	}
+	m.wakeCorresponding(r)
+	m.updateDependencies(r)
 	m.putPending(r)
 }
 

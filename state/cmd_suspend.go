@@ -22,11 +22,7 @@ func (*Suspend) Kind() Kind { return KindSuspend }
 // apply suspends or resumes the targeted jobs. A suspended job keeps its memory and GRES, and also
 // its cores unless it is preempted. Suspended time does not count toward the time limit.
 func (c *Suspend) apply(m *Machine) Result {
-	res := Result{}
-	for _, t := range c.Targets {
-		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Preempt) })
-	}
-	return res.summarize()
+	return m.forEachTarget(c.Targets, func(r *jobRow) *Skip { return m.suspendJob(r, c.Resume, c.Preempt) })
 }
 
 // suspendJob suspends or resumes one job, or returns why the job was skipped.

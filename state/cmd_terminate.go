@@ -27,15 +27,11 @@ func (*Terminate) Kind() Kind { return KindTerminate }
 // apply ends the targeted jobs. Running jobs become COMPLETING: their nodes are told to kill them,
 // and each share stays allocated until its node has cleaned up.
 func (c *Terminate) apply(m *Machine) Result {
-	res := Result{}
 	list := c.Targets
 	if faults.Enabled(faults.Unsorted) {
 		list = shuffleTargets(list)
 	}
-	for _, t := range list {
-		m.forEachTarget(&res, t, func(r *jobRow) *Skip { return m.terminateJob(r, c) })
-	}
-	return res.summarize()
+	return m.forEachTarget(list, func(r *jobRow) *Skip { return m.terminateJob(r, c) })
 }
 
 // terminateJob applies c to one job, or returns why the job was skipped.

@@ -1,11 +1,14 @@
 package state
 
-// Tick is an empty command that advances state time, so that begin times and dependency delays
-// expire.
+// Tick advances state time, so that begin times and dependency delays expire, and continues the
+// work that earlier entries deferred. The leader proposes it while Snapshot.NeedsTick is true.
 type Tick struct{}
 
 // Kind implements Command.
 func (*Tick) Kind() Kind { return KindTick }
 
-// apply does nothing: Machine.advance has already processed everything that is due.
-func (*Tick) apply(*Machine) Result { return Result{} }
+func (*Tick) apply(m *Machine) Result {
+	m.processDeferred()
+	m.processDueJobs()
+	return Result{}
+}

@@ -1,6 +1,10 @@
 package state
 
-import "muster/job"
+import (
+	"cmp"
+
+	"muster/job"
+)
 
 // Update modifies a job. Nil and zero fields leave the job unchanged.
 type Update struct {
@@ -34,9 +38,7 @@ type Dependencies struct {
 func (*Update) Kind() Kind { return KindUpdate }
 
 func (c *Update) apply(m *Machine) Result {
-	res := Result{}
-	m.forEachTarget(&res, c.Target, func(r *jobRow) *Skip { return m.updateJob(r, c) })
-	return res.summarize()
+	return m.forEachTarget([]Target{c.Target}, func(r *jobRow) *Skip { return m.updateJob(r, c) })
 }
 
 // updateJob applies c to one job, or returns why the job was skipped.
@@ -51,6 +53,9 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		return newSkip(r, WrongState, "is no longer pending execution")
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
+	}
+	if reason := m.checkUpdateCost(r, c); reason != "" {
+		return &Skip{Job: r.ID, Code: TooLarge, Text: reason}
 	}
 	if c.SetLicenses {
 		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {
@@ -105,6 +110,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	if c.Deps != nil {
 		r.Deps = c.Deps.List
 		r.AnyDep = c.Deps.Any
+		m.wakeCorresponding(r)
 	}
 	if c.Account != nil || c.QOS != nil {
 		m.recheckAccrual(r)
@@ -115,6 +121,24 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	m.updateDependencies(r)
 	m.putPending(r)
 	return nil
+}
+
+// checkUpdateCost returns why c would make the record of an array too large, or "" if it would not.
+func (m *Machine) checkUpdateCost(r *jobRow, c *Update) string {
+	if r.Array.JobID == 0 || c.Request == nil && c.Comment == nil && c.Deps == nil {
+		return ""
+	}
+	req := *cmp.Or(c.Request, r.Request)
+	if c.Comment != nil {
+		req.Comment = *c.Comment
+	}
+	deps := r.Deps
+	if c.Deps != nil {
+		deps = c.Deps.List
+	}
+	m.charge(recordWork + len(req.Placement.Nodes) + len(req.Placement.Exclude))
+	counts := m.work.ArrayCounts(r.Array.JobID)
+	return checkArrayCost(int(counts.total()), &req, deps)
 }
 
 // updateLimit applies the time limit of c, if it has one.

@@ -124,6 +124,8 @@ type Result struct {
 	Step job.StepID
 	// Duplicate is set if the request had already been applied and this is its stored result.
 	Duplicate bool
+
+	progress progress // set if Code is Incomplete
 }
 
 // Skip explains why one target of a command was not changed.
@@ -156,4 +158,8 @@ const (
 	NotBatchJob  // requires a batch job
 	Conflict     // based on outdated state; not stored for deduplication
 	OverLimit    // an accounting limit would be exceeded
+	TooLarge     // a limit on the size of the state would be exceeded; see Result.Text
+	// Incomplete means that the sender has used up its work budget for this entry. Proposing the
+	// same envelope again continues the command.
+	Incomplete
 )

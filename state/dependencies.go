@@ -3,36 +3,9 @@ package state
 import (
 	"slices"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
-
-// singletonKey returns the byDepend key of a singleton dependency: a hash of the job's name and
-// user, with the top bit set so that it cannot collide with a job ID.
-func singletonKey(j *job.Job) uint64 {
-	return 1<<63 | nameHash(j.Request.Name, false)>>1 ^ uint64(j.Owner.UID)
-}
-
-// dependencyKey returns the byDepend key of dependency d of job j.
-func dependencyKey(j *job.Job, d *job.Dependency) uint64 {
-	if d.Kind == job.DependSingleton {
-		return singletonKey(j)
-	}
-	return uint64(d.On)
-}
-
-// appendDependencies appends a byDepend entry for each job that the pending job j is waiting for.
-func appendDependencies(dst []indexEntry, j *job.Job) []indexEntry {
-	for i := range j.Deps {
-		if d := &j.Deps[i]; d.State == job.DependUnfulfilled && d.Due == 0 {
-			e := indexEntry{byDepend, indexKey{dependencyKey(j, d), uint64(j.ID)}}
-			if !slices.Contains(dst[max(len(dst)-i, 0):], e) {
-				dst = append(dst, e)
-			}
-		}
-	}
-	return dst
-}
 
 // nextDueTime returns when a pending job must be reevaluated because its begin time or a
 // dependency delay expires, or 0 if never.
@@ -73,16 +46,26 @@ func dependencyOutcome(j *job.Job) job.DependState {
 	return job.DependUnfulfilled
 }
 
-// updateDependencies reevaluates the unfulfilled dependencies of a pending job. A failed
-// dependency stays failed, regardless of what later happens to the other job.
-func (m *Machine) updateDependencies(r *jobRow) {
-	deps := slices.Clone(r.Deps)
-	for i := range deps {
-		if deps[i].State == job.DependUnfulfilled {
-			deps[i].State = m.evalDependency(r, &deps[i])
+// updateDependencies reevaluates the unfulfilled dependencies of a pending job and reports whether
+// any changed. A failed dependency stays failed, regardless of what later happens to the other job.
+func (m *Machine) updateDependencies(r *jobRow) (changed bool) {
+	m.charge(lookupWork * len(r.Deps))
+	for i := range r.Deps {
+		d := r.Deps[i]
+		if d.State != job.DependUnfulfilled {
+			continue
 		}
+		d.State = m.evalDependency(r, &d)
+		if d == r.Deps[i] {
+			continue
+		}
+		if !changed { // the list is shared with other records
+			r.Deps = slices.Clone(r.Deps)
+			changed = true
+		}
+		r.Deps[i] = d
 	}
-	r.Deps = deps
+	return changed
 }
 
 // dependencyCounts counts, by progress, the jobs or array tasks that a dependency refers to.
@@ -152,6 +135,7 @@ func (m *Machine) evalSingleton(r *jobRow) job.DependState {
 		if k.a != name || uint32(k.b>>32) != r.Owner.UID {
 			return false
 		}
+		m.charge(lookupWork)
 		o := m.work.Job(k.jobID())
 		sameArray := r.Array.JobID != 0 && o.Array.JobID == r.Array.JobID
 		sameHetJob := r.Het.Leader != 0 && o.Het.Leader == r.Het.Leader
@@ -175,13 +159,12 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 	if d.Kind == job.DependAfterCorr && isArray && r.Array.JobID != 0 {
 		task = r.Array.Task
 		if r.Array.Pending != nil {
-			// splitCorresponding decides task by task; only tasks without a counterpart fail here.
-			hasCounterpart := m.work.ArrayTask(d.On, uint32(r.Array.Pending.Next(0))) != nil
-			return dependencyCounts{pending: 1}, hasCounterpart || !array.isFinished()
+			return dependencyCounts{pending: 1}, true // splitCorresponding decides task by task
 		}
 	}
 	switch {
 	case task != job.NoTask:
+		m.charge(lookupWork + int(array.Groups))
 		o := m.work.ArrayTask(d.On, task)
 		if o == nil {
 			return t, false
@@ -196,6 +179,7 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 		return t, false
 	}
 	t.add(o)
+	m.charge(len(o.Het.IDs))
 	for _, id := range o.Het.IDs {
 		if c := m.work.Job(id); c != nil && id != o.ID {
 			t.add(c)
@@ -224,123 +208,93 @@ func (t *dependencyCounts) add(o *job.Job) {
 	}
 }
 
-// processWakeups reevaluates the dependents of the jobs that started or ended during the current
-// command, repeating until nothing changes. It terminates because each further round ends jobs
-// permanently.
-func (m *Machine) processWakeups() {
-	for i := 0; i < len(m.wakeups); i++ { // the loop body may append to the slice
-		if o := m.work.jobs.Get(uint64(m.wakeups[i])); o != nil {
-			m.wakeDependents(o)
-		}
-	}
-	m.wakeups = m.wakeups[:0]
-}
-
-// wakeDependents reevaluates the jobs that depend on o, its array or its heterogeneous job.
-func (m *Machine) wakeDependents(o *jobRow) {
-	for i, on := range [...]uint64{uint64(o.ID), uint64(o.Array.JobID), uint64(o.Het.Leader)} {
-		if on == 0 || i > 0 && on == uint64(o.ID) {
-			continue
-		}
-		for _, id := range m.dependents(on) {
-			m.reevaluate(id, o)
-		}
-	}
-	if o.IsTerminal() {
-		// Only the earliest singleton matters: it either becomes eligible or blocks the others.
-		if ids := m.dependents(singletonKey(&o.Job)); len(ids) > 0 {
-			m.reevaluate(m.firstSubmitted(ids), o)
-		}
+// reevaluate updates the dependencies of pending job id.
+func (m *Machine) reevaluate(id job.ID) {
+	if r := m.edit(id); m.updateDependencies(r) {
+		m.putPending(r)
 	}
 }
 
-// firstSubmitted returns the job with the lowest SLUID.
-func (m *Machine) firstSubmitted(ids []job.ID) job.ID {
-	return slices.MinFunc(ids, func(a, b job.ID) int {
-		x := m.work.jobs.Get(uint64(a))
-		y := m.work.jobs.Get(uint64(b))
-		return int(min(max(int64(x.SLUID)-int64(y.SLUID), -1), 1))
-	})
+// endedTasks holds tasks of an array that have ended, by outcome.
+type endedTasks struct {
+	array             job.ID
+	completed, failed *taskset.Set
+	isFinal           bool // the whole array has ended, and completed lists all its successes
 }
 
-// dependents returns the pending jobs that have an unfulfilled dependency with the given key.
-func (m *Machine) dependents(on uint64) []job.ID {
-	var ids []job.ID
-	for k := range m.work.keysEqual(byDepend, on) {
-		ids = append(ids, k.jobID())
+// endedTasks returns those records of an array that hold any of the given tasks and have ended,
+// and the work of finding them. nil selects all tasks.
+func (s *Snapshot) endedTasks(array job.ID, tasks *taskset.Set) (*endedTasks, int) {
+	counts := s.ArrayCounts(array)
+	work := s.SearchWork(array, tasks)
+	var completed, failed TaskCollector
+	for j := range s.TaskRecords(array, tasks) {
+		work += lookupWork + j.Array.Pending.Bytes()/bytesPerWork
+		switch {
+		case !j.IsTerminal():
+		case j.State == job.Completed:
+			completed.Add(j)
+		default:
+			failed.Add(j)
+		}
 	}
-	return ids
+	return &endedTasks{array: array, completed: completed.Set(), failed: failed.Set(), isFinal: tasks == nil && counts.isFinished()}, work
 }
 
-// reevaluate updates the dependencies of pending job id after job o has started or ended.
-func (m *Machine) reevaluate(id job.ID, o *jobRow) {
-	r := m.edit(id)
-	if r == nil || r.State != job.Pending {
+// finalSplitScale relaxes the limits on splitting once the array depended on has ended. Waiting
+// for room is no longer possible then, because that array is about to be purged.
+const finalSplitScale = 2
+
+// splitCorresponding resolves the aftercorr dependency of meta record id on the ended tasks. It
+// splits off at most one record per outcome. Without room for them, the tasks keep waiting until
+// the whole array has ended.
+func (m *Machine) splitCorresponding(id job.ID, ended *endedTasks) {
+	scale := 1
+	if ended.isFinal {
+		scale = finalSplitScale
+	}
+	r := m.work.jobs.Get(uint64(id))
+	all := r.Array.Pending
+	m.charge(len(r.Deps) + (all.Bytes()+ended.completed.Bytes()+ended.failed.Bytes())/bytesPerWork)
+	if dependencyOutcome(&r.Job) != job.DependUnfulfilled {
+		return // the other dependencies have decided for all tasks
+	}
+	noRoom := ""
+	if tasks := all.Intersect(ended.completed); !tasks.Empty() {
+		noRoom = m.checkSplit(r, tasks, scale)
+		if noRoom == "" {
+			isLast := tasks.Len() == all.Len()
+			m.resolveCorresponding(m.splitOff(r, tasks), ended.array, job.DependFulfilled)
+			if isLast {
+				return
+			}
+			r = m.work.jobs.Get(uint64(id))
+		}
+	}
+	tasks := r.Array.Pending // tasks without a counterpart fail as well
+	if !ended.isFinal {
+		tasks = tasks.Intersect(ended.failed)
+	}
+	if tasks.Empty() || m.checkSplit(r, tasks, scale) != "" {
 		return
 	}
-	if r.Array.Pending != nil && o.Array.JobID != 0 && m.splitCorresponding(r, o) {
+	m.resolveCorresponding(m.splitOff(r, tasks), ended.array, job.DependFailed)
+	if ended.isFinal && noRoom != "" && m.work.IsPending(id) {
 		r = m.edit(id)
-		if r.State != job.Pending || r.Array.Pending == nil {
-			return // no pending tasks are left in the array
+		r.Detail = "aftercorr could not be resolved task by task: " + noRoom
+		m.put(r)
+	}
+}
+
+// resolveCorresponding sets the state of the open aftercorr dependencies of r on an array, and
+// stores r.
+func (m *Machine) resolveCorresponding(r *jobRow, array job.ID, outcome job.DependState) {
+	r.Deps = slices.Clone(r.Deps)
+	for i := range r.Deps {
+		if d := &r.Deps[i]; d.Kind == job.DependAfterCorr && d.On == array && d.State == job.DependUnfulfilled {
+			d.State = outcome
 		}
 	}
 	m.updateDependencies(r)
 	m.putPending(r)
-}
-
-// splitCorresponding resolves aftercorr dependencies on the finished record o. It splits the tasks
-// with the same indices as o off the pending array r, and reports whether there were any.
-func (m *Machine) splitCorresponding(r *jobRow, o *jobRow) bool {
-	if !o.IsTerminal() {
-		return false
-	}
-	corr := func(d job.Dependency) bool { return d.Kind == job.DependAfterCorr && d.On == o.Array.JobID }
-	if !slices.ContainsFunc(r.Deps, corr) {
-		return false
-	}
-	tasks := bitset.Of()
-	if o.Array.Pending != nil {
-		tasks = o.Array.Pending.Clone()
-	} else {
-		tasks.Add(int(o.Array.Task))
-	}
-	tasks.Intersect(r.Array.Pending)
-	if tasks.Empty() {
-		return false
-	}
-	part := m.splitOff(r, tasks)
-	part.Deps = slices.Clone(part.Deps)
-	for i := range part.Deps {
-		switch d := &part.Deps[i]; {
-		case !corr(*d) || d.State != job.DependUnfulfilled:
-		case o.State == job.Completed:
-			d.State = job.DependFulfilled
-		default:
-			d.State = job.DependFailed
-		}
-	}
-	m.updateDependencies(part)
-	m.putPending(part)
-	return true
-}
-
-// splitAllCorresponding calls splitCorresponding for the tasks that finished before array id was
-// submitted.
-func (m *Machine) splitAllCorresponding(id job.ID) {
-	for _, d := range m.work.Job(id).Deps {
-		if d.Kind != job.DependAfterCorr {
-			continue
-		}
-		var finishedIDs []job.ID
-		for o := range m.work.ArrayJobs(d.On) {
-			if o.IsTerminal() {
-				finishedIDs = append(finishedIDs, o.ID)
-			}
-		}
-		for _, on := range finishedIDs {
-			if r := m.work.jobs.Get(uint64(id)); r.State == job.Pending && r.Array.Pending != nil {
-				m.splitCorresponding(r, m.work.jobs.Get(uint64(on)))
-			}
-		}
-	}
 }

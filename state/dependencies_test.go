@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -195,7 +195,7 @@ func TestDependency_AfterCorrOnCancelledTasks(t *testing.T) {
 	h := newHarness(t)
 	a := h.submitArray(nil, 0, 1, 2)
 	x := h.submitArray(withDependency(job.DependAfterCorr, a), 0, 1, 2)
-	h.cancel(Target{Job: a, Tasks: bitset.Of(0, 1)})
+	h.cancel(Target{Job: a, Tasks: taskset.Of(0, 1)})
 	h.wantState(h.m.Snapshot().ArrayTask(x, 0).ID, job.Pending, job.ReasonDependencyNeverSatisfied)
 	h.wantState(h.m.Snapshot().ArrayTask(x, 2).ID, job.Pending, job.ReasonDependency)
 	if u := h.m.Snapshot().ArrayCounts(x); u.Pending != 3 {

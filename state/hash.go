@@ -34,6 +34,7 @@ const (
 	tableConfigurations
 	tableTrust
 	tableSteps            // ended steps of a running job; written before the job
+	tableWakeups     = 32 // deferred reevaluations of dependencies
 	tableEvents      = 64 // accounting events in the outbox
 	tableAudits      = 65 // audit records in the outbox
 	tableCorrections = 66 // history corrections in the outbox

@@ -22,10 +22,11 @@ func checkSameDerived(t tester, a, b *Snapshot) {
 		Blobs    map[job.Hash]int32
 		Names    []nodeName
 		CPUs     uint64
+		SetBytes int
 		Held     []string
 	}
 	of := func(r *Snapshot) derived {
-		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayCounts{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, Blobs: r.blobs.refs}
+		d := derived{Uses: map[uint64]NodeUse{}, Arrays: map[uint64]ArrayCounts{}, Licenses: r.licenses, Names: r.names, CPUs: r.cpus, SetBytes: r.taskSetBytes, Blobs: r.blobs.refs}
 		for n, u := range r.uses.All() {
 			d.Uses[n] = normalizeUse(*u)
 		}

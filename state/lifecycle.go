@@ -228,11 +228,8 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	case r.LaunchFailures >= maxLaunchFailures:
 		r.Hold = job.HeldByUser
 		r.Detail = "launch failed requeued held"
-	case special:
-		r.Hold = job.HeldByUser
-		r.Detail = "job requeued in held state"
 	case held:
-		r.Hold = job.HeldByUser
+		r.Hold = max(r.Hold, job.HeldByUser) // an administrator's hold stays
 		r.Detail = "job requeued in held state"
 	}
 	if r.Hold.IsHeld() {

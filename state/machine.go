@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"hash/crc32"
 	"sync/atomic"
 
 	"github.com/tidwall/btree"
@@ -22,6 +23,12 @@ type Machine struct {
 	tables
 	published  atomic.Pointer[Snapshot]
 	actor      Actor                // sender of the current command
+	sender     budgetKey            // owner of the current budget
+	budgets    map[budgetKey]int    // work left for each sender in the current entry
+	resume     progress             // where the current command stopped in an earlier entry
+	checksum   uint32               // CRC-32C of the current command
+	audit      *auditor             // nil unless the current command is audited
+	unstarted  map[keyRange]bool    // key ranges of the deferred wakeups that have not started
 	resultKeys map[RequestID]uint64 // key of each request in the results table
 	decoder    wire.Coder           // decodes commands
 	batched    []batchedAlloc       // see tryBatchReport; empty between entries
@@ -59,6 +66,8 @@ func (m *Machine) reset() {
 	m.invalidateNodeCache()
 	m.invalidateAccountUsage()
 	m.resultKeys = map[RequestID]uint64{}
+	m.budgets = map[budgetKey]int{}
+	m.unstarted = map[keyRange]bool{}
 }
 
 // Snapshot returns the most recently published snapshot. It is safe for concurrent use.
@@ -89,7 +98,9 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 	m.advance(index, e.Now)
 	results := make([]Result, len(commands))
 	for i, c := range commands {
+		m.selectBudget(&e.Commands[i])
 		results[i] = m.applyDeduplicated(&e.Commands[i], c)
+		m.budgets[m.sender] = m.budget
 	}
 	m.flushBatched()
 	m.updateHash()
@@ -102,23 +113,46 @@ func (m *Machine) advance(index uint64, now job.Time) {
 	m.work.index = index
 	m.work.now = max(m.work.now, now)
 	m.expireResults()
+	clear(m.budgets)
+	m.budget = dueBudget
 	m.processDueJobs()
 }
 
+// selectBudget makes the budget of the sender of e the current one.
+func (m *Machine) selectBudget(e *Envelope) {
+	m.sender = budgetKey{uid: e.Actor.UID}
+	if e.RequestID == (RequestID{}) {
+		m.sender = budgetKey{daemon: true}
+	}
+	left, ok := m.budgets[m.sender]
+	if !ok {
+		left = senderBudget
+	}
+	m.budget = left
+}
+
 // applyDeduplicated executes a command, or returns the stored result if the same request was
-// already applied.
+// already applied. If that result is Incomplete, it continues the command.
 func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
+	m.resume = progress{}
 	if e.RequestID == (RequestID{}) {
 		return m.execute(e, c)
 	}
 	if n, ok := m.resultKeys[e.RequestID]; ok {
 		res := m.work.results.Get(n).result
-		res.Duplicate = true
-		return res
+		if res.Code != Incomplete {
+			res.Duplicate = true
+			return res
+		}
+		m.resume = res.progress
 	}
 	if e.FirstSent != 0 && e.FirstSent < m.work.now-dedupWindow {
 		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
 	}
+	if m.mustPause() {
+		return Result{Code: Incomplete}
+	}
+	m.checksum = crc32.Checksum(e.Body, crcTable)
 	res := m.execute(e, c)
 	// The client retries these outcomes under the same request ID, so they must not be stored.
 	if res.Code != StepMustWait && res.Code != Conflict {
@@ -136,29 +170,16 @@ func (m *Machine) execute(e *Envelope, c Command) Result {
 		return Result{Jobs: []job.ID{r.Job}}
 	}
 	m.flushBatched()
-	audit := m.beginAudit(e, c)
+	m.audit = m.beginAudit(e, c)
 	res := c.apply(m)
 	m.flushBatched()
-	if audit != nil && m.transitionErr == nil {
-		m.recordAudit(audit.finish(m, &res))
+	if m.audit != nil && m.transitionErr == nil {
+		m.recordAudit(m.audit.finish(m, &res))
 	}
+	m.audit = nil
 	m.processWakeups()
 	if m.transitionErr != nil {
 		return Result{Code: Invalid, Text: "internal error: " + m.transitionErr.Error()}
 	}
 	return res
-}
-
-// processDueJobs reevaluates the pending jobs whose begin time or dependency delay has expired.
-func (m *Machine) processDueJobs() {
-	var ids []job.ID
-	for k := range m.work.keysBelow(byDue, uint64(m.work.now)+1) {
-		ids = append(ids, k.jobID())
-	}
-	for _, id := range ids {
-		r := m.edit(id)
-		m.updateDependencies(r)
-		m.putPending(r)
-	}
-	m.processWakeups()
 }

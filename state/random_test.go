@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 
 	"pgregory.net/rapid"
@@ -61,12 +62,12 @@ func (g *generator) target() Target {
 	return t
 }
 
-func (g *generator) tasks() *bitset.Set {
-	s := bitset.Of(g.pick("task", 6))
+func (g *generator) tasks() *taskset.Set {
+	members := []int{g.pick("task", 6)}
 	for range g.pick("more tasks", 4) {
-		s.Add(g.pick("task", 6))
+		members = append(members, g.pick("task", 6))
 	}
-	return s
+	return taskset.Of(members...)
 }
 
 func (g *generator) command() Command {

@@ -9,6 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/internal/paged"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -34,6 +35,8 @@ type Snapshot struct {
 	cpus           uint64 // total over all nodes
 	uses           paged.Table[NodeUse]
 	arrays         paged.Table[ArrayCounts]
+	taskSetBytes   int // total of largeSetBytes over the job table
+	deferred       paged.Table[deferredWakeup]
 	outbox         paged.Table[outboxRow]
 	results        paged.Table[resultRow]
 	mails          paged.Table[mailRow]
@@ -167,6 +170,57 @@ func (s *Snapshot) ArrayTask(id job.ID, task uint32) *job.Job {
 		return found == nil
 	})
 	return found
+}
+
+// TaskRecords yields the records of an array that hold any of the given tasks, in the order of
+// ArrayJobs. nil selects all tasks. Besides those records it visits only the array's meta records.
+func (s *Snapshot) TaskRecords(id job.ID, tasks *taskset.Set) iter.Seq[*job.Job] {
+	if tasks == nil {
+		return s.ArrayJobs(id)
+	}
+	return func(yield func(*job.Job) bool) {
+		// seek is the index at which to resume after a record that is not selected.
+		for seek := nextOrNoTask(tasks, 0); ; {
+			again := false
+			s.jobIndex(byArray).Ascend(indexKey{uint64(id), uint64(seek) << 32}, func(k indexKey) bool {
+				task := uint32(k.b >> 32)
+				switch {
+				case k.a != uint64(id):
+					return false
+				case task == job.NoTask:
+					j := s.Job(k.jobID())
+					return !j.Array.Pending.Overlaps(tasks) || yield(j)
+				case tasks.Has(int(task)):
+					return yield(s.Job(k.jobID()))
+				}
+				seek, again = nextOrNoTask(tasks, task), true
+				return false
+			})
+			if !again {
+				return
+			}
+		}
+	}
+}
+
+// nextOrNoTask returns the first index in tasks that is at least from, or job.NoTask.
+func nextOrNoTask(tasks *taskset.Set, from uint32) uint32 {
+	if next := tasks.Next(int(from)); next >= 0 && next < int(job.NoTask) {
+		return uint32(next)
+	}
+	return job.NoTask
+}
+
+// SearchWork estimates the cost of finding tasks with TaskRecords, apart from the records found,
+// as the number of index keys, records and runs of task sets that are visited.
+func (s *Snapshot) SearchWork(id job.ID, tasks *taskset.Set) int {
+	if tasks == nil {
+		return 0
+	}
+	counts := s.ArrayCounts(id)
+	runs := 1 + tasks.Bytes()/bytesPerWork
+	perGroup := min(runs, 1+int(counts.total())/max(int(counts.Groups), 1))
+	return min(tasks.Len(), s.JobCount())/8 + int(counts.Groups)*perGroup
 }
 
 // JobsByUser yields a user's job records in ascending ID order.

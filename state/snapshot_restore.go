@@ -54,6 +54,7 @@ func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
 	m.requests = n.requests
 	m.owners = n.owners
 	m.resultKeys = n.resultKeys
+	m.unstarted = n.unstarted
 	m.epoch = max(m.epoch, n.epoch) + 1
 	m.dirty = dirtySet{}
 	m.wakeups = nil
@@ -223,6 +224,17 @@ func (s *restorer) loadNumbered(table byte, b []byte) error {
 		mail.hash = s.addToHash(table, n, b)
 		s.m.work.mails.Set(s.m.epoch, n, mail)
 		return nil
+	case tableWakeups:
+		w := &deferredWakeup{}
+		if err := wire.Decode(b, w); err != nil {
+			return err
+		}
+		w.hash = s.addToHash(table, n, b)
+		s.m.work.deferred.Set(s.m.epoch, n, w)
+		if w.isUnstarted() {
+			s.m.unstarted[w.keys] = true
+		}
+		return nil
 	case tableResults:
 		a := &resultRow{}
 		if err := wire.Decode(b, a); err != nil {
@@ -325,10 +337,7 @@ func (s *restorer) addJob(r *jobRow) {
 		u = &ArrayCounts{ID: r.Array.JobID}
 		m.work.arrays.Set(m.epoch, uint64(u.ID), u)
 	}
-	*u.counterFor(&r.Job) += r.tasks
-	if r.IsTerminal() {
-		u.LastEnd = max(u.LastEnd, r.Times.End)
-	}
+	m.addToArray(u, r)
 }
 
 func (s *restorer) addOutbox(n uint64, row *outboxRow) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -32,8 +32,7 @@ func newPopulatedHarness(t tester) *harness {
 	h.exit(b, 1)
 	h.submit(func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: job.NoTask}} })
 	arr := h.submit(func(n *NewJob) {
-		n.Tasks = bitset.Range(0, 10)
-		n.Range = "0-9"
+		n.Tasks = taskset.Range(0, 10)
 	})
 	h.must(h.startCmd(arr, 0, 1, "n1"))
 	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{9})

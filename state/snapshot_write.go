@@ -99,6 +99,9 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	for n, row := range s.mails.All() {
 		sw.putNumbered(tableMails, n, &row.event)
 	}
+	for n, w := range s.deferred.All() {
+		sw.putNumbered(tableWakeups, n, w)
+	}
 	for _, p := range s.promises {
 		sw.put(tablePromises, &p.PromisedStart)
 	}

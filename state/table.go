@@ -1,8 +1,8 @@
 package state
 
 import (
-	"muster/internal/bitset"
 	"muster/internal/paged"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -18,7 +18,8 @@ type tables struct {
 	epoch                  paged.Epoch
 	hasher                 hasher
 	dirty                  dirtySet
-	wakeups                []job.ID                         // jobs that started or ended during the current command
+	wakeups                []wakeup                         // queued by the current command
+	budget                 int                              // work left for the current command; see charge
 	promisesEpoch          paged.Epoch                      // epoch that created the promise list
 	changes                *Changes                         // change log for a simulation; nil otherwise
 	skipInUse              bool                             // in-use counts are not maintained, because nothing reads them
@@ -70,6 +71,7 @@ func (t *tables) put(r *jobRow) bool {
 		t.intern(r)
 	}
 	r.tasks = r.countTasks()
+	t.charge(storeWork(&r.Job))
 	t.newEntries = appendEntries(t.newEntries[:0], &r.Job)
 	if old == nil {
 		t.dirty.jobs = append(t.dirty.jobs, r.ID)
@@ -100,7 +102,7 @@ func (t *tables) put(r *jobRow) bool {
 	}
 	started := r.State == job.Running && (before == nil || before.State == job.Pending)
 	if ended || started {
-		t.wakeups = append(t.wakeups, r.ID)
+		t.wakeDependents(r, before == nil || before.State == job.Pending)
 	}
 	t.queueTransitionMail(before, r)
 	return true
@@ -151,8 +153,7 @@ func (t *tables) updateHash() {
 	t.dirty.promises = false
 }
 
-// countTasks returns the number of array tasks in a row. The result is cached in r.tasks, because
-// a pending set created in the current epoch is modified in place.
+// countTasks returns the number of array tasks in a row.
 func (r *jobRow) countTasks() uint32 {
 	switch {
 	case r.Array.JobID == 0:
@@ -166,16 +167,12 @@ func (r *jobRow) countTasks() uint32 {
 // splitOff removes the given pending tasks from an array meta record and returns a row for them,
 // which the caller must store. The row gets a new job ID unless no tasks remain, in which case it
 // keeps the ID of the meta record. As in Slurm, the last task thus gets the array's own ID.
-func (t *tables) splitOff(meta *jobRow, tasks *bitset.Set) *jobRow {
+func (t *tables) splitOff(meta *jobRow, tasks *taskset.Set) *jobRow {
 	n := uint32(tasks.Len())
 	part := t.edit(meta.ID)
 	if n < meta.tasks {
 		left := t.edit(meta.ID)
-		if left.pendingEpoch != t.epoch {
-			left.Array.Pending = left.Array.Pending.Clone()
-			left.pendingEpoch = t.epoch
-		}
-		left.Array.Pending.Subtract(tasks)
+		left.Array.Pending = left.Array.Pending.Without(tasks)
 		splitAccrual(part, left, n)
 		t.put(left)
 		part.ID = t.nextJobID()
@@ -185,8 +182,7 @@ func (t *tables) splitOff(meta *jobRow, tasks *bitset.Set) *jobRow {
 	if n == 1 {
 		part.Array.Task = uint32(tasks.Max())
 	} else {
-		part.Array.Pending = tasks.Clone()
-		part.pendingEpoch = t.epoch
+		part.Array.Pending = tasks
 	}
 	part.hashed = false
 	return part

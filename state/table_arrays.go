@@ -10,6 +10,7 @@ type ArrayCounts struct {
 	Active    uint32 // running, suspended or completing
 	Completed uint32 // ended as COMPLETED
 	Failed    uint32 // ended in any other state
+	Groups    uint32 // meta records, in any state
 	// LastEnd is the latest end time of any task so far.
 	LastEnd job.Time
 }
@@ -31,12 +32,13 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 	}
 	if old != nil {
 		*u.counterFor(&old.Job) -= old.tasks
+		if old.IsArrayMeta() {
+			u.Groups--
+			t.work.taskSetBytes -= largeSetBytes(old.Array.Pending)
+		}
 	}
 	if updated != nil {
-		*u.counterFor(&updated.Job) += updated.tasks
-		if updated.IsTerminal() {
-			u.LastEnd = max(u.LastEnd, updated.Times.End)
-		}
+		t.addToArray(&u, updated)
 	}
 	if u.isFinished() {
 		t.work.indices.set(byFinish, u.finishKey())
@@ -46,6 +48,18 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 		next = nil
 	}
 	t.work.arrays.Set(t.epoch, uint64(u.ID), next)
+}
+
+// addToArray adds a record to the counts of its array.
+func (t *tables) addToArray(u *ArrayCounts, r *jobRow) {
+	*u.counterFor(&r.Job) += r.tasks
+	if r.IsTerminal() {
+		u.LastEnd = max(u.LastEnd, r.Times.End)
+	}
+	if r.IsArrayMeta() {
+		u.Groups++
+		t.work.taskSetBytes += largeSetBytes(r.Array.Pending)
+	}
 }
 
 // total returns the number of tasks in memory.

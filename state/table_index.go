@@ -38,7 +38,7 @@ const (
 	byAllocated                  // jobs with unreleased shares; a: job ID
 	byLimit                      // running jobs; a: end of the time limit; b: job ID
 	byFinish                     // purgeable jobs; a: end time; b: job ID
-	byDepend                     // a: dependencyKey; b: ID of the dependent job
+	byDepend                     // a: slotKey or singletonKey; b: ID of the dependent job
 	byDue                        // pending jobs; a: nextDueTime; b: job ID
 	indexCount
 )
@@ -168,9 +168,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 		add(byLimit, uint64(j.Times.LimitEnd), id)
 	}
 	if j.State == job.Pending {
-		at = len(dst)
 		dst = appendDependencies(dst, j)
-		sortEntries(dst[at:])
 		if due := nextDueTime(j); due != 0 {
 			add(byDue, uint64(due), id)
 		}

@@ -102,6 +102,7 @@ func (t *tables) ownerRowFor(o *job.Owner) *ownerRow {
 // requestRowFor returns the interned row that equals q, or a new row if there is none.
 func (t *tables) requestRowFor(q *job.Request) *requestRow {
 	sum := t.hasher.hashRecord(tableRequests, 0, q)
+	t.charge(len(t.hasher.buf) / bytesPerWork)
 	if s := t.requests[sum]; s != nil {
 		return s.row
 	}

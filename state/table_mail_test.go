@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -143,10 +143,7 @@ func TestMail_TimeLimits(t *testing.T) {
 func (h *harness) submitMailArray(n int, types uint32) job.ID {
 	return h.submit(func(j *NewJob) {
 		j.Request.Mail.Types = types
-		j.Tasks = bitset.Of()
-		for i := range n {
-			j.Tasks.Add(i)
-		}
+		j.Tasks = taskset.Range(0, n)
 	})
 }
 

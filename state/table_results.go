@@ -1,6 +1,10 @@
 package state
 
-import "muster/job"
+import (
+	"slices"
+
+	"muster/job"
+)
 
 // resultRow is the stored result of a client request, kept for deduplication.
 type resultRow struct {
@@ -10,8 +14,22 @@ type resultRow struct {
 	hash   Hash
 }
 
-// storeResult records the result of a client request so that retries can be deduplicated.
+// A stored result keeps only the beginning of its lists, so that its size does not depend on the
+// number of jobs that the command selected. All IDs of a submission or crontab fit.
+const (
+	maxStoredJobs  = 1024
+	maxStoredSkips = 64
+)
+
+// storeResult records the result of a client request so that retries can be deduplicated. It
+// supersedes an earlier Incomplete result, which stays in the table until it expires.
 func (m *Machine) storeResult(id RequestID, res Result) {
+	if len(res.Jobs) > maxStoredJobs {
+		res.Jobs = slices.Clone(res.Jobs[:maxStoredJobs])
+	}
+	if len(res.Skipped) > maxStoredSkips {
+		res.Skipped = slices.Clone(res.Skipped[:maxStoredSkips])
+	}
 	n := m.work.counters.Result
 	m.work.counters.Result++
 	a := &resultRow{id: id, at: m.work.now, result: res}
@@ -22,7 +40,7 @@ func (m *Machine) storeResult(id RequestID, res Result) {
 }
 
 // LookupResult returns the stored result of a request that was applied at or after since. It scans
-// the stored results linearly, newest first.
+// the stored results linearly, newest first. A request that is only partly applied has no result.
 func (s *Snapshot) LookupResult(id RequestID, since job.Time) (Result, bool) {
 	for n := s.counters.Result; n > 0; n-- {
 		a := s.results.Get(n - 1)
@@ -30,7 +48,7 @@ func (s *Snapshot) LookupResult(id RequestID, since job.Time) (Result, bool) {
 			break
 		}
 		if a.id == id {
-			return a.result, true
+			return a.result, a.result.Code != Incomplete
 		}
 	}
 	return Result{}, false
@@ -49,7 +67,9 @@ func (m *Machine) expireResults() {
 			return
 		}
 		m.work.hash.sub(a.hash)
-		delete(m.resultKeys, a.id)
+		if m.resultKeys[a.id] == n {
+			delete(m.resultKeys, a.id)
+		}
 		m.work.results.Set(m.epoch, n, nil)
 	}
 }

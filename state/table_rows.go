@@ -11,15 +11,14 @@ import (
 // jobRow is a job record together with the job table's bookkeeping for it.
 type jobRow struct {
 	job.Job
-	owner        *ownerRow
-	request      *requestRow
-	hash         Hash
-	hashed       bool        // hash is valid and included in the state hash
-	endedSteps   *endedStep  // steps that ended while the job runs; Steps has the running ones
-	tasks        uint32      // number of array tasks in the record; 0 outside arrays
-	pendingEpoch paged.Epoch // epoch that created Array.Pending and may modify it in place
-	lastOutbox   uint64      // outbox number of the job's latest record, or 0
-	epoch        paged.Epoch // epoch that created the row
+	owner      *ownerRow
+	request    *requestRow
+	hash       Hash
+	hashed     bool        // hash is valid and included in the state hash
+	endedSteps *endedStep  // steps that ended while the job runs; Steps has the running ones
+	tasks      uint32      // number of array tasks in the record; 0 outside arrays
+	lastOutbox uint64      // outbox number of the job's latest record, or 0
+	epoch      paged.Epoch // epoch that created the row
 }
 
 // ownerRow is an interned job.Owner, shared by all jobs with an equal owner.
@@ -72,6 +71,8 @@ type counters struct {
 	Version     uint32     `wire:"7"` // cluster version
 	Mail        uint64     `wire:"8"` // number of the most recently queued mail
 	MailDropped uint64     `wire:"9"` // mails dropped because the queue was full
+
+	Wakeup uint64 `wire:"20"` // number of the most recently deferred wakeup
 
 	UsageAt       job.Time `wire:"10"` // time up to which running jobs have been charged
 	UsageReset    job.Time `wire:"11"` // most recent scheduled usage reset

@@ -2,66 +2,146 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
 // Target selects a job, a whole array, or some tasks of an array.
 type Target struct {
-	Job           job.ID      `wire:"1"`
-	Tasks         *bitset.Set `wire:"2"` // array indices; nil selects the whole job or array
-	ComponentOnly bool        `wire:"3"` // select only this component of a heterogeneous job
+	Job           job.ID       `wire:"1"`
+	Tasks         *taskset.Set `wire:"2"` // array indices; nil selects the whole job or array
+	ComponentOnly bool         `wire:"3"` // select only this component of a heterogeneous job
 }
 
-// forEachTarget calls f with a mutable copy of each record that t selects: array tasks in
-// ascending index order, then meta records. If t selects only some tasks of a meta record, they
-// are split off first. f must either store the row or return why it was skipped. The outcomes are
-// collected in res.
-func (m *Machine) forEachTarget(res *Result, t Target, f func(r *jobRow) *Skip) {
-	ids := m.targetIDs(t)
-	if len(ids) == 0 {
-		res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", t.Job)})
+// TaskCollector gathers the tasks of records of one array. The zero value is empty.
+type TaskCollector struct {
+	singles []int
+	groups  []*taskset.Set
+}
+
+// Add adds the tasks of a record.
+func (c *TaskCollector) Add(j *job.Job) {
+	if j.IsArrayMeta() {
+		c.groups = append(c.groups, j.Array.Pending)
 		return
 	}
-	for _, id := range ids {
-		r := m.edit(id)
-		if t.Tasks != nil && r.Array.Pending != nil && r.State == job.Pending {
-			r = m.splitTarget(r, t.Tasks)
-		}
-		if skip := f(r); skip != nil {
-			res.Skipped = append(res.Skipped, *skip)
-			continue
-		}
-		res.Jobs = append(res.Jobs, r.ID)
-	}
+	c.singles = append(c.singles, int(j.Array.Task))
 }
 
-// splitTarget splits the selected tasks off a meta record and returns a mutable row for them.
-func (m *Machine) splitTarget(meta *jobRow, tasks *bitset.Set) *jobRow {
-	selected := meta.Array.Pending.Clone()
-	selected.Intersect(tasks)
-	part := m.splitOff(meta, selected)
-	if part.ID != meta.ID {
-		m.put(part)
-		part = m.edit(part.ID)
+// Set returns the tasks that were added.
+func (c *TaskCollector) Set() *taskset.Set {
+	return taskset.Union(taskset.Union(c.groups...), taskset.Of(c.singles...))
+}
+
+// progress records how far a command got before its sender's budget ran out.
+type progress struct {
+	item    uint32 `wire:"1"` // position in the command's list of targets
+	after   job.ID `wire:"2"` // last record of that target that was processed; 0 if none
+	changed bool   `wire:"3"` // at least one job was changed
+	// checksum is the CRC-32C of the command. A retry of the request may list other targets, and
+	// then starts over.
+	checksum uint32 `wire:"4"`
+}
+
+// resumeAt returns where to continue the current command, which has the given number of targets.
+func (m *Machine) resumeAt(targets int) progress {
+	if targets > 1 && m.resume.checksum != m.checksum {
+		return progress{changed: m.resume.changed}
 	}
-	return part
+	return m.resume
+}
+
+// mustPause reports whether the current command has to continue in a later entry. The daemons'
+// commands are never interrupted, because they have no request ID to resume under.
+func (m *Machine) mustPause() bool { return m.isOverBudget() && !m.sender.daemon }
+
+// pause marks res as Incomplete at the given position.
+func (m *Machine) pause(res Result, at progress) Result {
+	at.changed = at.changed || len(res.Jobs) > 0
+	at.checksum = m.checksum
+	res.Code = Incomplete
+	res.progress = at
+	return res
+}
+
+// forEachTarget calls f with a mutable copy of each record that the targets select. If a target
+// selects only some tasks of a meta record, they are split off first. f must either store the row
+// or return why it was skipped. The result is Incomplete if the sender's budget runs out.
+func (m *Machine) forEachTarget(targets []Target, f func(r *jobRow) *Skip) Result {
+	res := Result{}
+	at := m.resumeAt(len(targets))
+	for ; int(at.item) < len(targets); at.item, at.after = at.item+1, 0 {
+		if m.mustPause() {
+			return m.pause(res, at)
+		}
+		t := targets[at.item]
+		ids := m.targetIDs(t)
+		if len(ids) == 0 {
+			res.Skipped = append(res.Skipped, Skip{Job: t.Job, Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", t.Job)})
+		}
+		for _, id := range ids {
+			isArrayRecord := id == m.work.Job(id).Array.JobID // processed last
+			if id <= at.after && !isArrayRecord {
+				continue
+			}
+			if m.mustPause() {
+				return m.pause(res, at)
+			}
+			m.applyToRecord(&res, id, t.Tasks, f)
+			at.after = id
+		}
+		// Charged afterwards, so that a long search cannot prevent all progress.
+		m.charge(lookupWork*(1+len(ids)) + m.work.SearchWork(t.Job, t.Tasks))
+	}
+	if !at.changed && len(res.Jobs) == 0 && len(res.Skipped) > 0 {
+		res.Code = res.Skipped[0].Code
+		res.Text = res.Skipped[0].Text
+	}
+	return res
+}
+
+// applyToRecord calls f for the given tasks of one record, or all of it if tasks is nil, and adds
+// the outcome to res.
+func (m *Machine) applyToRecord(res *Result, id job.ID, tasks *taskset.Set, f func(r *jobRow) *Skip) {
+	m.charge(recordWork / 4)
+	m.audit.capture(m.work.Job(id))
+	r := m.edit(id)
+	if tasks != nil && r.IsArrayMeta() && r.State == job.Pending {
+		selected := r.Array.Pending.Intersect(tasks)
+		if reason := m.checkSplit(r, selected, 1); reason != "" {
+			res.Skipped = append(res.Skipped, Skip{Job: id, Code: TooLarge, Text: reason + "; select all pending tasks of the array instead"})
+			return
+		}
+		r = m.splitOff(r, selected)
+		if r.ID != id {
+			m.put(r)
+			r = m.edit(r.ID)
+		}
+	}
+	if skip := f(r); skip != nil {
+		res.Skipped = append(res.Skipped, *skip)
+		return
+	}
+	res.Jobs = append(res.Jobs, r.ID)
 }
 
 // targetIDs returns the IDs of the records that t selects. An array's ID selects the whole array,
 // and the ID of a heterogeneous job's leader selects all components unless ComponentOnly is set.
+//
+// The IDs are ascending, except that an array's own ID is last. Tasks that start while a command is
+// paused get higher IDs than all existing records, so the command finds them when it resumes.
 func (m *Machine) targetIDs(t Target) []job.ID {
 	var ids []job.ID
-	for j := range m.work.ArrayJobs(t.Job) {
-		switch {
-		case t.Tasks == nil,
-			j.Array.Pending == nil && t.Tasks.Has(int(j.Array.Task)),
-			j.Array.Pending != nil && j.Array.Pending.Overlaps(t.Tasks):
-			ids = append(ids, j.ID)
-		}
+	for j := range m.work.TaskRecords(t.Job, t.Tasks) {
+		ids = append(ids, j.ID)
 	}
 	if len(ids) > 0 {
+		slices.Sort(ids)
+		if ids[0] == t.Job {
+			ids = append(ids[1:], t.Job)
+		}
 		return ids
 	}
 	j := m.work.Job(t.Job)
@@ -77,15 +157,6 @@ func (m *Machine) targetIDs(t Target) []job.ID {
 		return ids
 	}
 	return []job.ID{t.Job}
-}
-
-// summarize returns r with the code and text of its first skip if no job was changed.
-func (r Result) summarize() Result {
-	if len(r.Jobs) == 0 && len(r.Skipped) > 0 {
-		r.Code = r.Skipped[0].Code
-		r.Text = r.Skipped[0].Text
-	}
-	return r
 }
 
 // newSkip returns a Skip for r whose text is "job ID " followed by the formatted message.

@@ -180,7 +180,6 @@ func (n *NewJob) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &n.Hold)
 	wire.Uint(coder, 6, &n.Priority)
 	wire.Pointer(coder, 7, &n.Tasks)
-	coder.String(8, &n.Range)
 	wire.Uint(coder, 9, &n.Throttle)
 	wire.Struct(coder, 10, &n.Bounds)
 	wire.Slice(coder, 11, &n.Deps)
@@ -510,6 +509,28 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Int(coder, 11, &c.UsageReset)
 	coder.Uint64(12, &c.JobCompCursor)
 	wire.Struct(coder, 13, &c.Retention)
+	coder.Uint64(20, &c.Wakeup)
+}
+
+// Code implements wire.Message.
+func (d *deferredWakeup) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &d.keys)
+	coder.Uint64(2, &d.nextKey)
+	coder.Uint64(3, &d.nextJob)
+}
+
+// Code implements wire.Message.
+func (k *keyRange) Code(coder *wire.Coder) {
+	coder.Uint64(1, &k.first)
+	coder.Uint64(2, &k.last)
+}
+
+// Code implements wire.Message.
+func (p *progress) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.item)
+	wire.Uint(coder, 2, &p.after)
+	coder.Bool(3, &p.changed)
+	wire.Uint(coder, 4, &p.checksum)
 }
 
 // Code implements wire.Message.

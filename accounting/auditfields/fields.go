@@ -153,21 +153,30 @@ func Job(j *job.Job) []Field {
 	return append(jobStateFields(j), requestFields(j.Request)...)
 }
 
+// JobChange returns the audited fields of a job before and after a change. It omits those of the
+// request if both records share it, since long node lists are expensive to format.
+func JobChange(before, after *job.Job) (oldFields, newFields []Field) {
+	if before != nil && before.Request == after.Request {
+		return jobStateFields(before), jobStateFields(after)
+	}
+	return Job(before), Job(after)
+}
+
 func jobStateFields(j *job.Job) []Field {
 	held := [...]string{"no", "by user", "by administrator"}[min(j.Hold, job.HeldByAdmin)]
 	ending := ""
 	if j.Cancel != nil {
 		ending = job.StateName(j.Cancel.FinalState, j.Cancel.Flags, false)
 	}
-	deps := ""
+	var deps strings.Builder
 	for i := range j.Deps {
 		d := &j.Deps[i]
-		deps += FormatUint(uint8(d.Kind)) + ":" + FormatUint(d.On) + ":" + FormatUint(d.Task) + " "
+		deps.WriteString(FormatUint(uint8(d.Kind)) + ":" + FormatUint(d.On) + ":" + FormatUint(d.Task) + " ")
 	}
 	return []Field{
 		{"JobState", job.StateName(j.State, j.Flags, false)}, {"Ending", ending}, {"Held", held}, {"Priority", fixedPriority(j)},
 		{"TimeLimit", formatMinutes(max(j.Times.Limit, j.Request.Timing.Limit))}, {"Account", j.Account}, {"QOS", j.QOS},
-		{"ArrayTaskThrottle", FormatUint(j.Array.Throttle)}, {"Dependencies", strings.TrimSpace(deps)},
+		{"ArrayTaskThrottle", FormatUint(j.Array.Throttle)}, {"Dependencies", strings.TrimSpace(deps.String())},
 	}
 }
 

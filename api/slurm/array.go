@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -16,23 +16,38 @@ var ErrArray = errors.New("Invalid job array specification") //lint:ignore ST100
 
 // Array is a parsed --array index list.
 type Array struct {
-	Tasks  *bitset.Set
+	Tasks  *taskset.Set
 	Limit  uint32 // maximum number of tasks running at once; 0 for no limit
 	Bounds job.ArrayBounds
 
-	work int64 // indexes listed so far, including duplicates
+	// Work is the cost of parsing the list, as the bytes of task sets that were built.
+	Work int
+}
+
+// indexList collects the items of an index list.
+type indexList struct {
+	singles      []int
+	ranges       []*taskset.Set
+	indexes      int64 // indexes in ranges, including duplicates
+	bytes        int   // size of ranges
+	stridedBytes int   // size of the ranges that have a step
 }
 
 // maxArrayWork limits the number of indexes in a list, including duplicates, so that parsing many
 // long ranges cannot take too long.
 const maxArrayWork = 2 * (MaxArrayIndex + 1)
 
+// maxStridedBytes limits the memory for the ranges with a step, which can be large although their
+// text is short.
+const maxStridedBytes = 8 << 20
+
 // ParseArray parses an index list: comma-separated numbers and ranges a-b[:step], any of which may
 // be followed by a throttle %N. Empty items are skipped. Indexes must be less than max. The error
 // is always ErrArray.
 func ParseArray(text string, max int) (*Array, error) {
 	max = min(max, MaxArrayIndex+1)
-	a := &Array{Tasks: new(bitset.Set)}
+	a := &Array{}
+	var items indexList
 	_, throttle, hasThrottle := strings.Cut(text, "%")
 	if hasThrottle {
 		n, _ := ParseDigits(leadingDigits(throttle)) // a non-numeric throttle means no limit
@@ -48,7 +63,7 @@ func ParseArray(text string, max int) (*Array, error) {
 			continue
 		}
 		part, _, _ = strings.Cut(part, "%")
-		if err := a.add(strings.TrimSuffix(part, "]"), max); err != nil {
+		if err := items.add(strings.TrimSuffix(part, "]"), max); err != nil {
 			return nil, err
 		}
 		hasIndex = true
@@ -56,6 +71,8 @@ func ParseArray(text string, max int) (*Array, error) {
 	if !hasIndex {
 		return nil, ErrArray
 	}
+	a.Tasks = taskset.Union(append(items.ranges, taskset.Of(items.singles...))...)
+	a.Work = items.bytes + a.Tasks.Bytes()
 	a.setBounds(text)
 	return a, nil
 }
@@ -69,8 +86,8 @@ func leadingDigits(s string) string {
 	return s[:i]
 }
 
-// add parses one index or range and adds it to a.Tasks.
-func (a *Array) add(part string, max int) error {
+// add parses one index or range and adds it to the list.
+func (l *indexList) add(part string, max int) error {
 	span, stepText, hasStep := strings.Cut(part, ":")
 	loText, hiText, isRange := strings.Cut(span, "-")
 	lo, ok := ParseDigits(loText)
@@ -78,7 +95,7 @@ func (a *Array) add(part string, max int) error {
 		return ErrArray
 	}
 	if !isRange {
-		a.Tasks.Add(int(lo))
+		l.singles = append(l.singles, int(lo))
 		return nil
 	}
 	hi, ok := ParseDigits(hiText)
@@ -92,16 +109,15 @@ func (a *Array) add(part string, max int) error {
 			return ErrArray
 		}
 	}
-	a.work += (hi - lo) / step
-	if a.work > maxArrayWork {
+	tasks := taskset.Stride(int(lo), int(hi)+1, int(step))
+	l.ranges = append(l.ranges, tasks)
+	l.indexes += (hi - lo) / step
+	l.bytes += tasks.Bytes()
+	if step > 1 {
+		l.stridedBytes += tasks.Bytes()
+	}
+	if l.indexes > maxArrayWork || l.stridedBytes > maxStridedBytes {
 		return ErrArray
-	}
-	if step == 1 {
-		a.Tasks.AddRange(int(lo), int(hi)+1)
-		return nil
-	}
-	for i := lo; i <= hi; i += step {
-		a.Tasks.Add(int(i))
 	}
 	return nil
 }

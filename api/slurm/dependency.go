@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -16,6 +17,9 @@ var ErrExpand = errors.New("Requested operation not supported on this system") /
 
 // maxDependencies is the maximum number of conditions in a dependency list.
 const maxDependencies = 4096
+
+// ErrTooManyDependencies wraps ErrDependency for a list with too many conditions.
+var ErrTooManyDependencies = fmt.Errorf("%w: a job may depend on at most %d jobs or array tasks", ErrDependency, maxDependencies)
 
 // dependencyTypes maps dependency type names to kinds. A name precedes any other that is a prefix
 // of it.
@@ -47,9 +51,6 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 		if list, err = appendDependency(list, part); err != nil {
 			return nil, false, err
 		}
-		if len(list) > maxDependencies {
-			return nil, false, ErrDependency
-		}
 	}
 	return list, anyOf, nil
 }
@@ -60,6 +61,9 @@ func appendDependency(list []job.Dependency, part string) ([]job.Dependency, err
 		state, rest, ok := cutDependencyState(rest)
 		if !ok || rest != "" {
 			return nil, ErrDependency
+		}
+		if len(list) == maxDependencies {
+			return nil, ErrTooManyDependencies
 		}
 		return append(list, job.Dependency{Kind: job.DependSingleton, Task: job.NoTask, State: state}), nil
 	}
@@ -86,6 +90,9 @@ func appendDependency(list []job.Dependency, part string) ([]job.Dependency, err
 		list, ok = appendTarget(list, kind, id)
 		if !ok {
 			return nil, ErrDependency
+		}
+		if len(list) > maxDependencies {
+			return nil, ErrTooManyDependencies
 		}
 	}
 	return list, nil
@@ -121,12 +128,15 @@ func appendTarget(list []job.Dependency, kind job.DependKind, text string) ([]jo
 		return append(list, d), n <= MaxArrayIndex
 	}
 	tasks, err := ParseArray(task, MaxArrayIndex+1)
-	if err != nil || tasks.Limit != 0 || tasks.Tasks.Len() > maxDependencies {
+	if err != nil || tasks.Limit != 0 {
 		return nil, false
 	}
 	for i := range tasks.Tasks.All {
 		d.Task = uint32(i)
 		list = append(list, d)
+		if len(list) > maxDependencies {
+			break // the caller rejects the list
+		}
 	}
 	return list, true
 }

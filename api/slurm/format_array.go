@@ -1,14 +1,15 @@
 package slurm
 
 import (
+	"math"
 	"strconv"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 )
 
 // FormatTasks formats array indexes as squeue does. It is like FormatIndices, but writes a long,
 // evenly spaced list as first-last:step.
-func FormatTasks(s *bitset.Set) string {
+func FormatTasks(s *taskset.Set) string {
 	first := s.Next(0)
 	last := s.Max()
 	if first < 0 || last-first <= 10 || s.Len() <= 5 {
@@ -18,18 +19,33 @@ func FormatTasks(s *bitset.Set) string {
 	if step == 1 {
 		return FormatIndices(s)
 	}
-	for i := first; i < last; i += step {
-		if s.Next(i+1) != i+step {
-			return FormatIndices(s)
-		}
+	if stride := taskset.Stride(first, last+1, step); stride.Len() != s.Len() || !s.Without(stride).Empty() {
+		return FormatIndices(s)
 	}
 	return strconv.Itoa(first) + "-" + strconv.Itoa(last) + ":" + strconv.Itoa(step)
 }
 
+// IndexSet is a set of non-negative integers, such as array indexes or cores.
+type IndexSet interface {
+	Next(i int) int    // smallest member that is at least i, or -1
+	NextGap(i int) int // smallest non-member that is at least i
+}
+
 // FormatIndices formats a set as a Slurm index list, such as 1-3,5.
-func FormatIndices(s *bitset.Set) string {
+func FormatIndices(s IndexSet) string { return formatIndices(s, math.MaxInt) }
+
+// maxAbbreviatedLen is the length in bytes after which AbbreviateIndices stops.
+const maxAbbreviatedLen = 1024
+
+// AbbreviateIndices is like FormatIndices for messages: it ends a long list with "...".
+func AbbreviateIndices(s IndexSet) string { return formatIndices(s, maxAbbreviatedLen) }
+
+func formatIndices(s IndexSet, limit int) string {
 	var dst []byte
 	for i := s.Next(0); i >= 0; {
+		if len(dst) > limit {
+			return string(dst) + ",..."
+		}
 		end := s.NextGap(i) - 1
 		if len(dst) > 0 {
 			dst = append(dst, ',')

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -12,12 +12,13 @@ import (
 // a SLUID.
 type JobSpec struct {
 	ID      job.ID
-	SLUID   uint64      // used instead of ID if not 0
-	Tasks   *bitset.Set // array indexes; nil for the whole job or array
-	Offset  uint32      // component of a heterogeneous job
+	SLUID   uint64       // used instead of ID if not 0
+	Tasks   *taskset.Set // array indexes; nil for the whole job or array
+	Offset  uint32       // component of a heterogeneous job
 	HasHet  bool
 	Step    job.StepID
 	HasStep bool
+	Work    int // cost of parsing Tasks; see Array.Work
 }
 
 // ParseJobSpec parses a job ID in any of the forms of JobSpec. The error text is Slurm's.
@@ -56,6 +57,7 @@ func ParseJobSpec(text string) (JobSpec, error) {
 			return JobSpec{}, errInvalid
 		}
 		n.Tasks = a.Tasks
+		n.Work = a.Work
 	}
 	return n, nil
 }

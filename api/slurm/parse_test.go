@@ -149,6 +149,14 @@ func TestParseDependency(t *testing.T) {
 	}
 }
 
+// The limit applies while the list is expanded, not only to the finished list.
+func TestParseDependency_Limit(t *testing.T) {
+	text := "afterok" + strings.Repeat(":1_[0-4095]", 1000) + ":invalid"
+	if _, _, err := ParseDependency(text); !errors.Is(err, ErrTooManyDependencies) {
+		t.Errorf("got %v, want ErrTooManyDependencies", err)
+	}
+}
+
 func TestParseJobSpec(t *testing.T) {
 	for text, want := range map[string]JobSpec{
 		"12": {ID: 12}, "12_*": {ID: 12}, "12+1": {ID: 12, Offset: 1, HasHet: true}, "12.0": {ID: 12, HasStep: true},

@@ -2,7 +2,9 @@ package service
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"muster/accounting"
 	"muster/api"
@@ -67,19 +69,32 @@ func (r *Request) PriorResult(core Core, id state.RequestID) (state.Result, bool
 // between two tries of a request, on top of a 10 % allowance.
 const clockDriftSlack = 5000
 
-// Propose commits one command and advances r.Index to its log index. An error means that the
-// cluster failed to commit it; a rejection by the state machine is reported in the result.
+// Propose commits one command and advances r.Index to its log index. A command that exceeds the
+// work budget of one log entry is continued in further entries. An error means that the cluster
+// failed to commit it, or the rest of it; a rejection by the state machine is reported in the result.
 func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
-	result, index, err := core.Propose(ctx, e, blobs...)
-	if err != nil {
-		var apiErr *api.Error
-		if errors.As(err, &apiErr) {
-			return result, err
-		}
-		return result, api.Errorf(api.ErrInternal, "%v", err)
+	if e.RequestID == (state.RequestID{}) {
+		e.RequestID = api.NewRequestID() // without an ID, the command would escape the limits on users
 	}
-	r.Index = max(r.Index, index)
-	return result, nil
+	var earlier state.Result
+	for {
+		result, index, err := core.Propose(ctx, e, blobs...)
+		if err != nil {
+			var apiErr *api.Error
+			if errors.As(err, &apiErr) {
+				return result, err
+			}
+			return result, api.Errorf(api.ErrInternal, "%v", err)
+		}
+		r.Index = max(r.Index, index)
+		if result.Code != state.Incomplete {
+			result.Jobs = append(earlier.Jobs, result.Jobs...)
+			result.Skipped = append(earlier.Skipped, result.Skipped...)
+			return result, nil
+		}
+		earlier.Jobs = append(earlier.Jobs, result.Jobs...)
+		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
+	}
 }
 
 // RecordAudit writes an audit record for an action that involves no state command, such as a
@@ -105,4 +120,13 @@ func (r *Request) CommandID(n int) state.RequestID {
 	out[15] += byte(n)
 	out[14] += byte(n >> 8)
 	return out
+}
+
+// DerivedID is like CommandID for a command that is identified by key instead of by its position.
+func (r *Request) DerivedID(key []byte) state.RequestID {
+	if state.RequestID(r.RequestID) == (state.RequestID{}) {
+		return state.RequestID{}
+	}
+	sum := sha256.Sum256(slices.Concat(r.RequestID[:], key))
+	return state.RequestID(sum[:])
 }

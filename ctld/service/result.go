@@ -50,7 +50,7 @@ func ResultError(res state.Result) error {
 		kind = api.ErrNotFound
 	case state.TooOld:
 		kind = api.ErrTooOld
-	case state.Invalid:
+	case state.Invalid, state.TooLarge:
 		kind = api.ErrInvalid
 	}
 	return &api.Error{Kind: kind, Text: ResultText(res.Code, res.Text)}

@@ -2,15 +2,14 @@ package service
 
 import (
 	"cmp"
-	"errors"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/internal/bitset"
+	"muster/api/slurm/format"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
 )
@@ -28,16 +27,28 @@ type JobTarget struct {
 	Array bool
 }
 
-// maxTaskWork limits the effort of resolving array indices in one request. A unit is one index or
-// one bitset word.
-const maxTaskWork = 64 << 20
+// maxFindWork limits the effort of resolving the job IDs of one request, beyond visiting every job
+// twice. A unit is one job record or about 16 bytes of task sets.
+const maxFindWork = 4 << 20
 
-// JobFinder resolves the job IDs of one request against a snapshot. Work accumulates the cost of
-// resolving array indices, which is limited per request.
+// ErrTooMuchWork is returned by a JobFinder whose request has exceeded maxFindWork.
+var ErrTooMuchWork = api.Errorf(api.ErrInvalid, "the job IDs of one request may take at most %d steps to resolve; name each job once, or send several requests", maxFindWork)
+
+// JobFinder resolves the job IDs of one request against a snapshot. Work accumulates the cost,
+// which is limited per request.
 type JobFinder struct {
 	Snapshot *state.Snapshot
 	Work     int
 	sluids   state.SLUIDFinder
+}
+
+// charge adds to Work and returns ErrTooMuchWork if that exceeds the limit.
+func (f *JobFinder) charge(units int) error {
+	f.Work += units
+	if f.Work > maxFindWork+2*f.Snapshot.JobCount() {
+		return ErrTooMuchWork
+	}
+	return nil
 }
 
 // ExpandName expands a scontrol argument of the form name=NAME into the sorted IDs of all jobs
@@ -50,6 +61,9 @@ func (f *JobFinder) ExpandName(arg string) ([]string, error) {
 	ids := make(map[job.ID]bool)
 	for j := range f.Snapshot.JobsByName(name) {
 		ids[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)] = true
+		if err := f.charge(1); err != nil {
+			return nil, err
+		}
 	}
 	if len(ids) > MaxTargets {
 		return nil, api.Errorf(api.ErrInvalid, "more than %d jobs are named %q; select them by job ID", MaxTargets, name)
@@ -84,26 +98,20 @@ func (t *JobTarget) Failure(text string) *api.Failure {
 		out.Target = id + "_[" + strings.Trim(rest, "[]") + "]"
 		out.PerTask = true
 	} else if len(t.Records) > 0 && t.Records[0].Array.JobID != 0 {
-		var indices bitset.Set
-		for _, j := range t.Records {
-			if j.IsArrayMeta() {
-				indices.Union(j.Array.Pending)
-			} else {
-				indices.Add(int(j.Array.Task))
-			}
-		}
-		out.Target = t.Records[0].Array.JobID.String() + "_[" + slurm.FormatIndices(&indices) + "]"
+		out.Target = t.Records[0].Array.JobID.String() + "_[" + slurm.AbbreviateIndices(TargetOfRecords(t.Records).Tasks) + "]"
 		out.PerTask = true
 	}
 	return out
 }
 
 // FailureIfUnchanged returns the failure to report if a command changed none of the target's
-// records, or nil if it changed at least one.
+// records or hit a limit, and nil otherwise.
 func (t *JobTarget) FailureIfUnchanged(r *state.Result) *api.Failure {
-	switch {
-	case r.Code != state.OK:
+	if r.Code != state.OK {
 		return t.Failure(ResultText(r.Code, r.Text))
+	}
+	if i := slices.IndexFunc(r.Skipped, func(s state.Skip) bool { return s.Code == state.TooLarge }); i >= 0 {
+		return t.Failure(r.Skipped[i].Text)
 	}
 	if skipped := t.Skipped(r); len(skipped) > 0 && len(skipped) >= len(t.Records) {
 		return t.Failure(ResultText(skipped[0].Code, skipped[0].Text))
@@ -122,54 +130,58 @@ func (t *JobTarget) Failures(result *state.Result) []api.Failure {
 // Skipped returns the entries of r.Skipped that belong to this target. The command may also have
 // skipped records that job listings no longer show.
 func (t *JobTarget) Skipped(r *state.Result) []state.Skip {
-	return slices.DeleteFunc(slices.Clone(r.Skipped), func(s state.Skip) bool {
-		return s.Job != t.State.Job && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.ID == s.Job })
-	})
+	if len(r.Skipped) == 0 {
+		return nil
+	}
+	own := map[job.ID]bool{t.State.Job: true}
+	for _, j := range t.Records {
+		own[j.ID] = true
+	}
+	return slices.DeleteFunc(slices.Clone(r.Skipped), func(s state.Skip) bool { return !own[s.Job] })
 }
 
 // JoinFailures merges failures of tasks of one array that have the same text, and sorts them by
-// first task. It returns parts unchanged if any of them is not an array task.
+// first task. Failures that do not list array tasks in full come first, unchanged.
 func JoinFailures(parts []api.Failure) []api.Failure {
+	type group struct {
+		failure api.Failure
+		sets    []*taskset.Set
+		first   int
+	}
 	var out []api.Failure
-	var tasks []*bitset.Set
+	var groups []*group
+	byText := map[string]*group{}
 	for _, p := range parts {
 		n, err := slurm.ParseJobSpec(p.Target)
 		if err != nil || n.Tasks == nil {
-			return parts
-		}
-		i := slices.IndexFunc(out, func(f api.Failure) bool { return f.Text == p.Text })
-		if i < 0 {
-			i = len(out)
 			out = append(out, p)
-			tasks = append(tasks, new(bitset.Set))
+			continue
 		}
-		tasks[i].Union(n.Tasks)
-		id, _, _ := strings.Cut(p.Target, "_")
-		out[i].Target = id + "_[" + slurm.FormatIndices(tasks[i]) + "]"
+		g := byText[p.Text]
+		if g == nil {
+			g = &group{failure: p, first: n.Tasks.Next(0)}
+			byText[p.Text] = g
+			groups = append(groups, g)
+		}
+		g.sets = append(g.sets, n.Tasks)
+		g.first = min(g.first, n.Tasks.Next(0))
 	}
-	slices.SortFunc(out, func(a, b api.Failure) int {
-		first := func(f api.Failure) int {
-			n, _ := slurm.ParseJobSpec(f.Target)
-			return n.Tasks.Next(0)
-		}
-		return first(a) - first(b)
-	})
+	slices.SortFunc(groups, func(a, b *group) int { return a.first - b.first })
+	for _, g := range groups {
+		id, _, _ := strings.Cut(g.failure.Target, "_")
+		g.failure.Target = id + "_[" + slurm.AbbreviateIndices(taskset.Union(g.sets...)) + "]"
+		out = append(out, g.failure)
+	}
 	return out
 }
 
 // Find resolves a job ID such as 12, 12_[1-3] or 12+1. The target has no records if no such job is
-// in memory.
+// in memory. The error is ErrTooMuchWork, or else describes a syntax error.
 func (f *JobFinder) Find(text string) (JobTarget, error) {
 	snap := f.Snapshot
 	n, err := slurm.ParseJobSpec(text)
 	if err != nil {
 		return JobTarget{Name: text}, err
-	}
-	if n.Tasks != nil {
-		f.Work += n.Tasks.Max()/64 + n.Tasks.Len()
-		if f.Work > maxTaskWork {
-			return JobTarget{Name: text}, errors.New("the request names too many array tasks; name fewer tasks or whole arrays")
-		}
 	}
 	t := JobTarget{Name: text, State: state.Target{Job: n.ID, Tasks: n.Tasks}}
 	switch {
@@ -189,6 +201,13 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 	default:
 		t.Records, t.State = ResolveWholeJob(snap, n.ID)
 	}
+	work := 1 + (n.Work+snap.SearchWork(n.ID, n.Tasks))/16
+	for range snap.TaskRecords(n.ID, n.Tasks) { // includes the records that listings omit
+		work++
+	}
+	if err := f.charge(work); err != nil {
+		return JobTarget{Name: text}, err
+	}
 	return t, nil
 }
 
@@ -198,10 +217,12 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 // record order.
 func (t *JobTarget) SplitByRequest() []JobTarget {
 	var parts []JobTarget
+	positions := map[updateKey]int{}
 	for _, j := range t.Records {
-		i := slices.IndexFunc(parts, func(p JobTarget) bool { return canUpdateTogether(p.Records[0], j) })
-		if i < 0 {
+		i, ok := positions[updateKeyFor(j)]
+		if !ok {
 			i = len(parts)
+			positions[updateKeyFor(j)] = i
 			parts = append(parts, JobTarget{Name: t.Name, Array: t.Array})
 		}
 		parts[i].Records = append(parts[i].Records, j)
@@ -215,15 +236,16 @@ func (t *JobTarget) SplitByRequest() []JobTarget {
 	return parts
 }
 
-// canUpdateTogether reports whether one update command can cover both jobs. Components of a
-// heterogeneous job are always updated separately.
-func canUpdateTogether(a, b *job.Job) bool {
-	samePhase := a.State.HasEnded() == b.State.HasEnded() && a.State.IsActive() == b.State.IsActive()
-	sameAccounting := a.Account == b.Account && a.QOS == b.QOS
-	if a.Het.Leader != 0 || !samePhase || !sameAccounting {
-		return false
-	}
-	return a.Request == b.Request || reflect.DeepEqual(a.Request, b.Request)
+// updateKey is equal for the jobs that one update command can cover.
+type updateKey struct {
+	request       *job.Request // the state stores equal requests once
+	account, qos  string
+	ended, active bool
+	component     uint32 // components of a heterogeneous job are always updated separately
+}
+
+func updateKeyFor(j *job.Job) updateKey {
+	return updateKey{j.Request, j.Account, j.QOS, j.State.HasEnded(), j.State.IsActive(), j.Het.Offset}
 }
 
 // TargetOfRecord returns the state.Target that addresses exactly one record. For the pending
@@ -232,16 +254,12 @@ func TargetOfRecord(j *job.Job) state.Target { return TargetOfTasks(j, nil) }
 
 // TargetOfTasks is like TargetOfRecord but restricts an array's pending remainder to the tasks in
 // only. nil means all tasks.
-func TargetOfTasks(j *job.Job, only *bitset.Set) state.Target {
+func TargetOfTasks(j *job.Job, only *taskset.Set) state.Target {
 	switch {
-	case j.IsArrayMeta():
-		tasks := j.Array.Pending.Clone()
-		if only != nil {
-			tasks.Intersect(only)
-		}
-		return state.Target{Job: j.Array.JobID, Tasks: tasks}
-	case j.Array.JobID != 0 && j.Array.Task != job.NoTask:
-		return state.Target{Job: j.Array.JobID, Tasks: bitset.Of(int(j.Array.Task))}
+	case j.IsArrayMeta() && only != nil:
+		return state.Target{Job: j.Array.JobID, Tasks: j.Array.Pending.Intersect(only)}
+	case j.Array.JobID != 0:
+		return state.Target{Job: j.Array.JobID, Tasks: j.Tasks()}
 	}
 	return state.Target{Job: j.ID}
 }
@@ -253,15 +271,11 @@ func TargetOfRecords(records []*job.Job) state.Target {
 	if j.Array.JobID == 0 {
 		return state.Target{Job: j.ID, ComponentOnly: true}
 	}
-	t := state.Target{Job: j.Array.JobID, Tasks: new(bitset.Set)}
+	var tasks state.TaskCollector
 	for _, j := range records {
-		if j.IsArrayMeta() {
-			t.Tasks.Union(j.Array.Pending)
-		} else {
-			t.Tasks.Add(int(j.Array.Task))
-		}
+		tasks.Add(j)
 	}
-	return t
+	return state.Target{Job: j.Array.JobID, Tasks: tasks.Set()}
 }
 
 // findComponent returns the component of a heterogeneous job at offset, or nil.
@@ -276,16 +290,27 @@ func findComponent(snap *state.Snapshot, leader job.ID, offset uint32) []*job.Jo
 	return nil
 }
 
-// findTasks returns the distinct records that hold the given tasks of an array.
-func findTasks(snap *state.Snapshot, id job.ID, indices *bitset.Set) []*job.Job {
+// findTasks returns the records that hold the given tasks of an array, ordered by the first of
+// those tasks that each holds.
+func findTasks(snap *state.Snapshot, id job.ID, indices *taskset.Set) []*job.Job {
 	var out []*job.Job
-	seen := make(map[job.ID]bool)
-	for i := range indices.All {
-		if j := snap.ArrayTask(id, uint32(i)); j != nil && !seen[j.ID] && !j.IsUnlistedTask() {
-			seen[j.ID] = true
-			out = append(out, j)
+	firstOfMeta := map[job.ID]uint32{}
+	for j := range snap.TaskRecords(id, indices) {
+		if j.IsUnlistedTask() {
+			continue
+		}
+		out = append(out, j)
+		if j.IsArrayMeta() {
+			firstOfMeta[j.ID] = uint32(j.Array.Pending.Intersect(indices).Next(0))
 		}
 	}
+	first := func(j *job.Job) uint32 {
+		if j.IsArrayMeta() {
+			return firstOfMeta[j.ID]
+		}
+		return j.Array.Task
+	}
+	slices.SortFunc(out, func(a, b *job.Job) int { return cmp.Compare(first(a), first(b)) })
 	return out
 }
 
@@ -309,7 +334,7 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 	case j == nil:
 		return nil, state.Target{Job: id}
 	case j.Array.JobID != 0 && j.Array.Task != job.NoTask:
-		return []*job.Job{j}, state.Target{Job: j.Array.JobID, Tasks: bitset.Of(int(j.Array.Task))}
+		return []*job.Job{j}, state.Target{Job: j.Array.JobID, Tasks: taskset.Of(int(j.Array.Task))}
 	case len(j.Het.IDs) > 0:
 		for _, id := range j.Het.IDs {
 			if r := snap.Job(id); r != nil {
@@ -332,10 +357,15 @@ func AllFinished(records []*job.Job) bool {
 }
 
 // JobDisplayID formats a record's ID as scancel does, for example 12, 12_3, 12_[4-9] or 12+1.
+// A record with a very long index list is identified by its SLUID.
 func JobDisplayID(j *job.Job) string {
 	switch {
 	case j.IsArrayMeta():
-		return j.Array.JobID.String() + "_[" + slurm.FormatIndices(j.Array.Pending) + "]"
+		list := slurm.AbbreviateIndices(j.Array.Pending)
+		if strings.HasSuffix(list, "...") {
+			return string(format.AppendSLUID(nil, j.SLUID))
+		}
+		return j.Array.JobID.String() + "_[" + list + "]"
 	case j.Array.JobID != 0 && j.Array.Task != job.NoTask:
 		return j.Array.JobID.String() + "_" + job.ID(j.Array.Task).String()
 	case j.Het.Leader != 0:

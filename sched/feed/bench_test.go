@@ -3,7 +3,7 @@ package feed
 import (
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -42,8 +42,7 @@ func BenchmarkUpdate(b *testing.B) {
 		n := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: 1000}
 		n.Request = job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: job.Minutes(10 + i%10)}}
 		if i == 0 {
-			n.Tasks = bitset.Range(0, 1000000)
-			n.Range = "0-999999"
+			n.Tasks = taskset.Range(0, 1000000)
 		}
 		last = do(&state.Submit{Jobs: []state.NewJob{n}}).Jobs[0]
 	}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"slices"
 
-	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
 )
+
+// maxExpiredBatch bounds the jobs that one command ends for their deadline.
+const maxExpiredBatch = 4096
 
 // Commands converts a plan into state commands. Preemptions come first, because the starts need
 // the resources that they free.
@@ -26,9 +28,9 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		}
 		list = append(list, end)
 	}
-	if len(plan.Expired) > 0 {
+	for expired := range slices.Chunk(plan.Expired, maxExpiredBatch) {
 		end := &state.Terminate{FinalState: job.Deadline, Reason: job.ReasonDeadLine}
-		for _, id := range plan.Expired {
+		for _, id := range expired {
 			end.Targets = append(end.Targets, recordTarget(snap, id))
 		}
 		list = append(list, end)
@@ -45,10 +47,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 func recordTarget(snap *state.Snapshot, id job.ID) state.Target {
 	t := state.Target{Job: id}
 	if j := snap.Job(id); j != nil && j.Array.JobID == id {
-		t.Tasks = j.Array.Pending
-		if t.Tasks == nil {
-			t.Tasks = bitset.Of(int(j.Array.Task))
-		}
+		t.Tasks = j.Tasks()
 	}
 	return t
 }

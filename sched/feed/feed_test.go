@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/gres"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -92,8 +92,7 @@ func (c *cluster) submit() {
 	case 2:
 		r.Licenses = "lic:2"
 	case 3:
-		n.Tasks = bitset.Range(0, 6)
-		n.Range = "0-5"
+		n.Tasks = taskset.Range(0, 6)
 		n.Throttle = 2
 	case 4:
 		r.Partitions = []string{"main", "high"}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -62,8 +62,7 @@ func (l *live) submit(n int, array bool) {
 	one := state.NewJob{Owner: job.Owner{UID: 1000, User: "alice"}, Account: "phys", Priority: 1000,
 		Request: job.Request{Name: "j", Partitions: []string{"main"}, Timing: job.Timing{Limit: 10}}}
 	if array {
-		one.Tasks = bitset.Range(0, n)
-		one.Range = fmt.Sprintf("0-%d", n-1)
+		one.Tasks = taskset.Range(0, n)
 		l.do(&state.Submit{Jobs: []state.NewJob{one}})
 		return
 	}

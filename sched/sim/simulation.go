@@ -136,17 +136,12 @@ func (s *simulation) applyEvents() error {
 	others := len(s.commands)
 	for s.next < len(s.Tasks) && s.Tasks[s.next].At <= s.now {
 		list := s.Tasks[s.next].New
-		if n := list[0]; n.Tasks != nil || len(n.Deps) > 0 {
-			if n.Tasks != nil {
-				n.Tasks = n.Tasks.Clone() // the state removes tasks from the set as they start
+		if n := list[0]; len(n.Deps) > 0 {
+			if err := s.flush(others); err != nil { // it may depend on a job still in the batch
+				return err
 			}
-			if len(n.Deps) > 0 {
-				if err := s.flush(others); err != nil { // it may depend on a job still in the batch
-					return err
-				}
-				others = 0
-				n.Deps = s.resolveDeps(n.Deps)
-			}
+			others = 0
+			n.Deps = s.resolveDeps(n.Deps)
 			list = []state.NewJob{n}
 		}
 		s.commands = append(s.commands, &state.Submit{Jobs: list})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/api/slurm"
 	"muster/job"
 	"muster/partition"
 )
@@ -116,7 +117,7 @@ func sbatchArgs(j *job.Job) string {
 	option(q.Placement.Sharing == job.Exclusive, " --exclusive")
 	option(len(q.Placement.Nodes) > 0, " --nodelist=%s", strings.Join(q.Placement.Nodes, ","))
 	option(len(q.Placement.Exclude) > 0, " --exclude=%s", strings.Join(q.Placement.Exclude, ","))
-	option(j.Array.Range != "", " --array=%s", j.Array.Range)
+	option(j.IsArrayMeta(), " --array=%s", slurm.FormatIndices(j.Array.Pending))
 	option(j.Array.Throttle > 0, "%%%d", j.Array.Throttle)
 	if len(j.Deps) > 0 {
 		args += fmt.Sprintf(" --dependency=afterok:%d", j.Deps[0].On)

@@ -7,6 +7,7 @@ import (
 
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -175,8 +176,7 @@ func (w *World) Submit(n int) {
 			on := w.running[w.rng.IntN(len(w.running))]
 			j.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: on, Task: job.NoTask}}
 		case 1:
-			j.Tasks = bitset.Range(0, 10)
-			j.Range = "0-9"
+			j.Tasks = taskset.Range(0, 10)
 			j.Throttle = uint32(w.rng.IntN(5))
 		}
 		list = append(list, &state.Submit{Jobs: []state.NewJob{j}})

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"muster/gres"
-	"muster/internal/bitset"
 	"muster/internal/hostlist"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -119,7 +119,7 @@ func (b *jobBuilder) parseArrayTasks(text string) error {
 		return nil
 	}
 	list, _, _ := strings.Cut(strings.Trim(text, "[]"), "%")
-	set := &bitset.Set{}
+	var ranges []*taskset.Set
 	for item := range strings.SplitSeq(list, ",") {
 		from, to, ranged := strings.Cut(item, "-")
 		if !ranged {
@@ -135,11 +135,9 @@ func (b *jobBuilder) parseArrayTasks(text string) error {
 		if err != nil || lastErr != nil || stride == 0 {
 			return fmt.Errorf("invalid array indexes in JobID %q", b.get("jobid"))
 		}
-		for i := first; i <= last; i += stride {
-			set.Add(int(i))
-		}
+		ranges = append(ranges, taskset.Stride(int(first), int(last)+1, int(stride)))
 	}
-	b.job.Array.Pending = set
+	b.job.Array.Pending = taskset.Union(ranges...)
 	return nil
 }
 

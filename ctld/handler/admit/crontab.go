@@ -51,6 +51,9 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		case err != nil:
 			return err
 		}
+		if err := service.ResultError(snap.CheckSubmitCost(cmd.Jobs[:i+1])); err != nil {
+			return err
+		}
 		blobs = append(blobs, script)
 		reply.Messages = append(reply.Messages, s.messages...)
 	}

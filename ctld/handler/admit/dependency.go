@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
@@ -28,22 +28,25 @@ func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out 
 // other jobs are decided now by resolveFromLedger.
 func (s *submission) resolveDependencies(ctx context.Context, text string) ([]job.Dependency, bool, error) {
 	list, anyOf, err := slurm.ParseDependency(text)
-	if errors.Is(err, slurm.ErrExpand) {
+	if errors.Is(err, slurm.ErrExpand) || errors.Is(err, slurm.ErrTooManyDependencies) {
 		return nil, false, api.Invalid(err.Error())
 	}
 	if err != nil {
 		return nil, false, &api.Error{Kind: api.ErrInvalid, Text: err.Error(), Hint: "use type:id[:id...]; separate conditions with commas (all) or question marks (any), but not both"}
 	}
 	var out []job.Dependency
+	seen := map[job.Dependency]bool{}
+	ledger := newLedgerOutcomes(s.core.Ledger(), list)
 	for _, d := range list {
-		if slices.Contains(out, d) {
-			continue // duplicate
+		if seen[d] {
+			continue
 		}
+		seen[d] = true
 		if d.Kind == job.DependSingleton || d.On == 0 || s.inMemory(d) {
 			out = append(out, d)
 			continue
 		}
-		satisfied, err := s.resolveFromLedger(ctx, &d)
+		satisfied, err := resolveFromLedger(ctx, ledger, &d)
 		switch {
 		case err != nil:
 			return nil, false, err
@@ -73,15 +76,8 @@ func (s *submission) inMemory(d job.Dependency) bool {
 // resolveFromLedger decides a condition on a job that has been purged from memory. It returns true
 // if the condition is satisfied, and otherwise marks d as failed. An unknown job is an error if
 // the condition depends on its exit status, and satisfies the condition if not.
-func (s *submission) resolveFromLedger(ctx context.Context, d *job.Dependency) (satisfied bool, err error) {
-	found, succeeded := false, true
-	err = s.core.Ledger().Jobs(ctx, []job.ID{d.On}, func(j *job.Job) bool {
-		if d.Task == job.NoTask || j.Array.Task == d.Task {
-			found = true
-			succeeded = succeeded && j.State == job.Completed
-		}
-		return true
-	})
+func resolveFromLedger(ctx context.Context, ledger *ledgerOutcomes, d *job.Dependency) (satisfied bool, err error) {
+	succeeded, found, err := ledger.lookup(ctx, taskRef{d.On, d.Task})
 	if err != nil {
 		return false, api.Errorf(api.ErrUnavailable, "look up job %d in the ledger: %v", d.On, err)
 	}
@@ -96,4 +92,48 @@ func (s *submission) resolveFromLedger(ctx context.Context, d *job.Dependency) (
 	}
 	d.State = job.DependFailed
 	return false, nil
+}
+
+// taskRef names an array task, or with job.NoTask a whole job or array.
+type taskRef struct {
+	job  job.ID
+	task uint32
+}
+
+// ledgerOutcomes looks up how the jobs of a dependency list ended. It reads each job or array from
+// the ledger once, however many of its tasks the list names.
+type ledgerOutcomes struct {
+	ledger    service.Ledger
+	wanted    map[taskRef]bool
+	read      map[job.ID]bool
+	succeeded map[taskRef]bool // has an entry for each wanted job that was found
+}
+
+func newLedgerOutcomes(ledger service.Ledger, list []job.Dependency) *ledgerOutcomes {
+	o := &ledgerOutcomes{ledger: ledger, wanted: map[taskRef]bool{}, read: map[job.ID]bool{}, succeeded: map[taskRef]bool{}}
+	for _, d := range list {
+		o.wanted[taskRef{d.On, d.Task}] = true
+	}
+	return o
+}
+
+// lookup reports whether the ledger has records of ref, and whether all of them are COMPLETED.
+func (o *ledgerOutcomes) lookup(ctx context.Context, ref taskRef) (succeeded, found bool, err error) {
+	if !o.read[ref.job] {
+		o.read[ref.job] = true
+		err = o.ledger.Jobs(ctx, []job.ID{ref.job}, func(j *job.Job) bool {
+			o.add(taskRef{ref.job, job.NoTask}, j)
+			o.add(taskRef{ref.job, j.Array.Task}, j)
+			return true
+		})
+	}
+	succeeded, found = o.succeeded[ref]
+	return succeeded, found, err
+}
+
+func (o *ledgerOutcomes) add(ref taskRef, j *job.Job) {
+	if o.wanted[ref] {
+		soFar, found := o.succeeded[ref]
+		o.succeeded[ref] = (soFar || !found) && j.State == job.Completed
+	}
 }

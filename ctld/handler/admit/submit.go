@@ -68,6 +68,9 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		if err := s.admit(ctx, j, &cmd.Jobs[i]); err != nil {
 			return err
 		}
+		if err := service.ResultError(snap.CheckSubmitCost(cmd.Jobs[:i+1])); err != nil {
+			return err
+		}
 	}
 	reply := &api.SubmitReply{Messages: s.messages, Cluster: s.cluster.Name}
 	if req.TestOnly {
@@ -374,6 +377,5 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 	out.Tasks = a.Tasks
 	out.Throttle = a.Limit
 	out.Bounds = a.Bounds
-	out.Range = slurm.FormatIndices(a.Tasks)
 	return nil
 }

@@ -327,14 +327,14 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// maxCycleSearch limits how many jobs are visited when checking for a dependency cycle.
-const maxCycleSearch = 10000
+// maxCycleSearch limits how many dependencies are followed when checking for a cycle.
+const maxCycleSearch = 50_000
 
 // dependsOnItself reports whether the dependencies in list lead back to the job.
 func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 	seen := make(map[job.ID]bool)
 	todo := slices.Clone(list)
-	for len(todo) > 0 && len(seen) < maxCycleSearch {
+	for followed := len(todo); len(todo) > 0 && followed < maxCycleSearch; {
 		on := todo[len(todo)-1].On
 		todo = todo[:len(todo)-1]
 		if on == 0 || seen[on] {
@@ -346,6 +346,7 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 		}
 		if j := u.snap.Job(on); j != nil {
 			todo = append(todo, j.Deps...)
+			followed += len(j.Deps)
 		}
 	}
 	return false

@@ -18,6 +18,9 @@ import (
 	"muster/state"
 )
 
+// maxUpdateFields bounds the assignments in one update, each of which is parsed once per job.
+const maxUpdateFields = 128
+
 // updateJob handles job.update: scontrol update JobId=.
 func updateJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
@@ -36,6 +39,8 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	switch {
 	case len(fields) == 0:
 		return api.Invalid("No changes specified")
+	case len(fields) > maxUpdateFields:
+		return api.Errorf(api.ErrInvalid, "a request may set at most %d fields", maxUpdateFields)
 	case len(names) > service.MaxTargets:
 		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	case len(names) == 0:
@@ -66,12 +71,14 @@ func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string,
 	}
 	name := fields[i].Value
 	var ids []string
+	seen := map[job.ID]bool{}
 	for j := range snap.JobsByName(name) {
 		if len(userIDs) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != userIDs[0].Value {
 			continue
 		}
-		if id := cmp.Or(j.Array.JobID, j.Het.Leader, j.ID).String(); !slices.Contains(ids, id) {
-			ids = append(ids, id)
+		if id := cmp.Or(j.Array.JobID, j.Het.Leader, j.ID); !seen[id] {
+			seen[id] = true
+			ids = append(ids, id.String())
 		}
 	}
 	switch {
@@ -91,6 +98,7 @@ type updateCall struct {
 	r      *service.Request
 	fields []api.Pair
 	work   int // cost of resolving job IDs so far; see service.JobFinder
+	excess int // sum of state.ExcessBytes over the records updated so far
 }
 
 // updateTarget updates all records that name, the nth job ID of the request, refers to.
@@ -100,6 +108,9 @@ func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]ap
 	f := service.JobFinder{Snapshot: snap, Work: c.work}
 	t, err := f.Find(name)
 	c.work = f.Work
+	if errors.Is(err, service.ErrTooMuchWork) {
+		return nil, err
+	}
 	var failure *api.Failure
 	switch {
 	case err != nil, strings.HasSuffix(name, "_*"):
@@ -153,7 +164,13 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner},
 		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State},
 	}
-	if err := u.apply(c.fields); err != nil {
+	err := u.apply(c.fields)
+	c.excess += u.excess * len(t.Records)
+	if c.excess > state.MaxExcessBytes {
+		return nil, api.Errorf(api.ErrInvalid, "the options and dependencies of the jobs that one request updates may exceed %d KiB per job by at most %d MiB in total; job %s and later ones were not updated",
+			state.OrdinaryJobBytes>>10, state.MaxExcessBytes>>20, t.Name)
+	}
+	if err != nil {
 		return toFailures(t, err)
 	}
 	e := r.NewAuditedEnvelope(core, u.cmd, new(service.CommandLine).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
@@ -211,6 +228,7 @@ type jobUpdate struct {
 	cmd              *state.Update
 	changed          bool   // request differs from the job's current one
 	placementChanged bool   // a field that affects placement was set
+	excess           int    // see measure
 	numCPUs          uint32 // NumCPUs=, applied last
 }
 
@@ -235,9 +253,20 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		if err := f.set(u, p); err != nil {
 			return err
 		}
+		u.measure()
 		u.placementChanged = u.placementChanged || f.placement
 	}
 	return u.finish()
+}
+
+// measure adds the current size of the updated job to u.excess. It is called after every
+// assignment, because a list that a later assignment replaces is just as expensive to expand.
+func (u *jobUpdate) measure() {
+	var deps []job.Dependency
+	if u.cmd.Deps != nil {
+		deps = u.cmd.Deps.List
+	}
+	u.excess += state.ExcessBytes(&u.request, deps)
 }
 
 // finish validates the updated request and stores it in the command.

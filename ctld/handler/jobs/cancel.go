@@ -1,7 +1,9 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,14 +12,16 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
+	"muster/internal/setof"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
 )
 
-// cancel handles job.cancel, which terminates or signals jobs.
 // sigkill is the number of SIGKILL.
 const sigkill = 9
 
+// cancel handles job.cancel, which terminates or signals jobs.
 func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.CancelRequest
 	if err := r.Decode(&req); err != nil {
@@ -26,7 +30,7 @@ func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 	if len(req.Jobs) > service.MaxTargets {
 		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs; use a filter such as --user or --name", service.MaxTargets)
 	}
-	c := &canceller{core: core, r: r, req: &req, snap: core.Snapshot()}
+	c := &canceller{core: core, r: r, req: &req, snap: core.Snapshot(), filter: newCancelFilter(&req)}
 	if err := c.selectTargets(); err != nil {
 		return err
 	}
@@ -50,6 +54,7 @@ type canceller struct {
 	r       *service.Request
 	req     *api.CancelRequest
 	snap    *state.Snapshot
+	filter  *cancelFilter
 	targets []cancelTarget
 	reply   api.CancelReply
 }
@@ -71,7 +76,7 @@ func (target cancelTarget) isRunning() bool {
 func (c *canceller) selectTargets() error {
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
-			if !j.State.HasEnded() && c.matches(j) {
+			if !j.State.HasEnded() && c.filter.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
 		}
@@ -80,15 +85,21 @@ func (c *canceller) selectTargets() error {
 	f := &service.JobFinder{Snapshot: c.snap}
 	for _, text := range c.req.Jobs {
 		t, err := f.Find(text)
+		if errors.Is(err, service.ErrTooMuchWork) {
+			return err
+		}
 		if err != nil {
 			return api.Invalid(err.Error())
 		}
 		n, _ := slurm.ParseJobSpec(text) // Find has already validated it
 		if c.hasFilters() {
 			for _, j := range t.Records {
-				if c.matches(j) {
+				if c.filter.matches(j) {
 					c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfTasks(j, n.Tasks)}, nil)
 				}
+			}
+			if len(c.reply.Jobs) > service.MaxTargets+c.snap.JobCount() {
+				return api.Errorf(api.ErrInvalid, "a request may select jobs repeatedly at most %d times; name each job once", service.MaxTargets)
 			}
 			continue
 		}
@@ -109,23 +120,36 @@ func (c *canceller) hasFilters() bool {
 	return filters > 0
 }
 
+// cancelFilter holds the filters of a request as sets, so that the cost of matching a job does not
+// depend on their length. An empty set matches every job.
+type cancelFilter struct {
+	states                                                               map[job.State]bool
+	users, names, accounts, qos, wckeys, reservations, partitions, nodes map[string]bool
+}
+
+func newCancelFilter(req *api.CancelRequest) *cancelFilter {
+	return &cancelFilter{
+		states: setof.List(req.States), users: setof.List(req.Users), names: setof.List(req.Names),
+		accounts: setof.List(req.Accounts), qos: setof.List(req.QOS), wckeys: setof.List(req.WCKeys),
+		reservations: setof.List(req.Reservations), partitions: setof.List(req.Partitions), nodes: setof.List(req.Nodes),
+	}
+}
+
 // matches reports whether a job passes all filters.
-func (c *canceller) matches(j *job.Job) bool {
-	req := c.req
-	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
+func (f *cancelFilter) matches(j *job.Job) bool {
+	in := func(set map[string]bool, value string) bool { return len(set) == 0 || set[value] }
 	switch {
-	case len(req.States) > 0 && !slices.Contains(req.States, j.State),
-		len(req.Users) > 0 && !slices.Contains(req.Users, j.Owner.User) && !slices.Contains(req.Users, strconv.FormatUint(uint64(j.Owner.UID), 10)),
-		!in(req.Names, j.Request.Name), !in(req.Accounts, j.Account), !in(req.QOS, j.QOS), !in(req.WCKeys, j.Request.WCKey),
-		!in(req.Reservations, j.Request.Reservation):
+	case len(f.states) > 0 && !f.states[j.State],
+		!in(f.users, j.Owner.User) && !in(f.users, strconv.FormatUint(uint64(j.Owner.UID), 10)),
+		!in(f.names, j.Request.Name), !in(f.accounts, j.Account), !in(f.qos, j.QOS), !in(f.wckeys, j.Request.WCKey),
+		!in(f.reservations, j.Request.Reservation):
 		return false
-	case len(req.Partitions) > 0 && !slices.ContainsFunc(jobPartitions(j), func(p string) bool { return slices.Contains(req.Partitions, p) }):
+	case len(f.partitions) > 0 && !slices.ContainsFunc(jobPartitions(j), func(p string) bool { return f.partitions[p] }):
 		return false
-	case len(req.Nodes) == 0:
+	case len(f.nodes) == 0:
 		return true
 	}
-	return j.Alloc != nil && j.State.IsActive() &&
-		slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return slices.Contains(req.Nodes, n.Name) })
+	return j.Alloc != nil && j.State.IsActive() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
 }
 
 // jobPartitions returns the partition of a started job, or the requested partitions of a pending
@@ -147,7 +171,7 @@ func (c *canceller) add(t service.JobTarget, step *job.StepID) {
 		t.Component = false
 	}
 	result := api.CancelResult{Job: t.Name, Known: len(t.Records) > 0, Step: step != nil}
-	if len(t.Records) > 0 {
+	if len(t.Records) > 0 && c.req.List { // only the prompts of scancel --interactive show them
 		result.Name = t.Records[0].Request.Name
 		result.Partition = first(jobPartitions(t.Records[0]))
 	}
@@ -184,10 +208,9 @@ func first(list []string) string {
 	return list[0]
 }
 
-// terminate cancels all selected jobs with a single command. Selected steps are killed
-// individually.
+// terminate cancels the selected jobs. Selected steps are killed individually.
 func (c *canceller) terminate(ctx context.Context) error {
-	cmd := &state.Terminate{FinalState: job.Cancelled, EvenInGrace: true}
+	var targets []state.Target
 	if slices.ContainsFunc(c.targets, func(target cancelTarget) bool { return target.step != nil && *target.step != job.BatchStep }) {
 		if err := c.auditSignal(ctx, sigkill); err != nil {
 			return err
@@ -198,20 +221,73 @@ func (c *canceller) terminate(ctx context.Context) error {
 			c.killStep(ctx, target)
 			continue
 		}
-		cmd.Targets = append(cmd.Targets, target.target.State)
+		targets = append(targets, target.target.State)
 	}
-	if len(cmd.Targets) == 0 {
-		return nil
+	batches := batchTargets(mergeTargets(targets))
+	var skipped []state.Skip
+	for _, batch := range batches {
+		cmd := &state.Terminate{Targets: batch, FinalState: job.Cancelled, EvenInGrace: true}
+		e := c.r.NewAuditedEnvelope(c.core, cmd, describeCancel(c.req))
+		if len(batches) > 1 { // a retry selects only the jobs that are left, so its batches differ
+			e.RequestID = c.r.DerivedID(e.Body)
+		}
+		result, err := c.r.Propose(ctx, c.core, e)
+		if err != nil {
+			return err
+		}
+		if result.Code != state.OK && len(result.Skipped) == 0 {
+			return service.ResultError(result)
+		}
+		skipped = append(skipped, result.Skipped...)
 	}
-	result, err := c.r.Propose(ctx, c.core, c.r.NewAuditedEnvelope(c.core, cmd, describeCancel(c.req)))
-	if err != nil {
-		return err
-	}
-	if result.Code != state.OK && len(c.targets) > 1 {
-		return service.ResultError(result)
-	}
-	c.reportSkipped(result)
+	c.reportSkipped(skipped)
 	return nil
+}
+
+// maxSeparateTargets is how many parts of one array a request can cancel separately, each with an
+// accounting record of its own. More are merged into one.
+const maxSeparateTargets = 64
+
+// mergeTargets replaces the targets of each array that is named more than maxSeparateTargets times
+// with their union.
+func mergeTargets(targets []state.Target) []state.Target {
+	parts := map[job.ID][]*taskset.Set{}
+	for _, t := range targets {
+		parts[t.Job] = append(parts[t.Job], t.Tasks)
+	}
+	var out []state.Target
+	for _, t := range targets {
+		sets, ok := parts[t.Job]
+		if !ok {
+			continue // already merged
+		}
+		if len(sets) > maxSeparateTargets {
+			t.Tasks = nil
+			if !slices.Contains(sets, nil) {
+				t.Tasks = taskset.Union(sets...)
+			}
+			delete(parts, t.Job)
+		}
+		out = append(out, t)
+	}
+	return out
+}
+
+// maxBatchBytes is the size of the task sets at which a command is full.
+const maxBatchBytes = 1 << 20
+
+// batchTargets divides targets into the lists for separate commands.
+func batchTargets(targets []state.Target) [][]state.Target {
+	var batches [][]state.Target
+	start, size := 0, 0
+	for i, t := range targets {
+		size += t.Tasks.Bytes()
+		if i+1 == len(targets) || i+1-start == service.MaxTargets || size >= maxBatchBytes {
+			batches = append(batches, targets[start:i+1])
+			start, size = i+1, 0
+		}
+	}
+	return batches
 }
 
 // killStep kills the tasks of one step. Its srun then reports the end of the step.
@@ -238,21 +314,24 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 }
 
 // reportSkipped adds the jobs that the state machine skipped to the reply.
-func (c *canceller) reportSkipped(result state.Result) {
-	if result.Code != state.OK {
-		result.Skipped = append(result.Skipped, state.Skip{Job: c.targets[0].target.State.Job, Code: result.Code, Text: result.Text})
-	}
-	for _, s := range result.Skipped {
-		for _, target := range c.targets {
-			if target.target.State.Job != s.Job {
-				continue
-			}
-			if s.Code == state.AlreadyDone || s.Code == state.NoSuchJob {
-				c.reply.Jobs[target.index].Finished = true
-			} else {
-				c.reply.Jobs[target.index].Failure = service.ResultText(s.Code, s.Text)
-			}
+func (c *canceller) reportSkipped(skipped []state.Skip) {
+	finished := map[job.ID]bool{}
+	failures := map[job.ID]string{}
+	for _, s := range skipped {
+		if s.Code == state.AlreadyDone || s.Code == state.NoSuchJob {
+			finished[s.Job] = true
+			continue
 		}
+		id := s.Job
+		if j := c.snap.Job(id); j != nil && s.Code == state.TooLarge {
+			id = j.Array.JobID // any of the array's meta records may have hit the limit
+		}
+		failures[id] = service.ResultText(s.Code, s.Text)
+	}
+	for _, target := range c.targets {
+		result := &c.reply.Jobs[target.index]
+		result.Finished = finished[target.target.State.Job]
+		result.Failure = cmp.Or(failures[target.target.State.Job], result.Failure)
 	}
 }
 

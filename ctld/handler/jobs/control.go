@@ -3,6 +3,7 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -29,20 +30,23 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 		return c.top(ctx)
 	}
 	var reply api.ChangeReply
-	n := 0
+	var ids []string
 	for _, text := range req.Jobs {
-		ids, err := c.finder.ExpandName(text)
+		named, err := c.finder.ExpandName(text)
 		if err != nil {
 			return err
 		}
-		for _, id := range ids {
-			failures, err := c.applyTo(ctx, id, n)
-			if err != nil {
-				return err
-			}
-			reply.Failures = append(reply.Failures, failures...)
-			n++
+		ids = append(ids, named...)
+		if len(ids) > service.MaxTargets {
+			return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 		}
+	}
+	for n, id := range ids {
+		failures, err := c.applyTo(ctx, id, n)
+		if err != nil {
+			return err
+		}
+		reply.Failures = append(reply.Failures, failures...)
 	}
 	return r.Reply(&reply)
 }
@@ -63,6 +67,9 @@ type controlCall struct {
 // success.
 func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Failure, error) {
 	t, err := c.finder.Find(text)
+	if errors.Is(err, service.ErrTooMuchWork) {
+		return nil, err
+	}
 	if result, ok := c.r.PriorResult(c.core, c.r.CommandID(n)); ok {
 		return c.failures(&t, &result), nil
 	}
@@ -149,7 +156,7 @@ func (c *controlCall) buildCommand(t *service.JobTarget) (state.Command, string)
 		if !canModify {
 			return nil, slurm.TextDenied
 		}
-		return c.requeue(t, isOperator)
+		return c.requeue(t)
 	case "suspend", "resume":
 		if !canModify {
 			return nil, slurm.TextDenied
@@ -210,7 +217,7 @@ func (c *controlCall) notify(t *service.JobTarget, canModify bool) (state.Comman
 }
 
 // requeue builds the command for requeue and requeuehold.
-func (c *controlCall) requeue(t *service.JobTarget, isOperator bool) (state.Command, string) {
+func (c *controlCall) requeue(t *service.JobTarget) (state.Command, string) {
 	if j := t.Records[0]; j.Het.Leader != 0 && j.Het.Leader != j.ID {
 		return nil, slurm.TextNotHetLeader
 	}
@@ -237,10 +244,7 @@ func (c *controlCall) requeue(t *service.JobTarget, isOperator bool) (state.Comm
 	}
 	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, Begin: c.core.Now().Add(requeueDelay)}
 	if c.req.Verb == "requeuehold" {
-		cmd.Hold = job.HeldByUser
-		if isOperator {
-			cmd.Hold = job.HeldByAdmin
-		}
+		cmd.Hold = job.HeldByUser // also when an operator asks, as in Slurm
 	}
 	return cmd, ""
 }

@@ -3,6 +3,8 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -19,6 +21,9 @@ const (
 	textFixedPriority     = "The job's priority was set by an operator and can only be changed with scontrol update"
 	textLowestPriority    = "The user's jobs already have the lowest priority and cannot be reordered; hold the other jobs, or ask an administrator to set weights in [priority]"
 )
+
+// maxTopJobs bounds the jobs whose priorities one request may swap.
+const maxTopJobs = 100_000
 
 // top moves jobs, in the order given, ahead of the other pending jobs with the same user,
 // partition, account and QOS (scontrol(1), top). Those jobs swap priorities among themselves, so
@@ -77,6 +82,9 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 		}
 		cmd.List = append(cmd.List, list...)
 	}
+	if len(cmd.List) > maxTopJobs {
+		return nil, fmt.Sprintf("scontrol top can reorder at most %d pending jobs; use scontrol update Nice= instead", maxTopJobs)
+	}
 	return cmd, ""
 }
 
@@ -90,6 +98,9 @@ func (c *controlCall) topPositions() (positions map[job.ID]int, reason string) {
 	positions, skipReason := map[job.ID]int{}, slurm.TextNoSuchJob
 	for _, name := range c.req.Jobs {
 		t, err := c.finder.Find(name)
+		if errors.Is(err, service.ErrTooMuchWork) {
+			return nil, err.Error()
+		}
 		if err != nil || len(t.Records) == 0 {
 			return nil, slurm.TextNoSuchJob
 		}

@@ -5,7 +5,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
 )
@@ -38,7 +38,7 @@ func TestWait_WatchesOneArrayTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	for task, want := range []int{1, 1, 3} {
-		c.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: id, Tasks: bitset.Of(task + 1)}}, FinalState: job.Cancelled})
+		c.MustApply(t, &state.Terminate{Targets: []state.Target{{Job: id, Tasks: taskset.Of(task + 1)}}, FinalState: job.Cancelled})
 		records := recordsToWatch(c.Snapshot(), &api.WaitRequest{Job: id})
 		if over := service.AllFinished(records); len(records) > want || over != (want == 3) {
 			t.Errorf("after %d tasks: %d records, finished: %t", task+1, len(records), over)

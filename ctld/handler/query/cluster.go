@@ -9,8 +9,8 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
-	"muster/internal/bitset"
 	"muster/internal/hostlist"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -88,7 +88,7 @@ func reservedCoreIDs(snap *state.Snapshot, res *partition.Reservation, id job.No
 			first += other.Cores[at]
 		}
 	}
-	return slurm.FormatTasks(bitset.Range(int(first), int(first+count)))
+	return slurm.FormatTasks(taskset.Range(int(first), int(first+count)))
 }
 
 // listReservations serves scontrol show reservation and sinfo -T.

@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -57,9 +57,17 @@ func (v *jobView) candidates(q *api.JobQuery) func(func(*job.Job) bool) {
 // sendByID serves a query for specific job IDs. As in Slurm, a single unknown ID is an error,
 // while unknown IDs among several are skipped.
 func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
-	seen := map[job.ID]*bitset.Set{}
+	seen := map[job.ID]*taskset.Set{}
 	grouped := v.groupPendingTasks(q.Jobs)
+	resolved := map[api.JobRef]bool{}
 	for i := range q.Jobs {
+		if err := s.ctx.Err(); err != nil {
+			return err
+		}
+		if resolved[q.Jobs[i]] {
+			continue
+		}
+		resolved[q.Jobs[i]] = true
 		found := v.find(&q.Jobs[i])
 		if len(found) == 1 && grouped[found[0].ID] != nil {
 			rest := *v.snap.Job(found[0].ID)
@@ -85,25 +93,20 @@ func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
 
 // groupPendingTasks finds arrays of which several pending tasks are named individually, so that
 // they can be shown on one line. It maps the ID of the array's pending record to those tasks.
-func (v *jobView) groupPendingTasks(refs []api.JobRef) map[job.ID]*bitset.Set {
-	var grouped map[job.ID]*bitset.Set
+func (v *jobView) groupPendingTasks(refs []api.JobRef) map[job.ID]*taskset.Set {
+	named := map[job.ID][]int{}
 	for i := range refs {
 		if !refs[i].HasTask || refs[i].Task == job.NoTask || len(refs) == 1 {
 			continue
 		}
 		if j := v.snap.ArrayTask(refs[i].ID, refs[i].Task); j != nil && j.IsArrayMeta() {
-			if grouped == nil {
-				grouped = map[job.ID]*bitset.Set{}
-			}
-			if grouped[j.ID] == nil {
-				grouped[j.ID] = &bitset.Set{}
-			}
-			grouped[j.ID].Add(int(refs[i].Task))
+			named[j.ID] = append(named[j.ID], int(refs[i].Task))
 		}
 	}
-	for id, tasks := range grouped { // order does not matter: each entry is tested on its own
-		if tasks.Len() < 2 {
-			delete(grouped, id)
+	grouped := map[job.ID]*taskset.Set{}
+	for id, list := range named { // order does not matter: each entry is tested on its own
+		if tasks := taskset.Of(list...); tasks.Len() > 1 {
+			grouped[id] = tasks
 		}
 	}
 	return grouped
@@ -118,20 +121,16 @@ func (v *jobView) isMissingPart(ref *api.JobRef) bool {
 
 // markListed records that j is being listed and reports whether it already was. Disjoint task sets
 // of an array's pending remainder count as different jobs.
-func markListed(seen map[job.ID]*bitset.Set, j *job.Job) bool {
-	tasks := j.Array.Pending
-	if tasks == nil && j.Array.JobID != 0 {
-		tasks = bitset.Of(int(j.Array.Task))
-	} else if tasks == nil {
-		tasks = bitset.Of(0)
+func markListed(seen map[job.ID]*taskset.Set, j *job.Job) bool {
+	tasks := j.Tasks()
+	if tasks == nil {
+		tasks = taskset.Of(0)
 	}
 	old := seen[j.ID]
 	if old.Overlaps(tasks) {
 		return true
 	}
-	all := old.Clone()
-	all.Union(tasks)
-	seen[j.ID] = all
+	seen[j.ID] = taskset.Union(old, tasks)
 	return false
 }
 
@@ -147,7 +146,7 @@ func (v *jobView) find(ref *api.JobRef) []*job.Job {
 	}
 	if ref.HasTask {
 		j := snap.ArrayTask(ref.ID, ref.Task)
-		if j == nil || ref.Task == job.NoTask { // NoTask would match the pending remainder and need a 512 MiB bitset
+		if j == nil || ref.Task == job.NoTask { // NoTask would match the pending remainder
 			return nil
 		}
 		return []*job.Job{singleTask(j, ref.Task)}

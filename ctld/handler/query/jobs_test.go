@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/gres"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"
 )
@@ -14,7 +14,7 @@ import (
 // Checks how squeue -j and -w treat unknown jobs and nodes.
 func TestUnknownNames(t *testing.T) {
 	c := newCore(t)
-	array := c.submit(t, func(n *state.NewJob) { n.Tasks = bitset.Of(1, 2) })
+	array := c.submit(t, func(n *state.NewJob) { n.Tasks = taskset.Of(1, 2) })
 	query := func(q *api.JobQuery) (int, error) {
 		q.AnyState = true
 		var list api.JobList

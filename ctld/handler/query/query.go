@@ -56,7 +56,9 @@ type jobStream struct {
 // next appends an empty record and returns it, sending the current chunk first if it is full. The
 // record is valid until the next call.
 func (s *jobStream) next() (*api.JobRecord, error) {
-	if len(s.list.Jobs) == api.RecordsPerChunk(s.fields) {
+	n := len(s.list.Jobs)
+	hasLongTaskList := n > 0 && len(s.list.Jobs[n-1].Array.Pending) > longTaskList
+	if n == api.RecordsPerChunk(s.fields) || hasLongTaskList {
 		if err := s.flush(); err != nil {
 			return nil, err
 		}
@@ -118,3 +120,7 @@ func (s *jobStream) close() error {
 	}
 	return s.flush()
 }
+
+// longTaskList is the length in bytes of an array's index list that ends a chunk. Such lists can
+// take megabytes each, and must not pile up in the buffer.
+const longTaskList = 4096

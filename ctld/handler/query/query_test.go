@@ -17,6 +17,7 @@ import (
 	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -217,7 +218,7 @@ func TestJobFilters(t *testing.T) {
 		n.Request.Partitions = []string{"short", "debug"}
 	})
 	array := c.submit(t, func(n *state.NewJob) {
-		n.Tasks = bitset.Of(1, 2, 3, 5)
+		n.Tasks = taskset.Of(1, 2, 3, 5)
 		n.Throttle = 2
 	})
 	c.start(t, a, job.NoTask, "n2")
@@ -495,7 +496,7 @@ func TestReason_Maintenance(t *testing.T) {
 func TestReason_ArrayThrottled(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
-		n.Tasks = bitset.Range(0, 3)
+		n.Tasks = taskset.Range(0, 3)
 		n.Throttle = 1
 	})
 	reason := func() (r job.Reason) {
@@ -520,7 +521,7 @@ func TestReason_ArrayThrottled(t *testing.T) {
 func TestJobRecord_LastPendingTask(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(n *state.NewJob) {
-		n.Tasks = bitset.Range(0, 3)
+		n.Tasks = taskset.Range(0, 3)
 		n.Throttle = 2
 	})
 	waiting := func() api.JobArray {
@@ -534,7 +535,7 @@ func TestJobRecord_LastPendingTask(t *testing.T) {
 	if a := waiting(); a.Pending != "" || a.Task != 2 {
 		t.Errorf("one pending task: %+v", a)
 	}
-	one := c.submit(t, func(n *state.NewJob) { n.Tasks = bitset.Of(5) })
+	one := c.submit(t, func(n *state.NewJob) { n.Tasks = taskset.Of(5) })
 	if a := c.jobs(t, api.JobQuery{Jobs: []api.JobRef{{ID: one}}, AnyState: true}).Jobs[0].Array; a.Pending != "5" {
 		t.Errorf("an array of one: %+v", a)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
 )
@@ -57,14 +58,14 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Reply(&reply)
 }
 
-// displayID formats a job ID for muster why. An array's pending remainder is shown with the
-// array's original index range.
+// displayID formats a job ID for muster why. An array's pending remainder is shown with its
+// indices.
 func displayID(j *job.Job) string {
 	switch {
 	case j.Array.JobID != 0 && !j.IsArrayMeta():
 		return fmt.Sprintf("%d_%d", j.Array.JobID, j.Array.Task)
 	case j.Array.JobID != 0:
-		return fmt.Sprintf("%d_[%s]", j.Array.JobID, j.Array.Range)
+		return fmt.Sprintf("%d_[%s]", j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
 	}
 	return fmt.Sprint(j.ID)
 }

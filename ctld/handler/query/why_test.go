@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
@@ -23,8 +23,7 @@ func TestWhy(t *testing.T) {
 	run := c.submit(t, nil)
 	c.start(t, run, job.NoTask, "n1")
 	array := c.submit(t, func(n *state.NewJob) {
-		n.Tasks = bitset.Range(0, 3)
-		n.Range = "0-2"
+		n.Tasks = taskset.Range(0, 3)
 	})
 	c.diagnoses[array] = sched.Diagnosis{Reasons: []sched.PendingReason{{Reason: job.ReasonPriority, Detail: "behind"}, {Reason: job.ReasonResources, Detail: "full"}},
 		Planned: 9, Nodes: []job.NodeID{2, 1}}

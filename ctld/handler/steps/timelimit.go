@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"muster/api"
@@ -63,8 +64,7 @@ func updateStepLimit(ctx context.Context, core service.Core, r *service.Request,
 		}
 		e := r.NewEnvelope(core, &state.SetStepLimit{Job: j.ID, Attempt: j.Attempt, Step: id, OldLimit: was, Limit: limit})
 		// One request may change many steps, and each command needs its own ID.
-		e.RequestID[0] ^= byte(id)
-		e.RequestID[1] ^= byte(id >> 8)
+		e.RequestID = r.DerivedID(fmt.Appendf(nil, "%d.%d", j.ID, id))
 		result, err := r.Propose(ctx, core, e)
 		if err != nil || result.Code == state.AlreadyDone {
 			return err

@@ -68,6 +68,9 @@ func (r *Runner) Run(ctx context.Context) {
 		list = append(list, overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)...)
 		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
 		list = append(list, pending.commands(snap, now)...)
+		if snap.NeedsTick(now) {
+			list = append(list, &state.Tick{})
+		}
 		list = append(list, cron.commands(snap, now)...)
 		list = append(list, reservations.commands(snap, now)...)
 		list = append(list, rebootCommands(snap, now)...)
@@ -95,7 +98,7 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 // timeoutCommand returns the command that ends j's current attempt with state TIMEOUT.
 func timeoutCommand(j *job.Job) *state.Terminate {
 	attempt := j.Attempt
-	return &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
+	return &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
 }
 
 // purgeCommands removes jobs that finished before t from memory. Their accounting
@@ -114,14 +117,14 @@ func purgeCommands(snap *state.Snapshot, t job.Time) []state.Command {
 	return []state.Command{p}
 }
 
-// pendingTimers caches the next begin time or deadline of any pending job, to avoid scanning the
+// pendingTimers caches the next deadline of any pending job, to avoid scanning the
 // queue when nothing is due.
 type pendingTimers struct {
 	snap      *state.Snapshot // snapshot of the previous scan
 	nextEvent job.Time        // 0 if there is none
 }
 
-// commands returns the commands for begin times and deadlines that have passed.
+// commands returns the commands for deadlines that have passed.
 func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	if p.snap == snap && (p.nextEvent == 0 || now < p.nextEvent) {
 		return nil
@@ -129,20 +132,13 @@ func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Com
 	p.snap = snap
 	p.nextEvent = 0
 	var list []state.Command
-	tick := false
 	for j := range snap.PendingJobs() {
 		t := &j.Request.Timing
 		if t.Deadline != 0 && t.Deadline <= now && !j.Hold.IsHeld() {
-			list = append(list, &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Deadline})
+			list = append(list, &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Deadline})
 			continue
 		}
-		becameEligible := t.Begin != 0 && t.Begin <= now && t.Begin > snap.Now()
-		tick = tick || becameEligible
 		p.consider(t.Deadline, now)
-		p.consider(t.Begin, now)
-	}
-	if tick {
-		list = append(list, &state.Tick{})
 	}
 	return list
 }

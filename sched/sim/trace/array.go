@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -27,7 +27,7 @@ func mergeArrayTask(w *Workload, arrays map[string]int, r *row, j *Job) bool {
 	if !found {
 		at = len(w.Jobs)
 		arrays[key] = at
-		j.Array = &Array{Tasks: new(bitset.Set), Runs: map[uint32]int64{}}
+		j.Array = &Array{Tasks: new(taskset.Set), Runs: map[uint32]int64{}}
 		w.Jobs = append(w.Jobs, *j)
 	}
 	first := &w.Jobs[at]
@@ -38,7 +38,7 @@ func mergeArrayTask(w *Workload, arrays map[string]int, r *row, j *Job) bool {
 
 // add adds a task with the given run time in seconds.
 func (a *Array) add(index uint32, run int64) {
-	a.Tasks.Add(int(index))
+	a.Tasks = taskset.Union(a.Tasks, taskset.Of(int(index)))
 	a.Runs[index] = run
 	a.Bounds = job.ArrayBounds{Count: uint32(a.Tasks.Len()), Min: uint32(a.Tasks.Next(0)), Max: uint32(a.Tasks.Max()), Step: 1}
 }

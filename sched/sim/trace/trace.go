@@ -12,7 +12,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -44,7 +44,7 @@ type Job struct {
 
 // Array describes the tasks of a job array.
 type Array struct {
-	Tasks  *bitset.Set
+	Tasks  *taskset.Set
 	Limit  uint32 // maximum concurrent tasks; 0 means no throttle
 	Bounds job.ArrayBounds
 	Runs   map[uint32]int64 // run times in seconds by index; nil means Job.Run for all
