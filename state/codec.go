@@ -32,6 +32,7 @@ func (a *resultRow) Code(c *wire.Coder) {
 		}
 	}
 	wire.Uint(c, 7, &a.result.Step)
+	wire.Uint(c, 12, &a.digest)
 }
 
 // skipCodec wraps Skip for wire encoding. Skip cannot have a Code method because it has a field of

@@ -42,6 +42,9 @@ type Envelope struct {
 	// AuditText describes the user's request for the audit log. If it is empty, the command is not
 	// audited. Text beyond the audit log's length limit is truncated.
 	AuditText string `wire:"6"`
+	// Digest is a hash of the client's request. A command that repeats a RequestID with a different
+	// digest is not a retry, and is rejected.
+	Digest uint64 `wire:"12"`
 }
 
 // RequestID identifies a client request for deduplication. The client generates it at random and

@@ -112,9 +112,7 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 		return m.execute(e, c)
 	}
 	if n, ok := m.resultKeys[e.RequestID]; ok {
-		res := m.work.results.Get(n).result
-		res.Duplicate = true
-		return res
+		return m.work.results.Get(n).resultForRetry(e.Digest)
 	}
 	if e.FirstSent != 0 && e.FirstSent < m.work.now-dedupWindow {
 		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
@@ -122,7 +120,7 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 	res := m.execute(e, c)
 	// The client retries these outcomes under the same request ID, so they must not be stored.
 	if res.Code != StepMustWait && res.Code != Conflict {
-		m.storeResult(e.RequestID, res)
+		m.storeResult(e.RequestID, e.Digest, res)
 	}
 	return res
 }

@@ -126,6 +126,7 @@ func (e *Envelope) Code(coder *wire.Coder) {
 	coder.Fixed(4, e.RequestID[:])
 	wire.Int(coder, 5, &e.FirstSent)
 	coder.String(6, &e.AuditText)
+	coder.Uint64(12, &e.Digest)
 }
 
 // Code implements wire.Message.

@@ -162,3 +162,61 @@ func TestChangesAreAudited(t *testing.T) {
 		t.Errorf("%d records, want 5:\n%s", n, got)
 	}
 }
+
+// A request ID is private to its user and method.
+func TestRetry_IDOfAnotherUserOrMethodIsNewRequest(t *testing.T) {
+	for _, age := range []uint64{0, 400} {
+		c := newCore(t)
+		var ofAlice, ofBob api.SubmitReply
+		if err := c.Retry(t, 0, 1000, api.MethodSubmit, handlertest.MinimalSubmit(), &ofAlice); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Retry(t, age, 1001, api.MethodSubmit, handlertest.MinimalSubmit(), &ofBob); err != nil {
+			t.Fatal(err)
+		}
+		if owner := c.Snapshot().Job(ofBob.Jobs[0]).Owner.User; owner != "bob" {
+			t.Errorf("age %d: bob was given a job of %s", age, owner)
+		}
+		hold := &api.ControlRequest{Verb: "hold", Jobs: []string{ofAlice.Jobs[0].String()}}
+		if err := c.Retry(t, age, 1000, api.MethodControlJob, hold, &api.ChangeReply{}); err != nil {
+			t.Fatal(err)
+		}
+		if !c.Snapshot().Job(ofAlice.Jobs[0]).Hold.IsHeld() {
+			t.Errorf("age %d: the hold was answered with the result of the submission", age)
+		}
+	}
+}
+
+// A grant must describe the recorded step, whatever a retry asks for.
+func TestRetry_RejectsChangedStep(t *testing.T) {
+	for _, changed := range []api.StepRequest{{Dist: "arbitrary"}, {Tasks: 50, Overcommit: true, Overlap: true}} {
+		for _, age := range []uint64{0, 1000} {
+			c := newCore(t)
+			c.MustApply(t, &state.NodeRegister{Name: "n1", BootID: "b", Journal: "j", Address: []string{"10.0.0.1"}, Port: 7})
+			changed.Job = c.RunJob(t, "n1")
+			if err := c.Retry(t, 0, 1000, api.MethodStep, &api.StepRequest{Job: changed.Job}, &api.StepReply{}); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.Retry(t, age, 1000, api.MethodStep, &changed, &api.StepReply{}); err == nil {
+				t.Errorf("age %d: got a grant for %+v", age, changed)
+			}
+		}
+	}
+}
+
+func TestRetry_RejectsChangedTarget(t *testing.T) {
+	c := newCore(t)
+	for try, wantFailure := range []bool{false, true} {
+		id, err := c.Submit(t, 1000, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var reply api.CancelReply
+		if err := c.Retry(t, 400, 1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id.String()}}, &reply); err != nil {
+			t.Fatal(err)
+		}
+		if failure := reply.Jobs[0].Failure; (failure != "") != wantFailure {
+			t.Errorf("try %d: failure %q, want one: %t", try, failure, wantFailure)
+		}
+	}
+}

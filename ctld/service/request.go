@@ -2,6 +2,8 @@ package service
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 
 	"muster/accounting"
@@ -38,7 +40,8 @@ func (r *Request) Actor() state.Actor {
 // NewEnvelope wraps c for Propose. Every retry of a request carries the same request ID, so the
 // state machine returns the stored result instead of applying c again.
 func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
-	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
+	e := state.NewEnvelope(c, r.Actor(), r.CommandID(0))
+	e.Digest = r.retryDigest()
 	e.FirstSent = core.Now() - job.Time(min(r.AgeMS, 1<<40))
 	return e
 }
@@ -54,13 +57,29 @@ func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine str
 // PriorResult returns the stored result of the command with the given ID, if this request is a
 // retry and an earlier try was applied. Handlers call it before validating: the earlier try may
 // have succeeded with only its response lost, and the retry must not be rejected because of state
-// changes since then.
+// changes since then. If the earlier try had a different body, the result is a rejection.
 func (r *Request) PriorResult(core Core, id state.RequestID) (state.Result, bool) {
 	if r.AgeMS == 0 || id == (state.RequestID{}) {
 		return state.Result{}, false
 	}
 	age := job.Time(min(r.AgeMS, 1<<40))
-	return core.Snapshot().LookupResult(id, core.Now()-age-age/10-clockDriftSlack)
+	return core.Snapshot().LookupResult(id, r.retryDigest(), core.Now()-age-age/10-clockDriftSlack)
+}
+
+// MatchRetriesOn sets the content that a retry must repeat to get the stored result. The default is
+// the whole body, so that a handler never combines a stored result with a body that did not produce
+// it. content must cover everything in the body that the response to a retry depends on.
+func (r *Request) MatchRetriesOn(content []byte) {
+	sum := sha256.Sum256(content)
+	r.digest = binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// retryDigest returns the request's state.Envelope.Digest.
+func (r *Request) retryDigest() uint64 {
+	if r.digest == 0 {
+		r.MatchRetriesOn(r.Body)
+	}
+	return r.digest
 }
 
 // clockDriftSlack is how far, in milliseconds, state time and the client's clock may drift apart
@@ -95,14 +114,20 @@ func (r *Request) RecordAudit(ctx context.Context, core Core, commandLine string
 	return ResultError(result)
 }
 
-// CommandID returns the deduplication ID for the nth command of a request that proposes several.
-// Every retry yields the same IDs. It returns the zero ID if the request has none.
+// CommandID returns the deduplication ID for the nth command of a request, counted from 0. Every
+// retry yields the same IDs. The client chooses the request ID, so the result also depends on the
+// user and the method: no request can get the stored result of another user or method. It returns
+// the zero ID if the request has none.
 func (r *Request) CommandID(n int) state.RequestID {
-	out := state.RequestID(r.RequestID)
-	if out == (state.RequestID{}) {
-		return out
+	if r.RequestID == (state.RequestID{}) {
+		return state.RequestID{}
 	}
-	out[15] += byte(n)
-	out[14] += byte(n >> 8)
-	return out
+	key := append(make([]byte, 0, 96), r.RequestID[:]...)
+	key = binary.BigEndian.AppendUint64(key, uint64(n))
+	key = binary.BigEndian.AppendUint32(key, r.Caller.UID)
+	key = append(key, r.Method...)
+	key = append(key, 0)
+	key = append(key, r.Caller.User...)
+	sum := sha256.Sum256(key)
+	return state.RequestID(sum[:len(state.RequestID{})])
 }

@@ -206,6 +206,8 @@ type Request struct {
 	Send func(chunk []byte) error
 	// Index is the log index that the response reflects. The handler may set it.
 	Index uint64
+
+	digest uint64 // cached result of retryDigest; 0 until it is computed
 }
 
 // Method binds an RPC name to its handler and says where and by whom it may be called.

@@ -13,6 +13,7 @@ import (
 	"muster/conf"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
+	"muster/internal/wire"
 	"muster/state"
 )
 
@@ -119,6 +120,9 @@ func join(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	sent := req
+	sent.From = "" // a retry may come from another of the host's addresses
+	r.MatchRetriesOn(wire.Encode(nil, &sent))
 	snap := core.Snapshot()
 	hash := core.Authority().TokenHash(req.Secret)
 	token := snap.Trust().Token(req.ID)

@@ -45,7 +45,8 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	snap := core.Snapshot()
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok {
+	r.MatchRetriesOn(nil) // a retry gets only the stored job IDs, and the script is costly to hash
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		if err := service.ResultError(result); err != nil {
 			return err
 		}
@@ -87,6 +88,9 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		return err
 	}
 	reply.Jobs = result.Jobs
+	if result.Duplicate {
+		reply.Messages = nil
+	}
 	return r.Reply(reply)
 }
 

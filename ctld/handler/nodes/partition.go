@@ -35,7 +35,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 	if !r.IsAdministrator(snap) {
 		return api.Denied(prefix + slurm.TextInvalidUser)
 	}
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK {
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK {
 		return r.Reply(&api.ChangeReply{})
 	}
 	if len(names) != 1 || len(fields) == 0 && req.Action == "update" {

@@ -54,7 +54,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if !r.IsOperator(u.snap) && !u.userCanDelete(&req, names, r) {
 		return api.Denied(u.prefix + slurm.TextInvalidUser)
 	}
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && len(names) == 1 {
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK && len(names) == 1 {
 		return r.Reply(successReply(req.Action, names[0]))
 	}
 	cmd, err := u.buildCommand(req.Action, names, fields)

@@ -42,8 +42,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		return err
 	}
 	req.Host = req.Host[:min(len(req.Host), maxHostLen)]
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && !req.Attach {
-		return resendGrant(core, r, &req, result.Step)
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
+		return resendGrant(core, r, &req, result)
 	}
 	for {
 		snap := core.Snapshot()
@@ -66,12 +66,16 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		case busy == "" && req.Hidden:
 			return sendGrant(core, r, snap, j, layout, job.StepID(1<<31|rand.Uint32N(1<<30)))
 		case busy == "":
-			id, retry, err := proposeStep(ctx, core, r, j, layout)
-			if err != nil || !retry {
-				if err == nil {
-					err = sendGrant(core, r, snap, j, layout, id)
-				}
+			result, err := proposeStep(ctx, core, r, j, layout)
+			switch {
+			case err != nil:
 				return err
+			case result.Duplicate:
+				return resendGrant(core, r, &req, result)
+			case result.Code == state.OK:
+				return sendGrant(core, r, snap, j, layout, result.Step)
+			case result.Code != state.StepMustWait:
+				return service.ResultError(result)
 			}
 		case req.Immediate:
 			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
@@ -101,15 +105,12 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 	return j, nil
 }
 
-// proposeStep proposes the new step. retry is true if another step took the resources first.
-func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (id job.StepID, retry bool, err error) {
+// proposeStep proposes the new step. The result is StepMustWait if another step took the resources
+// first.
+func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
 	cmd.Step.ID = l.req.Step
-	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
-	if err != nil || result.Code == state.StepMustWait {
-		return 0, true, err
-	}
-	return result.Step, false, service.ResultError(result)
+	return r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 }
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
@@ -172,9 +173,14 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 	return l
 }
 
-// resendGrant replies to a retry whose earlier try created the step but lost the response. The
-// step already holds the requested resources.
-func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, id job.StepID) error {
+// resendGrant replies to a retry with the stored result of its first try. The nodes and resources
+// come from the step's record. req supplies only the rank order and GPU binding, which the record
+// lacks; a successful result proves that req equals the request that was validated.
+func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, result state.Result) error {
+	if err := service.ResultError(result); err != nil {
+		return err
+	}
+	id := result.Step
 	snap := core.Snapshot()
 	j, err := lookupJob(snap, r, req.Job)
 	if err != nil {
