@@ -15,6 +15,7 @@ import (
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
+	"muster/internal/panics"
 	"muster/internal/wire"
 )
 
@@ -51,13 +52,19 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 			c.log.Debug("served RPC", "method", m.Name, "uid", r.Caller.UID, "host", r.Caller.Host, "from", peer.String(), "duration", elapsed)
 		}
 	}()
-	if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
-		// Count the RPC as nobody's, so that a host cannot create counters for invented users.
-		r.Caller = authz.Nobody("")
-		rpc.ThrottleDenial(ctx)
-		return sendError(stream, err)
+	err := c.guard.Run("request", func() error {
+		if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
+			// Count the RPC as nobody's, so that a host cannot create counters for invented users.
+			r.Caller = authz.Nobody("")
+			rpc.ThrottleDenial(ctx)
+			return sendError(stream, err)
+		}
+		return c.route(ctx, in, &r, m, stream)
+	}, "method", m.Name, "uid", r.Caller.UID, "from", peer.Name)
+	if _, panicked := errors.AsType[*panics.Error](err); panicked {
+		return sendError(stream, toAPIError(err)) // an internal error, which clients do not retry
 	}
-	return c.route(ctx, in, &r, m, stream)
+	return err
 }
 
 // route serves an authorized RPC locally or forwards it to the leader.

@@ -42,6 +42,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/coalesce"
 	"muster/internal/logbuf"
+	"muster/internal/panics"
 	"muster/job"
 )
 
@@ -93,6 +94,7 @@ type Controller struct {
 	nodes       *nodeconn.Registry
 	revocations *revocation.List
 	metrics     *metrics.Recorder
+	guard       *panics.Guard
 
 	methods      map[string]service.Method // RPC handlers by name
 	authorizer   *authz.Authorizer
@@ -157,7 +159,8 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.startedAt = job.NewTime(c.clock.Now())
 	c.nodes = nodeconn.NewRegistry()
 	c.revocations = revocation.NewList()
-	c.metrics = metrics.New()
+	c.guard = panics.NewGuard(c.log)
+	c.metrics = metrics.New(c.guard)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, c.clock)
@@ -241,7 +244,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 		})
 	}
 	checker := &divergence.Checker{Store: c.store, Members: c.members, Clock: c.clock, Log: c.log}
-	joins := &join.Server{Handle: c.routeJoin, Log: c.log}
+	joins := &join.Server{Handle: c.routeJoin, Log: c.log, Guard: c.guard}
 
 	tasks.Go(func() { c.members.Watch(ctx, c.announceControllers) })
 	tasks.Go(func() { c.runFollower(ctx) })
@@ -280,6 +283,7 @@ func (c *Controller) webHandler() http.Handler {
 		Ledger:  c.ledger,
 		Metrics: c.metrics.Handler(),
 		Clock:   c.clock,
+		Guard:   c.guard,
 		IsStale: func() bool { return !c.isLeader() && !c.isCaughtUp() },
 	})
 }

@@ -137,7 +137,11 @@ func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			fetched, err := fetch(ctx, name, id)
+			var fetched []api.LogLine
+			err := c.guard.Run("log request", func() (err error) {
+				fetched, err = fetch(ctx, name, id)
+				return err
+			}, "host", name)
 			mu.Lock()
 			defer mu.Unlock()
 			lines = append(lines, fetched...)

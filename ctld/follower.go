@@ -80,7 +80,7 @@ func (c *Controller) followLeader(ctx context.Context, client pb.ControllerClien
 	})
 	wg.Go(func() {
 		defer cancel()
-		plansErr = c.receivePlans(ctx, client)
+		plansErr = c.guard.Run("plan stream", func() error { return c.receivePlans(ctx, client) })
 	})
 	wg.Wait()
 	return errors.Join(relayErr, plansErr)

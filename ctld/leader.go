@@ -14,6 +14,7 @@ import (
 	"muster/ctld/leader/schedule"
 	"muster/ctld/nodeconn"
 	"muster/ctld/store"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
@@ -25,11 +26,7 @@ type leader struct {
 	term       uint64
 	dispatcher *dispatch.Dispatcher
 	history    *history.Leader
-}
-
-// attachNode implements nodeconn.AttachFunc.
-func (l *leader) attachNode(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
-	return l.dispatcher.Attach(hello, out)
+	attachNode nodeconn.AttachFunc // connects a node to the dispatcher
 }
 
 func (c *Controller) isLeader() bool { return c.store.LeaderTerm() != 0 }
@@ -45,17 +42,22 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		term: term,
 		dispatcher: dispatch.New(dispatch.Config{
 			Term:        term,
-			Core:        dispatchCore{c.store},
+			Core:        dispatchCore{c.store, c.guard},
+			Guard:       c.guard,
 			Log:         c.log,
 			Clock:       c.clock,
 			Controllers: c.members.Addresses(),
 		}),
-		history: c.ledger.NewLeader(c.proposeInternal, func() int { return len(c.members.List()) }),
+		history: c.ledger.NewLeader(c.guard, c.proposeInternal, func() int { return len(c.members.List()) }),
 	}
+	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
+		return l.dispatcher.Attach(hello, out)
+	})
 	scheduler := &schedule.Scheduler{
 		Core:       c,
 		Clock:      c.clock,
 		Log:        c.log,
+		Guard:      c.guard,
 		Propose:    c.proposeInternal,
 		Publish:    func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().IsPending) },
 		OnCPUTime:  c.metrics.ObserveCycleCPU,
@@ -63,22 +65,22 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		RecordDir:  c.cfg.Cycles,
 		KeepCycles: c.cfg.KeepCycles,
 	}
-	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
+	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	monitor := &liveness.Monitor{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
-	mailer := &mail.Sender{Core: c, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
+	mailer := &mail.Sender{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context){
-		l.dispatcher.Run,
-		scheduler.Run,
-		runner.Run,
-		runner.RunPriorities,
-		monitor.WatchHeartbeats,
-		monitor.WatchConfig,
-		l.history.Run,
-		mailer.Run,
+	for name, loop := range map[string]func(context.Context){
+		"dispatcher":            l.dispatcher.Run,
+		"scheduling cycle":      scheduler.Run,
+		"periodic tasks":        runner.Run,
+		"priority update":       runner.RunPriorities,
+		"heartbeat monitor":     monitor.WatchHeartbeats,
+		"configuration monitor": monitor.WatchConfig,
+		"history tasks":         l.history.Run,
+		"mail sender":           mailer.Run,
 	} {
-		loops.Go(func() { loop(ctx) })
+		loops.Go(func() { c.guard.Restart(ctx, name, loop) })
 	}
 	c.leader.Store(l)
 	c.nodes.SetLeader(l.attachNode)
@@ -147,7 +149,10 @@ func (c *Controller) proposeInternal(ctx context.Context, purpose string, cmds .
 }
 
 // dispatchCore adapts the store to dispatch.Core.
-type dispatchCore struct{ store *store.Store }
+type dispatchCore struct {
+	store *store.Store
+	guard *panics.Guard
+}
 
 func (d dispatchCore) Snapshot() *state.Snapshot                    { return d.store.Snapshot() }
 func (d dispatchCore) Changed(snap *state.Snapshot) <-chan struct{} { return d.store.Changed(snap) }
@@ -157,5 +162,7 @@ func (d dispatchCore) Verify(ctx context.Context) error             { return d.s
 func (d dispatchCore) LocalBlob(h job.Hash) ([]byte, error)         { return d.store.LocalBlob(h) }
 
 func (d dispatchCore) Submit(e state.Envelope, done func(state.Result, uint64, error)) error {
-	return d.store.Submit(e, nil, func(o store.Outcome) { done(o.Result, o.Index, o.Err) })
+	return d.store.Submit(e, nil, func(o store.Outcome) {
+		d.guard.Do("node command result", func() { done(o.Result, o.Index, o.Err) }, "node", e.Actor.Host)
+	})
 }

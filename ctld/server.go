@@ -49,8 +49,9 @@ type server struct {
 // for short RPCs to finish.
 func (c *Controller) serveGRPC(ctx context.Context, listener *rpc.Listener) error {
 	stop, stopStreams := context.WithCancelCause(context.Background())
-	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts))
-	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log), stop: stop})
+	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts),
+		grpc.ChainUnaryInterceptor(c.guardUnary), grpc.ChainStreamInterceptor(c.guardStream))
+	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log, c.guard), stop: stop})
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -155,7 +156,7 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayRequest, pb.Relay
 	defer release()
 	l.history.Joined(follower)
 	defer l.history.Left(follower)
-	return nodeconn.ServeRelay(stop, stream, l.attachNode, func(last uint64) { l.history.Report(follower, last) })
+	return nodeconn.ServeRelay(stop, stream, s.c.guard, l.attachNode, func(last uint64) { l.history.Report(follower, last) })
 }
 
 // Plans implements pb.ControllerServer. It fails on a follower.

@@ -54,7 +54,9 @@ func (s *server) Calls(stream grpc.BidiStreamingServer[pb.CallBatch, pb.CallResu
 		results:  queue.New[*pb.CallResult](),
 	}
 	recvErr := make(chan error, 1)
-	go func() { recvErr <- shared.receiveLoop(stream.Recv) }()
+	go func() {
+		recvErr <- s.c.guard.Run("shared stream", func() error { return shared.receiveLoop(stream.Recv) })
+	}()
 	for {
 		select {
 		case err := <-recvErr:
@@ -132,7 +134,8 @@ func (s *sharedStream) runWorker(call *pb.BatchedCall) {
 // stream becomes the RPC's result instead.
 func (s *sharedStream) serve(call *pb.BatchedCall) {
 	buf := &replyBuffer{ctx: s.ctx}
-	if err := s.handle(call.GetRequest(), buf); err != nil {
+	err := s.c.guard.Run("request", func() error { return s.handle(call.GetRequest(), buf) })
+	if err != nil {
 		end := &api.End{Err: api.Errorf(api.ErrUnavailable, "%s", status.Convert(err).Message())}
 		buf.replies = []*pb.CallReply{{End: wire.Encode(nil, end)}}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"muster/internal/panics"
 	"muster/state"
 )
 
@@ -71,21 +72,22 @@ func (p *peerProgress) trimmableThrough(voters int, localLast, backlog uint64) u
 type Leader struct {
 	*peerProgress
 	ledger  *Ledger
+	guard   *panics.Guard
 	propose func(ctx context.Context, action string, list ...state.Command) bool
 	voters  func() int
 }
 
 // NewLeader returns the Leader for this controller. propose commits commands and reports success.
 // voters returns the number of voting controllers, including this one.
-func (l *Ledger) NewLeader(propose func(ctx context.Context, action string, list ...state.Command) bool, voters func() int) *Leader {
-	return &Leader{peerProgress: newPeerProgress(), ledger: l, propose: propose, voters: voters}
+func (l *Ledger) NewLeader(guard *panics.Guard, propose func(ctx context.Context, action string, list ...state.Command) bool, voters func() int) *Leader {
+	return &Leader{peerProgress: newPeerProgress(), ledger: l, guard: guard, propose: propose, voters: voters}
 }
 
 // Run runs the leader's tasks until ctx is done.
 func (l *Leader) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	for _, f := range []func(context.Context){l.trimOutbox, l.completionProgramLoop, l.retentionLoop} {
-		loops.Go(func() { f(ctx) })
+		loops.Go(func() { l.guard.Restart(ctx, "history task", f) })
 	}
 	loops.Wait()
 }

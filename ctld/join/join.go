@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/panics"
 	"muster/internal/wire"
 )
 
@@ -29,6 +30,7 @@ type Server struct {
 	// Handle has the leader process one request.
 	Handle func(context.Context, *api.JoinRequest) (*api.JoinReply, *api.Error)
 	Log    *slog.Logger
+	Guard  *panics.Guard
 }
 
 // Serve accepts connections until ctx is canceled. It then closes the listener and
@@ -56,7 +58,8 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		wg.Go(func() {
 			defer func() { <-slots }()
 			defer conn.Close()
-			if err := s.serveConn(ctx, conn); err != nil {
+			err := s.Guard.Run("join request", func() error { return s.serveConn(ctx, conn) })
+			if err != nil {
 				s.Log.Warn("failed to serve join request", "from", conn.RemoteAddr().String(), "err", err)
 			}
 		})

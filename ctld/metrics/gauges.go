@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"math"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"muster/ctld/handler/query"
@@ -13,7 +15,12 @@ import (
 // RegisterGauges must be called at most once.
 func (r *Recorder) RegisterGauges(s *store.Store, ledger *history.Ledger, stalenessMS func() uint64) {
 	gauge := func(name, help string, value func() float64) {
-		r.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
+		guarded := func() float64 { // the registry calls it in a goroutine of its own
+			result := math.NaN()
+			r.guard.Do("metric "+name, func() { result = value() })
+			return result
+		}
+		r.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, guarded))
 	}
 	gauge("muster_leading", "1 if this controller is the leader, otherwise 0.", func() float64 {
 		return float64(min(s.LeaderTerm(), 1))

@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"
 )
@@ -26,16 +27,19 @@ type Recorder struct {
 	jobsStarted   prometheus.Counter
 	schedulerCPU  prometheus.Counter
 	callsInFlight atomic.Int32
+	guard         *panics.Guard
 
 	mu       sync.Mutex
 	counters service.Counters
 }
 
-// New returns a recorder with its own Prometheus registry.
-func New() *Recorder {
+// New returns a recorder with its own Prometheus registry. It exports the panics that guard has
+// recovered.
+func New(guard *panics.Guard) *Recorder {
 	buckets := prometheus.ExponentialBuckets(0.0001, 4, 9)
 	r := &Recorder{
 		registry: prometheus.NewRegistry(),
+		guard:    guard,
 		cycleDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "muster_scheduler_cycle_seconds",
 			Help:    "Duration of scheduling cycles.",
@@ -57,6 +61,10 @@ func New() *Recorder {
 	}
 	r.ResetCounters(0)
 	r.registry.MustRegister(r.cycleDuration, r.callDuration, r.jobsStarted, r.schedulerCPU)
+	r.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "muster_panics_total",
+		Help: "Panics that this controller recovered from.",
+	}, func() float64 { return float64(guard.Count()) }))
 	return r
 }
 

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
+	"muster/internal/panics"
 	"muster/internal/queue"
 )
 
@@ -13,12 +14,14 @@ import (
 // ends. It connects the follower's nodes with attach, and calls onLedger with the
 // number of the last record in the follower's ledger. If stop is canceled first,
 // ServeRelay returns its cause.
-func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayRequest, pb.RelayReply], attach AttachFunc, onLedger func(last uint64)) error {
+func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayRequest, pb.RelayReply], guard *panics.Guard, attach AttachFunc, onLedger func(last uint64)) error {
 	r := &leaderRelay{attach: attach, onLedger: onLedger, nodes: map[string]Receiver{}, out: queue.New[*pb.RelayReply]()}
 	// Keep receiving even while a send is blocked. If both ends waited for the other
 	// to read first, they would deadlock.
 	recvErr := make(chan error, 1)
-	go func() { recvErr <- r.receiveLoop(stream.Recv) }() // exits when the stream ends
+	go func() { // exits when the stream ends
+		recvErr <- guard.Run("relay stream", func() error { return r.receiveLoop(stream.Recv) })
+	}()
 	for {
 		select {
 		case err := <-recvErr:

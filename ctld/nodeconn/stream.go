@@ -15,6 +15,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/panics"
 )
 
 // Size limits for messages from a node. A controller buffers hellos and reports
@@ -37,13 +38,14 @@ type Server struct {
 	registry    *Registry
 	revocations Revocations
 	log         *slog.Logger
+	guard       *panics.Guard
 	fanout      fanoutLimiter
 }
 
 // NewServer returns a server that adds nodes to registry and keeps them informed
 // of revocations.
-func NewServer(registry *Registry, revocations Revocations, log *slog.Logger) *Server {
-	return &Server{registry: registry, revocations: revocations, log: log, fanout: newFanoutLimiter()}
+func NewServer(registry *Registry, revocations Revocations, log *slog.Logger, guard *panics.Guard) *Server {
+	return &Server{registry: registry, revocations: revocations, log: log, guard: guard, fanout: newFanoutLimiter()}
 }
 
 // Serve authenticates a node and runs its stream until the stream ends. If stop is
@@ -73,7 +75,9 @@ func (s *Server) Serve(stop context.Context, stream grpc.BidiStreamingServer[pb.
 	defer c.unregister()
 
 	recvErr := make(chan error, 1)
-	go func() { recvErr <- s.receiveLoop(c, stream.Recv) }() // exits when the stream ends
+	go func() { // exits when the stream ends
+		recvErr <- s.guard.Run("node stream", func() error { return s.receiveLoop(c, stream.Recv) }, "node", hello.Name)
+	}()
 	return s.sendLoop(stop, c.mailbox, recvErr, stream.Send)
 }
 

@@ -18,6 +18,7 @@ import (
 	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
+	"muster/internal/panics"
 )
 
 // Limits on HTTP clients. Anyone can connect, and unlimited connections would use up
@@ -37,6 +38,7 @@ type Config struct {
 	Ledger  *history.Ledger
 	Metrics http.Handler
 	Clock   clock.Clock
+	Guard   *panics.Guard
 	// IsStale reports whether the controller is a follower that has not recently
 	// caught up with a leader.
 	IsStale func() bool
@@ -65,7 +67,11 @@ func NewHandler(cfg Config) http.Handler {
 	})
 	mux.Handle("GET /{$}", newStatusPage(cfg))
 	mux.Handle("GET /metrics", cfg.Metrics)
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {
+			http.Error(w, "internal error; the controller's log has the stack trace", http.StatusInternalServerError)
+		}
+	})
 }
 
 // ListenAndServe serves handler over plain HTTP on address until ctx is canceled.

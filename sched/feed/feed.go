@@ -23,6 +23,8 @@ import (
 // A view is valid only until the next update, which reuses its memory: copying a long queue would
 // cost more than applying the changes. Plans made from a view remain valid.
 type Feed struct {
+	exclude func(*job.Job) bool // see NewExcluding; may be nil
+
 	snap           *state.Snapshot    // passed to the last Update
 	cluster        *partition.Cluster // configuration of the view; nil before the first update
 	view           sched.View
@@ -63,6 +65,10 @@ type classRef struct {
 
 // New returns an empty Feed.
 func New() *Feed { return &Feed{} }
+
+// NewExcluding returns an empty Feed that leaves the pending jobs for which exclude returns true
+// out of the queue. exclude must always give the same answer for the same record.
+func NewExcluding(exclude func(*job.Job) bool) *Feed { return &Feed{exclude: exclude} }
 
 // Update returns the view of a snapshot. Successive snapshots must come from the same
 // state.Machine; after a restore, use a new Feed.
@@ -168,7 +174,7 @@ func (f *Feed) configChanged(snap *state.Snapshot) bool {
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
 		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.PendingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Cache{},
-		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap,
+		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, snap: f.snap, exclude: f.exclude,
 	}
 	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))

@@ -54,6 +54,9 @@ func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (sched.PendingJob, b
 	if j.Flags&job.Revoked != 0 || j.Het.Leader != 0 && j.Het.Leader != j.ID {
 		return sched.PendingJob{}, false // components are scheduled with their leader
 	}
+	if f.exclude != nil && f.exclude(j) {
+		return sched.PendingJob{}, false
+	}
 	s := f.entryFor(j)
 	w := sched.PendingJob{Job: j, Class: s.class.class, Number: uint32(s.class.class.Number), Info: &s.info, JobSummary: s.info.Summary}
 	if j.Array.JobID != 0 && j.Array.Throttle > 0 {

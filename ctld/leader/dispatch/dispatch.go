@@ -10,6 +10,7 @@ package dispatch
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
 )
@@ -48,6 +50,7 @@ type Config struct {
 	Core        Core
 	Log         *slog.Logger
 	Clock       clock.Clock
+	Guard       *panics.Guard
 	Controllers []string // controller addresses to announce to the nodes
 }
 
@@ -122,7 +125,35 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	defer d.shutdown()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { d.renewLeases(ctx) })
+	wg.Go(func() { d.cfg.Guard.Restart(ctx, "lease renewal", d.renewLeases) })
+	d.cfg.Guard.Restart(ctx, "node reconciliation", d.reconcileLoop)
+}
+
+// errResync closes the nodes' streams after a panic in reconcileLoop.
+var errResync = errors.New("the leader failed to compute the node's changes; reconnect to get the full state")
+
+// dropSessions closes all streams and forgets the last snapshot. It is no longer known what each
+// node was sent, so all must reconnect for a full sync.
+func (d *Dispatcher) dropSessions() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, s := range d.sessions {
+		s.out.Close(errResync)
+	}
+	clear(d.sessions)
+	d.snap = nil
+	d.awaitingSync = nil
+	d.dirty = nil
+	d.lastDescription = jobDescription{}
+}
+
+// reconcileLoop reconciles the nodes with each new snapshot until ctx is canceled.
+func (d *Dispatcher) reconcileLoop(ctx context.Context) {
+	defer func() {
+		if ctx.Err() == nil { // it panicked
+			d.dropSessions()
+		}
+	}()
 	for {
 		snap := d.cfg.Core.Snapshot()
 		d.advance(snap)

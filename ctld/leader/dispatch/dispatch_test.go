@@ -13,6 +13,7 @@ import (
 	"muster/ctld/nodeconn"
 	"muster/internal/bitset"
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -128,7 +129,8 @@ func (c *fakeCluster) LocalBlob(job.Hash) ([]byte, error) { return script, nil }
 // startDispatcher runs a dispatcher for the given term until the test ends.
 func (c *fakeCluster) startDispatcher(term uint64) *Dispatcher {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := New(Config{Term: term, Core: c, Log: slog.New(slog.DiscardHandler), Clock: c.clock, Controllers: []string{"c1:1"}})
+	log := slog.New(slog.DiscardHandler)
+	d := New(Config{Term: term, Core: c, Log: log, Guard: panics.NewGuard(log), Clock: c.clock, Controllers: []string{"c1:1"}})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

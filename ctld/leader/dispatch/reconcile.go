@@ -4,6 +4,7 @@ import (
 	"muster/api/pb"
 	"muster/ctld/nodeconn"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -52,7 +53,7 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 			return // the node is about to register with a new boot ID
 		}
 		s.attempts[id] = s.newSentAttempt(snap, j)
-		s.pendingUpdate().Launch = append(s.pendingUpdate().Launch, s.newLaunch(snap, n, j, i))
+		s.addLaunch(s.pendingUpdate(), snap, n, j, i)
 		if j.State == job.Suspended {
 			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 		}
@@ -69,6 +70,15 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 			return // the node cleans up on its own
 		}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
+	}
+}
+
+// addLaunch adds the launch of j's share i on node n to desired. A panic leaves out only this job,
+// which would otherwise break every sync of its nodes.
+func (s *Session) addLaunch(desired *pb.DesiredState, snap *state.Snapshot, n *partition.Node, j *job.Job, i int) {
+	add := func() { desired.Launch = append(desired.Launch, s.newLaunch(snap, n, j, i)) }
+	if !s.d.cfg.Guard.Do("job launch", add, "job", j.ID, "node", s.name) {
+		s.d.lastDescription = jobDescription{}
 	}
 }
 

@@ -30,10 +30,18 @@ func (s *Session) handleReport(r *pb.Report) {
 		s.ack(r.Number)
 		return
 	}
+	if s.trackReport(r) {
+		s.proposeReport(r)
+	}
+}
+
+// trackReport records r as uncommitted. It returns false if the node has too many such reports.
+func (s *Session) trackReport(r *pb.Report) bool {
+	d := s.d
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	if len(s.reports) >= maxUncommittedReports {
-		d.mu.Unlock()
-		return
+		return false
 	}
 	s.reports[r.Number] = r
 	if status, ok := d.status[s.name]; ok && r.Released {
@@ -44,8 +52,7 @@ func (s *Session) handleReport(r *pb.Report) {
 		t.ended = t.ended || r.Ended
 		t.released = t.released || r.Released || r.Failed
 	}
-	d.mu.Unlock()
-	s.proposeReport(r)
+	return true
 }
 
 func (s *Session) proposeReport(r *pb.Report) {

@@ -75,26 +75,33 @@ func (s *Session) isNewerThan(h *pb.Hello) bool {
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello,
 		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
-	d.mu.Lock()
-	if d.sessions[hello.Name].isNewerThan(hello) {
-		d.mu.Unlock()
+	switch superseded, known := d.install(s); {
+	case superseded:
 		out.Close(errSuperseded)
-		return s
-	}
-	d.sessions[hello.Name] = s
-	d.markAlive(hello.Name, nil)
-	d.configSerials[hello.Name] = hello.ConfigSerial
-	known := s.isRegistered(d.cfg.Core.Snapshot())
-	if known {
-		s.scheduleSync(1)
-	}
-	d.mu.Unlock()
-	if known {
+	case known:
 		d.wake()
-	} else {
+	default:
 		s.register()
 	}
 	return s
+}
+
+// install makes s its node's session, unless a newer stream supersedes it. known reports that the
+// node is already registered, in which case its initial sync is scheduled.
+func (d *Dispatcher) install(s *Session) (superseded, known bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.sessions[s.name].isNewerThan(s.hello) {
+		return true, false
+	}
+	d.sessions[s.name] = s
+	d.markAlive(s.name, nil)
+	d.configSerials[s.name] = s.hello.ConfigSerial
+	known = s.isRegistered(d.cfg.Core.Snapshot())
+	if known {
+		s.scheduleSync(1)
+	}
+	return false, known
 }
 
 // isRegistered reports whether the state already matches the node's hello, which means that the
@@ -252,7 +259,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 				full.Begin = append(full.Begin, toAttempt(j))
 			}
 		default:
-			full.Launch = append(full.Launch, s.newLaunch(snap, n, j, i))
+			s.addLaunch(full, snap, n, j, i)
 		}
 		switch {
 		case t.terminating:

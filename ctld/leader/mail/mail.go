@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
 )
@@ -36,6 +37,7 @@ type Sender struct {
 	Core  Core
 	Clock clock.Clock
 	Log   *slog.Logger
+	Guard *panics.Guard
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Deliver sends one mail. If nil, the configured mail program is run.
@@ -64,12 +66,12 @@ func (s *Sender) Run(ctx context.Context) {
 		go func() {
 			defer func() { exited <- struct{}{} }()
 			for m := range work {
-				s.send(ctx, &m)
+				s.Guard.Do("mail delivery", func() { s.send(ctx, &m) })
 				done <- m.number
 			}
 		}()
 	}
-	s.loop(ctx, work, done)
+	s.Guard.Restart(ctx, "mail queue", func(ctx context.Context) { s.loop(ctx, work, done) })
 	close(work)
 	for running := numWorkers; running > 0; {
 		select {
@@ -126,12 +128,19 @@ func (s *Sender) changedIfIdle(snap *state.Snapshot, busy bool) <-chan struct{} 
 	return s.Core.Changed(snap)
 }
 
-// nextMail returns the oldest mail that is not in progress. Its number is 0 if there is none.
+// nextMail returns the oldest mail that is not in progress. Its number is 0 if there is none. A
+// mail whose composition panics is dropped, so that it does not block the queue.
 func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queuedMail {
 	for n, e := range snap.Mails() {
-		if !inProgress[n] {
-			return queuedMail{number: n, message: *compose(snap.Cluster(), e)}
+		if inProgress[n] {
+			continue
 		}
+		next := queuedMail{number: n}
+		if s.Guard.Do("mail composition", func() { next.message = *compose(snap.Cluster(), e) }) {
+			return next
+		}
+		inProgress[n] = true
+		s.sent = append(s.sent, n)
 	}
 	return queuedMail{}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -132,6 +133,7 @@ func startSender(c *fakeCore, s *Sender) (stop func()) {
 	if s.Log == nil {
 		s.Log = slog.New(slog.DiscardHandler)
 	}
+	s.Guard = panics.NewGuard(s.Log)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {

@@ -13,6 +13,7 @@ import (
 
 	"muster/ctld/service"
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
 )
@@ -40,6 +41,7 @@ type Runner struct {
 	Core  Core
 	Clock clock.Clock
 	Log   *slog.Logger
+	Guard *panics.Guard
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
@@ -65,12 +67,22 @@ func (r *Runner) Run(ctx context.Context) {
 			continue
 		}
 		var list []state.Command
-		list = append(list, overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)...)
-		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
-		list = append(list, pending.commands(snap, now)...)
-		list = append(list, cron.commands(snap, now)...)
-		list = append(list, reservations.commands(snap, now)...)
-		list = append(list, rebootCommands(snap, now)...)
+		// A task that panics must not keep the others from running.
+		collect := func(task string, commands func(*state.Snapshot, job.Time) []state.Command) bool {
+			return r.Guard.Do(task, func() { list = append(list, commands(snap, now)...) })
+		}
+		collect("time limit check", func(snap *state.Snapshot, now job.Time) []state.Command {
+			return overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)
+		})
+		collect("job purge", func(snap *state.Snapshot, now job.Time) []state.Command {
+			return purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))
+		})
+		if !collect("pending job timers", pending.commands) {
+			pending = pendingTimers{}
+		}
+		collect("cron job requeue", cron.commands)
+		collect("reservation update", reservations.commands)
+		collect("reboot check", rebootCommands)
 		if len(list) > 0 {
 			r.Propose(ctx, "periodic tasks", list...)
 		}

@@ -77,7 +77,7 @@ func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 			}
 			signals = []syscall.Signal{syscall.SIGTERM, syscall.SIGCONT}
 		}
-		go func() { // a node may be slow to respond
+		go r.Guard.Do("step termination", func() { // a node may be slow to respond
 			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 			defer cancel()
 			for i, number := range signals {
@@ -86,6 +86,6 @@ func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 					r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
 				}
 			}
-		}()
+		}, "job", s.job)
 	}
 }

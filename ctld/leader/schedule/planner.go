@@ -20,7 +20,11 @@ type incrementalPlanner struct {
 	cache *sched.Cache
 }
 
-func newPlanner() planner { return incrementalPlanner{feed.New(), &sched.Cache{}} }
+// newPlanner returns a planner that ignores the pending jobs for which exclude returns true.
+// exclude may be nil.
+func newPlanner(exclude func(*job.Job) bool) planner {
+	return incrementalPlanner{feed.NewExcluding(exclude), &sched.Cache{}}
+}
 
 func (p incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
 	return p.cache.Plan(p.feed.Update(snap), now, cycleBudget(quick))

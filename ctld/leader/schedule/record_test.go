@@ -31,7 +31,7 @@ func TestRecordingPlanner(t *testing.T) {
 	apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	dir := filepath.Join(t.TempDir(), "cycles")
 	c := &Scheduler{RecordDir: dir, KeepCycles: 10, Log: slog.New(slog.DiscardHandler)}
-	p := c.withRecording(newPlanner())
+	p := c.withRecording(newPlanner(nil))
 	p.plan(m.Snapshot(), m.Snapshot().Now(), false) // no pending jobs, so not recorded
 	for _, quick := range []bool{false, true} {
 		apply(&state.Submit{Jobs: []state.NewJob{{Request: job.Request{Partitions: []string{"main"}, Size: job.Size{Tasks: 1, CPUsPerTask: 1}, Timing: job.Timing{Limit: 5}}}}})
@@ -58,7 +58,7 @@ func TestRecordingPlanner(t *testing.T) {
 		t.Error("recording is still enabled after a write error")
 	}
 	c.KeepCycles = 0
-	if _, ok := c.withRecording(newPlanner()).(*recordingPlanner); ok {
+	if _, ok := c.withRecording(newPlanner(nil)).(*recordingPlanner); ok {
 		t.Error("recording is enabled with KeepCycles = 0")
 	}
 }

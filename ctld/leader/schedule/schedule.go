@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -52,6 +53,7 @@ type Scheduler struct {
 	Core  Core
 	Clock clock.Clock
 	Log   *slog.Logger
+	Guard *panics.Guard
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 	// Publish makes the diagnoses of a full cycle visible to queries.
@@ -65,17 +67,44 @@ type Scheduler struct {
 	RecordDir  string
 	KeepCycles int
 
+	newPlanner func(exclude func(*job.Job) bool) planner // replaced by tests
+	quarantine quarantine
 	planner    planner
 	promises   promiseThrottle
 	fullCycles fullCyclePacer
 	waits      waitTracker
 }
 
-// Run runs a scheduling cycle after each state change until ctx is canceled.
+// Run runs a scheduling cycle after each state change until ctx is canceled. After a panic it
+// discards all caches, and quarantines the job that caused the panic, if there is one.
 func (s *Scheduler) Run(ctx context.Context) {
-	s.planner = s.withRecording(newPlanner())
+	if s.newPlanner == nil {
+		s.newPlanner = newPlanner
+	}
+	s.Guard.Restart(ctx, "scheduling cycle", func(ctx context.Context) {
+		if isRestart := s.planner != nil; isRestart {
+			s.quarantineCulprit(ctx)
+		}
+		s.promises = promiseThrottle{}
+		s.fullCycles = fullCyclePacer{}
+		s.waits = waitTracker{}
+		s.resetPlanner()
+		s.loop(ctx)
+	})
+}
+
+// resetPlanner replaces the planner with one that has no caches and skips the quarantined jobs.
+func (s *Scheduler) resetPlanner() {
+	s.planner = s.withRecording(s.newPlanner(s.quarantine.contains))
+}
+
+// loop runs scheduling cycles until ctx is canceled.
+func (s *Scheduler) loop(ctx context.Context) {
 	for {
 		snap := s.Core.Snapshot()
+		if s.quarantine.releaseChanged(snap) {
+			s.resetPlanner()
+		}
 		more, pause, timeout := s.runCycle(ctx, snap)
 		if more {
 			continue
@@ -120,7 +149,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 		s.fullCycles.record(start, end)
 		promised, wait := s.promises.commands(plan, snap, start)
 		list = append(list, promised...)
-		s.Publish(plan)
+		s.Publish(s.quarantine.withDiagnoses(plan, snap))
 		s.waits.update(plan, snap, now)
 		s.logDelays(plan, promised)
 		if wait > 0 {

@@ -1,0 +1,21 @@
+package panics
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRestart_BacksOffUntilCanceled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGuard(slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		g.Restart(ctx, "loop", func(context.Context) { panic("always") })
+		if n := g.Count(); n < 10 || n > 20 {
+			t.Errorf("%d panics in a minute, want 10 to 20", n)
+		}
+	})
+}
