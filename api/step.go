@@ -64,7 +64,7 @@ type StepRequest struct {
 	Overlap      bool            `wire:"15"` // share resources with other steps
 	Overcommit   bool            `wire:"16"`
 	Immediate    bool            `wire:"17"` // fail instead of waiting for resources
-	Hidden       bool            `wire:"18"` // keep the step out of the records (sbcast)
+	Hidden       bool            `wire:"18"` // an unrecorded step that runs CopyProgram (sbcast)
 	Attach       bool            `wire:"19"` // create no step; attach to the output of Step
 	Step         job.StepID      `wire:"20"`
 	HasStepID    bool            `wire:"21"` // use Step as the ID, which earlier components already have
@@ -82,6 +82,23 @@ type StepRequest struct {
 	Stderr      string `wire:"31"`
 	GPUsFromEnv bool   `wire:"33"` // Gres.PerJob came from the environment, not the command line
 	Ports       int32  `wire:"34"` // number of ports to reserve, or PortsByTasks
+}
+
+// CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
+// its standard input to a file. Its arguments are:
+//  1. the destination
+//  2. "force" to replace an existing file
+//  3. the file mode in octal
+//  4. the modification time in Unix seconds, or empty
+//  5. the file name to use if the destination is a directory
+//  6. if not empty, the node name is appended to the destination
+//  7. if set, the name of a library of the program copied before, or "/" to create their directory
+const CopyProgram = "sbcast"
+
+// NewCopyRequest returns the request for a hidden step with one task on each of the given nodes,
+// or on all nodes of the job if there are none.
+func NewCopyRequest(id job.ID, nodes []string) *StepRequest {
+	return &StepRequest{Job: id, Name: CopyProgram, TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
 // PortsByTasks is the value of StepRequest.Ports for --resv-ports without a count. It reserves one

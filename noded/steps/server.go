@@ -91,6 +91,13 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 	case len(st.start.Programs) == 0:
 		return nil, errors.New("the step has no program to run")
 	}
+	if g.Hidden {
+		start, err := restrictToCopy(st.start)
+		if err != nil {
+			return nil, err
+		}
+		st.start = start
+	}
 	st.nodeGrant = &g.Nodes[m.Node]
 	return st, nil
 }

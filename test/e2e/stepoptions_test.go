@@ -48,15 +48,18 @@ srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 	})
 }
 
-// TestSbcast_TargetNodes checks which nodes receive a file. The nodes share a directory, so a fake
-// dirname on PATH records each node that runs the receiving script.
+// TestSbcast_TargetNodes checks which nodes receive a file. The nodes share a directory, so the
+// destination is a missing one, and each node names itself in the error.
 func TestSbcast_TargetNodes(t *testing.T) {
-	const spy = `printf '#!/bin/sh\necho $SLURMD_NODENAME >>nodes; echo .' >dirname; chmod +x dirname; PATH=$PWD:$PATH; `
+	const nodes = ` 2>&1 | grep -o 'BCAST(n.)' | sort | cut -c7-8`
 	runShellCases(t, []shellCase{
-		{"all components", spy + `salloc -w n1 : -w n2 sbcast -f dirname copy; sort nodes`, "n1\nn2\n"},
-		{"one component", spy + `salloc -w n1 : -w n2 sh -c 'sbcast -j $SLURM_JOB_ID+0 dirname copy'; cat nodes`, "n1\n"},
-		{"a step", spy + `mkfifo end; salloc -N2 sh -c 'srun -N1 -n1 -w n2 sh -c "echo; cat end" |
-(read up; sbcast -f -j $SLURM_JOB_ID.0 dirname copy; : >end)'; cat nodes`, "n2\n"},
+		// Components are served in turn, so n2 finds the file that n1 has written.
+		{"all components", `salloc -w n1 : -w n2 sbcast /etc/passwd copy` + nodes + `; cmp copy /etc/passwd`, "n2\n"},
+		{"one component", `salloc -w n1 : -w n2 sh -c 'sbcast -j $SLURM_JOB_ID+0 /etc/passwd missing/copy'` + nodes, "n1\n"},
+		{"a step", `mkfifo end; salloc -N2 sh -c 'srun -N1 -n1 -w n2 sh -c "echo; cat end" |
+(read up; sbcast -j $SLURM_JOB_ID.0 /etc/passwd missing/copy; : >end)'` + nodes, "n2\n"},
+		{"runs no program of the user", `printf '#!/bin/sh\n: >ran; echo .' >dirname; chmod +x dirname
+PATH=$PWD:$PATH salloc sbcast dirname copy && test -e copy && ! test -e ran`, ""},
 		{"read error", `! salloc sbcast /proc/self/mem copy && ! test -e copy`, ""},
 	})
 }

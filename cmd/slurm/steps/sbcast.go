@@ -18,39 +18,6 @@ import (
 	"muster/job"
 )
 
-// sbcastScript runs on each node and writes its standard input to a file. It writes under a
-// temporary name and renames, so that no partial file is visible. Its arguments are:
-//   - $1: the destination
-//   - $2: "force" to replace an existing file
-//   - $3: the file mode
-//   - $4: the modification time in Unix seconds, or empty
-//   - $5: the file name to use if the destination is a directory
-//   - $6: if not empty, the node name is appended to the destination
-//   - $7: if set, the name of a library of the program copied before, or makeDirectory
-const sbcastScript = `set -e
-to=$1
-if [ -n "$6" ]; then to="$to$SLURMD_NODENAME"; fi
-if [ -d "$to" ]; then to="$to/$5"; fi
-fail() { echo "sbcast: error: REQUEST_FILE_BCAST($SLURMD_NODENAME): $1" >&2; exit $2; }
-if [ -n "$7" ]; then
-	to="${to}_libs"
-	if [ "$7" = / ]; then
-		if [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
-		exec mkdir -p -m 0700 "$to"
-	fi
-	to="$to/$7"
-elif [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
-dir=$(dirname "$to")
-if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
-if ! [ -w "$dir" ] || ! [ -x "$dir" ]; then fail "Permission denied" 13; fi
-part="$to.sbcast.$$"
-trap 'rm -f "$part"' EXIT
-(umask 077; cat >"$part")
-chmod "$3" "$part"
-if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
-mv -f "$part" "$to"
-trap - EXIT`
-
 // SbcastFlags returns the options of sbcast(1).
 func SbcastFlags() []opt.Flag {
 	const required, optional = opt.RequiredArg, opt.OptionalArg
@@ -196,7 +163,7 @@ func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int 
 	if b.force {
 		overwrite = "force"
 	}
-	b.cmd.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
+	b.cmd.args = []string{api.CopyProgram, dest, overwrite, fmt.Sprintf("%04o", mode), stamp, filepath.Base(source)}
 	in.Stdin = f
 	if b.verbose {
 		fmt.Fprintf(in.Stderr, "sbcast: force      = %t\nsbcast: preserve   = %t\nsbcast: source     = %s\nsbcast: dest       = %s\n", b.force, b.preserve, source, dest)
@@ -229,11 +196,11 @@ func (b *sbcastCommand) targets(id job.ID) ([]*api.StepRequest, error) {
 	case err != nil: // the step request will fail and report the reason
 	case ref.HasStep && len(b.nodes) == 0:
 		nodes, err := b.cmd.stepNodes(id, ref.Step)
-		return []*api.StepRequest{newCopyRequest(id, nodes)}, err
+		return []*api.StepRequest{api.NewCopyRequest(id, nodes)}, err
 	case r.Het.Leader == id && !ref.HasHet:
 		return b.componentTargets(r.Het.IDs)
 	}
-	return []*api.StepRequest{newCopyRequest(id, b.nodes)}, nil
+	return []*api.StepRequest{api.NewCopyRequest(id, b.nodes)}, nil
 }
 
 // componentTargets returns step requests that cover each node of a heterogeneous job, or each node
@@ -253,7 +220,7 @@ func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepReque
 			}
 		}
 		if len(nodes) > 0 {
-			targets = append(targets, newCopyRequest(id, nodes))
+			targets = append(targets, api.NewCopyRequest(id, nodes))
 		}
 	}
 	for _, name := range b.nodes {
@@ -262,12 +229,6 @@ func (b *sbcastCommand) componentTargets(ids []job.ID) (targets []*api.StepReque
 		}
 	}
 	return targets, nil
-}
-
-// newCopyRequest returns the request for a hidden step with one task on each of the given nodes,
-// or on all nodes of the job if there are none.
-func newCopyRequest(id job.ID, nodes []string) *api.StepRequest {
-	return &api.StepRequest{Job: id, Name: "sbcast", TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
 // stepNodes returns the names of the nodes of a running step.

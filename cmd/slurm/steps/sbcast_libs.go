@@ -16,7 +16,7 @@ import (
 // are not copied unless the user gives another list. See BcastExclude in slurm.conf(5).
 const defaultExcludedDirs = "/lib,/usr/lib,/lib64,/usr/lib64"
 
-// makeDirectory, passed to sbcastScript as the library name, makes it create the library
+// makeDirectory, passed to api.CopyProgram as the library name, makes it create the library
 // directory.
 const makeDirectory = "/"
 
@@ -97,7 +97,7 @@ func (c *StepCommand) sendLibraries(request *api.StepRequest, program, dest, exc
 			return err
 		}
 		c.In.Stdin = f
-		c.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", dest, overwrite, "0700", "", filepath.Base(program), "", filepath.Base(name)}
+		c.args = []string{api.CopyProgram, dest, overwrite, "0700", "", filepath.Base(program), "", filepath.Base(name)}
 		requestCopy := *request
 		code := c.runHidden(&requestCopy)
 		f.Close()

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"muster/api"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
@@ -51,8 +52,8 @@ func (s *stepRunner) broadcastProgram() error {
 	if strings.HasSuffix(to, "/") {
 		target += fmt.Sprintf("slurm_bcast_%d.%d_", s.grant.Job, s.grant.Step)
 	}
-	send.args = []string{"/bin/sh", "-c", sbcastScript, "sbcast", target, "force", "0700", "", filepath.Base(source), strings.TrimPrefix(target, to)}
-	request := newCopyRequest(s.grant.Job, nil)
+	send.args = []string{api.CopyProgram, target, "force", "0700", "", filepath.Base(source), strings.TrimPrefix(target, to)}
+	request := api.NewCopyRequest(s.grant.Job, nil)
 	for _, n := range s.grant.Nodes {
 		request.Nodes = append(request.Nodes, n.Name)
 	}

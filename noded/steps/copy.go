@@ -1,0 +1,59 @@
+package steps
+
+import (
+	"errors"
+	"slices"
+
+	"muster/api"
+)
+
+// copyScript writes its standard input to a file. It writes under a temporary name and renames, so
+// that no partial file is visible. api.CopyProgram describes its arguments.
+const copyScript = `set -e
+to=$1
+if [ -n "$6" ]; then to="$to$SLURMD_NODENAME"; fi
+if [ -d "$to" ]; then to="$to/$5"; fi
+fail() { echo "sbcast: error: REQUEST_FILE_BCAST($SLURMD_NODENAME): $1" >&2; exit $2; }
+if [ -n "$7" ]; then
+	to="${to}_libs"
+	if [ "$7" = / ]; then
+		if [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
+		exec mkdir -p -m 0700 "$to"
+	fi
+	to="$to/$7"
+elif [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
+dir=$(dirname "$to")
+if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
+if ! [ -w "$dir" ] || ! [ -x "$dir" ]; then fail "Permission denied" 13; fi
+part="$to.sbcast.$$"
+trap 'rm -f "$part"' EXIT
+(umask 077; cat >"$part")
+chmod "$3" "$part"
+if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
+mv -f "$part" "$to"
+trap - EXIT`
+
+// copyEnvironment replaces the user's environment, through which PATH or LD_PRELOAD could select
+// other code.
+const copyEnvironment = "PATH=/usr/local/bin:/usr/bin:/bin\x00"
+
+// restrictToCopy returns the start message of a hidden step with everything removed that could run
+// a program other than copyScript. A hidden step has no record and no task prolog.
+func restrictToCopy(start *api.StepStart) (*api.StepStart, error) {
+	args := start.Programs[0].Args
+	if len(args) == 0 || args[0] != api.CopyProgram {
+		return nil, errors.New("a hidden step can only receive a file; create an ordinary step to run a program")
+	}
+	return &api.StepStart{
+		StepReply: start.StepReply,
+		Programs:  []api.Program{{Args: slices.Concat([]string{"/bin/sh", "-c", copyScript}, args)}},
+		Env:       []byte(copyEnvironment),
+		Dir:       start.Dir,
+		Umask:     start.Umask,
+		Limits:    start.Limits,
+		Stdin:     start.Stdin,
+		StdinRank: start.StdinRank,
+		Resume:    start.Resume,
+		Fanout:    start.Fanout,
+	}, nil
+}
