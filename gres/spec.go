@@ -56,6 +56,25 @@ func parseSpec(text, name string) (Spec, error) {
 	return out, nil
 }
 
+// Validate returns a *SpecError if s is not a list that ParseSpec could return.
+func (s Spec) Validate() error {
+	if len(s) > maxItems {
+		return &SpecError{"…", fmt.Sprintf("more than %d items", maxItems)}
+	}
+	for i, it := range s {
+		same := func(o Item) bool { return o.Name == it.Name && o.Type == it.Type }
+		switch {
+		case !isValidName(it.Name), it.Type != "" && !isValidName(it.Type):
+			return &SpecError{fmt.Sprintf("%.64s:%.64s", it.Name, it.Type), "invalid name or type"}
+		case it.Count > math.MaxInt64:
+			return &SpecError{it.Name, "the count is too large"}
+		case slices.ContainsFunc(s[:i], same):
+			return &SpecError{it.Name, "listed twice"}
+		}
+	}
+	return nil
+}
+
 // parseItem parses one item and returns a description of any syntax error. If name is not empty,
 // text does not contain a name.
 func parseItem(text, name string) (Item, string) {

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"strconv"
 
 	"muster/gres"
@@ -123,6 +124,18 @@ type Memory struct {
 	MB  uint64     `wire:"2"` // 0 with Per set means all of the node's memory
 }
 
+// Normalized returns m with a request for 0 MB in its canonical form: 0 per CPU means all of the
+// node's memory, like --mem=0, and 0 per GPU selects the default.
+func (m Memory) Normalized() Memory {
+	switch {
+	case m.Per == MemoryUnset, m.Per == MemoryPerGPU && m.MB == 0:
+		return Memory{}
+	case m.Per == MemoryPerCPU && m.MB == 0:
+		return Memory{Per: MemoryPerNode}
+	}
+	return m
+}
+
 // MemoryUnit specifies whether Memory.MB is per node, per CPU or per GPU.
 type MemoryUnit uint8
 
@@ -146,6 +159,11 @@ type GRESRequest struct {
 	Flags      string    `wire:"8"`  // --gres-flags, as given
 	NodeText   string    `wire:"9"`  // PerNode as Slurm displays it; "" if derived from PerNode
 	TaskText   string    `wire:"10"` // --tres-per-task, as given
+}
+
+// Validate returns a *gres.SpecError if one of g's lists is malformed.
+func (g *GRESRequest) Validate() error {
+	return cmp.Or(g.PerNode.Validate(), g.PerJob.Validate(), g.PerSocket.Validate(), g.PerTask.Validate())
 }
 
 // Sharing specifies which other jobs may share a job's nodes or cores.

@@ -322,6 +322,8 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	switch {
 	case s.CPUs > 0 && s.Cores.Empty():
 		return "allocation specifies no cores"
+	case m.work.cluster.Policy.TrackMemory && s.MemoryMB == 0 && size.MemoryMB > size.MemSpecMB:
+		return "allocation specifies no memory" // the job would run without a memory limit
 	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}

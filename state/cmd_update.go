@@ -22,6 +22,8 @@ type Update struct {
 	// SetLicenses replaces the licenses that a running job holds with Licenses.
 	SetLicenses bool          `wire:"16"`
 	Licenses    []job.License `wire:"17"`
+	// OnlyPending skips a job that has started since the update was validated.
+	OnlyPending bool `wire:"24"`
 }
 
 // Dependencies is a complete set of job dependencies. If Any is set, one of them suffices.
@@ -47,7 +49,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		return newSkip(r, AlreadyDone, "has already ended")
 	case c.Notice != nil && !r.State.IsActive():
 		return newSkip(r, WrongState, "is not running")
-	case !pending && (c.Deps != nil || c.ResetAccrueTime):
+	case !pending && (c.OnlyPending || c.Deps != nil || c.ResetAccrueTime):
 		return newSkip(r, WrongState, "is no longer pending execution")
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")

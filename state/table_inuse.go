@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -171,7 +172,7 @@ func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
 		return last.rows
 	}
 	*last = scopeRows{limitScope: scope, rows: last.rows[:0], epoch: t.epoch}
-	for key := range accounting.UsageKeys(scope.account, scope.user, scope.partition(), scope.qos, t.partitionQOS(scope.partitions)) {
+	for key := range accounting.UsageKeys(scope.account, scope.user, scope.partition(), scope.qos, t.work.partitionQOS(scope.partitions)) {
 		row := &inUseRow{key: key, epoch: t.epoch}
 		if old, ok := t.work.inUse.Set(row); ok { // most rows must be replaced, so look up and insert in one search
 			row.use = old.use
@@ -184,14 +185,20 @@ func (t *tables) mutableInUseRows(scope limitScope) []*inUseRow {
 	return last.rows
 }
 
+// UsageKeys yields the keys of the in-use counts that include j.
+func (s *Snapshot) UsageKeys(j *job.Job) iter.Seq[accounting.UsageKey] {
+	scope := newJobLoad(&jobRow{Job: *j}).limitScope
+	return accounting.UsageKeys(scope.account, scope.user, scope.partition(), scope.qos, s.partitionQOS(scope.partitions))
+}
+
 // partitionQOS returns the distinct QOS of the given partitions. Both lists are comma-separated.
-func (t *tables) partitionQOS(partitions string) string {
+func (s *Snapshot) partitionQOS(partitions string) string {
 	if !strings.Contains(partitions, ",") {
-		return t.work.QOSFor(partitions)
+		return s.QOSFor(partitions)
 	}
 	var out []string
 	for name := range strings.SplitSeq(partitions, ",") {
-		if q := t.work.QOSFor(name); q != "" && !slices.Contains(out, q) {
+		if q := s.QOSFor(name); q != "" && !slices.Contains(out, q) {
 			out = append(out, q)
 		}
 	}

@@ -467,6 +467,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	wire.Uint(coder, 15, &u.Stopped)
 	coder.Bool(16, &u.SetLicenses)
 	wire.Slice(coder, 17, &u.Licenses)
+	coder.Bool(24, &u.OnlyPending)
 }
 
 // Code implements wire.Message.

@@ -188,10 +188,7 @@ func withoutNames(list, other gres.Spec) (rest gres.Spec) {
 // memoryOrDefault returns m if it is set, else the partition's default, else the cluster's, else
 // all of the node's memory.
 func memoryOrDefault(m job.Memory, p *partition.Partition, pol *partition.Policy) job.Memory {
-	if m.Per != job.MemoryUnset {
-		return m
-	}
-	m = cmp.Or(p.DefMemory, pol.DefMemory)
+	m = cmp.Or(m.Normalized(), p.DefMemory.Normalized(), pol.DefMemory.Normalized())
 	switch {
 	case m.Per != job.MemoryUnset:
 	case pol.TrackMemory:
@@ -384,7 +381,7 @@ func (req *Requirements) memoryMB(h *Host, cpus, gpus int) int64 {
 	case req.Memory.Per == job.MemoryPerCPU:
 		return mb * int64(cpus)
 	case req.Memory.Per == job.MemoryPerGPU:
-		return mb * int64(gpus)
+		return mb * int64(max(1, gpus)) // 0 MB would mean no memory limit
 	case mb == 0 && req.MaxMemory > 0:
 		return min(req.MaxMemory, h.total.MemoryMB)
 	case mb == 0:

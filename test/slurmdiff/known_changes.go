@@ -51,7 +51,6 @@ func changeDifferences() []knownDifference {
 		{where: "code|stderr", key: `waiting: .*Gres=none`, reason: "Muster reads `Gres=none` as requesting no GRES, as sbatch does."},
 		{where: "stderr", key: `waiting: .*(ArrayTaskThrottle|Contiguous|CoreSpec|CPUsPerTask|Deadline|NumCPUs|NumTasks|OverSubscribe|Priority|ResetAccrueTime)=.*`, reason: wordingReason},
 		{where: "code|stderr|record:Dependency", key: `waiting: .*Dependency=(afterok:1|singleton)`, reason: "Job 1 exists in the test cluster, and Muster immediately clears a dependency that has no running job to wait for."},
-		{where: "record:.*", key: `waiting: .*MinMemoryCPU=0`, reason: "Muster treats `MinMemoryCPU=0` as unset; Slurm reads it as memory per node."},
 		{where: "record:EligibleTime", key: `waiting: .*StartTime=2020-01-01`, reason: "In Muster, a held job has no eligible time."},
 		{where: "record:Partition", key: `waiting: .*Partition=debug,short`, reason: "Muster lists the partitions in the order given."},
 		{where: "record:TimeLimit", key: `waiting: scontrol update jobname=base timelimit=5`, reason: "Timing: an earlier job with the same name may or may not have ended."},

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -88,24 +89,39 @@ func (s *submission) association(req *job.Request, account string) *accounting.A
 // checkLimits rejects a job that exceeds a submit limit or, with DenyOnLimit, could never start
 // within its limits. It also derives a default time limit from the accounting limits.
 func (s *submission) checkLimits(out *state.NewJob) error {
-	rules := s.snap.Rules()
-	if !rules.Limits {
+	if !s.snap.Rules().Limits {
 		return nil
 	}
 	req := &out.Request
-	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Wall: req.Timing.Limit, Want: accounting.MinRequested(req)}
+	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Want: accounting.MinRequested(req)}
 	if out.Tasks != nil {
 		limitReq.Want.Submitted = uint64(out.Tasks.Len())
 	}
-	if req.Timing.Limit == 0 {
-		req.Timing.Limit = s.snap.DefaultTimeLimit(rules, req, limitReq)
+	s.defaultTimeLimit(req, limitReq)
+	return s.checkLimitsIn(s.snap, req, limitReq)
+}
+
+// defaultTimeLimit gives a job that requests no time limit the longest that its limits allow.
+func (s *submission) defaultTimeLimit(req *job.Request, limitReq accounting.LimitRequest) {
+	if req.Timing.Limit == 0 || req.Timing.ByPolicy {
+		req.Timing.Limit = s.snap.DefaultTimeLimit(s.snap.Rules(), req, limitReq)
 		req.Timing.ByPolicy = req.Timing.Limit != 0
 	}
+}
+
+// checkLimitsIn checks a job against the limits of its association and QOS. The submit limits count
+// the jobs in others, and are skipped if others is nil.
+func (s *submission) checkLimitsIn(others accounting.InUseSource, req *job.Request, limitReq accounting.LimitRequest) error {
+	rules := s.snap.Rules()
+	limitReq.Want = accounting.EnforcedUse(req, limitReq.Want)
 	for _, limitReq.Partition = range req.Partitions { // as in Slurm, the job must pass in every partition
-		if p := s.snap.Partition(limitReq.Partition); p != nil {
+		if p := s.snap.Partition(limitReq.Partition); p != nil && !req.Timing.ByAdmin {
 			limitReq.Wall = p.TimeLimitFor(req)
 		}
-		violation := rules.CheckSubmit(s.snap, &limitReq)
+		var violation accounting.Refusal
+		if others != nil {
+			violation = rules.CheckSubmit(others, &limitReq)
+		}
 		if !violation.Refused() {
 			violation = rules.CheckFeasible(&limitReq)
 		}
@@ -132,28 +148,32 @@ func (s *submission) setPriority(out *state.NewJob) {
 	out.PriorityOffsets = rank.Offsets
 }
 
-// checkAccounting rejects an update to an account, QOS or WCKey that the job's owner may not use.
+// accountAndQOS returns the job's account and QOS after the update.
+func (u *jobUpdate) accountAndQOS() (account, qos string) {
+	return *cmp.Or(u.cmd.Account, &u.job.Account), *cmp.Or(u.cmd.QOS, &u.job.QOS)
+}
+
+// changesAssociation reports whether the update sets the account or QOS or changes the partitions,
+// which together select the association and the limits.
+func (u *jobUpdate) changesAssociation() bool {
+	return u.cmd.Account != nil || u.cmd.QOS != nil || !slices.Equal(u.request.Partitions, u.job.Request.Partitions)
+}
+
+// checkAccounting rejects an update to an account, QOS, partition or WCKey that the job's owner may
+// not use.
 func (u *jobUpdate) checkAccounting() error {
-	account, qos := u.job.Account, u.job.QOS
+	account, qos := u.accountAndQOS()
 	if u.request.WCKey != u.oldWCKey {
-		u.owner = *u.job.Owner
 		if err := u.resolveWCKey(&u.request); err != nil {
 			return err
 		}
 	}
-	if u.cmd.Account == nil && u.cmd.QOS == nil {
+	if !u.changesAssociation() {
 		if u.job.Request.Reservation != u.request.Reservation {
 			return u.checkQOSFlags(&u.request, qos)
 		}
 		return nil
 	}
-	if u.cmd.Account != nil {
-		account = *u.cmd.Account
-	}
-	if u.cmd.QOS != nil {
-		qos = *u.cmd.QOS
-	}
-	u.owner = *u.job.Owner
 	if err := u.resolveAccounting(&u.request, &account, &qos); err != nil {
 		return err
 	}
@@ -164,4 +184,49 @@ func (u *jobUpdate) checkAccounting() error {
 		u.cmd.QOS = &qos
 	}
 	return nil
+}
+
+// checkLimits applies the accounting limits of a submission to an updated pending job. An operator
+// may exceed them.
+func (u *jobUpdate) checkLimits(account, qos string) error {
+	if !u.snap.Rules().Limits {
+		return nil
+	}
+	req := &u.request
+	limitReq := accounting.LimitRequest{Account: account, User: u.owner.User, QOS: qos, Want: accounting.MinRequested(req)}
+	limitReq.Want.Submitted = u.tasks
+	before := req.Timing
+	u.defaultTimeLimit(req, limitReq)
+	if req.Timing != before {
+		u.cmd.Limit = &req.Timing.Limit
+		u.changed = true
+	}
+	switch {
+	case u.callerIsOperator():
+		return nil
+	case u.changesAssociation():
+		return u.checkLimitsIn(u.otherJobs(), req, limitReq)
+	}
+	return u.checkLimitsIn(nil, req, limitReq)
+}
+
+// otherJobs returns the jobs in use, without the ones that are being updated.
+func (u *jobUpdate) otherJobs() accounting.InUseSource {
+	return inUseWithout{snap: u.snap, keys: slices.Collect(u.snap.UsageKeys(u.job)), jobs: u.tasks}
+}
+
+// inUseWithout is a snapshot's InUseSource with some submitted jobs subtracted under some keys.
+type inUseWithout struct {
+	snap *state.Snapshot
+	keys []accounting.UsageKey
+	jobs uint64
+}
+
+// InUse implements accounting.InUseSource.
+func (w inUseWithout) InUse(key accounting.UsageKey) accounting.InUse {
+	use := w.snap.InUse(key)
+	if slices.Contains(w.keys, key) {
+		use.Submitted -= min(use.Submitted, w.jobs)
+	}
+	return use
 }

@@ -87,7 +87,7 @@ func (s *submission) checkNumbers(req *job.Request) error {
 	size := &req.Size
 	tasks := uint64(max(1, size.Tasks, size.MinNodes))
 	switch {
-	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > 1<<20, size.MaxNodes > 1<<20:
+	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > maxNodeCount, size.MaxNodes > maxNodeCount:
 		return api.Invalid(slurm.TextNodeCount)
 	case tasks*uint64(max(1, size.CPUsPerTask))*uint64(max(1, size.TasksPerNode)) >= maxCount*1024, size.Tasks >= maxCount:
 		return api.Invalid(slurm.TextNodeConfig)
@@ -131,6 +131,9 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 // checkGRES checks that every requested GRES exists on some node and that the job does not mix
 // whole GPUs and shards.
 func (s *submission) checkGRES(req *job.Request) error {
+	if err := req.GRES.Validate(); err != nil {
+		return api.InvalidWithHint(gres.ErrorText, err)
+	}
 	whole, shards := false, false
 	for _, spec := range []gres.Spec{req.GRES.PerNode, req.GRES.PerJob, req.GRES.PerSocket, req.GRES.PerTask} {
 		for _, item := range spec {
@@ -143,6 +146,9 @@ func (s *submission) checkGRES(req *job.Request) error {
 	}
 	if whole && shards {
 		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "a job may request whole GPUs or shards, but not both"}
+	}
+	if needsGPUs := req.Memory.Per == job.MemoryPerGPU || req.GRES.CPUsPerGPU > 0; needsGPUs && !whole {
+		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "--mem-per-gpu and --cpus-per-gpu require at least one GPU"}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"muster/api"
 	"muster/ctld/service"
@@ -11,9 +12,11 @@ import (
 	"muster/state"
 )
 
-// Limits on the size of a crontab.
+// Limits on the size of a crontab. Disabling an entry rewrites the whole text, and one command can
+// disable all entries.
 const (
-	maxCrontab        = 1 << 20 // bytes
+	maxCrontab        = 256 << 10 // bytes
+	maxCrontabLines   = 10_000
 	maxCrontabEntries = 1000
 )
 
@@ -24,16 +27,22 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	switch {
-	case len(req.Text) > maxCrontab || len(req.Entries) > maxCrontabEntries:
-		return api.Invalid(fmt.Sprintf("A crontab may have at most %d bytes and %d entries", maxCrontab, maxCrontabEntries))
-	case req.Text == "" && len(req.Entries) > 0:
-		return api.Invalid("The request has crontab entries but no crontab text")
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
+		if err := service.ResultError(result); err != nil {
+			return err
+		}
+		return r.Reply(&api.CrontabResult{Jobs: result.Jobs})
 	}
 	snap := core.Snapshot()
+	if err := checkCrontab(snap, &req); err != nil {
+		return err
+	}
 	cmd := &state.SetCrontab{Table: state.Crontab{UID: r.Caller.UID, Text: req.Text}, Jobs: make([]state.NewJob, len(req.Entries))}
 	env := newBlob(req.Environment)
-	blobs := []state.Blob{env}
+	var blobs []state.Blob
+	if len(req.Entries) > 0 { // only entries check the environment's size
+		blobs = append(blobs, env)
+	}
 	reply := &api.CrontabResult{}
 	for i := range req.Entries {
 		e := &req.Entries[i]
@@ -65,6 +74,28 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Reply(reply)
 }
 
+// checkCrontab validates a crontab as a whole, before its entries are validated individually.
+func checkCrontab(snap *state.Snapshot, req *api.CrontabRequest) error {
+	lines := strings.Count(strings.TrimSuffix(req.Text, "\n"), "\n") + 1
+	switch {
+	case len(req.Text) > maxCrontab || lines > maxCrontabLines || len(req.Entries) > maxCrontabEntries:
+		return api.Invalid(fmt.Sprintf("A crontab may have at most %d bytes, %d lines and %d entries", maxCrontab, maxCrontabLines, maxCrontabEntries))
+	case len(req.Entries) == 0:
+		return nil
+	case req.Text == "":
+		return api.Invalid("The request has crontab entries but no crontab text")
+	}
+	next := uint32(0) // first line after the previous entry
+	for i := range req.Entries {
+		c := &req.Entries[i].Cron
+		if c.FirstLine < next || c.LastLine < c.FirstLine || int(c.LastLine) >= lines {
+			return api.Invalid(fmt.Sprintf("The lines of crontab entry %d overlap an earlier entry or are not in the crontab", i+1))
+		}
+		next = c.LastLine + 1
+	}
+	return checkJobCount(snap, len(req.Entries))
+}
+
 // admitEntry validates one crontab entry and fills in out as a job that is pending until the
 // entry's first run.
 func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env []byte, out *state.NewJob) error {
@@ -77,6 +108,9 @@ func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env []
 	}
 	if len(e.Cron.Spec) > service.MaxTextLen {
 		return api.Invalid("The time specification of the crontab entry is too long")
+	}
+	if err := checkRanges(&e.Job.Request); err != nil { // before the begin time is used
+		return err
 	}
 	next, err := service.NextCronRun(s.snap, e.Cron.Spec, max(s.now, e.Job.Request.Timing.Begin))
 	if err != nil {

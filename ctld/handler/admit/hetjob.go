@@ -5,6 +5,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/job"
 )
 
 // checkComponents validates the components of a heterogeneous job against each other: no two may
@@ -25,4 +26,21 @@ func checkComponents(jobs []api.SubmitJob) error {
 		}
 	}
 	return nil
+}
+
+// checkComponents validates an updated component against the other components of its job.
+func (u *jobUpdate) checkComponents() error {
+	leader := u.snap.Job(u.job.Het.Leader)
+	if leader == nil {
+		return nil
+	}
+	components := make([]api.SubmitJob, len(leader.Het.IDs))
+	for i, id := range leader.Het.IDs {
+		if other := u.snap.Job(id); id == u.job.ID {
+			components[i].Request = u.request
+		} else if other != nil && other.State == job.Pending {
+			components[i].Request = *other.Request
+		}
+	}
+	return checkComponents(components)
 }

@@ -88,14 +88,8 @@ func (u *jobUpdate) applyRules() error {
 	if !hasPolicy || u.callerIsRoot() || u.job.State != job.Pending {
 		return nil
 	}
-	account, qos := u.job.Account, u.job.QOS
-	before := u.ruleInput(u.job.Request, account, qos)
-	if u.cmd.Account != nil {
-		account = *u.cmd.Account
-	}
-	if u.cmd.QOS != nil {
-		qos = *u.cmd.QOS
-	}
+	before := u.ruleInput(u.job.Request, u.job.Account, u.job.QOS)
+	account, qos := u.accountAndQOS()
 	wanted := u.ruleInput(&u.request, account, qos)
 	if !reflect.DeepEqual(before, wanted) {
 		after := *wanted

@@ -66,6 +66,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 		j := &req.Jobs[i]
 		j.Request.Batch.Script = script.Hash
 		j.Request.Batch.Environment = env.Hash
+		j.Request.Cron = job.Cron{} // only crontab.set creates recurring jobs
 		if err := s.admit(ctx, j, &cmd.Jobs[i]); err != nil {
 			return err
 		}
@@ -111,9 +112,6 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 		return api.Invalid("The request contains no job")
 	case len(req.Jobs) > maxComponents:
 		return api.Invalid(fmt.Sprintf("A heterogeneous job may have at most %d components", maxComponents))
-	case limits.MaxJobs > 0 && s.snap.JobCount()+len(req.Jobs) > int(limits.MaxJobs):
-		return &api.Error{Kind: api.ErrState, Text: slurm.TextTooMany,
-			Hint: fmt.Sprintf("the cluster holds at most %d jobs in memory (limits.max_jobs); wait for jobs to finish, or submit a job array", limits.MaxJobs)}
 	case len(req.Script) == 0 && s.r.Method != api.MethodAllocate:
 		return api.Invalid(slurm.TextScriptMissing)
 	case limits.MaxScript > 0 && len(req.Script) > int(limits.MaxScript):
@@ -123,6 +121,9 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 			Hint: "export fewer variables, for example with --export=NONE"}
 	case len(s.r.Body)-len(req.Script)-len(req.Environment) > maxRecordBytes:
 		return api.Invalid(fmt.Sprintf("The job options exceed %d bytes", maxRecordBytes))
+	}
+	if err := checkJobCount(s.snap, len(req.Jobs)); err != nil {
+		return err
 	}
 	if s.r.Method == api.MethodAllocate {
 		req.Script = nil
@@ -134,11 +135,22 @@ func (s *submission) checkRequest(req *api.SubmitRequest) error {
 		if err := s.checkCluster(req.Jobs[i].Request.Cluster); err != nil {
 			return err
 		}
-		if len(req.Jobs) > 1 && req.Jobs[i].Array != "" {
+		canBeArray := len(req.Jobs) == 1 && s.r.Method != api.MethodAllocate
+		if req.Jobs[i].Array != "" && !canBeArray {
 			return api.Invalid(slurm.ErrArray.Error())
 		}
 	}
 	return checkComponents(req.Jobs)
+}
+
+// checkJobCount checks that the cluster has room for n more job records.
+func checkJobCount(snap *state.Snapshot, n int) error {
+	limit := snap.Cluster().Limits.MaxJobs
+	if limit > 0 && snap.JobCount()+n > int(limit) {
+		return &api.Error{Kind: api.ErrState, Text: slurm.TextTooMany,
+			Hint: fmt.Sprintf("the cluster holds at most %d jobs in memory (limits.max_jobs); wait for jobs to finish, or submit a job array", limit)}
+	}
+	return nil
 }
 
 // checkCluster checks that the -M list includes this cluster. As in Slurm, other names only
@@ -175,10 +187,10 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	// Only the controller may set these flags; ignore the client's values.
 	req.Timing.ByAdmin = false
 	req.Timing.ByPolicy = false
+	req.Timing.ZeroLimit = false
 	req.Size.ByAdmin = false
 	req.QOSByAdmin = false
 	s.applyDefaults(j, out)
-	s.held = out.Hold.IsHeld()
 	if err := s.applyRules(req); err != nil {
 		return err
 	}
@@ -190,10 +202,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	if err := s.resolveAccounting(req, &out.Account, &out.QOS); err != nil {
 		return err
 	}
-	if err := s.checkReservation(req, out.Account, out.QOS); err != nil {
-		return err
-	}
-	if err := s.checkPartitions(req, out.Account, out.QOS); err != nil {
+	if err := s.checkEligibility(req, out.Account, out.QOS); err != nil {
 		return err
 	}
 	if err := s.checkTimeMin(req); err != nil {
@@ -217,13 +226,21 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 // checkOptions runs the checks that do not depend on a partition.
 func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
-		s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, s.checkLicenses, s.checkFeatures, s.checkNodes,
+		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, s.checkLicenses, s.checkFeatures, s.checkNodes,
 	} {
 		if err := check(req); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkEligibility checks that the job may use its reservation and partitions, and could run there.
+func (s *submission) checkEligibility(req *job.Request, account, qos string) error {
+	if err := s.checkReservation(req, account, qos); err != nil {
+		return err
+	}
+	return s.checkPartitions(req, account, qos)
 }
 
 // applyDefaults fills in unspecified options and overwrites the fields that a client may not set.
@@ -253,14 +270,8 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	if len(req.Partitions) == 0 {
 		req.Partitions = s.defaultPartition(req)
 	}
-	for i, name := range req.Partitions {
-		req.Partitions[i] = s.resolveAlternate(name)
-	}
-	if out.Hold.IsHeld() {
-		req.Partitions = dedupe(req.Partitions)
-	} else {
-		s.sortPartitions(req)
-	}
+	s.held = out.Hold.IsHeld()
+	s.setPartitions(req, s.resolveAlternates(req.Partitions))
 	if s.r.Caller.Host != "" {
 		req.Batch.SubmitHost = s.r.Caller.Host
 	}
@@ -270,6 +281,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req.Interactive = s.r.Method == api.MethodAllocate
 	req.Batch.Rlimits = s.propagatedLimits(req.Batch.Rlimits)
 	req.Size.MinCPUs = MinCPUs(&req.Size)
+	req.Memory = req.Memory.Normalized()
 	req.Timing.DelayEnd = false
 }
 
@@ -285,6 +297,15 @@ func (s *submission) defaultPartition(req *job.Request) []string {
 		}
 	}
 	return nil
+}
+
+// resolveAlternates applies resolveAlternate to each name.
+func (s *submission) resolveAlternates(names []string) []string {
+	out := make([]string, len(names))
+	for i, name := range names {
+		out[i] = s.resolveAlternate(name)
+	}
+	return out
 }
 
 // resolveAlternate follows the chain of alternate partitions (slurm.conf(5), Alternate) from name
@@ -311,8 +332,10 @@ func (s *submission) resolveAlternate(name string) string {
 // because Slurm shows a held job's partitions in the order given.
 func dedupe(names []string) []string {
 	var unique []string
+	seen := map[string]bool{}
 	for _, name := range names {
-		if !slices.Contains(unique, name) {
+		if !seen[name] {
+			seen[name] = true
 			unique = append(unique, name)
 		}
 	}

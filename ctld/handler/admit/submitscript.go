@@ -75,6 +75,9 @@ func (u *jobUpdate) applySubmitScript(account, qos string) error {
 		u.changed = true
 		u.placementChanged = true
 	}
+	if after.TimeLimit != before.TimeLimit {
+		u.cmd.Limit = &u.request.Timing.Limit // or the limit that the user asked for would win
+	}
 	return nil
 }
 
@@ -84,6 +87,7 @@ func copyScriptChanges(req *job.Request, before, after *jobsubmit.Job) bool {
 	changed := false
 	if after.TimeLimit != before.TimeLimit {
 		req.Timing.Limit = job.Minutes(after.TimeLimit)
+		req.Timing.ByPolicy = false
 		changed = true
 	}
 	for _, f := range []struct {

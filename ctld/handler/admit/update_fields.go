@@ -149,7 +149,7 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 		if err != nil {
 			return service.InvalidValueError(p)
 		}
-		u.request.Memory = job.Memory{Per: per, MB: mb}
+		u.request.Memory = job.Memory{Per: per, MB: mb}.Normalized()
 		u.changed = true
 		return nil
 	}
@@ -277,7 +277,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 	switch {
 	case p.Value == "":
 		n = 100
-	case err != nil || n > math.MaxInt32-3 || n < 3-math.MaxInt32:
+	case err != nil || n > maxNice || n < -maxNice:
 		return service.InvalidValueError(p)
 	case n < 0 && !u.callerIsOperator():
 		return api.Denied(slurm.TextDenied)
@@ -357,7 +357,14 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 	if u.request.Timing.Limit == 0 {
 		u.request.Timing.Limit = u.currentLimit()
 	}
-	u.request.Partitions = strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
+	if len(p.Value) > service.MaxTextLen {
+		return api.Invalid(slurm.TextTooLong)
+	}
+	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
+	u.request.Partitions = dedupe(u.resolveAlternates(names))
+	if !u.job.Hold.IsHeld() {
+		u.sortPartitions(&u.request)
+	}
 	u.changed = true
 	return nil
 }

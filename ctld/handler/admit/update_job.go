@@ -151,7 +151,7 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	j := t.Records[0]
 	u := &jobUpdate{
 		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner},
-		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State},
+		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State}, tasks: countTasks(t),
 	}
 	if err := u.apply(c.fields); err != nil {
 		return toFailures(t, err)
@@ -163,6 +163,19 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		return nil, err
 	}
 	return t.Failures(&result), nil
+}
+
+// countTasks returns the number of jobs or array tasks that t addresses.
+func countTasks(t *service.JobTarget) uint64 {
+	var n uint64
+	for _, j := range t.Records {
+		if j.IsArrayMeta() {
+			n += uint64(service.TargetOfTasks(j, t.State.Tasks).Tasks.Len())
+		} else {
+			n++
+		}
+	}
+	return n
 }
 
 // toFailures converts a validation error into failures for one target. Any other error is returned
@@ -208,6 +221,7 @@ type jobUpdate struct {
 	array            bool // the update applies to the whole array
 	job              *job.Job
 	request          job.Request // the updated request
+	tasks            uint64      // number of jobs or array tasks that are updated
 	cmd              *state.Update
 	changed          bool   // request differs from the job's current one
 	placementChanged bool   // a field that affects placement was set
@@ -247,33 +261,9 @@ func (u *jobUpdate) finish() error {
 	if err := u.applyRules(); err != nil {
 		return err
 	}
-	if u.job.State == job.Pending && u.placementChanged {
-		// As in Slurm, the node count may be raised above the task count, but the task count may
-		// not be lowered below the node count.
-		if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
-			return api.Invalid(slurm.TextTaskCount)
-		}
-		u.setCPUs(&req.Size)
-		if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
-			req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
-		}
-		if err := u.checkOptions(req); err != nil {
-			return err
-		}
-		if err := cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req)); err != nil {
-			return err
-		}
-		account, qos := u.job.Account, u.job.QOS
-		if u.cmd.Account != nil {
-			account = *u.cmd.Account
-		}
-		if u.cmd.QOS != nil {
-			qos = *u.cmd.QOS
-		}
-		if err := u.checkReservation(req, account, qos); err != nil {
-			return err
-		}
-		if err := u.checkPartitions(req, account, qos); err != nil {
+	isPending := u.job.State == job.Pending
+	if isPending && u.placementChanged {
+		if err := u.checkPlacement(); err != nil {
 			return err
 		}
 	} else if u.changed {
@@ -284,10 +274,45 @@ func (u *jobUpdate) finish() error {
 	if err := u.checkAccounting(); err != nil {
 		return err
 	}
+	if isPending && (u.placementChanged || u.changesAssociation()) {
+		if err := u.checkAdmission(); err != nil {
+			return err
+		}
+		u.cmd.OnlyPending = true // the rules for a running job are stricter
+	}
 	if u.changed {
 		u.cmd.Request = req
 	}
 	return nil
+}
+
+// checkPlacement derives the size of a pending job from the updated fields, and runs the checks of
+// a submission that do not depend on the account or QOS.
+func (u *jobUpdate) checkPlacement() error {
+	req := &u.request
+	// As in Slurm, the node count may be raised above the task count, but the task count may not be
+	// lowered below the node count.
+	if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
+		return api.Invalid(slurm.TextTaskCount)
+	}
+	u.setCPUs(&req.Size)
+	if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
+		req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
+	}
+	if err := u.checkOptions(req); err != nil {
+		return err
+	}
+	return cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req), u.checkComponents())
+}
+
+// checkAdmission runs the checks of a submission that depend on the account and QOS.
+func (u *jobUpdate) checkAdmission() error {
+	account, qos := u.accountAndQOS()
+	u.held = u.job.Hold.IsHeld() && !u.placementChanged // a held job may have been infeasible before
+	if err := u.checkEligibility(&u.request, account, qos); err != nil {
+		return err
+	}
+	return u.checkLimits(account, qos)
 }
 
 // checkCPUCount rejects growing a pending job beyond the CPUs of its first partition. A new job

@@ -41,6 +41,9 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	if err := validateRequest(&req); err != nil {
+		return err
+	}
 	req.Host = req.Host[:min(len(req.Host), maxHostLen)]
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		return resendGrant(core, r, &req, result)

@@ -88,5 +88,5 @@ func newLimit(current job.Minutes, req *api.StepLimitRequest) (job.Minutes, erro
 	case req.Change == "-":
 		return current - req.Limit, nil
 	}
-	return min(current+req.Limit, job.Unlimited-1), nil
+	return current + min(req.Limit, job.Unlimited-1-current), nil
 }
