@@ -58,10 +58,10 @@ func (m *Machine) stopRecurring(r *jobRow) *jobRow {
 	return r
 }
 
-// cronDisabledPrefix marks the crontab lines of a cancelled job, as scrontab shows them.
+// cronDisabledPrefix marks the crontab lines of a job that no longer recurs, as scrontab shows them.
 const cronDisabledPrefix = "#DISABLED: "
 
-// disableCronEntry stops a cancelled job from recurring and comments out its lines in the owner's
+// disableCronEntry stops a job from recurring and comments out its lines in the owner's
 // crontab.
 func (m *Machine) disableCronEntry(r *jobRow) {
 	cron := r.Request.Cron

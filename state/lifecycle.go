@@ -126,8 +126,12 @@ func isIneligibleReason(r job.Reason) bool {
 }
 
 // endPending ends a job that holds no resources. If byUser is set, the sender of the command is
-// recorded as having cancelled it.
+// recorded as having cancelled it. A cron job stops recurring: whatever ended it, such as a failed
+// dependency or a deadline, would end it again as soon as it was requeued.
 func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser bool) {
+	if r.Request.Cron.Spec != "" {
+		m.disableCronEntry(r)
+	}
 	r.State = to
 	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
 		r.Reason = reason
