@@ -3,6 +3,7 @@ package service_test
 import (
 	"testing"
 
+	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/nodes"
@@ -12,5 +13,5 @@ import (
 )
 
 func newCore(t testing.TB) *handlertest.Core {
-	return handlertest.New(t, admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods())
+	return handlertest.New(t, admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(), accounts.Methods())
 }

@@ -37,7 +37,9 @@ const maxTaskWork = 64 << 20
 type JobFinder struct {
 	Snapshot *state.Snapshot
 	Work     int
-	sluids   state.SLUIDFinder
+	// Visibility hides jobs, which are then treated as if they did not exist.
+	Visibility Visibility
+	sluids     state.SLUIDFinder
 }
 
 // ExpandName expands a scontrol argument of the form name=NAME into the sorted IDs of all jobs
@@ -49,7 +51,9 @@ func (f *JobFinder) ExpandName(arg string) ([]string, error) {
 	}
 	ids := make(map[job.ID]bool)
 	for j := range f.Snapshot.JobsByName(name) {
-		ids[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)] = true
+		if f.Visibility.CanSeeJob(j) {
+			ids[cmp.Or(j.Array.JobID, j.Het.Leader, j.ID)] = true
+		}
 	}
 	if len(ids) > MaxTargets {
 		return nil, api.Errorf(api.ErrInvalid, "more than %d jobs are named %q; select them by job ID", MaxTargets, name)
@@ -188,6 +192,10 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 		t.Records = findTasks(snap, n.ID, n.Tasks)
 	default:
 		t.Records, t.State = ResolveWholeJob(snap, n.ID)
+	}
+	if !f.Visibility.CanSeeJobs(t.Records) { // a command on t would affect all its records
+		t.Records = nil
+		t.State = state.Target{Job: n.ID, Tasks: n.Tasks}
 	}
 	return t, nil
 }

@@ -22,6 +22,7 @@ import (
 type jobAmendment struct {
 	snap                   *state.Snapshot
 	owner                  *api.Caller // required owner of all jobs; nil if the caller is an operator
+	visibility             service.Visibility
 	set                    accounting.CorrectedFields
 	needsOperator          bool // an operator-only field is being set
 	refs                   []api.JobRef
@@ -32,6 +33,7 @@ type jobAmendment struct {
 // modifyJobs implements sacctmgr modify job.
 func modifyJobs(ctx context.Context, core service.Core, r *service.Request, req *api.AccountingChange) error {
 	c := &jobAmendment{snap: core.Snapshot()}
+	c.visibility = r.Visibility(c.snap, "jobs")
 	if !r.IsOperator(c.snap) {
 		c.owner = &r.Caller
 	}
@@ -200,7 +202,7 @@ const maxAmendedJobs = 100_000
 func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []matchedJob, foreign bool, err error) {
 	last := map[job.ID]matchedJob{}
 	visit := func(j *job.Job) bool {
-		if !c.matches(j) {
+		if !c.visibility.CanSeeJob(j) || !c.matches(j) {
 			return true
 		}
 		foreign = c.owner != nil && j.Owner.UID != c.owner.UID
@@ -213,7 +215,7 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 		var ids []job.ID
 		for i := range c.refs {
 			ids = append(ids, c.refs[i].ID)
-			if j := c.snap.Job(c.refs[i].ID); j != nil && !j.State.HasEnded() {
+			if j := c.visibility.Job(c.snap, c.refs[i].ID); j != nil && !j.State.HasEnded() {
 				return nil, false, api.Invalid(fmt.Sprintf(" Error with request: job %d has not finished; use scontrol update to change it", j.ID))
 			}
 		}

@@ -225,7 +225,7 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 	for name := range strings.SplitSeq(req.Reservation, ",") {
 		r := s.snap.Reservation(name)
 		switch {
-		case r == nil:
+		case r == nil, s.r.HidesReservation(s.snap, name) && !r.AcceptsJobsFrom(s.requester(account, qos)):
 			return api.Invalid(slurm.TextReservation)
 		case !r.AcceptsJobsFrom(s.requester(account, qos)):
 			return api.Denied(slurm.TextReservationUse)

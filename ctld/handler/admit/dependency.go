@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
@@ -35,15 +36,16 @@ func (s *submission) resolveDependencies(ctx context.Context, text string) ([]jo
 		return nil, false, &api.Error{Kind: api.ErrInvalid, Text: err.Error(), Hint: "use type:id[:id...]; separate conditions with commas (all) or question marks (any), but not both"}
 	}
 	var out []job.Dependency
+	vis := s.r.Visibility(s.snap, "jobs")
 	for _, d := range list {
 		if slices.Contains(out, d) {
 			continue // duplicate
 		}
-		if d.Kind == job.DependSingleton || d.On == 0 || s.inMemory(d) {
+		if d.Kind == job.DependSingleton || d.On == 0 || s.inMemory(vis, d) {
 			out = append(out, d)
 			continue
 		}
-		satisfied, err := s.resolveFromLedger(ctx, &d)
+		satisfied, err := s.resolveFromLedger(ctx, vis, &d)
 		switch {
 		case err != nil:
 			return nil, false, err
@@ -56,27 +58,29 @@ func (s *submission) resolveDependencies(ctx context.Context, text string) ([]jo
 	return out, anyOf, nil
 }
 
-// inMemory reports whether the job or task that d depends on is in the snapshot.
-func (s *submission) inMemory(d job.Dependency) bool {
+// inMemory reports whether the job or task that d depends on is in the snapshot and visible.
+func (s *submission) inMemory(vis service.Visibility, d job.Dependency) bool {
 	if d.Task != job.NoTask {
-		return s.snap.ArrayTask(d.On, d.Task) != nil
+		j := s.snap.ArrayTask(d.On, d.Task)
+		return j != nil && vis.CanSeeJob(j)
 	}
-	if s.snap.Job(d.On) != nil {
-		return true
+	if j := s.snap.Job(d.On); j != nil {
+		return vis.CanSeeJob(j)
 	}
-	for range s.snap.ArrayJobs(d.On) {
-		return true
+	for j := range s.snap.ArrayJobs(d.On) {
+		return vis.CanSeeJob(j)
 	}
 	return false
 }
 
 // resolveFromLedger decides a condition on a job that has been purged from memory. It returns true
 // if the condition is satisfied, and otherwise marks d as failed. An unknown job is an error if
-// the condition depends on its exit status, and satisfies the condition if not.
-func (s *submission) resolveFromLedger(ctx context.Context, d *job.Dependency) (satisfied bool, err error) {
+// the condition depends on its exit status, and satisfies the condition if not. With private jobs
+// it is always an error, because it may be a hidden job that is still running.
+func (s *submission) resolveFromLedger(ctx context.Context, vis service.Visibility, d *job.Dependency) (satisfied bool, err error) {
 	found, succeeded := false, true
 	err = s.core.Ledger().Jobs(ctx, []job.ID{d.On}, func(j *job.Job) bool {
-		if d.Task == job.NoTask || j.Array.Task == d.Task {
+		if (d.Task == job.NoTask || j.Array.Task == d.Task) && vis.CanSeeJob(j) {
 			found = true
 			succeeded = succeeded && j.State == job.Completed
 		}
@@ -87,6 +91,8 @@ func (s *submission) resolveFromLedger(ctx context.Context, d *job.Dependency) (
 	}
 	needsExitStatus := d.Kind == job.DependAfterOK || d.Kind == job.DependAfterNotOK || d.Kind == job.DependAfterCorr
 	switch {
+	case !found && !vis.SeesAll():
+		return false, &api.Error{Kind: api.ErrInvalid, Text: slurm.ErrDependency.Error(), Hint: fmt.Sprintf("job %d does not exist or is private to another user", d.On)}
 	case !needsExitStatus:
 		return true, nil
 	case !found:

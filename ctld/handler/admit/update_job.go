@@ -40,7 +40,7 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	case len(names) == 0:
 		var failure *api.Failure
-		names, failure = findJobsByName(core.Snapshot(), fields, userIDs)
+		names, failure = findJobsByName(core.Snapshot(), r, fields, userIDs)
 		if failure != nil {
 			reply.Failures = append(reply.Failures, *failure)
 			return r.Reply(&reply)
@@ -59,14 +59,18 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 
 // findJobsByName returns the IDs to update when no JobId is given: the unfinished jobs with the
 // given JobName, restricted to one user if userIDs has a UserId pair.
-func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string, *api.Failure) {
+func findJobsByName(snap *state.Snapshot, r *service.Request, fields, userIDs []api.Pair) ([]string, *api.Failure) {
 	i := slices.IndexFunc(fields, func(p api.Pair) bool { return p.Name == "JobName" })
 	if i < 0 {
 		return nil, &api.Failure{Text: "No job ID specified", UsageError: true}
 	}
 	name := fields[i].Value
 	var ids []string
+	vis := r.Visibility(snap, "jobs")
 	for j := range snap.JobsByName(name) {
+		if !vis.CanSeeJob(j) {
+			continue
+		}
 		if len(userIDs) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != userIDs[0].Value {
 			continue
 		}
@@ -97,7 +101,8 @@ type updateCall struct {
 func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]api.Failure, error) {
 	r := c.r
 	snap := c.core.Snapshot()
-	f := service.JobFinder{Snapshot: snap, Work: c.work}
+	f := r.NewJobFinder(snap)
+	f.Work = c.work
 	t, err := f.Find(name)
 	c.work = f.Work
 	var failure *api.Failure

@@ -57,7 +57,8 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 // empty.
 func setReservation(u *jobUpdate, p api.Pair) error {
 	if u.job.State != job.Pending {
-		if p.Value != "" && u.snap.Reservation(p.Value) == nil {
+		isUnknown := u.snap.Reservation(p.Value) == nil || u.r.HidesReservation(u.snap, p.Value)
+		if p.Value != "" && isUnknown {
 			return api.Invalid(slurm.TextReservation)
 		}
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}

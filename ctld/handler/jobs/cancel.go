@@ -14,10 +14,10 @@ import (
 	"muster/state"
 )
 
-// cancel handles job.cancel, which terminates or signals jobs.
 // sigkill is the number of SIGKILL.
 const sigkill = 9
 
+// cancel handles job.cancel, which terminates or signals jobs.
 func cancel(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.CancelRequest
 	if err := r.Decode(&req); err != nil {
@@ -69,15 +69,15 @@ func (target cancelTarget) isRunning() bool {
 // selectTargets resolves the job IDs and filters of the request. Jobs that cannot be canceled get
 // their failure in the reply immediately.
 func (c *canceller) selectTargets() error {
+	f := c.r.NewJobFinder(c.snap)
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
-			if !j.State.HasEnded() && c.matches(j) {
+			if !j.State.HasEnded() && f.Visibility.CanSeeJob(j) && c.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
 		}
 		return nil
 	}
-	f := &service.JobFinder{Snapshot: c.snap}
 	for _, text := range c.req.Jobs {
 		t, err := f.Find(text)
 		if err != nil {
@@ -173,7 +173,7 @@ func (c *canceller) add(t service.JobTarget, step *job.StepID) {
 
 // isNotHetJob reports whether t has the form JOB+0 although JOB is not a heterogeneous job.
 func (c *canceller) isNotHetJob(t *service.JobTarget) bool {
-	j := c.snap.Job(t.State.Job)
+	j := c.r.VisibleJob(c.snap, t.State.Job)
 	return j != nil && j.Het.Leader == 0 && strings.HasSuffix(t.Name, "+0")
 }
 

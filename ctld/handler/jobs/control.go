@@ -24,7 +24,7 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 	if len(req.Jobs) > service.MaxTargets {
 		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	}
-	c := &controlCall{core: core, r: r, req: &req, finder: service.JobFinder{Snapshot: core.Snapshot()}}
+	c := &controlCall{core: core, r: r, req: &req, finder: r.NewJobFinder(core.Snapshot())}
 	if c.req.Verb == "top" {
 		return c.top(ctx)
 	}
@@ -117,7 +117,7 @@ func (c *controlCall) failures(t *service.JobTarget, r *state.Result) []api.Fail
 	if f := t.FailureIfUnchanged(r); f != nil {
 		return []api.Failure{*f}
 	}
-	if len(t.Skipped(r)) == 0 || t.Records[0].Array.JobID == 0 {
+	if len(t.Skipped(r)) == 0 || len(t.Records) == 0 || t.Records[0].Array.JobID == 0 {
 		return nil
 	}
 	return c.perTaskResults(t)

@@ -17,7 +17,7 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := core.Snapshot().Job(req.Job)
+	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
 		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
@@ -47,9 +47,10 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
+	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
-		j := snap.Job(req.Job)
+		j := vis.Job(snap, req.Job)
 		if j == nil || j.State != job.Pending && !(j.State.IsActive() && j.Alloc.Booting) {
 			reply := &api.ReadyReply{Known: j != nil}
 			if j != nil {
@@ -83,11 +84,12 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	var seen uint32 // number of the last notice seen
 	watching := false
+	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
 		records := recordsToWatch(snap, &req)
-		if len(records) == 0 {
-			reply, err := outcomeFromLedger(ctx, core, req.Job)
+		if len(records) == 0 || !vis.CanSeeJobs(records) {
+			reply, err := outcomeFromLedger(ctx, core, vis, req.Job)
 			if err != nil {
 				return err
 			}
@@ -166,11 +168,13 @@ func addOutcome(reply *api.WaitReply, j *job.Job) {
 }
 
 // outcomeFromLedger returns the result of a job that has been purged from memory.
-func outcomeFromLedger(ctx context.Context, core service.Core, id job.ID) (*api.WaitReply, error) {
+func outcomeFromLedger(ctx context.Context, core service.Core, vis service.Visibility, id job.ID) (*api.WaitReply, error) {
 	reply := &api.WaitReply{}
 	err := core.Ledger().Jobs(ctx, []job.ID{id}, func(j *job.Job) bool {
-		reply.Known = true
-		addOutcome(reply, j)
+		if vis.CanSeeJob(j) {
+			reply.Known = true
+			addOutcome(reply, j)
+		}
 		return true
 	})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api/slurm"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
@@ -16,12 +17,12 @@ import (
 // assocMgr implements scontrol show assoc_mgr. It lists users, associations and QOS with their
 // limits and, in parentheses, the current usage. The values after a row's first four columns are
 // the lines of its record.
-func (t *tableBuilder) assocMgr(now job.Time) {
+func (t *tableBuilder) assocMgr(now job.Time, vis service.Visibility) {
 	t.setColumns("kind account user qos")
 	for _, u := range t.registry.Users {
 		t.addRow("users", "", u.Name, "", fmt.Sprintf("UserName=%s() DefAccount=%s DefWckey=%s AdminLevel=%s", u.Name, u.DefaultAccount, u.DefaultWCKey, u.Admin))
 	}
-	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: t.tresNames(), now: now}
+	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: t.tresNames(), now: now, visibility: vis}
 	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
 		t.addRow(append([]string{"assoc", s.Assoc.Account, s.Assoc.User, ""}, m.assocRecord(s)...)...)
 	}
@@ -37,6 +38,17 @@ type assocMgrFormatter struct {
 	cluster  string
 	names    []string // TRES names
 	now      job.Time
+
+	visibility service.Visibility
+}
+
+// assocMgrCategory returns the PrivateData category that restricts scontrol show assoc_mgr, which
+// shows both users and their usage.
+func assocMgrCategory(snap *state.Snapshot, r *service.Request) string {
+	if r.IsPrivate(snap, "usage") {
+		return "usage"
+	}
+	return "users"
 }
 
 func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
@@ -88,12 +100,16 @@ func (m *assocMgrFormatter) qosRecord(q *accounting.QOS) []string {
 	})
 	lines = append(lines, m.perEntityLimits("PA", q, "Accounts", func(yield func(string, accounting.InUse)) {
 		for _, a := range m.registry.Accounts {
-			yield(a.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name}))
+			if m.visibility.CanSeeAccount(a.Name) {
+				yield(a.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name}))
+			}
 		}
 	})...)
 	return append(append(lines, "User Limits"), m.perEntityLimits("PU", q, "Users", func(yield func(string, accounting.InUse)) {
 		for _, u := range m.registry.Users {
-			yield(u.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: q.Name, User: u.Name}))
+			if m.visibility.CanSeeUsage("", u.Name) {
+				yield(u.Name, m.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOSUser, QOS: q.Name, User: u.Name}))
+			}
 		}
 	})...)
 }

@@ -37,7 +37,7 @@ func listPartitions(_ context.Context, core service.Core, r *service.Request) er
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	if isPrivate(snap, r, "partitions") {
+	if r.IsPrivate(snap, "partitions") {
 		return errPrivate()
 	}
 	if q.Topology {
@@ -100,7 +100,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	list := api.ReservationList{Now: core.Now(), Cluster: snap.Cluster().Name}
-	private := isPrivate(snap, r, "reservations")
+	private := r.IsPrivate(snap, "reservations")
 	for res := range snap.Reservations() {
 		if private && !service.CanUseReservation(snap, r, res.Name) {
 			continue
@@ -183,6 +183,9 @@ func getScript(ctx context.Context, core service.Core, r *service.Request) error
 	j, err := findScriptJob(ctx, core, newJobView(core, snap, 0), &q.Job)
 	if err != nil {
 		return err
+	}
+	if !r.Visibility(snap, "jobs").CanSeeJob(j) {
+		return errNoJob()
 	}
 	if r.Caller.UID != j.Owner.UID && !r.IsOperator(snap) {
 		return api.Errorf(api.ErrDenied, "Invalid user id")

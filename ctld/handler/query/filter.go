@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/ctld/service"
 	"muster/job"
 )
 
@@ -16,12 +17,12 @@ type filter struct {
 	users         map[string]bool
 	names         map[string]bool
 	nodes         map[string]bool
-	visibility    *visibility
+	visibility    service.Visibility
 	includeHidden bool // include array tasks that listings normally hide
 }
 
 // newFilter returns a filter for q that also enforces the caller's visibility.
-func newFilter(q *api.JobQuery, vis *visibility) *filter {
+func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
 	f := &filter{q: q, visibility: vis, names: toSet(q.Names), nodes: toSet(q.Nodes)}
 	for _, u := range q.Users {
 		if n, err := strconv.ParseUint(u, 10, 32); err == nil {
@@ -54,7 +55,7 @@ func toSet(list []string) map[string]bool {
 func (f *filter) match(j *job.Job) bool {
 	q := f.q
 	switch {
-	case !f.visibility.canSeeJob(j), j.IsUnlistedTask() && !f.includeHidden:
+	case !f.visibility.CanSeeJob(j), j.IsUnlistedTask() && !f.includeHidden:
 		return false
 	case len(q.Users) > 0 && (f.uids[j.Owner.UID] || f.users[j.Owner.User]) == q.NotUser:
 		return false

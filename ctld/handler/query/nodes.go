@@ -24,17 +24,20 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	if isPrivate(snap, r, "nodes") {
+	if r.IsPrivate(snap, "nodes") {
 		return errPrivate()
 	}
 	n := newNodeView(core, snap)
+	for res := range snap.Reservations() {
+		n.hiddenReservations[res.Name] = r.HidesReservation(snap, res.Name)
+	}
 	var frag *fragmentationModel
 	if q.WithFrag {
 		frag = newFragmentationModel(snap)
 	}
 	list := api.NodeList{Now: n.now, Cluster: snap.Cluster().Name}
 	for p := range snap.Partitions() {
-		if isPrivate(snap, r, "partitions") {
+		if r.IsPrivate(snap, "partitions") {
 			break
 		}
 		list.Partitions = append(list.Partitions, n.partitionRecord(p, true))
@@ -75,6 +78,8 @@ type nodeView struct {
 	partitions map[job.NodeID][]string
 	planned    map[job.NodeID]bool
 	resv       map[job.NodeID]*partition.Reservation
+
+	hiddenReservations map[string]bool // names that the caller may not see
 }
 
 func newNodeView(core service.Core, snap *state.Snapshot) *nodeView {
@@ -85,6 +90,8 @@ func newNodeView(core service.Core, snap *state.Snapshot) *nodeView {
 		partitions: map[job.NodeID][]string{},
 		planned:    map[job.NodeID]bool{},
 		resv:       map[job.NodeID]*partition.Reservation{},
+
+		hiddenReservations: map[string]bool{},
 	}
 	for p := range snap.Partitions() {
 		for _, id := range p.Nodes {
@@ -209,7 +216,9 @@ func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 		r.Flags |= api.NodePlanned
 	}
 	if res := n.resv[node.ID]; res != nil {
-		r.Reservation = res.Name
+		if !n.hiddenReservations[res.Name] {
+			r.Reservation = res.Name
+		}
 		r.Flags |= api.NodeReserved
 		if slices.Contains(res.Flags, "MAINT") {
 			r.Flags |= api.NodeMaint

@@ -23,12 +23,12 @@ func listNodeSteps(ctx context.Context, core service.Core, r *service.Request) e
 		return err
 	}
 	reply := api.NodeStepsReply{}
-	vis := visibilityFor(snap, r, "jobs")
+	vis := r.Visibility(snap, "jobs")
 	for _, s := range steps {
 		j := snap.Job(s.Job)
-		isOwn := s.UID == vis.uid
-		jobVisible := j != nil && vis.canSeeJob(j)
-		if !vis.all && !isOwn && !jobVisible {
+		isOwn := s.UID == r.Caller.UID
+		jobVisible := j != nil && vis.CanSeeJob(j)
+		if !vis.SeesAll() && !isOwn && !jobVisible {
 			continue
 		}
 		if j != nil {

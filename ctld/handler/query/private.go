@@ -1,7 +1,8 @@
 package query
 
 import (
-	"slices"
+	"regexp"
+	"strconv"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -10,46 +11,32 @@ import (
 	"muster/state"
 )
 
-// isPrivate reports whether a PrivateData category, such as "jobs", is hidden from the caller
-// (slurm.conf(5)). Root and operators see everything.
-func isPrivate(snap *state.Snapshot, r *service.Request, category string) bool {
-	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.IsOperator(snap)
-}
-
-// visibility says whose jobs and usage a caller may see: everyone's, or only the caller's own and
-// those of the accounts that the caller coordinates.
-type visibility struct {
-	all      bool
-	uid      uint32
-	user     string
-	accounts map[string]bool
-}
-
-// visibilityFor returns which records the caller may see in a PrivateData category.
-func visibilityFor(snap *state.Snapshot, r *service.Request, category string) *visibility {
-	if !isPrivate(snap, r, category) {
-		return &visibility{all: true}
-	}
-	v := &visibility{uid: r.Caller.UID, user: r.Caller.User}
-	registry := snap.Registry()
-	if r.Caller.Unprivileged || len(registry.CoordinatedAccounts(v.user)) == 0 {
-		return v
-	}
-	v.accounts = map[string]bool{}
-	for _, a := range registry.Accounts {
-		v.accounts[a.Name] = registry.IsCoordinator(v.user, a.Name)
-	}
-	return v
-}
-
-func (v *visibility) canSeeJob(j *job.Job) bool {
-	return v.all || j.Owner.UID == v.uid || v.accounts[j.Account]
-}
-
-func (v *visibility) canSeeUsage(account, user string) bool {
-	return v.all || user == v.user || v.accounts[account]
-}
-
 // errPrivate returns the error for private nodes and partitions, which Slurm denies entirely
 // instead of filtering.
 func errPrivate() error { return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied} }
+
+// The scheduler's explanations mention other jobs and reservations in these forms.
+var (
+	jobMention         = regexp.MustCompile(`\bjob \d+`)
+	reservationMention = regexp.MustCompile(`\breservation [^\s,;]+`)
+)
+
+// redactDetail removes the jobs and reservations that are hidden from the caller from the
+// explanation of a pending reason.
+func redactDetail(snap *state.Snapshot, r *service.Request, detail string) string {
+	if vis := r.Visibility(snap, "jobs"); !vis.SeesAll() {
+		detail = jobMention.ReplaceAllStringFunc(detail, func(mention string) string {
+			id, err := strconv.ParseUint(mention[len("job "):], 10, 32)
+			if err != nil || vis.Job(snap, job.ID(id)) == nil {
+				return "another job"
+			}
+			return mention
+		})
+	}
+	return reservationMention.ReplaceAllStringFunc(detail, func(mention string) string {
+		if name := mention[len("reservation "):]; snap.Reservation(name) != nil && r.HidesReservation(snap, name) {
+			return "a reservation"
+		}
+		return mention
+	})
+}

@@ -91,7 +91,7 @@ func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for _, plain := range []bool{false, true} {
 		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Unprivileged: plain}}
-		if vis := visibilityFor(c.Snapshot(), r, "jobs").canSeeJob(&job.Job{Owner: &job.Owner{}, Account: "phys"}); vis == plain {
+		if vis := r.Visibility(c.Snapshot(), "jobs").CanSeeJob(&job.Job{Owner: &job.Owner{}, Account: "phys"}); vis == plain {
 			t.Errorf("from a compute node: %t, sees another's job: %t", plain, vis)
 		}
 	}

@@ -2,7 +2,7 @@
 // accounting, configuration and statistics.
 //
 // Handlers read one snapshot, and the ledger for finished jobs. They filter on the controller,
-// apply PrivateData (see visibility) and stream large results in chunks. jobView and nodeView
+// apply PrivateData (see service.Visibility) and stream large results in chunks. jobView and nodeView
 // convert state to API records, and tableBuilder produces the text tables of sacctmgr, sshare and
 // sprio.
 package query

@@ -25,7 +25,7 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 	r.Index = snap.Index()
 	a := &sacctQuery{
 		view: newJobView(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
-		filter: newFilter(&q.Filter, visibilityFor(snap, r, "jobs")),
+		filter: newFilter(&q.Filter, r.Visibility(snap, "jobs")),
 	}
 	a.filter.includeHidden = q.Duplicates
 	if err := a.collect(ctx, core.Ledger()); err != nil {

@@ -37,7 +37,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 	ended.State = job.Failed
 	ended.Times.End = 5
 	for _, list := range [][]*job.Job{{past, &ended}, {&ended, past}} {
-		a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}}
+		a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
 		for _, j := range list {
 			a.add(0, j)
 		}
@@ -45,7 +45,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 			t.Errorf("found %+v", a.found)
 		}
 	}
-	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}}
 	a.add(0, past)
 	a.addLive(own)
 	if len(a.found) != 1 || a.found[0].job != own {
@@ -56,7 +56,7 @@ func TestSacct_PrefersLocalJobs(t *testing.T) {
 // Records that were not kept in memory are reread and sent in order.
 func TestSacct_RereadsLargeResults(t *testing.T) {
 	past := map[uint64]*job.Job{}
-	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, &visibility{all: true}), last: map[job.ID]int{}, full: maxFullRecords - 3}
+	a := &sacctQuery{q: &api.AcctQuery{}, filter: newFilter(&api.JobQuery{}, service.Visibility{}), last: map[job.ID]int{}, full: maxFullRecords - 3}
 	for n := range uint64(10) {
 		j := &job.Job{ID: job.ID(n + 1), State: job.Completed, Request: &job.Request{}, Owner: &job.Owner{}, Times: job.Times{Submit: 1, Eligible: 1, End: 2}}
 		past[n+1] = j
@@ -88,7 +88,7 @@ func TestSacct_PurgedHetJob(t *testing.T) {
 	}{{api.JobRef{ID: 5}, []job.ID{5, 6}}, {api.JobRef{ID: 5, HasHet: true, Offset: 1}, []job.ID{6}}, {api.JobRef{ID: 6}, []job.ID{6}}} {
 		v := newJobView(newCore(t), newCore(t).Snapshot(), 0)
 		q := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{c.ref}}}
-		a := &sacctQuery{view: v, q: q, filter: newFilter(&q.Filter, &visibility{all: true})}
+		a := &sacctQuery{view: v, q: q, filter: newFilter(&q.Filter, service.Visibility{})}
 		if err := a.collect(t.Context(), past); err != nil {
 			t.Fatal(err)
 		}

@@ -56,16 +56,16 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 	case "problem":
 		t.problems()
 	case "dump":
-		if isPrivate(snap, r, "users") || isPrivate(snap, r, "accounts") {
+		if r.IsPrivate(snap, "users") || r.IsPrivate(snap, "accounts") {
 			return &api.Error{Kind: api.ErrDenied, Text: "account data is private on this cluster (PrivateData); only an operator may dump it"}
 		}
 		t.dump()
 	case "share":
 		t.shares()
 	case "priority":
-		t.priorities(max(core.Now(), snap.Now()), visibilityFor(snap, r, "jobs"))
+		t.priorities(max(core.Now(), snap.Now()), r.Visibility(snap, "jobs"))
 	case "manager":
-		t.assocMgr(max(core.Now(), snap.Now()))
+		t.assocMgr(max(core.Now(), snap.Now()), r.Visibility(snap, assocMgrCategory(snap, r)))
 	case "weight":
 		t.weights()
 	case "wckey":
@@ -91,12 +91,12 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 func (t *tableBuilder) hidePrivateRows(entity string, r *service.Request) {
 	category := map[string]string{
 		"account": "accounts", "problem": "accounts", "share": "usage",
-		"user": "users", "assoc": "users", "ownassoc": "users", "manager": "users", "wckey": "users",
+		"user": "users", "assoc": "users", "ownassoc": "users", "manager": assocMgrCategory(t.snap, r), "wckey": "users",
 	}[entity]
-	if category == "" || !isPrivate(t.snap, r, category) {
+	if category == "" || !r.IsPrivate(t.snap, category) {
 		return
 	}
-	vis := visibilityFor(t.snap, r, category)
+	vis := r.Visibility(t.snap, category)
 	own := map[string]bool{}
 	for _, a := range t.registry.UserAssocs(r.Caller.User) {
 		own[a.Account] = true
@@ -108,9 +108,9 @@ func (t *tableBuilder) hidePrivateRows(entity string, r *service.Request) {
 			if account < 0 {
 				return row.Values[user] != r.Caller.User
 			}
-			return !vis.canSeeUsage(row.Values[account], row.Values[user])
+			return !vis.CanSeeUsage(row.Values[account], row.Values[user])
 		}
-		return account >= 0 && !own[row.Values[account]] && !vis.accounts[row.Values[account]]
+		return account >= 0 && !own[row.Values[account]] && !vis.CanSeeAccount(row.Values[account])
 	})
 }
 
@@ -363,7 +363,7 @@ func (t *tableBuilder) tresNames() []string {
 
 // priorities lists the priority factors of the eligible pending jobs that the caller may see, one
 // row per job and partition (sprio).
-func (t *tableBuilder) priorities(now job.Time, vis *visibility) {
+func (t *tableBuilder) priorities(now job.Time, vis service.Visibility) {
 	t.setColumns("jobid partition user account priority site age assoc fairshare jobsize partitionprio qosname qos nice nage nassoc nfairshare njobsize npartition nqos sluid cluster tres ntres")
 	ranker := service.NewRanker(t.snap)
 	if ranker == nil {
@@ -371,7 +371,7 @@ func (t *tableBuilder) priorities(now job.Time, vis *visibility) {
 	}
 	for j := range t.snap.PendingJobs() {
 		eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
-		if !vis.canSeeJob(j) || j.Hold.IsHeld() || !eligible {
+		if !vis.CanSeeJob(j) || j.Hold.IsHeld() || !eligible {
 			continue
 		}
 		for _, name := range j.Request.Partitions {

@@ -22,7 +22,7 @@ const maxHistoryRows = 100_000
 // history implements sacctmgr show transactions, events and reservations. Times are Unix seconds,
 // which the client formats in its own time zone.
 func (t *tableBuilder) history(ctx context.Context, core service.Core, r *service.Request, q *api.TableQuery) error {
-	if !r.IsOperator(t.snap) && isPrivate(t.snap, r, "events") {
+	if !r.IsOperator(t.snap) && r.IsPrivate(t.snap, "events") {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextDenied}
 	}
 	if q.Entity != "transaction" {
@@ -96,7 +96,7 @@ func (t *tableBuilder) events(ctx context.Context, core service.Core, r *service
 	}
 	slices.SortStableFunc(use.Events, func(a, b accounting.Event) int { return int(a.From/1000 - b.From/1000) })
 	if q.Entity == "reservation" {
-		if isPrivate(t.snap, r, "reservations") {
+		if r.IsPrivate(t.snap, "reservations") {
 			use.Events = slices.DeleteFunc(use.Events, func(e accounting.Event) bool { return !service.CanUseReservation(t.snap, r, e.Name) })
 		}
 		t.reservations(use, from, to)

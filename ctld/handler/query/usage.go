@@ -43,11 +43,11 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 	for _, p := range policy.Prices {
 		reply.Prices = append(reply.Prices, api.UsagePrice{Resource: p.TRES, Millionths: p.Millionths})
 	}
-	vis := visibilityFor(snap, r, "usage")
-	private := isPrivate(snap, r, "reservations")
+	vis := r.Visibility(snap, "usage")
+	private := r.IsPrivate(snap, "reservations")
 	reply.Rows = usageRows(u, vis)
 	for _, a := range snap.Registry().Assocs {
-		if a.Partition != "" && vis.canSeeUsage(a.Account, a.User) {
+		if a.Partition != "" && vis.CanSeeUsage(a.Account, a.User) {
 			reply.Partitioned = append(reply.Partitioned, api.UsagePartition{Account: a.Account, User: a.User, Partition: a.Partition})
 		}
 	}
@@ -84,10 +84,10 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 }
 
 // usageRows returns the visible usage, merging the sums that differ only in group ID or job size.
-func usageRows(u *rollup.Report, vis *visibility) []api.UsageRow {
+func usageRows(u *rollup.Report, vis service.Visibility) []api.UsageRow {
 	sums := map[rollup.Key]*rollup.Totals{}
 	for k, s := range u.Totals {
-		if !vis.canSeeUsage(k.Account, k.User) {
+		if !vis.CanSeeUsage(k.Account, k.User) {
 			continue
 		}
 		k.GID = 0

@@ -16,7 +16,7 @@ import (
 type reservationUsage struct {
 	core       service.Core
 	snap       *state.Snapshot
-	visibility *visibility
+	visibility service.Visibility
 	now        int64
 	wholeHours func(from, to int64) (first, last int64)
 }
@@ -50,7 +50,7 @@ func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to i
 		return nil, err
 	}
 	for k, s := range whole.Totals {
-		if k.Reservation == name && u.visibility.canSeeUsage(k.Account, k.User) {
+		if k.Reservation == name && u.visibility.CanSeeUsage(k.Account, k.User) {
 			addScaled(&sum, s.Allocated, 1)
 		}
 	}
@@ -68,7 +68,7 @@ func (u *reservationUsage) addFromRecords(ctx context.Context, sum *accounting.T
 		return nil
 	}
 	addJob := func(j *job.Job) {
-		if j.Alloc == nil || j.Alloc.Reservation != name || !u.visibility.canSeeUsage(j.Account, j.Owner.User) {
+		if j.Alloc == nil || j.Alloc.Reservation != name || !u.visibility.CanSeeUsage(j.Account, j.Owner.User) {
 			return
 		}
 		if first, last := rollup.RunInterval(j, u.now); max(first, from) < min(last, to) {

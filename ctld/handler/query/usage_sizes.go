@@ -14,7 +14,7 @@ import (
 
 // usageBySize groups the usage of the selected jobs by CPU count. The rollups in u suffice unless
 // the filter names jobs or nodes, in which case job records are read.
-func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Report, vis *visibility, only *api.UsageFilter) ([]api.UsageBySize, error) {
+func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u *rollup.Report, vis service.Visibility, only *api.UsageFilter) ([]api.UsageBySize, error) {
 	if len(only.Jobs)+len(only.Nodes) > 0 {
 		var err error
 		if u, err = addSelectedJobs(ctx, core, snap, u.CloneEmpty(), only); err != nil {
@@ -25,7 +25,7 @@ func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u
 	for k, s := range u.Totals {
 		ran := s.Started + s.AlreadyRunning
 		selected := emptyOrContains(only.Partitions, k.Partition) && emptyOrContains(only.GIDs, k.GID)
-		if ran == 0 || !selected || !vis.canSeeUsage(k.Account, k.User) {
+		if ran == 0 || !selected || !vis.CanSeeUsage(k.Account, k.User) {
 			continue
 		}
 		key := api.UsageBySize{Account: k.Account, User: k.User, WCKey: k.WCKey, CPUs: k.CPUs}

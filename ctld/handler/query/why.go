@@ -19,7 +19,8 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	r.Index = snap.Index()
 	v := newJobView(core, snap, 0)
 	found := v.find(&q.Job)
-	if len(found) == 0 || !visibilityFor(snap, r, "jobs").canSeeJob(found[0]) {
+	vis := r.Visibility(snap, "jobs")
+	if len(found) == 0 || !vis.CanSeeJobs(found) {
 		return errNoJob()
 	}
 	j := found[0]
@@ -43,12 +44,16 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	reply.Planned = x.Planned
 	reply.Nodes = v.nodeNames(x.Nodes)
 	for _, w := range x.Reasons {
+		w.Detail = redactDetail(snap, r, w.Detail)
 		if w.Reason == job.ReasonJobLaunchFailure && j.Result.SystemComment != "" {
 			w.Detail += ": " + j.Result.SystemComment
 		}
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	for _, b := range x.Before {
+		if !vis.SeesAll() && vis.Job(snap, b.Job) == nil {
+			continue
+		}
 		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: b.Job, Start: b.Start, Nodes: uint32(b.Nodes)})
 	}
 	for _, c := range x.Sooner {

@@ -94,7 +94,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 // lookupJob returns the job with the given ID if it is running and the caller may create steps in
 // it.
 func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, error) {
-	j := snap.Job(id)
+	j := r.VisibleJob(snap, id)
 	switch {
 	case j == nil:
 		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
@@ -225,7 +225,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := core.Snapshot().Job(req.Job)
+	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
 		return r.Reply(&api.ChangeReply{}) // purged; the job's end already closed the step

@@ -19,7 +19,7 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request)
 		return err
 	}
 	snap := core.Snapshot()
-	j := snap.Job(req.Job)
+	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
 		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}

@@ -1,0 +1,88 @@
+package service
+
+import (
+	"slices"
+
+	"muster/job"
+	"muster/state"
+)
+
+// IsPrivate reports whether a PrivateData category, such as "jobs", is hidden from the caller
+// (slurm.conf(5)). Root and operators see everything.
+func (r *Request) IsPrivate(snap *state.Snapshot, category string) bool {
+	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.IsOperator(snap)
+}
+
+// Visibility says whose jobs and usage a caller may see: everyone's, or only the caller's own and
+// those of the accounts that the caller coordinates. The zero value hides nothing.
+//
+// Every handler, including those of writes, must answer for a hidden object as it does for one that
+// does not exist.
+type Visibility struct {
+	private  bool
+	uid      uint32
+	user     string
+	accounts map[string]bool
+}
+
+// Visibility returns which records the caller may see in a PrivateData category.
+func (r *Request) Visibility(snap *state.Snapshot, category string) Visibility {
+	if !r.IsPrivate(snap, category) {
+		return Visibility{}
+	}
+	v := Visibility{private: true, uid: r.Caller.UID, user: r.Caller.User}
+	registry := snap.Registry()
+	if r.Caller.Unprivileged || len(registry.CoordinatedAccounts(v.user)) == 0 {
+		return v
+	}
+	v.accounts = map[string]bool{}
+	for _, a := range registry.Accounts {
+		v.accounts[a.Name] = registry.IsCoordinator(v.user, a.Name)
+	}
+	return v
+}
+
+// SeesAll reports whether nothing is hidden.
+func (v Visibility) SeesAll() bool { return !v.private }
+
+// CanSeeJob reports whether j is visible.
+func (v Visibility) CanSeeJob(j *job.Job) bool {
+	return !v.private || j.Owner.UID == v.uid || v.accounts[j.Account]
+}
+
+// CanSeeJobs reports whether all the given records are visible.
+func (v Visibility) CanSeeJobs(records []*job.Job) bool {
+	return !v.private || !slices.ContainsFunc(records, func(j *job.Job) bool { return !v.CanSeeJob(j) })
+}
+
+// CanSeeAccount reports whether everything in account is visible.
+func (v Visibility) CanSeeAccount(account string) bool { return !v.private || v.accounts[account] }
+
+// CanSeeUsage reports whether the usage of user in account is visible.
+func (v Visibility) CanSeeUsage(account, user string) bool {
+	return v.CanSeeAccount(account) || user == v.user
+}
+
+// Job returns the job with the given ID, or nil if it is not in snap or is hidden.
+func (v Visibility) Job(snap *state.Snapshot, id job.ID) *job.Job {
+	if j := snap.Job(id); j != nil && v.CanSeeJob(j) {
+		return j
+	}
+	return nil
+}
+
+// VisibleJob returns the job with the given ID, or nil if it is not in snap or is hidden from the
+// caller.
+func (r *Request) VisibleJob(snap *state.Snapshot, id job.ID) *job.Job {
+	return r.Visibility(snap, "jobs").Job(snap, id)
+}
+
+// HidesReservation reports whether the named reservation is hidden from the caller.
+func (r *Request) HidesReservation(snap *state.Snapshot, name string) bool {
+	return r.IsPrivate(snap, "reservations") && !CanUseReservation(snap, r, name)
+}
+
+// NewJobFinder returns a JobFinder that finds only the jobs that the caller may see.
+func (r *Request) NewJobFinder(snap *state.Snapshot) JobFinder {
+	return JobFinder{Snapshot: snap, Visibility: r.Visibility(snap, "jobs")}
+}
