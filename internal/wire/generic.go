@@ -93,12 +93,14 @@ func Slice[T any, P ptr[T]](c *Coder, n int, v *[]T) {
 		return
 	}
 	if !c.decoding {
+		c.elements += len(*v)
 		for i := range *v {
 			c.writeMessage(n, P(&(*v)[i]), true)
 		}
 		return
 	}
 	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof((*v)[0])) {
+		c.elements++
 		var none T
 		*v = append(*v, none)
 		c.readMessage(P(&(*v)[len(*v)-1])) // decode in place to avoid a second allocation
@@ -108,12 +110,14 @@ func Slice[T any, P ptr[T]](c *Coder, n int, v *[]T) {
 // Pointers codes a repeated message held by pointers, which must not be nil.
 func Pointers[T any, P ptr[T]](c *Coder, n int, v *[]*T) {
 	if !c.decoding {
+		c.elements += len(*v)
 		for _, m := range *v {
 			c.writeMessage(n, P(m), true)
 		}
 		return
 	}
 	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof(*(*v)[0])) {
+		c.elements++
 		t := new(T)
 		c.readMessage(P(t))
 		*v = append(*v, t)
@@ -123,6 +127,7 @@ func Pointers[T any, P ptr[T]](c *Coder, n int, v *[]*T) {
 // Texts codes a repeated string, preserving empty elements.
 func Texts[T ~string](c *Coder, n int, v *[]T) {
 	if !c.decoding {
+		c.elements += len(*v)
 		for _, s := range *v {
 			c.putTag(n, typeBytes)
 			c.buf = appendVarint(c.buf, uint64(len(s)))
@@ -131,6 +136,7 @@ func Texts[T ~string](c *Coder, n int, v *[]T) {
 		return
 	}
 	for c.seek(n, typeBytes) && c.charge(unsafe.Sizeof((*v)[0])) {
+		c.elements++
 		*v = append(*v, T(c.text(c.take(c.varint()))))
 	}
 }

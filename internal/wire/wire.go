@@ -34,6 +34,7 @@ type Coder struct {
 	// When decoding, budget limits the bytes allocated for list elements (0 means no limit), and
 	// spent counts them.
 	budget, spent uintptr
+	elements      int // strings and messages in the lists coded so far; see Size
 	// Intern, if set, converts decoded bytes to strings. A restore of a million jobs uses it to
 	// share repeated names.
 	Intern func([]byte) string
