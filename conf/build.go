@@ -140,13 +140,19 @@ func (b *builder) checkPrograms() {
 	}
 }
 
+// MaxBlobsMB is the highest sum of limits.max_script and limits.max_environment, in units of 2^20
+// bytes. A submission must fit in one request, together with the job's options.
+const MaxBlobsMB = 14
+
 func (b *builder) buildLimits() {
 	l := b.schema.Limits
-	const maxBlobMB = 64 // MB; a blob must fit in one Raft entry
 	for key, v := range map[string]megabytes{"max_script": l.MaxScript, "max_environment": l.MaxEnv} {
-		if v < 1 || v > maxBlobMB {
-			b.fail("limits."+key, "%s: want 1M to %dM", key, maxBlobMB)
+		if v < 1 {
+			b.fail("limits."+key, "%s: want at least 1M", key)
 		}
+	}
+	if l.MaxScript+l.MaxEnv > MaxBlobsMB {
+		b.fail("limits.max_script", "max_script and max_environment: want at most %dM together", MaxBlobsMB)
 	}
 	// Slurm's upper bound for MaxArraySize (slurm.conf(5)).
 	if l.MaxArraySize > 4000001 {
@@ -155,6 +161,7 @@ func (b *builder) buildLimits() {
 	b.file.Cluster.Limits = partition.Limits{
 		MaxArraySize: uint32(l.MaxArraySize), MaxJobs: uint32(l.MaxJobs),
 		MaxScript: uint32(l.MaxScript << 20), MaxEnv: uint32(l.MaxEnv << 20), ArchiveAfter: l.ArchiveAfter,
+		MaxUserRecordsMB: uint64(l.MaxUserRecords), MaxUserScriptsMB: uint64(l.MaxUserScripts),
 		Retention: partition.Retention{Jobs: l.KeepJobs, Steps: l.KeepSteps, Events: l.KeepEvents, Usage: l.KeepUsage},
 	}
 }

@@ -33,6 +33,10 @@ type Job struct {
 	// state.Snapshot.WithSteps to get all steps in either case.
 	Steps   []Step `wire:"19"`
 	StepSeq uint32 `wire:"20"` // next step number
+	// StepBytes is the size of all steps of the attempt, as counted toward state.MaxStepBytes. It is
+	// 0 in an imported record.
+	StepBytes uint32 `wire:"40"`
+
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`
 	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
@@ -278,7 +282,7 @@ type Step struct {
 	ExitCode      uint32      `wire:"11"`
 	Signal        uint8       `wire:"12"`
 	Usage         Usage       `wire:"13"`
-	Parts         []StepPart  `wire:"14"` // resources held on each of Nodes
+	Parts         []StepPart  `wire:"14"` // resources held on each of Nodes; dropped when the step reports its end
 	Overlap       bool        `wire:"15"` // --overlap: the step shares its resources with other steps
 	CancelledBy   uint32      `wire:"16"` // UID that cancelled only this step, if State is Cancelled
 	UserCancelled bool        `wire:"17"` // whether CancelledBy is valid

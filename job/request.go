@@ -215,6 +215,9 @@ type Batch struct {
 	Export      string   `wire:"14"` // --export, as given
 	GetUserEnv  bool     `wire:"15"`
 	WaitAll     bool     `wire:"16"` // --wait-all-nodes
+	// ScriptSize and EnvironmentSize are the lengths of the two blobs in bytes.
+	ScriptSize      uint32 `wire:"17"`
+	EnvironmentSize uint32 `wire:"18"`
 }
 
 // Rlimit is a resource limit of the submitting process. A Value of ^uint64(0) means unlimited.

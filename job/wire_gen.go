@@ -62,6 +62,8 @@ func (b *Batch) Code(coder *wire.Coder) {
 	coder.String(14, &b.Export)
 	coder.Bool(15, &b.GetUserEnv)
 	coder.Bool(16, &b.WaitAll)
+	wire.Uint(coder, 17, &b.ScriptSize)
+	wire.Uint(coder, 18, &b.EnvironmentSize)
 }
 
 // Code implements wire.Message.
@@ -166,6 +168,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 28, &j.Notice)
 	wire.Pointer(coder, 29, &j.WaitTimes)
 	wire.Ints(coder, 30, &j.PriorityOffsets)
+	wire.Uint(coder, 40, &j.StepBytes)
 }
 
 // Code implements wire.Message.

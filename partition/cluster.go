@@ -102,6 +102,10 @@ type Limits struct {
 	// never.
 	ArchiveAfter uint32    `wire:"5"`
 	Retention    Retention `wire:"6"`
+	// MaxUserRecordsMB limits the options and steps of one user's jobs, and MaxUserScriptsMB their
+	// scripts and environments, in units of 2^20 bytes. 0 means no limit.
+	MaxUserRecordsMB uint64 `wire:"20"`
+	MaxUserScriptsMB uint64 `wire:"21"`
 }
 
 // Retention is the number of months that each kind of record stays in the ledger after the month

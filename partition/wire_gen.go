@@ -73,6 +73,8 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &l.MaxEnv)
 	wire.Uint(coder, 5, &l.ArchiveAfter)
 	wire.Struct(coder, 6, &l.Retention)
+	coder.Uint64(20, &l.MaxUserRecordsMB)
+	coder.Uint64(21, &l.MaxUserScriptsMB)
 }
 
 // Code implements wire.Message.

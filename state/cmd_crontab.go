@@ -22,6 +22,9 @@ func (c *SetCrontab) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: "a crontab job must belong to the crontab's user, have a schedule, and not be an array"}
 		}
 	}
+	if err := m.checkNewJobs(c.Jobs); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	var old []job.ID
 	for j := range m.work.JobsByUser(c.Table.UID) {
 		if j.Request.Cron.Spec != "" {

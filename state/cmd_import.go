@@ -50,6 +50,7 @@ func (c *ImportJobs) apply(m *Machine) Result {
 		r := &jobRow{Job: c.Jobs[i]}
 		r.SLUID = m.nextSLUID()
 		r.Imported = true
+		r.StepBytes = 0
 		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)
 		r.Owner = &r.owner.Owner
 		r.Request = &r.request.Request

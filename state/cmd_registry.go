@@ -19,6 +19,9 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 	if c.BaseSerial != old.Serial {
 		return Result{Code: Conflict, Text: "accounts were modified concurrently; retry"}
 	}
+	if err := checkRegistrySizes(c.Changes); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	next, err := old.With(c.Changes)
 	if err != nil {
 		return Result{Code: Invalid, Text: err.Error()}

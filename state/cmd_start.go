@@ -102,6 +102,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.WaitTimes = c.WaitTimes
 	r.Result = job.Result{}
 	r.Steps = nil
+	r.StepBytes = 0
 	r.StepSeq = 0
 	r.Times.Start = m.work.now
 	r.Times.Limit = c.Limit

@@ -46,6 +46,9 @@ func (c *StepCreate) apply(m *Machine) Result {
 	if res := r.checkNewStep(c); res.Code != OK {
 		return res
 	}
+	if err := m.work.CheckStepSize(&r.Job, &c.Step); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
@@ -69,6 +72,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.Suspended = -r.Times.TotalSuspended()
 	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
 	r.Steps = append(slices.Clip(r.Steps), s)
+	r.StepBytes += uint32(stepSize(&m.sizer, &s))
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
 }
@@ -176,6 +180,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Signal = c.Signal
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
+	s.Parts = nil // most of a wide step's size, and needed only while it holds resources
 	setStepEnd(r, s, min(c.At, m.work.now))
 	switch {
 	case s.TimedOut:
@@ -189,6 +194,8 @@ func (c *StepEnd) apply(m *Machine) Result {
 	default:
 		s.State = job.Completed
 	}
+	r.StepBytes += uint32(stepSize(&m.sizer, s))
+	r.StepBytes -= uint32(stepSize(&m.sizer, &r.Steps[at]))
 	if r.State.IsActive() {
 		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
 		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)

@@ -47,6 +47,9 @@ func (c *Submit) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: "an array needs at least one index and cannot be part of a heterogeneous job"}
 		}
 	}
+	if err := m.checkNewJobs(c.Jobs); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	if reason := m.checkSubmitLimits(c.Jobs); reason != "" {
 		return Result{Code: OverLimit, Text: reason}
 	}

@@ -52,6 +52,9 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	case c.Priority != nil && *c.Priority == 0:
 		return newSkip(r, Invalid, "cannot be given priority 0; hold it instead")
 	}
+	if err := m.checkUpdatedRequest(r, c); err != nil {
+		return newSkip(r, Invalid, "cannot be updated: %v", err)
+	}
 	if c.SetLicenses {
 		if skip := m.checkLicenseUpdate(r, c.Licenses); skip != nil {
 			return skip

@@ -37,6 +37,12 @@ const (
 	tableEvents      = 64 // accounting events in the outbox
 	tableAudits      = 65 // audit records in the outbox
 	tableCorrections = 66 // history corrections in the outbox
+
+	// These appear only in snapshot files; see snapshot_write.go.
+	tableLargeOwners   = 80
+	tableLargeRequests = 81
+	tableOwnerHashes   = 82
+	tableRequestHashes = 83
 )
 
 // add adds the hash of a record to h, as 128-bit little-endian integers with wraparound. Addition
@@ -75,11 +81,27 @@ func (h *hasher) finish() Hash {
 	return Hash(full[:16])
 }
 
+// trim frees the buffer if an unusually large record has made it grow.
+func (h *hasher) trim() {
+	const maxRetainedBytes = 4 << 20
+	if cap(h.buf) > maxRetainedBytes {
+		*h = hasher{}
+	}
+}
+
 // hashRecord returns the hash of a record stored in table under key k.
 func (h *hasher) hashRecord(table byte, k uint64, m wire.Message) Hash {
 	h.begin(table, k)
 	h.buf = h.coder.Append(h.buf, m)
 	return h.finish()
+}
+
+// hashAndSize returns the hash and the wire.Size of a record that has no key.
+func (h *hasher) hashAndSize(table byte, m wire.Message) (Hash, int) {
+	h.begin(table, 0)
+	start := len(h.buf)
+	h.buf = h.coder.Append(h.buf, m)
+	return h.finish(), len(h.buf) - start + h.coder.Overhead()
 }
 
 // hashJob returns the hash of a job row. The owner, the request and the ended steps contribute

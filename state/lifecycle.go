@@ -210,6 +210,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.Alloc = nil
 	r.Cancel = nil
 	r.Steps = nil
+	r.StepBytes = 0
 	r.StepSeq = 0
 	r.WaitTimes = nil
 	comment := ""

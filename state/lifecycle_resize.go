@@ -77,6 +77,7 @@ func (m *Machine) recordResize(r *jobRow) {
 	part := &jobRow{Job: r.Job}
 	part.SLUID = m.nextSLUID()
 	part.Steps = nil
+	part.StepBytes = 0
 	part.State = job.Completed
 	part.Flags = job.Resizing
 	part.Times.End = m.work.now

@@ -24,6 +24,7 @@ type Machine struct {
 	actor      Actor                // sender of the current command
 	resultKeys map[RequestID]uint64 // key of each request in the results table
 	decoder    wire.Coder           // decodes commands
+	sizer      wire.Sizer           // measures steps
 	batched    []batchedAlloc       // see tryBatchReport; empty between entries
 }
 
@@ -44,6 +45,7 @@ func (m *Machine) reset() {
 		trust:    &Trust{},
 		usage:    btree.NewBTreeGOptions((*usageRow).less, btree.Options{NoLocks: true}),
 		blobs:    newBlobCounts(0),
+		quotas:   newQuotaTable(),
 		indices:  newIndices(),
 		counters: counters{Job: 1, Node: 1, SLUID: 1, Outbox: 1, Result: 1, Priority: firstPriority, Version: 1},
 	}
@@ -132,6 +134,9 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 func (m *Machine) execute(e *Envelope, c Command) Result {
 	m.actor = e.Actor
 	m.transitionErr = nil
+	if err := checkCommandSize(e); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	if r, ok := c.(*AttemptReport); ok && e.AuditText == "" && m.tryBatchReport(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}

@@ -39,6 +39,7 @@ type Snapshot struct {
 	mails          paged.Table[mailRow]
 	crontabs       []*crontabRow // sorted by UID
 	blobs          *blobCounts
+	quotas         *quotaTable
 	registry       *accounting.Registry
 	trust          *Trust
 	inUse          *btree.BTreeG[*inUseRow]

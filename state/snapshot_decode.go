@@ -23,7 +23,8 @@ func runSequentially(tasks ...func()) {
 }
 
 // numDecoders is the number of tasks that decode job sections, and maxQueuedSections is the size
-// of the batch they work on. Together they limit the extra memory of a restore to a few MB.
+// of the batch they work on. Together they limit the extra memory of a restore to a few MB. A
+// section of several blocks ends its batch.
 const (
 	numDecoders       = 4
 	maxQueuedSections = 4 * numDecoders
@@ -107,6 +108,16 @@ func (t *internTable[R]) get(sum Hash) *refCounted[R] {
 	return t.rows[sum]
 }
 
+// lookup returns the row whose hash is the record b.
+func (t *internTable[R]) lookup(b []byte) (*refCounted[R], error) {
+	if len(b) == len(Hash{}) {
+		if row := t.get(Hash(b)); row != nil {
+			return row, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: no owner or request has the hash %x", ErrCorruptSnapshot, b)
+}
+
 // add stores row under its hash unless another decoder already did so, and returns the stored
 // entry.
 func (t *internTable[R]) add(sum Hash, row *R) *refCounted[R] {
@@ -136,29 +147,21 @@ type jobDecoder struct {
 func (d *jobDecoder) decodeRecord(s *section, table byte, b []byte) error {
 	switch table {
 	case tableOwners:
-		sum := d.hasher.hashEncoded(table, 0, b)
-		interned := d.owners.get(sum)
-		if interned == nil {
-			row := &ownerRow{hash: sum}
-			if err := d.coder.Next(b, &row.Owner); err != nil {
-				return err
-			}
-			interned = d.owners.add(sum, row)
-		}
-		s.owners = append(s.owners, sectionRefs[ownerRow]{target: interned})
-		return nil
+		owner, err := d.decodeOwner(b)
+		s.owners = append(s.owners, sectionRefs[ownerRow]{target: owner})
+		return err
+	case tableOwnerHashes:
+		owner, err := d.owners.lookup(b)
+		s.owners = append(s.owners, sectionRefs[ownerRow]{target: owner})
+		return err
 	case tableRequests:
-		sum := d.hasher.hashEncoded(table, 0, b)
-		interned := d.requests.get(sum)
-		if interned == nil {
-			row := &requestRow{hash: sum}
-			if err := d.coder.Next(b, &row.Request); err != nil {
-				return err
-			}
-			interned = d.requests.add(sum, row)
-		}
-		s.requests = append(s.requests, sectionRefs[requestRow]{target: interned})
-		return nil
+		request, err := d.decodeRequest(b)
+		s.requests = append(s.requests, sectionRefs[requestRow]{target: request})
+		return err
+	case tableRequestHashes:
+		request, err := d.requests.lookup(b)
+		s.requests = append(s.requests, sectionRefs[requestRow]{target: request})
+		return err
 	case tableSteps:
 		step := &job.Step{}
 		if err := d.coder.Next(b, step); err != nil {
@@ -178,6 +181,34 @@ func (d *jobDecoder) decodeRecord(s *section, table byte, b []byte) error {
 		return err
 	}
 	return d.decodeOutbox(s, table, b)
+}
+
+// decodeOwner returns the interned row for an encoded owner.
+func (d *jobDecoder) decodeOwner(b []byte) (*refCounted[ownerRow], error) {
+	sum := d.hasher.hashEncoded(tableOwners, 0, b)
+	if interned := d.owners.get(sum); interned != nil {
+		return interned, nil
+	}
+	row := &ownerRow{hash: sum}
+	if err := d.coder.Next(b, &row.Owner); err != nil {
+		return nil, err
+	}
+	row.size = len(b) + d.coder.Overhead()
+	return d.owners.add(sum, row), nil
+}
+
+// decodeRequest returns the interned row for an encoded request.
+func (d *jobDecoder) decodeRequest(b []byte) (*refCounted[requestRow], error) {
+	sum := d.hasher.hashEncoded(tableRequests, 0, b)
+	if interned := d.requests.get(sum); interned != nil {
+		return interned, nil
+	}
+	row := &requestRow{hash: sum}
+	if err := d.coder.Next(b, &row.Request); err != nil {
+		return nil, err
+	}
+	row.size = len(b) + d.coder.Overhead()
+	return d.requests.add(sum, row), nil
 }
 
 // decodeOutbox decodes a record of one of the outbox tables.

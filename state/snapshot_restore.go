@@ -17,9 +17,6 @@ import (
 // ErrCorruptSnapshot is wrapped by errors about a snapshot file that is truncated or corrupt.
 var ErrCorruptSnapshot = errors.New("state: snapshot is corrupt")
 
-// maxSectionSize bounds the memory that a corrupt length field can make the reader allocate.
-const maxSectionSize = 1 << 28
-
 // maxPreallocKeys bounds the number of index keys that are preallocated based on the header.
 const maxPreallocKeys = 1 << 22
 
@@ -33,7 +30,6 @@ type restorer struct {
 	ended    bool
 	entries  [indexCount][]indexKey
 	decoders decoderPool
-	format1  section // decoding state for the jobs of a format 1 file
 }
 
 // Restore replaces the machine's state with the contents of a snapshot file. It verifies all
@@ -88,9 +84,9 @@ func (s *restorer) read(r io.Reader) error {
 // handleSection queues a job section for decoding. For any other section it first drains the
 // pipeline and then loads the section's records.
 func (s *restorer) handleSection(next *section) error {
-	if s.head.format > 1 && !s.ended && isJobTable(next.bytes[0]) {
+	if s.head.format != 0 && !s.ended && isJobTable(next.bytes[0]) {
 		s.decoders.queued = append(s.decoders.queued, next)
-		if len(s.decoders.queued) < maxQueuedSections {
+		if len(s.decoders.queued) < maxQueuedSections && len(next.bytes) <= maxBlockSize {
 			return nil
 		}
 		return s.stepPipeline()
@@ -108,21 +104,8 @@ func (s *restorer) handleSection(next *section) error {
 		if (s.head.format == 0) != (table == tableHeader) {
 			return fmt.Errorf("%w: the header must be the first record and appear only once", ErrCorruptSnapshot)
 		}
-		if s.head.format == 1 && isJobTable(table) {
-			return s.loadFormat1Job(table, record)
-		}
 		return s.loadRecord(table, record)
 	})
-}
-
-// loadFormat1Job loads a job-related record of a format 1 file.
-func (s *restorer) loadFormat1Job(table byte, record []byte) error {
-	if err := s.decoders.all[0].decodeRecord(&s.format1, table, record); err != nil {
-		return err
-	}
-	s.loadJobs(&s.format1)
-	s.format1.clearRows()
-	return nil
 }
 
 // loadRecord decodes a record that is not job-related and stores it in its table.
@@ -190,6 +173,12 @@ func (s *restorer) loadRecord(table byte, b []byte) error {
 		row.hash = s.addToHash(table, row.Serial, b)
 		w.configs = append(w.configs, row)
 		return nil
+	case tableLargeOwners:
+		_, err := s.decoders.all[0].decodeOwner(b)
+		return err
+	case tableLargeRequests:
+		_, err := s.decoders.all[0].decodeRequest(b)
+		return err
 	case tableRegistry:
 		return s.readRegistry(b)
 	case tableTrust:
@@ -244,7 +233,7 @@ func (s *restorer) loadHeader(b []byte) error {
 	if err := wire.Decode(b, &s.head); err != nil {
 		return err
 	}
-	if s.head.format == 0 || s.head.format > snapshotFormat {
+	if s.head.format != snapshotFormat {
 		return fmt.Errorf("%w: snapshot format %d (supported: %d); upgrade this controller", ErrUnsupported, s.head.format, snapshotFormat)
 	}
 	w := &s.m.work
@@ -316,6 +305,7 @@ func (s *restorer) loadJobs(next *section) {
 func (s *restorer) addJob(r *jobRow) {
 	m := s.m
 	m.work.jobs.Set(m.epoch, uint64(r.ID), r)
+	m.work.quotas.addRow(r, 1)
 	m.updateAllocated(nil, &r.Job)
 	if r.Array.JobID == 0 {
 		return
@@ -333,6 +323,9 @@ func (s *restorer) addJob(r *jobRow) {
 
 func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 	s.m.work.outbox.Set(s.m.epoch, n, row)
+	if row.job != nil {
+		s.m.work.quotas.addRow(row.job, 1)
+	}
 	if r := row.job; r != nil && !r.Imported && r.Flags&job.Resizing == 0 {
 		if j := s.m.work.jobs.Get(uint64(r.ID)); j != nil {
 			j.lastOutbox = max(j.lastOutbox, n)
@@ -361,7 +354,6 @@ func (s *restorer) finish() {
 
 // buildDerived builds all derived data other than the indices.
 func (s *restorer) buildDerived() {
-	s.format1.commitRefs()
 	s.m.owners = s.decoders.owners.rows
 	s.m.requests = s.decoders.requests.rows
 	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))

@@ -3,7 +3,6 @@ package state
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"slices"
 )
@@ -32,35 +31,51 @@ type numberedRow struct {
 	row    *outboxRow
 }
 
-// read reads the next section from r and verifies its checksum. It returns io.EOF at the end of
-// the file.
+// read reads the next section from r and verifies its checksums. It returns io.EOF at the end of
+// the file. The buffer grows one verified block at a time, so a corrupt length cannot exhaust
+// memory.
 func (s *section) read(r io.Reader) error {
-	var head [8]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
-		if err == io.EOF {
+	s.bytes = s.bytes[:0]
+	for {
+		continues, err := s.readBlock(r)
+		if err != nil || !continues {
 			return err
 		}
-		return fmt.Errorf("%w: %w", ErrCorruptSnapshot, err)
 	}
-	size := binary.LittleEndian.Uint32(head[:4])
-	if size == 0 || size > maxSectionSize {
-		return fmt.Errorf("%w: invalid section size of %d bytes", ErrCorruptSnapshot, size)
+}
+
+// readBlock appends the next block to the section and reports whether another one follows.
+func (s *section) readBlock(r io.Reader) (continues bool, err error) {
+	start := len(s.bytes)
+	var head [8]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		if err == io.EOF && start == 0 {
+			return false, err
+		}
+		return false, fmt.Errorf("%w: %w", ErrCorruptSnapshot, err)
 	}
-	s.bytes = slices.Grow(s.bytes[:0], int(size))[:size]
-	if _, err := io.ReadFull(r, s.bytes); err != nil {
-		return fmt.Errorf("%w: truncated section: %w", ErrCorruptSnapshot, err)
+	length := binary.LittleEndian.Uint32(head[:4])
+	size := int(length &^ blockContinues)
+	if size == 0 || size > maxBlockSize {
+		return false, fmt.Errorf("%w: invalid block size of %d bytes", ErrCorruptSnapshot, size)
 	}
-	if crc32.Checksum(s.bytes, crcTable) != binary.LittleEndian.Uint32(head[4:]) {
-		return fmt.Errorf("%w: checksum mismatch", ErrCorruptSnapshot)
+	s.bytes = slices.Grow(s.bytes, size)[:start+size]
+	block := s.bytes[start:]
+	if _, err := io.ReadFull(r, block); err != nil {
+		return false, fmt.Errorf("%w: truncated block: %w", ErrCorruptSnapshot, err)
 	}
-	return nil
+	if blockChecksum(length, block) != binary.LittleEndian.Uint32(head[4:]) {
+		return false, fmt.Errorf("%w: checksum mismatch", ErrCorruptSnapshot)
+	}
+	return length&blockContinues != 0, nil
 }
 
 // isJobTable reports whether a table is stored in job sections, which can be decoded
 // independently.
 func isJobTable(table byte) bool {
 	switch table {
-	case tableOwners, tableRequests, tableSteps, tableJobs, tableOutbox, tableEvents, tableAudits, tableCorrections:
+	case tableOwners, tableOwnerHashes, tableRequests, tableRequestHashes, tableSteps, tableJobs,
+		tableOutbox, tableEvents, tableAudits, tableCorrections:
 		return true
 	}
 	return false
@@ -83,13 +98,23 @@ func (s *section) forEachRecord(f func(table byte, record []byte) error) error {
 	return nil
 }
 
-// reset empties the section but keeps its buffers.
+// reset empties the section but keeps its buffers, unless they are unusually large.
 func (s *section) reset() {
+	if cap(s.bytes) > maxBlockSize {
+		s.bytes = nil
+	}
 	clear(s.owners)
 	clear(s.requests)
 	s.owners = s.owners[:0]
 	s.requests = s.requests[:0]
-	s.clearRows()
+	clear(s.jobs)
+	clear(s.outbox)
+	s.jobs = s.jobs[:0]
+	s.outbox = s.outbox[:0]
+	for k := range s.entries {
+		s.entries[k] = s.entries[k][:0]
+	}
+	s.hash = Hash{}
 }
 
 // commitRefs adds the section's references to the counts of the interned owners and requests.
@@ -100,16 +125,4 @@ func (s *section) commitRefs() {
 	for _, u := range s.requests {
 		u.target.refs += u.refs
 	}
-}
-
-// clearRows discards the decoded contents, except for the owners and requests.
-func (s *section) clearRows() {
-	clear(s.jobs)
-	clear(s.outbox)
-	s.jobs = s.jobs[:0]
-	s.outbox = s.outbox[:0]
-	for k := range s.entries {
-		s.entries[k] = s.entries[k][:0]
-	}
-	s.hash = Hash{}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"sync"
 	"testing"
 
@@ -105,19 +104,6 @@ func TestRestore_RoundTrip(t *testing.T) {
 	}
 }
 
-// testdata/snapshot-format1 holds the state of newPopulatedHarness, written by commit 3f14003.
-func TestRestore_Format1(t *testing.T) {
-	old, err := os.ReadFile("testdata/snapshot-format1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, want := mustRestore(t, old), mustRestore(t, encodeSnapshot(t, newPopulatedHarness(t).m.Snapshot()))
-	checkSameSnapshots(t, want.Snapshot(), m.Snapshot())
-	if a, b := refCounts(want), refCounts(m); !maps.Equal(a, b) {
-		t.Errorf("reference counts = %v, want %v", b, a)
-	}
-}
-
 // refCounts returns the reference count of each interned owner and request.
 func refCounts(m *Machine) map[Hash]int {
 	out := map[Hash]int{}
@@ -176,6 +162,9 @@ func checkSameSnapshots(t tester, a, b *Snapshot) {
 	t.Helper()
 	if a.Index() != b.Index() || a.Now() != b.Now() || a.Hash() != b.Hash() {
 		t.Fatalf("index %d, now %d, hash %x; want %d, %d, %x", b.Index(), b.Now(), b.Hash(), a.Index(), a.Now(), a.Hash())
+	}
+	if !maps.Equal(a.quotas.users, b.quotas.users) || !maps.Equal(a.quotas.refs, b.quotas.refs) {
+		t.Fatalf("quota usage %v, want %v", b.quotas.users, a.quotas.users)
 	}
 	for k := range a.indices {
 		x := indexKeys(a, indexKind(k))

@@ -11,25 +11,33 @@ import (
 	"muster/job"
 )
 
-// A snapshot file consists of the magic string followed by sections. Each section is a 4-byte
-// length, a 4-byte CRC-32C (both little endian) and that many bytes of records. Each record is a
-// table number, a length and the encoded value. The first record is the header; the last is the
-// end marker, which repeats the state hash. Equal states produce identical files.
+// A snapshot file consists of the magic string followed by sections. A section is a sequence of
+// records, each of which is a table number, a length and the encoded value. The first record is
+// the header; the last is the end marker, which repeats the state hash. Equal states produce
+// identical files.
 //
-// Job records are stored in sections of their own, each of which can be decoded independently.
-// Such a section contains every owner and request that its jobs use, once, ahead of the first job
-// that uses it; jobs refer to them by position. The ended steps of a running job directly precede
-// the job.
+// A section is stored as one or more blocks, so neither a section nor a record has a maximum size.
+// Each block is a 4-byte length, a 4-byte CRC-32C (both little endian) and that many bytes. The
+// length of every block but the last of its section has the bit blockContinues set.
 //
-// Format 1 allowed any table in any section and numbered owners and requests across the whole
-// file. It can still be read, so that controllers can be upgraded.
+// Job records are stored in sections of their own, which can be decoded in parallel. Such a
+// section lists every owner and request that its jobs use, once, ahead of the first job that uses
+// it; jobs refer to them by position. A large owner or request is listed by its hash only, and is
+// stored once ahead of all job sections; otherwise each task of an array could repeat it. The ended
+// steps of a running job directly precede the job.
 const (
 	snapshotMagic  = "MUSTER\x00S"
-	snapshotFormat = 2
+	snapshotFormat = 3
 	sectionSize    = 256 << 10 // a section is closed once it reaches this size
+	maxBlockSize   = 1 << 20
+	blockContinues = 1 << 31
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
+
+// blockChecksum returns the CRC-32C of a block's data, seeded with its length field so that it
+// also covers blockContinues.
+func blockChecksum(length uint32, data []byte) uint32 { return crc32.Update(length, crcTable, data) }
 
 // snapshotHeader holds the parts of the state that belong to no table.
 type snapshotHeader struct {
@@ -84,6 +92,7 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	for u := range s.Usages() {
 		sw.put(tableUsage, u)
 	}
+	sw.putLargeRows(s)
 	sw.flush()
 	for _, row := range s.jobs.All() {
 		sw.putJob(tableJobs, 0, row)
@@ -109,6 +118,41 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 		return fmt.Errorf("write snapshot: %w", sw.err)
 	}
 	return nil
+}
+
+// putLargeRows writes each large owner and request that a job or an outbox record uses.
+func (s *snapshotWriter) putLargeRows(r *Snapshot) {
+	written := map[Hash]bool{}
+	putOnce := func(table byte, sum Hash, size int, m wire.Message) {
+		if isLarge(size) && !written[sum] {
+			written[sum] = true
+			s.put(table, m)
+		}
+	}
+	visit := func(row *jobRow) {
+		putOnce(tableLargeOwners, row.owner.hash, row.owner.size, &row.owner.Owner)
+		putOnce(tableLargeRequests, row.request.hash, row.request.size, &row.request.Request)
+	}
+	for _, row := range r.jobs.All() {
+		visit(row)
+	}
+	for _, row := range r.outbox.All() {
+		if row.job != nil {
+			visit(row.job)
+		}
+	}
+}
+
+// listInterned adds an owner or request to the current job section: m as a record of table, or, if
+// it is large, its hash as a record of hashTable.
+func (s *snapshotWriter) listInterned(table, hashTable byte, sum Hash, size int, m wire.Message) {
+	if isLarge(size) {
+		s.record = append(s.record[:0], sum[:]...)
+		s.endRecord(hashTable)
+		return
+	}
+	s.record = wire.Encode(s.record[:0], m)
+	s.endRecord(table)
 }
 
 func (s *snapshotWriter) putOutbox(r *Snapshot) {
@@ -160,15 +204,13 @@ func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 	if !ok {
 		owner = uint64(len(s.owners))
 		s.owners[r.owner] = owner
-		s.record = wire.Encode(s.record[:0], &r.owner.Owner)
-		s.endRecord(tableOwners)
+		s.listInterned(tableOwners, tableOwnerHashes, r.owner.hash, r.owner.size, &r.owner.Owner)
 	}
 	request, ok := s.requests[r.request]
 	if !ok {
 		request = uint64(len(s.requests))
 		s.requests[r.request] = request
-		s.record = wire.Encode(s.record[:0], &r.request.Request)
-		s.endRecord(tableRequests)
+		s.listInterned(tableRequests, tableRequestHashes, r.request.hash, r.request.size, &r.request.Request)
 	}
 	for _, step := range r.endedSteps.list() {
 		s.record = wire.Encode(s.record[:0], step)
@@ -189,18 +231,27 @@ func (s *snapshotWriter) putJob(table byte, key uint64, r *jobRow) {
 func (s *snapshotWriter) flush() {
 	clear(s.owners)
 	clear(s.requests)
-	if s.err != nil || len(s.section) == 0 {
-		s.section = s.section[:0]
-		return
-	}
-	var head [8]byte
-	binary.LittleEndian.PutUint32(head[:4], uint32(len(s.section)))
-	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(s.section, crcTable))
-	_, s.err = s.w.Write(head[:])
-	if s.err == nil {
-		_, s.err = s.w.Write(s.section)
+	for rest := s.section; len(rest) > 0 && s.err == nil; {
+		block := rest[:min(len(rest), maxBlockSize)]
+		rest = rest[len(block):]
+		s.err = writeBlock(s.w, block, len(rest) > 0)
 	}
 	s.section = s.section[:0]
+}
+
+func writeBlock(w io.Writer, data []byte, continues bool) error {
+	length := uint32(len(data))
+	if continues {
+		length |= blockContinues
+	}
+	var head [8]byte
+	binary.LittleEndian.PutUint32(head[:4], length)
+	binary.LittleEndian.PutUint32(head[4:], blockChecksum(length, data))
+	if _, err := w.Write(head[:]); err != nil {
+		return err
+	}
+	_, err := w.Write(data)
+	return err
 }
 
 // writeRegistry writes the registry's serial number and records to the snapshot file.

@@ -83,6 +83,8 @@ func (t *tables) put(r *jobRow) bool {
 		t.work.indices.update(t.oldEntries, t.newEntries)
 		if !same {
 			t.dropRefs(old)
+		} else if t.changes == nil {
+			t.work.quotas.addSteps(r.Owner.UID, int64(r.StepBytes)-int64(old.StepBytes))
 		}
 	}
 	r.hashed = false
@@ -149,6 +151,7 @@ func (t *tables) updateHash() {
 	t.dirty.jobs = t.dirty.jobs[:0]
 	t.dirty.records = t.dirty.records[:0]
 	t.dirty.promises = false
+	t.hasher.trim()
 }
 
 // countTasks returns the number of array tasks in a row. The result is cached in r.tasks, because

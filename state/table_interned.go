@@ -53,6 +53,7 @@ func (t *tables) addRefs(r *jobRow) {
 		t.work.blobs.add(&r.request.Request, 1)
 	}
 	q.refs++
+	t.work.quotas.addRow(r, 1)
 }
 
 // dropRefs reverses addRefs and deletes an owner or request that is no longer referenced.
@@ -60,6 +61,7 @@ func (t *tables) dropRefs(r *jobRow) {
 	if t.changes != nil {
 		return
 	}
+	t.work.quotas.addRow(r, -1)
 	o := t.owners[r.owner.hash]
 	o.refs--
 	if o.refs == 0 {
@@ -81,29 +83,29 @@ func (t *tables) hashOwnerAndRequest(r *jobRow) {
 		return
 	}
 	if r.owner == nil || r.Owner != &r.owner.Owner {
-		r.owner = &ownerRow{Owner: *r.Owner, hash: t.hasher.hashRecord(tableOwners, 0, r.Owner)}
+		r.owner = t.ownerRowFor(r.Owner)
 		r.Owner = &r.owner.Owner
 	}
 	if r.request == nil || r.Request != &r.request.Request {
-		r.request = &requestRow{Request: *r.Request, hash: t.hasher.hashRecord(tableRequests, 0, r.Request)}
+		r.request = t.requestRowFor(r.Request)
 		r.Request = &r.request.Request
 	}
 }
 
 // ownerRowFor returns the interned row that equals o, or a new row if there is none.
 func (t *tables) ownerRowFor(o *job.Owner) *ownerRow {
-	sum := t.hasher.hashRecord(tableOwners, 0, o)
+	sum, size := t.hasher.hashAndSize(tableOwners, o)
 	if s := t.owners[sum]; s != nil {
 		return s.row
 	}
-	return &ownerRow{Owner: *o, hash: sum}
+	return &ownerRow{Owner: *o, hash: sum, size: size}
 }
 
 // requestRowFor returns the interned row that equals q, or a new row if there is none.
 func (t *tables) requestRowFor(q *job.Request) *requestRow {
-	sum := t.hasher.hashRecord(tableRequests, 0, q)
+	sum, size := t.hasher.hashAndSize(tableRequests, q)
 	if s := t.requests[sum]; s != nil {
 		return s.row
 	}
-	return &requestRow{Request: *q, hash: sum}
+	return &requestRow{Request: *q, hash: sum, size: size}
 }

@@ -26,12 +26,14 @@ type jobRow struct {
 type ownerRow struct {
 	job.Owner
 	hash Hash
+	size int // wire.Size of the owner
 }
 
 // requestRow is an interned job.Request, shared by all jobs with an equal request.
 type requestRow struct {
 	job.Request
 	hash Hash
+	size int // wire.Size of the request
 }
 
 // outboxRow is one outbox record: an ended attempt, an accounting event, an audit record or a

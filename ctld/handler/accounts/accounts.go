@@ -46,7 +46,10 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 	}
 	for range maxConflictRetries {
 		snap := core.Snapshot()
-		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req}
+		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req, isOperator: r.IsOperator(snap)}
+		if err := tx.checkRequestSize(r.Body); err != nil {
+			return err
+		}
 		selfOnly, err := tx.precheckAccess(snap, r)
 		if err != nil {
 			return err
@@ -109,6 +112,9 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 	if err != nil {
 		return api.Invalid(" Error with request: " + err.Error())
 	}
+	if err := tx.checkGrowth(r.Caller.User, next); err != nil {
+		return err
+	}
 	return tx.checkDefaultQOS(next)
 }
 
@@ -151,12 +157,13 @@ func (tx *transaction) commit(ctx context.Context, core service.Core, r *service
 
 // transaction accumulates the registry changes and the output of one sacctmgr request.
 type transaction struct {
-	registry *accounting.Registry
-	cluster  string
-	req      *api.AccountingChange
-	changes  []accounting.Change
-	output   strings.Builder
-	noopOK   bool // report success even if there are no changes
+	registry   *accounting.Registry
+	cluster    string
+	req        *api.AccountingChange
+	isOperator bool // the caller has operator rights
+	changes    []accounting.Change
+	output     strings.Builder
+	noopOK     bool // report success even if there are no changes
 }
 
 // changesAdminLevel reports whether the changes alter an existing user's admin level or add an

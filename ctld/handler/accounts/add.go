@@ -25,6 +25,9 @@ func (tx *transaction) addAccounts() error {
 	if len(names) == 0 {
 		return api.Invalid(" Need name of account to add.")
 	}
+	if err := tx.checkAdditions(len(names)); err != nil {
+		return err
+	}
 	var account accounting.Account
 	existing := ""
 	for _, p := range set {
@@ -154,8 +157,11 @@ func (tx *transaction) addUsers() error {
 // addAssocs creates the missing users, associations and WCKeys. New associations and users are
 // copies of assocTemplate and userTemplate.
 func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, assocTemplate *accounting.Association, userTemplate *accounting.User) error {
+	if err := tx.checkAdditions(len(names) * (len(accounts)*len(partitions) + len(keys))); err != nil {
+		return err
+	}
 	var newUsers []string
-	var lines string
+	var lines strings.Builder
 	for _, name := range names {
 		if err := checkName("a user", name); err != nil {
 			return err
@@ -180,7 +186,7 @@ func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, ass
 				a.User = name
 				a.Partition = partition
 				tx.addChange(accounting.Change{Assoc: &a})
-				lines += "  " + tx.formatAssoc(&a) + "\n"
+				lines.WriteString("  " + tx.formatAssoc(&a) + "\n")
 			}
 		}
 	}
@@ -209,8 +215,8 @@ func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, ass
 	if userTemplate.DefaultWCKey != "" {
 		tx.printf("  Default WCKey   = %s\n", userTemplate.DefaultWCKey)
 	}
-	if lines != "" {
-		tx.printf(" Associations =\n%s", lines)
+	if lines.Len() > 0 {
+		tx.printf(" Associations =\n%s", lines.String())
 		if text := formatSettings(assocTemplate, ""); text != "" {
 			tx.printf(" Non Default Settings\n%s", text)
 		}

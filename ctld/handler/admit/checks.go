@@ -63,7 +63,8 @@ func (s *submission) checkStrings(req *job.Request) error {
 	}
 	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
 		if len(text) > service.MaxTextLen {
-			return api.Invalid(slurm.TextTooLong)
+			hint := fmt.Sprintf("the account, comment, extra text and partition list are limited to %d bytes each", service.MaxTextLen)
+			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: hint}
 		}
 	}
 	if err := s.checkStaging(&req.Staging); err != nil {

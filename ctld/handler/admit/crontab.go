@@ -39,8 +39,7 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		e := &req.Entries[i]
 		s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now()}
 		script := newBlob(e.Script)
-		e.Job.Request.Batch.Script = script.Hash
-		e.Job.Request.Batch.Environment = env.Hash
+		setBlobs(&e.Job.Request.Batch, script, env)
 		err := s.admitEntry(ctx, e, req.Environment, &cmd.Jobs[i])
 		var apiErr *api.Error
 		switch {
@@ -53,6 +52,9 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 		blobs = append(blobs, script)
 		reply.Messages = append(reply.Messages, s.messages...)
+	}
+	if err := checkSizes(snap, cmd.Jobs); err != nil {
+		return err
 	}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd), blobs...)
 	if err != nil {

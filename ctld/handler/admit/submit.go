@@ -63,11 +63,13 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	cmd := &state.Submit{Jobs: make([]state.NewJob, len(req.Jobs))}
 	for i := range req.Jobs {
 		j := &req.Jobs[i]
-		j.Request.Batch.Script = script.Hash
-		j.Request.Batch.Environment = env.Hash
+		setBlobs(&j.Request.Batch, script, env)
 		if err := s.admit(ctx, j, &cmd.Jobs[i]); err != nil {
 			return err
 		}
+	}
+	if err := checkSizes(snap, cmd.Jobs); err != nil {
+		return err
 	}
 	reply := &api.SubmitReply{Messages: s.messages, Cluster: s.cluster.Name}
 	if req.TestOnly {

@@ -211,7 +211,10 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		v.Partition = f.Value
 		return nil
 	case "Comment":
-		v.Comment = f.Value[:min(len(f.Value), service.MaxTextLen)]
+		if len(f.Value) > service.MaxTextLen {
+			return api.Errorf(api.ErrInvalid, "%sthe comment is longer than %d bytes", u.prefix, service.MaxTextLen)
+		}
+		v.Comment = f.Value
 		return nil
 	case "Features":
 		if _, err := partition.ParseConstraint(f.Value); err != nil {

@@ -22,9 +22,6 @@ import (
 // enough to tolerate clock skew.
 const grantLifetime = 10 * 60_000
 
-// maxHostLen is the maximum length of a host name (RFC 1035, 2.3.4).
-const maxHostLen = 255
-
 // Slurm's error texts for steps.
 const (
 	textMoreCPUs  = "More processors requested than permitted"
@@ -41,7 +38,9 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	req.Host = req.Host[:min(len(req.Host), maxHostLen)]
+	if err := checkTexts(&req); err != nil {
+		return err
+	}
 	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && !req.Attach {
 		return resendGrant(core, r, &req, result.Step)
 	}
@@ -105,6 +104,9 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (id job.StepID, retry bool, err error) {
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
 	cmd.Step.ID = l.req.Step
+	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
+		return 0, false, api.Invalid(err.Error())
+	}
 	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 	if err != nil || result.Code == state.StepMustWait {
 		return 0, true, err
@@ -241,14 +243,10 @@ func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
 	return req.Ranges
 }
 
-// maxStepTextLen is the maximum stored length of a step's name, command line and file names.
-const maxStepTextLen = 4096
-
 // toStep converts the layout into a step record.
 func (l *stepLayout) toStep() job.Step {
-	cut := func(text string) string { return text[:min(len(text), maxStepTextLen)] }
-	s := job.Step{Name: cut(l.req.Name), Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
-		CommandLine: cut(l.req.CommandLine), Stdin: cut(l.req.Stdin), Stdout: cut(l.req.Stdout), Stderr: cut(l.req.Stderr)}
+	s := job.Step{Name: l.req.Name, Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
+		CommandLine: shortenCommandLine(l.req.CommandLine), Stdin: l.req.Stdin, Stdout: l.req.Stdout, Stderr: l.req.Stderr}
 	if l.stride() > 0 {
 		s.Dist = l.req.Dist
 	}

@@ -1,0 +1,20 @@
+package job
+
+import "muster/internal/wire"
+
+// ApproxSize estimates the bytes of j's record from the parts that can be large, without encoding
+// its steps. Use it to bound a batch of records.
+func (j *Job) ApproxSize(sizer *wire.Sizer) int {
+	const shareBytes = 64
+	size := int(j.StepBytes)
+	if j.Owner != nil {
+		size += sizer.Size(j.Owner)
+	}
+	if j.Request != nil {
+		size += sizer.Size(j.Request)
+	}
+	if j.Alloc != nil {
+		size += shareBytes * len(j.Alloc.Nodes)
+	}
+	return size
+}
