@@ -1,5 +1,11 @@
 package api
 
+import (
+	"slices"
+
+	"muster/internal/wire"
+)
+
 // Kinds of BackupPart, in the order in which they appear in a backup.
 const (
 	BackupHead   = "head"   // First: Raft index; Name: cluster; Data: current cluster.toml
@@ -9,6 +15,49 @@ const (
 	BackupFile   = "file"   // Name, Data: a CA file; added by muster backup
 	BackupEnd    = "end"    // Data: SHA-256 of all earlier parts; added by muster backup
 )
+
+// BackupFragment is the kind of the parts that carry a part too large for a frame. Data is the
+// next bytes of that part's encoding, and First is the number of bytes that remain after them.
+const BackupFragment = "fragment"
+
+// backupFragmentBytes is the length of the data in all but the last fragment of a part.
+const backupFragmentBytes = 1 << 20
+
+// SendBackupPart passes the encoding of p to send, in fragments if it does not fit in a frame.
+func SendBackupPart(p *BackupPart, send func(chunk []byte) error) error {
+	encoded := wire.Encode(nil, p)
+	if len(encoded) < MaxFrame {
+		return send(encoded)
+	}
+	left := len(encoded)
+	for data := range slices.Chunk(encoded, backupFragmentBytes) {
+		left -= len(data)
+		if err := send(wire.Encode(nil, &BackupPart{Kind: BackupFragment, First: uint64(left), Data: data})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// BackupDecoder reverses SendBackupPart. The zero value is ready to use.
+type BackupDecoder struct{ fragments []byte }
+
+// Decode decodes the next chunk of a backup. It returns nil if more fragments are needed to
+// complete a part.
+func (d *BackupDecoder) Decode(chunk []byte) (*BackupPart, error) {
+	p := new(BackupPart)
+	if err := wire.Decode(chunk, p); err != nil || p.Kind != BackupFragment {
+		return p, err
+	}
+	d.fragments = append(d.fragments, p.Data...)
+	if p.First > 0 {
+		return nil, nil
+	}
+	encoded := d.fragments
+	d.fragments = nil
+	p = new(BackupPart)
+	return p, wire.Decode(encoded, p)
+}
 
 // BackupPart is one element of a backup stream. Kind determines which other fields are set.
 type BackupPart struct {

@@ -3,6 +3,7 @@ package api
 import (
 	"slices"
 
+	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -14,7 +15,7 @@ type JobFields uint32
 const (
 	JobRequest   JobFields = 1 << iota // Request, Deps, SchedEval
 	JobAllocated                       // Alloc
-	JobSteps                           // Steps
+	JobSteps                           // Steps: all for an AcctQuery, and the running ones for a JobQuery
 	JobResources                       // Requested and Used
 	JobPlanned                         // SchedNodes and the planned start
 	JobEnding                          // End
@@ -56,13 +57,42 @@ type JobQuery struct {
 	FlagsMaskState bool `wire:"16"`
 }
 
-// JobList is one chunk of the response to a JobQuery or an AcctQuery.
+// JobList is one chunk of the response to a JobQuery or an AcctQuery. The steps of its last record
+// may continue in the following chunks (see MoreSteps), so a response that includes steps must be
+// decoded into a single JobList.
 type JobList struct {
-	Now     job.Time    `wire:"1"` // time of the snapshot; elapsed times are measured up to it
-	Cluster string      `wire:"2"`
-	Zone    string      `wire:"3"` // the cluster's IANA time zone
-	Jobs    []JobRecord `wire:"4"`
+	Now     job.Time // time of the snapshot; elapsed times are measured up to it
+	Cluster string
+	Zone    string // the cluster's IANA time zone
+	Jobs    []JobRecord
 }
+
+// Code implements wire.Message.
+func (l *JobList) Code(c *wire.Coder) {
+	wire.Int(c, 1, &l.Now)
+	c.String(2, &l.Cluster)
+	c.String(3, &l.Zone)
+	wire.Slice(c, 4, &l.Jobs)
+	if !c.Decoding() {
+		return
+	}
+	if len(l.Jobs) > 0 {
+		(*MoreSteps)(&l.Jobs[len(l.Jobs)-1].Steps).Code(c)
+		return
+	}
+	var orphans MoreSteps
+	orphans.Code(c)
+	if len(orphans) > 0 {
+		c.Fail("job list has steps but no job")
+	}
+}
+
+// MoreSteps is appended to an encoded JobList to add steps to the last job sent, which may be in
+// an earlier chunk. No job may follow it in the same chunk.
+type MoreSteps []job.Step
+
+// Code implements wire.Message.
+func (s *MoreSteps) Code(c *wire.Coder) { wire.Slice(c, 5, (*[]job.Step)(s)) }
 
 // RecordsPerChunk returns the maximum number of job records with the given fields in one chunk.
 // Records that include the request are large, about 8 kB each as JSON, and clients format one

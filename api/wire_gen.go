@@ -413,14 +413,6 @@ func (j *JobHet) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (j *JobList) Code(coder *wire.Coder) {
-	wire.Int(coder, 1, &j.Now)
-	coder.String(2, &j.Cluster)
-	coder.String(3, &j.Zone)
-	wire.Slice(coder, 4, &j.Jobs)
-}
-
-// Code implements wire.Message.
 func (j *JobMemory) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.Per)
 	coder.Uint64(2, &j.MB)

@@ -119,7 +119,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
-	send := func(chunk []byte) error { return stream.Send(&pb.CallReply{Chunk: chunk}) }
+	send := func(chunk []byte) error { return sendChunk(stream, chunk) }
 	r.Send = send
 
 	// Hold back the leader's response until it is known to be up to date.

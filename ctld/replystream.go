@@ -4,8 +4,10 @@ import (
 	"sync"
 	"time"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/wire"
 )
 
 // keepaliveInterval is how often a caller is told that a slow response, such as
@@ -78,4 +80,20 @@ func (s throttledStream) Send(r *pb.CallReply) error {
 		return err
 	}
 	return s.slot.Acquire(s.Context())
+}
+
+// sendChunk sends one chunk of a response. A chunk that does not fit in a frame is cut between its
+// fields, which clients concatenate again.
+func sendChunk(stream replyStream, chunk []byte) error {
+	for len(chunk) >= api.MaxFrame {
+		head, tail := wire.Cut(chunk, api.MaxFrame-1)
+		if len(head) >= api.MaxFrame {
+			return api.Errorf(api.ErrInvalid, "an item of the response exceeds the limit of %d MiB; narrow the request", api.MaxFrame>>20)
+		}
+		if err := stream.Send(&pb.CallReply{Chunk: head}); err != nil {
+			return err
+		}
+		chunk = tail
+	}
+	return stream.Send(&pb.CallReply{Chunk: chunk})
 }

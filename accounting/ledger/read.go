@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 
@@ -16,6 +17,9 @@ import (
 // readChunk is the number of records read per transaction. Keeping a transaction open while a slow
 // client consumes records would block the writer.
 const readChunk = 256
+
+// readChunkBytes ends a transaction early if its records are large.
+const readChunkBytes = 4 << 20
 
 // Jobs calls f for each job record that ended in [from, to), in order of end time, until f returns
 // false. A bound of 0 is open. If users (names or UIDs) is not empty, other users' jobs may be
@@ -155,6 +159,7 @@ type cursor struct {
 	next     []byte // first unread key; nil at the end
 	to       job.Time
 	buffered []entry // read but not yet consumed
+	size     int     // bytes that the last fill read
 }
 
 // fill reads the next chunk if the current one is exhausted.
@@ -162,6 +167,7 @@ func (c *cursor) fill(ctx context.Context) error {
 	if len(c.buffered) > 0 || c.next == nil {
 		return nil
 	}
+	c.size = 0
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ledger: read canceled: %w", err)
 	}
@@ -179,7 +185,7 @@ func (c *cursor) fill(ctx context.Context) error {
 			if c.to != 0 && job.Time(binary.BigEndian.Uint64(k)) >= c.to {
 				return nil
 			}
-			if len(c.buffered) == readChunk {
+			if len(c.buffered) == readChunk || c.size >= readChunkBytes {
 				c.next = bytes.Clone(k)
 				return nil
 			}
@@ -188,6 +194,7 @@ func (c *cursor) fill(ctx context.Context) error {
 				return fmt.Errorf("ledger segment %s: index refers to missing record %d", c.segment.month, binary.BigEndian.Uint64(k[8:]))
 			}
 			c.buffered = append(c.buffered, entry{bytes.Clone(k), bytes.Clone(record)})
+			c.size += len(record)
 		}
 		return nil
 	})
@@ -213,14 +220,16 @@ func (l *Ledger) scanByID(ctx context.Context, ids []job.ID, f func(*job.Job) bo
 
 // visit passes the records with the given numbers to f and reports whether f wants more.
 func (s *segment) visit(ctx context.Context, numbers []uint64, f visitor) (more bool, err error) {
-	for part := range slices.Chunk(numbers, readChunk) {
+	for len(numbers) > 0 {
+		part := numbers[:min(len(numbers), readChunk)]
 		if err := ctx.Err(); err != nil {
 			return false, fmt.Errorf("ledger: read canceled: %w", err)
 		}
-		records, err := s.readRecords(part)
+		records, err := s.readLeadingRecords(part, readChunkBytes)
 		if err != nil {
 			return false, err
 		}
+		numbers = numbers[len(records):]
 		for i, b := range records {
 			if more, err := f(part[i], b); err != nil || !more {
 				return false, err
@@ -271,6 +280,12 @@ func (s *segment) findJobs(ids []job.ID) ([]uint64, error) {
 
 // readRecords returns the encoded records with the given numbers.
 func (s *segment) readRecords(numbers []uint64) ([][]byte, error) {
+	return s.readLeadingRecords(numbers, math.MaxInt)
+}
+
+// readLeadingRecords is like readRecords but stops once it has read maxBytes.
+func (s *segment) readLeadingRecords(numbers []uint64, maxBytes int) ([][]byte, error) {
+	size := 0
 	var out [][]byte
 	err := s.view(func(tx *bolt.Tx) error {
 		b := tx.Bucket([]byte(bucketRecord))
@@ -280,6 +295,10 @@ func (s *segment) readRecords(numbers []uint64) ([][]byte, error) {
 				return fmt.Errorf("ledger segment %s: index refers to missing record %d", s.month, n)
 			}
 			out = append(out, bytes.Clone(record))
+			size += len(record)
+			if size >= maxBytes {
+				break
+			}
 		}
 		return nil
 	})

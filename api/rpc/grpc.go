@@ -18,9 +18,13 @@ import (
 	"muster/api/identity"
 )
 
-// maxMessageSize is the largest message between daemons. It leaves ample room for a client's
-// largest frame plus its Caller.
+// maxMessageSize is the largest message to a server. It leaves ample room for a client's largest
+// frame plus its Caller.
 const maxMessageSize = 2 * api.MaxFrame
+
+// MaxControllerMessage is the largest message that a controller sends on a connection from Dial.
+// It must exceed the largest ledger record, which is copied between controllers in one message.
+const MaxControllerMessage = 256 << 20
 
 // Keepalive settings. A peer that disappears silently, after a power or network failure, is
 // detected after keepaliveInterval + keepaliveTimeout. A killed process resets its connections at
@@ -64,7 +68,7 @@ func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 		grpc.Creds(listenerCredentials{}),
 		grpc.ForceServerCodecV2(newBoundedCodec()),
 		grpc.MaxRecvMsgSize(maxMessageSize),
-		grpc.MaxSendMsgSize(maxMessageSize),
+		grpc.MaxSendMsgSize(MaxControllerMessage),
 		grpc.StreamInterceptor(newStreamInterceptor(newQuotaTable())),
 		grpc.UnaryInterceptor(interceptUnary),
 		grpc.ReadBufferSize(readBufferSize),
@@ -80,6 +84,7 @@ func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 // host:port pair or a comma-separated list of them in order of preference. Dial does not block; it
 // connects in the background and reconnects whenever the connection is lost.
 func Dial(id *identity.Identity, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	opts = append([]grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxControllerMessage))}, opts...)
 	return dial(id, addr, id.ClientConfig([]string{protoGRPC}, identity.Controller), opts...)
 }
 

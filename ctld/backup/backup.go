@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"slices"
 
 	"muster/api"
 	"muster/ctld/history"
@@ -14,7 +15,7 @@ import (
 	"muster/state"
 )
 
-// chunkBytes is the buffer size for the parts that hold the serialized state.
+// chunkBytes is the maximum size of the parts that hold the serialized state.
 const chunkBytes = 1 << 20
 
 // Write sends everything needed to recreate the named cluster as of one Raft index:
@@ -80,12 +81,17 @@ func writeBlobs(ctx context.Context, s *store.Store, snap *state.Snapshot, send 
 	return nil
 }
 
-// stateWriter sends each write as one backup part of the serialized state.
+// stateWriter sends the serialized state as backup parts.
 type stateWriter struct {
 	send func(*api.BackupPart) error
 }
 
 // Write implements io.Writer.
 func (w stateWriter) Write(b []byte) (int, error) {
-	return len(b), w.send(&api.BackupPart{Kind: api.BackupState, Data: b})
+	for data := range slices.Chunk(b, chunkBytes) {
+		if err := w.send(&api.BackupPart{Kind: api.BackupState, Data: data}); err != nil {
+			return 0, err
+		}
+	}
+	return len(b), nil
 }

@@ -7,8 +7,11 @@ import (
 	"muster/sched"
 )
 
-// maxPerMessage is the maximum number of diagnoses in one message.
-const maxPerMessage = 2000
+// A message is sent once it has maxPerMessage diagnoses or maxMessageBytes of them.
+const (
+	maxPerMessage   = 2000
+	maxMessageBytes = 1 << 20
+)
 
 // Sender is the leader's end of one Plans stream. It is not safe for concurrent use.
 type Sender struct {
@@ -33,24 +36,23 @@ func (s *Sender) SendChanges() error {
 	}
 	s.version = changes.version
 
-	var list wireList
 	m := &pb.PlansReply{Full: changes.full, RemovedJobs: changes.removed}
-	flush := func() error {
-		m.Diagnoses = wire.Encode(nil, &list)
-		err := s.send(m)
-		list.Diagnoses = list.Diagnoses[:0]
-		m = &pb.PlansReply{}
-		return err
-	}
+	var coder wire.Coder
+	one := wireList{Diagnoses: make([]wireDiagnosis, 1)}
+	count := 0
 	for _, d := range changes.updated {
-		list.Diagnoses = append(list.Diagnoses, wireDiagnosis{d})
-		if len(list.Diagnoses) == maxPerMessage {
-			if err := flush(); err != nil {
+		one.Diagnoses[0].Diagnosis = d
+		m.Diagnoses = coder.Append(m.Diagnoses, &one)
+		count++
+		if count == maxPerMessage || len(m.Diagnoses) >= maxMessageBytes {
+			if err := s.send(m); err != nil {
 				return err
 			}
+			m = &pb.PlansReply{}
+			count = 0
 		}
 	}
-	return flush()
+	return s.send(m)
 }
 
 // Receiver is a follower's end of one Plans stream. It is not safe for concurrent use.

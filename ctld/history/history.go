@@ -20,6 +20,7 @@ import (
 	"muster/api/pb"
 	"muster/ctld/service"
 	"muster/internal/clock"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 )
@@ -61,8 +62,10 @@ const (
 	// batchDelay is how long records accumulate before they are written in one transaction. Until
 	// then they are safe in the state and are read from there.
 	batchDelay = time.Second
-	// maxWriteBatch is the maximum number of records per transaction.
+	// maxWriteBatch and maxWriteBytes limit the records of one transaction, which are all in memory
+	// until it commits. The tasks of an array share their options in the state, but not here.
 	maxWriteBatch = 20_000
+	maxWriteBytes = 32 << 20
 )
 
 // Open opens or creates the ledger in the controller's data directory.
@@ -159,8 +162,8 @@ func (l *Ledger) writeLoop(ctx context.Context) error {
 			return err
 		}
 		l.notifyWatchers()
-		if next > l.Last()+maxWriteBatch && ctx.Err() == nil {
-			continue // a full batch is already waiting, as during an import
+		if next > l.Last()+1 && ctx.Err() == nil {
+			continue // the records did not fit in one batch, as during an import
 		}
 		if !l.sleep(ctx, batchDelay) {
 			return nil
@@ -181,9 +184,14 @@ func (l *Ledger) sleep(ctx context.Context, d time.Duration) bool {
 func (l *Ledger) appendFromOutbox(snap *state.Snapshot) error {
 	last := l.Last()
 	var list []ledger.NumberedRecord
+	var sizer wire.Sizer
+	size := 0
 	for n, r := range snap.Outbox(last + 1) {
 		list = append(list, ledger.NumberedRecord{Number: n, Record: r})
-		if len(list) == maxWriteBatch {
+		if r.Job != nil {
+			size += r.Job.ApproxSize(&sizer)
+		}
+		if len(list) == maxWriteBatch || size >= maxWriteBytes {
 			break
 		}
 	}

@@ -18,9 +18,6 @@ import (
 // magic is the first line of a backup after decompression.
 const magic = "muster backup 1\n"
 
-// maxPartSize is the maximum size of one backup part, in bytes.
-const maxPartSize = 256 << 20
-
 // Writer writes a backup file: a gzip stream of length-prefixed parts followed by a SHA-256
 // checksum.
 type Writer struct {
@@ -35,8 +32,11 @@ func NewWriter(w io.Writer) (*Writer, error) {
 	return b, err
 }
 
-// Add appends an encoded api.BackupPart.
+// Add appends an encoded api.BackupPart, which must fit in a frame; see api.SendBackupPart.
 func (b *Writer) Add(part []byte) error {
+	if err := checkPartSize(uint64(len(part))); err != nil {
+		return err
+	}
 	frame := binary.LittleEndian.AppendUint32(nil, uint32(len(part)))
 	_, err := io.MultiWriter(b.zip, b.sum).Write(append(frame, part...))
 	return err
@@ -60,37 +60,49 @@ func Read(r io.Reader, f func(*api.BackupPart) error) error {
 		return errors.New("not a backup file, or an unsupported backup version")
 	}
 	sum := sha256.New()
+	var decoder api.BackupDecoder
 	for {
-		part, frame, err := readPart(zip)
+		part, frame, err := readPart(zip, &decoder)
 		if err != nil {
 			return fmt.Errorf("backup is corrupt or incomplete: %w", err)
 		}
-		if part.Kind == api.BackupEnd {
+		if part != nil && part.Kind == api.BackupEnd {
 			if !bytes.Equal(part.Data, sum.Sum(nil)) {
 				return errors.New("backup is corrupt: checksum mismatch")
 			}
 			return nil
 		}
 		sum.Write(frame)
+		if part == nil {
+			continue
+		}
 		if err := f(part); err != nil {
 			return err
 		}
 	}
 }
 
-func readPart(r io.Reader) (*api.BackupPart, []byte, error) {
+func checkPartSize(size uint64) error {
+	if size >= api.MaxFrame {
+		return fmt.Errorf("backup part of %d bytes exceeds the size limit", size)
+	}
+	return nil
+}
+
+// readPart reads one frame. The part is nil if the frame is a fragment other than the last.
+func readPart(r io.Reader, decoder *api.BackupDecoder) (*api.BackupPart, []byte, error) {
 	frame := make([]byte, 4)
 	if _, err := io.ReadFull(r, frame); err != nil {
 		return nil, nil, err
 	}
 	n := binary.LittleEndian.Uint32(frame)
-	if n > maxPartSize {
-		return nil, nil, fmt.Errorf("part of %d bytes exceeds the size limit", n)
+	if err := checkPartSize(uint64(n)); err != nil {
+		return nil, nil, err
 	}
 	frame = append(frame, make([]byte, n)...)
 	if _, err := io.ReadFull(r, frame[4:]); err != nil {
 		return nil, nil, err
 	}
-	p := new(api.BackupPart)
-	return p, frame, wire.Decode(frame[4:], p)
+	p, err := decoder.Decode(frame[4:])
+	return p, frame, err
 }

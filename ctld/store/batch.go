@@ -121,6 +121,9 @@ func (b *batcher) add(proposals []proposal) error {
 		for _, bl := range p.blobs {
 			p.size += len(bl.Data) + 24
 		}
+		if err := checkCommandSize(from, p.size); err != nil {
+			return err
+		}
 		size += p.size
 	}
 	b.mu.Lock()

@@ -105,7 +105,8 @@ func TestBatcher_Backpressure(t *testing.T) {
 	if err := b.add([]proposal{testProposal(0, 100, &seen)}); err != nil {
 		t.Errorf("the controller itself: %v", err)
 	}
-	if err := b.add([]proposal{testProposal(3, maxQueueBytes/userShare, &seen)}); errorKind(err) != api.ErrBusy {
+	half := testProposal(3, maxQueueBytes/userShare/2, &seen)
+	if err := b.add([]proposal{half, half}); errorKind(err) != api.ErrBusy {
 		t.Errorf("too many bytes: %v, want ErrBusy", err)
 	}
 	for uid := uint32(10); uid < 13; uid++ {

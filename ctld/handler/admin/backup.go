@@ -6,7 +6,6 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
-	"muster/internal/wire"
 )
 
 // backup streams a backup of the whole cluster. Only root may call it, because the backup contains
@@ -15,5 +14,5 @@ func backup(ctx context.Context, core service.Core, r *service.Request) error {
 	if r.Caller.UID != 0 {
 		return &api.Error{Kind: api.ErrDenied, Text: slurm.TextInvalidUser, Hint: "a backup contains all users' job scripts; run it as root on a controller or login host"}
 	}
-	return core.Backup(ctx, func(p *api.BackupPart) error { return r.Send(wire.Encode(nil, p)) })
+	return core.Backup(ctx, func(p *api.BackupPart) error { return api.SendBackupPart(p, r.Send) })
 }

@@ -22,7 +22,7 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request) error 
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	v := newJobView(core, snap, q.Fields)
-	s := &jobStream{ctx: ctx, r: r, fields: q.Fields, list: api.JobList{Now: core.Now(), Cluster: v.cluster.Name, Zone: v.cluster.TimeZone}}
+	s := newJobStream(ctx, r, v, core.Now())
 	for _, name := range q.Nodes {
 		if snap.NodeByName(name) == nil {
 			return api.Errorf(api.ErrNotFound, "%s%s", api.InvalidNode, name)
@@ -36,11 +36,9 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request) error 
 		if !f.inState(j) || !f.match(j) {
 			continue
 		}
-		rec, err := s.next()
-		if err != nil {
+		if err := s.add(j); err != nil {
 			return err
 		}
-		v.fill(rec, j)
 	}
 	return s.close()
 }
@@ -73,11 +71,9 @@ func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
 			if !f.inState(j) || !f.match(j) || markListed(seen, j) {
 				continue
 			}
-			rec, err := s.next()
-			if err != nil {
+			if err := s.add(j); err != nil {
 				return err
 			}
-			v.fill(rec, j)
 		}
 	}
 	return s.close()

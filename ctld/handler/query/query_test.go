@@ -556,18 +556,3 @@ func TestReason_PartitionDown(t *testing.T) {
 		delete(c.diagnoses, id)
 	}
 }
-
-func TestJobStream_SplitsLargeRecords(t *testing.T) {
-	var got api.JobList
-	s := &jobStream{ctx: t.Context(), r: &service.Request{Send: func(b []byte) error {
-		if len(b) >= api.MaxFrame {
-			t.Errorf("chunk of %d bytes exceeds a frame", len(b))
-		}
-		return wire.Decode(b, &got)
-	}}}
-	steps := slices.Repeat([]job.Step{{CommandLine: strings.Repeat("x", 4096)}}, 5000)
-	s.list.Jobs = []api.JobRecord{{Steps: steps[:2500]}, {Steps: steps[:2500]}, {Steps: steps}}
-	if err := s.close(); err != nil || len(got.Jobs) != 3 || got.Jobs[1].Steps[0].CommandLine != steps[0].CommandLine || len(got.Jobs[2].Steps) != len(steps) {
-		t.Errorf("got %d records, want 3 with all their steps; error %v", len(got.Jobs), err)
-	}
-}

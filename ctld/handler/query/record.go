@@ -24,6 +24,8 @@ type jobView struct {
 	now      job.Time
 	maxSizes map[string]nodeSize // by partition name; computed on first use
 	sluids   state.SLUIDFinder
+	// endedSteps includes the steps that have ended, which only sacct shows.
+	endedSteps bool
 }
 
 // nodeSize holds the largest CPU count and memory size among a partition's nodes.
@@ -83,7 +85,7 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 		r.Alloc = withoutLeavingNodes(j.Alloc)
 	}
 	if v.wants(api.JobSteps) {
-		r.Steps = v.snap.WithSteps(j).Steps
+		r.Steps = v.steps(j)
 	}
 	if v.wants(api.JobResources) {
 		r.Requested = v.requestedTRES(j, &r.Count, r.Memory, p)
@@ -97,6 +99,20 @@ func (v *jobView) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partit
 	if v.wants(api.JobEnding) {
 		r.End = v.result(j)
 	}
+}
+
+// steps returns the steps of j that the view includes.
+func (v *jobView) steps(j *job.Job) []job.Step {
+	if v.endedSteps {
+		return v.snap.WithSteps(j).Steps
+	}
+	var running []job.Step
+	for i := range j.Steps {
+		if j.Steps[i].IsActive() {
+			running = append(running, j.Steps[i])
+		}
+	}
+	return running
 }
 
 // displayedRequest returns a job's request as Slurm shows it. In a partition that forces

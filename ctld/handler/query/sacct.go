@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 )
@@ -28,18 +29,12 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 		filter: newFilter(&q.Filter, visibilityFor(snap, r, "jobs")),
 	}
 	a.filter.includeHidden = q.Duplicates
+	a.view.endedSteps = true
 	if err := a.collect(ctx, core.Ledger()); err != nil {
 		return err
 	}
-	s := &jobStream{ctx: ctx, r: r, fields: q.Filter.Fields, list: api.JobList{Now: a.now, Cluster: a.view.cluster.Name, Zone: a.view.cluster.TimeZone}}
-	err := a.each(ctx, core.Ledger(), func(j *job.Job) error {
-		rec, err := s.next()
-		if err == nil {
-			a.view.fill(rec, j)
-		}
-		return err
-	})
-	if err != nil {
+	s := newJobStream(ctx, r, a.view, a.now)
+	if err := a.each(ctx, core.Ledger(), s.add); err != nil {
 		return err
 	}
 	return s.close()
@@ -47,13 +42,15 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 
 // sacctQuery collects the jobs for one sacct response.
 type sacctQuery struct {
-	view   *jobView
-	q      *api.AcctQuery
-	filter *filter
-	now    job.Time
-	found  []hit
-	full   int            // entries of found that hold a full job
-	last   map[job.ID]int // index in found of each job's latest attempt
+	view      *jobView
+	q         *api.AcctQuery
+	filter    *filter
+	now       job.Time
+	found     []hit
+	full      int // entries of found that hold a full job
+	fullBytes int // their total size
+	sizer     wire.Sizer
+	last      map[job.ID]int // index in found of each job's latest attempt
 }
 
 // collect gathers the matching finished and live jobs and sorts them.
@@ -147,9 +144,13 @@ func (a *sacctQuery) add(number uint64, j *job.Job) {
 		return
 	}
 	h := newHit(number, j)
-	if number == 0 || a.full < maxFullRecords {
+	if number != 0 {
+		h.size = uint32(j.ApproxSize(&a.sizer))
+	}
+	if number == 0 || a.full < maxFullRecords && a.fullBytes < maxFullBytes {
 		h.job = j
 		a.full++
+		a.fullBytes += int(h.size)
 	}
 	if i, ok := a.last[j.ID]; ok && !a.q.Duplicates {
 		old := &a.found[i]

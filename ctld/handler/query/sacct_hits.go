@@ -9,10 +9,14 @@ import (
 	"muster/job"
 )
 
-// maxFullRecords is how many ledger records of one response are held in memory in full. For the
-// rest only the sort key and record number are kept and the record is read again when it is sent,
-// because a response may be larger than the controller's memory.
-const maxFullRecords = 20_000
+// Limits on the ledger records of one response that are held in memory in full. For the rest only
+// the sort key and record number are kept and the record is read again when it is sent, because a
+// response may be larger than the controller's memory.
+const (
+	maxFullRecords = 20_000
+	maxFullBytes   = 32 << 20
+	maxReread      = 1024 // records read again at a time, also limited by maxFullBytes
+)
 
 // hit is one job of a sacct response, with its sort key.
 type hit struct {
@@ -21,6 +25,7 @@ type hit struct {
 	submit             int64    // Unix seconds
 	id, array          job.ID
 	task, attempt      uint32
+	size               uint32 // approximate bytes of a ledger record
 	imported, resizing bool
 }
 
@@ -36,9 +41,20 @@ func (x hit) compare(y hit) int {
 		cmp.Compare(x.attempt, y.attempt))
 }
 
+// nextBatch returns the leading hits whose records may be in memory together, at least one.
+func nextBatch(hits []hit) []hit {
+	n, size := 0, 0
+	for ; n < min(len(hits), maxReread) && size < maxFullBytes; n++ {
+		size += int(hits[n].size)
+	}
+	return hits[:n]
+}
+
 // each calls f for the collected jobs in order, rereading those that were not kept in full.
 func (a *sacctQuery) each(ctx context.Context, ledger service.Ledger, f func(*job.Job) error) error {
-	for part := range slices.Chunk(a.found, 1024) {
+	for rest := a.found; len(rest) > 0; {
+		part := nextBatch(rest)
+		rest = rest[len(part):]
 		var numbers []uint64
 		for i := range part {
 			if part[i].job == nil {
