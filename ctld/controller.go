@@ -69,6 +69,7 @@ type Config struct {
 	// root. It is meant for development clusters, where one user runs all daemons.
 	RootFromAnywhere bool
 
+	Clock     clock.Clock // nil means the system clock
 	Timing    store.Timing
 	Restoring func() (done func()) // see store.Config
 
@@ -145,7 +146,10 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
-	c := &Controller{cfg: cfg, log: log, clock: clock.System{}, id: id, file: file}
+	c := &Controller{cfg: cfg, log: log, clock: cfg.Clock, id: id, file: file}
+	if c.clock == nil {
+		c.clock = clock.System{}
+	}
 	if err := c.openComponents(listener); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
@@ -188,6 +192,8 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	if err != nil {
 		return err
 	}
+	opened := make(chan struct{}) // closed once c.members has the store
+	defer close(opened)
 	c.store, err = store.Open(store.Config{
 		Cluster:   c.id.Cluster,
 		Name:      c.cfg.Name,
@@ -200,6 +206,11 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Lead:      c.runLeader,
 		OnRestore: c.cfg.Restoring,
 		FetchBlob: c.peers.FetchBlob,
+		Clock:     c.clock,
+		SampleClocks: func(ctx context.Context) {
+			<-opened
+			c.members.SampleClocks(ctx)
+		},
 	})
 	if err != nil {
 		return errors.Join(err, c.ledger.Close())

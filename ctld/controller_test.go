@@ -22,6 +22,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/nodeconn"
+	"muster/internal/clock"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -37,7 +38,8 @@ type testCluster struct {
 	addrs     map[string]string
 	ca        *identity.Authority
 	running   map[string]*runningController
-	trustRoot bool // sets Config.RootFromAnywhere
+	clocks    map[string]clock.Clock // by controller; the default is the system clock
+	trustRoot bool                   // sets Config.RootFromAnywhere
 }
 
 type runningController struct {
@@ -56,7 +58,7 @@ func newTestCluster(t testing.TB, n int) *testCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tc := &testCluster{t: t, dir: t.TempDir(), addrs: map[string]string{}, ca: auth, running: map[string]*runningController{}}
+	tc := &testCluster{t: t, dir: t.TempDir(), addrs: map[string]string{}, clocks: map[string]clock.Clock{}, ca: auth, running: map[string]*runningController{}}
 	var text strings.Builder
 	fmt.Fprintln(&text, `name = "test"`)
 	for i := range n {
@@ -116,7 +118,7 @@ func (tc *testCluster) issue(role identity.Role, name string) *identity.Identity
 
 func (tc *testCluster) config(name string) Config {
 	return Config{Name: name, Data: filepath.Join(tc.dir, name), Certs: filepath.Join(tc.dir, "controller-"+name),
-		File: tc.file, RootFromAnywhere: tc.trustRoot, Log: slog.New(slog.DiscardHandler)}
+		Clock: tc.clocks[name], File: tc.file, RootFromAnywhere: tc.trustRoot, Log: slog.New(slog.DiscardHandler)}
 }
 
 func (tc *testCluster) start(names ...string) {
@@ -242,13 +244,21 @@ type fakeNode struct {
 // connectNode opens a node's stream to a controller.
 func (tc *testCluster) connectNode(name, controller string) *fakeNode {
 	tc.t.Helper()
+	return tc.connectNodeWith(name, controller, func(*pb.Hello) {})
+}
+
+// connectNodeWith is like connectNode, but lets change modify the node's hello.
+func (tc *testCluster) connectNodeWith(name, controller string, change func(*pb.Hello)) *fakeNode {
+	tc.t.Helper()
 	stream, err := tc.client(identity.Compute, name, controller).Sync(tc.t.Context())
 	if err != nil {
 		tc.t.Fatal(err)
 	}
 	n := &fakeNode{t: tc.t, name: name, stream: stream}
-	n.send(&pb.FromNode{Hello: &pb.Hello{Name: name, BootId: "boot", JournalId: "journal", StartedMs: 1,
-		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}})
+	hello := &pb.Hello{Name: name, BootId: "boot", JournalId: "journal", StartedMs: 1,
+		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, Cpus: 8, MemoryMb: 1000}}
+	change(hello)
+	n.send(&pb.FromNode{Hello: hello})
 	go func() { // exits when the stream ends
 		for {
 			m, err := stream.Recv()

@@ -40,6 +40,8 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	if err := c.bootstrapConfig(ctx); err != nil {
 		c.log.Error("failed to apply the cluster file as the initial configuration", "err", err)
 	}
+	// If there was an outage, the loops must see it in their first snapshot.
+	c.proposeInternal(ctx, "start of term", &state.Tick{})
 	l := &leader{
 		ctx:  ctx,
 		term: term,
@@ -152,7 +154,6 @@ type dispatchCore struct{ store *store.Store }
 func (d dispatchCore) Snapshot() *state.Snapshot                    { return d.store.Snapshot() }
 func (d dispatchCore) Changed(snap *state.Snapshot) <-chan struct{} { return d.store.Changed(snap) }
 func (d dispatchCore) Now() job.Time                                { return d.store.Now() }
-func (d dispatchCore) WallNow() job.Time                            { return d.store.WallNow() }
 func (d dispatchCore) Verify(ctx context.Context) error             { return d.store.Verify(ctx) }
 func (d dispatchCore) LocalBlob(h job.Hash) ([]byte, error)         { return d.store.LocalBlob(h) }
 

@@ -216,6 +216,36 @@ type Allocation struct {
 	// ReservationEnd is the end of the job's reservation, at which the job ends regardless of its
 	// time limit. It is 0 if no reservation bounds the job.
 	ReservationEnd Time `wire:"14"`
+	// UnconfirmedSince is the start of an outage of the controllers after which the attempt's node
+	// has not yet confirmed that the attempt is running. It is 0 otherwise.
+	UnconfirmedSince Time `wire:"20"`
+	// ClockLag is how far, in milliseconds, the attempt clock is behind state time. Nodes measure
+	// the attempt's end and time limit on that clock. It falls behind when state time passes but
+	// the attempt does not run, for example while its machine is suspended.
+	ClockLag Time `wire:"21"`
+}
+
+// HasActiveSteps reports whether any step of the job's current attempt has not ended.
+func (j *Job) HasActiveSteps() bool {
+	for i := range j.Steps {
+		if j.Steps[i].IsActive() {
+			return true
+		}
+	}
+	return false
+}
+
+// IsUnconfirmed reports whether it is unknown what happened to the job's running attempt during an
+// outage of the controllers.
+func (j *Job) IsUnconfirmed() bool { return j.Alloc != nil && j.Alloc.UnconfirmedSince != 0 }
+
+// ConfirmedUntil returns the latest time at which the job's running attempt is known to have been
+// running: now, unless the job is unconfirmed.
+func (j *Job) ConfirmedUntil(now Time) Time {
+	if !j.IsUnconfirmed() {
+		return now
+	}
+	return max(j.Alloc.UnconfirmedSince, j.Times.Start, j.Times.Suspend)
 }
 
 // License is a number of licenses of one name.

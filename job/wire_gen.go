@@ -23,6 +23,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(12, &a.AdminSuspended)
 	coder.Uint64(13, &a.Joules)
 	wire.Int(coder, 14, &a.ReservationEnd)
+	wire.Int(coder, 20, &a.UnconfirmedSince)
+	wire.Int(coder, 21, &a.ClockLag)
 }
 
 // Code implements wire.Message.

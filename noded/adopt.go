@@ -135,6 +135,7 @@ func (n *Node) sweepCgroups() {
 func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.Welcome, held map[shepherd.Key]int) {
 	k := toKey(r.Launch.Attempt)
 	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules()}
+	a.clock = attemptClock(r.ClockOffsetMS)
 	a.prologStarted.Store(true)
 	if a.hasLease() && a.tracker != nil {
 		a.tracker.Share() // never released: the shepherd might freeze the cgroup

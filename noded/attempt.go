@@ -64,11 +64,11 @@ type attempt struct {
 	// read outside the event loop.
 	killDeadline atomic.Pointer[time.Time]
 
-	onMessageWritten func()      // runs once the pending message has been written to the job's output
-	countdown        countdown   // tracks the time limit
-	limitTimer       *time.Timer // fires at the time limit
-	warnTimer        *time.Timer // fires when --signal is due
-	killTimer        *time.Timer // fires when KillWait expires
+	onMessageWritten func()       // runs once the pending message has been written to the job's output
+	clock            attemptClock // dates reports and the time limit
+	limitTimer       *time.Timer  // fires at the time limit
+	warnTimer        *time.Timer  // fires when --signal is due
+	killTimer        *time.Timer  // fires when KillWait expires
 }
 
 // isActive reports whether the attempt has started on this node and is not yet finishing.
@@ -101,10 +101,10 @@ func warnSignalDelay(left, before time.Duration) time.Duration {
 }
 
 // armTimeLimit (re)starts the timers for the time limit and for --signal. endMS is the end time on
-// the leader's clock; 0 means no limit.
+// the attempt clock; 0 means no limit.
 func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	a.launch.EndMs = endMS
-	left := a.countdown.set(endMS, n.leaderNow(), time.Now())
+	left := time.UnixMilli(endMS).Sub(time.UnixMilli(a.clock.now()))
 	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer} {
 		if t != nil {
 			t.Stop()
@@ -117,7 +117,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	if a.enforcesTimeLimit() {
 		a.limitTimer = n.afterFunc(ctx, a, left, func() {
 			a.timedOut = true
-			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli(), TimedOut: true})
+			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), TimedOut: true})
 			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(a.key), Reason: "TIMEOUT"})
 		})
 	}

@@ -26,7 +26,7 @@ type outcome struct {
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
 	drain        string // if set, the reason to drain the node
-	endMS        int64  // end time in Unix ms; 0 means now
+	endMS        int64  // end time on the attempt clock; 0 means now
 	usage        pb.Usage
 	steps        pb.Usage // usage of step tasks, which is accounted separately
 }
@@ -43,7 +43,7 @@ func (n *Node) handleExit(ctx context.Context, e shepherd.Exit) {
 	if a.state == finishing {
 		return
 	}
-	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: e.EndMS,
+	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: a.clock.at(e.EndMS),
 		usage: pb.Usage{UserUs: e.UserUS, SystemUs: e.SystemUS, MaxRssKb: e.MaxRSSKB, ReadKb: e.ReadKB, WrittenKb: e.WrittenKB}})
 }
 
@@ -91,7 +91,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	o.steps.UserUs = a.stepUsage.UserUs
 	o.steps.SystemUs = a.stepUsage.SystemUs
 	if o.endMS == 0 {
-		o.endMS = n.leaderNow().UnixMilli()
+		o.endMS = a.clock.now()
 	}
 	endedOnItsOwn := a.ending == nil
 	n.runAfterGrace(ctx, a, func() {
@@ -141,7 +141,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 func (n *Node) killAndRelease(ctx context.Context, a *attempt, o *outcome) {
 	r := &pb.Report{Attempt: toPBAttempt(a.key)}
 	err := n.killLeftovers(ctx, a)
-	r.AtMs = n.leaderNow().UnixMilli()
+	r.AtMs = a.clock.now()
 	n.handleTrackerRemoved(ctx, a, o, r, err)
 }
 
@@ -261,7 +261,7 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	n.background.Go(func() { // not on a worker: this may take hours
 		stagedOut := n.stageOut(ctx, a.launch)
 		if ctx.Err() == nil {
-			r.AtMs = n.leaderNow().UnixMilli()
+			r.AtMs = a.clock.now()
 			n.cleanUp(ctx, a, o, r, stagedOut)
 		}
 	})
@@ -281,7 +281,7 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 		if ctx.Err() != nil {
 			return
 		}
-		r.AtMs = n.leaderNow().UnixMilli()
+		r.AtMs = a.clock.now()
 	}
 	if stagedOut {
 		n.removeScratch(a.launch)
@@ -312,19 +312,23 @@ func (n *Node) report(ctx context.Context, a *attempt, r *pb.Report) {
 	r.DrainReason = truncateMiddle(r.DrainReason)
 	n.log.Debug("reporting job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
-	n.post(ctx, func() {
-		n.journal.AssignNumber(r)
-		n.journal.Put(r, func() {
-			if r.Released {
-				n.removeFiles(a.key, a.launch.Batch)
-			}
-			n.post(ctx, func() { n.handleReportDurable(ctx, a, r) })
-		})
-		a.reported = r.Released
-		if n.allReported() {
-			n.journal.FlushSoon()
+	n.post(ctx, func() { n.queueReport(ctx, a, r) })
+}
+
+// queueReport is the part of report that runs on the event loop. The loop calls it directly where
+// it may report on many attempts at once, which would fill its own queue.
+func (n *Node) queueReport(ctx context.Context, a *attempt, r *pb.Report) {
+	n.journal.AssignNumber(r)
+	n.journal.Put(r, func() {
+		if r.Released {
+			n.removeFiles(a.key, a.launch.Batch)
 		}
+		n.post(ctx, func() { n.handleReportDurable(ctx, a, r) })
 	})
+	a.reported = r.Released
+	if n.allReported() {
+		n.journal.FlushSoon()
+	}
 }
 
 // allReported reports whether every attempt has queued its final report, so that the node is

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -35,6 +34,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	}
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules()}
+	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	n.attempts[k] = a
 	n.attemptsChanged = true
 	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
@@ -145,7 +145,7 @@ func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, 
 		return nil, err
 	}
 	p.expandStageOutPaths(a.launch)
-	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
+	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, ClockOffsetMS: int64(a.clock), Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
 		return nil, errors.Join(err, tracker.Remove())
 	}
 	if err := p.createScratch(a.launch); err != nil {
@@ -270,7 +270,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
 		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
-		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
+		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, l.EndMs),
 	}
 	for _, node := range l.Nodes {
 		j.Nodes = append(j.Nodes, env.NodeTasks{Name: node.Name, CPUs: node.Cpus, Tasks: node.Tasks})
@@ -423,7 +423,7 @@ func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 	if a == nil || a.state == finishing {
 		return
 	}
-	o := &outcome{detail: f.Text, endMS: time.Now().UnixMilli()}
+	o := &outcome{detail: f.Text}
 	switch f.Fault {
 	case shepherd.FaultOutput:
 		o.signal = outputFailureSignal

@@ -18,6 +18,7 @@ import (
 
 	"muster/api/pb"
 	"muster/gres/topo"
+	"muster/internal/clock"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/noded/cgroup"
@@ -95,6 +96,7 @@ type Node struct {
 	index           uint64 // Raft index of the last desired state applied
 	settings        settings
 	lease           leaseState
+	restore         restoreState
 	scratch         scratchState
 	lastRebootMS    int64              // leader time (Unix ms) of the last reboot request acted on
 	samples         []*pb.AttemptUsage // usage samples for the next heartbeat
@@ -348,9 +350,14 @@ func (n *Node) runWorker(ctx context.Context, f func()) {
 	})
 }
 
-// leaderNow returns the current time on the leader's clock.
+// leaderNow returns the current time on the leader's clock, or the local wall clock if no leader
+// has been heard yet.
 func (p *preparer) leaderNow() time.Time {
-	return time.Now().Add(time.Duration(p.clockOffsetNS.Load()))
+	offset := p.clockOffsetMS.Load()
+	if offset == 0 {
+		return time.Now()
+	}
+	return time.UnixMilli(clock.MonotonicMS() + offset)
 }
 
 // recentAttempts remembers a bounded number of ended attempts, each with its launch failure

@@ -31,7 +31,7 @@ type preparer struct {
 	// diskMu serializes changes to the spool directory. Threads that contend for one directory
 	// spin in the kernel, which cost twice as much as the work itself.
 	diskMu        sync.Mutex
-	clockOffsetNS atomic.Int64 // leader clock minus local clock, in nanoseconds
+	clockOffsetMS atomic.Int64 // leader clock minus clock.MonotonicMS; 0 until a leader is heard
 }
 
 // inventory returns the node's current hardware inventory.

@@ -166,9 +166,9 @@ func (p *preparer) siteProgramEnv(l *pb.Launch) []string {
 	list, nodes := jobNodes(l)
 	set("SLURM_JOB_NODELIST", list)
 	setUint("SLURM_JOB_NUM_NODES", uint64(nodes))
-	setUint("SLURM_JOB_START_TIME", uint64(l.StartMs/1000))
+	setUint("SLURM_JOB_START_TIME", uint64(toStateTime(l, l.StartMs).Unix()))
 	if l.EndMs > 0 {
-		setUint("SLURM_JOB_END_TIME", uint64(l.EndMs/1000))
+		setUint("SLURM_JOB_END_TIME", uint64(toStateTime(l, l.EndMs).Unix()))
 	}
 	devices := l.GetResources().GetDevices()
 	set("SLURM_JOB_GPUS", gpuIndexList(devices))

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/internal/clock"
 	"muster/noded/cgroup"
 	"muster/noded/inventory"
 	"muster/noded/shepherd"
@@ -58,7 +59,7 @@ func (n *Node) helloMessage() *pb.Hello {
 		Name: n.cfg.Name, BootId: n.bootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
 		BootTimeMs: n.inventory().BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Version: version, Inventory: n.inventory().Message(),
-		Problem: n.problemSummary(), ConfigSerial: n.settings.serial,
+		Problem: n.problemSummary(), ConfigSerial: n.settings.serial, RestoreId: n.restore.done,
 	}
 	h.Running = n.presentAttempts()
 	return h
@@ -94,8 +95,9 @@ func (n *Node) unackedReports() []*pb.Report {
 
 // handleMessage processes one message from the leader.
 func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
+	defer n.finishRestore()
 	if m.LeaderTimeMs != 0 {
-		n.clockOffsetNS.Store(int64(time.Until(time.UnixMilli(m.LeaderTimeMs))))
+		n.clockOffsetMS.Store(m.LeaderTimeMs - clock.MonotonicMS())
 	}
 	for _, number := range m.ReportAcks {
 		n.handleReportAck(number)
@@ -162,6 +164,7 @@ const extraHeartbeatSeq = 1
 // which the leader computed at the given Raft index.
 func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) {
 	if d.Full {
+		n.beginRestore(ctx, d.RestoreId)
 		n.terminateUnlisted(ctx, d, index)
 	}
 	for _, l := range d.Launch {
@@ -177,7 +180,7 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 	}
 	for _, l := range d.TimeLimits {
 		if a := n.attempts[toKey(l.Attempt)]; a != nil {
-			n.armTimeLimit(ctx, a, l.EndMs)
+			n.applyTimeLimit(ctx, a, l)
 		}
 	}
 	for _, b := range d.Begin {
@@ -199,6 +202,17 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 		n.notify(m)
 	}
 	n.reboot(d.Reboot)
+}
+
+// applyTimeLimit sets an attempt's time limit and, if the leader asks, confirms that it is running.
+// A finishing attempt is not confirmed, because its final report follows.
+func (n *Node) applyTimeLimit(ctx context.Context, a *attempt, l *pb.TimeLimit) {
+	n.armTimeLimit(ctx, a, l.EndMs)
+	if l.ConfirmMs == 0 || a.state == finishing {
+		return
+	}
+	r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), ConfirmsMs: l.ConfirmMs}
+	n.queueReport(ctx, a, r)
 }
 
 // terminateUnlisted kills the attempts missing from a full desired state, except those launched at

@@ -56,7 +56,7 @@ func (n *Node) stageIn(ctx context.Context, a *attempt, r *preparedLaunch) {
 			}
 		}
 		if err == nil {
-			n.report(ctx, a, &pb.Report{Attempt: a.launch.Attempt, Staged: true, AtMs: n.leaderNow().UnixMilli()})
+			n.report(ctx, a, &pb.Report{Attempt: a.launch.Attempt, Staged: true, AtMs: a.clock.now()})
 		}
 		n.post(ctx, func() { n.handleStagedIn(ctx, a, r, err) })
 	})

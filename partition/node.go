@@ -40,6 +40,9 @@ type Node struct {
 	Since    job.Time       `wire:"40"` // when its current state and size took effect
 	Scratch  string         `wire:"41"` // parent of per-job directories; empty disables them
 	Reboot   Reboot         `wire:"42"`
+	// PendingRestore identifies a restore from a backup after which the node has not yet discarded
+	// its attempts. It is 0 if there is none.
+	PendingRestore uint64 `wire:"50"`
 }
 
 // Reboot describes a pending `scontrol reboot`. It is meaningful while the node has

@@ -107,6 +107,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Int(coder, 40, &n.Since)
 	coder.String(41, &n.Scratch)
 	wire.Struct(coder, 42, &n.Reboot)
+	coder.Uint64(50, &n.PendingRestore)
 }
 
 // Code implements wire.Message.

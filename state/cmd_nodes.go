@@ -29,6 +29,7 @@ type NodeRegister struct {
 	GRES     partition.Node     `wire:"13"` // only the Gres field is used
 	Running  []AttemptID        `wire:"14"` // attempts that are still present on the node
 	Problem  string             `wire:"15"` // why the node must not run jobs; "" if it is healthy
+	Restore  uint64             `wire:"30"` // the last restore for which noded has discarded its attempts
 }
 
 // AttemptID identifies one attempt of a job.
@@ -64,6 +65,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Reported = c.Found
 	n.GRES = n.GRES.Merge(&c.GRES.GRES)
 	n.LastSeen = m.work.now
+	if n.PendingRestore == c.Restore {
+		n.PendingRestore = 0
+	}
 	if booted {
 		m.completeReboot(&n)
 	}
@@ -82,8 +86,12 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	return Result{}
 }
 
-// markResponding returns a responding node to service, unless an administrator took it down.
+// markResponding returns a responding node to service, unless an administrator took it down or it
+// still has attempts from before a restore.
 func (m *Machine) markResponding(n *partition.Node) {
+	if n.PendingRestore != 0 {
+		return
+	}
 	n.Flags &^= partition.NodeNotResponding
 	switch {
 	case n.State == partition.NodeUnknown:
@@ -91,7 +99,9 @@ func (m *Machine) markResponding(n *partition.Node) {
 	case n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0:
 		n.State = partition.NodeUp
 		n.Flags &^= partition.NodeLost
-		m.setNodeReason(n, "", "")
+		if n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 || n.Reason == notRespondingReason {
+			m.setNodeReason(n, "", "")
+		}
 	}
 }
 
@@ -147,7 +157,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 // failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
 // if it allows that.
 func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
 	r.Result.FailedNode = n.Name
 	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
 		r.Flags |= job.Requeued

@@ -31,13 +31,14 @@ type AttemptReport struct {
 	Released bool `wire:"9"`
 	// Failed is set if the attempt could not be launched, with the cause in Detail. It implies
 	// Released.
-	Failed bool     `wire:"10"`
-	Detail string   `wire:"11"`
-	At     job.Time `wire:"12"`
-	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
-	// which are ahead of state time after all controllers were paused. 0 means the current state
-	// time.
-	NotAfter job.Time `wire:"13"`
+	Failed bool   `wire:"10"`
+	Detail string `wire:"11"`
+	// At is the time of the event on the attempt clock (see job.Allocation.ClockLag), or 0 if it is
+	// not known.
+	At job.Time `wire:"12"`
+	// Confirms is set if the report only says that the attempt is still running. It is the state
+	// time at which the leader asked.
+	Confirms job.Time `wire:"13"`
 	// DrainReason, if set, drains the node because its prolog or epilog failed.
 	DrainReason string `wire:"14"`
 	// Staged is set once the node has staged in the job's data.
@@ -73,6 +74,8 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	switch {
+	case c.Confirms != 0:
+		m.confirmAttempt(r, c.Confirms, c.At)
 	case r.State.IsActive() && !r.Alloc.Nodes[at].Leaving:
 		m.endFromReport(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
@@ -109,9 +112,9 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
 func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
-	at := c.At
-	if latest := max(m.work.now, c.NotAfter); at < r.Times.Start || at > latest {
-		at = m.work.now
+	at := r.ConfirmedUntil(m.work.now)
+	if c.At != 0 {
+		at = min(max(c.At+r.Alloc.ClockLag, r.Times.Start), m.work.now)
 	}
 	switch {
 	case c.Failed:

@@ -155,6 +155,9 @@ type StepEnd struct {
 	Usage    job.Usage        `wire:"6"`
 	At       job.Time         `wire:"7"`
 	Ranges   []job.UsageRange `wire:"8"` // see job.Step.Ranges
+	// FirstSent is when the client first tried to report the end. It replaces At if an outage
+	// delayed the report.
+	FirstSent job.Time `wire:"20"`
 }
 
 // Kind implements Command.
@@ -176,7 +179,11 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Signal = c.Signal
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
-	setStepEnd(r, s, min(c.At, m.work.now))
+	end := min(c.At, m.work.now)
+	if m.endedDuringOutage(c.FirstSent) {
+		end = c.FirstSent
+	}
+	setStepEnd(r, s, end)
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
@@ -278,6 +285,9 @@ type CompleteAllocation struct {
 	Attempt  uint32 `wire:"2"`
 	ExitCode uint32 `wire:"3"`
 	Signal   uint8  `wire:"4"`
+	// FirstSent is when the client first tried to report the end. It is the end time if an outage
+	// delayed the report.
+	FirstSent job.Time `wire:"5"`
 }
 
 // Kind implements Command.
@@ -305,7 +315,11 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 		state = job.Failed
 		reason = job.ReasonNonZeroExitCode
 	}
-	m.endAttempt(r, state, reason, m.work.now)
+	at := m.work.now
+	if m.endedDuringOutage(c.FirstSent) {
+		at = max(c.FirstSent, r.Times.Start)
+	}
+	m.endAttempt(r, state, reason, at)
 	r.Result.ExitCode = c.ExitCode
 	r.Result.Signal = c.Signal
 	m.finish(r)

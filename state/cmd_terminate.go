@@ -100,7 +100,7 @@ func (m *Machine) putCancelled(r *jobRow) {
 		m.put(r)
 		return
 	}
-	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, m.work.now)
+	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, r.ConfirmedUntil(m.work.now))
 	if r.Alloc.Booting {
 		for at := range r.Alloc.Nodes {
 			r.Alloc = releaseShare(r.Alloc, at)

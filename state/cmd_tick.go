@@ -1,7 +1,7 @@
 package state
 
 // Tick is an empty command that advances state time, so that begin times and dependency delays
-// expire.
+// expire and an idle cluster can be told from an outage.
 type Tick struct{}
 
 // Kind implements Command.

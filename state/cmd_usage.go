@@ -26,18 +26,24 @@ func (c *DecayUsage) apply(m *Machine) Result {
 		}
 		count.UsageReset = c.Reset
 	}
+	m.updateUsage(m.work.now)
+	return Result{}
+}
+
+// updateUsage decays past usage and charges the running jobs up to the given time.
+func (m *Machine) updateUsage(to job.Time) {
+	count := &m.work.counters
 	halfLife := m.work.cluster.Policy.Priority.HalfLife
 	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
-	if from, to := count.UsageAt, m.work.now; from != 0 && to > from {
+	if from := count.UsageAt; from != 0 && to > from {
 		batch.decay(accounting.DecayFactor(halfLife, uint64(to.Unix()-from.Unix())))
 	}
 	for j := range m.work.AllocatedJobs() {
 		if j.State.IsActive() {
-			batch.charge(j, j.Alloc, max(j.Times.Start, count.UsageAt), m.work.now)
+			batch.charge(j, j.Alloc, m.chargedUntil(j), j.ConfirmedUntil(to))
 		}
 	}
 	batch.flush()
-	count.UsageAt = m.work.now
+	count.UsageAt = to
 	m.invalidateFairShares()
-	return Result{}
 }

@@ -24,6 +24,9 @@ type Entry struct {
 	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
 	// state machine only counts references.
 	Blobs []Blob `wire:"3"`
+	// AfterOutage is set if state time has stepped, or has advanced by more than MaxEntryGap, since
+	// the previous entry.
+	AfterOutage bool `wire:"4"`
 }
 
 // Blob is a large part of a submission: a batch script or an environment.

@@ -15,6 +15,9 @@ func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Inte
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.
 func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
+	if r.IsUnconfirmed() {
+		r.setUnconfirmedSince(0)
+	}
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
 	if c := r.Cancel; c != nil {

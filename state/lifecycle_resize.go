@@ -62,9 +62,10 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 // it also writes an accounting record for the old size.
 func (m *Machine) chargeResize(r *jobRow, next *job.Allocation, split bool) {
 	batch := &usageBatch{tables: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
-	from := max(r.Times.Start, m.work.counters.UsageAt)
-	batch.charge(&r.Job, r.Alloc, from, m.work.now)
-	batch.charge(&r.Job, next, m.work.now, from) // subtract what the next periodic charge will add for this interval
+	from := m.chargedUntil(&r.Job)
+	to := r.ConfirmedUntil(m.work.now)
+	batch.charge(&r.Job, r.Alloc, from, to)
+	batch.charge(&r.Job, next, to, from) // subtract what the next periodic charge will add for this interval
 	batch.flush()
 	if split {
 		m.recordResize(r)
@@ -79,7 +80,7 @@ func (m *Machine) recordResize(r *jobRow) {
 	part.Steps = nil
 	part.State = job.Completed
 	part.Flags = job.Resizing
-	part.Times.End = m.work.now
+	part.Times.End = r.ConfirmedUntil(m.work.now)
 	part.owner, part.request = m.ownerRowFor(part.Owner), m.requestRowFor(part.Request)
 	part.Owner = &part.owner.Owner
 	part.Request = &part.request.Request

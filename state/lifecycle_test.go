@@ -392,37 +392,3 @@ func TestReservationsAndPartitions(t *testing.T) {
 	h.must(&SetPartition{Value: p})
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n2"))
 }
-
-// An end time that a node observed while there was no leader is accepted, provided that it is not
-// later than the controllers' wall clocks.
-func TestReport_KeepsEndTimeFromControllerPause(t *testing.T) {
-	const hour = job.Time(3_600_000)
-	for _, c := range []struct {
-		name               string
-		at, latest, wanted job.Time // offsets from the job's start
-	}{
-		{"before now", 0, 0, 0},
-		{"while there was no leader", 2 * hour, 24 * hour, 2 * hour},
-		{"later than all clocks", 25 * hour, 24 * hour, -1},
-		{"later than state time, without a wall clock", 2 * hour, 0, -1},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			h := newHarness(t)
-			id := h.submit(nil)
-			h.start(id, "n1")
-			start := h.job(id).Times.Start
-			r := &AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: start + c.at}
-			if c.latest != 0 {
-				r.NotAfter = start + c.latest
-			}
-			h.must(r)
-			want := start + c.wanted
-			if c.wanted < 0 {
-				want = h.m.Snapshot().Now()
-			}
-			if got := h.job(id).Times.End; got != want {
-				t.Errorf("job ended %d ms after its start, want %d", got-start, want-start)
-			}
-		})
-	}
-}

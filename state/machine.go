@@ -86,6 +86,9 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 		}
 		commands[i] = c
 	}
+	if e.AfterOutage {
+		m.recordOutage(e.Now)
+	}
 	m.advance(index, e.Now)
 	results := make([]Result, len(commands))
 	for i, c := range commands {

@@ -37,15 +37,20 @@ func (s *Snapshot) LookupResult(id RequestID, since job.Time) (Result, bool) {
 }
 
 // expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
-// stops at the first one that is still valid.
+// stops at the first one that is still valid. The last outage does not count, because a step of
+// state time need not show in the age that a client gives for its retry.
 func (m *Machine) expireResults() {
+	cutoff := m.work.now - dedupWindow
+	if start, end := m.work.LastOutage(); cutoff < end {
+		cutoff -= end - start
+	}
 	for {
 		n, ok := m.work.results.First()
 		if !ok {
 			return
 		}
 		a := m.work.results.Get(n)
-		if a.at >= m.work.now-dedupWindow {
+		if a.at >= cutoff {
 			return
 		}
 		m.work.hash.sub(a.hash)

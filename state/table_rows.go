@@ -78,6 +78,9 @@ type counters struct {
 	JobCompCursor uint64   `wire:"12"` // see SetJobCompCursor
 
 	Retention accounting.Retention `wire:"13"` // retention cutoffs of the ledgers
+
+	OutageStart job.Time `wire:"20"` // see Snapshot.LastOutage
+	OutageEnd   job.Time `wire:"21"`
 }
 
 // firstPriority is the value from which default job priorities count down, as in Slurm.

@@ -47,6 +47,11 @@ func (s *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 // DecayUsage.
 func (s *Snapshot) UsageAt() job.Time { return s.counters.UsageAt }
 
+// chargedUntil returns the time up to which a running attempt has been charged.
+func (t *tables) chargedUntil(j *job.Job) job.Time {
+	return max(j.Times.Start, j.ConfirmedUntil(t.work.counters.UsageAt))
+}
+
 // resetUsage clears all usage.
 func (t *tables) resetUsage() { t.deleteUsage(func(*usageRow) bool { return true }) }
 
@@ -93,7 +98,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 	}
 	batch := &usageBatch{tables: t, halfLife: t.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
 	if ended {
-		batch.charge(&old.Job, old.Alloc, max(old.Times.Start, t.work.counters.UsageAt), max(updated.Times.End, old.Times.Start))
+		batch.charge(&old.Job, old.Alloc, t.chargedUntil(&old.Job), max(updated.Times.End, old.Times.Start))
 	}
 	if consumed { // a node was released, with or after the end of the attempt
 		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.EnergyUsage(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)

@@ -43,7 +43,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(10, &a.Failed)
 	coder.String(11, &a.Detail)
 	wire.Int(coder, 12, &a.At)
-	wire.Int(coder, 13, &a.NotAfter)
+	wire.Int(coder, 13, &a.Confirms)
 	coder.String(14, &a.DrainReason)
 	coder.Bool(15, &a.Staged)
 	coder.Uint64(16, &a.Joules)
@@ -74,6 +74,7 @@ func (c *CompleteAllocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &c.Attempt)
 	wire.Uint(coder, 3, &c.ExitCode)
 	wire.Uint(coder, 4, &c.Signal)
+	wire.Int(coder, 5, &c.FirstSent)
 }
 
 // Code implements wire.Message.
@@ -116,6 +117,7 @@ func (e *Entry) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &e.Now)
 	wire.Slice(coder, 2, &e.Commands)
 	wire.Slice(coder, 3, &e.Blobs)
+	coder.Bool(4, &e.AfterOutage)
 }
 
 // Code implements wire.Message.
@@ -206,6 +208,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &n.GRES)
 	wire.Slice(coder, 14, &n.Running)
 	coder.String(15, &n.Problem)
+	coder.Uint64(30, &n.Restore)
 }
 
 // Code implements wire.Message.
@@ -280,6 +283,12 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(6, &r.Down)
 	wire.Ints(coder, 7, &r.Issue)
 	wire.Ints(coder, 8, &r.TimedOut)
+}
+
+// Code implements wire.Message.
+func (r *Recover) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.NextJob)
+	coder.Uint64(2, &r.RestoreID)
 }
 
 // Code implements wire.Message.
@@ -401,6 +410,7 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
+	wire.Int(coder, 20, &s.FirstSent)
 }
 
 // Code implements wire.Message.
@@ -510,6 +520,8 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Int(coder, 11, &c.UsageReset)
 	coder.Uint64(12, &c.JobCompCursor)
 	wire.Struct(coder, 13, &c.Retention)
+	wire.Int(coder, 20, &c.OutageStart)
+	wire.Int(coder, 21, &c.OutageEnd)
 }
 
 // Code implements wire.Message.

@@ -1233,6 +1233,7 @@ type Hello struct {
 	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                // why the node cannot run jobs; empty if it can
 	ConfigSerial  uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"` // configuration that the node uses; 0 if it has none yet
 	StreamSeq     uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`          // counts the streams this daemon has opened; the highest is current
+	RestoreId     uint64                 `protobuf:"varint,30,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`          // the last DesiredState.restore_id that this daemon has acted on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1376,13 @@ func (x *Hello) GetConfigSerial() uint64 {
 func (x *Hello) GetStreamSeq() uint64 {
 	if x != nil {
 		return x.StreamSeq
+	}
+	return 0
+}
+
+func (x *Hello) GetRestoreId() uint64 {
+	if x != nil {
+		return x.RestoreId
 	}
 	return 0
 }
@@ -1966,11 +1974,12 @@ type Report struct {
 	Released      bool                   `protobuf:"varint,8,opt,name=released" json:"released,omitempty"` // the attempt is fully cleaned up on this node
 	Failed        bool                   `protobuf:"varint,9,opt,name=failed" json:"failed,omitempty"`     // the attempt could not be launched
 	Detail        string                 `protobuf:"bytes,10,opt,name=detail" json:"detail,omitempty"`
-	AtMs          int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
+	AtMs          int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                     // on the attempt clock (see Launch.clock_lag_ms); 0 if not known
 	TimedOut      bool                   `protobuf:"varint,12,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"`         // the node terminated the attempt at its time limit
 	DrainReason   string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"` // asks to drain the node because its prolog or epilog failed
 	Staged        bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                             // stage-in has finished on this node
 	Joules        uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                             // with released: node energy used during the attempt; 0 if not measured
+	ConfirmsMs    int64                  `protobuf:"varint,30,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`   // the attempt is still running; echoes TimeLimit.confirm_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2106,6 +2115,13 @@ func (x *Report) GetStaged() bool {
 func (x *Report) GetJoules() uint64 {
 	if x != nil {
 		return x.Joules
+	}
+	return 0
+}
+
+func (x *Report) GetConfirmsMs() int64 {
+	if x != nil {
+		return x.ConfirmsMs
 	}
 	return 0
 }
@@ -2832,17 +2848,20 @@ func (x *NodeConfig) GetControllerAddresses() []string {
 // complete, and the node terminates any attempt it does not list, unless that attempt
 // was launched from a later index. Otherwise it is a change to the previous state.
 type DesiredState struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Full          bool                   `protobuf:"varint,1,opt,name=full" json:"full,omitempty"`
-	Launch        []*Launch              `protobuf:"bytes,2,rep,name=launch" json:"launch,omitempty"`                           // attempts to start
-	Terminate     []*Termination         `protobuf:"bytes,3,rep,name=terminate" json:"terminate,omitempty"`                     // attempts to stop
-	Keep          []*Attempt             `protobuf:"bytes,4,rep,name=keep" json:"keep,omitempty"`                               // with full: attempts that the node already runs
-	TimeLimits    []*TimeLimit           `protobuf:"bytes,5,rep,name=time_limits,json=timeLimits" json:"time_limits,omitempty"` // changed time limits
-	Suspend       []*Attempt             `protobuf:"bytes,6,rep,name=suspend" json:"suspend,omitempty"`
-	Resume        []*Attempt             `protobuf:"bytes,7,rep,name=resume" json:"resume,omitempty"`
-	Notices       []*Notice              `protobuf:"bytes,8,rep,name=notices" json:"notices,omitempty"`
-	Begin         []*Attempt             `protobuf:"bytes,9,rep,name=begin" json:"begin,omitempty"` // attempts whose stage-in has finished on all of their nodes
-	Reboot        *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Full       bool                   `protobuf:"varint,1,opt,name=full" json:"full,omitempty"`
+	Launch     []*Launch              `protobuf:"bytes,2,rep,name=launch" json:"launch,omitempty"`                           // attempts to start
+	Terminate  []*Termination         `protobuf:"bytes,3,rep,name=terminate" json:"terminate,omitempty"`                     // attempts to stop
+	Keep       []*Attempt             `protobuf:"bytes,4,rep,name=keep" json:"keep,omitempty"`                               // with full: attempts that the node already runs
+	TimeLimits []*TimeLimit           `protobuf:"bytes,5,rep,name=time_limits,json=timeLimits" json:"time_limits,omitempty"` // changed time limits
+	Suspend    []*Attempt             `protobuf:"bytes,6,rep,name=suspend" json:"suspend,omitempty"`
+	Resume     []*Attempt             `protobuf:"bytes,7,rep,name=resume" json:"resume,omitempty"`
+	Notices    []*Notice              `protobuf:"bytes,8,rep,name=notices" json:"notices,omitempty"`
+	Begin      []*Attempt             `protobuf:"bytes,9,rep,name=begin" json:"begin,omitempty"` // attempts whose stage-in has finished on all of their nodes
+	Reboot     *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
+	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
+	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
+	RestoreId     uint64 `protobuf:"varint,30,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2945,6 +2964,13 @@ func (x *DesiredState) GetReboot() *Reboot {
 		return x.Reboot
 	}
 	return nil
+}
+
+func (x *DesiredState) GetRestoreId() uint64 {
+	if x != nil {
+		return x.RestoreId
+	}
+	return 0
 }
 
 // Reboot asks a node to run the reboot program, once for each value of requested_ms.
@@ -3055,9 +3081,11 @@ func (x *Notice) GetText() string {
 
 // TimeLimit sets when a node terminates an attempt.
 type TimeLimit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
-	EndMs         int64                  `protobuf:"varint,2,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // 0 means never
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Attempt *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	EndMs   int64                  `protobuf:"varint,2,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // on the attempt clock; 0 means never
+	// If set, the current state time. The node responds with a report if it has the attempt.
+	ConfirmMs     int64 `protobuf:"varint,3,opt,name=confirm_ms,json=confirmMs" json:"confirm_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3102,6 +3130,13 @@ func (x *TimeLimit) GetAttempt() *Attempt {
 func (x *TimeLimit) GetEndMs() int64 {
 	if x != nil {
 		return x.EndMs
+	}
+	return 0
+}
+
+func (x *TimeLimit) GetConfirmMs() int64 {
+	if x != nil {
+		return x.ConfirmMs
 	}
 	return 0
 }
@@ -3203,7 +3238,10 @@ type Launch struct {
 	EndMs     int64                  `protobuf:"varint,15,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // when the time limit expires; 0 means never
 	Signal    *WarningSignal         `protobuf:"bytes,16,opt,name=signal" json:"signal,omitempty"`
 	StartMs   int64                  `protobuf:"varint,17,opt,name=start_ms,json=startMs" json:"start_ms,omitempty"`
-	Programs  *Programs              `protobuf:"bytes,18,opt,name=programs" json:"programs,omitempty"` // absent if no prolog or epilog is configured
+	// The node starts the attempt clock this far behind ToNode.leader_time_ms and advances it with
+	// its monotonic clock. start_ms and end_ms are on that clock.
+	ClockLagMs int64     `protobuf:"varint,40,opt,name=clock_lag_ms,json=clockLagMs" json:"clock_lag_ms,omitempty"`
+	Programs   *Programs `protobuf:"bytes,18,opt,name=programs" json:"programs,omitempty"` // absent if no prolog or epilog is configured
 	// Seconds that the attempt may run after the last acknowledged heartbeat before the
 	// node freezes it; 0 means no limit.
 	LeaseS  uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
@@ -3362,6 +3400,13 @@ func (x *Launch) GetSignal() *WarningSignal {
 func (x *Launch) GetStartMs() int64 {
 	if x != nil {
 		return x.StartMs
+	}
+	return 0
+}
+
+func (x *Launch) GetClockLagMs() int64 {
+	if x != nil {
+		return x.ClockLagMs
 	}
 	return 0
 }
@@ -4669,7 +4714,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\theartbeat\x18\x02 \x01(\v2\x11.muster.HeartbeatR\theartbeat\x12&\n" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
-	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\"\xe1\x03\n" +
+	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\"\x80\x04\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4691,7 +4736,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aproblem\x18\x0e \x01(\tR\aproblem\x12#\n" +
 	"\rconfig_serial\x18\x0f \x01(\x04R\fconfigSerial\x12\x1d\n" +
 	"\n" +
-	"stream_seq\x18\x10 \x01(\x04R\tstreamSeqJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
+	"stream_seq\x18\x10 \x01(\x04R\tstreamSeq\x12\x1d\n" +
+	"\n" +
+	"restore_id\x18\x1e \x01(\x04R\trestoreIdJ\x04\b\x11\x10\x12\"\xc3\x02\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -4741,7 +4788,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tmax_pages\x18\x05 \x01(\x04R\bmaxPages\x12\x17\n" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
-	"written_kb\x18\a \x01(\x04R\twrittenKb\"\xa7\x03\n" +
+	"written_kb\x18\a \x01(\x04R\twrittenKb\"\xc8\x03\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -4759,7 +4806,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ttimed_out\x18\f \x01(\bR\btimedOut\x12!\n" +
 	"\fdrain_reason\x18\r \x01(\tR\vdrainReason\x12\x16\n" +
 	"\x06staged\x18\x0e \x01(\bR\x06staged\x12\x16\n" +
-	"\x06joules\x18\x0f \x01(\x04R\x06joules\"4\n" +
+	"\x06joules\x18\x0f \x01(\x04R\x06joules\x12\x1f\n" +
+	"\vconfirms_ms\x18\x1e \x01(\x03R\n" +
+	"confirmsMs\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\xf5\x02\n" +
@@ -4824,7 +4873,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
 	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
 	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x121\n" +
-	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddressesJ\x04\b\x04\x10\x05\"\xa3\x03\n" +
+	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddressesJ\x04\b\x04\x10\x05\"\xc2\x03\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -4837,22 +4886,26 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\anotices\x18\b \x03(\v2\x0e.muster.NoticeR\anotices\x12%\n" +
 	"\x05begin\x18\t \x03(\v2\x0f.muster.AttemptR\x05begin\x12&\n" +
 	"\x06reboot\x18\n" +
-	" \x01(\v2\x0e.muster.RebootR\x06reboot\"E\n" +
+	" \x01(\v2\x0e.muster.RebootR\x06reboot\x12\x1d\n" +
+	"\n" +
+	"restore_id\x18\x1e \x01(\x04R\trestoreId\"E\n" +
 	"\x06Reboot\x12\x18\n" +
 	"\aprogram\x18\x01 \x01(\tR\aprogram\x12!\n" +
 	"\frequested_ms\x18\x02 \x01(\x03R\vrequestedMs\"G\n" +
 	"\x06Notice\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x12\n" +
-	"\x04text\x18\x02 \x01(\tR\x04text\"M\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"l\n" +
 	"\tTimeLimit\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\"\x9c\x01\n" +
+	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
+	"\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\x9c\x01\n" +
 	"\vTermination\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xc9\x05\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xeb\x05\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4873,7 +4926,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tresources\x18\x0e \x01(\v2\x15.muster.NodeResourcesR\tresources\x12\x15\n" +
 	"\x06end_ms\x18\x0f \x01(\x03R\x05endMs\x12-\n" +
 	"\x06signal\x18\x10 \x01(\v2\x15.muster.WarningSignalR\x06signal\x12\x19\n" +
-	"\bstart_ms\x18\x11 \x01(\x03R\astartMs\x12,\n" +
+	"\bstart_ms\x18\x11 \x01(\x03R\astartMs\x12 \n" +
+	"\fclock_lag_ms\x18( \x01(\x03R\n" +
+	"clockLagMs\x12,\n" +
 	"\bprograms\x18\x12 \x01(\v2\x10.muster.ProgramsR\bprograms\x12\x17\n" +
 	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
 	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1d\n" +

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -16,16 +15,23 @@ import (
 	"muster/internal/wire"
 )
 
+// The paths that the systemd units use.
+const (
+	defaultCertsDir   = "/etc/muster/certs"
+	defaultConfigFile = "/etc/muster/cluster.toml"
+)
+
 func backupCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
 		Usage: "back up a running cluster: jobs, scripts, accounts, history, configuration and certificate authority",
-		UsageText: "muster backup --certs DIR FILE\n\n" +
+		UsageText: "muster backup [--certs DIR | --no-certs] [--force] FILE\n\n" +
 			"Run as root on a controller's host. The backup is a consistent snapshot that includes every\n" +
 			"acknowledged change. It contains the certificate authority's private key, so keep it secret.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "certs", Usage: "the controller's certificate `DIR`, which holds ca.pem and ca-key.pem"},
+			&cli.StringFlag{Name: "certs", Value: defaultCertsDir, Usage: "the controller's certificate `DIR`, which holds ca.pem and ca-key.pem"},
 			&cli.BoolFlag{Name: "no-certs", Usage: "omit the certificate authority from the backup"},
+			&cli.BoolFlag{Name: "force", Usage: "replace FILE if it exists; the old file stays intact until the new backup is complete"},
 		},
 		Action: backup,
 	}
@@ -35,12 +41,18 @@ func backup(c *cli.Context) error {
 	if err := checkArgs(c, 1, 1, "the file to write"); err != nil {
 		return err
 	}
-	if (c.String("certs") == "") != c.Bool("no-certs") {
-		return errors.New("muster backup: give either --certs with the directory of ca.pem and ca-key.pem, or --no-certs")
+	if c.IsSet("certs") && c.Bool("no-certs") {
+		return errors.New("muster backup: --certs and --no-certs cannot be used together")
 	}
 	path := c.Args().First()
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s already exists", path)
+	switch info, err := os.Lstat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case !info.Mode().IsRegular():
+		return fmt.Errorf("%s already exists and is not a regular file", path)
+	case !c.Bool("force"):
+		return fmt.Errorf("%s already exists; use --force to replace it", path)
 	}
 	// Create a new file with an unpredictable name, so that in a shared directory another user's
 	// file cannot receive the CA key.
@@ -88,11 +100,11 @@ func writeBackup(c *cli.Context, out *os.File) error {
 	if head == nil {
 		return errors.New("the controller sent an empty backup")
 	}
-	if dir := c.String("certs"); dir != "" {
+	if !c.Bool("no-certs") {
 		for _, name := range []string{"ca.pem", "ca-key.pem"} {
-			data, err := os.ReadFile(filepath.Join(dir, name))
+			data, err := os.ReadFile(filepath.Join(c.String("certs"), name))
 			if err != nil {
-				return fmt.Errorf("read certificate authority: %w", err)
+				return fmt.Errorf("read certificate authority: %w; name its directory with --certs, or use --no-certs", err)
 			}
 			if err := w.Add(wire.Encode(nil, &api.BackupPart{Kind: api.BackupFile, Name: name, Data: data})); err != nil {
 				return err
@@ -104,39 +116,4 @@ func writeBackup(c *cli.Context, out *os.File) error {
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "backup of cluster %s as of index %d\n", head.Name, head.First)
 	return err
-}
-
-func restoreCommand() *cli.Command {
-	return &cli.Command{
-		Name:  "restore",
-		Usage: "restore a backup into the directory of a new cluster's first controller",
-		UsageText: "muster restore --dir DIR --name NAME FILE\n\n" +
-			"Stop all controllers of the old cluster first. Start the new one with --data DIR/data,\n" +
-			"--config DIR/cluster.toml and --certs DIR/certs, then start the others with --join and add them.\n" +
-			"Jobs that were running at backup time are requeued if allowed, and otherwise end as NODE_FAIL.\n" +
-			"Jobs submitted after the backup are lost. Once the nodes have reconnected and terminated their\n" +
-			"old jobs, restart their daemons, which still remember the old job IDs.",
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "dir", Usage: "`DIR` to create for the restored controller", Required: true},
-			&cli.StringFlag{Name: "name", Usage: "`NAME` of the controller, as listed in the backup's cluster.toml", Required: true},
-		},
-		Action: func(c *cli.Context) error {
-			if err := checkArgs(c, 1, 1, "the backup"); err != nil {
-				return err
-			}
-			in, err := os.Open(c.Args().First())
-			if err != nil {
-				return err
-			}
-			defer in.Close()
-			log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			r, err := recovery.Restore(in, filepath.Clean(c.String("dir")), c.String("name"), log)
-			if err != nil {
-				return fmt.Errorf("%s: %w", c.Args().First(), err)
-			}
-			_, err = fmt.Fprintf(c.App.Writer, "cluster %s as of index %d: restored %d jobs, of which %d were running and have been ended, and %d job, node and audit records\n",
-				r.Cluster, r.Index, r.Jobs, r.Terminated, r.Records)
-			return err
-		},
-	}
 }

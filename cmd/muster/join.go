@@ -30,7 +30,7 @@ func joinCommand() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "controllers", Required: true, Usage: "comma-separated `HOST:PORT` addresses of one or more controllers"},
 			&cli.StringFlag{Name: "name", Usage: "`NAME` of this host in cluster.toml (default: its short host name)"},
-			&cli.StringFlag{Name: "certs", Value: "/etc/muster/certs", Usage: "`DIR` to write ca.pem, cert.pem and key.pem to"},
+			&cli.StringFlag{Name: "certs", Value: defaultCertsDir, Usage: "`DIR` to write ca.pem, cert.pem and key.pem to"},
 			&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "`TIME` to keep retrying while no controller responds or there is no leader"},
 		},
 		Action: join,

@@ -15,16 +15,21 @@ func recoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recover",
 		Usage: "recover from a permanently lost quorum by making a stopped controller the only member",
-		UsageText: "muster controllers recover --data DIR [--config FILE]\n\n" +
+		UsageText: "muster controllers recover --data DIR [--config FILE] [--next-job-id ID]\n\n" +
 			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
 			"times). Run this command there and start it. Then start the others with --join and empty data\n" +
 			"directories, and add them again.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "data", Usage: "data directory `DIR` of the stopped controller", Required: true},
-			&cli.StringFlag{Name: "config", Value: "/etc/muster/cluster.toml", Usage: "cluster configuration `FILE`"},
+			&cli.StringFlag{Name: "config", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
+			nextJobIDFlag(),
 		},
 		Action: func(c *cli.Context) error {
 			if err := checkArgs(c, 0, 0, "none"); err != nil {
+				return err
+			}
+			nextJob, err := parseNextJobID(c)
+			if err != nil {
 				return err
 			}
 			file, err := conf.Load(c.String("config"))
@@ -32,12 +37,12 @@ func recoverCommand() *cli.Command {
 				return err
 			}
 			log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			name, index, err := recovery.Recover(c.Context, c.String("data"), file, log)
+			r, err := recovery.Recover(c.Context, c.String("data"), file, nextJob, log)
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. Start it, "+
-				"then start the others with --join and empty data directories, and run muster controllers add for each.\n", name, index)
+			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. The next job gets ID %d.\nStart it, "+
+				"then start the others with --join and empty data directories, and run muster controllers add for each.\n", r.Name, r.Index, r.NextJob)
 			return err
 		},
 	}

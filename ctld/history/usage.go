@@ -114,7 +114,7 @@ func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now jo
 		u.Add(&r, at)
 	}
 	for j := range snap.AllocatedJobs() {
-		u.Add(&accounting.Record{Job: snap.WithSteps(j)}, at)
+		u.Add(&accounting.Record{Job: snap.WithSteps(j)}, j.ConfirmedUntil(now).Unix())
 	}
 	for j := range snap.PendingJobs() {
 		u.Add(&accounting.Record{Job: j}, at)

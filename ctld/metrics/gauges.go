@@ -48,4 +48,22 @@ func (r *Recorder) RegisterGauges(s *store.Store, ledger *history.Ledger, stalen
 	gauge("muster_state_age_seconds", "Upper bound on how far this controller's state lags behind the leader's.", func() float64 {
 		return float64(stalenessMS()) / 1000
 	})
+	r.registry.MustRegister(clockCollector{store: s, desc: prometheus.NewDesc("muster_clock_offset_seconds",
+		"How far the wall clock of a voting controller is ahead of state time.", []string{"controller"}, nil)})
+}
+
+// clockCollector exports one clock offset for each voter that has responded recently.
+type clockCollector struct {
+	store *store.Store
+	desc  *prometheus.Desc
+}
+
+// Describe implements prometheus.Collector.
+func (c clockCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+
+// Collect implements prometheus.Collector.
+func (c clockCollector) Collect(ch chan<- prometheus.Metric) {
+	for name, offset := range c.store.ClockOffsets() {
+		ch <- prometheus.MustNewConstMetric(c.desc, prometheus.GaugeValue, offset.Seconds(), name)
+	}
 }

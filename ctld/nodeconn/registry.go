@@ -159,7 +159,7 @@ func updatedHello(old *pb.Hello, h *pb.Heartbeat) *pb.Hello {
 		Addresses: old.Addresses, Port: old.Port, HostName: old.HostName,
 		Os: old.Os, Arch: old.Arch, Version: old.Version,
 		Inventory: old.Inventory, Problem: old.Problem,
-		Running: running, ConfigSerial: h.ConfigSerial,
+		Running: running, ConfigSerial: h.ConfigSerial, RestoreId: old.RestoreId,
 	}
 }
 

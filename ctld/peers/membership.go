@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"muster/api"
@@ -19,7 +20,7 @@ const (
 	// ProbeTimeout is the deadline that callers should give Probe.
 	ProbeTimeout = 2 * time.Second
 	// maxClockSampleRTT is the longest round trip that yields a usable sample of
-	// another controller's clock. The sample's error is up to half of it.
+	// another controller's clock. The sample's error is up to that long.
 	maxClockSampleRTT = 500 * time.Millisecond
 	// memberPollInterval is how often the member list is read. The read is local.
 	memberPollInterval = 200 * time.Millisecond
@@ -118,10 +119,25 @@ func (m *Membership) Probe(ctx context.Context, name string, client pb.Controlle
 		return nil, err
 	}
 	m.Pool.RecordStatus(name, reply)
-	if rtt := m.Clock.Now().Sub(start); rtt <= maxClockSampleRTT && reply.WallMs > 0 {
-		m.Store.ObservePeerClock(name, time.UnixMilli(reply.WallMs), start.Add(rtt/2))
+	// Dating the sample by its arrival errs on the side that cannot push state time ahead.
+	if end := m.Clock.Now(); end.Sub(start) <= maxClockSampleRTT && reply.WallMs > 0 {
+		m.Store.ObservePeerClock(name, time.UnixMilli(reply.WallMs), end)
 	}
 	return reply, nil
+}
+
+// SampleClocks probes all other controllers. Those that do not respond in time are
+// left out.
+func (m *Membership) SampleClocks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxClockSampleRTT)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, name := range m.Pool.Names() {
+		if client, ok := m.Pool.Client(name); ok {
+			wg.Go(func() { m.Probe(ctx, name, client, &pb.HashesRequest{}) })
+		}
+	}
+	wg.Wait()
 }
 
 // Change adds, promotes, demotes or removes a member, or transfers leadership. It

@@ -3,6 +3,8 @@ package recovery
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -10,11 +12,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
 	"muster/api"
+	"muster/api/identity"
+	"muster/ctld/store"
 	"muster/internal/wire"
+	"muster/state"
 )
 
 // writeBackup returns a backup of the given parts. If incomplete is set, the checksum is omitted.
@@ -105,7 +111,7 @@ func TestRestore_CleansUpOnError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			parent := t.TempDir()
-			_, err := Restore(bytes.NewReader(c.backup), filepath.Join(parent, "new"), c.as, slog.New(slog.DiscardHandler))
+			_, err := Restore(bytes.NewReader(c.backup), restoreInto(filepath.Join(parent, "new"), c.as))
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v, want one with %q", err, c.want)
 			}
@@ -119,9 +125,55 @@ func TestRestore_CleansUpOnError(t *testing.T) {
 	}
 }
 
-func TestRestore_RejectsExistingDirectory(t *testing.T) {
+func restoreInto(dir, name string) RestoreOptions {
+	return RestoreOptions{Name: name, Data: filepath.Join(dir, "data"), Config: filepath.Join(dir, "cluster.toml"),
+		Certs: filepath.Join(dir, "certs"), Log: slog.New(slog.DiscardHandler)}
+}
+
+// A restore keeps the host's own certificate and cluster file, and never overwrites data.
+func TestRestore_OntoInstalledHost(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Restore(strings.NewReader(""), dir, "c1", slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "already exists") {
-		t.Errorf("error %v", err)
+	opts := restoreInto(dir, "c1")
+	data := opts.Data
+	opts.Data = "" // the cluster file names it
+	opts.NextJob = 777
+	ca, err := identity.NewAuthority("test", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Mkdir(opts.Certs, 0o700), ca.Save(opts.Certs), ca.Issue(opts.Certs, identity.Controller, "c1", time.Now()),
+		os.WriteFile(opts.Config, []byte("old"), 0o644), os.Mkdir(data, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	read := func(path ...string) []byte {
+		b, err := os.ReadFile(filepath.Join(path...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	key := read(opts.Certs, "key.pem")
+	var snapshot bytes.Buffer
+	if err := state.New().Snapshot().WriteSnapshot(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	file := fmt.Sprintf("name = \"test\"\n[[controller]]\nname = \"c1\"\ndata_dir = %q\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = \"100M\"\n", data)
+	backup := writeBackup(t, false,
+		&api.BackupPart{Kind: api.BackupHead, Name: "test", Data: []byte(file)},
+		&api.BackupPart{Kind: api.BackupState, Data: snapshot.Bytes()},
+		&api.BackupPart{Kind: api.BackupFile, Name: caCertFile, Data: read(opts.Certs, caCertFile)},
+		&api.BackupPart{Kind: api.BackupFile, Name: caKeyFile, Data: read(opts.Certs, caKeyFile)})
+	r, err := Restore(bytes.NewReader(backup), opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.NextJob != 777 || string(read(opts.Config)) != file || string(read(r.OldConfig)) != "old" || !bytes.Equal(read(opts.Certs, "key.pem"), key) {
+		t.Errorf("wrong next job ID, cluster file or key: %+v", r)
+	}
+	if _, err := Restore(bytes.NewReader(backup), opts); err == nil || !strings.Contains(err.Error(), "already exists") {
+		t.Errorf("restoring onto existing data: error %v", err)
+	}
+	if _, name, err := store.Owner(data); name != "c1" {
+		t.Errorf("the data directory belongs to %q (%v), want c1", name, err)
 	}
 }

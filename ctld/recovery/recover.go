@@ -15,26 +15,46 @@ import (
 
 	"muster/conf"
 	"muster/ctld/store"
+	"muster/job"
+	"muster/state"
 )
 
 // dialTimeout bounds each attempt to connect to a controller.
 const dialTimeout = 2 * time.Second
 
+// RecoverResult summarizes a recovered controller.
+type RecoverResult struct {
+	Name    string // name of the controller
+	Index   uint64 // Raft index of the recovered state
+	NextJob job.ID // ID that the next job will get
+}
+
 // Recover makes a stopped controller the sole member of its cluster after the others are
-// permanently lost. data is its data directory and file the cluster configuration. Recover refuses
-// to run while any configured controller accepts connections. It returns the controller's name and
-// the Raft index of its state.
-func Recover(ctx context.Context, data string, file *conf.File, log *slog.Logger) (name string, index uint64, err error) {
+// permanently lost. data is its data directory and file the cluster configuration. nextJob is the
+// ID of the next job; 0 skips the IDs that the lost controllers may have assigned. Recover refuses
+// to run while any configured controller accepts connections.
+func Recover(ctx context.Context, data string, file *conf.File, nextJob job.ID, log *slog.Logger) (*RecoverResult, error) {
 	cluster, name, err := store.Owner(data)
 	if err != nil {
-		return "", 0, err
+		return nil, err
 	}
 	if reachable := reachableControllers(ctx, file, name); len(reachable) > 0 {
-		return name, 0, fmt.Errorf("controllers are still running and would be excluded: %s; stop them first, or use \"muster controllers\" if they have a quorum",
+		return nil, fmt.Errorf("controllers are still running and would be excluded: %s; stop them first, or use \"muster controllers\" if they have a quorum",
 			strings.Join(reachable, ", "))
 	}
-	index, err = store.Recover(store.Config{Cluster: cluster, Name: name, Dir: data, Members: members(file), Log: log})
-	return name, index, err
+	result := &RecoverResult{Name: name}
+	skipIDs := func(m *state.Machine, index uint64) error {
+		result.NextJob = nextJobID(m.Snapshot(), nextJob, time.Now())
+		if err := applyOffline(m, index, name, &state.Recover{NextJob: result.NextJob}); err != nil {
+			return fmt.Errorf("%w; run the command again before starting the controller", err)
+		}
+		return nil
+	}
+	result.Index, err = store.Recover(store.Config{Cluster: cluster, Name: name, Dir: data, Members: members(file), Log: log}, skipIDs)
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
 }
 
 func members(file *conf.File) []store.Member {

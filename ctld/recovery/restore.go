@@ -1,10 +1,11 @@
 package recovery
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -12,67 +13,94 @@ import (
 
 	"muster/accounting/ledger"
 	"muster/api"
-	"muster/api/identity"
 	"muster/conf"
 	"muster/ctld/store"
-	"muster/internal/durable"
 	"muster/job"
 	"muster/state"
 )
 
+// RestoreOptions says which controller to restore, and where to put its files.
+type RestoreOptions struct {
+	Name string // the controller's name in the backup's cluster file
+	// Data is the data directory, which must be missing or empty. "" means the directory that the
+	// backup's cluster file names.
+	Data string
+	// Config is the path of the cluster file. A different file at that path is renamed.
+	Config string
+	// Certs is the certificate directory. It must be missing or belong to the same cluster.
+	Certs string
+	// NextJob is the ID of the next job. 0 skips the IDs that may have been assigned since the
+	// backup.
+	NextJob job.ID
+	Log     *slog.Logger
+}
+
 // RestoreResult summarizes a restored backup.
 type RestoreResult struct {
 	Cluster    string
-	Index      uint64 // Raft index of the backup
-	Jobs       int    // jobs in the state
-	Terminated int    // jobs that were running at backup time and were terminated
-	Records    uint64 // history records in the ledger
-	Certs      bool   // the backup included the certificate authority
+	Index      uint64    // Raft index of the backup
+	Time       time.Time // state time of the backup
+	Jobs       int       // jobs in the state
+	Terminated int       // jobs that were running at backup time and were terminated
+	Records    uint64    // history records in the ledger
+	NextJob    job.ID    // ID that the next job will get
+	Data       string    // the data directory
+	OldConfig  string    // new path of the cluster file that was replaced; "" if none was
+	Certs      bool      // the backup included the certificate authority
+	Others     []Peer    // the other controllers in the cluster file
 }
 
-// Restore creates a single-controller cluster from a backup in dir, which must not exist. It
-// writes data, cluster.toml and, if the backup includes the certificate authority, certs.
+// Peer is a controller that must be added to the restored cluster.
+type Peer struct {
+	Name    string
+	Address string // host:port
+}
+
+// Files of the certificate authority in a backup and in a controller's certificate directory.
+const (
+	caCertFile = "ca.pem"
+	caKeyFile  = "ca-key.pem"
+)
+
+// Restore creates a single-controller cluster from a backup. It writes the data directory, the
+// cluster file and, if the backup includes the certificate authority, the certificates.
 //
-// Jobs that were running at backup time are treated as if their nodes had failed: they are
-// requeued if allowed, and otherwise end as NODE_FAIL. On error nothing is left behind.
-func Restore(backup io.Reader, dir, name string, log *slog.Logger) (*RestoreResult, error) {
-	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s already exists; restore the backup into a new directory", dir)
-	}
-	tmp := dir + ".restoring"
-	if err := os.Mkdir(tmp, 0o700); err != nil {
-		return nil, fmt.Errorf("restore into %s: %w", dir, err)
-	}
-	r := &restorer{dir: tmp, name: name, log: log, result: &RestoreResult{}}
+// Jobs that were running at backup time are treated as if their nodes had failed at that time: they
+// are requeued if allowed, and otherwise end as NODE_FAIL. If the backup is rejected, nothing is
+// left behind.
+func Restore(backup io.Reader, opts RestoreOptions) (*RestoreResult, error) {
+	r := &restorer{opts: opts, result: &RestoreResult{}, authority: map[string][]byte{}}
 	err := Read(backup, r.restorePart)
 	if err == nil {
 		err = r.finish()
 	}
 	err = errors.Join(err, r.close())
 	if err == nil {
-		err = os.Chmod(tmp, 0o711) // a non-root controller must be able to traverse it
-	}
-	if err == nil {
-		err = os.Rename(tmp, dir)
+		err = r.install()
 	}
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(tmp))
+		return nil, errors.Join(err, r.discard())
 	}
-	return r.result, durable.SyncDir(filepath.Dir(dir))
+	return r.result, nil
 }
 
 // restorer consumes the parts of a backup in order.
 type restorer struct {
-	dir, name string
-	log       *slog.Logger
+	opts      RestoreOptions
 	result    *RestoreResult
 	file      *conf.File
+	config    []byte            // text of the cluster file
+	authority map[string][]byte // files of the certificate authority, by name
+	created   []string          // directories that did not exist before, innermost first
+	staging   string            // directory in which the data is built; "" until it exists
 	ledger    *ledger.Ledger
 	seed      *store.Seed
 	state     *os.File // temporary file that collects the state snapshot
 }
 
-func (r *restorer) dataDir() string { return filepath.Join(r.dir, "data") }
+// stagingDir is the name of the directory in which the data is built. It is inside the data
+// directory, which may be a mount point.
+const stagingDir = "restoring"
 
 func (r *restorer) restorePart(p *api.BackupPart) error {
 	if r.file == nil && p.Kind != api.BackupHead {
@@ -89,7 +117,8 @@ func (r *restorer) restorePart(p *api.BackupPart) error {
 		_, err := r.state.Write(p.Data)
 		return err
 	case api.BackupFile:
-		return r.restoreCertFile(p)
+		r.authority[p.Name] = bytes.Clone(p.Data)
+		return nil
 	}
 	return fmt.Errorf("backup contains unknown part %q; it may be from a newer version", p.Kind)
 }
@@ -98,23 +127,30 @@ func (r *restorer) restoreHeader(p *api.BackupPart) (err error) {
 	if r.file, err = conf.ParseAccepted("cluster file of the backup", p.Data); err != nil {
 		return err
 	}
-	d, ok := r.file.Controller(r.name)
+	d, ok := r.file.Controller(r.opts.Name)
 	if !ok {
-		return fmt.Errorf("controller %q is not in the backup's cluster file; pass one of its [[controller]] names with --name", r.name)
+		return fmt.Errorf("controller %q is not in the backup's cluster file; pass one of its [[controller]] names with --name", r.opts.Name)
 	}
 	r.result.Cluster = p.Name
 	r.result.Index = p.First
-	if err := os.WriteFile(filepath.Join(r.dir, "cluster.toml"), p.Data, 0o644); err != nil {
+	r.result.Data = cmp.Or(r.opts.Data, d.DataDir)
+	for _, m := range members(r.file) {
+		if m.Name != d.Name {
+			r.result.Others = append(r.result.Others, Peer{Name: m.Name, Address: m.Address})
+		}
+	}
+	r.config = bytes.Clone(p.Data)
+	if err := r.createStaging(); err != nil {
 		return err
 	}
 	self := store.Member{Name: d.Name, Address: addresses(d)[0], Votes: true}
-	if r.seed, err = store.NewSeed(store.Config{Cluster: p.Name, Name: r.name, Dir: r.dataDir(), Members: []store.Member{self}, Log: r.log}); err != nil {
+	if r.seed, err = store.NewSeed(store.Config{Cluster: p.Name, Name: d.Name, Dir: r.staging, Members: []store.Member{self}, Log: r.opts.Log}); err != nil {
 		return err
 	}
-	if r.ledger, err = ledger.Open(filepath.Join(r.dataDir(), "ledger")); err != nil {
+	if r.ledger, err = ledger.Open(filepath.Join(r.staging, "ledger")); err != nil {
 		return err
 	}
-	r.state, err = os.Create(filepath.Join(r.dir, "state"))
+	r.state, err = os.Create(filepath.Join(r.staging, "state"))
 	return err
 }
 
@@ -134,18 +170,7 @@ func (r *restorer) restoreRecords(p *api.BackupPart) error {
 	return nil
 }
 
-// restoreCertFile writes one file of the certificate authority. Only its base name is used, to
-// prevent path traversal.
-func (r *restorer) restoreCertFile(p *api.BackupPart) error {
-	certs := filepath.Join(r.dir, "certs")
-	if err := os.MkdirAll(certs, 0o700); err != nil {
-		return err
-	}
-	r.result.Certs = true
-	return os.WriteFile(filepath.Join(certs, filepath.Base(p.Name)), p.Data, 0o600)
-}
-
-// finish seeds the new cluster with the restored state and issues the controller's certificate.
+// finish seeds the new cluster with the restored state.
 func (r *restorer) finish() error {
 	if r.seed == nil {
 		return errors.New("backup is empty")
@@ -163,33 +188,20 @@ func (r *restorer) finish() error {
 			r.result.Terminated++
 		}
 	}
-	if err := failAllNodes(m, r.name); err != nil {
+	snap := m.Snapshot()
+	r.result.Time = snap.Now().Std()
+	now := time.Now()
+	r.result.NextJob = nextJobID(snap, r.opts.NextJob, now)
+	// What happened to the running jobs after the backup is unknown, so all nodes count as failed.
+	down := &state.NodeUnresponsive{Down: true, Reason: "the cluster was restored from a backup"}
+	for n := range snap.Nodes() {
+		down.Nodes = append(down.Nodes, n.ID)
+	}
+	skip := &state.Recover{NextJob: r.result.NextJob, RestoreID: uint64(now.UnixNano())}
+	if err := applyOffline(m, snap.Index()+1, r.opts.Name, down, skip); err != nil {
 		return err
 	}
-	if err := r.seed.SetState(m.Snapshot()); err != nil {
-		return err
-	}
-	if !r.result.Certs {
-		return nil
-	}
-	certs := filepath.Join(r.dir, "certs")
-	ca, err := identity.LoadAuthority(certs)
-	if err != nil {
-		return err
-	}
-	return ca.Issue(certs, identity.Controller, r.name, time.Now())
-}
-
-// failAllNodes marks every node down, which ends the running jobs. What happened to them after the
-// backup is unknown.
-func failAllNodes(m *state.Machine, host string) error {
-	c := &state.NodeUnresponsive{Down: true, Reason: "the cluster was restored from a backup"}
-	for n := range m.Snapshot().Nodes() {
-		c.Nodes = append(c.Nodes, job.NodeID(n.ID))
-	}
-	e := &state.Entry{Now: m.Snapshot().Now(), Commands: []state.Envelope{state.NewEnvelope(c, state.Actor{Host: host}, state.RequestID{})}}
-	_, err := m.Apply(m.Snapshot().Index()+1, e)
-	return err
+	return r.seed.SetState(m.Snapshot())
 }
 
 func (r *restorer) close() error {

@@ -39,8 +39,17 @@ func (r *Request) Actor() state.Actor {
 // state machine returns the stored result instead of applying c again.
 func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
 	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
-	e.FirstSent = core.Now() - job.Time(min(r.AgeMS, 1<<40))
+	e.FirstSent = r.FirstSent(core)
 	return e
+}
+
+// FirstSent returns the state time at which the client first sent the request.
+func (r *Request) FirstSent(core Core) job.Time { return core.Now() - job.Time(min(r.AgeMS, 1<<40)) }
+
+// NewIdempotentEnvelope is like NewEnvelope for a command that is safe to apply twice. Its retries
+// are accepted at any age.
+func (r *Request) NewIdempotentEnvelope(c state.Command) state.Envelope {
+	return state.NewEnvelope(c, r.Actor(), r.RequestID)
 }
 
 // NewAuditedEnvelope is like NewEnvelope for a change that belongs in the audit log (muster

@@ -284,8 +284,9 @@ func (b *batcher) gather() []proposal {
 // encodeEntry builds a Raft entry. It omits blobs that the state already references, because every
 // replica has them.
 func (b *batcher) encodeEntry(proposals []proposal) []byte {
-	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(proposals))}
 	snap := b.store.Snapshot()
+	e := state.Entry{Commands: make([]state.Envelope, 0, len(proposals))}
+	e.Now, e.AfterOutage = b.store.time.stamp(snap.Now())
 	seen := map[job.Hash]bool{}
 	for _, p := range proposals {
 		e.Commands = append(e.Commands, p.env)

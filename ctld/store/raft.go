@@ -194,7 +194,7 @@ func (s *Store) startLeading(ctx context.Context) (end func()) {
 	}
 }
 
-// lead waits until everything that earlier leaders acknowledged is applied, initializes state
+// lead waits until everything that earlier leaders acknowledged is applied, adjusts state
 // time, opens the batcher and runs Config.Lead.
 func (s *Store) lead(ctx context.Context) {
 	if err := s.raft.Barrier(0).Error(); err != nil {
@@ -205,7 +205,12 @@ func (s *Store) lead(ctx context.Context) {
 		return
 	}
 	s.catchUp.markCaughtUp() // an elected leader's log is the longest of a majority
-	s.time.startLeading(s.Snapshot().Now())
+	s.awaitClocks(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	s.time.advanceTo(s.Snapshot().Now())
+	s.adjustTime(true)
 	term := s.raft.CurrentTerm()
 	s.batch.open()
 	s.leaderTerm.Store(term)

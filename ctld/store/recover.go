@@ -10,13 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 
 	"muster/internal/clock"
+	"muster/state"
 )
 
 // Recover makes a stopped replica the sole member of its cluster, after a permanent loss of
 // quorum, and returns the Raft index of its state. Changes that only the lost voters had are gone,
 // and uncommitted entries in the local log become committed. No other replica of the old cluster
 // may be started with its old data directory afterwards.
-func Recover(cfg Config) (index uint64, err error) {
+//
+// amend is called with the recovered state machine and must apply one more entry, at the given index.
+func Recover(cfg Config, amend func(m *state.Machine, index uint64) error) (index uint64, err error) {
 	cfg.Timing = cfg.Timing.withDefaults()
 	s, snaps, err := openStopped(cfg)
 	if err != nil {
@@ -30,13 +33,24 @@ func Recover(cfg Config) (index uint64, err error) {
 	if self < 0 {
 		return 0, fmt.Errorf("controller %q is not in the cluster file", cfg.Name)
 	}
-	alone := raftConfiguration([]Member{{Name: cfg.Name, Address: cfg.Members[self].Address, Votes: true}})
+	alone := []Member{{Name: cfg.Name, Address: cfg.Members[self].Address, Votes: true}}
 	log := raftLogger{log: cfg.Log, name: "raft"}
 	_, trans := raft.NewInmemTransport("") // only used to encode addresses in the snapshot
-	if err := raft.RecoverCluster(s.raftConfig(log), s.fsm, s.log, s.bolt, snaps, trans, alone); err != nil {
+	if err := raft.RecoverCluster(s.raftConfig(log), s.fsm, s.log, s.bolt, snaps, trans, raftConfiguration(alone)); err != nil {
 		return 0, fmt.Errorf("recover controller %s: %w", cfg.Name, err)
 	}
-	return s.Snapshot().Index(), s.Err()
+	if err := s.Err(); err != nil {
+		return 0, err
+	}
+	stored, err := snaps.List() // newest first; RecoverCluster has just written one
+	if err != nil {
+		return 0, fmt.Errorf("recover controller %s: %w", cfg.Name, err)
+	}
+	index = s.Snapshot().Index()
+	if err := amend(s.fsm.machine, stored[0].Index+1); err != nil {
+		return 0, err
+	}
+	return index, s.replaceState(snaps, s.Snapshot(), alone)
 }
 
 // openStopped opens the files of a replica whose controller is not running.
@@ -50,7 +64,7 @@ func openStopped(cfg Config) (*Store, raft.SnapshotStore, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.System{}
 	}
-	s := &Store{cfg: cfg, time: newStateTime(cfg.Clock), failed: make(chan struct{})}
+	s := &Store{cfg: cfg, time: newStateTime(cfg.Name, cfg.Clock), failed: make(chan struct{})}
 	s.fsm = newFSM(s)
 	snaps, err := s.openLog(raftLogger{log: cfg.Log, name: "raft"}) // first, because its lock detects a running controller
 	if err != nil {

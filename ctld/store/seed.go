@@ -20,6 +20,9 @@ type Seed struct {
 	snaps raft.SnapshotStore
 }
 
+// currentTermKey is where Raft keeps its term in the stable store.
+const currentTermKey = "CurrentTerm"
+
 // seedTerm returns the Raft term for a seeded state. Nodes ignore a leader whose term is lower
 // than one they have seen, so it must exceed every term of the lost cluster, even if that was
 // itself restored.
@@ -49,12 +52,25 @@ func (s *Seed) SetState(snap *state.Snapshot) error {
 	if err := s.store.blobs.flush(); err != nil {
 		return err
 	}
-	term := seedTerm()
-	if err := s.store.bolt.SetUint64([]byte("CurrentTerm"), term); err != nil {
-		return fmt.Errorf("set Raft term in %s: %w", s.store.cfg.Dir, err)
+	if err := s.store.replaceState(s.snaps, snap, s.store.cfg.Members); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(s.store.cfg.Dir, catchUpFile)); err != nil {
+		return err
+	}
+	return durable.SyncDir(s.store.cfg.Dir)
+}
+
+// replaceState stores snap as the latest Raft snapshot of a stopped replica with an empty log, in a
+// new term.
+func (s *Store) replaceState(snaps raft.SnapshotStore, snap *state.Snapshot, members []Member) error {
+	term, _ := s.bolt.GetUint64([]byte(currentTermKey)) // a new directory has none
+	term = max(term+1, seedTerm())
+	if err := s.bolt.SetUint64([]byte(currentTermKey), term); err != nil {
+		return fmt.Errorf("set Raft term in %s: %w", s.cfg.Dir, err)
 	}
 	_, trans := raft.NewInmemTransport("") // only used to encode addresses in the snapshot
-	sink, err := s.snaps.Create(raft.SnapshotVersionMax, snap.Index(), term, raftConfiguration(s.store.cfg.Members), 1, trans)
+	sink, err := snaps.Create(raft.SnapshotVersionMax, snap.Index(), term, raftConfiguration(members), 1, trans)
 	if err != nil {
 		return err
 	}
@@ -66,13 +82,7 @@ func (s *Seed) SetState(snap *state.Snapshot) error {
 	if err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
-	if err := sink.Close(); err != nil {
-		return err
-	}
-	if err := os.Remove(filepath.Join(s.store.cfg.Dir, catchUpFile)); err != nil {
-		return err
-	}
-	return durable.SyncDir(s.store.cfg.Dir)
+	return sink.Close()
 }
 
 // Close closes the files.

@@ -7,94 +7,55 @@ import (
 
 	"muster/internal/clock"
 	"muster/job"
+	"muster/state"
 )
 
-// stateTime is the clock that timestamps Raft entries. On the leader it starts from the state time
-// found at election and advances with the monotonic clock, slewed by at most 10% toward the median
-// of the controllers' wall clocks. It never runs backwards or jumps, whatever happens to the wall
-// clocks.
-type stateTime struct {
-	clock clock.Clock
+const (
+	// clockTolerance is the largest difference between clocks that still counts as agreement.
+	clockTolerance = 2 * time.Second
+	// slewDivisor limits the slowdown of state time to 1/slewDivisor of the elapsed time.
+	slewDivisor = 10
+	// maxSampleAge is how long a sample of another controller's clock is used. It is short, so
+	// that clocks that were wrong at different times never add up to a quorum.
+	maxSampleAge = 10 * time.Second
+	// soleVoterStepDelay is how long the clock of a running cluster's only voter must stay ahead
+	// before state time steps to it. No second clock can contradict it, and a step is irreversible.
+	soleVoterStepDelay = time.Minute
+)
 
-	mu     sync.Mutex
-	last   time.Time     // clock reading that corresponds to ns
-	ns     time.Duration // state time since the epoch; 0 if never set
-	peers  map[string]peerClock
-	saved  savedTime
-	synced bool // set by a leader or an election since startup, not just from the log
+// stateTime is the clock that timestamps Raft entries. It advances with the monotonic clock, and
+// the leader adjusts it to the voters' wall clocks. It never runs backwards on the leader.
+type stateTime struct {
+	self  string // name of this controller
+	clock clock.Clock
+	wall  func() time.Time // reads the local wall clock
+
+	mu         sync.Mutex
+	last       time.Time     // clock reading that corresponds to ns
+	ns         time.Duration // state time since the epoch; 0 if never set
+	excess     time.Duration // lead over the wall clocks that is still to be slewed away
+	samples    map[string]clockSample
+	aheadSince time.Time // since when a sole voter's clock has been ahead; zero if it is not
+	stepped    bool      // state time has stepped since the last entry
+	lastStamp  job.Time  // time of the last entry that this controller created
 }
 
-// peerClock is another controller's wall clock at local time at. It is extrapolated with the local
-// monotonic clock, so a jump of the local wall clock does not affect it.
-type peerClock struct {
+// clockSample is another controller's wall clock at local time at. It is extrapolated with the
+// local monotonic clock, so a jump of the local wall clock does not affect it.
+type clockSample struct {
 	wall time.Duration // since the Unix epoch
 	at   time.Time
 }
 
-// savedTime is the state time that a previous process had at local time at, during the same boot.
-type savedTime struct {
-	state time.Duration // 0 if unknown
-	at    time.Time
-}
-
-const (
-	// slewDivisor limits slewing to 1/slewDivisor of the elapsed time.
-	slewDivisor = 10
-	// maxStartupTime is the longest that a controller takes from startup to leadership.
-	maxStartupTime = time.Minute
-	// maxPeerClockAge is how long the clock of an unresponsive controller is still used.
-	maxPeerClockAge = time.Hour
-)
-
-func newStateTime(c clock.Clock) *stateTime {
-	return &stateTime{clock: c, peers: map[string]peerClock{}}
+func newStateTime(self string, c clock.Clock) *stateTime {
+	return &stateTime{self: self, clock: c, wall: c.Now, samples: map[string]clockSample{}}
 }
 
 // observePeerClock records that another controller's wall clock read wall at local time at.
 func (s *stateTime) observePeerClock(name string, wall, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.peers[name] = peerClock{time.Duration(wall.UnixNano()), at}
-}
-
-// restore records that a previous process had state time t the given duration ago.
-func (s *stateTime) restore(t job.Time, ago time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.saved = savedTime{time.Duration(t) * time.Millisecond, s.clock.Now().Add(-ago)}
-}
-
-// startLeading initializes the clock on election from t, the last state time in the log. It only
-// moves the clock forward. A new cluster (t is 0) starts at the wall clocks.
-//
-// If there was no leader since this controller's previous process exited, the downtime is added.
-// So is this controller's startup time, if it has not heard from a leader. Where that estimate is
-// ahead of the wall clock, state time may have been slewed back, but by no more than the slew rate
-// allows.
-func (s *stateTime) startLeading(t job.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.clock.Now()
-	s.advance(now)
-	at := time.Duration(t) * time.Millisecond
-	if t == 0 && s.ns == 0 {
-		at = s.medianWall(now)
-	}
-	if b := s.saved; b.state != 0 && t != 0 {
-		extrapolated := b.state + max(0, now.Sub(b.at))
-		switch {
-		case at <= b.state: // no leader since then
-			at = extrapolated
-		case extrapolated-at <= maxStartupTime: // another leader died while this controller was starting
-			at = max(at, min(extrapolated, max(s.medianWall(now), extrapolated-now.Sub(b.at)/slewDivisor)))
-		}
-	}
-	s.saved = savedTime{}
-	s.synced = true
-	if at > s.ns {
-		s.ns = at
-		s.last = now
-	}
+	s.samples[name] = clockSample{time.Duration(wall.UnixNano()), at}
 }
 
 // follow adopts the state time of the last applied entry.
@@ -106,72 +67,120 @@ func (s *stateTime) follow(t job.Time) {
 	defer s.mu.Unlock()
 	s.ns = time.Duration(t) * time.Millisecond
 	s.last = s.clock.Now()
+	s.excess = 0
 }
 
-// syncToLeader advances the clock to the leader's current state time. The last entry may be old,
-// and this controller may have been down since.
-func (s *stateTime) syncToLeader(t job.Time) {
+// advanceTo moves the clock forward to t, a state time that a leader has reached.
+func (s *stateTime) advanceTo(t job.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.clock.Now()
-	s.advance(now)
-	if at := time.Duration(t) * time.Millisecond; at > s.ns {
-		s.ns = at
-		s.last = now
-	}
-	s.saved = savedTime{}
-	s.synced = true
+	s.advance()
+	s.ns = max(s.ns, time.Duration(t)*time.Millisecond)
 }
 
 // now returns the current state time, or 0 if it was never set.
 func (s *stateTime) now() job.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.advance(s.clock.Now())
+	s.advance()
 	return job.Time(s.ns / time.Millisecond)
 }
 
-// persistable returns the current state time and whether it may be saved for the next process.
-// Before any contact with a leader it lacks the time since the last entry.
-func (s *stateTime) persistable() (t job.Time, ok bool) {
-	t = s.now()
+// stamp returns the time for a new entry, and whether an outage separates it from the previous
+// entry. applied is the time of the last applied entry.
+func (s *stateTime) stamp(applied job.Time) (now job.Time, afterOutage bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return t, s.synced && t != 0
+	s.advance()
+	now = job.Time(s.ns / time.Millisecond)
+	previous := max(applied, s.lastStamp)
+	afterOutage = previous != 0 && (s.stepped || now.Sub(previous) > state.MaxEntryGap)
+	s.stepped = false
+	s.lastStamp = now
+	return now, afterOutage
 }
 
-// wallNow returns the median of the controllers' wall clocks.
-func (s *stateTime) wallNow() job.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return job.Time(s.medianWall(s.clock.Now()) / time.Millisecond)
-}
-
-func (s *stateTime) advance(now time.Time) {
+// advance brings ns up to the present. The caller must hold mu.
+func (s *stateTime) advance() {
+	now := s.clock.Now()
+	elapsed := max(0, now.Sub(s.last))
+	s.last = now
 	if s.ns == 0 {
 		return
 	}
-	elapsed := now.Sub(s.last)
-	if elapsed <= 0 {
-		return
-	}
-	s.last = now
-	s.ns += elapsed
-	behind := s.medianWall(now) - s.ns
-	s.ns += min(max(behind, -elapsed/slewDivisor), elapsed/slewDivisor)
+	slewed := min(s.excess, elapsed/slewDivisor)
+	s.excess -= slewed
+	s.ns += elapsed - slewed
 }
 
-// medianWall returns the median of the known wall clocks, or the mean of the middle two.
-func (s *stateTime) medianWall(now time.Time) time.Duration {
-	clocks := []time.Duration{time.Duration(now.UnixNano())}
-	for _, r := range s.peers {
-		if elapsed := now.Sub(r.at); elapsed >= 0 && elapsed < maxPeerClockAge {
-			clocks = append(clocks, r.wall+elapsed)
+// offsets returns, for each voter whose wall clock is known, how far that clock is ahead of state
+// time.
+func (s *stateTime) offsets(voters []string) map[string]time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.offsetsLocked(voters)
+}
+
+func (s *stateTime) offsetsLocked(voters []string) map[string]time.Duration {
+	s.advance()
+	offsets := map[string]time.Duration{}
+	for _, name := range voters {
+		sample, ok := s.samples[name]
+		age := s.last.Sub(sample.at)
+		switch {
+		case name == s.self:
+			offsets[name] = time.Duration(s.wall().UnixNano()) - s.ns
+		case ok && age < maxSampleAge:
+			offsets[name] = sample.wall + age - s.ns
 		}
 	}
-	slices.Sort(clocks)
-	n := len(clocks)
-	low := clocks[(n-1)/2]
-	high := clocks[n/2]
-	return low + (high-low)/2
+	return offsets
+}
+
+// quorumBounds returns the highest offset that a quorum of the voters has reached, and the lowest
+// that a quorum has not passed. If only a minority of the clocks is wrong, the true time lies
+// between them. It returns false if the clocks of fewer than a quorum are known.
+func quorumBounds(offsets map[string]time.Duration, voters int) (low, high time.Duration, ok bool) {
+	quorum := voters/2 + 1
+	if len(offsets) < quorum {
+		return 0, 0, false
+	}
+	sorted := make([]time.Duration, 0, len(offsets))
+	for _, offset := range offsets {
+		sorted = append(sorted, offset)
+	}
+	slices.Sort(sorted)
+	return sorted[len(sorted)-quorum], sorted[quorum-1], true
+}
+
+// adjust moves state time toward the voters' wall clocks: forward at once, and backward by
+// running slower. elected is set for the call that precedes a term. It returns the size of the
+// step if that exceeds clockTolerance, and 0 otherwise.
+func (s *stateTime) adjust(voters []string, elected bool) (step time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	low, high, ok := quorumBounds(s.offsetsLocked(voters), len(voters))
+	if s.ns == 0 { // a new cluster
+		s.ns = low
+		if !ok {
+			s.ns = time.Duration(s.wall().UnixNano())
+		}
+		return 0
+	}
+	s.excess = max(0, -high)
+	if low <= clockTolerance {
+		s.aheadSince = time.Time{}
+		s.ns += max(0, low)
+		return 0
+	}
+	if s.aheadSince.IsZero() {
+		s.aheadSince = s.last
+	}
+	if len(voters) == 1 && !elected && s.last.Sub(s.aheadSince) < soleVoterStepDelay {
+		return 0
+	}
+	s.aheadSince = time.Time{}
+	s.ns += low
+	s.stepped = true
+	return low
 }

@@ -4,122 +4,184 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"muster/internal/clock"
 	"muster/job"
+	"muster/state"
 )
 
-func TestStateTime_StartsAtWallClock(t *testing.T) {
-	wall := time.UnixMilli(1_800_000_000_000)
-	s := newStateTime(clock.NewFake(wall))
-	if got := s.now(); got != 0 {
-		t.Errorf("before an election it is %d, want 0", got)
-	}
-	s.startLeading(0)
-	if got := s.now(); got != job.NewTime(wall) {
-		t.Errorf("a new cluster begins at %d, want %d", got, job.NewTime(wall))
+// testClocks is the state time of controller c1, with wall clocks that can be set independently of
+// the monotonic clock.
+type testClocks struct {
+	*stateTime
+	truth  *clock.Fake
+	voters []string
+	errors map[string]time.Duration // error of each responding controller's wall clock
+}
+
+func newTestClocks(voters ...string) *testClocks {
+	c := &testClocks{truth: clock.NewFake(time.UnixMilli(1_800_000_000_000)), voters: voters, errors: map[string]time.Duration{}}
+	c.stateTime = newStateTime("c1", c.truth)
+	c.wall = func() time.Time { return c.truth.Now().Add(c.errors["c1"]) }
+	return c
+}
+
+func (c *testClocks) sample() {
+	for name, e := range c.errors {
+		c.observePeerClock(name, c.truth.Now().Add(e), c.truth.Now())
 	}
 }
 
-func TestStateTime_Monotonic(t *testing.T) {
-	const hour = time.Hour
-	for _, c := range []struct {
-		name  string
-		found time.Duration // offset from the wall clock
-		want  time.Duration // state time that passes in ten seconds
+// elect makes c1 the leader of a log whose last entry is the given time old.
+func (c *testClocks) elect(age time.Duration) {
+	c.sample()
+	c.advanceTo(job.NewTime(c.truth.Now().Add(-age)))
+	c.adjust(c.voters, true)
+}
+
+// lead lets the given time pass, with the adjustments that a leader makes.
+func (c *testClocks) lead(d time.Duration) {
+	for ; d > 0; d -= clockCheckInterval {
+		c.truth.Advance(clockCheckInterval)
+		c.sample()
+		c.adjust(c.voters, false)
+	}
+}
+
+// error returns how far state time is ahead of the true time.
+func (c *testClocks) error() time.Duration { return c.now().Sub(job.NewTime(c.truth.Now())) }
+
+type clockErrors = map[string]time.Duration
+
+func TestStateTime_AfterOutage(t *testing.T) {
+	const outage, day = 8 * time.Hour, 24 * time.Hour
+	for _, tt := range []struct {
+		name   string
+		errors clockErrors
+		want   time.Duration
 	}{
-		{"in sync", 0, 10 * time.Second},
-		{"behind", -hour, 11 * time.Second},
-		{"ahead", hour, 9 * time.Second},
-		{"a little behind", -300 * time.Millisecond, 10*time.Second + 300*time.Millisecond},
+		{"all right", clockErrors{"c1": 0, "c2": 0, "c3": 0}, 0},
+		{"leader ahead", clockErrors{"c1": day, "c2": 0, "c3": 0}, 0},
+		{"leader behind", clockErrors{"c1": -day, "c2": 0, "c3": 0}, 0},
+		{"follower ahead", clockErrors{"c1": 0, "c2": day, "c3": 0}, 0},
+		{"two up", clockErrors{"c1": 0, "c2": 0}, 0},
+		{"two up, leader ahead", clockErrors{"c1": day, "c2": 0}, 0},
+		{"two up, follower ahead", clockErrors{"c1": 0, "c2": day}, 0},
+		{"two up, leader behind", clockErrors{"c1": -day, "c2": 0}, -outage},
+		{"two up, follower behind", clockErrors{"c1": 0, "c2": -day}, -outage},
+		{"no other clock known", clockErrors{"c1": day}, -outage},
+		{"a non-voter does not count", clockErrors{"c1": day, "c2": 0, "c4": day}, 0},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
-			s := newStateTime(f)
-			begin := job.NewTime(f.Now()).Add(c.found)
-			s.startLeading(begin)
-			last := s.now()
-			for range 100 {
-				f.Advance(100 * time.Millisecond)
-				now := s.now()
-				if now < last || now.Sub(last) > 111*time.Millisecond {
-					t.Fatalf("100 ms of the clock moved it from %d to %d", last, now)
-				}
-				last = now
+		t.Run(tt.name, func(t *testing.T) {
+			c := newTestClocks("c1", "c2", "c3")
+			c.errors = tt.errors
+			c.elect(outage)
+			c.lead(time.Minute)
+			if got := c.error(); got != tt.want {
+				t.Errorf("state time is off by %s, want %s", got, tt.want)
 			}
-			if got := last.Sub(begin); (got - c.want).Abs() > 10*time.Millisecond {
-				t.Errorf("10 s of the clock moved it by %s, want %s", got, c.want)
+			c.errors["c3"] = 0
+			c.errors["c2"] = 0
+			c.lead(time.Second)
+			if got := c.error(); got != 0 {
+				t.Errorf("with a quorum of right clocks, state time is off by %s", got)
 			}
 		})
 	}
 }
 
-// A controller elected right after startup resumes from its own saved clock, not from the last
-// entry, even if others led while it was down.
-func TestStateTime_LeaderAfterRestart(t *testing.T) {
-	const begin = 1_800_000_000_000
-	f := clock.NewFake(time.UnixMilli(begin + 60_000))
-	s := newStateTime(f)
-	s.restore(begin, time.Minute) // saved by the previous process
-	s.follow(begin + 40_000)      // another leader's last entry
-	s.startLeading(begin + 40_000)
-	if got := s.now(); got != begin+60_000 {
-		t.Errorf("elected at state time %d, want %d", got, begin+60_000)
-	}
-	s = newStateTime(f)
-	s.restore(begin+50_000, time.Minute) // state time was ahead of the wall clocks, or this clock is behind
-	s.follow(begin + 55_000)
-	s.startLeading(begin + 55_000)
-	if got, want := s.now(), job.Time(begin+50_000+54_000); got != want {
-		t.Errorf("got state time %d, want %d: slewing removes at most a tenth of a minute", got, want)
+func TestStateTime_NewClusterIgnoresWrongLeader(t *testing.T) {
+	c := newTestClocks("c1", "c2", "c3")
+	c.errors = clockErrors{"c1": time.Hour, "c2": 0}
+	c.sample()
+	c.adjust(c.voters, true)
+	if got := c.error(); got != 0 {
+		t.Errorf("state time is off by %s", got)
 	}
 }
 
-// All controllers are killed every two seconds, and each new leader's wall clock is an hour
-// behind. State time must keep up, apart from slewing.
-func TestStateTime_WrongClockAndFrequentRestarts(t *testing.T) {
-	const begin, life = 1_800_000_000_000, 2 * time.Second
-	f := clock.NewFake(time.UnixMilli(begin).Add(-time.Hour))
-	kept := job.Time(begin)
-	entry := job.Time(begin)
-	for range 100 {
-		s := newStateTime(f)
-		s.restore(kept, life)
-		s.follow(entry)
-		s.startLeading(entry)
-		entry = s.now() // time of this leader's only entry
-		f.Advance(firstClockSaveInterval)
-		kept, _ = s.persistable()
-		f.Advance(life)
+func TestStateTime_SoleVoter(t *testing.T) {
+	c := newTestClocks("c1")
+	c.elect(time.Hour)
+	for range 3 {
+		c.errors["c1"] = time.Hour
+		c.lead(soleVoterStepDelay / 2)
+		c.errors["c1"] = 0
+		c.lead(time.Second)
 	}
-	if elapsed := 100 * (life + firstClockSaveInterval); entry.Sub(begin) < elapsed*8/10 {
-		t.Errorf("in %s state time moved by %s", elapsed, entry.Sub(begin))
+	if got := c.error(); got != 0 {
+		t.Errorf("after an outage and a briefly wrong clock, state time is off by %s", got)
+	}
+	c.errors["c1"] = time.Hour
+	c.lead(soleVoterStepDelay + time.Second)
+	if got := c.error(); got != time.Hour {
+		t.Errorf("state time followed a lasting step by %s, want an hour", got)
 	}
 }
 
-// A state time known only from the log is not saved for the next process.
-func TestStateTime_PersistableOnlyAfterSync(t *testing.T) {
-	s := newStateTime(clock.NewFake(time.UnixMilli(1_800_000_000_000)))
-	s.follow(1000)
-	if _, ok := s.persistable(); ok {
-		t.Error("the time of an old entry is persistable")
-	}
-	s.syncToLeader(2000)
-	if got, ok := s.persistable(); !ok || got != 2000 {
-		t.Errorf("after leader contact: got %d (%v), want 2000", got, ok)
+func TestStateTime_OldSamplesFormNoQuorum(t *testing.T) {
+	c := newTestClocks("c1", "c2", "c3")
+	c.errors = clockErrors{"c1": 0, "c2": time.Hour, "c3": 0}
+	c.elect(0)
+	delete(c.errors, "c2")
+	c.lead(maxSampleAge)
+	c.errors["c3"] = time.Hour
+	c.lead(time.Second)
+	if got := c.error(); got != 0 {
+		t.Errorf("state time is off by %s", got)
 	}
 }
 
-func TestStateTime_ElectionNeverMovesBack(t *testing.T) {
-	f := clock.NewFake(time.UnixMilli(1_800_000_000_000))
-	s := newStateTime(f)
-	s.follow(1000)
-	f.Advance(time.Second)
-	s.startLeading(1500) // the last log entry is older than the local clock
-	if got := s.now(); got < 2000 {
-		t.Errorf("elected at state time %d, want at least 2000", got)
+func TestStateTime_SlowsDownWhenAhead(t *testing.T) {
+	c := newTestClocks("c1")
+	c.elect(-5 * time.Second)
+	for _, want := range []time.Duration{2 * time.Second, 0, 0} {
+		c.lead(30 * time.Second)
+		if got := c.error(); got != want {
+			t.Fatalf("state time is ahead by %s, want %s", got, want)
+		}
 	}
-	s.startLeading(500)
-	if got := s.now(); got < 2000 {
-		t.Errorf("an earlier time moved it back to %d", got)
+}
+
+func TestStateTime_FlagsOutages(t *testing.T) {
+	c := newTestClocks("c1", "c2", "c3")
+	c.errors = clockErrors{"c1": 0, "c2": 0, "c3": 0}
+	applied := job.NewTime(c.truth.Now())
+	c.elect(0)
+	check := func(when string, want bool) {
+		t.Helper()
+		if _, got := c.stamp(applied); got != want {
+			t.Errorf("%s: afterOutage = %v, want %v", when, got, want)
+		}
 	}
+	c.lead(state.TickInterval + time.Second)
+	check("after an idle period", false)
+	c.errors = clockErrors{"c1": 5 * time.Second, "c2": 5 * time.Second, "c3": 5 * time.Second}
+	c.lead(time.Second)
+	check("after all clocks stepped", true)
+	check("in the entry after that", false)
+	c.lead(state.MaxEntryGap + time.Second)
+	check("after a long time without a quorum", true)
+}
+
+// Whatever the wall clocks say, state time advances by at least 90% of the elapsed time. With one
+// wrong clock it stays exact.
+func TestStateTime_NeverRunsBackwards(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := newTestClocks("c1", "c2", "c3")
+		c.errors = clockErrors{"c1": 0, "c2": 0, "c3": 0}
+		c.elect(0)
+		wrong := rapid.SliceOfNDistinct(rapid.SampledFrom(c.voters), 1, 3, rapid.ID).Draw(t, "wrong")
+		for range 10 {
+			for _, name := range wrong {
+				c.errors[name] = time.Duration(rapid.Int64Range(-1e15, 1e15).Draw(t, "error"))
+			}
+			before := c.now()
+			c.lead(time.Second)
+			if moved := c.now().Sub(before); moved < 899*time.Millisecond || len(wrong) == 1 && moved != time.Second {
+				t.Fatalf("a second moved state time by %s", moved)
+			}
+		}
+	})
 }

@@ -48,6 +48,9 @@ type Config struct {
 	OnRestore func() (done func())
 	// FetchBlob fetches a blob from another controller.
 	FetchBlob func(ctx context.Context, h job.Hash) ([]byte, error)
+	// SampleClocks, if set, reads the other controllers' wall clocks and passes them to
+	// ObservePeerClock. A new leader calls it before it accepts commands.
+	SampleClocks func(ctx context.Context)
 }
 
 // Timing holds Raft's timeouts and snapshot thresholds. Zero values select the defaults.
@@ -140,7 +143,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{
 		cfg:           cfg,
 		blobs:         files,
-		time:          newStateTime(cfg.Clock),
+		time:          newStateTime(cfg.Name, cfg.Clock),
 		pauses:        newPauseDetector(cfg.Timing.Lease),
 		notify:        make(chan bool, 16),
 		leaderChanged: make(chan struct{}, 1),
@@ -148,7 +151,6 @@ func Open(cfg Config) (*Store, error) {
 		down:          make(chan struct{}),
 	}
 	s.fsm = newFSM(s)
-	s.restoreClock()
 	if err := s.openRaft(); err != nil {
 		return nil, errors.Join(err, files.close())
 	}
@@ -161,7 +163,7 @@ func Open(cfg Config) (*Store, error) {
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
 	s.tasks.Go(func() { s.snapshotLoop(ctx) })
 	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
-	s.tasks.Go(func() { s.saveClockLoop(ctx) })
+	s.tasks.Go(func() { s.watchClocks(ctx) })
 	return s, nil
 }
 
@@ -225,7 +227,7 @@ func (s *Store) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, e
 func (s *Store) Now() job.Time { return s.time.now() }
 
 // ObserveLeaderTime updates a follower with the leader's current state time.
-func (s *Store) ObserveLeaderTime(t job.Time) { s.time.syncToLeader(t) }
+func (s *Store) ObserveLeaderTime(t job.Time) { s.time.advanceTo(t) }
 
 // LeaderTerm returns the current term if this controller is the leader and has applied all
 // previously acknowledged entries, and 0 otherwise.

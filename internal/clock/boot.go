@@ -27,3 +27,11 @@ func SinceBoot() (time.Duration, error) {
 	}
 	return time.Duration(t.Nano()), nil
 }
+
+// MonotonicMS returns CLOCK_MONOTONIC in milliseconds. All processes of one boot share this clock.
+// It cannot be set and, like Go's timers, stands still while the machine is suspended.
+func MonotonicMS() int64 {
+	var t unix.Timespec
+	unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // cannot fail: the Go runtime depends on this clock
+	return t.Nano() / int64(time.Millisecond)
+}

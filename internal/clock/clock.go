@@ -1,5 +1,5 @@
 // Package clock abstracts time so that tests can control it, and reads the kernel's boot ID and
-// boot-time clock.
+// boot-time and monotonic clocks.
 package clock
 
 import (

@@ -15,7 +15,6 @@ import (
 	"muster/api/pb"
 	"muster/internal/nss"
 	"muster/internal/wire"
-	"muster/job"
 )
 
 // Client timeouts.
@@ -41,7 +40,7 @@ type conn struct {
 	caller       api.Caller
 	callerBytes  []byte               // encoded caller, cached once its names are resolved
 	agentCtx     context.Context      // the agent's lifetime
-	allocations  []job.ID             // allocations that end when the connection closes
+	allocations  []allocation         // allocations that end when the connection closes
 	pendingSteps []api.StepEndRequest // steps that were created but not yet run
 	grant        []byte               // grant of the latest step, as received from a controller
 
@@ -176,15 +175,16 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 		c.trackResponse(call.method, payload, b)
 		return c.writeChunk(b, isLongRunning)
 	}
+	sent := time.Now()
 	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, wantLeader, relay)
+	if call.method == api.MethodComplete {
+		c.trackCompletion(payload, sent, err == nil && end.Err == nil)
+	}
 	if err != nil {
 		return err
 	}
 	if !isRead && end.Err == nil {
 		c.user.recordWrite(end.Index, time.Now())
-		if call.method == api.MethodComplete {
-			c.forgetAllocation(payload)
-		}
 	}
 	end.Leader = "" // used only between agents and controllers
 	return c.writeEnd(end)

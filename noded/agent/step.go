@@ -18,15 +18,18 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/internal/wire"
-	"muster/job"
 )
 
-// endReportTimeout is how long the agent keeps trying to report the end of a step or allocation to
-// the controllers, whether the client is waiting or gone.
-const endReportTimeout = 2 * time.Minute
-
-// shutdownReportTimeout is how much longer it tries once the agent is stopping.
+// shutdownReportTimeout is how much longer the agent tries to report the end of a step or
+// allocation once it is stopping.
 const shutdownReportTimeout = time.Second
+
+// endReportWait is the longest that a client waits for a slow controller to record the end of its
+// step.
+const endReportWait = 2 * time.Minute
+
+// endReportTimeout is how long the agent keeps trying to report the end of a step or allocation.
+const endReportTimeout = 30 * 24 * time.Hour
 
 // nodeReconnectTimeout is how long the agent tries to reconnect to a node. Its noded may be
 // restarting while the tasks keep running.
@@ -404,32 +407,53 @@ func (r *stepRun) reportEnd() {
 	if len(r.exited) < int(r.grant.Tasks) && r.end.ExitCode == 0 {
 		r.end.Signal = 9
 	}
-	r.c.writeAsCaller(api.MethodStepEnd, &r.end)
+	r.c.writeAsCaller(api.MethodStepEnd, &r.end, time.Now())
 }
 
-// writeAsCaller sends a write request on behalf of the connection's user, even if the client is
-// gone, retrying for up to endReportTimeout.
-func (c *conn) writeAsCaller(method string, m wire.Message) {
-	ctx, cancel := context.WithTimeout(context.Background(), endReportTimeout)
+// writeAsCaller reports, on behalf of the connection's user, that a step or allocation ended at the
+// given time. If the controllers are unavailable it returns, so that an outage does not prolong the
+// job, and the report is retried in the background until the agent stops.
+func (c *conn) writeAsCaller(method string, m wire.Message, ended time.Time) {
+	lookup, cancel := context.WithTimeout(context.Background(), endReportWait)
 	defer cancel()
-	defer context.AfterFunc(c.agentCtx, func() { time.AfterFunc(shutdownReportTimeout, cancel) })()
-	caller, apiErr := c.encodedCaller(ctx, false)
+	caller, apiErr := c.encodedCaller(lookup, false)
 	if apiErr != nil {
 		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", method, "uid", c.caller.UID, "err", apiErr)
 		return
 	}
-	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli(), Version: api.Version}
-	for ctx.Err() == nil {
-		call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
-		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, true, func([]byte) error { return nil })
+	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: ended.UnixMilli(), Version: api.Version}
+	tried := make(chan struct{})
+	go c.retryAsCaller(&call, caller, ended, sync.OnceFunc(func() { close(tried) }))
+	select {
+	case <-tried:
+	case <-lookup.Done():
+	}
+}
+
+// retryAsCaller sends call until it is answered. It calls onTried after each round of tries.
+func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onTried func()) {
+	defer onTried()
+	ctx, cancel := context.WithTimeout(context.Background(), endReportTimeout)
+	defer cancel()
+	defer context.AfterFunc(c.agentCtx, func() { time.AfterFunc(shutdownReportTimeout, cancel) })()
+	deadline, _ := ctx.Deadline()
+	for try := 0; ; try++ {
+		call.AgeMS = uint64(time.Since(ended).Milliseconds())
+		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, call.Method, true, func([]byte) error { return nil })
 		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
 			if end.Err == nil {
 				c.user.recordWrite(end.Index, time.Now())
 			}
 			return
 		}
+		if err != nil || end.Err.Kind == api.ErrUnavailable {
+			onTried()
+		}
+		if !backOff(ctx, try, deadline) {
+			break
+		}
 	}
-	c.agent.config.Log.Error("agent: gave up sending request on behalf of client", "method", method, "uid", c.caller.UID)
+	c.agent.config.Log.Error("agent: gave up sending request on behalf of client", "method", call.Method, "uid", c.caller.UID)
 }
 
 // trackResponse records the resources in a response that must be released when the connection
@@ -444,7 +468,9 @@ func (c *conn) trackResponse(method string, payload, chunk []byte) {
 			return
 		}
 		if !request.Keep && wire.Decode(chunk, &reply) == nil {
-			c.allocations = append(c.allocations, reply.Jobs...)
+			for _, id := range reply.Jobs {
+				c.allocations = append(c.allocations, allocation{end: api.CompleteRequest{Job: id, Signal: 9}})
+			}
 		}
 	case api.MethodStep:
 		var reply api.StepReply
@@ -459,34 +485,44 @@ func (c *conn) trackResponse(method string, payload, chunk []byte) {
 	}
 }
 
-// forgetAllocation stops tracking an allocation that the client has completed itself.
-func (c *conn) forgetAllocation(payload []byte) {
+// allocation is an interactive job that the agent ends if its client disconnects.
+type allocation struct {
+	end   api.CompleteRequest // the client's own request if it sent one, otherwise a kill
+	ended time.Time           // when the client first sent its request; zero if it has not
+}
+
+// trackCompletion records a client's request to complete an allocation, which was sent at the
+// given time. If it succeeded, the allocation is no longer tracked. Otherwise the agent repeats it
+// once the client is gone.
+func (c *conn) trackCompletion(payload []byte, sent time.Time, succeeded bool) {
 	var call api.Call
 	var req api.CompleteRequest
 	if wire.Decode(payload, &call) != nil || wire.Decode(call.Body, &req) != nil {
 		return
 	}
-	var remaining []job.ID
-	for _, id := range c.allocations {
-		if id != req.Job {
-			remaining = append(remaining, id)
-		}
+	i := slices.IndexFunc(c.allocations, func(a allocation) bool { return a.end.Job == req.Job })
+	switch {
+	case i < 0:
+	case succeeded:
+		c.allocations = slices.Delete(c.allocations, i, i+1)
+	case c.allocations[i].ended.IsZero():
+		c.allocations[i] = allocation{end: req, ended: sent}
 	}
-	c.allocations = remaining
 }
 
 // releaseResources ends the steps and allocations of a disconnected client. If the agent itself is
 // stopping, they are kept: salloc will end its allocation through the next agent.
 func (c *conn) releaseResources() {
+	now := time.Now()
 	for _, e := range c.pendingSteps {
 		if c.agentCtx.Err() == nil {
 			e.Signal = 9
-			c.writeAsCaller(api.MethodStepEnd, &e)
+			c.writeAsCaller(api.MethodStepEnd, &e, now)
 		}
 	}
-	for _, id := range c.allocations {
+	for _, a := range c.allocations {
 		if c.agentCtx.Err() == nil {
-			c.writeAsCaller(api.MethodComplete, &api.CompleteRequest{Job: id, Signal: 9})
+			c.writeAsCaller(api.MethodComplete, &a.end, cmp.Or(a.ended, now))
 		}
 	}
 }

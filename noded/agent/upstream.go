@@ -241,7 +241,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string
 			u.waitForStateChange(ctx)
 		} else {
 			sent := r
-			if failed != nil {
+			if try > 0 {
 				sent = asRetry(r, time.Since(start))
 			}
 			got, relayed, err := forwardOnce(ctx, c, sent, method, relay)

@@ -34,6 +34,8 @@ type Record struct {
 	Index     uint64 // Raft index of the message that requested the launch
 	Launch    *pb.Launch
 	TrackerID string // identifies the attempt's cgroups (see cgroup.Slot.ID)
+
+	ClockOffsetMS int64 // the attempt clock minus the machine's monotonic clock
 }
 
 // attemptKey is a comparable form of pb.Attempt.
@@ -92,11 +94,11 @@ func OpenLaunches(dir string) (*Launches, []Record, error) {
 var errTruncated = errors.New("truncated record")
 
 func parseRecord(b []byte) (Record, error) {
-	if len(b) < 8 {
+	if len(b) < 16 {
 		return Record{}, errTruncated
 	}
-	r := Record{Index: binary.BigEndian.Uint64(b), Launch: new(pb.Launch)}
-	b = b[8:]
+	r := Record{Index: binary.BigEndian.Uint64(b), ClockOffsetMS: int64(binary.BigEndian.Uint64(b[8:])), Launch: new(pb.Launch)}
+	b = b[16:]
 	for _, text := range []*string{&r.Instance, &r.TrackerID} {
 		if len(b) < 1 || len(b) < 1+int(b[0]) {
 			return Record{}, errTruncated
@@ -116,6 +118,7 @@ func parseRecord(b []byte) (Record, error) {
 func encodeRecord(kind byte, r Record) ([]byte, error) {
 	b := append(make([]byte, 4), kind)
 	b = binary.BigEndian.AppendUint64(b, r.Index)
+	b = binary.BigEndian.AppendUint64(b, uint64(r.ClockOffsetMS))
 	for _, text := range []string{r.Instance, r.TrackerID} { // both fit a one-byte length
 		b = append(append(b, byte(len(text))), text...)
 	}
@@ -148,6 +151,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 	}
 	if l.GetPrograms().GetEpilog() != "" {
 		out.Programs = l.Programs
+		out.ClockLagMs = l.ClockLagMs
 		out.Nodes = l.Nodes
 		out.Resources = l.Resources
 		out.NodeList = l.NodeList

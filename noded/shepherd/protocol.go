@@ -103,7 +103,7 @@ type Exit struct {
 	UserUS   uint64 `wire:"5"` // CPU time in microseconds, including reaped children
 	SystemUS uint64 `wire:"6"`
 	MaxRSSKB uint64 `wire:"7"` // largest peak RSS among them; 0 if not above the shepherd's own
-	EndMS    int64  `wire:"8"` // exit time in Unix milliseconds
+	EndMS    int64  `wire:"8"` // exit time, as returned by clock.MonotonicMS
 
 	// ReadKB and WrittenKB count the I/O of the process and its reaped children.
 	ReadKB    uint64 `wire:"9"`

@@ -7,9 +7,10 @@ import (
 	"os"
 	"strconv"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/clock"
 )
 
 // reaper waits for processes through their pidfds. Waiting for any child would steal the ptrace
@@ -131,13 +132,13 @@ func (r *reaper) wait(w watchedProc) {
 		if err != nil {
 			// Nothing else reaps our children, so the status is lost. An unknown status must never
 			// count as success.
-			r.onExit(Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), EndMS: time.Now().UnixMilli()})
+			r.onExit(Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), EndMS: clock.MonotonicMS()})
 			return
 		}
 		break
 	}
 	e := Exit{
-		Key: k, PID: pid, EndMS: time.Now().UnixMilli(),
+		Key: k, PID: pid, EndMS: clock.MonotonicMS(),
 		UserUS:   uint64(ru.Utime.Nano() / 1000),
 		SystemUS: uint64(ru.Stime.Nano() / 1000),
 		MaxRSSKB: w.ownPeakKB(uint64(ru.Maxrss)), ReadKB: read >> 10, WrittenKB: written >> 10,

@@ -13,7 +13,7 @@ import (
 
 // TestClockSkew sets the wall clock of one controller an hour ahead and of another an hour behind,
 // and rotates the skew among the three. Whichever controller leads, job timestamps must follow the
-// majority's clock and elapsed times must be right. CHAOS_ROUNDS sets the number of rotations.
+// middle clock and elapsed times must be right. CHAOS_ROUNDS sets the number of rotations.
 func TestClockSkew(t *testing.T) {
 	t.Setenv("MUSTER_BIN", buildFaultyBinaries(t))
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "8")
@@ -21,15 +21,24 @@ func TestClockSkew(t *testing.T) {
 	clocks := []string{"clock-ahead", "", "clock-behind"} // one per controller, rotated each round
 	const jobs = 10                                       // per round
 	rounds := envInt(t, "CHAOS_ROUNDS", 4)
+	restart := func(name, fault string) {
+		c.Kill("ctld/" + name)
+		t.Setenv("FAULTS", fault)
+		c.Start("ctld/" + name)
+		t.Setenv("FAULTS", "")
+	}
 	for i := range rounds {
-		for j, name := range controllers {
-			if fault := clocks[(i+j)%3]; i > 0 || fault != "" {
-				c.Kill("ctld/" + name)
-				t.Setenv("FAULTS", fault)
-				c.Start("ctld/" + name)
+		// Correct the clocks first: two that are both ahead would be a quorum, and move state time.
+		if i > 0 {
+			for _, name := range controllers {
+				restart(name, "")
 			}
 		}
-		t.Setenv("FAULTS", "")
+		for j, name := range controllers {
+			if fault := clocks[(i+j)%3]; fault != "" {
+				restart(name, fault)
+			}
+		}
 		// A controller that has just restarted may not be able to take over yet.
 		for leader, tries := controllers[i*2%3], 0; c.Leader() != leader; tries++ {
 			if o := c.Run(t.Context(), c.Dir, "", "muster", "controllers", "transfer", leader); o.Code != 0 && tries > 10 {

@@ -70,12 +70,16 @@ func TestRestoreFromBackup(t *testing.T) {
 	if out := runControllersCmd(t, c, "list"); strings.Count(out, "\n") != 2 {
 		t.Errorf("want c1 as the only controller, got:\n%s", out)
 	}
+	if id := submit(t, c); len(id) <= len(later) {
+		t.Errorf("the first job after the restore has ID %s; want it far above %s", id, later)
+	}
 	c.Muster("dev", "start", "--dir", c.Dir, "node/n1")
 	waitFor(t, "the requeued job runs", func() bool { return jobStates(c)[requeue] == "RUNNING" })
 }
 
 // TestRestoreFromBackup_NodeWithNewerTerm checks that a node accepts the restored controller even
-// if it has seen later Raft terms than the backup contains.
+// if it has seen later Raft terms than the backup contains, and runs a job again that it has run
+// since the backup.
 func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("requires root: a backup contains all users' scripts")
@@ -86,7 +90,8 @@ func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
 	restored := filepath.Join(t.TempDir(), "restored")
 	c.MustRun(c.Dir, "muster", "backup", "--certs", filepath.Join(c.Dir, "ctld", "c1", "certs"), file)
 	runControllersCmd(t, c, "transfer")
-	c.MustRun(c.Dir, "sbatch", "--wait", "-o", "/dev/null", "--wrap", "true")
+	c.MustRun(c.Dir, "scontrol", "release", held)
+	waitFor(t, "the job has completed once", func() bool { return jobStates(c)[held] == "COMPLETED" })
 	for _, name := range []string{"ctld/c1", "ctld/c2", "ctld/c3"} {
 		c.Kill(name)
 	}

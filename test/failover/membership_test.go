@@ -205,6 +205,9 @@ func TestMembership_RecoverFromQuorumLoss(t *testing.T) {
 	}
 	c.Muster("dev", "start", "--dir", c.Dir, "ctld/c1") // may fail: to `muster dev`, one of three is no quorum
 	ids := []string{id, submit(t, c)}
+	if len(ids[1]) <= len(id) {
+		t.Errorf("the first job after the recovery has ID %s; want it far above %s", ids[1], id)
+	}
 	for _, name := range []string{"c2", "c3"} {
 		address := controllerAddress(t, c, name)
 		c.Muster("dev", "start", "--dir", c.Dir, "ctld/"+name)

@@ -24,8 +24,12 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
-	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal}
-	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
+	_, outageEnd := core.Snapshot().LastOutage()
+	if r.FirstSent(core) < outageEnd && core.Now() < outageEnd.Add(state.StepEndWait) && j.HasActiveSteps() {
+		return api.Errorf(api.ErrUnavailable, "job %d is waiting for its steps to report after an outage; retry", j.ID)
+	}
+	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal, FirstSent: r.FirstSent(core)}
+	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
 	if err == nil {
 		err = service.ResultError(result)
 	}

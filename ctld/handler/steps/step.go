@@ -224,8 +224,8 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 		return api.Denied(slurm.TextDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
-		Usage: req.Usage, At: core.Now(), Ranges: usageRanges(j, &req)}
-	if _, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd)); err != nil {
+		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, &req)}
+	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return err
 	}
 	return r.Reply(&api.ChangeReply{})

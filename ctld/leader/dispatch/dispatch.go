@@ -31,8 +31,6 @@ type Core interface {
 	Changed(snap *state.Snapshot) <-chan struct{}
 	// Now returns the current state time.
 	Now() job.Time
-	// WallNow returns the wall clock time that most controllers agree on.
-	WallNow() job.Time
 	// Verify returns nil once a quorum has confirmed, after the call began, that this controller
 	// is the leader.
 	Verify(ctx context.Context) error
@@ -123,16 +121,20 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.renewLeases(ctx) })
+	var retry <-chan time.Time
 	for {
 		snap := d.cfg.Core.Snapshot()
 		d.advance(snap)
-		retry := d.retryTimer()
+		if retry == nil { // a busy cluster must not keep postponing it
+			retry = d.retryTimer()
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.cfg.Core.Changed(snap):
 		case <-d.wakeup:
 		case <-retry:
+			retry = nil
 			d.retryReports()
 		}
 	}

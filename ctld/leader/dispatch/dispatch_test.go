@@ -95,9 +95,6 @@ func (c *fakeCluster) Now() job.Time {
 	return c.now
 }
 
-// WallNow implements Core.
-func (c *fakeCluster) WallNow() job.Time { return c.Now() }
-
 // Verify implements Core.
 func (c *fakeCluster) Verify(context.Context) error {
 	c.mu.Lock()

@@ -51,7 +51,8 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Attempt: toAttempt(j), BootId: n.BootID, JournalId: n.Journal,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
-		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start), LeaseS: j.Alloc.Lease,
+		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
+		ClockLagMs: s.clockLagMS(snap, j),
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
 		l.Signal = &pb.WarningSignal{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}

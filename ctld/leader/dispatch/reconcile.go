@@ -56,9 +56,11 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		if j.State == job.Suspended {
 			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 		}
+		s.requestConfirmation(snap, j, i, s.attempts[id])
 		s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
 	case shouldRunOn(j, i):
 		s.reconcileRunning(snap, j, t)
+		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
 		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGraceTime()}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
@@ -140,8 +142,42 @@ func (s *Session) flush(snap *state.Snapshot) {
 	nodeconn.SendDesired(s.out, m)
 }
 
-// endMS returns the time at which the node should terminate the attempt on its own, or 0 for
-// never. A suspended attempt's clock is stopped.
+// requestConfirmation adds the result of newConfirmationRequest, if any, to the pending message.
+func (s *Session) requestConfirmation(snap *state.Snapshot, j *job.Job, i int, t *sentAttempt) {
+	if l := s.newConfirmationRequest(snap, j, i, t); l != nil {
+		s.pendingUpdate().TimeLimits = append(s.pendingUpdate().TimeLimits, l)
+	}
+}
+
+// newConfirmationRequest returns the message that asks the node at index i of an unconfirmed job's
+// allocation whether the attempt is still running. Only the node that reports the job's end is
+// asked, once for each outage; otherwise the result is nil.
+func (s *Session) newConfirmationRequest(snap *state.Snapshot, j *job.Job, i int, t *sentAttempt) *pb.TimeLimit {
+	_, outageEnd := snap.LastOutage()
+	reportsEnd := j.Alloc.BatchNode == s.node || j.Alloc.BatchNode == 0 && i == 0
+	if !j.IsUnconfirmed() || !reportsEnd || t.askedAt >= outageEnd {
+		return nil
+	}
+	t.askedAt = max(s.d.cfg.Core.Now(), outageEnd)
+	return &pb.TimeLimit{Attempt: toAttempt(j), EndMs: t.endMS, ConfirmMs: int64(t.askedAt)}
+}
+
+// clockLagMS returns how far behind state time the attempt clock of a new launch starts. An outage
+// that delayed the launch counts neither as run time nor toward the time limit.
+func (s *Session) clockLagMS(snap *state.Snapshot, j *job.Job) int64 {
+	now := s.d.cfg.Core.Now()
+	resumeAt := now
+	switch {
+	case j.IsUnconfirmed():
+		resumeAt = j.Alloc.UnconfirmedSince
+	case now.Sub(snap.Now()) > state.MaxEntryGap: // the next entry will record an outage
+		resumeAt = snap.Now()
+	}
+	return int64(j.Alloc.ClockLag + now - resumeAt)
+}
+
+// endMS returns the time on the attempt clock at which the node should terminate the attempt on its
+// own, or 0 for never. A suspended attempt has no such time.
 func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 	if j.Times.LimitEnd == 0 || j.State == job.Suspended {
 		return 0
@@ -150,7 +186,7 @@ func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 	if c := snap.Cluster(); c != nil {
 		overTimeMS = int64(c.Timers.OverTimeLimit) * 60_000
 	}
-	return int64(j.Times.LimitEnd) + overTimeMS
+	return int64(j.Times.LimitEnd-j.Alloc.ClockLag) + overTimeMS
 }
 
 // newSentAttempt returns the record of having sent j's current attempt to the node.

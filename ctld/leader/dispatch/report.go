@@ -44,17 +44,43 @@ func (s *Session) handleReport(r *pb.Report) {
 		t.ended = t.ended || r.Ended
 		t.released = t.released || r.Released || r.Failed
 	}
+	if len(s.held) > 0 || s.awaitsStepEnds(r) {
+		s.held = append(s.held, r)
+		d.mu.Unlock()
+		d.wake()
+		return
+	}
 	d.mu.Unlock()
 	s.proposeReport(r)
+}
+
+// awaitsStepEnds reports whether r is a delayed report of a job's end that must not overtake the
+// ends of the job's steps.
+func (s *Session) awaitsStepEnds(r *pb.Report) bool {
+	if !r.Ended || s.d.cfg.Clock.Now().Sub(s.attached) >= state.StepEndWait {
+		return false
+	}
+	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.Job))
+	return j != nil && j.Attempt == r.Attempt.Attempt && j.State.IsActive() && j.HasActiveSteps()
+}
+
+// releaseHeld proposes, in order, the held reports that need not wait any longer.
+func (s *Session) releaseHeld() {
+	d := s.d
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for len(s.held) > 0 && !s.awaitsStepEnds(s.held[0]) {
+		r := s.held[0] // stays listed, so that new reports queue up behind it
+		d.mu.Unlock()
+		s.proposeReport(r)
+		d.mu.Lock()
+		s.held = s.held[1:]
+	}
 }
 
 func (s *Session) proposeReport(r *pb.Report) {
 	d := s.d
 	report := toStateReport(s.name, s.hello.BootId, r)
-	// The attempt ended while there was no leader, or the node's clock is ahead.
-	if report.At > d.cfg.Core.Now() {
-		report.NotAfter = d.cfg.Core.WallNow()
-	}
 	err := d.cfg.Core.Submit(state.NewEnvelope(report, nodeActor(s.name), state.RequestID{}),
 		func(res state.Result, _ uint64, err error) { s.reportDone(r, res, err) })
 	if err != nil {
@@ -88,29 +114,32 @@ func (s *Session) ack(number uint64) {
 	s.out.Send(&pb.ToNode{Term: s.d.cfg.Term, LeaderTimeMs: int64(s.d.cfg.Core.Now()), ReportAcks: []uint64{number}})
 }
 
-// retryTimer returns a jittered timer if any report needs to be retried, and nil otherwise.
+// retryTimer returns a jittered timer if any report is held or needs to be retried, and nil otherwise.
 func (d *Dispatcher) retryTimer() <-chan time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, s := range d.sessions {
-		if s.needsRetry {
+		if s.needsRetry || len(s.held) > 0 {
 			return d.cfg.Clock.After(100*time.Millisecond + rand.N(100*time.Millisecond))
 		}
 	}
 	return nil
 }
 
-// retryReports proposes the uncommitted reports of failed sessions again. The state machine
-// ignores duplicates.
+// retryReports proposes the uncommitted reports of failed sessions again, and releases held
+// reports. The state machine ignores duplicates.
 func (d *Dispatcher) retryReports() {
 	type pair struct {
 		s *Session
 		r *pb.Report
 	}
 	var retries []pair
+	var holding []*Session
 	d.mu.Lock()
 	for _, s := range d.sessions {
-		if s.needsRetry {
+		if len(s.held) > 0 {
+			holding = append(holding, s)
+		} else if s.needsRetry {
 			s.needsRetry = false
 			for _, r := range s.reports {
 				retries = append(retries, pair{s, r})
@@ -121,6 +150,9 @@ func (d *Dispatcher) retryReports() {
 	for _, p := range retries {
 		p.s.proposeReport(p.r)
 	}
+	for _, s := range holding {
+		s.releaseHeld()
+	}
 }
 
 // toStateReport converts a node's report to a state command.
@@ -128,7 +160,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out := &state.AttemptReport{
 		Job: job.ID(r.Attempt.Job), Attempt: r.Attempt.Attempt, Node: node, BootID: boot,
 		Ended: r.Ended, OOM: r.Oom, TimedOut: r.TimedOut, Released: r.Released, Failed: r.Failed, Staged: r.Staged, Joules: r.Joules,
-		Detail: sanitize(r.Detail), DrainReason: sanitize(r.DrainReason), At: job.Time(r.AtMs),
+		Detail: sanitize(r.Detail), DrainReason: sanitize(r.DrainReason), At: job.Time(r.AtMs), Confirms: job.Time(r.ConfirmsMs),
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	if r.Usage != nil {
@@ -170,7 +202,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r := &state.NodeRegister{
 		Name: h.Name, BootID: sanitize(h.BootId), Journal: sanitize(h.JournalId), BootTime: job.Time(h.BootTimeMs), Started: job.Time(h.StartedMs),
 		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Version),
-		Problem: sanitize(problem),
+		Problem: sanitize(problem), Restore: h.RestoreId,
 	}
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {
 		r.Address = append(r.Address, sanitize(a))

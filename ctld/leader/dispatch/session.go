@@ -3,6 +3,7 @@ package dispatch
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"muster/api/pb"
 	"muster/ctld/nodeconn"
@@ -19,6 +20,7 @@ type Session struct {
 	name      string
 	out       nodeconn.Outbox
 	hello     *pb.Hello
+	attached  time.Time
 	node      job.NodeID
 	syncIndex uint64 // the initial sync waits for a snapshot at this index
 	synced    bool   // the node has been sent its full desired state
@@ -27,6 +29,7 @@ type Session struct {
 	blobs      sentBlobs
 	pending    *pb.DesiredState      // changes collected for the current snapshot
 	reports    map[uint64]*pb.Report // uncommitted reports, by number
+	held       []*pb.Report          // reports waiting behind one for which awaitsStepEnds holds
 	needsRetry bool                  // some reports must be proposed again
 
 	reconciled jobVersion // the job last reconciled through its new allocation
@@ -49,8 +52,9 @@ type sentAttempt struct {
 	ended     bool // the node reported that the script has exited
 	released  bool // the node reported that cleanup is complete
 	endMS     int64
-	notice    uint32 // number of the last notice
-	staging   bool   // the job was still staging in
+	askedAt   job.Time // when the node was last asked to confirm the attempt
+	notice    uint32   // number of the last notice
+	staging   bool     // the job was still staging in
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -73,7 +77,7 @@ func (s *Session) isNewerThan(h *pb.Hello) bool {
 // any earlier one of the same node, unless that belongs to a newer stream, in which case out is
 // closed.
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
-	s := &Session{d: d, name: hello.Name, out: out, hello: hello,
+	s := &Session{d: d, name: hello.Name, out: out, hello: hello, attached: d.cfg.Clock.Now(),
 		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
 	d.mu.Lock()
 	if d.sessions[hello.Name].isNewerThan(hello) {
@@ -254,6 +258,9 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		default:
 			full.Launch = append(full.Launch, s.newLaunch(snap, n, j, i))
 		}
+		if l := s.newConfirmationRequest(snap, j, i, t); l != nil && !t.terminating {
+			full.TimeLimits = append(full.TimeLimits, l)
+		}
 		switch {
 		case t.terminating:
 		case t.suspended:
@@ -262,6 +269,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 			full.Resume = append(full.Resume, toAttempt(j))
 		}
 	}
+	full.RestoreId = n.PendingRestore
 	m := s.d.newMessage(snap)
 	m.Config = s.nodeConfig(snap)
 	m.Desired = full

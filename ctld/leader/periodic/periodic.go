@@ -64,6 +64,14 @@ func (r *Runner) Run(ctx context.Context) {
 		if c == nil {
 			continue
 		}
+		if now.Sub(snap.Now()) >= state.TickInterval {
+			// After a step of state time, nothing may be judged by a snapshot from before it.
+			if !r.Propose(ctx, "tick", &state.Tick{}) {
+				continue
+			}
+			snap = r.Core.Snapshot()
+			now = snap.Now()
+		}
 		var list []state.Command
 		list = append(list, overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)...)
 		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
@@ -79,12 +87,12 @@ func (r *Runner) Run(ctx context.Context) {
 }
 
 // overdueJobs returns termination commands for jobs whose nodes failed to enforce their time
-// limit.
+// limit. Unconfirmed jobs are left alone, because they may have ended in time.
 func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) []state.Command {
 	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
-		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting {
+		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting || j.IsUnconfirmed() {
 			continue
 		}
 		list = append(list, timeoutCommand(j))
@@ -99,8 +107,12 @@ func timeoutCommand(j *job.Job) *state.Terminate {
 }
 
 // purgeCommands removes jobs that finished before t from memory. Their accounting
-// records were put in the outbox when they ended.
+// records were put in the outbox when they ended. An outage does not count, so that
+// clients can still see the jobs that ended during it.
 func purgeCommands(snap *state.Snapshot, t job.Time) []state.Command {
+	if start, end := snap.LastOutage(); t < end {
+		t -= end - start
+	}
 	p := &state.Purge{}
 	for j := range snap.FinishedBefore(t) {
 		p.Jobs = append(p.Jobs, j.ID)

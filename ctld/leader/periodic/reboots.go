@@ -12,11 +12,12 @@ import (
 // come back in time.
 func rebootCommands(snap *state.Snapshot, now job.Time) []state.Command {
 	timeout := time.Duration(snap.Cluster().Timers.RebootTimeout) * time.Second
+	_, outageEnd := snap.LastOutage() // a node could not register before then
 	cmd := &state.Reboot{}
 	for n := range snap.Nodes() {
 		switch {
 		case n.Flags&partition.NodeRebootIssued != 0:
-			if now > n.Reboot.Issued.Add(timeout) {
+			if now > max(n.Reboot.Issued, outageEnd).Add(timeout) {
 				cmd.TimedOut = append(cmd.TimedOut, n.ID)
 			}
 		case n.Flags&partition.NodeRebootRequested != 0 && n.Flags&partition.NodeNotResponding == 0 && isIdle(snap, n.ID):

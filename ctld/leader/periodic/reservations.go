@@ -85,7 +85,7 @@ func (u *reservationUpdater) expire(snap *state.Snapshot, r *partition.Reservati
 }
 
 // shouldPurge reports whether a PURGE_COMP reservation has been without jobs for long enough, and
-// records in idle since when. The count restarts after a leader change.
+// records in idle since when. The count restarts after a leader change or an outage.
 func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Reservation, now job.Time, idle map[string]job.Time) bool {
 	wait, ok := purgeDelay(r)
 	if !ok || reservation.HasJobs(snap, r.Name) {
@@ -95,6 +95,8 @@ func (u *reservationUpdater) shouldPurge(snap *state.Snapshot, r *partition.Rese
 	if !ok {
 		since = now
 	}
+	_, outageEnd := snap.LastOutage()
+	since = max(since, outageEnd)
 	idle[r.Name] = since
 	return now.Sub(since) >= wait
 }

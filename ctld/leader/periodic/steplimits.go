@@ -47,7 +47,7 @@ func (s *stepLimits) expired(snap *state.Snapshot, now job.Time, killWait time.D
 	var out []expiredStep
 	for _, id := range slices.Sorted(maps.Keys(s.jobs)) {
 		j := snap.Job(id)
-		if j.State != job.Running || j.Cancel != nil && !j.InGraceTime() {
+		if j.State != job.Running || j.IsUnconfirmed() || j.Cancel != nil && !j.InGraceTime() {
 			continue
 		}
 		for i := range j.Steps {

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/ctld/recovery"
+	"muster/job"
+)
+
+func restoreCommand() *cli.Command {
+	return &cli.Command{
+		Name:  "restore",
+		Usage: "rebuild a cluster's first controller from a backup",
+		UsageText: "muster restore --name NAME [--dir DIR] [--next-job-id ID] FILE\n\n" +
+			"Stop all controllers first. The command writes " + defaultConfigFile + ", " + defaultCertsDir + " and the\n" +
+			"controller's data directory, which must be missing or empty, and prints the next steps.\n" +
+			"Jobs that were running at backup time are requeued if allowed, and otherwise end as NODE_FAIL.\n" +
+			"Jobs submitted after the backup are lost. Nodes kill all their jobs when they reconnect.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of the controller, as listed in the backup's cluster.toml", Required: true},
+			&cli.StringFlag{Name: "dir", Usage: "write cluster.toml, certs and data to `DIR` instead of the paths that the services use"},
+			nextJobIDFlag(),
+		},
+		Action: restore,
+	}
+}
+
+func nextJobIDFlag() cli.Flag {
+	return &cli.Uint64Flag{Name: "next-job-id", DefaultText: "skip at least 1000000 IDs",
+		Usage: "give the next job this `ID`, which must be above all IDs that the cluster has assigned"}
+}
+
+// parseNextJobID returns the value of --next-job-id, or 0 if it is not set.
+func parseNextJobID(c *cli.Context) (job.ID, error) {
+	id := c.Uint64("next-job-id")
+	if c.IsSet("next-job-id") && (id == 0 || id > recovery.MaxNextJobID) {
+		return 0, fmt.Errorf("--next-job-id: %d, want 1 to %d", id, recovery.MaxNextJobID)
+	}
+	return job.ID(id), nil
+}
+
+func restore(c *cli.Context) error {
+	if err := checkArgs(c, 1, 1, "the backup"); err != nil {
+		return err
+	}
+	nextJob, err := parseNextJobID(c)
+	if err != nil {
+		return err
+	}
+	opts := recovery.RestoreOptions{Name: c.String("name"), Config: defaultConfigFile, Certs: defaultCertsDir, NextJob: nextJob,
+		Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	if c.IsSet("dir") {
+		dir, err := filepath.Abs(c.String("dir"))
+		if err != nil {
+			return err
+		}
+		opts.Data = filepath.Join(dir, "data")
+		opts.Config = filepath.Join(dir, "cluster.toml")
+		opts.Certs = filepath.Join(dir, "certs")
+	}
+	in, err := os.Open(c.Args().First())
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	r, err := recovery.Restore(in, opts)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Args().First(), err)
+	}
+	_, err = fmt.Fprint(c.App.Writer, describeRestore(&opts, r))
+	return err
+}
+
+// describeRestore returns a summary of a restore, followed by the next steps.
+func describeRestore(opts *recovery.RestoreOptions, r *recovery.RestoreResult) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Restored cluster %s as of %s (index %d) into %s:\n", r.Cluster, r.Time.Format(time.RFC3339), r.Index, r.Data)
+	fmt.Fprintf(&b, "%d jobs, of which %d were running and have been ended, and %d job, node and audit records.\n", r.Jobs, r.Terminated, r.Records)
+	fmt.Fprintf(&b, "The next job gets ID %d.\n", r.NextJob)
+	if r.OldConfig != "" {
+		fmt.Fprintf(&b, "The previous cluster file is now %s.\n", r.OldConfig)
+	}
+	b.WriteString("\nNext steps:\n")
+	if !r.Certs {
+		fmt.Fprintf(&b, "- The backup has no certificates. Make sure that those of %s are in %s.\n", opts.Name, opts.Certs)
+	}
+	start := "systemctl restart muster-ctld muster-login"
+	if opts.Data != "" {
+		start = fmt.Sprintf("musterd ctld --name %s --data %s --config %s --certs %s", opts.Name, opts.Data, opts.Config, opts.Certs)
+	}
+	fmt.Fprintf(&b, "- Check this host's clock, then start the controller:\n    %s\n", start)
+	if len(r.Others) > 0 {
+		b.WriteString("- Start each other controller with --join and an empty data directory, and add it:\n")
+	}
+	for _, p := range r.Others {
+		fmt.Fprintf(&b, "    muster controllers add %s %s\n", p.Name, p.Address)
+	}
+	b.WriteString("- Watch sinfo: nodes kill their old jobs and return to service by themselves.\n")
+	return b.String()
+}

@@ -1,0 +1,48 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/job"
+)
+
+// MaxNextJobID is the highest ID that Recover can assign to the next job. It leaves half of the ID
+// space.
+const MaxNextJobID = 1 << 31
+
+// skippedSLUIDs is how far Recover advances the SLUID counter.
+const skippedSLUIDs = 1 << 32
+
+// Recover prepares a state that may lack later changes, such as a backup, for use by a new cluster.
+// It is applied offline.
+type Recover struct {
+	NextJob job.ID `wire:"1"` // ID of the next job; the lost changes may have used those below it
+	// RestoreID, if not 0, makes every node discard its attempts before it gets new ones. Jobs that
+	// this state shows as pending may have run since. It must differ from that of earlier restores.
+	RestoreID uint64 `wire:"2"`
+}
+
+// Kind implements Command.
+func (*Recover) Kind() Kind { return KindRecover }
+
+func (c *Recover) apply(m *Machine) Result {
+	count := &m.work.counters
+	if c.NextJob < count.Job || c.NextJob > max(count.Job, MaxNextJobID) {
+		return Result{Code: Invalid, Text: fmt.Sprintf("the next job ID must be between %d and %d, not %d", count.Job, MaxNextJobID, c.NextJob)}
+	}
+	count.Job = c.NextJob
+	count.SLUID += skippedSLUIDs
+	if c.RestoreID == 0 {
+		return Result{}
+	}
+	var ids []job.NodeID
+	for n := range m.work.Nodes() {
+		ids = append(ids, n.ID)
+	}
+	for _, id := range ids {
+		n := *m.work.Node(id)
+		n.PendingRestore = c.RestoreID
+		m.putNode(n)
+	}
+	return Result{}
+}
