@@ -38,6 +38,8 @@ type Job struct {
 	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
 	// LaunchFailures counts consecutive attempts that failed to launch.
 	LaunchFailures uint8 `wire:"24"`
+	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
+	NodeFaults uint8 `wire:"40"`
 	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay `wire:"26"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.

@@ -166,6 +166,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 28, &j.Notice)
 	wire.Pointer(coder, 29, &j.WaitTimes)
 	wire.Ints(coder, 30, &j.PriorityOffsets)
+	wire.Uint(coder, 40, &j.NodeFaults)
 }
 
 // Code implements wire.Message.

@@ -68,18 +68,25 @@ func (c *NodeRegister) apply(m *Machine) Result {
 		m.completeReboot(&n)
 	}
 	m.markResponding(&n)
-	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
-	switch {
-	case c.Problem != "":
-		n.Flags |= partition.NodeInvalidReg
-		m.setNodeReason(&n, c.Problem, "")
-	case wasInvalid:
-		n.Flags &^= partition.NodeInvalidReg
-		m.setNodeReason(&n, "", "")
-	}
+	m.setNodeProblem(&n, c.Problem)
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, lostState)
 	return Result{}
+}
+
+// setNodeProblem takes a node out of service while it reports a problem. Problems come and go by
+// themselves, so the reason for which the node was drained or set down is left alone.
+func (m *Machine) setNodeProblem(n *partition.Node, problem string) {
+	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
+	n.Flags &^= partition.NodeInvalidReg
+	if problem != "" {
+		n.Flags |= partition.NodeInvalidReg
+	}
+	isDisabled := n.State == partition.NodeDown || n.Flags&(partition.NodeDrain|partition.NodeFail) != 0
+	hasOtherReason := isDisabled && n.ReasonBy != ""
+	if (wasInvalid || problem != "") && !hasOtherReason {
+		m.setNodeReason(n, problem, "")
+	}
 }
 
 // markResponding returns a responding node to service, unless an administrator took it down.
@@ -353,7 +360,10 @@ func (m *Machine) resumeNode(n *partition.Node) {
 			n.State = partition.NodeUnknown
 		}
 	}
-	m.setNodeReason(n, "", "")
+	hasProblemReason := n.Flags&partition.NodeInvalidReg != 0 && n.ReasonBy == ""
+	if !hasProblemReason { // only the node can clear its problem
+		m.setNodeReason(n, "", "")
+	}
 }
 
 // setNodeReason sets a node's reason along with its author and time. An empty reason clears all

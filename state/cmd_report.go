@@ -10,6 +10,11 @@ import (
 // maxLaunchFailures is the number of consecutive launch failures after which a job is held.
 const maxLaunchFailures = 3
 
+// maxNodeFaults is the number of consecutive attempts ended by node faults after which a job is
+// held (Slurm's default MaxBatchRequeue). The job may be their cause, and must not take one node
+// after another out of service.
+const maxNodeFaults = 5
+
 // oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
 const oomSignal = 125
 
@@ -44,6 +49,9 @@ type AttemptReport struct {
 	Staged bool `wire:"15"`
 	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
 	Joules uint64 `wire:"16"`
+	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
+	// Detail. It takes precedence over Ended and Failed.
+	NodeFault bool `wire:"20"`
 }
 
 // Kind implements Command.
@@ -72,8 +80,13 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
+	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
+		m.loseShare(r, n, c.Released)
+		return Result{Jobs: []job.ID{c.Job}}
+	}
 	switch {
-	case r.State.IsActive() && !r.Alloc.Nodes[at].Leaving:
+	case isRunning:
 		m.endFromReport(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
@@ -114,6 +127,8 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		at = m.work.now
 	}
 	switch {
+	case c.NodeFault:
+		m.endNodeFault(r, c, at)
 	case c.Failed:
 		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
@@ -157,6 +172,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		reason = job.ReasonNonZeroExitCode
 	}
 	r.LaunchFailures = 0
+	r.NodeFaults = 0
 	m.endAttempt(r, state, reason, at)
 	r.setScriptResult(res)
 }
@@ -187,4 +203,20 @@ func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail
 	r.Result.ExitCode = 1
+}
+
+// endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
+// requeueable job is requeued, and held only after maxNodeFaults such attempts.
+func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
+	r.NodeFaults = min(r.NodeFaults+1, maxNodeFaults)
+	if r.NodeFaults == maxNodeFaults {
+		r.LaunchFailures = maxLaunchFailures
+	}
+	r.Detail = c.Detail
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
+	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
+		r.Flags |= job.Requeued
+	}
+	r.Result.FailedNode = c.Node
+	r.Result.SystemComment = c.Detail
 }

@@ -148,6 +148,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.Hold = job.NotHeld
 		r.Detail = ""
 		r.LaunchFailures = 0
+		r.NodeFaults = 0
 		r.Flags &^= job.SpecialExit
 		r.Priority = 0
 		r.FixedPriority = false

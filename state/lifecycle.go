@@ -213,7 +213,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.StepSeq = 0
 	r.WaitTimes = nil
 	comment := ""
-	if r.LaunchFailures > 0 {
+	if r.LaunchFailures > 0 || r.NodeFaults > 0 {
 		comment = r.Result.SystemComment
 	}
 	r.Result = job.Result{SystemComment: comment}

@@ -278,6 +278,42 @@ func TestLaunchFailures(t *testing.T) {
 	}
 }
 
+// Node faults are not the job's failures, but a job that meets one wherever it goes is held in the
+// end.
+func TestNodeFaults(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	for i := range uint32(maxNodeFaults) {
+		h.wantState(id, job.Pending, job.ReasonNone)
+		h.start(id, "n1")
+		launched := i%2 == 0
+		h.must(&AttemptReport{Job: id, Attempt: i, Node: "n1", NodeFault: true, Ended: launched, Failed: !launched, Released: true, Detail: "disk full"})
+	}
+	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	none := job.NotHeld
+	h.must(&Update{Target: Target{Job: id}, Hold: &none})
+	h.start(id, "n1")
+	h.must(&AttemptReport{Job: id, Attempt: maxNodeFaults, Node: "n1", NodeFault: true, Released: true})
+	h.wantState(id, job.Pending, job.ReasonNone)
+
+	once := h.submit(func(n *NewJob) { n.Request.Requeue = false })
+	h.start(once, "n1")
+	h.must(&AttemptReport{Job: once, Node: "n1", NodeFault: true, Ended: true, Released: true, Result: job.Result{Signal: 9}})
+	h.wantState(once, job.NodeFail, job.ReasonNodeDown)
+}
+
+func TestNodeProblem_KeepsDrainReason(t *testing.T) {
+	h := newHarness(t)
+	reason := "disk is replaced"
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+	for _, problem := range []string{"/dev/shm is full", ""} {
+		h.must(&NodeRegister{Name: "n1", BootID: h.node("n1").BootID, Problem: problem})
+		if n := h.node("n1"); n.Reason != reason || (n.Flags&partition.NodeInvalidReg != 0) != (problem != "") {
+			t.Errorf("with the problem %q: flags %v, reason %q", problem, n.Flags, n.Reason)
+		}
+	}
+}
+
 // A prolog failure drains the node and holds the job immediately. A node that an administrator has
 // already drained keeps its reason.
 func TestPrologFailure(t *testing.T) {

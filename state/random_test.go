@@ -181,7 +181,7 @@ func (g *generator) startCmd() Command {
 
 func (g *generator) reportCmd() Command {
 	c := &AttemptReport{Job: g.anyJob(), Node: g.node(), Ended: g.pick("ended", 3) > 0, Released: g.pick("released", 3) > 0,
-		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, At: g.h.now}
+		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, NodeFault: g.pick("node fault", 6) == 0, At: g.h.now}
 	if g.pick("staged", 3) == 0 {
 		c.Ended = false
 		c.Released = false

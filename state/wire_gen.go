@@ -47,6 +47,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.String(14, &a.DrainReason)
 	coder.Bool(15, &a.Staged)
 	coder.Uint64(16, &a.Joules)
+	coder.Bool(20, &a.NodeFault)
 }
 
 // Code implements wire.Message.

@@ -1971,6 +1971,7 @@ type Report struct {
 	DrainReason   string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"` // asks to drain the node because its prolog or epilog failed
 	Staged        bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                             // stage-in has finished on this node
 	Joules        uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                             // with released: node energy used during the attempt; 0 if not measured
+	NodeFault     bool                   `protobuf:"varint,20,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`      // the node, not the job, caused the attempt to end; see detail
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2108,6 +2109,13 @@ func (x *Report) GetJoules() uint64 {
 		return x.Joules
 	}
 	return 0
+}
+
+func (x *Report) GetNodeFault() bool {
+	if x != nil {
+		return x.NodeFault
+	}
+	return false
 }
 
 // SignalResult is a node's response to the Signal with the same ID.
@@ -4741,7 +4749,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tmax_pages\x18\x05 \x01(\x04R\bmaxPages\x12\x17\n" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
-	"written_kb\x18\a \x01(\x04R\twrittenKb\"\xa7\x03\n" +
+	"written_kb\x18\a \x01(\x04R\twrittenKb\"\xc6\x03\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -4759,7 +4767,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ttimed_out\x18\f \x01(\bR\btimedOut\x12!\n" +
 	"\fdrain_reason\x18\r \x01(\tR\vdrainReason\x12\x16\n" +
 	"\x06staged\x18\x0e \x01(\bR\x06staged\x12\x16\n" +
-	"\x06joules\x18\x0f \x01(\x04R\x06joules\"4\n" +
+	"\x06joules\x18\x0f \x01(\x04R\x06joules\x12\x1d\n" +
+	"\n" +
+	"node_fault\x18\x14 \x01(\bR\tnodeFault\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\xf5\x02\n" +

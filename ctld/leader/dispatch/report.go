@@ -127,7 +127,7 @@ func (d *Dispatcher) retryReports() {
 func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out := &state.AttemptReport{
 		Job: job.ID(r.Attempt.Job), Attempt: r.Attempt.Attempt, Node: node, BootID: boot,
-		Ended: r.Ended, OOM: r.Oom, TimedOut: r.TimedOut, Released: r.Released, Failed: r.Failed, Staged: r.Staged, Joules: r.Joules,
+		Ended: r.Ended, OOM: r.Oom, TimedOut: r.TimedOut, Released: r.Released, Failed: r.Failed, NodeFault: r.NodeFault, Staged: r.Staged, Joules: r.Joules,
 		Detail: sanitize(r.Detail), DrainReason: sanitize(r.DrainReason), At: job.Time(r.AtMs),
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
