@@ -93,7 +93,7 @@ func onTwoThreads(t *testing.T, f func(*thread) bool) {
 	both.Add(2)
 	over.Add(2)
 	for range 2 {
-		if err := p.run(func(th *thread) {
+		if err := submit(p, func(th *thread) {
 			defer over.Done()
 			both.Done()
 			both.Wait()

@@ -2,6 +2,7 @@ package shepherd
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -76,6 +77,9 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
 	}
 	files, err := openStreams(s)
+	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) {
+		return nil, &Failure{s.Key, FaultNode, 0, err.Error()}
+	}
 	if err != nil {
 		return nil, &Failure{s.Key, FaultOutput, 0, err.Error()}
 	}
@@ -108,7 +112,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 	s.Env, text = ensureTempDir(s.Env)
 	writeStderr(files.err, text)
 	if s.SearchPath {
-		path, ok := searchPath(s.Path, s.Env)
+		path, ok := searchPath(s.Path, s.stepEnv(), s.Env)
 		if !ok {
 			writeStderr(files.err, fmt.Sprintf("slurmstepd: error: execve(): %s: %s\n", s.Path, strerror(unix.ENOENT)))
 			files.close()
@@ -125,7 +129,7 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 // its connection to noded, or -1.
 func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child, *Failure) {
 	t.regainRoot() // the child needs root to change its own credentials
-	cmd := &command{path: s.Path, args: s.Args, env: splitEnv(s.Env), cgroup: -1, terminal: s.Terminal,
+	cmd := &command{path: s.Path, args: s.argv(), env: s.envp(), cgroup: -1, terminal: s.Terminal,
 		files: []uintptr{uintptr(files.in), uintptr(files.out), uintptr(files.err)}}
 	if t.root {
 		cmd.user = &syscall.Credential{Uid: s.UID, Gid: s.GID, Groups: s.Groups}
@@ -168,7 +172,7 @@ func (t *thread) fork(s *Spec, h *handle, files *streams, controlFD int) (*child
 func (t *thread) forkFailure(s *Spec, files *streams, err error) *Failure {
 	errno, _ := err.(syscall.Errno)
 	switch errno {
-	case 0, syscall.EAGAIN, syscall.ENOMEM, syscall.EBUSY, syscall.ENODEV, syscall.EOPNOTSUPP, syscall.EINVAL:
+	case 0, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EBUSY, syscall.ENODEV, syscall.EOPNOTSUPP, syscall.EINVAL:
 		return &Failure{s.Key, FaultNode, uint32(errno), fmt.Sprintf("start %s: %v", s.Path, err)}
 	}
 	if err := t.impersonate(s); err != nil { // root must not open user-supplied paths
@@ -289,13 +293,4 @@ func writeKernelFile(name string, b []byte) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
-}
-
-// splitEnv splits a NUL-separated environment and appends pidEnvEntry.
-func splitEnv(b []byte) []string {
-	text := strings.TrimSuffix(string(b), "\x00")
-	if text == "" {
-		return []string{pidEnvEntry}
-	}
-	return append(strings.Split(text, "\x00"), pidEnvEntry)
 }

@@ -19,11 +19,12 @@ const socketName = "shepherd.sock"
 const PIDFile = "shepherd.pid"
 
 // Client is noded's end of the connection to its shepherd. Its request methods queue a message and
-// do not block; results arrive through Next.
+// do not block; results arrive through Next. Launch and Ack must be called from one goroutine.
 type Client struct {
 	peer     *peer
 	r        *bufio.Reader
 	watchdog *watchdog
+	steps    stepDataTable
 }
 
 // Connect connects to the shepherd that serves dataDir and returns its current state. If no
@@ -42,7 +43,7 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 		c.Close()
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watchdog: newWatchdog(dataDir)}
+	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watchdog: newWatchdog(dataDir), steps: stepDataTable{}}
 	cl.watchdog.expect(Key{})
 	var e Event
 	if err := readFrame(cl.r, &e); err != nil || e.Welcome == nil {
@@ -56,7 +57,7 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 // Launch asks the shepherd to start a process. A Started or Failed event follows.
 func (c *Client) Launch(s *Spec) {
 	c.watchdog.expect(s.Key)
-	c.peer.send(&Request{Launch: s})
+	c.peer.send(c.steps.newLaunch(s))
 }
 
 // Signal asks the shepherd to signal a process.
@@ -67,7 +68,10 @@ func (c *Client) WriteMessage(n *Message) { c.peer.send(&Request{Message: n}) }
 
 // Ack lets the shepherd drop exit and failure records that are safely stored elsewhere. It is sent
 // lazily.
-func (c *Client) Ack(keys ...Key) { c.peer.sendLazily(&Request{Ack: keys}) }
+func (c *Client) Ack(keys ...Key) {
+	c.steps.forget(keys)
+	c.peer.sendLazily(&Request{Ack: keys})
+}
 
 // CloseStdin closes the shepherd's write end of a process's input pipe.
 func (c *Client) CloseStdin(k Key) { c.peer.send(&Request{CloseStdin: &k}) }

@@ -36,7 +36,7 @@ func (s *Server) joinNamespace(e *JoinRequest) {
 		defer s.mu.Unlock()
 		s.sendLocked(&Event{Joined: done})
 	}
-	err := s.threads.run(func(t *thread) {
+	join := func(t *thread) {
 		if t == nil {
 			respond(errThreadSetup)
 			return
@@ -47,8 +47,8 @@ func (s *Server) joinNamespace(e *JoinRequest) {
 			err = moveToNamespace(e.PID, nsFD)
 		}
 		respond(err)
-	})
-	if err != nil {
+	}
+	if err := s.threads.submit(&work{uid: e.UID, attempt: e.Key, run: join}); err != nil {
 		respond(err)
 	}
 }

@@ -183,6 +183,16 @@ func (l *leaseEnforcer) setSession(k Key, pid int) {
 	}
 }
 
+// forgetTask drops the lease of a step's process that has exited, so that a job with many steps
+// does not accumulate them. A frozen one stays, because the next renewal must thaw the job.
+func (l *leaseEnforcer) forgetTask(k Key) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if f := l.fences[k]; f != nil && k.Step > 0 && !f.frozen {
+		delete(l.fences, k)
+	}
+}
+
 // forget drops the lease of one step task or, given an attempt's key, of all its processes.
 func (l *leaseEnforcer) forget(k Key) {
 	l.mu.Lock()

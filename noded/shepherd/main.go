@@ -16,9 +16,16 @@ import (
 // listenFD is the descriptor on which the shepherd inherits its listening socket from noded.
 const listenFD = 3
 
+// ProbeCommand is the muster-shepherd subcommand that does nothing. noded launches it to find out
+// whether the node can start processes.
+const ProbeCommand = "probe"
+
 // Main runs the shepherd: it serves the inherited socket until the process is killed. args
 // excludes the program name.
 func Main(args []string) error {
+	if len(args) == 1 && args[0] == ProbeCommand {
+		return nil
+	}
 	flags := flag.NewFlagSet("muster-shepherd", flag.ContinueOnError)
 	host := flags.String("hostname", "", "host name to set in the UTS namespace of this process and its jobs")
 	if err := flags.Parse(args); err != nil {

@@ -82,7 +82,7 @@ func (s *Server) queueMessage(req *Message) {
 	case len(f.queue) == maxQueuedMessages:
 		err = unix.ENOBUFS
 	case len(f.queue) == 0:
-		err = s.threads.run(func(t *thread) { s.flushMessages(t, req.Key, f) })
+		err = s.threads.submit(&work{uid: f.owner.UID, attempt: req.Key, run: func(t *thread) { s.flushMessages(t, req.Key, f) }})
 	}
 	if err != nil {
 		s.messageDoneLocked(req.Key, err)

@@ -24,6 +24,9 @@ type peer struct {
 // lazyFlushDelay is the longest that a message passed to sendLazily waits.
 const lazyFlushDelay = 50 * time.Millisecond
 
+// maxSpareBytes is the size of the largest write buffer that is kept for reuse.
+const maxSpareBytes = 1 << 20
+
 func newPeer(c *net.UnixConn) *peer {
 	p := &peer{c: c, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	go p.writeLoop()
@@ -79,7 +82,10 @@ func (p *peer) writeLoop() {
 			p.close()
 			return
 		}
-		spare = b
+		spare = nil
+		if cap(b) <= maxSpareBytes {
+			spare = b
+		}
 	}
 }
 

@@ -77,7 +77,21 @@ type Spec struct {
 	// RelayInput makes the process read HoldIn through an anonymous pipe.
 	RelayInput bool `wire:"30"`
 
+	// Step, if not nil, holds the data that the process has in common with the rest of its step.
+	// Its environment precedes Env, without the variables that Env sets or Unset names.
+	Step  *StepData `wire:"-"`
+	Unset []string  `wire:"31"`
+	// StepArgs appends Step.Args to Args.
+	StepArgs bool `wire:"32"`
+
 	files *stepFiles `wire:"-"` // set by the shepherd
+}
+
+// StepData is the part of a Spec that is large and the same for all processes of a step. It is
+// sent and stored once, however many tasks the step has.
+type StepData struct {
+	Env  []byte   `wire:"1"` // NUL-separated NAME=value entries
+	Args []string `wire:"2"`
 }
 
 // MemoryPolicy is the NUMA memory policy of a process (set_mempolicy(2)).
@@ -121,7 +135,8 @@ type Fault uint8
 
 // Launch failure kinds.
 const (
-	// FaultNode means that the node failed to set up the process. No job code ran.
+	// FaultNode means that the node failed to set up the process, possibly because of what the job
+	// asked for. No job code ran.
 	FaultNode Fault = iota + 1
 	// FaultOutput means that a file for the standard streams could not be opened.
 	FaultOutput
@@ -143,7 +158,7 @@ type Failure struct {
 // Error implements error.
 func (f *Failure) Error() string { return "job " + f.Key.String() + ": " + f.Text }
 
-// Request is a message from noded to the shepherd. Exactly one field is set.
+// Request is a message from noded to the shepherd. Exactly one field other than Step is set.
 type Request struct {
 	Launch  *Spec    `wire:"1"`
 	Signal  *Signal  `wire:"2"`
@@ -157,6 +172,9 @@ type Request struct {
 	CloseStdin *Key         `wire:"7"`
 	Join       *JoinRequest `wire:"8"`
 	Resize     *Resize      `wire:"9"`
+	// Step accompanies the first Launch of a step on a connection. It applies to all launches of
+	// that step until one of its tasks is acknowledged.
+	Step *StepData `wire:"10"`
 }
 
 // Signal requests that a process, or its process group, be signaled.
@@ -187,6 +205,21 @@ type Event struct {
 	Exited         *Exit       `wire:"4"`
 	MessageWritten *Key        `wire:"5"` // a Message was written, or could not be
 	Joined         *JoinResult `wire:"6"`
+}
+
+// Key returns the key of the process that e is about, or the zero Key if there is none.
+func (e *Event) Key() Key {
+	switch {
+	case e.Started != nil:
+		return e.Started.Key
+	case e.Failed != nil:
+		return e.Failed.Key
+	case e.Exited != nil:
+		return e.Exited.Key
+	case e.MessageWritten != nil:
+		return *e.MessageWritten
+	}
+	return Key{}
 }
 
 // Welcome is the first event on a connection and carries the shepherd's full state.

@@ -8,17 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// searchPath looks up a program in the PATH of env, with the thread's current identity. As in
+// searchPath looks up a program in the last PATH of envs, with the thread's current identity. As in
 // Slurm, nothing is found without a PATH. If only a non-executable file matches, it is returned so
 // that exec reports the error. The result is false if nothing matches.
-func searchPath(name string, env []byte) (string, bool) {
+func searchPath(name string, envs ...[]byte) (string, bool) {
 	if strings.Contains(name, "/") || name == "" {
 		return name, true
 	}
 	path, found := "", ""
-	for entry := range bytes.SplitSeq(env, []byte{0}) {
-		if value, ok := bytes.CutPrefix(entry, []byte("PATH=")); ok {
-			path = string(value)
+	for _, env := range envs {
+		for entry := range bytes.SplitSeq(env, []byte{0}) {
+			if value, ok := bytes.CutPrefix(entry, []byte("PATH=")); ok {
+				path = string(value)
+			}
 		}
 	}
 	if path == "" {

@@ -43,6 +43,7 @@ type proc struct {
 	forked bool   // forked or about to be, so aborting means killing it
 	killed bool   // SIGKILL was requested between fork and start
 	handle handle // valid until it has started
+	launch *work  // nil once it has started
 }
 
 // NewServer returns a server with no processes.
@@ -61,6 +62,9 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		files:        map[Key]*stepFiles{},
 		messageFiles: map[Key]*messageFile{},
 		leases:       newLeaseEnforcer(log),
+	}
+	if err := enableInterrupts(); err != nil {
+		return nil, err
 	}
 	r, err := newReaper(s.recordExit)
 	if err != nil {
@@ -136,6 +140,7 @@ func (s *Server) serveConn(p *peer) {
 	p.send(&Event{Welcome: s.welcomeLocked()})
 	s.mu.Unlock()
 	r := bufio.NewReaderSize(p.c, 64<<10)
+	steps := stepDataTable{}
 	for {
 		var req Request
 		if err := readFrame(r, &req); err != nil {
@@ -144,6 +149,7 @@ func (s *Server) serveConn(p *peer) {
 			}
 			break
 		}
+		steps.resolve(&req)
 		s.handleRequest(&req)
 	}
 	s.mu.Lock()
@@ -186,6 +192,9 @@ func (s *Server) handleRequest(req *Request) {
 	for _, k := range req.Release {
 		s.leases.forget(k)
 		s.threads.namespaces.forget(k)
+	}
+	for _, k := range req.Ack {
+		s.leases.forgetTask(k)
 	}
 	s.mu.Lock()
 	if req.CloseStdin != nil {
@@ -230,7 +239,8 @@ func (s *Server) launch(spec *Spec) {
 	p := &proc{pidfd: -1}
 	s.procs[spec.Key] = p
 	spec.files = s.stepFilesLocked(spec.Key)
-	err := s.threads.run(func(t *thread) {
+	p.launch = &work{uid: spec.UID, attempt: spec.Key.AttemptKey()}
+	p.launch.run = func(t *thread) {
 		c, fail := t.start(spec, &p.handle, func() bool { return s.proceedToFork(spec.Key, p) })
 		switch {
 		case fail != nil:
@@ -238,8 +248,8 @@ func (s *Server) launch(spec *Spec) {
 		case c != nil:
 			s.recordStart(spec.Key, p, c)
 		}
-	})
-	if err != nil {
+	}
+	if err := s.threads.submit(p.launch); err != nil {
 		s.failLocked(&Failure{spec.Key, FaultNode, 0, err.Error()})
 	}
 }
@@ -266,6 +276,7 @@ func (s *Server) recordStart(k Key, p *proc, c *child) {
 	s.mu.Lock()
 	p.pid = c.pid
 	p.pidfd = c.pidfd
+	p.launch = nil // frees the specification
 	if c.messages != nil {
 		s.messageFiles[k] = c.messages
 	}
@@ -350,12 +361,15 @@ const launchGrace = 250 * time.Millisecond
 func (s *Server) abortLocked(k Key, p *proc) {
 	if !p.forked {
 		s.failLocked(abortedFailure(k))
+		s.threads.cancel(p.launch)
 		go s.leases.wakeWaiters() // asynchronous, because waiters take s.mu
 		return
 	}
 	if !p.killed {
 		p.killed = true
 		s.killIfStuck(k, p)
+		launch := p.launch
+		time.AfterFunc(launchGrace, func() { s.threads.cancel(launch) }) // it may be writing to a full pipe
 	}
 }
 

@@ -28,12 +28,13 @@ import (
 // command describes a child to spawn. The child leads a new session and is traced by the calling
 // thread.
 type command struct {
-	path      string
-	args, env []string
-	files     []uintptr           // become descriptors 0, 1, ...
-	user      *syscall.Credential // nil keeps the shepherd's credentials
-	cgroup    int                 // open v2 cgroup directory to start in; -1 keeps the shepherd's
-	terminal  bool                // make stdin the controlling terminal
+	path     string
+	args     []string
+	env      []*byte             // NUL-terminated entries
+	files    []uintptr           // become descriptors 0, 1, ...
+	user     *syscall.Credential // nil keeps the shepherd's credentials
+	cgroup   int                 // open v2 cgroup directory to start in; -1 keeps the shepherd's
+	terminal bool                // make stdin the controlling terminal
 }
 
 // unsupportedError means that forkIsolated does not work on this machine.
@@ -119,7 +120,11 @@ func forkExec(cmd *command, h *handle) error {
 	pidfd := -1
 	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &pidfd, Ptrace: true, Setctty: cmd.terminal,
 		Credential: cmd.user, UseCgroupFD: cmd.cgroup >= 0, CgroupFD: cmd.cgroup}
-	pid, err := syscall.ForkExec(cmd.path, cmd.args, &syscall.ProcAttr{Env: cmd.env, Files: cmd.files, Sys: sys})
+	env := make([]string, len(cmd.env))
+	for i, entry := range cmd.env {
+		env[i] = unix.BytePtrToString(entry)
+	}
+	pid, err := syscall.ForkExec(cmd.path, cmd.args, &syscall.ProcAttr{Env: env, Files: cmd.files, Sys: sys})
 	h.pidfd.Store(int32(pidfd))
 	h.pid.Store(int32(pid))
 	return err

@@ -1,8 +1,12 @@
 package shepherd
 
 import (
+	"path/filepath"
 	"sync"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Hanging launches do not block those queued right behind them.
@@ -12,7 +16,7 @@ func TestThreadPool_HangingLaunchesDoNotBlock(t *testing.T) {
 	var hanging, others sync.WaitGroup
 	for range 3 {
 		hanging.Add(1)
-		if err := p.run(func(*thread) {
+		if err := submit(p, func(*thread) {
 			<-release
 			hanging.Done()
 		}); err != nil {
@@ -20,7 +24,7 @@ func TestThreadPool_HangingLaunchesDoNotBlock(t *testing.T) {
 		}
 		for range 5 {
 			others.Add(1)
-			if err := p.run(func(*thread) { others.Done() }); err != nil {
+			if err := submit(p, func(*thread) { others.Done() }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -42,9 +46,9 @@ func TestThreadPool_ReusesThread(t *testing.T) {
 		p.mu.Unlock()
 		all.Done()
 	}
-	if err := p.run(func(t *thread) {
+	if err := submit(p, func(t *thread) {
 		for range 20 {
-			if err := p.run(note); err != nil {
+			if err := submit(p, note); err != nil {
 				panic(err)
 			}
 		}
@@ -67,7 +71,67 @@ func TestThreadPool_ReusesThread(t *testing.T) {
 
 func TestThreadPool_RejectsWhenFull(t *testing.T) {
 	p := &threadPool{live: maxThreads, limits: newInheritedLimits()}
-	if err := p.run(func(*thread) {}); err == nil {
+	if err := submit(p, func(*thread) {}); err == nil {
 		t.Error("run succeeded at maxThreads, want an error")
+	}
+}
+
+func submit(p *threadPool, run func(*thread)) error { return p.submit(&work{run: run}) }
+
+// admittedWork returns the work that has or is about to get a thread, and the work that waits.
+func (p *threadPool) admittedWork() (admitted, waiting int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, u := range p.users {
+		admitted += u.admitted
+		waiting += len(u.waiting)
+	}
+	return admitted, waiting
+}
+
+// Tasks that block opening a FIFO get only their job's share of the threads, and return them when
+// they are aborted.
+func TestLaunch_HangingTasksHaveShareAndAreInterrupted(t *testing.T) {
+	var pool *threadPool
+	c, dir := serve(t, func(s *Server) { pool = s.threads })
+	fifo := filepath.Join(dir, "fifo")
+	if err := unix.Mkfifo(fifo, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const tasks = maxJobThreads + 10
+	for rank := range uint32(tasks) {
+		s := newSpec(dir, 1, "true")
+		s.Key = Key{Job: 1, Step: 1, Task: rank}
+		s.Stdout = fifo
+		c.Launch(s)
+	}
+	c.Launch(newSpec(dir, 2, "true"))
+	waitExit(t, c, 2)
+	if _, waiting := pool.admittedWork(); waiting != tasks-maxJobThreads {
+		t.Errorf("%d launches wait, want %d", waiting, tasks-maxJobThreads)
+	}
+	for rank := range uint32(tasks) {
+		c.Signal(&Signal{Key: Key{Job: 1, Step: 1, Task: rank}, Number: uint32(unix.SIGKILL)})
+	}
+	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		admitted, waiting := pool.admittedWork()
+		if admitted+waiting == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("%d aborted launches still have a thread and %d wait", admitted, waiting)
+		}
+	}
+}
+
+func TestUserShare_HasRoom(t *testing.T) {
+	busy, other := Key{Job: 1}, Key{Job: 2}
+	u := &userShare{admitted: maxUserParallelThreads, jobs: map[Key]int{busy: 1}}
+	if u.hasRoom(busy) || !u.hasRoom(other) {
+		t.Error("a user with many hanging launches must get exactly one thread per job")
+	}
+	u.admitted = maxUserThreads
+	if u.hasRoom(other) {
+		t.Error("a user at the limit got another thread")
 	}
 }

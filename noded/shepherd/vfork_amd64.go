@@ -86,10 +86,7 @@ func (c *childCalls) addExec(cmd *command) error {
 	if err != nil {
 		return err
 	}
-	env, err := syscall.SlicePtrFromStrings(cmd.env)
-	if err != nil {
-		return err
-	}
+	env := append(cmd.env, nil)
 	c.add(unix.SYS_EXECVE, pin(c, argv[0]), pin(c, &argv[1]), pin(c, &env[0]))
 	return nil
 }

@@ -122,6 +122,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 7, &r.CloseStdin)
 	wire.Pointer(coder, 8, &r.Join)
 	wire.Pointer(coder, 9, &r.Resize)
+	wire.Pointer(coder, 10, &r.Step)
 }
 
 // Code implements wire.Message.
@@ -170,6 +171,14 @@ func (s *Spec) Code(coder *wire.Coder) {
 	wire.Struct(coder, 28, &s.Memory)
 	coder.Bool(29, &s.OutputTerminal)
 	coder.Bool(30, &s.RelayInput)
+	wire.Texts(coder, 31, &s.Unset)
+	coder.Bool(32, &s.StepArgs)
+}
+
+// Code implements wire.Message.
+func (s *StepData) Code(coder *wire.Coder) {
+	coder.Bytes(1, &s.Env)
+	wire.Texts(coder, 2, &s.Args)
 }
 
 // Code implements wire.Message.
