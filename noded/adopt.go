@@ -9,18 +9,23 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"muster/api/pb"
 	"muster/noded/journal"
 	"muster/noded/shepherd"
 )
 
 // connectShepherd connects to the node's shepherd, starting one if none is running.
-func (n *Node) connectShepherd() (*shepherd.Welcome, error) {
+func (n *Node) connectShepherd(ctx context.Context) (*shepherd.Welcome, error) {
 	c, w, err := shepherd.Connect(n.cfg.DataDir)
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED) {
+		if n.shepherd != nil {
+			n.handleShepherdDeath(ctx)
+		}
 		if err := n.startShepherd(); err != nil {
 			return nil, err
 		}
@@ -28,6 +33,9 @@ func (n *Node) connectShepherd() (*shepherd.Welcome, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if n.shepherd != nil && w.Instance != n.instance {
+		n.handleShepherdDeath(ctx) // launches may have gone to the old one since its death
 	}
 	n.shepherd = c
 	n.instance = w.Instance
@@ -180,11 +188,50 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	}
 }
 
-// finishOrphan finishes an attempt whose shepherd has died. The exit status is lost, so the
-// attempt is never reported as successful.
+// errShepherdDied is the node's problem, and the detail of its jobs' end, after the shepherd has
+// died.
+var errShepherdDied = errors.New("muster-shepherd died; see shepherd.log in the node's data directory")
+
+// handleShepherdDeath takes the node out of service and ends the attempts that had processes.
+func (n *Node) handleShepherdDeath(ctx context.Context) {
+	n.recordLaunchFault(errShepherdDied)
+	for _, a := range n.attempts {
+		switch {
+		case a.state == starting || a.state == running:
+			n.finishOrphan(ctx, a)
+		case a.state == holding && n.steps.HasTasks(a.key):
+			n.finishOrphanedSteps(ctx, a)
+		}
+	}
+	n.steps.ShepherdDied(func(k shepherd.Key) bool { return n.attempts[k] == nil || n.attempts[k].onFaultAcked == nil })
+}
+
+// finishOrphan finishes an attempt whose shepherd has died, so that its exit status is lost.
 func (n *Node) finishOrphan(ctx context.Context, a *attempt) {
 	n.log.Error("shepherd died; terminating job", "job", a.key.Job, "attempt", a.key.Attempt)
-	n.finish(ctx, a, &outcome{signal: uint32(unix.SIGKILL), detail: "the shepherd died; the job's exit status is unknown"})
+	n.recordLaunchFault(errShepherdDied)
+	n.finish(ctx, a, &outcome{nodeFault: true, signal: uint32(unix.SIGKILL), detail: errShepherdDied.Error()})
+}
+
+// faultAckTimeout is how long the tasks of a dead shepherd keep running if the leader does not
+// acknowledge the fault.
+const faultAckTimeout = 10 * time.Second
+
+// finishOrphanedSteps is like finishOrphan for an attempt whose script or srun runs elsewhere. The
+// leader must learn of the fault before srun does, or srun's failure would end the job as FAILED.
+func (n *Node) finishOrphanedSteps(ctx context.Context, a *attempt) {
+	a.stopTimers()
+	a.killDeadline.Store(nil)
+	a.state = finishing
+	a.onFaultAcked = sync.OnceFunc(func() {
+		n.steps.ShepherdDied(func(k shepherd.Key) bool { return k == a.key })
+		n.log.Error("shepherd died; terminating job", "job", a.key.Job, "attempt", a.key.Attempt)
+		n.finish(ctx, a, &outcome{nodeFault: true, releaseOnly: true})
+	})
+	a.killTimer = n.afterFunc(ctx, a, faultAckTimeout, a.onFaultAcked)
+	n.runBackground(ctx, a, func() {
+		n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli(), NodeFault: true, Detail: errShepherdDied.Error()})
+	})
 }
 
 // removeStaleAttempt cleans up an attempt from an earlier boot. After a real reboot only its files
@@ -231,7 +278,7 @@ func (n *Node) readShepherdEvents(ctx context.Context, c *shepherd.Client) {
 			}
 			continue
 		}
-		n.post(ctx, func() { n.handleShepherdEvent(ctx, e) })
+		n.post(ctx, func() { n.guardAttempt(ctx, e.Key().AttemptKey(), func() { n.handleShepherdEvent(ctx, e) }) })
 	}
 }
 
@@ -266,15 +313,16 @@ func (n *Node) reconnectShepherd(ctx context.Context) *shepherd.Client {
 		}
 		joined := make(chan *shepherd.Client, 1)
 		n.post(ctx, func() {
-			oldInstance := n.instance
-			w, err := n.connectShepherd()
+			var c *shepherd.Client
+			defer func() { joined <- c }()
+			w, err := n.connectShepherd(ctx)
 			if err != nil {
 				n.log.Error("failed to reconnect to shepherd", "err", err)
-				joined <- nil
+				n.recordLaunchFault(err)
 				return
 			}
-			n.resyncWithShepherd(ctx, oldInstance, w)
-			joined <- n.shepherd
+			c = n.shepherd
+			n.resyncWithShepherd(ctx, w)
 		})
 		select {
 		case c := <-joined:
@@ -287,18 +335,8 @@ func (n *Node) reconnectShepherd(ctx context.Context) *shepherd.Client {
 	}
 }
 
-// resyncWithShepherd brings the attempts up to date after a reconnect. oldInstance identifies the
-// shepherd that was connected before; if it differs, that shepherd's jobs are lost.
-func (n *Node) resyncWithShepherd(ctx context.Context, oldInstance string, w *shepherd.Welcome) {
-	if w.Instance != oldInstance {
-		n.steps.ShepherdDied()
-		for _, a := range n.attempts {
-			if a.state == starting || a.state == running {
-				n.finishOrphan(ctx, a)
-			}
-		}
-		return
-	}
+// resyncWithShepherd brings the attempts up to date after a reconnect.
+func (n *Node) resyncWithShepherd(ctx context.Context, w *shepherd.Welcome) {
 	for _, r := range w.Running {
 		n.handleShepherdEvent(ctx, &shepherd.Event{Started: &r})
 	}

@@ -37,6 +37,9 @@ type attempt struct {
 	tracker       procTracker
 	pid           int                // PID of the batch script
 	cancel        context.CancelFunc // cancels preparation or stage-in
+	// preparationClaimed is set by the worker that prepares the attempt, or by a termination that
+	// comes first.
+	preparationClaimed atomic.Bool
 	// prologStarted is set once the prolog has been started (or skipped), so the epilog must run.
 	prologStarted atomic.Bool
 	// instance identifies the shepherd that the launch is meant for.
@@ -46,6 +49,7 @@ type attempt struct {
 	ending        *pb.Termination // termination request; nil if there is none
 	timedOut      bool            // terminated by its time limit
 	reported      bool            // the final report has been written to the journal
+	abandoned     bool            // its cleanup has panicked
 	suspended     bool
 	resumePending bool         // a resume arrived while the lease was expired
 	queuedSignals []*pb.Signal // signals received before the job was running
@@ -65,6 +69,7 @@ type attempt struct {
 	killDeadline atomic.Pointer[time.Time]
 
 	onMessageWritten func()      // runs once the pending message has been written to the job's output
+	onFaultAcked     func()      // runs once the leader has acknowledged a report of a node fault
 	countdown        countdown   // tracks the time limit
 	limitTimer       *time.Timer // fires at the time limit
 	warnTimer        *time.Timer // fires when --signal is due
@@ -85,7 +90,7 @@ func (a *attempt) stopTimers() {
 // afterFunc runs f on the event loop after d, unless the attempt has been removed by then.
 func (n *Node) afterFunc(ctx context.Context, a *attempt, d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
-		n.post(ctx, func() {
+		n.postFor(ctx, a, func() {
 			if n.attempts[a.key] == a {
 				f()
 			}
@@ -150,6 +155,9 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	switch a.state {
 	case preparing:
 		a.cancel()
+		if !a.preparationClaimed.Swap(true) {
+			n.handlePrepared(ctx, a, nil, context.Canceled)
+		}
 		return
 	case staging:
 		a.cancel()
@@ -312,7 +320,7 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 	if a.state != running {
 		return
 	}
-	n.runWorker(ctx, func() {
+	n.runBackground(ctx, a, func() { // a process may be stuck on a stalled file system
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		if err := a.tracker.Kill(timeoutCtx); err != nil && ctx.Err() == nil {

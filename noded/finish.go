@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +21,7 @@ import (
 type outcome struct {
 	code, signal uint32
 	failed       bool // the launch failed
+	nodeFault    bool // the node, not the job, is to blame
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
 	drain        string // if set, the reason to drain the node
@@ -63,17 +62,17 @@ func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
 		a.taskEpilog = steps.EpilogSpec(n.scriptSpec(a.launch, req, path, nil, a.tracker), 1, path)
 	}
 	a.taskEpilogStarted = true
-	go func() {
+	go n.guardAttempt(ctx, a.key, func() {
 		status := n.steps.RunEpilog(ctx, a.taskEpilog, time.Duration(a.launch.GetPrograms().GetTimeoutS())*time.Second)
 		if status != 0 {
 			n.log.Warn("TaskEpilog failed", "job", a.key.Job, "attempt", a.key.Attempt, "status", status)
 		}
-		n.post(ctx, func() {
+		n.postFor(ctx, a, func() {
 			if n.attempts[a.key] == a && a.state != finishing {
 				n.finish(ctx, a, o)
 			}
 		})
-	}()
+	})
 }
 
 // finish cleans up an attempt and reports its end. A job that leaves no processes behind, the
@@ -93,12 +92,13 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 	if o.endMS == 0 {
 		o.endMS = n.leaderNow().UnixMilli()
 	}
-	endedOnItsOwn := a.ending == nil
+	endedOnItsOwn := a.ending == nil && !o.nodeFault
 	n.runAfterGrace(ctx, a, func() {
 		r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: o.endMS, TimedOut: a.timedOut}
 		if !o.releaseOnly {
 			r.Ended = !o.failed
 			r.Failed = o.failed
+			r.NodeFault = o.nodeFault
 			r.ExitCode = o.code
 			r.ExitSignal = o.signal
 			r.Detail = o.detail
@@ -137,12 +137,14 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 }
 
 // killAndRelease kills the leftover processes of an attempt whose end has already been reported,
-// and releases its resources once all have exited.
+// and releases its resources once all have exited. It waits without a worker, because a process
+// that is stuck on a stalled file system cannot be killed.
 func (n *Node) killAndRelease(ctx context.Context, a *attempt, o *outcome) {
-	r := &pb.Report{Attempt: toPBAttempt(a.key)}
-	err := n.killLeftovers(ctx, a)
-	r.AtMs = n.leaderNow().UnixMilli()
-	n.handleTrackerRemoved(ctx, a, o, r, err)
+	n.runBackground(ctx, a, func() {
+		err := n.killLeftovers(ctx, a)
+		r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli()}
+		n.runWorkerFor(ctx, a, func() { n.handleTrackerRemoved(ctx, a, o, r, err) })
+	})
 }
 
 // handleTrackerRemoved releases an attempt that has no processes left. err is the error from
@@ -189,14 +191,14 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 		return time.Now().Before(flushDeadline)
 	}
 	if a.tracker == nil || a.ending == nil || !mustWait() {
-		n.runWorker(ctx, f)
+		n.runWorkerFor(ctx, a, f)
 		return
 	}
-	n.background.Go(func() { // not on a worker: this may take all of KillWait
+	n.runBackground(ctx, a, func() { // not on a worker: this may take all of KillWait
 		for backoff := 5 * time.Millisecond; ctx.Err() == nil && mustWait(); backoff = min(2*backoff, 100*time.Millisecond) {
 			time.Sleep(backoff)
 		}
-		n.runWorker(ctx, f)
+		n.runWorkerFor(ctx, a, f)
 	})
 }
 
@@ -258,7 +260,7 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 		n.report(ctx, a, r)
 		r = &pb.Report{Attempt: toPBAttempt(a.key), DrainReason: r.DrainReason}
 	}
-	n.background.Go(func() { // not on a worker: this may take hours
+	n.runBackground(ctx, a, func() { // not on a worker: this may take hours
 		stagedOut := n.stageOut(ctx, a.launch)
 		if ctx.Err() == nil {
 			r.AtMs = n.leaderNow().UnixMilli()
@@ -351,30 +353,6 @@ func (n *Node) handleJournalError(ctx context.Context, err error) {
 	})
 }
 
-// setProblem records a problem with one component of the node, or clears it if problem is "". If
-// the component changed between healthy and faulty, it notifies the controllers and returns true.
-func (n *Node) setProblem(component, problem string) bool {
-	if (n.problems[component] == "") == (problem == "") {
-		return false
-	}
-	if problem == "" {
-		delete(n.problems, component)
-	} else {
-		n.problems[component] = problem
-	}
-	n.link.reconnect()
-	return true
-}
-
-// problemSummary returns the reasons why the node must not get jobs, or "" if it is healthy.
-func (n *Node) problemSummary() string {
-	var list []string
-	for _, component := range slices.Sorted(maps.Keys(n.problems)) {
-		list = append(list, n.problems[component])
-	}
-	return strings.Join(list, "; ")
-}
-
 // handleReportDurable sends a report that has reached the disk, and forgets the attempt if the
 // report was its last.
 func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report) {
@@ -404,11 +382,15 @@ func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report
 
 // handleReportAck drops a report that the leader has acknowledged.
 func (n *Node) handleReportAck(number uint64) {
-	if n.reports[number] == nil {
+	r := n.reports[number]
+	if r == nil {
 		return
 	}
 	delete(n.reports, number)
 	n.journal.Delete(number)
+	if a := n.attempts[toKey(r.Attempt)]; a != nil && r.NodeFault && a.onFaultAcked != nil {
+		a.onFaultAcked()
+	}
 }
 
 // handleGPUError keeps new jobs off the node after a serious GPU error. The problem persists until

@@ -17,7 +17,11 @@ import (
 // removeFiles removes an attempt's launch record and, for a batch launch, its job directory.
 func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 	if batch {
-		if err := p.removeJobDir(p.jobDir(k)); err != nil {
+		dir := jobDir(p.cfg.SpoolDir, k)
+		if unix.Access(dir, unix.F_OK) == unix.ENOENT {
+			dir = jobDir(p.diskSpoolDir(), k)
+		}
+		if err := p.removeJobDir(dir); err != nil {
 			p.log.Warn("failed to remove job directory", "job", k.Job, "err", err)
 		}
 	}
@@ -50,25 +54,41 @@ func (p *preparer) removeJobDir(dir string) error {
 }
 
 // jobDir returns the directory that holds an attempt's script. The job's user owns it.
-func (p *preparer) jobDir(k shepherd.Key) string {
+func jobDir(spool string, k shepherd.Key) string {
 	name := fmt.Sprintf("job%05d", k.Job)
 	if k.Attempt > 0 {
 		name += "." + strconv.FormatUint(uint64(k.Attempt), 10)
 	}
-	return filepath.Join(p.cfg.SpoolDir, name)
+	return filepath.Join(spool, name)
 }
 
-// writeScript writes the batch script to the job directory and returns its path. The directory is
-// handed to the user only after the file is in place.
+// diskSpoolDir returns the directory for the scripts that do not fit in the spool directory.
+func (p *preparer) diskSpoolDir() string { return filepath.Join(p.cfg.DataDir, diskSpoolName) }
+
+// writeScript writes the batch script to the job directory and returns its path. Users can fill an
+// in-memory spool directory, so it falls back to the data directory.
 func (p *preparer) writeScript(l *pb.Launch, script []byte) (string, error) {
+	name, err := p.writeScriptIn(p.cfg.SpoolDir, l, script)
+	if !errors.Is(err, unix.ENOSPC) || p.cfg.SpoolDir == p.diskSpoolDir() {
+		return name, err
+	}
+	if err := p.removeJobDir(jobDir(p.cfg.SpoolDir, toKey(l.Attempt))); err != nil {
+		return "", err
+	}
+	return p.writeScriptIn(p.diskSpoolDir(), l, script)
+}
+
+// writeScriptIn creates the job directory in spool. The directory is handed to the user only after
+// the script is in place.
+func (p *preparer) writeScriptIn(spool string, l *pb.Launch, script []byte) (string, error) {
 	p.diskMu.Lock()
 	defer p.diskMu.Unlock()
 	k := toKey(l.Attempt)
-	dir := p.jobDir(k)
+	dir := jobDir(spool, k)
 	err := os.Mkdir(dir, 0o700)
 	if errors.Is(err, os.ErrNotExist) {
-		// The spool directory was deleted, for example by a cleanup job.
-		if err = ensureOwnedDir(p.cfg.SpoolDir); err == nil {
+		// The spool directory is new or was deleted, for example by a cleanup job.
+		if err = ensureOwnedDir(spool); err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
 	}

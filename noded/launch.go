@@ -39,27 +39,24 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	n.attemptsChanged = true
 	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
 	if l.BootId != n.bootID || l.JournalId != n.journal.ID {
-		n.finish(ctx, a, &outcome{failed: true, detail: "the launch was meant for a different boot or data directory of this node"})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
 		return
 	}
 	prepare, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	n.runWorker(prepare, func() {
-		a.prologStarted.Store(true)
-		var r *preparedLaunch
-		err := n.runProlog(ctx, a)
-		if err == nil {
-			r, err = n.prepare(prepare, a)
+		defer cancel() // ctx would keep the context, and with it the attempt, until noded stops
+		if a.preparationClaimed.Swap(true) {
+			return // terminated while waiting for a worker
 		}
-		n.post(ctx, func() { n.handlePrepared(ctx, a, r, err) })
-	})
-	// Finish the attempt even if it is canceled while still waiting for a worker.
-	context.AfterFunc(prepare, func() {
-		n.post(ctx, func() {
-			isCurrent := n.attempts[k] == a && a.state == preparing
-			if isCurrent && a.ending != nil && !a.prologStarted.Load() {
-				n.handlePrepared(ctx, a, nil, context.Canceled)
+		n.guardAttempt(ctx, k, func() {
+			a.prologStarted.Store(true)
+			var r *preparedLaunch
+			err := n.runProlog(ctx, a)
+			if err == nil {
+				r, err = n.prepare(prepare, a)
 			}
+			n.postFor(ctx, a, func() { n.handlePrepared(ctx, a, r, err) })
 		})
 	})
 }
@@ -333,25 +330,20 @@ func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	var prologErr prologError
 	var scratchErr scratchError
 	switch {
+	case errors.As(err, &prologErr) && a.ending == nil:
+		n.failLaunch(ctx, a, &outcome{failed: true, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: reasonPrologError}, err)
 	case errors.As(err, &prologErr):
-		n.finish(ctx, a, &outcome{
-			failed:      a.ending == nil,
-			releaseOnly: a.ending != nil && !a.launch.Batch,
-			signal:      uint32(unix.SIGTERM),
-			detail:      err.Error(),
-			drain:       reasonPrologError,
-		})
+		n.finish(ctx, a, &outcome{releaseOnly: !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: reasonPrologError})
 	case a.ending != nil:
 		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
 	case errors.As(err, &scratchErr):
-		n.log.Error("failed to create scratch directories; draining node", "job", a.key.Job, "err", err)
-		n.finish(ctx, a, &outcome{failed: true, detail: err.Error(), drain: scratchErr.Error()})
+		n.failLaunch(ctx, a, &outcome{failed: true, nodeFault: true, detail: err.Error(), drain: scratchErr.Error()}, err)
 	case err != nil:
-		n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
+		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
 	case len(a.launch.GetScratch().GetPrivate()) > 0 && !n.scratch.canMount:
-		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
 	case a.hasLease() && !n.lease.supported:
-		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
 	case len(a.launch.GetScratch().GetStaging().GetIn()) > 0:
 		n.stageIn(ctx, a, r)
 	default:
@@ -433,6 +425,8 @@ func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 		o.signal = uint32(unix.SIGKILL)
 	default:
 		o.failed = true
+		n.failLaunch(ctx, a, o, nil)
+		return
 	}
 	n.finish(ctx, a, o)
 }

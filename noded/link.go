@@ -206,21 +206,20 @@ func (l *link) open(ctx context.Context, q *sendQueue, client pb.ControllerClien
 			q.add(&pb.FromNode{Report: r})
 		}
 		l.mu.Lock()
+		defer l.mu.Unlock()
+		if ctx.Err() != nil {
+			return // open has given up, and would not close the stream
+		}
 		l.out = q
 		l.conn = client
 		close(l.up)
-		l.mu.Unlock()
 		close(opened)
 	})
 	select {
 	case <-opened:
 		return true
 	case <-ctx.Done():
-		select {
-		case <-opened:
-			l.close()
-		default:
-		}
+		l.close()
 		return false
 	}
 }

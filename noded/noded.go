@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"muster/gres/topo"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
+	"muster/internal/panics"
 	"muster/noded/cgroup"
 	"muster/noded/energy"
 	"muster/noded/inventory"
@@ -31,10 +33,12 @@ import (
 
 // Config configures a node daemon.
 type Config struct {
-	Name        string   // node name, as in its certificate
-	DataDir     string   // used by this daemon only
-	SpoolDir    string   // holds batch scripts; "" picks a directory in memory or under DataDir
-	Controllers []string // initial host:port addresses; controllers supply the rest
+	Name     string // node name, as in its certificate
+	DataDir  string // used by this daemon only
+	SpoolDir string // holds batch scripts; "" picks a directory in memory or under DataDir
+	// SharedMemoryDir is the in-memory file system that jobs share; "" means /dev/shm.
+	SharedMemoryDir string
+	Controllers     []string // initial host:port addresses; controllers supply the rest
 	// Dial connects to a controller.
 	Dial func(addr string) (pb.ControllerClient, io.Closer, error)
 	// OnControllers, if set, is called when the list of controller addresses changes.
@@ -64,6 +68,8 @@ type Config struct {
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
 	Log    *slog.Logger
+	// Panics recovers from panics in the work for one job or request. nil creates a guard for Log.
+	Panics *panics.Guard
 	// Level, if set, is the level of Log, which the leader can change (scontrol setdebug).
 	Level *slog.LevelVar
 	// LogBuffer, if set, holds the recent output of Log for `muster logs`.
@@ -83,6 +89,7 @@ type Node struct {
 	events     chan func()   // functions for the event loop to run
 	workers    chan struct{} // semaphore that bounds background work
 	background sync.WaitGroup
+	probeMu    sync.Mutex // serializes probes, which share a job ID
 
 	// Owned by the event loop.
 	attempts        map[shepherd.Key]*attempt
@@ -96,6 +103,7 @@ type Node struct {
 	settings        settings
 	lease           leaseState
 	scratch         scratchState
+	health          healthState
 	lastRebootMS    int64              // leader time (Unix ms) of the last reboot request acted on
 	samples         []*pb.AttemptUsage // usage samples for the next heartbeat
 	problems        map[string]string  // reasons to refuse jobs, by faulty component
@@ -169,6 +177,10 @@ func open(cfg Config) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Panics == nil {
+		cfg.Panics = panics.NewGuard(cfg.Log)
+	}
+	cfg.SharedMemoryDir = cmp.Or(cfg.SharedMemoryDir, shmMount)
 	if cfg.Shepherd == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -227,7 +239,7 @@ func open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	if n.cfg.SpoolDir == "" {
-		if n.cfg.SpoolDir, err = createSpoolDir(cfg.DataDir, n.journal.ID); err != nil {
+		if n.cfg.SpoolDir, err = createSpoolDir(cfg.SharedMemoryDir, cfg.DataDir, n.journal.ID); err != nil {
 			n.journal.Close()
 			return nil, err
 		}
@@ -277,16 +289,18 @@ func (n *Node) serve(ctx context.Context) error {
 			n.done.add(toKey(r.Attempt), "")
 		}
 	}
-	welcome, err := n.connectShepherd()
+	welcome, err := n.connectShepherd(ctx)
 	if err != nil {
 		return err
 	}
-	n.adopt(ctx, welcome)
 	n.link = newLink(n)
+	n.recordCheck(spaceComponent, n.checkSpace())
+	n.adopt(ctx, welcome)
 	var loops sync.WaitGroup
 	loops.Go(func() { n.readShepherdEvents(ctx, n.shepherd) })
 	loops.Go(func() { n.link.run(ctx) })
 	loops.Go(func() { n.monitorUsage(ctx) })
+	loops.Go(func() { n.monitorHealth(ctx) })
 	if n.nvidia != nil {
 		loops.Go(func() { n.nvidia.Watch(ctx, func(e *topo.XIDError) { n.handleGPUError(ctx, e) }) })
 	}
@@ -297,9 +311,11 @@ func (n *Node) serve(ctx context.Context) error {
 	for {
 		select {
 		case f := <-n.events:
-			f()
+			n.guard("node event", f)
 		case l := <-n.cfg.Logins:
-			n.handleLogin(ctx, l)
+			if err := n.guard("login adoption", func() { n.handleLogin(ctx, l) }); err != nil && len(l.result) == 0 {
+				l.result <- loginResult{err: err}
+			}
 		case <-ctx.Done():
 			n.shepherd.Close()
 			return nil
@@ -342,7 +358,7 @@ func (n *Node) runWorker(ctx context.Context, f func()) {
 		select {
 		case n.workers <- struct{}{}:
 			defer func() { <-n.workers }()
-			f()
+			n.guard("node worker", f)
 		case <-ctx.Done():
 		}
 	})

@@ -42,7 +42,7 @@ func TestScriptRunsAndReports(t *testing.T) {
 			t.Errorf("field %d is %q, want %q", i, f[i], want[i])
 		}
 	}
-	spool, err := createSpoolDir(s.cfg.DataDir, s.hello.JournalId)
+	spool, err := createSpoolDir(shmMount, s.cfg.DataDir, s.hello.JournalId)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func TestReport_ResentUntilAcknowledged(t *testing.T) {
 	}
 }
 
-func TestShepherdDeath_FailsJob(t *testing.T) {
+func TestShepherdDeath_IsNodeFault(t *testing.T) {
 	s := newTestNode(t)
 	s.launch(1, "echo $$; exec sleep 300", stdout("o"))
 	s.waitForOutput("o", "\n")
@@ -228,12 +228,14 @@ func TestShepherdDeath_FailsJob(t *testing.T) {
 	}
 	s.killShepherd()
 	r := s.waitReleased(1)
-	if !r.Ended || r.ExitSignal != 9 || r.Detail == "" {
+	if !r.NodeFault || r.ExitSignal != 9 || r.Detail == "" {
 		t.Errorf("reported %v", r)
 	}
+	s.waitForProblem("muster-shepherd died")
 	if err := syscall.Kill(pid, 0); err == nil && !isZombie(pid) {
 		t.Errorf("job process %d is still alive", pid)
 	}
+	s.waitForRecovery()
 	s.launch(2, "true") // launched by a new shepherd
 	if r := s.waitReleased(2); r.ExitCode != 0 || r.ExitSignal != 0 {
 		t.Errorf("job after it: %v", r)
@@ -438,7 +440,7 @@ func TestTerminate_UnknownAttempt(t *testing.T) {
 
 func TestSpool_RecreatedAfterRemoval(t *testing.T) {
 	s := newTestNode(t)
-	spool, err := createSpoolDir(s.cfg.DataDir, s.hello.JournalId)
+	spool, err := createSpoolDir(shmMount, s.cfg.DataDir, s.hello.JournalId)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -466,7 +468,7 @@ func TestJobDir_RemovedWithJob(t *testing.T) {
 		if r := s.waitReleased(id); r.ExitCode != 0 {
 			t.Errorf("%s: exit code %d: %s", script, r.ExitCode, s.output("o"))
 		}
-		dir := s.node.jobDir(shepherd.Key{Job: id})
+		dir := jobDir(s.node.cfg.SpoolDir, shepherd.Key{Job: id})
 		if _, err := os.Lstat(dir); !os.IsNotExist(err) {
 			t.Errorf("%s: %s is still there (%v)", script, dir, err)
 		}

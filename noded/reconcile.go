@@ -165,12 +165,12 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 		n.terminateUnlisted(ctx, d, index)
 	}
 	for _, l := range d.Launch {
-		n.startAttempt(ctx, l, index)
+		n.guardAttempt(ctx, toKey(l.Attempt), func() { n.startAttempt(ctx, l, index) })
 	}
 	for _, e := range d.Terminate {
 		k := toKey(e.Attempt)
 		if a := n.attempts[k]; a != nil {
-			n.terminate(ctx, a, e)
+			n.guardAttempt(ctx, k, func() { n.terminate(ctx, a, e) })
 		} else if !n.done.has(k) {
 			n.reportUnknownAttempt(ctx, k, e)
 		}

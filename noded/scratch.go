@@ -202,7 +202,9 @@ func (n *Node) sweepScratch(ctx context.Context, dir string) {
 	}
 	n.background.Go(func() { // not on a worker: this may take hours
 		for _, dir := range orphans {
-			if !n.resumeStageOut(ctx, dir) {
+			isDone := false
+			n.guard("stage-out", func() { isDone = n.resumeStageOut(ctx, dir) }, "dir", dir)
+			if !isDone {
 				continue
 			}
 			n.log.Info("removing orphaned scratch directory", "dir", dir)

@@ -9,26 +9,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shmDir is the world-writable in-memory file system of Linux systems.
-const shmDir = "/dev/shm"
-
 // spoolLink is the name of the symlink in the data directory that points to an in-memory spool
 // directory.
 const spoolLink = "spool.memory"
 
+// diskSpoolName is the name of the spool directory in the data directory.
+const diskSpoolName = "spool"
+
 // createSpoolDir creates the directory for batch scripts and returns its path. It prefers memory:
 // creating a file on disk costs up to 0.5 ms of CPU, more than the rest of a launch, and the
-// scripts are useless after a machine crash anyway.
-func createSpoolDir(dataDir, id string) (string, error) {
+// scripts are useless after a machine crash anyway. Once chosen, memory is kept even if it has
+// filled up, because running steps have their pipes there.
+func createSpoolDir(shmDir, dataDir, id string) (string, error) {
 	dir := filepath.Join(shmDir, "muster-"+id)
-	if isUsableTmpfs(shmDir) && ensureOwnedDir(dir) == nil {
+	isInUse := checkOwnedDir(dir) == nil
+	if (isInUse || isUsableTmpfs(shmDir)) && ensureOwnedDir(dir) == nil {
 		// The link lets whoever removes the data directory find the spool directory too.
 		if err := os.Symlink(dir, filepath.Join(dataDir, spoolLink)); err != nil && !errors.Is(err, os.ErrExist) {
 			return "", fmt.Errorf("link spool directory: %w", err)
 		}
 		return dir, nil
 	}
-	dir = filepath.Join(dataDir, "spool")
+	dir = filepath.Join(dataDir, diskSpoolName)
 	if err := ensureOwnedDir(dir); err != nil {
 		return "", err
 	}
@@ -41,8 +43,8 @@ func isUsableTmpfs(dir string) bool {
 	if unix.Statfs(dir, &st) != nil {
 		return false
 	}
-	const minFreeBytes = 256 << 20
-	return st.Type == unix.TMPFS_MAGIC && st.Flags&unix.ST_NOEXEC == 0 && st.Bavail*uint64(st.Bsize) > minFreeBytes
+	const minSpoolBytes = 256 << 20
+	return st.Type == unix.TMPFS_MAGIC && st.Flags&unix.ST_NOEXEC == 0 && st.Bavail*uint64(st.Bsize) > minSpoolBytes
 }
 
 // ensureOwnedDir creates a directory that users can traverse but not list. It rejects an existing

@@ -46,7 +46,7 @@ func (n *Node) stageIn(ctx context.Context, a *attempt, r *preparedLaunch) {
 	a.state = staging
 	copying, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
-	n.background.Go(func() {
+	n.runBackground(ctx, a, func() {
 		defer cancel()
 		g := a.launch.Scratch.Staging
 		var err error
@@ -58,7 +58,7 @@ func (n *Node) stageIn(ctx context.Context, a *attempt, r *preparedLaunch) {
 		if err == nil {
 			n.report(ctx, a, &pb.Report{Attempt: a.launch.Attempt, Staged: true, AtMs: n.leaderNow().UnixMilli()})
 		}
-		n.post(ctx, func() { n.handleStagedIn(ctx, a, r, err) })
+		n.postFor(ctx, a, func() { n.handleStagedIn(ctx, a, r, err) })
 	})
 }
 

@@ -20,7 +20,7 @@ func newStepRunner(n *Node) *steps.Runner {
 	return steps.New(steps.Config{
 		Node: n.cfg.Name, BootID: n.bootID, Socket: n.cfg.Socket, SpoolDir: n.cfg.SpoolDir, Shepherd: n.cfg.Shepherd,
 		HasCgroups: n.tree != nil, RestrictsDevices: n.restrictsDevices(), Verify: n.cfg.Verify, DialNode: n.cfg.DialNode,
-		Inventory: n.inventory, LeaderNow: n.leaderNow, Log: n.log,
+		Inventory: n.inventory, LeaderNow: n.leaderNow, Log: n.log, Panics: n.cfg.Panics,
 	}, stepHost{n})
 }
 
@@ -87,6 +87,9 @@ func (h stepHost) HasGrace(k shepherd.Key) bool {
 	a := h.n.attempts[k]
 	return a != nil && a.ending != nil && !a.ending.Immediate
 }
+
+// LaunchFailed implements steps.Host.
+func (h stepHost) LaunchFailed(l *pb.Launch) { h.n.requestProbe(l) }
 
 // TaskExited implements steps.Host.
 func (h stepHost) TaskExited(e *shepherd.Exit) {

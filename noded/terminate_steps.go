@@ -12,12 +12,12 @@ import (
 // terminateSteps terminates the steps that are still running after an attempt's script has exited.
 // As slurm.conf(5) describes for KillWait, they get SIGCONT and SIGTERM and that much time to
 // exit. A background srun of the script, and whatever it writes to, stay alive meanwhile. next is
-// then called on a worker and must kill any survivors.
+// then called to kill any survivors, and must not block.
 func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next func()) {
 	n.steps.Sample(a.key) // last chance: exit records are useless for small tasks
-	n.post(ctx, func() {
+	n.postFor(ctx, a, func() {
 		if !n.hasRunningSteps(a) || n.isLeaseExpired(a) {
-			n.runWorker(ctx, next)
+			next()
 			return
 		}
 		e := &pb.Termination{Attempt: toPBAttempt(a.key)}
@@ -28,11 +28,11 @@ func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next 
 		n.steps.Signal(a.key, uint32(unix.SIGCONT), nil)
 		n.steps.Signal(a.key, uint32(unix.SIGTERM), nil)
 		until := time.Now().Add(n.settings.killWait)
-		n.background.Go(func() { // not on a worker: this may take all of KillWait
+		n.runBackground(ctx, a, func() { // not on a worker: this may take all of KillWait
 			for backoff := 5 * time.Millisecond; ctx.Err() == nil && time.Now().Before(until) && n.hasRunningSteps(a); backoff = min(2*backoff, 100*time.Millisecond) {
 				time.Sleep(backoff)
 			}
-			n.runWorker(ctx, next)
+			next()
 		})
 	})
 }

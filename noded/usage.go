@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -75,6 +76,7 @@ func (n *Node) monitorUsage(ctx context.Context) {
 		var sample bool
 		collected := make(chan struct{})
 		n.post(ctx, func() {
+			defer close(collected)
 			sample = n.settings.samplingInterval > 0 && time.Since(lastSample) >= n.settings.samplingInterval
 			if sample || n.tree == nil {
 				for _, a := range n.attempts {
@@ -83,7 +85,6 @@ func (n *Node) monitorUsage(ctx context.Context) {
 					}
 				}
 			}
-			close(collected)
 		})
 		select {
 		case <-collected:
@@ -94,7 +95,7 @@ func (n *Node) monitorUsage(ctx context.Context) {
 			lastSample = time.Now()
 		}
 		for _, w := range list {
-			n.checkUsage(ctx, w, sample)
+			n.guard("usage sample", func() { n.checkUsage(ctx, w, sample) }, "job", w.a.key.Job)
 		}
 	}
 }
@@ -126,6 +127,8 @@ func (n *Node) recordSample(a *attempt, s cgroup.Stats, script job.Usage) {
 	u.SystemUs = s.SystemUS
 	u.MaxRssKb = max(u.MaxRssKb, s.RSSKB)
 	a.scriptPeak.UpdatePeaks(&script)
+	// No heartbeat takes the samples while the controllers are unreachable.
+	n.samples = slices.DeleteFunc(n.samples, func(old *pb.AttemptUsage) bool { return toKey(old.Attempt) == a.key })
 	n.samples = append(n.samples, &pb.AttemptUsage{Attempt: toPBAttempt(a.key),
 		Usage: &pb.Usage{UserUs: u.UserUs, SystemUs: u.SystemUs, MaxRssKb: u.MaxRssKb}})
 }

@@ -20,6 +20,7 @@ import (
 	"muster/api/rpc"
 	"muster/internal/heapfloor"
 	"muster/internal/logbuf"
+	"muster/internal/panics"
 	"muster/noded"
 	"muster/noded/agent"
 )
@@ -132,7 +133,8 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	if id.Role != want || id.Name != opts.node.Name {
 		return fmt.Errorf("the certificate in %s belongs to %s, want one for %s %q", opts.certs, id, want, opts.node.Name)
 	}
-	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log}
+	opts.node.Panics = panics.NewGuard(opts.node.Log)
+	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
 	if !opts.login {
 		opts.node.Logins = make(noded.Logins)
 		cfg.Adopt = opts.node.Logins.Adopt

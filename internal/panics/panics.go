@@ -43,8 +43,8 @@ func (g *Guard) Run(unit string, f func() error, attrs ...any) (err error) {
 		if value == nil {
 			return
 		}
-		g.count.Add(1)
-		g.log.With(attrs...).Error("recovered from a panic", "unit", unit, "panic", value, "stack", string(debug.Stack()))
+		count := g.count.Add(1)
+		g.log.With(attrs...).Error("recovered from a panic", "unit", unit, "panic", value, "count", count, "stack", string(debug.Stack()))
 		err = &Error{Unit: unit, Value: value}
 	}()
 	return f()

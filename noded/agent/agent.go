@@ -24,6 +24,7 @@ import (
 	"muster/api/identity"
 	"muster/api/rpc"
 	"muster/internal/nss"
+	"muster/internal/panics"
 	"muster/job"
 )
 
@@ -34,6 +35,8 @@ type Config struct {
 	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
 	Log         *slog.Logger
+	// Panics recovers from panics in the work for one connection. nil creates a guard for Log.
+	Panics *panics.Guard
 	// Adopt returns the job that a login belongs to and, if a process is named, moves it into that
 	// job. It is nil on hosts that run no jobs.
 	Adopt func(context.Context, *api.AdoptRequest) (job.ID, error)
@@ -63,6 +66,9 @@ type Agent struct {
 func Listen(c Config) (*Agent, error) {
 	if len(c.Controllers) == 0 {
 		return nil, errors.New("agent: no controller addresses configured")
+	}
+	if c.Panics == nil {
+		c.Panics = panics.NewGuard(c.Log)
 	}
 	listener, err := listen(c.Socket)
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // fakeController answers requests with a function supplied by the test.
@@ -58,6 +59,7 @@ type testCluster struct {
 	ca    *identity.Authority
 	agent *Agent
 	path  string
+	adopt func(context.Context, *api.AdoptRequest) (job.ID, error) // Config.Adopt
 }
 
 func newTestCluster(t testing.TB) *testCluster {
@@ -115,7 +117,7 @@ func (s *testCluster) startAgent(controllers ...string) {
 	s.t.Helper()
 	s.path = filepath.Join(s.t.TempDir(), "a.sock")
 	a, err := Listen(Config{Socket: s.path, Host: "login", Identity: s.identity(identity.Login, "login"),
-		Controllers: controllers, Log: slog.New(slog.DiscardHandler)})
+		Controllers: controllers, Log: slog.New(slog.DiscardHandler), Adopt: s.adopt})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -426,5 +428,18 @@ func BenchmarkCall(b *testing.B) {
 func TestCountsTowardLimit(t *testing.T) {
 	if !countsTowardLimit(api.MethodWaitJob, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob, 100) || countsTowardLimit(api.MethodRun, largeFrameBytes) {
 		t.Error("want long-running requests to count only if they are large and held by a controller")
+	}
+}
+
+func TestAgent_PanicFailsOnlyItsRequest(t *testing.T) {
+	s := newTestCluster(t)
+	s.adopt = func(context.Context, *api.AdoptRequest) (job.ID, error) { panic("planted") }
+	s.startAgent("127.0.0.1:1")
+	for range 2 {
+		call := &api.Call{Method: api.MethodAdopt, Body: wire.Encode(nil, &api.AdoptRequest{UID: uint32(os.Getuid())})}
+		_, err := s.client().Do(call, func([]byte) error { return nil })
+		if apiErr, ok := errors.AsType[*api.Error](err); !ok || apiErr.Kind != api.ErrInternal {
+			t.Fatalf("got %v, want an internal error", err)
+		}
 	}
 }

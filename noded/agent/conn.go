@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/nss"
+	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -44,6 +45,7 @@ type conn struct {
 	allocations  []job.ID             // allocations that end when the connection closes
 	pendingSteps []api.StepEndRequest // steps that were created but not yet run
 	grant        []byte               // grant of the latest step, as received from a controller
+	ranStep      bool                 // a step's goroutines may be writing to the client
 
 	running atomic.Bool // a step is running
 }
@@ -74,14 +76,29 @@ func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
 		return
 	}
 	defer a.users.disconnect(c.user)
-	defer c.releaseResources()
+	defer c.guard(c.releaseResources)
 	for {
-		if err := c.serveRequest(ctx); err != nil {
+		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.uid)
+		if _, panicked := errors.AsType[*panics.Error](err); panicked && !c.ranStep {
+			c.writeEnd(&api.End{Err: api.Errorf(api.ErrInternal, "%v", err)})
+		}
+		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
 				a.config.Log.Debug("agent: connection closed with error", "uid", creds.uid, "pid", creds.pid, "err", err)
 			}
 			return
 		}
+	}
+}
+
+// guard runs f, which works for the connection, and closes the connection if f panics.
+func (c *conn) guard(f func()) {
+	err := c.agent.config.Panics.Run("agent request", func() error {
+		f()
+		return nil
+	}, "uid", c.caller.UID)
+	if err != nil {
+		c.sock.Close()
 	}
 }
 

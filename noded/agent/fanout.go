@@ -66,7 +66,7 @@ func (r *stepRun) handleRelayed(head int, m *pb.StepStreamReply, e *api.StepEven
 func (r *stepRun) splitBranch(below map[int]bool) {
 	for _, i := range slices.Sorted(maps.Keys(below)) {
 		r.linked.Add(1)
-		r.relays.Go(func() { r.relayBranch(branch{head: i}, false, sync.OnceFunc(r.linked.Done)) })
+		r.startRelay(branch{head: i}, false, sync.OnceFunc(r.linked.Done))
 	}
 	clear(below)
 }
@@ -75,7 +75,7 @@ func (r *stepRun) splitBranch(below map[int]bool) {
 // it refuses and the step fails.
 func (r *stepRun) reconnectDirectly(i int) {
 	if r.ctx.Err() == nil && r.c.agentCtx.Err() == nil {
-		r.relays.Go(func() { r.relayBranch(branch{head: i}, true, func() {}) })
+		r.startRelay(branch{head: i}, true, func() {})
 	}
 }
 

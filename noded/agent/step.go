@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -70,6 +71,7 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	c.pendingSteps = slices.DeleteFunc(c.pendingSteps, func(e api.StepEndRequest) bool {
 		return e.Job == r.grant.Job && e.Attempt == r.grant.Attempt && e.Step == r.grant.Step
 	})
+	c.ranStep = true
 	c.running.Store(true)
 	defer c.running.Store(false)
 	defer c.agent.trackStepClient(c.caller.PID)()
@@ -89,9 +91,9 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	})
 	for _, b := range r.branches() {
 		r.linked.Add(1)
-		r.relays.Go(func() { r.relayBranch(b, r.start.Resume != nil, sync.OnceFunc(r.linked.Done)) })
+		r.startRelay(b, r.start.Resume != nil, sync.OnceFunc(r.linked.Done))
 	}
-	go r.forwardInput()
+	go c.guard(r.forwardInput)
 	r.relays.Wait()
 	if ctx.Err() != nil {
 		return io.ErrUnexpectedEOF
@@ -181,6 +183,11 @@ func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepCl
 		stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
 	}
 	return stream, done, nil
+}
+
+// startRelay runs relayBranch in the background.
+func (r *stepRun) startRelay(b branch, resume bool, linked func()) {
+	r.relays.Go(func() { r.c.guard(func() { r.relayBranch(b, resume, linked) }) })
 }
 
 // relayBranch relays a branch's events to the client, reconnecting to its head as often as needed.
@@ -375,13 +382,31 @@ func (r *stepRun) forwardInput() {
 	defer r.leave()
 	r.linked.Wait() // messages sent before the links are up would be lost
 	r.c.sock.SetReadDeadline(time.Time{})
-	for {
-		kind, payload, err := api.ReadFrame(r.c.in, nil)
-		if err != nil || kind != api.FrameInput {
-			return
-		}
-		r.broadcast(&pb.StepStreamRequest{Input: payload})
+	for r.forwardFrame() {
 	}
+}
+
+// forwardFrame forwards one message from the client and reports whether more may follow. A large
+// one waits for its turn, or each of a user's connections could hold api.MaxFrame bytes.
+func (r *stepRun) forwardFrame() bool {
+	length, err := r.c.in.Peek(4)
+	if err != nil {
+		return false
+	}
+	if binary.BigEndian.Uint32(length) > largeFrameBytes {
+		select {
+		case r.c.user.largeInput <- struct{}{}:
+			defer func() { <-r.c.user.largeInput }()
+		case <-r.ctx.Done():
+			return false
+		}
+	}
+	kind, payload, err := api.ReadFrame(r.c.in, nil)
+	if err != nil || kind != api.FrameInput {
+		return false
+	}
+	r.broadcast(&pb.StepStreamRequest{Input: payload})
+	return true
 }
 
 // broadcast sends a message to all connected nodes. relayBranch detects broken streams.

@@ -36,6 +36,7 @@ const leaderReadWindow = 2 * time.Second
 // user holds one UID's request semaphores and the Raft index of its last write.
 type user struct {
 	calls, large chan struct{}
+	largeInput   chan struct{} // large messages of running steps
 
 	mu          sync.Mutex
 	open        int // open connections; guarded by userTable.mu
@@ -58,7 +59,8 @@ func (t *userTable) connect(uid uint32) *user {
 	usr := t.all[uid]
 	if usr == nil {
 		t.evictIdle()
-		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls)}
+		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls),
+			largeInput: make(chan struct{}, maxUserLargeCalls)}
 		t.all[uid] = usr
 	}
 	if usr.open >= maxUserConnections {

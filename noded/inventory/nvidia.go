@@ -116,14 +116,26 @@ func (n *NVIDIA) Watch(ctx context.Context, onError func(*topo.XIDError)) {
 			return
 		}
 		n.log.Warn("muster-nvml exited; GPU errors are not monitored until it restarts", "err", err)
+		if !n.restart(ctx) {
+			return
+		}
+	}
+}
+
+// restart starts the helper again, retrying until it runs. It returns false if ctx is canceled
+// first.
+func (n *NVIDIA) restart(ctx context.Context) bool {
+	for {
 		select {
 		case <-ctx.Done():
-			return
+			return false
 		case <-time.After(nvidiaRestartDelay + rand.N(nvidiaRestartDelay)):
 		}
-		if err := n.start(); err != nil {
-			n.log.Warn("failed to restart muster-nvml; GPU errors are not monitored", "err", err)
+		err := n.start()
+		if err == nil {
+			return true
 		}
+		n.log.Warn("failed to restart muster-nvml; GPU errors are not monitored", "err", err)
 	}
 }
 

@@ -25,6 +25,7 @@ type Launches struct {
 	mu   sync.Mutex
 	file *os.File
 	size int
+	torn bool                  // a write has failed; its remains would hide any entry appended after them
 	live map[attemptKey][]byte // encoded records, kept for compaction
 }
 
@@ -125,7 +126,7 @@ func encodeRecord(kind byte, r Record) ([]byte, error) {
 }
 
 // StripLaunch returns a copy of l without the script, environment and request. Fields that only
-// the epilog needs are kept only if there is one.
+// the epilog needs are kept only if there is one. Later steps need the resources and programs.
 func StripLaunch(l *pb.Launch) *pb.Launch {
 	out := &pb.Launch{
 		Attempt:   l.Attempt,
@@ -143,13 +144,12 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		Signal:    l.Signal,
 		LeaseS:    l.LeaseS,
 		Info:      &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
-		Resources: &pb.NodeResources{MemoryMb: l.GetResources().GetMemoryMb()},
+		Resources: l.Resources,
+		Programs:  l.Programs,
 		Scratch:   l.Scratch,
 	}
 	if l.GetPrograms().GetEpilog() != "" {
-		out.Programs = l.Programs
 		out.Nodes = l.Nodes
-		out.Resources = l.Resources
 		out.NodeList = l.NodeList
 		out.NodeCount = l.NodeCount
 		out.Info = proto.CloneOf(l.Info)
@@ -168,8 +168,12 @@ func (l *Launches) Add(rec Record) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.live[launchKey(launch.Attempt)] = b
-	return l.writeLocked(b)
+	k := launchKey(launch.Attempt)
+	l.live[k] = b
+	if err = l.writeLocked(b); err != nil {
+		delete(l.live, k)
+	}
+	return err
 }
 
 // Remove marks an attempt's record as removed. It does nothing if there is none.
@@ -188,13 +192,15 @@ func (l *Launches) Remove(a *pb.Attempt) error {
 	return l.writeLocked(b)
 }
 
-// writeLocked appends an entry, or compacts the file if it is mostly garbage. The caller must hold
+// writeLocked appends an entry, or compacts the file if it is torn or mostly garbage. The caller must hold
 // the mutex.
 func (l *Launches) writeLocked(b []byte) error {
-	if l.size+len(b) > launchesCompactSize && l.size > 2*len(l.live)*len(b) {
+	isMostlyGarbage := l.size+len(b) > launchesCompactSize && l.size > 2*len(l.live)*len(b)
+	if isMostlyGarbage || l.torn {
 		return l.compact()
 	}
 	if _, err := l.file.Write(b); err != nil {
+		l.torn = true
 		return fmt.Errorf("write launch records: %w", err)
 	}
 	l.size += len(b)
@@ -224,6 +230,7 @@ func (l *Launches) compact() error {
 	}
 	l.file = f
 	l.size = len(all)
+	l.torn = false
 	return nil
 }
 

@@ -3,6 +3,8 @@ package steps
 // This file holds the Runner methods that cover all steps of one attempt.
 
 import (
+	"golang.org/x/sys/unix"
+
 	"muster/job"
 	"muster/noded/shepherd"
 )
@@ -79,8 +81,15 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 	}
 }
 
-// Forget drops the record of which steps a finished attempt has launched.
+// Forget drops the record of which steps a finished attempt has launched, and aborts its launches
+// that still hang.
 func (r *Runner) Forget(attempt shepherd.Key) {
+	r.Signal(attempt, uint32(unix.SIGKILL), nil)
+	for k := range r.epilogs {
+		if k.AttemptKey() == attempt {
+			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL)})
+		}
+	}
 	r.steps.mu.Lock()
 	defer r.steps.mu.Unlock()
 	delete(r.steps.launched, attempt)

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"bytes"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,8 +11,57 @@ import (
 	"muster/api/slurm"
 	"muster/api/slurm/env"
 	"muster/api/slurm/format"
+	"muster/internal/wire"
 	"muster/noded/shepherd"
 )
+
+// Memory that an element of a list takes in addition to its contents, in bytes.
+const (
+	pointerBytes      = 8
+	stringHeaderBytes = 16
+	limitBytes        = 32
+)
+
+// buildSharedData collects the environment and arguments that all tasks have in common, without
+// copying them.
+func (st *step) buildSharedData() error {
+	st.shared = &shepherd.StepData{Env: st.start.Env}
+	if st.hasOneCommandLine() {
+		st.shared.Args = st.start.Programs[0].Args[1:]
+	}
+	size := len(st.shared.Env) + pointerBytes*bytes.Count(st.shared.Env, []byte{0})
+	for _, arg := range st.shared.Args {
+		size += len(arg) + 1 + pointerBytes
+	}
+	if size > maxExecBytes {
+		return fmt.Errorf("the step's environment and arguments take %d bytes, which exceeds the limit of %d", size, maxExecBytes)
+	}
+	st.tempDirEntry = "TMPDIR=/tmp"
+	for entry := range bytes.SplitSeq(st.shared.Env, []byte{0}) {
+		if bytes.HasPrefix(entry, []byte("TMPDIR=")) {
+			st.tempDirEntry = string(entry)
+			break
+		}
+	}
+	return nil
+}
+
+// hasOneCommandLine reports whether all tasks have the same arguments, as they do without
+// --multi-prog.
+func (st *step) hasOneCommandLine() bool {
+	first := &st.start.Programs[0]
+	return len(first.Args) > 0 && len(first.Ranks) == 0
+}
+
+// reserveSpec charges the step's job for the part of the launch specification that is specific to
+// the task.
+func (t *task) reserveSpec() error {
+	size := len(wire.Encode(nil, t.spec)) + stringHeaderBytes*len(t.spec.Args) + limitBytes*len(t.spec.Limits)
+	if size > maxExecBytes {
+		return fmt.Errorf("the arguments and paths of task %d take %d bytes, which exceeds the limit of %d", t.rank, size, maxExecBytes)
+	}
+	return t.step.reserveMemory(size)
+}
 
 // buildSpec builds the task's launch specification. The user and groups come from the job's
 // launch, as sent by the controllers.
@@ -33,6 +83,8 @@ func (t *task) buildSpec() error {
 		Key:            t.key,
 		Path:           args[0],
 		Args:           args,
+		Step:           st.shared,
+		StepArgs:       st.hasOneCommandLine(),
 		SearchPath:     true,
 		Dir:            st.start.Dir,
 		UID:            l.Uid,
@@ -54,7 +106,7 @@ func (t *task) buildSpec() error {
 		Lease:          st.job.Lease,
 		MountNamespace: st.job.MountNamespace,
 	}
-	s.Env = t.environment(nil)
+	s.Env, s.Unset = t.environment(nil)
 	if t.terminal {
 		s.Stdin = ""
 		s.Stderr = ""
@@ -84,7 +136,7 @@ func (t *task) buildSpec() error {
 		return err
 	}
 	if len(extra) > 0 {
-		s.Env = t.environment(extra)
+		s.Env, s.Unset = t.environment(extra)
 	}
 	t.spec = s
 	if st.grant.Hidden {
@@ -98,8 +150,11 @@ func (t *task) buildSpec() error {
 }
 
 // commandLine returns the program and arguments for the task's rank, expanding %t and %o in
-// --multi-prog entries.
+// --multi-prog entries. It leaves out the arguments that are in step.shared.
 func (t *task) commandLine() ([]string, error) {
+	if t.step.hasOneCommandLine() {
+		return t.step.start.Programs[0].Args[:1:1], nil
+	}
 	for _, p := range t.step.start.Programs {
 		if len(p.Args) == 0 {
 			continue
@@ -139,9 +194,9 @@ func (t *task) expandPath(pattern string) string {
 	return name
 }
 
-// environment returns the task's NUL-separated environment: the one sent by srun, overridden by
-// the per-node and per-task variables and by extra.
-func (t *task) environment(extra []string) []byte {
+// environment returns the per-node and per-task variables and extra as NUL-terminated entries, and
+// the names of the variables to remove. Both override the environment sent by srun.
+func (t *task) environment(extra []string) (entries []byte, unset []string) {
 	st := t.step
 	cfg := &t.step.runner.cfg
 	ids := make([]string, len(st.nodeGrant.Tasks))
@@ -162,29 +217,15 @@ func (t *task) environment(extra []string) []byte {
 		set = append(set, "SLURM_LAUNCH_NODE_IPADDR="+st.peer, "SLURM_SRUN_COMM_HOST="+st.peer)
 	}
 	set = append(set, t.deviceEnv()...)
-	names := map[string]bool{shepherd.PIDVariable: true}
+	set = append(set, st.tempDirEntry) // the shepherd replaces it if the directory is unusable
 	for _, e := range set {
-		name, _, _ := strings.Cut(e, "=")
-		names[name] = true
-	}
-	var b []byte
-	hasTemp := false
-	for _, e := range slurm.SplitEnvironment(st.start.Env) {
-		name, _, _ := strings.Cut(e, "=")
-		hasTemp = hasTemp || name == "TMPDIR"
-		if !names[name] {
-			b = append(append(b, e...), 0)
+		if name, ok := strings.CutSuffix(e, unsetSuffix); ok {
+			unset = append(unset, name)
+		} else {
+			entries = append(append(entries, e...), 0)
 		}
 	}
-	if !hasTemp {
-		set = append(set, "TMPDIR=/tmp")
-	}
-	for _, e := range set {
-		if !strings.HasSuffix(e, unsetSuffix) {
-			b = append(append(b, e...), 0)
-		}
-	}
-	return b
+	return entries, unset
 }
 
 // unsetSuffix marks an environment entry that removes the variable instead of setting it.

@@ -17,17 +17,7 @@ func (r *Runner) HandleEvent(ctx context.Context, e *shepherd.Event) bool {
 // handleTaskEvent passes a shepherd event to the task's goroutine. It returns false if the event
 // is not about a task.
 func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
-	var k shepherd.Key
-	switch {
-	case e.Started != nil:
-		k = e.Started.Key
-	case e.Failed != nil:
-		k = e.Failed.Key
-	case e.Exited != nil:
-		k = e.Exited.Key
-	case e.MessageWritten != nil:
-		k = *e.MessageWritten
-	}
+	k := e.Key()
 	if k.Step == 0 {
 		return false
 	}
@@ -50,6 +40,9 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 		if e.Started != nil && t.step.killed {
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
 		}
+		if e.Failed != nil && e.Failed.Fault == shepherd.FaultNode {
+			r.host.LaunchFailed(t.step.job.Launch)
+		}
 		if e.Exited != nil {
 			r.host.TaskExited(e.Exited)
 		}
@@ -61,18 +54,24 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 	return true
 }
 
-// ShepherdDied fails all tasks and epilogs after the shepherd has died, since their exit status is
-// lost.
-func (r *Runner) ShepherdDied() {
+// ShepherdDied fails the tasks and epilogs of the selected attempts after the shepherd has died,
+// since their exit status is lost.
+func (r *Runner) ShepherdDied(selected func(attempt shepherd.Key) bool) {
 	for k, o := range r.orphans {
-		o.last = &shepherd.Event{Failed: r.lostFailure(k)}
+		if selected(k.AttemptKey()) {
+			o.last = &shepherd.Event{Failed: r.lostFailure(k)}
+		}
 	}
 	for k := range r.epilogs {
-		r.finishEpilog(k, statusNotRun)
+		if selected(k.AttemptKey()) {
+			r.finishEpilog(k, processResult{failure: r.lostFailure(k)})
+		}
 	}
 	for k, t := range r.tasks {
-		delete(r.tasks, k)
-		t.events <- &shepherd.Event{Failed: r.lostFailure(k)}
+		if selected(k.AttemptKey()) {
+			delete(r.tasks, k)
+			t.events <- &shepherd.Event{Failed: r.lostFailure(k)}
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -48,17 +49,20 @@ func (s *server) serveFanout(stream pb.Node_StepServer, first *pb.StepStreamRequ
 	for _, subtree := range pb.Branches(first.Descendants, int(first.Fanout)) {
 		linked.Add(1)
 		relays.Go(func() {
-			reason := f.relaySubtree(ctx, st, first, subtree, sync.OnceFunc(linked.Done))
+			reason := st.runner.cfg.Panics.Run("step relay", func() error {
+				return errors.New(f.relaySubtree(ctx, st, first, subtree, sync.OnceFunc(linked.Done)))
+			}, "job", st.grant.Job).Error()
 			for _, node := range subtree { // the agent ignores this for nodes that are done
 				f.Send(&pb.StepStreamReply{Node: node + 1, LostReason: reason})
 			}
 		})
 	}
 	localDone := make(chan struct{})
-	go func() {
+	go st.runner.cfg.Panics.Run("step relay", func() error {
 		linked.Wait() // messages forwarded before the links are up would be lost
 		f.broadcast(localDone)
-	}()
+		return nil
+	}, "job", st.grant.Job)
 	err := s.serve(f, st)
 	close(localDone)
 	relays.Wait()

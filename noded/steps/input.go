@@ -14,13 +14,14 @@ import (
 // task's pipe. An in-memory offsets file records the stream position before and after the chunk,
 // so a restarted noded knows exactly which bytes the task has received.
 type input struct {
-	task      *task
-	pipe      *os.File // write end of the task's pipe
-	reader    *os.File // keeps the pipe open until the task has opened it
-	staging   *os.File // staging pipe, open for reading and writing
-	staged    int      // bytes in the staging pipe
-	delivered uint64   // bytes delivered to the task
-	offsets   *os.File // offsets file; nil until there is input
+	task       *task
+	pipe       *os.File // write end of the task's pipe
+	reader     *os.File // keeps the pipe open until the task has opened it
+	staging    *os.File // staging pipe, open for reading and writing
+	staged     int      // bytes in the staging pipe
+	delivered  uint64   // bytes delivered to the task
+	offsets    *os.File // offsets file; nil until there is input
+	unrecorded bool     // the offsets file could not be written
 }
 
 // Positions of the two values in the offsets file. While a chunk is in flight, the second is
@@ -97,8 +98,18 @@ func (in *input) openOffsets(flag int) error {
 	return err
 }
 
+// writeOffset records a position in the offsets file. A full file system is only logged, so that
+// the task still gets its input.
 func (in *input) writeOffset(at int64, n uint64) error {
+	if in.unrecorded {
+		return nil
+	}
 	_, err := in.offsets.WriteAt(binary.LittleEndian.AppendUint64(nil, n), at)
+	if errors.Is(err, unix.ENOSPC) {
+		in.task.step.runner.cfg.Log.Warn("cannot record the position of task input; it may be repeated if noded crashes", "task", in.task.key.String(), "err", err)
+		in.unrecorded = true
+		return nil
+	}
 	return err
 }
 

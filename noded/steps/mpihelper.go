@@ -58,6 +58,7 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 	spec.Key.Epilog = helperEpilogID
 	spec.Path = h.args[0]
 	spec.Args = h.args
+	spec.StepArgs = false
 	spec.SearchPath = false
 	spec.Stdin = ""
 	spec.Stdout = os.DevNull
@@ -124,8 +125,8 @@ func (h *mpiHelper) reattach() error {
 // startRelay relays messages in both directions until the helper exits or noded stops.
 func (h *mpiHelper) startRelay() {
 	h.conn.SetDeadline(time.Time{})
-	go h.readLoop()
-	go h.writeLoop()
+	go h.step.guard(h.ctx, h.readLoop)
+	go h.step.guard(h.ctx, h.writeLoop)
 }
 
 func (h *mpiHelper) readLoop() {

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strconv"
 	"time"
@@ -40,6 +41,7 @@ func EpilogSpec(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
 	e.Key.Epilog = number
 	e.Path = path
 	e.Args = []string{path}
+	e.StepArgs = false
 	e.SearchPath = false
 	e.HoldIn = ""
 	e.HoldOut = nil
@@ -57,7 +59,23 @@ func EpilogSpec(s *shepherd.Spec, number uint32, path string) *shepherd.Spec {
 // RunEpilog runs an epilog, killing it after limit, and returns its exit code or, as Slurm reports
 // it, its signal number. It blocks and must not be called on the event loop.
 func (r *Runner) RunEpilog(ctx context.Context, s *shepherd.Spec, limit time.Duration) (status uint32) {
-	ended := make(chan uint32, 1)
+	status, err := r.RunProcess(ctx, s, limit)
+	if err != nil && ctx.Err() == nil {
+		return statusNotRun
+	}
+	return status
+}
+
+// processResult is the outcome of a process started by RunProcess.
+type processResult struct {
+	status  uint32
+	failure *shepherd.Failure // set if it was not started or its status is lost
+}
+
+// RunProcess is like RunEpilog but returns an error if the process could not be started or ctx is
+// canceled. s.Key.Epilog must not be 0.
+func (r *Runner) RunProcess(ctx context.Context, s *shepherd.Spec, limit time.Duration) (status uint32, err error) {
+	ended := make(chan processResult, 1)
 	r.host.Post(ctx, func() {
 		r.epilogs[s.Key] = ended
 		r.host.Shepherd().Launch(s)
@@ -71,15 +89,19 @@ func (r *Runner) RunEpilog(ctx context.Context, s *shepherd.Spec, limit time.Dur
 	})
 	defer timeout.Stop()
 	select {
-	case status = <-ended:
+	case result := <-ended:
+		if result.failure != nil {
+			return 0, errors.New(result.failure.Text)
+		}
+		return result.status, nil
 	case <-ctx.Done():
+		return 0, ctx.Err()
 	}
-	return status
 }
 
 // waitForEpilog waits for an epilog or MPI helper started by a previous noded process to exit.
 func (r *Runner) waitForEpilog(ctx context.Context, k shepherd.Key) {
-	ended := make(chan uint32, 1)
+	ended := make(chan processResult, 1)
 	r.host.Post(ctx, func() { r.epilogs[k] = ended })
 	select {
 	case <-ended:
@@ -93,30 +115,25 @@ const statusNotRun = 127
 // handleEpilogEvent processes a shepherd event about an epilog. It returns false for any other
 // event.
 func (r *Runner) handleEpilogEvent(e *shepherd.Event) bool {
-	var k shepherd.Key
-	var status uint32
-	switch {
-	case e.Started != nil:
-		return e.Started.Key.Epilog > 0
-	case e.Failed != nil:
-		k = e.Failed.Key
-		status = statusNotRun
-	case e.Exited != nil:
-		k = e.Exited.Key
-		status = e.Exited.Status + e.Exited.Signal
-	}
+	k := e.Key()
 	if k.Epilog == 0 {
 		return false
 	}
-	r.host.Shepherd().Ack(k)
-	r.finishEpilog(k, status)
+	switch {
+	case e.Failed != nil:
+		r.host.Shepherd().Ack(k)
+		r.finishEpilog(k, processResult{failure: e.Failed})
+	case e.Exited != nil:
+		r.host.Shepherd().Ack(k)
+		r.finishEpilog(k, processResult{status: e.Exited.Status + e.Exited.Signal})
+	}
 	return true
 }
 
-func (r *Runner) finishEpilog(k shepherd.Key, status uint32) {
+func (r *Runner) finishEpilog(k shepherd.Key, result processResult) {
 	if ended := r.epilogs[k]; ended != nil {
 		delete(r.epilogs, k)
-		ended <- status
+		ended <- result
 	}
 }
 

@@ -62,7 +62,7 @@ func (st *step) feedInput(ctx context.Context) {
 		st.ackInput()
 	}
 	for _, t := range st.tasks {
-		go t.feedInput(ctx)
+		go st.guard(ctx, func() { t.feedInput(ctx) })
 	}
 	for {
 		consumed, ok := st.input.waitConsumed(st.inputConsumed.Load())
@@ -102,17 +102,15 @@ func (st *step) resize(ctx context.Context, rows, columns uint16) {
 }
 
 // signal signals the process groups of all tasks. While the job is being terminated, SIGKILL from
-// srun is ignored so that the tasks get all of KillWait: srun may be running in the job's script
-// and have received the same SIGTERM.
+// srun only aborts launches, so that running tasks get all of KillWait: srun may be running in the
+// job's script and have received the same SIGTERM.
 func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r := st.runner
 	r.host.Post(ctx, func() {
-		if sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.taskKey(0).AttemptKey()) {
-			return
-		}
-		st.killed = st.killed || sig == unix.SIGKILL
+		sparesRunning := sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.attemptKey())
+		st.killed = st.killed || sig == unix.SIGKILL && !sparesRunning
 		for _, t := range st.tasks {
-			if r.tasks[t.key] == t {
+			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
 				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
 			}
 		}

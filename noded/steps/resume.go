@@ -67,7 +67,7 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 		return s.serveStream(stream, running, position.Ack)
 	}
 	ctx := stream.Context()
-	if err := s.runner.waitForJob(ctx, st); err != nil {
+	if err := s.runner.waitForJob(s.ctx, ctx, st); err != nil {
 		return refuse(stream, err)
 	}
 	found := make(chan bool, 1)
@@ -102,22 +102,30 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 		st.unshare()
 		return refuse(stream, err)
 	}
-	if !s.runner.steps.add(st) {
+	err := st.reserve()
+	if err == nil && !s.runner.steps.add(st) {
+		err = errors.New("the step has already been launched")
+	}
+	if err != nil {
+		st.unreserve()
 		st.unshare()
-		return refuse(stream, errors.New("the step has already been launched"))
+		return refuse(stream, err)
 	}
 	go func() {
 		defer close(st.done)
-		st.run(s.ctx)
+		defer st.unreserve()
+		st.guard(s.ctx, func() { st.run(s.ctx) })
 		if s.ctx.Err() != nil { // noded is stopping; the tasks may still be running
 			return
 		}
-		st.unshare()
-		st.ended.Store(true)
-		st.send(&api.StepEvent{Done: true})
-		st.viewers.end()
-		st.cleanUp(s.ctx)
-		s.runner.steps.remove(st)
+		defer s.runner.steps.remove(st)
+		st.guard(s.ctx, func() {
+			st.unshare()
+			st.ended.Store(true)
+			st.send(&api.StepEvent{Done: true})
+			st.viewers.end()
+			st.cleanUp(s.ctx)
+		})
 	}()
 	return s.serveStream(stream, st, acked)
 }
@@ -129,7 +137,7 @@ func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) 
 	disconnected := make(chan struct{})
 	go func() {
 		defer close(disconnected)
-		st.receiveLoop(s.ctx, stream)
+		st.guard(s.ctx, func() { st.receiveLoop(s.ctx, stream) })
 	}()
 	select {
 	case <-st.done:
@@ -140,16 +148,33 @@ func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) 
 	if st.ended.Load() {
 		return nil
 	}
-	time.AfterFunc(resumeTimeout, func() {
+	go func() { // a timer would keep the step in memory after its end
 		select {
 		case <-st.done:
-		default:
+		case <-time.After(resumeTimeout):
 			if !st.events.isAttached() {
 				st.abandon(s.ctx)
 			}
 		}
-	})
+	}()
 	return nil
+}
+
+// guard runs f, which works on the step. If f panics, the step fails and its tasks are killed.
+func (st *step) guard(ctx context.Context, f func()) {
+	cfg := &st.runner.cfg
+	err := cfg.Panics.Run("step", func() error {
+		f()
+		return nil
+	}, "job", st.grant.Job, "step", st.grant.Step)
+	if err == nil {
+		return
+	}
+	go cfg.Panics.Run("step", func() error { // the caller may be the event loop
+		defer st.abandon(ctx)
+		st.send(&api.StepEvent{Lost: err.Error()})
+		return nil
+	})
 }
 
 // abandon kills a step whose srun is gone for good.

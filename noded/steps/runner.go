@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
+	"muster/internal/panics"
 	"muster/noded/inventory"
 	"muster/noded/shepherd"
 )
@@ -39,6 +40,7 @@ type Config struct {
 	Inventory func() *inventory.Inventory
 	LeaderNow func() time.Time // current time on the leader's clock
 	Log       *slog.Logger
+	Panics    *panics.Guard
 }
 
 // Host is the node daemon as seen by a Runner. All methods except Post and RunWorker must be
@@ -59,6 +61,9 @@ type Host interface {
 	Script(attempt shepherd.Key, uid uint32) (b ProcTracker, pid int)
 	// HasGrace reports whether an attempt is being terminated with a delay before SIGKILL.
 	HasGrace(attempt shepherd.Key) bool
+	// LaunchFailed reports that a task of the job l could not be launched, possibly because of a
+	// fault of the node.
+	LaunchFailed(l *pb.Launch)
 	// TaskExited reports a task's exit record, so that its usage can be separated from the
 	// attempt's.
 	TaskExited(e *shepherd.Exit)
@@ -100,21 +105,24 @@ type Runner struct {
 	cfg               Config
 	host              Host
 	tasks             map[shepherd.Key]*task
-	epilogs           map[shepherd.Key]chan uint32 // running epilogs; each channel receives the exit status
-	orphans           map[shepherd.Key]*orphan     // inherited tasks whose srun has not reconnected
-	waiting           map[shepherd.Key][]func()    // steps that arrived before their job
-	hasControlSockets bool                         // the shepherd supports Spec.ControlSocket
+	epilogs           map[shepherd.Key]chan processResult // running epilogs and helpers
+	orphans           map[shepherd.Key]*orphan            // inherited tasks whose srun has not reconnected
+	waiting           map[*step]chan error                // steps that arrived before their job
+	hasControlSockets bool                                // the shepherd supports Spec.ControlSocket
 
 	// Safe for concurrent use.
-	steps        *stepTable   // running steps
+	steps        *stepTable // running steps
+	taskQuota    *quota
+	memoryQuota  *quota
 	helperBudget atomic.Int64 // remainder of helperBudgetBytes
 	inputBudget  atomic.Int64 // remainder of inputBudget
 }
 
 // New returns a Runner for a node.
 func New(cfg Config, host Host) *Runner {
-	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan uint32{},
-		orphans: map[shepherd.Key]*orphan{}, waiting: map[shepherd.Key][]func(){}, steps: newStepTable()}
+	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan processResult{},
+		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, steps: newStepTable(),
+		taskQuota: newQuota("tasks", taskCapacity()), memoryQuota: newQuota("bytes of environments, arguments and sattach buffers", memoryCapacity)}
 	r.helperBudget.Store(helperBudgetBytes)
 	r.inputBudget.Store(inputBudget)
 	return r

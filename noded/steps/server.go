@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
@@ -25,6 +26,15 @@ type server struct {
 
 // Step implements pb.NodeServer.
 func (s *server) Step(stream pb.Node_StepServer) error {
+	err := s.runner.cfg.Panics.Run("step request", func() error { return s.handleStream(stream) })
+	if _, panicked := errors.AsType[*panics.Error](err); panicked {
+		return refuse(stream, err)
+	}
+	return err
+}
+
+// handleStream admits a stream and serves it.
+func (s *server) handleStream(stream pb.Node_StepServer) error {
 	first, err := stream.Recv()
 	if err != nil {
 		return err
@@ -33,6 +43,14 @@ func (s *server) Step(stream pb.Node_StepServer) error {
 	if err != nil {
 		return refuse(stream, err)
 	}
+	size := copies * int64(st.startBytes)
+	if st.grant.Attach && !st.start.Stat {
+		size += viewerBytes
+	}
+	if err := s.runner.memoryQuota.acquire(st.grant, size); err != nil {
+		return refuse(stream, err)
+	}
+	defer s.runner.memoryQuota.release(st.grant, size)
 	if p, ok := peer.FromContext(stream.Context()); ok {
 		st.peer, _, _ = net.SplitHostPort(p.Addr.String())
 	}
@@ -56,7 +74,7 @@ func (s *server) serve(stream pb.Node_StepServer, st *step) error {
 	if st.start.Resume != nil {
 		return s.resume(stream, st)
 	}
-	if err := s.runner.waitForJob(stream.Context(), st); err != nil {
+	if err := s.runner.waitForJob(s.ctx, stream.Context(), st); err != nil {
 		return refuse(stream, err)
 	}
 	return s.launch(stream, st, 0)
@@ -73,6 +91,10 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 	st := &step{runner: r, nodeIndex: m.Node, start: new(api.StepStart), grant: new(api.Grant), done: make(chan struct{}), notices: make(chan string, 8)}
 	if err := wire.DecodeUntrusted(m.Start, st.start); err != nil {
 		return nil, fmt.Errorf("malformed step start message: %w", err)
+	}
+	st.startBytes = len(m.Start)
+	for _, p := range st.start.Programs {
+		st.startBytes += stringHeaderBytes * len(p.Args)
 	}
 	g := st.grant
 	if err := r.cfg.Verify(st.start.Grant, st.start.Signature, st.start.Certificate); err != nil {
@@ -99,27 +121,32 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 const jobWaitTimeout = 20 * time.Second
 
 // waitForJob waits until the step's attempt is running on this node and sets st.job.
-func (r *Runner) waitForJob(ctx context.Context, st *step) error {
-	k := shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt}
+func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 	result := make(chan error, 1)
-	r.host.Post(ctx, func() { r.resolveJob(k, st, result) })
+	r.host.Post(daemonCtx, func() { r.resolveJob(st, result) })
 	wait, cancel := context.WithTimeout(ctx, jobWaitTimeout)
 	defer cancel()
 	select {
 	case err := <-result:
 		return err
 	case <-wait.Done():
-		return fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
 	}
+	r.host.Post(daemonCtx, func() {
+		delete(r.waiting, st)
+		if st.unshare != nil { // the job started just too late
+			st.unshare()
+		}
+	})
+	return fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
 }
 
-// resolveJob sends to result once the attempt k is running here or never will be. It runs on the
-// event loop.
-func (r *Runner) resolveJob(k shepherd.Key, st *step, result chan error) {
-	j, err := r.host.Job(k, st.grant.UID)
+// resolveJob sends to result once the step's attempt is running here or never will be. It runs on
+// the event loop.
+func (r *Runner) resolveJob(st *step, result chan error) {
+	j, err := r.host.Job(st.attemptKey(), st.grant.UID)
 	switch {
 	case errors.Is(err, ErrJobNotStarted):
-		r.waiting[k] = append(r.waiting[k], func() { r.resolveJob(k, st, result) })
+		r.waiting[st] = result
 	case err != nil:
 		result <- err
 	case st.start.MPI != "" && !r.hasControlSockets:
@@ -134,9 +161,14 @@ func (r *Runner) resolveJob(k shepherd.Key, st *step, result chan error) {
 // WakeWaiting wakes the steps that wait for an attempt, because it is now running or never will
 // be.
 func (r *Runner) WakeWaiting(k shepherd.Key) {
-	waiting := r.waiting[k]
-	delete(r.waiting, k)
-	for _, f := range waiting {
-		f()
+	woken := map[*step]chan error{}
+	for st, result := range r.waiting {
+		if st.attemptKey() == k {
+			woken[st] = result
+			delete(r.waiting, st)
+		}
+	}
+	for st, result := range woken {
+		r.resolveJob(st, result)
 	}
 }

@@ -21,13 +21,16 @@ const drainTimeout = 2 * time.Second
 
 // step is the part of a job step that runs on this node.
 type step struct {
-	runner    *Runner
-	grant     *api.Grant
-	nodeIndex uint32         // index of this node in the grant
-	nodeGrant *api.GrantNode // this node's entry in the grant
-	start     *api.StepStart
-	job       *Job
-	cgroup    *cgroup.StepGroup // the step's cgroup; nil without cgroups
+	runner       *Runner
+	grant        *api.Grant
+	nodeIndex    uint32         // index of this node in the grant
+	nodeGrant    *api.GrantNode // this node's entry in the grant
+	start        *api.StepStart
+	startBytes   int                // approximate size of start in memory
+	shared       *shepherd.StepData // environment and arguments of all tasks
+	tempDirEntry string             // the TMPDIR entry of the environment
+	job          *Job
+	cgroup       *cgroup.StepGroup // the step's cgroup; nil without cgroups
 	// oomKillsBefore is the value of oomKills when the step started.
 	oomKillsBefore    uint64
 	oomKilled         atomic.Bool // a task was killed for exceeding the memory limit
@@ -46,6 +49,8 @@ type step struct {
 	done              chan struct{} // closed when the step has ended here or noded stops
 	resumed           bool          // the tasks were started by a previous noded process
 	input             *inputQueue
+	reservedTasks     int64         // acquired from Runner.taskQuota
+	reservedBytes     int64         // acquired from Runner.memoryQuota
 	inputConsumed     atomic.Uint64 // input bytes that all tasks have consumed
 }
 
@@ -75,7 +80,7 @@ func (st *step) run(daemonCtx context.Context) {
 	defer notices.Wait()
 	defer cancel()
 	defer st.input.close()
-	notices.Go(func() { st.forwardNotices(ctx) })
+	notices.Go(func() { st.guard(daemonCtx, func() { st.forwardNotices(ctx) }) })
 	if err := st.prepare(); err != nil {
 		if st.mpi != nil {
 			st.mpi.stop()
@@ -86,25 +91,21 @@ func (st *step) run(daemonCtx context.Context) {
 			st.cgroup.Remove()
 		}
 		st.send(&api.StepEvent{Lost: err.Error()})
+		r.host.Post(daemonCtx, func() { r.host.LaunchFailed(st.job.Launch) })
 		return
 	}
 	if st.resumed {
 		st.resumeMPI()
 	}
-	r.host.Post(daemonCtx, func() {
-		if st.resumed {
-			st.adoptOrphans()
-			return
-		}
-		for _, t := range st.tasks {
-			r.tasks[t.key] = t
-			r.host.Shepherd().Launch(t.spec)
-		}
-	})
-	go st.feedInput(ctx)
+	begin := st.launchTasks
+	if st.resumed {
+		begin = st.adoptOrphans
+	}
+	r.host.Post(daemonCtx, func() { st.guard(daemonCtx, begin) })
+	go st.guard(daemonCtx, func() { st.feedInput(ctx) })
 	var running sync.WaitGroup
 	for _, t := range st.tasks {
-		running.Go(func() { t.run(daemonCtx) })
+		running.Go(func() { st.guard(daemonCtx, func() { t.run(daemonCtx) }) })
 	}
 	running.Wait()
 	if daemonCtx.Err() != nil {
@@ -117,7 +118,21 @@ func (st *step) run(daemonCtx context.Context) {
 	}
 	st.killLeftovers(daemonCtx)
 	st.drain()
-	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.taskKey(0).AttemptKey()) })
+	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.attemptKey()) })
+}
+
+// launchTasks sends the tasks to the shepherd. It runs on the event loop.
+func (st *step) launchTasks() {
+	r := st.runner
+	_, err := r.host.Job(st.attemptKey(), st.grant.UID)
+	for _, t := range st.tasks {
+		if err != nil { // the job has begun to end, and nothing would abort a launch that hangs
+			t.events <- &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultAborted}}
+			continue
+		}
+		r.tasks[t.key] = t
+		r.host.Shepherd().Launch(t.spec)
+	}
 }
 
 // cleanUp removes the files and exit records of a finished step once srun has acknowledged all its
@@ -167,6 +182,9 @@ func (st *step) close() {
 	}
 }
 
+// attemptKey returns the shepherd key of the attempt that the step belongs to.
+func (st *step) attemptKey() shepherd.Key { return st.taskKey(0).AttemptKey() }
+
 // taskKey returns the shepherd key of the task with the given rank.
 func (st *step) taskKey(rank uint32) shepherd.Key {
 	return shepherd.Key{Job: uint32(st.grant.Job), Attempt: st.grant.Attempt, Step: uint64(st.grant.Step) + 1, Task: rank}
@@ -192,7 +210,7 @@ func (st *step) prepare() error {
 	if err := os.Mkdir(st.dir, 0o711); err != nil && !(st.resumed && errors.Is(err, os.ErrExist)) {
 		return fmt.Errorf("create directory for step %s: %w", k, err)
 	}
-	if err := errors.Join(st.bindTasks(), st.createCgroup()); err != nil {
+	if err := errors.Join(st.buildSharedData(), st.bindTasks(), st.createCgroup()); err != nil {
 		return err
 	}
 	if st.resumed || st.cgroup == nil || !st.cgroup.LimitsMemory() { // otherwise the counter is that of a new cgroup
@@ -206,6 +224,9 @@ func (st *step) prepare() error {
 			return fmt.Errorf("create pipes for task %d: %w", rank, err)
 		}
 		if err := t.buildSpec(); err != nil {
+			return err
+		}
+		if err := t.reserveSpec(); err != nil {
 			return err
 		}
 	}

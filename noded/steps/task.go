@@ -135,10 +135,10 @@ func (t *task) run(ctx context.Context) {
 		case e := <-t.events:
 			switch {
 			case e.Started != nil:
-				t.handleStarted(e.Started.PID)
+				t.handleStarted(ctx, e.Started.PID)
 				markReady()
 			case e.Failed != nil:
-				t.handleFailure(e.Failed)
+				t.handleFailure(ctx, e.Failed)
 				return
 			case e.Exited != nil:
 				t.handleExit(ctx, e.Exited)
@@ -152,14 +152,14 @@ func (t *task) run(ctx context.Context) {
 
 // handleStarted reports the task's start and begins relaying its output, which had no writer until
 // now.
-func (t *task) handleStarted(pid int) {
+func (t *task) handleStarted(ctx context.Context, pid int) {
 	if t.pid != 0 {
 		return
 	}
 	t.pid = pid
 	t.sharedPID.Store(int32(pid))
 	t.step.sendLazily(&api.StepEvent{Started: &api.TaskStarted{Task: t.rank, PID: int32(pid)}})
-	t.startRelays()
+	t.startRelays(ctx)
 	t.inMu.Lock()
 	defer t.inMu.Unlock()
 	if t.in != nil {
@@ -167,19 +167,19 @@ func (t *task) handleStarted(pid int) {
 	}
 }
 
-func (t *task) startRelays() {
+func (t *task) startRelays(ctx context.Context) {
 	for _, o := range []*output{t.out, t.err} {
 		if o != nil {
-			t.relays.Go(o.relay)
+			t.relays.Go(func() { t.step.guard(ctx, o.relay) })
 		}
 	}
 }
 
 // handleFailure reports a task that never ran, after relaying any error message that the shepherd
 // wrote to its pipe.
-func (t *task) handleFailure(f *shepherd.Failure) {
+func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 	if t.pid == 0 {
-		t.startRelays()
+		t.startRelays(ctx)
 	}
 	t.expire() // muster-pmix may hold the task's stderr open
 	t.relays.Wait()
@@ -201,7 +201,7 @@ func (t *task) handleFailure(f *shepherd.Failure) {
 
 func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	if t.pid == 0 {
-		t.handleStarted(e.PID)
+		t.handleStarted(ctx, e.PID)
 	}
 	t.closeInput()
 	t.runEpilogs(ctx)

@@ -155,7 +155,11 @@ func (r *Runner) batchUsage(ctx context.Context, k shepherd.Key, uid uint32) []a
 			found <- nil
 			return
 		}
-		go func() { found <- []api.TaskUsage{ScriptUsage(b, pid)} }()
+		go r.cfg.Panics.Run("usage sample", func() error {
+			defer close(found)
+			found <- []api.TaskUsage{ScriptUsage(b, pid)}
+			return nil
+		}, "job", k.Job)
 	})
 	select {
 	case usage := <-found:

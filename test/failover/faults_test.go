@@ -163,7 +163,7 @@ func TestAllControllersDown(t *testing.T) {
 }
 
 // TestShepherdKilled checks that when a shepherd dies, losing its jobs' exit statuses, those jobs
-// end as failures, none of their processes survives, and the node accepts jobs again.
+// end as NODE_FAIL, none of their processes survives, and the node accepts jobs again.
 func TestShepherdKilled(t *testing.T) {
 	b := newTestBed(t)
 	for range 4 {
@@ -184,8 +184,8 @@ func TestShepherdKilled(t *testing.T) {
 	waitForEmptyQueue(t, b.ctx, b.c, b.dir)
 	states := accountedStates(b.c, b.dir)
 	for _, id := range b.ids {
-		if s := states[id]; len(s) != 1 || s[0] != "FAILED" && s[0] != "NODE_FAIL" {
-			t.Errorf("accounting has job %s as %q, want one failure", id, s)
+		if s := states[id]; len(s) != 1 || s[0] != "NODE_FAIL" {
+			t.Errorf("accounting has job %s as %q, want NODE_FAIL", id, s)
 		}
 	}
 	for _, l := range readLines(t, b.proofFile) {

@@ -32,7 +32,7 @@ var nodedTests = []string{
 	"TestOrphans_KilledWithJob",
 	"TestRestart_KeepsExitStatus",
 	"TestCancelAndTimeLimit",
-	"TestShepherdDeath_FailsJob",
+	"TestShepherdDeath_IsNodeFault",
 	"TestOutOfMemory",
 	"TestHugePages_LimitedToAllocation",
 	"TestBootID_StaleAttemptsRejectedAndRemoved",
