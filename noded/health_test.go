@@ -191,12 +191,16 @@ func (s *testNode) stepRequest(id job.StepID, tasks int, start *api.StepStart) *
 
 func TestStep_SharesEnvironmentAndArguments(t *testing.T) {
 	s, client := stepNode(t)
-	const tasks, size = 40, 100_000
-	big := strings.Repeat("x", size)
+	const tasks = 40
+	big := strings.Repeat("x", 100_000)
+	env := "SLURM_PROCID=stale\x00PATH=/usr/bin:/bin"
+	for _, name := range "MNOPQRSTUV" {
+		env += "\x00" + string(name) + "=" + big
+	}
 	script := `test "${#V}-${#1}-$(env | grep -c ^SLURM_PROCID=)" = 100000-100000-1 && test $SLURM_PROCID != stale`
 	req := s.stepRequest(0, tasks, &api.StepStart{
 		Programs: []api.Program{{Args: []string{"sh", "-c", script, "sh", big}}},
-		Env:      []byte("SLURM_PROCID=stale\x00PATH=/usr/bin:/bin\x00V=" + big),
+		Env:      []byte(env),
 	})
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -204,7 +208,7 @@ func TestStep_SharesEnvironmentAndArguments(t *testing.T) {
 		t.Fatal(reason)
 	}
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 2*tasks*size {
+	if used := after.TotalAlloc - before.TotalAlloc; used > uint64(tasks*len(env)) {
 		t.Errorf("allocated %d bytes, more than a copy for each task", used)
 	}
 }

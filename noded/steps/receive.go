@@ -109,6 +109,9 @@ func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r.host.Post(ctx, func() {
 		sparesRunning := sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.attemptKey())
 		st.killed = st.killed || sig == unix.SIGKILL && !sparesRunning
+		if !st.prepared.Load() {
+			return
+		}
 		for _, t := range st.tasks {
 			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
 				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})

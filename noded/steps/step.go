@@ -45,6 +45,7 @@ type step struct {
 	cancelLineWritten atomic.Bool // the cancellation message has been written
 	viewers           viewers
 	events            *eventQueue   // events for srun
+	prepared          atomic.Bool   // tasks and cgroup are complete, so other goroutines may read them
 	ended             atomic.Bool   // finished, although srun may still lack the last events
 	done              chan struct{} // closed when the step has ended here or noded stops
 	resumed           bool          // the tasks were started by a previous noded process
@@ -94,6 +95,7 @@ func (st *step) run(daemonCtx context.Context) {
 		r.host.Post(daemonCtx, func() { r.host.LaunchFailed(st.job.Launch) })
 		return
 	}
+	st.prepared.Store(true)
 	if st.resumed {
 		st.resumeMPI()
 	}
@@ -126,7 +128,7 @@ func (st *step) launchTasks() {
 	r := st.runner
 	_, err := r.host.Job(st.attemptKey(), st.grant.UID)
 	for _, t := range st.tasks {
-		if err != nil { // the job has begun to end, and nothing would abort a launch that hangs
+		if err != nil || st.killed { // the job or step is ending, and nothing would abort a launch that hangs
 			t.events <- &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultAborted}}
 			continue
 		}

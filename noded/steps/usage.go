@@ -109,8 +109,11 @@ func findTask(p processUsage, found map[int]processUsage, leaders []int) int {
 	return -1
 }
 
-// usage returns the current usage of the step's tasks.
+// usage returns the current usage of the step's tasks, or nil while the step is being prepared.
 func (st *step) usage() []api.TaskUsage {
+	if !st.prepared.Load() {
+		return nil
+	}
 	leaders := make([]int, len(st.tasks))
 	for i, t := range st.tasks {
 		leaders[i] = int(t.sharedPID.Load())
