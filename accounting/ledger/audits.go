@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	bolt "go.etcd.io/bbolt"
-
 	"muster/accounting"
 	"muster/job"
 )
@@ -16,7 +14,11 @@ import (
 // f returns false. A bound of 0 is open.
 func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(number uint64, a *accounting.Audit) bool) error {
 	from = max(from, l.retention.Load().Events)
-	for _, s := range l.currentSegments() {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
+	for _, s := range segments {
 		if from != 0 && s.month < from.Std().UTC().Format(monthFormat) {
 			continue // a segment holds no records that end after its month
 		}
@@ -55,15 +57,11 @@ func inRange(t, from, to job.Time) bool { return t >= from && (to == 0 || t < to
 // numbersIn returns the record numbers listed in one of the segment's index buckets.
 func (s *segment) numbersIn(bucket string) ([]uint64, error) {
 	var out []uint64
-	err := s.view(func(tx *bolt.Tx) error {
-		b := tx.Bucket([]byte(bucket))
-		if b == nil {
-			return nil // the bucket is created on first use
-		}
-		return b.ForEach(func(k, _ []byte) error {
+	err := s.view(func(tx *transaction) error {
+		for k := range tx.table(bucket).from(nil) {
 			out = append(out, binary.BigEndian.Uint64(k))
-			return nil
-		})
+		}
+		return nil
 	})
 	return out, err
 }

@@ -59,7 +59,7 @@ func TestAudits(t *testing.T) {
 		}); err != nil || jobs != 108 {
 			t.Errorf("%d jobs, %v", jobs, err)
 		}
-		if err := l.Verify(); err != nil {
+		if err := l.Verify(context.Background()); err != nil {
 			t.Error(err)
 		}
 		if more, err := l.RollUp(context.Background(), time.UTC); err != nil || more {

@@ -2,11 +2,8 @@ package ledger
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
-
-	bolt "go.etcd.io/bbolt"
 
 	"muster/accounting"
 	"muster/accounting/rollup"
@@ -41,6 +38,8 @@ func attemptKey(a accounting.Attempt) []byte {
 
 // correctionCache holds the corrections that are not yet in the rollup file.
 type correctionCache struct {
+	rollups *rollupDB // the file that holds the older corrections
+
 	mu     sync.RWMutex
 	onDisk bool // the rollup file holds corrections too
 	recent []NumberedRecord
@@ -92,14 +91,12 @@ func (c *correctionCache) lookup(a accounting.Attempt) (fields accounting.Correc
 
 // loadCorrections caches the corrections that the rollup file does not cover yet.
 func (l *Ledger) loadCorrections() error {
+	cache := &correctionCache{rollups: l.rollups.Load()}
 	var through uint64
-	err := l.rollups.View(func(tx *bolt.Tx) error {
+	err := cache.rollups.view(func(tx *transaction) error {
 		meta, err := readRollupMeta(tx)
 		through = meta.Through
-		if b := tx.Bucket([]byte(bucketMerged)); b != nil {
-			k, _ := b.Cursor().First()
-			l.corrections.onDisk = k != nil
-		}
+		cache.onDisk = tx.table(bucketMerged).first() != nil
 		return err
 	})
 	if err != nil {
@@ -125,18 +122,20 @@ func (l *Ledger) loadCorrections() error {
 			if err != nil {
 				return err
 			}
-			l.corrections.add([]NumberedRecord{{Number: n, Record: r}})
+			cache.add([]NumberedRecord{{Number: n, Record: r}})
 		}
 	}
+	l.corrections.Store(cache)
 	return nil
 }
 
 // applyCorrections returns a job record with all its corrections applied.
 func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 	a := accounting.AttemptOf(j)
-	fields, found, onDisk := l.corrections.lookup(a) // read the cache first: entries leave it only after they are on disk
+	cache := l.corrections.Load()
+	fields, found, onDisk := cache.lookup(a) // read the cache first: entries leave it only after they are on disk
 	if onDisk {
-		err := l.rollups.View(func(tx *bolt.Tx) error {
+		err := cache.rollups.view(func(tx *transaction) error {
 			before, err := readMergedCorrection(tx, a)
 			if err == nil && before.Through != 0 {
 				fields = fields.Overlay(before.CorrectedFields)
@@ -154,13 +153,9 @@ func (l *Ledger) applyCorrections(j *job.Job) (*job.Job, error) {
 	return fields.Apply(j), nil
 }
 
-func readMergedCorrection(tx *bolt.Tx, a accounting.Attempt) (mergedCorrection, error) {
+func readMergedCorrection(tx *transaction, a accounting.Attempt) (mergedCorrection, error) {
 	var h mergedCorrection
-	b := tx.Bucket([]byte(bucketMerged))
-	if b == nil {
-		return h, nil
-	}
-	if v := b.Get(attemptKey(a)); v != nil {
+	if v := tx.table(bucketMerged).get(attemptKey(a)); v != nil {
 		return h, wire.Decode(v, &h)
 	}
 	return h, nil
@@ -168,14 +163,7 @@ func readMergedCorrection(tx *bolt.Tx, a accounting.Attempt) (mergedCorrection, 
 
 // putCorrections merges corrections into the rollup file. It skips those already merged, which
 // happens when the rollups are rebuilt.
-func putCorrections(tx *bolt.Tx, list []NumberedRecord) error {
-	if len(list) == 0 {
-		return nil
-	}
-	b, err := tx.CreateBucketIfNotExists([]byte(bucketMerged))
-	if err != nil {
-		return err
-	}
+func putCorrections(tx *transaction, list []NumberedRecord) error {
 	for _, r := range list {
 		for _, a := range r.Correction.Attempts {
 			h, err := readMergedCorrection(tx, a)
@@ -186,9 +174,7 @@ func putCorrections(tx *bolt.Tx, list []NumberedRecord) error {
 				continue
 			}
 			h = mergedCorrection{Through: r.Number, CorrectedFields: r.Correction.Overlay(h.CorrectedFields)}
-			if err := b.Put(attemptKey(a), wire.Encode(nil, &h)); err != nil {
-				return err
-			}
+			tx.table(bucketMerged).put(attemptKey(a), wire.Encode(nil, &h))
 		}
 	}
 	return nil
@@ -236,31 +222,28 @@ func (adj *rollupAdjuster) reflected(a accounting.Attempt) (old accounting.Corre
 	if old, ok := adj.summed[a]; ok {
 		return old, nil
 	}
-	err = adj.ledger.rollups.View(func(tx *bolt.Tx) error {
-		if b := tx.Bucket([]byte(bucketSummed)); b != nil {
-			if v := b.Get(attemptKey(a)); v != nil {
-				return wire.Decode(v, &old)
-			}
+	err = adj.ledger.rollups.Load().view(func(tx *transaction) error {
+		if v := tx.table(bucketSummed).get(attemptKey(a)); v != nil {
+			return wire.Decode(v, &old)
 		}
 		return nil
 	})
 	return old, err
 }
 
-func (adj *rollupAdjuster) put(tx *bolt.Tx) error {
-	if len(adj.summed) == 0 {
-		return nil
-	}
-	b, err := tx.CreateBucketIfNotExists([]byte(bucketSummed))
+func (adj *rollupAdjuster) put(tx *transaction) {
 	for a, fields := range adj.summed {
-		err = errors.Join(err, b.Put(attemptKey(a), wire.Encode(nil, &fields)))
+		tx.table(bucketSummed).put(attemptKey(a), wire.Encode(nil, &fields))
 	}
-	return err
 }
 
 // uncorrectedJobs calls f with the records of the given jobs as they were written.
 func (l *Ledger) uncorrectedJobs(ids []job.ID, f func(*job.Job) error) error {
-	for _, s := range l.currentSegments() {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
+	for _, s := range segments {
 		if !s.mayContain(ids) {
 			continue
 		}

@@ -99,7 +99,7 @@ func TestCorrections(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("rollups rebuilt", "second/third/49 /third/49 first/third/0 ", "third=14400 third=18000 ")
-	if err := l.Verify(); err != nil {
+	if err := l.Verify(context.Background()); err != nil {
 		t.Error(err)
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	bolt "go.etcd.io/bbolt"
-
 	"muster/accounting"
 	"muster/job"
 )
@@ -39,15 +37,12 @@ func dayEntries(n uint64, r *accounting.Record) []dayEntry {
 // nextDay returns the first UTC midnight after t, in Unix seconds.
 func nextDay(t job.Time) int64 { return (t.Unix()/daySeconds + 1) * daySeconds }
 
-func putDayEntries(tx *bolt.Tx, list []dayEntry) error {
+func putDayEntries(tx *transaction, list []dayEntry) {
 	slices.SortFunc(list, func(a, b dayEntry) int { return bytes.Compare(a.key, b.key) })
-	b := tx.Bucket([]byte(bucketDayIndex))
+	b := tx.table(bucketDayIndex)
 	for _, a := range list {
-		if err := b.Put(a.key, a.value); err != nil {
-			return err
-		}
+		b.put(a.key, a.value)
 	}
-	return nil
 }
 
 // JobsDuring calls f with the record number and job of every job that was pending or running in
@@ -78,7 +73,10 @@ func (l *Ledger) scanDuring(ctx context.Context, from, to job.Time, users []stri
 	if to == 0 {
 		return l.scanByEnd(ctx, from, 0, users, f)
 	}
-	last := l.Last()
+	last, err := l.completeLast()
+	if err != nil {
+		return err
+	}
 	day := max(nextDay(to-1), l.retention.Load().Jobs.Unix()) // earlier days have been purged from the index
 	numbers, through, err := l.activeAt(day, users)
 	if err != nil {
@@ -122,19 +120,18 @@ func (l *Ledger) scanUnindexed(ctx context.Context, first, last uint64, day int6
 // activeAt returns the numbers of the job records that were pending or running at the given
 // midnight. The index covers only records up to through.
 func (l *Ledger) activeAt(day int64, users []string) (numbers []uint64, through uint64, err error) {
-	err = l.rollups.View(func(tx *bolt.Tx) error {
+	err = l.rollups.Load().view(func(tx *transaction) error {
 		meta, err := readRollupMeta(tx)
 		if err != nil || meta.Version != rollupVersion {
 			return err
 		}
 		through = meta.Through
 		prefix := uint64Key(uint64(day))
-		c := tx.Bucket([]byte(bucketDayIndex)).Cursor()
-		for k, v := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, v = c.Next() {
+		for number, v := range tx.table(bucketDayIndex).withPrefix(prefix) {
 			uid := binary.BigEndian.Uint32(v)
 			name := string(v[4:])
 			if len(users) == 0 || slices.Contains(users, name) || slices.Contains(users, strconv.FormatUint(uint64(uid), 10)) {
-				numbers = append(numbers, binary.BigEndian.Uint64(k[len(prefix):]))
+				numbers = append(numbers, binary.BigEndian.Uint64(number))
 			}
 		}
 		return nil
@@ -149,7 +146,11 @@ func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint
 }
 
 func (l *Ledger) scanByNumber(ctx context.Context, numbers []uint64, f visitor) error {
-	for _, s := range l.currentSegments() {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
+	for _, s := range segments {
 		n, _ := slices.BinarySearch(numbers, s.currentMeta().Last+1)
 		more, err := s.visit(ctx, numbers[:n], f)
 		if err != nil || !more {

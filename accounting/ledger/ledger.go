@@ -9,19 +9,22 @@
 // Old segments can be compressed (Pack) and remain readable, only more slowly. Purge reduces
 // records that are past retention (accounting.Retention) to their number and end time. Rollups are
 // kept in a separate file that can be rebuilt from the records (RollUp).
+//
+// Every read verifies checksums. Once a file is found damaged, queries fail with ErrIncomplete
+// until Repair has replaced it.
 package ledger
 
 import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-
 	"muster/accounting"
+	"muster/internal/boltfile"
 	"muster/internal/wire"
 )
 
@@ -38,50 +41,92 @@ type NumberedRecord struct {
 // Ledger is the job history of one replica. It is safe for concurrent use.
 type Ledger struct {
 	dir       string
+	onDamage  func(*DamageError)
 	retention atomic.Pointer[accounting.Retention]
-	appendMu  sync.Mutex // serializes Append
+	appendMu  sync.Mutex // serializes changes to segments and last
 
-	rollupMu sync.Mutex // serializes writes to the rollup file
-	rollups  *bolt.DB
+	rollupMu    sync.Mutex // serializes writes to the rollup file; taken before appendMu
+	rollups     atomic.Pointer[rollupDB]
+	corrections atomic.Pointer[correctionCache]
 
-	corrections correctionCache
+	staging *staging // used only by Repair
+	// minMonth and maxMonth, if set, bound the months of new segments in a staging ledger.
+	minMonth, maxMonth string
 
-	mu       sync.RWMutex // guards the fields below
-	segments []*segment   // sorted by month; only the last is appended to
-	last     uint64
+	mu          sync.RWMutex // guards the fields below
+	segments    []*segment   // sorted by month; only the last is appended to
+	last        uint64
+	highWater   uint64         // value of last before the newest segment was set aside
+	damage      []*DamageError // found since the ledger was last complete
+	needsRepair bool           // the ledger was opened with a gap
 }
 
 // Open opens the ledger in dir, creating it if necessary. It fails if another process has it open,
-// or if a file is damaged or has an unsupported version.
-func Open(dir string) (*Ledger, error) {
+// or if a file has an unsupported version. Damaged files do not make it fail; see Err.
+func Open(dir string) (*Ledger, error) { return OpenWithCallback(dir, nil) }
+
+// OpenWithCallback is like Open, and calls onDamage once for each file that is found damaged, now
+// or later. onDamage must not block or use the ledger.
+func OpenWithCallback(dir string, onDamage func(*DamageError)) (*Ledger, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("ledger: %w", err)
 	}
-	l := &Ledger{dir: dir}
+	l := &Ledger{dir: dir, onDamage: onDamage}
 	l.retention.Store(&accounting.Retention{})
-	months, packed, err := scanDir(dir)
-	if err != nil {
-		return nil, fmt.Errorf("ledger: %w", err)
+	if err := l.openRollups(); err != nil { // first, because its lock detects another process
+		return nil, err
 	}
-	for _, month := range months {
-		open := openSegment
-		if packed[month] {
-			open = openPacked
-		}
-		s, err := open(dir, month)
-		if err != nil {
-			return nil, errors.Join(err, l.Close())
-		}
-		l.segments = append(l.segments, s)
-		l.last = s.meta.Last
-	}
-	if l.rollups, err = openRollups(dir); err != nil {
+	if err := l.openSegments(); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	if err := l.loadCorrections(); err != nil {
+	l.corrections.Store(&correctionCache{})
+	if l.Err() != nil {
+		return l, nil // Repair loads the corrections
+	}
+	if err := l.loadCorrections(); err != nil && !errors.Is(err, ErrIncomplete) {
 		return nil, errors.Join(fmt.Errorf("ledger: load corrections: %w", err), l.Close())
 	}
 	return l, nil
+}
+
+// openSegments opens the intact segments and sets the others aside.
+func (l *Ledger) openSegments() error {
+	months, packed, err := scanDir(l.dir)
+	if err != nil {
+		return fmt.Errorf("ledger: %w", err)
+	}
+	l.reportDeleted(months)
+	for i, month := range months {
+		s := l.newSegment(month)
+		if packed[month] {
+			err = s.openPacked()
+		} else {
+			err = s.open(i == len(months)-1)
+		}
+		l.segments = append(l.segments, s)
+		if err != nil && !errors.Is(err, ErrIncomplete) {
+			return err
+		}
+		if err == nil && i > 0 {
+			l.segments[i-1].checkPrecedes(s)
+		}
+	}
+	if err := l.setAsideDamaged(); err != nil {
+		return err
+	}
+	l.needsRepair = len(findGaps(l.segments)) > 0
+	return nil
+}
+
+// checkPrecedes marks s as damaged unless its records can precede those of next. A segment loses
+// its last transaction if the newer of bbolt's two meta pages is damaged.
+func (s *segment) checkPrecedes(next *segment) {
+	last := s.currentMeta().Last
+	want := next.currentMeta().Before
+	isAdjacent := addMonths(s.month, 1) == next.month
+	if last > want || last < want && isAdjacent {
+		s.health.observe(s.storedPath(), boltfile.Damagef("it ends at record %d instead of %d", last, want))
+	}
 }
 
 // Close closes all files. The ledger must not be used afterwards.
@@ -90,10 +135,10 @@ func (l *Ledger) Close() error {
 	for _, s := range l.segments {
 		errs = append(errs, s.close())
 	}
-	if l.rollups != nil {
-		errs = append(errs, l.rollups.Close())
+	if l.staging != nil {
+		errs = append(errs, l.discardStaging())
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, l.rollups.Load().close())...)
 }
 
 // Last returns the number of the last durable record, or 0 if there is none.
@@ -123,13 +168,13 @@ func (l *Ledger) Append(through uint64, records []NumberedRecord) error {
 			return err
 		}
 		n := 1
-		for n < len(records) && recordMonth(&records[n].Record) <= s.month {
+		for n < len(records) && l.monthFor(&records[n].Record) <= s.month {
 			n++
 		}
 		if err := s.append(records[:n]); err != nil {
 			return err
 		}
-		l.corrections.add(records[:n])
+		l.corrections.Load().add(records[:n])
 		l.mu.Lock()
 		l.last = records[n-1].Number
 		l.mu.Unlock()
@@ -159,35 +204,44 @@ func checkContiguous(last, through uint64, records []NumberedRecord) error {
 // A late record from an earlier month goes into the last segment, so that each segment holds
 // consecutive numbers.
 func (l *Ledger) segmentFor(r NumberedRecord) (*segment, error) {
-	month := recordMonth(&r.Record)
-	if n := len(l.segments); n > 0 && month <= l.segments[n-1].month {
-		return l.segments[n-1], nil
+	month := l.monthFor(&r.Record)
+	var previous *segment
+	if n := len(l.segments); n > 0 {
+		previous = l.segments[n-1]
+		if err := previous.health.err(); err != nil {
+			return nil, err
+		}
+		if month <= previous.month && !previous.sealed.Load() {
+			return previous, nil
+		}
+		month = max(month, addMonths(previous.month, 1))
 	}
-	s, err := createSegment(l.dir, month, l.last)
-	if err != nil {
+	s := l.newSegment(month)
+	if err := s.create(l.last); err != nil {
 		return nil, err
+	}
+	if previous != nil {
+		previous.sealed.Store(true)
 	}
 	l.mu.Lock()
 	l.segments = append(l.segments, s)
 	l.mu.Unlock()
-	return s, nil
+	return s, l.saveMonths()
+}
+
+// monthFor returns the month of a record, within the bounds of a staging ledger.
+func (l *Ledger) monthFor(r *accounting.Record) string {
+	month := max(recordMonth(r), l.minMonth)
+	if l.maxMonth != "" {
+		return min(month, l.maxMonth)
+	}
+	return month
 }
 
 // recordMonth returns the UTC month in which a record ended, such as "2026-07".
 func recordMonth(r *accounting.Record) string { return r.End().Std().UTC().Format(monthFormat) }
 
 const monthFormat = "2006-01"
-
-// Verify rereads every record and compares it with the segment checksums. The error names the
-// damaged segment.
-func (l *Ledger) Verify() error {
-	for _, s := range l.currentSegments() {
-		if err := s.verify(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // Checksum identifies the contents of one segment. Replicas with the same records have the same
 // checksums.
@@ -211,7 +265,7 @@ func (l *Ledger) Checksums() []Checksum {
 func (l *Ledger) currentSegments() []*segment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.segments[:len(l.segments):len(l.segments)]
+	return slices.Clip(l.segments)
 }
 
 // Decode decodes a record from ReadEncoded.

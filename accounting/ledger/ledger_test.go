@@ -106,7 +106,7 @@ func TestReadBack(t *testing.T) {
 		if got := readNumbers(t, l, 0, 0, 1060); !reflect.DeepEqual(got, []int{60, 61, 62}) {
 			t.Errorf("by array: %v", got)
 		}
-		if err := l.Verify(); err != nil {
+		if err := l.Verify(context.Background()); err != nil {
 			t.Error(err)
 		}
 	}
@@ -231,7 +231,7 @@ func TestReadEncoded_CopyIsIdentical(t *testing.T) {
 	if !reflect.DeepEqual(a.Checksums(), b.Checksums()) {
 		t.Errorf("%x\n%x", a.Checksums(), b.Checksums())
 	}
-	if err := b.Verify(); err != nil {
+	if err := b.Verify(context.Background()); err != nil {
 		t.Error(err)
 	}
 	stop := errors.New("enough")
@@ -274,10 +274,10 @@ func TestVerify_DetectsCorruption(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := openLedger(t, t.TempDir())
 			fill(t, l, 1, 20, 20)
-			if err := l.segments[0].db.Update(change); err != nil {
+			if err := l.segments[0].db.bolt.Update(change); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Verify(); err == nil || !strings.Contains(err.Error(), "2026-11") {
+			if err := l.Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "2026-11") {
 				t.Errorf("got %v", err)
 			}
 			if err := l.Jobs(context.Background(), 0, 0, nil, nil, func(*job.Job) bool { return true }); err == nil {
@@ -292,19 +292,20 @@ func TestOpen_RejectsInvalidFiles(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "2026-01"+segmentSuffix), []byte("not a database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "2026-01") {
+	if err := openLedger(t, dir).Err(); err == nil || !strings.Contains(err.Error(), "2026-01") {
 		t.Errorf("a damaged file: %v", err)
 	}
 	dir = t.TempDir()
 	l := openLedger(t, dir)
 	fill(t, l, 1, 1, 1)
-	if err := l.segments[0].db.Update(func(tx *bolt.Tx) error {
-		return putMeta(tx, &segmentMeta{Version: segmentVersion + 1})
+	if err := l.segments[0].db.update(func(tx *transaction) error {
+		putMeta(tx, &segmentMeta{Version: segmentVersion + 1})
+		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
 	l.Close()
-	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "version 3") {
+	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "version 4") {
 		t.Errorf("a later version: %v", err)
 	}
 }
@@ -329,7 +330,7 @@ func TestHundredThousandRecords(t *testing.T) {
 	if count != n || l.Last() != n {
 		t.Errorf("%d records, last %d", count, l.Last())
 	}
-	if err := l.Verify(); err != nil {
+	if err := l.Verify(context.Background()); err != nil {
 		t.Error(err)
 	}
 }
@@ -370,7 +371,7 @@ func TestCrash(t *testing.T) {
 		if got := readNumbers(t, l, 0, 0); len(got) != int(l.Last()) {
 			t.Fatalf("round %d: %d records, last number %d", round, len(got), l.Last())
 		}
-		if err := l.Verify(); err != nil {
+		if err := l.Verify(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 		l.Close()

@@ -1,12 +1,12 @@
 package ledger
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,13 +16,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 	bolt "go.etcd.io/bbolt"
 
+	"muster/internal/boltfile"
 	"muster/internal/durable"
 	"muster/internal/wire"
 	"muster/job"
 )
 
-// An old segment may be stored packed: a 4-byte header length, a packedHeader, and the bbolt file
-// compressed with zstd. Reading it unpacks a temporary copy.
+// An old segment may be stored packed: the length and the CRC-32C of a packedHeader (4 bytes each),
+// that header, and the bbolt file compressed with zstd, which has its own checksum. Reading it
+// unpacks a temporary copy.
 const (
 	packedSuffix = ".packed"
 	tmpPackFile  = "packed.new"
@@ -40,17 +42,17 @@ type packedHeader struct {
 }
 
 // buildHeader computes the packedHeader from an open segment file.
-func buildHeader(tx *bolt.Tx, meta *segmentMeta) *packedHeader {
-	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, HasCorrections: tx.Bucket([]byte(bucketCorrection)) != nil}
-	if k, _ := tx.Bucket([]byte(bucketEnd)).Cursor().First(); k != nil {
+func buildHeader(tx *transaction, meta *segmentMeta) *packedHeader {
+	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, HasCorrections: tx.table(bucketCorrection).first() != nil}
+	if k := tx.table(bucketEnd).first(); k != nil {
 		h.FirstEnd = job.Time(binary.BigEndian.Uint64(k))
 	}
 	for _, bucket := range []string{bucketJob, bucketArray} {
-		c := tx.Bucket([]byte(bucket)).Cursor()
-		if k, _ := c.First(); k != nil {
+		index := tx.table(bucket)
+		if k := index.first(); k != nil {
 			h.LowID = min(h.LowID, job.ID(binary.BigEndian.Uint32(k)))
 		}
-		if k, _ := c.Last(); k != nil {
+		if k := index.last(); k != nil {
 			h.HighID = max(h.HighID, job.ID(binary.BigEndian.Uint32(k)))
 		}
 	}
@@ -109,18 +111,34 @@ func (s *segment) mayContain(ids []job.ID) bool {
 }
 
 // view runs f in a read transaction, unpacking the segment first if necessary.
-func (s *segment) view(f func(*bolt.Tx) error) error {
+func (s *segment) view(f func(*transaction) error) error {
+	return s.withDatabase(func(db *database) error { return db.view(f) })
+}
+
+// withDatabase calls f with the segment's database, and marks the segment if f finds damage.
+func (s *segment) withDatabase(f func(*database) error) error {
 	s.dbMu.RLock()
-	for s.db == nil {
+	for s.db == nil && s.health.err() == nil {
 		s.dbMu.RUnlock()
-		if err := s.unpack(); err != nil {
+		if err := s.health.observe(s.packedPath(), s.unpack()); err != nil {
 			return fmt.Errorf("ledger: unpack month %s: %w", s.month, err)
 		}
 		s.dbMu.RLock()
 	}
 	defer s.dbMu.RUnlock()
+	if err := s.health.err(); err != nil {
+		return err
+	}
 	s.recentlyRead.Store(true)
-	return s.db.View(f)
+	return s.health.observe(s.storedPath(), f(s.db))
+}
+
+// storedPath returns the path of the packed file if the segment is packed, else of the plain one.
+func (s *segment) storedPath() string {
+	if s.isPacked() {
+		return s.packedPath()
+	}
+	return s.path()
 }
 
 func (s *segment) path() string       { return filepath.Join(s.dir, s.month+segmentSuffix) }
@@ -131,16 +149,26 @@ func (s *segment) unpackedPath() string {
 
 // pack writes the packed file and then removes the plain one. A crash leaves at least one of them
 // intact.
-func (s *segment) pack(ctx context.Context) error { return s.packFrom(ctx, s.currentMeta(), s.view) }
+func (s *segment) pack(ctx context.Context) error {
+	if err := s.verify(ctx); err != nil {
+		return err
+	}
+	return s.packFrom(ctx, s.currentMeta(), s.view)
+}
 
 // packFrom replaces the segment with a packed copy of the database that view opens.
-func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func(*bolt.Tx) error) error) error {
+func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func(*transaction) error) error) error {
 	path := filepath.Join(s.dir, tmpPackFile)
 	var header *packedHeader
-	err := view(func(tx *bolt.Tx) error {
+	err := view(func(tx *transaction) error {
 		header = buildHeader(tx, &meta)
-		return writePacked(ctx, path, header, tx)
+		return writePacked(ctx, path, header, tx.bolt)
 	})
+	s.dbMu.Lock()
+	defer s.dbMu.Unlock()
+	if err == nil {
+		err = s.health.err() // the segment may have been set aside
+	}
 	if err == nil {
 		err = os.Rename(path, s.packedPath())
 	}
@@ -150,10 +178,8 @@ func (s *segment) packFrom(ctx context.Context, meta segmentMeta, view func(func
 	if err != nil {
 		return errors.Join(err, removeIfExists(path))
 	}
-	s.dbMu.Lock()
-	defer s.dbMu.Unlock()
 	if s.db != nil {
-		err = s.db.Close()
+		err = s.db.close()
 		s.db = nil
 	}
 	s.mu.Lock()
@@ -169,7 +195,9 @@ func writePacked(ctx context.Context, path string, header *packedHeader, tx *bol
 		return err
 	}
 	b := wire.Encode(nil, header)
-	_, err = f.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...))
+	prefix := binary.BigEndian.AppendUint32(nil, uint32(len(b)))
+	prefix = binary.BigEndian.AppendUint32(prefix, checksum(b))
+	_, err = f.Write(append(prefix, b...))
 	z, zerr := zstd.NewWriter(f, zstd.WithEncoderConcurrency(1))
 	if err = errors.Join(err, zerr); err == nil {
 		_, err = tx.WriteTo(&throttledWriter{ctx, z})
@@ -209,55 +237,92 @@ func throttle(ctx context.Context, start time.Time) error {
 }
 
 // openPacked opens a packed segment by reading only its header.
-func openPacked(dir, month string) (*segment, error) {
-	s := &segment{dir: dir, month: month}
-	f, header, err := s.openHeader()
-	if err != nil {
-		return nil, fmt.Errorf("ledger %s: %w", s.packedPath(), err)
-	}
+func (s *segment) openPacked() error {
+	s.sealed.Store(true)
+	header, err := readHeader(s.packedPath())
 	s.packed.Store(header)
 	s.meta = header.Meta
-	return s, f.Close()
+	if err != nil && !errors.Is(err, boltfile.ErrDamaged) {
+		return fmt.Errorf("ledger %s: %w", s.packedPath(), err)
+	}
+	return s.health.observe(s.packedPath(), err)
 }
 
-// openHeader opens the packed file and reads its header. The file is left positioned at the
-// compressed data.
-func (s *segment) openHeader() (*os.File, *packedHeader, error) {
-	f, err := os.Open(s.packedPath())
+// openPackedFile opens a packed file at its compressed data. It also returns the encoded header,
+// or nil if its checksum does not match.
+func openPackedFile(path string) (f *os.File, header []byte, err error) {
+	f, err = os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, boltfile.Damagef("the file was deleted")
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	header := new(packedHeader)
-	var size [4]byte
-	_, err = io.ReadFull(f, size[:])
-	var b bytes.Buffer
-	if err == nil {
-		_, err = io.CopyN(&b, f, int64(binary.BigEndian.Uint32(size[:])))
+	const maxHeaderSize = 4096
+	var prefix [8]byte
+	if _, err = io.ReadFull(f, prefix[:]); err == nil {
+		header = make([]byte, min(binary.BigEndian.Uint32(prefix[:]), maxHeaderSize))
+		_, err = io.ReadFull(f, header)
 	}
-	if err == nil {
-		err = wire.Decode(b.Bytes(), header)
-	}
-	if err == nil && header.Meta.Version != segmentVersion {
-		err = fmt.Errorf("unsupported segment version %d, expected %d", header.Meta.Version, segmentVersion)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, f.Close())
+	if err != nil || len(header) == 0 || checksum(header) != binary.BigEndian.Uint32(prefix[4:]) {
+		header = nil
 	}
 	return f, header, nil
+}
+
+// readHeader returns the header of a packed file. After an error the header is empty, but not nil.
+func readHeader(path string) (*packedHeader, error) {
+	header := new(packedHeader)
+	f, b, err := openPackedFile(path)
+	if err != nil {
+		return header, err
+	}
+	defer f.Close()
+	if b == nil {
+		return header, boltfile.Damagef("the header is truncated or its checksum does not match")
+	}
+	if err := wire.Decode(b, header); err != nil {
+		return header, err
+	}
+	return header, checkVersion(&header.Meta)
+}
+
+// decompress writes the bbolt file within a packed file to out. Only errors of the input wrap
+// boltfile.ErrDamaged.
+func decompress(path string, out io.Writer) error {
+	in, _, err := openPackedFile(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
+	if err != nil {
+		return err
+	}
+	defer z.Close()
+	buf := make([]byte, 256<<10)
+	for total := 0; ; {
+		n, readErr := z.Read(buf)
+		total += n
+		if _, err := out.Write(buf[:n]); err != nil {
+			return err
+		}
+		if readErr == io.EOF && total > 0 {
+			return nil
+		}
+		if readErr != nil {
+			return boltfile.Damagef("decompress: %v", readErr)
+		}
+	}
 }
 
 // unpack decompresses the segment into a temporary file and opens it.
 func (s *segment) unpack() error {
 	s.dbMu.Lock()
 	defer s.dbMu.Unlock()
-	if s.db != nil {
+	if s.db != nil || s.health.err() != nil {
 		return nil // another reader was first
 	}
-	in, _, err := s.openHeader()
-	if err != nil {
-		return err
-	}
-	defer in.Close()
 	if err := os.MkdirAll(filepath.Join(s.dir, unpackedDir), 0o700); err != nil {
 		return err
 	}
@@ -265,13 +330,8 @@ func (s *segment) unpack() error {
 	if err != nil {
 		return err
 	}
-	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1))
-	if err == nil {
-		_, err = io.Copy(out, z)
-		z.Close()
-	}
-	if err = errors.Join(err, out.Close()); err == nil {
-		s.db, err = bolt.Open(s.unpackedPath(), 0o600, &bolt.Options{Timeout: lockTimeout, ReadOnly: true})
+	if err = errors.Join(decompress(s.packedPath(), out), out.Close()); err == nil {
+		s.db, err = openDatabase(s.unpackedPath(), bolt.Options{ReadOnly: true})
 	}
 	if err != nil {
 		return errors.Join(err, removeIfExists(s.unpackedPath()))
@@ -286,7 +346,7 @@ func (s *segment) evict() error {
 	if s.db == nil {
 		return nil
 	}
-	err := s.db.Close()
+	err := s.db.close()
 	s.db = nil
 	return errors.Join(err, removeIfExists(s.unpackedPath()))
 }
@@ -298,7 +358,7 @@ func (s *segment) close() error {
 	if s.db == nil {
 		return nil
 	}
-	return s.db.Close()
+	return s.db.close()
 }
 
 // removeIfExists removes a file and ignores a missing one.
@@ -317,6 +377,7 @@ func scanDir(dir string) (months []string, packed map[string]bool, err error) {
 		removeIfExists(filepath.Join(dir, tmpPackFile)),
 		removeIfExists(filepath.Join(dir, tmpPurgeFile)),
 		os.RemoveAll(filepath.Join(dir, unpackedDir)),
+		os.RemoveAll(filepath.Join(dir, stagingDir)),
 	)
 	if err != nil {
 		return nil, nil, err
@@ -324,12 +385,12 @@ func scanDir(dir string) (months []string, packed map[string]bool, err error) {
 	entries, err := os.ReadDir(dir) // sorted by name: by month, plain before packed
 	packed = map[string]bool{}
 	for _, e := range entries {
-		if month, ok := strings.CutSuffix(e.Name(), segmentSuffix); ok {
+		if month, ok := strings.CutSuffix(e.Name(), segmentSuffix); ok && isMonth(month) {
 			months = append(months, month)
 		}
 		month, ok := strings.CutSuffix(e.Name(), packedSuffix)
 		switch {
-		case !ok:
+		case !ok || !isMonth(month):
 		case len(months) > 0 && months[len(months)-1] == month:
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		default:

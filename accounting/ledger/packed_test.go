@@ -10,8 +10,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	bolt "go.etcd.io/bbolt"
 )
 
 func exists(path string) bool {
@@ -52,7 +50,7 @@ func TestPackedMonths(t *testing.T) {
 		if got := l.Checksums(); !slices.Equal(got, sums) {
 			t.Errorf("sums %v, want %v", got, sums)
 		}
-		if err := l.Verify(); err != nil {
+		if err := l.Verify(context.Background()); err != nil {
 			t.Error(err)
 		}
 		for _, stays := range []bool{true, false} { // read since the previous call, then not
@@ -126,7 +124,7 @@ func TestPack_InterruptedOrCorrupt(t *testing.T) {
 	fill(t, l, 1, 300, 70)
 	plain := filepath.Join(dir, "2026-11"+segmentSuffix)
 	packed := filepath.Join(dir, "2026-11"+packedSuffix)
-	if err := l.segments[0].view(func(tx *bolt.Tx) error { return tx.CopyFile(filepath.Join(dir, "copy"), 0o600) }); err != nil {
+	if err := l.segments[0].view(func(tx *transaction) error { return tx.bolt.CopyFile(filepath.Join(dir, "copy"), 0o600) }); err != nil {
 		t.Fatal(err)
 	}
 	stopped, cancel := context.WithCancel(context.Background())
@@ -152,7 +150,7 @@ func TestPack_InterruptedOrCorrupt(t *testing.T) {
 	if err := os.WriteFile(packed, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := openLedger(t, dir).Verify(); err == nil || !strings.Contains(err.Error(), "2026-11") {
+	if err := openLedger(t, dir).Verify(context.Background()); err == nil || !strings.Contains(err.Error(), "2026-11") {
 		t.Errorf("a damaged packed file: %v, want an error that names its month", err)
 	}
 }

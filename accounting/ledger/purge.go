@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -35,7 +36,10 @@ func (l *Ledger) Purge(ctx context.Context, zone *time.Location) error {
 	if err := l.trimRollups(retention, zone); err != nil {
 		return err
 	}
-	list := l.currentSegments()
+	list, err := l.completeSegments() // purging needs all corrections
+	if err != nil {
+		return err
+	}
 	for _, s := range list[:max(0, len(list)-1)] {
 		due, err := s.needsPurge(retention)
 		if err == nil && due {
@@ -62,7 +66,7 @@ func (s *segment) needsPurge(k accounting.Retention) (bool, error) {
 	}
 	header := s.packed.Load()
 	if header == nil {
-		err = s.view(func(tx *bolt.Tx) error {
+		err = s.view(func(tx *transaction) error {
 			header = buildHeader(tx, &meta)
 			return nil
 		})
@@ -76,16 +80,15 @@ func (s *segment) needsPurge(k accounting.Retention) (bool, error) {
 // purgeSegment rewrites a segment with only the retained part of each record.
 func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Retention) error {
 	path := filepath.Join(s.dir, tmpPurgeFile)
-	if err := removeIfExists(path); err != nil {
+	old := s.currentMeta()
+	meta := segmentMeta{Version: segmentVersion, Before: old.Before, Last: old.Before, Retention: k}
+	if err := createSegmentFile(path, &meta); err != nil {
 		return err
 	}
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout, NoSync: true})
+	db, err := openDatabase(path, bolt.Options{NoSync: true})
 	if err != nil {
 		return err
 	}
-	old := s.currentMeta()
-	meta := segmentMeta{Version: segmentVersion, Before: old.Before, Last: old.Before, Retention: k}
-	err = initSegment(db, &meta)
 	for err == nil && meta.Last < old.Last {
 		start := time.Now()
 		if err = l.reduceBatch(s, db, &meta, old.Last); err == nil {
@@ -93,13 +96,13 @@ func (l *Ledger) purgeSegment(ctx context.Context, s *segment, k accounting.Rete
 		}
 	}
 	if err == nil {
-		err = s.packFrom(ctx, meta, db.View)
+		err = s.packFrom(ctx, meta, db.view)
 	}
-	return errors.Join(err, db.Close(), removeIfExists(path))
+	return errors.Join(err, db.close(), removeIfExists(path))
 }
 
 // reduceBatch copies the retained part of the next batch of records from s to db.
-func (l *Ledger) reduceBatch(s *segment, db *bolt.DB, meta *segmentMeta, last uint64) error {
+func (l *Ledger) reduceBatch(s *segment, db *database, meta *segmentMeta, last uint64) error {
 	encoded, err := s.readBatch(meta.Last+1, last)
 	if err != nil {
 		return err
@@ -118,7 +121,7 @@ func (l *Ledger) reduceBatch(s *segment, db *bolt.DB, meta *segmentMeta, last ui
 		}
 		list[i] = NumberedRecord{Number: meta.Last + 1 + uint64(i), Record: meta.Retention.Reduce(&r)}
 	}
-	return db.Update(func(tx *bolt.Tx) error { return putRecords(tx, meta, list) })
+	return appendRecords(db, meta, list)
 }
 
 // trimRollups deletes rollups, events and day index entries that are past retention.
@@ -128,18 +131,15 @@ func (l *Ledger) trimRollups(k accounting.Retention, zone *time.Location) error 
 	if _, err := l.prepareRollups(zone); err != nil {
 		return err
 	}
-	err := l.rollups.Update(func(tx *bolt.Tx) error {
+	err := l.rollups.Load().update(func(tx *transaction) error {
 		from := uint64Key(uint64(k.UsageStart(zone)))
 		for _, g := range rollup.Grains() {
-			if err := deleteBefore(tx.Bucket(grainBucket(g)), from); err != nil {
-				return err
-			}
+			deleteBefore(tx.table(grainBucket(g)), from)
 		}
-		return errors.Join(
-			deleteBefore(tx.Bucket([]byte(bucketCluster)), from),
-			deleteBefore(tx.Bucket([]byte(bucketEvent)), uint64Key(uint64(k.Events))),
-			deleteBefore(tx.Bucket([]byte(bucketDayIndex)), uint64Key(uint64(k.Jobs.Unix()))),
-		)
+		deleteBefore(tx.table(bucketCluster), from)
+		deleteBefore(tx.table(bucketEvent), uint64Key(uint64(k.Events)))
+		deleteBefore(tx.table(bucketDayIndex), uint64Key(uint64(k.Jobs.Unix())))
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("ledger: delete expired rollups: %w", err)
@@ -147,16 +147,15 @@ func (l *Ledger) trimRollups(k accounting.Retention, zone *time.Location) error 
 	return nil
 }
 
-func deleteBefore(b *bolt.Bucket, end []byte) error {
+func deleteBefore(t *table, end []byte) {
 	var keys [][]byte
-	c := b.Cursor()
-	for k, _ := c.First(); k != nil && bytes.Compare(k, end) < 0; k, _ = c.Next() {
+	for k := range t.from(nil) {
+		if bytes.Compare(k, end) >= 0 {
+			break
+		}
 		keys = append(keys, bytes.Clone(k))
 	}
-	for _, k := range keys {
-		if err := b.Delete(k); err != nil {
-			return err
-		}
+	for _, k := range slices.Backward(keys) { // so that no search has to cross emptied pages
+		t.delete(k)
 	}
-	return nil
 }

@@ -77,7 +77,7 @@ func TestPurge(t *testing.T) {
 			if got := l.Checksums(); !slices.Equal(got, ledgers[0].Checksums()) {
 				t.Errorf("seed %d, ledger %d: %x, want %x", seed, i, got, ledgers[0].Checksums())
 			}
-			if err := l.Verify(); err != nil {
+			if err := l.Verify(context.Background()); err != nil {
 				t.Error(err)
 			}
 			checkRetained(t, l, list, want)

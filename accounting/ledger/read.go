@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	bolt "go.etcd.io/bbolt"
-
 	"muster/job"
 )
 
@@ -53,13 +51,16 @@ func (l *Ledger) jobVisitor(f func(uint64, *job.Job) bool) visitor {
 // scanByEnd visits the job records that ended in [from, to), in order of end time.
 func (l *Ledger) scanByEnd(ctx context.Context, from, to job.Time, users []string, f visitor) error {
 	from = max(from, l.retention.Load().Jobs)
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
 	var cursors []*cursor
-	for _, s := range l.currentSegments() {
+	for _, s := range segments {
 		if s.canSkip(from, to) {
 			continue
 		}
 		prefixes := [][]byte{nil}
-		var err error
 		if len(users) > 0 {
 			prefixes, err = s.userPrefixes(users)
 		} else {
@@ -101,11 +102,17 @@ const (
 
 // ReadEncoded calls f with consecutive batches of the encoded records numbered from to through, as
 // far as they exist. first is the number of the batch's first record. An error from f stops the
-// iteration and is returned.
+// iteration and is returned. It fails with ErrIncomplete when it reaches a record that is damaged
+// or has not been restored yet.
 func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
 	from = max(from, 1)
-	for _, s := range l.currentSegments() {
-		for last := min(through, s.currentMeta().Last); from <= last; {
+	l.mu.RLock()
+	segments := slices.Clip(l.segments)
+	through = min(through, max(l.last, l.highWater))
+	l.mu.RUnlock()
+	for _, s := range segments {
+		meta := s.currentMeta()
+		for last := min(through, meta.Last); meta.Before < from && from <= last; {
 			if err := ctx.Err(); err != nil {
 				return fmt.Errorf("ledger: read canceled: %w", err)
 			}
@@ -119,6 +126,9 @@ func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(f
 			from += uint64(len(records))
 		}
 	}
+	if from <= through {
+		return fmt.Errorf("%w: record %d has not been restored yet", ErrIncomplete, from)
+	}
 	return nil
 }
 
@@ -126,20 +136,23 @@ func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(f
 func (s *segment) readBatch(from, last uint64) ([][]byte, error) {
 	var out [][]byte
 	size := 0
-	err := s.view(func(tx *bolt.Tx) error {
-		c := tx.Bucket([]byte(bucketRecord)).Cursor()
-		k, v := c.Seek(uint64Key(from))
-		for n := from; n <= last; n++ {
+	err := s.view(func(tx *transaction) error {
+		n := from
+		for k, v := range tx.table(bucketRecord).from(uint64Key(from)) {
 			if !bytes.Equal(k, uint64Key(n)) {
-				return fmt.Errorf("ledger segment %s: record %d is missing", s.month, n)
+				break
 			}
 			size += len(v)
 			if len(out) > 0 && (size > maxBatchBytes || len(out) == maxBatchRecords) {
 				return nil
 			}
 			out = append(out, bytes.Clone(v))
-			k, v = c.Next()
+			if n == last {
+				return nil
+			}
+			n++
 		}
+		tx.fail("record %d is missing", n)
 		return nil
 	})
 	return out, err
@@ -165,17 +178,19 @@ func (c *cursor) fill(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("ledger: read canceled: %w", err)
 	}
-	return c.segment.view(func(tx *bolt.Tx) error {
-		records := tx.Bucket([]byte(bucketRecord))
+	return c.segment.view(func(tx *transaction) error {
+		records := tx.table(bucketRecord)
 		bucket := bucketEnd
 		if c.prefix != nil {
 			bucket = bucketUser
 		}
-		index := tx.Bucket([]byte(bucket)).Cursor()
-		k, _ := index.Seek(slices.Concat(c.prefix, c.next))
+		start := slices.Concat(c.prefix, c.next)
 		c.next = nil
-		for ; k != nil && bytes.HasPrefix(k, c.prefix); k, _ = index.Next() {
-			k := k[len(c.prefix):]
+		for key := range tx.table(bucket).from(start) {
+			k, ok := bytes.CutPrefix(key, c.prefix)
+			if !ok {
+				return nil
+			}
 			if c.to != 0 && job.Time(binary.BigEndian.Uint64(k)) >= c.to {
 				return nil
 			}
@@ -183,9 +198,9 @@ func (c *cursor) fill(ctx context.Context) error {
 				c.next = bytes.Clone(k)
 				return nil
 			}
-			record := records.Get(k[8:])
+			record := records.get(k[8:])
 			if record == nil {
-				return fmt.Errorf("ledger segment %s: index refers to missing record %d", c.segment.month, binary.BigEndian.Uint64(k[8:]))
+				tx.fail("an index refers to missing record %d", binary.BigEndian.Uint64(k[8:]))
 			}
 			c.buffered = append(c.buffered, entry{bytes.Clone(k), bytes.Clone(record)})
 		}
@@ -196,7 +211,11 @@ func (c *cursor) fill(ctx context.Context) error {
 // scanByID visits the records with the given job or array IDs, segment by segment.
 func (l *Ledger) scanByID(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error {
 	visit := l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) })
-	for _, s := range l.currentSegments() {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return err
+	}
+	for _, s := range segments {
 		if !s.mayContain(ids) {
 			continue
 		}
@@ -233,15 +252,15 @@ func (s *segment) visit(ctx context.Context, numbers []uint64, f visitor) (more 
 // userPrefixes resolves user names or UIDs to key prefixes in the user index.
 func (s *segment) userPrefixes(users []string) ([][]byte, error) {
 	var out [][]byte
-	err := s.view(func(tx *bolt.Tx) error {
-		index := tx.Bucket([]byte(bucketName)).Cursor()
+	err := s.view(func(tx *transaction) error {
+		index := tx.table(bucketName)
 		for _, u := range users {
 			if n, err := strconv.ParseUint(u, 10, 32); err == nil {
 				out = append(out, idKey(job.ID(n)))
 			}
 			prefix := append([]byte(u), 0)
-			for k, _ := index.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = index.Next() {
-				out = append(out, bytes.Clone(k[len(prefix):]))
+			for rest := range index.withPrefix(prefix) {
+				out = append(out, bytes.Clone(rest))
 			}
 		}
 		return nil
@@ -253,13 +272,13 @@ func (s *segment) userPrefixes(users []string) ([][]byte, error) {
 // findJobs returns the sorted, distinct record numbers for the given job or array IDs.
 func (s *segment) findJobs(ids []job.ID) ([]uint64, error) {
 	var found []uint64
-	err := s.view(func(tx *bolt.Tx) error {
+	err := s.view(func(tx *transaction) error {
 		for _, bucket := range []string{bucketJob, bucketArray} {
-			index := tx.Bucket([]byte(bucket)).Cursor()
+			index := tx.table(bucket)
 			for _, want := range ids {
 				prefix := idKey(want)
-				for k, _ := index.Seek(prefix); bytes.HasPrefix(k, prefix); k, _ = index.Next() {
-					found = append(found, binary.BigEndian.Uint64(k[len(prefix):]))
+				for rest := range index.withPrefix(prefix) {
+					found = append(found, binary.BigEndian.Uint64(rest))
 				}
 			}
 		}
@@ -272,12 +291,12 @@ func (s *segment) findJobs(ids []job.ID) ([]uint64, error) {
 // readRecords returns the encoded records with the given numbers.
 func (s *segment) readRecords(numbers []uint64) ([][]byte, error) {
 	var out [][]byte
-	err := s.view(func(tx *bolt.Tx) error {
-		b := tx.Bucket([]byte(bucketRecord))
+	err := s.view(func(tx *transaction) error {
+		b := tx.table(bucketRecord)
 		for _, n := range numbers {
-			record := b.Get(uint64Key(n))
+			record := b.get(uint64Key(n))
 			if record == nil {
-				return fmt.Errorf("ledger segment %s: index refers to missing record %d", s.month, n)
+				tx.fail("an index refers to missing record %d", n)
 			}
 			out = append(out, bytes.Clone(record))
 		}

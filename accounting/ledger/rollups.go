@@ -7,24 +7,27 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 
 	"muster/accounting"
 	"muster/accounting/rollup"
+	"muster/internal/boltfile"
 	"muster/internal/wire"
 	"muster/job"
 )
 
 // Rollups live in their own file. They are derived from the time zone and from the records up to a
-// number that is stored in the same transaction. The segment checksums do not cover them.
+// number that is stored in the same transaction.
 const (
 	rollupFile    = "rollup.db"
-	rollupVersion = 4
+	rollupVersion = 5
 
 	bucketCluster = "cluster" // start of hour -> rollup.ClusterTotals
 	bucketEvent   = "event"   // end time, record number -> accounting.Event
@@ -32,9 +35,7 @@ const (
 
 // grainBucket returns the bucket for a grain. It maps period start and rollup.Key to a
 // rollup.Totals.
-func grainBucket(g rollup.Grain) []byte {
-	return [][]byte{[]byte("month"), []byte("day"), []byte("hour")}[g]
-}
+func grainBucket(g rollup.Grain) string { return []string{"month", "day", "hour"}[g] }
 
 // rollupMeta records what the rollup file was built from.
 type rollupMeta struct {
@@ -43,21 +44,83 @@ type rollupMeta struct {
 	Through uint64 `wire:"3"` // number of the last record rolled up
 }
 
-func openRollups(dir string) (*bolt.DB, error) {
-	db, err := bolt.Open(filepath.Join(dir, rollupFile), 0o600, &bolt.Options{Timeout: lockTimeout})
-	if err != nil {
-		return nil, fmt.Errorf("ledger: open rollup file %s: %w; if it is damaged, remove it and it will be rebuilt from the records", filepath.Join(dir, rollupFile), err)
+// derivedTables returns the tables of the rollup file that are emptied when it is rebuilt.
+func derivedTables() []string {
+	names := []string{bucketMeta, bucketCluster, bucketEvent, bucketDayIndex, bucketSummed}
+	for _, g := range rollup.Grains() {
+		names = append(names, grainBucket(g))
 	}
-	return db, nil
+	return names
 }
 
-func readRollupMeta(tx *bolt.Tx) (rollupMeta, error) {
-	var m rollupMeta
-	b := tx.Bucket([]byte(bucketMeta))
-	if b == nil {
-		return m, nil
+func rollupTables() []string { return append(derivedTables(), bucketMerged) }
+
+// rollupDB is an open rollup file. Once it is damaged, all its transactions fail.
+type rollupDB struct {
+	path   string
+	health health
+
+	mu sync.RWMutex // guards db; held for the whole of a transaction
+	db *database    // nil if the file was too damaged to open
+}
+
+// openRollups opens the rollup file, creating it if necessary.
+func (l *Ledger) openRollups() error {
+	r := &rollupDB{path: filepath.Join(l.dir, rollupFile), health: health{onDamage: l.reportDamage}}
+	var err error
+	r.db, err = openDatabase(r.path, bolt.Options{})
+	if errors.Is(err, fs.ErrNotExist) {
+		err = createDatabase(r.path+".new", rollupTables(), func(*transaction) {})
+		if err == nil {
+			err = os.Rename(r.path+".new", r.path)
+		}
+		if err == nil {
+			r.db, err = openDatabase(r.path, bolt.Options{})
+		}
 	}
-	err := wire.Decode(b.Get([]byte(bucketMeta)), &m)
+	if err != nil && !errors.Is(err, boltfile.ErrDamaged) {
+		return fmt.Errorf("ledger: open rollup file %s: %w", r.path, err)
+	}
+	r.health.observe(r.path, err)
+	l.rollups.Store(r)
+	return nil
+}
+
+// replaceRollups replaces a damaged rollup file with an empty one, which RollUp fills again.
+func (l *Ledger) replaceRollups() error {
+	old := l.rollups.Load()
+	old.close() // an error about a damaged file changes nothing
+	if err := removeIfExists(old.path); err != nil {
+		return err
+	}
+	return l.openRollups()
+}
+
+func (r *rollupDB) view(f func(*transaction) error) error   { return r.run(false, f) }
+func (r *rollupDB) update(f func(*transaction) error) error { return r.run(true, f) }
+
+func (r *rollupDB) run(writable bool, f func(*transaction) error) error {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if err := r.health.err(); err != nil {
+		return err
+	}
+	return r.health.observe(r.path, r.db.run(writable, f))
+}
+
+func (r *rollupDB) close() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.db == nil {
+		return nil
+	}
+	return r.db.close()
+}
+
+// readRollupMeta returns the metadata, which is zero in a new file.
+func readRollupMeta(tx *transaction) (rollupMeta, error) {
+	var m rollupMeta
+	err := wire.Decode(tx.table(bucketMeta).get([]byte(bucketMeta)), &m)
 	return m, err
 }
 
@@ -82,9 +145,9 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	if err != nil {
 		return false, err
 	}
-	last := l.Last()
-	if meta.Through >= last {
-		return false, nil
+	last, err := l.completeLast()
+	if err != nil || meta.Through >= last {
+		return false, err
 	}
 	batch := rollup.NewBatch(rollup.Calendar{Zone: zone})
 	retention := *l.retention.Load()
@@ -111,41 +174,34 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	}
 	batch.DropBefore(retention.UsageStart(zone))
 	meta.Through = through
-	err = l.rollups.Update(func(tx *bolt.Tx) error {
-		return errors.Join(putBatch(tx, &meta, batch, events), putDayEntries(tx, days), putCorrections(tx, corrections), adjuster.put(tx))
+	err = l.rollups.Load().update(func(tx *transaction) error {
+		putDayEntries(tx, days)
+		adjuster.put(tx)
+		return errors.Join(putBatch(tx, &meta, batch, events), putCorrections(tx, corrections))
 	})
 	if err != nil {
 		return false, fmt.Errorf("ledger: write rollups through record %d: %w", through, err)
 	}
-	l.corrections.dropThrough(through)
+	l.corrections.Load().dropThrough(through)
 	return through < last, nil
 }
 
 // prepareRollups returns the rollup metadata, first resetting the rollups if their version or time
 // zone does not match.
 func (l *Ledger) prepareRollups(zone *time.Location) (meta rollupMeta, err error) {
-	err = l.rollups.View(func(tx *bolt.Tx) error {
+	err = l.rollups.Load().view(func(tx *transaction) error {
 		meta, err = readRollupMeta(tx)
 		return err
 	})
 	want := rollupMeta{Version: rollupVersion, Zone: zone.String(), Through: meta.Through}
-	if err == nil && meta == want {
-		return meta, nil
+	if err != nil || meta == want {
+		return meta, err
 	}
 	want.Through = 0
-	err = l.rollups.Update(func(tx *bolt.Tx) error {
-		if err := tx.DeleteBucket([]byte(bucketSummed)); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
-			return err
-		}
-		for _, name := range append([][]byte{[]byte(bucketMeta), []byte(bucketCluster), []byte(bucketEvent), []byte(bucketDayIndex)}, grainBuckets()...) {
-			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
-				return err
-			}
-			if _, err := tx.CreateBucket(name); err != nil {
-				return err
-			}
-		}
-		return putRollupMeta(tx, &want)
+	err = l.rollups.Load().update(func(tx *transaction) error {
+		tx.resetTables(derivedTables()...)
+		putRollupMeta(tx, &want)
+		return nil
 	})
 	if err != nil {
 		return want, fmt.Errorf("ledger: reset rollups: %w", err)
@@ -153,16 +209,8 @@ func (l *Ledger) prepareRollups(zone *time.Location) (meta rollupMeta, err error
 	return want, nil
 }
 
-func grainBuckets() [][]byte {
-	var out [][]byte
-	for _, g := range rollup.Grains() {
-		out = append(out, grainBucket(g))
-	}
-	return out
-}
-
-func putRollupMeta(tx *bolt.Tx, m *rollupMeta) error {
-	return tx.Bucket([]byte(bucketMeta)).Put([]byte(bucketMeta), wire.Encode(nil, m))
+func putRollupMeta(tx *transaction, m *rollupMeta) {
+	tx.table(bucketMeta).put([]byte(bucketMeta), wire.Encode(nil, m))
 }
 
 // keyedSum is a rollup value with its bucket and key.
@@ -184,13 +232,13 @@ func sortedSums(sums map[rollup.Slot]*rollup.Totals) []keyedSum {
 }
 
 // putBatch adds a batch and its events to the stored rollups.
-func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uint64]*accounting.Event) error {
+func putBatch(tx *transaction, meta *rollupMeta, batch *rollup.Batch, events map[uint64]*accounting.Event) error {
 	for _, s := range sortedSums(batch.Totals) {
-		b := tx.Bucket(grainBucket(s.grain))
+		b := tx.table(grainBucket(s.grain))
 		key := s.key
 		sum := s.sum
-		b.FillPercent = 0.9 // nearly all keys are appended
-		if old := b.Get(key); old != nil {
+		b.setFillPercent(0.9) // nearly all keys are appended
+		if old := b.get(key); old != nil {
 			var have rollup.Totals
 			if err := wire.Decode(old, &have); err != nil {
 				return err
@@ -198,35 +246,28 @@ func putBatch(tx *bolt.Tx, meta *rollupMeta, batch *rollup.Batch, events map[uin
 			sum.Add(&have)
 		}
 		if sum.IsZero() { // corrections moved all its usage to other keys
-			if err := b.Delete(key); err != nil {
-				return err
-			}
+			b.delete(key)
 			continue
 		}
-		if err := b.Put(key, wire.Encode(nil, sum)); err != nil {
-			return err
-		}
+		b.put(key, wire.Encode(nil, sum))
 	}
-	b := tx.Bucket([]byte(bucketCluster))
+	b := tx.table(bucketCluster)
 	for start, hour := range batch.Hours {
-		if old := b.Get(uint64Key(uint64(start))); old != nil {
+		if old := b.get(uint64Key(uint64(start))); old != nil {
 			var have rollup.ClusterTotals
 			if err := wire.Decode(old, &have); err != nil {
 				return err
 			}
 			hour.Add(&have)
 		}
-		if err := b.Put(uint64Key(uint64(start)), wire.Encode(nil, hour)); err != nil {
-			return err
-		}
+		b.put(uint64Key(uint64(start)), wire.Encode(nil, hour))
 	}
-	b = tx.Bucket([]byte(bucketEvent))
+	b = tx.table(bucketEvent)
 	for n, e := range events {
-		if err := b.Put(append(uint64Key(uint64(e.To)), uint64Key(n)...), wire.Encode(nil, e)); err != nil {
-			return err
-		}
+		b.put(append(uint64Key(uint64(e.To)), uint64Key(n)...), wire.Encode(nil, e))
 	}
-	return putRollupMeta(tx, meta)
+	putRollupMeta(tx, meta)
+	return nil
 }
 
 // forEachRecord decodes the records numbered from to through and passes each to f.
@@ -247,11 +288,14 @@ func (l *Ledger) forEachRecord(ctx context.Context, from, through uint64, f func
 // through is the number of the last record included.
 func (l *Ledger) Usage(ctx context.Context, zone *time.Location, from, to int64) (u *rollup.Report, through uint64, err error) {
 	retention := *l.retention.Load()
-	last := l.Last()
+	last, err := l.completeLast()
+	if err != nil {
+		return nil, 0, err
+	}
 	u = rollup.NewReport(rollup.Calendar{Zone: zone}, from, to)
 	u.Begin = max(u.From, retention.UsageStart(zone))
 	var meta rollupMeta
-	err = l.rollups.View(func(tx *bolt.Tx) error {
+	err = l.rollups.Load().view(func(tx *transaction) error {
 		if meta, err = readRollupMeta(tx); err != nil {
 			return err
 		}
@@ -275,13 +319,13 @@ func (l *Ledger) Usage(ctx context.Context, zone *time.Location, from, to int64)
 		return nil, 0, fmt.Errorf("ledger: read rollups: %w", err)
 	}
 	err = l.forEachRecord(ctx, meta.Through+1, last, func(_ uint64, r *accounting.Record) { u.Add(r, 0) })
-	return u, last, err
+	return u, max(last, meta.Through), err
 }
 
 // sumReader accumulates stored rollups into a report. A month-long range that starts on the second
 // day covers about 100,000 values, so each key is decoded only once and names are interned.
 type sumReader struct {
-	tx      *bolt.Tx
+	tx      *transaction
 	report  *rollup.Report
 	byKey   map[string]*rollup.Totals // by encoded key
 	names   map[string]string
@@ -292,9 +336,7 @@ type sumReader struct {
 // addPeriod adds the rollups of one hour, day or month.
 func (r *sumReader) addPeriod(g rollup.Grain, start int64) error {
 	prefix := uint64Key(uint64(start))
-	c := r.tx.Bucket(grainBucket(g)).Cursor()
-	for k, v := c.Seek(prefix); bytes.HasPrefix(k, prefix); k, v = c.Next() {
-		k = k[len(prefix):]
+	for k, v := range r.tx.table(grainBucket(g)).withPrefix(prefix) {
 		to := r.byKey[string(k)]
 		if to == nil {
 			var key rollup.Key
@@ -322,9 +364,11 @@ func (r *sumReader) intern(b []byte) string {
 	return name
 }
 
-func addHours(tx *bolt.Tx, u *rollup.Report) error {
-	c := tx.Bucket([]byte(bucketCluster)).Cursor()
-	for k, v := c.Seek(uint64Key(uint64(u.Begin))); k != nil && int64(binary.BigEndian.Uint64(k)) < u.To; k, v = c.Next() {
+func addHours(tx *transaction, u *rollup.Report) error {
+	for k, v := range tx.table(bucketCluster).from(uint64Key(uint64(u.Begin))) {
+		if int64(binary.BigEndian.Uint64(k)) >= u.To {
+			break
+		}
 		var hour rollup.ClusterTotals
 		if err := wire.Decode(v, &hour); err != nil {
 			return err
@@ -335,9 +379,8 @@ func addHours(tx *bolt.Tx, u *rollup.Report) error {
 }
 
 // addEvents adds the retained events that overlap the report's interval.
-func addEvents(tx *bolt.Tx, u *rollup.Report, cutoff job.Time) error {
-	c := tx.Bucket([]byte(bucketEvent)).Cursor()
-	for k, v := c.Seek(uint64Key(uint64(max(u.From*1000, int64(cutoff))))); k != nil; k, v = c.Next() {
+func addEvents(tx *transaction, u *rollup.Report, cutoff job.Time) error {
+	for _, v := range tx.table(bucketEvent).from(uint64Key(uint64(max(u.From*1000, int64(cutoff))))) {
 		var e accounting.Event
 		if err := wire.Decode(v, &e); err != nil {
 			return err

@@ -1,9 +1,9 @@
 package ledger
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +13,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"muster/accounting"
+	"muster/internal/boltfile"
 	"muster/internal/durable"
 	"muster/internal/wire"
 	"muster/job"
@@ -21,7 +22,7 @@ import (
 const (
 	segmentSuffix  = ".ledger"
 	tmpSegmentFile = "segment.new"
-	segmentVersion = 2 // segment file format
+	segmentVersion = 3 // segment file format
 )
 
 // Segment buckets. Numbers in keys are big-endian so that keys sort numerically.
@@ -33,8 +34,12 @@ const (
 	bucketArray  = "array"  // job index: array job ID, record number
 	bucketUser   = "user"   // job index: UID, end time, record number
 	bucketName   = "name"   // user name, zero byte, UID for each user in bucketUser
-	bucketAudit  = "audit"  // numbers of audit records; created on first use
+	bucketAudit  = "audit"  // numbers of audit records
 )
+
+func segmentTables() []string {
+	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketUser, bucketName, bucketAudit, bucketCorrection}
+}
 
 // segmentMeta is updated in the same transaction as the records.
 type segmentMeta struct {
@@ -60,82 +65,71 @@ func chainHash(hash [32]byte, key, record []byte) [32]byte {
 // segment holds the records of one month.
 type segment struct {
 	dir, month string
+	health     health
+	sealed     atomic.Bool // no longer appended to
 
 	mu   sync.Mutex
 	meta segmentMeta // mirrors the value on disk
 
 	dbMu         sync.RWMutex                 // guards db; readers hold it for the whole transaction
-	db           *bolt.DB                     // nil if packed and not currently unpacked
+	db           *database                    // nil if packed and not currently unpacked
 	packed       atomic.Pointer[packedHeader] // nil if not packed
 	recentlyRead atomic.Bool                  // read since the last EvictUnpacked
 	warmed       atomic.Bool                  // already loaded into the page cache
 }
 
-func openSegment(dir, month string) (*segment, error) {
-	path := filepath.Join(dir, month+segmentSuffix)
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
-	if err != nil {
-		return nil, fmt.Errorf("ledger %s: %w", path, err)
-	}
-	s := &segment{dir: dir, month: month, db: db}
-	err = db.View(func(tx *bolt.Tx) error {
-		b := tx.Bucket([]byte(bucketMeta))
-		if b == nil {
-			return fmt.Errorf("not a ledger segment")
-		}
-		if err := wire.Decode(b.Get([]byte(bucketMeta)), &s.meta); err != nil {
-			return err
-		}
-		if s.meta.Version != segmentVersion {
-			return fmt.Errorf("unsupported segment version %d, expected %d", s.meta.Version, segmentVersion)
-		}
-		return nil
-	})
-	if err != nil {
-		db.Close()
-		return nil, fmt.Errorf("ledger %s: %w", path, err)
-	}
-	return s, nil
+func (l *Ledger) newSegment(month string) *segment {
+	return &segment{dir: l.dir, month: month, health: health{onDamage: l.reportDamage}}
 }
 
-// createSegment builds an empty segment under a temporary name and renames it, so that a crash
-// never leaves a partial one.
-func createSegment(dir, month string, before uint64) (*segment, error) {
-	path := filepath.Join(dir, tmpSegmentFile)
-	db, err := bolt.Open(path, 0o600, &bolt.Options{Timeout: lockTimeout})
-	if err != nil {
-		return nil, fmt.Errorf("ledger %s: %w", path, err)
-	}
-	err = initSegment(db, &segmentMeta{Version: segmentVersion, Before: before, Last: before})
-	if closeErr := db.Close(); err == nil {
-		err = closeErr
+// open opens the segment's plain file and reads its metadata.
+func (s *segment) open(writable bool) (err error) {
+	s.sealed.Store(!writable)
+	s.db, err = openDatabase(s.path(), bolt.Options{ReadOnly: !writable})
+	if err == nil {
+		err = s.db.view(func(tx *transaction) error {
+			return wire.Decode(tx.table(bucketMeta).get([]byte(bucketMeta)), &s.meta)
+		})
 	}
 	if err == nil {
-		err = os.Rename(path, filepath.Join(dir, month+segmentSuffix))
+		err = checkVersion(&s.meta)
+	}
+	if err != nil && !errors.Is(err, boltfile.ErrDamaged) {
+		return fmt.Errorf("ledger %s: %w", s.path(), err)
+	}
+	return s.health.observe(s.path(), err)
+}
+
+func checkVersion(m *segmentMeta) error {
+	if m.Version != segmentVersion {
+		return fmt.Errorf("unsupported segment version %d, expected %d", m.Version, segmentVersion)
+	}
+	return nil
+}
+
+// create builds an empty segment under a temporary name and renames it, so that a crash never
+// leaves a partial one.
+func (s *segment) create(before uint64) error {
+	path := filepath.Join(s.dir, tmpSegmentFile)
+	err := createSegmentFile(path, &segmentMeta{Version: segmentVersion, Before: before, Last: before})
+	if err == nil {
+		err = os.Rename(path, s.path())
 	}
 	if err == nil {
-		err = durable.SyncDir(dir)
+		err = durable.SyncDir(s.dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ledger segment %s: %w", month, err)
+		return fmt.Errorf("ledger segment %s: %w", s.month, err)
 	}
-	return openSegment(dir, month)
+	return s.open(true)
 }
 
-// initSegment creates the buckets and metadata of a segment.
-func initSegment(db *bolt.DB, meta *segmentMeta) error {
-	return db.Update(func(tx *bolt.Tx) error {
-		for _, name := range []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketUser, bucketName} {
-			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
-				return err
-			}
-		}
-		return putMeta(tx, meta)
-	})
+func createSegmentFile(path string, meta *segmentMeta) error {
+	return createDatabase(path, segmentTables(), func(tx *transaction) { putMeta(tx, meta) })
 }
 
-func putMeta(tx *bolt.Tx, m *segmentMeta) error {
-	return tx.Bucket([]byte(bucketMeta)).Put([]byte(bucketMeta), wire.Encode(nil, m))
+func putMeta(tx *transaction, m *segmentMeta) {
+	tx.table(bucketMeta).put([]byte(bucketMeta), wire.Encode(nil, m))
 }
 
 // currentMeta returns a copy of the segment's metadata.
@@ -148,7 +142,7 @@ func (s *segment) currentMeta() segmentMeta {
 // append writes records in one transaction.
 func (s *segment) append(records []NumberedRecord) error {
 	meta := s.currentMeta()
-	err := s.db.Update(func(tx *bolt.Tx) error { return putRecords(tx, &meta, records) })
+	err := s.withDatabase(func(db *database) error { return appendRecords(db, &meta, records) })
 	if err != nil {
 		return fmt.Errorf("ledger segment %s: records %d to %d: %w", s.month, records[0].Number, records[len(records)-1].Number, err)
 	}
@@ -158,69 +152,51 @@ func (s *segment) append(records []NumberedRecord) error {
 	return nil
 }
 
-// putRecords appends records and updates meta, both in memory and on disk.
-func putRecords(tx *bolt.Tx, meta *segmentMeta, records []NumberedRecord) error {
-	for _, r := range records {
-		key := uint64Key(r.Number)
-		value := wire.Encode(nil, &r.Record)
-		meta.Hash = chainHash(meta.Hash, key, value)
-		if err := putRecord(tx, &r.Record, key, value); err != nil {
-			return err
+// appendRecords appends records in one transaction and updates meta, both in memory and on disk.
+func appendRecords(db *database, meta *segmentMeta, records []NumberedRecord) error {
+	return db.update(func(tx *transaction) error {
+		var value []byte
+		for _, r := range records {
+			key := uint64Key(r.Number)
+			value = wire.Encode(value[:0], &r.Record)
+			meta.Hash = chainHash(meta.Hash, key, value)
+			meta.Last = r.Number
+			putRecord(tx, &r.Record, key, value)
 		}
-		meta.Last = r.Number
-	}
-	return putMeta(tx, meta)
+		putMeta(tx, meta)
+		return nil
+	})
 }
 
 // putRecord writes a record and its index entries.
-func putRecord(tx *bolt.Tx, r *accounting.Record, key, value []byte) error {
-	records := tx.Bucket([]byte(bucketRecord))
-	records.FillPercent = 0.95 // keys are strictly ascending
-	if err := records.Put(key, value); err != nil {
-		return err
+func putRecord(tx *transaction, r *accounting.Record, key, value []byte) {
+	records := tx.table(bucketRecord)
+	records.setFillPercent(0.95) // keys are strictly ascending
+	records.put(key, value)
+	switch {
+	case r.Audit != nil:
+		tx.table(bucketAudit).put(key, nil)
+	case r.Correction != nil:
+		tx.table(bucketCorrection).put(key, nil)
+	case r.Job != nil:
+		indexJob(tx, r.Job, key)
 	}
-	if r.Audit != nil || r.Correction != nil {
-		bucket := bucketAudit
-		if r.Correction != nil {
-			bucket = bucketCorrection
-		}
-		b, err := tx.CreateBucketIfNotExists([]byte(bucket))
-		if err != nil {
-			return err
-		}
-		return b.Put(key, nil)
-	}
-	j := r.Job
-	if j == nil {
-		return nil
-	}
-	end := append(uint64Key(uint64(j.Times.End)), key...)
-	if err := tx.Bucket([]byte(bucketEnd)).Put(end, nil); err != nil {
-		return err
-	}
-	if err := putUser(tx, j.Owner, end); err != nil {
-		return err
-	}
-	if err := tx.Bucket([]byte(bucketJob)).Put(append(idKey(j.ID), key...), nil); err != nil {
-		return err
-	}
-	if j.Array.JobID == 0 {
-		return nil
-	}
-	return tx.Bucket([]byte(bucketArray)).Put(append(idKey(j.Array.JobID), key...), nil)
 }
 
-// putUser adds a job record to the user index.
-func putUser(tx *bolt.Tx, o *job.Owner, end []byte) error {
-	uid := idKey(job.ID(o.UID))
-	names := tx.Bucket([]byte(bucketName))
-	name := append(append([]byte(o.User), 0), uid...)
-	if k, _ := names.Cursor().Seek(name); !bytes.Equal(k, name) {
-		if err := names.Put(name, nil); err != nil {
-			return err
-		}
+// indexJob adds the job record with the given key to the indexes.
+func indexJob(tx *transaction, j *job.Job, key []byte) {
+	end := append(uint64Key(uint64(j.Times.End)), key...)
+	tx.table(bucketEnd).put(end, nil)
+	uid := idKey(job.ID(j.Owner.UID))
+	name := append(append([]byte(j.Owner.User), 0), uid...)
+	if names := tx.table(bucketName); names.get(name) == nil {
+		names.put(name, nil)
 	}
-	return tx.Bucket([]byte(bucketUser)).Put(append(uid, end...), nil)
+	tx.table(bucketUser).put(append(uid, end...), nil)
+	tx.table(bucketJob).put(append(idKey(j.ID), key...), nil)
+	if j.Array.JobID != 0 {
+		tx.table(bucketArray).put(append(idKey(j.Array.JobID), key...), nil)
+	}
 }
 
 // uint64Key encodes a number as a big-endian key.
@@ -228,27 +204,3 @@ func uint64Key(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 // idKey encodes a job ID as a big-endian key prefix.
 func idKey(n job.ID) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
-
-// verify recomputes the hash chain and compares it with the stored one.
-func (s *segment) verify() error {
-	return s.view(func(tx *bolt.Tx) error {
-		var meta segmentMeta
-		if err := wire.Decode(tx.Bucket([]byte(bucketMeta)).Get([]byte(bucketMeta)), &meta); err != nil {
-			return fmt.Errorf("ledger segment %s: %w", s.month, err)
-		}
-		var hash [32]byte
-		count := uint64(0)
-		err := tx.Bucket([]byte(bucketRecord)).ForEach(func(k, v []byte) error {
-			hash = chainHash(hash, k, v)
-			count++
-			return nil
-		})
-		if err == nil && (hash != meta.Hash || count != meta.Last-meta.Before) {
-			err = fmt.Errorf("checksum or record count mismatch (found %d records, expected %d); copy the file from another controller", count, meta.Last-meta.Before)
-		}
-		if err != nil {
-			return fmt.Errorf("ledger segment %s: %w", s.month, err)
-		}
-		return nil
-	})
-}

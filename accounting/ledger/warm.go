@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 
+	"muster/internal/boltfile"
 	"muster/job"
 )
 
@@ -58,8 +59,8 @@ func (s *segment) warm(ctx context.Context) error {
 	for at := max(0, info.Size()-maxWarmBytes); err == nil && ctx.Err() == nil; at += int64(len(b)) {
 		_, err = f.ReadAt(b, at)
 	}
-	if errors.Is(err, io.EOF) {
-		return nil
+	if err != nil && !errors.Is(err, io.EOF) {
+		return s.health.observe(s.path(), boltfile.Damagef("%v", err))
 	}
-	return err
+	return nil
 }
