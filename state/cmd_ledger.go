@@ -30,6 +30,9 @@ func (c *AckOutbox) apply(m *Machine) Result {
 		}
 		m.work.outbox.Set(m.epoch, n, nil)
 	}
+	// After a skipped command the ledgers may hold more records than the log now produces. Reusing
+	// their numbers would make the ledgers ignore new records.
+	m.work.counters.Outbox = max(next, c.Through+1)
 	return Result{}
 }
 

@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 39 {
-		t.Errorf("%d kinds are known, want 39", found)
+	if found != 40 {
+		t.Errorf("%d kinds are known, want 40", found)
 	}
 }
 

@@ -59,6 +59,7 @@ const (
 	KindSetStepLimit
 	KindAmendHistory
 	KindSetTimeLimits
+	KindSkipped
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -102,6 +103,7 @@ var commandConstructors = [...]func() Command{
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },
 	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },
+	KindSkipped:             func() Command { return new(Skipped) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

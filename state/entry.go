@@ -24,6 +24,10 @@ type Entry struct {
 	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
 	// state machine only counts references.
 	Blobs []Blob `wire:"3"`
+	// MinJobID and MinSLUID are the leader's next IDs when it built the entry. They have an effect
+	// only after a command was skipped: they keep the IDs that it used from going to other jobs.
+	MinJobID job.ID `wire:"8"`
+	MinSLUID uint64 `wire:"9"`
 }
 
 // Blob is a large part of a submission: a batch script or an environment.

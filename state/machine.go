@@ -87,6 +87,7 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 		commands[i] = c
 	}
 	m.advance(index, e.Now)
+	m.raiseCounters(e)
 	results := make([]Result, len(commands))
 	for i, c := range commands {
 		results[i] = m.applyDeduplicated(&e.Commands[i], c)

@@ -116,6 +116,8 @@ func (e *Entry) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &e.Now)
 	wire.Slice(coder, 2, &e.Commands)
 	wire.Slice(coder, 3, &e.Blobs)
+	wire.Uint(coder, 8, &e.MinJobID)
+	coder.Uint64(9, &e.MinSLUID)
 }
 
 // Code implements wire.Message.
@@ -353,6 +355,12 @@ func (s *SetStepLimit) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *SetTimeLimits) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &s.List)
+}
+
+// Code implements wire.Message.
+func (s *Skipped) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Original)
+	wire.Uint(coder, 2, &s.Jobs)
 }
 
 // Code implements wire.Message.
