@@ -182,6 +182,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Peers:    c.peers.Names,
 		Client:   c.peers.Client,
 		OnJobEnd: c.metrics.ObserveJobEnd,
+		OnDamage: c.metrics.ObserveDamage,
 		Clock:    c.clock,
 		Log:      c.log,
 	})
@@ -200,6 +201,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Lead:      c.runLeader,
 		OnRestore: c.cfg.Restoring,
 		FetchBlob: c.peers.FetchBlob,
+		OnDamage:  c.metrics.ObserveDamage,
 	})
 	if err != nil {
 		return errors.Join(err, c.ledger.Close())

@@ -17,7 +17,7 @@ func controllersCommand() *cli.Command {
 	wait := &cli.DurationFlag{Name: "wait", Value: 10 * time.Minute, Usage: "`TIME` to wait for the new controller to start and catch up"}
 	return &cli.Command{
 		Name:  "controllers",
-		Usage: "manage the controllers of a running cluster, or recover from a lost quorum",
+		Usage: "manage the controllers of a running cluster, or repair stopped ones",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "list",
@@ -60,6 +60,8 @@ func controllersCommand() *cli.Command {
 				Action:    membershipAction(0, 1, "the name of a controller, or none", (*membership).runTransfer),
 			},
 			recoverCommand(),
+			inspectLogCommand(),
+			skipEntryCommand(),
 		},
 	}
 }

@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -20,7 +18,7 @@ func recoverCommand() *cli.Command {
 			"times). Run this command there and start it. Then start the others with --join and empty data\n" +
 			"directories, and add them again.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data", Usage: "data directory `DIR` of the stopped controller", Required: true},
+			stoppedDataFlag(),
 			&cli.StringFlag{Name: "config", Value: "/etc/muster/cluster.toml", Usage: "cluster configuration `FILE`"},
 		},
 		Action: func(c *cli.Context) error {
@@ -31,8 +29,7 @@ func recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			name, index, err := recovery.Recover(c.Context, c.String("data"), file, log)
+			name, index, err := recovery.Recover(c.Context, c.String("data"), file, offlineLogger())
 			if err != nil {
 				return err
 			}

@@ -24,7 +24,7 @@ func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(*accounti
 		return more
 	})
 	if err != nil || !more {
-		return err
+		return l.unavailable(err)
 	}
 	for _, r := range snap.Outbox(last + 1) {
 		a := r.Audit

@@ -24,8 +24,13 @@ const (
 )
 
 // Missing returns the number of records that have left the outbox but are not in this ledger,
-// because the controller was down for a long time or lost its ledger.
+// because the controller was down for a long time or lost or damaged a file.
 func (l *Ledger) Missing(snap *state.Snapshot) uint64 {
+	return l.file.Missing() + l.missingAfterLast(snap)
+}
+
+// missingAfterLast returns the number of records between the ledger and the outbox.
+func (l *Ledger) missingAfterLast(snap *state.Snapshot) uint64 {
 	first, _ := snap.OutboxRange()
 	if last := l.Last(); first > last+1 {
 		return first - 1 - last
@@ -37,29 +42,35 @@ func (l *Ledger) Missing(snap *state.Snapshot) uint64 {
 // respond to it by trying the next controller.
 func (l *Ledger) CatchingUpError(missing uint64) error {
 	e := api.Errorf(api.ErrUnavailable, "the ledger of controller %s is catching up: %d finished jobs are missing", l.cfg.Name, missing)
-	e.Hint = "the controller is fetching them from its peers; if no peer has them, restore its ledger directory from a backup"
+	if damage := l.lastDamage.Load(); damage != nil {
+		e.Text += "; " + damage.Error()
+	}
+	e.Hint = l.remedy()
 	return e
 }
 
-// catchUp fetches the records that precede the outbox from other controllers, retrying until it
-// has them or ctx is done. It returns only local disk errors.
+// catchUp restores the records between the ledger and the outbox, if any, retrying until it has
+// them or ctx is done. It returns only errors of the local ledger.
 func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
+	if l.missingAfterLast(snap) == 0 {
+		return nil
+	}
 	first, _ := snap.OutboxRange()
 	l.cfg.Log.Warn("ledger is missing records; fetching them from other controllers", "from", l.Last()+1, "through", first-1)
+	restorer := &restorer{ledger: l}
 	for backoff := minFetchBackoff; ; backoff = min(2*backoff, maxFetchBackoff) {
+		// The outbox moves on while the log is replayed, and an accepted loss must cover it all.
+		first, _ = l.cfg.Core.Snapshot().OutboxRange()
 		before := l.Last()
-		peerErr, err := l.fetchThrough(ctx, first-1)
+		err := restorer.restore(ctx, l.file, first-1)
 		switch {
 		case err != nil:
 			return err
-		case peerErr == nil:
+		case l.Last() >= first-1:
 			l.cfg.Log.Info("ledger has caught up", "through", l.Last())
 			return nil
 		case l.Last() > before:
 			backoff = minFetchBackoff
-		}
-		if ctx.Err() == nil {
-			l.cfg.Log.Warn("failed to fetch missing ledger records; will retry", "from", l.Last()+1, "through", first-1, "err", peerErr)
 		}
 		if !l.sleep(ctx, backoff+rand.N(backoff)) {
 			return nil
@@ -67,9 +78,9 @@ func (l *Ledger) catchUp(ctx context.Context, snap *state.Snapshot) error {
 	}
 }
 
-// fetchThrough tries each peer once, in random order, until the ledger reaches record number
+// fetchThrough tries each peer once, in random order, until dst reaches record number
 // through. It returns peer errors and local disk errors separately.
-func (l *Ledger) fetchThrough(ctx context.Context, through uint64) (peerErr, diskErr error) {
+func (l *Ledger) fetchThrough(ctx context.Context, dst *ledger.Ledger, through uint64) (peerErr, diskErr error) {
 	failures := []error{errors.New("no other controller has all missing records")}
 	names := l.cfg.Peers()
 	for _, i := range rand.Perm(len(names)) {
@@ -77,8 +88,8 @@ func (l *Ledger) fetchThrough(ctx context.Context, through uint64) (peerErr, dis
 		if !ok {
 			continue // no longer a member
 		}
-		err, diskErr := l.fetch(ctx, client, through)
-		if diskErr != nil || l.Last() >= through {
+		err, diskErr := l.fetch(ctx, client, dst, through)
+		if diskErr != nil || dst.Last() >= through {
 			return nil, diskErr
 		}
 		if err != nil {
@@ -89,12 +100,12 @@ func (l *Ledger) fetchThrough(ctx context.Context, through uint64) (peerErr, dis
 }
 
 // fetch appends the missing records that one peer has.
-func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, through uint64) (peerErr, diskErr error) {
+func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, dst *ledger.Ledger, through uint64) (peerErr, diskErr error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	idle := time.AfterFunc(fetchIdleTimeout, cancel)
 	defer idle.Stop()
-	stream, err := client.Ledger(ctx, &pb.LedgerRequest{First: l.Last() + 1, Last: through})
+	stream, err := client.Ledger(ctx, &pb.LedgerRequest{First: dst.Last() + 1, Last: through})
 	if err != nil {
 		return err, nil
 	}
@@ -111,7 +122,7 @@ func (l *Ledger) fetch(ctx context.Context, client pb.ControllerClient, through 
 		if err != nil {
 			return err, nil
 		}
-		err = l.file.Append(m.First+uint64(len(list))-1, list)
+		err = dst.Append(m.First+uint64(len(list))-1, list)
 		if errors.Is(err, ledger.ErrGap) {
 			return err, nil
 		}

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"muster/accounting/ledger"
@@ -38,7 +39,8 @@ type Config struct {
 	Core     Core
 	Peers    func() []string // names of the other controllers
 	Client   func(name string) (pb.ControllerClient, bool)
-	OnJobEnd func(job.State) // called for each finished job written to the ledger
+	OnJobEnd func(job.State)   // called for each finished job written to the ledger
+	OnDamage func(path string) // called for each damaged file; must not block
 	Clock    clock.Clock
 	Log      *slog.Logger
 }
@@ -50,6 +52,11 @@ type Ledger struct {
 	file *ledger.Ledger
 	// rollNow is signaled when a query is waiting for the rollups.
 	rollNow chan struct{}
+	// repairNow is signaled when a file is damaged or its records are back, and writeNow when a
+	// repair may have removed the newest records.
+	repairNow, writeNow chan struct{}
+	// lastDamage is the most recently damaged file, as the likely cause of missing records.
+	lastDamage atomic.Pointer[ledger.DamageError]
 
 	mu       sync.Mutex
 	watchers map[chan struct{}]bool
@@ -67,11 +74,18 @@ const (
 
 // Open opens or creates the ledger in the controller's data directory.
 func Open(cfg Config) (*Ledger, error) {
-	file, err := ledger.Open(filepath.Join(cfg.Data, "ledger"))
-	if err != nil {
+	l := &Ledger{
+		cfg:       cfg,
+		rollNow:   make(chan struct{}, 1),
+		repairNow: make(chan struct{}, 1),
+		writeNow:  make(chan struct{}, 1),
+		watchers:  map[chan struct{}]bool{},
+	}
+	var err error
+	if l.file, err = ledger.OpenWithCallback(filepath.Join(cfg.Data, "ledger"), l.onDamage); err != nil {
 		return nil, err
 	}
-	return &Ledger{cfg: cfg, file: file, rollNow: make(chan struct{}, 1), watchers: map[chan struct{}]bool{}}, nil
+	return l, nil
 }
 
 // Close closes the ledger. Run and all queries must have returned.
@@ -82,7 +96,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var tasks sync.WaitGroup
-	for _, f := range []func(context.Context) error{l.writeLoop, l.rollupLoop, l.maintenanceLoop, newCompletionWriter(l).run} {
+	for _, f := range []func(context.Context) error{l.writeLoop, l.rollupLoop, l.maintenanceLoop, l.scrubLoop, l.repairLoop, newCompletionWriter(l).run} {
 		tasks.Go(func() {
 			if err := f(ctx); err != nil {
 				cancel(err)
@@ -101,7 +115,7 @@ func (l *Ledger) Last() uint64 { return l.file.Last() }
 
 // ReadEncoded calls f with batches of the encoded records numbered from to through.
 func (l *Ledger) ReadEncoded(ctx context.Context, from, through uint64, f func(first uint64, records [][]byte) error) error {
-	return l.file.ReadEncoded(ctx, from, through, f)
+	return l.unavailable(l.file.ReadEncoded(ctx, from, through, f))
 }
 
 // Watch returns a channel that is signaled once immediately and then whenever Last grows.
@@ -148,18 +162,24 @@ func (l *Ledger) writeLoop(ctx context.Context) error {
 			case <-ctx.Done():
 				return nil
 			case <-l.cfg.Core.Changed(snap):
+			case <-l.writeNow:
 			}
 			continue
 		}
-		if l.Missing(snap) > 0 {
-			if err := l.catchUp(ctx, snap); err != nil {
-				return err
-			}
-		} else if err := l.appendFromOutbox(snap); err != nil {
+		err := l.catchUp(ctx, snap)
+		if err == nil && ctx.Err() == nil {
+			err = l.appendFromOutbox(snap)
+		}
+		// ErrGap means that a damaged segment was set aside in the meantime.
+		awaitsRepair := errors.Is(err, ledger.ErrIncomplete) || errors.Is(err, ledger.ErrGap)
+		if err != nil && !awaitsRepair {
 			return err
 		}
+		if err == nil && l.file.Err() != nil && l.file.Missing() == 0 {
+			wake(l.repairNow) // it is waiting for these records
+		}
 		l.notifyWatchers()
-		if next > l.Last()+maxWriteBatch && ctx.Err() == nil {
+		if next > l.Last()+maxWriteBatch && err == nil && ctx.Err() == nil {
 			continue // a full batch is already waiting, as during an import
 		}
 		if !l.sleep(ctx, batchDelay) {
@@ -240,7 +260,7 @@ func overlaps(from, to job.Time) func(*job.Job) bool {
 
 // JobsByNumber implements service.Ledger.
 func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {
-	return l.file.JobsByNumber(ctx, numbers, f)
+	return l.unavailable(l.file.JobsByNumber(ctx, numbers, f))
 }
 
 // read passes f the jobs from readDisk, followed by the outbox jobs that match wanted. If the
@@ -274,5 +294,5 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 		}
 		more = f(0, corrections.Apply(j))
 	}
-	return errors.Join(err, ctx.Err())
+	return errors.Join(l.unavailable(err), ctx.Err())
 }

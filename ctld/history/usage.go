@@ -36,7 +36,7 @@ func clusterZone(snap *state.Snapshot) *time.Location {
 // rollupLoop warms the page cache and then rolls up new records until ctx is done. As in
 // writeLoop, a disk error stops the controller.
 func (l *Ledger) rollupLoop(ctx context.Context) error {
-	if err := l.file.Warm(ctx); err != nil {
+	if err := l.file.Warm(ctx); err != nil && !errors.Is(err, ledger.ErrIncomplete) {
 		return err
 	}
 	for {
@@ -52,7 +52,7 @@ func (l *Ledger) rollupLoop(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			if err != nil {
+			if err != nil && !errors.Is(err, ledger.ErrIncomplete) { // resumed after the repair
 				return fmt.Errorf("roll up finished jobs: %w", err)
 			}
 		}
@@ -91,7 +91,7 @@ func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Re
 			return nil, e
 		}
 		if err != nil {
-			return nil, err
+			return nil, l.unavailable(err)
 		}
 		snap := l.cfg.Core.Snapshot()
 		if n := l.Missing(snap); n > 0 {

@@ -37,6 +37,10 @@ func (r *Recorder) RegisterGauges(s *store.Store, ledger *history.Ledger, stalen
 	gauge("muster_ledger_missing", "Finished jobs that this controller's ledger has yet to fetch from other controllers.", func() float64 {
 		return float64(ledger.Missing(s.Snapshot()))
 	})
+	r.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "muster_snapshot_failures_total",
+		Help: "Raft snapshots that could not be written or read back.",
+	}, func() float64 { return float64(s.SnapshotFailures()) }))
 	gauge("muster_gpus_free", "GPUs not allocated to any job.", func() float64 {
 		_, free := query.Fragmentation(s.Snapshot())
 		return free

@@ -5,6 +5,7 @@ package metrics
 import (
 	"maps"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,7 @@ type Recorder struct {
 	callDuration  *prometheus.HistogramVec
 	jobsStarted   prometheus.Counter
 	schedulerCPU  prometheus.Counter
+	damagedFiles  *prometheus.CounterVec
 	callsInFlight atomic.Int32
 
 	mu       sync.Mutex
@@ -55,6 +57,11 @@ func New() *Recorder {
 			Help: "CPU time spent in scheduling cycles.",
 		}),
 	}
+	r.damagedFiles = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "muster_damaged_files_total",
+		Help: "Times that a ledger file, blob pack or snapshot was found damaged, by file name.",
+	}, []string{"file"})
+	r.registry.MustRegister(r.damagedFiles)
 	r.ResetCounters(0)
 	r.registry.MustRegister(r.cycleDuration, r.callDuration, r.jobsStarted, r.schedulerCPU)
 	return r
@@ -142,6 +149,11 @@ func (r *Recorder) ObserveCycle(end time.Time, elapsed time.Duration, plan *sche
 	c.QueueLen = depth
 	c.LastDepth = depth
 	c.DepthSum += depth
+}
+
+// ObserveDamage records that a file in the data directory was found damaged.
+func (r *Recorder) ObserveDamage(path string) {
+	r.damagedFiles.WithLabelValues(filepath.Base(path)).Inc()
 }
 
 // ObserveSubmit records the number of jobs in an accepted submission.

@@ -286,6 +286,7 @@ func (b *batcher) gather() []proposal {
 func (b *batcher) encodeEntry(proposals []proposal) []byte {
 	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(proposals))}
 	snap := b.store.Snapshot()
+	e.MinJobID, e.MinSLUID = snap.NextJobID(), snap.NextSLUID()
 	seen := map[job.Hash]bool{}
 	for _, p := range proposals {
 		e.Commands = append(e.Commands, p.env)

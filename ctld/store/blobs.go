@@ -194,7 +194,8 @@ func (b *blobStore) drop(h job.Hash) {
 	}
 }
 
-// get returns a verified blob. The error for a missing or corrupt blob wraps fs.ErrNotExist.
+// get returns a verified blob. The error for a missing or corrupt blob wraps fs.ErrNotExist. If
+// the blob is unreadable, the error also wraps an *fs.PathError that names its pack.
 func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -207,7 +208,8 @@ func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	}
 	data, err := b.read(loc, h)
 	if err != nil {
-		return nil, fmt.Errorf("script or environment %x: %w", h, err)
+		b.drop(h) // so that a copy from another controller is written again
+		return nil, fmt.Errorf("script or environment %x: %w", h, &fs.PathError{Op: "read", Path: loc.pack.path, Err: err})
 	}
 	b.cache.add(h, data)
 	return data, nil

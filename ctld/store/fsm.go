@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"muster/internal/panics"
 	"muster/state"
 )
 
@@ -19,6 +20,7 @@ type fsm struct {
 	decoder entryDecoder
 	growth  *logGrowth
 	hashes  hashRing
+	guard   *panics.Guard
 
 	mu      sync.Mutex
 	changes chan struct{} // closed and replaced when a snapshot is published
@@ -33,7 +35,7 @@ type applyResult struct {
 var _ raft.BatchingFSM = (*fsm)(nil)
 
 func newFSM(s *Store) *fsm {
-	return &fsm{store: s, machine: state.New(), changes: make(chan struct{}), growth: newLogGrowth()}
+	return &fsm{store: s, machine: state.New(), changes: make(chan struct{}), growth: newLogGrowth(), guard: panics.NewGuard(s.cfg.Log)}
 }
 
 // ApplyBatch implements raft.BatchingFSM.
@@ -69,14 +71,14 @@ func (f *fsm) apply(l *raft.Log) applyResult {
 func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
 	e, err := f.decoder.decode(l.Data)
 	if err != nil {
-		return nil, err
+		return nil, f.rejectEntry(l, nil, err)
 	}
 	if err := f.store.blobs.putEntry(l.Data, e.Blobs); err != nil {
 		return nil, err
 	}
-	results, err := f.machine.Apply(l.Index, e)
+	results, err := f.applyGuarded(l.Index, e)
 	if err != nil {
-		return nil, err
+		return nil, f.rejectEntry(l, e, err)
 	}
 	f.growth.add(len(l.Data), len(e.Commands))
 	f.recordHash(f.hashes.add)
@@ -116,6 +118,10 @@ func (f *fsm) changed(snap *state.Snapshot) <-chan struct{} {
 
 // Snapshot implements raft.FSM. It only captures the immutable state, so it is cheap.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	// Raft counts a failed entry as applied, and would drop it and all later ones from the log.
+	if err := f.store.Err(); err != nil {
+		return nil, err
+	}
 	return &fsmSnapshot{fsm: f, snap: f.machine.Snapshot(), covered: f.growth.current()}, nil
 }
 
@@ -149,6 +155,14 @@ const snapshotBuffer = 1 << 20
 // Persist implements raft.FSMSnapshot. It syncs the blobs first, because Raft afterwards drops the
 // entries that contained them.
 func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	err := s.persist(sink)
+	if err != nil {
+		s.fsm.store.snapshotFailures.Add(1)
+	}
+	return err
+}
+
+func (s *fsmSnapshot) persist(sink raft.SnapshotSink) error {
 	if err := s.fsm.store.blobs.flush(); err != nil {
 		return err
 	}

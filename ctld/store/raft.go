@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	boltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 
 	"muster/ctld/store/wal"
-	"muster/internal/faults"
+	"muster/internal/boltfile"
 )
 
 const (
@@ -53,58 +50,30 @@ func (s *Store) openRaft() error {
 
 // openLog opens the Raft log and the snapshot store.
 func (s *Store) openLog(log raftLogger) (raft.SnapshotStore, error) {
-	path := filepath.Join(s.cfg.Dir, "raft.db")
+	path := filepath.Join(s.cfg.Dir, logFileName)
 	_, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) { // write the marker before the log, so a crash in between is harmless
-		if err := writeSynced(filepath.Join(s.cfg.Dir, catchUpFile), nil); err != nil {
-			return nil, err
-		}
-	} else if err := checkNotTruncated(path); err != nil {
-		return nil, err
+		err = writeSynced(filepath.Join(s.cfg.Dir, catchUpFile), nil)
+	} else {
+		err = checkLogFile(path)
 	}
-	s.bolt, err = boltdb.New(boltdb.Options{Path: path, MsgpackUseNewTimeFormat: true, NoSync: faults.Enabled(faults.BoltNoSync),
-		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout, InitialMmapSize: logMmapSize}})
-	if errors.Is(err, bolterrors.ErrTimeout) {
+	if errors.Is(err, boltfile.ErrLocked) {
 		return nil, fmt.Errorf("Raft log %s is locked; is controller %s already running?", path, s.cfg.Name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open Raft log %s: %w%s", path, err, wal.DamageHint)
+		return nil, err
+	}
+	if s.bolt, err = openLogFile(path, s.fail); err != nil {
+		return nil, fmt.Errorf("open Raft log %s: %w", path, err)
 	}
 	if s.log, err = wal.Open(s.cfg.Dir, s.bolt); err != nil {
 		return nil, errors.Join(err, s.bolt.Close())
 	}
-	snaps, err := openSnapshots(s.cfg.Dir, log)
+	snaps, err := openSnapshots(s.cfg.Dir, log, s.reportDamage)
 	if err != nil {
 		return nil, errors.Join(err, s.log.Close(), s.bolt.Close())
 	}
 	return snaps, nil
-}
-
-// checkNotTruncated rejects a truncated log file. Reading past its end would crash the process
-// without explanation, and an empty file would pass for a new log. Other errors are left for the
-// read-write open to report.
-func checkNotTruncated(path string) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if info.Size() == 0 {
-		if _, err := os.Stat(filepath.Join(filepath.Dir(path), catchUpFile)); err == nil {
-			return nil // an interrupted first start
-		}
-		return fmt.Errorf("Raft log %s is empty%s", path, wal.DamageHint)
-	}
-	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
-	if err != nil {
-		return nil
-	}
-	defer db.Close()
-	return db.View(func(tx *bbolt.Tx) error {
-		if tx.Size() > info.Size() {
-			return fmt.Errorf("Raft log %s is truncated to %d of %d bytes%s", path, info.Size(), tx.Size(), wal.DamageHint)
-		}
-		return nil
-	})
 }
 
 func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
@@ -125,7 +94,10 @@ func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
 	if err != nil {
 		return fmt.Errorf("create Raft log cache for %s: %w", s.cfg.Dir, err)
 	}
-	s.raft, err = raft.NewRaft(c, s.fsm, cached, s.bolt, snaps, s.catchUp)
+	err = s.guardLoad(func() (err error) {
+		s.raft, err = raft.NewRaft(c, s.fsm, cached, s.bolt, snaps, s.catchUp)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("start Raft in %s: %w", s.cfg.Dir, err)
 	}

@@ -33,7 +33,10 @@ func Recover(cfg Config) (index uint64, err error) {
 	alone := raftConfiguration([]Member{{Name: cfg.Name, Address: cfg.Members[self].Address, Votes: true}})
 	log := raftLogger{log: cfg.Log, name: "raft"}
 	_, trans := raft.NewInmemTransport("") // only used to encode addresses in the snapshot
-	if err := raft.RecoverCluster(s.raftConfig(log), s.fsm, s.log, s.bolt, snaps, trans, alone); err != nil {
+	err = s.guardLoad(func() error {
+		return raft.RecoverCluster(s.raftConfig(log), s.fsm, s.log, s.bolt, snaps, trans, alone)
+	})
+	if err != nil {
 		return 0, fmt.Errorf("recover controller %s: %w", cfg.Name, err)
 	}
 	return s.Snapshot().Index(), s.Err()

@@ -3,11 +3,13 @@ package store
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
 
 	"muster/internal/durable"
+	"muster/internal/panics"
 )
 
 // durableSnapshotStore is Raft's file snapshot store with the directory syncs that it lacks. Raft
@@ -17,18 +19,28 @@ import (
 type durableSnapshotStore struct {
 	*raft.FileSnapshotStore
 	dir string // holds one subdirectory per snapshot
+	// reaper removes old snapshots. The embedded store keeps them all, because it would remove
+	// them before the new one is verified.
+	reaper   *raft.FileSnapshotStore
+	guard    *panics.Guard
+	onDamage func(path string, err error)
 }
 
 // openSnapshots opens the snapshot store in a data directory.
-func openSnapshots(data string, log raftLogger) (*durableSnapshotStore, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(data, retainedSnapshots, log)
+func openSnapshots(data string, log raftLogger, onDamage func(string, error)) (*durableSnapshotStore, error) {
+	s := &durableSnapshotStore{dir: filepath.Join(data, "snapshots"), guard: panics.NewGuard(log.log), onDamage: onDamage}
+	var err error
+	s.FileSnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(data, math.MaxInt, log)
+	if err == nil {
+		s.reaper, err = raft.NewFileSnapshotStoreWithLogger(data, retainedSnapshots, log)
+	}
 	if err == nil {
 		err = durable.SyncDir(data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open snapshot store in %s: %w", data, err)
 	}
-	return &durableSnapshotStore{files, filepath.Join(data, "snapshots")}, nil
+	return s, nil
 }
 
 // Create implements raft.SnapshotStore. It syncs the temporary directory at once, because both
@@ -42,5 +54,5 @@ func (s *durableSnapshotStore) Create(version raft.SnapshotVersion, index, term 
 	if err := durable.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot %s: %w", sink.ID(), err), sink.Cancel())
 	}
-	return sink, nil
+	return &verifyingSink{SnapshotSink: sink, snapshots: s}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -18,7 +19,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	boltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"muster/api"
 	"muster/ctld/store/wal"
@@ -48,6 +48,8 @@ type Config struct {
 	OnRestore func() (done func())
 	// FetchBlob fetches a blob from another controller.
 	FetchBlob func(ctx context.Context, h job.Hash) ([]byte, error)
+	// OnDamage, if set, is called with the path of a blob pack or snapshot that is found damaged.
+	OnDamage func(path string)
 }
 
 // Timing holds Raft's timeouts and snapshot thresholds. Zero values select the defaults.
@@ -96,7 +98,7 @@ type Store struct {
 	cfg           Config
 	raft          *raft.Raft
 	running       atomic.Pointer[raft.Raft] // raft, for callers that may run before it is set
-	bolt          *boltdb.BoltStore         // stable store, and backing store of log
+	bolt          *logFile                  // stable store, and backing store of log
 	log           *wal.Log
 	trans         *raft.NetworkTransport
 	catchUp       *catchUpTransport // wraps trans for Raft
@@ -118,6 +120,8 @@ type Store struct {
 	down        chan struct{} // closed after Raft has shut down
 	failOnce    sync.Once
 	err         error // set before failed is closed
+
+	snapshotFailures atomic.Uint64
 }
 
 // Open starts a replica. An empty data directory is bootstrapped with cfg.Members, unless cfg.Join
@@ -270,7 +274,7 @@ func (s *Store) confirmLeadership() (struct{}, error) {
 
 // Blob returns a script or environment, fetching it from another controller if necessary.
 func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
-	data, err := s.blobs.get(h)
+	data, err := s.LocalBlob(h)
 	if err == nil || s.cfg.FetchBlob == nil {
 		return data, err
 	}
@@ -278,7 +282,13 @@ func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
 }
 
 // LocalBlob returns a blob from this controller's own files.
-func (s *Store) LocalBlob(h job.Hash) ([]byte, error) { return s.blobs.get(h) }
+func (s *Store) LocalBlob(h job.Hash) ([]byte, error) {
+	data, err := s.blobs.get(h)
+	if damaged, ok := errors.AsType[*fs.PathError](err); ok {
+		s.reportDamage(damaged.Path, err)
+	}
+	return data, err
+}
 
 func (s *Store) notLeaderError() *api.Error {
 	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s is not the leader", s.cfg.Name)}

@@ -17,6 +17,10 @@ const (
 	NoFreeze   = "no-freeze"    // a node does not freeze jobs whose lease has expired
 	Unsorted   = "unsorted"     // Apply terminates jobs in map iteration order
 
+	// PoisonEntry makes Apply panic on a command that contains "poison-panic", and allocate 1 GiB
+	// first on one that contains "poison-memory".
+	PoisonEntry = "poison-entry"
+
 	ClockAhead  = "clock-ahead"  // the wall clock is an hour ahead
 	ClockBehind = "clock-behind" // the wall clock is an hour behind
 )

@@ -96,7 +96,8 @@ func (l *Log) format(id uint64) error {
 // DamageHint tells the operator how to deal with a damaged log. It is appended to the error
 // message.
 const DamageHint = ": this controller may have lost acknowledged changes; give it an empty data directory, start it with --join, " +
-	"and run \"muster controllers replace\" with its name while the others have a quorum, so that they replicate the state to it"
+	"and run \"muster controllers replace\" with its name while the others have a quorum, so that they replicate the state to it; " +
+	"if no other controller has the state, restore a backup with \"muster restore\""
 
 // recover replays the entries in the segments into the backing store.
 func (l *Log) recover(id uint64) error {
