@@ -33,6 +33,9 @@ func (c *blobCounts) add(q *job.Request, delta int32) {
 			delete(c.refs, h)
 		}
 	}
+	if len(c.refs) == 0 {
+		c.refs = map[job.Hash]int32{} // maps never shrink
+	}
 }
 
 func (c *blobCounts) get(h job.Hash) int {

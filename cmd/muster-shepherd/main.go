@@ -9,14 +9,14 @@ import (
 	"os"
 	"runtime"
 
-	"muster/internal/heapfloor"
+	"muster/internal/gctune"
 	"muster/internal/timerslack"
 	"muster/noded/pmi"
 	"muster/noded/shepherd"
 )
 
-// heapFloor is the heap size, in bytes, below which the shepherd does not collect garbage.
-const heapFloor = 16 << 20
+// gcPercent is the default of GOGC. The live heap is so small that 100 would collect constantly.
+const gcPercent = 400
 
 // Keep the main thread out of the launch pool: launch threads join jobs' cgroups, and the main
 // thread represents the whole process there.
@@ -42,7 +42,7 @@ func main() {
 	if err := timerslack.Exec(timerslack.Daemon); err != nil {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: keeping the default timer slack:", err)
 	}
-	heapfloor.Set(heapFloor, heapFloor)
+	gctune.SetPercent(gcPercent)
 	err := shepherd.Main(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return

@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/internal/heapfloor"
+	"muster/internal/gctune"
 )
 
 func simCommand() *cli.Command {
@@ -21,16 +21,15 @@ func simCommand() *cli.Command {
 		Subcommands: []*cli.Command{simRunCommand(), simReplayCommand(), simLiveCommand()},
 		Before: func(*cli.Context) error {
 			signal.Reset(syscall.SIGINT, syscall.SIGTERM) // simulations ignore the context and need no cleanup
-			heapfloor.UseHugePages(2 * simHeapFloor)
-			heapfloor.Set(simHeapFloor, simHeapFloor)
+			gctune.SetPercent(simGCPercent)
 			return nil
 		},
 	}
 }
 
-// simHeapFloor is the heap size below which a simulation does not collect garbage. Most of its
-// allocations are short-lived, and each collection scans the whole trace.
-const simHeapFloor = 64 << 20
+// simGCPercent is a simulation's default of GOGC. Most of its allocations are short-lived, and each
+// collection scans the whole trace.
+const simGCPercent = 400
 
 // classesFlag overrides the job length classes of the balanced order.
 func classesFlag() cli.Flag {

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/conf"
 	"muster/ctld"
-	"muster/internal/heapfloor"
+	"muster/internal/gctune"
 	"muster/internal/logbuf"
 )
 
@@ -93,9 +96,7 @@ func ctldCommand() *cli.Command {
 // runCtld completes cfg from cluster.toml, drops privileges and runs the controller until ctx is
 // canceled.
 func runCtld(ctx context.Context, cfg ctld.Config) error {
-	heapfloor.UseHugePages(busyFloor)
-	heap := heapfloor.Set(heapFloor, busyFloor)
-	cfg.Restoring = func() (done func()) { return heap.Raise(restoreFloor) }
+	cfg.Restoring = func() (done func()) { return gctune.SetPercent(restoreGCPercent) }
 	cfg.Lines = logbuf.New(os.Stderr)
 	cfg.Log = cfg.Lines.Logger(cfg.Level)
 
@@ -119,5 +120,23 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 	// These goroutines run until the process exits.
 	go profileOnSignal(ctx, cfg.Data, cfg.Log)
 	go adjustMaxProcs(ctx)
+	go gctune.ReleaseWhenIdle(ctx, releaseInterval)
+	go warnOnHangup(ctx, cfg.Log)
 	return ctld.Run(ctx, cfg)
+}
+
+// warnOnHangup logs each SIGHUP until ctx is canceled. slurmctld rereads its configuration on that
+// signal, but this host's file may be stale, and the default action would stop the controller.
+func warnOnHangup(ctx context.Context, log *slog.Logger) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGHUP)
+	defer signal.Stop(signals)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-signals:
+			log.Warn("ignoring SIGHUP; to apply cluster.toml, run scontrol reconfigure or muster conf apply")
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -21,12 +22,14 @@ import (
 // version is the build version, set by the linker.
 var version = "dev"
 
-// Heap sizes below which the daemons do not collect garbage.
+// Defaults of GOGC. A controller otherwise uses the runtime's 100, because its heap can be large.
 const (
-	heapFloor    = 48 << 20  // any daemon
-	busyFloor    = 384 << 20 // a controller under load, where each collection scans a large heap
-	restoreFloor = 2 << 30   // a controller restoring a Raft snapshot; a million jobs take 1 GB
+	nodedGCPercent   = 400 // the live heap is a few MB
+	restoreGCPercent = 800 // most allocations of a Raft snapshot restore stay live
 )
+
+// releaseInterval is how long a controller must be idle before it returns its free memory.
+const releaseInterval = 10 * time.Second
 
 const certsUsage = "`DIR` that holds ca.pem, cert.pem and key.pem (required)"
 

@@ -18,7 +18,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/internal/heapfloor"
+	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/noded"
 	"muster/noded/agent"
@@ -89,7 +89,7 @@ func nodedCommand() *cli.Command {
 			if err := opts.complete(c); err != nil {
 				return err
 			}
-			heapfloor.Set(heapFloor, heapFloor)
+			gctune.SetPercent(nodedGCPercent)
 			return runNoded(c.Context, &opts)
 		},
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // maxHistory is the number of past versions for which the changed jobs are
-// remembered. Followers are updated twice a second.
+// remembered. Followers are updated at least twice a second.
 const maxHistory = 16
 
 // Cache holds the latest diagnosis of each pending job. The zero value is an empty
@@ -56,6 +56,7 @@ func (c *Cache) Publish(plan *sched.Plan, isPending func(job.ID) bool) {
 		c.byJob[d.Job] = d
 		changed = append(changed, d.Job)
 	}
+	c.releaseIfEmptyLocked()
 	c.history = append(c.history, changed)
 	if len(c.history) > maxHistory {
 		c.history = slices.Delete(c.history, 0, 1)
@@ -85,6 +86,7 @@ func (c *Cache) patch(updated []wireDiagnosis, removed []uint32) {
 	for _, id := range removed {
 		delete(c.byJob, job.ID(id))
 	}
+	c.releaseIfEmptyLocked()
 }
 
 // listLocked returns all diagnoses. The result must not be modified.
@@ -97,11 +99,18 @@ func (c *Cache) listLocked() []sched.Diagnosis {
 
 // nextVersionLocked increments the version and prepares byJob for writing.
 func (c *Cache) nextVersionLocked() {
-	if len(c.byJob) == 0 {
-		// Maps never shrink, so replace an empty one to release its memory.
+	if c.byJob == nil {
 		c.byJob = map[job.ID]sched.Diagnosis{}
 	}
 	c.version++
+}
+
+// releaseIfEmptyLocked frees an empty table, because maps never shrink.
+func (c *Cache) releaseIfEmptyLocked() {
+	if len(c.byJob) == 0 {
+		c.byJob = nil
+		c.ordered = nil
+	}
 }
 
 // delta brings a follower's cache up to a version.

@@ -383,10 +383,17 @@ func (b *blobStore) move(h job.Hash, from *pack) error {
 type blobCache struct {
 	data  map[job.Hash][]byte
 	order []job.Hash
-	bytes int
+	bytes int // of the blobs, plus cacheEntryBytes for each element of order
 }
 
-const cacheBytes = 16 << 20
+const (
+	cacheBytes = 2 << 20
+	// maxCachedBlob is the largest blob that is cached. One above cacheBytes is the only entry.
+	maxCachedBlob = 4 << 20
+	// cacheEntryBytes is the approximate overhead of an entry. Counting it bounds the number of
+	// tiny blobs, and of stale entries in blobCache.order.
+	cacheEntryBytes = 100
+)
 
 func (c *blobCache) get(h job.Hash) []byte { return c.data[h] }
 
@@ -394,21 +401,20 @@ func (c *blobCache) add(h job.Hash, data []byte) {
 	if c.data == nil {
 		c.data = map[job.Hash][]byte{}
 	}
-	if c.data[h] != nil || len(data) > cacheBytes/4 || len(data) == 0 {
+	if c.data[h] != nil || len(data) > maxCachedBlob || len(data) == 0 {
 		return
 	}
 	c.data[h] = data
 	c.order = append(c.order, h)
-	c.bytes += len(data)
-	for c.bytes > cacheBytes {
-		oldest := c.order[0]
+	c.bytes += len(data) + cacheEntryBytes
+	for c.bytes > cacheBytes && len(c.order) > 1 {
+		c.drop(c.order[0])
 		c.order = c.order[1:]
-		c.bytes -= len(c.data[oldest])
-		delete(c.data, oldest)
+		c.bytes -= cacheEntryBytes
 	}
 }
 
-// drop removes a blob. Its stale entry in order is skipped during eviction.
+// drop removes a blob. Its stale entry in order remains until it is evicted.
 func (c *blobCache) drop(h job.Hash) {
 	c.bytes -= len(c.data[h])
 	delete(c.data, h)

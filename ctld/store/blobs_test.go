@@ -271,3 +271,19 @@ func TestSweep_ConcurrentWriters(t *testing.T) {
 
 // appliedAt returns an applied-index function with a fixed value.
 func appliedAt(index uint64) func() uint64 { return func() uint64 { return index } }
+
+// Blobs that are tiny, or deleted before they are evicted, must not grow the cache without bound.
+func TestBlobCache_BoundsEntries(t *testing.T) {
+	var c blobCache
+	const limit = cacheBytes / cacheEntryBytes
+	for i := range 2 * limit {
+		h := job.Hash{byte(i), byte(i >> 8), byte(i >> 16)}
+		c.add(h, []byte("x"))
+		if i%2 == 0 {
+			c.drop(h)
+		}
+	}
+	if len(c.order) > limit || len(c.data) == 0 {
+		t.Errorf("the cache has %d entries and %d blobs, want at most %d and some", len(c.order), len(c.data), limit)
+	}
+}

@@ -302,7 +302,9 @@ const maxIdleClasses = 1000
 // dropEntry discards the cached entry of a job that is no longer pending or has a new request.
 func (f *Feed) dropEntry(id job.ID, s *pendingEntry) {
 	delete(f.pending, id)
+	delete(f.classByRequest, s.request) // the key would keep the request in memory
 	if len(f.freeEntries) < maxIdleClasses {
+		s.request = nil
 		s.job = nil
 		f.freeEntries = append(f.freeEntries, s)
 	}

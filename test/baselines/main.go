@@ -8,15 +8,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/internal/heapfloor"
+	"muster/internal/gctune"
 )
 
-// heapFloor is the heap size below which garbage is not collected, as in muster sim.
-const heapFloor = 64 << 20
+// gcPercent is the default of GOGC, as in muster sim.
+const gcPercent = 400
 
 func main() {
-	heapfloor.UseHugePages(2 * heapFloor)
-	heapfloor.Set(heapFloor, heapFloor)
+	gctune.SetPercent(gcPercent)
 	if err := newApp().Run(os.Args); err != nil {
 		fmt.Fprintln(os.Stderr, "baselines:", err)
 		os.Exit(1)

@@ -10,6 +10,8 @@
 //   - multiHostCluster runs each daemon in its own network namespace and drops packets. It needs
 //     root.
 //
+// TestLiveHeapIsFlat injects no faults; it runs CHAOS_JOBS short jobs and looks for memory leaks.
+//
 // Jobs append to a proof file ($PROOF), which records what ran independently of Muster's
 // accounting. CHAOS_ROUNDS sets the number of fault rounds and CHAOS_SEED the random seed. The
 // tests in planted_test.go check the fixtures themselves against binaries with deliberate bugs.

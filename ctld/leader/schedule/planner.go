@@ -16,13 +16,26 @@ const maxStepsPerCycle = 2_000_000
 // incrementalPlanner updates its view of the cluster from each snapshot and keeps the scheduler's
 // cache between cycles.
 type incrementalPlanner struct {
-	feed  *feed.Feed
-	cache *sched.Cache
+	feed        *feed.Feed
+	cache       *sched.Cache
+	peakPending int // longest queue that feed and cache have seen
 }
 
-func newPlanner() planner { return incrementalPlanner{feed.New(), &sched.Cache{}} }
+// The buffers of a Feed and a Cache never shrink. They are replaced, at the cost of one cold cycle,
+// when a queue of at least longQueue jobs has shrunk by shrinkFactor.
+const (
+	longQueue    = 2048
+	shrinkFactor = 16
+)
 
-func (p incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
+func newPlanner() planner { return &incrementalPlanner{feed: feed.New(), cache: &sched.Cache{}} }
+
+func (p *incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan {
+	pending := snap.PendingCount()
+	if p.peakPending >= longQueue && pending < p.peakPending/shrinkFactor {
+		*p = incrementalPlanner{feed: feed.New(), cache: &sched.Cache{}}
+	}
+	p.peakPending = max(p.peakPending, pending)
 	return p.cache.Plan(p.feed.Update(snap), now, cycleBudget(quick))
 }
 

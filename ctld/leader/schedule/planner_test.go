@@ -3,6 +3,10 @@ package schedule
 import (
 	"testing"
 	"time"
+
+	"muster/partition"
+	"muster/state"
+	"muster/test/statetest"
 )
 
 func TestFullCyclePacer(t *testing.T) {
@@ -22,5 +26,26 @@ func TestFullCyclePacer(t *testing.T) {
 		if got := p.untilDue(end.Add(c.want)); got != 0 {
 			t.Errorf("after the delay has passed: got %s, want 0", got)
 		}
+	}
+}
+
+// The planner drops the buffers of a long queue once that has drained, and only then.
+func TestIncrementalPlanner_ReleasesBuffers(t *testing.T) {
+	m := state.New()
+	statetest.Apply(t, m, &state.Configure{Cluster: partition.Cluster{Name: "test", Partitions: []partition.Partition{{Name: "main"}}}})
+	empty := m.Snapshot()
+	statetest.SubmitPending(t, m, longQueue)
+	long := m.Snapshot()
+
+	p := newPlanner().(*incrementalPlanner)
+	initial := p.feed
+	p.plan(long, long.Now(), true)
+	p.plan(long, long.Now(), true)
+	if p.feed != initial {
+		t.Error("the feed was replaced while the queue was long")
+	}
+	p.plan(empty, long.Now(), true)
+	if p.feed == initial {
+		t.Error("the feed was kept after the queue had drained")
 	}
 }

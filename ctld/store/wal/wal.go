@@ -63,9 +63,10 @@ func (s *segmentEntries) add(logs []*raft.Log) {
 			s.first = l.Index
 		}
 		s.last = max(s.last, l.Index)
-		s.byIndex[l.Index] = l
+		entry := *l // on the leader, l points into Raft's future, which also holds the results
+		s.byIndex[l.Index] = &entry
+		s.logs = append(s.logs, &entry)
 	}
-	s.logs = append(s.logs, logs...)
 }
 
 // maxRetainedBuffer is the largest record buffer that is kept for reuse.
@@ -82,6 +83,9 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	}
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
+	if len(l.flushDone) > 0 { // free a flushed segment's memory now rather than at the next rotation
+		l.awaitFlush()
+	}
 	size := recordSize(logs)
 	large := !l.segments[l.active].fitsEmpty(size)
 	if large || l.writeFailed {
@@ -190,14 +194,19 @@ func (l *Log) switchSegment(flushed bool) error {
 	return nil
 }
 
+// awaitFlush waits for the background flush and, if it succeeded, drops its entries from memory.
+func (l *Log) awaitFlush() {
+	err := <-l.flushDone
+	l.flushDone = nil
+	if err == nil {
+		l.dropFlushed()
+	}
+}
+
 // finishFlush returns once the inactive segment's entries are in the backing store.
 func (l *Log) finishFlush() error {
 	if l.flushDone != nil {
-		err := <-l.flushDone
-		l.flushDone = nil
-		if err == nil {
-			l.dropFlushed()
-		}
+		l.awaitFlush()
 	}
 	if l.flushing == nil {
 		return nil

@@ -276,3 +276,26 @@ func BenchmarkStoreLogs(b *testing.B) {
 		})
 	}
 }
+
+// A flushed segment's entries leave memory with the next append, not the next rotation.
+func TestLog_DropsFlushedEntries(t *testing.T) {
+	dir := t.TempDir()
+	b := openBolt(t, dir)
+	defer b.Close()
+	l, err := Open(dir, b)
+	must(t, err)
+	defer l.Close()
+	l.spawn = func(flush func()) { flush() }
+	want := model{}
+	for i, size := range []int{segmentBytes * 2 / 3, segmentBytes * 2 / 3, 100} {
+		e := entry(uint64(i+1), size)
+		must(t, l.StoreLog(e))
+		want[e.Index] = *e
+	}
+	if l.lookupCached(1) != nil {
+		t.Error("entry 1 is still in memory")
+	}
+	if d := diffLog(l, want); d != "" {
+		t.Error(d)
+	}
+}
