@@ -29,8 +29,13 @@ type ReadLevel uint8
 
 // Read consistency levels.
 const (
-	ReadLocal        ReadLevel = iota // the controller's local state, at MinIndex or later
-	ReadLinearizable                  // reflects every write acknowledged before the call
+	// ReadLocal reflects the controller's local state, at MinIndex or later.
+	ReadLocal ReadLevel = iota
+	// ReadLinearizable reflects every write acknowledged before the call. Any controller serves it.
+	ReadLinearizable
+	// ReadLive is linearizable and includes data that only the leader has, such as node load,
+	// usage samples of running jobs and scheduler statistics.
+	ReadLive
 )
 
 // Caller identifies the user behind an RPC. The agent fills it in from the socket's peer
@@ -118,7 +123,7 @@ const (
 	FrameChunk     byte = 2 // agent to client: one chunk of the response
 	FrameEnd       byte = 3 // agent to client: End
 	FrameInput     byte = 4 // client to agent: further input for a streaming call
-	FrameKeepalive byte = 5 // agent to client: keepalive while the response is pending
+	FrameKeepalive byte = 5 // agent to client: the response is pending; a payload is the reason, as text
 )
 
 // MaxFrame is the maximum length of a frame, in bytes.
@@ -127,7 +132,7 @@ const MaxFrame = 16 << 20
 // RPC methods, each with its request and response messages. A read responds with a list message
 // split into chunks; a write responds with a single chunk.
 const (
-	MethodPing              = "ping"             // PingReply
+	MethodPing              = "ping"             // PingReply; at ReadLocal, the agent asks every controller
 	MethodSubmit            = "job.submit"       // SubmitRequest, SubmitReply
 	MethodCancel            = "job.cancel"       // CancelRequest, CancelReply
 	MethodUpdateJob         = "job.update"       // UpdateRequest, ChangeReply

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -34,6 +35,10 @@ const (
 	writeTimeout = 60 * time.Second
 	ReadTimeout  = 20 * time.Second
 )
+
+// waitNoticeDelay is how long a call may fail and be retried before the user is told. It outlasts
+// an ordinary failover.
+const waitNoticeDelay = 3 * time.Second
 
 // NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
@@ -63,10 +68,15 @@ type Client struct {
 	conn    *socket
 	in      *bufio.Reader
 	out     []byte
+
+	onWait     func(reason string) // reports why a call is waiting; nil to stay quiet
+	waitReason string              // reason last reported for the current call
+	outage     string              // the agent's report of an outage during the current try
 }
 
 // Connect returns a Client configured from the environment. It connects immediately, so that a
-// missing agent is reported at once as a *NoAgentError.
+// missing agent is reported at once as a *NoAgentError. If a call has to wait for the agent or
+// for a leader, the client says so on standard error.
 func Connect() (*Client, error) {
 	path := os.Getenv(SocketEnv)
 	if path == "" {
@@ -74,6 +84,9 @@ func Connect() (*Client, error) {
 	}
 	c := New(path)
 	c.token = os.Getenv(TokenEnv)
+	c.onWait = func(reason string) {
+		fmt.Fprintf(os.Stderr, "%s: waiting for the cluster: %s\n", filepath.Base(os.Args[0]), reason)
+	}
 	if s := os.Getenv(TimeoutEnv); s != "" {
 		n, err := strconv.ParseUint(s, 10, 31)
 		if err != nil || n == 0 {
@@ -121,16 +134,25 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 	c.prepare(call)
 	deadline := time.Now().Add(c.timeoutFor(call.Method))
 	var lastEnd *End // from the most recent try that the agent answered
+	waitingSince := time.Now()
+	c.waitReason = ""
 	for try := 0; ; try++ {
 		start := time.Now()
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
 			return end, nil
 		}
-		if end != nil {
+		timedOut := !delivered && errors.Is(err, os.ErrDeadlineExceeded)
+		switch {
+		case end != nil:
 			lastEnd = end
-		} else if lastEnd != nil && !delivered && errors.Is(err, os.ErrDeadlineExceeded) {
+		case timedOut && c.outage != "":
+			return nil, NewOutageError(c.outage)
+		case timedOut && lastEnd != nil:
 			return lastEnd, lastEnd.Err // this try was too short for the agent to repeat its error
+		}
+		if IsLongPoll(call.Method) && time.Since(start) > waitNoticeDelay {
+			waitingSince = time.Now() // until now it may have been waiting for its job
 		}
 		if IsLongPoll(call.Method) && time.Since(start) > ReadTimeout {
 			// The call was healthy until now, so it gets a fresh timeout.
@@ -143,7 +165,18 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		if delivered || !isRetryable(err) || !backoff(try, deadline) {
 			return end, err
 		}
+		if c.waitReason == "" && time.Since(waitingSince) > waitNoticeDelay {
+			c.reportWait(err.Error())
+		}
 	}
+}
+
+// reportWait tells the user why the current call is waiting, unless the reason is unchanged.
+func (c *Client) reportWait(reason string) {
+	if c.onWait != nil && reason != c.waitReason {
+		c.onWait(reason)
+	}
+	c.waitReason = reason
 }
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
@@ -164,9 +197,13 @@ func (c *Client) ReadAll(call *Call) ([][]byte, *End, error) {
 }
 
 // Invoke calls method with request, which may be nil, and decodes the response into reply. Each
-// chunk is a complete message; the lists of successive chunks are concatenated.
+// chunk is a complete message; the lists of successive chunks are concatenated. Reads use
+// DefaultReadLevel, except for long polls and MethodPing, which do not need a quorum.
 func (c *Client) Invoke(method string, request, reply wire.Message) (*End, error) {
 	call := &Call{Method: method}
+	if IsReadOnly(method) && !IsLongPoll(method) && method != MethodPing {
+		call.Read = DefaultReadLevel(method)
+	}
 	if request != nil {
 		call.Body = wire.Encode(nil, request)
 	}
@@ -210,6 +247,7 @@ func NewRequestID() (id [16]byte) {
 // tryOnce sends call once, connecting first if necessary. delivered reports whether onChunk was
 // called.
 func (c *Client) tryOnce(call *Call, onChunk func([]byte) error, deadline time.Time) (end *End, delivered bool, err error) {
+	c.outage = ""
 	if c.conn == nil {
 		if err := c.dial(deadline); err != nil {
 			return nil, false, &NoAgentError{Socket: c.path, Err: err}
@@ -256,6 +294,11 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 				return nil, delivered, err
 			}
 		case FrameKeepalive:
+			if len(payload) > 0 {
+				c.outage = string(payload)
+				c.reportWait(c.outage)
+				c.conn.readTimeout = idleTimeout(call.Method, deadline) // this frame is not progress
+			}
 		case FrameEnd:
 			end := new(End)
 			if err := wire.Decode(payload, end); err != nil {
@@ -292,10 +335,20 @@ func (c *Client) timeoutFor(method string) time.Duration {
 func IsReadOnly(method string) bool {
 	switch method {
 	case MethodPing, MethodWaitJob, MethodJobs, MethodScript, MethodNodes, MethodPartitions, MethodReservations,
-		MethodLicenses, MethodConfig, MethodAccounting, MethodStats, MethodWhy, MethodReady, MethodNodeSteps, MethodLogs:
+		MethodLicenses, MethodConfig, MethodAccounting, MethodStats, MethodWhy, MethodReady, MethodNodeSteps, MethodLogs,
+		MethodLocalLogs, MethodConfigHistory, MethodAccountingList, MethodCrontab, MethodUsage, MethodAudit:
 		return true
 	}
 	return false
+}
+
+// DefaultReadLevel returns the level at which the response to a read is current and complete.
+func DefaultReadLevel(method string) ReadLevel {
+	switch method {
+	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodLogs:
+		return ReadLive
+	}
+	return ReadLinearizable
 }
 
 // IsLongPoll reports whether method responds only once a job has started or ended, which may take

@@ -260,3 +260,28 @@ func FuzzReadFrame(f *testing.F) {
 		}
 	})
 }
+
+// The agent's report of an outage is passed on once, and explains a timeout.
+func TestClient_ReportsOutage(t *testing.T) {
+	const summary = "1 of 3 controllers are up; no quorum"
+	path := fakeAgent(t, func(n int, _ *Call, w io.Writer) bool {
+		WriteFrame(w, FrameKeepalive, nil)
+		WriteFrame(w, FrameKeepalive, []byte(summary))
+		if n == 1 {
+			writeEnd(t, w, &End{Err: Errorf(ErrUnavailable, "no leader")})
+		}
+		return false
+	})
+	c := New(path)
+	defer c.Close()
+	c.SetTimeout(200 * time.Millisecond)
+	var reasons []string
+	c.onWait = func(reason string) { reasons = append(reasons, reason) }
+	t.Parallel() // the client waits another second for the agent
+	if _, err := c.Invoke(MethodJobs, nil, nil); err == nil || !strings.Contains(err.Error(), summary) {
+		t.Errorf("got %v, want an error with %q", err, summary)
+	}
+	if len(reasons) != 1 || reasons[0] != summary {
+		t.Errorf("reported %q, want %q once", reasons, summary)
+	}
+}

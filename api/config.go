@@ -22,6 +22,11 @@ type ConfigureRequest struct {
 	// If not 0, reject the request unless this serial, which the diff was shown against, is still
 	// current.
 	Base uint64 `wire:"7"`
+	// RejectStale rejects a file that is out of date with respect to the current configuration.
+	RejectStale bool `wire:"8"`
+	// FileAgeMS is the time since the file was modified, in milliseconds, for RejectStale. Unlike a
+	// timestamp, it does not depend on the client's clock agreeing with the cluster's.
+	FileAgeMS int64 `wire:"9"`
 }
 
 // ConfigureReply describes the changes that a ConfigureRequest made or would make.

@@ -241,6 +241,8 @@ func (c *ConfigureRequest) Code(coder *wire.Coder) {
 	coder.Bool(5, &c.Commit)
 	coder.Bool(6, &c.Force)
 	coder.Uint64(7, &c.Base)
+	coder.Bool(8, &c.RejectStale)
+	coder.Int64(9, &c.FileAgeMS)
 }
 
 // Code implements wire.Message.

@@ -126,7 +126,7 @@ func TestAuthz_FollowerForwardsAuthorizedCaller(t *testing.T) {
 	var root api.Caller
 	root.User = "root"
 	// The leader serves this RPC, so its counters show which caller it saw.
-	if _, end := call(t, client, root, api.Call{Method: api.MethodStats, Read: api.ReadLinearizable}, nil); end.Err != nil {
+	if _, end := call(t, client, root, api.Call{Method: api.MethodStats, Read: api.ReadLive}, nil); end.Err != nil {
 		t.Fatalf("%s: %+v", api.MethodStats, end.Err)
 	}
 	users := leader.metrics.Counters().Users

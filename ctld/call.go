@@ -86,16 +86,18 @@ func isShortRead(m service.Method) bool { return !m.LeaderOnly && !api.IsLongPol
 // it. Before returning true, it waits until the local state is as recent as r requires.
 func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m service.Method) (bool, error) {
 	isLeader := c.isLeader()
-	linearizable := r.Read == api.ReadLinearizable
+	linearizable := r.Read != api.ReadLocal
 	switch {
 	case m.LeaderOnly:
 		return isLeader || c.awaitLeader(ctx, ""), nil
+	case m.Name == api.MethodPing && !linearizable:
+		return true, nil // each controller reports its own view, with or without a quorum
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)
 		}
 		return true, nil
-	case linearizable && m.NeedsLiveStatus:
+	case r.Read == api.ReadLive:
 		return false, nil
 	case linearizable:
 		return true, c.catchUp(ctx, r.MinIndex)

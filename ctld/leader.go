@@ -95,7 +95,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 func (c *Controller) bootstrapConfig(ctx context.Context) error {
 	if active := c.store.Snapshot().Cluster(); active != nil && active.Name != "" {
 		if active.Source != c.file.Cluster.Source {
-			c.log.Warn("the cluster file differs from the active configuration; run muster conf apply to use it", "file", c.cfg.File)
+			c.log.Warn("the cluster file differs from the active configuration and is not applied; compare them with muster conf diff", "file", c.cfg.File)
 		}
 		return nil
 	}

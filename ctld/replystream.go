@@ -13,6 +13,10 @@ import (
 // dead after five seconds without a reply.
 const keepaliveInterval = 2 * time.Second
 
+// firstKeepaliveDelay is when the first keepalive is sent. It is short because agents move a read
+// to the leader if a follower stays silent for half a second.
+const firstKeepaliveDelay = 100 * time.Millisecond
+
 // keepaliveStream is a replyStream that sends empty replies until the first real one.
 type keepaliveStream struct {
 	replyStream
@@ -27,7 +31,7 @@ func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream
 	s := &keepaliveStream{replyStream: stream, interval: interval}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.timer = time.AfterFunc(interval, s.sendKeepalive)
+	s.timer = time.AfterFunc(min(interval, firstKeepaliveDelay), s.sendKeepalive)
 	return s
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,6 +44,14 @@ type server struct {
 	c     *Controller
 	nodes *nodeconn.Server
 	stop  context.Context // canceled with errShuttingDown to end long-lived streams
+
+	planFlushes sync.Map // chan struct{} by follower name; see flushPlans
+}
+
+// flushPlans returns the channel that makes a follower's Plans stream send its changes early.
+func (s *server) flushPlans(follower string) chan struct{} {
+	flush, _ := s.planFlushes.LoadOrStore(follower, make(chan struct{}, 1))
+	return flush.(chan struct{})
 }
 
 // serveGRPC serves the Controller service until ctx is canceled, and then waits
@@ -160,7 +169,8 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayRequest, pb.Relay
 
 // Plans implements pb.ControllerServer. It fails on a follower.
 func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.PlansReply]) error {
-	if _, err := requireController(stream.Context(), "subscribe to plans"); err != nil {
+	follower, err := requireController(stream.Context(), "subscribe to plans")
+	if err != nil {
 		return err
 	}
 	l := s.c.leader.Load()
@@ -182,6 +192,7 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 		}
 		select {
 		case <-ticker.C:
+		case <-s.flushPlans(follower):
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		case <-stop.Done():
@@ -192,8 +203,14 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 
 // Index implements pb.ControllerServer. It fails on a follower.
 func (s *server) Index(ctx context.Context, _ *pb.IndexRequest) (*pb.IndexReply, error) {
-	if _, err := requireController(ctx, "request the read index"); err != nil {
+	follower, err := requireController(ctx, "request the read index")
+	if err != nil {
 		return nil, err
+	}
+	// The follower is about to serve a read, which should show the latest pending reasons.
+	select {
+	case s.flushPlans(follower) <- struct{}{}:
+	default:
 	}
 	if err := s.c.store.Verify(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

@@ -83,6 +83,25 @@ func Dial(id *identity.Identity, addr string, opts ...grpc.DialOption) (*grpc.Cl
 	return dial(id, addr, id.ClientConfig([]string{protoGRPC}, identity.Controller), opts...)
 }
 
+// DialObserved is like Dial, and calls onHandshake with the name in the controller's certificate
+// each time a connection is authenticated.
+func DialObserved(id *identity.Identity, addr string, onHandshake func(name string), opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	config := id.ClientConfig([]string{protoGRPC}, identity.Controller)
+	verify := config.VerifyConnection
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if err := verify(s); err != nil {
+			return err
+		}
+		remote, err := identity.PeerFromConnection(s)
+		if err != nil {
+			return err
+		}
+		onHandshake(remote.Name)
+		return nil
+	}
+	return dial(id, addr, config, opts...)
+}
+
 func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	first, _, _ := strings.Cut(addr, ",")
 	return grpc.NewClient("passthrough:///"+url.PathEscape(first), append([]grpc.DialOption{

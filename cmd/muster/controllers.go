@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/internal/wire"
 )
 
 func controllersCommand() *cli.Command {
@@ -85,9 +88,14 @@ func membershipAction(minArgs, maxArgs int, want string, f func(*membership) err
 	}
 }
 
+// controllers returns the members as the leader sees them, waiting for an election if necessary.
 func (m *membership) controllers() ([]api.ControllerRecord, error) {
+	chunks, _, err := m.client.ReadAll(&api.Call{Method: api.MethodPing, Read: api.ReadLive})
+	if err != nil {
+		return nil, err
+	}
 	var reply api.PingReply
-	_, err := m.client.Invoke(api.MethodPing, nil, &reply)
+	err = wire.Decode(bytes.Join(chunks, nil), &reply)
 	return reply.Controllers, err
 }
 
@@ -103,13 +111,13 @@ func (m *membership) find(name string) (*api.ControllerRecord, error) {
 }
 
 func (m *membership) runList() error {
-	list, err := m.controllers()
-	if err != nil {
+	var status api.PingReply
+	if _, err := m.client.Invoke(api.MethodPing, nil, &status); err != nil {
 		return err
 	}
 	p := &linePrinter{out: m.out}
 	p.printf("%-16s %-24s %-9s %-7s %s", "NAME", "ADDRESS", "ROLE", "UP", "INDEX")
-	for _, r := range list {
+	for _, r := range status.Controllers {
 		role, up := "follower", "no"
 		switch {
 		case r.Leader:
@@ -120,7 +128,10 @@ func (m *membership) runList() error {
 		if r.Up {
 			up = "yes"
 		}
-		p.printf("%-16s %-24s %-9s %-7s %d", r.Name, r.Address, role, up, r.Index)
+		p.printf("%-16s %-24s %-9s %-7s %d", cmp.Or(r.Name, "?"), r.Address, role, up, r.Index)
+	}
+	if status.Leader() == "" {
+		fmt.Fprintln(m.c.App.ErrWriter, status.Summary())
 	}
 	return p.err
 }

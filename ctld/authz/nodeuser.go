@@ -22,7 +22,8 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		return deniedOnComputeNode(node)
 	}
 	creds := new(jobCredentials)
-	if r.Caller.UID != 0 {
+	// A ping shows only public data and must not wait for a leader.
+	if r.Caller.UID != 0 && m.Name != api.MethodPing {
 		a.checkWithCatchUp(ctx, func() bool {
 			creds = credentialsOnNode(a.Store.Snapshot(), node, r.Caller.UID)
 			return creds.jobs > 0

@@ -221,8 +221,5 @@ type Method struct {
 	ControllersOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
 	OwnerOnly bool
-	// NeedsLiveStatus marks reads that show data which nodes report only to the leader. Followers
-	// forward them if the result must be up to date.
-	NeedsLiveStatus bool
-	Handle          func(ctx context.Context, core Core, r *Request) error
+	Handle    func(ctx context.Context, core Core, r *Request) error
 }

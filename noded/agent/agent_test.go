@@ -58,6 +58,8 @@ type testCluster struct {
 	ca    *identity.Authority
 	agent *Agent
 	path  string
+
+	controllerName string // in the certificate of the next controller to be started
 }
 
 func newTestCluster(t testing.TB) *testCluster {
@@ -65,7 +67,7 @@ func newTestCluster(t testing.TB) *testCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &testCluster{t: t, ca: ca}
+	return &testCluster{t: t, ca: ca, controllerName: "c"}
 }
 
 func (s *testCluster) identity(role identity.Role, name string) *identity.Identity {
@@ -92,7 +94,7 @@ func (s *testCluster) startServer(addr string, impl pb.ControllerServer, answer 
 	if addr == "" {
 		addr = "127.0.0.1:0"
 	}
-	port, err := rpc.Listen(addr, s.identity(identity.Controller, "c"), slog.New(slog.DiscardHandler))
+	port, err := rpc.Listen(addr, s.identity(identity.Controller, s.controllerName), slog.New(slog.DiscardHandler))
 	if err != nil {
 		s.t.Fatal(err)
 	}

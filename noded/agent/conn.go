@@ -137,8 +137,9 @@ func (c *conn) refuse(err error) error {
 // callHeader holds the fields of an api.Call that the agent needs. The rest, which may be large,
 // is forwarded without decoding. The field numbers are those of api.Call.
 type callHeader struct {
-	method   string `wire:"1"`
-	minIndex uint64 `wire:"6"`
+	method   string        `wire:"1"`
+	read     api.ReadLevel `wire:"5"`
+	minIndex uint64        `wire:"6"`
 }
 
 // handleRequest forwards a request to a controller and streams the response back. Step runs and
@@ -155,15 +156,22 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	if apiErr != nil {
 		return c.writeEnd(&api.End{Err: apiErr})
 	}
-	wantLeader := !isRead
-	if isRead {
-		index, recent := c.user.lastWrite(time.Now())
-		wantLeader = recent
-		if index > call.minIndex {
-			payload = withMinIndex(payload, index)
-		}
+	if call.method == api.MethodPing && call.read == api.ReadLocal {
+		return c.ping(ctx, &pb.CallRequest{Call: payload, Caller: caller})
+	}
+	index, wroteRecently := c.user.lastWrite(time.Now())
+	if isRead && index > call.minIndex {
+		payload = withMinIndex(payload, index)
 	}
 	isLongRunning := api.IsLongPoll(call.method)
+	target := toLeader
+	switch {
+	case !isRead || wroteRecently || call.read == api.ReadLive:
+	case isLongRunning:
+		target = toLastUsed
+	default:
+		target = toNextInTurn
+	}
 	if isLongRunning {
 		var release func()
 		ctx, release = c.cancelOnHangup(ctx)
@@ -176,9 +184,14 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 		c.trackResponse(call.method, payload, b)
 		return c.writeChunk(b, isLongRunning)
 	}
-	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, wantLeader, relay)
+	stopWatching := c.agent.upstream.watchForOutage(ctx, c.notifyOutage)
+	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, target, relay)
+	outage := stopWatching()
 	if err != nil {
 		return err
+	}
+	if outage != nil && end.Err != nil && end.Err.Kind == api.ErrUnavailable {
+		end.Err = api.NewOutageError(outage.Summary())
 	}
 	if !isRead && end.Err == nil {
 		c.user.recordWrite(end.Index, time.Now())

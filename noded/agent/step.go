@@ -421,7 +421,7 @@ func (c *conn) writeAsCaller(method string, m wire.Message) {
 	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: time.Now().UnixMilli(), Version: api.Version}
 	for ctx.Err() == nil {
 		call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
-		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, true, func([]byte) error { return nil })
+		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, &call), Caller: caller}, method, toLeader, func([]byte) error { return nil })
 		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
 			if end.Err == nil {
 				c.user.recordWrite(end.Index, time.Now())

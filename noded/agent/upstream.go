@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +23,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/coalesce"
 	"muster/internal/wire"
 )
 
@@ -31,6 +33,24 @@ import (
 const (
 	retryTimeout    = 10 * time.Second
 	responseTimeout = 5 * time.Second
+)
+
+// A read that any controller can serve moves on after spreadTimeout of silence. A controller that
+// fails a request then gets no such reads for a while: for silentPenalty, which outlasts gRPC's
+// detection of a dead connection, or for failurePenalty if it failed promptly.
+const (
+	spreadTimeout  = 500 * time.Millisecond
+	silentPenalty  = 30 * time.Second
+	failurePenalty = time.Second
+)
+
+// routing selects the controller that gets the first attempt of a request.
+type routing int
+
+const (
+	toLeader     routing = iota // the leader, if it is known
+	toLastUsed                  // the same controller as before, which differs between hosts
+	toNextInTurn                // each controller in turn
 )
 
 // controllerIdleTimeout is how long a compute node keeps unused controller connections. Otherwise
@@ -43,10 +63,13 @@ type upstream struct {
 	id  *identity.Identity
 	log *slog.Logger
 
+	sharedPing coalesce.Group[*api.PingReply] // shared by all requests that wait during an outage
+
 	mu     sync.Mutex
 	conns  []*controller
 	leader string // address of the last known leader
 	next   int    // index at which pick starts searching
+	turn   int    // index at which pickInTurn starts searching
 }
 
 // controller is the connection to one controller.
@@ -55,6 +78,15 @@ type controller struct {
 	conn   *grpc.ClientConn
 	client pb.ControllerClient
 	mux    *muxDialer // nil if every request gets its own stream
+
+	name           atomic.Value // string, from its certificate; unset until the first handshake
+	penalizedUntil time.Time    // pickInTurn skips it until then; guarded by upstream.mu
+}
+
+// knownName returns the controller's name, or "" if the agent has never reached it.
+func (c *controller) knownName() string {
+	name, _ := c.name.Load().(string)
+	return name
 }
 
 // call sends a request, on the multiplexed stream if possible.
@@ -75,6 +107,7 @@ func newUpstream(id *identity.Identity, addrs []string, log *slog.Logger) (*upst
 	h := fnv.New32a()
 	h.Write([]byte(id.Name))
 	u.next = int(h.Sum32() % 1021)
+	u.turn = u.next
 	return u, u.setAddrs(addrs)
 }
 
@@ -111,11 +144,13 @@ func (u *upstream) connect(addr string) (*controller, error) {
 	if u.id.Role == identity.Compute {
 		opts = append(opts, grpc.WithIdleTimeout(controllerIdleTimeout))
 	}
-	conn, err := rpc.Dial(u.id, addr, opts...)
+	c := &controller{addr: addr}
+	conn, err := rpc.DialObserved(u.id, addr, func(name string) { c.name.Store(name) }, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("controller %s: %w", addr, err)
 	}
-	c := &controller{addr: addr, conn: conn, client: pb.NewControllerClient(conn)}
+	c.conn = conn
+	c.client = pb.NewControllerClient(conn)
 	if u.id.Role != identity.Compute { // on a compute node an open stream would defeat the idle timeout
 		conn.Connect()
 		c.mux = &muxDialer{client: c.client}
@@ -132,7 +167,7 @@ func (u *upstream) close() {
 }
 
 // pick chooses a connected controller: the leader if wantLeader is set and it is known, otherwise
-// the one used last or the next in turn. It returns avoid only if there is no other, and nil if
+// the one used last or the one after it. It returns avoid only if there is no other, and nil if
 // none is connected.
 func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 	u.mu.Lock()
@@ -145,7 +180,7 @@ func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 			c.conn.Connect()
 			continue
 		}
-		prefersLeader := wantLeader && avoid == nil && u.leader != ""
+		prefersLeader := wantLeader && u.leader != "" && (avoid == nil || avoid.addr != u.leader)
 		switch {
 		case c == avoid:
 			fallback = c
@@ -159,6 +194,42 @@ func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 		}
 	}
 	return fallback
+}
+
+// pickInTurn returns the next connected controller that is not penalized, or nil if there is none.
+func (u *upstream) pickInTurn(now time.Time) *controller {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for range u.conns {
+		u.turn = (u.turn + 1) % len(u.conns)
+		c := u.conns[u.turn]
+		if c.conn.GetState() != connectivity.Ready {
+			c.conn.Connect()
+			continue
+		}
+		if !now.Before(c.penalizedUntil) {
+			return c
+		}
+	}
+	return nil
+}
+
+// pickForAttempt returns the controller for an attempt, or nil if none is connected, and how long
+// that controller may stay silent. failed is the controller of the previous attempt, if any.
+func (u *upstream) pickForAttempt(target routing, failed *controller) (*controller, time.Duration) {
+	if target == toNextInTurn && failed == nil {
+		if c := u.pickInTurn(time.Now()); c != nil {
+			return c, spreadTimeout
+		}
+	}
+	return u.pick(target != toLastUsed, failed), responseTimeout
+}
+
+// controllers returns the current connections. The caller must not modify the slice.
+func (u *upstream) controllers() []*controller {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.conns
 }
 
 func (u *upstream) isReady(addr string) bool {
@@ -191,10 +262,16 @@ func (u *upstream) setLeader(addr string) {
 	}
 }
 
-// markFailed makes the next pick start after the controller c, which has failed.
-func (u *upstream) markFailed(c *controller) {
+// markFailed makes the next pick start after the controller c, which has failed an attempt after
+// the given time, and penalizes it.
+func (u *upstream) markFailed(c *controller, elapsed time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	penalty := failurePenalty
+	if elapsed >= spreadTimeout {
+		penalty = silentPenalty
+	}
+	c.penalizedUntil = time.Now().Add(penalty)
 	if u.leader == c.addr {
 		u.leader = ""
 	}
@@ -207,9 +284,7 @@ func (u *upstream) markFailed(c *controller) {
 func (u *upstream) waitForStateChange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	u.mu.Lock()
-	conns := u.conns
-	u.mu.Unlock()
+	conns := u.controllers()
 	changed := make(chan struct{}, len(conns))
 	var watching sync.WaitGroup
 	for _, c := range conns {
@@ -231,20 +306,21 @@ func (u *upstream) waitForStateChange(ctx context.Context) {
 // keepalive. It tries the controllers in turn until one responds or retryTimeout passes.
 // Controller and transport failures are returned in the End; an error means that relay failed, the
 // response was malformed or ctx was canceled.
-func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string, wantLeader bool, relay func([]byte) error) (*api.End, error) {
+func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string, target routing, relay func([]byte) error) (*api.End, error) {
 	start := time.Now()
 	deadline := start.Add(retryTimeout)
 	var end *api.End // the most recent failure
 	var failed *controller
 	for try := 0; ; try++ {
-		if c := u.pick(wantLeader, failed); c == nil {
+		if c, timeout := u.pickForAttempt(target, failed); c == nil {
 			u.waitForStateChange(ctx)
 		} else {
 			sent := r
 			if failed != nil {
 				sent = asRetry(r, time.Since(start))
 			}
-			got, relayed, err := forwardOnce(ctx, c, sent, method, relay)
+			sentAt := time.Now()
+			got, relayed, err := forwardOnce(ctx, c, sent, method, timeout, relay)
 			if err != nil {
 				return nil, err
 			}
@@ -257,7 +333,11 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method string
 			u.log.Debug("agent: controller unavailable; retrying", "controller", c.addr, "method", method, "err", got.Err.Text)
 			end = got
 			failed = c
-			u.markFailed(c)
+			if api.IsLongPoll(method) {
+				u.markFailed(c, 0) // its silence until now was expected
+			} else {
+				u.markFailed(c, time.Since(sentAt))
+			}
 		}
 		if !backOff(ctx, try, deadline) {
 			if end == nil {
@@ -290,13 +370,14 @@ func (u *upstream) addresses() []string {
 }
 
 // forwardOnce makes one attempt on one controller. relayed reports whether any chunk was passed to
-// relay. Transport errors are returned in end, not in err.
-func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method string, relay func([]byte) error) (end *api.End, relayed bool, err error) {
+// relay. Unless method is a long poll, the first reply must arrive within firstTimeout. Transport
+// errors are returned in end, not in err.
+func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method string, firstTimeout time.Duration, relay func([]byte) error) (end *api.End, relayed bool, err error) {
 	callCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	keepalive := func() error { return nil }
 	if !api.IsLongPoll(method) {
-		timeout := time.AfterFunc(responseTimeout, func() { cancel(errNoResponse) })
+		timeout := time.AfterFunc(firstTimeout, func() { cancel(errNoResponse) })
 		defer timeout.Stop()
 		relayKeepalive := relay
 		keepalive = func() error {
@@ -345,7 +426,7 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method s
 }
 
 // errNoResponse cancels an attempt on a controller that does not respond in time.
-var errNoResponse = fmt.Errorf("no response for %s", responseTimeout)
+var errNoResponse = errors.New("timed out waiting for a response")
 
 // stopTimerOnChunk wraps relay so that the first chunk stops t.
 func stopTimerOnChunk(t *time.Timer, relay func([]byte) error) func([]byte) error {

@@ -29,9 +29,9 @@ func countsTowardLimit(method string, bytes int) bool {
 // maxTrackedUsers is the table size at which users without a connection are evicted.
 const maxTrackedUsers = 4096
 
-// leaderReadWindow is how long after a write a user's reads go to the leader, which has applied
-// the write while followers may briefly lag.
-const leaderReadWindow = 2 * time.Second
+// leaderReadWindow is how long after a write a user's reads go to the leader. A follower would
+// have to wait until it learns of the commit, which takes Raft up to 100 ms.
+const leaderReadWindow = 100 * time.Millisecond
 
 // user holds one UID's request semaphores and the Raft index of its last write.
 type user struct {

@@ -9,5 +9,6 @@ import (
 // Code implements wire.Message.
 func (c *callHeader) Code(coder *wire.Coder) {
 	coder.String(1, &c.method)
+	wire.Uint(coder, 5, &c.read)
 	coder.Uint64(6, &c.minIndex)
 }

@@ -191,8 +191,8 @@ func (n *networkRig) heal() {
 // waitForLeader waits up to a minute for a leader and returns its name.
 func (n *networkRig) waitForLeader() string {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		out, _ := n.runCommand(n.socket, "scontrol", "ping")
-		if _, rest, ok := strings.Cut(out, "(primary) at "); ok {
+		out, hasLeader := n.runCommand(n.socket, "scontrol", "ping")
+		if _, rest, ok := strings.Cut(out, "(primary) at "); ok && hasLeader {
 			if name, _, _ := strings.Cut(rest, " "); name != "" {
 				return name
 			}

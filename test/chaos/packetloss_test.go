@@ -143,10 +143,10 @@ func (m *multiHostCluster) waitFor(condition string, ok func() bool) {
 func (m *multiHostCluster) waitForLeader() (name string) {
 	m.t.Helper()
 	m.waitFor("a leader is elected", func() bool {
-		out, _ := m.runCommand("scontrol", "ping")
+		out, hasLeader := m.runCommand("scontrol", "ping")
 		_, rest, _ := strings.Cut(out, "(primary) at ")
 		name, _, _ = strings.Cut(rest, " ")
-		return name != ""
+		return hasLeader && name != ""
 	})
 	return name
 }

@@ -208,13 +208,20 @@ func (c *Cluster) PID(name string) int {
 	return 0
 }
 
-// Leader returns the name of the controller that is currently the leader.
+// Leader returns the name of the controller that is currently the leader. It waits up to a minute
+// for an election.
 func (c *Cluster) Leader() string {
 	c.t.Helper()
-	out := c.MustRun(c.Dir, "scontrol", "ping")
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	ping := c.Run(ctx, c.Dir, "", "scontrol", "ping")
+	for ping.Code != 0 && ctx.Err() == nil { // a ping without a leader takes over a second
+		ping = c.Run(ctx, c.Dir, "", "scontrol", "ping")
+	}
+	out := ping.Stdout
 	_, rest, ok := strings.Cut(out, "(primary) at ")
 	name, _, _ := strings.Cut(rest, " ")
-	if !ok || name == "" {
+	if ping.Code != 0 || !ok || name == "" {
 		c.t.Fatalf("scontrol ping reports no leader:\n%s", out)
 	}
 	return name

@@ -242,3 +242,12 @@ func appendPIDs(dst []byte, _ *Context, a *AcctRow) []byte {
 	}
 	return append(dst, strings.Join(pids, ",")...)
 }
+
+// ShowsUsage reports whether any column shows measured resource usage.
+func (t *AcctTable) ShowsUsage() bool {
+	usageFields := slices.Concat(acctCPUFields(), acctTaskFields(), acctTRESUsageFields())
+	return slices.ContainsFunc(t.Columns, func(column AcctField) bool {
+		isColumn := func(f AcctField) bool { return f.Name == column.Name }
+		return strings.HasPrefix(column.Name, "ConsumedEnergy") || slices.ContainsFunc(usageFields, isColumn)
+	})
+}

@@ -52,7 +52,7 @@ func (c *Cluster) notReadyReason() string {
 	if _, err := client.Invoke(api.MethodPing, nil, &ping); err != nil {
 		return err.Error()
 	}
-	if leaderName(&ping) == "" {
+	if ping.Leader() == "" {
 		return "no leader"
 	}
 	var list api.NodeList
@@ -94,20 +94,11 @@ func (c *Cluster) leader() (string, error) {
 	for deadline := time.Now().Add(readyTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var ping api.PingReply
 		_, err := client.Invoke(api.MethodPing, nil, &ping)
-		if name := leaderName(&ping); err == nil && name != "" {
+		if name := ping.Leader(); err == nil && name != "" {
 			return name, nil
 		}
 		if time.Now().After(deadline) {
 			return "", fmt.Errorf("ctld/leader: no leader (%v); see the logs in %s", err, c.path("log"))
 		}
 	}
-}
-
-func leaderName(p *api.PingReply) string {
-	for _, d := range p.Controllers {
-		if d.Leader {
-			return d.Name
-		}
-	}
-	return ""
 }

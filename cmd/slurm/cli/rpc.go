@@ -31,13 +31,23 @@ func (in *Invocation) ReportRPCError(operation string, err error) int {
 // linearizable: users expect to see at once what a colleague or an administrator has just changed,
 // and a follower may not have applied that yet.
 func ReadChunks(c *api.Client, method string, query wire.Message) ([][]byte, error) {
-	chunks, _, err := c.ReadAll(&api.Call{Method: method, Body: wire.Encode(nil, query), Read: api.ReadLinearizable})
+	return readChunksAt(c, api.DefaultReadLevel(method), method, query)
+}
+
+func readChunksAt(c *api.Client, level api.ReadLevel, method string, query wire.Message) ([][]byte, error) {
+	chunks, _, err := c.ReadAll(&api.Call{Method: method, Body: wire.Encode(nil, query), Read: level})
 	return chunks, err
 }
 
 // Read is like ReadChunks but decodes all chunks into reply.
 func Read(c *api.Client, method string, query, reply wire.Message) error {
-	chunks, err := ReadChunks(c, method, query)
+	return ReadAt(c, api.DefaultReadLevel(method), method, query, reply)
+}
+
+// ReadAt is like Read with an explicit level. A command that prints no live data passes
+// api.ReadLinearizable, so that any controller can serve it.
+func ReadAt(c *api.Client, level api.ReadLevel, method string, query, reply wire.Message) error {
+	chunks, err := readChunksAt(c, level, method, query)
 	if err != nil {
 		return err
 	}

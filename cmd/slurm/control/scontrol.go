@@ -162,7 +162,7 @@ func Subcommands() []Subcommand {
 		{Name: "requeue", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: jobAction("requeue"),
 			args: "[Incomplete] JOBS", help: "return batch jobs to the queue"},
 		{Name: "reconfigure", minAbbrev: 3, run: scontrolReconfigure,
-			help: "apply this host's cluster.toml to the cluster"},
+			help: "apply this host's cluster.toml, unless it is stale, and print the changes"},
 		{Name: "requeuehold", minAbbrev: 11, minArgs: 1, maxArgs: anyArgs, run: jobAction("requeuehold"),
 			args: "[Incomplete] [State=SpecialExit] JOBS", help: "return batch jobs to the queue and hold them"},
 		{Name: "resume", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: jobAction("resume"),
@@ -195,7 +195,7 @@ func Subcommands() []Subcommand {
 		{Name: "help", minAbbrev: 2, run: scontrolHelp,
 			help: "print this help"},
 		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
-			help: "show whether each controller is up"},
+			help: "show whether each controller is up; fails if there is no leader"},
 		{Name: "show", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: show,
 			args: "ENTITY [ID]", help: "show one of the entities listed below"},
 

@@ -44,6 +44,8 @@ func writePing(in *cli.Invocation, yaml bool, p *api.PingReply, latency time.Dur
 	var errors []string
 	if err != nil {
 		errors = append(errors, err.Error())
+	} else if p.Leader() == "" {
+		errors = append(errors, p.Summary())
 	}
 	return in.PrintDocument(yaml, p.Cluster, errors, func(w *dataparser.Writer) { dataparser.WritePing(w, p, latency.Microseconds()) })
 }

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -328,7 +327,8 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 }
 
 // Ping implements "scontrol ping". It prints one line per controller, starting with the leader as
-// "primary", under the daemon name service. The exit code is 0 if any controller is up.
+// "primary", under the daemon name service. Without a leader, it adds a summary line and the exit
+// code is 1.
 func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
 	start := in.Now()
@@ -342,13 +342,10 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	}
 	if err != nil {
 		fmt.Fprintf(in.Stdout, "%s(primary) at unknown is DOWN\n", service)
-		var noAgent *api.NoAgentError
-		if errors.As(err, &noAgent) {
-			in.Errorf("%v", err)
-		}
+		in.Errorf("%v", err)
 		return 1
 	}
-	code, role := 1, "primary"
+	role := "primary"
 	for _, leader := range []bool{true, false} {
 		for _, ctl := range reply.Controllers {
 			if ctl.Leader != leader {
@@ -357,7 +354,6 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 			status, name := "DOWN", ctl.Name
 			if ctl.Up {
 				status = "UP"
-				code = 0
 			}
 			if name == "" {
 				name = ctl.Address
@@ -366,7 +362,11 @@ func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 			role = "backup"
 		}
 	}
-	return code
+	if reply.Leader() == "" {
+		fmt.Fprintln(in.Stdout, reply.Summary())
+		return 1
+	}
+	return 0
 }
 
 // showCompleting lists the jobs in state COMPLETING.

@@ -464,6 +464,14 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 	return 0
 }
 
+// readLevel returns api.ReadLive if the output may show the current usage of running jobs.
+func (o *sacctOptions) readLevel() api.ReadLevel {
+	if o.json || o.yaml || o.table.ShowsUsage() {
+		return api.ReadLive
+	}
+	return api.ReadLinearizable
+}
+
 // fetchJobs fetches the jobs and applies the client-side filter. A nonzero exit code means that an
 // error was printed.
 func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
@@ -479,7 +487,7 @@ func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 		return nil, code
 	}
 	list := &api.JobList{}
-	if err := cli.Read(c, api.MethodAccounting, &o.query, list); err != nil {
+	if err := cli.ReadAt(c, o.readLevel(), api.MethodAccounting, &o.query, list); err != nil {
 		return nil, in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {

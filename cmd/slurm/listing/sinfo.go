@@ -253,7 +253,7 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 	}
 	defer c.Close()
 	var list api.NodeList
-	if err := cli.Read(c, api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGRESFrag(in)}, &list); err != nil {
+	if err := cli.ReadAt(c, o.readLevel(in), api.MethodNodes, &api.NodeQuery{WithUsage: true, WithFrag: o.showsGRESFrag(in)}, &list); err != nil {
 		return in.ReportRPCError("slurm_load_partitions", err)
 	}
 	if !o.clusters.Check(in, list.Cluster) {
@@ -287,6 +287,19 @@ func (o *sinfoOptions) list(in *cli.Invocation) int {
 func (o *sinfoOptions) showsGRESFrag(in *cli.Invocation) bool {
 	text, names := o.selectedFormat(in)
 	return names && strings.Contains(strings.ToLower(text), "gresfrag")
+}
+
+// readLevel returns api.ReadLive if the output may depend on the nodes' load or free memory.
+func (o *sinfoOptions) readLevel(in *cli.Invocation) api.ReadLevel {
+	if o.json || o.yaml {
+		return api.ReadLive
+	}
+	for _, column := range o.table(in).Columns {
+		if column.Field != nil && (column.Field.Letter == 'e' || column.Field.Letter == 'O') {
+			return api.ReadLive
+		}
+	}
+	return api.ReadLinearizable
 }
 
 func (o *sinfoOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] {

@@ -15,6 +15,7 @@ import (
 	"muster/api/slurm/opt"
 	"muster/conf"
 	"muster/ctld/service"
+	"muster/job"
 	"muster/state"
 )
 
@@ -66,6 +67,13 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || matchesMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
 		return api.Invalid(req.Name + ": " + err.Error())
+	}
+	if req.RejectStale {
+		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
+		if reason := file.staleReason(snap); reason != "" {
+			return staleFileError(req.Name, reason, reply.Serial, p.changes)
+		}
+		req.Base = reply.Serial // a concurrent change would make the file stale
 	}
 	reply.Changes = p.changes
 	reply.Effects = p.effects

@@ -18,25 +18,25 @@ import (
 )
 
 // Methods returns the read-only RPCs. Any controller serves them from its own snapshot, except
-// where they need data that nodes report only to the leader.
+// at api.ReadLive.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodPing, Handle: ping},
 		{Name: api.MethodJobs, Handle: listJobs},
 		{Name: api.MethodScript, OwnerOnly: true, Handle: getScript},
-		{Name: api.MethodNodes, NeedsLiveStatus: true, Handle: listNodes},
+		{Name: api.MethodNodes, Handle: listNodes},
 		{Name: api.MethodPartitions, Handle: listPartitions},
 		{Name: api.MethodReservations, Handle: listReservations},
 		{Name: api.MethodLicenses, Handle: listLicenses},
-		{Name: api.MethodConfig, NeedsLiveStatus: true, Handle: showConfig},
-		{Name: api.MethodAccounting, NeedsLiveStatus: true, Handle: listAccounting},
-		{Name: api.MethodStats, NeedsLiveStatus: true, Handle: getStats},
+		{Name: api.MethodConfig, Handle: showConfig},
+		{Name: api.MethodAccounting, Handle: listAccounting},
+		{Name: api.MethodStats, Handle: getStats},
 		{Name: api.MethodWhy, Handle: explainJob},
 		{Name: api.MethodConfigHistory, Handle: listConfigHistory},
 		{Name: api.MethodAccountingList, Handle: listTable},
 		{Name: api.MethodCrontab, OwnerOnly: true, Handle: getCrontab},
-		{Name: api.MethodUsage, NeedsLiveStatus: true, Handle: reportUsage},
-		{Name: api.MethodNodeSteps, NeedsLiveStatus: true, Handle: listNodeSteps},
+		{Name: api.MethodUsage, Handle: reportUsage},
+		{Name: api.MethodNodeSteps, Handle: listNodeSteps},
 		{Name: api.MethodAudit, ClusterWide: true, Handle: listAudits},
 		{Name: api.MethodLogs, LeaderOnly: true, ClusterWide: true, Handle: getLogs},
 		{Name: api.MethodLocalLogs, ControllersOnly: true, Handle: getLocalLogs},
