@@ -3,6 +3,7 @@
 # make demo            start a local cluster, run the examples on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; as root, installs Debian packages
+# make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
@@ -17,6 +18,8 @@ PREFIX  ?= /usr/local
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 COVER_DIR ?= cover
+FUZZ_TIME ?= 30m
+FUZZ_SEED ?= 1
 CONFORMANCE_DIR ?= ../shared/conformance
 # Real workload traces for test/baselines in make test-full.
 TRACES ?= $(wildcard $(abspath ../shared/traces))
@@ -41,7 +44,7 @@ comma := ,
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install demo test test-full test-packages lint cover conformance bench bench-packages \
+.PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-packages \
         chaos-selftest generate clean
 
 build:
@@ -90,6 +93,9 @@ test-full: test-packages
 
 test-packages:
 	@test/packages.sh
+
+fuzz:
+	$(GO) test -v -count=1 -timeout 0 -run '^TestFuzz$$' ./test/requestfuzz -duration $(FUZZ_TIME) -seed $(FUZZ_SEED) -keep-going
 
 # staticcheck is pinned in go.mod and configured in staticcheck.conf. The tags include the slow
 # tests, so that helpers which only they call are not reported as unused.

@@ -14,6 +14,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/sched"
+	"muster/test/handlertest"
 )
 
 func startSingleController(t *testing.T) (*testCluster, *runningController) {
@@ -101,9 +103,25 @@ func TestHostile_SharedStreamLimits(t *testing.T) {
 	t.Error("a host can open any number of shared streams")
 }
 
+// idleCore is a controller whose scheduler and nodes have reported nothing.
+type idleCore struct{ *handlertest.Core }
+
+func (idleCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (idleCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
+
 func TestHostile_MaxTaskIndexUsesLittleMemory(t *testing.T) {
 	q := &api.JobQuery{AnyState: true, Jobs: []api.JobRef{{ID: 2, HasTask: true, Task: job.NoTask}, {ID: 1}}}
-	if mb := allocatedMB(func() { tryCall(t, api.MethodJobs, wire.Encode(nil, q)) }); mb > 100 {
+	c := handlertest.New(t, allMethods())
+	c.RunJob(t, "n1")
+	if _, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "1-3" }); err != nil {
+		t.Fatal(err)
+	}
+	mb := allocatedMB(func() {
+		if err := c.CallOn(t, idleCore{c}, 1000, api.MethodJobs, q, new(api.JobList)); err != nil {
+			t.Error(err)
+		}
+	})
+	if mb > 100 {
 		t.Errorf("the job query allocated %d MiB", mb)
 	}
 }
