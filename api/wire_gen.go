@@ -241,6 +241,8 @@ func (c *ConfigureRequest) Code(coder *wire.Coder) {
 	coder.Bool(5, &c.Commit)
 	coder.Bool(6, &c.Force)
 	coder.Uint64(7, &c.Base)
+	coder.Bool(8, &c.RejectStale)
+	coder.Int64(9, &c.FileAgeMS)
 }
 
 // Code implements wire.Message.
@@ -410,14 +412,6 @@ func (j *JobHet) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.Leader)
 	wire.Uint(coder, 2, &j.Offset)
 	wire.Ints(coder, 3, &j.IDs)
-}
-
-// Code implements wire.Message.
-func (j *JobList) Code(coder *wire.Coder) {
-	wire.Int(coder, 1, &j.Now)
-	coder.String(2, &j.Cluster)
-	coder.String(3, &j.Zone)
-	wire.Slice(coder, 4, &j.Jobs)
 }
 
 // Code implements wire.Message.

@@ -15,6 +15,7 @@ import (
 	"muster/ctld/authz"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
+	"muster/internal/panics"
 	"muster/internal/wire"
 )
 
@@ -51,13 +52,19 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 			c.log.Debug("served RPC", "method", m.Name, "uid", r.Caller.UID, "host", r.Caller.Host, "from", peer.String(), "duration", elapsed)
 		}
 	}()
-	if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
-		// Count the RPC as nobody's, so that a host cannot create counters for invented users.
-		r.Caller = authz.Nobody("")
-		rpc.ThrottleDenial(ctx)
-		return sendError(stream, err)
+	err := c.guard.Run("request", func() error {
+		if err := c.authorizer.Authorize(ctx, peer, &r, m); err != nil {
+			// Count the RPC as nobody's, so that a host cannot create counters for invented users.
+			r.Caller = authz.Nobody("")
+			rpc.ThrottleDenial(ctx)
+			return sendError(stream, err)
+		}
+		return c.route(ctx, in, &r, m, stream)
+	}, "method", m.Name, "uid", r.Caller.UID, "from", peer.Name)
+	if _, panicked := errors.AsType[*panics.Error](err); panicked {
+		return sendError(stream, toAPIError(err)) // an internal error, which clients do not retry
 	}
-	return c.route(ctx, in, &r, m, stream)
+	return err
 }
 
 // route serves an authorized RPC locally or forwards it to the leader.
@@ -86,16 +93,18 @@ func isShortRead(m service.Method) bool { return !m.LeaderOnly && !api.IsLongPol
 // it. Before returning true, it waits until the local state is as recent as r requires.
 func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m service.Method) (bool, error) {
 	isLeader := c.isLeader()
-	linearizable := r.Read == api.ReadLinearizable
+	linearizable := r.Read != api.ReadLocal
 	switch {
 	case m.LeaderOnly:
 		return isLeader || c.awaitLeader(ctx, ""), nil
+	case m.Name == api.MethodPing && !linearizable:
+		return true, nil // each controller reports its own view, with or without a quorum
 	case linearizable && isLeader:
 		if err := c.store.Verify(ctx); err != nil {
 			return false, unavailable(err)
 		}
 		return true, nil
-	case linearizable && m.NeedsLiveStatus:
+	case r.Read == api.ReadLive:
 		return false, nil
 	case linearizable:
 		return true, c.catchUp(ctx, r.MinIndex)
@@ -119,7 +128,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
-	send := func(chunk []byte) error { return stream.Send(&pb.CallReply{Chunk: chunk}) }
+	send := func(chunk []byte) error { return sendChunk(stream, chunk) }
 	r.Send = send
 
 	// Hold back the leader's response until it is known to be up to date.

@@ -42,6 +42,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/coalesce"
 	"muster/internal/logbuf"
+	"muster/internal/panics"
 	"muster/job"
 )
 
@@ -69,6 +70,7 @@ type Config struct {
 	// root. It is meant for development clusters, where one user runs all daemons.
 	RootFromAnywhere bool
 
+	Clock     clock.Clock // nil means the system clock
 	Timing    store.Timing
 	Restoring func() (done func()) // see store.Config
 
@@ -93,6 +95,7 @@ type Controller struct {
 	nodes       *nodeconn.Registry
 	revocations *revocation.List
 	metrics     *metrics.Recorder
+	guard       *panics.Guard
 
 	methods      map[string]service.Method // RPC handlers by name
 	authorizer   *authz.Authorizer
@@ -145,7 +148,10 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
-	c := &Controller{cfg: cfg, log: log, clock: clock.System{}, id: id, file: file}
+	c := &Controller{cfg: cfg, log: log, clock: cfg.Clock, id: id, file: file}
+	if c.clock == nil {
+		c.clock = clock.System{}
+	}
 	if err := c.openComponents(listener); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
@@ -157,7 +163,8 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.startedAt = job.NewTime(c.clock.Now())
 	c.nodes = nodeconn.NewRegistry()
 	c.revocations = revocation.NewList()
-	c.metrics = metrics.New()
+	c.guard = panics.NewGuard(c.log)
+	c.metrics = metrics.New(c.guard)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, c.clock)
@@ -182,12 +189,15 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Peers:    c.peers.Names,
 		Client:   c.peers.Client,
 		OnJobEnd: c.metrics.ObserveJobEnd,
+		OnDamage: c.metrics.ObserveDamage,
 		Clock:    c.clock,
 		Log:      c.log,
 	})
 	if err != nil {
 		return err
 	}
+	opened := make(chan struct{}) // closed once c.members has the store
+	defer close(opened)
 	c.store, err = store.Open(store.Config{
 		Cluster:   c.id.Cluster,
 		Name:      c.cfg.Name,
@@ -200,6 +210,12 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Lead:      c.runLeader,
 		OnRestore: c.cfg.Restoring,
 		FetchBlob: c.peers.FetchBlob,
+		OnDamage:  c.metrics.ObserveDamage,
+		Clock:     c.clock,
+		SampleClocks: func(ctx context.Context) {
+			<-opened
+			c.members.SampleClocks(ctx)
+		},
 	})
 	if err != nil {
 		return errors.Join(err, c.ledger.Close())
@@ -241,7 +257,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 		})
 	}
 	checker := &divergence.Checker{Store: c.store, Members: c.members, Clock: c.clock, Log: c.log}
-	joins := &join.Server{Handle: c.routeJoin, Log: c.log}
+	joins := &join.Server{Handle: c.routeJoin, Log: c.log, Guard: c.guard}
 
 	tasks.Go(func() { c.members.Watch(ctx, c.announceControllers) })
 	tasks.Go(func() { c.runFollower(ctx) })
@@ -280,6 +296,7 @@ func (c *Controller) webHandler() http.Handler {
 		Ledger:  c.ledger,
 		Metrics: c.metrics.Handler(),
 		Clock:   c.clock,
+		Guard:   c.guard,
 		IsStale: func() bool { return !c.isLeader() && !c.isCaughtUp() },
 	})
 }

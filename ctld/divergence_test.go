@@ -1,49 +1,48 @@
 package ctld
 
 import (
-	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/hashicorp/raft"
-	boltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/ctld/store"
 	"muster/state"
 )
 
-// corruptLog changes a user name in the Raft log of a stopped controller, as a disk or memory
-// fault might, so that its state diverges when it restarts.
-func (tc *testCluster) corruptLog(name string) {
+// skipSubmissions removes the submissions from the Raft log of only one stopped controller, so that
+// its state diverges when it restarts.
+func (tc *testCluster) skipSubmissions(name string) {
 	tc.t.Helper()
-	db, err := boltdb.NewBoltStore(filepath.Join(tc.dir, name, "raft.db"))
+	log, err := store.OpenOfflineLog(store.Config{Cluster: "test", Name: name, Dir: filepath.Join(tc.dir, name), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		tc.t.Fatal(err)
 	}
-	changed := 0
-	first, err1 := db.FirstIndex()
-	last, err2 := db.LastIndex()
-	for i := first; i <= last; i++ {
-		var l raft.Log
-		if err := db.GetLog(i, &l); err != nil {
+	skipped := 0
+	for i := log.First; i <= log.Last; i++ {
+		e, err := log.Read(i)
+		if err != nil {
 			tc.t.Fatal(err)
 		}
-		text := strings.ReplaceAll(string(l.Data), alice.User, "erica")
-		if text == string(l.Data) {
+		if e.Entry == nil {
 			continue
 		}
-		changed++
-		l.Data = []byte(text)
-		if err := db.StoreLog(&l); err != nil {
+		at := slices.IndexFunc(e.Entry.Commands, func(c state.Envelope) bool { return c.Kind == state.KindSubmit })
+		if at < 0 {
+			continue
+		}
+		if _, err := log.Skip(e, []int{at}); err != nil {
 			tc.t.Fatal(err)
 		}
+		skipped++
 	}
-	if err := errors.Join(err1, err2, db.Close()); err != nil || changed == 0 {
-		tc.t.Fatalf("%d entries changed: %v", changed, err)
+	if err := log.Close(); err != nil || skipped == 0 {
+		tc.t.Fatalf("%d submissions skipped: %v", skipped, err)
 	}
 }
 
@@ -56,7 +55,7 @@ func TestDivergence_DivergedReplicaStops(t *testing.T) {
 	_, index := tc.submit(1, "c1")
 	tc.waitFor("c3 has the job", func() bool { return tc.running["c3"].Snapshot().Index() >= index })
 	tc.stop("c3")
-	tc.corruptLog("c3")
+	tc.skipSubmissions("c3")
 	tc.start("c3")
 	r := tc.running["c3"]
 	delete(tc.running, "c3") // it exits on its own
@@ -102,7 +101,7 @@ func TestDivergence_SuspendsWritesWithoutQuorum(t *testing.T) {
 	})
 	tc.stop("c3")
 	tc.stop("c2")
-	tc.corruptLog("c2")
+	tc.skipSubmissions("c2")
 	tc.start("c2")
 	tc.waitLeader()
 	c1 := tc.client(identity.Login, "login", "c1")

@@ -4,14 +4,20 @@ import (
 	"sync"
 	"time"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/wire"
 )
 
 // keepaliveInterval is how often a caller is told that a slow response, such as
 // sacct over years of jobs, is still being computed. Agents consider a controller
 // dead after five seconds without a reply.
 const keepaliveInterval = 2 * time.Second
+
+// firstKeepaliveDelay is when the first keepalive is sent. It is short because agents move a read
+// to the leader if a follower stays silent for half a second.
+const firstKeepaliveDelay = 100 * time.Millisecond
 
 // keepaliveStream is a replyStream that sends empty replies until the first real one.
 type keepaliveStream struct {
@@ -27,7 +33,7 @@ func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream
 	s := &keepaliveStream{replyStream: stream, interval: interval}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.timer = time.AfterFunc(interval, s.sendKeepalive)
+	s.timer = time.AfterFunc(min(interval, firstKeepaliveDelay), s.sendKeepalive)
 	return s
 }
 
@@ -78,4 +84,20 @@ func (s throttledStream) Send(r *pb.CallReply) error {
 		return err
 	}
 	return s.slot.Acquire(s.Context())
+}
+
+// sendChunk sends one chunk of a response. A chunk that does not fit in a frame is cut between its
+// fields, which clients concatenate again.
+func sendChunk(stream replyStream, chunk []byte) error {
+	for len(chunk) >= api.MaxFrame {
+		head, tail := wire.Cut(chunk, api.MaxFrame-1)
+		if len(head) >= api.MaxFrame {
+			return api.Errorf(api.ErrInvalid, "an item of the response exceeds the limit of %d MiB; narrow the request", api.MaxFrame>>20)
+		}
+		if err := stream.Send(&pb.CallReply{Chunk: head}); err != nil {
+			return err
+		}
+		chunk = tail
+	}
+	return stream.Send(&pb.CallReply{Chunk: chunk})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,14 +44,23 @@ type server struct {
 	c     *Controller
 	nodes *nodeconn.Server
 	stop  context.Context // canceled with errShuttingDown to end long-lived streams
+
+	planFlushes sync.Map // chan struct{} by follower name; see flushPlans
+}
+
+// flushPlans returns the channel that makes a follower's Plans stream send its changes early.
+func (s *server) flushPlans(follower string) chan struct{} {
+	flush, _ := s.planFlushes.LoadOrStore(follower, make(chan struct{}, 1))
+	return flush.(chan struct{})
 }
 
 // serveGRPC serves the Controller service until ctx is canceled, and then waits
 // for short RPCs to finish.
 func (c *Controller) serveGRPC(ctx context.Context, listener *rpc.Listener) error {
 	stop, stopStreams := context.WithCancelCause(context.Background())
-	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts))
-	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log), stop: stop})
+	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts),
+		grpc.ChainUnaryInterceptor(c.guardUnary), grpc.ChainStreamInterceptor(c.guardStream))
+	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log, c.guard), stop: stop})
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -155,12 +165,13 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayRequest, pb.Relay
 	defer release()
 	l.history.Joined(follower)
 	defer l.history.Left(follower)
-	return nodeconn.ServeRelay(stop, stream, l.attachNode, func(last uint64) { l.history.Report(follower, last) })
+	return nodeconn.ServeRelay(stop, stream, s.c.guard, l.attachNode, func(last uint64) { l.history.Report(follower, last) })
 }
 
 // Plans implements pb.ControllerServer. It fails on a follower.
 func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.PlansReply]) error {
-	if _, err := requireController(stream.Context(), "subscribe to plans"); err != nil {
+	follower, err := requireController(stream.Context(), "subscribe to plans")
+	if err != nil {
 		return err
 	}
 	l := s.c.leader.Load()
@@ -182,6 +193,7 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 		}
 		select {
 		case <-ticker.C:
+		case <-s.flushPlans(follower):
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		case <-stop.Done():
@@ -192,8 +204,14 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 
 // Index implements pb.ControllerServer. It fails on a follower.
 func (s *server) Index(ctx context.Context, _ *pb.IndexRequest) (*pb.IndexReply, error) {
-	if _, err := requireController(ctx, "request the read index"); err != nil {
+	follower, err := requireController(ctx, "request the read index")
+	if err != nil {
 		return nil, err
+	}
+	// The follower is about to serve a read, which should show the latest pending reasons.
+	select {
+	case s.flushPlans(follower) <- struct{}{}:
+	default:
 	}
 	if err := s.c.store.Verify(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

@@ -1,6 +1,9 @@
 package job
 
-import "muster/internal/bitset"
+import (
+	"muster/internal/bitset"
+	"muster/internal/taskset"
+)
 
 // NoTask is the array task ID of a job that is not an array task. It equals Slurm's NO_VAL, which
 // file name patterns print as 4294967294.
@@ -33,11 +36,17 @@ type Job struct {
 	// state.Snapshot.WithSteps to get all steps in either case.
 	Steps   []Step `wire:"19"`
 	StepSeq uint32 `wire:"20"` // next step number
+	// StepBytes is the size of all steps of the attempt, as counted toward state.MaxStepBytes. It is
+	// 0 in an imported record.
+	StepBytes uint32 `wire:"40"`
+
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`
 	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
 	// LaunchFailures counts consecutive attempts that failed to launch.
 	LaunchFailures uint8 `wire:"24"`
+	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
+	NodeFaults uint8 `wire:"41"`
 	// Delays records the most recent postponements of the job's promised start.
 	Delays []Delay `wire:"26"`
 	// FixedPriority is set if the priority was set explicitly and must not be recomputed.
@@ -71,11 +80,10 @@ type Delay struct {
 
 // Array describes a job's membership in a job array.
 type Array struct {
-	JobID    ID          `wire:"1"` // ID of the array; 0 if the job is not part of one
-	Task     uint32      `wire:"2"` // task index; NoTask for an ordinary job or a meta record
-	Pending  *bitset.Set `wire:"3"` // indices that have not started; nil except in a meta record
-	Range    string      `wire:"4"` // index list as the user wrote it, without the throttle
-	Throttle uint32      `wire:"5"` // maximum number of simultaneous tasks; 0 means no limit
+	JobID    ID           `wire:"1"` // ID of the array; 0 if the job is not part of one
+	Task     uint32       `wire:"2"` // task index; NoTask for an ordinary job or a meta record
+	Pending  *taskset.Set `wire:"3"` // indices that have not started; nil except in a meta record
+	Throttle uint32       `wire:"5"` // maximum number of simultaneous tasks; 0 means no limit
 	// Accruing is how many of the Pending tasks, counted from the next to start, accrue age
 	// priority. 0 means all of them, provided Times.Accrue is set.
 	Accruing uint32       `wire:"7"`
@@ -216,6 +224,36 @@ type Allocation struct {
 	// ReservationEnd is the end of the job's reservation, at which the job ends regardless of its
 	// time limit. It is 0 if no reservation bounds the job.
 	ReservationEnd Time `wire:"14"`
+	// UnconfirmedSince is the start of an outage of the controllers after which the attempt's node
+	// has not yet confirmed that the attempt is running. It is 0 otherwise.
+	UnconfirmedSince Time `wire:"20"`
+	// ClockLag is how far, in milliseconds, the attempt clock is behind state time. Nodes measure
+	// the attempt's end and time limit on that clock. It falls behind when state time passes but
+	// the attempt does not run, for example while its machine is suspended.
+	ClockLag Time `wire:"21"`
+}
+
+// HasActiveSteps reports whether any step of the job's current attempt has not ended.
+func (j *Job) HasActiveSteps() bool {
+	for i := range j.Steps {
+		if j.Steps[i].IsActive() {
+			return true
+		}
+	}
+	return false
+}
+
+// IsUnconfirmed reports whether it is unknown what happened to the job's running attempt during an
+// outage of the controllers.
+func (j *Job) IsUnconfirmed() bool { return j.Alloc != nil && j.Alloc.UnconfirmedSince != 0 }
+
+// ConfirmedUntil returns the latest time at which the job's running attempt is known to have been
+// running: now, unless the job is unconfirmed.
+func (j *Job) ConfirmedUntil(now Time) Time {
+	if !j.IsUnconfirmed() {
+		return now
+	}
+	return max(j.Alloc.UnconfirmedSince, j.Times.Start, j.Times.Suspend)
 }
 
 // License is a number of licenses of one name.
@@ -278,7 +316,7 @@ type Step struct {
 	ExitCode      uint32      `wire:"11"`
 	Signal        uint8       `wire:"12"`
 	Usage         Usage       `wire:"13"`
-	Parts         []StepPart  `wire:"14"` // resources held on each of Nodes
+	Parts         []StepPart  `wire:"14"` // resources held on each of Nodes; dropped when the step reports its end
 	Overlap       bool        `wire:"15"` // --overlap: the step shares its resources with other steps
 	CancelledBy   uint32      `wire:"16"` // UID that cancelled only this step, if State is Cancelled
 	UserCancelled bool        `wire:"17"` // whether CancelledBy is valid
@@ -322,6 +360,14 @@ func (j *Job) User() string {
 
 // IsArrayMeta reports whether the record stands for array tasks that have not started.
 func (j *Job) IsArrayMeta() bool { return j.Array.Pending != nil }
+
+// Tasks returns the array indices that the record stands for, or nil if it is not part of an array.
+func (j *Job) Tasks() *taskset.Set {
+	if j.Array.JobID == 0 || j.IsArrayMeta() {
+		return j.Array.Pending
+	}
+	return taskset.Of(int(j.Array.Task))
+}
 
 // IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
 // started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,

@@ -23,6 +23,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(12, &a.AdminSuspended)
 	coder.Uint64(13, &a.Joules)
 	wire.Int(coder, 14, &a.ReservationEnd)
+	wire.Int(coder, 20, &a.UnconfirmedSince)
+	wire.Int(coder, 21, &a.ClockLag)
 }
 
 // Code implements wire.Message.
@@ -30,7 +32,6 @@ func (a *Array) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.JobID)
 	wire.Uint(coder, 2, &a.Task)
 	wire.Pointer(coder, 3, &a.Pending)
-	coder.String(4, &a.Range)
 	wire.Uint(coder, 5, &a.Throttle)
 	wire.Pointer(coder, 6, &a.Bounds)
 	wire.Uint(coder, 7, &a.Accruing)
@@ -62,6 +63,8 @@ func (b *Batch) Code(coder *wire.Coder) {
 	coder.String(14, &b.Export)
 	coder.Bool(15, &b.GetUserEnv)
 	coder.Bool(16, &b.WaitAll)
+	wire.Uint(coder, 17, &b.ScriptSize)
+	wire.Uint(coder, 18, &b.EnvironmentSize)
 }
 
 // Code implements wire.Message.
@@ -166,6 +169,8 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 28, &j.Notice)
 	wire.Pointer(coder, 29, &j.WaitTimes)
 	wire.Ints(coder, 30, &j.PriorityOffsets)
+	wire.Uint(coder, 40, &j.StepBytes)
+	wire.Uint(coder, 41, &j.NodeFaults)
 }
 
 // Code implements wire.Message.

@@ -37,6 +37,9 @@ type attempt struct {
 	tracker       procTracker
 	pid           int                // PID of the batch script
 	cancel        context.CancelFunc // cancels preparation or stage-in
+	// preparationClaimed is set by the worker that prepares the attempt, or by a termination that
+	// comes first.
+	preparationClaimed atomic.Bool
 	// prologStarted is set once the prolog has been started (or skipped), so the epilog must run.
 	prologStarted atomic.Bool
 	// instance identifies the shepherd that the launch is meant for.
@@ -46,6 +49,7 @@ type attempt struct {
 	ending        *pb.Termination // termination request; nil if there is none
 	timedOut      bool            // terminated by its time limit
 	reported      bool            // the final report has been written to the journal
+	abandoned     bool            // its cleanup has panicked
 	suspended     bool
 	resumePending bool         // a resume arrived while the lease was expired
 	queuedSignals []*pb.Signal // signals received before the job was running
@@ -64,11 +68,12 @@ type attempt struct {
 	// read outside the event loop.
 	killDeadline atomic.Pointer[time.Time]
 
-	onMessageWritten func()      // runs once the pending message has been written to the job's output
-	countdown        countdown   // tracks the time limit
-	limitTimer       *time.Timer // fires at the time limit
-	warnTimer        *time.Timer // fires when --signal is due
-	killTimer        *time.Timer // fires when KillWait expires
+	onMessageWritten func()       // runs once the pending message has been written to the job's output
+	onFaultAcked     func()       // runs once the leader has acknowledged a report of a node fault
+	clock            attemptClock // dates reports and the time limit
+	limitTimer       *time.Timer  // fires at the time limit
+	warnTimer        *time.Timer  // fires when --signal is due
+	killTimer        *time.Timer  // fires when KillWait expires
 }
 
 // isActive reports whether the attempt has started on this node and is not yet finishing.
@@ -85,7 +90,7 @@ func (a *attempt) stopTimers() {
 // afterFunc runs f on the event loop after d, unless the attempt has been removed by then.
 func (n *Node) afterFunc(ctx context.Context, a *attempt, d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
-		n.post(ctx, func() {
+		n.postFor(ctx, a, func() {
 			if n.attempts[a.key] == a {
 				f()
 			}
@@ -101,10 +106,10 @@ func warnSignalDelay(left, before time.Duration) time.Duration {
 }
 
 // armTimeLimit (re)starts the timers for the time limit and for --signal. endMS is the end time on
-// the leader's clock; 0 means no limit.
+// the attempt clock; 0 means no limit.
 func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	a.launch.EndMs = endMS
-	left := a.countdown.set(endMS, n.leaderNow(), time.Now())
+	left := time.UnixMilli(endMS).Sub(time.UnixMilli(a.clock.now()))
 	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer} {
 		if t != nil {
 			t.Stop()
@@ -117,7 +122,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	if a.enforcesTimeLimit() {
 		a.limitTimer = n.afterFunc(ctx, a, left, func() {
 			a.timedOut = true
-			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: n.leaderNow().UnixMilli(), TimedOut: true})
+			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), TimedOut: true})
 			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(a.key), Reason: "TIMEOUT"})
 		})
 	}
@@ -150,6 +155,9 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	switch a.state {
 	case preparing:
 		a.cancel()
+		if !a.preparationClaimed.Swap(true) {
+			n.handlePrepared(ctx, a, nil, context.Canceled)
+		}
 		return
 	case staging:
 		a.cancel()
@@ -312,7 +320,7 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 	if a.state != running {
 		return
 	}
-	n.runWorker(ctx, func() {
+	n.runBackground(ctx, a, func() { // a process may be stuck on a stalled file system
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		if err := a.tracker.Kill(timeoutCtx); err != nil && ctx.Err() == nil {

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -35,31 +34,29 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	}
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules()}
+	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	n.attempts[k] = a
 	n.attemptsChanged = true
 	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
 	if l.BootId != n.bootID || l.JournalId != n.journal.ID {
-		n.finish(ctx, a, &outcome{failed: true, detail: "the launch was meant for a different boot or data directory of this node"})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
 		return
 	}
 	prepare, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	n.runWorker(prepare, func() {
-		a.prologStarted.Store(true)
-		var r *preparedLaunch
-		err := n.runProlog(ctx, a)
-		if err == nil {
-			r, err = n.prepare(prepare, a)
+		defer cancel() // ctx would keep the context, and with it the attempt, until noded stops
+		if a.preparationClaimed.Swap(true) {
+			return // terminated while waiting for a worker
 		}
-		n.post(ctx, func() { n.handlePrepared(ctx, a, r, err) })
-	})
-	// Finish the attempt even if it is canceled while still waiting for a worker.
-	context.AfterFunc(prepare, func() {
-		n.post(ctx, func() {
-			isCurrent := n.attempts[k] == a && a.state == preparing
-			if isCurrent && a.ending != nil && !a.prologStarted.Load() {
-				n.handlePrepared(ctx, a, nil, context.Canceled)
+		n.guardAttempt(ctx, k, func() {
+			a.prologStarted.Store(true)
+			var r *preparedLaunch
+			err := n.runProlog(ctx, a)
+			if err == nil {
+				r, err = n.prepare(prepare, a)
 			}
+			n.postFor(ctx, a, func() { n.handlePrepared(ctx, a, r, err) })
 		})
 	})
 }
@@ -145,7 +142,7 @@ func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, 
 		return nil, err
 	}
 	p.expandStageOutPaths(a.launch)
-	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
+	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, ClockOffsetMS: int64(a.clock), Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
 		return nil, errors.Join(err, tracker.Remove())
 	}
 	if err := p.createScratch(a.launch); err != nil {
@@ -270,7 +267,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
 		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
-		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: job.Time(l.StartMs), End: job.Time(l.EndMs),
+		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, l.EndMs),
 	}
 	for _, node := range l.Nodes {
 		j.Nodes = append(j.Nodes, env.NodeTasks{Name: node.Name, CPUs: node.Cpus, Tasks: node.Tasks})
@@ -333,25 +330,20 @@ func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	var prologErr prologError
 	var scratchErr scratchError
 	switch {
+	case errors.As(err, &prologErr) && a.ending == nil:
+		n.failLaunch(ctx, a, &outcome{failed: true, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: reasonPrologError}, err)
 	case errors.As(err, &prologErr):
-		n.finish(ctx, a, &outcome{
-			failed:      a.ending == nil,
-			releaseOnly: a.ending != nil && !a.launch.Batch,
-			signal:      uint32(unix.SIGTERM),
-			detail:      err.Error(),
-			drain:       reasonPrologError,
-		})
+		n.finish(ctx, a, &outcome{releaseOnly: !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: reasonPrologError})
 	case a.ending != nil:
 		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
 	case errors.As(err, &scratchErr):
-		n.log.Error("failed to create scratch directories; draining node", "job", a.key.Job, "err", err)
-		n.finish(ctx, a, &outcome{failed: true, detail: err.Error(), drain: scratchErr.Error()})
+		n.failLaunch(ctx, a, &outcome{failed: true, nodeFault: true, detail: err.Error(), drain: scratchErr.Error()}, err)
 	case err != nil:
-		n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
+		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
 	case len(a.launch.GetScratch().GetPrivate()) > 0 && !n.scratch.canMount:
-		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
 	case a.hasLease() && !n.lease.supported:
-		n.finish(ctx, a, &outcome{failed: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
+		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
 	case len(a.launch.GetScratch().GetStaging().GetIn()) > 0:
 		n.stageIn(ctx, a, r)
 	default:
@@ -423,7 +415,7 @@ func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 	if a == nil || a.state == finishing {
 		return
 	}
-	o := &outcome{detail: f.Text, endMS: time.Now().UnixMilli()}
+	o := &outcome{detail: f.Text}
 	switch f.Fault {
 	case shepherd.FaultOutput:
 		o.signal = outputFailureSignal
@@ -433,6 +425,8 @@ func (n *Node) handleLaunchFailure(ctx context.Context, f shepherd.Failure) {
 		o.signal = uint32(unix.SIGKILL)
 	default:
 		o.failed = true
+		n.failLaunch(ctx, a, o, nil)
+		return
 	}
 	n.finish(ctx, a, o)
 }

@@ -73,6 +73,8 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &l.MaxEnv)
 	wire.Uint(coder, 5, &l.ArchiveAfter)
 	wire.Struct(coder, 6, &l.Retention)
+	coder.Uint64(20, &l.MaxUserRecordsMB)
+	coder.Uint64(21, &l.MaxUserScriptsMB)
 }
 
 // Code implements wire.Message.
@@ -107,6 +109,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Int(coder, 40, &n.Since)
 	coder.String(41, &n.Scratch)
 	wire.Struct(coder, 42, &n.Reboot)
+	coder.Uint64(50, &n.PendingRestore)
 }
 
 // Code implements wire.Message.

@@ -29,6 +29,7 @@ type NodeRegister struct {
 	GRES     partition.Node     `wire:"13"` // only the Gres field is used
 	Running  []AttemptID        `wire:"14"` // attempts that are still present on the node
 	Problem  string             `wire:"15"` // why the node must not run jobs; "" if it is healthy
+	Restore  uint64             `wire:"30"` // the last restore for which noded has discarded its attempts
 }
 
 // AttemptID identifies one attempt of a job.
@@ -64,26 +65,40 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Reported = c.Found
 	n.GRES = n.GRES.Merge(&c.GRES.GRES)
 	n.LastSeen = m.work.now
+	if n.PendingRestore == c.Restore {
+		n.PendingRestore = 0
+	}
 	if booted {
 		m.completeReboot(&n)
 	}
 	m.markResponding(&n)
-	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
-	switch {
-	case c.Problem != "":
-		n.Flags |= partition.NodeInvalidReg
-		m.setNodeReason(&n, c.Problem, "")
-	case wasInvalid:
-		n.Flags &^= partition.NodeInvalidReg
-		m.setNodeReason(&n, "", "")
-	}
+	m.setNodeProblem(&n, c.Problem)
 	m.putNode(n)
 	m.releaseUnlisted(&n, c.Running, lostState)
 	return Result{}
 }
 
-// markResponding returns a responding node to service, unless an administrator took it down.
+// setNodeProblem takes a node out of service while it reports a problem. Problems come and go by
+// themselves, so the reason for which the node was drained or set down is left alone.
+func (m *Machine) setNodeProblem(n *partition.Node, problem string) {
+	wasInvalid := n.Flags&partition.NodeInvalidReg != 0
+	n.Flags &^= partition.NodeInvalidReg
+	if problem != "" {
+		n.Flags |= partition.NodeInvalidReg
+	}
+	isDisabled := n.State == partition.NodeDown || n.Flags&(partition.NodeDrain|partition.NodeFail) != 0
+	hasOtherReason := isDisabled && n.ReasonBy != ""
+	if (wasInvalid || problem != "") && !hasOtherReason {
+		m.setNodeReason(n, problem, "")
+	}
+}
+
+// markResponding returns a responding node to service, unless an administrator took it down or it
+// still has attempts from before a restore.
 func (m *Machine) markResponding(n *partition.Node) {
+	if n.PendingRestore != 0 {
+		return
+	}
 	n.Flags &^= partition.NodeNotResponding
 	switch {
 	case n.State == partition.NodeUnknown:
@@ -91,7 +106,9 @@ func (m *Machine) markResponding(n *partition.Node) {
 	case n.State == partition.NodeDown && n.Flags&partition.NodeLost != 0:
 		n.State = partition.NodeUp
 		n.Flags &^= partition.NodeLost
-		m.setNodeReason(n, "", "")
+		if n.Flags&(partition.NodeDrain|partition.NodeFail) == 0 || n.Reason == notRespondingReason {
+			m.setNodeReason(n, "", "")
+		}
 	}
 }
 
@@ -147,7 +164,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 // failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
 // if it allows that.
 func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
 	r.Result.FailedNode = n.Name
 	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
 		r.Flags |= job.Requeued
@@ -257,7 +274,8 @@ type UpdateNodes struct {
 // Kind implements Command.
 func (*UpdateNodes) Kind() Kind { return KindUpdateNodes }
 
-// apply updates the named nodes. If any name is unknown, no node is changed.
+// apply updates the named nodes. If any name is unknown or any node rejects the update, no node is
+// changed.
 func (c *UpdateNodes) apply(m *Machine) Result {
 	for _, name := range c.Names {
 		if m.work.NodeByName(name) == nil {
@@ -265,10 +283,16 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		}
 	}
 	for _, name := range c.Names {
+		trial := *m.work.NodeByName(name)
+		if reason := m.updateNode(&trial, c); reason != "" {
+			return Result{Code: Invalid, Text: reason}
+		}
+	}
+	for _, name := range c.Names {
 		n := *m.work.NodeByName(name)
 		booting := m.isRebooting(n.ID)
-		if reason := m.updateNode(&n, c); reason != "" {
-			return Result{Code: Invalid, Text: reason}
+		if m.updateNode(&n, c) != "" {
+			continue // the name is repeated, and the node is already updated
 		}
 		m.putNode(n)
 		if booting && !m.isRebooting(n.ID) {
@@ -353,7 +377,10 @@ func (m *Machine) resumeNode(n *partition.Node) {
 			n.State = partition.NodeUnknown
 		}
 	}
-	m.setNodeReason(n, "", "")
+	hasProblemReason := n.Flags&partition.NodeInvalidReg != 0 && n.ReasonBy == ""
+	if !hasProblemReason { // only the node can clear its problem
+		m.setNodeReason(n, "", "")
+	}
 }
 
 // setNodeReason sets a node's reason along with its author and time. An empty reason clears all

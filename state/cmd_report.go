@@ -10,6 +10,11 @@ import (
 // maxLaunchFailures is the number of consecutive launch failures after which a job is held.
 const maxLaunchFailures = 3
 
+// maxNodeFaults is the number of consecutive attempts ended by node faults after which a job is
+// held (Slurm's default MaxBatchRequeue). The job may be their cause, and must not take one node
+// after another out of service.
+const maxNodeFaults = 5
+
 // oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
 const oomSignal = 125
 
@@ -31,19 +36,23 @@ type AttemptReport struct {
 	Released bool `wire:"9"`
 	// Failed is set if the attempt could not be launched, with the cause in Detail. It implies
 	// Released.
-	Failed bool     `wire:"10"`
-	Detail string   `wire:"11"`
-	At     job.Time `wire:"12"`
-	// NotAfter is the latest plausible value of At. It comes from the controllers' wall clocks,
-	// which are ahead of state time after all controllers were paused. 0 means the current state
-	// time.
-	NotAfter job.Time `wire:"13"`
+	Failed bool   `wire:"10"`
+	Detail string `wire:"11"`
+	// At is the time of the event on the attempt clock (see job.Allocation.ClockLag), or 0 if it is
+	// not known.
+	At job.Time `wire:"12"`
+	// Confirms is set if the report only says that the attempt is still running. It is the state
+	// time at which the leader asked.
+	Confirms job.Time `wire:"13"`
 	// DrainReason, if set, drains the node because its prolog or epilog failed.
 	DrainReason string `wire:"14"`
 	// Staged is set once the node has staged in the job's data.
 	Staged bool `wire:"15"`
 	// Joules is the energy that the node consumed during the attempt. It is sent with Released.
 	Joules uint64 `wire:"16"`
+	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
+	// Detail. It takes precedence over Ended and Failed.
+	NodeFault bool `wire:"20"`
 }
 
 // Kind implements Command.
@@ -72,8 +81,15 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
 	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
+	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
+		m.loseShare(r, n, c.Released)
+		return Result{Jobs: []job.ID{c.Job}}
+	}
 	switch {
-	case r.State.IsActive() && !r.Alloc.Nodes[at].Leaving:
+	case c.Confirms != 0:
+		m.confirmAttempt(r, c.Confirms, c.At)
+	case isRunning:
 		m.endFromReport(r, c, batch)
 	case r.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
@@ -109,11 +125,13 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
 func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
-	at := c.At
-	if latest := max(m.work.now, c.NotAfter); at < r.Times.Start || at > latest {
-		at = m.work.now
+	at := r.ConfirmedUntil(m.work.now)
+	if c.At != 0 {
+		at = min(max(c.At+r.Alloc.ClockLag, r.Times.Start), m.work.now)
 	}
 	switch {
+	case c.NodeFault:
+		m.endNodeFault(r, c, at)
 	case c.Failed:
 		m.endLaunchFailed(r, c, at)
 	case c.Ended && batch:
@@ -157,6 +175,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		reason = job.ReasonNonZeroExitCode
 	}
 	r.LaunchFailures = 0
+	r.NodeFaults = 0
 	m.endAttempt(r, state, reason, at)
 	r.setScriptResult(res)
 }
@@ -187,4 +206,20 @@ func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail
 	r.Result.ExitCode = 1
+}
+
+// endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
+// requeueable job is requeued, and held only after maxNodeFaults such attempts.
+func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
+	r.NodeFaults = min(r.NodeFaults+1, maxNodeFaults)
+	if r.NodeFaults == maxNodeFaults {
+		r.LaunchFailures = maxLaunchFailures
+	}
+	r.Detail = c.Detail
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
+	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
+		r.Flags |= job.Requeued
+	}
+	r.Result.FailedNode = c.Node
+	r.Result.SystemComment = c.Detail
 }

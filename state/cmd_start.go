@@ -6,6 +6,7 @@ import (
 	"muster/accounting"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -65,7 +66,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 	for i, r := range rows {
 		var started *jobRow
 		if r.Array.Pending != nil {
-			started = m.splitOff(r, bitset.Of(int(list[i].Task)))
+			started = m.splitOff(r, taskset.Of(int(list[i].Task)))
 		} else {
 			started = m.edit(r.ID)
 		}
@@ -91,6 +92,8 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.Flags = 0
 	r.Alloc = alloc
 	r.Cancel = nil
+	r.Deps = nil // fulfilled for good, and every task of an array would repeat them
+	r.AnyDep = false
 	if r.Request.Reboot {
 		// A booting node has no contact with the leader, so the attempt gets no lease yet.
 		r.Flags = job.Configuring
@@ -102,6 +105,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.WaitTimes = c.WaitTimes
 	r.Result = job.Result{}
 	r.Steps = nil
+	r.StepBytes = 0
 	r.StepSeq = 0
 	r.Times.Start = m.work.now
 	r.Times.Limit = c.Limit
@@ -322,6 +326,8 @@ func (m *Machine) checkShare(s *job.Share, part string, maxSharers int, userExcl
 	switch {
 	case s.CPUs > 0 && s.Cores.Empty():
 		return "allocation specifies no cores"
+	case m.work.cluster.Policy.TrackMemory && s.MemoryMB == 0 && size.MemoryMB > size.MemSpecMB:
+		return "allocation specifies no memory" // the job would run without a memory limit
 	case m.work.cluster.Policy.TrackMemory && u.MemoryMB+s.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("requested %d MB, but %d of %d are allocated", s.MemoryMB, u.MemoryMB, size.MemoryMB)
 	}

@@ -46,6 +46,9 @@ func (c *StepCreate) apply(m *Machine) Result {
 	if res := r.checkNewStep(c); res.Code != OK {
 		return res
 	}
+	if err := m.work.CheckStepSize(&r.Job, &c.Step); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
@@ -69,6 +72,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.Suspended = -r.Times.TotalSuspended()
 	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
 	r.Steps = append(slices.Clip(r.Steps), s)
+	r.StepBytes += uint32(stepSize(&m.sizer, &s))
 	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
 }
@@ -155,6 +159,9 @@ type StepEnd struct {
 	Usage    job.Usage        `wire:"6"`
 	At       job.Time         `wire:"7"`
 	Ranges   []job.UsageRange `wire:"8"` // see job.Step.Ranges
+	// FirstSent is when the client first tried to report the end. It replaces At if an outage
+	// delayed the report.
+	FirstSent job.Time `wire:"20"`
 }
 
 // Kind implements Command.
@@ -176,7 +183,12 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Signal = c.Signal
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
-	setStepEnd(r, s, min(c.At, m.work.now))
+	s.Parts = nil // most of a wide step's size, and needed only while it holds resources
+	end := min(c.At, m.work.now)
+	if m.endedDuringOutage(c.FirstSent) {
+		end = c.FirstSent
+	}
+	setStepEnd(r, s, end)
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
@@ -189,6 +201,8 @@ func (c *StepEnd) apply(m *Machine) Result {
 	default:
 		s.State = job.Completed
 	}
+	r.StepBytes += uint32(stepSize(&m.sizer, s))
+	r.StepBytes -= uint32(stepSize(&m.sizer, &r.Steps[at]))
 	if r.State.IsActive() {
 		r.Steps = append(slices.Clip(r.Steps[:at]), r.Steps[at+1:]...)
 		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
@@ -278,6 +292,9 @@ type CompleteAllocation struct {
 	Attempt  uint32 `wire:"2"`
 	ExitCode uint32 `wire:"3"`
 	Signal   uint8  `wire:"4"`
+	// FirstSent is when the client first tried to report the end. It is the end time if an outage
+	// delayed the report.
+	FirstSent job.Time `wire:"5"`
 }
 
 // Kind implements Command.
@@ -305,7 +322,11 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 		state = job.Failed
 		reason = job.ReasonNonZeroExitCode
 	}
-	m.endAttempt(r, state, reason, m.work.now)
+	at := m.work.now
+	if m.endedDuringOutage(c.FirstSent) {
+		at = max(c.FirstSent, r.Times.Start)
+	}
+	m.endAttempt(r, state, reason, at)
 	r.Result.ExitCode = c.ExitCode
 	r.Result.Signal = c.Signal
 	m.finish(r)

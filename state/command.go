@@ -59,6 +59,8 @@ const (
 	KindSetStepLimit
 	KindAmendHistory
 	KindSetTimeLimits
+	KindRecover
+	KindSkipped
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -102,6 +104,8 @@ var commandConstructors = [...]func() Command{
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },
 	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },
+	KindRecover:             func() Command { return new(Recover) },
+	KindSkipped:             func() Command { return new(Skipped) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program
@@ -124,6 +128,8 @@ type Result struct {
 	Step job.StepID
 	// Duplicate is set if the request had already been applied and this is its stored result.
 	Duplicate bool
+
+	progress progress // set if Code is Incomplete
 }
 
 // Skip explains why one target of a command was not changed.
@@ -156,4 +162,8 @@ const (
 	NotBatchJob  // requires a batch job
 	Conflict     // based on outdated state; not stored for deduplication
 	OverLimit    // an accounting limit would be exceeded
+	TooLarge     // a limit on the size of the state would be exceeded; see Result.Text
+	// Incomplete means that the sender has used up its work budget for this entry. Proposing the
+	// same envelope again continues the command.
+	Incomplete
 )

@@ -24,6 +24,13 @@ type Entry struct {
 	// Blobs holds new blobs that the commands refer to by hash. The controller stores them; the
 	// state machine only counts references.
 	Blobs []Blob `wire:"3"`
+	// AfterOutage is set if state time has stepped, or has advanced by more than MaxEntryGap, since
+	// the previous entry.
+	AfterOutage bool `wire:"4"`
+	// MinJobID and MinSLUID are the leader's next IDs when it built the entry. They have an effect
+	// only after a command was skipped: they keep the IDs that it used from going to other jobs.
+	MinJobID job.ID `wire:"5"`
+	MinSLUID uint64 `wire:"6"`
 }
 
 // Blob is a large part of a submission: a batch script or an environment.
@@ -42,6 +49,9 @@ type Envelope struct {
 	// AuditText describes the user's request for the audit log. If it is empty, the command is not
 	// audited. Text beyond the audit log's length limit is truncated.
 	AuditText string `wire:"6"`
+	// Digest is a hash of the client's request. A command that repeats a RequestID with a different
+	// digest is not a retry, and is rejected.
+	Digest uint64 `wire:"12"`
 }
 
 // RequestID identifies a client request for deduplication. The client generates it at random and

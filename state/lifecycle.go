@@ -15,6 +15,9 @@ func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Inte
 // endAttempt sets the end state of an active row: the one in its termination request if it has
 // one, otherwise the given state. The caller must then call finish.
 func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at job.Time) {
+	if r.IsUnconfirmed() {
+		r.setUnconfirmedSince(0)
+	}
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
 	if c := r.Cancel; c != nil {
@@ -126,8 +129,12 @@ func isIneligibleReason(r job.Reason) bool {
 }
 
 // endPending ends a job that holds no resources. If byUser is set, the sender of the command is
-// recorded as having cancelled it.
+// recorded as having cancelled it. A cron job stops recurring: whatever ended it, such as a failed
+// dependency or a deadline, would end it again as soon as it was requeued.
 func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser bool) {
+	if r.Request.Cron.Spec != "" {
+		m.disableCronEntry(r)
+	}
 	r.State = to
 	if reason != job.ReasonNone { // otherwise keep the pending reason, as Slurm does
 		r.Reason = reason
@@ -210,10 +217,11 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.Alloc = nil
 	r.Cancel = nil
 	r.Steps = nil
+	r.StepBytes = 0
 	r.StepSeq = 0
 	r.WaitTimes = nil
 	comment := ""
-	if r.LaunchFailures > 0 {
+	if r.LaunchFailures > 0 || r.NodeFaults > 0 {
 		comment = r.Result.SystemComment
 	}
 	r.Result = job.Result{SystemComment: comment}
@@ -228,11 +236,8 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	case r.LaunchFailures >= maxLaunchFailures:
 		r.Hold = job.HeldByUser
 		r.Detail = "launch failed requeued held"
-	case special:
-		r.Hold = job.HeldByUser
-		r.Detail = "job requeued in held state"
 	case held:
-		r.Hold = job.HeldByUser
+		r.Hold = max(r.Hold, job.HeldByUser) // an administrator's hold stays
 		r.Detail = "job requeued in held state"
 	}
 	if r.Hold.IsHeld() {

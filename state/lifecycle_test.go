@@ -278,6 +278,42 @@ func TestLaunchFailures(t *testing.T) {
 	}
 }
 
+// Node faults are not the job's failures, but a job that meets one wherever it goes is held in the
+// end.
+func TestNodeFaults(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	for i := range uint32(maxNodeFaults) {
+		h.wantState(id, job.Pending, job.ReasonNone)
+		h.start(id, "n1")
+		launched := i%2 == 0
+		h.must(&AttemptReport{Job: id, Attempt: i, Node: "n1", NodeFault: true, Ended: launched, Failed: !launched, Released: true, Detail: "disk full"})
+	}
+	h.wantState(id, job.Pending, job.ReasonJobLaunchFailure)
+	none := job.NotHeld
+	h.must(&Update{Target: Target{Job: id}, Hold: &none})
+	h.start(id, "n1")
+	h.must(&AttemptReport{Job: id, Attempt: maxNodeFaults, Node: "n1", NodeFault: true, Released: true})
+	h.wantState(id, job.Pending, job.ReasonNone)
+
+	once := h.submit(func(n *NewJob) { n.Request.Requeue = false })
+	h.start(once, "n1")
+	h.must(&AttemptReport{Job: once, Node: "n1", NodeFault: true, Ended: true, Released: true, Result: job.Result{Signal: 9}})
+	h.wantState(once, job.NodeFail, job.ReasonNodeDown)
+}
+
+func TestNodeProblem_KeepsDrainReason(t *testing.T) {
+	h := newHarness(t)
+	reason := "disk is replaced"
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
+	for _, problem := range []string{"/dev/shm is full", ""} {
+		h.must(&NodeRegister{Name: "n1", BootID: h.node("n1").BootID, Problem: problem})
+		if n := h.node("n1"); n.Reason != reason || (n.Flags&partition.NodeInvalidReg != 0) != (problem != "") {
+			t.Errorf("with the problem %q: flags %v, reason %q", problem, n.Flags, n.Reason)
+		}
+	}
+}
+
 // A prolog failure drains the node and holds the job immediately. A node that an administrator has
 // already drained keeps its reason.
 func TestPrologFailure(t *testing.T) {
@@ -391,38 +427,4 @@ func TestReservationsAndPartitions(t *testing.T) {
 	p.State = partition.PartitionDown
 	h.must(&SetPartition{Value: p})
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n2"))
-}
-
-// An end time that a node observed while there was no leader is accepted, provided that it is not
-// later than the controllers' wall clocks.
-func TestReport_KeepsEndTimeFromControllerPause(t *testing.T) {
-	const hour = job.Time(3_600_000)
-	for _, c := range []struct {
-		name               string
-		at, latest, wanted job.Time // offsets from the job's start
-	}{
-		{"before now", 0, 0, 0},
-		{"while there was no leader", 2 * hour, 24 * hour, 2 * hour},
-		{"later than all clocks", 25 * hour, 24 * hour, -1},
-		{"later than state time, without a wall clock", 2 * hour, 0, -1},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			h := newHarness(t)
-			id := h.submit(nil)
-			h.start(id, "n1")
-			start := h.job(id).Times.Start
-			r := &AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: start + c.at}
-			if c.latest != 0 {
-				r.NotAfter = start + c.latest
-			}
-			h.must(r)
-			want := start + c.wanted
-			if c.wanted < 0 {
-				want = h.m.Snapshot().Now()
-			}
-			if got := h.job(id).Times.End; got != want {
-				t.Errorf("job ended %d ms after its start, want %d", got-start, want-start)
-			}
-		})
-	}
 }

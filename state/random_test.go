@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 
 	"pgregory.net/rapid"
@@ -61,12 +62,12 @@ func (g *generator) target() Target {
 	return t
 }
 
-func (g *generator) tasks() *bitset.Set {
-	s := bitset.Of(g.pick("task", 6))
+func (g *generator) tasks() *taskset.Set {
+	members := []int{g.pick("task", 6)}
 	for range g.pick("more tasks", 4) {
-		s.Add(g.pick("task", 6))
+		members = append(members, g.pick("task", 6))
 	}
-	return s
+	return taskset.Of(members...)
 }
 
 func (g *generator) command() Command {
@@ -181,7 +182,7 @@ func (g *generator) startCmd() Command {
 
 func (g *generator) reportCmd() Command {
 	c := &AttemptReport{Job: g.anyJob(), Node: g.node(), Ended: g.pick("ended", 3) > 0, Released: g.pick("released", 3) > 0,
-		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, At: g.h.now}
+		OOM: g.pick("oom", 6) == 0, Failed: g.pick("failed", 6) == 0, NodeFault: g.pick("node fault", 6) == 0, At: g.h.now}
 	if g.pick("staged", 3) == 0 {
 		c.Ended = false
 		c.Released = false

@@ -5,11 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"sync"
 	"testing"
 
-	"muster/internal/bitset"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 )
@@ -32,8 +31,7 @@ func newPopulatedHarness(t tester) *harness {
 	h.exit(b, 1)
 	h.submit(func(n *NewJob) { n.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: a, Task: job.NoTask}} })
 	arr := h.submit(func(n *NewJob) {
-		n.Tasks = bitset.Range(0, 10)
-		n.Range = "0-9"
+		n.Tasks = taskset.Range(0, 10)
 	})
 	h.must(h.startCmd(arr, 0, 1, "n1"))
 	e := NewEnvelope(&Submit{Jobs: []NewJob{newJob()}}, h.actor, RequestID{9})
@@ -105,19 +103,6 @@ func TestRestore_RoundTrip(t *testing.T) {
 	}
 }
 
-// testdata/snapshot-format1 holds the state of newPopulatedHarness, written by commit 3f14003.
-func TestRestore_Format1(t *testing.T) {
-	old, err := os.ReadFile("testdata/snapshot-format1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, want := mustRestore(t, old), mustRestore(t, encodeSnapshot(t, newPopulatedHarness(t).m.Snapshot()))
-	checkSameSnapshots(t, want.Snapshot(), m.Snapshot())
-	if a, b := refCounts(want), refCounts(m); !maps.Equal(a, b) {
-		t.Errorf("reference counts = %v, want %v", b, a)
-	}
-}
-
 // refCounts returns the reference count of each interned owner and request.
 func refCounts(m *Machine) map[Hash]int {
 	out := map[Hash]int{}
@@ -176,6 +161,9 @@ func checkSameSnapshots(t tester, a, b *Snapshot) {
 	t.Helper()
 	if a.Index() != b.Index() || a.Now() != b.Now() || a.Hash() != b.Hash() {
 		t.Fatalf("index %d, now %d, hash %x; want %d, %d, %x", b.Index(), b.Now(), b.Hash(), a.Index(), a.Now(), a.Hash())
+	}
+	if !maps.Equal(a.quotas.users, b.quotas.users) || !maps.Equal(a.quotas.refs, b.quotas.refs) {
+		t.Fatalf("quota usage %v, want %v", b.quotas.users, a.quotas.users)
 	}
 	for k := range a.indices {
 		x := indexKeys(a, indexKind(k))

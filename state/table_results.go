@@ -1,55 +1,93 @@
 package state
 
-import "muster/job"
+import (
+	"slices"
+
+	"muster/job"
+)
 
 // resultRow is the stored result of a client request, kept for deduplication.
 type resultRow struct {
 	id     RequestID
+	digest uint64 // see Envelope.Digest
 	at     job.Time
 	result Result
 	hash   Hash
 }
 
-// storeResult records the result of a client request so that retries can be deduplicated.
-func (m *Machine) storeResult(id RequestID, res Result) {
+// resultForRetry returns the answer to a request that repeats the row's ID and has the given digest.
+func (a *resultRow) resultForRetry(digest uint64) Result {
+	if digest != a.digest {
+		return Result{Code: Invalid, Text: "the request ID was already used for a different request; send each new request with a new ID", Duplicate: true}
+	}
+	res := a.result
+	res.Duplicate = true
+	return res
+}
+
+// A stored result keeps only the beginning of its lists, so that its size does not depend on the
+// number of jobs that the command selected. All IDs of a submission or crontab fit.
+const (
+	maxStoredJobs  = 1024
+	maxStoredSkips = 64
+)
+
+// storeResult records the result of a client request so that retries can be deduplicated. It
+// supersedes an earlier Incomplete result, which stays in the table until it expires.
+func (m *Machine) storeResult(id RequestID, digest uint64, res Result) {
+	if len(res.Jobs) > maxStoredJobs {
+		res.Jobs = slices.Clone(res.Jobs[:maxStoredJobs])
+	}
+	if len(res.Skipped) > maxStoredSkips {
+		res.Skipped = slices.Clone(res.Skipped[:maxStoredSkips])
+	}
 	n := m.work.counters.Result
 	m.work.counters.Result++
-	a := &resultRow{id: id, at: m.work.now, result: res}
+	a := &resultRow{id: id, digest: digest, at: m.work.now, result: res}
 	a.hash = m.hasher.hashRecord(tableResults, n, a)
 	m.work.hash.add(a.hash)
 	m.work.results.Set(m.epoch, n, a)
 	m.resultKeys[id] = n
 }
 
-// LookupResult returns the stored result of a request that was applied at or after since. It scans
-// the stored results linearly, newest first.
-func (s *Snapshot) LookupResult(id RequestID, since job.Time) (Result, bool) {
+// LookupResult returns the stored result of a request that was applied at or after since, or a
+// rejection if that request had a different digest. It scans the stored results linearly, newest
+// first. A request that is only partly applied has no result.
+func (s *Snapshot) LookupResult(id RequestID, digest uint64, since job.Time) (Result, bool) {
 	for n := s.counters.Result; n > 0; n-- {
 		a := s.results.Get(n - 1)
 		if a == nil || a.at < since {
 			break
 		}
 		if a.id == id {
-			return a.result, true
+			res := a.resultForRetry(digest)
+			return res, res.Code != Incomplete
 		}
 	}
 	return Result{}, false
 }
 
 // expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
-// stops at the first one that is still valid.
+// stops at the first one that is still valid. The last outage does not count, because a step of
+// state time need not show in the age that a client gives for its retry.
 func (m *Machine) expireResults() {
+	cutoff := m.work.now - dedupWindow
+	if start, end := m.work.LastOutage(); cutoff < end {
+		cutoff -= end - start
+	}
 	for {
 		n, ok := m.work.results.First()
 		if !ok {
 			return
 		}
 		a := m.work.results.Get(n)
-		if a.at >= m.work.now-dedupWindow {
+		if a.at >= cutoff {
 			return
 		}
 		m.work.hash.sub(a.hash)
-		delete(m.resultKeys, a.id)
+		if m.resultKeys[a.id] == n {
+			delete(m.resultKeys, a.id)
+		}
 		m.work.results.Set(m.epoch, n, nil)
 	}
 }

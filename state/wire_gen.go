@@ -43,10 +43,11 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(10, &a.Failed)
 	coder.String(11, &a.Detail)
 	wire.Int(coder, 12, &a.At)
-	wire.Int(coder, 13, &a.NotAfter)
+	wire.Int(coder, 13, &a.Confirms)
 	coder.String(14, &a.DrainReason)
 	coder.Bool(15, &a.Staged)
 	coder.Uint64(16, &a.Joules)
+	coder.Bool(20, &a.NodeFault)
 }
 
 // Code implements wire.Message.
@@ -74,6 +75,7 @@ func (c *CompleteAllocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &c.Attempt)
 	wire.Uint(coder, 3, &c.ExitCode)
 	wire.Uint(coder, 4, &c.Signal)
+	wire.Int(coder, 5, &c.FirstSent)
 }
 
 // Code implements wire.Message.
@@ -116,6 +118,9 @@ func (e *Entry) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &e.Now)
 	wire.Slice(coder, 2, &e.Commands)
 	wire.Slice(coder, 3, &e.Blobs)
+	coder.Bool(4, &e.AfterOutage)
+	wire.Uint(coder, 5, &e.MinJobID)
+	coder.Uint64(6, &e.MinSLUID)
 }
 
 // Code implements wire.Message.
@@ -126,6 +131,7 @@ func (e *Envelope) Code(coder *wire.Coder) {
 	coder.Fixed(4, e.RequestID[:])
 	wire.Int(coder, 5, &e.FirstSent)
 	coder.String(6, &e.AuditText)
+	coder.Uint64(12, &e.Digest)
 }
 
 // Code implements wire.Message.
@@ -180,7 +186,6 @@ func (n *NewJob) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &n.Hold)
 	wire.Uint(coder, 6, &n.Priority)
 	wire.Pointer(coder, 7, &n.Tasks)
-	coder.String(8, &n.Range)
 	wire.Uint(coder, 9, &n.Throttle)
 	wire.Struct(coder, 10, &n.Bounds)
 	wire.Slice(coder, 11, &n.Deps)
@@ -206,6 +211,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &n.GRES)
 	wire.Slice(coder, 14, &n.Running)
 	coder.String(15, &n.Problem)
+	coder.Uint64(30, &n.Restore)
 }
 
 // Code implements wire.Message.
@@ -283,6 +289,12 @@ func (r *Reboot) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Recover) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.NextJob)
+	coder.Uint64(2, &r.RestoreID)
+}
+
+// Code implements wire.Message.
 func (r *Reprioritize) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.List)
 }
@@ -356,6 +368,12 @@ func (s *SetTimeLimits) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *Skipped) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Original)
+	wire.Uint(coder, 2, &s.Jobs)
+}
+
+// Code implements wire.Message.
 func (s *Start) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.Job)
 	wire.Uint(coder, 2, &s.Task)
@@ -401,6 +419,7 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
+	wire.Int(coder, 20, &s.FirstSent)
 }
 
 // Code implements wire.Message.
@@ -466,6 +485,7 @@ func (u *Update) Code(coder *wire.Coder) {
 	wire.Uint(coder, 15, &u.Stopped)
 	coder.Bool(16, &u.SetLicenses)
 	wire.Slice(coder, 17, &u.Licenses)
+	coder.Bool(24, &u.OnlyPending)
 }
 
 // Code implements wire.Message.
@@ -510,6 +530,30 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Int(coder, 11, &c.UsageReset)
 	coder.Uint64(12, &c.JobCompCursor)
 	wire.Struct(coder, 13, &c.Retention)
+	wire.Int(coder, 20, &c.OutageStart)
+	wire.Int(coder, 21, &c.OutageEnd)
+	coder.Uint64(22, &c.Wakeup)
+}
+
+// Code implements wire.Message.
+func (d *deferredWakeup) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &d.keys)
+	coder.Uint64(2, &d.nextKey)
+	coder.Uint64(3, &d.nextJob)
+}
+
+// Code implements wire.Message.
+func (k *keyRange) Code(coder *wire.Coder) {
+	coder.Uint64(1, &k.first)
+	coder.Uint64(2, &k.last)
+}
+
+// Code implements wire.Message.
+func (p *progress) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.item)
+	wire.Uint(coder, 2, &p.after)
+	coder.Bool(3, &p.changed)
+	wire.Uint(coder, 4, &p.checksum)
 }
 
 // Code implements wire.Message.

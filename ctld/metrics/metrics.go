@@ -5,6 +5,7 @@ package metrics
 import (
 	"maps"
 	"net/http"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"
 )
@@ -25,17 +27,21 @@ type Recorder struct {
 	callDuration  *prometheus.HistogramVec
 	jobsStarted   prometheus.Counter
 	schedulerCPU  prometheus.Counter
+	damagedFiles  *prometheus.CounterVec
 	callsInFlight atomic.Int32
+	guard         *panics.Guard
 
 	mu       sync.Mutex
 	counters service.Counters
 }
 
-// New returns a recorder with its own Prometheus registry.
-func New() *Recorder {
+// New returns a recorder with its own Prometheus registry. It exports the panics that guard has
+// recovered.
+func New(guard *panics.Guard) *Recorder {
 	buckets := prometheus.ExponentialBuckets(0.0001, 4, 9)
 	r := &Recorder{
 		registry: prometheus.NewRegistry(),
+		guard:    guard,
 		cycleDuration: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "muster_scheduler_cycle_seconds",
 			Help:    "Duration of scheduling cycles.",
@@ -55,8 +61,17 @@ func New() *Recorder {
 			Help: "CPU time spent in scheduling cycles.",
 		}),
 	}
+	r.damagedFiles = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "muster_damaged_files_total",
+		Help: "Times that a ledger file, blob pack or snapshot was found damaged, by file name.",
+	}, []string{"file"})
+	r.registry.MustRegister(r.damagedFiles)
 	r.ResetCounters(0)
 	r.registry.MustRegister(r.cycleDuration, r.callDuration, r.jobsStarted, r.schedulerCPU)
+	r.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "muster_panics_total",
+		Help: "Panics that this controller recovered from.",
+	}, func() float64 { return float64(guard.Count()) }))
 	return r
 }
 
@@ -142,6 +157,11 @@ func (r *Recorder) ObserveCycle(end time.Time, elapsed time.Duration, plan *sche
 	c.QueueLen = depth
 	c.LastDepth = depth
 	c.DepthSum += depth
+}
+
+// ObserveDamage records that a file in the data directory was found damaged.
+func (r *Recorder) ObserveDamage(path string) {
+	r.damagedFiles.WithLabelValues(filepath.Base(path)).Inc()
 }
 
 // ObserveSubmit records the number of jobs in an accepted submission.

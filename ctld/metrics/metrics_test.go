@@ -1,17 +1,19 @@
 package metrics
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"
 )
 
 func TestRecorder_Counters(t *testing.T) {
-	r := New()
+	r := New(panics.NewGuard(slog.New(slog.DiscardHandler)))
 	r.ObserveSubmit(2)
 	r.ObserveSubmit(1)
 	for _, final := range []job.State{job.Completed, job.Completed, job.Cancelled, job.Failed, job.Timeout} {

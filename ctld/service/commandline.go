@@ -21,6 +21,7 @@ func (c *CommandLine) Add(list ...string) *CommandLine {
 		if c.b.Len() > 0 {
 			c.b.WriteByte(' ')
 		}
+		s = s[:min(len(s), accounting.MaxAuditRequestBytes+1)]
 		if s == "" || strings.ContainsAny(s, " \t\n\"'") {
 			s = strconv.Quote(s)
 		}

@@ -2,7 +2,10 @@ package service
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
+	"slices"
 
 	"muster/accounting"
 	"muster/api"
@@ -38,9 +41,19 @@ func (r *Request) Actor() state.Actor {
 // NewEnvelope wraps c for Propose. Every retry of a request carries the same request ID, so the
 // state machine returns the stored result instead of applying c again.
 func (r *Request) NewEnvelope(core Core, c state.Command) state.Envelope {
-	e := state.NewEnvelope(c, r.Actor(), r.RequestID)
-	e.FirstSent = core.Now() - job.Time(min(r.AgeMS, 1<<40))
+	e := state.NewEnvelope(c, r.Actor(), r.CommandID(0))
+	e.Digest = r.retryDigest()
+	e.FirstSent = r.FirstSent(core)
 	return e
+}
+
+// FirstSent returns the state time at which the client first sent the request.
+func (r *Request) FirstSent(core Core) job.Time { return core.Now() - job.Time(min(r.AgeMS, 1<<40)) }
+
+// NewIdempotentEnvelope is like NewEnvelope for a command that is safe to apply twice. Its retries
+// are accepted at any age.
+func (r *Request) NewIdempotentEnvelope(c state.Command) state.Envelope {
+	return state.NewEnvelope(c, r.Actor(), r.RequestID)
 }
 
 // NewAuditedEnvelope is like NewEnvelope for a change that belongs in the audit log (muster
@@ -54,32 +67,61 @@ func (r *Request) NewAuditedEnvelope(core Core, c state.Command, commandLine str
 // PriorResult returns the stored result of the command with the given ID, if this request is a
 // retry and an earlier try was applied. Handlers call it before validating: the earlier try may
 // have succeeded with only its response lost, and the retry must not be rejected because of state
-// changes since then.
+// changes since then. If the earlier try had a different body, the result is a rejection.
 func (r *Request) PriorResult(core Core, id state.RequestID) (state.Result, bool) {
 	if r.AgeMS == 0 || id == (state.RequestID{}) {
 		return state.Result{}, false
 	}
 	age := job.Time(min(r.AgeMS, 1<<40))
-	return core.Snapshot().LookupResult(id, core.Now()-age-age/10-clockDriftSlack)
+	return core.Snapshot().LookupResult(id, r.retryDigest(), core.Now()-age-age/10-clockDriftSlack)
+}
+
+// MatchRetriesOn sets the content that a retry must repeat to get the stored result. The default is
+// the whole body, so that a handler never combines a stored result with a body that did not produce
+// it. content must cover everything in the body that the response to a retry depends on.
+func (r *Request) MatchRetriesOn(content []byte) {
+	sum := sha256.Sum256(content)
+	r.digest = binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// retryDigest returns the request's state.Envelope.Digest.
+func (r *Request) retryDigest() uint64 {
+	if r.digest == 0 {
+		r.MatchRetriesOn(r.Body)
+	}
+	return r.digest
 }
 
 // clockDriftSlack is how far, in milliseconds, state time and the client's clock may drift apart
 // between two tries of a request, on top of a 10 % allowance.
 const clockDriftSlack = 5000
 
-// Propose commits one command and advances r.Index to its log index. An error means that the
-// cluster failed to commit it; a rejection by the state machine is reported in the result.
+// Propose commits one command and advances r.Index to its log index. A command that exceeds the
+// work budget of one log entry is continued in further entries. An error means that the cluster
+// failed to commit it, or the rest of it; a rejection by the state machine is reported in the result.
 func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
-	result, index, err := core.Propose(ctx, e, blobs...)
-	if err != nil {
-		var apiErr *api.Error
-		if errors.As(err, &apiErr) {
-			return result, err
-		}
-		return result, api.Errorf(api.ErrInternal, "%v", err)
+	if e.RequestID == (state.RequestID{}) {
+		e.RequestID = api.NewRequestID() // without an ID, the command would escape the limits on users
 	}
-	r.Index = max(r.Index, index)
-	return result, nil
+	var earlier state.Result
+	for {
+		result, index, err := core.Propose(ctx, e, blobs...)
+		if err != nil {
+			var apiErr *api.Error
+			if errors.As(err, &apiErr) {
+				return result, err
+			}
+			return result, api.Errorf(api.ErrInternal, "%v", err)
+		}
+		r.Index = max(r.Index, index)
+		if result.Code != state.Incomplete {
+			result.Jobs = append(earlier.Jobs, result.Jobs...)
+			result.Skipped = append(earlier.Skipped, result.Skipped...)
+			return result, nil
+		}
+		earlier.Jobs = append(earlier.Jobs, result.Jobs...)
+		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
+	}
 }
 
 // RecordAudit writes an audit record for an action that involves no state command, such as a
@@ -95,14 +137,21 @@ func (r *Request) RecordAudit(ctx context.Context, core Core, commandLine string
 	return ResultError(result)
 }
 
-// CommandID returns the deduplication ID for the nth command of a request that proposes several.
-// Every retry yields the same IDs. It returns the zero ID if the request has none.
+// CommandID returns the deduplication ID for the nth command of a request, counted from 0. Every
+// retry yields the same IDs. The client chooses the request ID, so the result also depends on the
+// user and the method: no request can get the stored result of another user or method. It returns
+// the zero ID if the request has none.
 func (r *Request) CommandID(n int) state.RequestID {
-	out := state.RequestID(r.RequestID)
-	if out == (state.RequestID{}) {
-		return out
+	return r.DerivedID(binary.BigEndian.AppendUint64(nil, uint64(n)))
+}
+
+// DerivedID is like CommandID for a command that is identified by key instead of by its position.
+func (r *Request) DerivedID(key []byte) state.RequestID {
+	if r.RequestID == (state.RequestID{}) {
+		return state.RequestID{}
 	}
-	out[15] += byte(n)
-	out[14] += byte(n >> 8)
-	return out
+	uid := binary.BigEndian.AppendUint32(nil, r.Caller.UID)
+	names := []byte(r.Method + "\x00" + r.Caller.User + "\x00")
+	sum := sha256.Sum256(slices.Concat(r.RequestID[:], uid, names, key))
+	return state.RequestID(sum[:])
 }

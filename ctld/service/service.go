@@ -206,6 +206,8 @@ type Request struct {
 	Send func(chunk []byte) error
 	// Index is the log index that the response reflects. The handler may set it.
 	Index uint64
+
+	digest uint64 // cached result of retryDigest; 0 until it is computed
 }
 
 // Method binds an RPC name to its handler and says where and by whom it may be called.
@@ -221,8 +223,5 @@ type Method struct {
 	ControllersOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments and crontabs.
 	OwnerOnly bool
-	// NeedsLiveStatus marks reads that show data which nodes report only to the leader. Followers
-	// forward them if the result must be up to date.
-	NeedsLiveStatus bool
-	Handle          func(ctx context.Context, core Core, r *Request) error
+	Handle    func(ctx context.Context, core Core, r *Request) error
 }

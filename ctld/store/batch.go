@@ -121,6 +121,9 @@ func (b *batcher) add(proposals []proposal) error {
 		for _, bl := range p.blobs {
 			p.size += len(bl.Data) + 24
 		}
+		if err := checkCommandSize(from, p.size); err != nil {
+			return err
+		}
 		size += p.size
 	}
 	b.mu.Lock()
@@ -284,8 +287,10 @@ func (b *batcher) gather() []proposal {
 // encodeEntry builds a Raft entry. It omits blobs that the state already references, because every
 // replica has them.
 func (b *batcher) encodeEntry(proposals []proposal) []byte {
-	e := state.Entry{Now: b.store.time.now(), Commands: make([]state.Envelope, 0, len(proposals))}
 	snap := b.store.Snapshot()
+	e := state.Entry{Commands: make([]state.Envelope, 0, len(proposals))}
+	e.Now, e.AfterOutage = b.store.time.stamp(snap.Now())
+	e.MinJobID, e.MinSLUID = snap.NextJobID(), snap.NextSLUID()
 	seen := map[job.Hash]bool{}
 	for _, p := range proposals {
 		e.Commands = append(e.Commands, p.env)

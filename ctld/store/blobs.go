@@ -194,7 +194,8 @@ func (b *blobStore) drop(h job.Hash) {
 	}
 }
 
-// get returns a verified blob. The error for a missing or corrupt blob wraps fs.ErrNotExist.
+// get returns a verified blob. The error for a missing or corrupt blob wraps fs.ErrNotExist. If
+// the blob is unreadable, the error also wraps an *fs.PathError that names its pack.
 func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -207,7 +208,8 @@ func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	}
 	data, err := b.read(loc, h)
 	if err != nil {
-		return nil, fmt.Errorf("script or environment %x: %w", h, err)
+		b.drop(h) // so that a copy from another controller is written again
+		return nil, fmt.Errorf("script or environment %x: %w", h, &fs.PathError{Op: "read", Path: loc.pack.path, Err: err})
 	}
 	b.cache.add(h, data)
 	return data, nil
@@ -383,10 +385,17 @@ func (b *blobStore) move(h job.Hash, from *pack) error {
 type blobCache struct {
 	data  map[job.Hash][]byte
 	order []job.Hash
-	bytes int
+	bytes int // of the blobs, plus cacheEntryBytes for each element of order
 }
 
-const cacheBytes = 16 << 20
+const (
+	cacheBytes = 2 << 20
+	// maxCachedBlob is the largest blob that is cached. One above cacheBytes is the only entry.
+	maxCachedBlob = 4 << 20
+	// cacheEntryBytes is the approximate overhead of an entry. Counting it bounds the number of
+	// tiny blobs, and of stale entries in blobCache.order.
+	cacheEntryBytes = 100
+)
 
 func (c *blobCache) get(h job.Hash) []byte { return c.data[h] }
 
@@ -394,21 +403,20 @@ func (c *blobCache) add(h job.Hash, data []byte) {
 	if c.data == nil {
 		c.data = map[job.Hash][]byte{}
 	}
-	if c.data[h] != nil || len(data) > cacheBytes/4 || len(data) == 0 {
+	if c.data[h] != nil || len(data) > maxCachedBlob || len(data) == 0 {
 		return
 	}
 	c.data[h] = data
 	c.order = append(c.order, h)
-	c.bytes += len(data)
-	for c.bytes > cacheBytes {
-		oldest := c.order[0]
+	c.bytes += len(data) + cacheEntryBytes
+	for c.bytes > cacheBytes && len(c.order) > 1 {
+		c.drop(c.order[0])
 		c.order = c.order[1:]
-		c.bytes -= len(c.data[oldest])
-		delete(c.data, oldest)
+		c.bytes -= cacheEntryBytes
 	}
 }
 
-// drop removes a blob. Its stale entry in order is skipped during eviction.
+// drop removes a blob. Its stale entry in order remains until it is evicted.
 func (c *blobCache) drop(h job.Hash) {
 	c.bytes -= len(c.data[h])
 	delete(c.data, h)

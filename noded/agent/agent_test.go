@@ -23,6 +23,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // fakeController answers requests with a function supplied by the test.
@@ -58,6 +59,9 @@ type testCluster struct {
 	ca    *identity.Authority
 	agent *Agent
 	path  string
+	adopt func(context.Context, *api.AdoptRequest) (job.ID, error) // Config.Adopt
+
+	controllerName string // in the certificate of the next controller to be started
 }
 
 func newTestCluster(t testing.TB) *testCluster {
@@ -65,7 +69,7 @@ func newTestCluster(t testing.TB) *testCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &testCluster{t: t, ca: ca}
+	return &testCluster{t: t, ca: ca, controllerName: "c"}
 }
 
 func (s *testCluster) identity(role identity.Role, name string) *identity.Identity {
@@ -92,7 +96,7 @@ func (s *testCluster) startServer(addr string, impl pb.ControllerServer, answer 
 	if addr == "" {
 		addr = "127.0.0.1:0"
 	}
-	port, err := rpc.Listen(addr, s.identity(identity.Controller, "c"), slog.New(slog.DiscardHandler))
+	port, err := rpc.Listen(addr, s.identity(identity.Controller, s.controllerName), slog.New(slog.DiscardHandler))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -115,7 +119,7 @@ func (s *testCluster) startAgent(controllers ...string) {
 	s.t.Helper()
 	s.path = filepath.Join(s.t.TempDir(), "a.sock")
 	a, err := Listen(Config{Socket: s.path, Host: "login", Identity: s.identity(identity.Login, "login"),
-		Controllers: controllers, Log: slog.New(slog.DiscardHandler)})
+		Controllers: controllers, Log: slog.New(slog.DiscardHandler), Adopt: s.adopt})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -426,5 +430,18 @@ func BenchmarkCall(b *testing.B) {
 func TestCountsTowardLimit(t *testing.T) {
 	if !countsTowardLimit(api.MethodWaitJob, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob, 100) || countsTowardLimit(api.MethodRun, largeFrameBytes) {
 		t.Error("want long-running requests to count only if they are large and held by a controller")
+	}
+}
+
+func TestAgent_PanicFailsOnlyItsRequest(t *testing.T) {
+	s := newTestCluster(t)
+	s.adopt = func(context.Context, *api.AdoptRequest) (job.ID, error) { panic("planted") }
+	s.startAgent("127.0.0.1:1")
+	for range 2 {
+		call := &api.Call{Method: api.MethodAdopt, Body: wire.Encode(nil, &api.AdoptRequest{UID: uint32(os.Getuid())})}
+		_, err := s.client().Do(call, func([]byte) error { return nil })
+		if apiErr, ok := errors.AsType[*api.Error](err); !ok || apiErr.Kind != api.ErrInternal {
+			t.Fatalf("got %v, want an internal error", err)
+		}
 	}
 }

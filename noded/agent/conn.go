@@ -14,8 +14,8 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/nss"
+	"muster/internal/panics"
 	"muster/internal/wire"
-	"muster/job"
 )
 
 // Client timeouts.
@@ -41,9 +41,10 @@ type conn struct {
 	caller       api.Caller
 	callerBytes  []byte               // encoded caller, cached once its names are resolved
 	agentCtx     context.Context      // the agent's lifetime
-	allocations  []job.ID             // allocations that end when the connection closes
+	allocations  []allocation         // allocations that end when the connection closes
 	pendingSteps []api.StepEndRequest // steps that were created but not yet run
 	grant        []byte               // grant of the latest step, as received from a controller
+	ranStep      bool                 // a step's goroutines may be writing to the client
 
 	running atomic.Bool // a step is running
 }
@@ -74,14 +75,29 @@ func (a *Agent) serveConn(ctx context.Context, sock *net.UnixConn) {
 		return
 	}
 	defer a.users.disconnect(c.user)
-	defer c.releaseResources()
+	defer c.guard(c.releaseResources)
 	for {
-		if err := c.serveRequest(ctx); err != nil {
+		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.uid)
+		if _, panicked := errors.AsType[*panics.Error](err); panicked && !c.ranStep {
+			c.writeEnd(&api.End{Err: api.Errorf(api.ErrInternal, "%v", err)})
+		}
+		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
 				a.config.Log.Debug("agent: connection closed with error", "uid", creds.uid, "pid", creds.pid, "err", err)
 			}
 			return
 		}
+	}
+}
+
+// guard runs f, which works for the connection, and closes the connection if f panics.
+func (c *conn) guard(f func()) {
+	err := c.agent.config.Panics.Run("agent request", func() error {
+		f()
+		return nil
+	}, "uid", c.caller.UID)
+	if err != nil {
+		c.sock.Close()
 	}
 }
 
@@ -137,8 +153,9 @@ func (c *conn) refuse(err error) error {
 // callHeader holds the fields of an api.Call that the agent needs. The rest, which may be large,
 // is forwarded without decoding. The field numbers are those of api.Call.
 type callHeader struct {
-	method   string `wire:"1"`
-	minIndex uint64 `wire:"6"`
+	method   string        `wire:"1"`
+	read     api.ReadLevel `wire:"5"`
+	minIndex uint64        `wire:"6"`
 }
 
 // handleRequest forwards a request to a controller and streams the response back. Step runs and
@@ -155,15 +172,22 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	if apiErr != nil {
 		return c.writeEnd(&api.End{Err: apiErr})
 	}
-	wantLeader := !isRead
-	if isRead {
-		index, recent := c.user.lastWrite(time.Now())
-		wantLeader = recent
-		if index > call.minIndex {
-			payload = withMinIndex(payload, index)
-		}
+	if call.method == api.MethodPing && call.read == api.ReadLocal {
+		return c.ping(ctx, &pb.CallRequest{Call: payload, Caller: caller})
+	}
+	index, wroteRecently := c.user.lastWrite(time.Now())
+	if isRead && index > call.minIndex {
+		payload = withMinIndex(payload, index)
 	}
 	isLongRunning := api.IsLongPoll(call.method)
+	target := toLeader
+	switch {
+	case !isRead || wroteRecently || call.read == api.ReadLive:
+	case isLongRunning:
+		target = toLastUsed
+	default:
+		target = toNextInTurn
+	}
 	if isLongRunning {
 		var release func()
 		ctx, release = c.cancelOnHangup(ctx)
@@ -176,15 +200,21 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 		c.trackResponse(call.method, payload, b)
 		return c.writeChunk(b, isLongRunning)
 	}
-	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, wantLeader, relay)
+	sent := time.Now()
+	stopWatching := c.agent.upstream.watchForOutage(ctx, c.notifyOutage)
+	end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: payload, Caller: caller}, call.method, target, relay)
+	outage := stopWatching()
+	if call.method == api.MethodComplete {
+		c.trackCompletion(payload, sent, err == nil && end.Err == nil)
+	}
 	if err != nil {
 		return err
 	}
+	if outage != nil && end.Err != nil && end.Err.Kind == api.ErrUnavailable {
+		end.Err = api.NewOutageError(outage.Summary())
+	}
 	if !isRead && end.Err == nil {
 		c.user.recordWrite(end.Index, time.Now())
-		if call.method == api.MethodComplete {
-			c.forgetAllocation(payload)
-		}
 	}
 	end.Leader = "" // used only between agents and controllers
 	return c.writeEnd(end)

@@ -109,8 +109,11 @@ func findTask(p processUsage, found map[int]processUsage, leaders []int) int {
 	return -1
 }
 
-// usage returns the current usage of the step's tasks.
+// usage returns the current usage of the step's tasks, or nil while the step is being prepared.
 func (st *step) usage() []api.TaskUsage {
+	if !st.prepared.Load() {
+		return nil
+	}
 	leaders := make([]int, len(st.tasks))
 	for i, t := range st.tasks {
 		leaders[i] = int(t.sharedPID.Load())
@@ -155,7 +158,11 @@ func (r *Runner) batchUsage(ctx context.Context, k shepherd.Key, uid uint32) []a
 			found <- nil
 			return
 		}
-		go func() { found <- []api.TaskUsage{ScriptUsage(b, pid)} }()
+		go r.cfg.Panics.Run("usage sample", func() error {
+			defer close(found)
+			found <- []api.TaskUsage{ScriptUsage(b, pid)}
+			return nil
+		}, "job", k.Job)
 	})
 	select {
 	case usage := <-found:

@@ -54,6 +54,9 @@ func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (sched.PendingJob, b
 	if j.Flags&job.Revoked != 0 || j.Het.Leader != 0 && j.Het.Leader != j.ID {
 		return sched.PendingJob{}, false // components are scheduled with their leader
 	}
+	if f.exclude != nil && f.exclude(j) {
+		return sched.PendingJob{}, false
+	}
 	s := f.entryFor(j)
 	w := sched.PendingJob{Job: j, Class: s.class.class, Number: uint32(s.class.class.Number), Info: &s.info, JobSummary: s.info.Summary}
 	if j.Array.JobID != 0 && j.Array.Throttle > 0 {
@@ -302,7 +305,9 @@ const maxIdleClasses = 1000
 // dropEntry discards the cached entry of a job that is no longer pending or has a new request.
 func (f *Feed) dropEntry(id job.ID, s *pendingEntry) {
 	delete(f.pending, id)
+	delete(f.classByRequest, s.request) // the key would keep the request in memory
 	if len(f.freeEntries) < maxIdleClasses {
+		s.request = nil
 		s.job = nil
 		f.freeEntries = append(f.freeEntries, s)
 	}

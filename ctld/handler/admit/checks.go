@@ -63,7 +63,8 @@ func (s *submission) checkStrings(req *job.Request) error {
 	}
 	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
 		if len(text) > service.MaxTextLen {
-			return api.Invalid(slurm.TextTooLong)
+			hint := fmt.Sprintf("the account, comment, extra text and partition list are limited to %d bytes each", service.MaxTextLen)
+			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: hint}
 		}
 	}
 	if err := s.checkStaging(&req.Staging); err != nil {
@@ -87,7 +88,7 @@ func (s *submission) checkNumbers(req *job.Request) error {
 	size := &req.Size
 	tasks := uint64(max(1, size.Tasks, size.MinNodes))
 	switch {
-	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > 1<<20, size.MaxNodes > 1<<20:
+	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > maxNodeCount, size.MaxNodes > maxNodeCount:
 		return api.Invalid(slurm.TextNodeCount)
 	case tasks*uint64(max(1, size.CPUsPerTask))*uint64(max(1, size.TasksPerNode)) >= maxCount*1024, size.Tasks >= maxCount:
 		return api.Invalid(slurm.TextNodeConfig)
@@ -131,6 +132,9 @@ func (s *submission) checkTimeMin(req *job.Request) error {
 // checkGRES checks that every requested GRES exists on some node and that the job does not mix
 // whole GPUs and shards.
 func (s *submission) checkGRES(req *job.Request) error {
+	if err := req.GRES.Validate(); err != nil {
+		return api.InvalidWithHint(gres.ErrorText, err)
+	}
 	whole, shards := false, false
 	for _, spec := range []gres.Spec{req.GRES.PerNode, req.GRES.PerJob, req.GRES.PerSocket, req.GRES.PerTask} {
 		for _, item := range spec {
@@ -143,6 +147,9 @@ func (s *submission) checkGRES(req *job.Request) error {
 	}
 	if whole && shards {
 		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "a job may request whole GPUs or shards, but not both"}
+	}
+	if needsGPUs := req.Memory.Per == job.MemoryPerGPU || req.GRES.CPUsPerGPU > 0; needsGPUs && !whole {
+		return &api.Error{Kind: api.ErrInvalid, Text: gres.ErrorText, Hint: "--mem-per-gpu and --cpus-per-gpu require at least one GPU"}
 	}
 	return nil
 }
@@ -219,7 +226,7 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 	for name := range strings.SplitSeq(req.Reservation, ",") {
 		r := s.snap.Reservation(name)
 		switch {
-		case r == nil:
+		case r == nil, s.r.HidesReservation(s.snap, name) && !r.AcceptsJobsFrom(s.requester(account, qos)):
 			return api.Invalid(slurm.TextReservation)
 		case !r.AcceptsJobsFrom(s.requester(account, qos)):
 			return api.Denied(slurm.TextReservationUse)

@@ -149,7 +149,7 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 		if err != nil {
 			return service.InvalidValueError(p)
 		}
-		u.request.Memory = job.Memory{Per: per, MB: mb}
+		u.request.Memory = job.Memory{Per: per, MB: mb}.Normalized()
 		u.changed = true
 		return nil
 	}
@@ -277,7 +277,7 @@ func setNice(u *jobUpdate, p api.Pair) error {
 	switch {
 	case p.Value == "":
 		n = 100
-	case err != nil || n > math.MaxInt32-3 || n < 3-math.MaxInt32:
+	case err != nil || n > maxNice || n < -maxNice:
 		return service.InvalidValueError(p)
 	case n < 0 && !u.callerIsOperator():
 		return api.Denied(slurm.TextDenied)
@@ -327,14 +327,14 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-// maxCycleSearch limits how many jobs are visited when checking for a dependency cycle.
-const maxCycleSearch = 10000
+// maxCycleSearch limits how many dependencies are followed when checking for a cycle.
+const maxCycleSearch = 50_000
 
 // dependsOnItself reports whether the dependencies in list lead back to the job.
 func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 	seen := make(map[job.ID]bool)
 	todo := slices.Clone(list)
-	for len(todo) > 0 && len(seen) < maxCycleSearch {
+	for followed := len(todo); len(todo) > 0 && followed < maxCycleSearch; {
 		on := todo[len(todo)-1].On
 		todo = todo[:len(todo)-1]
 		if on == 0 || seen[on] {
@@ -346,6 +346,7 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 		}
 		if j := u.snap.Job(on); j != nil {
 			todo = append(todo, j.Deps...)
+			followed += len(j.Deps)
 		}
 	}
 	return false
@@ -357,7 +358,14 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 	if u.request.Timing.Limit == 0 {
 		u.request.Timing.Limit = u.currentLimit()
 	}
-	u.request.Partitions = strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
+	if len(p.Value) > service.MaxTextLen {
+		return api.Invalid(slurm.TextTooLong)
+	}
+	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
+	u.request.Partitions = dedupe(u.resolveAlternates(names))
+	if !u.job.Hold.IsHeld() {
+		u.sortPartitions(&u.request)
+	}
 	u.changed = true
 	return nil
 }

@@ -18,6 +18,13 @@ import (
 	"muster/state"
 )
 
+// maxUpdateFields bounds the assignments in one update, each of which is parsed once per job.
+const maxUpdateFields = 128
+
+// maxLongFieldBytes bounds the text of the assignments beyond state.OrdinaryJobBytes, summed over
+// the groups of jobs that one request parses it for.
+const maxLongFieldBytes = 16 << 20
+
 // updateJob handles job.update: scontrol update JobId=.
 func updateJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
@@ -36,11 +43,13 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	switch {
 	case len(fields) == 0:
 		return api.Invalid("No changes specified")
+	case len(fields) > maxUpdateFields:
+		return api.Errorf(api.ErrInvalid, "a request may set at most %d fields", maxUpdateFields)
 	case len(names) > service.MaxTargets:
 		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	case len(names) == 0:
 		var failure *api.Failure
-		names, failure = findJobsByName(core.Snapshot(), fields, userIDs)
+		names, failure = findJobsByName(core.Snapshot(), r, fields, userIDs)
 		if failure != nil {
 			reply.Failures = append(reply.Failures, *failure)
 			return r.Reply(&reply)
@@ -59,19 +68,25 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 
 // findJobsByName returns the IDs to update when no JobId is given: the unfinished jobs with the
 // given JobName, restricted to one user if userIDs has a UserId pair.
-func findJobsByName(snap *state.Snapshot, fields, userIDs []api.Pair) ([]string, *api.Failure) {
+func findJobsByName(snap *state.Snapshot, r *service.Request, fields, userIDs []api.Pair) ([]string, *api.Failure) {
 	i := slices.IndexFunc(fields, func(p api.Pair) bool { return p.Name == "JobName" })
 	if i < 0 {
 		return nil, &api.Failure{Text: "No job ID specified", UsageError: true}
 	}
 	name := fields[i].Value
 	var ids []string
+	seen := map[job.ID]bool{}
+	vis := r.Visibility(snap, "jobs")
 	for j := range snap.JobsByName(name) {
+		if !vis.CanSeeJob(j) {
+			continue
+		}
 		if len(userIDs) > 0 && strconv.FormatUint(uint64(j.Owner.UID), 10) != userIDs[0].Value {
 			continue
 		}
-		if id := cmp.Or(j.Array.JobID, j.Het.Leader, j.ID).String(); !slices.Contains(ids, id) {
-			ids = append(ids, id)
+		if id := cmp.Or(j.Array.JobID, j.Het.Leader, j.ID); !seen[id] {
+			seen[id] = true
+			ids = append(ids, id.String())
 		}
 	}
 	switch {
@@ -91,15 +106,35 @@ type updateCall struct {
 	r      *service.Request
 	fields []api.Pair
 	work   int // cost of resolving job IDs so far; see service.JobFinder
+	excess int // sum of state.ExcessBytes over the records updated so far
+	parsed int // see maxLongFieldBytes
+}
+
+// chargeFields accounts for parsing the assignments once more, for the job with the given name.
+func (c *updateCall) chargeFields(name string) error {
+	size := 0
+	for _, p := range c.fields {
+		size += len(p.Name) + len(p.Op) + len(p.Value)
+	}
+	c.parsed += max(size-state.OrdinaryJobBytes, 0)
+	if c.parsed > maxLongFieldBytes {
+		return api.Errorf(api.ErrInvalid, "the assignments of one request may exceed %d KiB per job by at most %d MiB in total; job %s and later ones were not updated",
+			state.OrdinaryJobBytes>>10, maxLongFieldBytes>>20, name)
+	}
+	return nil
 }
 
 // updateTarget updates all records that name, the nth job ID of the request, refers to.
 func (c *updateCall) updateTarget(ctx context.Context, name string, n int) ([]api.Failure, error) {
 	r := c.r
 	snap := c.core.Snapshot()
-	f := service.JobFinder{Snapshot: snap, Work: c.work}
+	f := r.NewJobFinder(snap)
+	f.Work = c.work
 	t, err := f.Find(name)
 	c.work = f.Work
+	if errors.Is(err, service.ErrTooMuchWork) {
+		return nil, err
+	}
 	var failure *api.Failure
 	switch {
 	case err != nil, strings.HasSuffix(name, "_*"):
@@ -148,12 +183,21 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	if result, ok := r.PriorResult(core, id); ok {
 		return t.Failures(&result), nil
 	}
+	if err := c.chargeFields(t.Name); err != nil {
+		return nil, err
+	}
 	j := t.Records[0]
 	u := &jobUpdate{
 		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner},
-		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State},
+		ctx:        ctx, array: t.Array, job: j, request: *j.Request, cmd: &state.Update{Target: t.State}, tasks: countTasks(t),
 	}
-	if err := u.apply(c.fields); err != nil {
+	err := u.apply(c.fields)
+	c.excess += u.excess * len(t.Records)
+	if c.excess > state.MaxExcessBytes {
+		return nil, api.Errorf(api.ErrInvalid, "the options and dependencies of the jobs that one request updates may exceed %d KiB per job by at most %d MiB in total; job %s and later ones were not updated",
+			state.OrdinaryJobBytes>>10, state.MaxExcessBytes>>20, t.Name)
+	}
+	if err != nil {
 		return toFailures(t, err)
 	}
 	e := r.NewAuditedEnvelope(core, u.cmd, new(service.CommandLine).Add("scontrol", "update", "JobId="+t.Name).Pairs(c.fields).String())
@@ -163,6 +207,19 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		return nil, err
 	}
 	return t.Failures(&result), nil
+}
+
+// countTasks returns the number of jobs or array tasks that t addresses.
+func countTasks(t *service.JobTarget) uint64 {
+	var n uint64
+	for _, j := range t.Records {
+		if j.IsArrayMeta() {
+			n += uint64(service.TargetOfTasks(j, t.State.Tasks).Tasks.Len())
+		} else {
+			n++
+		}
+	}
+	return n
 }
 
 // toFailures converts a validation error into failures for one target. Any other error is returned
@@ -208,9 +265,11 @@ type jobUpdate struct {
 	array            bool // the update applies to the whole array
 	job              *job.Job
 	request          job.Request // the updated request
+	tasks            uint64      // number of jobs or array tasks that are updated
 	cmd              *state.Update
 	changed          bool   // request differs from the job's current one
 	placementChanged bool   // a field that affects placement was set
+	excess           int    // see measure
 	numCPUs          uint32 // NumCPUs=, applied last
 }
 
@@ -235,9 +294,20 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		if err := f.set(u, p); err != nil {
 			return err
 		}
+		u.measure()
 		u.placementChanged = u.placementChanged || f.placement
 	}
 	return u.finish()
+}
+
+// measure adds the current size of the updated job to u.excess. It is called after every
+// assignment, because a list that a later assignment replaces is just as expensive to expand.
+func (u *jobUpdate) measure() {
+	var deps []job.Dependency
+	if u.cmd.Deps != nil {
+		deps = u.cmd.Deps.List
+	}
+	u.excess += state.ExcessBytes(&u.request, deps)
 }
 
 // finish validates the updated request and stores it in the command.
@@ -247,33 +317,9 @@ func (u *jobUpdate) finish() error {
 	if err := u.applyRules(); err != nil {
 		return err
 	}
-	if u.job.State == job.Pending && u.placementChanged {
-		// As in Slurm, the node count may be raised above the task count, but the task count may
-		// not be lowered below the node count.
-		if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
-			return api.Invalid(slurm.TextTaskCount)
-		}
-		u.setCPUs(&req.Size)
-		if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
-			req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
-		}
-		if err := u.checkOptions(req); err != nil {
-			return err
-		}
-		if err := cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req)); err != nil {
-			return err
-		}
-		account, qos := u.job.Account, u.job.QOS
-		if u.cmd.Account != nil {
-			account = *u.cmd.Account
-		}
-		if u.cmd.QOS != nil {
-			qos = *u.cmd.QOS
-		}
-		if err := u.checkReservation(req, account, qos); err != nil {
-			return err
-		}
-		if err := u.checkPartitions(req, account, qos); err != nil {
+	isPending := u.job.State == job.Pending
+	if isPending && u.placementChanged {
+		if err := u.checkPlacement(); err != nil {
 			return err
 		}
 	} else if u.changed {
@@ -284,10 +330,45 @@ func (u *jobUpdate) finish() error {
 	if err := u.checkAccounting(); err != nil {
 		return err
 	}
+	if isPending && (u.placementChanged || u.changesAssociation()) {
+		if err := u.checkAdmission(); err != nil {
+			return err
+		}
+		u.cmd.OnlyPending = true // the rules for a running job are stricter
+	}
 	if u.changed {
 		u.cmd.Request = req
 	}
 	return nil
+}
+
+// checkPlacement derives the size of a pending job from the updated fields, and runs the checks of
+// a submission that do not depend on the account or QOS.
+func (u *jobUpdate) checkPlacement() error {
+	req := &u.request
+	// As in Slurm, the node count may be raised above the task count, but the task count may not be
+	// lowered below the node count.
+	if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
+		return api.Invalid(slurm.TextTaskCount)
+	}
+	u.setCPUs(&req.Size)
+	if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
+		req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
+	}
+	if err := u.checkOptions(req); err != nil {
+		return err
+	}
+	return cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req), u.checkComponents())
+}
+
+// checkAdmission runs the checks of a submission that depend on the account and QOS.
+func (u *jobUpdate) checkAdmission() error {
+	account, qos := u.accountAndQOS()
+	u.held = u.job.Hold.IsHeld() && !u.placementChanged // a held job may have been infeasible before
+	if err := u.checkEligibility(&u.request, account, qos); err != nil {
+		return err
+	}
+	return u.checkLimits(account, qos)
 }
 
 // checkCPUCount rejects growing a pending job beyond the CPUs of its first partition. A new job

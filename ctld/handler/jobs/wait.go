@@ -17,15 +17,19 @@ func complete(ctx context.Context, core service.Core, r *service.Request) error 
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := core.Snapshot().Job(req.Job)
+	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
 		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
-	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal}
-	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
+	_, outageEnd := core.Snapshot().LastOutage()
+	if r.FirstSent(core) < outageEnd && core.Now() < outageEnd.Add(state.StepEndWait) && j.HasActiveSteps() {
+		return api.Errorf(api.ErrUnavailable, "job %d is waiting for its steps to report after an outage; retry", j.ID)
+	}
+	cmd := &state.CompleteAllocation{Job: req.Job, Attempt: j.Attempt, ExitCode: req.ExitCode, Signal: req.Signal, FirstSent: r.FirstSent(core)}
+	result, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd))
 	if err == nil {
 		err = service.ResultError(result)
 	}
@@ -47,9 +51,10 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request) error
 			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
+	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
-		j := snap.Job(req.Job)
+		j := vis.Job(snap, req.Job)
 		if j == nil || j.State != job.Pending && !(j.State.IsActive() && j.Alloc.Booting) {
 			reply := &api.ReadyReply{Known: j != nil}
 			if j != nil {
@@ -83,11 +88,12 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	var seen uint32 // number of the last notice seen
 	watching := false
+	vis := r.Visibility(core.Snapshot(), "jobs")
 	for {
 		snap := core.Snapshot()
 		records := recordsToWatch(snap, &req)
-		if len(records) == 0 {
-			reply, err := outcomeFromLedger(ctx, core, req.Job)
+		if len(records) == 0 || !vis.CanSeeJobs(records) {
+			reply, err := outcomeFromLedger(ctx, core, vis, req.Job)
 			if err != nil {
 				return err
 			}
@@ -166,11 +172,13 @@ func addOutcome(reply *api.WaitReply, j *job.Job) {
 }
 
 // outcomeFromLedger returns the result of a job that has been purged from memory.
-func outcomeFromLedger(ctx context.Context, core service.Core, id job.ID) (*api.WaitReply, error) {
+func outcomeFromLedger(ctx context.Context, core service.Core, vis service.Visibility, id job.ID) (*api.WaitReply, error) {
 	reply := &api.WaitReply{}
 	err := core.Ledger().Jobs(ctx, []job.ID{id}, func(j *job.Job) bool {
-		reply.Known = true
-		addOutcome(reply, j)
+		if vis.CanSeeJob(j) {
+			reply.Known = true
+			addOutcome(reply, j)
+		}
 		return true
 	})
 	if err != nil {

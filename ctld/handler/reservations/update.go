@@ -54,7 +54,7 @@ func updateReservation(ctx context.Context, core service.Core, r *service.Reques
 	if !r.IsOperator(u.snap) && !u.userCanDelete(&req, names, r) {
 		return api.Denied(u.prefix + slurm.TextInvalidUser)
 	}
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && len(names) == 1 {
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok && result.Code == state.OK && len(names) == 1 {
 		return r.Reply(successReply(req.Action, names[0]))
 	}
 	cmd, err := u.buildCommand(req.Action, names, fields)
@@ -211,7 +211,10 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		v.Partition = f.Value
 		return nil
 	case "Comment":
-		v.Comment = f.Value[:min(len(f.Value), service.MaxTextLen)]
+		if len(f.Value) > service.MaxTextLen {
+			return api.Errorf(api.ErrInvalid, "%sthe comment is longer than %d bytes", u.prefix, service.MaxTextLen)
+		}
+		v.Comment = f.Value
 		return nil
 	case "Features":
 		if _, err := partition.ParseConstraint(f.Value); err != nil {

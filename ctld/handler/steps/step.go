@@ -22,9 +22,6 @@ import (
 // enough to tolerate clock skew.
 const grantLifetime = 10 * 60_000
 
-// maxHostLen is the maximum length of a host name (RFC 1035, 2.3.4).
-const maxHostLen = 255
-
 // Slurm's error texts for steps.
 const (
 	textMoreCPUs  = "More processors requested than permitted"
@@ -41,9 +38,14 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	req.Host = req.Host[:min(len(req.Host), maxHostLen)]
-	if result, ok := r.PriorResult(core, state.RequestID(r.RequestID)); ok && result.Code == state.OK && !req.Attach {
-		return resendGrant(core, r, &req, result.Step)
+	if err := validateRequest(&req); err != nil {
+		return err
+	}
+	if err := checkTexts(&req); err != nil {
+		return err
+	}
+	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
+		return resendGrant(core, r, &req, result)
 	}
 	for {
 		snap := core.Snapshot()
@@ -66,12 +68,16 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		case busy == "" && req.Hidden:
 			return sendGrant(core, r, snap, j, layout, job.StepID(1<<31|rand.Uint32N(1<<30)))
 		case busy == "":
-			id, retry, err := proposeStep(ctx, core, r, j, layout)
-			if err != nil || !retry {
-				if err == nil {
-					err = sendGrant(core, r, snap, j, layout, id)
-				}
+			result, err := proposeStep(ctx, core, r, j, layout)
+			switch {
+			case err != nil:
 				return err
+			case result.Duplicate:
+				return resendGrant(core, r, &req, result)
+			case result.Code == state.OK:
+				return sendGrant(core, r, snap, j, layout, result.Step)
+			case result.Code != state.StepMustWait:
+				return service.ResultError(result)
 			}
 		case req.Immediate:
 			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
@@ -87,7 +93,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 // lookupJob returns the job with the given ID if it is running and the caller may create steps in
 // it.
 func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, error) {
-	j := snap.Job(id)
+	j := r.VisibleJob(snap, id)
 	switch {
 	case j == nil:
 		return nil, &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
@@ -101,15 +107,15 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 	return j, nil
 }
 
-// proposeStep proposes the new step. retry is true if another step took the resources first.
-func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (id job.StepID, retry bool, err error) {
+// proposeStep proposes the new step. The result is StepMustWait if another step took the resources
+// first.
+func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
 	cmd.Step.ID = l.req.Step
-	result, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd))
-	if err != nil || result.Code == state.StepMustWait {
-		return 0, true, err
+	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
+		return state.Result{}, api.Invalid(err.Error())
 	}
-	return result.Step, false, service.ResultError(result)
+	return r.Propose(ctx, core, r.NewEnvelope(core, cmd))
 }
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
@@ -172,9 +178,14 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 	return l
 }
 
-// resendGrant replies to a retry whose earlier try created the step but lost the response. The
-// step already holds the requested resources.
-func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, id job.StepID) error {
+// resendGrant replies to a retry with the stored result of its first try. The nodes and resources
+// come from the step's record. req supplies only the rank order and GPU binding, which the record
+// lacks; a successful result proves that req equals the request that was validated.
+func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, result state.Result) error {
+	if err := service.ResultError(result); err != nil {
+		return err
+	}
+	id := result.Step
 	snap := core.Snapshot()
 	j, err := lookupJob(snap, r, req.Job)
 	if err != nil {
@@ -216,7 +227,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := core.Snapshot().Job(req.Job)
+	j := r.VisibleJob(core.Snapshot(), req.Job)
 	switch {
 	case j == nil:
 		return r.Reply(&api.ChangeReply{}) // purged; the job's end already closed the step
@@ -224,8 +235,8 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 		return api.Denied(slurm.TextDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
-		Usage: req.Usage, At: core.Now(), Ranges: usageRanges(j, &req)}
-	if _, err := r.Propose(ctx, core, r.NewEnvelope(core, cmd)); err != nil {
+		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, &req)}
+	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return err
 	}
 	return r.Reply(&api.ChangeReply{})
@@ -241,14 +252,10 @@ func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
 	return req.Ranges
 }
 
-// maxStepTextLen is the maximum stored length of a step's name, command line and file names.
-const maxStepTextLen = 4096
-
 // toStep converts the layout into a step record.
 func (l *stepLayout) toStep() job.Step {
-	cut := func(text string) string { return text[:min(len(text), maxStepTextLen)] }
-	s := job.Step{Name: cut(l.req.Name), Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
-		CommandLine: cut(l.req.CommandLine), Stdin: cut(l.req.Stdin), Stdout: cut(l.req.Stdout), Stderr: cut(l.req.Stderr)}
+	s := job.Step{Name: l.req.Name, Overlap: l.req.Overlap, Limit: l.req.Limit, Host: l.req.Host, PID: l.req.PID, Ports: l.ports,
+		CommandLine: shortenCommandLine(l.req.CommandLine), Stdin: l.req.Stdin, Stdout: l.req.Stdout, Stderr: l.req.Stderr}
 	if l.stride() > 0 {
 		s.Dist = l.req.Dist
 	}

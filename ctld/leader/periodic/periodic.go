@@ -13,6 +13,7 @@ import (
 
 	"muster/ctld/service"
 	"muster/internal/clock"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/state"
 )
@@ -40,6 +41,7 @@ type Runner struct {
 	Core  Core
 	Clock clock.Clock
 	Log   *slog.Logger
+	Guard *panics.Guard
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
@@ -64,13 +66,34 @@ func (r *Runner) Run(ctx context.Context) {
 		if c == nil {
 			continue
 		}
+		if now.Sub(snap.Now()) >= state.TickInterval {
+			// After a step of state time, nothing may be judged by a snapshot from before it.
+			if !r.Propose(ctx, "tick", &state.Tick{}) {
+				continue
+			}
+			snap = r.Core.Snapshot()
+			now = snap.Now()
+		}
 		var list []state.Command
-		list = append(list, overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)...)
-		list = append(list, purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))...)
-		list = append(list, pending.commands(snap, now)...)
-		list = append(list, cron.commands(snap, now)...)
-		list = append(list, reservations.commands(snap, now)...)
-		list = append(list, rebootCommands(snap, now)...)
+		// A task that panics must not keep the others from running.
+		collect := func(task string, commands func(*state.Snapshot, job.Time) []state.Command) bool {
+			return r.Guard.Do(task, func() { list = append(list, commands(snap, now)...) })
+		}
+		collect("time limit check", func(snap *state.Snapshot, now job.Time) []state.Command {
+			return overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)
+		})
+		collect("job purge", func(snap *state.Snapshot, now job.Time) []state.Command {
+			return purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))
+		})
+		if !collect("pending job timers", pending.commands) {
+			pending = pendingTimers{}
+		}
+		if snap.NeedsTick(now) {
+			list = append(list, &state.Tick{})
+		}
+		collect("cron job requeue", cron.commands)
+		collect("reservation update", reservations.commands)
+		collect("reboot check", rebootCommands)
 		if len(list) > 0 {
 			r.Propose(ctx, "periodic tasks", list...)
 		}
@@ -79,12 +102,12 @@ func (r *Runner) Run(ctx context.Context) {
 }
 
 // overdueJobs returns termination commands for jobs whose nodes failed to enforce their time
-// limit.
+// limit. Unconfirmed jobs are left alone, because they may have ended in time.
 func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) []state.Command {
 	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
-		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting {
+		if j.Cancel != nil || j.State != job.Running || j.Alloc.Booting || j.IsUnconfirmed() {
 			continue
 		}
 		list = append(list, timeoutCommand(j))
@@ -95,12 +118,16 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 // timeoutCommand returns the command that ends j's current attempt with state TIMEOUT.
 func timeoutCommand(j *job.Job) *state.Terminate {
 	attempt := j.Attempt
-	return &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
+	return &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Timeout, Reason: job.ReasonTimeLimit, Attempt: &attempt}
 }
 
 // purgeCommands removes jobs that finished before t from memory. Their accounting
-// records were put in the outbox when they ended.
+// records were put in the outbox when they ended. An outage does not count, so that
+// clients can still see the jobs that ended during it.
 func purgeCommands(snap *state.Snapshot, t job.Time) []state.Command {
+	if start, end := snap.LastOutage(); t < end {
+		t -= end - start
+	}
 	p := &state.Purge{}
 	for j := range snap.FinishedBefore(t) {
 		p.Jobs = append(p.Jobs, j.ID)
@@ -114,14 +141,14 @@ func purgeCommands(snap *state.Snapshot, t job.Time) []state.Command {
 	return []state.Command{p}
 }
 
-// pendingTimers caches the next begin time or deadline of any pending job, to avoid scanning the
+// pendingTimers caches the next deadline of any pending job, to avoid scanning the
 // queue when nothing is due.
 type pendingTimers struct {
 	snap      *state.Snapshot // snapshot of the previous scan
 	nextEvent job.Time        // 0 if there is none
 }
 
-// commands returns the commands for begin times and deadlines that have passed.
+// commands returns the commands for deadlines that have passed.
 func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	if p.snap == snap && (p.nextEvent == 0 || now < p.nextEvent) {
 		return nil
@@ -129,20 +156,13 @@ func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Com
 	p.snap = snap
 	p.nextEvent = 0
 	var list []state.Command
-	tick := false
 	for j := range snap.PendingJobs() {
 		t := &j.Request.Timing
 		if t.Deadline != 0 && t.Deadline <= now && !j.Hold.IsHeld() {
-			list = append(list, &state.Terminate{Targets: []state.Target{{Job: j.ID}}, FinalState: job.Deadline})
+			list = append(list, &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Deadline})
 			continue
 		}
-		becameEligible := t.Begin != 0 && t.Begin <= now && t.Begin > snap.Now()
-		tick = tick || becameEligible
 		p.consider(t.Deadline, now)
-		p.consider(t.Begin, now)
-	}
-	if tick {
-		list = append(list, &state.Tick{})
 	}
 	return list
 }

@@ -1,0 +1,41 @@
+package admit
+
+import (
+	"strings"
+	"testing"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/state"
+)
+
+// One short update must not give thousands of dependencies to each of many jobs.
+func TestUpdate_ExcessIsBoundedPerRequest(t *testing.T) {
+	c := newCore(t)
+	array, _ := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "0-999" })
+	id, _ := c.Submit(t, 1000, nil)
+	call := &updateCall{core: c, r: &service.Request{}, excess: state.MaxExcessBytes}
+	call.fields = []api.Pair{{Name: "Dependency", Value: "afterok:" + array.String() + "_[0-999]"}}
+	_, err := call.updateTarget(t.Context(), id.String(), 0)
+	if err == nil || !strings.Contains(err.Error(), "128 MiB") || len(c.Snapshot().Job(id).Deps) > 0 {
+		t.Errorf("got %v and %d dependencies, want an error that names the limit", err, len(c.Snapshot().Job(id).Deps))
+	}
+}
+
+// A long assignment that is rejected must not be parsed and echoed for thousands of jobs.
+func TestUpdate_LongAssignmentForManyJobs(t *testing.T) {
+	c := newCore(t)
+	id, _ := c.Submit(t, 1000, nil)
+	update := func(jobs int) (reply api.ChangeReply, err error) {
+		pairs := []api.Pair{{Name: "JobId", Value: strings.Repeat(id.String()+",", jobs)}, {Name: "Unknown", Value: strings.Repeat("x", 100_000)}}
+		err = c.Call(t, 1000, api.MethodUpdateJob, &api.UpdateRequest{Action: "update", Pairs: pairs}, &reply)
+		return reply, err
+	}
+	reply, err := update(1)
+	if err != nil || len(reply.Failures) != 1 || len(reply.Failures[0].Text) > service.MaxTextLen {
+		t.Errorf("one job: got %.100v and error %v, want one short failure", reply.Failures, err)
+	}
+	if _, err := update(1000); err == nil || !strings.Contains(err.Error(), "16 MiB") {
+		t.Errorf("1000 jobs: got %v, want an error that names the limit", err)
+	}
+}
