@@ -1,6 +1,8 @@
 package noded
 
 import (
+	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -223,12 +225,33 @@ func TestStep_Limits(t *testing.T) {
 	}{
 		{20_000, api.StepStart{Programs: programs}, " tasks; run fewer"},
 		{1, api.StepStart{Programs: programs, Env: make([]byte, 1<<20)}, "exceeds the limit of 6291456"},
+		{1, api.StepStart{Programs: programs, TaskEpilog: strings.Repeat("x", 4097)}, "--task-epilog has 4097 bytes"},
+		{64, api.StepStart{Programs: []api.Program{{Args: append([]string{"/bin/true"}, make([]string, 150_000)...)}}}, "bytes of environments"},
+		{1, api.StepStart{Programs: programs, CPUBind: "map_cpu:0,0*9223372036854775807"}, "unrecognized --cpu-bind"},
 		{1, api.StepStart{Programs: programs}, ""},
 	} {
 		got := runStep(t, client, s.stepRequest(job.StepID(id), c.tasks, &c.start))
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("step %d: %q, want %q", id, got, c.want)
 		}
+	}
+}
+
+func TestStep_RejectsOversizedInput(t *testing.T) {
+	s, client := stepNode(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	stream, err := client.Step(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream.Send(s.stepRequest(0, 1, &api.StepStart{Programs: []api.Program{{Args: []string{"/bin/sleep", "600"}}}}))
+	stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{Data: make([]byte, api.InputWindow+1)})})
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if err != io.EOF {
+		t.Errorf("the node did not end the stream: %v", err)
 	}
 }
 

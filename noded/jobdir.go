@@ -17,14 +17,28 @@ import (
 // removeFiles removes an attempt's launch record and, for a batch launch, its job directory.
 func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 	if batch {
-		dir := jobDir(p.cfg.SpoolDir, k)
-		if unix.Access(dir, unix.F_OK) == unix.ENOENT {
-			dir = jobDir(p.diskSpoolDir(), k)
-		}
-		if err := p.removeJobDir(dir); err != nil {
-			p.log.Warn("failed to remove job directory", "job", k.Job, "err", err)
-		}
+		p.removeJobDirOf(k)
 	}
+	p.removeRecord(k)
+}
+
+// findJobDir returns an attempt's job directory, in whichever spool directory holds it.
+func (p *preparer) findJobDir(k shepherd.Key) string {
+	dir := jobDir(p.cfg.SpoolDir, k)
+	if unix.Access(dir, unix.F_OK) == unix.ENOENT {
+		return jobDir(p.diskSpoolDir(), k)
+	}
+	return dir
+}
+
+// removeJobDirOf removes an attempt's job directory and logs any error.
+func (p *preparer) removeJobDirOf(k shepherd.Key) {
+	if err := p.removeJobDir(p.findJobDir(k)); err != nil {
+		p.log.Warn("failed to remove job directory", "job", k.Job, "err", err)
+	}
+}
+
+func (p *preparer) removeRecord(k shepherd.Key) {
 	if err := p.records.Remove(toPBAttempt(k)); err != nil {
 		p.log.Error("failed to remove launch record", "job", k.Job, "err", err)
 	}
@@ -33,14 +47,17 @@ func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 // scriptName is the file name of the batch script in the job directory.
 const scriptName = "slurm_script"
 
-// removeJobDir removes a job directory. It nearly always holds only the script, and unlinking that
-// directly costs half as much as walking the directory. The fallback handles whatever tree the
-// user has created.
-func (p *preparer) removeJobDir(dir string) error {
+// removePlainJobDir removes a job directory that holds only the script, as nearly all do, and
+// reports whether it did. That costs half as much as walking the directory.
+func (p *preparer) removePlainJobDir(dir string) bool {
 	p.diskMu.Lock()
-	removed := unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil
-	p.diskMu.Unlock()
-	if removed {
+	defer p.diskMu.Unlock()
+	return unix.Unlink(filepath.Join(dir, scriptName)) == nil && unix.Rmdir(dir) == nil
+}
+
+// removeJobDir removes a job directory with whatever tree the user has created in it.
+func (p *preparer) removeJobDir(dir string) error {
+	if p.removePlainJobDir(dir) {
 		return nil
 	}
 	err := rmtree.Remove(dir)

@@ -469,8 +469,12 @@ func TestJobDir_RemovedWithJob(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s", script, r.ExitCode, s.output("o"))
 		}
 		dir := jobDir(s.node.cfg.SpoolDir, shepherd.Key{Job: id})
-		if _, err := os.Lstat(dir); !os.IsNotExist(err) {
-			t.Errorf("%s: %s is still there (%v)", script, dir, err)
+		deadline := time.Now().Add(30 * time.Second) // a changed directory is removed in the background
+		for _, err := os.Lstat(dir); !os.IsNotExist(err); _, err = os.Lstat(dir) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s: %s is still there (%v)", script, dir, err)
+			}
+			time.Sleep(time.Millisecond)
 		}
 	}
 }

@@ -123,6 +123,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/NVIDIA/go-nvml":           "cmd/muster-nvml",
 		"golang.org/x/sys":                    "noded/... internal/... cmd/muster/... cmd/musterd ctld/leader/schedule test/vm/init",
 		"golang.org/x/net":                    "ctld/web",
+		"golang.org/x/sync":                   "noded/agent",
 		"github.com/prometheus/client_golang": "ctld/...",
 		"github.com/opencontainers/cgroups":   "noded/cgroup",
 		"github.com/moby/sys/userns":          "noded/cgroup",

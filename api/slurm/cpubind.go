@@ -98,7 +98,7 @@ func expandBindList(text string, base int) ([]string, bool) {
 				return nil, false
 			}
 		}
-		if !isBindNumber(value, base) || len(out)+n > maxBindList {
+		if !isBindNumber(value, base) || n > maxBindList-len(out) {
 			return nil, false
 		}
 		out = append(out, slices.Repeat([]string{value}, n)...)

@@ -78,8 +78,16 @@ const (
 // would need far more memory than its encoded size: an empty element takes two bytes but can
 // decode to a struct of a kilobyte.
 func DecodeUntrusted(b []byte, m Message) error {
+	_, err := DecodeMeasured(b, m)
+	return err
+}
+
+// DecodeMeasured is like DecodeUntrusted and also returns the approximate size of m in memory, in
+// bytes.
+func DecodeMeasured(b []byte, m Message) (size int, err error) {
 	c := Coder{buf: b, decoding: true, budget: min(budgetBase+budgetPerByte*uintptr(len(b)), budgetMax)}
-	return c.finish(m)
+	err = c.finish(m)
+	return len(b) + int(c.spent), err
 }
 
 // charge counts an allocation against the budget and reports whether decoding may continue.

@@ -114,12 +114,15 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if binary.BigEndian.Uint32(length) > largeFrameBytes {
-		if err := acquireSlot(ctx, c.user.large); err != nil {
-			return c.refuse(err)
-		}
-		defer func() { <-c.user.large }()
+	size := int64(binary.BigEndian.Uint32(length))
+	release, err := c.user.reserveRequest(ctx, size)
+	if err != nil {
+		// The client reads the error only after it has written its request.
+		c.sock.SetReadDeadline(time.Now().Add(readTimeout))
+		io.CopyN(io.Discard, c.in, int64(len(length))+size)
+		return c.refuse(err)
 	}
+	defer release()
 	if err := c.sock.SetReadDeadline(time.Now().Add(readTimeout)); err != nil {
 		return err
 	}

@@ -29,12 +29,9 @@ func (r *stepRun) branches() []branch {
 			unfinished = append(unfinished, uint32(i))
 		}
 	}
-	width := int(r.start.Fanout)
-	switch {
-	case r.start.Resume != nil:
+	width := int(r.fanout)
+	if r.resumed {
 		width = len(unfinished)
-	case width == 0:
-		width = defaultTreeWidth
 	}
 	var out []branch
 	for _, list := range pb.Branches(unfinished, width) {

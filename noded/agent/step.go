@@ -19,6 +19,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // shutdownReportTimeout is how much longer the agent tries to report the end of a step or
@@ -42,7 +43,9 @@ const leaveTimeout = 10 * time.Second
 // stepRun is the state of one step that a client runs through this agent.
 type stepRun struct {
 	c          *conn
-	start      *api.StepStart
+	start      []byte // encoded api.StepStart, without Resume
+	fanout     uint32 // number of nodes to contact directly
+	resumed    bool   // the client has reconnected to a running step
 	grant      *api.Grant
 	ctx        context.Context
 	cancel     context.CancelFunc // cancels ctx
@@ -94,7 +97,7 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	})
 	for _, b := range r.branches() {
 		r.linked.Add(1)
-		r.startRelay(b, r.start.Resume != nil, sync.OnceFunc(r.linked.Done))
+		r.startRelay(b, r.resumed, sync.OnceFunc(r.linked.Done))
 	}
 	go c.guard(r.forwardInput)
 	r.relays.Wait()
@@ -124,15 +127,18 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 
 // newStepRun decodes and validates a client's step.run request.
 func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
+	c.user.decodeMu.Lock()
+	defer c.user.decodeMu.Unlock()
 	var call api.Call
-	r := &stepRun{c: c, start: new(api.StepStart), grant: new(api.Grant), exited: map[uint32]bool{}}
-	err := errors.Join(wire.Decode(payload, &call), wire.DecodeUntrusted(call.Body, r.start))
+	var start api.StepStart
+	r := &stepRun{c: c, grant: new(api.Grant), exited: map[uint32]bool{}}
+	err := errors.Join(wire.Decode(payload, &call), wire.DecodeUntrusted(call.Body, &start))
 	// The agent runs as root and must connect only to nodes that a controller named.
-	if err == nil && (len(c.grant) == 0 || !bytes.Equal(c.grant, r.start.Grant)) {
-		err = c.agent.config.Identity.Verify(r.start.Grant, r.start.Signature, r.start.Certificate, identity.Controller)
+	if err == nil && (len(c.grant) == 0 || !bytes.Equal(c.grant, start.Grant)) {
+		err = c.agent.config.Identity.Verify(start.Grant, start.Signature, start.Certificate, identity.Controller)
 	}
 	if err == nil {
-		err = wire.Decode(r.start.Grant, r.grant)
+		err = wire.Decode(start.Grant, r.grant)
 	}
 	switch {
 	case err == nil && r.grant.UID != c.caller.UID && c.caller.UID != 0:
@@ -144,17 +150,39 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	}
 	r.nodes = make([]api.NodeResume, len(r.grant.Nodes))
 	r.links = make([]pb.Node_StepClient, len(r.grant.Nodes))
-	if resume := r.start.Resume; resume != nil {
+	if resume := start.Resume; resume != nil {
+		r.resumed = true
 		copy(r.nodes, resume.Nodes)
 		r.end = resume.End
+		r.end.Ranges = slices.Clone(r.end.Ranges[:min(len(r.end.Ranges), job.MetricWritten+1)]) // one per metric
 		for _, rank := range resume.ExitedTasks {
-			r.exited[rank] = true
+			if rank < r.grant.Tasks {
+				r.exited[rank] = true
+			}
 		}
 	}
+	start.Resume = nil
+	r.start = wire.Encode(nil, &start)
+	r.fanout = cmp.Or(start.Fanout, defaultTreeWidth)
 	r.end.Job = r.grant.Job
 	r.end.Attempt = r.grant.Attempt
 	r.end.Step = r.grant.Step
 	return r, nil
+}
+
+// resumeMessage returns the start message that resumes node i's part of the step.
+func (r *stepRun) resumeMessage(i int) ([]byte, error) {
+	r.mu.Lock()
+	position := &api.StepResume{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
+	r.mu.Unlock()
+	r.c.user.decodeMu.Lock()
+	defer r.c.user.decodeMu.Unlock()
+	var start api.StepStart
+	if err := wire.Decode(r.start, &start); err != nil {
+		return nil, err
+	}
+	start.Resume = position
+	return wire.Encode(nil, &start), nil
 }
 
 // openStream opens a stream to node i and sends the start message. If resume is set, it asks the
@@ -164,16 +192,13 @@ func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepCl
 	if err != nil {
 		return nil, nil, err
 	}
-	start := *r.start
-	start.Resume = nil
-	if resume {
-		r.mu.Lock()
-		start.Resume = &api.StepResume{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
-		r.mu.Unlock()
-	}
 	stream, err := pb.NewNodeClient(conn).Step(r.ctx)
+	start := r.start
+	if err == nil && resume {
+		start, err = r.resumeMessage(i)
+	}
 	if err == nil {
-		err = stream.Send(&pb.StepStreamRequest{Start: wire.Encode(nil, &start), Node: uint32(i), Descendants: below, Fanout: cmp.Or(r.start.Fanout, defaultTreeWidth)})
+		err = stream.Send(&pb.StepStreamRequest{Start: start, Node: uint32(i), Descendants: below, Fanout: r.fanout})
 	}
 	if err != nil {
 		done()
@@ -396,7 +421,8 @@ func (r *stepRun) forwardFrame() bool {
 	if err != nil {
 		return false
 	}
-	if binary.BigEndian.Uint32(length) > largeFrameBytes {
+	isLarge := binary.BigEndian.Uint32(length) > smallFrameBytes
+	if isLarge {
 		select {
 		case r.c.user.largeInput <- struct{}{}:
 			defer func() { <-r.c.user.largeInput }()
@@ -409,6 +435,10 @@ func (r *stepRun) forwardFrame() bool {
 		return false
 	}
 	r.broadcast(&pb.StepStreamRequest{Input: payload})
+	if isLarge {
+		// Send returns once a message is queued, but blocks until the one before it has left.
+		r.broadcast(&pb.StepStreamRequest{})
+	}
 	return true
 }
 

@@ -1,8 +1,11 @@
 package agent
 
 import (
+	"context"
 	"errors"
+	"runtime"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -44,5 +47,56 @@ func TestRunStep_RejectsForgedGrant(t *testing.T) {
 		if errors.As(err, &refused) != forged || !forged && e.Lost == "" {
 			t.Errorf("forged = %v: got event %+v, error %v", forged, e, err)
 		}
+	}
+}
+
+// A running step keeps its start message encoded, because lists are many times larger when decoded.
+func TestNewStepRun_KeepsStartEncoded(t *testing.T) {
+	start := &api.StepStart{Programs: []api.Program{{Args: make([]string, 200_000)}}}
+	start.Grant = wire.Encode(nil, &api.Grant{Job: 7, Nodes: []api.GrantNode{{Name: "n1"}}})
+	payload := wire.Encode(nil, &api.Call{Method: api.MethodRun, Body: wire.Encode(nil, start)})
+	c := &conn{user: newUserTable().connect(0), grant: start.Grant}
+	liveBytes := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	before := liveBytes()
+	r, err := c.newStepRun(payload)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if held := liveBytes() - before; held > 2*int64(len(payload)) {
+		t.Errorf("a request of %d bytes holds %d bytes", len(payload), held)
+	}
+	runtime.KeepAlive([]any{r, start})
+}
+
+func TestReserveRequest_LimitsBytesPerUser(t *testing.T) {
+	users := newUserTable()
+	bob := users.connect(1)
+	var release func()
+	for range maxUserMediumBytes / largeFrameBytes {
+		var err error
+		if release, err = bob.reserveRequest(t.Context(), largeFrameBytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	admits := func(u *user, size int64) bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := u.reserveRequest(ctx, size)
+		return err == nil
+	}
+	if admits(bob, smallFrameBytes+1) {
+		t.Error("admitted a request over the limit")
+	}
+	if !admits(bob, smallFrameBytes) || !admits(users.connect(2), largeFrameBytes) {
+		t.Error("rejected a small request or another user's")
+	}
+	release()
+	if !admits(bob, largeFrameBytes) {
+		t.Error("released bytes are not available")
 	}
 }

@@ -1,9 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"muster/api"
 )
@@ -15,6 +18,16 @@ const (
 	maxUserLargeCalls  = 4       // large requests in flight
 	largeFrameBytes    = 1 << 20 // size in bytes above which a request is large
 )
+
+// A user's requests that are larger than smallFrameBytes but not large may take maxUserMediumBytes
+// together. A step's request counts until the step ends.
+const (
+	smallFrameBytes    = 64 << 10
+	maxUserMediumBytes = 64 << 20
+)
+
+// slotTimeout is how long a request waits for the user's other requests to make room.
+const slotTimeout = 5 * time.Second
 
 // maxUncountedBytes is the largest long-running request that is exempt from maxUserCalls.
 const maxUncountedBytes = 64 << 10
@@ -36,7 +49,9 @@ const leaderReadWindow = 100 * time.Millisecond
 // user holds one UID's request semaphores and the Raft index of its last write.
 type user struct {
 	calls, large chan struct{}
-	largeInput   chan struct{} // large messages of running steps
+	largeInput   chan struct{} // messages of running steps that exceed smallFrameBytes
+	mediumBytes  *semaphore.Weighted
+	decodeMu     sync.Mutex // held while a step's start message is in decoded form, which can be far larger
 
 	mu          sync.Mutex
 	open        int // open connections; guarded by userTable.mu
@@ -60,7 +75,7 @@ func (t *userTable) connect(uid uint32) *user {
 	if usr == nil {
 		t.evictIdle()
 		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls),
-			largeInput: make(chan struct{}, maxUserLargeCalls)}
+			largeInput: make(chan struct{}, maxUserLargeCalls), mediumBytes: semaphore.NewWeighted(maxUserMediumBytes)}
 		t.all[uid] = usr
 	}
 	if usr.open >= maxUserConnections {
@@ -88,14 +103,34 @@ func (t *userTable) evictIdle() {
 	}
 }
 
-// acquireSlot takes a slot from a user's semaphore, waiting up to five seconds.
+// reserveRequest reserves the memory for a request of the given size, waiting up to slotTimeout.
+func (u *user) reserveRequest(ctx context.Context, size int64) (release func(), err error) {
+	switch {
+	case size <= smallFrameBytes:
+		return func() {}, nil
+	case size > largeFrameBytes:
+		if err := acquireSlot(ctx, u.large); err != nil {
+			return nil, err
+		}
+		return func() { <-u.large }, nil
+	}
+	wait, cancel := context.WithTimeout(ctx, slotTimeout)
+	defer cancel()
+	if u.mediumBytes.Acquire(wait, size) != nil {
+		return nil, cmp.Or[error](ctx.Err(), api.Errorf(api.ErrBusy,
+			"requests and running steps on this host exceed the limit of %d bytes per user; use a smaller environment or fewer steps at once", maxUserMediumBytes))
+	}
+	return func() { u.mediumBytes.Release(size) }, nil
+}
+
+// acquireSlot takes a slot from a user's semaphore, waiting up to slotTimeout.
 func acquireSlot(ctx context.Context, slots chan struct{}) error {
 	select {
 	case slots <- struct{}{}:
 		return nil
 	default:
 	}
-	timer := time.NewTimer(5 * time.Second)
+	timer := time.NewTimer(slotTimeout)
 	defer timer.Stop()
 	select {
 	case slots <- struct{}{}:

@@ -2,11 +2,15 @@ package shepherd
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
 )
+
+// maxStringPages is the length of the longest environment variable (MAX_ARG_STRLEN in execve(2)).
+const maxStringPages = 32
 
 // searchPath looks up a program in the last PATH of envs, with the thread's current identity. As in
 // Slurm, nothing is found without a PATH. If only a non-executable file matches, it is returned so
@@ -25,6 +29,9 @@ func searchPath(name string, envs ...[]byte) (string, bool) {
 	}
 	if path == "" {
 		return "", false
+	}
+	if len(path) > maxStringPages*os.Getpagesize() {
+		return name, true // exec will fail, after a search that could take minutes
 	}
 	for dir := range strings.SplitSeq(path, ":") {
 		if dir == "" {

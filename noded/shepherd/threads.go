@@ -23,8 +23,9 @@ import (
 // or user waits, without a thread, for an earlier one to end.
 const (
 	// maxThreads applies to the node. The Go runtime aborts at 10,000 threads.
-	maxThreads     = 4000
-	maxJobThreads  = 64
+	maxThreads = 4000
+	// MaxJobThreads applies to each attempt.
+	MaxJobThreads  = 64
 	maxUserThreads = 512
 	// maxUserParallelThreads is the number of a user's threads from which each job gets only one,
 	// so that a few jobs with many hanging tasks do not block the user's other jobs.
@@ -80,7 +81,7 @@ func (u *userShare) hasRoom(attempt Key) bool {
 	if u.jobs[attempt] == 0 {
 		return u.admitted < maxUserThreads
 	}
-	return u.jobs[attempt] < maxJobThreads && u.admitted < maxUserParallelThreads
+	return u.jobs[attempt] < MaxJobThreads && u.admitted < maxUserParallelThreads
 }
 
 // errThreadSetup is reported when a launch thread could not be initialized.

@@ -98,7 +98,7 @@ func TestLaunch_HangingTasksHaveShareAndAreInterrupted(t *testing.T) {
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const tasks = maxJobThreads + 10
+	const tasks = MaxJobThreads + 10
 	for rank := range uint32(tasks) {
 		s := newSpec(dir, 1, "true")
 		s.Key = Key{Job: 1, Step: 1, Task: rank}
@@ -107,8 +107,8 @@ func TestLaunch_HangingTasksHaveShareAndAreInterrupted(t *testing.T) {
 	}
 	c.Launch(newSpec(dir, 2, "true"))
 	waitExit(t, c, 2)
-	if _, waiting := pool.admittedWork(); waiting != tasks-maxJobThreads {
-		t.Errorf("%d launches wait, want %d", waiting, tasks-maxJobThreads)
+	if _, waiting := pool.admittedWork(); waiting != tasks-MaxJobThreads {
+		t.Errorf("%d launches wait, want %d", waiting, tasks-MaxJobThreads)
 	}
 	for rank := range uint32(tasks) {
 		c.Signal(&Signal{Key: Key{Job: 1, Step: 1, Task: rank}, Number: uint32(unix.SIGKILL)})

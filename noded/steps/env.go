@@ -29,12 +29,19 @@ func (st *step) buildSharedData() error {
 	if st.hasOneCommandLine() {
 		st.shared.Args = st.start.Programs[0].Args[1:]
 	}
-	size := len(st.shared.Env) + pointerBytes*bytes.Count(st.shared.Env, []byte{0})
+	envPointerBytes := pointerBytes * bytes.Count(st.shared.Env, []byte{0})
+	argBytes := 0
 	for _, arg := range st.shared.Args {
-		size += len(arg) + 1 + pointerBytes
+		argBytes += len(arg) + 1 + pointerBytes
 	}
+	size := len(st.shared.Env) + envPointerBytes + argBytes
 	if size > maxExecBytes {
 		return fmt.Errorf("the step's environment and arguments take %d bytes, which exceeds the limit of %d", size, maxExecBytes)
+	}
+	// Each launch in progress has its own copy of the arguments and its own pointers to the variables.
+	launches := min(len(st.nodeGrant.Tasks), shepherd.MaxJobThreads)
+	if err := st.reserveMemory(launches * (envPointerBytes + argBytes + stringHeaderBytes*len(st.shared.Args))); err != nil {
+		return err
 	}
 	st.tempDirEntry = "TMPDIR=/tmp"
 	for entry := range bytes.SplitSeq(st.shared.Env, []byte{0}) {

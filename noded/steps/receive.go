@@ -23,6 +23,10 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if err := wire.DecodeUntrusted(m.Input, &in); err != nil {
 			return
 		}
+		isStdin := len(in.Data) > 0 || in.EOF
+		if isStdin && len(m.Input) > api.InputWindow { // the step could hold it for as long as it runs
+			return
+		}
 		if in.ClientGone {
 			st.abandon(daemonCtx)
 		}
@@ -46,7 +50,7 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 			widened = true
 			go st.send(&api.StepEvent{Widened: true}) // srun may be slow to accept it
 		}
-		if len(in.Data) > 0 || in.EOF {
+		if isStdin {
 			st.input.put(&in)
 		}
 	}

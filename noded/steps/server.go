@@ -89,12 +89,13 @@ func refuse(stream pb.Node_StepServer, err error) error {
 // grant, which a controller has signed, is trusted.
 func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 	st := &step{runner: r, nodeIndex: m.Node, start: new(api.StepStart), grant: new(api.Grant), done: make(chan struct{}), notices: make(chan string, 8)}
-	if err := wire.DecodeUntrusted(m.Start, st.start); err != nil {
+	size, err := wire.DecodeMeasured(m.Start, st.start)
+	if err != nil {
 		return nil, fmt.Errorf("malformed step start message: %w", err)
 	}
-	st.startBytes = len(m.Start)
-	for _, p := range st.start.Programs {
-		st.startBytes += stringHeaderBytes * len(p.Args)
+	st.startBytes = size
+	if err := validateOptionLengths(st.start); err != nil {
+		return nil, err
 	}
 	g := st.grant
 	if err := r.cfg.Verify(st.start.Grant, st.start.Signature, st.start.Certificate); err != nil {
@@ -122,6 +123,31 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 	}
 	st.nodeGrant = &g.Nodes[m.Node]
 	return st, nil
+}
+
+// validateOptionLengths bounds the options that are copied or expanded before, or without, being
+// charged to the job's quota.
+func validateOptionLengths(s *api.StepStart) error {
+	const (
+		maxTextBytes = 4096
+		maxListBytes = 128 << 10
+	)
+	for _, option := range []struct {
+		name, value string
+		limit       int
+	}{
+		{"the job name", s.JobName, maxTextBytes},
+		{"--task-prolog", s.TaskProlog, maxTextBytes},
+		{"--task-epilog", s.TaskEpilog, maxTextBytes},
+		{"--distribution", s.Dist, maxTextBytes},
+		{"--cpu-bind", s.CPUBind, maxListBytes},
+		{"--mem-bind", s.MemBind, maxListBytes},
+	} {
+		if len(option.value) > option.limit {
+			return fmt.Errorf("%s has %d bytes, which exceeds the limit of %d", option.name, len(option.value), option.limit)
+		}
+	}
+	return nil
 }
 
 // jobWaitTimeout is how long a step waits for its job to start on this node.
