@@ -206,7 +206,7 @@ type limitsTable struct {
 type policyTable struct {
 	DefMemPerCPU      megabytes `toml:"def_mem_per_cpu" default:"0" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
 	DefMemPerNode     megabytes `toml:"def_mem_per_node" default:"0" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
-	MaxMemPerCPU      megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU that a job may request; 0 means no limit."`
+	MaxMemPerCPU      megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem or --mem-per-cpu gets more CPUs, and --mem=0 gets this much for each CPU. It does not apply to --mem-per-gpu."`
 	MaxMemPerNode     megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`

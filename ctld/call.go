@@ -19,6 +19,9 @@ import (
 	"muster/internal/wire"
 )
 
+// minCPUSlots is how many requests of one user may compute at once on a host with few CPUs.
+const minCPUSlots = 4
+
 // replyStream is the stream on which the response to a client RPC is sent.
 type replyStream interface {
 	Send(*pb.CallReply) error
@@ -128,8 +131,10 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer keepalive.stop()
 		stream = keepalive
 	}
-	send := func(chunk []byte) error { return sendChunk(stream, chunk) }
-	r.Send = send
+	r.Send = func(chunk []byte) error {
+		defer flowcontrol.Yield(ctx)() // a slow client must not hold a CPU slot
+		return sendChunk(stream, chunk)
+	}
 
 	// Hold back the leader's response until it is known to be up to date.
 	isBuffered := m.LeaderOnly && !api.IsLongPoll(m.Name) && m.Name != api.MethodBackup
@@ -148,9 +153,21 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		defer release()
 	}
 
+	leaveGate := func() {}
+	if r.Caller.UID != 0 && !api.IsLongPoll(m.Name) {
+		gateCtx, leave, err := c.cpuGate.Enter(ctx, r.Caller.UID, isBuffered)
+		if err != nil {
+			return sendEnd(stream, &api.End{Err: toAPIError(err), Leader: c.leaderAddress()})
+		}
+		ctx, leaveGate = gateCtx, leave
+	}
+
 	term := c.store.LeaderTerm()
 	end := api.End{AgeMS: c.stalenessMS(), Leader: c.leaderAddress()}
-	err := m.Handle(ctx, c, r)
+	err := func() error {
+		defer leaveGate() // also after a panic
+		return m.Handle(ctx, c, r)
+	}()
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
 		return err
 	}
@@ -161,7 +178,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		}
 	}
 	for _, chunk := range buffered {
-		if err := send(chunk); err != nil {
+		if err := sendChunk(stream, chunk); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -100,6 +101,7 @@ type Controller struct {
 	methods      map[string]service.Method // RPC handlers by name
 	authorizer   *authz.Authorizer
 	writeLimiter *flowcontrol.Limiter
+	cpuGate      *flowcontrol.CPUGate
 	submitFilter *submitfilter.Cache
 	forecaster   *forecast.Forecaster
 	diagnoses    diagnoses.Cache
@@ -166,6 +168,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.guard = panics.NewGuard(c.log)
 	c.metrics = metrics.New(c.guard)
 	c.writeLimiter = flowcontrol.New(c.clock)
+	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.submitFilter = submitfilter.NewCache(c.clock)
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, c.clock)
 	c.methods = map[string]service.Method{}

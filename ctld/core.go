@@ -6,6 +6,7 @@ import (
 	"muster/api"
 	"muster/conf/jobsubmit"
 	"muster/ctld/backup"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/join"
 	"muster/ctld/service"
 	"muster/internal/faults"
@@ -24,6 +25,7 @@ func (c *Controller) Now() job.Time { return c.store.Now() }
 
 // WaitIndex implements service.Core.
 func (c *Controller) WaitIndex(ctx context.Context, index uint64) (*state.Snapshot, error) {
+	defer flowcontrol.Yield(ctx)()
 	return c.store.WaitIndex(ctx, index)
 }
 
@@ -32,6 +34,7 @@ func (c *Controller) Changed(snap *state.Snapshot) <-chan struct{} { return c.st
 
 // Propose implements service.Core.
 func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
+	defer flowcontrol.Yield(ctx)()
 	if faults.Enabled(faults.NoRequests) {
 		e.RequestID = state.RequestID{}
 	}
@@ -51,6 +54,7 @@ func (c *Controller) Propose(ctx context.Context, e state.Envelope, blobs ...sta
 
 // Blob implements service.Core.
 func (c *Controller) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
+	defer flowcontrol.Yield(ctx)()
 	return c.store.Blob(ctx, h)
 }
 

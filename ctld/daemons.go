@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/leader/dispatch"
 	"muster/ctld/service"
 	"muster/internal/wire"
@@ -45,6 +46,7 @@ func (c *Controller) sendNodeCommand(ctx context.Context, node string, cmd *pb.N
 
 // Signal implements service.Core.
 func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
+	defer flowcontrol.Yield(ctx)()
 	l := c.leader.Load()
 	if l == nil {
 		return c.notLeaderError()
@@ -56,6 +58,7 @@ func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
 
 // NodeSteps implements service.Core.
 func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error) {
+	defer flowcontrol.Yield(ctx)()
 	result, err := c.sendNodeCommand(ctx, node, &pb.NodeCommand{ListSteps: true})
 	if err != nil {
 		return nil, err

@@ -255,14 +255,16 @@ func (p *constraintParser) parseTerm() (term, string) {
 // fold combines operands from left to right.
 func fold(terms []term, ops []byte) Expr {
 	e := terms[0].expr
+	e.Args = slices.Clip(e.Args) // the operand may be shared, so the first append must copy
 	for i, op := range ops {
 		next := terms[i+1].expr
 		if e.Op == 0 && e.Name == "" {
 			e = next
+			e.Args = slices.Clip(e.Args)
 			continue
 		}
 		if e.Op == op {
-			e = Expr{Op: op, Args: append(slices.Clone(e.Args), next)}
+			e.Args = append(e.Args, next)
 			continue
 		}
 		e = Expr{Op: op, Args: []Expr{e, next}}

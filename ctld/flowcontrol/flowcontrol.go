@@ -1,5 +1,5 @@
 // Package flowcontrol shares the leader fairly between users by limiting how many writes each of
-// them has in flight.
+// them has in flight, and how many of their requests compute at once.
 package flowcontrol
 
 import (

@@ -105,6 +105,8 @@ func TestMemoryDefaultsAndLimits(t *testing.T) {
 		{"more than is allowed", job.Memory{Per: job.MemoryPerNode, MB: 901}, partition.Partition{}, partition.Policy{TrackMemory: true, MaxMemory: job.Memory{Per: job.MemoryPerNode, MB: 900}}, ""},
 		{"not counted", job.Memory{}, partition.Partition{}, partition.Policy{}, "1/0"},
 		{"more than a CPU may have takes more CPUs", job.Memory{Per: job.MemoryPerCPU, MB: 250}, partition.Partition{MaxMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}, partition.Policy{TrackMemory: true}, "2/252"},
+		{"memory per node takes more CPUs", job.Memory{Per: job.MemoryPerNode, MB: 450}, partition.Partition{MaxMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}, partition.Policy{TrackMemory: true}, "3/450"},
+		{"all that the CPUs allow", job.Memory{Per: job.MemoryPerNode}, partition.Partition{MaxMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}, partition.Policy{TrackMemory: true}, "1/100"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

@@ -34,6 +34,7 @@ type Requirements struct {
 	Overcommit      bool
 	Memory          job.Memory // 0 MB per node means all of the node's memory
 	MaxMemory       int64      // MaxMemPerNode in MB; 0 means no limit
+	MaxMemoryPerCPU int64      // MaxMemPerCPU in MB; 0 means no limit
 	GRES            GRESRequirements
 	WholeNodes      bool // allocate whole nodes (--exclusive)
 	// Isolated keeps other jobs off the job's nodes, although it is allocated only what it
@@ -200,19 +201,28 @@ func memoryOrDefault(m job.Memory, p *partition.Partition, pol *partition.Policy
 }
 
 // limitMemory applies MaxMemPerNode and MaxMemPerCPU (slurm.conf(5)). A job that exceeds
-// MaxMemPerCPU gets more CPUs per task instead.
+// MaxMemPerCPU gets more CPUs instead: per task for --mem-per-cpu, and per node for --mem.
 func (req *Requirements) limitMemory(p *partition.Partition, pol *partition.Policy) {
 	limit := cmp.Or(p.MaxMemory, pol.MaxMemory)
 	if limit.Per == job.MemoryPerNode {
 		req.MaxMemory = int64(min(limit.MB, 1<<40))
 	}
 	limitedPerCPU := limit.Per == job.MemoryPerCPU && limit.MB > 0
-	if !limitedPerCPU || req.Memory.Per != job.MemoryPerCPU || req.Memory.MB <= limit.MB {
+	if !limitedPerCPU {
+		return
+	}
+	req.MaxMemoryPerCPU = int64(min(limit.MB, 1<<40))
+	if req.Memory.Per == job.MemoryPerGPU || req.Memory.MB <= limit.MB {
 		return
 	}
 	k := (req.Memory.MB + limit.MB - 1) / limit.MB
 	if k > 1<<16 {
 		k = 1 << 16 // no node has that many CPUs, so the job cannot run
+	}
+	if req.Memory.Per == job.MemoryPerNode {
+		req.MinCPUs = max(req.MinCPUs, int(k))
+		req.AllocateMinCPUs = true
+		return
 	}
 	req.CPUsPerTask *= int(k)
 	req.Memory.MB = (req.Memory.MB + k - 1) / k
@@ -384,6 +394,8 @@ func (req *Requirements) memoryMB(h *Host, cpus, gpus int) int64 {
 		return mb * int64(max(1, gpus)) // 0 MB would mean no memory limit
 	case mb == 0 && req.MaxMemory > 0:
 		return min(req.MaxMemory, h.total.MemoryMB)
+	case mb == 0 && req.MaxMemoryPerCPU > 0:
+		return min(req.MaxMemoryPerCPU*int64(cpus), h.total.MemoryMB)
 	case mb == 0:
 		return h.total.MemoryMB
 	}

@@ -1,11 +1,14 @@
 package admit
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/taskset"
+	"muster/job"
 	"muster/state"
 )
 
@@ -37,5 +40,30 @@ func TestUpdate_LongAssignmentForManyJobs(t *testing.T) {
 	}
 	if _, err := update(1000); err == nil || !strings.Contains(err.Error(), "16 MiB") {
 		t.Errorf("1000 jobs: got %v, want an error that names the limit", err)
+	}
+}
+
+func TestSubmit_TaskLookupsAreBounded(t *testing.T) {
+	const groups = 256
+	c := newCore(t)
+	array, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "0-999" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range groups - 1 {
+		hold := &state.Update{Target: state.Target{Job: array, Tasks: taskset.Of(2*i, 2*i+1)}, Hold: new(job.HeldByUser)}
+		if result, _, err := c.Propose(t.Context(), state.NewEnvelope(hold, state.Actor{}, state.RequestID{})); err != nil || result.Code != state.OK {
+			t.Fatalf("hold: %+v, %v", result, err)
+		}
+	}
+	check := func(count int) error {
+		deps := slices.Repeat([]job.Dependency{{Kind: job.DependAfterOK, On: array, Task: 1}}, count)
+		return checkSizes(c.Snapshot(), []state.NewJob{{Deps: deps}})
+	}
+	if err := check(maxTaskLookups / groups); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	if err := check(maxTaskLookups/groups + 1); err == nil {
+		t.Error("dependencies over the limit were accepted")
 	}
 }

@@ -45,6 +45,9 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	reply := &api.CrontabResult{}
 	for i := range req.Entries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		e := &req.Entries[i]
 		s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now()}
 		script := newBlob(e.Script)

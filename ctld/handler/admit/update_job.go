@@ -57,6 +57,9 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	c := &updateCall{core: core, r: r, fields: fields}
 	for i, name := range names {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		failed, err := c.updateTarget(ctx, name, i)
 		if err != nil {
 			return err

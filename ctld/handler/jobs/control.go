@@ -48,6 +48,9 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 	}
 	for n, id := range ids {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		failures, err := c.applyTo(ctx, id, n)
 		if err != nil {
 			return err

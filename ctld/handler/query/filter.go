@@ -7,23 +7,38 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/setof"
 	"muster/job"
 )
 
-// filter selects the jobs that match a query.
+// filter selects the jobs that match a query. It holds the query's lists as sets, so that the cost
+// of matching a job does not depend on their length. A nil set matches every job.
 type filter struct {
 	q             *api.JobQuery
 	uids          map[uint32]bool
 	users         map[string]bool
 	names         map[string]bool
 	nodes         map[string]bool
+	accounts      map[string]bool
+	qos           map[string]bool
+	partitions    map[string]bool
+	reservations  map[string]bool
+	licenses      map[string]bool
+	jobs          map[api.JobRef]bool // canonical references, without SLUIDs
 	visibility    service.Visibility
 	includeHidden bool // include array tasks that listings normally hide
 }
 
 // newFilter returns a filter for q that also enforces the caller's visibility.
 func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
-	f := &filter{q: q, visibility: vis, names: toSet(q.Names), nodes: toSet(q.Nodes)}
+	f := &filter{
+		q: q, visibility: vis, names: toSet(q.Names), nodes: toSet(q.Nodes), accounts: toSet(q.Accounts), qos: toSet(q.QOS),
+		partitions: toSet(q.Partitions), reservations: toSet(q.Reservations), licenses: toSet(q.Licenses), jobs: map[api.JobRef]bool{},
+	}
+	for _, ref := range q.Jobs {
+		ref.SLUID = 0
+		f.jobs[canonicalRef(ref)] = true
+	}
 	for _, u := range q.Users {
 		if n, err := strconv.ParseUint(u, 10, 32); err == nil {
 			if f.uids == nil {
@@ -40,15 +55,41 @@ func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
 	return f
 }
 
-func toSet(list []string) map[string]bool {
+// canonicalRef clears the fields of ref that do not affect which jobs it names.
+func canonicalRef(ref api.JobRef) api.JobRef {
+	switch {
+	case ref.SLUID != 0:
+		return api.JobRef{SLUID: ref.SLUID}
+	case ref.HasTask:
+		return api.JobRef{ID: ref.ID, HasTask: true, Task: ref.Task}
+	case ref.HasHet:
+		return api.JobRef{ID: ref.ID, HasHet: true, Offset: ref.Offset}
+	}
+	return api.JobRef{ID: ref.ID}
+}
+
+// isReferenced reports whether a job is among those named in the query. It is true if the query
+// names none.
+func (f *filter) isReferenced(j *job.Job) bool {
+	if len(f.jobs) == 0 {
+		return true
+	}
+	asWhole := f.jobs[api.JobRef{ID: j.ID}] || f.jobs[api.JobRef{ID: j.Array.JobID}] || f.jobs[api.JobRef{ID: j.Het.Leader}]
+	asTask := j.Array.Pending == nil && f.jobs[api.JobRef{ID: j.Array.JobID, HasTask: true, Task: j.Array.Task}]
+	return asWhole || asTask || f.jobs[api.JobRef{ID: j.Het.Leader, HasHet: true, Offset: j.Het.Offset}]
+}
+
+// toSet returns the elements of list as a set, or nil if there are none.
+func toSet[T comparable](list []T) map[T]bool {
 	if len(list) == 0 {
 		return nil
 	}
-	m := make(map[string]bool, len(list))
-	for _, s := range list {
-		m[s] = true
-	}
-	return m
+	return setof.List(list)
+}
+
+// emptyOrContains reports whether set is empty or contains value.
+func emptyOrContains[T comparable](set map[T]bool, value T) bool {
+	return len(set) == 0 || set[value]
 }
 
 // match reports whether a job passes all filters except the state filter.
@@ -61,15 +102,15 @@ func (f *filter) match(j *job.Job) bool {
 		return false
 	case f.names != nil && !f.names[j.Request.Name]:
 		return false
-	case len(q.Accounts) > 0 && !slices.Contains(q.Accounts, j.Account):
+	case !emptyOrContains(f.accounts, j.Account):
 		return false
-	case len(q.QOS) > 0 && !slices.Contains(q.QOS, j.QOS):
+	case !emptyOrContains(f.qos, j.QOS):
 		return false
 	case len(q.Partitions) > 0 && !f.inPartition(j):
 		return false
-	case len(q.Reservations) > 0 && !slices.Contains(q.Reservations, jobReservation(j)):
+	case !emptyOrContains(f.reservations, jobReservation(j)):
 		return false
-	case len(q.Licenses) > 0 && !usesLicense(j, q.Licenses):
+	case len(q.Licenses) > 0 && !usesLicense(j, f.licenses):
 		return false
 	}
 	return f.nodes == nil || f.onNode(j)
@@ -85,10 +126,10 @@ func (f *filter) inState(j *job.Job) bool {
 
 func (f *filter) inPartition(j *job.Job) bool {
 	if j.Alloc != nil && j.State != job.Pending {
-		return slices.Contains(f.q.Partitions, j.Alloc.Partition)
+		return f.partitions[j.Alloc.Partition]
 	}
 	for _, p := range j.Request.Partitions {
-		if slices.Contains(f.q.Partitions, p) {
+		if f.partitions[p] {
 			return true
 		}
 	}
@@ -108,14 +149,14 @@ func (f *filter) onNode(j *job.Job) bool {
 }
 
 // usesLicense reports whether a job holds or requests any of the named licenses.
-func usesLicense(j *job.Job, names []string) bool {
+func usesLicense(j *job.Job, names map[string]bool) bool {
 	if j.Alloc == nil || j.State == job.Pending {
 		return slices.ContainsFunc(strings.FieldsFunc(j.Request.Licenses, func(r rune) bool { return r == ',' || r == '|' }), func(item string) bool {
 			name, _, _ := strings.Cut(item, ":")
-			return slices.Contains(names, name)
+			return names[name]
 		})
 	}
-	return slices.ContainsFunc(j.Alloc.Licenses, func(l job.License) bool { return slices.Contains(names, l.Name) })
+	return slices.ContainsFunc(j.Alloc.Licenses, func(l job.License) bool { return names[l.Name] })
 }
 
 // jobReservation returns the reservation that a job runs in or, if it has not started, requests.

@@ -62,11 +62,12 @@ func (v *jobView) sendByID(s *jobStream, f *filter, q *api.JobQuery) error {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
-		if resolved[q.Jobs[i]] {
+		ref := canonicalRef(q.Jobs[i])
+		if resolved[ref] {
 			continue
 		}
-		resolved[q.Jobs[i]] = true
-		found := v.find(&q.Jobs[i])
+		resolved[ref] = true
+		found := v.find(&ref)
 		if len(found) == 1 && grouped[found[0].ID] != nil {
 			rest := *v.snap.Job(found[0].ID)
 			rest.Array.Pending = grouped[rest.ID]

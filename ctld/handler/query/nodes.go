@@ -42,12 +42,12 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request) error
 		}
 		list.Partitions = append(list.Partitions, n.partitionRecord(p, true))
 	}
-	names := toSet(q.Names)
+	names, partitions := toSet(q.Names), toSet(q.Partitions)
 	for node := range snap.Nodes() {
 		if names != nil && !names[node.Name] {
 			continue
 		}
-		if len(q.Partitions) > 0 && !n.inAnyPartition(node, q.Partitions) {
+		if len(q.Partitions) > 0 && !n.inAnyPartition(node, partitions) {
 			continue
 		}
 		if len(list.Nodes) == chunkNodes {
@@ -113,9 +113,9 @@ func newNodeView(core service.Core, snap *state.Snapshot) *nodeView {
 	return n
 }
 
-func (n *nodeView) inAnyPartition(node *partition.Node, names []string) bool {
+func (n *nodeView) inAnyPartition(node *partition.Node, names map[string]bool) bool {
 	for _, p := range n.partitions[node.ID] {
-		if slices.Contains(names, p) {
+		if names[p] {
 			return true
 		}
 	}

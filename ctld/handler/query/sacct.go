@@ -26,7 +26,7 @@ func listAccounting(ctx context.Context, core service.Core, r *service.Request) 
 	r.Index = snap.Index()
 	a := &sacctQuery{
 		view: newJobView(core, snap, q.Filter.Fields), q: &q, now: core.Now(),
-		filter: newFilter(&q.Filter, r.Visibility(snap, "jobs")),
+		filter: newFilter(&q.Filter, r.Visibility(snap, "jobs")), groups: toSet(q.Groups), wckeys: toSet(q.WCKeys),
 	}
 	a.filter.includeHidden = q.Duplicates
 	a.view.endedSteps = true
@@ -45,6 +45,8 @@ type sacctQuery struct {
 	view      *jobView
 	q         *api.AcctQuery
 	filter    *filter
+	groups    map[string]bool
+	wckeys    map[string]bool
 	now       job.Time
 	found     []hit
 	full      int // entries of found that hold a full job
@@ -80,8 +82,17 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 		return err
 	}
 	if len(a.q.Filter.Jobs) > 0 {
-		for i := range a.q.Filter.Jobs {
-			for _, j := range a.view.find(&a.q.Filter.Jobs[i]) {
+		resolved := map[api.JobRef]bool{}
+		for _, ref := range a.q.Filter.Jobs {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			ref = canonicalRef(ref)
+			if resolved[ref] {
+				continue
+			}
+			resolved[ref] = true
+			for _, j := range a.view.find(&ref) {
 				a.addLive(j)
 			}
 		}
@@ -99,19 +110,25 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 // which may be in the snapshot or in the ledger.
 func ledgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, refs []api.JobRef, visit func(*job.Job) bool) error {
 	var ids, others []job.ID
+	seen := map[job.ID]bool{}
+	appendNew := func(list []job.ID, more ...job.ID) []job.ID {
+		for _, id := range more {
+			if !seen[id] {
+				seen[id] = true
+				list = append(list, id)
+			}
+		}
+		return list
+	}
 	for i := range refs {
-		ids = append(ids, refs[i].ID)
+		ids = appendNew(ids, refs[i].ID)
 		if j := snap.Job(refs[i].ID); j != nil {
-			ids = append(ids, j.Het.IDs...)
+			ids = appendNew(ids, j.Het.IDs...)
 		}
 	}
 	more := true
 	err := ledger.Jobs(ctx, ids, func(j *job.Job) bool {
-		for _, id := range j.Het.IDs {
-			if !slices.Contains(ids, id) && !slices.Contains(others, id) {
-				others = append(others, id)
-			}
-		}
+		others = appendNew(others, j.Het.IDs...)
 		more = visit(j)
 		return more
 	})
@@ -137,7 +154,7 @@ func (a *sacctQuery) addLive(j *job.Job) {
 // same ID.
 func (a *sacctQuery) add(number uint64, j *job.Job) {
 	j = afterResize(j)
-	if !a.isReferenced(j) || !a.filter.match(j) {
+	if !a.filter.isReferenced(j) || !a.filter.match(j) {
 		return
 	}
 	if !a.matches(j) || !a.inWindow(j) {
@@ -179,38 +196,13 @@ func afterResize(j *job.Job) *job.Job {
 	return &out
 }
 
-// isReferenced reports whether a job is among those named in the query. It is true if the query
-// names none.
-func (a *sacctQuery) isReferenced(j *job.Job) bool {
-	refs := a.q.Filter.Jobs
-	if len(refs) == 0 {
-		return true
-	}
-	for i := range refs {
-		ref := &refs[i]
-		switch {
-		case ref.HasTask:
-			if j.Array.JobID == ref.ID && j.Array.Pending == nil && j.Array.Task == ref.Task {
-				return true
-			}
-		case ref.HasHet:
-			if j.Het.Leader == ref.ID && j.Het.Offset == ref.Offset {
-				return true
-			}
-		case j.ID == ref.ID || j.Array.JobID == ref.ID || j.Het.Leader == ref.ID:
-			return true
-		}
-	}
-	return false
-}
-
 // matches applies the filters that only sacct has.
 func (a *sacctQuery) matches(j *job.Job) bool {
 	q := a.q
-	if len(q.Groups) > 0 && !slices.Contains(q.Groups, j.Owner.Group) {
+	if !emptyOrContains(a.groups, j.Owner.Group) {
 		return false
 	}
-	if len(q.WCKeys) > 0 && !slices.Contains(q.WCKeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
+	if !emptyOrContains(a.wckeys, strings.TrimPrefix(j.Request.WCKey, "*")) {
 		return false
 	}
 	var nodes, cpus uint32

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"muster/api"
 	"muster/ctld/service"
@@ -127,4 +128,35 @@ func (l *fakeLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bool
 		}
 	}
 	return nil
+}
+
+// A job that is named many times is listed once, even if the references differ in unused fields.
+func TestSacct_IgnoresRepeatedJobs(t *testing.T) {
+	c := newCore(t)
+	id := c.submit(t, nil)
+	q := api.AcctQuery{Duplicates: true}
+	for i := range uint32(100) {
+		q.Filter.Jobs = append(q.Filter.Jobs, api.JobRef{ID: id, Task: i / 2})
+	}
+	var list api.JobList
+	if err := c.call(t, 0, api.MethodAccounting, &q, &list); err != nil || len(list.Jobs) != 1 {
+		t.Errorf("got %d records and error %v, want 1 record", len(list.Jobs), err)
+	}
+}
+
+// With linear searches, these matches would take 5e10 comparisons.
+func TestFilter_LongListsAreCheap(t *testing.T) {
+	j := &job.Job{ID: 1, Account: "b", Request: &job.Request{Partitions: []string{"b"}}, Owner: &job.Owner{}}
+	names := append(slices.Repeat([]string{"a"}, 100_000), "b")
+	refs := append(slices.Repeat([]api.JobRef{{ID: 2}}, 100_000), api.JobRef{ID: 1})
+	f := newFilter(&api.JobQuery{Accounts: names, Partitions: names, Jobs: refs}, service.Visibility{})
+	deadline := time.Now().Add(10 * time.Second)
+	for i := range 170_000 {
+		if !f.match(j) || !f.isReferenced(j) {
+			t.Fatal("the job does not match")
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("only %d jobs were matched in 10 s", i)
+		}
+	}
 }

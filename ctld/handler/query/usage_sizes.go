@@ -22,9 +22,10 @@ func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u
 		}
 	}
 	sums := map[api.UsageBySize]*api.UsageBySize{}
+	partitions, gids := toSet(only.Partitions), toSet(only.GIDs)
 	for k, s := range u.Totals {
 		ran := s.Started + s.AlreadyRunning
-		selected := emptyOrContains(only.Partitions, k.Partition) && emptyOrContains(only.GIDs, k.GID)
+		selected := emptyOrContains(partitions, k.Partition) && emptyOrContains(gids, k.GID)
 		if ran == 0 || !selected || !vis.CanSeeUsage(k.Account, k.User) {
 			continue
 		}
@@ -47,11 +48,6 @@ func usageBySize(ctx context.Context, core service.Core, snap *state.Snapshot, u
 	return out, nil
 }
 
-// emptyOrContains reports whether list is empty or contains value.
-func emptyOrContains[T comparable](list []T, value T) bool {
-	return len(list) == 0 || slices.Contains(list, value)
-}
-
 // addSelectedJobs adds to u the usage of the jobs that match the filter's job IDs and nodes.
 // Running jobs come from the snapshot, which is older than the ledger. A job that ended in between
 // is in both and is counted once, as finished.
@@ -61,11 +57,15 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 	for j := range snap.AllocatedJobs() {
 		running[j.SLUID] = j
 	}
+	ids, nodes := map[job.ID]bool{}, toSet(only.Nodes)
+	for _, ref := range only.Jobs {
+		ids[ref.ID] = true
+	}
 	visit := func(j *job.Job) bool {
 		if r := running[j.SLUID]; r != nil && r.Attempt == j.Attempt && j.Flags&job.Resizing == 0 {
 			delete(running, j.SLUID)
 		}
-		if isSelected(j, only) {
+		if isSelected(j, ids, nodes) {
 			u.AddJobTotals(j, now)
 		}
 		return ctx.Err() == nil
@@ -77,7 +77,7 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 		err = core.Ledger().JobsOnNodes(ctx, only.Nodes, job.Time(u.Begin*1000), job.Time(u.To*1000), func(_ uint64, j *job.Job) bool { return visit(j) })
 	}
 	for _, j := range running {
-		if isSelected(j, only) {
+		if isSelected(j, ids, nodes) {
 			u.AddJobTotals(j, now)
 		}
 	}
@@ -85,10 +85,10 @@ func addSelectedJobs(ctx context.Context, core service.Core, snap *state.Snapsho
 }
 
 // isSelected reports whether a job had an allocation and matches the filter's job IDs and nodes.
-func isSelected(j *job.Job, only *api.UsageFilter) bool {
-	refersToJob := func(r api.JobRef) bool { return r.ID == j.ID || r.ID == j.Array.JobID || r.ID == j.Het.Leader }
-	if j.Alloc == nil || len(only.Jobs) > 0 && !slices.ContainsFunc(only.Jobs, refersToJob) {
+func isSelected(j *job.Job, ids map[job.ID]bool, nodes map[string]bool) bool {
+	isNamed := emptyOrContains(ids, j.ID) || ids[j.Array.JobID] || ids[j.Het.Leader]
+	if j.Alloc == nil || !isNamed {
 		return false
 	}
-	return len(only.Nodes) == 0 || slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return slices.Contains(only.Nodes, s.Name) })
+	return len(nodes) == 0 || slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return nodes[s.Name] })
 }
