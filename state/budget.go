@@ -15,6 +15,9 @@ const (
 	lookupWork = 2  // reading one job record
 	// bytesPerWork converts the size of data that is copied, encoded or hashed into units.
 	bytesPerWork = 16
+	// recordBytes is the size of a job's owner and request that recordWork covers. Jobs share both
+	// in memory, but each accounting record repeats them.
+	recordBytes = recordWork * bytesPerWork
 	// senderBudget is the work that the commands of one user, or those of the daemons, may do in
 	// one entry. The record being processed when it runs out is still completed.
 	senderBudget = 10_000 * recordWork

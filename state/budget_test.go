@@ -224,3 +224,17 @@ func TestRequeue_KeepsAdminHold(t *testing.T) {
 	h.wantState(pending, job.Pending, job.ReasonJobHeldAdmin)
 	h.wantState(running, job.Pending, job.ReasonJobHeldAdmin)
 }
+
+// Jobs share large options in memory, but each accounting record repeats them.
+func TestCost_RecordsWithLargeOptionsUseBudget(t *testing.T) {
+	h := newHarness(t)
+	var targets []Target
+	for range 40 {
+		id := h.submit(func(n *NewJob) { n.Request.SubmitLine = strings.Repeat("x", 500_000) })
+		targets = append(targets, Target{Job: id})
+	}
+	res := h.apply(NewEnvelope(&Terminate{Targets: targets, FinalState: job.Cancelled}, h.actor, RequestID{1}))[0]
+	if res.Code != Incomplete || len(res.Jobs) > 21 {
+		t.Errorf("code %d after canceling %d jobs, want Incomplete after at most 21", res.Code, len(res.Jobs))
+	}
+}

@@ -15,6 +15,9 @@ func (t *tables) recordAttempt(r *jobRow) {
 	t.work.counters.Outbox++
 	r.lastOutbox = n
 	t.addRefs(r)
+	if t.changes == nil { // the rows of a simulation have no sizes
+		t.charge(max(r.owner.size+r.request.size-recordBytes, 0) / bytesPerWork)
+	}
 	t.work.outbox.Set(t.epoch, n, &outboxRow{job: r})
 	t.dirty.records = append(t.dirty.records, n)
 }

@@ -3,6 +3,8 @@ package slurm
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -47,7 +49,7 @@ func ParseDependency(text string) (list []job.Dependency, anyOf bool, err error)
 		separator = "?"
 		anyOf = true
 	}
-	for _, part := range SplitOutsideBrackets(text, separator[0]) {
+	for part := range SplitOutsideBracketsSeq(text, separator[0]) {
 		if list, err = appendDependency(list, part); err != nil {
 			return nil, false, err
 		}
@@ -179,22 +181,28 @@ func stripBrackets(text string) string {
 
 // SplitOutsideBrackets splits text at each sep that is not inside square brackets.
 func SplitOutsideBrackets(text string, sep byte) []string {
-	var out []string
-	depth, start := 0, 0
-	for i := range len(text) {
-		switch text[i] {
-		case '[':
-			depth++
-		case ']':
-			depth--
-		case sep:
-			if depth <= 0 {
-				out = append(out, text[start:i])
+	return slices.Collect(SplitOutsideBracketsSeq(text, sep))
+}
+
+// SplitOutsideBracketsSeq is like SplitOutsideBrackets but does not allocate a list.
+func SplitOutsideBracketsSeq(text string, sep byte) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		depth, start := 0, 0
+		for i := range len(text) {
+			switch {
+			case text[i] == '[':
+				depth++
+			case text[i] == ']':
+				depth--
+			case text[i] == sep && depth <= 0:
+				if !yield(text[start:i]) {
+					return
+				}
 				start = i + 1
 			}
 		}
+		yield(text[start:])
 	}
-	return append(out, text[start:])
 }
 
 // FormatDependency formats conditions as scontrol and squeue print them, such as

@@ -72,6 +72,9 @@ func (c *checker) checkEntry(e appliedEntry, entry *state.Entry, results []state
 	if c.source.name == schedulingCycle { // see "When the job table is full" in limits.md
 		limit += int(e.after.Cluster().Limits.MaxArraySize)
 	}
+	if count > limit && splitsAfterCorr(e) {
+		limit = max(limit, 2*int(e.after.Cluster().Limits.MaxJobs))
+	}
 	if count > limit && count > e.before.JobCount() {
 		report("limits.max_jobs exceeded by "+e.name, "%d job records; the limit is %d", count, limit)
 	}
@@ -87,6 +90,28 @@ func (c *checker) checkEntry(e appliedEntry, entry *state.Entry, results []state
 			c.follower = nil
 		}
 	}
+}
+
+// splitsAfterCorr reports whether an entry changed an array that waited for aftercorr.
+func splitsAfterCorr(e appliedEntry) bool {
+	isAfterCorr := func(d job.Dependency) bool { return d.Kind == job.DependAfterCorr }
+	for id := range e.after.DiffJobs(e.before) {
+		if old := e.before.Job(id); old != nil && old.IsArrayMeta() && slices.ContainsFunc(old.Deps, isAfterCorr) {
+			return true
+		}
+	}
+	return false
+}
+
+// recordedStepBytes returns the size of the steps in the records that an entry added to the outbox.
+// Steps have a limit of their own, so the bounds per entry exclude them.
+func recordedStepBytes(e appliedEntry) int {
+	_, first := e.before.OutboxRange()
+	size := 0
+	for _, j := range e.after.OutboxJobs(first) {
+		size += min(int(j.StepBytes), state.MaxStepBytes)
+	}
+	return size
 }
 
 // checkJob checks a job that an entry has created or changed.
@@ -153,7 +178,7 @@ func (c *checker) checkLedgerRecords(e appliedEntry) {
 			break
 		}
 	}
-	if size > maxLedgerBytesPerEntry {
+	if size > maxLedgerBytesPerEntry+recordedStepBytes(e) {
 		report("excessive ledger growth by "+e.name+largestJobField(e), "at least %d MiB in %d records", size/mib, count)
 	}
 	c.bytesProcessed += size
@@ -212,6 +237,9 @@ func (c *checker) checkGrowth(entries []appliedEntry, from, to int) {
 	case to-from <= maxSnapshotGrowthPerEntry:
 	case len(entries) == 1:
 		e := entries[0]
+		if to-from <= maxSnapshotGrowthPerEntry+recordedStepBytes(e) {
+			return
+		}
 		report("excessive snapshot growth by "+e.name+largestJobField(e), "at least %d MiB; job records went from %d to %d", (to-from)/mib, e.before.JobCount(), e.after.JobCount())
 	default:
 		half := len(entries) / 2

@@ -173,7 +173,7 @@ func Subcommands() []Subcommand {
 			args: "[lifespan=SECONDS]", help: "print an authentication token for the calling user"},
 		{Name: "top", minAbbrev: 3, minArgs: 1, maxArgs: 1, run: jobAction("top"),
 			args: "JOBS", help: "move jobs ahead of their owner's other pending jobs",
-			Note: "available to users if priority.user_top is set; rejected for a job whose priority was set manually, and if the priorities are too low to order the jobs"},
+			Note: "available to users if priority.user_top is set, and then lowers the other jobs instead of making a nice value negative; rejected for a job whose priority was set manually, and if the priorities are too low to order the jobs"},
 		{Name: "update", minAbbrev: 1, minArgs: 1, maxArgs: anyArgs, run: scontrolUpdate,
 			args: "SPECIFICATION", help: "change a job, step, node, partition or reservation, as in JobId=12 TimeLimit=30"},
 		{Name: "version", minAbbrev: 4, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) },

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -65,5 +66,18 @@ func TestSubmit_TaskLookupsAreBounded(t *testing.T) {
 	}
 	if err := check(maxTaskLookups/groups + 1); err == nil {
 		t.Error("dependencies over the limit were accepted")
+	}
+}
+
+func TestUpdate_CountsJobIDsBeforeListingThem(t *testing.T) {
+	c := newCore(t)
+	req := &api.UpdateRequest{Action: "update", Pairs: []api.Pair{{Name: "JobId", Value: strings.Repeat("1,", 1<<20)}, {Name: "Nice", Value: "1"}}}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	err := c.Call(t, 1000, api.MethodUpdateJob, req, &api.ChangeReply{})
+	runtime.ReadMemStats(&after)
+	allocatedMiB := (after.TotalAlloc - before.TotalAlloc) >> 20
+	if err == nil || !strings.Contains(err.Error(), "10000 jobs") || allocatedMiB > 32 {
+		t.Errorf("got %v after allocating %d MiB, want an error that names the limit and at most 32 MiB", err, allocatedMiB)
 	}
 }

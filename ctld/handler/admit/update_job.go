@@ -31,6 +31,9 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	if countJobIDs(req.Pairs) > service.MaxTargets {
+		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
+	}
 	names, fields := service.SplitTargetPair(req.Pairs, "JobId")
 	var userIDs []api.Pair
 	fields = slices.DeleteFunc(fields, func(p api.Pair) bool {
@@ -45,8 +48,6 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 		return api.Invalid("No changes specified")
 	case len(fields) > maxUpdateFields:
 		return api.Errorf(api.ErrInvalid, "a request may set at most %d fields", maxUpdateFields)
-	case len(names) > service.MaxTargets:
-		return api.Errorf(api.ErrInvalid, "a request may name at most %d jobs", service.MaxTargets)
 	case len(names) == 0:
 		var failure *api.Failure
 		names, failure = findJobsByName(core.Snapshot(), r, fields, userIDs)
@@ -67,6 +68,20 @@ func updateJob(ctx context.Context, core service.Core, r *service.Request) error
 		reply.Failures = append(reply.Failures, failed...)
 	}
 	return r.Reply(&reply)
+}
+
+// countJobIDs returns the number of IDs in the JobId pairs, without allocating a list of them.
+func countJobIDs(pairs []api.Pair) int {
+	n := 0
+	for _, p := range pairs {
+		if p.Name != "JobId" {
+			continue
+		}
+		for range slurm.SplitOutsideBracketsSeq(strings.Trim(p.Value, ","), ',') {
+			n++
+		}
+	}
+	return n
 }
 
 // findJobsByName returns the IDs to update when no JobId is given: the unfinished jobs with the

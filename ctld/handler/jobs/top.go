@@ -27,7 +27,8 @@ const maxTopJobs = 100_000
 
 // top moves jobs, in the order given, ahead of the other pending jobs with the same user,
 // partition, account and QOS (scontrol(1), top). Those jobs swap priorities among themselves, so
-// the user gains nothing over other users.
+// the user gains nothing over other users. Only an operator's request makes a nice value negative:
+// a user could keep that gain and reset the nice values of the other jobs.
 func (c *controlCall) top(ctx context.Context) error {
 	names := strings.Join(c.req.Jobs, ",")
 	result, answered := c.r.PriorResult(c.core, c.r.CommandID(0))
@@ -76,7 +77,7 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 	}
 	cmd := &state.Reprioritize{}
 	for _, group := range groups {
-		list, ok := swapPriorities(group, positions)
+		list, ok := swapPriorities(group, positions, c.r.IsOperator(snap))
 		if !ok {
 			return nil, textLowestPriority
 		}
@@ -170,8 +171,9 @@ func (c *controlCall) rankFunc() func(*job.Job) rankedJob {
 
 // swapPriorities reassigns a group's priorities: the highest go to the jobs in positions, and the
 // rest to the other jobs in their existing order. Ties are broken by lowering priorities. It
-// returns false if that would need a priority below 1.
-func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.JobPriority, bool) {
+// returns false if that would need a priority below 1. Unless mayBoost is set, no nice value is
+// lowered to less than 0.
+func swapPriorities(group []rankedJob, positions map[job.ID]int, mayBoost bool) ([]state.JobPriority, bool) {
 	slices.SortFunc(group, func(a, b rankedJob) int { return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(a.id, b.id)) })
 	order := slices.Clone(group)
 	slices.SortStableFunc(order, func(a, b rankedJob) int {
@@ -181,6 +183,9 @@ func swapPriorities(group []rankedJob, positions map[job.ID]int) ([]state.JobPri
 	var lowest job.ID // last job in positions that got priority 1
 	for i, j := range order {
 		priority := group[i].priority
+		if !mayBoost {
+			priority = min(priority, max(j.priority, j.base))
+		}
 		if i > 0 {
 			ceiling := int64(out[i-1].Priority)
 			if ahead := out[i-1].Job; positions[ahead] != 0 || j.id < ahead {

@@ -27,7 +27,8 @@ func TestTop_ReordersOneUsersJobs(t *testing.T) {
 		{"multifactor = false", 0, 0, "5", "[1 5 3 2 4]"},
 		{"multifactor = false", 0, 0, "5,3,4", "[3 5 1 4 2]"},
 		{"job_size = 1000\nuser_top = true", 10, 1000, "5,4", "[1 5 3 4 2]"},
-		{"job_size = 1000", 220, 0, "5", "[1 5 3 2 4]"}, // its nice value outweighs all factors
+		{"multifactor = false\nuser_top = true", 0, 1000, "5", "[1 3 5 2 4]"}, // a user cannot raise job 5
+		{"job_size = 1000", 220, 0, "5", "[1 5 3 2 4]"},                       // its nice value outweighs all factors
 		{"job_size = 1000", 0, 0, "5", "[1 3 5 2 4]"},
 		{"job_size = 1000", 0, 1000, "5", slurm.TextDenied},
 		{"user_top = true", 0, 1000, "5,3", slurm.TextDenied},
@@ -55,6 +56,9 @@ func TestTop_ReordersOneUsersJobs(t *testing.T) {
 			t.Errorf("%+v: %s", tt, got)
 		}
 		for j := range snap.PendingJobs() {
+			if tt.uid != 0 && j.Request.Nice < 0 {
+				t.Errorf("%+v: job %d has the nice value %d", tt, j.ID, j.Request.Nice)
+			}
 			if r := service.NewRanker(snap); r != nil && r.Rank(j, c.Now()).Priority != j.Priority {
 				t.Errorf("%+v: the next calculation changes the priority of job %d", tt, j.ID)
 			}
