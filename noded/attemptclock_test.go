@@ -23,6 +23,9 @@ func TestAttemptClock_DatesReports(t *testing.T) {
 	})
 	s.waitForOutput("out", "started")
 	s.stop()
+	s.mu.Lock()
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 1}}}
+	s.mu.Unlock()
 	s.start()
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{TimeLimits: []*pb.TimeLimit{{Attempt: &pb.Attempt{Job: 1}, EndMs: end, ConfirmMs: 42}}}})
 	var confirmation *pb.Report
