@@ -19,6 +19,7 @@ func TestAudits(t *testing.T) {
 	var list []NumberedRecord
 	for i := 1; i <= 120; i++ {
 		r := testRecord(i)
+		r.Job.Times.Submit = r.Job.Times.End // or RollUp would index the job under every day since 1970
 		if i%10 == 0 {
 			r = NumberedRecord{uint64(i), accounting.Record{Audit: &accounting.Audit{At: december + job.Time(i-60)*1000, User: "admin", Request: fmt.Sprint(i)}}}
 		}
