@@ -2,6 +2,7 @@ package api
 
 import (
 	"muster/gres"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -58,6 +59,8 @@ type JobArray struct {
 	Limit   uint32           `wire:"4"`
 	Bounds  *job.ArrayBounds `wire:"6"` // set for a started task if JobRequest is selected
 	Length  int              `wire:"5"` // bytes of Pending to display; 0 means 64, negative means all
+	// AllPending holds the tasks not yet started if Pending lists only the first of them.
+	AllPending *taskset.Set `wire:"7"`
 }
 
 // JobHet describes how a JobRecord relates to a heterogeneous job.

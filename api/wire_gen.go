@@ -397,6 +397,7 @@ func (j *JobArray) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &j.Limit)
 	wire.Int(coder, 5, &j.Length)
 	wire.Pointer(coder, 6, &j.Bounds)
+	wire.Pointer(coder, 7, &j.AllPending)
 }
 
 // Code implements wire.Message.

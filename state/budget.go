@@ -30,7 +30,7 @@ const (
 	// maxArrayGroups bounds the meta records of one array, which are searched linearly.
 	maxArrayGroups = 4096
 	// maxTaskSetBytes bounds the total size of the task sets larger than smallTaskSetBytes.
-	maxTaskSetBytes   = 128 << 20
+	maxTaskSetBytes   = 16 << 20
 	smallTaskSetBytes = 256
 	// maxCorrDependencies bounds the aftercorr dependencies of an array. Each can double the number
 	// of its records.

@@ -191,8 +191,8 @@ func TestCost_ArrayLimits(t *testing.T) {
 
 	h.m.work.taskSetBytes = maxTaskSetBytes
 	irregular := taskset.Stride(0, 10_000, 3)
-	h.wantTooLarge("128 MiB", submit(func(n *NewJob) { n.Tasks = irregular }))
-	h.wantTooLarge("128 MiB", &Terminate{Targets: []Target{{Job: a, Tasks: irregular}}, FinalState: job.Cancelled})
+	h.wantTooLarge("16 MiB", submit(func(n *NewJob) { n.Tasks = irregular }))
+	h.wantTooLarge("16 MiB", &Terminate{Targets: []Target{{Job: a, Tasks: irregular}}, FinalState: job.Cancelled})
 
 	h.m.work.arrays.Set(h.m.epoch, uint64(a), &ArrayCounts{ID: a, Pending: 1_000_000, Groups: maxArrayGroups})
 	h.wantTooLarge("4096 groups", &Terminate{Targets: []Target{{Job: a, Tasks: taskset.Of(1, 2)}}, FinalState: job.Cancelled})

@@ -32,6 +32,9 @@ func (c *TaskCollector) Add(j *job.Job) {
 
 // Set returns the tasks that were added.
 func (c *TaskCollector) Set() *taskset.Set {
+	if len(c.singles) == 0 {
+		return taskset.Union(c.groups...) // shares a single group instead of copying it
+	}
 	return taskset.Union(taskset.Union(c.groups...), taskset.Of(c.singles...))
 }
 

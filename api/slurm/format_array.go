@@ -3,24 +3,50 @@ package slurm
 import (
 	"math"
 	"strconv"
+	"strings"
 
+	"muster/api"
 	"muster/internal/taskset"
 )
 
 // FormatTasks formats array indexes as squeue does. It is like FormatIndices, but writes a long,
 // evenly spaced list as first-last:step.
-func FormatTasks(s *taskset.Set) string {
+func FormatTasks(s *taskset.Set) string { return formatTasks(s, math.MaxInt) }
+
+// SetPendingTasks stores the tasks that have not started in a. It abbreviates a text of over a
+// kilobyte, because the complete list can take megabytes, however small the set is in memory.
+func SetPendingTasks(a *api.JobArray, tasks *taskset.Set) {
+	a.Pending = formatTasks(tasks, maxAbbreviatedLen)
+	a.AllPending = nil
+	if strings.HasSuffix(a.Pending, ellipsis) {
+		a.AllPending = tasks
+	}
+}
+
+// PendingTaskSet returns the tasks that SetPendingTasks stored in a, or nil if there are none.
+func PendingTaskSet(a *api.JobArray) *taskset.Set {
+	if a.AllPending != nil || a.Pending == "" {
+		return a.AllPending
+	}
+	parsed, err := ParseArray(a.Pending, MaxArrayIndex+1)
+	if err != nil {
+		return nil
+	}
+	return parsed.Tasks
+}
+
+func formatTasks(s *taskset.Set, limit int) string {
 	first := s.Next(0)
 	last := s.Max()
 	if first < 0 || last-first <= 10 || s.Len() <= 5 {
-		return FormatIndices(s)
+		return formatIndices(s, limit)
 	}
 	step := s.Next(first+1) - first
 	if step == 1 {
-		return FormatIndices(s)
+		return formatIndices(s, limit)
 	}
 	if stride := taskset.Stride(first, last+1, step); stride.Len() != s.Len() || !s.Without(stride).Empty() {
-		return FormatIndices(s)
+		return formatIndices(s, limit)
 	}
 	return strconv.Itoa(first) + "-" + strconv.Itoa(last) + ":" + strconv.Itoa(step)
 }
@@ -37,6 +63,9 @@ func FormatIndices(s IndexSet) string { return formatIndices(s, math.MaxInt) }
 // maxAbbreviatedLen is the length in bytes after which AbbreviateIndices stops.
 const maxAbbreviatedLen = 1024
 
+// ellipsis ends an abbreviated list.
+const ellipsis = ",..."
+
 // AbbreviateIndices is like FormatIndices for messages: it ends a long list with "...".
 func AbbreviateIndices(s IndexSet) string { return formatIndices(s, maxAbbreviatedLen) }
 
@@ -44,7 +73,7 @@ func formatIndices(s IndexSet, limit int) string {
 	var dst []byte
 	for i := s.Next(0); i >= 0; {
 		if len(dst) > limit {
-			return string(dst) + ",..."
+			return string(dst) + ellipsis
 		}
 		end := s.NextGap(i) - 1
 		if len(dst) > 0 {

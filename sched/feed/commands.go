@@ -12,6 +12,9 @@ import (
 // maxExpiredBatch bounds the jobs that one command ends for their deadline.
 const maxExpiredBatch = 4096
 
+// maxExpiredSetBytes is the size of the task sets at which such a command is full.
+const maxExpiredSetBytes = 1 << 20
+
 // Commands converts a plan into state commands. Preemptions come first, because the starts need
 // the resources that they free.
 func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
@@ -28,16 +31,27 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		}
 		list = append(list, end)
 	}
-	for expired := range slices.Chunk(plan.Expired, maxExpiredBatch) {
-		end := &state.Terminate{FinalState: job.Deadline, Reason: job.ReasonDeadLine}
-		for _, id := range expired {
-			end.Targets = append(end.Targets, recordTarget(snap, id))
-		}
-		list = append(list, end)
-	}
+	list = appendExpired(list, plan, snap)
 	list = appendStarts(list, plan, snap)
 	for _, id := range plan.Resume {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
+	}
+	return list
+}
+
+// appendExpired appends the commands that end the jobs which can no longer meet their deadline.
+func appendExpired(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
+	var end *state.Terminate
+	setBytes := 0
+	for _, id := range plan.Expired {
+		if end == nil || len(end.Targets) == maxExpiredBatch || setBytes >= maxExpiredSetBytes {
+			end = &state.Terminate{FinalState: job.Deadline, Reason: job.ReasonDeadLine}
+			list = append(list, end)
+			setBytes = 0
+		}
+		target := recordTarget(snap, id)
+		end.Targets = append(end.Targets, target)
+		setBytes += target.Tasks.Bytes()
 	}
 	return list
 }

@@ -122,7 +122,7 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 			w.Map("max", func() { w.Map("running", func() { w.Int("tasks", int64(r.Array.Limit)) }) })
 		})
 		w.Number("task_id", r.Array.JobID != 0 && r.Array.Pending == "", false, int64(r.Array.Task))
-		w.String("task", r.Array.Pending)
+		w.String("task", format.AllPendingTasks(r))
 	})
 	w.Map("association", func() {
 		w.String("account", r.Account)

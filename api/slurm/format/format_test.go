@@ -8,6 +8,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/gres"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -403,5 +404,26 @@ func TestAppendFrag(t *testing.T) {
 		if got := string(appendFrag(nil, nil, &NodeGroup{Nodes: c.nodes})); got != c.want {
 			t.Errorf("%d nodes: %s, want %s", len(c.nodes), got, c.want)
 		}
+	}
+}
+
+// A long index list travels as a set, and every output that shows all of it rebuilds it.
+func TestPendingTasks_LongList(t *testing.T) {
+	tasks := taskset.Union(taskset.Stride(0, 10_000, 2), taskset.Stride(1, 10_000, 4))
+	r := &api.JobRecord{State: job.Pending, Array: api.JobArray{JobID: 7}}
+	slurm.SetPendingTasks(&r.Array, tasks)
+	if len(r.Array.Pending) > 2048 {
+		t.Errorf("the record holds %d bytes of text", len(r.Array.Pending))
+	}
+	want := slurm.FormatTasks(tasks)
+	if got := PendingTasks(r, true); got != want {
+		t.Errorf("whole list: got %d bytes, want %d", len(got), len(want))
+	}
+	if got := PendingTasks(r, false); got != want[:60]+"..." {
+		t.Errorf("default length: got %q", got)
+	}
+	held := &api.JobRecord{State: job.Pending, Array: api.JobArray{JobID: 7, Task: 3}}
+	if got := len(SplitArrays(JoinArrays([]*api.JobRecord{r, held}))); got != tasks.Len()+1 {
+		t.Errorf("joined and split: got %d tasks, want %d", got, tasks.Len()+1)
 	}
 }

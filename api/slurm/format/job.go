@@ -27,13 +27,26 @@ const defaultTaskListLength = 64
 // whole is set, the list is truncated according to r.Array.Length.
 func PendingTasks(r *api.JobRecord, whole bool) string {
 	s := r.Array.Pending
-	if length := cmp.Or(r.Array.Length, defaultTaskListLength); length > 0 && len(s) >= length && !whole {
+	length := cmp.Or(r.Array.Length, defaultTaskListLength)
+	whole = whole || length < 0
+	if whole || length > defaultTaskListLength {
+		s = AllPendingTasks(r)
+	}
+	if len(s) >= length && !whole {
 		s = s[:max(length-4, 0)] + "..."
 	}
 	if r.Array.Limit != 0 {
 		s += "%" + strconv.FormatUint(uint64(r.Array.Limit), 10)
 	}
 	return s
+}
+
+// AllPendingTasks returns the complete list of an array's pending tasks, without its throttle.
+func AllPendingTasks(r *api.JobRecord) string {
+	if r.Array.AllPending != nil {
+		return slurm.FormatTasks(r.Array.AllPending)
+	}
+	return r.Array.Pending
 }
 
 // AppendJobID appends a job's ID as users see it: 12, 12_3, 12_[4-9%2] or 12+1.

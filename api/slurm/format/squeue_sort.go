@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -220,18 +221,15 @@ func taskSortKey(r *api.JobRecord) uint32 {
 func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
 	out := make([]*api.JobRecord, 0, len(jobs))
 	for _, r := range jobs {
-		if r.Array.Pending == "" {
+		tasks := slurm.PendingTaskSet(&r.Array)
+		if tasks == nil {
 			out = append(out, r)
 			continue
 		}
-		a, err := slurm.ParseArray(r.Array.Pending, slurm.MaxArrayIndex+1)
-		if err != nil { // a controller never sends this; show it unsplit
-			out = append(out, r)
-			continue
-		}
-		for task := range a.Tasks.All {
+		for task := range tasks.All {
 			split := *r
 			split.Array.Pending = ""
+			split.Array.AllPending = nil
 			split.Array.Task = uint32(task)
 			out = append(out, &split)
 		}
@@ -252,7 +250,7 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 		return jobs
 	}
 	out := make([]*api.JobRecord, 0, len(jobs))
-	joined := map[job.ID][]string{}
+	joined := map[job.ID][]*taskset.Set{}
 	for _, r := range jobs {
 		target := pending[r.Array.JobID]
 		canJoin := target != nil && r != target && r.State == job.Pending && r.Array.JobID != 0
@@ -260,9 +258,9 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 			out = append(out, r)
 			continue
 		}
-		tasks := r.Array.Pending // set for tasks that were updated as a group
-		if tasks == "" {
-			tasks = string(appendUint(nil, r.Array.Task))
+		tasks := slurm.PendingTaskSet(&r.Array) // set for tasks that were updated as a group
+		if tasks == nil {
+			tasks = taskset.Of(int(r.Array.Task))
 		}
 		joined[r.Array.JobID] = append(joined[r.Array.JobID], tasks)
 		if reason := Reason(r); !strings.Contains(Reason(target), reason) {
@@ -270,10 +268,8 @@ func JoinArrays(jobs []*api.JobRecord) []*api.JobRecord {
 		}
 	}
 	for id, tasks := range joined {
-		list := strings.Join(append(tasks, pending[id].Array.Pending), ",")
-		if a, err := slurm.ParseArray(list, slurm.MaxArrayIndex+1); err == nil {
-			pending[id].Array.Pending = slurm.FormatTasks(a.Tasks)
-		}
+		array := &pending[id].Array
+		slurm.SetPendingTasks(array, taskset.Union(append(tasks, slurm.PendingTaskSet(array))...))
 	}
 	return out
 }

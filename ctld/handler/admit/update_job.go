@@ -25,6 +25,9 @@ const maxUpdateFields = 128
 // the groups of jobs that one request parses it for.
 const maxLongFieldBytes = 16 << 20
 
+// fieldOverheadBytes is added to the text of each assignment, after which the job is measured again.
+const fieldOverheadBytes = 512
+
 // updateJob handles job.update: scontrol update JobId=.
 func updateJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.UpdateRequest
@@ -132,7 +135,7 @@ type updateCall struct {
 func (c *updateCall) chargeFields(name string) error {
 	size := 0
 	for _, p := range c.fields {
-		size += len(p.Name) + len(p.Op) + len(p.Value)
+		size += fieldOverheadBytes + len(p.Name) + len(p.Op) + len(p.Value)
 	}
 	c.parsed += max(size-state.OrdinaryJobBytes, 0)
 	if c.parsed > maxLongFieldBytes {

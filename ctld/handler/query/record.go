@@ -206,7 +206,7 @@ func (v *jobView) fillArrayAndHet(r *api.JobRecord, j *job.Job) {
 		case v.isLastPendingTask(j):
 			r.Array.Task = uint32(a.Pending.Max())
 		default:
-			r.Array.Pending = slurm.FormatTasks(a.Pending)
+			slurm.SetPendingTasks(&r.Array, a.Pending)
 		}
 	}
 	if h := &j.Het; h.Leader != 0 {

@@ -148,6 +148,13 @@ type pendingTimers struct {
 	nextEvent job.Time        // 0 if there is none
 }
 
+// The state machine does not interrupt the leader's commands, so one run ends only as many jobs as
+// have maxDeadlineBytes of records. A job counts recordBytes, plus its task set and large options.
+const (
+	maxDeadlineBytes = 2 << 20
+	recordBytes      = 1 << 10
+)
+
 // commands returns the commands for deadlines that have passed.
 func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	if p.snap == snap && (p.nextEvent == 0 || now < p.nextEvent) {
@@ -156,10 +163,16 @@ func (p *pendingTimers) commands(snap *state.Snapshot, now job.Time) []state.Com
 	p.snap = snap
 	p.nextEvent = 0
 	var list []state.Command
+	bytes := 0
 	for j := range snap.PendingJobs() {
+		if bytes >= maxDeadlineBytes {
+			p.nextEvent = now // continue with the next run
+			break
+		}
 		t := &j.Request.Timing
 		if t.Deadline != 0 && t.Deadline <= now && !j.Hold.IsHeld() {
 			list = append(list, &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Deadline})
+			bytes += recordBytes + j.Array.Pending.Bytes() + state.ExcessBytes(j.Request, j.Deps)
 			continue
 		}
 		p.consider(t.Deadline, now)

@@ -163,8 +163,10 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 		timeout = min(timeout, time.Duration(left)*time.Millisecond)
 	}
 	s.OnCycle(end, end.Sub(start), plan)
-	if len(list) > 0 && !s.Propose(ctx, "job starts", list...) {
-		return false, pause, maxCycleInterval
+	for _, batch := range batchCommands(list, snap) {
+		if !s.Propose(ctx, "job starts", batch...) {
+			return false, pause, maxCycleInterval
+		}
 	}
 	return plan.Truncated, pause, timeout
 }
@@ -177,4 +179,41 @@ func (s *Scheduler) logDelays(plan *sched.Plan, promised []state.Command) {
 	for _, d := range plan.Delays {
 		s.Log.Info("promised start postponed", "job", d.Job, "from", d.From, "to", d.To, "cause", d.Cause)
 	}
+}
+
+// maxBatchSetBytes is the total size of the task sets that the commands in one proposal may rewrite.
+// The state machine does not interrupt the leader's commands, and each start of an array task
+// copies and hashes the set of the remaining tasks. Only very irregular arrays reach the limit.
+const maxBatchSetBytes = 4 << 20
+
+// batchCommands divides a cycle's commands, in order, into proposals of bounded cost.
+func batchCommands(list []state.Command, snap *state.Snapshot) [][]state.Command {
+	var batches [][]state.Command
+	first := 0
+	bytes := 0
+	for i, cmd := range list {
+		bytes += taskSetBytes(cmd, snap)
+		if bytes >= maxBatchSetBytes || i == len(list)-1 {
+			batches = append(batches, list[first:i+1])
+			first = i + 1
+			bytes = 0
+		}
+	}
+	return batches
+}
+
+// taskSetBytes returns the size of the task sets that applying cmd rewrites.
+func taskSetBytes(cmd state.Command, snap *state.Snapshot) int {
+	bytes := 0
+	switch cmd := cmd.(type) {
+	case *state.Start:
+		if j := snap.Job(cmd.Job); j != nil {
+			bytes = j.Array.Pending.Bytes()
+		}
+	case *state.Terminate:
+		for _, target := range cmd.Targets {
+			bytes += target.Tasks.Bytes()
+		}
+	}
+	return bytes
 }
