@@ -207,8 +207,8 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 		t.Records, t.State = ResolveWholeJob(snap, n.ID)
 	}
 	work := 1 + (n.Work+snap.SearchWork(n.ID, n.Tasks))/16
-	for range snap.TaskRecords(n.ID, n.Tasks) { // includes the records that listings omit
-		work++
+	for j := range snap.TaskRecords(n.ID, n.Tasks) { // includes the records that listings omit
+		work += 1 + j.Array.Pending.Bytes()/64 // a command on the record copies and hashes its set
 	}
 	if err := f.charge(work); err != nil {
 		return JobTarget{Name: text}, err
