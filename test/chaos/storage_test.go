@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/accounting/ledger"
 	"muster/test/cluster"
 )
 
@@ -92,6 +93,7 @@ func TestDamagedLedger(t *testing.T) {
 			}
 			if size == 3 { // only the repaired ledger is left to copy from
 				want := sacct().Stdout
+				waitUntil(t, "c1 has replayed its log and written all records", func() bool { return hasAllRecords(t, dir, uint64(200*len(ids))) })
 				for _, name := range []string{"c2", "c3"} {
 					c.Kill("ctld/" + name)
 					must(t, os.RemoveAll(filepath.Join(c.Dir, dataDir(name), "ledger")))
@@ -101,6 +103,21 @@ func TestDamagedLedger(t *testing.T) {
 			}
 		})
 	}
+}
+
+// hasAllRecords reports whether a running controller's ledger directory holds at least n records.
+// It opens a copy, because the controller locks the files.
+func hasAllRecords(t *testing.T, dir string, n uint64) bool {
+	copied := filepath.Join(t.TempDir(), "ledger")
+	if os.CopyFS(copied, os.DirFS(dir)) != nil {
+		return false // a file was replaced meanwhile
+	}
+	l, err := ledger.Open(copied)
+	if err != nil {
+		return false
+	}
+	defer l.Close()
+	return l.Last() >= n
 }
 
 // supplyBackup restores a backup and moves the ledger file with the name of target there.

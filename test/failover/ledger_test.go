@@ -45,6 +45,8 @@ func checkLedgersMatch(t *testing.T, ctx context.Context, c *cluster.Cluster, id
 			return
 		}
 		c.MustRun(c.Dir, "squeue") // waits for a new leader
+		// A controller that is always killed while it replays its log would never write the records.
+		waitFor(t, "all controllers are at the same log index", func() bool { return allAtSameIndex(t, c) })
 		if ctx.Err() != nil {
 			t.Fatalf("ledgers of %v: %d jobs missing, checksums equal: %t: %+v", names, missing, same, sums)
 		}
