@@ -13,7 +13,8 @@ type restoreState struct {
 	done    uint64 // last restore for which all were discarded
 }
 
-// beginRestore kills all attempts, unless id is 0 or has been handled.
+// beginRestore kills all attempts after the cluster was restored from a backup. id identifies the
+// restore; the call does nothing if id is 0 or the node has already handled that restore.
 func (n *Node) beginRestore(ctx context.Context, id uint64) {
 	if id == 0 || id == n.restore.done {
 		return

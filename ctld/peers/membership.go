@@ -119,15 +119,16 @@ func (m *Membership) Probe(ctx context.Context, name string, client pb.Controlle
 		return nil, err
 	}
 	m.Pool.RecordStatus(name, reply)
-	// Dating the sample by its arrival errs on the side that cannot push state time ahead.
+	// The sample is timestamped on arrival, so network delay makes the peer's clock look behind,
+	// never ahead. That is the safe error, because state time cannot step back.
 	if end := m.Clock.Now(); end.Sub(start) <= maxClockSampleRTT && reply.WallMs > 0 {
 		m.Store.ObservePeerClock(name, time.UnixMilli(reply.WallMs), end)
 	}
 	return reply, nil
 }
 
-// SampleClocks probes all other controllers. Those that do not respond in time are
-// left out.
+// SampleClocks reads the wall clocks of the other controllers and passes them to the store. It
+// skips a controller that does not respond within maxClockSampleRTT.
 func (m *Membership) SampleClocks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxClockSampleRTT)
 	defer cancel()

@@ -159,8 +159,8 @@ func (l *OfflineLog) Apply(index uint64, e *state.Entry) error {
 
 // Skip rewrites an entry, replacing the commands at the given zero-based positions with
 // state.Skipped. An undecodable entry is replaced as a whole. The result depends only on the entry
-// and the positions, so it is the same on every replica, and the leader replicates it to those that
-// lack the entry. Skip returns the path of a copy of the original entry.
+// and the positions, so it is the same on every replica, and a replica that lacks the entry
+// receives the rewritten version from the leader. Skip returns the path of a copy of the original.
 func (l *OfflineLog) Skip(e *LogEntry, positions []int) (saved string, err error) {
 	index := e.Raft.Index
 	saved = filepath.Join(l.store.cfg.Dir, fmt.Sprintf("skipped-%d.entry", index))

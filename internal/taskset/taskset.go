@@ -31,7 +31,7 @@ const (
 	maxWords = 1 << 26 // words in a bitmap of all indices
 )
 
-// push appends words, which must follow all those that s already has.
+// push sets the words numbered start to end-1 to word. start must not precede the end of the last run.
 func (s *Set) push(start, end uint32, word uint64) {
 	if word == 0 || start >= end {
 		return
