@@ -247,7 +247,12 @@ func getStats(_ context.Context, core service.Core, r *service.Request) error {
 	for name, n := range c.Calls {
 		reply.Calls = append(reply.Calls, api.StatsCall{Method: name, Count: n.Count, Sum: n.SumUS})
 	}
+	// The per-user counts show who is active, which either category is meant to hide.
+	hidesUsers := r.IsPrivate(snap, "users") || r.IsPrivate(snap, "jobs")
 	for uid, n := range c.Users {
+		if hidesUsers && uid != r.Caller.UID {
+			continue
+		}
 		reply.Users = append(reply.Users, api.StatsUser{UID: uid, User: n.User, Count: n.Count, Sum: n.SumUS})
 	}
 	slices.SortFunc(reply.Users, func(a, b api.StatsUser) int {

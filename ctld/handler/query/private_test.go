@@ -96,3 +96,42 @@ func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
 		}
 	}
 }
+
+// activeUsersCore reports requests by alice and bob.
+type activeUsersCore struct{ *fakeCore }
+
+func (activeUsersCore) Counters() service.Counters {
+	return service.Counters{Users: map[uint32]service.UserCount{1000: {User: "alice"}, 1002: {User: "bob"}}}
+}
+
+func TestPrivateData_HidesOtherUsersInStats(t *testing.T) {
+	alice := api.Caller{UID: 1000, User: "alice"}
+	for _, tt := range []struct {
+		category string
+		caller   api.Caller
+		want     []string
+	}{
+		{"nodes", alice, []string{"alice", "bob"}},
+		{"users", alice, []string{"alice"}},
+		{"jobs", alice, []string{"alice"}},
+		{"users", api.Caller{User: "root"}, []string{"alice", "bob"}},
+	} {
+		c := newSharesCore(t)
+		cluster := *c.Snapshot().Cluster()
+		cluster.Policy.PrivateData = []string{tt.category}
+		c.mustApply(t, &state.Configure{Cluster: cluster})
+		var reply api.StatsReply
+		r := &service.Request{Caller: tt.caller}
+		r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
+		if err := getStats(t.Context(), activeUsersCore{c}, r); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, u := range reply.Users {
+			got = append(got, u.User)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("private %s: %s sees %q, want %q", tt.category, tt.caller.User, got, tt.want)
+		}
+	}
+}
