@@ -97,12 +97,18 @@ func (c *cycle) gainsNothing(j *job.Job, p *pin) bool {
 		return false
 	}
 	t := p.trials[0].from
-	if t.shortest != 0 || t.patient || c.spent() || c.never(t) != nil {
+	if t.patient || c.spent() || c.never(t) != nil {
 		return false
 	}
 	if _, now := c.atOnce(t); now {
 		return false
 	}
-	_, sooner := c.between(t, t.after, p.start)
-	return !sooner
+	if _, sooner := c.between(t, t.after, p.start); sooner {
+		return false
+	}
+	if t.shortest == 0 {
+		return true
+	}
+	shortened, _ := c.orShortened(t, spot{start: p.start}, true)
+	return shortened.start >= p.start
 }
