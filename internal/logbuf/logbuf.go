@@ -19,6 +19,9 @@ const (
 	maxRepeats = 5
 	// bufferBytes is the size of the in-memory history.
 	bufferBytes = 4 << 20
+	// lineOverhead is the memory that a line takes besides its text: the Line itself, spare capacity
+	// of the slice, and the allocator's rounding.
+	lineOverhead = 64
 )
 
 // Line is one log line.
@@ -94,10 +97,10 @@ func (l *Log) write(at time.Time, text string) error {
 
 func (l *Log) buffer(at time.Time, text string) {
 	l.lines = append(l.lines, Line{at, text})
-	l.bytes += len(text)
+	l.bytes += len(text) + lineOverhead
 	drop := 0
 	for l.bytes > bufferBytes {
-		l.bytes -= len(l.lines[drop].Text)
+		l.bytes -= len(l.lines[drop].Text) + lineOverhead
 		l.lines[drop] = Line{}
 		drop++
 	}

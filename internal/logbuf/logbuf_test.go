@@ -2,11 +2,13 @@ package logbuf
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/slogtest"
 	"time"
+	"unsafe"
 )
 
 func TestLog_SuppressesRepeats(t *testing.T) {
@@ -100,5 +102,16 @@ func BenchmarkBufferedLine(b *testing.B) {
 	log := New(new(strings.Builder)).Logger(slog.LevelInfo).With("node", "n1")
 	for b.Loop() {
 		log.Debug("runs", "job", 12345, "attempt", 0, "pid", 4711)
+	}
+}
+
+// Short lines take more memory in bookkeeping than in text.
+func TestHistoryOfShortLinesIsBounded(t *testing.T) {
+	l := New(io.Discard)
+	for range bufferBytes / 16 {
+		l.buffer(time.Time{}, "job=1")
+	}
+	if size := cap(l.lines) * int(unsafe.Sizeof(Line{})); size > bufferBytes {
+		t.Errorf("the history takes %d bytes, want at most %d", size, bufferBytes)
 	}
 }
