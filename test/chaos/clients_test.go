@@ -189,6 +189,12 @@ func (n *networkRig) recordError(err error) {
 	n.errs = append(n.errs, err)
 }
 
+func (n *networkRig) hasErrors() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.errs) > 0
+}
+
 // addHeldJob submits a held job and records it in the history. The job's begin time is a day away,
 // so it stays pending even when released.
 func (n *networkRig) addHeldJob() error {

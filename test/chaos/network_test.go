@@ -104,7 +104,7 @@ func (n *networkRig) injectFault(leader string) (fault string, delay time.Durati
 	case 8:
 		node := []string{"n1", "n2"}[n.rng.IntN(2)]
 		pid := n.c.PID(node)
-		must(n.t, syscall.Kill(pid, syscall.SIGSTOP))
+		n.signal(node, pid, syscall.SIGSTOP)
 		n.stoppedNodeds = append(n.stoppedNodeds, pid)
 		return "noded stopped", 0, nil
 	case 9:
@@ -119,16 +119,26 @@ func (n *networkRig) injectFault(leader string) (fault string, delay time.Durati
 	}
 	n.warmConnection(leader)
 	pid := n.c.PID(leader)
-	must(n.t, syscall.Kill(pid, syscall.SIGSTOP))
+	n.signal(leader, pid, syscall.SIGSTOP)
 	n.stopped[leader] = pid
 	return "leader stopped", 0, nil
+}
+
+// signal sends sig to a daemon. Like the other operations on daemons, it records a failure as an
+// error of the run: the daemon has exited by itself, as a controller does whose state has diverged.
+func (n *networkRig) signal(name string, pid int, sig syscall.Signal) {
+	if err := syscall.Kill(pid, sig); err != nil {
+		n.recordError(fmt.Errorf("signal %s: %w", name, err))
+	}
 }
 
 // kill kills the named controllers, skipping any that are already dead.
 func (n *networkRig) kill(names ...string) {
 	for _, name := range names {
 		if !n.dead[name] {
-			n.c.Kill("ctld/" + name)
+			if out, err := n.c.Muster("dev", "kill", "--dir", n.c.Dir, "ctld/"+name); err != nil {
+				n.recordError(fmt.Errorf("kill %s: %w: %s", name, err, out))
+			}
 			n.dead[name] = true
 			delete(n.stopped, name)
 		}
@@ -142,7 +152,9 @@ func (n *networkRig) restartKilled() {
 	if n.otherBin != "" && n.restarts%2 == 1 {
 		c.Bin = n.otherBin
 	}
-	c.Start("")
+	if out, err := c.Muster("dev", "start", "--dir", c.Dir); err != nil {
+		n.recordError(fmt.Errorf("restart daemons: %w: %s", err, out))
+	}
 	clear(n.dead)
 }
 
@@ -182,7 +194,7 @@ func (n *networkRig) heal() {
 	}
 	for name, pid := range n.stopped {
 		reads := n.queueReadsAtStopped(name)
-		must(n.t, syscall.Kill(pid, syscall.SIGCONT))
+		n.signal(name, pid, syscall.SIGCONT)
 		reads.Wait()
 		delete(n.stopped, name)
 	}
@@ -294,6 +306,9 @@ func (n *networkRig) runBatch(rounds int) error {
 	for range rounds {
 		for fault := range strings.SplitSeq(n.runRound(), " + ") {
 			n.faultCounts[fault]++
+		}
+		if n.hasErrors() {
+			break
 		}
 	}
 	stopClients()
