@@ -294,7 +294,7 @@ func (o *sinfoOptions) readLevel(in *cli.Invocation) api.ReadLevel {
 	if o.json || o.yaml {
 		return api.ReadLive
 	}
-	for _, column := range o.table(in).Columns {
+	for _, column := range o.parseFormat(in).Columns {
 		if column.Field != nil && (column.Field.Letter == 'e' || column.Field.Letter == 'O') {
 			return api.ReadLive
 		}
@@ -302,14 +302,10 @@ func (o *sinfoOptions) readLevel(in *cli.Invocation) api.ReadLevel {
 	return api.ReadLinearizable
 }
 
+// table returns the table for the selected format and reports unknown fields.
 func (o *sinfoOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup] {
-	text, names := o.selectedFormat(in)
-	var t format.Table[format.NodeGroup]
-	if names {
-		t = format.ParseNameFormat(text, format.NodeFields())
-	} else {
-		t = format.ParseLetterFormat(text, format.NodeFields())
-	}
+	t := o.parseFormat(in)
+	_, names := o.selectedFormat(in)
 	for _, n := range t.Unknown {
 		if names {
 			in.Errorf("Invalid job format specification: %s", n)
@@ -317,7 +313,16 @@ func (o *sinfoOptions) table(in *cli.Invocation) *format.Table[format.NodeGroup]
 			fmt.Fprintf(in.Stderr, "Invalid node format specification: %s\n", n)
 		}
 	}
-	return &t
+	return t
+}
+
+// parseFormat returns the table for the selected format without reporting unknown fields.
+func (o *sinfoOptions) parseFormat(in *cli.Invocation) *format.Table[format.NodeGroup] {
+	text, names := o.selectedFormat(in)
+	if names {
+		return new(format.ParseNameFormat(text, format.NodeFields()))
+	}
+	return new(format.ParseLetterFormat(text, format.NodeFields()))
 }
 
 // groupNodes filters the nodes and groups them into output lines.
