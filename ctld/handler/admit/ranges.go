@@ -1,7 +1,6 @@
 package admit
 
 import (
-	"math"
 	"slices"
 
 	"muster/api"
@@ -12,7 +11,7 @@ import (
 const (
 	maxNodeCount = 1 << 20
 	maxSignal    = 64
-	maxNice      = math.MaxInt32 - 3        // sbatch(1), --nice
+	maxNice      = 1<<31 - 3                // sbatch(1), --nice
 	maxTime      = job.Time(1 << 40 * 1000) // as in service.ParseTimePair; leaves room to add a time limit
 )
 
