@@ -12,6 +12,7 @@ func changeDifferences() []knownDifference {
 		{where: "record:.*", key: `waiting: (root: )?scontrol release .*`, reason: "Timing: the job may or may not have started or ended by the time it is queried."},
 		{where: "record:(EligibleTime|StartTime|EndTime)", key: `waiting: .*StartTime=(tomorrow|now).*`, reason: timingReason},
 		{where: "record:(StartTime|EndTime)", key: "waiting: scancel .*", want: "submit", got: "Unknown|submit", reason: "In Muster, a job that is canceled before it starts has no start time."},
+		{where: "record:ReqTRES", key: `waiting: .*MinMemoryCPU=0`, want: "cpu=2,mem=200M,.*", got: "cpu=2,mem=4000M,.*", reason: "In both, the job then gets all the memory of its node. Slurm keeps showing the earlier request in `ReqTRES`."},
 		{where: "record:SecsPreSuspend", reason: timingReason},
 		{where: "record:line0", key: "node: .*", want: `.*\*.*`, reason: "A node of the recorded Slurm cluster was slow to respond and was marked with `*`."},
 		{where: "stdout", key: "node: .*show node.*", reason: "The output depends on the host and on when the command runs."},

@@ -25,7 +25,7 @@ func listingDifferences() []knownDifference {
 		{where: "stdout", key: `sacct -X .*-S now-1hours .*`, extraLines: `held|beg(in|\+)|arr(ay|\+)|dep(ends|\+)|gpus|gone|<J([4-79]|12)>`, reason: "Muster also lists jobs that are pending or were canceled before they could start: the record exists as soon as the job is submitted."},
 		{where: "stdout", key: `sinfo (-N|.* -N|-O State).*|squeue (-j|--nohead)`, anyOrder: true, reason: "The order of lines that sort equally is unspecified, and in Slurm varies between calls."},
 		{where: "stdout", key: `sacct .*Flags.*`, want: "[^C]*(SchedBackfill|SchedMain),Star.*", got: "[^C]*SchedMain,Star.*", reason: "The flags name the scheduler (main or backfill) that happened to start the job."},
-		{where: "stdout", key: `sacct .*PlannedCPURAW.*`, want: `([a-z0-9]+[ |]*\d*[ |]*\d*[ |]*\n\s*)*`, got: `\s*([a-z0-9]+[ |]*\d*[ |]*\d*[ |]*\n\s*)*`, reason: "The value depends on how long the job was pending."},
+		{where: "stdout", key: `sacct .*PlannedCPURAW.*`, want: `\s*([a-z0-9]+[ |]*\d*[ |]*\d*[ |]*\n\s*)*`, got: `\s*([a-z0-9]+[ |]*\d*[ |]*\d*[ |]*\n\s*)*`, reason: "The value depends on how long the job was pending."},
 		{where: "stdout", key: `squeue .*%12L.*`, want: `TIME_LEFT[^a-z]*(<span>|[^a-z])*`, got: `TIME_LEFT[^a-z]*(<span>|[^a-z])*`, reason: "The value depends on when the command runs."},
 		{where: "stdout", key: `sacct -X -n -I 4 .*`, reason: "In Muster, `-I 4` selects the jobs that have four CPUs."},
 		{where: "code|stderr", key: `sacct .*-q nosuch .*`, reason: "In Muster, an unknown QOS matches no jobs instead of being an error."},
