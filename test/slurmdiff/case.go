@@ -8,13 +8,14 @@ import (
 // Case is one generated command line. It is stored as JSON in a Recording.
 type Case struct {
 	Options    []string `json:",omitempty"` // long names of the options used, to match known differences
-	Command    string   // sbatch, squeue, etc.
+	Command    string   // sbatch, squeue, etc.; for a probe, its name
 	Args       []string `json:",omitempty"` // excluding the script path
 	Env        []string `json:",omitempty"` // NAME=value
 	Directives []string `json:",omitempty"` // text after #SBATCH, one entry per line
 	Runs       bool     `json:",omitempty"` // the job runs and its environment is compared
-	Family     string   `json:",omitempty"` // for change cases: the family that sets up and inspects state
-	Root       bool     `json:",omitempty"` // for change cases: run as root instead of the test user
+	Family     string   `json:",omitempty"` // the family of a change case, or the suite of a probe
+	Root       bool     `json:",omitempty"` // for change cases and probes: run as root instead of the test user
+	Script     string   `json:",omitempty"` // for probes: the bash script
 }
 
 // Key formats the case like a shell command line. The result identifies the case in recordings and

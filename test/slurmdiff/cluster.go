@@ -64,8 +64,11 @@ func (c *Cluster) runAsUser(name string, args, env []string) Answer {
 // AsRoot runs a command with the credentials of the test process, which must be root.
 func (c *Cluster) AsRoot(name string, args ...string) Answer { return c.run(name, args, nil, nil) }
 
+// commandTimeout limits a command or a whole probe.
+const commandTimeout = 4 * time.Minute
+
 func (c *Cluster) run(name string, args, env []string, credential *syscall.Credential) Answer {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	path := name
 	if !filepath.IsAbs(name) {
@@ -74,6 +77,7 @@ func (c *Cluster) run(name string, args, env []string, credential *syscall.Crede
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Args[0] = name
 	cmd.Dir = c.Dir
+	cmd.WaitDelay = time.Second // a background process may keep the output open
 	cmd.Env = append([]string{
 		"PATH=/usr/bin:/bin", "HOME=/", "USER=" + userName, "LOGNAME=" + userName, "SHELL=/bin/sh", "LC_ALL=C", "TZ=UTC", "FOO=foo",
 	}, append(append([]string(nil), c.Env...), env...)...)

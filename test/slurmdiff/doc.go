@@ -3,7 +3,7 @@
 // Slurm 26.05 gave. Slurm's answers are stored in testdata, so the comparison needs no Slurm
 // installation.
 //
-// There are four suites:
+// There are five tests:
 //
 //   - TestSubmit runs sbatch with every option in every form of value, and with every pair of
 //     options.
@@ -12,6 +12,7 @@
 //     family sets up (a job, an account, a reservation) and runs one command; the resulting state
 //     is compared too.
 //   - TestScenarios runs the hand-written command sequences in testdata/scenarios.txt.
+//   - TestProbes runs suites of generated scripts that observe running jobs; see probeSuite.
 //
 // In the generated suites, a difference fails the test unless it is a known difference, listed
 // with its reason in known*.go, or an open difference, listed in testdata/*open.txt because nobody
@@ -23,5 +24,6 @@
 //	SLURMDIFF_PEER=DIR go test -tags record ./test/slurmdiff -run TestRecord
 //
 // where DIR contains Slurm's commands and SLURM_CONF points to a cluster named "conform" with the
-// layout of test/conformance/cluster.toml.
+// layout of test/conformance/cluster.toml. The probe suites are recorded one at a time, as with
+// -run TestRecordProbes/exit, on a Slurm with cgroups that matches the suite's layout.
 package slurmdiff

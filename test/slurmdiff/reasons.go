@@ -15,7 +15,11 @@ type Reason struct {
 // Reasons returns all known differences, merging those that have the same cases and explanation.
 func Reasons() []Reason {
 	var out []Reason
-	for _, e := range slices.Concat(generalDifferences(), triagedDifferences()) {
+	known := slices.Concat(generalDifferences(), triagedDifferences())
+	for _, s := range probeSuites() {
+		known = append(known, s.known...)
+	}
+	for _, e := range known {
 		r := Reason{Cases: e.key, Where: e.where, Why: e.reason}
 		if r.Cases == "" && len(e.options) > 0 {
 			r.Cases = "--" + strings.Join(e.options, "|--")

@@ -96,3 +96,47 @@ func TestRecordScenarios(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// TestRecordProbes records the answers to the probes that are new, have changed, or match
+// $SLURMDIFF_PROBE. Select one suite with -run, because each needs its own Slurm configuration.
+func TestRecordProbes(t *testing.T) {
+	filter := probeFilter(t)
+	for _, s := range probeSuites() {
+		t.Run(s.name, func(t *testing.T) {
+			recorded, err := recordedProbes(&s)
+			if err != nil {
+				recorded = make(map[string]Answer) // nothing recorded yet
+			}
+			var stale []Case
+			for _, probe := range s.probes {
+				_, ok := recorded[probeIdentity(&probe)]
+				if !ok || filter != nil && filter.MatchString(probe.Command) {
+					stale = append(stale, probe)
+				}
+			}
+			fresh, err := slurmCluster(t).runProbes(stale, s.workers)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, a := range fresh {
+				t.Logf("%s: exit code %d, stdout %q, stderr %q, %q", stale[i].Key(), a.Code, a.Stdout, a.Stderr, a.Record)
+				if a.Code != 0 {
+					t.Errorf("%s failed on Slurm and is not recorded", stale[i].Key())
+					continue
+				}
+				recorded[probeIdentity(&stale[i])] = a
+			}
+			var probes []Case
+			var answers []Answer
+			for _, probe := range s.probes {
+				if a, ok := recorded[probeIdentity(&probe)]; ok {
+					probes = append(probes, probe)
+					answers = append(answers, a)
+				}
+			}
+			if err := NewRecording("", 0, probes, answers).Write(s.recordingFile()); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}

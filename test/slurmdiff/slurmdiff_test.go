@@ -72,19 +72,25 @@ func runSubmitCases(t *testing.T, c *Cluster, cases []Case) []Answer {
 // startMuster starts a Muster cluster with the same layout as the recorded Slurm cluster.
 func startMuster(t *testing.T) *Cluster {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("requires root to submit jobs as the user in the recording")
-	}
 	layout, err := os.ReadFile("../conformance/cluster.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startMusterWith(t, strings.Replace(string(layout), `name = "conformance"`, `name = "conform"`, 1))
+}
+
+// startMusterWith starts a Muster cluster from the text of a cluster.toml and further flags for
+// "muster dev up".
+func startMusterWith(t *testing.T, layout string, flags ...string) *Cluster {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("requires root to submit jobs as the user in the recording")
+	}
 	file := filepath.Join(t.TempDir(), "cluster.toml")
-	text := strings.Replace(string(layout), `name = "conformance"`, `name = "conform"`, 1)
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(layout), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	up := cluster.Up(t, "--conf", file)
+	up := cluster.Up(t, append([]string{"--conf", file}, flags...)...)
 	dir := newScratchDir(t)
 	bin := filepath.Join(dir, "bin") // a copy that the test user can access
 	if out, err := exec.Command("cp", "-a", up.Bin, bin).CombinedOutput(); err != nil {
