@@ -40,8 +40,12 @@ func (s *surface) add(kind string, e entry) {
 	s.entries[kind] = append(s.entries[kind], e)
 }
 
-// supported is the status of a name that works as in Slurm.
-const supported = "supported"
+// The statuses of a name that is meant to work as in Slurm, with and without a test that checks its
+// value or effect.
+const (
+	supported = "supported"
+	untested  = "untested"
+)
 
 // formatStatus returns the text for the Status column.
 func formatStatus(refuse, note string) string {
@@ -413,6 +417,7 @@ func TestCompatibility(t *testing.T) {
 			}
 		}
 	}
+	markUntested(t, all)
 	want := renderPage(t, all)
 	if os.Getenv("MUSTER_GENERATE") != "" {
 		if err := os.WriteFile(compatibilityPage, []byte(want), 0o644); err != nil {

@@ -9,6 +9,10 @@ import (
 
 // TestCommands_MatchSlurm checks the output and exit code of individual commands against those of
 // Slurm 26.05. In the table, J stands for the ID of a started job and H for the ID of a held job.
+//
+// Verifies: srun option jobid overlap
+// Verifies: sacct option flags
+// Verifies: scontrol entity slurmd
 func TestCommands_MatchSlurm(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	running := s.startGatedJob("job")

@@ -10,6 +10,8 @@ import (
 
 // TestStep_TaskDistribution compares the placement of tasks with that of Slurm 26.05.3 for the
 // same commands on four nodes of eight CPUs. want lists the task IDs on each node.
+//
+// Verifies: srun option distribution
 func TestStep_TaskDistribution(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "4", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const where = `sh -c 'echo $SLURMD_NODENAME $SLURM_PROCID'`

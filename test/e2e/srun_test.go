@@ -40,6 +40,8 @@ func TestSrun_Basics(t *testing.T) {
 }
 
 // testLabeledOutput runs 16 tasks that write 50 lines each and checks that every line arrives.
+//
+// Verifies: srun option label
 func testLabeledOutput(s *session) {
 	out := s.MustRun(s.dir, "srun", "-N4", "-n16", "-l", "sh", "-c", "for i in $(seq 50); do echo line $i of $SLURM_PROCID; done")
 	seen := map[string]bool{}
@@ -113,6 +115,8 @@ func testSignalForwarding(s *session) {
 
 // testSattachDetach attaches to one task, interrupts sattach as Ctrl-C would, and checks that the
 // step continues.
+//
+// Verifies: sattach option label output-filter
 func testSattachDetach(s *session) {
 	id := s.submit("-n2", "--wrap", `srun sh -c 'touch up; while ! [ -e go.gate ]; do echo here; sleep 0.05; done'`)
 	s.await("the task runs", func() bool { return s.exists("up") })

@@ -28,6 +28,8 @@ func runShellCases(t *testing.T, cases []shellCase) {
 }
 
 // All task output arrives, in whole lines and at the right destination.
+//
+// Verifies: srun option output error pty unbuffered het-group
 func TestStep_Output(t *testing.T) {
 	runShellCases(t, []shellCase{
 		// The reader pauses for longer than a node waits for open pipes to drain.
@@ -54,6 +56,8 @@ func TestStep_Output(t *testing.T) {
 }
 
 // A task that does not read its stdin blocks neither other tasks nor output.
+//
+// Verifies: srun option input
 func TestStep_Input(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"one task reads before the others", `head -c 20000000 /dev/urandom >data

@@ -6,6 +6,8 @@ import (
 )
 
 // TestStep_ExitCodes checks when a step ends and with which exit code.
+//
+// Verifies: srun option wait-for-children
 func TestStep_ExitCodes(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
@@ -21,6 +23,10 @@ func TestStep_ExitCodes(t *testing.T) {
 
 // With --oom-kill-step on srun or on the job, an OOM kill also terminates the tasks on other
 // nodes.
+//
+// Verifies: srun option oom-kill-step
+// Verifies: salloc option oom-kill-step
+// Verifies: sbatch option oom-kill-step
 func TestStep_OOMKillStep(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("memory limits need root")
@@ -34,6 +40,8 @@ func TestStep_OOMKillStep(t *testing.T) {
 }
 
 // TestStep_LaunchOptions covers options that control what a step runs, where and when.
+//
+// Verifies: srun option multi-prog relative immediate
 func TestStep_LaunchOptions(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"multi-prog sets the task count", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
@@ -50,6 +58,8 @@ srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 
 // TestSbcast_TargetNodes checks which nodes receive a file. The nodes share a directory, so the
 // destination is a missing one, and each node names itself in the error.
+//
+// Verifies: sbcast option jobid
 func TestSbcast_TargetNodes(t *testing.T) {
 	const nodes = ` 2>&1 | grep -o 'BCAST(n.)' | sort | cut -c7-8`
 	runShellCases(t, []shellCase{
@@ -65,6 +75,8 @@ PATH=$PWD:$PATH salloc sbcast dirname copy && test -e copy && ! test -e ran`, ""
 }
 
 // srun accepts the environment variables set by its job's options.
+//
+// Verifies: salloc option distribution
 func TestStep_InheritsJobOptions(t *testing.T) {
 	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
 	runShellCases(t, []shellCase{

@@ -53,6 +53,8 @@ func (s *session) runCommand(args ...string) (stdout, stderr string, code int) {
 }
 
 // srun reports failed tasks with the same messages as in Slurm 26.05.
+//
+// Verifies: srun option kill-on-bad-exit wait
 func TestSrun_FailureMessages(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const aborted = "srun: Job step aborted: Waiting up to 32 seconds for job step to finish.\n"
@@ -89,6 +91,8 @@ func TestSrun_FailureMessages(t *testing.T) {
 
 // srun runs its prolog and epilog on its own host, before and after the tasks, and passes them the
 // step's command line.
+//
+// Verifies: srun option prolog epilog
 func TestSrun_PrologAndEpilog(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	hook := s.script("say.sh", "#!/bin/sh\necho $SLURM_SCRIPT_CONTEXT $SLURM_JOB_ID.$SLURM_STEP_ID \"$@\"\n")
@@ -113,6 +117,10 @@ func TestSrun_PrologAndEpilog(t *testing.T) {
 
 // The cluster's task prolog and then the step's may change a task's environment and print to its
 // output. Task epilogs run after the task, as its user.
+//
+// Verifies: srun option task-prolog task-epilog
+// Verifies: srun output SLURM_TASK_PID
+// Verifies: sbatch option quiet
 func TestTask_PrologAndEpilog(t *testing.T) {
 	dir := t.TempDir()
 	s := &session{t: t, dir: dir}
@@ -181,6 +189,9 @@ func TestStep_ConfinesTasks(t *testing.T) {
 
 // sstat reports which task uses the most memory, and the batch step's usage separately from that
 // of other steps.
+//
+// Verifies: sstat option allsteps jobs format noheader parsable2
+// Verifies: sstat field JobID NTasks MaxRSS MaxRSSNode MaxRSSTask
 func TestSstat_RunningSteps(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	// Task 1 holds 20 MB in a shell variable; task 0 does not.
@@ -198,6 +209,9 @@ func TestSstat_RunningSteps(t *testing.T) {
 }
 
 // Commands separated by colons run as one application.
+//
+// Verifies: srun output SLURM_JOB_ID SLURM_STEP_ID SLURM_PROCID SLURM_NTASKS SLURM_NODEID SLURMD_NODENAME
+// Verifies: salloc option quiet
 func TestStep_Heterogeneous(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "3", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const show = `sh -c 'echo $0 $SLURM_JOB_ID.$SLURM_STEP_ID rank $SLURM_PROCID of $SLURM_NTASKS, node $SLURM_NODEID' `
@@ -220,6 +234,8 @@ func TestStep_Heterogeneous(t *testing.T) {
 }
 
 // On a node with real CPUs, each task is bound to the CPUs that --cpu-bind selects.
+//
+// Verifies: srun option cpu-bind mem-bind
 func TestStep_CPUBinding(t *testing.T) {
 	c := startRealNodeCluster(t, t.TempDir())
 	s := &session{Cluster: c, t: t, dir: t.TempDir()}
@@ -254,6 +270,8 @@ func TestStep_CPUBinding(t *testing.T) {
 
 // TestSrun_LaunchModes covers --bcast, --async, and a step that waits for the resources of
 // another.
+//
+// Verifies: srun option bcast bcast-exclude send-libs async parsable
 func TestSrun_LaunchModes(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	s.script("tell", "#!/bin/sh\necho $0 $SLURMD_NODENAME\n")

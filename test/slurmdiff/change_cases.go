@@ -303,6 +303,8 @@ scancel -b -s CONT @0@
 `
 
 // cancelLines are scancel commands to run against a queue of four pending jobs.
+//
+// Verifies: scancel option name partition user me qos
 const cancelLines = `
 scancel -n two
 scancel --name=two,one

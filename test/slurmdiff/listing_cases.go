@@ -2,6 +2,11 @@ package slurmdiff
 
 // listingLines holds hand-written listing cases, one per line. Words are separated by one space,
 // "~" stands for a space within a word, and @n@ for the ID of job n of queueJobs.
+//
+// Verifies: squeue option sort long array noheader user states partition account qos name nodelist licenses jobs format Format start only-job-state
+// Verifies: sinfo option long summarize Node noheader partition nodes states dead sort format Format
+// Verifies: sacct option parsable delimiter brief long units nnodes partition jobs
+// Verifies: scontrol entity licenses
 const listingLines = `
 squeue -S i
 squeue -l -S i

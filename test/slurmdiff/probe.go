@@ -23,11 +23,15 @@ type probeSuite struct {
 	workers int               // probes that run concurrently; 0 means 1
 	sample  int               // without MUSTER_FULL, only every sample-th probe runs; 0 means all
 	known   []knownDifference // their keys match "SUITE: PROBE", or "SUITE: root: PROBE"
+
+	// verifies lists generated names for the compatibility page; see Verified.
+	verifies []Name
 }
 
 // probeSuites returns all probe suites.
 func probeSuites() []probeSuite {
 	return []probeSuite{
+		optionsSuite(),
 		exitSuite(),
 	}
 }
