@@ -82,6 +82,7 @@ type StepRequest struct {
 	Stderr      string `wire:"31"`
 	GPUsFromEnv bool   `wire:"33"` // Gres.PerJob came from the environment, not the command line
 	Ports       int32  `wire:"34"` // number of ports to reserve, or PortsByTasks
+	Interactive bool   `wire:"90"` // create job.InteractiveStep, which holds no resources
 }
 
 // CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
@@ -141,7 +142,7 @@ type Grant struct {
 	Tasks    uint32      `wire:"7"` // total over all nodes
 	Nodes    []GrantNode `wire:"8"`
 	Hidden   bool        `wire:"9"`
-	Attach   bool        `wire:"10"` // permits only attaching to the step's output
+	Attach   bool        `wire:"10"` // permits only attaching to the step's input and output
 	GPUBind  string      `wire:"11"` // --gpu-bind; "" binds according to GrantNode.PerTask
 	KillWait uint32      `wire:"12"` // seconds between SIGTERM and SIGKILL
 	Prolog   string      `wire:"13"` // site program that srun runs before the step; "" for none
@@ -158,9 +159,10 @@ type GrantNode struct {
 	CPUs      uint32          `wire:"4"`
 	MemoryMB  uint64          `wire:"5"`
 	Devices   []job.GRESShare `wire:"6"`
-	PerTask   []job.GRESShare `wire:"7"` // GRES for each task; empty gives every task all of Devices
-	Cores     *bitset.Set     `wire:"8"` // cores on the node; nil means the job's cores
-	Preferred []string        `wire:"9"` // host:port pairs from cluster.toml, tried before Address
+	PerTask   []job.GRESShare `wire:"7"`  // GRES for each task; empty gives every task all of Devices
+	Cores     *bitset.Set     `wire:"8"`  // cores on the node; nil means the job's cores
+	Preferred []string        `wire:"9"`  // host:port pairs from cluster.toml, tried before Address
+	X11       bool            `wire:"90"` // the job's --x11 selects this node
 }
 
 // Route returns all of the node's addresses, comma-separated, in order of preference.
@@ -256,6 +258,9 @@ type StepStart struct {
 	WaitForChildren bool `wire:"41"`
 	KillOnBadExit   bool `wire:"42"`
 
+	// X11Nodes lists the nodes, as indexes into Grant.Nodes, whose tasks get a forwarded display.
+	X11Nodes []uint32 `wire:"90"`
+
 	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
 	// program started by MPI_Comm_spawn.
 	InitialPairs []string `wire:"37"`
@@ -318,10 +323,11 @@ type StepInput struct {
 	EndReason  uint8  `wire:"6"`  // why Signal terminates the step; reported in its output
 	Fence      *Fence `wire:"7"`  // MPI key-value exchange
 	Offset     uint64 `wire:"8"`  // offset of Data in the input stream
-	Node       uint32 `wire:"9"`  // index of the node that Ack refers to
+	Node       uint32 `wire:"9"`  // index of the node that Ack and X11 refer to
 	Ack        uint64 `wire:"10"` // srun has received Node's events up to this sequence number
 	ClientGone bool   `wire:"11"` // srun has exited; terminate the tasks
 	Widen      bool   `wire:"12"` // input is stalled; srun requests WideInputWindow
+	X11        []byte `wire:"90"` // frame of the X11 tunnel to Node
 }
 
 // Values of StepInput.EndReason.
@@ -346,6 +352,7 @@ type StepEvent struct {
 	Seq           uint64       `wire:"12"` // per-node sequence number; 0 for an unsequenced event
 	Reconnected   bool         `wire:"13"` // the node was reconnected; resend its unconsumed input
 	Widened       bool         `wire:"14"` // the node accepts WideInputWindow
+	X11           []byte       `wire:"90"` // frame of the node's X11 tunnel
 }
 
 // TaskUsage is the current resource usage of a running task, summed over its processes.

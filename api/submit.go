@@ -31,6 +31,9 @@ type SubmitReply struct {
 	Messages []string   `wire:"2"`
 	Cluster  string     `wire:"3"`
 	Test     TestResult `wire:"4"` // set for a TestOnly request
+	// InteractiveStepOptions holds the arguments, in shell syntax, of the srun that salloc runs if
+	// it has no command. If it is empty, salloc runs a local shell.
+	InteractiveStepOptions string `wire:"90"`
 }
 
 // TestResult is the estimate of where and when a job would start.

@@ -372,6 +372,7 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &g.PerTask)
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
+	coder.Bool(90, &g.X11)
 }
 
 // Code implements wire.Message.
@@ -940,6 +941,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Uint64(12, &s.Seq)
 	coder.Bool(13, &s.Reconnected)
 	coder.Bool(14, &s.Widened)
+	coder.Bytes(90, &s.X11)
 }
 
 // Code implements wire.Message.
@@ -956,6 +958,7 @@ func (s *StepInput) Code(coder *wire.Coder) {
 	coder.Uint64(10, &s.Ack)
 	coder.Bool(11, &s.ClientGone)
 	coder.Bool(12, &s.Widen)
+	coder.Bytes(90, &s.X11)
 }
 
 // Code implements wire.Message.
@@ -1010,6 +1013,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 32, &s.TasksPerGPU)
 	coder.Bool(33, &s.GPUsFromEnv)
 	wire.Int(coder, 34, &s.Ports)
+	coder.Bool(90, &s.Interactive)
 }
 
 // Code implements wire.Message.
@@ -1065,6 +1069,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(40, &s.Unbuffered)
 	coder.Bool(41, &s.WaitForChildren)
 	coder.Bool(42, &s.KillOnBadExit)
+	wire.Ints(coder, 90, &s.X11Nodes)
 }
 
 // Code implements wire.Message.
@@ -1084,6 +1089,7 @@ func (s *SubmitReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &s.Messages)
 	coder.String(3, &s.Cluster)
 	wire.Struct(coder, 4, &s.Test)
+	coder.String(90, &s.InteractiveStepOptions)
 }
 
 // Code implements wire.Message.

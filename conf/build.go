@@ -52,10 +52,16 @@ func (b *builder) build() *File {
 			SrunProlog: b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
 			SrunEpilog: b.absolutePath("programs", "srun_epilog", s.Programs.SrunEpilog),
 			Reboot:     b.absolutePath("programs", "reboot", s.Programs.Reboot),
+
+			UseInteractiveStep:     s.Programs.UseInteractiveStep,
+			InteractiveStepOptions: s.Programs.InteractiveStepOptions,
 		},
 	}
 	if mpi := b.oneOf("programs", "mpi", s.Programs.MPI, "none", "pmi2", "pmix"); mpi != "none" {
 		b.file.Cluster.Programs.MPI = mpi
+	}
+	if s.Programs.UseInteractiveStep && s.Programs.InteractiveStepOptions == "" {
+		b.fail("programs.interactive_step_options", "interactive_step_options must not be empty if use_interactive_step is set")
 	}
 	b.file.Cluster.Programs.Ports = b.stepPorts(s.Programs.Ports)
 	b.checkName("name", "cluster", s.Name)

@@ -169,16 +169,18 @@ type timersTable struct {
 }
 
 type programsTable struct {
-	Prolog     string  `toml:"prolog" doc:"Program run on each node of a job before the job's first process (Prolog). It runs as noded's user, with SLURM_ variables describing the job and none of the user's environment. If it fails, the node is drained and the job is requeued and held. It may run again if noded restarts in the meantime."`
-	Epilog     string  `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until it exits. If it fails, the node is drained."`
-	Timeout    seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
-	TaskProlog string  `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
-	TaskEpilog string  `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
-	SrunProlog string  `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
-	SrunEpilog string  `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
-	Ports      string  `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
-	MPI        string  `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
-	Reboot     string  `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	Prolog                 string  `toml:"prolog" doc:"Program run on each node of a job before the job's first process (Prolog). It runs as noded's user, with SLURM_ variables describing the job and none of the user's environment. If it fails, the node is drained and the job is requeued and held. It may run again if noded restarts in the meantime."`
+	Epilog                 string  `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until it exits. If it fails, the node is drained."`
+	Timeout                seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
+	TaskProlog             string  `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
+	TaskEpilog             string  `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
+	SrunProlog             string  `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
+	SrunEpilog             string  `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
+	Ports                  string  `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
+	MPI                    string  `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
+	UseInteractiveStep     bool    `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
+	InteractiveStepOptions string  `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
+	Reboot                 string  `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
 }
 
 type scratchTable struct {

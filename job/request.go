@@ -58,6 +58,7 @@ type Request struct {
 	KillOnInvalidDep TriState    `wire:"24"` // --kill-on-invalid-dep
 	NoKill           bool        `wire:"25"` // --no-kill: keep running if a node fails
 	Interactive      bool        `wire:"26"` // submitted by salloc or srun, so there is no batch script
+	X11              X11Mode     `wire:"90"` // --x11
 	Reboot           bool        `wire:"30"` // --reboot: reboot the nodes before the job starts
 	QOSByAdmin       bool        `wire:"31"` // an operator set the QOS, so the user needs no access to it
 	Options          []Option    `wire:"27"`

@@ -288,6 +288,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 29, &r.Staging)
 	coder.Bool(30, &r.Reboot)
 	coder.Bool(31, &r.QOSByAdmin)
+	wire.Uint(coder, 90, &r.X11)
 }
 
 // Code implements wire.Message.

@@ -73,6 +73,9 @@ type Programs struct {
 	Reboot string `wire:"9"` // RebootProgram: reboots the node that runs it
 
 	Ports job.Ports `wire:"10"` // range that steps may reserve (MpiParams=ports=)
+
+	UseInteractiveStep     bool   `wire:"90"` // salloc without a command runs srun with InteractiveStepOptions
+	InteractiveStepOptions string `wire:"91"` // in shell syntax
 }
 
 // Scratch configures the per-job directories on compute nodes, which are created under

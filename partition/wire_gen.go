@@ -224,6 +224,8 @@ func (p *Programs) Code(coder *wire.Coder) {
 	coder.String(8, &p.MPI)
 	coder.String(9, &p.Reboot)
 	wire.Struct(coder, 10, &p.Ports)
+	coder.Bool(90, &p.UseInteractiveStep)
+	coder.String(91, &p.InteractiveStepOptions)
 }
 
 // Code implements wire.Message.

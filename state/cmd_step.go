@@ -16,7 +16,7 @@ const (
 
 // StepCreate starts a step of a running job. The ID, state and start time of Step are filled in
 // when the command is applied. With KeepID the given ID is used, so that all components of a
-// heterogeneous step share one.
+// heterogeneous step share one. The interactive step also has a fixed ID.
 type StepCreate struct {
 	Job     job.ID   `wire:"1"`
 	Attempt uint32   `wire:"2"`
@@ -70,7 +70,9 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.Start = m.work.now
 	s.End = 0
 	s.Suspended = -r.Times.TotalSuspended()
-	r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
+	if s.ID != job.InteractiveStep {
+		r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
+	}
 	r.Steps = append(slices.Clip(r.Steps), s)
 	r.StepBytes += uint32(stepSize(&m.sizer, &s))
 	m.put(r)
@@ -84,14 +86,17 @@ func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
 
 // checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
 func (r *jobRow) checkNewStep(c *StepCreate) Result {
+	isInteractive := c.KeepID && c.Step.ID == job.InteractiveStep
 	switch {
+	case isInteractive && r.hasStep(c.Step.ID):
+		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has already had its interactive step; use srun --overlap --pty instead", c.Job)}
 	case c.KeepID && r.hasStep(c.Step.ID):
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d already has a step %d", c.Job, c.Step.ID)}
 	case r.Alloc.Booting:
 		return Result{Code: StepMustWait, Text: fmt.Sprintf("the nodes of job %d are still rebooting", c.Job)}
 	case len(r.Steps) >= maxRunningSteps:
 		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
-	case c.KeepID && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
+	case c.KeepID && !isInteractive && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):
 		return Result{Code: Invalid, Text: fmt.Sprintf("step %d.%d is not a component of a heterogeneous step", c.Job, c.Step.ID)}
 	}
 	return Result{}

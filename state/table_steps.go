@@ -54,7 +54,8 @@ func (e *endedStep) list() []*job.Step {
 	return out
 }
 
-// allSteps returns the running and ended steps of the current attempt, sorted by ID.
+// allSteps returns the running and ended steps of the current attempt, sorted by ID. The
+// interactive step comes first.
 func (r *jobRow) allSteps() []job.Step {
 	if r.endedSteps == nil {
 		return r.Steps
@@ -64,13 +65,13 @@ func (r *jobRow) allSteps() []job.Step {
 		out = append(out, *s)
 	}
 	out = append(out, r.Steps...)
-	slices.SortFunc(out, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b job.Step) int { return cmp.Compare(int32(a.ID), int32(b.ID)) })
 	return out
 }
 
 // hasStep reports whether a step with the given ID was created in the current attempt.
 func (r *jobRow) hasStep(id job.StepID) bool {
-	if uint32(id) >= r.StepSeq {
+	if uint32(id) >= r.StepSeq && id != job.InteractiveStep {
 		return false
 	}
 	for e := r.endedSteps; e != nil; e = e.prev {

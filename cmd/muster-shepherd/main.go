@@ -13,6 +13,7 @@ import (
 	"muster/internal/timerslack"
 	"muster/noded/pmi"
 	"muster/noded/shepherd"
+	"muster/noded/x11proxy"
 )
 
 // gcPercent is the default of GOGC. The live heap is so small that 100 would collect constantly.
@@ -35,6 +36,13 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == pmi.HostCommand {
 		if err := pmi.Host(); err != nil {
 			fmt.Fprintln(os.Stderr, "muster-shepherd: PMI server failed:", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == x11proxy.Command {
+		if err := x11proxy.Main(); err != nil {
+			fmt.Fprintln(os.Stderr, "muster-shepherd: X11 proxy failed:", err)
 			os.Exit(1)
 		}
 		return

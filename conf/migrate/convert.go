@@ -219,12 +219,23 @@ func convertPriorityFlags(m *migration, p *param) {
 	}
 }
 
-// convertPrologFlags reports all flags other than Alloc and Contain. Those two always apply:
-// prologs run on all of a job's nodes before its first process, and muster adopt moves SSH
-// sessions into jobs.
+// convertPrologFlags reports all flags other than Alloc, Contain and X11. Those always apply:
+// prologs run on all of a job's nodes before its first process, muster adopt moves SSH
+// sessions into jobs, and --x11 needs no setting.
 func convertPrologFlags(m *migration, p *param) {
 	for _, w := range splitList(strings.ToLower(p.value)) {
-		if w != "alloc" && w != "contain" {
+		if w != "alloc" && w != "contain" && w != "x11" {
+			m.noteLost(p.withValue(w), "not supported")
+		}
+	}
+}
+
+// convertLaunchParameters converts use_interactive_step and reports all other flags.
+func convertLaunchParameters(m *migration, p *param) {
+	for _, w := range splitList(strings.ToLower(p.value)) {
+		if w == "use_interactive_step" {
+			m.section("programs").set(w, "true")
+		} else {
 			m.noteLost(p.withValue(w), "not supported")
 		}
 	}

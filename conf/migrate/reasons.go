@@ -46,8 +46,8 @@ func skipReasons() map[string]skipReason {
 			"controllers do not run such programs; use the node prolog and epilog", true},
 		{"PrologTimeout EpilogTimeout",
 			"[programs] prolog_epilog_timeout applies to both", true},
-		{"InteractiveStepOptions SallocDefaultCommand",
-			"salloc runs the user's shell on the submitting host", true},
+		{"SallocDefaultCommand",
+			"set use_interactive_step and interactive_step_options in [programs] instead", true},
 		{"UnkillableStepProgram UnkillableStepTimeout",
 			"a job's resources are released only when its last process exits, however long that takes", true},
 		{"UsePAM",
@@ -70,7 +70,7 @@ func skipReasons() map[string]skipReason {
 			"MCS labels are not supported", true},
 		{"FederationParameters AccountingStorageExternalHost",
 			"multi-cluster operation is not supported", true},
-		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters LaunchParameters X11Parameters JobFileAppend MaxBatchRequeue RequeueExit RequeueExitHold ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
+		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters X11Parameters JobFileAppend MaxBatchRequeue RequeueExit RequeueExitHold ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
 			"not supported", true},
 	} {
 		for name := range strings.FieldsSeq(g.names) {

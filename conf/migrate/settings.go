@@ -135,6 +135,9 @@ func converters() map[string]converter {
 		"mpidefault":          convertMPIDefault,
 		"mpiparams":           convertMPIParams,
 
+		"launchparameters":       convertLaunchParameters,
+		"interactivestepoptions": asString("programs", "interactive_step_options"),
+
 		"maxarraysize":             asInt("limits", "max_array_size"),
 		"maxjobcount":              asInt("limits", "max_jobs"),
 		"defmempercpu":             asInt("policy", "def_mem_per_cpu"),

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"sync"
 
@@ -180,25 +181,39 @@ func (v *viewers) end() {
 	v.list = nil
 }
 
-// attach streams the output of a running step until it ends.
-func (s *server) attach(stream pb.Node_StepServer, g *api.Grant) error {
+// attach streams the output of a running step until it ends, and passes the viewer's input to
+// its tasks.
+func (s *server) attach(stream pb.Node_StepServer, g *api.Grant, start *api.StepStart) error {
 	st := s.runner.steps.find(stepKey{g.Job, g.Attempt, g.Step})
 	if st == nil || st.job.Launch.Uid != g.UID {
 		return refuse(stream, fmt.Errorf("step %d.%d is not running on node %s", g.Job, g.Step, s.runner.cfg.Node))
 	}
 	events := st.viewers.join()
 	defer st.viewers.leave(events)
+	input := newViewerInput(st, start)
+	defer input.queue.close()
+	ctx, cancel := context.WithCancel(stream.Context())
+	defer cancel()
+	go st.guard(s.ctx, func() {
+		defer cancel()
+		input.receiveLoop(ctx, stream)
+	})
+	done := &pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})}
 	for {
 		select {
+		case e := <-input.replies:
+			if err := stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, e)}); err != nil {
+				return err
+			}
 		case encoded, ok := <-events:
 			if !ok {
-				return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})})
+				return stream.Send(done)
 			}
 			if err := stream.Send(&pb.StepStreamReply{Event: encoded}); err != nil {
 				return err
 			}
-		case <-stream.Context().Done():
-			return nil
+		case <-ctx.Done():
+			return stream.Send(done)
 		case <-s.ctx.Done():
 			return nil
 		}

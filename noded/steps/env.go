@@ -142,6 +142,11 @@ func (t *task) buildSpec() error {
 	if err != nil {
 		return err
 	}
+	display, err := st.x11.setUpTask(t, s)
+	if err != nil {
+		return err
+	}
+	extra = slices.Concat(extra, display)
 	if len(extra) > 0 {
 		s.Env, s.Unset = t.environment(extra)
 	}

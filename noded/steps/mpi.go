@@ -24,6 +24,13 @@ type mpiServer interface {
 	stop()
 }
 
+// newMPIHelper returns a helper whose failure aborts the MPI program.
+func newMPIHelper(ctx context.Context, st *step, kind string, args ...string) *helper {
+	h := newHelper(ctx, st, kind, mpiHelperID, args...)
+	h.fail = func(problem string) { st.abortMPI("the PMI server " + problem + " on node " + st.runner.cfg.Node) }
+	return h
+}
+
 // selectMPI creates the step's MPI server, if it needs one, without starting it.
 func (st *step) selectMPI(ctx context.Context) error {
 	if st.start.MPI == "" {

@@ -15,7 +15,7 @@ import (
 // pmiServer is the mpiServer for PMI-1 and PMI-2. Its helper is a subcommand of muster-shepherd
 // (see pmi.Host).
 type pmiServer struct {
-	*mpiHelper
+	*helper
 	program pmi.Program
 }
 
@@ -94,4 +94,4 @@ func (p *pmiServer) completeFence(m *api.Fence) {
 }
 
 // stop implements mpiServer.
-func (p *pmiServer) stop() { p.mpiHelper.shutdown(wire.AppendFrame(nil, &pmi.HostRequest{End: true})) }
+func (p *pmiServer) stop() { p.helper.shutdown(wire.AppendFrame(nil, &pmi.HostRequest{End: true})) }

@@ -16,7 +16,7 @@ import (
 
 // pmixServer is the mpiServer for PMIx. Its helper is the muster-pmix program.
 type pmixServer struct {
-	*mpiHelper
+	*helper
 	config api.PMIxStart
 	ready  api.PMIxReady
 }
@@ -35,7 +35,7 @@ func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServe
 			return nil, fmt.Errorf("PMIx does not support several heterogeneous job components on the same node (%s)", n.Name)
 		}
 	}
-	p := &pmixServer{mpiHelper: newMPIHelper(ctx, st, "pmix", program), config: api.PMIxStart{World: *world, NodeIndex: st.start.NodeOffset + st.nodeIndex}}
+	p := &pmixServer{helper: newMPIHelper(ctx, st, "pmix", program), config: api.PMIxStart{World: *world, NodeIndex: st.start.NodeOffset + st.nodeIndex}}
 	p.readMessage = func(c net.Conn) error {
 		m := &api.Fence{}
 		err := readPMIxMessage(c, m)
@@ -99,6 +99,6 @@ func (p *pmixServer) completeFence(m *api.Fence) {
 // stop implements mpiServer. muster-pmix removes its own files.
 func (p *pmixServer) stop() {
 	if b, err := api.AppendFrame(nil, api.FrameEnd, nil); err == nil {
-		p.mpiHelper.shutdown(b)
+		p.helper.shutdown(b)
 	}
 }

@@ -43,6 +43,9 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if in.Fence != nil && st.mpi != nil {
 			st.mpi.completeFence(in.Fence)
 		}
+		if len(in.X11) > 0 && in.Node == st.nodeIndex {
+			st.x11.forward(in.X11)
+		}
 		if in.Rows > 0 {
 			st.resize(daemonCtx, in.Rows, in.Columns)
 		}

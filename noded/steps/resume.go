@@ -98,6 +98,8 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error {
 	st.events = newEventQueue(acked)
 	st.input = newInputQueue(len(st.nodeGrant.Tasks), st.inputConsumed.Load(), &s.runner.inputBudget)
+	st.tasksReady = make(chan struct{})
+	st.x11 = st.newX11Relay(s.ctx)
 	if err := st.selectMPI(s.ctx); err != nil {
 		st.unshare()
 		return refuse(stream, err)

@@ -69,7 +69,7 @@ func (s *server) serve(stream pb.Node_StepServer, st *step) error {
 	case st.grant.Attach && st.start.Stat:
 		return s.serveUsage(stream, st.grant)
 	case st.grant.Attach:
-		return s.attach(stream, st.grant)
+		return s.attach(stream, st.grant, st.start)
 	}
 	if st.start.Resume != nil {
 		return s.resume(stream, st)

@@ -39,6 +39,7 @@ type step struct {
 	tasks             []*task
 	bindings          []binding   // by local task index
 	mpi               mpiServer   // nil unless this is an MPI step
+	x11               *x11Relay   // nil unless the tasks get a display
 	peer              string      // address of srun's host
 	killed            bool        // also kill tasks that are still starting; owned by the event loop
 	notices           chan string // messages for srun to print
@@ -46,6 +47,7 @@ type step struct {
 	viewers           viewers
 	events            *eventQueue   // events for srun
 	prepared          atomic.Bool   // tasks and cgroup are complete, so other goroutines may read them
+	tasksReady        chan struct{} // closed when prepared is set
 	ended             atomic.Bool   // finished, although srun may still lack the last events
 	done              chan struct{} // closed when the step has ended here or noded stops
 	resumed           bool          // the tasks were started by a previous noded process
@@ -86,6 +88,7 @@ func (st *step) run(daemonCtx context.Context) {
 		if st.mpi != nil {
 			st.mpi.stop()
 		}
+		st.x11.stop()
 		st.close()
 		st.removeFiles()
 		if st.cgroup != nil {
@@ -96,6 +99,7 @@ func (st *step) run(daemonCtx context.Context) {
 		return
 	}
 	st.prepared.Store(true)
+	close(st.tasksReady)
 	if st.resumed {
 		st.resumeMPI()
 	}
@@ -118,6 +122,7 @@ func (st *step) run(daemonCtx context.Context) {
 	if st.mpi != nil {
 		st.mpi.stop()
 	}
+	st.x11.stop()
 	st.killLeftovers(daemonCtx)
 	st.drain()
 	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.attemptKey()) })

@@ -175,6 +175,7 @@ type StepOptions struct {
 	Overlap          bool
 	MultiProg        bool
 	Terminal         bool // --pty
+	Interactive      bool // --interactive
 	Async            bool
 	HetGroup         string
 	MPI              string

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/job"
 )
 
 // stepStringSetter returns a setter that stores the value, unchecked, in a StepOptions field.
@@ -33,6 +34,22 @@ func setPTY(o *Options, v string) error {
 		return &Error{Text: "--pty=" + v + " is not supported: run srun --pty in the terminal itself", Code: 1}
 	}
 	o.Step.Terminal = true
+	return nil
+}
+
+// setX11 parses --x11. Like Slurm, it accepts an unknown value and forwards nothing.
+func setX11(o *Options, v string) error {
+	switch strings.ToLower(v) {
+	case "", "all":
+		o.Job.X11 = job.X11All
+	case "first", "batch":
+		o.Job.X11 = job.X11First
+	case "last":
+		o.Job.X11 = job.X11Last
+	default:
+		o.Job.X11 = job.X11None
+		o.warnIgnored("x11="+v, "the value must be all, first or last")
+	}
 	return nil
 }
 

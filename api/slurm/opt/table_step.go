@@ -49,6 +49,8 @@ var stepTable = sync.OnceValue(func() []Option {
 			stepStringSetter(func(s *StepOptions) *string { return &s.HetGroup }), "SLURM_HET_GROUP").only(Srun).perComponent(),
 		withOptionalValue("immediate", 'I', "SECONDS", "exit if the resources are not available within this time (default 1)",
 			setImmediate, "SBATCH_IMMEDIATE").only(Srun | Salloc),
+		srunFlag("interactive", 0, "run one task on the job's first node without holding any resources, as salloc does for its shell",
+			func(s *StepOptions) { s.Interactive = true }),
 		withValue("jobid", 0, "ID", "run in this existing allocation",
 			stepStringSetter(func(s *StepOptions) *string { return &s.JobID })).only(Srun | Salloc),
 		withOptionalValue("kill-command", 'K', "SIGNAL", "signal the command if its allocation is revoked (default TERM)",
@@ -92,11 +94,12 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("threads", 'T', "COUNT", "number of threads for launching tasks (ignored)",
 			validateNumber("threads", 1, 1<<16), "SLURM_THREADS").only(Srun),
 		srunFlag("unbuffered", 'u', "forward output as soon as it is written, without line buffering",
-			func(s *StepOptions) { s.Unbuffered = true }, "SLURM_UNBUFFEREDIO").
-			differs("with --label, a line is printed only when it is complete"),
+			func(s *StepOptions) { s.Unbuffered = true }, "SLURM_UNBUFFEREDIO"),
 		withValue("wait", 'W', "SECONDS", "kill the remaining tasks this long after the first task exits; 0 waits forever",
 			setWait, "SLURM_WAIT").only(Srun),
-		unsupported("x11", 0, OptionalArg, "use ssh -X to one of the job's nodes, if the site allows logins there").only(Srun | Salloc),
+		withOptionalValue("x11", 0, "all|first|last", "let tasks on all nodes (the default), the first or the last use this X11 display",
+			setX11).only(Srun | Salloc).
+			differs("each step has its own display, which goes to the display of its srun and closes with the step"),
 	}
 })
 

@@ -22,10 +22,11 @@ import (
 
 // Allocation is a job allocation granted to salloc or srun.
 type Allocation struct {
-	ID         job.ID
-	Record     *api.JobRecord
-	Components []*api.JobRecord // all heterogeneous job components, starting with Record
-	cluster    string
+	ID                     job.ID
+	Record                 *api.JobRecord
+	Components             []*api.JobRecord // all heterogeneous job components, starting with Record
+	cluster                string
+	interactiveStepOptions string // see api.SubmitReply
 }
 
 // allocate requests an allocation and waits until it is granted. The allocation lasts as long as
@@ -58,7 +59,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 	if code, ok := c.waitForStart(id); !ok {
 		return nil, code
 	}
-	a := &Allocation{ID: id, cluster: reply.Cluster}
+	a := &Allocation{ID: id, cluster: reply.Cluster, interactiveStepOptions: reply.InteractiveStepOptions}
 	for _, id := range reply.Jobs {
 		r, err := c.lookupAllocation(id)
 		if err != nil {

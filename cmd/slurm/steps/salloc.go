@@ -27,7 +27,8 @@ func Salloc(in *cli.Invocation) int {
 	if c == nil {
 		return code
 	}
-	if len(c.args) == 0 {
+	hasCommand := len(c.args) > 0
+	if !hasCommand {
 		c.args = []string{in.Env("SHELL")}
 		if c.args[0] == "" {
 			c.args[0] = "/bin/sh"
@@ -59,6 +60,9 @@ func Salloc(in *cli.Invocation) int {
 	c.ringBell(time.Since(requestedAt))
 	if c.opts.Step.NoShell {
 		return 0
+	}
+	if !hasCommand && a.interactiveStepOptions != "" {
+		c.args = interactiveCommand(a.interactiveStepOptions)
 	}
 	return c.runLocalCommand(a)
 }

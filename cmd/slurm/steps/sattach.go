@@ -3,6 +3,7 @@ package steps
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,12 +22,12 @@ func SattachFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "error-filter", Arg: required, ArgName: "TASK", Help: "show only the standard error of this task"},
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
-		{Name: "input-filter", Arg: required, ArgName: "TASK", Unsupported: "a step's input stays with its srun"},
+		{Name: "input-filter", Arg: required, ArgName: "TASK", Help: "send standard input only to this task"},
 		{Name: "label", Short: 'l', Help: "prefix each line with its task number"},
 		{Name: "layout", Help: "print which tasks run on which node, and exit", Note: "with --distribution=arbitrary, tasks are numbered node by node"},
 		{Name: "output-filter", Arg: required, ArgName: "TASK", Help: "show only the output of this task, and only its standard error unless --error-filter is given"},
-		{Name: "pty", Unsupported: "a step's terminal stays with its srun"},
-		{Name: "quiet", Short: 'Q', Help: "ignored"},
+		{Name: "pty", Help: "pass all keystrokes to task 0 of a step that was started with srun --pty"},
+		{Name: "quiet", Short: 'Q', Help: "print only the step's output and errors"},
 		{Name: "usage", Short: 'u', Help: "same as --help"},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
@@ -34,14 +35,14 @@ func SattachFlags() []opt.Flag {
 }
 
 // Sattach implements sattach(1), which shows the output of a running step, starting with its most
-// recent lines. The step's input stays with its srun.
+// recent lines, and sends its own standard input to the tasks.
 func Sattach(in *cli.Invocation) int {
 	given, rest, ok, code := in.ParseOptions(SattachFlags(), 1)
 	if !ok {
 		return code
 	}
 	c := &StepCommand{In: in, opts: opt.NewOptions(&opt.Input{Program: opt.Srun, Now: in.Now(), Dir: in.Dir, UID: in.UID})}
-	o := sattachOptions{taskFilter: [2]int64{-1, -1}}
+	o := sattachOptions{taskFilter: [2]int64{-1, -1}, inputFilter: -1}
 	if stop, code := o.apply(in, c, given); stop {
 		return code
 	}
@@ -69,6 +70,9 @@ func Sattach(in *cli.Invocation) int {
 		printLayout(in, s.grant)
 		return 0
 	}
+	if err == nil && o.inputFilter >= int64(s.grant.Tasks) {
+		err = fmt.Errorf("Invalid --input-filter value: the step has no task %d", o.inputFilter)
+	}
 	if err == nil {
 		err = s.prepare(nil)
 	}
@@ -76,20 +80,23 @@ func Sattach(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	s.start.Stdin = "/dev/null"
+	if o.inputFilter >= 0 {
+		s.start.StdinRank = int32(o.inputFilter)
+	}
 	s.start.Env = nil
 	s.taskFilter = o.taskFilter
 	code = s.run()
 	if s.numExited < s.grant.Tasks {
-		fmt.Fprintf(in.Stderr, "sattach: the step has ended or the connection to it was lost: %d of %d tasks were seen to exit\n", s.numExited, s.grant.Tasks)
+		c.infof("the step has ended or the connection to it was lost: %d of %d tasks were seen to exit", s.numExited, s.grant.Tasks)
 	}
 	return code
 }
 
-// sattachOptions holds the options that select what sattach shows.
+// sattachOptions holds the options that select the tasks and streams that sattach connects to.
 type sattachOptions struct {
-	taskFilter [2]int64 // task whose stdout and stderr are shown; -1 means all
-	layout     bool     // print only the step's layout
+	taskFilter  [2]int64 // task whose stdout and stderr are shown; -1 means all
+	inputFilter int64    // task that gets standard input; -1 means all
+	layout      bool     // print only the step's layout
 }
 
 // apply applies the options. If stop is true, the command must exit with code.
@@ -97,36 +104,56 @@ func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.P
 	sameTask := true // --output-filter also filters stderr unless --error-filter is given
 	for _, g := range given {
 		switch g.Flag.Name {
-		case "output-filter", "error-filter":
+		case "input-filter", "output-filter", "error-filter":
 			n, err := strconv.ParseUint(g.Value, 10, 31)
 			if err != nil {
 				in.Errorf("Invalid --%s value: %s", g.Flag.Name, g.Value)
 				return true, 1
 			}
-			if g.Flag.Name == "output-filter" {
+			switch g.Flag.Name {
+			case "input-filter":
+				o.inputFilter = int64(n)
+			case "output-filter":
 				o.taskFilter[0] = int64(n)
-			} else {
+			default:
 				o.taskFilter[1] = int64(n)
 				sameTask = false
 			}
 		case "label":
 			c.opts.Step.Label = true
+		case "pty":
+			c.opts.Step.Terminal = true
+		case "quiet":
+			c.opts.Client.Quiet = true
 		case "layout":
 			o.layout = true
 		case "help", "usage":
 			return true, cli.PrintHelp(in, cli.Help{
 				Usage:   "[OPTIONS...] job_id.step_id",
-				Summary: "Attach to a running job step and show its output.",
+				Summary: "Attach to a running job step: show its output and send it standard input.",
 				Flags:   SattachFlags(),
 			})
 		case "version":
 			return true, cli.PrintVersion(in)
 		}
 	}
+	if c.opts.Client.Quiet && hasFlag(given, "verbose") {
+		in.Errorf("don't specify both --verbose (-v) and --quiet (-Q)")
+		return true, 1
+	}
+	if c.opts.Step.Terminal && max(o.inputFilter, o.taskFilter[0], o.taskFilter[1]) >= 0 {
+		in.Errorf("don't specify both --pty and I/O filtering")
+		return true, 1
+	}
 	if sameTask {
 		o.taskFilter[1] = o.taskFilter[0]
 	}
 	return false, 0
+}
+
+// hasFlag reports whether the option with the given name is among given.
+func hasFlag(given []opt.ParsedFlag, name string) bool {
+	return slices.ContainsFunc(given, func(g opt.ParsedFlag) bool { return g.Flag.Name == name })
 }
 
 // usageError is an error after which sattach prints its usage line.
@@ -184,7 +211,7 @@ func parseStepArg(words []string) (*api.JobRef, error) {
 		return nil, diagnoseStepID(words[0])
 	case len(refs) != 1 || !refs[0].HasStep:
 		return nil, usageError("Failed to parse stepid from command line options")
-	case refs[0].Step >= job.InteractiveStep:
+	case refs[0].Step > job.InteractiveStep:
 		return nil, errors.New("Cannot be used with extern or batch steps")
 	}
 	return &refs[0], nil

@@ -155,6 +155,10 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 		s.Warnings = nil // the parent srun has already printed them
 	}
 	s.FlushWarnings(c.opts.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
+	if err := c.checkDisplay(); err != nil {
+		in.Errorf("%v", err)
+		return nil, 255 // as in Slurm
+	}
 	return c, 0
 }
 
@@ -241,6 +245,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
+	r.Interactive = stepOpts.Interactive
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}

@@ -18,6 +18,7 @@ import (
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
+	"muster/internal/x11"
 	"muster/job"
 )
 
@@ -47,6 +48,7 @@ type stepRunner struct {
 	environ          []string     // srun's environment, with the job's variables
 	reportedExits    []string     // exit messages that are not to be repeated
 	resume           resumeState
+	tunnels          map[uint32]*x11.Tunnel // by index of the nodes that get a display
 
 	libraryDir string         // directory of copied libraries on the nodes, or ""
 	noGRES     bool           // the step uses none of the job's GRES
@@ -109,6 +111,12 @@ func (s *stepRunner) prepare(environ []string) error {
 	if b := o.Step.MemBind; b != nil {
 		st.MemBind = b.String()
 	}
+	if o.Step.Interactive { // binding and MPI options are meant for the steps that the shell starts
+		st.CPUBind = "none"
+		st.MemBind = ""
+		st.MPI = ""
+	}
+	s.prepareX11()
 	if id, err := strconv.ParseUint(in.Env("SLURM_ARRAY_JOB_ID"), 10, 32); err == nil {
 		task, _ := strconv.ParseUint(in.Env("SLURM_ARRAY_TASK_ID"), 10, 32)
 		st.ArrayJob = job.ID(id)
@@ -138,6 +146,9 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 		return nil, err
 	}
 	vars := env.FilterForStep(export, environ)
+	if s.cmd.opts.Step.Interactive {
+		return s.interactiveEnvironment(vars), nil
+	}
 	g := s.grant
 	nodes := make([]string, len(g.Nodes))
 	tasks := make([]uint32, len(g.Nodes))
@@ -257,6 +268,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	if int(e.Node) < len(s.grant.Nodes) {
 		name = s.grant.Nodes[e.Node].Name
 		s.recordEvent(e)
+		s.handleX11Event(e)
 	}
 	switch {
 	case e.Output != nil:
@@ -272,6 +284,8 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		}
 	case e.Started != nil:
 		s.taskStarted(e.Node)
+	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks
+		s.inputBuf.warning.Do(func() { s.cmd.infof("warning: %s", e.Notice) })
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
 			fmt.Fprintf(&cli.SanitizingWriter{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)

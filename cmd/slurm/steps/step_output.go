@@ -37,11 +37,17 @@ func (s *stepRunner) handleOutput(o *api.Output) {
 		data = data[end+1:]
 	}
 	s.partial[k] = append(s.partial[k], data...)
+	if s.isUnbuffered() { // as in Slurm, each piece becomes a line with its own label
+		s.flushPartialLine(k)
+	}
 	if len(s.partial[k]) > 1<<20 { // too long to keep buffering: print it without a newline
 		s.writeLabeled(k, s.partial[k])
 		s.partial[k] = nil
 	}
 }
+
+// isUnbuffered reports whether incomplete lines are printed at once.
+func (s *stepRunner) isUnbuffered() bool { return s.cmd.opts.Step.Unbuffered || s.start.Terminal }
 
 // maxPartialLine is the length in bytes at which an incomplete line is printed anyway, as in
 // Slurm.
@@ -54,7 +60,7 @@ func (s *stepRunner) writeLines(k streamKey, data []byte) {
 		data = append(buffered, data...)
 	}
 	end := bytes.LastIndexByte(data, '\n') + 1
-	if len(data)-end >= maxPartialLine || s.cmd.opts.Step.Unbuffered || s.start.Terminal {
+	if len(data)-end >= maxPartialLine || s.isUnbuffered() {
 		end = len(data)
 	}
 	s.writeRaw(k, data[:end])

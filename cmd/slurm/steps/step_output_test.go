@@ -23,6 +23,7 @@ func TestHandleOutput_KeepsLinesWhole(t *testing.T) {
 		{"remainder at EOF", opt.StepOptions{}, []string{"0a\nb", "1c", "0", "1"}, "a\nbc"},
 		{"a long line", opt.StepOptions{}, []string{"0" + long, "1a\n"}, long + "a\n"},
 		{"unbuffered", opt.StepOptions{Unbuffered: true}, []string{"0a", "1b", "0c\n"}, "abc\n"},
+		{"unbuffered with labels", opt.StepOptions{Label: true, Unbuffered: true}, []string{"010%\r", "1b\nc", "0\n", "1"}, "0: 10%\r\n1: b\n1: c\n0: \n"},
 		{"with labels", opt.StepOptions{Label: true}, []string{"0a", "1b\n", "0c\n"}, "1: b\n0: ac\n"},
 	} {
 		var out bytes.Buffer

@@ -89,7 +89,7 @@ func (r *resumeState) isAckDue(e *api.StepEvent) bool {
 		}
 	}
 	unacked := &r.unacked[e.Node]
-	*unacked += size + len(e.Notice)
+	*unacked += size + len(e.Notice) + len(e.X11)
 	if *unacked <= api.OutputAckBytes {
 		return false
 	}
@@ -199,7 +199,11 @@ func (s *stepRunner) waitForWindow() {
 		s.requestWideWindow()
 		if !s.waitForProgress(warnAfter) {
 			s.inputBuf.warning.Do(func() {
-				s.infof("warning: standard input is held up by a task that does not read it; if it is for one task, use --input=TASK")
+				option := "--input"
+				if s.grant.Attach {
+					option = "--input-filter"
+				}
+				s.cmd.infof("warning: standard input is held up by a task that does not read it; if it is for one task, use %s=TASK", option)
 			})
 		}
 	}

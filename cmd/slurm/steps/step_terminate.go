@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/internal/hostlist"
 )
 
@@ -20,7 +21,9 @@ func (s *stepRunner) infof(format string, args ...any) {
 }
 
 // label returns the step's ID as messages show it: StepId=JOB.STEP.
-func (s *stepRunner) label() string { return fmt.Sprintf("StepId=%d.%d", s.grant.Job, s.grant.Step) }
+func (s *stepRunner) label() string {
+	return fmt.Sprintf("StepId=%d.%s", s.grant.Job, slurm.StepName(s.grant.Step))
+}
 
 // abort kills all tasks immediately.
 func (s *stepRunner) abort() {

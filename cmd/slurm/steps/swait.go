@@ -17,7 +17,7 @@ import (
 func SwaitFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
-		{Name: "quiet", Short: 'Q', Help: "ignored: swait prints only errors"},
+		{Name: "quiet", Short: 'Q', Help: "print only errors; cannot be combined with --verbose"},
 		{Name: "timeout", Arg: opt.RequiredArg, ArgName: "SECONDS", Help: "exit with code 1 after this time (default: wait indefinitely)"},
 		{Name: "usage", Help: "same as --help"},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
@@ -60,6 +60,9 @@ func Swait(in *cli.Invocation) int {
 			}
 			timeout = time.Duration(seconds) * time.Second
 		}
+	}
+	if hasFlag(given, "quiet") && hasFlag(given, "verbose") {
+		return fail("--verbose (-v) and --quiet (-Q) are mutually exclusive")
 	}
 	if len(rest) > 1 {
 		return fail("too many arguments: give at most one job")

@@ -46,11 +46,16 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 	snap := core.Snapshot()
 	r.MatchRetriesOn(nil) // a retry gets only the stored job IDs, and the script is costly to hash
+	reply := &api.SubmitReply{Cluster: snap.Cluster().Name}
+	if programs := &snap.Cluster().Programs; programs.UseInteractiveStep {
+		reply.InteractiveStepOptions = programs.InteractiveStepOptions
+	}
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		if err := service.ResultError(result); err != nil {
 			return err
 		}
-		return r.Reply(&api.SubmitReply{Jobs: result.Jobs, Cluster: snap.Cluster().Name})
+		reply.Jobs = result.Jobs
+		return r.Reply(reply)
 	}
 	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate}
 	if err := s.checkRequest(&req); err != nil {
@@ -76,7 +81,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := checkSizes(snap, cmd.Jobs); err != nil {
 		return err
 	}
-	reply := &api.SubmitReply{Messages: s.messages, Cluster: s.cluster.Name}
+	reply.Messages = s.messages
 	if req.TestOnly {
 		test, err := s.estimateStart(ctx, &cmd.Jobs[0])
 		if err != nil {

@@ -18,7 +18,7 @@ const unsetParameters = `
 AccountingStorageExternalHost AccountingStorageParameters AcctGatherFilesystemType
 AcctGatherInterconnectType AcctGatherProfileType AuthAltParameters AuthAltTypes AuthInfo BcastParameters
 BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters DebugFlags
-DependencyParameters FederationParameters GpuFreqDef HealthCheckProgram JobDefaults LaunchParameters
+DependencyParameters FederationParameters GpuFreqDef HealthCheckProgram JobDefaults
 LicenseParameters MCSParameters MCSPlugin MailDomain MetricsType NamespaceType NodeFeaturesPlugins
 PlugStackConfig PreemptParameters PrEpParameters PriorityParameters PrioritySiteFactorParameters
 PrioritySiteFactorPlugin PrologFlags ReconfigFlags RequeueExit RequeueExitHold ResumeFailProgram
@@ -46,7 +46,9 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "HealthCheckInterval", Value: "0 sec"},
 		{Key: "HealthCheckNodeState", Value: "ANY"},
 		{Key: "HealthCheckTimeout", Value: "0 sec"},
+		{Key: "InteractiveStepOptions", Value: c.Programs.InteractiveStepOptions},
 		{Key: "JobSubmitPlugins", Value: submitPlugin(c)},
+		{Key: "LaunchParameters", Value: launchParameters(c)},
 		{Key: "LogTimeFormat", Value: "rfc5424_ms"},
 		{Key: "MailProg", Value: orDefault(c.Policy.MailProg, "(null)")},
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
@@ -77,6 +79,14 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 			api.ConfigPair{Key: "AccountingStoragePort", Value: port}, api.ConfigPair{Key: "SlurmctldPort", Value: port})
 	}
 	return pairs
+}
+
+// launchParameters returns the value of LaunchParameters.
+func launchParameters(c *partition.Cluster) string {
+	if c.Programs.UseInteractiveStep {
+		return "use_interactive_step"
+	}
+	return "(null)"
 }
 
 // submitPlugin returns JobSubmitPlugins: the language of the job submit script, like Slurm's

@@ -50,6 +50,9 @@ type stepNode struct {
 // needs, busy describes them and the step must wait. An error means that the step can never fit in
 // the job.
 func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
+	if req.Interactive {
+		return layoutInteractiveStep(j, req), "", nil
+	}
 	l, busy, err = layoutOnMaxNodes(snap, j, req)
 	if busy == "" || req.MaxNodes <= req.MinNodes {
 		return l, busy, err
@@ -315,7 +318,7 @@ func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
 func nodesWithSteps(j *job.Job) *bitset.Set {
 	set := &bitset.Set{}
 	for i := range j.Steps {
-		if s := &j.Steps[i]; s.IsActive() {
+		if s := &j.Steps[i]; s.IsActive() && s.ID != job.InteractiveStep {
 			for _, id := range s.Nodes {
 				set.Add(int(id))
 			}

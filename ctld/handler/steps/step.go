@@ -38,6 +38,9 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	if req.HasStepID && req.Step == job.InteractiveStep {
+		req.Interactive = true // no other layout may have this ID
+	}
 	if err := validateRequest(&req); err != nil {
 		return err
 	}
@@ -139,6 +142,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
 			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
+		out.X11 = !g.Hidden && !g.Attach && j.Request.X11.Selects(n.index, len(j.Alloc.Nodes))
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
@@ -150,7 +154,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	return r.Reply(reply)
 }
 
-// attach replies with a grant to read the output of a running step.
+// attach replies with a grant to read the output of a running step and write to its input.
 func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) error {
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}

@@ -16,6 +16,9 @@ func validateRequest(req *api.StepRequest) error {
 		*req = *api.NewCopyRequest(req.Job, req.Nodes)
 		return nil
 	}
+	if req.Interactive {
+		*req = interactiveRequest(req)
+	}
 	switch {
 	case req.Tasks > maxStepTasks:
 		return api.Errorf(api.ErrInvalid, "a step may have at most %d tasks", maxStepTasks)

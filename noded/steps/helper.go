@@ -22,20 +22,26 @@ const (
 	helperExitTimeout  = 2 * time.Second
 )
 
-// helperEpilogID is the shepherd.Key.Epilog value that identifies the helper, alongside the key of
-// the step's first task.
-const helperEpilogID = 3
+// The shepherd.Key.Epilog values that identify the helpers, alongside the key of the step's first
+// task.
+const (
+	mpiHelperID = 3
+	x11HelperID = 4
+)
 
-// mpiHelper manages the process that serves PMI or PMIx to a step's tasks on this node. The helper
-// runs as the job's user, so no root code parses the tasks' messages. It outlives noded, which
+// helper manages the process that serves PMI, PMIx or X11 to a step's tasks on this node. The
+// helper runs as the job's user, so no root code parses the tasks' messages. It outlives noded, which
 // reconnects after a restart and relays the helper's traffic to other nodes.
-type mpiHelper struct {
+type helper struct {
 	ctx  context.Context // the daemon's lifetime
 	step *step
-	kind string // "pmi" or "pmix"; names the helper's control socket
+	kind string // "pmi", "pmix" or "x11"; names the helper's control socket
+	id   uint32 // mpiHelperID or x11HelperID
 	args []string
 	// readMessage reads and handles one message from the helper.
 	readMessage func(r net.Conn) error
+	// fail is called if the helper stops working. problem is a predicate, such as "exited".
+	fail func(problem string)
 
 	conn     *net.UnixConn
 	queue    backlog
@@ -43,19 +49,19 @@ type mpiHelper struct {
 	exited   chan struct{} // closed when the helper has exited
 }
 
-func newMPIHelper(ctx context.Context, st *step, kind string, args ...string) *mpiHelper {
-	return &mpiHelper{ctx: ctx, step: st, kind: kind, args: args, queue: backlog{wake: make(chan struct{}, 1), budget: &st.runner.helperBudget},
+func newHelper(ctx context.Context, st *step, kind string, id uint32, args ...string) *helper {
+	return &helper{ctx: ctx, step: st, kind: kind, id: id, args: args, queue: backlog{wake: make(chan struct{}, 1), budget: &st.runner.helperBudget},
 		stopping: make(chan struct{}), exited: make(chan struct{})}
 }
 
 // socketPath returns the path of the helper's control socket.
-func (h *mpiHelper) socketPath() string { return filepath.Join(h.step.dir, h.kind+".wire") }
+func (h *helper) socketPath() string { return filepath.Join(h.step.dir, h.kind+".wire") }
 
 // launch starts the helper with a specification derived from template and sends it the first
 // message. The listening socket is passed along so that a restarted noded can reconnect.
-func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
+func (h *helper) launch(template *shepherd.Spec, first []byte) error {
 	spec := *template
-	spec.Key.Epilog = helperEpilogID
+	spec.Key.Epilog = h.id
 	spec.Path = h.args[0]
 	spec.Args = h.args
 	spec.StepArgs = false
@@ -88,7 +94,7 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 	l.SetDeadline(deadline)
 	c, err := l.AcceptUnix()
 	if err != nil {
-		return fmt.Errorf("wait for the PMI server to start: %w", err)
+		return fmt.Errorf("wait for the %s helper to start: %w", h.kind, err)
 	}
 	f, err := l.File()
 	if err == nil {
@@ -98,14 +104,14 @@ func (h *mpiHelper) launch(template *shepherd.Spec, first []byte) error {
 	}
 	if err != nil {
 		c.Close()
-		return fmt.Errorf("initialize the PMI server: %w", err)
+		return fmt.Errorf("initialize the %s helper: %w", h.kind, err)
 	}
 	h.conn = c
 	return nil
 }
 
-// reattach implements mpiServer.
-func (h *mpiHelper) reattach() error {
+// reattach reconnects to a helper started by a previous noded process.
+func (h *helper) reattach() error {
 	c, err := shepherd.DialControl(h.socketPath())
 	if err != nil {
 		return fmt.Errorf("the server has exited: %w", err)
@@ -113,7 +119,7 @@ func (h *mpiHelper) reattach() error {
 	h.conn = c
 	r := h.step.runner
 	k := h.step.taskKey(h.step.nodeGrant.Tasks[0])
-	k.Epilog = helperEpilogID
+	k.Epilog = h.id
 	go func() {
 		defer close(h.exited)
 		r.waitForEpilog(h.ctx, k)
@@ -123,13 +129,13 @@ func (h *mpiHelper) reattach() error {
 }
 
 // startRelay relays messages in both directions until the helper exits or noded stops.
-func (h *mpiHelper) startRelay() {
+func (h *helper) startRelay() {
 	h.conn.SetDeadline(time.Time{})
 	go h.step.guard(h.ctx, h.readLoop)
 	go h.step.guard(h.ctx, h.writeLoop)
 }
 
-func (h *mpiHelper) readLoop() {
+func (h *helper) readLoop() {
 	for {
 		h.step.events.waitForSpace() // the helper is untrusted and might send faster than srun reads
 		err := h.readMessage(h.conn)
@@ -142,13 +148,13 @@ func (h *mpiHelper) readLoop() {
 		select {
 		case <-h.stopping:
 		default:
-			h.step.abortMPI("the PMI server exited on node " + h.step.runner.cfg.Node)
+			h.fail("exited")
 		}
 		return
 	}
 }
 
-func (h *mpiHelper) writeLoop() {
+func (h *helper) writeLoop() {
 	defer h.conn.Close()
 	defer h.queue.drop()
 	for {
@@ -171,15 +177,16 @@ func (h *mpiHelper) writeLoop() {
 
 // send queues a message for the helper, with an optional open file. It never blocks: the caller
 // may have a signal from srun to handle next, and the user may have stopped the helper.
-func (h *mpiHelper) send(b []byte, f *os.File) {
+func (h *helper) send(b []byte, f *os.File) {
 	if !h.queue.put(b, f) {
-		h.step.abortMPI("the PMI server is not reading its messages on node " + h.step.runner.cfg.Node)
+		h.fail("is not reading its messages")
 	}
 }
 
 // shutdown sends the helper its last message and waits briefly for it to exit. A helper that does
 // not is killed with the step's other leftover processes.
-func (h *mpiHelper) shutdown(last []byte) {
+func (h *helper) shutdown(last []byte) {
+	defer h.queue.drop() // writeLoop may never have started
 	if h.conn == nil {
 		return
 	}

@@ -1,0 +1,35 @@
+package steps
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"muster/api/slurm/env"
+)
+
+// interactiveCommand returns the command with which salloc starts its shell in the job's
+// interactive step. options are srun's arguments in shell syntax (InteractiveStepOptions in
+// slurm.conf(5)).
+func interactiveCommand(options string) []string {
+	srun := "srun"
+	if self, err := os.Executable(); err == nil { // salloc may have been started without PATH
+		sibling := filepath.Join(filepath.Dir(self), srun)
+		if _, err := os.Stat(sibling); err == nil {
+			srun = sibling
+		}
+	}
+	return []string{"/bin/sh", "-c", `: "${SHELL:=/bin/sh}"; exec "$0" ` + options, srun}
+}
+
+// interactiveEnvironment returns the environment of the interactive step: vars, with the variables
+// that identify the step. Those that describe the allocation stay as they are, because srun reads
+// them in the step's shell.
+func (s *stepRunner) interactiveEnvironment(vars []string) []byte {
+	id := strconv.FormatUint(uint64(s.grant.Job), 10)
+	step := strconv.FormatUint(uint64(s.grant.Step), 10)
+	return env.Merge(vars, []string{
+		"SLURM_JOB_ID=" + id, "SLURM_JOBID=" + id, "SLURM_STEP_ID=" + step, "SLURM_STEPID=" + step,
+		"SLURM_STEP_NODELIST=" + s.grant.Nodes[0].Name, "SLURM_STEP_NUM_NODES=1", "SLURM_STEP_NUM_TASKS=1", "SLURM_STEP_TASKS_PER_NODE=1",
+	})
+}
