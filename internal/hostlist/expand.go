@@ -2,12 +2,14 @@ package hostlist
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // Expand returns the names of a host list expression in the order written, including duplicates.
-// If a name has several brackets, the last varies fastest. Empty items are skipped, as in Slurm.
+// As in Slurm, empty items are skipped, and if a name has several brackets, the last varies
+// fastest, followed by the others from left to right.
 //
 // It returns an error for invalid syntax, for more than Max names, or for a name longer than
 // MaxName.
@@ -109,21 +111,33 @@ func expandItem(names []string, item string) ([]string, error) {
 	if longest > MaxName {
 		return nil, fmt.Errorf("a name is longer than %d bytes", MaxName)
 	}
-	return appendProduct(names, "", parts), nil
+	var brackets []int
+	for i, p := range parts {
+		if p.ranges != nil {
+			brackets = append(brackets, i)
+		}
+	}
+	if len(brackets) > 0 {
+		slices.Reverse(brackets[:len(brackets)-1])
+	}
+	return appendProduct(names, parts, brackets), nil
 }
 
-// appendProduct appends prefix followed by every combination of the parts.
-func appendProduct(names []string, prefix string, parts []part) []string {
-	if len(parts) == 0 {
-		return append(names, prefix)
+// appendProduct appends a name for every combination of the brackets' numbers. brackets holds
+// indexes into parts, slowest first; the text of those parts is overwritten.
+func appendProduct(names []string, parts []part, brackets []int) []string {
+	if len(brackets) == 0 {
+		var name strings.Builder
+		for _, p := range parts {
+			name.WriteString(p.text)
+		}
+		return append(names, name.String())
 	}
-	p := parts[0]
-	if p.ranges == nil {
-		return appendProduct(names, prefix+p.text, parts[1:])
-	}
+	p := &parts[brackets[0]]
 	for _, r := range p.ranges {
 		for v := r.lo; v <= r.hi; v++ {
-			names = appendProduct(names, prefix+padded(v, r.width), parts[1:])
+			p.text = padded(v, r.width)
+			names = appendProduct(names, parts, brackets[1:])
 		}
 	}
 	return names
