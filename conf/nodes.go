@@ -39,7 +39,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.checkScratchBase(path, "scratch", scratch)
 	}
 	for _, f := range n.Features {
-		b.checkName(path+".features", "feature", f)
+		b.checkFeature(path+".features", f)
 	}
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
@@ -254,4 +254,13 @@ func (b *builder) partitionNodes(path string, p *partitionTable) string {
 		}
 	}
 	return p.Nodes
+}
+
+// checkFeature checks that a feature can be named in --constraint. Sites use punctuation in
+// features, as in GPU_MEM:80GB.
+func (b *builder) checkFeature(path, name string) {
+	const punctuation = "-_.:=+/@%#~^"
+	if name == "" || len(name) > 64 || !hasOnly(name, alphanumerics+punctuation) {
+		b.fail(path, "feature name %s: want 1 to 64 letters, digits and characters of %s", describe(name), punctuation)
+	}
 }
