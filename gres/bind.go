@@ -28,41 +28,69 @@ const maxBindList = 4096
 // task may use.
 type Binding struct {
 	Verbose bool
-	Kind    BindKind
-	Count   int      // for BindSingle and BindPerTask; at least 1
-	List    []uint64 // for BindMap and BindMask; indexed cyclically by local task ID
+	// Incomplete is set for a strategy without a usable list or count. Slurm accepts it; Kind is
+	// then BindNone.
+	Incomplete bool
+	Kind       BindKind
+	Count      int      // for BindSingle and BindPerTask; at least 1
+	List       []uint64 // for BindMap and BindMask; indexed cyclically by local task ID
 }
 
-// ParseBinding parses a --gpu-bind value and reports whether srun(1) defines it.
+// ParseBinding parses a --gpu-bind value and reports whether Slurm accepts it.
 func ParseBinding(text string) (b Binding, ok bool) {
-	low := strings.ToLower(text)
-	if rest, verbose := strings.CutPrefix(low, "verbose,"); verbose {
-		b.Verbose = true
-		low = rest
-	}
-	word, arg, _ := strings.Cut(low, ":")
+	low, verboseFirst := strings.CutPrefix(strings.ToLower(text), "verbose,")
+	low, verboseLast := strings.CutSuffix(low, ",verbose")
+	b.Verbose = verboseFirst || verboseLast
+	word, arg, hasArg := strings.Cut(low, ":")
+	incomplete := Binding{Verbose: b.Verbose, Incomplete: true}
 	switch word {
 	case "none", "closest":
 		if word == "closest" {
 			b.Kind = BindClosest
 		}
-		return b, word == low
+		return b, !hasArg
 	case "single", "per_task":
 		b.Kind = BindSingle
 		if word == "per_task" {
 			b.Kind = BindPerTask
 		}
 		n, err := strconv.ParseUint(arg, 10, 16)
+		if err != nil || n == 0 {
+			return incomplete, hasArg && !strings.HasPrefix(arg, "-")
+		}
 		b.Count = int(n)
-		return b, err == nil && n > 0
-	case "map", "map_gpu":
+		return b, true
+	case "map", "map_gpu", "mask", "mask_gpu":
+		if arg = strings.Trim(arg, ","); arg == "" {
+			return incomplete, hasArg
+		}
 		b.Kind = BindMap
-		ok = b.parseList(arg, 10)
-	case "mask", "mask_gpu":
-		b.Kind = BindMask
-		ok = b.parseList(arg, 16)
+		base := 10
+		if strings.HasPrefix(word, "mask") {
+			b.Kind = BindMask
+			base = 16
+		}
+		ok = b.parseList(arg, base)
 	}
 	return b, ok
+}
+
+// SplitTRESBind parses a --tres-bind value, gres/NAME:TYPE[+...]. It returns the TYPE for GPUs,
+// which is a --gpu-bind value or "", and the names of the other GRES.
+func SplitTRESBind(text string) (gpu string, others []string, ok bool) {
+	for _, item := range strings.FieldsFunc(text, func(r rune) bool { return r == '+' }) {
+		spec, isGRES := strings.CutPrefix(item, "gres/")
+		name, bind, _ := strings.Cut(spec, ":")
+		if _, valid := ParseBinding(bind); !isGRES || !valid {
+			return "", nil, false
+		}
+		if name == "gpu" {
+			gpu = bind
+		} else {
+			others = append(others, name)
+		}
+	}
+	return gpu, others, true
 }
 
 // parseList appends to b.List a list of numbers with optional repeat counts, such as 0*4,1*4.

@@ -10,7 +10,9 @@ import (
 
 func TestParseBinding(t *testing.T) {
 	cases := map[string]Binding{
-		"none": {}, "closest": {Kind: BindClosest}, "verbose,closest": {Kind: BindClosest, Verbose: true}, "Single:2": {Kind: BindSingle, Count: 2},
+		"single:0": {Incomplete: true}, "single:x": {Incomplete: true}, "per_task:": {Incomplete: true}, "map:": {Incomplete: true},
+		"closest,verbose": {Kind: BindClosest, Verbose: true},
+		"none":            {}, "closest": {Kind: BindClosest}, "verbose,closest": {Kind: BindClosest, Verbose: true}, "Single:2": {Kind: BindSingle, Count: 2},
 		"per_task:1": {Kind: BindPerTask, Count: 1}, "map_gpu:0,1": {Kind: BindMap, List: []uint64{0, 1}}, "map:0*2,3": {Kind: BindMap, List: []uint64{0, 0, 3}},
 		"mask_gpu:0x3,c": {Kind: BindMask, List: []uint64{3, 12}}, "mask:1*2": {Kind: BindMask, List: []uint64{1, 1}}, "map:2*0": {Kind: BindMap, List: []uint64{2}},
 	}
@@ -19,7 +21,7 @@ func TestParseBinding(t *testing.T) {
 			t.Errorf("ParseBinding(%q) = %+v, %v, want %+v", text, got, ok, want)
 		}
 	}
-	for _, bad := range []string{"", "bogus", "single", "single:0", "single:x", "per_task:", "map:", "map:a", "map:-1", "map:1*x", "map:1,,2", "mask:0xg", "none:1", "closest:1", "map:1*9999", "verbose"} {
+	for _, bad := range []string{"", "bogus", "single", "single:-1", "map:a", "map:-1", "map:1*x", "map:1,,2", "mask:0xg", "none:1", "closest:1", "map:1*9999", "verbose"} {
 		if got, ok := ParseBinding(bad); ok {
 			t.Errorf("ParseBinding(%q) = %+v, want failure", bad, got)
 		}

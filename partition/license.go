@@ -39,6 +39,9 @@ func ParseLicenses(text string) (LicenseRequest, error) {
 		}
 	}
 	for part := range strings.SplitSeq(strings.ReplaceAll(text, ";", ","), sep) {
+		if part == "" && len(out.List) > 0 { // as in "a,"
+			continue
+		}
 		name, count, given := strings.Cut(part, ":")
 		if !given {
 			name, count, given = strings.Cut(part, "=")
@@ -46,7 +49,7 @@ func ParseLicenses(text string) (LicenseRequest, error) {
 		n := uint64(1)
 		if given {
 			var err error
-			if n, err = strconv.ParseUint(count, 10, 32); err != nil || n == 0 {
+			if n, err = strconv.ParseUint(count, 10, 32); err != nil {
 				return out, &LicenseError{text, fmt.Sprintf("invalid count %q", count)}
 			}
 		}

@@ -78,6 +78,7 @@ func TestParseLicenses(t *testing.T) {
 		{"", nil, false},
 		{"foo", []job.License{{Name: "foo", Count: 1}}, false},
 		{"foo:2,bar", []job.License{{Name: "foo", Count: 2}, {Name: "bar", Count: 1}}, false},
+		{"foo:0,", []job.License{{Name: "foo"}}, false},
 		{"foo:2,foo:3", []job.License{{Name: "foo", Count: 5}}, false},
 		{"foo:2|bar:1", []job.License{{Name: "foo", Count: 2}, {Name: "bar", Count: 1}}, true},
 	}
@@ -87,7 +88,7 @@ func TestParseLicenses(t *testing.T) {
 			t.Errorf("%q: %+v, %v", c.text, l, err)
 		}
 	}
-	for _, bad := range []string{"foo,bar|foo", ",", "foo:", "foo:x", "foo:0", "foo:-1", "foo:99999999999", "foo:4294967295,foo:1"} {
+	for _, bad := range []string{"foo,bar|foo", ",", "foo:", "foo:x", "foo:-1", "foo:99999999999", "foo:4294967295,foo:1"} {
 		if l, err := ParseLicenses(bad); err == nil {
 			t.Errorf("ParseLicenses(%q) = %+v, want an error", bad, l)
 		}

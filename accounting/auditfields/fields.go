@@ -204,6 +204,7 @@ func requestFields(r *job.Request) []Field {
 		{"NtasksPerNode", FormatUint(s.TasksPerNode)}, {"MinCPUsNode", FormatUint(s.MinCPUsPerNode)}, {"CoreSpec", FormatUint(s.CoreSpec)},
 		{"ThreadSpec", FormatUint(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", FormatUint(p.TmpDiskMB)},
 		{"TresPerNode", r.GRES.PerNode.String()}, {"TresPerJob", r.GRES.PerJob.String()}, {"TresPerTask", r.GRES.PerTask.String()},
+		{"TresBind", r.GRES.Bind}, {"TresFreq", r.GRES.Freq},
 		{"Features", p.Constraint}, {"Prefer", p.Prefer}, {"ReqNodeList", hostlist.Compress(p.Nodes)}, {"ExcNodeList", hostlist.Compress(p.Exclude)},
 		{"OverSubscribe", FormatUint(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", FormatUint(p.Switches)},
 		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", FormatTime(r.Timing.Deadline)},

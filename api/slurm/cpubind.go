@@ -46,44 +46,64 @@ var cpuBindListBases = map[string]int{"map_cpu": 10, "mask_cpu": 16, "map_ldom":
 // ParseCPUBind parses the value of --cpu-bind or SLURM_CPU_BIND.
 func ParseCPUBind(value string) (CPUBind, error) {
 	var b CPUBind
-	errInvalid := errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
-	words := strings.Split(value, ",")
-	for i, w := range words {
-		low := strings.ToLower(w)
-		if kind := canonicalBindKind(low); kind != "" {
-			b.Kind = kind
+	for _, word := range splitBindWords(value) {
+		if kind := canonicalBindKind(word); kind != "" {
+			if b.List == nil || kind == "none" || kind == "rank_ldom" { // a list outranks a granularity
+				b = CPUBind{Verbose: b.Verbose, Kind: kind}
+			}
 			continue
 		}
-		switch low {
+		switch word {
 		case "help":
-			b.Kind = low
+			b.Kind = word
 			return b, nil
-		case "rank": // obsolete and ignored
-			continue
+		case "rank", "one_thread": // ignored; the option's setter warns
 		case "q", "quiet":
 			b.Verbose = false
-			continue
 		case "v", "verbose":
 			b.Verbose = true
-			continue
-		case "": // as in "verbose,"
-			continue
+		default:
+			b.Kind, b.text, b.List = parseBindList(word, cpuBindListBases)
+			if b.List == nil {
+				return b, errors.New("unrecognized --cpu-bind argument \"" + value + "\"")
+			}
 		}
-		kind, first, _ := strings.Cut(low, ":")
-		base, ok := cpuBindListBases[kind]
-		if !ok {
-			return b, errInvalid
-		}
-		// The list extends to the end of the value.
-		b.Kind = kind
-		b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
-		b.List, ok = expandBindList(b.text, base)
-		if !ok {
-			return b, errInvalid
-		}
-		return b, nil
 	}
 	return b, nil
+}
+
+// splitBindWords splits a binding at commas and semicolons into lowercase words. The items of a
+// list, as in map_cpu:0,1, remain part of their word.
+func splitBindWords(value string) []string {
+	var groups [][]string
+	for _, word := range strings.FieldsFunc(strings.ToLower(value), func(r rune) bool { return r == ',' || r == ';' }) {
+		number, _, _ := strings.Cut(word, "*")
+		if last := len(groups) - 1; last >= 0 && isBindNumber(number, 16) {
+			groups[last] = append(groups[last], word)
+		} else {
+			groups = append(groups, []string{word})
+		}
+	}
+	words := make([]string, len(groups))
+	for i, group := range groups {
+		words[i] = strings.Join(group, ",")
+	}
+	return words
+}
+
+// parseBindList parses KIND:LIST for one of the kinds in bases. Like Slurm, it also accepts "=" for
+// the colon and a kind without its underscore. list is nil if word is invalid.
+func parseBindList(word string, bases map[string]int) (kind, text string, list []string) {
+	name, text, _ := strings.Cut(strings.Replace(word, "=", ":", 1), ":")
+	for _, prefix := range []string{"map", "mask"} {
+		if rest, ok := strings.CutPrefix(name, prefix); ok {
+			kind = prefix + "_" + strings.TrimPrefix(rest, "_")
+		}
+	}
+	if base, ok := bases[kind]; ok {
+		list, _ = expandBindList(text, base)
+	}
+	return kind, text, list
 }
 
 // expandBindList validates a list such as 0*4,0x3 and expands its repetitions.

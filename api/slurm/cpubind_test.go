@@ -18,6 +18,10 @@ func TestCPUBind(t *testing.T) {
 		"map_cpu:0*4,0x3":     "quiet,map_cpu:0*4,0x3|0*4,0x3|map_cpu:|quiet",
 		"Rank_LDom":           "quiet,rank_ldom||rank_ldom|quiet",
 		"rank":                "quiet|||quiet", // obsolete
+		"v,mask_cpu=0x1,0x2":  "verbose,mask_cpu:0x1,0x2|0x1,0x2|mask_cpu:|verbose",
+		"mapcpu:0,1,verbose":  "verbose,map_cpu:0,1|0,1|map_cpu:|verbose",
+		"map_cpu=0,1,;cores":  "quiet,map_cpu:0,1|0,1|map_cpu:|quiet",
+		"cores,1":             "",
 		"map_cpu":             "",
 		"map_cpu:f":           "",
 		"map_cpu:0*0":         "",

@@ -11,6 +11,7 @@ type Export struct {
 	All     bool     // export the command's whole environment
 	Named   []string // NAME or NAME=value
 	UserEnv bool     // the node first loads the user's login environment
+	Unnamed bool     // the list has an entry =VALUE, which is skipped
 }
 
 // ParseExport parses --export (sbatch(1)): ALL, NONE, NIL, or a list of NAME and NAME=value items
@@ -32,7 +33,9 @@ func ParseExport(text string) (Export, error) {
 		case strings.EqualFold(part, "ALL"):
 			e.All = true
 			e.UserEnv = false
-		case name == "" || strings.ContainsAny(name, "\x00\n"):
+		case name == "":
+			e.Unnamed = true
+		case strings.ContainsAny(name, "\x00\n"):
 			return Export{}, fmt.Errorf("--export: invalid variable %q; use NAME or NAME=value", part)
 		default:
 			e.Named = append(e.Named, part)

@@ -154,6 +154,28 @@ func mailSummary(e *job.MailEvent) string {
 	return text
 }
 
+// MailRecipients splits a --mail-user value into the comma-separated recipients that pass
+// ValidMailUser and the entries that do not, such as placeholders and unexpanded variables. Blanks
+// around an entry and angle brackets around an address are removed.
+func MailRecipients(text string) (usable string, skipped []string) {
+	var valid []string
+	for entry := range strings.SplitSeq(text, ",") {
+		entry = strings.TrimSpace(entry)
+		address := entry
+		if strings.HasPrefix(entry, "<") && strings.HasSuffix(entry, ">") && strings.Contains(entry, "@") {
+			address = entry[1 : len(entry)-1]
+		}
+		switch {
+		case entry == "":
+		case ValidMailUser(address):
+			valid = append(valid, address)
+		default:
+			skipped = append(skipped, entry)
+		}
+	}
+	return strings.Join(valid, ","), skipped
+}
+
 // ValidMailUser reports whether text is safe to pass to a mail program as the recipient. It must
 // be a comma-separated list of names or addresses that each start with a letter, digit or
 // underscore. Mail programs treat other arguments as options, files to write (/x, +x) or commands

@@ -20,9 +20,7 @@ var memBindListBases = map[string]int{"map_mem": 10, "mask_mem": 16}
 // ParseMemBind parses the value of --mem-bind or SLURM_MEM_BIND.
 func ParseMemBind(value string) (MemBind, error) {
 	var b MemBind
-	errInvalid := errors.New("unrecognized --mem-bind argument \"" + value + "\"")
-	words := strings.Split(strings.ToLower(value), ",")
-	for i, w := range words {
+	for _, w := range splitBindWords(value) {
 		switch w {
 		case "q", "quiet":
 			b.Verbose = false
@@ -31,26 +29,18 @@ func ParseMemBind(value string) (MemBind, error) {
 		case "p", "prefer":
 			b.Prefer = true
 		case "no", "none":
-			b.Kind = "none"
+			b = MemBind{Verbose: b.Verbose, Prefer: b.Prefer, Kind: "none"}
 		case "help":
 			b.Kind = w
 			return b, nil
 		case "local", "rank":
-			b.Kind = w
-		case "", "sort", "nosort": // sorting free pages matters only on some old processors
+			b = MemBind{Verbose: b.Verbose, Prefer: b.Prefer, Kind: w}
+		case "sort", "nosort": // sorting free pages matters only on some old processors
 		default:
-			kind, first, _ := strings.Cut(w, ":")
-			base, ok := memBindListBases[kind]
-			if !ok {
-				return b, errInvalid
+			b.Kind, b.text, b.List = parseBindList(w, memBindListBases)
+			if b.List == nil {
+				return b, errors.New("unrecognized --mem-bind argument \"" + value + "\"")
 			}
-			b.Kind = kind
-			b.text = strings.Join(append([]string{first}, words[i+1:]...), ",")
-			b.List, ok = expandBindList(b.text, base)
-			if !ok {
-				return b, errInvalid
-			}
-			return b, nil
 		}
 	}
 	return b, nil

@@ -14,6 +14,7 @@ func TestMemBind(t *testing.T) {
 		"rank,prefer":        "quiet,prefer,rank||rank|quiet|prefer",
 		"v,map_mem:0,1":      "verbose,map_mem:0,1|0,1|map_mem:|verbose",
 		"p,mask_mem:0x3,1*2": "quiet,prefer,mask_mem:0x3,1*2|0x3,1*2|mask_mem:|quiet|prefer",
+		"mapmem=0,1,v":       "verbose,map_mem:0,1|0,1|map_mem:|verbose",
 		"map_mem":            "",
 		"map_mem:a":          "",
 		"rubbish":            "",

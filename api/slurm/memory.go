@@ -12,7 +12,7 @@ const maxMegabytes = 1 << 40
 // number may have a case-insensitive suffix K, M (the default), G or T, optionally followed by B.
 // Kilobytes are rounded up.
 func ParseMegabytes(text string) (uint64, error) {
-	text = strings.TrimLeft(text, Blanks)
+	text = strings.TrimPrefix(strings.TrimLeft(text, Blanks), "+")
 	i := 0
 	for i < len(text) && text[i] >= '0' && text[i] <= '9' {
 		i++

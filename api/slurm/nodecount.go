@@ -28,6 +28,9 @@ func ParseNodeCount(text string) (NodeCount, error) {
 		return parseNodeSizes(text)
 	}
 	loText, hiText, isRange := strings.Cut(text, "-")
+	if loText == "" && hiText != "" { // "-4" means up to four
+		loText = "1"
+	}
 	lo, ok := parseCount(loText)
 	if !ok {
 		if !isRange || loText == "" {

@@ -15,7 +15,7 @@ func TestParseTimeLimit(t *testing.T) {
 	for text, want := range map[string]string{
 		"30": "30", "10:30": "11", "1:00:00": "60", "0-5": "300", "0-2:3": "123", "0-02:03:04": "124", "00:00:20": "1", "0": "4294967295",
 		"UNLIMITED": "4294967295", "-1": "4294967295", "Infinite": "4294967295", "": "bad", "abc": "bad", "1:2:3:4": "bad", "5m": "bad",
-		"1-2-3": "bad", "1-": "bad", "-5": "bad", ":": "bad", "9999999999": "bad", "999999999-0": "bad", "2-00:00:00.5": "bad",
+		"1-2-3": "bad", "1-": "1440", "-5": "bad", ":": "bad", "9999999999": "bad", "999999999-0": "bad", "2-00:00:00.5": "bad",
 	} {
 		m, err := ParseTimeLimit(text)
 		got := fmt.Sprint(uint32(m))
@@ -197,8 +197,8 @@ func TestExport(t *testing.T) {
 	if e, _ := ParseExport("NONE"); !e.UserEnv {
 		t.Error("NONE does not load the user's environment")
 	}
-	if _, err := ParseExport("=x"); err == nil {
-		t.Error("a variable without a name was accepted")
+	if e, err := ParseExport("=x"); err != nil || !e.Unnamed || len(e.Named) > 0 {
+		t.Errorf("a variable without a name was not skipped: %+v, %v", e, err)
 	}
 }
 

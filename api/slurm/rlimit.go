@@ -40,6 +40,9 @@ func PropagatedLimits(text string) ([]string, error) {
 		return nil, nil
 	}
 	for word := range strings.SplitSeq(text, ",") {
+		if word == "" {
+			continue
+		}
 		word = strings.TrimPrefix(word, "RLIMIT_")
 		if _, ok := LimitNumber(word); !ok {
 			return nil, fmt.Errorf("Bad rlimit name: %s", word) //lint:ignore ST1005 Slurm's text

@@ -50,3 +50,18 @@ func CutPrefixFold(s, prefix string) (string, bool) {
 	}
 	return s, false
 }
+
+// CutInteger splits s after its leading decimal integer, which may follow blanks and have a sign.
+// number is "" if s does not start with one.
+func CutInteger(s string) (number, rest string) {
+	text := strings.TrimLeft(s, Blanks)
+	digits := text
+	if strings.HasPrefix(text, "+") || strings.HasPrefix(text, "-") {
+		digits = text[1:]
+	}
+	rest = strings.TrimLeft(digits, "0123456789")
+	if rest == digits {
+		return "", s
+	}
+	return text[:len(text)-len(rest)], rest
+}

@@ -43,6 +43,9 @@ func ParseSeconds(text string) (int64, error) {
 		clock = text
 		days = "0"
 	}
+	if hasDays && clock == "" { // "2-" means two days
+		clock = "0"
+	}
 	d, ok := ParseDigits(days)
 	if !ok {
 		return 0, errTimeLimit

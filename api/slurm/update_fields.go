@@ -66,6 +66,8 @@ var updateFields = [...][]updateField{
 		{"Contiguous", 3, "", false},
 		{"CoreSpec", 4, "", false},
 		{"ThreadSpec", 4, "", false},
+		{"TresBind", 5, "", false},
+		{"TresFreq", 5, "", false},
 		{"TresPerJob", 8, "", false},
 		{"TresPerNode", 8, "", false},
 		{"TresPerSocket", 8, "", false},

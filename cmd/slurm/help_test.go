@@ -63,3 +63,25 @@ func TestHelp_ListsSubcommands(t *testing.T) {
 		}
 	}
 }
+
+func TestHelp_EndsWithHelpOptions(t *testing.T) {
+	last := regexp.MustCompile(`\n\nHelp options:\n(  .*\n)*.*--help .*\n(  .*\n)*$`)
+	for _, s := range surfaces() {
+		if _, help, _ := runOffline(t, "/", "", s.command, "--help"); !last.MatchString(help) {
+			t.Errorf("%s --help does not end with the help options:\n%s", s.command, help)
+		}
+	}
+}
+
+func TestUsage_OneBracketPerOption(t *testing.T) {
+	for command, option := range map[string]string{
+		"sbatch": "[-p partition]", "salloc": "[-p partition]", "srun": "[-p partition]", "sinfo": "[-p partition]",
+		"squeue": "[-p partition]", "sprio": "[-p partition]", "scancel": "[-p partition]", "sattach": "[--label]",
+		"sbcast": "[--force]", "sshare": "[-A accounts]", "sstat": "[-j jobs]", "sdiag": "[--reset]", "strigger": "[--get]",
+	} {
+		code, usage, _ := runOffline(t, "/", "", command, "--usage")
+		if code != 0 || !strings.HasPrefix(usage, "Usage: "+command+" [") || strings.Count(usage, option) != 1 {
+			t.Errorf("%s --usage: want %s once, got exit code %d and\n%s", command, option, code, usage)
+		}
+	}
+}

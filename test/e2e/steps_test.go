@@ -75,7 +75,10 @@ func TestSrun_FailureMessages(t *testing.T) {
 			"srun: First task exited 1s ago\nsrun: StepId=J.S task 0: running\nsrun: StepId=J.S task 1: exited\n" +
 				"srun: Terminating StepId=J.S\n" + aborted + killed + "srun: error: n1: task 0: Killed\n", 137},
 		{"-v", "srun -v -n1 sh -c 'exit 1'",
-			"srun: jobid 6: nodes(1):`n1', cpu counts: 1(x1)\nsrun: CpuBindType=(null type)\n" +
+			"srun: defined options\nsrun: -------------------- --------------------\n" +
+				"srun: ntasks              : 1\nsrun: verbose             : 1\n" +
+				"srun: -------------------- --------------------\nsrun: end of defined options\n" +
+				"srun: jobid 6: nodes(1):`n1', cpu counts: 1(x1)\nsrun: CpuBindType=(null type)\n" +
 				"srun: launching StepId=J.S on host n1, 1 tasks: 0\nsrun: Node n1, 1 tasks started\n" +
 				"srun: Received task exit notification for 1 task of StepId=J.S (status=0x0100).\n" +
 				"srun: error: n1: task 0: Exited with exit code 1\n", 1},

@@ -30,7 +30,7 @@ const tmpDiskReason = "If cluster.toml sets no `tmp_disk`, Muster uses the node'
 func generalDifferences() []knownDifference {
 	return []knownDifference{
 		{where: "env:(MUSTER_.*|SLURM_CONF)", reason: "These variables tell a job how to reach its cluster."},
-		{where: "env:(HYDRA_.*|I_MPI_HYDRA_.*|OMPI_MCA_.*|PRTE_MCA_.*)", reason: "MPI launchers need no extra options to start their daemons with Muster's srun, which rejects `--external-launcher`."},
+		{where: "env:(HYDRA_.*|I_MPI_HYDRA_.*|OMPI_MCA_.*|PRTE_MCA_.*)", reason: "MPI launchers need no extra options to start their daemons with Muster's srun."},
 		{where: "env:SLURM_JOB_GROUP", got: userName, reason: "Muster sets the variable for all users; Slurm omits it for the test user."},
 		{where: "env:.*", key: "run: .*--(export=(NONE|NIL|FOO.*|ALL,.*)|export-file=.*|get-user-env).*|run: (SBATCH_EXPORT|SLURM_EXPORT_ENV)=NONE.*", reason: "The test user cannot log in. Slurm never starts the job; Muster starts it without the login environment."},
 		{where: "env:SLURM_GPUS_PER_TASK", reason: "sbatch(1) documents the variable, but Slurm 26.05.3 does not set it for the batch script."},
@@ -38,9 +38,9 @@ func generalDifferences() []knownDifference {
 		{where: "stdout", options: []string{"tmp"}, want: "", got: ".*<ID>.*", reason: tmpDiskReason},
 		{where: "stderr", options: []string{"tmp"}, want: ".*(Temporary disk specification can not be satisfied|Requested node configuration is not available).*", reason: tmpDiskReason},
 		{where: "stderr", options: []string{"priority"}, got: `(?s).*warning: --priority requires operator rights.*`, reason: "Muster warns about an option that has no effect."},
-		{where: "stderr", extraLines: `: warning: --\S+ has no effect here: `, reason: "Muster warns about an option that has no effect."},
+		{where: "stderr", extraLines: `: warning: --\S+ (has no effect here: |acts as |.*is not an integer; )`, reason: "Muster warns about an option that has no effect."},
 		{where: "stderr", extraLines: `: warning: this estimate ignores `, reason: "With `--test-only`, Muster warns about anything else that would keep the job pending."},
-		{where: "record:(GroupId|Network|CPUFreqReq|TresFreq|SpreadSegments|ConsolidateSegments)", options: []string{"mcs-label", "network", "cpu-freq", "gpu-freq", "spread-segments", "consolidate-segments"}, reason: "Muster does not store options that have no effect."},
+		{where: "record:(GroupId|Network|CPUFreqReq|SpreadSegments|ConsolidateSegments)", options: []string{"mcs-label", "network", "cpu-freq", "spread-segments", "consolidate-segments"}, reason: "Muster does not store options that have no effect."},
 		{where: "stdout", key: `(squeue|sinfo) .*(AllocNodes|AllocSID|AssocId|SLUID|Priority|PriorityLong|PendingTime|LastSchedEval|CPUsLoad|FreeMem|Port|NodeAddr).*|squeue .*%s|squeue .*%12s.*|sinfo .*%(12)?[eoO].*|sacct .*(DBIndex|SLUID|Priority|CPUTimeRAW|ElapsedRaw|(Ave|Max|Min|TRESUsage)\\w+).*`,
 			reason: "The value depends on the host, on when the command runs, or on the process that submitted the job."},
 		{where: "record:WCKey", reason: "Muster always stores and shows the WCKey; Slurm shows it only with `TrackWCKey`."},

@@ -21,21 +21,13 @@ func rejectedByMuster(key, reason string) []knownDifference {
 func triagedDifferences() []knownDifference {
 	var out []knownDifference
 	for _, r := range [][2]string{
-		{`sbatch --delay-boot=(-5|1-|2147483647|4294967294|99999999999) .*`, malformedValueReason},
-		{`sbatch .*--time(-min)?=(-5|1-|2147483647|4294967294|99999999999)( .*)?`, malformedValueReason},
+		{`sbatch .*--time(-min)?=(-5|2147483647|4294967294|99999999999)( .*)?`, "Muster rejects a time limit that is negative or too large; Slurm gives the job an unrelated limit."},
 		{`sbatch --(begin|deadline)=now\+99999999999 .*`, outOfRangeReason},
-		{`sbatch --switches=1@(|-1|10@10|infinite|x) .*`, malformedValueReason},
-		{`sbatch --signal=(-1|65|99|USR1@) .*`, malformedValueReason},
-		{`sbatch --(nice|priority)=(|1\.5|abc|x+….*|2147483645|4294967293)( .*)?`, malformedValueReason},
-		{`sbatch --gpus-per-task=(abc|gpu|gpu:gpu:1|a100|a:b:c|1:|x+….*)( .*)?`, malformedValueReason},
-		{`sbatch --gpu-bind=(single:0|single:x|map_gpu:) .*`, malformedValueReason},
-		{`sbatch --nodes=(-1|-2) .*`, malformedValueReason},
+		{`sbatch --signal=(-1|65|99|USR1@) .*`, "Muster rejects a signal that does not exist or lacks its lead time; in Slurm the job gets no warning before its time limit."},
+		{`sbatch --priority=(|1\.5|abc|x+….*)( .*)?`, "Muster rejects a priority that is not an integer; Slurm reads most such values as 0, which holds the job."},
+		{`sbatch --gpus-per-task=(abc|gpu|gpu:gpu:1|a100|a:b:c|1:|x+….*)( .*)?`, "Muster rejects a malformed GPU count; Slurm runs the job without GPUs."},
 		{`sbatch --nodes=(2m|99999999) .*`, outOfRangeReason},
 		{`sbatch --extra-node-info=(65535|99999) .*`, outOfRangeReason},
-		{`sbatch --(propagate=NOFILE,|propagate=all --propagate=ALL|wait-all-nodes=|licenses=foo:0|licenses=foo:1,|` +
-			`export==1|hint=nomultithread,compute_bound) .*`, malformedValueReason},
-		{`sbatch --mail-user=@ .*`, "Muster requires a mail address to begin with a letter or digit."},
-		{`sbatch .*--mail-u\S*[= ]?\S*a b.*`, "Muster rejects a mail address that contains a space: it is invalid and could pass options to the mail program."},
 		{`sbatch --mincpus=4 .*--mem-per-cpu=1G`, "Four CPUs with 1G each need more memory than any node has, so Muster rejects the job at submission."},
 		{`sbatch .*--ntasks-per-g\S*[ =]\d+ .*|sbatch .*--ntasks-per-gpu=2`, "The task count does not correspond to a whole number of GPUs. Muster rejects the job; Slurm reports the problem and leaves it pending forever."},
 	} {
@@ -46,7 +38,10 @@ func triagedDifferences() []knownDifference {
 	return append(out, []knownDifference{
 		{where: "code|stdout|stderr", key: `sbatch --acctg-freq=0 .*`, reason: "Muster samples usage at the interval set in cluster.toml, regardless of `--acctg-freq`."},
 		{where: "code|stdout|stderr", key: `sbatch .*=6553[2-6] .*`, reason: "Slurm stores these counts in 16 bits and gives the five highest values special meanings."},
-		{where: "stderr", options: []string{"verbose"}, want: ".*defined options.*", reason: "The extra output of `--verbose` is worded differently."},
+		{where: "code|stdout|stderr", options: []string{"resv-ports"}, want: "1||.*step management must be enabled.*", reason: "Muster accepts `--resv-ports` for a job, like Slurm with `enable_stepmgr`, and reserves ports per step."},
+		{where: "record:Exclusive", options: []string{"exclusive"}, want: "MCS", got: "USER", reason: "Muster has no MCS labels, so `--exclusive=mcs` acts as `--exclusive=user`."},
+		{where: "stderr", key: `sbatch '?--cluster=(ABC|a'.*b'|a"b') .*`, want: ".*No cluster.*", got: ".*No cluster.*", reason: "Both reject the job; Muster prints the unknown cluster's name as it was typed."},
+		{where: "stderr", options: []string{"verbose"}, missingLines: `: (debug\d?:|Getting environment variables|Setting --cpu-bind=threads)`, reason: "With `--verbose`, Muster lists the options but omits Slurm's debug messages."},
 		{where: "stderr", key: `.*--(gpus|gres)\S*[= ].*`, want: `.*(Requested node configuration|Invalid Trackable|option requires --sockets|Failed to validate job spec|parameter too long).*`,
 			got: `sbatch: error: Invalid generic resource \(gres\) specification\n`, reason: "Both reject the job; Muster reports a malformed GRES list before checking the resources that it requests."},
 		{where: "record:Std(Out|Err|In)", want: `DIR/0{3,}\d+`, got: `DIR/0{3,}\d+`, reason: jobIDReason},
@@ -56,8 +51,8 @@ func triagedDifferences() []knownDifference {
 		{where: "env:SLURM_(NTASKS|CPUS_PER_TASK|GPUS|ARRAY_TASK_ID|RESTART_COUNT)", key: "run: SLURM_.*", got: `\(not there\)`, reason: "Muster does not pass variables that describe the job in which sbatch runs on to the new job."},
 		{where: "env:SLURM_MEM_PER_NODE", key: "run: .*--mem=0 .*", want: `\(not there\)`, reason: "With `--mem=0`, Muster sets the variable to the memory allocated; Slurm leaves it unset."},
 		{where: "code|stdout|stderr", key: "run: SLURM_JWT=x .*", reason: "Muster identifies callers by their user ID on the host and ignores `SLURM_JWT`."},
-		{where: "stderr", key: `sbatch --mem(-per-cpu|-per-gpu)?=9223372036854775807 .*|sbatch --mail-user=x+….*`, reason: "Both reject the value; Muster does so while parsing the option, so the message or exit code differs."},
-		{where: "code", key: `sbatch --(tmp=9223372036854775807|mail-user=x+….*|time-min=(-5|1-|2147483647|4294967294|99999999999)) .*`, want: "1", got: "255", reason: "Both reject the value; Muster does so while parsing the option, so the message or exit code differs."},
+		{where: "stderr", key: `sbatch --mem(-per-cpu|-per-gpu)?=9223372036854775807 .*`, reason: "Both reject the value; Muster does so while parsing the option, so the message or exit code differs."},
+		{where: "code", key: `sbatch --(tmp=9223372036854775807|time-min=(-5|2147483647|4294967294|99999999999)) .*`, want: "1", got: "255", reason: "Both reject the value; Muster does so while parsing the option, so the message or exit code differs."},
 		{where: "code|stdout|stderr", key: `sbatch .*--prefer=(fast&slow|slow).*|sbatch '--prefer=fast&slow' .*`, want: "1||.*Requested node configuration is not available.*", reason: "Muster ignores a `--prefer` that no node satisfies; Slurm rejects the job."},
 		{where: "stderr", key: `.*(-M ?|--clusters[ =])conform.*`, want: "sbatch: error: Batch job submission failed: Invalid generic resource.*", got: ".*Invalid generic resource.*", reason: "With `-M`, Slurm leaves the GRES check to the controller. Muster's commands always perform it and name the conflicting options."},
 		{where: "stderr", key: `sbatch .*--(tres-per-task|gpus-per-task)=.*`, want: ".*(Invalid generic resource|Invalid Trackable|Invalid --tres-per-task|parameter too long).*", got: ".*(Invalid generic resource|Invalid Trackable|Invalid --tres-per-task).*", reason: "Both reject the job, but report a different one of several errors first."},

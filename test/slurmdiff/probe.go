@@ -33,6 +33,7 @@ func probeSuites() []probeSuite {
 	return []probeSuite{
 		optionsSuite(),
 		exitSuite(),
+		spellingSuite(),
 	}
 }
 

@@ -134,6 +134,9 @@ func allocationProbes() string {
 				if variable == "SLURM_STEP_GRES" || variable == "SLURM_NTASKS_PER_SOCKET" {
 					continue // Slurm does not apply them to an allocation
 				}
+				if variable == "SLURM_NCORES_PER_SOCKET" {
+					continue // undocumented; see spellingSuite
+				}
 				fmt.Fprintf(&b, "%[1]s variable %[2]s | allocated %[3]s %[2]s=%[4]s %[1]s -Q %[5]s\n", command, variable, o.field, shellQuote(o.value), o.with)
 			}
 		}

@@ -135,6 +135,10 @@ type stateFilter struct {
 const NodeStateNames = "unknown,down,idle,allocated,mixed,future,drain,drained,draining,no_respond,reserved,planned,blocked,cloud,completing," +
 	"powering_down,powered_down,power_down,powering_up,power_up,inval,fail,maint,reboot,reboot^,external,dynamic_future,dynamic_norm"
 
+// nodeStateAliases lists the other spellings that sinfo -t accepts, as SPELLING=NAME.
+const nodeStateAliases = "boot=reboot,boot^=reboot^,reboot_requested=reboot,reboot_issued=reboot^,drng=draining,plnd=planned,resv=reserved," +
+	"futr=future,invalid_reg=inval,maintenance=maint,pow_dn=power_down,pow_up=power_up,powring_dn=powering_down,powered_dn=powered_down"
+
 // Add adds the state with the given name or prefix, ignoring case. A leading ~ or ! negates it.
 // Add reports whether the name is valid.
 func (s *NodeStateSet) Add(word string) bool {
@@ -146,16 +150,13 @@ func (s *NodeStateSet) Add(word string) bool {
 	if word == "" {
 		return false
 	}
-	short := map[string]string{
-		"alloc": "allocated", "comp": "completing", "drng": "draining", "plnd": "planned", "resv": "reserved",
-		"unk": "unknown", "futr": "future", "inval_reg": "inval", "reboot_issued": "reboot^", "reboot_requested": "reboot",
-	}
 	word = strings.ToLower(word)
-	if long, ok := short[word]; ok {
-		word = long
-	}
-	for _, name := range strings.Split(NodeStateNames, ",") {
-		if strings.HasPrefix(name, word) {
+	for entry := range strings.SplitSeq(NodeStateNames+","+nodeStateAliases, ",") {
+		spelling, name, isAlias := strings.Cut(entry, "=")
+		if !isAlias {
+			name = spelling
+		}
+		if strings.HasPrefix(spelling, word) {
 			a.set(name)
 			s.filters = append(s.filters, a)
 			return true

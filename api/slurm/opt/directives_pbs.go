@@ -162,14 +162,9 @@ func pbsResourceOption(name string) string {
 func pbsResources(list string) ([]ParsedFlag, error) {
 	var out []ParsedFlag
 	for part := range strings.SplitSeq(list, ",") {
-		if names, ok := strings.CutPrefix(part, "nodes="); ok && strings.Contains(names, "+") { // n1:ppn=2+n2:ppn=2
-			var all []string
-			for node := range strings.SplitSeq(names, "+") {
-				name, rest, _ := strings.Cut(node, ":")
-				all = append(all, name)
-				part = rest
-			}
-			out = append(out, sbatchOption("nodelist", strings.Join(all, ","))...)
+		if spec, ok := strings.CutPrefix(part, "nodes="); ok {
+			out = append(out, pbsNodes(spec)...)
+			continue
 		}
 		for i, item := range strings.Split(part, ":") {
 			if strings.HasPrefix(part, "walltime=") || strings.HasPrefix(part, "cput=") || strings.HasPrefix(part, "pcput=") {
@@ -181,8 +176,6 @@ func pbsResources(list string) ([]ParsedFlag, error) {
 			key, value, ok := strings.Cut(item, "=")
 			switch name := pbsResourceOption(key); {
 			case !ok:
-			case key == "nodes":
-				out = append(out, pbsNodes(value)...)
 			case key == "ppn":
 				out = append(out, sbatchOption("ntasks-per-node", value)...)
 			case key == "accelerator" && strings.EqualFold(value, "true"):
@@ -197,12 +190,42 @@ func pbsResources(list string) ([]ParsedFlag, error) {
 	return out, nil
 }
 
-// pbsNodes translates the value of nodes=, which is a count or a node name.
-func pbsNodes(value string) []ParsedFlag {
-	if _, ok := slurm.ParseDigits(value); ok {
-		return sbatchOption("nodes", value)
+// pbsNodes translates the value of nodes=, such as 2:ppn=4:gpus=1 or n1:ppn=2+n2:ppn=2. Like Slurm,
+// it treats + and : alike, adds up the node counts and the ppn values, and takes any other word
+// for a node name.
+func pbsNodes(spec string) []ParsedFlag {
+	var out []ParsedFlag
+	var names []string
+	var nodes, tasksPerNode int64
+	for _, item := range strings.FieldsFunc(spec, func(r rune) bool { return r == '+' || r == ':' }) {
+		key, value, hasValue := strings.Cut(item, "=")
+		count, isCount := slurm.ParseDigits(item)
+		perNode, isNumber := slurm.ParseDigits(value)
+		switch {
+		case isCount:
+			nodes += count
+		case !hasValue:
+			names = append(names, item)
+		case key == "ppn" && isNumber:
+			tasksPerNode += perNode
+		case key == "ppn":
+			out = append(out, sbatchOption("ntasks", value)...) // reports the invalid number
+		case key == "gpus":
+			out = append(out, sbatchOption("gpus-per-node", value)...)
+		case pbsResourceOption(key) != "":
+			out = append(out, sbatchOption(pbsResourceOption(key), value)...)
+		}
 	}
-	return sbatchOption("nodelist", value)
+	if nodes > 0 {
+		out = append(out, sbatchOption("nodes", fmt.Sprint(nodes))...)
+	}
+	if tasksPerNode > 0 {
+		out = append(out, sbatchOption("ntasks", fmt.Sprint(tasksPerNode*max(nodes, 1)))...)
+	}
+	if len(names) > 0 {
+		out = append(out, sbatchOption("nodelist", strings.Join(names, ","))...)
+	}
+	return out
 }
 
 // bsubEquivalents maps bsub options to the sbatch options with the same meaning.

@@ -115,7 +115,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 		if f.Name == name {
 			return f, nil
 		}
-		if !f.Extension {
+		if !f.Extension && (len(matches) == 0 || !f.isSynonym(matches[0])) {
 			matches = append(matches, f)
 		}
 	}
@@ -130,6 +130,12 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 		names = append(names, " '--"+f.Name+"'")
 	}
 	return nil, &UsageError{fmt.Sprintf("option '%s' is ambiguous; possibilities:%s", word, strings.Join(names, ""))}
+}
+
+// isSynonym reports whether f and other are two long names of one option. As in glibc, a prefix of
+// both is not ambiguous.
+func (f *Flag) isSynonym(other *Flag) bool {
+	return f.Short != 0 && f.Short == other.Short && f.Arg == other.Arg
 }
 
 // parseShortOptions parses a bundle such as -abc at args[0]. The last option may take a value.

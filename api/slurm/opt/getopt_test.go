@@ -69,10 +69,10 @@ func TestOptionTable(t *testing.T) {
 	for _, p := range []Program{Sbatch, Salloc, Srun} {
 		checkOptions(t, p, &documented)
 	}
-	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --tasks-per-node and
-	// --ntasks-per-tres, and Muster adds --stage-in and --stage-out.
-	if documented != 120 {
-		t.Errorf("got %d sbatch options, want 120", documented)
+	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --context, --tasks-per-node
+	// and --ntasks-per-tres, and Muster adds --stage-in and --stage-out.
+	if documented != 121 {
+		t.Errorf("got %d sbatch options, want 121", documented)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestApplyEnvironment_Precedence(t *testing.T) {
 
 func TestSetNice_Blank(t *testing.T) {
 	var o Options
-	if err := setNice(&o, " "); err == nil {
-		t.Errorf("a blank value was accepted as %d", o.Job.Nice)
+	if err := setNice(&o, " "); err != nil || o.Job.Nice != 0 || len(o.Warnings) != 1 {
+		t.Errorf("got nice %d, warnings %q and error %v; want 0 with a warning", o.Job.Nice, o.Warnings, err)
 	}
 }

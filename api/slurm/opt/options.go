@@ -1,6 +1,7 @@
 package opt
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,6 +60,8 @@ type Options struct {
 
 	in                 *Input
 	set                map[string]Source
+	values             map[string]string     // last value of each option as given, by option name
+	batchFeatures      string                // --batch
 	from               Source                // source of the option being applied
 	memory             map[string]job.Memory // values of the three memory options, by option name
 	gresGPU            bool                  // --gres includes gpu
@@ -92,6 +95,7 @@ func NewOptions(in *Input) *Options {
 		in:     in,
 		Step:   StepOptions{Relative: -1, Immediate: -1},
 		set:    make(map[string]Source),
+		values: make(map[string]string),
 		memory: make(map[string]job.Memory),
 	}
 }
@@ -133,7 +137,16 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 	if opt.AliasOf != "" {
 		o.set[opt.AliasOf] = from
 	}
+	o.values[cmp.Or(opt.AliasOf, opt.Name)] = value
 	return nil
+}
+
+// unset forgets that the named options were given.
+func (o *Options) unset(names ...string) {
+	for _, name := range names {
+		delete(o.set, name)
+		delete(o.values, name)
+	}
 }
 
 // checkAllowed returns an error if the option or the value is unsupported, or if the option is
@@ -172,6 +185,7 @@ type StepOptions struct {
 	Label            bool
 	Unbuffered       bool
 	Exact            bool
+	Whole            bool
 	Overlap          bool
 	MultiProg        bool
 	Terminal         bool // --pty

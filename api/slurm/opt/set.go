@@ -41,9 +41,12 @@ func uint16Setter(name string, field func(*Options) *uint16) func(*Options, stri
 }
 
 // parseNumber parses a numeric option value in the range min to max. As in Slurm, an invalid value
-// gives exit code 1.
+// gives exit code 1, and an empty one means 0.
 func parseNumber(option, value string, min, max int64) (int64, error) {
 	digits := strings.TrimPrefix(strings.TrimLeft(value, slurm.Blanks), "+") // strtol(3) allows leading blanks and a plus sign
+	if value == "" && min == 0 {
+		return 0, nil
+	}
 	n, err := strconv.ParseInt(digits, 10, 64)
 	parsed := err == nil || errors.Is(err, strconv.ErrRange)
 	ok := parsed && digits != "" && slurm.AllDigits(digits)

@@ -29,7 +29,7 @@ func replaceGRES(field *gres.Spec, spec gres.Spec, name string) {
 }
 
 func setGRES(o *Options, v string) error {
-	if v == "help" || v == "list" {
+	if strings.EqualFold(v, "help") || strings.EqualFold(v, "list") {
 		return &HelpError{Text: "Valid gres options are:\n", ListGRES: true}
 	}
 	v = strings.TrimSuffix(v, ",")
@@ -78,27 +78,48 @@ func setGPUsPerSocket(o *Options, v string) error { return replaceGPUs(&o.Job.GR
 
 func setGPUsPerTask(o *Options, v string) error { return replaceGPUs(&o.Job.GRES.PerTask, v) }
 
+// Reasons why GPU options have no effect.
+const (
+	reasonOnlyGPUBinding = "tasks can be bound only to GPUs"
+	reasonNoGPUFreq      = "Muster does not change GPU frequencies"
+)
+
 func setGPUBind(o *Options, v string) error {
 	if _, ok := gres.ParseBinding(v); !ok {
 		return &Error{Text: "Invalid --gpu-bind argument: " + v, Code: 255}
 	}
-	o.Job.GRES.Bind = v
+	o.storeGPUBind("gpu-bind", v)
 	return nil
 }
 
-func setTRESBind(o *Options, v string) error {
-	if v == "" {
-		o.Job.GRES.Bind = ""
-		return nil
-	}
-	if !strings.HasPrefix(v, "gres/") {
-		return o.submitError(slurm.TextTRES)
-	}
-	bind, ok := strings.CutPrefix(v, "gres/gpu:")
-	if _, known := gres.ParseBinding(bind); !ok || !known {
-		return &Error{Text: "Invalid --tres-bind argument: " + v, Code: 255}
+// storeGPUBind stores a valid or empty GPU binding that the named option gave.
+func (o *Options) storeGPUBind(option, bind string) {
+	if b, _ := gres.ParseBinding(bind); b.Incomplete {
+		o.warnIgnored(option, strconv.Quote(bind)+" lacks a list or a positive count")
 	}
 	o.Job.GRES.Bind = bind
+}
+
+func setTRESBind(o *Options, v string) error {
+	bind, others, ok := gres.SplitTRESBind(v)
+	if !ok {
+		return o.submitError(slurm.TextTRES)
+	}
+	for _, name := range others {
+		o.warnIgnored("tres-bind=gres/"+name, reasonOnlyGPUBinding)
+	}
+	o.storeGPUBind("tres-bind", bind)
+	return nil
+}
+
+// setGPUFreq records --gpu-freq for the job record and the job's environment.
+func setGPUFreq(o *Options, v string) error {
+	if !gres.ValidFrequency(v) {
+		return &Error{Text: "Invalid --gpu-freq argument: gpu:" + v, Code: 255}
+	}
+	o.warnIgnored("gpu-freq", reasonNoGPUFreq)
+	o.Job.GRES.Freq = "gpu:" + v
+	o.ExtraEnv = append(o.ExtraEnv, "SLURM_GPU_FREQ="+v)
 	return nil
 }
 

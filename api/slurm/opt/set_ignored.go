@@ -1,6 +1,7 @@
 package opt
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -18,9 +19,17 @@ func networkVariables(value string) ([]string, error) {
 	return []string{"SLURM_NETWORK=" + value}, nil
 }
 
-// cpuFreqKeywords lists the keywords of --cpu-freq (sbatch(1)) as spelled in SLURM_CPU_FREQ_REQ:
-// frequencies first, then governors.
-var cpuFreqKeywords = []string{"Low", "Medium", "HighM1", "High", "Conservative", "OnDemand", "Performance", "PowerSave", "SchedUtil", "UserSpace"}
+// cpuFreqKeyword is a keyword of --cpu-freq (sbatch(1)).
+type cpuFreqKeyword struct {
+	prefix string // every word that starts with it, in any case, selects the keyword
+	name   string // as spelled in SLURM_CPU_FREQ_REQ
+}
+
+// cpuFreqKeywords lists the frequencies and then the governors, in the order of matching.
+var cpuFreqKeywords = []cpuFreqKeyword{
+	{"lo", "Low"}, {"med", "Medium"}, {"highm1", "HighM1"}, {"him1", "HighM1"}, {"hi", "High"},
+	{"co", "Conservative"}, {"onde", "OnDemand"}, {"perf", "Performance"}, {"pow", "PowerSave"}, {"sche", "SchedUtil"}, {"user", "UserSpace"},
+}
 
 // parseCPUFreq parses --cpu-freq: a frequency or a range of two, optionally followed by a colon
 // and a governor, or a governor alone. A frequency is a number of kHz or a keyword.
@@ -31,11 +40,11 @@ func parseCPUFreq(value string) ([]string, error) {
 		words = append(words, governor)
 	}
 	for i, w := range words {
-		at := slices.IndexFunc(cpuFreqKeywords, func(f string) bool { return strings.EqualFold(f, w) })
+		at := slices.IndexFunc(cpuFreqKeywords, func(k cpuFreqKeyword) bool { return strings.HasPrefix(strings.ToLower(w), k.prefix) })
 		n, isNumber := slurm.ParseDigits(w)
 		switch {
 		case at >= 0:
-			words[i] = cpuFreqKeywords[at]
+			words[i] = cpuFreqKeywords[at].name
 		case w == "", isNumber && n == 0, i > 1 && !hasGovernor:
 			return nil, &Error{Text: "Invalid --cpu-freq argument", Code: 255}
 		case !isNumber || hasGovernor && i == len(words)-1:
@@ -49,22 +58,24 @@ func parseCPUFreq(value string) ([]string, error) {
 	return []string{"SLURM_CPU_FREQ_REQ=" + text}, nil
 }
 
-// parseGPUFreq parses --gpu-freq: [type=]value[,type=value][,verbose] (sbatch(1)).
-func parseGPUFreq(value string) ([]string, error) {
-	for item := range strings.SplitSeq(strings.ToLower(value), ",") {
-		kind, frequency, hasType := strings.Cut(item, "=")
-		if !hasType {
-			kind = ""
-			frequency = item
-		}
-		_, isNumber := slurm.ParseDigits(frequency)
-		isValidType := !hasType || kind == "memory" || kind == "graphics"
-		isValidValue := isNumber || item == "verbose" || slices.Contains([]string{"low", "medium", "highm1", "high"}, frequency)
-		if !isValidType || !isValidValue {
-			return nil, &Error{Text: "Invalid --gpu-freq argument: gpu:" + value, Code: 255}
-		}
+// parseJobPorts parses the optional count of --resv-ports.
+func parseJobPorts(value string) ([]string, error) {
+	_, err := parseNumber("resv-port", value, 0, math.MaxInt32-1)
+	return nil, err
+}
+
+// parseMemUpdate parses --mem-update: a percentage, "@" and a time (sbatch(1)).
+func parseMemUpdate(value string) ([]string, error) {
+	marginText, delayText, ok := strings.Cut(value, "@")
+	if !ok {
+		return nil, &Error{Text: "--mem-update requires MARGIN@DELAY format", Code: 255}
 	}
-	return []string{"SLURM_GPU_FREQ=" + value}, nil
+	margin, ok := slurm.ParseDigits(marginText)
+	delay, err := slurm.ParseTimeLimit(delayText)
+	if !ok || margin < 1 || margin > math.MaxUint16 || err != nil || delay > math.MaxUint16 {
+		return nil, invalidValue("mem-update")
+	}
+	return nil, nil
 }
 
 // parseAcctgFreq parses --acctg-freq: a number of seconds, or a list of type=seconds (sbatch(1)).

@@ -1,6 +1,7 @@
 package opt
 
 import (
+	"cmp"
 	"math"
 	"path/filepath"
 	"strconv"
@@ -36,13 +37,12 @@ func setFile(field *string, v string) error {
 	return nil
 }
 
+// setOpenMode parses --open-mode. As in Slurm, only the first letter counts.
 func setOpenMode(o *Options, v string) error {
 	switch low := strings.ToLower(v); {
-	case v == "":
-		return invalidValue("open-mode")
-	case strings.HasPrefix("append", low):
+	case strings.HasPrefix(low, "a"):
 		o.Job.Batch.Append = job.Yes
-	case strings.HasPrefix("truncate", low):
+	case strings.HasPrefix(low, "t"):
 		o.Job.Batch.Append = job.No
 	default:
 		return invalidValue("open-mode")
@@ -50,14 +50,34 @@ func setOpenMode(o *Options, v string) error {
 	return nil
 }
 
+func setExport(o *Options, v string) error {
+	if len(v) > maxValueLength {
+		return errValueTooLong()
+	}
+	if export, _ := slurm.ParseExport(v); export.Unnamed {
+		o.warnIgnored("export==VALUE", "the variable has no name")
+	}
+	o.Job.Batch.Export = v
+	return nil
+}
+
+// setVerbose counts -v. An input variable gives the count, which the command line replaces.
+func setVerbose(o *Options, v string) error {
+	if o.set["verbose"] != o.from {
+		o.Client.Verbose = 0
+	}
+	n, ok := slurm.ParseDigits(v)
+	isEmptyVariable := v == "" && o.from == FromEnvironment
+	if !ok && !isEmptyVariable {
+		n = 1
+	}
+	o.Client.Verbose += int(n)
+	return nil
+}
+
+// setPropagate stores --propagate. checkPropagate validates the last value.
 func setPropagate(o *Options, v string) error {
-	if v == "" {
-		v = "ALL"
-	}
-	if _, err := slurm.PropagatedLimits(v); err != nil {
-		return &Error{Details: err.Error(), Text: "--propagate=" + v + " is not valid.", Code: 1}
-	}
-	o.Client.Propagate = v
+	o.Client.Propagate = cmp.Or(v, "ALL")
 	return nil
 }
 

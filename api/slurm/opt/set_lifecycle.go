@@ -1,7 +1,9 @@
 package opt
 
 import (
+	"fmt"
 	"math"
+	"strconv"
 	"strings"
 
 	"muster/api/slurm"
@@ -51,36 +53,29 @@ func setMailType(o *Options, v string) error {
 	if err != nil {
 		return invalidValue("mail-type")
 	}
+	if strings.Contains(strings.ToUpper(v), "STAGE_OUT") {
+		o.warnIgnored("mail-type=STAGE_OUT", reasonNoBurstBuffers)
+	}
 	o.Job.Mail.Types = types
 	return nil
 }
 
-func setMailUser(o *Options, v string) error {
-	if !slurm.ValidMailUser(v) {
-		return &Error{Text: "Invalid --mail-user specification: use one or more comma-separated addresses, without blanks, each starting with a letter or digit", Code: 255}
-	}
-	o.Job.Mail.User = v
-	return nil
-}
+// maxNice is the largest absolute value of --nice.
+const maxNice = math.MaxInt32 - 2
 
+// setNice parses --nice. Like Slurm, it uses the leading integer, or 0 if there is none.
 func setNice(o *Options, v string) error {
 	if v == "" {
 		o.Job.Nice = 100
 		return nil
 	}
-	v = strings.TrimLeft(v, slurm.Blanks)
-	digits := strings.TrimLeft(v, "+-")
-	n, ok := slurm.ParseLongDigits(digits)
-	limit := int64(math.MaxInt32 - 3)
-	negative := strings.HasPrefix(v, "-")
-	if negative {
-		limit++
-	}
-	if !ok || len(digits)+1 < len(v) || int64(n) > limit {
+	number, rest := slurm.CutInteger(v)
+	n, err := strconv.ParseInt(number, 10, 32)
+	if number != "" && (err != nil || n > maxNice || n < -maxNice) {
 		return &Error{Text: "Invalid --nice value, out of range (+/- 2147483645)", Code: 255}
 	}
-	if negative {
-		n = -n
+	if number == "" || rest != "" {
+		o.warnOnce(fmt.Sprintf("warning: --nice=%.20q is not an integer; using %d", v, n))
 	}
 	o.Job.Nice = int32(n)
 	return nil
@@ -125,24 +120,31 @@ func setPriority(o *Options, v string) error {
 	return nil
 }
 
-// setProfile parses --profile like Slurm, by searching the value for keywords.
-func setProfile(o *Options, v string) error {
+// profileKinds parses --profile like Slurm, by searching the value for keywords. It returns them
+// as spelled in SLURM_PROFILE, and false if there is none.
+func profileKinds(v string) (string, bool) {
 	has := func(word string) bool { return strings.Contains(strings.ToLower(v), word) }
+	if has("none") {
+		return "None", true
+	}
 	var kinds []string
 	for _, kind := range []string{"Energy", "Lustre", "Network", "Task"} {
 		if has("all") || has(strings.ToLower(kind)) {
 			kinds = append(kinds, kind)
 		}
 	}
-	switch {
-	case has("none"):
-		kinds = []string{"None"}
-	case kinds == nil:
+	return strings.Join(kinds, ","), kinds != nil
+}
+
+func setProfile(o *Options, v string) error {
+	kinds, ok := profileKinds(v)
+	if !ok {
 		return &Error{Text: "invalid --profile=" + v + " option", Code: 255}
-	default:
+	}
+	if kinds != "None" {
 		o.warnIgnored("profile", "Muster does not collect profiling data")
 	}
-	o.ExtraEnv = append(o.ExtraEnv, "SLURM_PROFILE="+strings.Join(kinds, ","))
+	o.ExtraEnv = append(o.ExtraEnv, "SLURM_PROFILE="+kinds)
 	return nil
 }
 

@@ -38,7 +38,9 @@ func setPartition(o *Options, v string) error {
 }
 
 func setDelayBoot(_ *Options, v string) error {
-	if _, err := slurm.ParseTimeLimit(v); err != nil {
+	minutes := strings.TrimPrefix(v, "-") // the value is unused, so its range does not matter
+	isNumber := minutes != "" && slurm.AllDigits(minutes)
+	if _, err := slurm.ParseTimeLimit(v); err != nil && !isNumber {
 		return invalidValue("delay-boot")
 	}
 	return nil
@@ -52,6 +54,9 @@ func setExclusive(o *Options, v string) error {
 	case "oversubscribe":
 		o.Job.Placement.Sharing = job.Oversubscribe
 	case "user":
+		o.Job.Placement.Sharing = job.ExclusiveUser
+	case "mcs":
+		o.warnOnce("warning: --exclusive=mcs acts as --exclusive=user: Muster has no MCS labels")
 		o.Job.Placement.Sharing = job.ExclusiveUser
 	case "topo":
 		o.Job.Placement.Sharing = job.ExclusiveTopo
@@ -72,6 +77,7 @@ func setDistribution(o *Options, v string) error {
 		o.Job.Placement.Dist = low
 		return nil
 	}
+	low = strings.TrimRight(strings.Replace(low, "hostfile", "arbitrary", 1), ":,") // hostfile is an older spelling
 	levels, packing, hasPacking := strings.Cut(low, ",")
 	if hasPacking && packing != "pack" && packing != "nopack" {
 		return invalidValue("distribution")
@@ -114,12 +120,14 @@ func setSwitches(o *Options, v string) error {
 		return err
 	}
 	o.Job.Placement.Switches = uint32(c)
-	if hasWait {
-		s, err := slurm.ParseSeconds(wait)
-		if err != nil || s > math.MaxUint32 {
-			return invalidValue("switches")
-		}
-		o.Job.Placement.SwitchWait = uint32(s)
+	if !hasWait {
+		return nil
 	}
+	seconds, err := slurm.ParseSeconds(wait)
+	if err != nil || seconds > math.MaxUint32 {
+		o.warnIgnored("switches=COUNT@TIME", "the time is not a finite duration, so the default applies")
+		seconds = 0
+	}
+	o.Job.Placement.SwitchWait = uint32(seconds)
 	return nil
 }

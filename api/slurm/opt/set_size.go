@@ -123,14 +123,18 @@ const hintHelp = `Hints for --hint:
   nomultithread    use one thread of each core
 `
 
+// setHint validates and stores --hint, a list of hints.
 func setHint(o *Options, v string) error {
-	v = strings.ToLower(v)
-	switch v {
-	case "compute_bound", "memory_bound", "multithread", "nomultithread":
-		o.Job.Placement.Hint = v
-		return nil
-	case "help":
-		return &HelpError{Text: hintHelp}
+	v = strings.ReplaceAll(strings.ToLower(v), ";", ",")
+	for hint := range strings.SplitSeq(v, ",") {
+		switch hint {
+		case "compute_bound", "memory_bound", "multithread", "nomultithread":
+		case "help":
+			return &HelpError{Text: hintHelp}
+		default:
+			return &Error{Text: "unrecognized --hint argument \"" + hint + "\", see --hint=help", Code: 1}
+		}
 	}
-	return &Error{Text: "unrecognized --hint argument \"" + v + "\", see --hint=help", Code: 1}
+	o.Job.Placement.Hint = v
+	return nil
 }

@@ -55,7 +55,8 @@ func setX11(o *Options, v string) error {
 
 // setSlurmdDebug validates --slurmd-debug and discards it; noded has its own log level.
 func setSlurmdDebug(o *Options, v string) error {
-	if o.in.UID != 0 {
+	isDefault := strings.EqualFold(v, "error") || v == "2"
+	if o.in.UID != 0 && !isDefault {
 		return &Error{Text: "Use of --slurmd-debug is allowed only for root and SlurmUser(root)", Code: 255}
 	}
 	levels := strings.Fields("quiet fatal error info verbose debug debug2 debug3 debug4 debug5")
@@ -177,8 +178,13 @@ func setSendLibs(o *Options, v string) error {
 
 // ParseYesNo parses the value of a yes/no option such as --send-libs. An empty value means yes.
 func ParseYesNo(value string) (yes, ok bool) {
-	no := strings.EqualFold(value, "no")
-	return !no, no || value == "" || strings.EqualFold(value, "yes")
+	switch strings.ToLower(value) {
+	case "", "y", "yes":
+		return true, true
+	case "n", "no":
+		return false, true
+	}
+	return false, false
 }
 
 func setWait(o *Options, v string) error {

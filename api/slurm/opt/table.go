@@ -123,8 +123,8 @@ func (o Option) differs(note string) Option {
 	return o
 }
 
-// ignoreValue accepts and ignores a value for an option that takes none in Slurm. note explains
-// this on the compatibility page.
+// ignoreValue accepts and ignores a value for an option that needs none. note explains a difference
+// from Slurm on the compatibility page, and is empty if there is none.
 func (o Option) ignoreValue(note string) Option {
 	o.IgnoreValue = true
 	o.Note = note

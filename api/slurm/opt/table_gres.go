@@ -13,8 +13,9 @@ func appendGRESOptions(table []Option) []Option {
 			parseCPUFreq, "SBATCH_CPU_FREQ_REQ").perComponent(),
 		withValue("gpu-bind", 0, "TYPE", "bind tasks to GPUs: closest, none, single:N, per_task:N, map_gpu:LIST, ...",
 			setGPUBind, "SBATCH_GPU_BIND").perComponent(),
-		ignored("gpu-freq", RequiredArg, "Muster does not change GPU frequencies",
-			parseGPUFreq, "SBATCH_GPU_FREQ").perComponent(),
+		withValue("gpu-freq", 0, "SPEC", "GPU frequency to record for the job; it is not applied",
+			setGPUFreq, "SBATCH_GPU_FREQ").perComponent().
+			differs("only recorded, with a warning: "+reasonNoGPUFreq),
 		withValue("gpus", 'G', "[TYPE:]COUNT", "total number of GPUs for the job",
 			setGPUs, "SBATCH_GPUS").perComponent().
 			differs("a step that inherits this option gets the job's GPUs on the step's nodes; "+
@@ -42,7 +43,7 @@ func appendGRESOptions(table []Option) []Option {
 		unsupported("resources", 0, RequiredArg, "use --licenses").perComponent(),
 		withValue("tres-bind", 0, "SPEC", "bind tasks to GPUs: gres/gpu:TYPE, with a TYPE as for --gpu-bind",
 			setTRESBind, "SBATCH_TRES_BIND").perComponent().
-			differs("supports only gres/gpu, for which it equals --gpu-bind"),
+			differs("equals --gpu-bind for gres/gpu; bindings of other GRES are ignored with a warning"),
 		withValue("tres-per-task", 0, "LIST", "resources per task, e.g. cpu=2,gres/gpu=1",
 			setTRESPerTask, "SBATCH_TRES_PER_TASK").perComponent(),
 	)

@@ -34,9 +34,11 @@ func appendLifecycleOptions(table []Option) []Option {
 			setKillOnInvalidDep).only(Sbatch),
 		withValue("mail-type", 0, "LIST", "send email on these events, e.g. BEGIN, END, FAIL, REQUEUE, TIME_LIMIT, ALL",
 			setMailType).perComponent().
-			rejectValues(reasonNoBurstBuffers, "STAGE_OUT"),
+			differs("STAGE_OUT sends no mail"),
 		withValue("mail-user", 0, "ADDRESS", "recipient of the email requested with --mail-type",
-			setMailUser).perComponent(),
+			stringSetter(func(o *Options) *string { return &o.Job.Mail.User })).perComponent().
+			differs("an entry that is not an address, such as `$USER@example.org`, is skipped with a warning; "+
+				"if none is left, mail goes to the job's user"),
 		withOptionalValue("nice", 0, "ADJUSTMENT", "lower the job's priority by this amount (default 100)",
 			setNice),
 		withOptionalValue("no-kill", 'k', "off", "keep the job running if one of its nodes fails",

@@ -9,8 +9,11 @@ const reasonSegmentPlacement = "a job's segments are always placed as close toge
 // features, topology and sharing.
 func appendPlacementOptions(table []Option) []Option {
 	return append(table,
-		unsupported("batch", 0, RequiredArg, "request node features with --constraint", "SBATCH_BATCH").only(Sbatch),
-		unsupported("cluster", 0, RequiredArg, "submit the job from a host of that cluster"),
+		withValue("batch", 0, "FEATURES", "features of the node that runs the script; must be part of --constraint",
+			stringSetter(func(o *Options) *string { return &o.batchFeatures }), "SBATCH_BATCH").only(Sbatch).
+			differs("the script runs on the job's first node; sbatch warns if --constraint does not guarantee that this node has the features"),
+		withValue("cluster", 0, "NAME", "same as --clusters",
+			stringSetter(func(o *Options) *string { return &o.Job.Cluster })).aliasOf("clusters"),
 		unsupported("cluster-constraint", 0, RequiredArg, "Muster has no cluster federation", "SBATCH_CLUSTER_CONSTRAINT"),
 		withValue("clusters", 'M', "NAME", "cluster to submit to; must be the local cluster",
 			stringSetter(func(o *Options) *string { return &o.Job.Cluster }), "SBATCH_CLUSTERS", "SLURM_CLUSTERS"),
@@ -29,12 +32,11 @@ func appendPlacementOptions(table []Option) []Option {
 			stringSetter(excludeField)),
 		withOptionalValue("exclusive", 0, "user|topo", "allocate whole nodes and do not share them with other jobs",
 			setExclusive, "SBATCH_EXCLUSIVE").perComponent().
-			rejectValues("use --exclusive without a value", "mcs").
 			differs("with =user, a job starts only on idle nodes or next to the same user's other =user jobs; "+
-				"=topo requires a partition with a topology"),
+				"=mcs acts as =user, with a warning; =topo requires a partition with a topology"),
 		ignored("mcs-label", RequiredArg, "Muster has no MCS labels", noVariables),
 		withValue("nodefile", 'F', "FILE", "like --nodelist, but read the node names from a file",
-			stringSetter(func(o *Options) *string { return &o.NodeFile })).perComponent(),
+			stringSetter(func(o *Options) *string { return &o.NodeFile }), "SLURM_HOSTFILE").perComponent(),
 		withValue("nodelist", 'w', "NODES", "run on these nodes, e.g. n[1-4,7]",
 			stringSetter(nodeListField)).perComponent(),
 		flag("oversubscribe", 's', "allow the job to share its cores with other jobs",
@@ -47,7 +49,7 @@ func appendPlacementOptions(table []Option) []Option {
 			func(o *Options) { o.Job.Reboot = true }),
 		withValue("reservation", 0, "LIST", "run in one of these reservations",
 			stringSetter(func(o *Options) *string { return &o.Job.Reservation }), "SBATCH_RESERVATION"),
-		unsupported("resv-ports", 0, OptionalArg, "ports are reserved per step; use srun --resv-ports").
+		ignored("resv-ports", OptionalArg, "ports are reserved per step, with srun --resv-ports", parseJobPorts).
 			only(Sbatch|Salloc).perComponent(),
 		withValue("segment", 0, "SIZE", "allocate nodes in groups of this size, each within one topology block",
 			setSegment, "SBATCH_SEGMENT_SIZE").perComponent(),

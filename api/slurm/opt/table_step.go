@@ -6,6 +6,9 @@ import "sync"
 // have. It is built on first use. Callers must not modify it.
 var stepTable = sync.OnceValue(func() []Option {
 	return []Option{
+		withValue("accel-bind", 0, "LETTERS", "g binds tasks to the closest GPUs, and v reports the binding",
+			setAccelBind).only(Srun).perComponent().
+			differs("n, for network interfaces, is ignored with a warning"),
 		srunFlag("async", 0, "return once the step has started; the nodes write its output",
 			func(s *StepOptions) { s.Async = true }).
 			differs("srun returns when the step starts rather than when it is queued, and leaves a process on the host; the step ends if that process exits"),
@@ -21,6 +24,9 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("cpu-bind", 0, "TYPE", "bind tasks to CPUs: none, threads, cores, sockets, map_cpu:LIST, mask_cpu:LIST, ...",
 			setCPUBind, "SLURM_CPU_BIND").only(Srun).perComponent().
 			differs("map_cpu and mask_cpu apply to every step, limited to the CPUs that the step has; a socket means a NUMA domain"),
+		withValue("cpu_bind", 0, "TYPE", "same as --cpu-bind",
+			setCPUBind).only(Srun).perComponent().aliasOf("cpu-bind"),
+		unsupported("debugger-test", 0, NoArg, "Muster has no MPIR debugger interface").only(Srun),
 		withValue("mem-bind", 0, "TYPE", "bind tasks to NUMA memory: [prefer,]local, rank, map_mem:LIST, mask_mem:LIST or none",
 			setMemBind, "SLURM_MEM_BIND").only(Srun).perComponent(),
 		srunFlag("disable-status", 'X', "act on the first SIGINT (Ctrl-C) instead of printing the task status",
@@ -29,7 +35,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			func(s *StepOptions) {
 				s.ExternalLauncher = true
 				s.Overlap = true
-			}),
+			}).ignoreValue(""),
 		withValue("ignore-signals", 0, "LIST", "signals for srun to ignore",
 			setIgnoreSignals).only(Srun),
 		withValue("msg-timeout", 0, "SECONDS", "message timeout (ignored; a lost node is detected by its connection)",
@@ -70,7 +76,9 @@ var stepTable = sync.OnceValue(func() []Option {
 		flag("no-shell", 0, "exit once the allocation is granted, and leave it in place",
 			func(o *Options) { o.Step.NoShell = true }, "SBATCH_NO_SHELL").only(Salloc),
 		srunFlag("overlap", 0, "allow the step to share resources with the job's other steps",
-			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP"),
+			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP").ignoreValue(""), // --overlap=force is an older spelling
+		withValue("pack-group", 0, "INDEXES", "same as --het-group",
+			stepStringSetter(func(s *StepOptions) *string { return &s.HetGroup })).only(Srun).perComponent().aliasOf("het-group"),
 		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_JOB_NUM_NODES and SLURM_NTASKS to the tasks unchanged",
 			func(s *StepOptions) { s.PreserveEnv = true }, "SLURM_PRESERVE_ENV"),
 		withValue("prolog", 0, "PROGRAM", "run this program on srun's host before the step",
@@ -85,7 +93,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			differs("only steps that request ports get any, and always as a single range"),
 		withOptionalValue("send-libs", 0, "yes|no", "with --bcast, also copy the executable's shared libraries",
 			setSendLibs).only(Srun),
-		withValue("slurmd-debug", 0, "LEVEL", "log level of the node daemon (root only; ignored)",
+		withValue("slurmd-debug", 0, "LEVEL", "log level of the node daemon (ignored; only root may give another level than error)",
 			setSlurmdDebug).only(Srun),
 		withValue("task-epilog", 0, "PROGRAM", "run this program as the user after each task",
 			stepStringSetter(func(s *StepOptions) *string { return &s.TaskEpilog }), "SLURM_TASK_EPILOG").only(Srun),
@@ -97,6 +105,8 @@ var stepTable = sync.OnceValue(func() []Option {
 			func(s *StepOptions) { s.Unbuffered = true }, "SLURM_UNBUFFEREDIO"),
 		withValue("wait", 'W', "SECONDS", "kill the remaining tasks this long after the first task exits; 0 waits forever",
 			setWait, "SLURM_WAIT").only(Srun),
+		srunFlag("whole", 0, "give the step all of the job's CPUs on its nodes (the default without --exact or -c)",
+			func(s *StepOptions) { s.Whole = true }),
 		withOptionalValue("x11", 0, "all|first|last", "let tasks on all nodes (the default), the first or the last use this X11 display",
 			setX11).only(Srun | Salloc).
 			differs("each step has its own display, which goes to the display of its srun and closes with the step"),

@@ -2,6 +2,7 @@ package opt
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,7 +32,11 @@ func (o *Options) Finish() error {
 		o.checkSegment,
 		o.checkPlane,
 		o.checkThreads,
+		o.checkMailUser,
+		o.listOptions,
+		o.checkPropagate,
 		o.checkGRES,
+		o.checkBatchFeatures,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -40,8 +45,48 @@ func (o *Options) Finish() error {
 	if o.in.Program == Srun && o.Client.Parsable && !o.Step.Async {
 		return &Error{Text: "--parsable requires --async.", Code: 1}
 	}
+	if o.Step.Exact && o.Step.Whole {
+		return &Error{Text: "--exact and --whole are mutually exclusive.", Code: 1}
+	}
 	if o.Client.Quiet && o.Client.Verbose > 0 {
 		return &Error{Text: "don't specify both --verbose (-v) and --quiet (-Q)", Code: 1}
+	}
+	return nil
+}
+
+// checkMailUser warns if mail was requested for a recipient that will not get any.
+func (o *Options) checkMailUser() error {
+	usable, skipped := slurm.MailRecipients(o.Job.Mail.User)
+	if o.Job.Mail.Types == 0 || len(skipped) == 0 {
+		return nil
+	}
+	o.warnOnce(fmt.Sprintf("warning: --mail-user: %.80q is not a mail address; mail goes to %s",
+		strings.Join(skipped, ","), cmp.Or(usable, "the job's user")))
+	return nil
+}
+
+func (o *Options) checkPropagate() error {
+	if _, err := slurm.PropagatedLimits(o.Client.Propagate); err != nil {
+		return &Error{Details: err.Error(), Text: "--propagate=" + o.Client.Propagate + " is not valid.", Code: 1}
+	}
+	return nil
+}
+
+// checkBatchFeatures checks that --batch names only features of --constraint. It warns unless the
+// constraint gives every node those features, because the script always runs on the first node.
+func (o *Options) checkBatchFeatures() error {
+	if o.set["batch"] == Unset {
+		return nil
+	}
+	constraint := o.Job.Placement.Constraint
+	isOperator := func(r rune) bool { return strings.ContainsRune("&|,*()[]", r) }
+	requested := strings.FieldsFunc(constraint, isOperator)
+	isMissing := func(name string) bool { return !slices.Contains(requested, name) }
+	if constraint == "" || slices.ContainsFunc(strings.FieldsFunc(o.batchFeatures, isOperator), isMissing) {
+		return o.submitError("Job --batch option is invalid or not a subset of --constraint")
+	}
+	if constraint != o.batchFeatures && strings.ContainsAny(constraint, "|*") {
+		o.warnIgnored("batch", "the script runs on the job's first node")
 	}
 	return nil
 }
@@ -99,6 +144,9 @@ func (o *Options) checkMemory() error {
 	case len(explicit) > 1:
 		return fatalf("--mem, --mem-per-cpu, and --mem-per-gpu are mutually exclusive.")
 	case len(explicit) == 1:
+		for _, overridden := range fromEnv {
+			delete(o.values, overridden)
+		}
 		o.Job.Memory = o.memory[explicit[0]]
 	case len(fromEnv) > 1:
 		return fatalf("SLURM_MEM_PER_CPU, SLURM_MEM_PER_GPU, and SLURM_MEM_PER_NODE are mutually exclusive.")
@@ -159,6 +207,9 @@ func (o *Options) checkCPUs() error {
 // expandNodeLists expands --nodelist, --nodefile and --exclude.
 func (o *Options) expandNodeLists() error {
 	place := &o.Job.Placement
+	if o.set["nodefile"] == FromEnvironment && o.set["nodelist"] != Unset {
+		o.unset("nodefile") // SLURM_HOSTFILE only stands in for a missing node list
+	}
 	if o.set["nodefile"] != Unset && o.set["nodefile"] >= o.set["nodelist"] {
 		if o.NodeFile == "" {
 			return &Error{Text: "Invalid --nodefile node file", Code: 255}
@@ -171,6 +222,9 @@ func (o *Options) expandNodeLists() error {
 			return &Error{Details: err.Error(), Text: "Invalid --nodefile node file", Code: 255}
 		}
 		place.Nodes = names
+		if o.set["nodefile"] == FromEnvironment {
+			o.useHostfile()
+		}
 	} else if err := o.expandNodeList(&place.Nodes); err != nil {
 		return o.nodeListError(err, true)
 	}
@@ -180,6 +234,16 @@ func (o *Options) expandNodeLists() error {
 	err := o.expandNodeList(&place.Exclude)
 	place.Exclude = uniqueNames(place.Exclude)
 	return o.nodeListError(err, false)
+}
+
+// useHostfile makes the nodes from SLURM_HOSTFILE an arbitrary distribution, with one line per
+// task. Lines beyond the task count are unused.
+func (o *Options) useHostfile() {
+	place := &o.Job.Placement
+	place.Dist = "arbitrary"
+	if o.HasTaskCount {
+		place.Nodes = place.Nodes[:min(len(place.Nodes), int(o.Job.Size.Tasks))]
+	}
 }
 
 // nodeListError converts a node list error into the one that Slurm would report. Slurm's commands
@@ -234,7 +298,7 @@ func (o *Options) expandNodeList(list *[]string) error {
 }
 
 // readNodeFile reads node names from a file of hostlists separated by white space or commas. A #
-// starts a comment.
+// starts a comment, and NAME*N repeats a name.
 func (o *Options) readNodeFile(name string) ([]string, error) {
 	data, err := o.in.ReadFile(name)
 	if err != nil {
@@ -244,15 +308,35 @@ func (o *Options) readNodeFile(name string) ([]string, error) {
 	for line := range bytes.Lines(data) {
 		text, _, _ := strings.Cut(string(line), "#")
 		for _, word := range strings.Fields(text) {
-			more, err := hostlist.Expand(strings.Trim(word, ","))
+			more, err := expandRepeated(word)
 			if err != nil {
 				return nil, fmt.Errorf("node file %s: %w", name, err)
 			}
 			names = append(names, more...)
+			if len(names) > hostlist.Max {
+				return nil, fmt.Errorf("node file %s: more than %d nodes", name, hostlist.Max)
+			}
 		}
-		if len(names) > hostlist.Max {
-			return nil, fmt.Errorf("node file %s: more than %d nodes", name, hostlist.Max)
+	}
+	return names, nil
+}
+
+// expandRepeated expands a hostlist in which a name may be followed by *COUNT.
+func expandRepeated(list string) ([]string, error) {
+	items, err := hostlist.Expand(list)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, item := range items {
+		name, times, repeated := strings.Cut(item, "*")
+		count, ok := slurm.ParseDigits(times)
+		if !repeated {
+			count = 1
+		} else if !ok || count < 1 || int(count) > hostlist.Max-len(names) {
+			return nil, fmt.Errorf("invalid repeat count in %q", item)
 		}
+		names = append(names, slices.Repeat([]string{name}, int(count))...)
 	}
 	return names, nil
 }
@@ -270,9 +354,6 @@ func nodeFileError(name string, err error) error {
 // checkArbitrary validates --distribution=arbitrary, which requires a node list.
 func (o *Options) checkArbitrary() error {
 	o.inheritArbitrary()
-	if o.in.Program == Srun && o.set["nodefile"] == FromEnvironment && o.set["distribution"] == Unset {
-		o.Job.Placement.Dist = "arbitrary" // implied by SLURM_HOSTFILE
-	}
 	if o.Job.Placement.Dist != "arbitrary" {
 		return nil
 	}
@@ -285,6 +366,9 @@ func (o *Options) checkArbitrary() error {
 	}
 	if o.isExplicit("nodes") {
 		return &Error{Text: "--nodes is incompatible with --distribution=arbitrary", Code: 1}
+	}
+	if !o.HasTaskCount && o.in.Program != Srun {
+		o.setTaskCount(uint64(len(o.Job.Placement.Nodes)))
 	}
 	return nil
 }
@@ -393,26 +477,58 @@ func (o *Options) countTasksByLayout(hasNodeCount bool) {
 	}
 	perNode := uint64(max(s.SocketsPerNode, 1)) * uint64(max(s.CoresPerSocket, 1)) * uint64(max(s.ThreadsPerCore, 1))
 	o.setTaskCount(uint64(max(s.MinNodes, 1)) * perNode)
+	o.notef("Number of tasks implicitly set to %d.", s.Tasks)
 }
 
-// applyHint converts --hint into core and thread counts. The hint is dropped if a conflicting
-// option was given (srun(1), --hint).
+// applyHint converts --hint into core and thread counts.
 func (o *Options) applyHint() error {
-	place := &o.Job.Placement
+	o.resolveHintConflict()
 	s := &o.Job.Size
-	for _, name := range []string{"ntasks-per-core", "cores-per-socket", "threads-per-core", "sockets-per-node", "extra-node-info"} {
-		if place.Hint != "" && o.set[name] != Unset {
-			place.Hint = ""
+	for hint := range strings.SplitSeq(o.Job.Placement.Hint, ",") {
+		switch hint {
+		case "compute_bound":
+			s.CoresPerSocket = 0
+			s.ThreadsPerCore = 1
+		case "memory_bound":
+			s.CoresPerSocket = 1
+			s.ThreadsPerCore = 1
+		case "multithread":
+			s.ThreadsPerCore = 0
+		case "nomultithread":
+			s.ThreadsPerCore = 1
 		}
 	}
-	switch place.Hint {
-	case "compute_bound", "nomultithread":
-		s.ThreadsPerCore = 1
-	case "memory_bound":
-		s.CoresPerSocket = 1
-		s.ThreadsPerCore = 1
-	}
 	return nil
+}
+
+// resolveHintConflict drops either --hint or the options that conflict with it (srun(1), --hint).
+// The hint wins only if it is explicit and they all come from the environment.
+func (o *Options) resolveHintConflict() {
+	rivals := []string{"ntasks-per-core", "cores-per-socket", "threads-per-core", "sockets-per-node", "extra-node-info"}
+	bind := o.Step.CPUBind
+	if bind != nil && bind.Kind != "" {
+		rivals = append(rivals, "cpu-bind")
+	}
+	isSet := func(name string) bool { return o.set[name] != Unset }
+	if o.Job.Placement.Hint == "" || !slices.ContainsFunc(rivals, isSet) {
+		return
+	}
+	if !o.isExplicit("hint") || slices.ContainsFunc(rivals, o.isExplicit) {
+		o.notef("Following options are mutually exclusive with --hint: --ntasks-per-core, --cores-per-socket, --threads-per-core, " +
+			"--sockets-per-node, -B and --cpu-bind (other than --cpu-bind=verbose). Ignoring --hint.")
+		o.Job.Placement.Hint = ""
+		o.unset("hint")
+		return
+	}
+	s := &o.Job.Size
+	s.TasksPerCore = 0
+	s.SocketsPerNode = 0
+	s.CoresPerSocket = 0
+	s.ThreadsPerCore = 0
+	if bind != nil {
+		o.Step.CPUBind = &slurm.CPUBind{Verbose: bind.Verbose}
+	}
+	o.unset(rivals...)
 }
 
 func (o *Options) checkThreads() error {

@@ -22,7 +22,7 @@ func SshareFlags() []opt.Flag {
 		{Name: "partition", Short: 'm', Help: "also show the partition of each association"},
 		{Name: "users", Short: 'u', Arg: opt.RequiredArg, ArgName: "LIST", Help: "show these users instead of yourself"},
 		{Name: "Users", Short: 'U', Help: "show only users, without the account rows"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: "print the selected users and accounts to standard error"},
 		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
 		{Name: "json", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
@@ -118,6 +118,10 @@ func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 	}
 	at := cli.ColumnIndex(t, "user")
 	accounts := cli.SplitList(o.flags["accounts"])
+	if o.has("verbose") {
+		printSelection(in, "Users", users)
+		printSelection(in, "Accounts", accounts)
+	}
 	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
 		name := r.Values[at]
 		if name == "" {
@@ -126,4 +130,12 @@ func filterShares(in *cli.Invocation, t *api.Table, o *tableOptions) {
 		return len(users) > 0 && !slices.Contains(users, name)
 	})
 	cli.FilterRows(t, "account", accounts)
+}
+
+// printSelection prints the selected users or accounts for --verbose. No names means all.
+func printSelection(in *cli.Invocation, kind string, names []string) {
+	if len(names) == 0 {
+		names = []string{"all"}
+	}
+	fmt.Fprintf(in.Stderr, "%s requested:\n\t: %s\n", kind, strings.Join(names, "\n\t: "))
 }

@@ -157,7 +157,7 @@ func TableFlags(noHeader, format byte) []opt.Flag {
 	}
 	return []opt.Flag{
 		help,
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
 		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
@@ -178,7 +178,7 @@ func parseTableOptions(in *cli.Invocation, help cli.Help) (o *tableOptions, rest
 	for i := range given {
 		switch g := &given[i]; g.Flag.Name {
 		case "help", "usage":
-			cli.PrintHelp(in, help)
+			cli.PrintHelpOrUsage(in, g.Flag.Name, help)
 			o.stop = true
 		case "version":
 			cli.PrintVersion(in)

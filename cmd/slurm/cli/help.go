@@ -59,13 +59,34 @@ func PrintHelp(in *Invocation, h Help) int {
 	flags := slices.Clone(h.Flags)
 	slices.SortStableFunc(flags, func(a, b opt.Flag) int { return strings.Compare(sortKey(a), sortKey(b)) })
 	options := HelpSection{Title: "Options"}
+	helpOptions := HelpSection{Title: "Help options"}
 	for _, f := range flags {
-		options.Entries = append(options.Entries, HelpEntry{Term: flagSyntax(f), Description: Describe(f)})
+		section := &options
+		if isHelpOption(f) {
+			section = &helpOptions
+		}
+		section.Entries = append(section.Entries, HelpEntry{Term: flagSyntax(f), Description: Describe(f)})
 	}
 	printSection(in, options)
 	for _, s := range h.Sections {
 		printSection(in, s)
 	}
+	printSection(in, helpOptions)
+	return 0
+}
+
+// isHelpOption reports whether an option only prints information about the command.
+func isHelpOption(f opt.Flag) bool {
+	return strings.HasPrefix(f.Name, "help") || f.Name == "usage" || f.Name == "version"
+}
+
+// PrintHelpOrUsage prints the output of the named option, "help" or "usage", and returns exit code 0.
+func PrintHelpOrUsage(in *Invocation, option string, h Help) int {
+	if option != "usage" {
+		return PrintHelp(in, h)
+	}
+	_, operands, _ := strings.Cut(h.Usage, "[OPTIONS...]")
+	PrintUsage(in, strings.TrimSpace(operands), h.Flags)
 	return 0
 }
 
@@ -98,8 +119,11 @@ func Describe(f opt.Flag) string {
 	return cmp.Or(f.Help, f.Note)
 }
 
-// printSection prints a title and its entries in two aligned columns.
+// printSection prints a title and its entries in two aligned columns, unless it has none.
 func printSection(in *Invocation, s HelpSection) {
+	if len(s.Entries) == 0 {
+		return
+	}
 	width := 0
 	for _, e := range s.Entries {
 		width = max(width, min(len(e.Term), maxTermWidth))
@@ -136,13 +160,18 @@ func wrap(text string, width int) []string {
 	return append(lines, line)
 }
 
-// PrintUsage prints the output of --usage: all options without descriptions, followed by operands.
+// PrintUsage prints the output of --usage: the supported options without descriptions, followed by
+// operands.
 func PrintUsage(in *Invocation, operands string, flags []opt.Flag) {
 	line := "Usage: " + in.Name
 	indent := strings.Repeat(" ", len(line))
 	words := make([]string, 0, len(flags)+1)
+	var seen [256]bool // letters already listed under another long name
 	for _, f := range flags {
-		words = append(words, "["+mainSyntax(f)+"]")
+		if f.Unsupported == "" && (f.Short == 0 || !seen[f.Short]) {
+			words = append(words, "["+usageSyntax(f)+"]")
+		}
+		seen[f.Short] = true
 	}
 	for _, word := range append(words, operands) {
 		if len(line)+1+len(word) > lineWidth {
@@ -154,6 +183,15 @@ func PrintUsage(in *Invocation, operands string, flags []opt.Flag) {
 		}
 	}
 	fmt.Fprintln(in.Stdout, line)
+}
+
+// usageSyntax returns an option for --usage. One with a letter and a required value is written as
+// in "-p partition".
+func usageSyntax(f opt.Flag) string {
+	if f.Short != 0 && f.Arg == opt.RequiredArg && !isShortOnly(f) {
+		return "-" + string(f.Short) + " " + f.Name
+	}
+	return mainSyntax(f)
 }
 
 // sortKey returns the key by which --help sorts an option.

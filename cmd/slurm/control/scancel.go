@@ -41,7 +41,7 @@ func ScancelFlags() []opt.Flag {
 		{Name: "sibling", Arg: required, ArgName: "CLUSTER", Unsupported: "there is no federation; use -M or omit the option"},
 		{Name: "signal", Short: 's', Arg: required, ArgName: "SIGNAL", Help: "send this signal, by name or number, instead of canceling"},
 		{Name: "state", Short: 't', Arg: required, ArgName: "STATE", Help: "act only on jobs in this state: PENDING, RUNNING or SUSPENDED"},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "USER", Help: "act only on jobs of this user"},
 		{Name: "verbose", Short: 'v', Help: "report each job or step that is canceled or signaled"},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
@@ -223,7 +223,7 @@ func (o *scancelOptions) applyOption(in *cli.Invocation, name, value string) (in
 	case "ctld", "hurry": // ignored
 	case "help", "usage":
 		o.done = true
-		cli.PrintHelp(in, cli.Help{
+		cli.PrintHelpOrUsage(in, name, cli.Help{
 			Usage:   "[OPTIONS...] [job_id[_array_id][.step_id]...]",
 			Summary: "Cancel or signal jobs, array tasks or steps.",
 			Flags:   ScancelFlags(),

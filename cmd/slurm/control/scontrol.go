@@ -30,7 +30,7 @@ func ScontrolFlags() []opt.Flag {
 		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "uid", Short: 'u', Arg: required, ArgName: "USER", Help: "act as USER", Note: "only root may use it, and scontrol then runs as that user"},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: "print the time and the number of records before jobs, nodes, partitions and reservations"},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -41,7 +41,7 @@ func ScontrolFlags() []opt.Flag {
 type ScontrolOptions struct {
 	clusters                              cli.ClusterSelection
 	all, details, future, oneliner, quiet bool
-	json, yaml                            bool
+	verbose, json, yaml                   bool
 }
 
 // Scontrol implements scontrol(1), which shows and changes jobs, nodes, partitions, reservations
@@ -117,6 +117,10 @@ func (o *ScontrolOptions) enable(name string) {
 		o.oneliner = true
 	case "quiet":
 		o.quiet = true
+		o.verbose = false
+	case "verbose":
+		o.verbose = true
+		o.quiet = false
 	case "json":
 		o.json = true
 	case "yaml":

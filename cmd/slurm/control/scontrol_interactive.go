@@ -19,12 +19,10 @@ func (o *ScontrolOptions) applyKeyword(args []string) bool {
 		o.clusters.Set(strings.Join(args[1:], ""))
 	case len(args) > 1:
 		return false
-	case w == "all", w == "details", w == "oneliner", w == "quiet":
+	case w == "all", w == "details", w == "oneliner", w == "quiet", w == "verbose":
 		o.enable(w)
 	case w == "hide":
 		o.all = false
-	case w == "verbose":
-		o.quiet = false
 	case w == "exit", w == "quit": // interactive mode handles these itself
 	default:
 		return false

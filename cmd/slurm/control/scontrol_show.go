@@ -141,6 +141,7 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if o.json || o.yaml {
 		return writeJobs(in, o.yaml, &list)
 	}
+	o.printRecordCount(in, len(list.Jobs))
 	in.ApplyBitstrLen(list.Jobs)
 	if len(list.Jobs) == 0 {
 		if id != "" {
@@ -175,6 +176,7 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		return writeNodes(in, o.yaml, &list)
 	}
 	x := in.FormatContext(list.Now, list.Cluster, false)
+	o.printRecordCount(in, len(list.Nodes))
 	have := map[string]bool{}
 	for i := range list.Nodes {
 		n := &list.Nodes[i]
@@ -185,6 +187,13 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		in.Stdout.Write(format.AppendNode(nil, x, n, o.oneliner, o.details))
 	}
 	return reportNotFound(in, "Node", names, have)
+}
+
+// printRecordCount prints the line that --verbose puts before a listing of n records.
+func (o *ScontrolOptions) printRecordCount(in *cli.Invocation, n int) {
+	if o.verbose {
+		fmt.Fprintf(in.Stdout, "last_update_time=%s, records=%d\n", in.Now().Format("2006-01-02T15:04:05"), n)
+	}
 }
 
 // reportNotFound prints a message for each name that is missing from found. It returns exit code 1
@@ -210,6 +219,7 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if o.json || o.yaml {
 		return writePartitions(in, o.yaml, x, &list)
 	}
+	o.printRecordCount(in, len(list.Partitions))
 	found := map[string]bool{}
 	for i := range list.Partitions {
 		p := &list.Partitions[i]
@@ -232,6 +242,7 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		return writeReservations(in, o.yaml, &list)
 	}
 	x := in.FormatContext(list.Now, list.Cluster, false)
+	o.printRecordCount(in, len(list.Reservations))
 	found := map[string]bool{}
 	for i := range list.Reservations {
 		found[list.Reservations[i].Name] = true

@@ -30,7 +30,7 @@ func SdiagFlags() []opt.Flag {
 		{Name: "sort-by-id", Short: 'i', Help: "sort RPC statistics by message type and user ID"},
 		{Name: "sort-by-time", Short: 't', Help: "sort RPC statistics by total time"},
 		{Name: "sort-by-time2", Short: 'T', Help: "sort RPC statistics by average time"},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: opt.OptionalArg, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -47,7 +47,7 @@ func Sdiag(in *cli.Invocation) int {
 	for i := range given {
 		switch given[i].Flag.Name {
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, given[i].Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...]",
 				Summary: "Show the controller's job, scheduler and RPC statistics.",
 				Flags:   SdiagFlags(),

@@ -51,7 +51,7 @@ func StriggerFlags() []opt.Flag {
 		{Name: "user", Arg: required, ArgName: "USER", Help: ignored},
 		{Name: "verbose", Short: 'v', Help: ignored},
 		{Name: "help", Help: cli.HelpHelp},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
@@ -69,7 +69,7 @@ func Strigger(in *cli.Invocation) int {
 		case "version":
 			return cli.PrintVersion(in)
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "--get [OPTIONS...]",
 				Summary: "List event triggers; Muster has none, and this command exists only for compatibility.",
 				Flags:   StriggerFlags(),

@@ -47,6 +47,7 @@ type sinfoOptions struct {
 	json, yaml        bool
 	interval          time.Duration
 	help              string
+	verbose           int // number of -v options
 }
 
 // SinfoFlags returns the options of sinfo(1).
@@ -83,7 +84,7 @@ func SinfoFlags() []opt.Flag {
 		{Name: "states", Short: 't', Arg: required, ArgName: "LIST", Help: "show only nodes in any of these states, or in all of them if joined by &"},
 		{Name: "summarize", Short: 's', Help: "show one line per partition, with node counts by state"},
 		{Name: "usage", Help: cli.HelpUsage},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: helpVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -106,6 +107,9 @@ func Sinfo(in *cli.Invocation) int {
 	}
 	if o.help != "" {
 		return o.printHelp(in)
+	}
+	if o.verbose > 0 && !o.json && !o.yaml {
+		printSettings(in, o.settings(in, given))
 	}
 	for {
 		code := o.list(in)
@@ -178,12 +182,14 @@ func (o *sinfoOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code 
 		o.sort = v
 	case "states":
 		return o.setStates(in, v)
+	case "verbose":
+		o.verbose++
 	case "summarize":
 		o.summary = true
 	case "cluster", "clusters":
 		o.clusters.Set(v)
 	}
-	return 0, false // --local, --federation and --verbose are ignored
+	return 0, false // --local and --federation are ignored
 }
 
 func (o *sinfoOptions) setStates(in *cli.Invocation, list string) (int, bool) {
@@ -241,7 +247,7 @@ func (o *sinfoOptions) selectedFormat(in *cli.Invocation) (text string, names bo
 // list prints the listing once and returns the exit code.
 func (o *sinfoOptions) list(in *cli.Invocation) int {
 	hasHeader := !o.noHeader && !o.json && !o.yaml
-	if hasHeader && (o.interval > 0 || o.longTable) {
+	if hasHeader && (o.interval > 0 || o.longTable || o.verbose > 0) {
 		in.Stdout.Write(append(in.Now().AppendFormat(nil, "Mon Jan 02 15:04:05 2006"), '\n'))
 	}
 	if o.reservations {

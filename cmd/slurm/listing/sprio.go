@@ -79,10 +79,10 @@ func SprioFlags() []opt.Flag {
 		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
 		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
 		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: helpVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "weights", Short: 'w', Help: "show the configured weight of each factor instead of jobs"},
 	}
@@ -95,6 +95,7 @@ type sprioOptions struct {
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
 	jobsInNextArg                 bool   // -j had no value, so the next argument may be the job list
+	verbose                       int    // number of -v options
 	help                          string // name of the help option given, if any
 }
 
@@ -121,6 +122,8 @@ func (o *sprioOptions) applyOption(g *opt.ParsedFlag) {
 		o.sort = g.Value
 	case "user", "users":
 		o.users = cli.SplitList(g.Value)
+	case "verbose":
+		o.verbose++
 	case "weights":
 		o.weights = true
 	}
@@ -158,7 +161,7 @@ func Sprio(in *cli.Invocation) int {
 	}
 	switch o.help {
 	case "help", "usage":
-		return cli.PrintHelp(in, cli.Help{
+		return cli.PrintHelpOrUsage(in, o.help, cli.Help{
 			Usage:   "[OPTIONS...]",
 			Summary: "Show the factors that make up the priority of pending jobs.",
 			Flags:   SprioFlags(),
@@ -174,6 +177,9 @@ func Sprio(in *cli.Invocation) int {
 	}
 	if code := o.clusters.Verify(in); code != 0 {
 		return code
+	}
+	if o.verbose > 0 {
+		printSettings(in, o.settings())
 	}
 	return o.list(in)
 }

@@ -54,6 +54,7 @@ type squeueOptions struct {
 	runningUnder int64  // --running-under in seconds; 0 if not given
 	formatSet    bool
 	jobsGiven    bool
+	verbose      int // number of -v options
 }
 
 // noteHiddenJobs describes how --all and --hide differ from Slurm.
@@ -67,7 +68,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "accounts", Short: 'A', Arg: required, ArgName: "LIST", Help: "same as --account"},
 		{Name: "all", Short: 'a', Note: noteHiddenJobs},
 		{Name: "array", Short: 'r', Help: "show each pending array task on its own line"},
-		{Name: "array-unique", Help: "same as --array"},
+		{Name: "array-unique", Extension: true, Help: "same as --array"},
 		{Name: "cluster", Short: 'M', Arg: required, ArgName: "LIST", Help: "same as --clusters"},
 		{Name: "clusters", Short: 'M', Arg: required, ArgName: "LIST", Help: cli.HelpClusters},
 		{Name: "expand-patterns", Help: "expand patterns such as %j in input and output file names"},
@@ -109,7 +110,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
 		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: helpVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 		{Short: 'U', Arg: required, ArgName: "LIST", Help: "same as --account"},
@@ -132,17 +133,22 @@ func Squeue(in *cli.Invocation) int {
 	if code, stop := o.applyDefaults(in, rest); stop {
 		return code
 	}
-	switch {
-	case o.help != "":
+	if o.help != "" {
 		return o.printHelp(in)
-	case o.steps:
-		return o.listSteps(in)
+	}
+	if o.verbose > 0 && !o.json && !o.yaml {
+		printSettings(in, o.settings(in, given, rest))
+	}
+	list := o.list
+	if o.steps {
+		list = o.listSteps
 	}
 	for {
-		code := o.list(in)
+		code := list(in)
 		if o.interval == 0 || code != 0 {
 			return code
 		}
+		fmt.Fprintln(in.Stdout)
 		if in.Stdout.Flush() != nil {
 			return 1
 		}
@@ -229,6 +235,8 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code
 		q.Reservations = cli.SplitList(v)
 	case "sort":
 		o.sort = v
+	case "verbose":
+		o.verbose++
 	case "start":
 		o.start = true
 		o.formatSet = true
@@ -247,7 +255,7 @@ func (o *squeueOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code
 	case "cluster", "clusters":
 		o.clusters.Set(v)
 	}
-	// --all, --hide, --local, --federation, --sibling and --verbose are ignored.
+	// --all, --hide, --local, --federation and --sibling are ignored.
 	return 0, false
 }
 

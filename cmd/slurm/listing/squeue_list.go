@@ -1,9 +1,8 @@
 package listing
 
 import (
-	"cmp"
 	"errors"
-	"slices"
+	"fmt"
 	"strings"
 
 	"muster/api"
@@ -70,10 +69,7 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 	if !o.noHeader {
 		o.clusters.PrintHeader(in, list.Cluster)
 	}
-	var buf []byte
-	if (o.longTable || o.interval > 0) && !o.noHeader {
-		buf = append(in.Now().AppendFormat(buf, "Mon Jan 02 15:04:05 2006"), '\n')
-	}
+	buf := o.appendPreamble(nil, in, list)
 	if !o.noHeader {
 		buf = t.AppendHeader(buf)
 	}
@@ -86,6 +82,18 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 	}
 	in.Stdout.Write(buf)
 	return 0
+}
+
+// appendPreamble appends the lines that some options put before the table: the current time and,
+// with --verbose, the number of job records received.
+func (o *squeueOptions) appendPreamble(buf []byte, in *cli.Invocation, list *api.JobList) []byte {
+	if (o.longTable || o.interval > 0 || o.verbose > 0) && !o.noHeader {
+		buf = append(in.Now().AppendFormat(buf, "Mon Jan 02 15:04:05 2006"), '\n')
+	}
+	if o.verbose > 0 {
+		buf = fmt.Appendf(buf, "last_update_time=%d records=%d\n", list.Now.Std().Unix(), len(list.Jobs))
+	}
+	return buf
 }
 
 // fetchJobs fetches and decodes the jobs. A nonzero exit code means that an error was printed.
@@ -176,7 +184,7 @@ func (o *squeueOptions) selectRows(list *api.JobList, x *format.Context) []*api.
 	return jobs
 }
 
-// listSteps implements --steps: it lists running steps, sorted by partition and ID.
+// listSteps implements --steps: it lists running steps.
 func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	fields := format.StepFields()
 	f := o.format
@@ -211,18 +219,24 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 		}
 		return in.PrintDocument(o.yaml, list.Cluster, nil, func(w *dataparser.Writer) { dataparser.WriteSteps(w, selected, func(*job.Step) bool { return true }) })
 	}
-	var buf []byte
+	var rows []*format.AcctRow
+	for _, r := range jobs {
+		for _, s := range format.Steps(r) {
+			if s.End == 0 && o.selectsStep(r, s.ID) {
+				rows = append(rows, &format.AcctRow{Job: r, Step: &s})
+			}
+		}
+	}
+	skipped := format.SortSteps(rows, o.sort, x)
+	if skipped != "" && o.sort != in.Env("SQUEUE_SORT") { // the variable is usually meant for jobs
+		fmt.Fprintf(in.Stderr, "%s: warning: steps cannot be sorted by %q\n", in.Name, skipped)
+	}
+	buf := o.appendPreamble(nil, in, list)
 	if !o.noHeader {
 		buf = t.AppendHeader(buf)
 	}
-	for _, r := range jobs {
-		steps := slices.Clone(format.Steps(r))
-		slices.SortFunc(steps, func(a, b job.Step) int { return cmp.Compare(a.ID, b.ID) }) // the batch step sorts last
-		for _, s := range steps {
-			if s.End == 0 && o.selectsStep(r, s.ID) {
-				buf = t.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s})
-			}
-		}
+	for _, row := range rows {
+		buf = t.AppendRow(buf, x, row)
 	}
 	in.Stdout.Write(buf)
 	return 0

@@ -36,7 +36,7 @@ func SstatFlags() []opt.Flag {
 		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
 		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
 		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "noconvert", Help: cli.HelpNoConvert},
@@ -81,7 +81,7 @@ func Sstat(in *cli.Invocation) int {
 			in.Stdout.Write(format.SstatHelp())
 			return 0
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...] -j job[.step]",
 				Summary: "Show the resource usage of running job steps.",
 				Flags:   SstatFlags(),

@@ -28,8 +28,8 @@ func SattachFlags() []opt.Flag {
 		{Name: "output-filter", Arg: required, ArgName: "TASK", Help: "show only the output of this task, and only its standard error unless --error-filter is given"},
 		{Name: "pty", Help: "pass all keystrokes to task 0 of a step that was started with srun --pty"},
 		{Name: "quiet", Short: 'Q', Help: "print only the step's output and errors"},
-		{Name: "usage", Short: 'u', Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "usage", Short: 'u', Help: cli.HelpUsage},
+		{Name: "verbose", Short: 'v', Help: "print the job, step and user to standard error first"},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
 }
@@ -48,6 +48,7 @@ func Sattach(in *cli.Invocation) int {
 	}
 	ref, err := parseStepArg(rest)
 	if err == nil {
+		printAttachSettings(in, given, ref)
 		err = c.connect()
 	}
 	if bad, ok := err.(stepSyntaxError); ok {
@@ -128,7 +129,7 @@ func (o *sattachOptions) apply(in *cli.Invocation, c *StepCommand, given []opt.P
 		case "layout":
 			o.layout = true
 		case "help", "usage":
-			return true, cli.PrintHelp(in, cli.Help{
+			return true, cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...] job_id.step_id",
 				Summary: "Attach to a running job step: show its output and send it standard input.",
 				Flags:   SattachFlags(),
@@ -231,4 +232,23 @@ func printLayout(in *cli.Invocation, g *api.Grant) {
 		}
 		fmt.Fprintln(in.Stdout)
 	}
+}
+
+// printAttachSettings prints the settings for --verbose, if that was given.
+func printAttachSettings(in *cli.Invocation, given []opt.ParsedFlag, ref *api.JobRef) {
+	verbose := 0
+	for _, g := range given {
+		if g.Flag.Name == "verbose" {
+			verbose++
+		}
+	}
+	if verbose == 0 {
+		return
+	}
+	fmt.Fprintln(in.Stderr, "sattach: defined options for program `sattach'")
+	line := func(name string, value any) { fmt.Fprintf(in.Stderr, "sattach: %-15s: %v\n", name, value) }
+	line("job ID", ref.ID)
+	line("step ID", slurm.StepName(ref.Step))
+	line("uid", in.UID)
+	line("verbose", verbose)
 }

@@ -35,7 +35,7 @@ func SbcastFlags() []opt.Flag {
 		{Name: "size", Short: 's', Arg: required, ArgName: "SIZE", Note: "ignored: the block size is fixed"},
 		{Name: "send-libs", Arg: optional, ArgName: "yes|no", Help: "also copy the program's shared libraries, to DEST_libs"},
 		{Name: "timeout", Short: 't', Arg: required, ArgName: "SECONDS", Note: "ignored: a failed node is detected through its connection"},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Help: "print the parameters of the transfer"},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
@@ -127,7 +127,7 @@ func (b *sbcastCommand) applyOption(g *opt.ParsedFlag) (code int, stop bool) {
 	case "jobid":
 		stepOpts.JobID = g.Value
 	case "help", "usage":
-		return cli.PrintHelp(in, cli.Help{
+		return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 			Usage:   "[OPTIONS...] SOURCE DEST",
 			Summary: "Copy a file to the nodes allocated to a job.",
 			Flags:   SbcastFlags(),

@@ -140,7 +140,11 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 		return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] executable [args...]",
 			"Run parallel tasks as a step of the current job, or in a new allocation.")
 	case clientOpts.Usage:
-		cli.PrintUsage(in, "[command [args...]]", cli.JobFlags(p))
+		operands := "executable [args...]"
+		if p == opt.Salloc {
+			operands = "[command [args...]]"
+		}
+		cli.PrintUsage(in, operands, cli.JobFlags(p))
 		return nil, 0
 	case clientOpts.Version:
 		return nil, cli.PrintVersion(in)

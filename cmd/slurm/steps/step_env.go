@@ -78,7 +78,7 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 func impliedBind(q *job.Request) *slurm.CPUBind {
 	s := &q.Size
 	switch {
-	case s.TasksPerCore == 1, q.Placement.Hint == "compute_bound", q.Placement.Hint == "memory_bound":
+	case s.TasksPerCore == 1, strings.Contains(q.Placement.Hint, "_bound"):
 		return &slurm.CPUBind{Kind: "cores"}
 	case s.TasksPerCore > 1, s.ThreadsPerCore > 0, q.Placement.Hint != "":
 		return &slurm.CPUBind{Kind: "threads"}

@@ -19,7 +19,7 @@ func SwaitFlags() []opt.Flag {
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
 		{Name: "quiet", Short: 'Q', Help: "print only errors; cannot be combined with --verbose"},
 		{Name: "timeout", Arg: opt.RequiredArg, ArgName: "SECONDS", Help: "exit with code 1 after this time (default: wait indefinitely)"},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
@@ -46,7 +46,7 @@ func Swait(in *cli.Invocation) int {
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...] [JOB[_TASK]]",
 				Summary: "Wait until all steps of a job, by default the current one, have finished.",
 				Flags:   SwaitFlags(),

@@ -30,7 +30,7 @@ func (s *submission) checkStrings(req *job.Request) error {
 	b := &req.Batch
 	for _, t := range []struct{ what, text string }{
 		{"job name", req.Name}, {"QOS", req.QOS}, {"workload key", req.WCKey}, {"reservation", req.Reservation},
-		{"mail user", req.Mail.User}, {"host name", b.SubmitHost},
+		{"mail user", req.Mail.User}, {"host name", b.SubmitHost}, {"GPU frequency", req.GRES.Freq},
 	} {
 		if len(t.text) > service.MaxTextLen {
 			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen)}
@@ -54,9 +54,6 @@ func (s *submission) checkStrings(req *job.Request) error {
 		case len(o.Value) > maxPath || strings.ContainsAny(o.Value, "\x00\n"):
 			return api.Invalid(fmt.Sprintf("The value of --%s is longer than %d bytes or contains a line break", o.Name, maxPath))
 		}
-	}
-	if !slurm.ValidMailUser(req.Mail.User) {
-		return api.Invalid("The mail user must not start with - or contain spaces or control characters")
 	}
 	if strings.HasPrefix(req.WCKey, "*") && req.WCKey != s.oldWCKey {
 		return api.Invalid(slurm.TextWCKey)
@@ -99,6 +96,9 @@ func (s *submission) checkNumbers(req *job.Request) error {
 	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
 		return api.Invalid(slurm.TextNodeConfig)
 	case req.Timing.Deadline != 0 && !s.canMeetDeadline(req):
+		if req.Timing.MinLimit != 0 && req.Timing.Deadline >= max(s.now, req.Timing.Begin) {
+			return api.Invalid(slurm.TextTimeMin)
+		}
 		return api.Invalid(slurm.TextTimeLimit)
 	case req.Timing.Begin < 0 || req.Timing.Deadline < 0:
 		return api.Invalid(slurm.TextTimeLimit)

@@ -42,7 +42,7 @@ var jobFields = []field{
 	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
 	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
 	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
-	{name: "MailUser", running: true, set: setMailUser},
+	{name: "MailUser", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Mail.User })},
 	{name: "MailType", running: true, set: setMailType},
 	{name: "Requeue", running: true, set: setRequeue},
 	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
@@ -83,6 +83,8 @@ var jobFields = []field{
 	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
 	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
 	{name: "TresPerTask", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerTask })},
+	{name: "TresBind", set: setTRESBind},
+	{name: "TresFreq", set: setTRESFreq},
 	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
 	{name: "Reboot", placement: true, operator: true, set: setReboot},
 	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
@@ -199,11 +201,24 @@ func resetAccrueTime(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setMailUser(u *jobUpdate, p api.Pair) error {
-	if !slurm.ValidMailUser(p.Value) {
-		return service.InvalidValueError(p)
+// setTRESBind replaces the job's GPU binding. Other GRES cannot be bound.
+func setTRESBind(u *jobUpdate, p api.Pair) error {
+	bind, others, ok := gres.SplitTRESBind(p.Value)
+	if !ok || len(others) > 0 || len(bind) > service.MaxTextLen {
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gres/gpu:TYPE, with a TYPE as for --gpu-bind"}
 	}
-	u.request.Mail.User = p.Value
+	u.request.GRES.Bind = bind
+	u.changed = true
+	return nil
+}
+
+// setTRESFreq replaces the recorded GPU frequency.
+func setTRESFreq(u *jobUpdate, p api.Pair) error {
+	frequency, isGPU := strings.CutPrefix(p.Value, "gpu:")
+	if p.Value != "" && (!isGPU || !gres.ValidFrequency(frequency)) {
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gpu:SPEC, with a SPEC as for --gpu-freq"}
+	}
+	u.request.GRES.Freq = p.Value
 	u.changed = true
 	return nil
 }

@@ -259,6 +259,29 @@ func TestSender_RetriesCommit(t *testing.T) {
 
 // The program gets the subject and address as arguments and Slurm's variables in its environment.
 // Its output is included in errors, and cancellation kills it and its children.
+// Only safe addresses reach the mail program. Without any, mail goes to the job's user.
+//
+// Verifies: sbatch option mail-user
+func TestCompose_Recipients(t *testing.T) {
+	cluster := &partition.Cluster{Policy: partition.Policy{MailDomain: "example.org"}}
+	for given, want := range map[string]string{
+		"a@x.org, b@x.org": "a@x.org,b@x.org",
+		"<a@x.org>":        "a@x.org",
+		"-oQ/tmp,a@x.org":  "a@x.org",
+		"<-oQ@x.org>":      "anna@example.org",
+		"$USER@x.org":      "anna@example.org",
+		"%u@x.org":         "anna@example.org",
+		"<email>":          "anna@example.org",
+		"|reboot":          "anna@example.org",
+		"a b":              "anna@example.org",
+	} {
+		m := compose(cluster, &job.MailEvent{Event: job.MailEnd, Owner: "anna", Recipient: given})
+		if m.To != want {
+			t.Errorf("--mail-user=%q: mail goes to %q, want %q", given, m.To, want)
+		}
+	}
+}
+
 func TestRunProgram(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "mail")

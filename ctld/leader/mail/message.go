@@ -20,7 +20,8 @@ import (
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
 // to its mail program (MailProg in slurm.conf(5)).
 func compose(c *partition.Cluster, e *job.MailEvent) *Message {
-	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e), To: e.Recipient}
+	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e)}
+	m.To, _ = slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
 	if m.To == "" {
 		m.To = e.Owner
 		if c.Policy.MailDomain != "" {
