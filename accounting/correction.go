@@ -18,7 +18,9 @@ type Attempt struct {
 }
 
 // AttemptOf returns the attempt that a job record describes.
-func AttemptOf(j *job.Job) Attempt { return Attempt{ID: j.ID, SLUID: j.SLUID, Number: j.Attempt} }
+func AttemptOf(j *job.Job) Attempt {
+	return Attempt{ID: j.ID, SLUID: j.RecordSLUID(), Number: j.Attempt}
+}
 
 // CorrectedFields holds replacement values for a job record. A nil field leaves the value
 // unchanged.

@@ -1,6 +1,7 @@
 package accounting
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,19 @@ func (r *Registry) EffectiveLimits(a *Association) Limits {
 		l.MaxTRESPerNode = l.MaxTRESPerNode.withDefaults(parent.Limits.MaxTRESPerNode)
 	}
 	return l
+}
+
+// Effective returns a copy of an association with the limits, priority, QOS list and default QOS
+// that apply to it, including inherited ones.
+func (r *Registry) Effective(a *Association) *Association {
+	out := *a
+	out.Limits = r.EffectiveLimits(a)
+	out.QOS = r.AllowedQOS(a)
+	for parent := r.ParentAssoc(a); parent != nil; parent = r.ParentAssoc(parent) {
+		inherit(&out.Priority, parent.Priority)
+		out.DefaultQOS = cmp.Or(out.DefaultQOS, parent.DefaultQOS)
+	}
+	return &out
 }
 
 func inherit(b *Bound, parent Bound) {
@@ -60,16 +74,16 @@ func InheritsChange(old, next *Association) func(below *Association) bool {
 			return otherChanged || limits(nil)
 		}
 		_, ownPriority := below.Priority.Get()
-		inheritsQOS := qos && below.inheritsQOS()
+		inheritsQOS := qos && below.InheritsQOS()
 		inheritsDefault := def && below.DefaultQOS == ""
 		inheritsPriority := priority && !ownPriority
 		return inheritsQOS || inheritsDefault || inheritsPriority || limits(&below.Limits)
 	}
 }
 
-// inheritsQOS reports whether the association takes its QOS list from its parent, possibly with
+// InheritsQOS reports whether the association takes its QOS list from its parent, possibly with
 // additions and removals.
-func (a *Association) inheritsQOS() bool {
+func (a *Association) InheritsQOS() bool {
 	return len(a.QOS) == 0 || strings.ContainsAny(a.QOS[0][:1], "+-")
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/gres"
 	"muster/job"
 )
 
@@ -132,20 +133,13 @@ func (u *InUse) IsEmpty() bool { return u.Submitted == 0 && u.Jobs == 0 }
 // AllocationInUse returns the resources held by one job with the given allocation.
 func AllocationInUse(a *job.Allocation) InUse {
 	u := InUse{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
-	add := func(name string, n uint64) {
-		have, _ := u.Others.Get(name)
-		u.Others = u.Others.With(name, have+n)
-	}
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
-			add("gres/"+d.Name, d.Count)
-			if d.Type != "" {
-				add("gres/"+d.Name+":"+d.Type, d.Count)
-			}
+			u.Others = u.Others.PlusGRES(d.Name, d.Type, d.Count)
 		}
 	}
 	for _, l := range a.Licenses {
-		add("license/"+l.Name, uint64(l.Count))
+		u.Others = u.Others.Plus("license/"+l.Name, uint64(l.Count))
 	}
 	return u
 }
@@ -181,11 +175,26 @@ func MinRequested(q *job.Request) InUse {
 	case job.MemoryPerCPU:
 		u.MemoryMB = q.Memory.MB * u.CPUs
 	}
-	for _, d := range q.GRES.PerJob {
-		u.Others = u.Others.With("gres/"+d.Name, d.Count)
-	}
-	for _, d := range q.GRES.PerNode {
-		u.Others = u.Others.With("gres/"+d.Name, d.Count*u.Nodes)
-	}
+	u.Others = MinRequestedGRES(q, u.Nodes)
 	return u
+}
+
+// MinRequestedGRES returns a lower bound on the GRES of a job that gets at least the given number
+// of nodes. Per-job, per-node and per-task counts describe the same devices, so the largest counts.
+func MinRequestedGRES(q *job.Request, nodes uint64) TRESList {
+	var least TRESList
+	for _, per := range []struct {
+		spec  gres.Spec
+		times uint64
+	}{{q.GRES.PerJob, 1}, {q.GRES.PerNode, nodes}, {q.GRES.PerTask, uint64(max(1, q.Size.Tasks))}} {
+		var total TRESList
+		for _, d := range per.spec {
+			total = total.PlusGRES(d.Name, d.Type, d.Count*per.times)
+		}
+		for _, a := range total {
+			have, _ := least.Get(a.Name)
+			least = least.With(a.Name, max(have, a.Count))
+		}
+	}
+	return least
 }

@@ -52,6 +52,23 @@ func (l TRESList) With(name string, n uint64) TRESList {
 	return slices.Insert(slices.Clone(l), i, TRESCount{name, n})
 }
 
+// Plus returns a copy of the list with n added to the count of a TRES.
+func (l TRESList) Plus(name string, n uint64) TRESList {
+	have, _ := l.Get(name)
+	return l.With(name, have+n)
+}
+
+// PlusGRES returns a copy of the list with n added to gres/NAME and, unless typ is empty, to
+// gres/NAME:TYPE. As in Slurm, TRES names are in lower case.
+func (l TRESList) PlusGRES(name, typ string, n uint64) TRESList {
+	total := "gres/" + strings.ToLower(name)
+	l = l.Plus(total, n)
+	if typ != "" {
+		l = l.Plus(total+":"+strings.ToLower(typ), n)
+	}
+	return l
+}
+
 // Without returns a copy of the list without the named TRES.
 func (l TRESList) Without(name string) TRESList {
 	return slices.DeleteFunc(slices.Clone(l), func(a TRESCount) bool { return a.Name == name })

@@ -72,12 +72,17 @@ func (f QOSFlags) String() string {
 	return strings.Join(out, ",")
 }
 
-// ParseQOSFlag returns the flag with the given name, ignoring case, or 0 if there is none.
+// ParseQOSFlag returns the flag that name is or abbreviates, ignoring case, or 0 if there is not
+// exactly one.
 func ParseQOSFlag(name string) QOSFlags {
+	var found QOSFlags
 	for i, known := range qosFlagNames() {
-		if strings.EqualFold(name, known) {
-			return 1 << i
+		if strings.HasPrefix(strings.ToLower(known), strings.ToLower(name)) {
+			found |= 1 << i
 		}
 	}
-	return 0
+	if bits.OnesCount32(uint32(found)) != 1 {
+		return 0
+	}
+	return found
 }

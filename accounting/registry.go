@@ -78,6 +78,7 @@ type Association struct {
 	QOS        []string `wire:"7"` // allowed QOS; a + or - prefix modifies the inherited list
 	DefaultQOS string   `wire:"8"` // QOS for jobs that specify none
 	Limits     Limits   `wire:"9"`
+	Comment    string   `wire:"100"`
 }
 
 // SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association
@@ -308,7 +309,7 @@ func (r *Registry) AllowedQOS(a *Association) []string {
 		return nil
 	}
 	var list []string
-	if a.inheritsQOS() {
+	if a.InheritsQOS() {
 		list = r.AllowedQOS(r.ParentAssoc(a))
 	}
 	list = slices.Grow(list, len(a.QOS))

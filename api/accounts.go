@@ -22,9 +22,10 @@ type AccountingChange struct {
 
 // AccountingChangeReply holds the output of an AccountingChange for sacctmgr to print.
 type AccountingChangeReply struct {
-	Text           string `wire:"1"` // standard output
-	NothingChanged bool   `wire:"2"` // nothing was changed, and sacctmgr exits with 1
-	UpToDate       bool   `wire:"3"` // nothing needed changing, which counts as success
+	Text           string `wire:"1"`   // standard output
+	NothingChanged bool   `wire:"2"`   // nothing was changed, and sacctmgr exits with 1
+	UpToDate       bool   `wire:"3"`   // nothing needed changing, which counts as success
+	Warning        string `wire:"100"` // for standard error
 }
 
 // TableQuery requests a Table of accounting data.

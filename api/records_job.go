@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+
 	"muster/gres"
 	"muster/internal/taskset"
 	"muster/job"
@@ -31,6 +33,7 @@ type JobRecord struct {
 	Times             job.Times       `wire:"19"`
 	Attempt           uint32          `wire:"20"`
 	SLUID             uint64          `wire:"21"`
+	ResizedSLUID      uint64          `wire:"100"` // see job.Job
 	Held              job.Hold        `wire:"22"`
 	Request           *job.Request    `wire:"23"`
 	Deps              string          `wire:"24"` // dependencies as printed by squeue %E
@@ -44,6 +47,9 @@ type JobRecord struct {
 	Preempted         job.Time        `wire:"33"` // when the job was selected for preemption; 0 if it was not
 	Ranks             []JobRank       `wire:"34"` // one for each partition in Partition
 }
+
+// RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.
+func (r *JobRecord) RecordSLUID() uint64 { return cmp.Or(r.ResizedSLUID, r.SLUID) }
 
 // JobRank is a job's priority tier and priority in one partition.
 type JobRank struct {
@@ -98,7 +104,7 @@ type Resources struct {
 	Nodes    uint32        `wire:"2"`
 	MemoryMB uint64        `wire:"3"`
 	Billing  uint64        `wire:"4"`
-	GRES     []gres.Item   `wire:"5"`
+	GRES     []gres.Item   `wire:"5"` // by type; an item without a type does not include those with one
 	Licenses []job.License `wire:"6"`
 	Joules   uint64        `wire:"7"` // energy consumed by the job's nodes
 }

@@ -22,6 +22,7 @@ func (a *AccountingChangeReply) Code(coder *wire.Coder) {
 	coder.String(1, &a.Text)
 	coder.Bool(2, &a.NothingChanged)
 	coder.Bool(3, &a.UpToDate)
+	coder.String(100, &a.Warning)
 }
 
 // Code implements wire.Message.
@@ -492,6 +493,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
+	coder.Uint64(100, &j.ResizedSLUID)
 }
 
 // Code implements wire.Message.

@@ -1,6 +1,8 @@
 package job
 
 import (
+	"cmp"
+
 	"muster/internal/bitset"
 	"muster/internal/taskset"
 )
@@ -43,6 +45,9 @@ type Job struct {
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`
 	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
+	// ResizedSLUID identifies the accounting record that the attempt's latest resize began. It is 0
+	// if the attempt has not been resized.
+	ResizedSLUID uint64 `wire:"100"`
 	// LaunchFailures counts consecutive attempts that failed to launch.
 	LaunchFailures uint8 `wire:"24"`
 	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
@@ -381,3 +386,10 @@ func (j *Job) IsUnlistedTask() bool {
 
 // IsHeld reports whether the job is held by its user or by an administrator.
 func (h Hold) IsHeld() bool { return h != NotHeld }
+
+// MaxTasksPerNode is the maximum number of a step's tasks on a node that has fewer CPUs than that
+// (slurm.conf(5), MaxTasksPerNode).
+const MaxTasksPerNode = 512
+
+// RecordSLUID returns the SLUID of the job's accounting record, which is unique among all records.
+func (j *Job) RecordSLUID() uint64 { return cmp.Or(j.ResizedSLUID, j.SLUID) }

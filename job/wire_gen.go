@@ -171,6 +171,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Ints(coder, 30, &j.PriorityOffsets)
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
+	coder.Uint64(100, &j.ResizedSLUID)
 }
 
 // Code implements wire.Message.

@@ -49,6 +49,7 @@ func (c *ImportJobs) apply(m *Machine) Result {
 	for i := range c.Jobs {
 		r := &jobRow{Job: c.Jobs[i]}
 		r.SLUID = m.nextSLUID()
+		r.ResizedSLUID = 0
 		r.Imported = true
 		r.StepBytes = 0
 		r.owner, r.request = m.ownerRowFor(r.Owner), m.requestRowFor(r.Request)

@@ -226,6 +226,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	}
 	r.Result = job.Result{SystemComment: comment}
 	r.SLUID = m.nextSLUID()
+	r.ResizedSLUID = 0
 	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	r.Reason = job.ReasonNone
 	r.Detail = ""

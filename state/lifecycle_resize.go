@@ -76,7 +76,6 @@ func (m *Machine) chargeResize(r *jobRow, next *job.Allocation, split bool) {
 // shows one record per size (sacct(1), RESIZING). The steps appear only in the final record.
 func (m *Machine) recordResize(r *jobRow) {
 	part := &jobRow{Job: r.Job}
-	part.SLUID = m.nextSLUID()
 	part.Steps = nil
 	part.StepBytes = 0
 	part.State = job.Completed
@@ -87,6 +86,7 @@ func (m *Machine) recordResize(r *jobRow) {
 	part.Request = &part.request.Request
 	m.recordAttempt(part)
 	r.Times.Resized = m.work.now
+	r.ResizedSLUID = m.nextSLUID()
 }
 
 // checkLicenseUpdate returns why a job's licenses cannot be replaced by list, or nil if they can.

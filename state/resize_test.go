@@ -40,7 +40,7 @@ func TestUpdate_ShrinksJob(t *testing.T) {
 		}
 	}
 	if len(parts) != 2 || parts[0].Flags&job.Resizing == 0 || len(parts[0].Alloc.Nodes) != 2 || len(parts[1].Alloc.Nodes) != 1 ||
-		parts[0].Times.End != parts[1].Times.Resized || parts[0].SLUID == parts[1].SLUID {
+		parts[0].Times.End != parts[1].Times.Resized || parts[0].SLUID != parts[1].SLUID || parts[0].RecordSLUID() == parts[1].RecordSLUID() {
 		t.Errorf("want a record of each size, got %+v", parts)
 	}
 	again := New()

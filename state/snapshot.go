@@ -99,7 +99,7 @@ func (f *SLUIDFinder) Job(r *Snapshot, id uint64) *job.Job {
 	if !f.scanned {
 		f.scanned = true
 		for j := range r.Jobs() {
-			if j.SLUID == id {
+			if j.SLUID == id || j.RecordSLUID() == id {
 				return j
 			}
 		}
@@ -109,6 +109,7 @@ func (f *SLUIDFinder) Job(r *Snapshot, id uint64) *job.Job {
 		f.all = map[uint64]*job.Job{}
 		for j := range r.Jobs() {
 			f.all[j.SLUID] = j
+			f.all[j.RecordSLUID()] = j
 		}
 	}
 	return f.all[id]

@@ -74,19 +74,9 @@ func sameDevices(a, b *gres.Inventory) bool {
 
 // NodeTRES returns the size of a node in trackable resources (TRES).
 func NodeTRES(n *partition.Node) accounting.TRESList {
-	var tres accounting.TRESList
-	add := func(name string, count uint64) {
-		have, _ := tres.Get(name)
-		tres = tres.With(name, have+count)
-	}
-	add("cpu", uint64(n.Declared.CPUs))
-	add("mem", n.Declared.MemoryMB)
-	add("node", 1)
+	tres := accounting.TRESList{{Name: "cpu", Count: uint64(n.Declared.CPUs)}, {Name: "mem", Count: n.Declared.MemoryMB}, {Name: "node", Count: 1}}
 	for _, k := range n.GRES.Kinds() {
-		add("gres/"+k.Name, k.Total)
-		if k.Type != "" {
-			add("gres/"+k.Name+":"+k.Type, k.Total)
-		}
+		tres = tres.PlusGRES(k.Name, k.Type, k.Total)
 	}
 	return tres
 }

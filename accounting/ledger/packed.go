@@ -39,6 +39,9 @@ type packedHeader struct {
 	LowID          job.ID `wire:"3"`
 	HighID         job.ID `wire:"4"`
 	HasCorrections bool   `wire:"5"`
+	// LowSLUID and HighSLUID bound the SLUIDs of the job records.
+	LowSLUID  uint64 `wire:"100"`
+	HighSLUID uint64 `wire:"101"`
 }
 
 // buildHeader computes the packedHeader from an open segment file.
@@ -46,6 +49,10 @@ func buildHeader(tx *transaction, meta *segmentMeta) *packedHeader {
 	h := &packedHeader{Meta: *meta, LowID: 1<<32 - 1, HasCorrections: tx.table(bucketCorrection).first() != nil}
 	if k := tx.table(bucketEnd).first(); k != nil {
 		h.FirstEnd = job.Time(binary.BigEndian.Uint64(k))
+	}
+	if index := tx.table(bucketSLUID); index.first() != nil {
+		h.LowSLUID = binary.BigEndian.Uint64(index.first())
+		h.HighSLUID = binary.BigEndian.Uint64(index.last())
 	}
 	for _, bucket := range []string{bucketJob, bucketArray} {
 		index := tx.table(bucket)
@@ -108,6 +115,12 @@ func (s *segment) canSkip(from, to job.Time) bool {
 func (s *segment) mayContain(ids []job.ID) bool {
 	header := s.packed.Load()
 	return header == nil || slices.ContainsFunc(ids, func(id job.ID) bool { return id >= header.LowID && id <= header.HighID })
+}
+
+// mayContainSLUID reports whether the segment might hold a record with one of the SLUIDs.
+func (s *segment) mayContainSLUID(sluids []uint64) bool {
+	header := s.packed.Load()
+	return header == nil || slices.ContainsFunc(sluids, func(n uint64) bool { return n >= header.LowSLUID && n <= header.HighSLUID })
 }
 
 // view runs f in a read transaction, unpacking the segment first if necessary.

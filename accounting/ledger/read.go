@@ -32,6 +32,36 @@ func (l *Ledger) Jobs(ctx context.Context, from, to job.Time, ids []job.ID, user
 	return l.scanByEnd(ctx, from, to, users, l.jobVisitor(func(_ uint64, j *job.Job) bool { return f(j) }))
 }
 
+// JobIDs returns the job ID of each record that has one of the given SLUIDs.
+func (l *Ledger) JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error) {
+	segments, err := l.completeSegments()
+	if err != nil {
+		return nil, err
+	}
+	var ids []job.ID
+	for _, s := range segments {
+		if err := ctx.Err(); err != nil {
+			return nil, fmt.Errorf("ledger: read canceled: %w", err)
+		}
+		if !s.mayContainSLUID(sluids) {
+			continue
+		}
+		err := s.view(func(tx *transaction) error {
+			index := tx.table(bucketSLUID)
+			for _, sluid := range sluids {
+				if id := index.get(uint64Key(sluid)); id != nil {
+					ids = append(ids, job.ID(binary.BigEndian.Uint32(id)))
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ids, nil
+}
+
 // visitor receives an encoded record and reports whether to continue.
 type visitor func(number uint64, record []byte) (more bool, err error)
 

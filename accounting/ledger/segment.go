@@ -22,7 +22,7 @@ import (
 const (
 	segmentSuffix  = ".ledger"
 	tmpSegmentFile = "segment.new"
-	segmentVersion = 3 // segment file format
+	segmentVersion = 4 // segment file format
 )
 
 // Segment buckets. Numbers in keys are big-endian so that keys sort numerically.
@@ -32,13 +32,14 @@ const (
 	bucketEnd    = "end"    // job index: end time, record number
 	bucketJob    = "job"    // job index: job ID, record number
 	bucketArray  = "array"  // job index: array job ID, record number
+	bucketSLUID  = "sluid"  // SLUID of a job record -> job ID
 	bucketUser   = "user"   // job index: UID, end time, record number
 	bucketName   = "name"   // user name, zero byte, UID for each user in bucketUser
 	bucketAudit  = "audit"  // numbers of audit records
 )
 
 func segmentTables() []string {
-	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketUser, bucketName, bucketAudit, bucketCorrection}
+	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketSLUID, bucketUser, bucketName, bucketAudit, bucketCorrection}
 }
 
 // segmentMeta is updated in the same transaction as the records.
@@ -194,6 +195,7 @@ func indexJob(tx *transaction, j *job.Job, key []byte) {
 	}
 	tx.table(bucketUser).put(append(uid, end...), nil)
 	tx.table(bucketJob).put(append(idKey(j.ID), key...), nil)
+	tx.table(bucketSLUID).put(uint64Key(j.RecordSLUID()), idKey(j.ID))
 	if j.Array.JobID != 0 {
 		tx.table(bucketArray).put(append(idKey(j.Array.JobID), key...), nil)
 	}

@@ -19,6 +19,8 @@ func (p *packedHeader) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &p.LowID)
 	wire.Uint(coder, 4, &p.HighID)
 	coder.Bool(5, &p.HasCorrections)
+	coder.Uint64(100, &p.LowSLUID)
+	coder.Uint64(101, &p.HighSLUID)
 }
 
 // Code implements wire.Message.

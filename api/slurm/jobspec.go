@@ -72,7 +72,7 @@ func parseSLUID(text string) uint64 {
 		return 0
 	}
 	var n uint64
-	for _, c := range []byte(digits) {
+	for _, c := range []byte(strings.ToUpper(digits)) {
 		at := strings.IndexByte(SLUIDDigits, c)
 		if at < 0 || n>>59 != 0 {
 			return 0

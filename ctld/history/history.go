@@ -21,6 +21,7 @@ import (
 	"muster/api/pb"
 	"muster/ctld/service"
 	"muster/internal/clock"
+	"muster/internal/setof"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
@@ -250,6 +251,22 @@ func (l *Ledger) Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) 
 		func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
+// JobIDs implements service.Ledger, reading both ledger and outbox.
+func (l *Ledger) JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error) {
+	wanted := setof.List(sluids)
+	var ids []job.ID
+	err := l.read(ctx, func(j *job.Job) bool { return wanted[j.RecordSLUID()] },
+		func(func(uint64, *job.Job) bool) (err error) {
+			ids, err = l.file.JobIDs(ctx, sluids)
+			return err
+		},
+		func(_ uint64, j *job.Job) bool {
+			ids = append(ids, j.ID)
+			return true
+		})
+	return ids, err
+}
+
 // JobsDuring implements service.Ledger, reading both ledger and outbox.
 func (l *Ledger) JobsDuring(ctx context.Context, from, to job.Time, users []string, f func(uint64, *job.Job) bool) error {
 	return l.read(ctx, overlaps(from, to), func(yield func(uint64, *job.Job) bool) error { return l.file.JobsDuring(ctx, from, to, users, yield) }, f)
@@ -285,13 +302,13 @@ func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk 
 	for _, j := range snap.OutboxJobs(last + 1) {
 		if wanted(j) {
 			outboxJobs = append(outboxJobs, j)
-			inOutbox[attemptKey{j.SLUID, j.Attempt}] = true
+			inOutbox[attemptKey{j.RecordSLUID(), j.Attempt}] = true
 		}
 	}
 	more := true
 	err := readDisk(func(n uint64, j *job.Job) bool {
 		// A job written since the snapshot is in both places; report it once, from the outbox.
-		if !inOutbox[attemptKey{j.SLUID, j.Attempt}] {
+		if !inOutbox[attemptKey{j.RecordSLUID(), j.Attempt}] {
 			more = f(n, corrections.Apply(j))
 		}
 		return more

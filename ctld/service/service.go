@@ -118,6 +118,9 @@ type Ledger interface {
 	// Jobs calls f for each finished record of the given jobs and arrays. A requeued job has one
 	// record per attempt.
 	Jobs(ctx context.Context, ids []job.ID, f func(*job.Job) bool) error
+	// JobIDs returns the IDs of the jobs whose finished records have one of the given SLUIDs. An ID
+	// may be repeated.
+	JobIDs(ctx context.Context, sluids []uint64) ([]job.ID, error)
 	// JobsDuring calls f for every job that was pending or running in [from, to); a bound of 0 is
 	// open. It may also yield jobs outside that range, and if users (names or UIDs) is set it may
 	// omit other users' jobs, so callers must filter. A nonzero record number can be passed to

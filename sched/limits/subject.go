@@ -22,19 +22,6 @@ func SubjectOf(j *job.Job) Subject {
 func MinimumUsage(j *job.Job) accounting.InUse {
 	size := &j.Request.Size
 	usage := accounting.InUse{Jobs: 1, CPUs: uint64(max(1, size.MinCPUs)), Nodes: uint64(max(1, size.MinNodes))}
-	for _, d := range j.Request.GRES.PerJob {
-		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count)
-	}
-	for _, d := range j.Request.GRES.PerNode {
-		usage.Others = withGRES(usage.Others, d.Name, d.Type, d.Count*usage.Nodes)
-	}
+	usage.Others = accounting.MinRequestedGRES(j.Request, usage.Nodes)
 	return accounting.EnforcedUse(j.Request, usage)
-}
-
-func withGRES(list accounting.TRESList, name, typ string, n uint64) accounting.TRESList {
-	list = list.With("gres/"+name, n)
-	if typ != "" {
-		list = list.With("gres/"+name+":"+typ, n)
-	}
-	return list
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"muster/accounting"
 	"muster/gres"
@@ -72,7 +73,7 @@ func PartitionTRES(parts []*partition.Partition, node func(job.NodeID) *partitio
 func addDevices(sum map[string]uint64, name, typ string, n uint64) {
 	sum["gres/"+name] += n
 	if typ != "" {
-		sum["gres/"+name+":"+typ] += n
+		sum["gres/"+name+":"+strings.ToLower(typ)] += n
 	}
 }
 

@@ -195,8 +195,8 @@ func testMemoryLimit(s *session) {
 	if len(f) != 2 {
 		s.t.Fatalf("got sacct fields %q, want 2", f)
 	}
-	rss, err := strconv.Atoi(strings.TrimSuffix(f[0], "K"))
-	if err != nil || rss < 100<<10 || rss > 200<<10 {
+	rss, err := strconv.Atoi(f[0])
+	if err != nil || rss < 100<<20 || rss > 200<<20 {
 		s.t.Errorf("got MaxRSS %s, want 100 to 200 MB", f[0])
 	}
 	if f[1] == "" || f[1] == "00:00:00" || strings.HasPrefix(f[1], "00:00.00") {

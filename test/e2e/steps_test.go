@@ -206,7 +206,7 @@ func TestSstat_RunningSteps(t *testing.T) {
 	if code != 0 || len(lines) != 4 || lines[1] != "1.batch|1|n1|0" || lines[2] != "1.0|2|n2|1" {
 		t.Fatalf("exit code %d, unexpected sstat output:\n%s%s", code, stdout, stderr)
 	}
-	if kb, err := strconv.Atoi(strings.TrimSuffix(lines[3], "K")); err != nil || kb < 19_000 || kb > 80_000 {
+	if rss, err := strconv.Atoi(lines[3]); err != nil || rss < 19_000<<10 || rss > 80_000<<10 {
 		t.Errorf("got MaxRSS %s for a shell that holds 20 MB", lines[3])
 	}
 }

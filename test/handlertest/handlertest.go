@@ -98,6 +98,8 @@ func (emptyLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.
 
 func (emptyLedger) Jobs(context.Context, []job.ID, func(*job.Job) bool) error { return nil }
 
+func (emptyLedger) JobIDs(context.Context, []uint64) ([]job.ID, error) { return nil, nil }
+
 // NewUnconfigured returns a controller that has no cluster configuration.
 func NewUnconfigured(methods ...[]service.Method) *Core {
 	return &Core{Machine: state.New(), Time: 1_796_000_000_000, Methods: slices.Concat(methods...)}

@@ -322,6 +322,16 @@ func (l *memoryLedger) Jobs(_ context.Context, ids []job.ID, f func(*job.Job) bo
 	return nil
 }
 
+func (l *memoryLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error) {
+	var ids []job.ID
+	for _, j := range l.jobs {
+		if slices.Contains(sluids, j.RecordSLUID()) {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids, nil
+}
+
 func (l *memoryLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for i, j := range l.jobs {
 		if !f(uint64(i+1), j) {

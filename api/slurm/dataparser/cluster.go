@@ -7,7 +7,6 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
-	"muster/gres"
 	"muster/job"
 )
 
@@ -25,7 +24,7 @@ func WriteMeta(w *Writer, cluster, user, group string, command, errors, warnings
 			w.String("type", "")
 			w.String("name", "")
 			w.String("data_parser", "data_parser/v0.0.45")
-			w.String("accounting_storage", "accounting_storage/muster")
+			w.String("accounting_storage", "accounting_storage/slurmdbd")
 		})
 		w.Map("client", func() {
 			w.String("source", "")
@@ -140,10 +139,7 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.Int("temporary_disk", int64(s.TmpDiskMB))
 	w.Int("weight", int64(n.Weight))
 	w.String("topology", "")
-	all := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs)}
-	for _, g := range n.GRES {
-		all.GRES = append(all.GRES, gres.Item{Name: g.Name, Count: g.Count})
-	}
+	all := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	w.String("tres", string(slurm.AppendTRES(nil, &all, slurm.AutoExact)))
 	w.String("version", n.Version)
 }

@@ -74,7 +74,7 @@ func WriteConfig(w *Writer, c *api.ConfigReply) {
 		w.Int("HashValue", 0)
 		next, known := values["next_job_id"]
 		w.Number("NEXT_JOB_ID", known, false, leadingNumber(next))
-		w.String("SLURM_CONF", "")
+		w.String("SLURM_CONF", values["slurm_conf"])
 		w.String("SLURM_VERSION", api.SlurmVersion)
 	})
 }

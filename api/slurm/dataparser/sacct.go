@@ -79,8 +79,8 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	})
 	w.String("submit_line", q.SubmitLine)
 	w.Map("tres", func() {
-		writeResources(w, "allocated", &r.Used)
-		writeResources(w, "requested", &r.Requested)
+		writeResources(w, "allocated", &r.Used, true)
+		writeResources(w, "requested", &r.Requested, false)
 	})
 	w.String("used_gres", "")
 	w.String("user", r.Owner.User)
@@ -135,7 +135,7 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 	w.String("cluster", list.Cluster)
 	w.String("constraints", q.Placement.Constraint)
 	w.String("container", "")
-	w.String("sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	w.String("sluid", string(format.AppendSLUID(nil, r.RecordSLUID())))
 }
 
 // writeCPUTime writes us microseconds of CPU time as seconds and microseconds.
@@ -193,8 +193,9 @@ func writeAcctFiles(w *Writer, r *api.JobRecord) {
 	w.String("stdin", format.StdinPath(r, false))
 }
 
-// writeResources writes a list of TRES, with Slurm's TRES IDs.
-func writeResources(w *Writer, k string, r *api.Resources) {
+// writeResources writes a list of TRES, with Slurm's TRES IDs. withEnergy includes the energy,
+// which is 0 if none was measured.
+func writeResources(w *Writer, k string, r *api.Resources, withEnergy bool) {
 	writeItem := func(kind, name string, id, n int64) {
 		w.Map("", func() {
 			w.String("type", kind)
@@ -209,14 +210,14 @@ func writeResources(w *Writer, k string, r *api.Resources) {
 		}
 		writeItem("cpu", "", 1, int64(r.CPUs))
 		writeItem("mem", "", 2, int64(r.MemoryMB))
-		if r.Joules != 0 {
+		if withEnergy {
 			writeItem("energy", "", 3, int64(r.Joules))
 		}
 		writeItem("node", "", 4, int64(r.Nodes))
 		if r.Billing != 0 {
 			writeItem("billing", "", 5, int64(r.Billing))
 		}
-		for i, g := range r.GRES {
+		for i, g := range slurm.GRESCounts(r.GRES) {
 			writeItem("gres", g.Name, int64(1001+i), int64(g.Count))
 		}
 	})
@@ -265,7 +266,7 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 	allocated := stepAllocation(s)
 	w.Map("tres", func() {
 		writeStepUsage(w, r, s)
-		writeResources(w, "allocated", &allocated)
+		writeResources(w, "allocated", &allocated, false)
 	})
 }
 
@@ -273,7 +274,7 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 func stepAllocation(s *job.Step) api.Resources {
 	allocated := api.Resources{CPUs: s.CPUs, MemoryMB: s.MemoryMB, Nodes: uint32(len(s.Nodes))}
 	for _, d := range s.GRES {
-		allocated.GRES = append(allocated.GRES, gres.Item{Name: d.Name, Count: d.Count})
+		allocated.GRES = append(allocated.GRES, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	return allocated
 }

@@ -16,7 +16,7 @@ func (b *AccountingTables) writeAssociation(w *Writer, r record) {
 		{"accounting", listValue(nil)},
 		{"account", stringValue(r["account"])},
 		{"cluster", stringValue(r["cluster"])},
-		{"comment", stringValue("")},
+		{"comment", stringValue(r["comment"])},
 		{"default/qos", stringValue(r["defaultqos"])},
 		{"flags", listValue(nil)},
 		{"max/jobs/per/count", countValue(r["grpjobs"])},

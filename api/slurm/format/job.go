@@ -223,6 +223,14 @@ func NodeNames(names []string) string {
 	return hostlist.Compress(sorted)
 }
 
+// JobName returns a job as the user named it: by its SLUID if that is not 0, and else by its ID.
+func JobName(id job.ID, sluid uint64) string {
+	if sluid != 0 {
+		return string(AppendSLUID(nil, sluid))
+	}
+	return id.String()
+}
+
 // AppendSLUID appends a SLUID as "s" followed by 13 base-32 digits.
 func AppendSLUID(dst []byte, id uint64) []byte {
 	dst = append(dst, 's')

@@ -84,7 +84,7 @@ func acctIdentityFields() []AcctField {
 		{"Cluster", 10, true, func(dst []byte, x *Context, _ *AcctRow) []byte { return append(dst, x.Cluster...) }},
 		{"Comment", 14, true, requestOnly(func(q *job.Request) string { return q.Comment })},
 		{"Constraints", 19, true, requestOnly(func(q *job.Request) string { return q.Placement.Constraint })},
-		{"DBIndex", -21, false, jobAndSteps(func(r *api.JobRecord) string { return decimal(r.SLUID) })},
+		{"DBIndex", -21, false, jobAndSteps(func(r *api.JobRecord) string { return decimal(r.RecordSLUID()) })},
 		{"DerivedExitCode", 15, true, jobOnly(func(r *api.JobRecord) string {
 			if r.End == nil {
 				return "0:0"
@@ -127,7 +127,7 @@ func acctIdentityFields() []AcctField {
 		})},
 		{"ReqReservation", 20, true, requestOnly(func(q *job.Request) string { return q.Reservation })},
 		{"Restarts", 8, false, jobOnly(func(r *api.JobRecord) string { return decimal(r.Attempt) })},
-		{"SLUID", 14, true, jobAndSteps(func(r *api.JobRecord) string { return string(AppendSLUID(nil, r.SLUID)) })},
+		{"SLUID", 14, true, jobAndSteps(func(r *api.JobRecord) string { return string(AppendSLUID(nil, r.RecordSLUID())) })},
 		{"State", 10, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, a.state()...) }},
 		{"StdErr", 20, true, acctPath(StderrPath, (*AcctRow).stderr)},
 		{"StdIn", 20, true, acctPath(StdinPath, (*AcctRow).stdin)},

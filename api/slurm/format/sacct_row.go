@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/gres"
 	"muster/job"
 )
 
@@ -194,16 +195,7 @@ func (a *AcctRow) allocated() api.Resources {
 	}
 	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
 	for _, d := range a.Step.GRES {
-		found := false
-		for i := range r.GRES {
-			if r.GRES[i].Name == d.Name {
-				r.GRES[i].Count += d.Count
-				found = true
-			}
-		}
-		if !found {
-			r.GRES = append(r.GRES, gresItem(d.Name, d.Count))
-		}
+		r.GRES = append(r.GRES, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	return r
 }

@@ -109,11 +109,14 @@ func sstatFields() []AcctField {
 				return false
 			}
 		}
-		return !slices.Contains([]string{"AllocTRES", "JobID", "NodeList", "NTasks", "SLUID"}, f.Name)
+		return !slices.Contains([]string{"AllocTRES", "JobID", "NodeList", "NTasks", "OriginalSLUID"}, f.Name)
 	})
 	for i := range fields {
-		if fields[i].Name == "NodeList" {
-			fields[i].Name = "Nodelist" // sstat's spelling
+		switch fields[i].Name { // sstat has other names for these
+		case "NodeList":
+			fields[i].Name = "Nodelist"
+		case "OriginalSLUID":
+			fields[i].Name = "SLUID"
 		}
 	}
 	return append(fields, AcctField{"Pids", 20, true, appendPIDs})

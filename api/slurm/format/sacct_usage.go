@@ -79,23 +79,31 @@ type metric struct {
 }
 
 func taskMetrics() []metric {
-	kilo := func(dst []byte, x *Context, n uint64) []byte { return slurm.AppendSize(dst, n, slurm.Kilo, x.Unit) }
 	return []metric{
 		{"CPU", job.MetricCPU, [4]int{10, 10, 10, 10}, func(dst []byte, _ *Context, n uint64) []byte { return slurm.AppendDuration(dst, int64(n/1e6)) }},
-		{"RSS", job.MetricRSS, [4]int{10, 10, 10, 10}, kilo},
-		{"VMSize", job.MetricVMSize, [4]int{10, 10, 14, 14}, kilo},
+		{"RSS", job.MetricRSS, [4]int{10, 10, 10, 10}, appendMemoryUsage},
+		{"VMSize", job.MetricVMSize, [4]int{10, 10, 14, 14}, appendMemoryUsage},
 		{"Pages", job.MetricPages, [4]int{10, 8, 12, 14}, func(dst []byte, x *Context, n uint64) []byte { return slurm.AppendSize(dst, n, slurm.NoUnit, x.Unit) }},
 		{"DiskRead", job.MetricRead, [4]int{14, 12, 15, 15}, appendDisk},
 		{"DiskWrite", job.MetricWritten, [4]int{14, 12, 16, 16}, appendDisk},
 	}
 }
 
+// appendMemoryUsage appends an amount of memory, given in kilobytes. With --noconvert it is shown
+// in bytes.
+func appendMemoryUsage(dst []byte, x *Context, kb uint64) []byte {
+	if x.Unit == slurm.KeepUnit {
+		return appendUint(dst, kb<<10)
+	}
+	return slurm.AppendSize(dst, kb, slurm.Kilo, x.Unit)
+}
+
 // appendDisk appends an amount of disk I/O, given in kilobytes. sacct shows it in megabytes by
-// default.
+// default, and in bytes with --noconvert.
 func appendDisk(dst []byte, x *Context, kb uint64) []byte {
 	switch {
-	case kb == 0:
-		return append(dst, '0')
+	case kb == 0, x.Unit == slurm.KeepUnit:
+		return appendUint(dst, kb<<10)
 	case kb <= 1024:
 		return append(appendHundredths(dst, (kb*100+512)/1024), 'M')
 	case x.Unit < slurm.NoUnit:

@@ -7,7 +7,6 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/gres"
 	"muster/job"
 )
 
@@ -66,7 +65,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	}
 	w.newLine("BootTime", formatTime(x, n.BootTime, "None")).add("SlurmdStartTime", formatTime(x, n.Started, "None"))
 	w.newLine("LastBusyTime", formatTime(x, n.LastBusy, "Unknown")).add("ResumeAfterTime", "None").add("SuspendTime", "INFINITE")
-	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: sumGRESByName(n.GRES)}
+	all := api.Resources{CPUs: effective, MemoryMB: s.MemoryMB, Billing: uint64(s.CPUs), GRES: n.GRES}
 	used := n.Used
 	used.Billing = 0
 	w.newLine("CfgTRES", string(slurm.AppendTRES(nil, &all, x.Unit)))
@@ -90,24 +89,6 @@ func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	if n.Reservation != "" {
 		w.newLine("ReservationName", n.Reservation)
 	}
-}
-
-// sumGRESByName sums GRES counts by name, ignoring their types.
-func sumGRESByName(items []gres.Item) []gres.Item {
-	var out []gres.Item
-	for _, it := range items {
-		found := false
-		for i := range out {
-			if out[i].Name == it.Name {
-				out[i].Count += it.Count
-				found = true
-			}
-		}
-		if !found {
-			out = append(out, gresItem(it.Name, it.Count))
-		}
-	}
-	return out
 }
 
 // AppendPartition appends one partition in the format of scontrol show partition.

@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/gres"
 	"muster/job"
 )
 
@@ -101,8 +100,6 @@ func countOrStar(n uint16) string { return string(AppendCountOrStar(nil, n)) }
 func appendHundredths(dst []byte, n uint64) []byte {
 	return append(strconv.AppendUint(dst, n/100, 10), '.', '0'+byte(n/10%10), '0'+byte(n%10))
 }
-
-func gresItem(name string, n uint64) gres.Item { return gres.Item{Name: name, Count: n} }
 
 func abs(n int) int {
 	if n < 0 {

@@ -26,7 +26,7 @@ func SacctmgrFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "associations", Short: 's', Help: "show the associations of accounts and users, like WithAssoc"},
 		{Name: "immediate", Short: 'i', Help: "commit changes without asking for confirmation"},
-		{Name: "quiet", Short: 'Q', Help: "ignored: changes are always printed"},
+		{Name: "quiet", Short: 'Q', Help: "do not print warnings; changes are still listed, as in Slurm"},
 		{Name: "oneliner", Short: 'o', Note: "ignored, as in Slurm"},
 		{Name: "readonly", Short: 'r', Help: "reject commands that make changes"},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
@@ -39,7 +39,9 @@ func SacctmgrFlags() []opt.Flag {
 func sacctmgrHelp() cli.Help {
 	commands := []cli.HelpEntry{
 		{Term: "add ENTITY NAME [FIELD=VALUE...]", Description: "add an account, user, coordinator or QOS (also: create)"},
+		{Term: "add cluster NAME [FIELD=VALUE...]", Description: "set the default limits of this cluster, which always exists"},
 		{Term: "archive dump", Description: "do nothing: the controllers archive and purge records automatically"},
+		{Term: "clear stats", Description: "reset the statistics of show stats and sdiag"},
 		{Term: "delete ENTITY CONDITION...", Description: "delete accounts, users, coordinators or QOS (also: remove)"},
 		{Term: "dump CLUSTER [file=FILE]", Description: "write all accounts, users and QOS to FILE (default CLUSTER.cfg)"},
 		{Term: "help", Description: "print this help"},
@@ -67,7 +69,6 @@ type unsupportedCommand struct{ name, reason string }
 
 func unsupportedCommands() []unsupportedCommand {
 	return []unsupportedCommand{
-		{"clear", "statistics are reset whenever a controller starts"},
 		{"reconfigure", "change the configuration with muster conf apply"},
 		{"shutdown", "accounting is part of the controllers; stop each of them with systemctl"},
 	}
@@ -131,7 +132,9 @@ func runSacctmgrCommand(in *cli.Invocation, rest []string, o *tableOptions) int 
 	case is("load", 2):
 		return runLoad(in, rest[1:], o)
 	case is("ping", 4):
-		return control.Ping(in, &control.ScontrolOptions{}, "slurmdbd")
+		return control.PingAccounting(in, o.has("json"), o.has("yaml"))
+	case is("clear", 3):
+		return runClear(in, rest[1:], o)
 	case is("version", 4):
 		cli.PrintVersion(in)
 		return 0
@@ -150,25 +153,45 @@ func runSacctmgrCommand(in *cli.Invocation, rest []string, o *tableOptions) int 
 	return 1
 }
 
+// runClear implements "sacctmgr clear stats".
+func runClear(in *cli.Invocation, list []string, o *tableOptions) int {
+	if len(list) == 0 || list[0] == "" || !strings.HasPrefix("stats", strings.ToLower(list[0])) {
+		fmt.Fprintln(in.Stderr, "No valid entity in clear command\nInput line must include \"Stats\"")
+		return 1
+	}
+	if o.has("readonly") {
+		fmt.Fprintln(in.Stderr, "Can't run this command in readonly mode.")
+		return 1
+	}
+	c, err := in.Connect()
+	if err == nil {
+		defer c.Close()
+		_, err = c.Invoke(api.MethodResetStats, &api.NameQuery{}, &api.ChangeReply{})
+	}
+	if err != nil {
+		return in.ReportRPCError(in.Name, err)
+	}
+	return 0
+}
+
 // parseEntity returns the entity that word abbreviates, without its plural "s" (so "tres" becomes
 // "tre"), or "" if there is none.
 func parseEntity(word string) string {
 	word = strings.ToLower(word)
-	if word == "txn" {
-		return "transaction"
-	}
 	for _, e := range []struct {
-		name   string
-		minLen int
+		spelling string
+		minLen   int
+		entity   string
 	}{
-		{"accounts", 2}, {"associations", 2}, {"clusters", 2}, {"configuration", 2}, {"coordinators", 2}, {"events", 1}, {"federations", 1}, {"instances", 1}, {"problems", 1}, {"qos", 1},
-		{"resources", 4}, {"reservations", 4}, {"runawayjobs", 2}, {"stats", 2}, {"transactions", 2}, {"tres", 4}, {"users", 1}, {"wckeys", 1},
+		{"accounts", 1, "account"}, {"acct", 4, "account"}, {"associations", 2, "association"}, {"clusters", 2, "cluster"},
+		{"configuration", 2, "configuration"}, {"coordinators", 2, "coordinator"}, {"events", 1, "event"}, {"federations", 1, "federation"},
+		{"instances", 1, "instance"}, {"jobs", 1, "job"}, {"problems", 1, "problem"}, {"qoss", 1, "qos"}, {"resources", 4, "resource"},
+		{"reservations", 4, "reservation"}, {"resv", 4, "reservation"}, {"runawayjobs", 2, "runawayjob"}, {"orphanjobs", 1, "runawayjob"},
+		{"lostjobs", 1, "runawayjob"}, {"stats", 1, "stat"}, {"transactions", 1, "transaction"}, {"txn", 1, "transaction"},
+		{"tres", 2, "tre"}, {"users", 1, "user"}, {"wckeys", 1, "wckey"},
 	} {
-		if len(word) >= e.minLen && strings.HasPrefix(e.name, word) {
-			return strings.TrimSuffix(e.name, "s")
-		}
-		if word == "qos" {
-			return word
+		if len(word) >= e.minLen && strings.HasPrefix(e.spelling, word) {
+			return e.entity
 		}
 	}
 	return ""
@@ -221,16 +244,20 @@ func runChange(in *cli.Invocation, verb string, list []string, o *tableOptions) 
 	if len(list) > 0 {
 		req.Entity = parseEntity(list[0])
 	}
-	if req.Entity == "wckey" {
-		req.Entity = "" // wckeys are changed through their users
+	switch {
+	case req.Entity == "wckey", req.Entity == "job" && verb != "modify": // wckeys are changed through their users
+		req.Entity = ""
+	case req.Entity == "configuration": // "co" abbreviates both
+		req.Entity = "coordinator"
 	}
 	switch {
-	case verb == "modify" && len(list) > 0 && strings.EqualFold(list[0], "job"):
-		req.Entity = "job"
 	case req.Entity == "", verb == "modify" && req.Entity == "coordinator":
 		fmt.Fprintf(in.Stderr, "No valid entity in %s command\nInput line must include %s\n", verb, changeableEntities(verb))
 		return 1
-	case !slices.Contains([]string{"account", "user", "qos", "coordinator", "job"}, req.Entity) && verb+req.Entity != "modifycluster":
+	case verb == "delete" && req.Entity == "cluster":
+		in.Errorf("delete cluster is not supported: accounting covers only this cluster; delete its accounts instead")
+		return 1
+	case !slices.Contains([]string{"account", "cluster", "user", "qos", "coordinator", "job"}, req.Entity):
 		reason := "only accounts, coordinators, users and QOS can be changed"
 		if req.Entity == "resource" {
 			reason = "licenses, including those of a remote server, are defined by [[license]] in cluster.toml"
@@ -325,6 +352,9 @@ func sendChange(in *cli.Invocation, c *api.Client, req *api.AccountingChange, o 
 	}
 	if show { // even with --quiet, as in Slurm
 		fmt.Fprint(in.Stdout, reply.Text)
+	}
+	if show && reply.Warning != "" && !o.has("quiet") {
+		fmt.Fprintf(in.Stderr, "%s: warning: %s\n", in.Name, reply.Warning)
 	}
 	if reply.NothingChanged {
 		return 1, false

@@ -51,7 +51,7 @@ func associationColumns() []column {
 // optionalColumns returns the columns that are shown only if format= names them.
 func optionalColumns() []column {
 	list := []column{{"NodeName", -15, "nodes", ""}, {"NodeCount", 9, "nodecount", ""}, {"ID", 6, "id", ""}, {"QOS_RAW", 10, "qosraw", ""}, {"Descr", 20, "description", ""}, {"Def WCKey", 10, "defwckey", "defaultwckey"}, {"TRES", 20, "tres", ""}, {"ParentName", 10, "parentname", ""}, {"LimitFactor", 11, "limitfactor", ""}, {"MinPrioThres", 12, "minprio", "minpriothreshold"},
-		{"Flags", 20, "flags", ""}, {"Duration", 13, "duration", ""}, {"Event", 7, "event", ""}, {"Class", 9, "classification", ""}, {"GrpJobsAccrue", 13, "grpjobsaccrue", ""}, {"MaxJobsAccrue", 13, "maxjobsaccrue", ""},
+		{"Comment", 20, "comment", ""}, {"Flags", 20, "flags", ""}, {"Duration", 13, "duration", ""}, {"Event", 7, "event", ""}, {"Class", 9, "classification", ""}, {"GrpJobsAccrue", 13, "grpjobsaccrue", ""}, {"MaxJobsAccrue", 13, "maxjobsaccrue", ""},
 		{"MaxJobsAccruePA", 15, "maxjobsaccruepa", "maxjobsaccrueperaccount maxjobsaccrueperacct"}, {"MaxJobsAccruePU", 15, "maxjobsaccruepu", "maxjobsaccrueperuser"}}
 	for _, s := range singleTRESColumns() {
 		list = append(list, s.column)

@@ -18,7 +18,7 @@ func runShow(in *cli.Invocation, list []string, o *tableOptions) int {
 	if len(list) > 0 {
 		entity = parseEntity(list[0])
 	}
-	if entity == "coordinator" { // coordinators are only a column of accounts and users
+	if entity == "coordinator" || entity == "job" { // coordinators are a column of accounts and users, and sacct lists jobs
 		entity = ""
 	}
 	columns := defaultColumns(entity)
@@ -73,6 +73,11 @@ func showTable(in *cli.Invocation, q *showQuery, o *tableOptions) int {
 		var code int
 		t, ok, code = in.QueryTable(&api.TableQuery{Entity: table, From: q.from, To: q.to, Deleted: q.withDeleted})
 		if !ok {
+			return code
+		}
+	}
+	if q.entity == "problem" {
+		if code := addUserProblems(in, t); code != 0 {
 			return code
 		}
 	}
@@ -209,7 +214,7 @@ func (q *showQuery) parse(names []string, where []api.Pair, o *tableOptions) err
 			q.names = append(q.names, cli.SplitList(p.Value)...)
 		case is("user", 1):
 			q.users = append(q.users, splitOrEmpty(p.Value)...)
-		case is("account", 1):
+		case is("account", 1), is("acct", 4):
 			q.accounts = append(q.accounts, cli.SplitList(p.Value)...)
 		case is("cluster", 1):
 			q.clusters = append(q.clusters, cli.SplitList(p.Value)...)

@@ -11,6 +11,7 @@ import (
 	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
+	"muster/internal/setof"
 	"muster/job"
 )
 
@@ -117,6 +118,39 @@ func showStats(in *cli.Invocation) int {
 		fmt.Fprintf(in.Stdout, "\t%-19s (%10d) count:%-6d ave_time:%-6d total_time:%d\n", u.User, u.UID, u.Count, control.Mean(u.Sum, u.Count), u.Sum)
 	}
 	return 0
+}
+
+// addUserProblems adds to the table of problems the users that this host cannot resolve to a UID,
+// and those without an association.
+func addUserProblems(in *cli.Invocation, problems *api.Table) int {
+	users, ok, code := in.FetchTable("user")
+	if !ok {
+		return code
+	}
+	assocs, ok, code := in.FetchTable("ownassoc")
+	if !ok {
+		return code
+	}
+	associated := setof.List(columnValues(assocs, "user"))
+	known := cli.FullNames(columnValues(users, "user"))
+	for _, name := range columnValues(users, "user") {
+		if _, hasUID := known[name]; !hasUID {
+			problems.Rows = append(problems.Rows, api.TableRow{Values: []string{"", "", name, "User does not have a uid"}})
+		} else if !associated[name] {
+			problems.Rows = append(problems.Rows, api.TableRow{Values: []string{"", "", name, "User has no Associations"}})
+		}
+	}
+	return 0
+}
+
+// columnValues returns the values of one column of t.
+func columnValues(t *api.Table, field string) []string {
+	at := cli.ColumnIndex(t, field)
+	values := make([]string, len(t.Rows))
+	for i := range t.Rows {
+		values[i] = t.Rows[i].Values[at]
+	}
+	return values
 }
 
 // applyEntityCondition applies a condition that is specific to q's entity and reports whether p

@@ -136,7 +136,7 @@ func SreportFlags() []opt.Flag {
 		{Name: "clusters", Short: 'M', Arg: opt.RequiredArg, ArgName: "LIST", Help: cli.HelpClusters},
 		{Name: "federation", Note: cli.NoteSingleCluster},
 		{Name: "local", Note: cli.NoteSingleCluster},
-		{Name: "quiet", Short: 'Q', Help: "ignored: there are no informational messages"},
+		{Name: "quiet", Short: 'Q', Note: "has no effect: sreport prints only reports and errors"},
 		{Name: "time", Short: 't', Arg: opt.RequiredArg, ArgName: "UNIT", Help: "time unit: Seconds, Minutes (default), Hours, Percent, SecPer, MinPer or HourPer"},
 		{Name: "tres", Short: 'T', Arg: opt.RequiredArg, ArgName: "LIST", Help: "report these TRES, or \"all\" (default: cpu)"},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
@@ -318,7 +318,7 @@ func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptio
 func (r *usageReport) selectTRES() bool {
 	known := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"} // in the order of "sacctmgr show tres"
 	for i := range r.usage.Utilization {
-		if name := r.usage.Utilization[i].Resource; !slices.Contains(known, name) && !strings.Contains(name, ":") {
+		if name := r.usage.Utilization[i].Resource; !slices.Contains(known, name) {
 			known = append(known, name)
 		}
 	}

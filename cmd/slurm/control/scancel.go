@@ -130,7 +130,7 @@ func parseScancelArgs(in *cli.Invocation) (*scancelOptions, int) {
 	for _, j := range jobs {
 		for id := range strings.FieldsFuncSeq(j, func(r rune) bool { return r == ' ' || r == '\t' }) {
 			ids, ok := splitJobIDs(id)
-			if !ok || strings.ContainsFunc(stepPart(id), isNotDigit) || slices.ContainsFunc(ids, hasUnbracketedRange) {
+			if !ok || slices.ContainsFunc(ids, hasNamedStep) || slices.ContainsFunc(ids, hasUnbracketedRange) {
 				in.Errorf("Invalid job id %s", id)
 				return nil, 1
 			}
@@ -296,6 +296,8 @@ func stepPart(id string) string {
 	_, step, _ := strings.Cut(id, ".")
 	return step
 }
+
+func hasNamedStep(id string) bool { return strings.ContainsFunc(stepPart(id), isNotDigit) }
 
 func isNotDigit(r rune) bool { return r < '0' || r > '9' }
 

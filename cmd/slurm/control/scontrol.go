@@ -198,7 +198,7 @@ func Subcommands() []Subcommand {
 			args: "NODES", help: "print the network addresses of nodes"},
 		{Name: "help", minAbbrev: 2, run: scontrolHelp,
 			help: "print this help"},
-		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
+		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return ping(in, o, "Slurmctld") },
 			help: "show whether each controller is up; fails if there is no leader"},
 		{Name: "show", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: show,
 			args: "ENTITY [ID]", help: "show one of the entities listed below"},

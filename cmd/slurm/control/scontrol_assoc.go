@@ -56,7 +56,8 @@ func (f *assocMgrFilter) matches(record []string) bool {
 	case "users":
 		return allows(f.kinds, "users") && allows(f.users, record[2])
 	case "assoc":
-		return allows(f.kinds, "assoc") && allows(f.accounts, record[1]) && allows(f.users, record[2])
+		isAccount := record[2] == "" // as in Slurm, users= does not hide the associations of accounts
+		return allows(f.kinds, "assoc") && allows(f.accounts, record[1]) && (isAccount || allows(f.users, record[2]))
 	}
 	return allows(f.kinds, "qos") && allows(f.qos, record[3])
 }

@@ -169,6 +169,9 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, args []string) int
 			fmt.Fprintf(in.Stderr, "\"%s\" does not look like a jobid\n", args[0])
 			return 1
 		}
+		if wanted.ID, err = resolveJobID(in, wanted.ID, wanted.SLUID); err != nil {
+			return in.ReportRPCError("slurm_load_jobs", err)
+		}
 	}
 	node := ""
 	if len(args) > 1 {
@@ -191,9 +194,13 @@ func scontrolListPIDs(in *cli.Invocation, o *ScontrolOptions, args []string) int
 		if node == "" {
 			node = "(null)" // as in Slurm
 		}
-		if wanted.HasStep {
-			fmt.Fprintf(in.Stderr, "StepId=%d.%s does not exist on node %s.\n", wanted.ID, slurm.StepName(wanted.Step), node)
-		} else {
+		name := format.JobName(wanted.ID, wanted.SLUID)
+		switch {
+		case wanted.HasStep:
+			fmt.Fprintf(in.Stderr, "StepId=%s.%s does not exist on node %s.\n", name, slurm.StepName(wanted.Step), node)
+		case wanted.SLUID != 0:
+			fmt.Fprintf(in.Stderr, "JobId=%s does not exist on node %s.\n", name, node)
+		default:
 			fmt.Fprintf(in.Stderr, "There are no steps for job %d on node %s.\n", wanted.ID, node)
 		}
 		return 1

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/steps"
 	"muster/job"
@@ -94,6 +95,24 @@ func parseJobList(word string) ([]string, bool) {
 	return splitJobIDs(word)
 }
 
+// resolveJobID returns the ID of the job with the given SLUID, or 0 if there is none. If sluid is 0,
+// it returns id.
+func resolveJobID(in *cli.Invocation, id job.ID, sluid uint64) (job.ID, error) {
+	if sluid == 0 {
+		return id, nil
+	}
+	var list api.JobList
+	err := in.Fetch(api.MethodJobs, &api.JobQuery{Jobs: []api.JobRef{{SLUID: sluid}}, AnyState: true}, &list)
+	var refused *api.Error
+	if errors.As(err, &refused) && refused.Text == slurm.TextNoSuchJob {
+		return 0, nil
+	}
+	if err != nil || len(list.Jobs) == 0 {
+		return 0, err
+	}
+	return list.Jobs[0].ID, nil
+}
+
 // reportInvalidJobs prints Slurm's error for each invalid job ID and returns exit code 1.
 func reportInvalidJobs(in *cli.Invocation, o *ScontrolOptions, names []string) int {
 	if !o.quiet {
@@ -172,6 +191,9 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 		return 1
 	}
 	name, err := slurm.ParseJobSpec(ids[0])
+	if err == nil {
+		name.ID, err = resolveJobID(in, name.ID, name.SLUID)
+	}
 	if err != nil {
 		in.Errorf("%v", err)
 		return 1
@@ -188,7 +210,7 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 		return 1
 	}
 	if !found.Known {
-		fmt.Fprintf(in.Stderr, "scontrol: Problem running job %d\n", name.ID)
+		fmt.Fprintf(in.Stderr, "scontrol: Problem running job %s\n", format.JobName(name.ID, name.SLUID))
 		return 1
 	}
 	if found.State != job.Running {

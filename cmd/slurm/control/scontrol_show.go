@@ -1,7 +1,9 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"strings"
 
 	"muster/api"
@@ -286,11 +288,16 @@ func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
+	for i := range reply.Pairs {
+		if p := &reply.Pairs[i]; p.Key == "SLURM_CONF" { // the file that "scontrol reconfigure" reads on this host
+			p.Value = cmp.Or(in.Env(api.ConfEnv), p.Value)
+		}
+	}
 	if o.json || o.yaml {
 		return writeConfig(in, o.yaml, &reply)
 	}
 	in.Stdout.Write(format.AppendConfig(nil, in.FormatContext(reply.Now, reply.Cluster, false), &reply))
-	return Ping(in, &ScontrolOptions{}, "Slurmctld")
+	return ping(in, &ScontrolOptions{}, "Slurmctld")
 }
 
 // showSteps implements "scontrol show step".
@@ -337,16 +344,30 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return 0
 }
 
-// Ping implements "scontrol ping". It prints one line per controller, starting with the leader as
+// accountingService is the daemon name that "sacctmgr ping" reports.
+const accountingService = "slurmdbd"
+
+// PingAccounting implements "sacctmgr ping". It names the controllers by their hosts, as
+// AccountingStorageHost does.
+func PingAccounting(in *cli.Invocation, json, yaml bool) int {
+	return ping(in, &ScontrolOptions{json: json, yaml: yaml}, accountingService)
+}
+
+// ping implements "scontrol ping". It prints one line per controller, starting with the leader as
 // "primary", under the daemon name service. Without a leader, it adds a summary line and the exit
 // code is 1.
-func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
+func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
 	start := in.Now()
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
 		_, err = c.Invoke(api.MethodPing, &api.NameQuery{}, &reply)
+	}
+	if service == accountingService {
+		for i, ctl := range reply.Controllers {
+			reply.Controllers[i].Name, _, _ = net.SplitHostPort(ctl.Address)
+		}
 	}
 	if o.json || o.yaml {
 		return writePing(in, o.yaml, &reply, in.Now().Sub(start), err)

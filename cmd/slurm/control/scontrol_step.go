@@ -22,7 +22,9 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 				fmt.Fprintf(in.Stderr, "Invalid StepID parameter: %s=%s\nRequest aborted\n", p.Name, p.Value)
 				return 1
 			}
-			request.Job = refs[0].ID
+			if request.Job, err = resolveJobID(in, refs[0].ID, refs[0].SLUID); err != nil {
+				return in.ReportRPCError("slurm_load_jobs", err)
+			}
 			request.Step = refs[0].Step
 			request.All = !refs[0].HasStep
 		case abbreviates(p.Name, "TimeLimit", 2):

@@ -88,14 +88,14 @@ func SacctFlags() []opt.Flag {
 		{Name: "helpformat", Short: 'e', Help: "list the fields for --format"},
 		{Name: "helpreason", Help: "list the reasons for --reason"},
 		{Name: "helpstate", Help: "list the states for --state"},
-		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "show only these jobs or steps"},
+		{Name: "jobs", Short: 'j', Arg: required, ArgName: "JOB[.STEP],...", Help: "show only these jobs or steps, by job ID or SLUID"},
 		{Name: "json", Arg: optional, ArgName: "PARSER", Help: cli.HelpJSON},
 		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show many more fields, including resource usage"},
 		{Name: "name", Arg: required, ArgName: "LIST", Help: "show only jobs with these names"},
 		{Name: "ncpus", Short: 'I', Arg: required, ArgName: "MIN[-MAX]", Help: "show only jobs with this many CPUs"},
 		{Name: "nnodes", Short: 'i', Arg: required, ArgName: "MIN[-MAX]", Help: "show only jobs with this many nodes"},
-		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "noconvert", Help: "show measured memory and disk I/O in bytes, and requested memory in megabytes"},
 		{Name: "nodelist", Short: 'N', Arg: required, ArgName: "NODES", Help: "show only jobs that ran on any of these nodes"},
 		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
 		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
@@ -105,7 +105,7 @@ func SacctFlags() []opt.Flag {
 		{Name: "reason", Short: 'R', Arg: required, ArgName: "LIST", Help: "show only jobs whose last pending reason is one of these"},
 		{Name: "starttime", Short: 'S', Arg: required, ArgName: "TIME", Help: "start of the time window (default: midnight; unlimited with --jobs; now with --state)"},
 		{Name: "state", Short: 's', Arg: required, ArgName: "LIST", Help: "show only jobs that were in one of these states during the time window"},
-		{Name: "timelimit-max", Short: 'K', Arg: required, ArgName: "TIME", Help: "upper end of the range that starts at --timelimit-min"},
+		{Name: "timelimit-max", Short: 'K', Arg: required, ArgName: "TIME", Help: "upper end of the range that starts at --timelimit-min, which it requires"},
 		{Name: "timelimit-min", Short: 'k', Arg: required, ArgName: "TIME", Help: "show only jobs with this time limit, or with --timelimit-max a limit in that range"},
 		{Name: "truncate", Short: 'T', Help: "clip start and end times to the time window"},
 		{Name: "uid", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
@@ -217,7 +217,9 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code 
 	case "nnodes":
 		return o.setRange(in, v, "node", &q.MinNodes, &q.MaxNodes)
 	case "noconvert":
-		o.unit = slurm.KeepUnit
+		if o.unit == slurm.AutoExact { // --units takes precedence
+			o.unit = slurm.KeepUnit
+		}
 	case "nodelist":
 		names, err := hostlist.Expand(v)
 		if err != nil {
@@ -251,7 +253,7 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code 
 func (o *sacctOptions) setJobs(in *cli.Invocation, list string) (int, bool) {
 	for _, w := range cli.SplitJobIDs(list) {
 		refs, err := slurm.ParseJobRefs(w)
-		if err != nil || refs[0].SLUID != 0 { // the job history is not indexed by SLUID
+		if err != nil {
 			return fatalf(in, "Bad job/step specified: %s", w)
 		}
 		for _, r := range refs {
@@ -354,6 +356,9 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	if code, stop := o.checkConflicts(in); stop {
 		return code, stop
 	}
+	if o.filter.hasMaxLimit && !o.filter.hasMinLimit {
+		fmt.Fprintf(in.Stderr, "%s: warning: --timelimit-max has no effect without --timelimit-min\n", in.Name)
+	}
 	now := in.Now()
 	midnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	q.From = job.NewTime(midnight)
@@ -369,7 +374,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 			fmt.Fprintln(in.Stderr, err)
 			return 1, true
 		}
-		*t.to = job.NewTime(at)
+		*t.to = job.NewTime(at.Truncate(time.Second))
 	}
 	o.filter.setJobs(q.Filter.Jobs)
 	hasJobs := len(q.Filter.Jobs) > 0
@@ -548,6 +553,8 @@ func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 // matchesJob reports whether a job reference from the command line refers to r.
 func matchesJob(ref *api.JobRef, r *api.JobRecord) bool {
 	switch {
+	case ref.SLUID != 0:
+		return r.SLUID == ref.SLUID || r.ResizedSLUID == ref.SLUID
 	case ref.HasTask:
 		return r.Array.JobID == ref.ID && r.Array.Task == ref.Task && r.Array.Pending == ""
 	case ref.HasHet:

@@ -126,7 +126,7 @@ func (sf *sacctFilter) matches(r *api.JobRecord) bool {
 		if ref.HasHet {
 			return ref.ID == r.Het.Leader && ref.Offset == r.Het.Offset
 		}
-		return ref.ID == r.ID
+		return ref.ID == r.ID || ref.SLUID != 0 && matchesJob(&ref, r)
 	})
 }
 

@@ -71,7 +71,7 @@ func SprioFlags() []opt.Flag {
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.15i %.10Y\""},
 		{Name: "help", Help: cli.HelpHelp},
 		{Name: "helpformat", Help: "list the letters for --format"},
-		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
+		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs, by job ID or SLUID"},
 		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
 		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
@@ -218,7 +218,7 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 			fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
 			return 0
 		}
-		cli.FilterRows(t, "jobid", o.jobs)
+		filterPriorityJobs(t, o.jobs)
 		cli.FilterRows(t, "user", resolveUserNames(o.users))
 		cli.FilterRows(t, "partition", o.partitions)
 		if bad, ok := sortPriorities(t, o.sort); !ok {
@@ -227,6 +227,28 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 		}
 	}
 	return printPriorities(in, text, t, o.noHeader)
+}
+
+// filterPriorityJobs keeps the rows of the given jobs, arrays, tasks and SLUIDs, or all rows if jobs
+// is empty.
+func filterPriorityJobs(t *api.Table, jobs []string) {
+	if len(jobs) == 0 {
+		return
+	}
+	wanted := map[string]bool{}
+	sluids := map[string]bool{}
+	for _, text := range jobs {
+		if spec, _ := slurm.ParseJobSpec(text); spec.SLUID != 0 { // Sprio has validated the list
+			sluids[strconv.FormatUint(spec.SLUID, 10)] = true
+		}
+		wanted[text] = true
+	}
+	id := cli.ColumnIndex(t, "jobid")
+	sluid := cli.ColumnIndex(t, "sluid")
+	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
+		array, _, _ := strings.Cut(r.Values[id], "_")
+		return !wanted[r.Values[id]] && !wanted[array] && !sluids[r.Values[sluid]]
+	})
 }
 
 // resolveUserNames returns users with numeric IDs replaced by login names.

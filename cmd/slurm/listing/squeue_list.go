@@ -152,6 +152,9 @@ func (o *squeueOptions) selectsStep(r *api.JobRecord, id job.StepID) bool {
 		ref := &o.query.Jobs[i]
 		named = named || ref.HasStep
 		sameJob := ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader
+		if ref.SLUID != 0 {
+			sameJob = matchesJob(ref, r)
+		}
 		if ref.HasStep && ref.Step == id && sameJob {
 			return true
 		}

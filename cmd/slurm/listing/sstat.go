@@ -39,7 +39,7 @@ func SstatFlags() []opt.Flag {
 		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
-		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "noconvert", Help: "show measured memory and disk I/O in bytes"},
 		{Name: "pidformat", Short: 'i', Help: "show the nodes and process IDs of each step"},
 	}
 }
@@ -154,13 +154,17 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 
 // noStepMessage returns Slurm's message for a reference that matches no running step.
 func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
+	label, id := "JobId", format.JobName(ref.ID, ref.SLUID)
+	if ref.SLUID != 0 {
+		label = "SLUID"
+	}
 	switch {
 	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return matchesJob(ref, &r) }):
-		return fmt.Sprintf("couldn't get steps for JobId=%d", ref.ID)
+		return fmt.Sprintf("couldn't get steps for %s=%s", label, id)
 	case ref.HasStep:
-		return fmt.Sprintf("StepId=%d.%s not found running.", ref.ID, slurm.StepName(ref.Step))
+		return fmt.Sprintf("StepId=%s.%s not found running.", id, slurm.StepName(ref.Step))
 	}
-	return fmt.Sprintf("No steps running for JobId=%d", ref.ID)
+	return fmt.Sprintf("No steps running for %s=%s", label, id)
 }
 
 // fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do

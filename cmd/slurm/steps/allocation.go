@@ -347,7 +347,7 @@ func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {
 func (c *StepCommand) LookupAllocationByRef(ref api.JobRef) (*api.JobRecord, error) {
 	r, err := c.lookupJob(ref)
 	if err == nil && r.Alloc == nil {
-		return nil, fmt.Errorf("job %d has no allocation", ref.ID)
+		return nil, fmt.Errorf("job %d has no allocation", r.ID)
 	}
 	return r, err
 }

@@ -10,11 +10,8 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/api/slurm"
 )
-
-// defaultExcludedDirs lists the directories whose libraries every node is assumed to have. They
-// are not copied unless the user gives another list. See BcastExclude in slurm.conf(5).
-const defaultExcludedDirs = "/lib,/usr/lib,/lib64,/usr/lib64"
 
 // makeDirectory, passed to api.CopyProgram as the library name, makes it create the library
 // directory.
@@ -22,11 +19,11 @@ const makeDirectory = "/"
 
 // sharedLibraries returns the shared libraries that program is linked with, except those in
 // excluded directories. exclude is a comma-separated list of absolute paths, "NONE", or "" for
-// defaultExcludedDirs. Scripts and static programs have no libraries.
+// slurm.BcastExclude. Scripts and static programs have no libraries.
 func sharedLibraries(program, exclude string) ([]string, error) {
 	var excludedDirs []string
 	if exclude == "" {
-		exclude = defaultExcludedDirs
+		exclude = slurm.BcastExclude
 	}
 	if !strings.EqualFold(exclude, "NONE") {
 		excludedDirs = strings.Split(exclude, ",")

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"muster/api/slurm"
 )
 
 func TestParseLddOutput(t *testing.T) {
@@ -17,7 +19,7 @@ func TestParseLddOutput(t *testing.T) {
 		without string
 		want    []string
 	}{
-		{defaultExcludedDirs, []string{"/home/a/lib/libmine.so", "/libs/libdl.so"}},
+		{slurm.BcastExclude, []string{"/home/a/lib/libmine.so", "/libs/libdl.so"}},
 		{"/home/a/,/libs", []string{"/lib/x86_64-linux-gnu/libc.so.6"}},
 	} {
 		got, err := parseLddOutput(lddOutput, strings.Split(c.without, ","))

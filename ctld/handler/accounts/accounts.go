@@ -44,6 +44,10 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 	if req.Verb+" "+req.Entity == "modify job" {
 		return modifyJobs(ctx, core, r, &req)
 	}
+	if err := checkOperators(&req); err != nil {
+		return err
+	}
+	accumulateLists(req.Set)
 	for range maxConflictRetries {
 		snap := core.Snapshot()
 		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: &req, isOperator: r.IsOperator(snap)}
@@ -65,6 +69,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 			return err
 		}
 		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
+		reply.Warning = tx.warning
 		if len(tx.changes) == 0 || !req.Commit {
 			return r.Reply(reply)
 		}
@@ -85,7 +90,8 @@ func (tx *transaction) precheckAccess(snap *state.Snapshot, r *service.Request) 
 	}
 	coordinates := len(tx.registry.CoordinatedAccounts(r.Caller.User)) > 0
 	deletes := tx.req.Verb == "delete" && tx.req.Entity == "account" // as in Slurm, coordinators may only add accounts
-	if deletes || !coordinates && !tx.modifiesOnlyUser(r.Caller.User) {
+	addsCluster := tx.req.Verb == "add" && tx.req.Entity == "cluster"
+	if deletes || addsCluster || !coordinates && !tx.modifiesOnlyUser(r.Caller.User) {
 		return false, tx.deniedError()
 	}
 	return !coordinates, nil
@@ -163,7 +169,8 @@ type transaction struct {
 	isOperator bool // the caller has operator rights
 	changes    []accounting.Change
 	output     strings.Builder
-	noopOK     bool // report success even if there are no changes
+	warning    string // about a setting that has no effect
+	noopOK     bool   // report success even if there are no changes
 }
 
 // changesAdminLevel reports whether the changes alter an existing user's admin level or add an
@@ -321,10 +328,14 @@ func (tx *transaction) printf(format string, args ...any) { fmt.Fprintf(&tx.outp
 
 // build computes the changes and the output for the request.
 func (tx *transaction) build() error {
+	command := tx.req.Verb + " " + tx.req.Entity
+	if command == "add cluster" { // here cluster= is the name
+		return tx.addCluster()
+	}
 	if err := tx.stripCluster(); err != nil {
 		return err
 	}
-	switch tx.req.Verb + " " + tx.req.Entity {
+	switch command {
 	case "add account":
 		return tx.addAccounts()
 	case "add user":
@@ -359,18 +370,37 @@ func (tx *transaction) stripCluster() error {
 	for _, list := range []*[]api.Pair{&tx.req.Where, &tx.req.Set} {
 		var rest []api.Pair
 		for _, p := range *list {
-			switch {
-			case !strings.HasPrefix("clusters", p.Name) || len(p.Name) < 2:
+			if !isField(p.Name, "clusters", 1) {
 				rest = append(rest, p)
-			case p.Value != tx.cluster && tx.req.Verb+tx.req.Entity == "addaccount":
-				return api.Invalid(fmt.Sprintf(" error: Cluster '%s' has not been added yet, please contact your admin before adding accounts to it", p.Value))
-			case p.Value != tx.cluster:
-				return api.Invalid(fmt.Sprintf(" This cluster '%s' doesn't exist.", p.Value))
+				continue
+			}
+			for _, name := range splitNames(p.Value) {
+				if err := tx.checkCluster(name); err != nil {
+					return err
+				}
 			}
 		}
 		*list = rest
 	}
 	return nil
+}
+
+// checkCluster rejects the name of another cluster.
+func (tx *transaction) checkCluster(name string) error {
+	switch {
+	case strings.EqualFold(name, tx.cluster):
+		return nil
+	case tx.req.Verb == "add" && tx.req.Entity == "account":
+		return api.Invalid(fmt.Sprintf(" error: Cluster '%s' has not been added yet, please contact your admin before adding accounts to it", name))
+	}
+	return api.Invalid(fmt.Sprintf(" This cluster '%s' doesn't exist.", name))
+}
+
+// extractAccounts is extractOption for account=, which may also be spelled acct=.
+func extractAccounts(list *[]api.Pair, minLen int) []string {
+	accounts, _ := extractOption(list, "account", minLen)
+	more, _ := extractOption(list, "acct", 4)
+	return append(accounts, more...)
 }
 
 // extractOption removes from list all pairs named name, which may be plural or abbreviated to

@@ -13,6 +13,7 @@ import (
 func (tx *transaction) addAccounts() error {
 	set := tx.req.Set
 	extra, _ := extractOption(&set, "name", 1)
+	extra = append(extra, extractAccounts(&set, 1)...)
 	parents, _ := extractOption(&set, "parent", 1)
 	a := accounting.Association{Parent: accounting.RootAccount, Shares: 1}
 	if len(parents) > 0 {
@@ -109,8 +110,9 @@ func setAccountField(a *accounting.Account, p api.Pair) bool {
 func (tx *transaction) addUsers() error {
 	set := tx.req.Set
 	extra, _ := extractOption(&set, "name", 1)
-	accounts, _ := extractOption(&set, "account", 2)
-	partitions, _ := extractOption(&set, "partition", 2)
+	users, _ := extractOption(&set, "user", 1)
+	accounts := extractAccounts(&set, 2)
+	partitions, _ := extractOption(&set, "partition", 1)
 	defaults, _ := extractOption(&set, "defaultaccount", 8)
 	keys, _ := extractOption(&set, "wckey", 1)
 	defaultKeys, _ := extractOption(&set, "defaultwckey", 8)
@@ -131,7 +133,7 @@ func (tx *transaction) addUsers() error {
 			accounts = append(accounts, u.DefaultAccount)
 		}
 	}
-	names := tx.names(extra...)
+	names := append(tx.names(extra...), users...)
 	switch {
 	case len(names) == 0:
 		return api.Invalid(" Need name of user to add.")

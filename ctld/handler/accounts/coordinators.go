@@ -15,7 +15,7 @@ func (tx *transaction) parseCoordinatorArgs() (accounts, users []string, err err
 	list := append(slices.Clone(tx.req.Where), tx.req.Set...)
 	extra, _ := extractOption(&list, "name", 1)
 	more, _ := extractOption(&list, "user", 1)
-	accounts, _ = extractOption(&list, "account", 1)
+	accounts = extractAccounts(&list, 1)
 	if len(list) > 0 {
 		return nil, nil, api.Invalid(fmt.Sprintf(" Unknown condition: %s=%s", list[0].Name, list[0].Value))
 	}

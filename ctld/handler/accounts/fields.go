@@ -143,14 +143,18 @@ func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
 	if ok, err := setOption(append(assocOnly, limitOptions(&a.Limits)...), p); ok {
 		return err
 	}
-	switch p.Name {
-	case "priority", "prio":
+	is := func(name string, minLen int) bool { return isField(p.Name, name, minLen) }
+	switch {
+	case is("priority", 2):
 		return setBound(&a.Priority, p)
-	case "fairshare", "share", "shares":
+	case is("fairshare", 1), is("shares", 1):
 		return setShares(a, p)
-	case "qos", "qoslevel":
+	case listOption(p.Name) == "qos":
 		return tx.setQOSList(a, p)
-	case "defaultqos", "defqos":
+	case is("comment", 2):
+		a.Comment = p.Value
+		return nil
+	case is("defaultqos", 8), p.Name == "defqos":
 		name := strings.ToLower(p.Value)
 		switch {
 		case name == "-1":
@@ -160,7 +164,7 @@ func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
 		}
 		a.DefaultQOS = name
 		return nil
-	case "parent":
+	case is("parent", 2):
 		if a.User == "" {
 			a.Parent = strings.ToLower(p.Value)
 			return nil
@@ -182,33 +186,6 @@ func setShares(a *accounting.Association, p api.Pair) error {
 	if n == -1 {
 		a.Shares = 1
 	}
-	return nil
-}
-
-// setQOSList replaces, extends or reduces the list of QOS that an association may use.
-func (tx *transaction) setQOSList(a *accounting.Association, p api.Pair) error {
-	names := splitNames(p.Value)
-	for _, n := range names {
-		if tx.registry.LookupQOS(strings.TrimLeft(n, "+-")) == nil {
-			return api.Invalid(fmt.Sprintf("%s\n%s", tx.unknownQOSError(n), unknownOptionError(p)))
-		}
-	}
-	if p.Op == "" {
-		a.QOS = names
-		return nil
-	}
-	list := slices.Clone(a.QOS)
-	for _, n := range names {
-		list = slices.DeleteFunc(list, func(s string) bool { return strings.TrimLeft(s, "+-") == n })
-		relative := len(list) == 0 || strings.ContainsAny(list[0][:1], "+-")
-		switch {
-		case relative && (p.Op == "+" || slices.Contains(tx.registry.AllowedQOS(tx.registry.ParentAssoc(a)), n)):
-			list = append(list, p.Op+n)
-		case !relative && p.Op == "+":
-			list = append(list, n)
-		}
-	}
-	a.QOS = list
 	return nil
 }
 
@@ -286,10 +263,14 @@ func setQOSField(q *accounting.QOS, p api.Pair) error {
 		return setFactor(&q.UsageFactor, p, 3)
 	case is("usagethreshold", 6):
 		return setFactor(&q.UsageThreshold, p, 6)
-	}
-	switch p.Name {
-	case "preempt", "preempts", "preemptmode", "gracetime", "grace", "preemptexempttime", "preemptexempt":
-		return setPreempt(q, p)
+	case listOption(p.Name) == "preempt":
+		return setPreemptList(q, p)
+	case is("preemptmode", 8):
+		return setPreemptMode(q, p)
+	case is("preemptexempttime", 8):
+		return setSeconds(&q.PreemptExemptTime, p)
+	case is("gracetime", 3):
+		return setGraceTime(q, p)
 	}
 	return stdoutError(unknownOptionText(p))
 }
@@ -301,30 +282,6 @@ func setQOSPriority(q *accounting.QOS, p api.Pair) error {
 		return api.Invalid(fmt.Sprintf("sacctmgr: error: Invalid value for Priority (%s)\n%s", p.Value, textNothingToSet))
 	}
 	q.Priority = uint32(max(n, 0))
-	return nil
-}
-
-// setFlags replaces a QOS's flags, or adds or removes flags with += and -=. -1 clears them.
-func setFlags(q *accounting.QOS, p api.Pair) error {
-	flags := q.Flags
-	if p.Op == "" {
-		flags = 0
-	}
-	for _, name := range splitNames(p.Value) {
-		f := accounting.ParseQOSFlag(name)
-		switch {
-		case name == "-1":
-			flags = 0
-		case f == 0:
-			return stdoutError(fmt.Sprintf(" Unknown QOS flag used in:\n  '%s'\n Valid QOS flags are\n  'DenyOnLimit,EnforceUsageThreshold,PartitionMinNodes,PartitionMaxNodes,"+
-				"PartitionTimeLimit,RequiresReservation,OverPartQOS,NoReserve,NoDecay,Relative,UsageFactorSafe'", p.Value))
-		case p.Op == "-":
-			flags &^= f
-		default:
-			flags |= f
-		}
-	}
-	q.Flags = flags
 	return nil
 }
 

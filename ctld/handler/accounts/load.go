@@ -123,8 +123,14 @@ func lineError(x *dumpfile.Line, err error) error {
 func linePairs(x *dumpfile.Line) []api.Pair {
 	var out []api.Pair
 	for _, o := range x.Options {
-		out = append(out, api.Pair{Name: strings.ToLower(o.Name), Value: o.Value})
+		p := api.Pair{Name: strings.ToLower(o.Name), Value: o.Value}
+		if name := strings.TrimRight(p.Name, "+-"); len(p.Name) == len(name)+1 && listOption(name) != "" {
+			p.Op = p.Name[len(name):]
+			p.Name = name
+		}
+		out = append(out, p)
 	}
+	accumulateLists(out)
 	return out
 }
 
@@ -137,7 +143,11 @@ func (l *loader) loadLine(x *dumpfile.Line) error {
 			return fmt.Errorf(" Found a second cluster %s; a file may describe only one", name)
 		}
 		l.parent = accounting.RootAccount
-		return l.loadAssoc([3]string{accounting.RootAccount}, "", "Cluster", linePairs(x))
+		set, err := l.tx.dropClusterFields(linePairs(x))
+		if err != nil {
+			return err
+		}
+		return l.loadAssoc([3]string{accounting.RootAccount}, "", "Cluster", set)
 	case "Parent":
 		if l.lookupAssoc([3]string{name}) == nil {
 			return fmt.Errorf(" You need to add this parent (%s) as a child before you can add children to it.", name)

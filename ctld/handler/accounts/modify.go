@@ -9,21 +9,24 @@ import (
 	"muster/api"
 )
 
-// conditions holds the parsed where clause of a modify or delete request.
-type conditions struct{ names, accounts, partitions, wckeys []string }
+// conditions holds the parsed where clause of a modify or delete request. An empty list matches
+// everything.
+type conditions struct {
+	names                               []string // of the request's entity
+	accounts, users, partitions, wckeys []string
+	parents, qos, defaultQOS            []string // only for modify
+}
 
 func (tx *transaction) parseConditions() (conditions, error) {
 	where := tx.req.Where
 	extra, _ := extractOption(&where, "name", 1)
 	c := conditions{names: tx.names(extra...)}
-	c.accounts, _ = extractOption(&where, "account", 1)
-	if tx.req.Entity == "account" {
-		c.names = append(c.names, c.accounts...)
-		c.accounts = nil
-	} else if users, ok := extractOption(&where, "user", 1); ok {
-		c.names = append(c.names, users...)
+	if tx.req.Entity == "qos" {
+		more, _ := extractOption(&where, "qoslevel", 1)
+		c.names = append(c.names, more...)
+	} else {
+		tx.extractAssocConditions(&c, &where)
 	}
-	c.partitions, _ = extractOption(&where, "partition", 1)
 	if tx.req.Entity == "user" && tx.req.Verb == "delete" {
 		c.wckeys, _ = extractOption(&where, "wckey", 1)
 		if len(c.wckeys) > 0 && len(c.accounts) > 0 {
@@ -37,7 +40,7 @@ func (tx *transaction) parseConditions() (conditions, error) {
 		}
 		return c, api.Invalid(text)
 	}
-	switch none := len(c.names) == 0 && len(c.accounts) == 0 && len(c.wckeys) == 0; {
+	switch none := len(slices.Concat(c.names, c.accounts, c.users, c.wckeys, c.parents, c.qos, c.defaultQOS)) == 0; {
 	case none && tx.req.Verb == "delete":
 		return c, api.Invalid(" No conditions given to remove, not executing.")
 	case none:
@@ -46,16 +49,46 @@ func (tx *transaction) parseConditions() (conditions, error) {
 	return c, nil
 }
 
-// matches reports whether the conditions select an association. entity is "account" or "user".
-func (c *conditions) matches(a *accounting.Association, entity string) bool {
-	if entity == "account" {
-		return a.User == "" && slices.Contains(c.names, a.Account)
+// extractAssocConditions moves the conditions on associations from where to c.
+func (tx *transaction) extractAssocConditions(c *conditions, where *[]api.Pair) {
+	c.accounts = extractAccounts(where, 1)
+	c.users, _ = extractOption(where, "user", 1)
+	if tx.req.Entity == "account" {
+		c.names = append(c.names, c.accounts...)
+		c.accounts = c.names
+	} else {
+		c.names = append(c.names, c.users...)
+		c.users = c.names
 	}
+	var hasPartition bool
+	c.partitions, hasPartition = extractOption(where, "partition", 1)
+	if hasPartition && len(c.partitions) == 0 && len(c.users) > 0 {
+		c.partitions = []string{""} // partition="" selects the association for all partitions
+	}
+	if tx.req.Verb == "modify" {
+		c.parents, _ = extractOption(where, "parent", 4)
+		c.qos, _ = extractOption(where, "qoslevel", 1)
+		c.defaultQOS, _ = extractOption(where, "defaultqos", 8)
+	}
+}
+
+// selectsUsers reports whether the conditions select associations of users instead of accounts.
+// That is so for "account A where user=U" as well.
+func (tx *transaction) selectsUsers(c *conditions) bool {
+	return tx.req.Entity == "user" || len(c.users) > 0 || len(c.partitions) > 0
+}
+
+// matches reports whether the conditions select an association.
+func (tx *transaction) matches(c *conditions, a *accounting.Association) bool {
 	in := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
-	if a.User == "" {
+	isNamed := in(c.users, a.User) && in(c.accounts, a.Account) && in(c.partitions, a.Partition)
+	if !isNamed || tx.selectsUsers(c) != (a.User != "") {
 		return false
 	}
-	return in(c.names, a.User) && in(c.accounts, a.Account) && in(c.partitions, a.Partition)
+	if !in(c.parents, a.Parent) || !in(c.defaultQOS, a.DefaultQOS) {
+		return false
+	}
+	return len(c.qos) == 0 || slices.ContainsFunc(tx.registry.AllowedQOS(a), func(name string) bool { return in(c.qos, name) })
 }
 
 // extractRawUsage removes RawUsage=0, which resets past usage, from set and reports whether it was
@@ -98,6 +131,9 @@ func (tx *transaction) modifyAssocs() error {
 	if len(entityFields)+len(assocFields) == 0 && !resetUsage {
 		return api.Invalid(textNothingToSet)
 	}
+	if len(entityFields) > 0 && len(slices.Concat(c.parents, c.qos, c.defaultQOS)) > 0 {
+		return api.Invalid(fmt.Sprintf(" %s is not a field of an association; select the %s by name", entityFields[0].Name, tx.req.Entity))
+	}
 	if len(entityFields) > 0 {
 		if err := tx.modifyEntities(&c, entityFields); err != nil {
 			return err
@@ -109,7 +145,7 @@ func (tx *transaction) modifyAssocs() error {
 	tx.printf(" Modified %s associations...\n", tx.req.Entity)
 	before := len(tx.changes)
 	for _, a := range tx.registry.Assocs {
-		if !c.matches(a, tx.req.Entity) {
+		if !tx.matches(&c, a) {
 			continue
 		}
 		next := *a
@@ -319,10 +355,16 @@ func (tx *transaction) deleteUsers() error {
 		tx.deleteWCKeys(&c)
 		return nil
 	}
+	tx.deleteUserAssocs(&c)
+	return nil
+}
+
+// deleteUserAssocs deletes the user associations that c selects, and the users who have no others.
+func (tx *transaction) deleteUserAssocs(c *conditions) {
 	whole := len(c.accounts) == 0 && len(c.partitions) == 0
 	var lines string
 	for _, a := range tx.registry.Assocs {
-		if c.matches(a, "user") {
+		if tx.matches(c, a) {
 			tx.addChange(accounting.Change{Delete: true, Assoc: a})
 			lines += "  " + tx.formatAssocNarrow(a) + "\n"
 		}
@@ -345,7 +387,6 @@ func (tx *transaction) deleteUsers() error {
 			tx.printf("  %s\n", name)
 		}
 	}
-	return nil
 }
 
 // deleteOrphanedUsers deletes the users whom the changes so far leave without an association,
@@ -376,11 +417,16 @@ func (tx *transaction) deleteOrphanedUsers() []string {
 	return deleted
 }
 
-// deleteAccounts implements sacctmgr delete account, which also deletes sub-accounts.
+// deleteAccounts implements sacctmgr delete account, which also deletes sub-accounts. With user= or
+// partition= it deletes only the matching user associations.
 func (tx *transaction) deleteAccounts() error {
 	c, err := tx.parseConditions()
 	if err != nil {
 		return err
+	}
+	if tx.selectsUsers(&c) {
+		tx.deleteUserAssocs(&c)
+		return nil
 	}
 	for _, name := range c.names {
 		if name == accounting.RootAccount {
@@ -421,7 +467,8 @@ func (tx *transaction) deleteTree(a *accounting.Account) {
 	}
 }
 
-// deleteQOS implements sacctmgr delete qos, which also removes the QOS from all associations.
+// deleteQOS implements sacctmgr delete qos, which also removes the QOS from all associations and
+// preemption lists.
 func (tx *transaction) deleteQOS() error {
 	c, err := tx.parseConditions()
 	if err != nil {
@@ -448,6 +495,14 @@ func (tx *transaction) deleteQOS() error {
 		next.QOS = slices.DeleteFunc(slices.Clone(a.QOS), func(q string) bool { return slices.Contains(c.names, strings.TrimLeft(q, "+-")) })
 		if len(next.QOS) != len(a.QOS) {
 			tx.addChange(accounting.Change{Assoc: &next})
+		}
+	}
+	isDeleted := func(name string) bool { return slices.Contains(c.names, name) }
+	for _, q := range tx.registry.QOS {
+		if !isDeleted(q.Name) && slices.ContainsFunc(q.Preempt, isDeleted) {
+			next := *q
+			next.Preempt = slices.DeleteFunc(slices.Clone(q.Preempt), isDeleted)
+			tx.addChange(accounting.Change{QOS: &next})
 		}
 	}
 	return nil

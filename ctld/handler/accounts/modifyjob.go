@@ -213,13 +213,27 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 	}
 	if len(c.refs) > 0 {
 		var ids []job.ID
+		var sluids []uint64
 		for i := range c.refs {
+			if c.refs[i].SLUID != 0 {
+				sluids = append(sluids, c.refs[i].SLUID)
+				continue
+			}
 			ids = append(ids, c.refs[i].ID)
 			if j := c.visibility.Job(c.snap, c.refs[i].ID); j != nil && !j.State.HasEnded() {
 				return nil, false, api.Invalid(fmt.Sprintf(" Error with request: job %d has not finished; use scontrol update to change it", j.ID))
 			}
 		}
-		err = core.Ledger().Jobs(ctx, ids, visit)
+		if len(sluids) > 0 {
+			found, err := core.Ledger().JobIDs(ctx, sluids)
+			if err != nil {
+				return nil, false, err
+			}
+			ids = append(ids, found...)
+		}
+		if len(ids) > 0 {
+			err = core.Ledger().Jobs(ctx, ids, visit)
+		}
 	} else {
 		users := c.users
 		if c.owner != nil && len(users) == 0 {
@@ -244,6 +258,8 @@ func (c *jobAmendment) findJobs(ctx context.Context, core service.Core) (out []m
 func (c *jobAmendment) matches(j *job.Job) bool {
 	named := len(c.refs) == 0 || slices.ContainsFunc(c.refs, func(ref api.JobRef) bool {
 		switch {
+		case ref.SLUID != 0:
+			return j.RecordSLUID() == ref.SLUID
 		case ref.HasTask:
 			return j.Array.JobID == ref.ID && j.Array.Task == ref.Task
 		case ref.HasHet:

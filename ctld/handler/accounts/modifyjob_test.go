@@ -3,6 +3,7 @@ package accounts
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +27,16 @@ type fakeLedger []*job.Job
 
 func (p fakeLedger) Audits(context.Context, job.Time, job.Time, func(*accounting.Audit) bool) error {
 	return nil
+}
+
+func (p fakeLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error) {
+	var ids []job.ID
+	for _, j := range p {
+		if slices.Contains(sluids, j.RecordSLUID()) {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids, nil
 }
 
 func (p fakeLedger) JobsByNumber(context.Context, []uint64, func(uint64, *job.Job) bool) error {

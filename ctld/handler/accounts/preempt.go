@@ -12,35 +12,35 @@ import (
 	"muster/api/slurm"
 )
 
-// setPreempt sets one of a QOS's preemption fields.
-func setPreempt(q *accounting.QOS, p api.Pair) error {
-	switch p.Name {
-	case "preempt", "preempts":
-		return setPreemptList(q, p)
-	case "preemptmode":
-		if !q.SetPreemptMode(p.Value) {
-			return api.Invalid(" Bad Preempt Mode given: " + p.Name + "=" + p.Value)
-		}
-	case "gracetime", "grace":
-		n, err := strconv.ParseInt(p.Value, 10, 32)
-		if err != nil || n < -1 {
-			return api.Invalid(fmt.Sprintf("sacctmgr: error: Invalid value for GraceTime (%s)\n%s", p.Value, textNothingToSet))
-		}
-		q.GraceTime = uint32(max(n, 0))
-	default:
-		return setSeconds(&q.PreemptExemptTime, p)
+func setPreemptMode(q *accounting.QOS, p api.Pair) error {
+	if !q.SetPreemptMode(p.Value) {
+		return api.Invalid(" Bad Preempt Mode given: " + p.Name + "=" + p.Value)
 	}
+	return nil
+}
+
+// setGraceTime sets the grace time of a QOS in seconds. -1 resets it to 0.
+func setGraceTime(q *accounting.QOS, p api.Pair) error {
+	n, err := strconv.ParseInt(p.Value, 10, 32)
+	if err != nil || n < -1 {
+		return api.Invalid(fmt.Sprintf("sacctmgr: error: Invalid value for GraceTime (%s)\n%s", p.Value, textNothingToSet))
+	}
+	q.GraceTime = uint32(max(n, 0))
 	return nil
 }
 
 // checkPreemptList rejects a Preempt= list that names an unknown QOS. Other fields pass.
 func (tx *transaction) checkPreemptList(p api.Pair) error {
-	if p.Name != "preempt" && p.Name != "preempts" {
+	if listOption(p.Name) != "preempt" {
 		return nil
 	}
-	for _, n := range splitNames(p.Value) {
-		if n != "-1" && tx.registry.LookupQOS(n) == nil {
-			return tx.unknownQOSError(n)
+	edit, err := parseClearableListEdit(p)
+	if err != nil {
+		return err
+	}
+	for _, item := range edit.items {
+		if tx.registry.LookupQOS(item.name) == nil {
+			return tx.unknownQOSError(item.name)
 		}
 	}
 	return nil
@@ -48,18 +48,13 @@ func (tx *transaction) checkPreemptList(p api.Pair) error {
 
 // setPreemptList replaces, extends or reduces the list of QOS that q may preempt.
 func setPreemptList(q *accounting.QOS, p api.Pair) error {
-	names := splitNames(p.Value)
-	if slices.Contains(names, q.Name) {
+	edit, err := parseClearableListEdit(p)
+	if err != nil {
+		return err
+	}
+	q.Preempt = edit.apply(q.Preempt)
+	if slices.Contains(q.Preempt, q.Name) {
 		return api.Invalid("sacctmgr: error: QOS Preemption loop detected\n Error with request: QOS Preemption loop detected")
-	}
-	if p.Op == "" {
-		q.Preempt = nil
-	}
-	for _, n := range names {
-		q.Preempt = slices.DeleteFunc(slices.Clone(q.Preempt), func(s string) bool { return s == n })
-		if p.Op != "-" && n != "-1" && n != "" {
-			q.Preempt = append(q.Preempt, n)
-		}
 	}
 	return nil
 }

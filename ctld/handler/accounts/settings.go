@@ -56,5 +56,6 @@ func formatSettings(a *accounting.Association, parent string) string {
 	bound("Priority", a.Priority)
 	text("QOS", strings.Join(a.QOS, ","))
 	text("DefQOS", a.DefaultQOS)
+	text("Comment", a.Comment)
 	return b.String()
 }

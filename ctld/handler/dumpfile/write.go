@@ -159,6 +159,7 @@ func qosOptions(q *accounting.QOS) []Option {
 func AssociationOptions(a *accounting.Association) []Option {
 	var o options
 	l := &a.Limits
+	o.addQuoted("Comment", a.Comment)
 	o.addQuoted("DefaultQOS", a.DefaultQOS)
 	o.add("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
 	o.add("GrpTRESMins", FormatTRESSorted(l.GrpTRESMins))

@@ -22,7 +22,7 @@ func (t *tableBuilder) assocMgr(now job.Time, vis service.Visibility) {
 	for _, u := range t.registry.Users {
 		t.addRow("users", "", u.Name, "", fmt.Sprintf("UserName=%s() DefAccount=%s DefWckey=%s AdminLevel=%s", u.Name, u.DefaultAccount, u.DefaultWCKey, u.Admin))
 	}
-	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: t.tresNames(), now: now, visibility: vis}
+	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: trackedTRES(t.snap), now: now, visibility: vis}
 	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
 		t.addRow(append([]string{"assoc", s.Assoc.Account, s.Assoc.User, ""}, m.assocRecord(s)...)...)
 	}
@@ -52,8 +52,8 @@ func assocMgrCategory(snap *state.Snapshot, r *service.Request) string {
 }
 
 func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
-	a := s.Assoc
-	l := m.registry.EffectiveLimits(a)
+	a := m.registry.Effective(s.Assoc)
+	l := a.Limits
 	use := m.inUse(a)
 	user := ""
 	parent := ""
@@ -85,7 +85,7 @@ func (m *assocMgrFormatter) assocRecord(s *accounting.Share) []string {
 	}, m.groupLimits(&l, &use, &s.Usage), []string{
 		fmt.Sprintf("MaxJobs=%s MaxJobsAccrue=%s MaxSubmitJobs=%s MaxWallPJ=%s", limitOrEmpty(l.MaxJobs, use.Jobs), limitOrEmpty(l.MaxJobsAccrue, use.Accruing), limitOrEmpty(l.MaxSubmit, use.Submitted), formatBound(l.MaxWall)),
 		"MaxTRESPJ=" + m.formatLimits(l.MaxTRES), "MaxTRESPN=" + m.formatLimits(l.MaxTRESPerNode), "MaxTRESMinsPJ=" + m.formatLimits(l.MaxTRESMins),
-		"MinPrioThresh=" + formatBound(l.MinPrio), "Comment=(null)",
+		"MinPrioThresh=" + formatBound(l.MinPrio), "Comment=" + cmp.Or(a.Comment, "(null)"),
 	})
 }
 

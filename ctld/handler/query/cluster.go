@@ -118,7 +118,7 @@ func listReservations(_ context.Context, core service.Core, r *service.Request) 
 			if n := snap.Node(id); n != nil {
 				names = append(names, n.Name)
 				for _, g := range res.GRESOn(id) {
-					rec.GRES = addItem(rec.GRES, g.Name, g.Count)
+					rec.GRES = addItem(rec.GRES, g.Name, g.Type, g.Count)
 				}
 				if i < len(res.Cores) {
 					rec.Parts = append(rec.Parts, api.NodeCores{Node: n.Name, Cores: reservedCoreIDs(snap, res, id, res.Cores[i])})
@@ -210,8 +210,12 @@ func findScriptJob(ctx context.Context, core service.Core, v *jobView, ref *api.
 		return found[0], nil
 	}
 	var last *job.Job
-	err := core.Ledger().Jobs(ctx, []job.ID{ref.ID}, func(j *job.Job) bool {
-		if !ref.HasTask || j.Array.Task == ref.Task {
+	err := ledgerRecords(ctx, core.Ledger(), v.snap, []api.JobRef{*ref}, func(j *job.Job) bool {
+		hasID := j.ID == ref.ID || j.Array.JobID == ref.ID
+		if ref.SLUID != 0 {
+			hasID = j.RecordSLUID() == ref.SLUID
+		}
+		if hasID && (!ref.HasTask || j.Array.Task == ref.Task) {
 			last = j
 		}
 		return true

@@ -44,8 +44,8 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	p := &c.Policy
 	pairs := []api.ConfigPair{
 		{Key: "AccountingStorageEnforce", Value: orNone(p.Enforce)},
-		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(c), ",")},
-		{Key: "AccountingStorageType", Value: "accounting_storage/muster"},
+		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(core.Snapshot()), ",")},
+		{Key: "AccountingStorageType", Value: "accounting_storage/slurmdbd"}, // scripts detect accounting by this value
 		{Key: "AcctGatherNodeFreq", Value: "0 sec"},
 		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStartTimeout)},
 		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
@@ -64,6 +64,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TmpFS", Value: "/tmp"},
 		{Key: "TrackWCKey", Value: yesIf(slices.Contains(p.Enforce, "wckeys"))},
 		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.SampleInterval))},
+		{Key: "JobCompLoc", Value: cmp.Or(p.CompletionProgram, p.CompletionFile, "(null)")},
 		{Key: "JobCompType", Value: jobCompType(p)},
 		{Key: "JobFileAppend", Value: "0"},
 		{Key: "JobRequeue", Value: oneIf(p.Requeue)},
@@ -213,15 +214,6 @@ func gresTypes(c *partition.Cluster) []string {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// trackedTRES returns the TRES that accounting records.
-func trackedTRES(c *partition.Cluster) []string {
-	tres := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
-	for _, name := range gresTypes(c) {
-		tres = append(tres, "gres/"+name)
-	}
-	return tres
 }
 
 // memorySetting returns a memory default or limit, with PerCPU or PerNode appended to name

@@ -2,12 +2,15 @@ package query
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"muster/api"
+	"muster/api/slurm"
 	"muster/ctld/service"
+	"muster/job"
 	"muster/partition"
 	"muster/state"
 )
@@ -38,6 +41,8 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "AcctGatherEnergyType", Value: "acct_gather_energy/rapl"},
 		{Key: "AllowSpecResourcesUsage", Value: "no"},
 		{Key: "AuthType", Value: "auth/muster"},
+		{Key: "BcastExclude", Value: slurm.BcastExclude},
+		{Key: "CpuFreqGovernors", Value: "(null)"},
 		{Key: "CpuFreqDef", Value: "Unknown"},
 		{Key: "CredType", Value: "cred/muster"},
 		{Key: "CompleteWait", Value: "0 sec"},
@@ -52,11 +57,13 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "LogTimeFormat", Value: "rfc5424_ms"},
 		{Key: "MailProg", Value: orDefault(c.Policy.MailProg, "(null)")},
 		{Key: "MaxStepCount", Value: strconv.Itoa(state.MaxSteps)},
+		{Key: "MaxTasksPerNode", Value: strconv.Itoa(job.MaxTasksPerNode)},
 		{Key: "MessageTimeout", Value: formatSeconds(uint32(api.ReadTimeout / time.Second))},
 		{Key: "MULTIPLE_SLURMD", Value: "yes"},
 		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJobID().String()},
 		{Key: "PropagatePrioProcess", Value: "0"},
 		{Key: "ScronParameters", Value: "enable"},
+		{Key: "SLURM_CONF", Value: api.DefaultConf},
 		{Key: "SlurmdDebug", Value: "info"},
 		{Key: "SlurmSchedLogLevel", Value: "0"},
 		{Key: "SrunPortRange", Value: "0-0"},
@@ -68,7 +75,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	for name := range strings.FieldsSeq(unsetParameters) {
 		pairs = append(pairs, api.ConfigPair{Key: name, Value: "(null)"})
 	}
-	if all := core.Controllers(); len(all) > 0 { // the controllers also do the accounting
+	if all := leaderFirst(core.Controllers()); len(all) > 0 { // the controllers also do the accounting
 		host, port, _ := net.SplitHostPort(all[0].Address)
 		backup := "(null)"
 		if len(all) > 1 {
@@ -96,4 +103,13 @@ func submitPlugin(c *partition.Cluster) string {
 		return "(null)"
 	}
 	return "starlark"
+}
+
+// leaderFirst returns the controllers in the order in which sacctmgr ping lists them.
+func leaderFirst(all []service.Controller) []service.Controller {
+	at := slices.IndexFunc(all, func(c service.Controller) bool { return c.Leader })
+	if at <= 0 {
+		return all
+	}
+	return slices.Concat(all[at:at+1], all[:at], all[at+1:])
 }

@@ -24,7 +24,7 @@ type filter struct {
 	partitions    map[string]bool
 	reservations  map[string]bool
 	licenses      map[string]bool
-	jobs          map[api.JobRef]bool // canonical references, without SLUIDs
+	jobs          map[api.JobRef]bool // canonical references
 	visibility    service.Visibility
 	includeHidden bool // include array tasks that listings normally hide
 }
@@ -36,7 +36,6 @@ func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
 		partitions: toSet(q.Partitions), reservations: toSet(q.Reservations), licenses: toSet(q.Licenses), jobs: map[api.JobRef]bool{},
 	}
 	for _, ref := range q.Jobs {
-		ref.SLUID = 0
 		f.jobs[canonicalRef(ref)] = true
 	}
 	for _, u := range q.Users {
@@ -69,9 +68,12 @@ func canonicalRef(ref api.JobRef) api.JobRef {
 }
 
 // isReferenced reports whether a job is among those named in the query. It is true if the query
-// names none.
-func (f *filter) isReferenced(j *job.Job) bool {
+// names none. A SLUID names one accounting record or, with allSizes, also those of later resizes.
+func (f *filter) isReferenced(j *job.Job, allSizes bool) bool {
 	if len(f.jobs) == 0 {
+		return true
+	}
+	if f.jobs[api.JobRef{SLUID: j.RecordSLUID()}] || allSizes && f.jobs[api.JobRef{SLUID: j.SLUID}] {
 		return true
 	}
 	asWhole := f.jobs[api.JobRef{ID: j.ID}] || f.jobs[api.JobRef{ID: j.Array.JobID}] || f.jobs[api.JobRef{ID: j.Het.Leader}]

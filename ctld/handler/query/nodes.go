@@ -162,7 +162,7 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 			whole--
 		}
 		for _, d := range s.GRES {
-			completing.GRES = addItem(completing.GRES, d.Name+":"+d.Type, d.Count)
+			completing.GRES = addItem(completing.GRES, d.Name, d.Type, d.Count)
 		}
 	}
 	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
@@ -174,12 +174,12 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 	for _, d := range use.GRES {
 		count := d.Count
 		for _, l := range completing.GRES {
-			if l.Name == d.Name+":"+d.Type {
+			if l.Name == d.Name && l.Type == d.Type {
 				count -= l.Count
 			}
 		}
 		if count > 0 {
-			r.Used.GRES = addItem(r.Used.GRES, d.Name, count)
+			r.Used.GRES = addItem(r.Used.GRES, d.Name, d.Type, count)
 			r.GRESUsed.Counts = append(r.GRESUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
 		}
 	}
@@ -271,7 +271,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
 		for _, it := range inventory(&node.GRES) {
-			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Count)
+			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Type, it.Count)
 		}
 	}
 	r.Total.Billing = uint64(r.Total.CPUs)

@@ -75,6 +75,17 @@ func (c *fakeCore) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) 
 	return c.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
+// JobIDs implements service.Ledger.
+func (c *fakeCore) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, error) {
+	var ids []job.ID
+	for _, j := range c.m.Snapshot().OutboxJobs(0) {
+		if slices.Contains(sluids, j.RecordSLUID()) {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids, nil
+}
+
 // JobsDuring implements service.Ledger.
 func (c *fakeCore) JobsDuring(_ context.Context, from, _ job.Time, _ []string, f func(uint64, *job.Job) bool) error {
 	for n, j := range c.m.Snapshot().OutboxJobs(0) {
@@ -274,7 +285,7 @@ func TestJobRecord(t *testing.T) {
 	if r.Count != (api.JobCount{Nodes: 1, MaxNodes: 2, CPUs: 6, Tasks: 2}) || r.Times.Limit != 10 || r.Memory.MB != 100 || r.Memory.Per != job.MemoryPerCPU {
 		t.Errorf("defaults: %+v, limit %d, memory %+v", r.Count, r.Times.Limit, r.Memory)
 	}
-	if a := r.Requested; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.GRES) != 1 || a.GRES[0] != (gres.Item{Name: "gpu", Count: 1}) {
+	if a := r.Requested; a.CPUs != 6 || a.MemoryMB != 600 || a.Nodes != 1 || len(a.GRES) != 1 || a.GRES[0] != (gres.Item{Name: "gpu", Type: "a100", Count: 1}) {
 		t.Errorf("requested TRES: %+v", a)
 	}
 	if base := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0]; base.Request != nil || base.Alloc != nil || base.Requested.CPUs != 0 || base.End != nil || base.SchedNodes != "" {

@@ -57,6 +57,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	r.Owner = api.JobOwner{User: j.Owner.User, Group: j.Owner.Group, UID: j.Owner.UID, GID: j.Owner.GID}
 	r.Attempt = j.Attempt
 	r.SLUID = j.SLUID
+	r.ResizedSLUID = j.ResizedSLUID
 	r.Held = j.Hold
 	r.Times = j.Times
 	r.Reservation = jobReservation(j)

@@ -248,22 +248,22 @@ func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	return a.Billing
 }
 
-// addItems adds n times the GRES in spec to a list, ignoring their types.
+// addItems adds n times the GRES in spec to a list.
 func addItems(to []gres.Item, spec gres.Spec, n uint64) []gres.Item {
 	for _, it := range spec {
-		to = addItem(to, it.Name, it.Count*n)
+		to = addItem(to, it.Name, it.Type, it.Count*n)
 	}
 	return to
 }
 
-func addItem(to []gres.Item, name string, n uint64) []gres.Item {
+func addItem(to []gres.Item, name, typ string, n uint64) []gres.Item {
 	for i := range to {
-		if to[i].Name == name {
+		if to[i].Name == name && to[i].Type == typ {
 			to[i].Count += n
 			return to
 		}
 	}
-	return append(to, gres.Item{Name: name, Count: n})
+	return append(to, gres.Item{Name: name, Type: typ, Count: n})
 }
 
 // allocatedTRES returns the TRES of an allocation.
@@ -274,7 +274,7 @@ func allocatedTRES(a *job.Allocation) api.Resources {
 	}
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
-			r.GRES = addItem(r.GRES, d.Name, d.Count)
+			r.GRES = addItem(r.GRES, d.Name, d.Type, d.Count)
 		}
 	}
 	return r

@@ -1,8 +1,8 @@
 package query
 
 import (
-	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -66,14 +66,18 @@ func (a *sacctQuery) collect(ctx context.Context, ledger service.Ledger) error {
 		a.add(n, j)
 		return ctx.Err() == nil
 	}
+	to := a.q.To
+	if to != 0 && a.q.ByState {
+		to = to.Add(time.Second) // for final states the end is inclusive
+	}
 	var err error
 	switch nodes := a.q.Filter.Nodes; {
 	case len(a.q.Filter.Jobs) > 0:
 		err = ledgerRecords(ctx, ledger, a.view.snap, a.q.Filter.Jobs, func(j *job.Job) bool { return visit(0, j) })
 	case len(users) == 0 && len(nodes) > 0:
-		err = ledger.JobsOnNodes(ctx, nodes, a.q.From, a.q.To, visit)
+		err = ledger.JobsOnNodes(ctx, nodes, a.q.From, to, visit)
 	default:
-		err = ledger.JobsDuring(ctx, a.q.From, a.q.To, users, visit)
+		err = ledger.JobsDuring(ctx, a.q.From, to, users, visit)
 	}
 	if err != nil {
 		return err
@@ -120,11 +124,26 @@ func ledgerRecords(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 		}
 		return list
 	}
+	var sluids []uint64
 	for i := range refs {
+		if refs[i].SLUID != 0 {
+			sluids = append(sluids, refs[i].SLUID)
+			continue
+		}
 		ids = appendNew(ids, refs[i].ID)
 		if j := snap.Job(refs[i].ID); j != nil {
 			ids = appendNew(ids, j.Het.IDs...)
 		}
+	}
+	if len(sluids) > 0 {
+		found, err := ledger.JobIDs(ctx, sluids)
+		if err != nil {
+			return err
+		}
+		ids = appendNew(ids, found...)
+	}
+	if len(ids) == 0 {
+		return nil
 	}
 	more := true
 	err := ledger.Jobs(ctx, ids, func(j *job.Job) bool {
@@ -154,7 +173,7 @@ func (a *sacctQuery) addLive(j *job.Job) {
 // same ID.
 func (a *sacctQuery) add(number uint64, j *job.Job) {
 	j = afterResize(j)
-	if !a.filter.isReferenced(j) || !a.filter.match(j) {
+	if !a.filter.isReferenced(j, a.q.Duplicates) || !a.filter.match(j) {
 		return
 	}
 	if !a.matches(j) || !a.inWindow(j) {
@@ -214,46 +233,45 @@ func (a *sacctQuery) matches(j *job.Job) bool {
 	return inRange(nodes, q.MinNodes, q.MaxNodes) && inRange(cpus, q.MinCPUs, q.MaxCPUs)
 }
 
-// inWindow reports whether the job existed between From and To. With a state filter it must have
-// been in one of those states then (sacct(1), --state): pending from eligibility to start, running
-// from start to end, or in its final state at its end.
+// inWindow reports whether the job matches the time window [From, To) and the state filter
+// (sacct(1), DEFAULT TIME WINDOW). As in Slurm, times are compared in whole seconds.
 func (a *sacctQuery) inWindow(j *job.Job) bool {
 	t := &j.Times
-	from, to := a.q.From, a.q.To
-	end := t.End
-	if !j.State.HasEnded() {
-		end = 0
+	from := a.q.From.Unix()
+	to := a.now.Unix() + 1
+	if a.q.To != 0 {
+		to = a.q.To.Unix()
 	}
-	if !a.q.ByState {
-		begin := t.Eligible
-		notEligible := begin == 0 || to == 0 && begin > a.now.Add(time.Second)
-		if notEligible && len(a.q.Filter.Jobs) == 0 {
-			return false // as in Slurm, such a job is found only by ID
-		}
-		return overlaps(cmp.Or(begin, t.Submit), end, from, to)
+	end := int64(math.MaxInt64)
+	if j.State.HasEnded() {
+		end = t.End.Unix()
 	}
-	states := a.q.Filter.States
-	wants := func(s job.State) bool { return states>>s&1 != 0 }
-	// Without a start time, only the job's current state counts.
-	wantsPending := wants(job.Pending) && (j.State == job.Pending || from != 0)
-	wantsRunning := wants(job.Running) && (j.State == job.Running || from != 0)
-	hasStarted := t.Start != 0 && j.State != job.Pending
+	eligible := t.Eligible != 0 && t.Eligible.Unix() < to
 	switch {
-	case j.State.HasEnded() && wants(j.State) && overlaps(t.End, t.End, from, to):
-		return true
-	case j.Flags&a.q.Filter.Flags != 0 && overlaps(t.End, t.End, from, to):
-		return true
-	case wantsPending && t.Eligible != 0 && overlaps(t.Eligible, t.Start, from, to):
-		return true
-	case wantsRunning && hasStarted && overlaps(t.Start, end, from, to):
-		return true
+	case a.q.ByState:
+	case len(a.q.Filter.Jobs) > 0: // a job that was never eligible is found only by its ID
+		return end >= from && (a.q.To == 0 || t.Submit.Unix() < to)
+	default:
+		return end >= from && eligible
 	}
-	return wants(job.Suspended) && j.State == job.Suspended
-}
-
-// overlaps reports whether [begin, end] intersects [from, to). A zero end, from or to is
-// unbounded.
-func overlaps(begin, end, from, to job.Time) bool {
-	endsAfterFrom := from == 0 || end == 0 || end >= from
-	return endsAfterFrom && (to == 0 || begin < to)
+	wants := func(s job.State) bool { return a.q.Filter.States>>s&1 != 0 }
+	start := end // a job that never started was pending until its end
+	hasStarted := t.Start != 0 && j.State != job.Pending
+	if hasStarted {
+		start = t.Start.Unix()
+	}
+	switch {
+	case wants(job.Pending) && eligible && from < start:
+		return true
+	case wants(job.Running) && hasStarted && j.State != job.Suspended && from < end && start < to:
+		return true
+	case wants(job.Suspended) && j.State == job.Suspended && t.Suspend.Unix() <= to:
+		return true
+	case wants(job.Suspended) && t.TotalSuspended() > 0 && from <= start && min(end, a.now.Unix()) <= to:
+		return true // earlier suspensions have no times, so the window must cover the whole run
+	}
+	// The record of a resize or requeue is listed under that flag instead of its state.
+	shownAsFlag := j.Flags&job.Resizing != 0 || j.State == job.Cancelled && j.Flags&job.Requeued != 0
+	wantsEnd := wants(j.State) && !shownAsFlag || j.Flags&a.q.Filter.Flags != 0
+	return wantsEnd && from <= end && end <= to
 }

@@ -152,11 +152,47 @@ func TestFilter_LongListsAreCheap(t *testing.T) {
 	f := newFilter(&api.JobQuery{Accounts: names, Partitions: names, Jobs: refs}, service.Visibility{})
 	deadline := time.Now().Add(10 * time.Second)
 	for i := range 170_000 {
-		if !f.match(j) || !f.isReferenced(j) {
+		if !f.match(j) || !f.isReferenced(j, false) {
 			t.Fatal("the job does not match")
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("only %d jobs were matched in 10 s", i)
+		}
+	}
+}
+
+// The edges of the time window are those of Slurm, which compares whole seconds.
+func TestSacct_TimeWindow(t *testing.T) {
+	completed := &job.Job{State: job.Completed, Times: job.Times{Submit: 100_500, Eligible: 100_500, Start: 110_500, End: 120_500}}
+	canceled := &job.Job{State: job.Cancelled, Times: job.Times{Submit: 100_500, Eligible: 100_500, End: 120_500}}
+	resized := &job.Job{State: job.Completed, Flags: job.Resizing, Times: completed.Times}
+	for i, x := range []struct {
+		job      *job.Job
+		state    job.State
+		from, to job.Time // seconds; 0 is the default with --jobs
+		want     bool
+	}{
+		{completed, job.Pending, 0, 0, true},
+		{completed, job.Pending, 0, 100, false},
+		{completed, job.Pending, 0, 101, true},
+		{completed, job.Pending, 109, 110, true},
+		{completed, job.Pending, 110, 111, false},
+		{completed, job.Running, 0, 0, true},
+		{completed, job.Running, 0, 110, false},
+		{completed, job.Running, 119, 120, true},
+		{completed, job.Running, 120, 121, false},
+		{completed, job.Completed, 0, 119, false},
+		{completed, job.Completed, 0, 120, true},
+		{completed, job.Completed, 121, 130, false},
+		{completed, job.Suspended, 0, 0, false},
+		{canceled, job.Pending, 119, 130, true},
+		{canceled, job.Pending, 120, 130, false},
+		{canceled, job.Running, 0, 0, false},
+		{resized, job.Completed, 0, 0, false},
+	} {
+		q := &api.AcctQuery{From: x.from * 1000, To: x.to * 1000, ByState: true, Filter: api.JobQuery{States: 1 << x.state}}
+		if got := (&sacctQuery{q: q, now: 200_000}).inWindow(x.job); got != x.want {
+			t.Errorf("case %d: %s in [%d, %d): got %v, want %v", i, x.state, x.from, x.to, got, x.want)
 		}
 	}
 }

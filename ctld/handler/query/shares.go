@@ -13,7 +13,7 @@ import (
 // and that of running jobs up to the last calc_period.
 func (t *tableBuilder) shares() {
 	t.setColumns("cluster account user partition rawshares normshares rawusage normusage effectvusage fairshare levelfs grptresmins tresrunmins grptresraw depth parentname tresseconds tresrunseconds")
-	names := t.tresNames()
+	names := trackedTRES(t.snap)
 	left := t.remainingUsage()
 	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
 		a := s.Assoc

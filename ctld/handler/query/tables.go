@@ -14,6 +14,7 @@ import (
 	"muster/api/slurm"
 	"muster/ctld/handler/dumpfile"
 	"muster/ctld/service"
+	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -37,16 +38,9 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 	case "user":
 		t.users()
 	case "assoc":
-		t.assocs(func(a *accounting.Association) (accounting.Limits, []string) {
-			return t.registry.EffectiveLimits(a), t.registry.AllowedQOS(a)
-		})
+		t.assocs(t.registry.Effective)
 	case "ownassoc":
-		t.assocs(func(a *accounting.Association) (accounting.Limits, []string) {
-			if a.Parent == "" && a.User == "" {
-				return a.Limits, t.registry.AllowedQOS(a)
-			}
-			return a.Limits, a.QOS
-		})
+		t.assocs(func(a *accounting.Association) *accounting.Association { return a })
 	case "qos":
 		t.qos()
 	case "cluster":
@@ -198,15 +192,16 @@ func (t *tableBuilder) rootAssoc() *accounting.Association {
 	return t.registry.Assoc(accounting.RootAccount, "", "")
 }
 
-// assocs lists all associations with the limits and QOS that limitsFor returns.
-func (t *tableBuilder) assocs(limitsFor func(*accounting.Association) (accounting.Limits, []string)) {
+// assocs lists all associations with the settings that resolve returns for them.
+func (t *tableBuilder) assocs(resolve func(*accounting.Association) *accounting.Association) {
 	t.setColumns(`cluster account user partition share priority
 grpjobs grptres grpsubmit maxjobs maxtres maxsubmit maxwall
 grptresmins grpwall maxtresmins grptresrunmins maxtrespernode
 minprio grpjobsaccrue maxjobsaccrue flags qos defaultqos
-depth parentname defaccount adminlevel defwckey lineage`)
+depth parentname defaccount adminlevel defwckey lineage comment`)
 	t.walk(func(a *accounting.Association, depth int) {
-		l, qos := limitsFor(a)
+		a = resolve(a)
+		l := &a.Limits
 		var def, admin, key string
 		if u := t.registry.User(a.User); u != nil {
 			def = u.DefaultAccount
@@ -219,8 +214,8 @@ depth parentname defaccount adminlevel defwckey lineage`)
 			formatBound(l.GrpJobs), tres(l.GrpTRES), formatBound(l.GrpSubmit),
 			formatBound(l.MaxJobs), tres(l.MaxTRES), formatBound(l.MaxSubmit), formatWall(l.MaxWall),
 			tres(l.GrpTRESMins), formatWall(l.GrpWall), tres(l.MaxTRESMins), tres(l.GrpTRESRunMins), tres(l.MaxTRESPerNode),
-			formatBound(l.MinPrio), formatBound(l.GrpJobsAccrue), formatBound(l.MaxJobsAccrue), "None", strings.Join(qos, ","), a.DefaultQOS,
-			strconv.Itoa(depth), a.Parent, def, admin, key, lineage(t.registry, a),
+			formatBound(l.MinPrio), formatBound(l.GrpJobsAccrue), formatBound(l.MaxJobsAccrue), "None", strings.Join(a.QOS, ","), a.DefaultQOS,
+			strconv.Itoa(depth), a.Parent, def, admin, key, lineage(t.registry, a), a.Comment,
 		)
 	})
 }
@@ -250,8 +245,8 @@ grpjobsaccrue maxjobsaccruepa maxjobsaccruepu usagethreshold description`)
 	}
 }
 
-// problems lists the accounts that have no users of their own, regardless of sub-accounts. A user
-// unknown to the controllers' name service is not a problem, because agents identify callers.
+// problems lists the accounts that have no users of their own, regardless of sub-accounts.
+// sacctmgr adds the problems of users, because the controllers' name service may not know them.
 func (t *tableBuilder) problems() {
 	t.setColumns("cluster account user problem")
 	children := t.registry.Tree()
@@ -315,7 +310,7 @@ func (t *tableBuilder) clusters(core service.Core) {
 	}
 	total["billing"] = total["cpu"]
 	var all []string
-	for _, name := range slices.Sorted(slices.Values(t.tresNames())) {
+	for _, name := range slices.Sorted(slices.Values(trackedTRES(t.snap))) {
 		unit := ""
 		if name == "mem" {
 			unit = "M"
@@ -328,7 +323,7 @@ func (t *tableBuilder) clusters(core service.Core) {
 
 func (t *tableBuilder) tres() {
 	t.setColumns("type name id")
-	for i, full := range t.tresNames() {
+	for i, full := range trackedTRES(t.snap) {
 		family, kind, _ := strings.Cut(full, "/")
 		id := i + 1
 		if id > builtinTRES {
@@ -341,21 +336,19 @@ func (t *tableBuilder) tres() {
 // builtinTRES is the number of TRES that every cluster has.
 const builtinTRES = 8
 
-// tresNames lists the cluster's TRES: the built-in ones, then GRES, then licenses.
-func (t *tableBuilder) tresNames() []string {
+// trackedTRES lists the cluster's TRES: the built-in ones, then GRES and their types, then licenses.
+func trackedTRES(snap *state.Snapshot) []string {
 	names := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
-	var kinds []string
-	for n := range t.snap.Nodes() {
-		for _, d := range n.GRES.Devices {
-			kinds = append(kinds, "gres/"+d.Name)
-		}
-		for _, c := range n.GRES.Counts {
-			kinds = append(kinds, "gres/"+c.Name)
+	var items []gres.Item
+	for n := range snap.Nodes() {
+		for _, it := range inventory(&n.GRES) {
+			items = addItem(items, it.Name, it.Type, it.Count)
 		}
 	}
-	slices.Sort(kinds)
-	names = append(names, slices.Compact(kinds)...)
-	for _, l := range t.snap.Cluster().Licenses {
+	for _, c := range slurm.GRESCounts(items) {
+		names = append(names, "gres/"+c.Name)
+	}
+	for _, l := range snap.Cluster().Licenses {
 		names = append(names, "license/"+l.Name)
 	}
 	return names

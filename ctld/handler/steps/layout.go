@@ -125,10 +125,6 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 // maxStepTasks is the maximum number of tasks in a step.
 const maxStepTasks = 100_000
 
-// maxNodeTasks is the maximum number of a step's tasks on a node that has fewer CPUs than that
-// (slurm.conf(5), MaxTasksPerNode).
-const maxNodeTasks = 512
-
 func (l *stepLayout) cpusPerTask() uint32 { return max(1, l.req.CPUsPerTask) }
 
 // tasksForGPUs returns the task count implied by --ntasks-per-gpu for the GPUs that the step
@@ -333,7 +329,7 @@ func countDistinct(names []string) int { return len(setof.List(names)) }
 func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
 	for i := range l.nodes {
 		n := &l.nodes[i]
-		if limit := max(maxNodeTasks, n.share.CPUs); perNode[i] > limit {
+		if limit := max(job.MaxTasksPerNode, n.share.CPUs); perNode[i] > limit {
 			return tooLargeError("%d tasks would run on node %s, which allows %d per step; use more nodes or more steps", perNode[i], n.share.Name, limit)
 		}
 		n.part = job.StepPart{Tasks: perNode[i], CPUs: n.share.CPUs}
