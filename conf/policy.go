@@ -32,6 +32,7 @@ func (b *builder) buildPolicy() {
 		Priority:          b.priority(),
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
+		SignalChildren:    b.schema.Policy.SignalChildren,
 		OrderClasses:      b.orderClasses(p.OrderClasses),
 		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
@@ -72,7 +73,7 @@ func (b *builder) preemption() partition.Preemption {
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
 	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
-	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority}
+	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority, SendUserSignal: p.SendUserSignal}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}

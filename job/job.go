@@ -200,7 +200,7 @@ type Cancel struct {
 	FinalState State  `wire:"3"` // Cancelled, Timeout, Preempted, NodeFail or Deadline
 	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
 	Reason     Reason `wire:"5"` // reason to record for the attempt
-	Grace      uint32 `wire:"6"` // seconds between the warning signal and SIGKILL; 0 means KillWait
+	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.

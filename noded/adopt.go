@@ -144,6 +144,7 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	k := toKey(r.Launch.Attempt)
 	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules()}
 	a.clock = attemptClock(r.ClockOffsetMS)
+	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)
 	if a.hasLease() && a.tracker != nil {
 		a.tracker.Share() // never released: the shepherd might freeze the cgroup
@@ -168,12 +169,15 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	case !r.Launch.Batch && !wasStaging:
 		a.state = holding
 		n.attempts[k] = a
+		n.armTimeLimit(ctx, a, a.launch.EndMs)
 	case isHeld:
 		n.attempts[k] = a
 		a.state = starting
 		n.armTimeLimit(ctx, a, a.launch.EndMs)
 		if pid != 0 {
+			a.suspended = false // or handleStarted would send SIGTSTP again
 			n.handleStarted(ctx, shepherd.Process{Key: k, PID: pid})
+			a.suspended = r.Signals.Suspended
 		}
 	case wasStaging, r.Instance == w.Instance:
 		// The shepherd survived but never received the launch, so nothing has run. The leader will

@@ -10,6 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/journal"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
@@ -67,20 +68,35 @@ type attempt struct {
 	// killDeadline is when SIGKILL follows SIGTERM; nil until SIGTERM has been sent. It is also
 	// read outside the event loop.
 	killDeadline atomic.Pointer[time.Time]
+	activeSince  time.Time // when the script started or the node began to accept steps
+	warningSent  bool      // the --signal signal has been sent
+	graceEndMS   int64     // end of the grace time on the attempt clock; 0 unless preempted with one
+	// signalState is the latest state to write to the launch record. It is read outside the event
+	// loop.
+	signalState atomic.Pointer[journal.SignalState]
 
 	onMessageWritten func()       // runs once the pending message has been written to the job's output
 	onFaultAcked     func()       // runs once the leader has acknowledged a report of a node fault
 	clock            attemptClock // dates reports and the time limit
-	limitTimer       *time.Timer  // fires at the time limit
+	limitTimer       *time.Timer  // fires at the time limit or at the end of the grace time
 	warnTimer        *time.Timer  // fires when --signal is due
 	killTimer        *time.Timer  // fires when KillWait expires
+	freezeTimer      *time.Timer  // fires when the time to handle SIGTSTP is over
 }
 
 // isActive reports whether the attempt has started on this node and is not yet finishing.
 func (a *attempt) isActive() bool { return a.state == running || a.state == holding }
 
-func (a *attempt) stopTimers() {
-	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer, a.killTimer} {
+// isLaunching reports whether the attempt is not yet known to have started on this node.
+func (a *attempt) isLaunching() bool {
+	return a.state == preparing || a.state == staging || a.state == starting
+}
+
+func (a *attempt) stopTimers() { stopTimers(a.limitTimer, a.warnTimer, a.killTimer, a.freezeTimer) }
+
+// stopTimers stops the timers that are not nil.
+func stopTimers(timers ...*time.Timer) {
+	for _, t := range timers {
 		if t != nil {
 			t.Stop()
 		}
@@ -99,24 +115,31 @@ func (n *Node) afterFunc(ctx context.Context, a *attempt, d time.Duration, f fun
 }
 
 // warnSignalDelay returns how long to wait before sending the --signal signal, which is due
-// `before` ahead of a time limit that is `left` away. If the limit is too short for that, the
-// script still gets a moment to install its trap.
-func warnSignalDelay(left, before time.Duration) time.Duration {
-	return max(left-before, min(5*time.Second, left/2))
+// `before` ahead of a time limit that is `left` away. If the limit is too short for that, a script
+// that has run for `age` still gets a moment to install its trap.
+func warnSignalDelay(left, before, age time.Duration) time.Duration {
+	return max(left-before, min(5*time.Second-age, left/2), 0)
 }
 
-// armTimeLimit (re)starts the timers for the time limit and for --signal. endMS is the end time on
-// the attempt clock; 0 means no limit.
+// armTimeLimit (re)starts the timers for the time limit and for --signal or, once the attempt has
+// been preempted, for the end of its grace time. endMS is the end time on the attempt clock; 0
+// means no limit.
 func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	a.launch.EndMs = endMS
-	left := time.UnixMilli(endMS).Sub(time.UnixMilli(a.clock.now()))
-	for _, t := range []*time.Timer{a.limitTimer, a.warnTimer} {
-		if t != nil {
-			t.Stop()
-		}
-	}
+	left := a.clock.until(endMS)
+	stopTimers(a.limitTimer, a.warnTimer)
 	isEnding := a.state == finishing || a.ending != nil
-	if endMS == 0 || a.state == preparing || a.state == staging || isEnding {
+	if a.state == preparing || a.state == staging || isEnding {
+		return
+	}
+	if a.graceEndMS != 0 {
+		a.limitTimer = n.afterFunc(ctx, a, a.clock.until(a.graceEndMS), func() {
+			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), TimedOut: true})
+			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(a.key), Reason: job.Preempted.String()})
+		})
+		return
+	}
+	if endMS == 0 {
 		return
 	}
 	if a.enforcesTimeLimit() {
@@ -126,25 +149,17 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 			n.terminate(ctx, a, &pb.Termination{Attempt: toPBAttempt(a.key), Reason: "TIMEOUT"})
 		})
 	}
-	s := a.launch.Signal
-	if s.GetNumber() == 0 {
-		return
+	if before := time.Duration(a.launch.Signal.GetBeforeS()) * time.Second; before > 0 { // with 0, Slurm sends it only on preemption
+		a.warnTimer = n.afterFunc(ctx, a, warnSignalDelay(left, before, time.Since(a.activeSince)), func() { n.sendWarning(ctx, a) })
 	}
-	a.warnTimer = n.afterFunc(ctx, a, warnSignalDelay(left, time.Duration(s.BeforeS)*time.Second), func() {
-		switch {
-		case !s.Shell:
-			n.steps.Signal(a.key, s.Number, nil)
-		case a.launch.Batch:
-			n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
-		}
-	})
 }
 
 // terminate starts terminating an attempt: it writes the cancellation message to the job's output,
-// sends SIGCONT and SIGTERM to all its processes, and sends SIGKILL after KillWait.
+// sends SIGTERM, and sends SIGKILL after KillWait. If e has a grace time, that passes first.
 func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
-	if a.inGrace() && e.GraceS == 0 && !e.Immediate {
-		n.terminateInGrace(ctx, a, e)
+	hasGraceTime := e.GraceS > 0 && !e.Immediate && !n.isLeaseExpired(a)
+	if hasGraceTime && a.isActive() && a.ending == nil {
+		n.beginGraceTime(ctx, a, time.Duration(e.GraceS)*time.Second)
 		return
 	}
 	if a.ending != nil && !(e.Immediate && !a.ending.Immediate) {
@@ -152,6 +167,10 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	}
 	first := a.ending == nil
 	a.ending = e
+	stopTimers(a.limitTimer, a.warnTimer)
+	if first && e.Reason == job.Preempted.String() && n.settings.sendUserSignal {
+		n.sendWarning(ctx, a)
+	}
 	switch a.state {
 	case preparing:
 		a.cancel()
@@ -179,11 +198,8 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 		n.terminateHolding(ctx, a, first)
 		return
 	}
-	if a.limitTimer != nil {
-		a.limitTimer.Stop()
-	}
 	n.log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "reason", e.Reason, "immediate", e.Immediate)
-	if !first {
+	if !first || a.killDeadline.Load() != nil { // a previous noded process may have written the message
 		n.sendTermSignals(ctx, a)
 		return
 	}
@@ -197,30 +213,47 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: steps.TerminationLine(a.launch, fmt.Sprintf("JOB %d", a.key.Job), n.cfg.Name, e, n.leaderNow())})
 }
 
-// terminateInGrace handles a job that ends during its preemption grace time. If the job ended on
-// its own, its tasks keep the rest of the grace time. If it was canceled, they get another SIGTERM
-// and at most KillWait.
-func (n *Node) terminateInGrace(ctx context.Context, a *attempt, e *pb.Termination) {
-	cancelled := e.Reason != a.ending.Reason
-	a.ending = e
-	if cancelled && a.timeUntilKill() > n.settings.killWait {
-		if a.state == finishing {
-			a.killDeadline.Store(new(time.Now().Add(n.settings.killWait))) // runAfterGrace waits for this deadline
-			return
-		}
-		n.terminateThenKill(ctx, a)
+// beginGraceTime notifies the steps of a preempted attempt, and has it terminated when the grace
+// time ends, or at its time limit if that comes first. Until then it can still start steps.
+func (n *Node) beginGraceTime(ctx context.Context, a *attempt, grace time.Duration) {
+	if a.graceEndMS != 0 {
+		return // the leader repeats the request after each reconnect
 	}
-	n.finishIfIdle(ctx, a)
+	a.graceEndMS = a.clock.now() + grace.Milliseconds()
+	if a.launch.EndMs != 0 {
+		a.graceEndMS = min(a.graceEndMS, a.launch.EndMs)
+	}
+	if a.suspended {
+		n.thaw(ctx, a)
+	}
+	warned := n.settings.sendUserSignal && n.sendWarning(ctx, a)
+	if !warned {
+		n.steps.AnnounceSIGTERM(a.key, nil, steps.ReasonPreempted)
+		n.signal(a, routeGraceTime, unix.SIGTERM, nil)
+	}
+	n.saveSignalState(ctx, a)
+	n.armTimeLimit(ctx, a, a.launch.EndMs)
 }
 
-// terminateThenKill sends SIGTERM to an attempt's processes and kills them after killDelay.
-func (n *Node) terminateThenKill(ctx context.Context, a *attempt) {
-	if a.killTimer != nil {
-		a.killTimer.Stop()
+// beginKillWait sends SIGTERM on the route r and sets the deadline for SIGKILL, unless that has
+// already been done.
+func (n *Node) beginKillWait(ctx context.Context, a *attempt, r route) {
+	if a.killDeadline.Load() != nil {
+		return
 	}
-	n.sendSIGTERM(a)
-	a.killDeadline.Store(new(time.Now().Add(n.killDelay(a.ending))))
-	a.killTimer = n.afterFunc(ctx, a, n.killDelay(a.ending), func() {
+	n.signal(a, r, unix.SIGTERM, nil)
+	a.setKillDeadline(n.settings.killWait)
+	n.saveSignalState(ctx, a)
+}
+
+func (a *attempt) setKillDeadline(left time.Duration) {
+	a.killDeadline.Store(new(time.Now().Add(left)))
+}
+
+// terminateThenKill sends SIGTERM to an attempt and kills its processes after KillWait.
+func (n *Node) terminateThenKill(ctx context.Context, a *attempt) {
+	n.beginKillWait(ctx, a, routeJobEnd)
+	a.killTimer = n.afterFunc(ctx, a, a.timeUntilKill(), func() {
 		if a.state == holding {
 			n.finish(ctx, a, a.holdingOutcome())
 		} else {
@@ -241,7 +274,7 @@ func (a *attempt) timeUntilKill() time.Duration {
 // terminateHolding starts terminating an attempt that runs only steps on this node. first is false
 // if termination was already requested.
 func (n *Node) terminateHolding(ctx context.Context, a *attempt, first bool) {
-	isIdle := !n.steps.HasTasks(a.key) && !a.inGrace()
+	isIdle := !n.steps.HasTasks(a.key)
 	if a.ending.Immediate || isIdle || n.mustKillAtOnce(a) {
 		n.finish(ctx, a, a.holdingOutcome())
 		return
@@ -250,7 +283,6 @@ func (n *Node) terminateHolding(ctx context.Context, a *attempt, first bool) {
 		return
 	}
 	n.steps.AnnounceJobEnd(a.key, a.ending)
-	n.thaw(a)
 	n.terminateThenKill(ctx, a)
 }
 
@@ -285,34 +317,14 @@ func (n *Node) sendTermSignals(ctx context.Context, a *attempt) {
 		n.killAll(ctx, a) // includes frozen processes, which do not run again
 		return
 	}
-	n.thaw(a)
 	if a.killTimer == nil {
 		n.terminateThenKill(ctx, a)
 	}
 }
 
 // mustKillAtOnce reports whether a terminating attempt gets SIGKILL without SIGTERM. That applies
-// if its lease has expired or, as in Slurm, if it is suspended and has no grace time.
-func (n *Node) mustKillAtOnce(a *attempt) bool {
-	return n.isLeaseExpired(a) || a.suspended && a.ending.GraceS == 0
-}
-
-// thaw resumes a suspended attempt so that it can receive termination signals.
-func (n *Node) thaw(a *attempt) {
-	if a.suspended {
-		a.suspended = false
-		a.tracker.Freeze(false)
-	}
-}
-
-// killDelay returns the time between SIGTERM and SIGKILL: the grace time if there is one,
-// otherwise KillWait.
-func (n *Node) killDelay(e *pb.Termination) time.Duration {
-	if e.GraceS > 0 {
-		return time.Duration(e.GraceS) * time.Second
-	}
-	return n.settings.killWait
-}
+// if its lease has expired or, as in Slurm, if it is suspended.
+func (n *Node) mustKillAtOnce(a *attempt) bool { return n.isLeaseExpired(a) || a.suspended }
 
 // killAll kills every process of a running attempt in the background. The shepherd then reports
 // the exit.
@@ -329,148 +341,13 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 	})
 }
 
-// inGrace reports whether the attempt was preempted and is in its grace time (see
-// job.Job.InGraceTime).
-func (a *attempt) inGrace() bool {
-	return a.ending != nil && a.ending.GraceS > 0 && !a.ending.Immediate
-}
-
 // finishIfIdle finishes a terminating attempt that has no script on this node, provided that no
 // task is running and none can still start.
 func (n *Node) finishIfIdle(ctx context.Context, a *attempt) {
 	if a.state != holding || a.ending == nil {
 		return
 	}
-	if !a.inGrace() && !n.steps.HasTasks(a.key) {
+	if !n.steps.HasTasks(a.key) {
 		n.finish(ctx, a, a.holdingOutcome())
 	}
-}
-
-// sendSIGTERM sends SIGCONT and SIGTERM to the processes of a terminating attempt. During a grace
-// time srun processes get no SIGTERM: they would exit after KillWait and cut their tasks' grace
-// time short.
-func (n *Node) sendSIGTERM(a *attempt) {
-	n.signalAll(a, unix.SIGCONT)
-	if a.inGrace() {
-		n.signalAllExcept(a, unix.SIGTERM, n.cfg.RunsStep)
-	} else {
-		n.signalAll(a, unix.SIGTERM)
-	}
-}
-
-// signalAll sends a signal to every process of the attempt.
-func (n *Node) signalAll(a *attempt, sig unix.Signal) { n.signalAllExcept(a, sig, nil) }
-
-// signalAllExcept is like signalAll but skips processes for which spared returns true. spared may
-// be nil.
-func (n *Node) signalAllExcept(a *attempt, sig unix.Signal, spared func(pid int) bool) {
-	pids, err := a.tracker.PIDs()
-	if err != nil {
-		n.log.Error("failed to list job processes to signal", "job", a.key.Job, "signal", int(sig), "err", err)
-		return
-	}
-	for _, pid := range pids {
-		if spared != nil && spared(pid) {
-			continue
-		}
-		if err := unix.Kill(pid, sig); err != nil && err != unix.ESRCH {
-			n.log.Error("failed to signal job process", "job", a.key.Job, "pid", pid, "signal", int(sig), "err", err)
-		}
-	}
-}
-
-// maxQueuedSignals bounds the signals queued for a job that is not running yet.
-const maxQueuedSignals = 64
-
-// handleSignal delivers a user's signal and returns the response for the leader. A signal that
-// arrives while the job is starting is queued until it runs.
-func (n *Node) handleSignal(s *pb.Signal) *pb.SignalResult {
-	done := &pb.SignalResult{Id: s.Id}
-	a := n.attempts[toKey(s.Attempt)]
-	switch {
-	case a == nil || a.state == finishing:
-		done.Error = fmt.Sprintf("job %d has ended", s.GetAttempt().GetJob())
-	case s.Number == 0 || s.Number > 64:
-		done.Error = fmt.Sprintf("invalid signal %d", s.Number)
-	case s.Number == uint32(unix.SIGCONT) && n.isLeaseExpired(a):
-		done.Error = fmt.Sprintf("job %d is frozen until its node reaches the leader again; retry later", a.key.Job)
-	case a.isActive():
-		n.sendSignal(a, s)
-	case len(a.queuedSignals) == maxQueuedSignals:
-		done.Error = fmt.Sprintf("job %d has not started and already has %d signals queued; retry when it is running", a.key.Job, maxQueuedSignals)
-	default:
-		a.queuedSignals = append(a.queuedSignals, s)
-	}
-	return done
-}
-
-// logUserSIGTERM writes Slurm's cancellation message to the output of the script or steps that a
-// user sent SIGTERM to, once for each.
-func (n *Node) logUserSIGTERM(a *attempt, s *pb.Signal) {
-	isBatchStep := s.HasStep && s.Step == uint32(job.BatchStep)
-	targetsScript := s.BatchOnly || s.Full || isBatchStep
-	scriptRuns := a.launch.Batch && a.state == running
-	if targetsScript && scriptRuns && !a.sigtermLogged {
-		a.sigtermLogged = true
-		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: steps.CancelledLine(a.launch, fmt.Sprintf("JOB %d ON %s", a.key.Job, n.cfg.Name), steps.ReasonTerminated, n.leaderNow())})
-	}
-	if s.BatchOnly || targetsScript && s.HasStep {
-		return
-	}
-	if s.HasStep {
-		n.steps.AnnounceSIGTERM(a.key, &s.Step)
-	} else {
-		n.steps.AnnounceSIGTERM(a.key, nil)
-	}
-}
-
-// sendSignal delivers a signal to its target: the batch script, one step, all steps or all
-// processes.
-func (n *Node) sendSignal(a *attempt, s *pb.Signal) {
-	if s.Number == uint32(unix.SIGTERM) {
-		n.logUserSIGTERM(a, s)
-	}
-	switch {
-	case s.HasStep && s.Step == uint32(job.BatchStep), s.BatchOnly:
-		if a.launch.Batch {
-			n.shepherd.Signal(&shepherd.Signal{Key: a.key, Number: s.Number})
-		}
-	case s.HasStep:
-		if s.TimedOut {
-			n.steps.AnnounceStepEnd(a.key, s.Step, steps.ReasonTimeLimit)
-		} else if s.Number == uint32(unix.SIGKILL) { // scancel of a step
-			n.steps.AnnounceStepEnd(a.key, s.Step, steps.ReasonKilled)
-		}
-		n.steps.Signal(a.key, s.Number, &s.Step)
-	case s.Full:
-		n.signalAll(a, unix.Signal(s.Number))
-	default:
-		n.steps.Signal(a.key, s.Number, nil)
-	}
-}
-
-// setSuspended freezes or thaws all processes of an attempt. An attempt that is not yet known to
-// be running is frozen once it starts.
-func (n *Node) setSuspended(a *attempt, on bool) {
-	if a.state == preparing || a.state == staging || a.state == starting {
-		a.suspended = on
-		return
-	}
-	if on {
-		a.resumePending = false
-	}
-	// A restarted noded does not know which jobs are frozen, so a resume is never skipped.
-	alreadySuspended := a.suspended && on
-	if alreadySuspended || !a.isActive() || a.tracker == nil || a.ending != nil {
-		return
-	}
-	if !on && n.isLeaseExpired(a) {
-		a.resumePending = true // deferred until the leader renews the lease
-		return
-	}
-	if err := a.tracker.Freeze(on); err != nil {
-		n.log.Error("failed to suspend or resume job", "job", a.key.Job, "suspend", on, "err", err)
-		return
-	}
-	a.suspended = on
 }

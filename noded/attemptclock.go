@@ -31,6 +31,11 @@ func (c attemptClock) at(monotonicMS int64) int64 {
 // now returns the current time in Unix milliseconds.
 func (c attemptClock) now() int64 { return c.at(clock.MonotonicMS()) }
 
+// until returns the time left until ms, which is in Unix milliseconds on the attempt clock.
+func (c attemptClock) until(ms int64) time.Duration {
+	return time.UnixMilli(ms).Sub(time.UnixMilli(c.now()))
+}
+
 // toStateTime converts a time in a launch, which is on the attempt clock, to state time. 0 stays 0.
 func toStateTime(l *pb.Launch, ms int64) job.Time {
 	if ms == 0 {

@@ -167,21 +167,19 @@ const stepExitTimeout = time.Second
 // still has to receive the exits from the step's other nodes and print them.
 const srunFlushDelay = 100 * time.Millisecond
 
-// runAfterGrace runs f on a worker. If the attempt is being terminated, processes left by its
-// script first get the rest of the time until SIGKILL, so that srun, for example, can report how
-// its tasks ended.
+// runAfterGrace runs f on a worker. If the attempt is being terminated, its steps first get the
+// rest of the time until SIGKILL. The processes left by its script live as long as the steps, so
+// that srun can relay their last output and report how they ended.
 func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	hadSteps := false
 	var flushDeadline time.Time
 	mustWait := func() bool {
-		if a.timeUntilKill() > 0 {
-			pids, err := a.tracker.PIDs()
-			return err == nil && len(pids) > 0
-		} else if time.Now().After(stepDeadline) {
+		inKillWait := a.timeUntilKill() > 0
+		if !inKillWait && time.Now().After(stepDeadline) {
 			return false
 		}
-		if n.steps.HasSteps(a.key) {
+		if n.steps.HasSteps(a.key) || inKillWait && n.hasRunningSteps(a) {
 			hadSteps = true
 			return true
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -357,9 +358,10 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	n.markStarted(a.launch)
 	if r.spec == nil {
 		a.state = holding
+		a.activeSince = time.Now()
 		if a.suspended { // suspended during preparation
 			a.suspended = false
-			n.setSuspended(a, true)
+			n.suspend(ctx, a)
 		}
 	} else {
 		a.state = starting
@@ -382,6 +384,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	}
 	a.state = running
 	a.pid = r.PID
+	a.activeSince = time.Now()
 	n.log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
 	if tracker, ok := a.tracker.(*procs.Tracker); ok {
 		tracker.SetLeader(r.PID)
@@ -404,7 +407,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	a.queuedSignals = nil
 	if a.suspended {
 		a.suspended = false
-		n.setSuspended(a, true)
+		n.suspend(ctx, a)
 	}
 	n.steps.WakeWaiting(a.key)
 }

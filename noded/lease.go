@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"context"
 	"time"
 
 	"muster/api/pb"
@@ -50,7 +51,7 @@ func (n *Node) startLease(a *attempt) {
 
 // renewLease extends the lease from the send time of the heartbeat that m answers. Answers from an
 // earlier term are ignored: that leader did not know the current leader's decisions.
-func (n *Node) renewLease(m *pb.ToNode) {
+func (n *Node) renewLease(ctx context.Context, m *pb.ToNode) {
 	if m.Term < n.term || m.LeaseNs <= n.lease.renewed || m.LeaseNs > shepherd.SinceBoot() {
 		return
 	}
@@ -71,6 +72,6 @@ func (n *Node) renewLease(m *pb.ToNode) {
 	}
 	n.shepherd.Renew(r)
 	for _, a := range resume {
-		n.setSuspended(a, false)
+		n.resume(ctx, a)
 	}
 }

@@ -134,6 +134,8 @@ type settings struct {
 	serial           uint64 // configuration serial; 0 until one is received
 	killWait         time.Duration
 	samplingInterval time.Duration
+	signalChildren   bool // SignalChildrenProcesses
+	sendUserSignal   bool // PreemptParameters=send_user_signal
 }
 
 // maxWorkers bounds the launches and cleanups that run concurrently outside the event loop.

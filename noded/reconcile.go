@@ -109,7 +109,7 @@ func (n *Node) handleMessage(ctx context.Context, m *pb.ToNode) {
 		n.cfg.OnRevoked(m.Revoked)
 	}
 	if m.LeaseNs != 0 {
-		n.renewLease(m)
+		n.renewLease(ctx, m)
 	}
 	if m.Signal != nil {
 		n.link.send(&pb.FromNode{SignalResult: n.handleSignal(m.Signal)})
@@ -146,6 +146,8 @@ func (n *Node) applyWelcome(ctx context.Context, w *pb.NodeConfig) {
 	if configured || w.SamplingS > 0 {
 		n.settings.samplingInterval = time.Duration(w.SamplingS) * time.Second
 	}
+	n.settings.signalChildren = w.SignalChildren
+	n.settings.sendUserSignal = w.SendUserSignal
 	n.applyDevices(w)
 	n.checkDevices()
 	n.setScratchBase(ctx, w.ScratchDir)
@@ -190,12 +192,12 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 	}
 	for _, s := range d.Suspend {
 		if a := n.attempts[toKey(s)]; a != nil {
-			n.setSuspended(a, true)
+			n.suspend(ctx, a)
 		}
 	}
 	for _, s := range d.Resume {
 		if a := n.attempts[toKey(s)]; a != nil {
-			n.setSuspended(a, false)
+			n.resume(ctx, a)
 		}
 	}
 	for _, m := range d.Notices {
@@ -207,7 +209,11 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 // applyTimeLimit sets an attempt's time limit and, if the leader asks, confirms that it is running.
 // A finishing attempt is not confirmed, because its final report follows.
 func (n *Node) applyTimeLimit(ctx context.Context, a *attempt, l *pb.TimeLimit) {
+	changed := l.EndMs != a.launch.EndMs
 	n.armTimeLimit(ctx, a, l.EndMs)
+	if changed {
+		n.saveSignalState(ctx, a)
+	}
 	if l.ConfirmMs == 0 || a.state == finishing {
 		return
 	}

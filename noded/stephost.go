@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/noded/shepherd"
@@ -54,7 +56,7 @@ func (h stepHost) Shepherd() *shepherd.Client { return h.n.shepherd }
 func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	n := h.n
 	a := n.attempts[k]
-	isEnding := a != nil && (a.ending != nil && !a.inGrace() || a.state == finishing)
+	isEnding := a != nil && (a.ending != nil || a.state == finishing)
 	switch {
 	case n.done.has(k), isEnding:
 		reason := n.done.reasons[k]
@@ -70,8 +72,7 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: n.scratchEnv(a.launch), MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker),
-		InGrace: a.inGrace()}, nil
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: n.scratchEnv(a.launch), MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker)}, nil
 }
 
 // Script implements steps.Host.
@@ -82,10 +83,22 @@ func (h stepHost) Script(k shepherd.Key, uid uint32) (tracker steps.ProcTracker,
 	return nil, 0
 }
 
-// HasGrace implements steps.Host.
-func (h stepHost) HasGrace(k shepherd.Key) bool {
+// InKillWait implements steps.Host.
+func (h stepHost) InKillWait(k shepherd.Key) bool {
 	a := h.n.attempts[k]
 	return a != nil && a.ending != nil && !a.ending.Immediate
+}
+
+// SignalStep implements steps.Host. srun sends SIGTERM only to end a step after a task has failed.
+// If the job's own SIGTERM caused that, another one could interrupt tasks that are saving their work.
+func (h stepHost) SignalStep(k shepherd.Key, step uint32, sig unix.Signal) {
+	switch a := h.n.attempts[k]; {
+	case a == nil:
+	case sig != unix.SIGTERM:
+		h.n.signal(a, routeSrun, sig, &step)
+	case a.ending == nil && a.killDeadline.Load() == nil:
+		h.n.signal(a, routeStepEnd, sig, &step)
+	}
 }
 
 // LaunchFailed implements steps.Host.

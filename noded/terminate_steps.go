@@ -2,9 +2,8 @@ package noded
 
 import (
 	"context"
+	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
 )
@@ -25,11 +24,9 @@ func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next 
 			e.Reason = "FAILED"
 		}
 		n.steps.AnnounceJobEnd(a.key, e)
-		n.steps.Signal(a.key, uint32(unix.SIGCONT), nil)
-		n.steps.Signal(a.key, uint32(unix.SIGTERM), nil)
-		until := time.Now().Add(n.settings.killWait)
+		n.beginKillWait(ctx, a, routeStepEnd)
 		n.runBackground(ctx, a, func() { // not on a worker: this may take all of KillWait
-			for backoff := 5 * time.Millisecond; ctx.Err() == nil && time.Now().Before(until) && n.hasRunningSteps(a); backoff = min(2*backoff, 100*time.Millisecond) {
+			for backoff := 5 * time.Millisecond; ctx.Err() == nil && a.timeUntilKill() > 0 && n.hasRunningSteps(a); backoff = min(2*backoff, 100*time.Millisecond) {
 				time.Sleep(backoff)
 			}
 			next()
@@ -44,13 +41,12 @@ func (n *Node) hasRunningSteps(a *attempt) bool {
 		return true
 	}
 	pids, err := a.tracker.PIDs()
-	if err != nil || n.cfg.RunsStep == nil {
+	if err != nil || len(pids) == 0 {
 		return false
 	}
-	for _, pid := range pids {
-		if n.cfg.RunsStep(pid) {
-			return true
-		}
+	nonStep := a.tracker.NonStepPIDs()
+	if len(nonStep) < len(pids) { // tasks of a previous noded process, whose srun has not reconnected
+		return true
 	}
-	return false
+	return n.cfg.RunsStep != nil && slices.ContainsFunc(nonStep, n.cfg.RunsStep)
 }

@@ -145,6 +145,9 @@ type Policy struct {
 	OrderClasses []uint32   `wire:"17"`
 	DefMemory    job.Memory `wire:"10"`
 	MaxMemory    job.Memory `wire:"11"`
+	// SignalChildren sends the signals for a task or batch shell to its descendants as well
+	// (SignalChildrenProcesses).
+	SignalChildren bool `wire:"70"`
 	// Administrators are the users who may change accounts and the configuration, as root may.
 	Administrators []string `wire:"19"`
 	// CompletionFile is a file on each controller that receives one JSON line per finished job.

@@ -59,6 +59,8 @@ type Preemption struct {
 	Within bool `wire:"4"`
 	// ByPriority prevents a job from preempting jobs of higher priority. A QOS can also set it.
 	ByPriority bool `wire:"5"`
+	// SendUserSignal sends a job its --signal signal when it is preempted.
+	SendUserSignal bool `wire:"70"`
 }
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into

@@ -173,6 +173,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(21, &p.Currency)
 	coder.String(22, &p.CompletionProgram)
 	coder.Bool(23, &p.ConfigOverrides)
+	coder.Bool(70, &p.SignalChildren)
 }
 
 // Code implements wire.Message.
@@ -182,6 +183,7 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &p.ExemptTime)
 	coder.Bool(4, &p.Within)
 	coder.Bool(5, &p.ByPriority)
+	coder.Bool(70, &p.SendUserSignal)
 }
 
 // Code implements wire.Message.

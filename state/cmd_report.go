@@ -30,7 +30,7 @@ type AttemptReport struct {
 	Result job.Result `wire:"6"`
 	OOM    bool       `wire:"7"`
 	// TimedOut is set if the node is killing, or has killed, the attempt for exceeding its time
-	// limit.
+	// limit or its grace time.
 	TimedOut bool `wire:"8"`
 	// Released is set once all processes have exited and cleanup is complete.
 	Released bool `wire:"9"`
@@ -144,13 +144,13 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	}
 }
 
-// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit. The
-// node reports the script's exit status later.
+// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit or
+// the grace time. The node reports the script's exit status later.
 func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 	if r.Cancel == nil {
 		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Timeout, Reason: job.ReasonTimeLimit}
-		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, at)
 	}
+	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
 }
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed

@@ -15,7 +15,7 @@ type Terminate struct {
 	Reason     job.Reason `wire:"4"`
 	Detail     string     `wire:"5"`
 	Attempt    *uint32    `wire:"6"` // if set, apply only to this attempt; used by the controller itself
-	Grace      uint32     `wire:"7"` // seconds between the warning signal and SIGKILL; 0 means KillWait
+	Grace      uint32     `wire:"7"` // seconds that a preempted job keeps running before it is terminated
 	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
 	// termination request stands.
 	EvenInGrace bool `wire:"8"`

@@ -2720,6 +2720,8 @@ type NodeConfig struct {
 	HugePageSizes []uint64 `protobuf:"varint,14,rep,packed,name=huge_page_sizes,json=hugePageSizes" json:"huge_page_sizes,omitempty"`
 	// One entry per controller: its comma-separated addresses, most preferred first.
 	ControllerAddresses []string `protobuf:"bytes,15,rep,name=controller_addresses,json=controllerAddresses" json:"controller_addresses,omitempty"`
+	SignalChildren      bool     `protobuf:"varint,70,opt,name=signal_children,json=signalChildren" json:"signal_children,omitempty"`   // SignalChildrenProcesses
+	SendUserSignal      bool     `protobuf:"varint,71,opt,name=send_user_signal,json=sendUserSignal" json:"send_user_signal,omitempty"` // PreemptParameters=send_user_signal
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -2850,6 +2852,20 @@ func (x *NodeConfig) GetControllerAddresses() []string {
 		return x.ControllerAddresses
 	}
 	return nil
+}
+
+func (x *NodeConfig) GetSignalChildren() bool {
+	if x != nil {
+		return x.SignalChildren
+	}
+	return false
+}
+
+func (x *NodeConfig) GetSendUserSignal() bool {
+	if x != nil {
+		return x.SendUserSignal
+	}
+	return false
 }
 
 // DesiredState describes the attempts that should run on a node. If full is set it is
@@ -3156,7 +3172,7 @@ type Termination struct {
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason" json:"reason,omitempty"` // such as TIMEOUT or CANCELLED, for the message in the job's output
 	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
 	Immediate     bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
-	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds between SIGTERM and SIGKILL; 0 means NodeConfig.kill_wait_s
+	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4365,7 +4381,7 @@ type Signal struct {
 	Attempt       *Attempt               `protobuf:"bytes,2,opt,name=attempt" json:"attempt,omitempty"`
 	Number        uint32                 `protobuf:"varint,3,opt,name=number" json:"number,omitempty"`
 	BatchOnly     bool                   `protobuf:"varint,4,opt,name=batch_only,json=batchOnly" json:"batch_only,omitempty"` // signal only the batch shell
-	Full          bool                   `protobuf:"varint,5,opt,name=full" json:"full,omitempty"`                            // signal the batch shell and all steps
+	Full          bool                   `protobuf:"varint,5,opt,name=full" json:"full,omitempty"`                            // signal the batch shell's process group
 	HasStep       bool                   `protobuf:"varint,6,opt,name=has_step,json=hasStep" json:"has_step,omitempty"`       // signal only the given step
 	Step          uint32                 `protobuf:"varint,7,opt,name=step" json:"step,omitempty"`
 	TimedOut      bool                   `protobuf:"varint,8,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"` // the step reached its time limit; note that in its output
@@ -4864,7 +4880,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\x94\x04\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xe7\x04\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
@@ -4883,7 +4899,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x10topology_pattern\x18\f \x01(\tR\x0ftopologyPattern\x12(\n" +
 	"\tnic_roles\x18\r \x03(\v2\v.muster.NICR\bnicRoles\x12&\n" +
 	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x121\n" +
-	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddressesJ\x04\b\x04\x10\x05\"\xc2\x03\n" +
+	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddresses\x12'\n" +
+	"\x0fsignal_children\x18F \x01(\bR\x0esignalChildren\x12(\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xc2\x03\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +

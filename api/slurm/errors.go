@@ -5,6 +5,7 @@ const (
 	TextDenied       = "Access/permission denied"
 	TextGroup        = "User's group not permitted to use this partition"
 	TextNotHetLeader = "Job not heterogeneous job leader"
+	TextNoScript     = "Job script not specified"
 	TextNotHet       = "Job not heterogeneous job"
 	TextWholeHet     = "Operation not permitted on individual component of heterogeneous job"
 	TextInvalidUser  = "Invalid user id"

@@ -19,6 +19,8 @@ func (m *migration) importCgroupConf() error {
 			switch p := &line[i]; {
 			case p.is("ConstrainDevices"):
 				constrained = strconv.FormatBool(isYes(p.value))
+			case p.is("SignalChildrenProcesses"):
+				asBool("policy", "signal_children_processes")(m, p)
 			case (p.is("ConstrainCores") || p.is("ConstrainRAMSpace")) && !isYes(p.value):
 				m.noteLost(p, "jobs are always constrained to their cores and memory")
 			case strings.HasPrefix(strings.ToLower(p.name), "allowed") || strings.HasPrefix(strings.ToLower(p.name), "max"):

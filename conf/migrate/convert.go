@@ -131,6 +131,16 @@ func convertPreemptType(m *migration, p *param) {
 	m.section("policy").setString("preempt", kind)
 }
 
+func convertPreemptParameters(m *migration, p *param) {
+	for _, word := range splitList(p.value) {
+		if strings.EqualFold(word, "send_user_signal") {
+			m.section("policy").set("send_user_signal", "true")
+			continue
+		}
+		m.noteLost(p.withValue(word), "jobs are never preempted for their licenses (reclaim_licenses), and victim selection and suspension are not configurable (docs/internals/scheduler.md)")
+	}
+}
+
 // parsePreemptMode splits a PreemptMode value into the mode and the modifiers WITHIN and PRIORITY.
 func (m *migration) parsePreemptMode(p *param) (mode string, modifiers []string) {
 	for _, w := range splitList(strings.ToUpper(p.value)) {

@@ -253,6 +253,27 @@ func TestReclaimLicenses_ReportedAsLost(t *testing.T) {
 	}
 }
 
+func TestSignalSettings(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"slurm.conf":  "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=youngest_first,send_user_signal\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n",
+		"cgroup.conf": "SignalChildrenProcesses=yes\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := FromSlurm(filepath.Join(dir, "slurm.conf"), "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"\nsend_user_signal = true\n", "\nsignal_children_processes = true\n"} {
+		if !strings.Contains(string(r.File), want) {
+			t.Errorf("the converted file lacks %q:\n%s", want, r.File)
+		}
+	}
+}
+
 func TestOverSubscribe(t *testing.T) {
 	for line, want := range map[string]string{
 		"Exclusive=NODE": "EXCLUSIVE", "Exclusive=USER": "USER", "OverSubscribe=NO ExclusiveUser=YES": "USER",

@@ -28,8 +28,6 @@ func skipReasons() map[string]skipReason {
 			"not configurable in Muster; no setting needed", false},
 		{"SchedulerParameters DependencyParameters",
 			"the scheduler always considers the whole queue and is configured in [policy]; for kill_invalid_depend use the job option --kill-on-invalid-dep, for enable_user_top use [priority] user_top", true},
-		{"PreemptParameters",
-			"jobs are never preempted for their licenses (reclaim_licenses), and victim selection and signals are not configurable (docs/internals/scheduler.md)", true},
 		{"SchedulerTimeSlice",
 			"gang scheduling is not supported", false},
 		{"AcctGatherNodeFreq AcctGatherEnergyType AcctGatherFilesystemType AcctGatherInfinibandType AcctGatherInterconnectType AcctGatherProfileType ExtSensorsType ExtSensorsFreq JobAcctGatherParams",

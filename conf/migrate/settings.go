@@ -159,6 +159,7 @@ func converters() map[string]converter {
 		"returntoservice":      convertReturnToService,
 		"preempttype":          convertPreemptType,
 		"preemptmode":          convertPreemptMode,
+		"preemptparameters":    convertPreemptParameters,
 		"preemptexempttime":    asDuration("policy", "preempt_exempt_time"),
 		"selecttype":           func(m *migration, p *param) { m.linear = p.value == "select/linear" },
 		"selecttypeparameters": convertSelectParameters,

@@ -37,6 +37,18 @@ type Record struct {
 	TrackerID string // identifies the attempt's cgroups (see cgroup.Slot.ID)
 
 	ClockOffsetMS int64 // the attempt clock minus the machine's monotonic clock
+
+	Signals SignalState // initialized by Add and changed by UpdateSignals
+}
+
+// SignalState records which signals an attempt has received and when the next ones are due. Times
+// are Unix milliseconds on the attempt clock, and 0 if they do not apply.
+type SignalState struct {
+	EndMS       int64 // current time limit
+	GraceEndMS  int64 // end of the grace time after preemption
+	KillMS      int64 // when SIGKILL follows the SIGTERM that was sent
+	WarningSent bool  // the --signal signal was sent
+	Suspended   bool
 }
 
 // attemptKey is a comparable form of pb.Attempt.
@@ -100,6 +112,11 @@ func parseRecord(b []byte) (Record, error) {
 	}
 	r := Record{Index: binary.BigEndian.Uint64(b), ClockOffsetMS: int64(binary.BigEndian.Uint64(b[8:])), Launch: new(pb.Launch)}
 	b = b[16:]
+	size, err := binary.Decode(b, binary.BigEndian, &r.Signals)
+	if err != nil {
+		return Record{}, errTruncated
+	}
+	b = b[size:]
 	for _, text := range []*string{&r.Instance, &r.TrackerID} {
 		if len(b) < 1 || len(b) < 1+int(b[0]) {
 			return Record{}, errTruncated
@@ -120,10 +137,14 @@ func encodeRecord(kind byte, r Record) ([]byte, error) {
 	b := append(make([]byte, 4), kind)
 	b = binary.BigEndian.AppendUint64(b, r.Index)
 	b = binary.BigEndian.AppendUint64(b, uint64(r.ClockOffsetMS))
+	b, err := binary.Append(b, binary.BigEndian, &r.Signals)
+	if err != nil {
+		return nil, err
+	}
 	for _, text := range []string{r.Instance, r.TrackerID} { // both fit a one-byte length
 		b = append(append(b, byte(len(text))), text...)
 	}
-	b, err := proto.MarshalOptions{}.MarshalAppend(b, r.Launch)
+	b, err = proto.MarshalOptions{}.MarshalAppend(b, r.Launch)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 	return b, err
 }
@@ -166,6 +187,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 func (l *Launches) Add(rec Record) error {
 	launch := rec.Launch
 	rec.Launch = StripLaunch(launch)
+	rec.Signals = SignalState{EndMS: rec.Launch.EndMs}
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
@@ -178,6 +200,28 @@ func (l *Launches) Add(rec Record) error {
 		delete(l.live, k)
 	}
 	return err
+}
+
+// UpdateSignals replaces the signal state in an attempt's record, if there is one. It calls latest
+// while it holds the lock, so that concurrent calls cannot store an outdated state.
+func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) error {
+	k := launchKey(a)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.live[k] == nil {
+		return nil
+	}
+	rec, err := parseRecord(l.live[k][5:])
+	if err != nil {
+		return fmt.Errorf("decode launch record of job %d: %w", a.Job, err)
+	}
+	rec.Signals = *latest()
+	b, err := encodeRecord(recordLaunch, rec)
+	if err != nil {
+		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)
+	}
+	l.live[k] = b
+	return l.writeLocked(b)
 }
 
 // Remove marks an attempt's record as removed. It does nothing if there is none.

@@ -84,7 +84,7 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 // Forget drops the record of which steps a finished attempt has launched, and aborts its launches
 // that still hang.
 func (r *Runner) Forget(attempt shepherd.Key) {
-	r.Signal(attempt, uint32(unix.SIGKILL), nil)
+	r.Kill(attempt, nil)
 	for k := range r.epilogs {
 		if k.AttemptKey() == attempt {
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL)})

@@ -112,8 +112,8 @@ func (st *step) scanPIDs(maxAge time.Duration) []int {
 	}
 	var sessions, out []int
 	for _, t := range st.tasks {
-		if t.pid != 0 {
-			sessions = append(sessions, t.pid)
+		if pid := t.sharedPID.Load(); pid != 0 {
+			sessions = append(sessions, int(pid))
 		}
 	}
 	for _, p := range list {

@@ -12,6 +12,7 @@ const (
 	ReasonTerminated = " DUE to SIGNAL Terminated"
 	ReasonKilled     = " DUE to SIGNAL Killed"
 	ReasonTimeLimit  = " DUE TO TIME LIMIT"
+	ReasonPreempted  = " DUE TO PREEMPTION"
 )
 
 // TerminationLine returns the line that Slurm writes to the output of a terminated job or step.
@@ -24,7 +25,7 @@ func TerminationLine(l *pb.Launch, subject, node string, e *pb.Termination, now 
 	case "TIMEOUT", "DEADLINE":
 		reason = ReasonTimeLimit
 	case "PREEMPTED":
-		reason = " DUE TO PREEMPTION"
+		reason = ReasonPreempted
 	case "NODE_FAIL":
 		reason = " DUE TO NODE FAILURE, SEE SLURMCTLD LOG FOR DETAILS"
 	case "REQUEUED":

@@ -107,22 +107,3 @@ func (st *step) resize(ctx context.Context, rows, columns uint16) {
 		}
 	}
 }
-
-// signal signals the process groups of all tasks. While the job is being terminated, SIGKILL from
-// srun only aborts launches, so that running tasks get all of KillWait: srun may be running in the
-// job's script and have received the same SIGTERM.
-func (st *step) signal(ctx context.Context, sig unix.Signal) {
-	r := st.runner
-	r.host.Post(ctx, func() {
-		sparesRunning := sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.attemptKey())
-		st.killed = st.killed || sig == unix.SIGKILL && !sparesRunning
-		if !st.prepared.Load() {
-			return
-		}
-		for _, t := range st.tasks {
-			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
-				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
-			}
-		}
-	})
-}

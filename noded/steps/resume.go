@@ -197,6 +197,7 @@ func (st *step) adoptOrphans() {
 		if o.last.Started != nil {
 			r.tasks[t.key] = t
 			t.startDelivered = true
+			t.loopPID = o.last.Started.PID
 		}
 		t.events <- o.last
 	}

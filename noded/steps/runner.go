@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
@@ -59,8 +60,10 @@ type Host interface {
 	// Script returns the process tracker and PID of the batch script of uid's attempt, or nil if
 	// no such script runs here.
 	Script(attempt shepherd.Key, uid uint32) (b ProcTracker, pid int)
-	// HasGrace reports whether an attempt is being terminated with a delay before SIGKILL.
-	HasGrace(attempt shepherd.Key) bool
+	// InKillWait reports whether an attempt is being terminated with a delay before SIGKILL.
+	InKillWait(attempt shepherd.Key) bool
+	// SignalStep delivers a signal other than SIGKILL that the srun of a step has sent.
+	SignalStep(attempt shepherd.Key, step uint32, sig unix.Signal)
 	// LaunchFailed reports that a task of the job l could not be launched, possibly because of a
 	// fault of the node.
 	LaunchFailed(l *pb.Launch)
@@ -82,7 +85,6 @@ type Job struct {
 	Env            []string                // environment entries for all of the job's processes on this node
 	MountNamespace shepherd.MountNamespace // the job's private mounts
 	Lease          shepherd.Lease
-	InGrace        bool // the job was already preempted when the step arrived
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Slot or, without cgroups, a

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/api"
 	"muster/api/pb"
 	"muster/noded/shepherd"
@@ -74,12 +72,12 @@ func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string)
 	}
 }
 
-// AnnounceSIGTERM writes the message for a user's SIGTERM to the output of one step or, if only is
-// nil, of all steps of the attempt.
-func (r *Runner) AnnounceSIGTERM(attempt shepherd.Key, only *uint32) {
+// AnnounceSIGTERM writes the message for a SIGTERM to the output of one step or, if only is nil, of
+// all steps of the attempt. reason is one of the Reason constants.
+func (r *Runner) AnnounceSIGTERM(attempt shepherd.Key, only *uint32, reason string) {
 	for k, t := range r.tasks {
 		if matchesStep(k, attempt, only) && t.step.nodeIndex == 0 {
-			go t.step.writeCancelLine(ReasonTerminated) // srun may be slow to accept it
+			go t.step.writeCancelLine(reason) // srun may be slow to accept it
 		}
 	}
 }
@@ -87,16 +85,6 @@ func (r *Runner) AnnounceSIGTERM(attempt shepherd.Key, only *uint32) {
 // matchesStep reports whether the task k belongs to attempt and, unless only is nil, to that step.
 func matchesStep(k, attempt shepherd.Key, only *uint32) bool {
 	return k.AttemptKey() == attempt && (only == nil || k.Step == uint64(*only)+1)
-}
-
-// Signal signals the tasks of one step or, if only is nil, of all steps of the attempt.
-func (r *Runner) Signal(attempt shepherd.Key, number uint32, only *uint32) {
-	for k, t := range r.tasks {
-		if matchesStep(k, attempt, only) {
-			t.step.killed = t.step.killed || number == uint32(unix.SIGKILL)
-			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: number, Group: true})
-		}
-	}
 }
 
 // AnnounceJobEnd tells the srun of each of the attempt's steps why the job is being terminated.

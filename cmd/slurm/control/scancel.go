@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -21,10 +22,10 @@ func ScancelFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "account", Short: 'A', Arg: required, ArgName: "ACCOUNT", Help: "act only on jobs of this account"},
 		{Name: "admin-comment", Arg: required, ArgName: "TEXT", Unsupported: "set it with scontrol update job ID AdminComment=TEXT"},
-		{Name: "batch", Short: 'b', Help: "signal only the batch script, not the other steps"},
+		{Name: "batch", Short: 'b', Help: "signal only the batch shell, not its children or the steps"},
 		{Name: "ctld", Note: "ignored: requests always go through the controller"},
 		{Name: "cron", Short: 'c', Help: "also cancel jobs created by scrontab", Note: "always required for those jobs, as in Slurm with ScronParameters=explicit_scancel"},
-		{Name: "full", Short: 'f', Help: "signal the batch script and its children as well as the other steps"},
+		{Name: "full", Short: 'f', Help: "signal the batch shell and its children; srun forwards SIGUSR1 and SIGUSR2 to its tasks"},
 		{Name: "help", Help: cli.HelpHelp},
 		{Name: "hurry", Short: 'H', Note: "ignored: there are no burst buffers"},
 		{Name: "interactive", Short: 'i', Help: "ask for confirmation for each job"},
@@ -39,7 +40,7 @@ func ScancelFlags() []opt.Flag {
 		{Name: "quiet", Short: 'Q', Help: "do not report steps that have already finished"},
 		{Name: "reservation", Short: 'R', Arg: required, ArgName: "NAME", Help: "act only on jobs in this reservation"},
 		{Name: "sibling", Arg: required, ArgName: "CLUSTER", Unsupported: "there is no federation; use -M or omit the option"},
-		{Name: "signal", Short: 's', Arg: required, ArgName: "SIGNAL", Help: "send this signal, by name or number, instead of canceling"},
+		{Name: "signal", Short: 's', Arg: required, ArgName: "SIGNAL", Help: "send this signal, by name or number, to the tasks instead of canceling"},
 		{Name: "state", Short: 't', Arg: required, ArgName: "STATE", Help: "act only on jobs in this state: PENDING, RUNNING or SUSPENDED"},
 		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "USER", Help: "act only on jobs of this user"},
@@ -86,12 +87,13 @@ func Scancel(in *cli.Invocation) int {
 		return code
 	}
 	if o.interactive {
-		if err := confirmJobs(in, client, &o.request); err != nil {
+		code, err = confirmJobs(in, client, o)
+		if err != nil {
 			in.Errorf("%v", err)
 			return 1
 		}
 		if len(o.request.Jobs) == 0 {
-			return 0
+			return code
 		}
 	}
 	var reply api.CancelReply
@@ -99,7 +101,7 @@ func Scancel(in *cli.Invocation) int {
 		in.Errorf("%v", err)
 		return 1
 	}
-	return reportCancelResults(in, o, &reply)
+	return max(code, reportCancelResults(in, o, &reply))
 }
 
 // parseScancelArgs parses the command line and the environment. If it returns nil, the command
@@ -323,23 +325,33 @@ func splitJobIDs(text string) ([]string, bool) {
 	return ids, true
 }
 
-// confirmJobs prompts for each job that r selects and rewrites r to name only the confirmed jobs.
-func confirmJobs(in *cli.Invocation, client *api.Client, r *api.CancelRequest) error {
+// confirmJobs prompts for each job that the request selects and rewrites it to name only the
+// confirmed jobs. It returns the exit code 1 if a job has ended or does not exist.
+func confirmJobs(in *cli.Invocation, client *api.Client, o *scancelOptions) (code int, err error) {
+	r := &o.request
 	list := *r
 	list.List = true
 	var reply api.CancelReply
 	if _, err := client.Invoke(api.MethodCancel, &list, &reply); err != nil {
-		return err
+		return 0, err
 	}
 	answers := bufio.NewReader(in.Stdin)
 	*r = api.CancelRequest{Signal: r.Signal, Batch: r.Batch, Full: r.Full, Cron: r.Cron}
 	for _, j := range reply.Jobs {
+		subject, key := "job id", "job_id"
+		if j.Step {
+			subject, key = "job step id", "step_id"
+		}
 		if j.Finished {
+			code = 1
+			if !o.quiet {
+				in.Errorf("Kill job error on %s %s: %s", subject, j.Job, slurm.TextNoSuchJob)
+			}
 			continue
 		}
-		fmt.Fprintf(in.Stdout, "Cancel job_id=%s name=%s partition=%s [y/n]? ", j.Job, j.Name, j.Partition)
+		fmt.Fprintf(in.Stdout, "Cancel %s=%s name=%s partition=%s [y/n]? ", key, j.Job, j.Name, j.Partition)
 		if err := in.Stdout.Flush(); err != nil {
-			return err
+			return 0, err
 		}
 		line, err := answers.ReadString('\n')
 		if strings.HasPrefix(strings.ToLower(line), "y") {
@@ -349,7 +361,7 @@ func confirmJobs(in *cli.Invocation, client *api.Client, r *api.CancelRequest) e
 			break
 		}
 	}
-	return nil
+	return code, nil
 }
 
 // Exit codes of scancel: the low bytes of the corresponding Slurm error numbers.
@@ -358,6 +370,7 @@ const (
 	exitWholeHet        = 60
 	exitNotHet          = 58
 	exitTransitionState = 228
+	exitNoScript        = 217
 	exitNoStep          = 225
 )
 
@@ -388,6 +401,8 @@ func reportCancelResults(in *cli.Invocation, o *scancelOptions, reply *api.Cance
 				code = exitDenied
 			case slurm.TextWholeHet:
 				code = exitWholeHet
+			case slurm.TextNoScript:
+				code = exitNoScript
 			case slurm.TextNotHet:
 				code = exitNotHet
 			case slurm.TextTransition:
@@ -421,13 +436,24 @@ func unknownJobExitCode(o *scancelOptions) int {
 
 // logAction prints what is done to a job or step, if --verbose is set.
 func (o *scancelOptions) logAction(in *cli.Invocation, name string) {
-	switch {
-	case o.verbose == 0 || o.quiet:
-	case o.request.Signal != 0:
-		fmt.Fprintf(in.Stderr, "scancel: Signal %d to job %s\n", o.request.Signal, name)
-	case stepPart(name) != "":
-		fmt.Fprintf(in.Stderr, "scancel: Terminating step %s\n", name)
-	default:
-		fmt.Fprintf(in.Stderr, "scancel: Terminating job %s\n", name)
+	if o.verbose == 0 || o.quiet {
+		return
 	}
+	r := &o.request
+	terminates := r.Signal == 0
+	subject := "job"
+	switch {
+	case stepPart(name) != "":
+		subject = "step"
+		terminates = terminates || r.Signal == uint8(syscall.SIGKILL)
+	case r.Full:
+		subject = "full job"
+	case r.Batch:
+		subject = "batch job"
+	}
+	if terminates {
+		fmt.Fprintf(in.Stderr, "scancel: Terminating %s %s\n", subject, name)
+		return
+	}
+	fmt.Fprintf(in.Stderr, "scancel: Signal %d to %s %s\n", r.Signal, subject, name)
 }

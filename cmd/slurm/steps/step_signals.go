@@ -66,8 +66,8 @@ func exitOnSignal(ch <-chan os.Signal) {
 	}
 }
 
-// signalGracePeriod is how long tasks get to exit on a signal that reached them at the same time
-// as srun.
+// signalGracePeriod is how long tasks get to exit on a forwarded SIGINT, or on a signal that
+// reached them at the same time as srun.
 const signalGracePeriod = 200 * time.Millisecond
 
 func (s *stepRunner) handleSignal(number syscall.Signal) {
@@ -117,9 +117,8 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 	}
 }
 
-// forceTerminate aborts the step after signalGracePeriod. The tasks have already been signaled, by
-// srun or because the whole job is ending, and keep their own exit status if they exit in that
-// time.
+// forceTerminate aborts the step after signalGracePeriod. Tasks that have been signaled, by srun or
+// because the whole job is ending, keep their own exit status if they exit in that time.
 func (s *stepRunner) forceTerminate() {
 	time.AfterFunc(s.abortTimeout(), s.exitAfterTimeout)
 	s.infof("forcing job termination")

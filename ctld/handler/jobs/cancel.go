@@ -336,14 +336,14 @@ func (c *canceller) reportSkipped(skipped []state.Skip) {
 }
 
 // signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
-// cancels the job instead, whether pending or running. The exception is --batch without --full
-// when a batch script is running.
+// cancels the job instead, whether pending or running. The exception is --batch, which
+// kills the script of a running job.
 func (c *canceller) signal(ctx context.Context) error {
 	number := c.req.Signal
 	if number == 0 {
 		number = sigkill
 	}
-	batchOnly := c.req.Batch && !c.req.Full && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
+	batchOnly := c.req.Batch && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
 	if number == sigkill && !batchOnly {
 		return c.terminate(ctx)
 	}
@@ -355,6 +355,10 @@ func (c *canceller) signal(ctx context.Context) error {
 		return err
 	}
 	for _, target := range c.targets {
+		if target.step != nil && *target.step != job.BatchStep && number == sigkill {
+			c.killStep(ctx, target)
+			continue
+		}
 		for _, j := range target.target.Records {
 			if !j.State.IsActive() {
 				if !j.State.HasEnded() && !c.req.Batch {
@@ -364,6 +368,10 @@ func (c *canceller) signal(ctx context.Context) error {
 			}
 			if j.State == job.Suspended {
 				c.reply.Jobs[target.index].Failure = slurm.TextTransition // a suspended job cannot handle signals
+				continue
+			}
+			if c.req.Batch && target.step == nil && j.Request.Interactive {
+				c.reply.Jobs[target.index].Failure = slurm.TextNoScript
 				continue
 			}
 			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})

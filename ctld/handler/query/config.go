@@ -81,6 +81,8 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTimeLimit)},
 		{Key: "PreemptExemptTime", Value: string(slurm.AppendDuration(nil, int64(p.Preempt.ExemptTime)))},
 		{Key: "PreemptMode", Value: preemptMode(p)},
+		{Key: "PreemptParameters", Value: preemptParameters(p)},
+		{Key: "SignalChildrenProcesses", Value: yesIf(p.SignalChildren)},
 		{Key: "PreemptType", Value: preemptType(p)},
 		{Key: "PriorityCalcPeriod", Value: formatSpan(p.Priority.CalcPeriod)},
 		{Key: "PriorityDecayHalfLife", Value: formatSpan(p.Priority.HalfLife)},
@@ -307,4 +309,12 @@ func mpiParams(p *partition.Programs) string {
 		return "(null)"
 	}
 	return "ports=" + p.Ports.String()
+}
+
+// preemptParameters returns the value of PreemptParameters.
+func preemptParameters(p *partition.Policy) string {
+	if p.Preempt.SendUserSignal {
+		return "send_user_signal"
+	}
+	return "(null)"
 }

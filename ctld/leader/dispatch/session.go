@@ -291,6 +291,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	}
 	cfg := &pb.NodeConfig{HeartbeatMs: c.Timers.HeartbeatInterval, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
 		ControllerAddresses: s.d.cfg.Controllers, SamplingS: c.Timers.SampleInterval,
+		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		OpenDevices: c.Policy.GRES.Unconstrained, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
 	if n := snap.Node(s.node); n != nil {
 		cfg.ScratchDir = n.Scratch

@@ -15,8 +15,8 @@ type Signal struct {
 	Job      job.ID
 	Number   uint8
 	Batch    bool        // signal only the batch shell
-	Full     bool        // signal the batch shell and all steps
-	Step     *job.StepID // if set, signal only this step
+	Full     bool        // signal the batch shell's process group; overrides Batch
+	Step     *job.StepID // if set, signal only this step; overrides Batch and Full
 	TimedOut bool        // the step reached its time limit; note that in its output
 }
 
@@ -58,7 +58,7 @@ func (d *Dispatcher) sendSignals(sig Signal) (map[uint64]pendingSignal, error) {
 	if j == nil || !j.State.IsActive() || j.Alloc == nil {
 		return nil, api.Errorf(api.ErrState, "job %d is not running", sig.Job)
 	}
-	targets := d.signalTargets(j, sig.Batch)
+	targets := d.signalTargets(j, sig.Step == nil && (sig.Batch || sig.Full))
 	for _, name := range targets {
 		if s := d.sessions[name]; s == nil || !s.synced {
 			return nil, api.Errorf(api.ErrUnavailable, "node %s of job %d is not connected", name, sig.Job)

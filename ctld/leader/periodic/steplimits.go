@@ -70,21 +70,19 @@ func hasLimit(s job.Step) bool { return s.IsActive() && s.Limit != 0 && s.Limit 
 // KillWait.
 func (r *Runner) terminateSteps(ctx context.Context, expired []expiredStep) {
 	for _, s := range expired {
-		signals := []syscall.Signal{syscall.SIGKILL}
+		sig := service.Signal{Job: s.job, Number: uint8(syscall.SIGKILL), Step: &s.step}
 		if !s.kill {
 			if !r.Propose(ctx, "step time limit", &state.StepCancel{Job: s.job, Attempt: s.attempt, Step: s.step, TimedOut: true}) {
 				continue // retried on the next tick
 			}
-			signals = []syscall.Signal{syscall.SIGTERM, syscall.SIGCONT}
+			sig.Number = uint8(syscall.SIGTERM)
+			sig.TimedOut = true
 		}
 		go r.Guard.Do("step termination", func() { // a node may be slow to respond
 			ctx, cancel := context.WithTimeout(ctx, signalTimeout)
 			defer cancel()
-			for i, number := range signals {
-				sig := service.Signal{Job: s.job, Number: uint8(number), Step: &s.step, TimedOut: !s.kill && i == 0}
-				if err := r.Core.Signal(ctx, sig); err != nil {
-					r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
-				}
+			if err := r.Core.Signal(ctx, sig); err != nil {
+				r.Log.Warn("failed to signal step after its time limit", "job", s.job, "step", s.step, "err", err)
 			}
 		}, "job", s.job)
 	}

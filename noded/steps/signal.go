@@ -1,0 +1,79 @@
+package steps
+
+import (
+	"context"
+
+	"golang.org/x/sys/unix"
+
+	"muster/noded/shepherd"
+)
+
+// RunningStep describes the processes of a step on this node.
+type RunningStep struct {
+	Tasks    []shepherd.Key // includes tasks that are still starting
+	TaskPIDs []int          // of the tasks that have started
+	// ListPIDs returns all processes of the step. It is nil if a previous noded process started the
+	// step and its srun has not reconnected.
+	ListPIDs func() []int
+}
+
+// RunningSteps returns one step or, if only is nil, all steps of the attempt, keyed by
+// shepherd.Key.Step.
+func (r *Runner) RunningSteps(attempt shepherd.Key, only *uint32) map[uint64]RunningStep {
+	out := map[uint64]RunningStep{}
+	add := func(k shepherd.Key, pid int, listPIDs func() []int) {
+		s := out[k.Step]
+		s.Tasks = append(s.Tasks, k)
+		if pid != 0 {
+			s.TaskPIDs = append(s.TaskPIDs, pid)
+		}
+		s.ListPIDs = listPIDs
+		out[k.Step] = s
+	}
+	for k, o := range r.orphans {
+		if matchesStep(k, attempt, only) && o.last.Started != nil {
+			add(k, o.last.Started.PID, nil)
+		}
+	}
+	for k, t := range r.tasks {
+		if matchesStep(k, attempt, only) {
+			add(k, t.loopPID, t.step.pids)
+		}
+	}
+	return out
+}
+
+// Kill kills the tasks of one step or, if only is nil, of all steps of the attempt, and aborts
+// their launches. A step kills its remaining processes when its last task has exited.
+func (r *Runner) Kill(attempt shepherd.Key, only *uint32) {
+	for _, s := range r.RunningSteps(attempt, only) {
+		for _, k := range s.Tasks {
+			if t := r.tasks[k]; t != nil {
+				t.step.killed = true
+			}
+			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
+		}
+	}
+}
+
+// signal delivers a signal from srun. While the job is being terminated, SIGKILL only aborts
+// launches, so that running tasks get all of KillWait: their srun may have died with the script.
+func (st *step) signal(ctx context.Context, sig unix.Signal) {
+	r := st.runner
+	r.host.Post(ctx, func() {
+		if sig != unix.SIGKILL {
+			r.host.SignalStep(st.attemptKey(), uint32(st.grant.Step), sig)
+			return
+		}
+		sparesRunning := r.host.InKillWait(st.attemptKey())
+		st.killed = st.killed || !sparesRunning
+		if !st.prepared.Load() {
+			return
+		}
+		for _, t := range st.tasks {
+			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
+				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
+			}
+		}
+	})
+}
