@@ -22,6 +22,7 @@ type probeSuite struct {
 	probes  []Case            // built with newProbe
 	workers int               // probes that run concurrently; 0 means 1
 	sample  int               // without MUSTER_FULL, only every sample-th probe runs; 0 means all
+	quick   *regexp.Regexp    // if set, selects the probes that run without MUSTER_FULL, by name
 	known   []knownDifference // their keys match "SUITE: PROBE", or "SUITE: root: PROBE"
 
 	// verifies lists generated names for the compatibility page; see Verified.
@@ -34,6 +35,9 @@ func probeSuites() []probeSuite {
 		optionsSuite(),
 		exitSuite(),
 		spellingSuite(),
+||||||| parent of d5a95c7e (slurmdiff: count the signals that each process of a job receives)
+		signalSuite(),
+		signalSettingsSuite(),
 	}
 }
 

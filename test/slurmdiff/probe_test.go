@@ -54,7 +54,8 @@ func TestProbes(t *testing.T) {
 				if !ok {
 					t.Fatalf("%s is not recorded; record Slurm again (see the package comment)", probe.Key())
 				}
-				selected := os.Getenv("MUSTER_FULL") != "" || i%max(s.sample, 1) == 0
+				isQuick := i%max(s.sample, 1) == 0 && (s.quick == nil || s.quick.MatchString(probe.Command))
+				selected := os.Getenv("MUSTER_FULL") != "" || isQuick
 				if filter != nil {
 					selected = filter.MatchString(probe.Command)
 				}
