@@ -2,7 +2,7 @@
 # make install         copy them and the systemd units to $(DESTDIR)$(PREFIX)
 # make demo            start a local cluster, run the examples on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
-# make test-full       add the slow tests and the race detector; as root, installs Debian packages
+# make test-full       add the slow tests and the race detector; installs the packages that they need
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core
 # make lint            check formatting and run staticcheck
 # make cover           report statement coverage, including the end-to-end tests

@@ -1,7 +1,20 @@
 #!/bin/sh
-# Installs the Debian packages that the tests need and this host lacks. make test-full
-# runs it before building. If it cannot install them, it lists them, and the tests that
-# need them are skipped.
+# Installs the packages that the tests need and this host lacks. make test-full runs it
+# before building. If it cannot install them, it lists them, and the tests that need them
+# are skipped.
+
+# PyTorch comes from conda-forge. test/clients looks for it in the same directory.
+pytorch=${MUSTER_PYTORCH:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/pytorch}
+if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
+	if [ -n "${MUSTER_PYTORCH:-}" ] || ! command -v micromamba >/dev/null; then
+		echo "no PyTorch in $pytorch (installing needs micromamba and no MUSTER_PYTORCH); tests that need it are skipped"
+	else
+		echo "installing PyTorch in $pytorch"
+		micromamba create --yes --quiet --prefix "$pytorch" --override-channels --channel conda-forge pytorch-cpu ||
+			echo "could not install PyTorch; tests that need it are skipped"
+	fi
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config \
 	chromium libnss-extrausers qemu-system-x86 cpio iproute2 nftables python3 tzdata xvfb xauth x11-utils; do
