@@ -35,7 +35,6 @@ func probeSuites() []probeSuite {
 		optionsSuite(),
 		exitSuite(),
 		spellingSuite(),
-||||||| parent of d5a95c7e (slurmdiff: count the signals that each process of a job receives)
 		signalSuite(),
 		signalSettingsSuite(),
 	}
