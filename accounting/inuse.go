@@ -165,28 +165,15 @@ func yieldQOSKeys(qos, account, user string, yield func(UsageKey) bool) bool {
 		yield(UsageKey{Kind: HeldByQOSAccount, QOS: qos, Account: account})
 }
 
-// MinRequested returns a lower bound on a job's resources, derived from its request before
-// placement.
-func MinRequested(q *job.Request) InUse {
-	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
-	switch q.Memory.Per {
-	case job.MemoryPerNode:
-		u.MemoryMB = q.Memory.MB * u.Nodes
-	case job.MemoryPerCPU:
-		u.MemoryMB = q.Memory.MB * u.CPUs
-	}
-	u.Others = MinRequestedGRES(q, u.Nodes)
-	return u
-}
-
 // MinRequestedGRES returns a lower bound on the GRES of a job that gets at least the given number
-// of nodes. Per-job, per-node and per-task counts describe the same devices, so the largest counts.
+// of nodes. The request's lists describe the same devices, so the largest counts.
 func MinRequestedGRES(q *job.Request, nodes uint64) TRESList {
 	var least TRESList
 	for _, per := range []struct {
 		spec  gres.Spec
 		times uint64
-	}{{q.GRES.PerJob, 1}, {q.GRES.PerNode, nodes}, {q.GRES.PerTask, uint64(max(1, q.Size.Tasks))}} {
+	}{{q.GRES.PerJob, 1}, {q.GRES.PerNode, nodes}, {q.GRES.PerTask, uint64(max(1, q.Size.Tasks))},
+		{q.GRES.PerSocket, nodes * uint64(max(1, q.Size.SocketsPerNode))}} {
 		var total TRESList
 		for _, d := range per.spec {
 			total = total.PlusGRES(d.Name, d.Type, d.Count*per.times)

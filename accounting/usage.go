@@ -134,6 +134,13 @@ func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partitio
 		return
 	}
 	use := AllocationInUse(a)
+	all := weightedBilling(&use, weights, rule)
+	a.Billing = all.Seconds()
+	a.BillingFraction = all.Sub(NewTRESSeconds(a.Billing, 1)).Lo
+}
+
+// weightedBilling returns the exact billing of use for one second; see SetBilling.
+func weightedBilling(use *InUse, weights []partition.TRESWeight, rule partition.BillingRule) TRESSeconds {
 	var highest, gres, sum TRESSeconds
 	for _, w := range weights {
 		term := TRESSecondsFromUnits(w.Weight).Mul(use.Get(w.TRES))
@@ -148,7 +155,5 @@ func SetBilling(a *job.Allocation, weights []partition.TRESWeight, rule partitio
 			highest = term
 		}
 	}
-	all := sum.Add(gres).Add(highest)
-	a.Billing = all.Seconds()
-	a.BillingFraction = all.Sub(NewTRESSeconds(a.Billing, 1)).Lo
+	return sum.Add(gres).Add(highest)
 }

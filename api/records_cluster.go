@@ -91,6 +91,8 @@ type ReservationRecord struct {
 	Parts     []NodeCores   `wire:"18"` // set if the reservation has cores rather than whole nodes
 
 	MaxStartDelay uint32 `wire:"19"` // seconds; 0 for none
+
+	AllowedPartitions []string `wire:"105"`
 }
 
 // NodeCores lists core numbers on one node.

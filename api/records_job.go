@@ -29,6 +29,7 @@ type JobRecord struct {
 	BatchHost         string          `wire:"15"`
 	Count             JobCount        `wire:"16"`
 	Memory            JobMemory       `wire:"17"`
+	GPUDefaults       job.GPUDefaults `wire:"105"` // the defaults that apply to the job
 	Priority          uint32          `wire:"18"`
 	Times             job.Times       `wire:"19"`
 	Attempt           uint32          `wire:"20"`

@@ -96,6 +96,11 @@ type NodeRecord struct {
 	// Owner is the user who has exclusive use of the node (--exclusive=user), or "".
 	Owner    string `wire:"35"`
 	OwnerUID uint32 `wire:"36"`
+
+	NoConsume    []string `wire:"105"` // names of the non-consumable entries of GRES
+	CPUBind      string   `wire:"106"`
+	InstanceID   string   `wire:"107"`
+	InstanceType string   `wire:"108"`
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
@@ -186,4 +191,7 @@ type PartitionRecord struct {
 	Alternate     string      `wire:"30"`
 	NodeNames     []string    `wire:"31"` // set only in a NodeList response
 	Billing       string      `wire:"32"` // TRESBillingWeights
+
+	GPUDefaults job.GPUDefaults `wire:"105"`
+	CPUBind     string          `wire:"106"`
 }

@@ -494,6 +494,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
 	coder.Uint64(100, &j.ResizedSLUID)
+	wire.Struct(coder, 105, &j.GPUDefaults)
 }
 
 // Code implements wire.Message.
@@ -642,6 +643,10 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(35, &n.Owner)
 	wire.Uint(coder, 36, &n.OwnerUID)
 	wire.Texts(coder, 37, &n.GRESUsed.Details)
+	wire.Texts(coder, 105, &n.NoConsume)
+	coder.String(106, &n.CPUBind)
+	coder.String(107, &n.InstanceID)
+	coder.String(108, &n.InstanceType)
 }
 
 // Code implements wire.Message.
@@ -764,6 +769,8 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(30, &p.Alternate)
 	wire.Texts(coder, 31, &p.NodeNames)
 	coder.String(32, &p.Billing)
+	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.String(106, &p.CPUBind)
 }
 
 // Code implements wire.Message.
@@ -828,6 +835,7 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, &r.GRES)
 	wire.Slice(coder, 18, &r.Parts)
 	wire.Uint(coder, 19, &r.MaxStartDelay)
+	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 
 // Code implements wire.Message.

@@ -128,12 +128,21 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	}
 	used := map[string]int{}
 	for _, text := range n.GRES {
-		item, err := parseGRESItem(text)
+		plain, noConsume := gres.CutNoConsume(text)
+		item, err := parseGRESItem(plain)
 		if err != nil {
 			b.fail(path+".gres", "gres: %v", err)
 			continue
 		}
-		if !b.hasVisibilityVariable(item) && files[item.Name] == nil || item.Name == gres.Shard {
+		countedOnly := !b.hasVisibilityVariable(item) && files[item.Name] == nil
+		switch {
+		case !noConsume || slices.Contains(inv.NoConsume, item.Name):
+		case !countedOnly || item.Name == gres.Shard || item.Name == gres.HugePages:
+			b.fail(path+".gres", "gres: %s: no_consume does not apply to devices, shards or huge pages; to share GPUs, declare shards", describe(text))
+		default:
+			inv.NoConsume = append(inv.NoConsume, item.Name)
+		}
+		if countedOnly || item.Name == gres.Shard {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}

@@ -57,7 +57,7 @@ type nodeTable struct {
 	Threads   count             `toml:"threads" default:"1" doc:"Hardware threads per core."`
 	Memory    megabytes         `toml:"memory" doc:"Memory available to jobs, in MB or as a size such as 4000M or 64G (RealMemory). Required."`
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space available to jobs (TmpDisk)."`
-	GRES      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests."`
+	GRES      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests. With no_consume before the count, as in bandwidth:lustre:no_consume:4G, a job needs a node that has the requested count but uses none of it (Gres)."`
 	Devices   map[string]string `toml:"devices" doc:"Device files for each GRES name, in index order: { gpu = \"/dev/nvidia[0-7]\" }."`
 	NICs      map[string]string `toml:"nics" doc:"NICs by role (fabric, storage or control), named as in muster gres show: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Multi-node jobs get GPUs near fabric NICs, and only fabric NICs are reported to jobs. Roles left out are inferred from where the NICs are attached."`
 	Features  []string          `toml:"features" doc:"Features that jobs can request with --constraint."`
@@ -81,6 +81,8 @@ type partitionTable struct {
 	JobFactor     uint16     `toml:"priority_job_factor" default:"1" doc:"The partition's factor in the multifactor priority."`
 	DefMemPerCPU  megabytes  `toml:"def_mem_per_cpu" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	DefMemPerNode megabytes  `toml:"def_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
+	DefCPUPerGPU  uint16     `toml:"def_cpu_per_gpu" default:"0" doc:"If not 0, overrides the [policy] key of the same name for this partition (DefCpuPerGPU)."`
+	DefMemPerGPU  megabytes  `toml:"def_mem_per_gpu" default:"0" doc:"If not 0, overrides the [policy] key of the same name for this partition (DefMemPerGPU)."`
 	MaxMemPerCPU  megabytes  `toml:"max_mem_per_cpu" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	MaxMemPerNode megabytes  `toml:"max_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	MaxCPUsNode   uint32     `toml:"max_cpus_per_node" default:"0" doc:"Maximum CPUs per node that this partition's jobs may use; 0 means no limit."`
@@ -208,6 +210,8 @@ type limitsTable struct {
 type policyTable struct {
 	DefMemPerCPU      megabytes `toml:"def_mem_per_cpu" default:"0" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
 	DefMemPerNode     megabytes `toml:"def_mem_per_node" default:"0" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
+	DefCPUPerGPU      uint16    `toml:"def_cpu_per_gpu" default:"0" doc:"CPUs for each GPU of a job that requests GPUs without --cpus-per-task, --cpus-per-gpu or --ntasks-per-gpu. 0 disables it (DefCpuPerGPU)."`
+	DefMemPerGPU      megabytes `toml:"def_mem_per_gpu" default:"0" doc:"Memory for each GPU of a job that requests GPUs but no memory. For such a job it takes precedence over def_mem_per_cpu and def_mem_per_node, even those of a partition. 0 disables it (DefMemPerGPU)."`
 	MaxMemPerCPU      megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem or --mem-per-cpu gets more CPUs, and --mem=0 gets this much for each CPU. It does not apply to --mem-per-gpu."`
 	MaxMemPerNode     megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`

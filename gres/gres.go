@@ -61,4 +61,6 @@ type Inventory struct {
 	Roles    []NIC    `wire:"6"` // NIC roles declared in cluster.toml; see NICRole
 	Links    Links    `wire:"4"`
 	Detected bool     `wire:"5"` // detected by the node; cluster.toml declares none
+	// NoConsume names the GRES in Counts that jobs require but do not use up (slurm.conf(5), Gres).
+	NoConsume []string `wire:"105"`
 }

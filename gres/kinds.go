@@ -13,6 +13,7 @@ type Kind struct {
 	Total      uint64
 	Index      *bitset.Set // device numbers; nil if the GRES is only counted
 	Layout     *Layout     // nil if the GRES is only counted
+	NoConsume  bool        // a request may be as large as Total and takes none of it
 }
 
 // Kinds groups the inventory by name and type, sorted in that order. Slices of per-kind counts
@@ -51,6 +52,7 @@ func (v *Inventory) Kinds() []Kind {
 		k.Total = uint64(k.Index.Len())
 	}
 	for i := range out {
+		out[i].NoConsume = slices.Contains(v.NoConsume, out[i].Name)
 		if out[i].Index != nil {
 			out[i].Layout = newLayout(v, out[i].Name, out[i].Type)
 		}
@@ -63,7 +65,7 @@ func (v *Inventory) Kinds() []Kind {
 
 // Match allocates the request from free and adds the amounts to take; both are indexed like kinds.
 // Typed items are matched first. An untyped item takes from the kind with the most free, the first
-// on a tie. Match reports whether there was enough.
+// on a tie. Non-consumable GRES only have to exist. Match reports whether there was enough.
 func (s Spec) Match(kinds []Kind, free, take []int64) bool {
 	for pass := range 2 {
 		for _, it := range s {
@@ -86,6 +88,9 @@ func (it Item) match(kinds []Kind, free, take []int64) bool {
 			if !it.Accepts(&kinds[i]) {
 				continue
 			}
+			if kinds[i].NoConsume { // then so are all other types of this name
+				return it.Count <= it.total(kinds)
+			}
 			if left := free[i] - take[i]; left > 0 && (best < 0 || left > free[best]-take[best]) {
 				best = i
 			}
@@ -98,6 +103,26 @@ func (it Item) match(kinds []Kind, free, take []int64) bool {
 		want -= n
 	}
 	return true
+}
+
+// total returns how many GRES of all kinds satisfy the item.
+func (it Item) total(kinds []Kind) uint64 {
+	var sum uint64
+	for i := range kinds {
+		if it.Accepts(&kinds[i]) {
+			sum += kinds[i].Total
+		}
+	}
+	return sum
+}
+
+// Totals returns the count of each kind of GRES.
+func (v *Inventory) Totals() Spec {
+	var out Spec
+	for _, k := range v.Kinds() {
+		out = append(out, Item{Name: k.Name, Type: k.Type, Count: k.Total})
+	}
+	return out
 }
 
 // Names returns the distinct names of a sorted list of kinds.

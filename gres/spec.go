@@ -203,3 +203,14 @@ func (s Spec) Count(name string) uint64 {
 	}
 	return n
 }
+
+// CutNoConsume removes the field no_consume from a node's GRES declaration, such as
+// bandwidth:lustre:no_consume:4G (slurm.conf(5), Gres), and reports whether it was present.
+func CutNoConsume(text string) (rest string, found bool) {
+	fields := strings.Split(text, ":")
+	at := slices.IndexFunc(fields, func(f string) bool { return strings.EqualFold(f, "no_consume") })
+	if at < 1 {
+		return text, false
+	}
+	return strings.Join(slices.Delete(fields, at, at+1), ":"), true
+}

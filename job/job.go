@@ -292,7 +292,7 @@ type Share struct {
 type GRESShare struct {
 	Name  string      `wire:"1"`
 	Type  string      `wire:"2"`
-	Count uint64      `wire:"3"`
+	Count uint64      `wire:"3"` // 0 for a non-consumable GRES
 	Index *bitset.Set `wire:"4"` // device indices; nil for a GRES without device files
 }
 

@@ -109,6 +109,12 @@ func (f *FileCopy) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (g *GPUDefaults) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &g.CPUs)
+	coder.Uint64(2, &g.MemoryMB)
+}
+
+// Code implements wire.Message.
 func (g *GRESRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, (*[]gres.Item)(&g.PerNode))
 	wire.Slice(coder, 2, (*[]gres.Item)(&g.PerJob))

@@ -267,7 +267,8 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
-		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
+		GPUDefaults: job.GPUDefaults{CPUs: uint16(info.DefCpusPerGpu), MemoryMB: info.DefMemoryPerGpuMb},
+		Node:        p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
 		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, l.EndMs),
 	}
 	for _, node := range l.Nodes {

@@ -13,6 +13,7 @@ type Requester struct {
 	UID          uint32
 	User         string
 	Account, QOS string
+	Partition    string   // checked only by reservations; "" passes their partition lists
 	Groups       []string // names of the user's Unix groups
 	Waived       WaivedLimits
 	Accounts     AccountTree // nil means that accounts have no hierarchy

@@ -148,6 +148,8 @@ type Policy struct {
 	// SignalChildren sends the signals for a task or batch shell to its descendants as well
 	// (SignalChildrenProcesses).
 	SignalChildren bool `wire:"70"`
+	// GPUDefaults applies to jobs that request GPUs; see GPUDefaultsFor.
+	GPUDefaults job.GPUDefaults `wire:"105"`
 	// Administrators are the users who may change accounts and the configuration, as root may.
 	Administrators []string `wire:"19"`
 	// CompletionFile is a file on each controller that receives one JSON line per finished job.

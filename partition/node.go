@@ -43,6 +43,38 @@ type Node struct {
 	// PendingRestore identifies a restore from a backup after which the node has not yet discarded
 	// its attempts. It is 0 if there is none.
 	PendingRestore uint64 `wire:"50"`
+	// GRESOverride is set while GRES differs from the configuration because of scontrol update.
+	GRESOverride *GRESOverride `wire:"105"`
+	// CPUBind, InstanceID and InstanceType are set with scontrol update and only displayed.
+	CPUBind      string `wire:"106"`
+	InstanceID   string `wire:"107"`
+	InstanceType string `wire:"108"`
+}
+
+// GRESOverride records a node's GRES as set with scontrol update.
+type GRESOverride struct {
+	Spec gres.Spec      `wire:"1"`
+	Full gres.Inventory `wire:"2"` // the inventory without the override
+}
+
+// FullGRES returns the node's declared or detected GRES, ignoring any override.
+func (n *Node) FullGRES() *gres.Inventory {
+	if n.GRESOverride != nil {
+		return &n.GRESOverride.Full
+	}
+	return &n.GRES
+}
+
+// OverrideGRES makes spec the node's GRES; see gres.Inventory.Resize. On error n is unchanged.
+func (n *Node) OverrideGRES(spec gres.Spec) error {
+	full := *n.FullGRES()
+	resized, err := full.Resize(spec)
+	if err != nil {
+		return err
+	}
+	n.GRES = resized
+	n.GRESOverride = &GRESOverride{Spec: spec, Full: full}
+	return nil
 }
 
 // Reboot describes a pending `scontrol reboot`. It is meaningful while the node has

@@ -44,6 +44,9 @@ type Partition struct {
 	Alternate      string         `wire:"30"`
 	Billing        []TRESWeight   `wire:"31"` // TRESBillingWeights; if empty, CPUs are billed
 	Topology       string         `wire:"32"` // name of the Topology, "" for a flat network
+
+	GPUDefaults job.GPUDefaults `wire:"105"` // overrides Policy.GPUDefaults field by field
+	CPUBind     string          `wire:"106"` // set with scontrol update; only displayed
 }
 
 // PartitionState determines whether a partition accepts and starts jobs (scontrol(1), State=).

@@ -39,6 +39,9 @@ type Reservation struct {
 	// DSTShift is the number of milliseconds by which Start is later than the usual time of day
 	// because a daylight saving change skipped that time.
 	DSTShift job.Time `wire:"23"`
+	// AllowedPartitions lists the partitions whose jobs may use it. Partition, in contrast, is the
+	// source of its nodes.
+	AllowedPartitions []string `wire:"105"`
 }
 
 // Supported reservation flags (scontrol(1), Flags=).
@@ -148,16 +151,21 @@ func (r *Reservation) GRESOn(id job.NodeID) gres.Spec {
 }
 
 // Permits reports whether the requester passes every non-empty access list of the reservation
-// (scontrol(1), Users=, Groups=, Accounts=, QOS=). A reservation without any list permits nobody.
-// A name prefixed with "-" is denied.
+// (scontrol(1), Users=, Groups=, Accounts=, QOS=, AllowedPartitions=). A reservation without any
+// list permits nobody. A name prefixed with "-" is denied.
 func (r *Reservation) Permits(requester *Requester) bool {
-	if !r.HasAccessList() {
-		return false
-	}
-	return accessListAllows(r.Users, func(name string) bool { return name == requester.User }) &&
-		accessListAllows(r.Groups, func(name string) bool { return slices.Contains(requester.Groups, name) }) &&
-		accessListAllows(r.Accounts, requester.inAccount) &&
+	partitionAllowed := requester.Partition == "" ||
+		accessListAllows(r.AllowedPartitions, func(name string) bool { return name == requester.Partition })
+	return r.PermitsOwner(requester) && partitionAllowed &&
 		accessListAllows(r.QOS, func(name string) bool { return name == requester.QOS })
+}
+
+// PermitsOwner is like Permits but ignores the requester's QOS and partition.
+func (r *Reservation) PermitsOwner(requester *Requester) bool {
+	return r.HasAccessList() &&
+		accessListAllows(r.Users, func(name string) bool { return name == requester.User }) &&
+		accessListAllows(r.Groups, func(name string) bool { return slices.Contains(requester.Groups, name) }) &&
+		accessListAllows(r.Accounts, requester.inAccount)
 }
 
 // AcceptsJobsFrom reports whether the requester may submit a job to the reservation. Root bypasses
@@ -166,9 +174,10 @@ func (r *Reservation) AcceptsJobsFrom(requester *Requester) bool {
 	return r.FloatOffset == 0 && (requester.UID == 0 || r.Permits(requester))
 }
 
-// HasAccessList reports whether the reservation names any users, groups, accounts or QOS.
+// HasAccessList reports whether the reservation names any users, groups, accounts, QOS or
+// partitions.
 func (r *Reservation) HasAccessList() bool {
-	return len(r.Users)+len(r.Groups)+len(r.Accounts)+len(r.QOS) > 0
+	return len(r.Users)+len(r.Groups)+len(r.Accounts)+len(r.QOS)+len(r.AllowedPartitions) > 0
 }
 
 // accessListAllows evaluates a list whose names are either all allowed or all denied with a "-"

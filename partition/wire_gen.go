@@ -3,6 +3,7 @@
 package partition
 
 import (
+	"muster/gres"
 	"muster/internal/wire"
 )
 
@@ -23,6 +24,12 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &c.JobSubmit)
 	wire.Struct(coder, 14, &c.Scratch)
 	wire.Slice(coder, 15, &c.Options)
+}
+
+// Code implements wire.Message.
+func (g *GRESOverride) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, (*[]gres.Item)(&g.Spec))
+	wire.Struct(coder, 2, &g.Full)
 }
 
 // Code implements wire.Message.
@@ -110,6 +117,10 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(41, &n.Scratch)
 	wire.Struct(coder, 42, &n.Reboot)
 	coder.Uint64(50, &n.PendingRestore)
+	wire.Pointer(coder, 105, &n.GRESOverride)
+	coder.String(106, &n.CPUBind)
+	coder.String(107, &n.InstanceID)
+	coder.String(108, &n.InstanceType)
 }
 
 // Code implements wire.Message.
@@ -146,6 +157,8 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.String(30, &p.Alternate)
 	wire.Slice(coder, 31, &p.Billing)
 	coder.String(32, &p.Topology)
+	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.String(106, &p.CPUBind)
 }
 
 // Code implements wire.Message.
@@ -174,6 +187,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(22, &p.CompletionProgram)
 	coder.Bool(23, &p.ConfigOverrides)
 	coder.Bool(70, &p.SignalChildren)
+	wire.Struct(coder, 105, &p.GPUDefaults)
 }
 
 // Code implements wire.Message.
@@ -263,6 +277,7 @@ func (r *Reservation) Code(coder *wire.Coder) {
 	wire.Slice(coder, 21, &r.GRES)
 	wire.Uint(coder, 22, &r.MaxStartDelay)
 	wire.Int(coder, 23, &r.DSTShift)
+	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 
 // Code implements wire.Message.

@@ -134,10 +134,13 @@ func (hd *holdings) share(n *placement.Requirements, p *placement.Assignment, sp
 	var sides []*bitset.Set   // cores near each device, if there are several tasks
 	held := hd.heldDevices(p.Candidate)
 	for k, count := range p.Devices {
+		kind := &h.Kinds[k]
+		if kind.NoConsume && (n.WholeNodes || n.WantsGRES(kind)) {
+			s.GRES = append(s.GRES, job.GRESShare{Name: kind.Name, Type: kind.Type})
+		}
 		if count == 0 {
 			continue
 		}
-		kind := &h.Kinds[k]
 		if k == h.ShardKind() {
 			if count = h.RequestedShards(p.Devices); count == 0 {
 				continue

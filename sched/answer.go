@@ -138,7 +138,7 @@ func (c *cycle) limited(w *PendingJob, e *entry) PendingReason {
 	if c.ledger == nil || c.ledger.QuickCheck(c.scopes[e.in], e.payer, &e.MinUsage, e.lane.limit) {
 		return PendingReason{}
 	}
-	return c.barred(w, c.view.Partitions[e.in].Name, e.lane.limit)
+	return c.barred(w, c.view.Partitions[e.in].Partition, e.lane.limit)
 }
 
 // lets tells whether the limits of accounts and QOS let a job start.

@@ -10,7 +10,8 @@ import (
 type cycle struct {
 	*finder
 	plan          *Plan
-	ledger        *limits.Tracker // nil: none are enforced
+	ledger        *limits.Tracker       // nil: none are enforced
+	minBilling    map[billingKey]uint64 // cache of checkMinimum
 	reasons       reasons
 	planned       int // waiting jobs that were given a planned start
 	balancing     balancing

@@ -176,7 +176,7 @@ func (x *explainer) trial(r *job.Request, part int) *trial {
 	if part < 0 || len(x.rules(&w, part)) > 0 {
 		return nil
 	}
-	resv, not := x.reservation(&j, w.Class)
+	resv, not := x.reservation(&j, part)
 	if len(not) > 0 {
 		return nil
 	}

@@ -86,12 +86,12 @@ func (c *cycle) noteForecast(id job.ID, t *trial, s *spot) {
 
 // forecastRoom looks for room from a job's begin time on, whatever else holds it.
 func (c *cycle) forecastRoom(w *PendingJob) {
-	resv, _ := c.reservation(w.Job, w.Class)
 	for _, name := range w.Job.Request.Partitions {
 		part := c.view.partition(name)
 		if part < 0 || w.Class.Bad != "" {
 			continue
 		}
+		resv, _ := c.reservation(w.Job, part)
 		t := c.newTrial(w.Class, part, resv)
 		if len(t.absent) > 0 {
 			continue

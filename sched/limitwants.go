@@ -80,7 +80,7 @@ func (c *cycle) trialButForLimits(w *PendingJob, part int) *trial {
 	if tasks, _ := c.tasks(w); tasks == 0 || len(c.rulesButLimits(w, part)) > 0 {
 		return nil
 	}
-	resv, not := c.reservation(w.Job, w.Class)
+	resv, not := c.reservation(w.Job, part)
 	if len(not) > 0 || !c.foresees(w.Job, w.payer(), c.view.Partitions[part].Name) {
 		return nil
 	}

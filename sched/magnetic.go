@@ -24,8 +24,8 @@ const inMagnets = -2
 
 func namesSeveral(r *job.Request) bool { return strings.Contains(r.Reservation, ",") }
 
-// draws tells whether a reservation draws a job now.
-func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
+// draws tells whether a reservation draws a job now, in the given partition or, if that is negative, in any.
+func (c *cycle) draws(r *partition.Reservation, j *job.Job, part int) bool {
 	wanted := r.HasFlag(partition.FlagMagnetic)
 	if names := j.Request.Reservation; names != "" {
 		wanted = namesSeveral(j.Request) && slices.Contains(strings.Split(names, ","), r.Name)
@@ -33,7 +33,7 @@ func (c *cycle) draws(r *partition.Reservation, j *job.Job) bool {
 	if !wanted || !r.Active(c.now) || j.Owner == nil {
 		return false
 	}
-	who := c.view.askerOf(j)
+	who := c.view.requesterIn(j, part)
 	return r.Permits(&who) || j.Request.Reservation != "" && r.AcceptsJobsFrom(&who)
 }
 
@@ -49,7 +49,7 @@ func (c *cycle) drawnTest() func(*entry) bool {
 			return false
 		}
 		j := c.view.Pending[e.at].Job
-		is := slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, j) })
+		is := slices.ContainsFunc(c.view.Reservations, func(r *partition.Reservation) bool { return c.draws(r, j, -1) })
 		if !is && !e.reserved && byPayer && e.payer != 0 {
 			undrawn.Add(int(e.payer))
 		}
@@ -88,7 +88,7 @@ func (c *cycle) magnetsWithRoom(e *entry) (out []*trial) {
 	c.waitsForSwitches = c.patient(w.Job)
 	defer func() { c.waitsForSwitches = false }()
 	for _, r := range c.view.Reservations {
-		if !c.draws(r, w.Job) {
+		if !c.draws(r, w.Job, int(e.lane.part)) {
 			continue
 		}
 		t := c.trialOf(w.Class, int(e.lane.part), r)

@@ -161,7 +161,7 @@ func (c *cycle) lookAlone(w *PendingJob, e *entry, p *pin) (Diagnosis, bool) {
 	if tasks == 0 {
 		whys = append(whys, throttled...)
 	}
-	resv, not := c.reservation(j, w.Class)
+	resv, not := c.reservation(j, part)
 	if whys = append(whys, not...); len(whys) > 0 {
 		if len(not) == 0 && !c.budget.SkipReasons {
 			whys = append(whys, c.wouldLack(w, part, resv)...)

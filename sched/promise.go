@@ -255,7 +255,7 @@ func (c *cycle) spentPin(w *PendingJob, p *Promise, part int) *pin {
 	if !p.isSpent(w.Job) {
 		return nil
 	}
-	resv, whys := c.reservation(w.Job, w.Class)
+	resv, whys := c.reservation(w.Job, part)
 	if len(whys) > 0 {
 		return nil
 	}
@@ -309,7 +309,7 @@ func (c *cycle) pinTrial(x Part, p *Promise, part int) (*trial, string) {
 	if part < 0 {
 		return nil, "partition " + p.Partition + " is gone or was changed"
 	}
-	resv, whys := c.reservation(x.Job, x.Class)
+	resv, whys := c.reservation(x.Job, part)
 	if len(whys) > 0 && resv == nil {
 		return nil, whys[0].Detail
 	}

@@ -157,7 +157,7 @@ func (k *quickPlan) tryNow(e *entry) bool {
 		return true
 	}
 	tasks, _ := k.tasks(w)
-	resv, not := k.reservation(w.Job, w.Class)
+	resv, not := k.reservation(w.Job, part)
 	if tasks == 0 || len(not) > 0 {
 		return true
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/limits"
@@ -18,7 +19,7 @@ func (c *cycle) rules(w *PendingJob, part int) []PendingReason {
 		return whys
 	}
 	p := &c.view.Partitions[part]
-	if why := c.barred(w, p.Name, p.TimeLimitFor(w.Job.Request)); why.Reason != job.ReasonNone {
+	if why := c.barred(w, p.Partition, p.TimeLimitFor(w.Job.Request)); why.Reason != job.ReasonNone {
 		if whys = append(whys, why); len(whys) == 1 {
 			c.waitsUnderLimits(true, nil)
 		}
@@ -51,7 +52,7 @@ func (c *cycle) rulesButLimits(w *PendingJob, part int) []PendingReason {
 
 // barred tells why the limits of accounts and QOS keep a job from starting in a partition,
 // wherever that would be.
-func (c *cycle) barred(w *PendingJob, partition string, limit job.Minutes) PendingReason {
+func (c *cycle) barred(w *PendingJob, p *partition.Partition, limit job.Minutes) PendingReason {
 	if c.ledger == nil {
 		return PendingReason{}
 	}
@@ -59,13 +60,34 @@ func (c *cycle) barred(w *PendingJob, partition string, limit job.Minutes) Pendi
 		if k.AnyWall {
 			limit = 0
 		}
-		return PendingReason(c.ledger.CheckMinimum(k.Subject, &k.Least, partition, limit))
+		return c.checkMinimum(w, k.Subject, k.Least, p, limit)
 	}
 	if w.Job.Request.Timing.ByAdmin {
 		limit = 0
 	}
-	payer, least := limits.SubjectOf(w.Job), limits.MinimumUsage(w.Job)
-	return PendingReason(c.ledger.CheckMinimum(&payer, &least, partition, limit))
+	payer := limits.SubjectOf(w.Job)
+	return c.checkMinimum(w, &payer, limits.MinimumUsage(w.Job), p, limit)
+}
+
+// billingKey identifies the jobs that have the same minimum billing.
+type billingKey struct {
+	class     *Class
+	partition *partition.Partition
+}
+
+// checkMinimum checks a job's minimum usage against its limits. Billing depends on the partition,
+// so it is added here, and only if it is limited.
+func (c *cycle) checkMinimum(w *PendingJob, subject *limits.Subject, usage accounting.InUse, p *partition.Partition, limit job.Minutes) PendingReason {
+	if c.ledger.LimitsBilling(subject, p.Name) {
+		key := billingKey{w.Class, p}
+		billing, cached := c.minBilling[key]
+		if !cached {
+			billing = accounting.MinRequested(w.Class.Request, p, c.view.Policy).Billing
+			put(&c.minBilling, key, billing)
+		}
+		usage.Billing = billing
+	}
+	return PendingReason(c.ledger.CheckMinimum(subject, &usage, p.Name, limit))
 }
 
 // closedTo adds what keeps a job out of a partition that does not let in all who ask for
@@ -95,6 +117,16 @@ func (v *View) askerOf(j *job.Job) partition.Requester {
 		who.UID, who.User, who.Groups = j.Owner.UID, j.Owner.User, j.Owner.GroupNames
 	}
 	return who
+}
+
+// requesterIn returns a job's requester in the partition with the given index, or in any partition
+// if that is negative.
+func (v *View) requesterIn(j *job.Job, part int) partition.Requester {
+	requester := v.askerOf(j)
+	if part >= 0 {
+		requester.Partition = v.Partitions[part].Name
+	}
+	return requester
 }
 
 // beginBehindPartition puts the begin time behind what the partition says, as Slurm
@@ -211,7 +243,7 @@ func byDeadline(j *job.Job, now job.Time, limit job.Minutes) job.Minutes {
 
 // reservation finds the reservation that a job asks for: of several that are active the one that began
 // first, so that its promise stands when another begins; else the next to come.
-func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []PendingReason) {
+func (c *cycle) reservation(j *job.Job, part int) (*partition.Reservation, []PendingReason) {
 	if j.Request.Reservation == "" {
 		return nil, nil
 	}
@@ -222,7 +254,7 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Pe
 		if !slices.Contains(names, r.Name) || r.End != 0 && r.End <= c.now && !r.Recurs() {
 			continue
 		}
-		if who := c.view.askerOf(j); !r.AcceptsJobsFrom(&who) {
+		if who := c.view.requesterIn(j, part); !r.AcceptsJobsFrom(&who) {
 			denied = r.Name
 			continue
 		}
@@ -239,7 +271,7 @@ func (c *cycle) reservation(j *job.Job, cl *Class) (*partition.Reservation, []Pe
 	case next != nil:
 		return next, []PendingReason{{job.ReasonReservation, fmt.Sprintf("reservation %s has not started", next.Name)}}
 	case denied != "":
-		return nil, []PendingReason{{job.ReasonReservationInvalid, fmt.Sprintf("its user may not use reservation %s", denied)}}
+		return nil, []PendingReason{{job.ReasonReservationInvalid, fmt.Sprintf("it may not use reservation %s", denied)}}
 	}
 	return nil, []PendingReason{{job.ReasonReservationDeleted, fmt.Sprintf("reservation %s no longer exists", j.Request.Reservation)}}
 }

@@ -23,7 +23,7 @@ func (c *cycle) lookTogether(w *PendingJob, p *pin) (Diagnosis, bool) {
 		}
 		one := PendingJob{Job: p.Job, Class: p.Class}
 		whys = append(whys, c.rules(&one, part)...)
-		resv, not := c.reservation(p.Job, p.Class)
+		resv, not := c.reservation(p.Job, part)
 		whys = append(whys, not...)
 		if part >= 0 {
 			c.waitsForSwitches = c.patient(p.Job)

@@ -195,9 +195,12 @@ func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
 	n.Features = def.Features
 	n.Active = def.Active
 	n.Scratch = def.Scratch
+	n.CPUBind = ""
+	n.GRES = *old.FullGRES()
+	n.GRESOverride = nil
 	keepReported := oldDef != nil && old.BootID != ""
 	if !keepReported || !sameGRES(oldDef, def) {
-		n.GRES = reconfigureGRES(old, def)
+		n.GRES = reconfigureGRES(&n, def)
 	}
 	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
 		n.Address = def.Address

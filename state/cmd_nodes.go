@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
@@ -63,7 +64,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Arch = c.Arch
 	n.Version = c.Version
 	n.Reported = c.Found
-	n.GRES = n.GRES.Merge(&c.GRES.GRES)
+	mergeDetectedGRES(&n, &c.GRES.GRES)
 	n.LastSeen = m.work.now
 	if n.PendingRestore == c.Restore {
 		n.PendingRestore = 0
@@ -269,6 +270,14 @@ type UpdateNodes struct {
 	// They are taken from Active if SetFeatures is also set, and from Features otherwise.
 	SetActive bool     `wire:"9"`
 	Active    []string `wire:"10"`
+	// SetGRES replaces the nodes' GRES with GRES until the configuration is next applied.
+	SetGRES bool      `wire:"105"`
+	GRES    gres.Spec `wire:"106"`
+	CPUBind *string   `wire:"107"`
+	// InstanceIDs and InstanceTypes hold one value for all nodes or one for each of Names. An empty
+	// list changes nothing.
+	InstanceIDs   []string `wire:"108"`
+	InstanceTypes []string `wire:"109"`
 }
 
 // Kind implements Command.
@@ -288,8 +297,10 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: reason}
 		}
 	}
-	for _, name := range c.Names {
+	for i, name := range c.Names {
 		n := *m.work.NodeByName(name)
+		n.InstanceID = valueForNode(c.InstanceIDs, i, n.InstanceID)
+		n.InstanceType = valueForNode(c.InstanceTypes, i, n.InstanceType)
 		booting := m.isRebooting(n.ID)
 		if m.updateNode(&n, c) != "" {
 			continue // the name is repeated, and the node is already updated
@@ -359,7 +370,48 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) string {
 	if c.Extra != nil {
 		n.Extra = *c.Extra
 	}
+	if c.CPUBind != nil {
+		n.CPUBind = *c.CPUBind
+	}
+	if c.SetGRES {
+		return m.overrideGRES(n, c.GRES)
+	}
 	return ""
+}
+
+// valueForNode returns the entry of values for the i-th node of an update, or current if there is
+// none.
+func valueForNode(values []string, i int, current string) string {
+	switch {
+	case len(values) == 1:
+		return values[0]
+	case i < len(values):
+		return values[i]
+	}
+	return current
+}
+
+// overrideGRES sets the GRES of n. It returns an error text if they are invalid or omit GRES that
+// jobs hold.
+func (m *Machine) overrideGRES(n *partition.Node, spec gres.Spec) string {
+	if err := n.OverrideGRES(spec); err != nil {
+		return fmt.Sprintf("node %s: %v", n.Name, err)
+	}
+	if name := missingGRES(n, m.work.NodeUse(n.ID)); name != "" {
+		return fmt.Sprintf("jobs on node %s hold GRES %s; drain the node and wait for them to end", n.Name, name)
+	}
+	return ""
+}
+
+// mergeDetectedGRES completes the GRES of a registering node with those it detected. An override is
+// kept unless the node's devices no longer match it.
+func mergeDetectedGRES(n *partition.Node, detected *gres.Inventory) {
+	override := n.GRESOverride
+	n.GRES = n.FullGRES().Merge(detected)
+	n.GRESOverride = nil
+	if override != nil {
+		_ = n.OverrideGRES(override.Spec)
+	}
 }
 
 // isSubset reports whether every element of list is in all.

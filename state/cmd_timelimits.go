@@ -41,7 +41,7 @@ func (c *SetTimeLimits) apply(m *Machine) Result {
 
 // DefaultTimeLimit returns the time limit that the accounting rules give a job that requests none.
 // It returns 0 if no accounting limit on time applies or one of the job's partitions has a default
-// time.
+// time. k identifies the job's account, user and QOS.
 func (s *Snapshot) DefaultTimeLimit(rules *accounting.Rules, q *job.Request, k accounting.LimitRequest) job.Minutes {
 	shortest := job.Minutes(0)
 	maxTime := job.Unlimited
@@ -50,6 +50,7 @@ func (s *Snapshot) DefaultTimeLimit(rules *accounting.Rules, q *job.Request, k a
 		if p == nil || p.DefaultTime != 0 {
 			return 0
 		}
+		k.Want = accounting.MinRequested(q, p, &s.cluster.Policy)
 		if n := rules.DefaultTimeLimit(&k); n != 0 && (shortest == 0 || n < shortest) {
 			shortest = n
 		}
@@ -73,7 +74,7 @@ func (s *Snapshot) OutdatedTimeLimits() []JobTimeLimit {
 		if hasExplicitLimit(j.Request) {
 			continue
 		}
-		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS, Want: accounting.MinRequested(j.Request)}
+		k := accounting.LimitRequest{Account: j.Account, User: j.Owner.User, QOS: j.QOS}
 		if n := s.DefaultTimeLimit(rules, j.Request, k); n != t.Limit {
 			out = append(out, JobTimeLimit{Job: j.ID, Limit: n})
 		}

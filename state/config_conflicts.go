@@ -77,11 +77,23 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *partition.Cluste
 	case c.Policy.TrackMemory && u.MemoryMB > size.MemoryMB-min(size.MemSpecMB, size.MemoryMB):
 		return fmt.Sprintf("jobs hold %d MB, the node would have %d", u.MemoryMB, size.MemoryMB-min(size.MemSpecMB, size.MemoryMB))
 	}
+	if name := missingGRES(&after, u); name != "" {
+		return "jobs hold GRES " + name + " that the node would not have"
+	}
+	return ""
+}
+
+// missingGRES returns the name of a GRES in u that node n cannot provide, or "" if there is none.
+// u may be nil.
+func missingGRES(n *partition.Node, u *NodeUse) string {
+	if u == nil {
+		return ""
+	}
 	none := &NodeUse{}
 	for i := range u.GRES {
 		d := &u.GRES[i]
-		if !isGRESAvailable(&after, none, &job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
-			return "jobs hold GRES " + d.Name + " that the node would not have"
+		if !isGRESAvailable(n, none, &job.GRESShare{Name: d.Name, Type: d.Type, Count: d.Count, Index: d.Index}) {
+			return d.Name
 		}
 	}
 	return ""

@@ -67,7 +67,7 @@ func sameCondition(a, b *partition.Node) bool {
 
 // sameDevices reports whether two inventories have the same GRES counts and devices.
 func sameDevices(a, b *gres.Inventory) bool {
-	return slices.Equal(a.Counts, b.Counts) && slices.EqualFunc(a.Devices, b.Devices, func(x, y gres.Device) bool {
+	return slices.Equal(a.Counts, b.Counts) && slices.Equal(a.NoConsume, b.NoConsume) && slices.EqualFunc(a.Devices, b.Devices, func(x, y gres.Device) bool {
 		return x.Name == y.Name && x.Type == y.Type && x.Index == y.Index
 	})
 }

@@ -140,6 +140,9 @@ func (t *tables) addShare(s *job.Share, part string) {
 	u.addCores(s, part)
 	for i := range s.GRES {
 		d := &s.GRES[i]
+		if d.Count == 0 { // not consumable
+			continue
+		}
 		at, ok := u.findGRES(d.Name, d.Type)
 		if !ok {
 			u.GRES = slices.Insert(u.GRES, at, GRESUse{Name: d.Name, Type: d.Type})
@@ -162,6 +165,9 @@ func (t *tables) removeShare(s *job.Share, part string) {
 	u.removeCores(s, part)
 	for i := range s.GRES {
 		d := &s.GRES[i]
+		if d.Count == 0 { // not consumable
+			continue
+		}
 		at, _ := u.findGRES(d.Name, d.Type)
 		use := &u.GRES[at]
 		use.Count -= d.Count

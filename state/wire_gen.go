@@ -3,6 +3,7 @@
 package state
 
 import (
+	"muster/gres"
 	"muster/internal/wire"
 )
 
@@ -500,6 +501,11 @@ func (u *UpdateNodes) Code(coder *wire.Coder) {
 	wire.OptString(coder, 8, &u.Extra)
 	coder.Bool(9, &u.SetActive)
 	wire.Texts(coder, 10, &u.Active)
+	coder.Bool(105, &u.SetGRES)
+	wire.Slice(coder, 106, (*[]gres.Item)(&u.GRES))
+	wire.OptString(coder, 107, &u.CPUBind)
+	wire.Texts(coder, 108, &u.InstanceIDs)
+	wire.Texts(coder, 109, &u.InstanceTypes)
 }
 
 // Code implements wire.Message.

@@ -67,7 +67,7 @@ func importRules() []importRule {
 		{"ctld/leader/liveness", "state job partition/...", "liveness depends only on heartbeats and the state"},
 		{"ctld/leader/mail", "state api/slurm/... job partition/...", "mail is generated from the state alone"},
 		{"ctld/leader/periodic", "ctld/service ctld/reservation state sched/priority api/slurm/... job partition/... accounting", "periodic tasks only read the state and propose commands"},
-		{"ctld/leader/schedule", "sched sched/feed sched/cyclelog state job", "the scheduling loop only connects the state and the scheduler"},
+		{"ctld/leader/schedule", "sched sched/feed sched/cyclelog ctld/reservation state partition job", "the scheduling loop only connects the state, the scheduler and reservations"},
 		{"ctld/metrics", "ctld/service ctld/store ctld/history ctld/handler/query sched api job", "metrics only observe the controller"},
 		{"ctld/nodeconn", "api api/pb api/rpc api/identity", "node streams do not depend on the state, the handlers or the leader's loops"},
 		{"ctld/peers", "ctld/service ctld/store conf api api/pb api/rpc api/identity job", "controller connections do not depend on the handlers or the leader's loops"},

@@ -97,6 +97,7 @@ func Node(n *partition.Node) []Field {
 	return []Field{
 		{"State", state}, {"Reason", n.Reason}, {"Weight", FormatUint(n.Weight)}, {"AvailableFeatures", FormatList(n.Features)},
 		{"ActiveFeatures", FormatList(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
+		{"Gres", n.GRES.Totals().String()}, {"CpuBind", n.CPUBind}, {"InstanceId", n.InstanceID}, {"InstanceType", n.InstanceType},
 	}
 }
 
@@ -120,7 +121,7 @@ func Partition(p *partition.Partition) []Field {
 		{"AllowQos", FormatList(p.AllowQOS)}, {"DenyQos", FormatList(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
 		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
 		{"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
-		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology},
+		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology}, {"JobDefaults", p.GPUDefaults.String()}, {"CpuBind", p.CPUBind},
 	}
 }
 
@@ -141,7 +142,7 @@ func Reservation(r *partition.Reservation, nodes []string) []Field {
 		{"StartTime", FormatTime(r.Start)}, {"EndTime", FormatTime(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", FormatList(r.Users)},
 		{"Accounts", FormatList(r.Accounts)}, {"Groups", FormatList(r.Groups)}, {"QOS", FormatList(r.QOS)}, {"PartitionName", r.Partition},
 		{"Flags", FormatList(r.Flags)}, {"Features", r.Features}, {"CoreCnt", FormatUint(r.CoreCount)}, {"Licenses", FormatList(licenses)}, {"Comment", r.Comment},
-		{"MaxStartDelay", delay},
+		{"MaxStartDelay", delay}, {"AllowedPartitions", FormatList(r.AllowedPartitions)},
 	}
 }
 

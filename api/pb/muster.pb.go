@@ -3740,29 +3740,32 @@ func (x *Programs) GetTaskEpilog() string {
 
 // JobInfo holds the attributes of a job that are the same on all of its nodes.
 type JobInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster" json:"cluster,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
-	Partition     string                 `protobuf:"bytes,3,opt,name=partition" json:"partition,omitempty"`
-	Account       string                 `protobuf:"bytes,4,opt,name=account" json:"account,omitempty"`
-	Qos           string                 `protobuf:"bytes,5,opt,name=qos" json:"qos,omitempty"`
-	Reservation   string                 `protobuf:"bytes,6,opt,name=reservation" json:"reservation,omitempty"`
-	ArrayJob      uint32                 `protobuf:"varint,7,opt,name=array_job,json=arrayJob" json:"array_job,omitempty"`
-	ArrayTask     uint32                 `protobuf:"varint,8,opt,name=array_task,json=arrayTask" json:"array_task,omitempty"` // job.NoTask unless the job is an array task
-	ArrayCount    uint32                 `protobuf:"varint,9,opt,name=array_count,json=arrayCount" json:"array_count,omitempty"`
-	ArrayMin      uint32                 `protobuf:"varint,10,opt,name=array_min,json=arrayMin" json:"array_min,omitempty"`
-	ArrayMax      uint32                 `protobuf:"varint,11,opt,name=array_max,json=arrayMax" json:"array_max,omitempty"`
-	ArrayStep     uint32                 `protobuf:"varint,12,opt,name=array_step,json=arrayStep" json:"array_step,omitempty"`
-	Restarts      uint32                 `protobuf:"varint,13,opt,name=restarts" json:"restarts,omitempty"`
-	Request       []byte                 `protobuf:"bytes,14,opt,name=request" json:"request,omitempty"` // wire-encoded job.Request, used to build the job's environment
-	Licenses      string                 `protobuf:"bytes,15,opt,name=licenses" json:"licenses,omitempty"`
-	Sluid         uint64                 `protobuf:"varint,16,opt,name=sluid" json:"sluid,omitempty"`
-	HetLeader     uint32                 `protobuf:"varint,17,opt,name=het_leader,json=hetLeader" json:"het_leader,omitempty"`
-	HetOffset     uint32                 `protobuf:"varint,18,opt,name=het_offset,json=hetOffset" json:"het_offset,omitempty"`
-	TimeZone      string                 `protobuf:"bytes,19,opt,name=time_zone,json=timeZone" json:"time_zone,omitempty"`
-	Het           []*HetComponent        `protobuf:"bytes,20,rep,name=het" json:"het,omitempty"` // all components of a heterogeneous job, in order
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Cluster     string                 `protobuf:"bytes,1,opt,name=cluster" json:"cluster,omitempty"`
+	Name        string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
+	Partition   string                 `protobuf:"bytes,3,opt,name=partition" json:"partition,omitempty"`
+	Account     string                 `protobuf:"bytes,4,opt,name=account" json:"account,omitempty"`
+	Qos         string                 `protobuf:"bytes,5,opt,name=qos" json:"qos,omitempty"`
+	Reservation string                 `protobuf:"bytes,6,opt,name=reservation" json:"reservation,omitempty"`
+	ArrayJob    uint32                 `protobuf:"varint,7,opt,name=array_job,json=arrayJob" json:"array_job,omitempty"`
+	ArrayTask   uint32                 `protobuf:"varint,8,opt,name=array_task,json=arrayTask" json:"array_task,omitempty"` // job.NoTask unless the job is an array task
+	ArrayCount  uint32                 `protobuf:"varint,9,opt,name=array_count,json=arrayCount" json:"array_count,omitempty"`
+	ArrayMin    uint32                 `protobuf:"varint,10,opt,name=array_min,json=arrayMin" json:"array_min,omitempty"`
+	ArrayMax    uint32                 `protobuf:"varint,11,opt,name=array_max,json=arrayMax" json:"array_max,omitempty"`
+	ArrayStep   uint32                 `protobuf:"varint,12,opt,name=array_step,json=arrayStep" json:"array_step,omitempty"`
+	Restarts    uint32                 `protobuf:"varint,13,opt,name=restarts" json:"restarts,omitempty"`
+	Request     []byte                 `protobuf:"bytes,14,opt,name=request" json:"request,omitempty"` // wire-encoded job.Request, used to build the job's environment
+	Licenses    string                 `protobuf:"bytes,15,opt,name=licenses" json:"licenses,omitempty"`
+	Sluid       uint64                 `protobuf:"varint,16,opt,name=sluid" json:"sluid,omitempty"`
+	HetLeader   uint32                 `protobuf:"varint,17,opt,name=het_leader,json=hetLeader" json:"het_leader,omitempty"`
+	HetOffset   uint32                 `protobuf:"varint,18,opt,name=het_offset,json=hetOffset" json:"het_offset,omitempty"`
+	TimeZone    string                 `protobuf:"bytes,19,opt,name=time_zone,json=timeZone" json:"time_zone,omitempty"`
+	Het         []*HetComponent        `protobuf:"bytes,20,rep,name=het" json:"het,omitempty"` // all components of a heterogeneous job, in order
+	// The per-GPU defaults that apply to the job; 0 if none does.
+	DefCpusPerGpu     uint32 `protobuf:"varint,105,opt,name=def_cpus_per_gpu,json=defCpusPerGpu" json:"def_cpus_per_gpu,omitempty"`
+	DefMemoryPerGpuMb uint64 `protobuf:"varint,106,opt,name=def_memory_per_gpu_mb,json=defMemoryPerGpuMb" json:"def_memory_per_gpu_mb,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JobInfo) Reset() {
@@ -3933,6 +3936,20 @@ func (x *JobInfo) GetHet() []*HetComponent {
 		return x.Het
 	}
 	return nil
+}
+
+func (x *JobInfo) GetDefCpusPerGpu() uint32 {
+	if x != nil {
+		return x.DefCpusPerGpu
+	}
+	return 0
+}
+
+func (x *JobInfo) GetDefMemoryPerGpuMb() uint64 {
+	if x != nil {
+		return x.DefMemoryPerGpuMb
+	}
+	return 0
 }
 
 // HetComponent is one component of a heterogeneous job.
@@ -4984,7 +5001,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vtask_prolog\x18\x04 \x01(\tR\n" +
 	"taskProlog\x12\x1f\n" +
 	"\vtask_epilog\x18\x05 \x01(\tR\n" +
-	"taskEpilog\"\xc4\x04\n" +
+	"taskEpilog\"\x9f\x05\n" +
 	"\aJobInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -5011,7 +5028,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"het_offset\x18\x12 \x01(\rR\thetOffset\x12\x1b\n" +
 	"\ttime_zone\x18\x13 \x01(\tR\btimeZone\x12&\n" +
-	"\x03het\x18\x14 \x03(\v2\x14.muster.HetComponentR\x03het\"\xd1\x01\n" +
+	"\x03het\x18\x14 \x03(\v2\x14.muster.HetComponentR\x03het\x12'\n" +
+	"\x10def_cpus_per_gpu\x18i \x01(\rR\rdefCpusPerGpu\x120\n" +
+	"\x15def_memory_per_gpu_mb\x18j \x01(\x04R\x11defMemoryPerGpuMb\"\xd1\x01\n" +
 	"\fHetComponent\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -68,7 +68,7 @@ func GRESCounts(items []gres.Item) []GRESCount {
 
 func appendGRES(dst []byte, start int, counts []GRESCount) []byte {
 	for _, c := range counts {
-		dst = appendCount(dst, start, "gres/"+c.Name, c.Count)
+		dst = strconv.AppendUint(appendName(dst, start, "gres/"+c.Name), c.Count, 10) // 0 for a non-consumable GRES
 	}
 	return dst
 }

@@ -12,7 +12,6 @@ type UnsupportedField struct {
 func UnsupportedFields(e Entity) []UnsupportedField {
 	const (
 		federation = "Muster has no cluster federation"
-		binding    = "bind tasks with srun --cpu-bind"
 		cloud      = "Muster does not power nodes up or down"
 		address    = "each node reports its own addresses"
 	)
@@ -29,19 +28,13 @@ func UnsupportedFields(e Entity) []UnsupportedField {
 			{"NodeAddr", address},
 			{"NodeHostname", address},
 			{"CertToken", "a node gets its certificate with muster join"},
-			{"CpuBind", binding},
-			{"Gres", "set a node's GRES in cluster.toml"},
-			{"InstanceId", cloud},
-			{"InstanceType", cloud},
 			{"ResumeAfter", "set State=RESUME when the node should accept jobs again"},
 			{"Topology", "set a node's position with [[switch]] or [[block]] in cluster.toml"},
 		}
 	case UpdatePartition:
 		return []UnsupportedField{
 			{"AllocNodes", "host certificates determine where jobs can be submitted from"},
-			{"CpuBind", binding},
 			{"ExclusiveTopo", "a partition cannot give its jobs exclusive use of a part of the network"},
-			{"JobDefaults", "set job defaults in the job submit script (submit.program in cluster.toml)"},
 			{"MaxCPUsPerSocket", "use MaxCPUsPerNode"},
 			{"OverTimeLimit", "timers.over_time_limit in cluster.toml applies to all partitions"},
 			{"PowerDownOnIdle", cloud},
@@ -49,7 +42,6 @@ func UnsupportedFields(e Entity) []UnsupportedField {
 		}
 	case UpdateReservation:
 		return []UnsupportedField{
-			{"AllowedPartitions", "use PartitionName to choose the partition that the nodes come from"},
 			{"BurstBuffer", "Muster has no burst buffers"},
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/gres"
 	"muster/internal/hostlist"
 )
 
@@ -173,7 +174,8 @@ func (m *migration) writeGRES(t *table, p *param, names []string) {
 	total := map[string]int{}
 	for _, entry := range splitList(p.value) {
 		item, _, _ := strings.Cut(entry, "(")
-		fields := strings.Split(strings.TrimSuffix(item, ":no_consume"), ":")
+		item, noConsume := gres.CutNoConsume(item)
+		fields := strings.Split(item, ":")
 		kind := fields[0]
 		count := 1
 		if n, ok := parseAmount(fields[len(fields)-1]); ok && len(fields) > 1 {
@@ -185,14 +187,11 @@ func (m *migration) writeGRES(t *table, p *param, names []string) {
 			model = ":" + fields[1]
 		}
 		switch {
-		case strings.HasSuffix(item, ":no_consume"):
-			m.noteLost(p.withValue(entry), "no_consume is not supported; the GRES is allocated to one job at a time")
 		case kind == "shard":
 			model = "" // shards take their type from the node's GPUs
 		case kind == "mps":
 			m.noteLost(p.withValue(entry), "imported as a plain count that is not tied to any GPU; use shard instead")
 		}
-		items = append(items, fmt.Sprintf("%s%s:%d", kind, model, count))
 		devFiles := m.deviceFiles(names[0], kind, strings.TrimPrefix(model, ":"))
 		differs := func(node string) bool {
 			return !slices.Equal(devFiles, m.deviceFiles(node, kind, strings.TrimPrefix(model, ":")))
@@ -201,6 +200,13 @@ func (m *migration) writeGRES(t *table, p *param, names []string) {
 			m.noteLost(p.withValue(entry), "gres.conf lists different files for "+names[i]+" and "+names[0]+"; set devices in a separate [[node]] for each")
 			devFiles = nil
 		}
+		isDevice := len(devFiles) > 0 || slices.Contains([]string{"gpu", "npu", "mlu", "dcu", gres.Shard, gres.HugePages}, kind)
+		if noConsume && isDevice {
+			m.noteLost(p.withValue(entry), "no_consume does not apply to devices; each is allocated to one job at a time")
+		} else if noConsume {
+			model += ":no_consume"
+		}
+		items = append(items, fmt.Sprintf("%s%s:%d", kind, model, count))
 		files[kind] = append(files[kind], devFiles...)
 		total[kind] += count
 	}

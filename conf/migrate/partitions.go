@@ -39,6 +39,7 @@ func partitionKeys() map[string]string {
 		"maxmempercpu": "max_mem_per_cpu", "maxmempernode": "max_mem_per_node", "maxcpuspernode": "max_cpus_per_node", "qos": "qos", "alternate": "alternate",
 		"default": "default", "hidden": "hidden", "rootonly": "root_only", "disablerootjobs": "disable_root_jobs", "lln": "lln",
 		"allowaccounts": "allow_accounts", "denyaccounts": "deny_accounts", "allowgroups": "allow_groups", "allowqos": "allow_qos", "denyqos": "deny_qos",
+		"defcpupergpu": "def_cpu_per_gpu", "defmempergpu": "def_mem_per_gpu",
 	}
 }
 
@@ -56,6 +57,8 @@ func (m *migration) writePartition(v paramSet) error {
 		switch {
 		case name == "partitionname" || name == "nodes":
 		case slices.Contains([]string{"INFINITE", "UNLIMITED", "NONE", "ALL"}, strings.ToUpper(p.value)): // same as unset
+		case strings.HasSuffix(name, "pergpu") && p.value == "0":
+			m.noteLost(&p, "a partition cannot disable the cluster's default; set the default only on the partitions that need it")
 		case key == "":
 			m.convertPartitionParam(t, name, &p)
 		case slices.Contains([]string{"default", "hidden", "rootonly", "disablerootjobs", "lln"}, name):
@@ -143,9 +146,9 @@ func (m *migration) convertPartitionParam(t *table, name string, p *param) {
 		if value != "NODE" && value != "USER" && !isNone(p.value) {
 			m.noteLost(p, "jobs must request it themselves (--exclusive=topo)")
 		}
-	case "exclusivetopo", "defcpupergpu", "defmempergpu":
+	case "exclusivetopo":
 		if !isNone(p.value) {
-			m.noteLost(p, "jobs must request it themselves (--exclusive=topo, --cpus-per-gpu, --mem-per-gpu)")
+			m.noteLost(p, "jobs must request it themselves (--exclusive=topo)")
 		}
 	default:
 		if !isNone(p.value) {

@@ -140,6 +140,8 @@ func converters() map[string]converter {
 
 		"maxarraysize":             asInt("limits", "max_array_size"),
 		"maxjobcount":              asInt("limits", "max_jobs"),
+		"defcpupergpu":             asInt("policy", "def_cpu_per_gpu"),
+		"defmempergpu":             asInt("policy", "def_mem_per_gpu"),
 		"defmempercpu":             asInt("policy", "def_mem_per_cpu"),
 		"defmempernode":            asInt("policy", "def_mem_per_node"),
 		"maxmempercpu":             asInt("policy", "max_mem_per_cpu"),

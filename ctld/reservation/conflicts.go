@@ -2,6 +2,7 @@ package reservation
 
 import (
 	"slices"
+	"time"
 
 	"muster/job"
 	"muster/partition"
@@ -13,29 +14,50 @@ import (
 // firstOverlap returns the earliest time at which an occurrence of the reservation coincides with
 // an occurrence of other, or 0 if they never do.
 func (s *Selector) firstOverlap(other *partition.Reservation) job.Time {
-	const week = 7 * 86_400_000 // every recurrence pattern repeats within a week
-	v := s.value
-	other = other.At(s.now)
-	from := max(v.Start, other.Start)
-	for until := from + week; from < until; {
-		start, _, ok := v.Occurrence(from, until)
-		from = max(from, start)
-		otherStart, _, otherOK := other.Occurrence(from, until)
-		if !ok || !otherOK {
-			break
-		}
-		if otherStart <= from {
-			return from
-		}
-		from = otherStart
+	at, cached := s.overlaps[other.Name]
+	if !cached {
+		at = firstCoincidence(*s.value, *other.At(s.now), s.timeZone())
+		s.overlaps[other.Name] = at
 	}
-	return 0
+	return at
+}
+
+// timeZone returns the cluster's time zone. If this host cannot load it, UTC is used, which
+// misplaces later occurrences but not the current ones.
+func (s *Selector) timeZone() *time.Location {
+	if s.zone == nil {
+		s.zone = time.UTC
+		if zone, err := time.LoadLocation(s.snap.Cluster().TimeZone); err == nil {
+			s.zone = zone
+		}
+	}
+	return s.zone
+}
+
+// mayShare reports whether r's flags let it overlap other reservations.
+func mayShare(r *partition.Reservation) bool {
+	return r.HasFlag(partition.FlagOverlap) || r.IsMaintenance()
+}
+
+// underMaintenance reports whether a concurrent maintenance reservation holds the node.
+func (s *Selector) underMaintenance(id job.NodeID) bool {
+	for other := range s.snap.Reservations() {
+		if other.IsMaintenance() && other.Name != s.value.Name && s.firstOverlap(other) != 0 && slices.Contains(other.Nodes, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// isSelectable reports whether a node may be selected by count. Nodes under maintenance can only be
+// reserved by name, kept, or selected by a reservation whose flags ask to overlap.
+func (s *Selector) isSelectable(n *partition.Node) bool {
+	return n.Available() && (mayShare(s.value) || slices.Contains(s.value.Nodes, n.ID) || !s.underMaintenance(n.ID))
 }
 
 // yieldsTo reports whether the resources that other holds are unavailable to the reservation.
 func (s *Selector) yieldsTo(other *partition.Reservation) bool {
 	v := s.value
-	mayShare := func(r *partition.Reservation) bool { return r.HasFlag(partition.FlagOverlap) || r.IsMaintenance() }
 	exclusive := s.onlyFree || !mayShare(v) && !mayShare(other)
 	return other.Name != v.Name && exclusive && s.firstOverlap(other) != 0
 }
@@ -88,8 +110,10 @@ func (s *Selector) licensesFitAt(at job.Time) bool {
 	for _, l := range s.snap.Cluster().Licenses {
 		left[l.Name] = int64(l.Total)
 	}
+	instant := partition.Reservation{Start: at, End: at + 1}
 	for other := range s.snap.Reservations() {
-		if other.Name != s.value.Name && other.At(s.now).Overlaps(at, at+1) {
+		competes := other.Name != s.value.Name && len(other.Licenses) > 0
+		if competes && firstCoincidence(instant, *other.At(s.now), s.timeZone()) != 0 {
 			for _, l := range other.Licenses {
 				left[l.Name] -= int64(l.Count)
 			}

@@ -66,7 +66,7 @@ func (s *Selector) allocateCores(d *Demand) bool {
 		}
 	} else {
 		for _, name := range s.PartitionNodes() {
-			if n := s.snap.NodeByName(name); n.Available() && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
+			if n := s.snap.NodeByName(name); s.isSelectable(n) && s.hasFeatures(n) && s.FreeCores(n.ID) > 0 {
 				nodes = append(nodes, n)
 			}
 		}

@@ -40,7 +40,7 @@ func (s *Selector) allocateGRES(d *Demand) bool {
 	left := slices.Clone(d.GRES)
 	var shares []nodeShare
 	for _, name := range names {
-		if n := s.snap.NodeByName(name); d.NodesNamed || n.Available() && s.hasFeatures(n) {
+		if n := s.snap.NodeByName(name); d.NodesNamed || s.isSelectable(n) && s.hasFeatures(n) {
 			if p, ok := s.takeShare(n, d, left, count-len(shares)); ok {
 				shares = append(shares, p)
 			} else if d.NodesNamed {

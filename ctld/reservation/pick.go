@@ -55,7 +55,7 @@ func (s *Selector) candidates() []*partition.Node {
 	for _, name := range s.PartitionNodes() {
 		n := s.snap.NodeByName(name)
 		switch held := slices.Contains(s.value.Nodes, n.ID); {
-		case !n.Available() || s.Overlaps(n.ID) || s.IsBusy(n.ID):
+		case !s.isSelectable(n) || s.Overlaps(n.ID) || s.IsBusy(n.ID):
 		case held && s.snap.NodeUse(n.ID) != nil:
 			used = append(used, n)
 		case held:

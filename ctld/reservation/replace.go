@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/gres"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -11,21 +12,23 @@ import (
 
 // ReplaceNodes returns a copy of r in which unavailable nodes, and with REPLACE also nodes that
 // run jobs, are replaced by idle nodes as far as there are any. It returns false if nothing
-// changes. Explicitly named nodes are never replaced.
+// changes. Explicitly named nodes are never replaced, and nodes under maintenance never replace
+// others. justAllocated lists nodes that count as running jobs even if snap shows none there.
 //
 // A node promised to a pending job may replace only an unavailable node. Otherwise the
 // reservation's jobs could starve a large job.
-func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation) (*partition.Reservation, bool) {
+func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, justAllocated ...job.NodeID) (*partition.Reservation, bool) {
 	if keepsNodes(r) {
 		return nil, false
 	}
 	next := *r
 	s := NewSelector(snap, now, &next)
+	allocated := setof.List(justAllocated)
 	busy := func(id job.NodeID) bool {
 		for range snap.JobsOnNode(id) {
 			return true
 		}
-		return false
+		return allocated[id]
 	}
 	var kept, lost, used []string
 	// Cores and GRES by node name, if the reservation does not hold whole nodes.
@@ -62,7 +65,7 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation) 
 		if replaced >= len(lost) || slices.Contains(r.Nodes, n.ID) {
 			continue
 		}
-		idle := n.Available() && !busy(n.ID) && !s.Overlaps(n.ID)
+		idle := n.Available() && !busy(n.ID) && !s.Overlaps(n.ID) && !s.underMaintenance(n.ID)
 		old := lost[replaced]
 		if !idle || !s.canReplace(n, snap.NodeByName(old)) {
 			continue

@@ -8,6 +8,7 @@ package reservation
 
 import (
 	"slices"
+	"time"
 
 	"muster/gres"
 	"muster/internal/hostlist"
@@ -31,11 +32,14 @@ type Selector struct {
 	value *partition.Reservation
 	// onlyFree forbids sharing with other reservations and jobs even if the flags allow it.
 	onlyFree bool
+	overlaps map[string]job.Time // results of firstOverlap, by reservation name
+	zone     *time.Location      // loaded on first use
 }
 
-// NewSelector returns a Selector that reads and modifies r in place.
+// NewSelector returns a Selector that reads and modifies r in place. r's times and recurrence must
+// be final before any method other than SetNodes and PartitionNodes is called.
 func NewSelector(snap *state.Snapshot, now job.Time, r *partition.Reservation) *Selector {
-	return &Selector{snap: snap, now: now, value: r}
+	return &Selector{snap: snap, now: now, value: r, overlaps: map[string]job.Time{}}
 }
 
 // Demand holds the amounts requested for a reservation. Zero values mean not requested.

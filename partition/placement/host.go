@@ -39,7 +39,11 @@ func NewHost(n *partition.Node) *Host {
 	h.Threads = int(h.Size.ThreadsPerCore)
 	h.total = Resources{Cores: h.Cores, MemoryMB: int64(h.Size.MemoryMB) - int64(h.Size.MemSpecMB)}
 	for i, k := range h.Kinds {
-		h.total.Devices = append(h.total.Devices, int64(k.Total))
+		allocatable := int64(k.Total)
+		if k.NoConsume {
+			allocatable = 0
+		}
+		h.total.Devices = append(h.total.Devices, allocatable)
 		if k.Name == "gpu" {
 			h.GPUs = append(h.GPUs, i)
 		} else if slices.ContainsFunc(n.GRES.Devices, func(d gres.Device) bool { return d.Linked && d.Name == k.Name }) {
@@ -81,6 +85,9 @@ func (h *Host) buildKey() string {
 	}
 	for _, k := range h.Kinds {
 		b = binary.AppendUvarint(append(append(append(append(b, k.Name...), ':'), k.Type...), ':'), k.Total)
+		if k.NoConsume {
+			b = append(b, '=')
+		}
 	}
 	for _, s := range h.Sockets {
 		for _, k := range h.GPUs {

@@ -60,6 +60,12 @@ func (req *Requirements) WantsShards() bool {
 	return req.GRES.Node.Count(gres.Shard)+req.GRES.Task.Count(gres.Shard)+req.GRES.Job.Count(gres.Shard) > 0
 }
 
+// WantsGRES reports whether the job requests the given kind of GRES per node or per task.
+func (req *Requirements) WantsGRES(kind *gres.Kind) bool {
+	accepts := func(it gres.Item) bool { return it.Count > 0 && it.Accepts(kind) }
+	return slices.ContainsFunc(req.GRES.Node, accepts) || slices.ContainsFunc(req.GRES.Task, accepts)
+}
+
 // GRESRequirements lists the GRES that a job needs per node, per task and per job.
 type GRESRequirements struct{ Node, Task, Job gres.Spec }
 
@@ -69,10 +75,10 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	req := &Requirements{
 		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
 		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
-		CPUsPerGPU: int(r.GRES.CPUsPerGPU), MinCPUs: int(s.MinCPUsPerNode),
+		CPUsPerGPU: int(pol.CPUsPerGPUFor(r, p)), MinCPUs: int(s.MinCPUsPerNode),
 		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
 		ThreadsUsed: r.UsableThreads(), Overcommit: s.Overcommit,
-		Memory: memoryOrDefault(r.Memory, p, pol), WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
+		Memory: memoryOrDefault(r, p, pol), WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
 		Spread: r.Placement.Spread, UseMinNodes: r.Placement.UseMinNodes, Contiguous: r.Placement.Contiguous,
 		CoreSpec: int(s.CoreSpec),
 	}
@@ -162,7 +168,7 @@ func (req *Requirements) setNodeCounts(s *job.Size, named int) {
 // setGRES normalizes the request's four GRES lists. Per-socket counts become per-node counts,
 // since --gpus-per-socket requires --sockets-per-node. Several counts for one GRES name describe
 // the same devices, so only one is kept: per node, else per task, else per job, else per socket.
-// The commands have already checked that they agree.
+// Admission has already checked that they agree.
 func (req *Requirements) setGRES(g *job.GRESRequest, s *job.Size) {
 	req.GRES.Node = g.PerNode
 	bySocket := withoutNames(withoutNames(g.PerSocket, g.PerNode), g.PerJob)
@@ -174,6 +180,20 @@ func (req *Requirements) setGRES(g *job.GRESRequest, s *job.Size) {
 	}
 	req.GRES.Task = withoutNames(g.PerTask, req.GRES.Node)
 	req.GRES.Job = withoutNames(withoutNames(g.PerJob, req.GRES.Node), req.GRES.Task)
+	for _, it := range g.PerTask {
+		req.limitTasksPerNode(req.GRES.Node.Count(it.Name), g.PerTask.Count(it.Name))
+	}
+}
+
+// limitTasksPerNode allows a node only as many tasks as its share of a GRES can supply.
+func (req *Requirements) limitTasksPerNode(perNode, perTask uint64) {
+	if perNode == 0 || perTask == 0 {
+		return
+	}
+	tasks := int(min(max(1, perNode/perTask), math.MaxUint16))
+	if req.TasksPerNode == 0 || tasks < req.TasksPerNode {
+		req.TasksPerNode = tasks
+	}
 }
 
 // withoutNames returns the items of list whose GRES name is not in other.
@@ -186,10 +206,9 @@ func withoutNames(list, other gres.Spec) (rest gres.Spec) {
 	return rest
 }
 
-// memoryOrDefault returns m if it is set, else the partition's default, else the cluster's, else
-// all of the node's memory.
-func memoryOrDefault(m job.Memory, p *partition.Partition, pol *partition.Policy) job.Memory {
-	m = cmp.Or(m.Normalized(), p.DefMemory.Normalized(), pol.DefMemory.Normalized())
+// memoryOrDefault returns the requested or default memory, or else all of the node's memory.
+func memoryOrDefault(r *job.Request, p *partition.Partition, pol *partition.Policy) job.Memory {
+	m := pol.MemoryFor(r, p)
 	switch {
 	case m.Per != job.MemoryUnset:
 	case pol.TrackMemory:

@@ -77,7 +77,7 @@ func (l *Tracker) QuickCheck(in Scope, subject uint32, want *MinUsage, limit job
 		return false
 	}
 	c := slot(&l.cache.byNumber[in], int(subject)).subjectLimits
-	if c == nil || !c.onlyLimits() || !c.exact && l.checks[c] == nil {
+	if c == nil || !c.onlyLimits() || c.billing || !c.exact && l.checks[c] == nil {
 		return false
 	}
 	*s = headroom{l.computeAllowance(c), l.starts + 1}

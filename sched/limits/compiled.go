@@ -107,6 +107,7 @@ type subjectLimits struct {
 	minReservePriority uint64             // minimum priority for a backfill reservation
 	shared             []int              // see Tracker.SharedBuckets
 	timed              []string           // TRES whose resource-minutes are limited
+	billing            bool               // billing or billing-minutes are limited
 }
 
 // onlyLimits reports whether limits are the only checks that the subject's jobs must pass.
@@ -191,11 +192,15 @@ func (c *subjectLimits) addMinuteLimits(limits accounting.TRESList) {
 	for _, a := range limits {
 		c.exact = false
 		c.timed = append(c.timed, a.Name)
+		c.billing = c.billing || a.Name == "billing"
 	}
 }
 
 // addCounter adds a counter for a bucket if it has any limits.
 func (c *subjectLimits) addCounter(bucketID int, jobs accounting.Bound, amounts accounting.TRESList) {
+	if _, limited := amounts.Get("billing"); limited {
+		c.billing = true
+	}
 	if jobs != 0 || len(amounts) > 0 {
 		c.list = append(c.list, newCounter(bucketID, jobs, amounts))
 	}

@@ -86,6 +86,12 @@ func (l *Tracker) usageAt(bucketID int) *accounting.InUse {
 	return use
 }
 
+// LimitsBilling reports whether a subject's billing is limited in a partition. If so, the usage
+// passed to CheckMinimum should include the job's billing there, and QuickCheck always fails.
+func (l *Tracker) LimitsBilling(p *Subject, partition string) bool {
+	return l.limitsForSubject(p, partition).billing
+}
+
 // CheckMinimum returns why a subject's job with the given minimum usage cannot start in a
 // partition on any nodes, or a zero Refusal.
 func (l *Tracker) CheckMinimum(p *Subject, usage *accounting.InUse, partition string, limit job.Minutes) accounting.Refusal {

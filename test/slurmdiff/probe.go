@@ -33,6 +33,7 @@ type probeSuite struct {
 func probeSuites() []probeSuite {
 	return []probeSuite{
 		optionsSuite(),
+		admissionSuite(),
 		exitSuite(),
 		spellingSuite(),
 		signalSuite(),

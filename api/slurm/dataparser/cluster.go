@@ -104,8 +104,8 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.String("gres", format.NodeGRES(n))
 	w.String("gres_drained", "N/A")
 	w.String("gres_used", format.NodeGRESUsed(n))
-	w.String("instance_id", "")
-	w.String("instance_type", "")
+	w.String("instance_id", n.InstanceID)
+	w.String("instance_type", n.InstanceType)
 	w.SetNumber("last_busy", n.LastBusy.Unix())
 	w.String("mcs_label", "")
 	w.Int("specialized_memory", int64(s.MemSpecMB))
@@ -185,7 +185,7 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 	w.Map("defaults", func() {
 		writeMemoryLimit(w, p.DefMemory)
 		writeTimeLimit(w, "time", p.DefaultTime)
-		w.String("job", "")
+		w.String("job", p.GPUDefaults.String())
 	})
 	w.Strings("flags", partitionFlags(p))
 	w.Map("partition", func() {

@@ -89,7 +89,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Number("cpu_frequency_minimum", false, false, 0)
 	w.Number("cpu_frequency_maximum", false, false, 0)
 	w.Number("cpu_frequency_governor", false, false, 0)
-	w.String("cpus_per_tres", perGPU("gres/gpu:", uint64(q.GRES.CPUsPerGPU)))
+	w.String("cpus_per_tres", format.CPUsPerTRES(r))
 	w.String("cron", q.Cron.Spec)
 	w.SetNumber("deadline", q.Timing.Deadline.Unix())
 	w.SetNumber("delay_boot", 0)
@@ -141,7 +141,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.SetNumber("max_cpus", 0)
 	w.SetNumber("max_nodes", int64(q.Size.MaxNodes))
 	w.String("mcs_label", "")
-	w.String("memory_per_tres", memoryPerGPU(r))
+	w.String("memory_per_tres", format.MemoryPerTRES(r))
 	w.Int("memory_update_delay", 0)
 	w.Int("memory_update_margin", 0)
 	w.String("name", r.Name)
@@ -177,7 +177,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Bool("requeue", q.Requeue)
 	w.SetNumber("resize_time", 0)
 	w.Int("restart_cnt", int64(r.Attempt))
-	w.String("resv_name", r.Reservation)
+	w.String("resv_name", format.Reservations(r))
 	w.String("scheduled_nodes", r.SchedNodes)
 	w.Int("segment_size", int64(q.Placement.Segment))
 	w.String("selinux_context", "")
@@ -256,14 +256,6 @@ func jobFlags(r *api.JobRecord, q *job.Request) []string {
 		}
 	}
 	return out
-}
-
-// perGPU formats a per-GPU amount after prefix, or returns "" if n is 0.
-func perGPU(prefix string, n uint64) string {
-	if n == 0 {
-		return ""
-	}
-	return prefix + decimal(n)
 }
 
 // writeExitCode writes the exit status of a job or step.
@@ -390,11 +382,4 @@ func valueIf(b bool, n uint64) int64 {
 		return 0
 	}
 	return int64(n)
-}
-
-func memoryPerGPU(r *api.JobRecord) string {
-	if r.Memory.Per != job.MemoryPerGPU {
-		return ""
-	}
-	return perGPU("gres/gpu:", r.Memory.MB)
 }

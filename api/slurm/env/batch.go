@@ -38,6 +38,7 @@ type Job struct {
 	UID, GID    uint32
 	Group       string
 	Request     *job.Request
+	GPUDefaults job.GPUDefaults // the defaults that apply to the job
 	Nodes       []NodeTasks
 	Node        string // name of the local node
 	// Address is the local node's position in the network topology, and AddressPattern names the
@@ -170,7 +171,7 @@ func yesNo(b bool) string {
 // a task count, this is the number of tasks that fit on those CPUs.
 func (j *Job) displayedTasks(n *NodeTasks) uint32 {
 	s := &j.Request.Size
-	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.GRES.CPUsPerGPU > 0) {
+	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.GRES.CPUsPerGPU > 0 || j.GPUDefaults.CPUs > 0) {
 		return max(1, n.CPUs/uint32(max(1, s.CPUsPerTask)))
 	}
 	return max(1, n.Tasks)
@@ -354,6 +355,7 @@ func (j *Job) setMemory(e *environ) {
 		e.setUint("SLURM_MEM_PER_CPU", m.MB)
 	case m.Per == job.MemoryPerGPU:
 		e.setUint("SLURM_MEM_PER_GPU", m.MB)
+	case j.GPUDefaults.MemoryMB > 0: // Slurm sets no variable, so steps share the job's memory
 	case j.MemoryMB > 0 && j.CPUs > 0:
 		e.setUint("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.Request.UsableCPUs(j.CPUs, j.Cores)))
 	}

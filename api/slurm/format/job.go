@@ -324,3 +324,35 @@ func restartCount(r *api.JobRecord) uint32 {
 	}
 	return r.Attempt
 }
+
+// Reservations returns the reservation that a job runs in or requests. As in Slurm, a job that
+// requests several keeps showing all of them after it starts.
+func Reservations(r *api.JobRecord) string {
+	if r.Request != nil && strings.Contains(r.Request.Reservation, ",") {
+		return r.Request.Reservation
+	}
+	return r.Reservation
+}
+
+// CPUsPerTRES returns a job's CPUs per GPU in Slurm's notation, or "" if it has none. Slurm omits
+// the prefix "gres/" from a default.
+func CPUsPerTRES(r *api.JobRecord) string {
+	switch {
+	case r.GPUDefaults.CPUs > 0:
+		return "gpu:" + decimal(r.GPUDefaults.CPUs)
+	case r.Request != nil && r.Request.GRES.CPUsPerGPU > 0:
+		return "gres/gpu:" + decimal(r.Request.GRES.CPUsPerGPU)
+	}
+	return ""
+}
+
+// MemoryPerTRES is like CPUsPerTRES for a job's memory per GPU, in MB.
+func MemoryPerTRES(r *api.JobRecord) string {
+	switch {
+	case r.GPUDefaults.MemoryMB > 0:
+		return "gpu:" + decimal(r.GPUDefaults.MemoryMB)
+	case r.Memory.Per == job.MemoryPerGPU:
+		return "gres/gpu:" + decimal(r.Memory.MB)
+	}
+	return ""
+}

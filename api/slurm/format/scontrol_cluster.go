@@ -23,6 +23,9 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	if n.Arch != "" {
 		w.add("Arch", n.Arch)
 	}
+	if n.CPUBind != "" {
+		w.add("CpuBind", n.CPUBind)
+	}
 	w.add("CoresPerSocket", decimal(s.CoresPerSocket)+" ")
 	effective := s.CPUs - min(s.CPUs, uint32(s.CoreSpec)*uint32(max(s.ThreadsPerCore, 1)))
 	w.newLine("CPUAlloc", decimal(n.Used.CPUs)).add("CPUEfctv", decimal(effective)).add("CPUTot", decimal(s.CPUs)).add("CPULoad", load)
@@ -75,7 +78,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	return w.end()
 }
 
-// writeNodeNotes writes a node's comment, extra text, reason and reservation, if set.
+// writeNodeNotes writes a node's comment, extra text, reason, instance and reservation, if set.
 func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	if n.Comment != "" {
 		w.newLine("Comment", n.Comment)
@@ -85,6 +88,14 @@ func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	}
 	if n.Reason != "" {
 		w.newLine("Reason", n.Reason+" ["+orDefault(n.ReasonBy, "root")+"@"+formatTime(x, n.ReasonAt, "Unknown")+"]")
+	}
+	switch {
+	case n.InstanceID != "" && n.InstanceType != "":
+		w.newLine("InstanceId", n.InstanceID).add("InstanceType", n.InstanceType)
+	case n.InstanceID != "":
+		w.newLine("InstanceId", n.InstanceID+" ")
+	case n.InstanceType != "":
+		w.newLine("InstanceType", n.InstanceType)
 	}
 	if n.Reservation != "" {
 		w.newLine("ReservationName", n.Reservation)
@@ -106,7 +117,11 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	} else {
 		w.add("AllowQos", joinOrDefault(p.AllowQOS, "ALL"))
 	}
-	w.newLine("AllocNodes", "ALL").add("Default", yesNo(p.Default)).add("QoS", orDefault(p.QOS, "N/A"))
+	w.newLine("AllocNodes", "ALL").add("Default", yesNo(p.Default))
+	if p.CPUBind != "" {
+		w.add("CpuBind", p.CPUBind+" ")
+	}
+	w.add("QoS", orDefault(p.QOS, "N/A"))
 	if p.Alternate != "" {
 		w.newLine("Alternate", p.Alternate)
 	}
@@ -141,7 +156,7 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 		add("OverSubscribe", sharing)
 	w.newLine("OverTimeLimit", "NONE").add("PreemptMode", orDefault(strings.ToUpper(p.PreemptMode), "OFF"))
 	w.newLine("State", p.State).add("TotalCPUs", decimal(p.Total.CPUs)).add("TotalNodes", decimal(p.Total.Nodes)).add("SelectTypeParameters", "NONE")
-	w.newLine("JobDefaults", null)
+	w.newLine("JobDefaults", orNull(p.GPUDefaults.String()))
 	defKey, defMem := memoryPair("DefMem", p.DefMemory)
 	maxKey, maxMem := memoryPair("MaxMem", p.MaxMemory)
 	w.newLine(defKey, defMem).add(maxKey, maxMem)
@@ -176,7 +191,7 @@ func AppendReservation(dst []byte, x *Context, r *api.ReservationRecord, oneLine
 	}
 	tres := api.Resources{CPUs: r.CPUs, GRES: r.GRES}
 	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &tres, x.Unit))))
-	w.newLine("AllowedPartitions", null).add("QOS", joinOrDefault(r.QOS, null))
+	w.newLine("AllowedPartitions", joinOrDefault(r.AllowedPartitions, null)).add("QOS", joinOrDefault(r.QOS, null))
 	w.newLine("Users", joinOrDefault(r.Users, null)).add("Groups", joinOrDefault(r.Groups, null)).add("Accounts", joinOrDefault(r.Accounts, null)).add("Licenses", orNull(Licenses(r.Licenses))).
 		add("State", ReservationState(x, r)).add("BurstBuffer", null)
 	delay := null

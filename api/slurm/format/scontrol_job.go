@@ -153,8 +153,8 @@ func writeJobResources(w *recordWriter, x *Context, r *api.JobRecord, q *job.Req
 	if q.Placement.Prefer != "" {
 		w.newLine("Prefer", q.Placement.Prefer)
 	}
-	if r.Reservation != "" {
-		w.newLine("Reservation", r.Reservation)
+	if names := Reservations(r); names != "" {
+		w.newLine("Reservation", names)
 	}
 	w.newLine("OverSubscribe", OverSubscribe(q)).add("Exclusive", Exclusive(q)).add("Contiguous", boolDigit(q.Placement.Contiguous)).
 		add("Licenses", orNull(q.Licenses)).add("LicensesAlloc", orNull(allocatedLicenses(r))).add("Network", null)
@@ -177,7 +177,7 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
 			name := deviceName(&d)
-			if counts[name] == 0 {
+			if _, seen := counts[name]; !seen {
 				total = append(total, name)
 			}
 			counts[name] += d.Count
@@ -193,7 +193,10 @@ func writeNodeAllocations(w *recordWriter, a *job.Allocation) {
 		for k := range n.GRES {
 			d := &n.GRES[k]
 			text := deviceName(d) + ":" + decimal(d.Count)
-			if d.Index != nil {
+			switch {
+			case d.Count == 0: // not consumable
+				text = deviceName(d) + "(CNT:0)"
+			case d.Index != nil:
 				text += "(IDX:" + slurm.FormatIndices(d.Index) + ")"
 			}
 			devices = append(devices, text)
@@ -259,13 +262,8 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 		w.newLine("Switches", decimal(n)+"@"+string(slurm.AppendDuration(nil, int64(cmp.Or(q.Placement.SwitchWait, defaultSwitchWait)))))
 	}
 	writeJobFlags(w, q)
-	if q.GRES.CPUsPerGPU != 0 {
-		w.newLine("CpusPerTres", "gres/gpu:"+decimal(q.GRES.CPUsPerGPU))
-	}
-	if r.Memory.Per == job.MemoryPerGPU {
-		w.newLine("MemPerTres", "gres/gpu:"+decimal(r.Memory.MB))
-	}
 	for _, p := range [][2]string{
+		{"CpusPerTres", CPUsPerTRES(r)}, {"MemPerTres", MemoryPerTRES(r)},
 		{"TresBind", TRESBind(q)}, {"TresFreq", q.GRES.Freq},
 		{"TresPerJob", job.FormatTRES(q.GRES.PerJob, ":")}, {"TresPerNode", q.GRES.PerNodeText()},
 		{"TresPerSocket", job.FormatTRES(q.GRES.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},

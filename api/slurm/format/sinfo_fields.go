@@ -1,6 +1,7 @@
 package format
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -367,9 +368,25 @@ func NodeGRES(n *api.NodeRecord) string {
 		if g.Type != "" {
 			dst = append(append(dst, ':'), g.Type...)
 		}
-		dst = strconv.AppendUint(append(dst, ':'), g.Count, 10)
+		if slices.Contains(n.NoConsume, g.Name) {
+			dst = append(dst, ":no_consume"...)
+		}
+		dst = appendGRESCount(append(dst, ':'), g.Count)
 	}
 	return string(dst)
+}
+
+// appendGRESCount appends a count with the largest suffix, a power of 1024, that divides it.
+func appendGRESCount(dst []byte, count uint64) []byte {
+	suffix := ""
+	for _, next := range []string{"K", "M", "G", "T"} {
+		if count == 0 || count%1024 != 0 {
+			break
+		}
+		count /= 1024
+		suffix = next
+	}
+	return append(strconv.AppendUint(dst, count, 10), suffix...)
 }
 
 // NodeGRESUsed formats a node's allocated GRES with their indexes, such as gpu:a100:2(IDX:0,3).

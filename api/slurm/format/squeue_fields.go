@@ -111,7 +111,7 @@ func jobIdentityFields() []jobField {
 		{Name: "Name", Letter: 'j', Header: "NAME", Text: stringField(func(r *api.JobRecord) string { return r.Name })},
 		{Name: "Partition", Letter: 'P', Header: "PARTITION", Text: stringField(func(r *api.JobRecord) string { return r.Partition })},
 		{Name: "QOS", Letter: 'q', Header: "QOS", Text: stringField(func(r *api.JobRecord) string { return r.QOS })},
-		{Name: "Reservation", Letter: 'v', Header: "RESERVATION", Text: stringField(func(r *api.JobRecord) string { return r.Reservation })},
+		{Name: "Reservation", Letter: 'v', Header: "RESERVATION", Needs: needRequest, Text: stringField(Reservations)},
 		{Name: "SLUID", Letter: 's', Header: "SLUID", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte { return AppendSLUID(dst, r.SLUID) }},
 		{Name: "UserId", Letter: 'U', Header: "UID", Text: uintField(func(r *api.JobRecord) uint32 { return r.Owner.UID })},
 		{Name: "UserName", Letter: 'u', Header: "USER", Text: stringField(func(r *api.JobRecord) string { return r.Owner.User })},
@@ -219,20 +219,10 @@ func jobSizeFields() []jobField {
 		{Name: "CoreSpec", Letter: 'X', Header: "CORE_SPEC", Needs: needRequest, Text: requestField(appendCoreSpec)},
 		{Name: "CPUsPerTask", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
 		{Name: "cpus-per-task", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
-		{Name: "cpus-per-tres", Header: "CPUS_PER_TRES", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
-			if q.GRES.CPUsPerGPU == 0 {
-				return append(dst, "N/A"...)
-			}
-			return appendUint(append(dst, "gres/gpu:"...), q.GRES.CPUsPerGPU)
-		})},
+		{Name: "cpus-per-tres", Header: "CPUS_PER_TRES", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return orDefault(CPUsPerTRES(r), "N/A") })},
 		{Name: "MaxCPUs", Header: "MAX_CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
 		{Name: "MaxNodes", Header: "MAX_NODES", Text: uintField(func(r *api.JobRecord) uint32 { return max(r.Count.MaxNodes, min(r.Count.Nodes, 1)) })},
-		{Name: "mem-per-tres", Header: "MEM_PER_TRES", Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
-			if r.Memory.Per != job.MemoryPerGPU {
-				return append(dst, "N/A"...)
-			}
-			return appendUint(append(dst, "gres/gpu:"...), r.Memory.MB)
-		}},
+		{Name: "mem-per-tres", Header: "MEM_PER_TRES", Text: stringField(func(r *api.JobRecord) string { return orDefault(MemoryPerTRES(r), "N/A") })},
 		{Name: "MinCPUs", Letter: 'c', Header: "MIN_CPUS", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, MinCPUs(q)) })},
 		{Name: "MinMemory", Letter: 'm', Header: "MIN_MEMORY", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
 			return slurm.AppendSize(dst, r.Memory.MB, slurm.Mega, x.Unit)

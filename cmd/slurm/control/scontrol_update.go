@@ -241,12 +241,20 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 	if code := sendChange(in, o, updateMethod(entity), request, &reply); code != 0 {
 		return code
 	}
+	if slices.ContainsFunc(request.Pairs, setsCPUBind) {
+		fmt.Fprintln(in.Stderr, "scontrol: warning: CpuBind is recorded but has no effect; bind tasks with srun --cpu-bind")
+	}
 	code := reportFailures(in, o, &reply)
 	jobWasUpdated := code == 0 && entity == slurm.UpdateJob && action == "update"
 	if jobs, resized := resizedJobs(request.Pairs); resized && jobWasUpdated {
 		return writeResizeScripts(in, jobs)
 	}
 	return code
+}
+
+// setsCPUBind reports whether p gives a node or partition a default task binding.
+func setsCPUBind(p api.Pair) bool {
+	return p.Name == "CpuBind" && p.Value != "" && !strings.EqualFold(p.Value, "off")
 }
 
 // checkRequiredFields reports whether pairs contain the fields needed to create an object, and

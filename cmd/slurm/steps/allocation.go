@@ -382,7 +382,7 @@ func (a *Allocation) Environment(base []string) []string {
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
 		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
 		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
-		Start: r.Times.Start, End: r.Times.LimitEnd,
+		Start: r.Times.Start, End: r.Times.LimitEnd, GPUDefaults: r.GPUDefaults,
 	}
 	if len(a.Components) > 1 {
 		j.Het = hetEnvironment(a.Components)

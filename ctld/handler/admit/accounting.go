@@ -93,7 +93,7 @@ func (s *submission) checkLimits(out *state.NewJob) error {
 		return nil
 	}
 	req := &out.Request
-	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Want: accounting.MinRequested(req)}
+	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Want: accounting.InUse{Submitted: 1}}
 	if out.Tasks != nil {
 		limitReq.Want.Submitted = uint64(out.Tasks.Len())
 	}
@@ -110,12 +110,15 @@ func (s *submission) defaultTimeLimit(req *job.Request, limitReq accounting.Limi
 }
 
 // checkLimitsIn checks a job against the limits of its association and QOS. The submit limits count
-// the jobs in others, and are skipped if others is nil.
+// the jobs in others, and are skipped if others is nil. Of limitReq.Want, only Submitted is used.
 func (s *submission) checkLimitsIn(others accounting.InUseSource, req *job.Request, limitReq accounting.LimitRequest) error {
 	rules := s.snap.Rules()
-	limitReq.Want = accounting.EnforcedUse(req, limitReq.Want)
+	submitted := limitReq.Want.Submitted
 	for _, limitReq.Partition = range req.Partitions { // as in Slurm, the job must pass in every partition
-		if p := s.snap.Partition(limitReq.Partition); p != nil && !req.Timing.ByAdmin {
+		p := s.snap.Partition(limitReq.Partition)
+		limitReq.Want = accounting.EnforcedUse(req, accounting.MinRequested(req, p, &s.cluster.Policy))
+		limitReq.Want.Submitted = submitted
+		if p != nil && !req.Timing.ByAdmin {
 			limitReq.Wall = p.TimeLimitFor(req)
 		}
 		var violation accounting.Refusal
@@ -193,7 +196,7 @@ func (u *jobUpdate) checkLimits(account, qos string) error {
 		return nil
 	}
 	req := &u.request
-	limitReq := accounting.LimitRequest{Account: account, User: u.owner.User, QOS: qos, Want: accounting.MinRequested(req)}
+	limitReq := accounting.LimitRequest{Account: account, User: u.owner.User, QOS: qos}
 	limitReq.Want.Submitted = u.tasks
 	before := req.Timing
 	u.defaultTimeLimit(req, limitReq)

@@ -218,17 +218,29 @@ func (s *submission) checkNodes(req *job.Request) error {
 	return nil
 }
 
-// checkReservation checks that every requested reservation exists and admits the user.
+// checkReservation checks that every requested reservation exists and admits the job in at least
+// one of its partitions.
 func (s *submission) checkReservation(req *job.Request, account, qos string) error {
 	if req.Reservation == "" {
 		return nil
 	}
+	requester := s.requester(account, qos)
 	for name := range strings.SplitSeq(req.Reservation, ",") {
 		r := s.snap.Reservation(name)
+		acceptsIn := func(partition string) bool {
+			requester.Partition = partition
+			return r.AcceptsJobsFrom(requester)
+		}
 		switch {
-		case r == nil, s.r.HidesReservation(s.snap, name) && !r.AcceptsJobsFrom(s.requester(account, qos)):
+		case r == nil:
 			return api.Invalid(slurm.TextReservation)
-		case !r.AcceptsJobsFrom(s.requester(account, qos)):
+		case len(req.Partitions) == 0, slices.ContainsFunc(req.Partitions, acceptsIn): // checkPartitions rejects the former
+		case s.r.HidesReservation(s.snap, name):
+			return api.Invalid(slurm.TextReservation)
+		case r.FloatOffset == 0 && r.PermitsOwner(requester):
+			return &api.Error{Kind: api.ErrDenied, Text: textReservationProblem + "\n" + slurm.TextNodeConfig,
+				Hint: fmt.Sprintf("reservation %s does not admit the job's QOS or partition; see scontrol show reservation", name)}
+		default:
 			return api.Denied(slurm.TextReservationUse)
 		}
 	}

@@ -20,6 +20,9 @@ const textPartitionLimits = "Requested partition configuration not available now
 // textPartitionDown is Slurm's message for a partition that accepts jobs but starts none.
 const textPartitionDown = "Partition in DOWN state"
 
+// textReservationProblem is Slurm's message for a job that cannot run in its reservation.
+const textReservationProblem = "Problem using reservation"
+
 // checkPartitions checks that all the job's partitions exist and that at least one (every one,
 // with EnforcePartLimits=ALL) accepts new jobs, admits the user and could run the job if it were
 // empty. The last check is skipped for a held job, which may be changed before it is released.
@@ -153,7 +156,7 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 		return 0, s.nodeConfigError(need, nil, true)
 	}
 	if missing != "" && s.bindingReservation(req) != nil {
-		return 0, &api.Error{Kind: api.ErrInvalid, Text: "Problem using reservation\n" + slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not part of reservation %s in partition %s", missing, req.Reservation, p.Name)}
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: textReservationProblem + "\n" + slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not part of reservation %s in partition %s", missing, req.Reservation, p.Name)}
 	}
 	if missing != "" {
 		return 0, &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig, Hint: fmt.Sprintf("node %s is not in partition %s", missing, p.Name)}
@@ -166,7 +169,9 @@ func (s *submission) checkFeasible(req *job.Request, p *partition.Partition) (no
 	if placed, _, ok := placer.Place(need, hosts); ok {
 		return max(len(placed), counted), nil
 	}
-	if need.MaxNodes == 0 && need.Tasks > need.MinNodes {
+	// Each node needs one of the per-job GRES, so a larger partition may not help.
+	cappedByGRES := need.MaxUsableNodes() < need.Tasks && need.MaxUsableNodes() <= len(hosts)
+	if need.MaxNodes == 0 && need.Tasks > need.MinNodes && !cappedByGRES {
 		small := *need
 		small.Tasks = need.MinNodes
 		if _, _, ok := placer.Place(&small, hosts); ok {

@@ -236,7 +236,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 // checkOptions runs the checks that do not depend on a partition.
 func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
-		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, s.checkLicenses, s.checkFeatures, s.checkNodes,
+		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes,
 	} {
 		if err := check(req); err != nil {
 			return err

@@ -60,7 +60,9 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)
-	if req.Source == snap.Cluster().Source {
+	sameText := req.Source == snap.Cluster().Source
+	// As in Slurm, scontrol reconfigure reverts changes made with scontrol even if the file is the same.
+	if sameText && !(req.RejectStale && hasScontrolChanges(snap)) {
 		reply.Unchanged = true
 		return r.Reply(&reply)
 	}
@@ -70,7 +72,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	if req.RejectStale {
 		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
-		if reason := file.staleReason(snap); reason != "" {
+		if reason := file.staleReason(snap); reason != "" && !sameText {
 			return staleFileError(req.Name, reason, reply.Serial, p.changes)
 		}
 		req.Base = reply.Serial // a concurrent change would make the file stale

@@ -158,7 +158,7 @@ func (p *preview) noteRevertedChanges(before *conf.File) {
 		}
 	}
 	if len(nodes) > 0 {
-		p.addEffect("node %s: weight and features changed with scontrol will be reverted to the file's values", hostlist.Compress(nodes))
+		p.addEffect("node %s: weight, features, GRES and CpuBind changed with scontrol will be reverted to the file's values", hostlist.Compress(nodes))
 	}
 }
 
@@ -203,6 +203,26 @@ func samePartition(a, b *partition.Partition) bool {
 	return bytes.Equal(wire.Encode(nil, &tt), wire.Encode(nil, &y))
 }
 
-func sameNode(a, b *partition.Node) bool {
-	return a.Weight == b.Weight && slices.Equal(a.Features, b.Features)
+// sameNode reports whether a node agrees with its definition in all settings that scontrol can
+// change and that applying a file resets.
+func sameNode(current, def *partition.Node) bool {
+	sameFeatures := slices.Equal(current.Features, def.Features) && slices.Equal(current.ActiveFeatures(), def.ActiveFeatures())
+	return sameFeatures && current.Weight == def.Weight && current.GRESOverride == nil && current.CPUBind == ""
+}
+
+// hasScontrolChanges reports whether any node or partition differs from the active configuration.
+func hasScontrolChanges(snap *state.Snapshot) bool {
+	c := snap.Cluster()
+	for i := range c.Nodes {
+		if def := &c.Nodes[i]; !sameNode(snap.NodeByName(def.Name), def) {
+			return true
+		}
+	}
+	for i := range c.Partitions {
+		def := &c.Partitions[i]
+		if current := snap.Partition(def.Name); current == nil || !samePartition(current, def) {
+			return true
+		}
+	}
+	return len(slices.Collect(snap.Partitions())) != len(c.Partitions)
 }

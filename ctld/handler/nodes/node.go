@@ -2,6 +2,8 @@ package nodes
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +11,8 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/ctld/service"
+	"muster/gres"
+	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"
 )
@@ -57,6 +61,9 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 	if len(cmd.Names) == 0 || len(fields) == 0 {
 		return api.Invalid("No changes specified")
 	}
+	if err := checkNodeValues(snap, cmd); err != nil {
+		return err
+	}
 	if cmd.State == "RESUME" && !slices.ContainsFunc(cmd.Names, func(name string) bool { return canResume(snap.NodeByName(name)) }) {
 		return api.Invalid(service.UpdateErrorPrefix + "Invalid node state transition")
 	}
@@ -68,6 +75,77 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request) erro
 		return &api.Error{Kind: api.ErrState, Text: service.UpdateErrorPrefix + service.ResultText(result.Code, result.Text)}
 	}
 	return r.Reply(&api.ChangeReply{})
+}
+
+// checkNodeValues checks the values of cmd that depend on its nodes.
+func checkNodeValues(snap *state.Snapshot, cmd *state.UpdateNodes) error {
+	for _, values := range [][]string{cmd.InstanceIDs, cmd.InstanceTypes} {
+		if len(values) > 1 && len(values) != len(cmd.Names) {
+			return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + slurm.TextNodeName,
+				Hint: fmt.Sprintf("%d instances for %d nodes; give one for all nodes or one for each", len(values), len(cmd.Names))}
+		}
+	}
+	if !cmd.SetGRES {
+		return nil
+	}
+	for _, name := range cmd.Names {
+		if _, err := snap.NodeByName(name).FullGRES().Resize(cmd.GRES); err != nil {
+			return invalidGRESError(err)
+		}
+	}
+	return nil
+}
+
+// invalidGRESError returns Slurm's error for a node's GRES, with the reason in err as its hint.
+func invalidGRESError(err error) error {
+	return &api.Error{Kind: api.ErrInvalid, Text: service.UpdateErrorPrefix + gres.ErrorText, Hint: strings.TrimPrefix(err.Error(), gres.ErrorText+": ")}
+}
+
+// parseNodeGRES parses Gres=. It ignores no_consume, which only cluster.toml can change.
+func parseNodeGRES(value string) (gres.Spec, error) {
+	items := strings.Split(value, ",")
+	for i := range items {
+		items[i], _ = gres.CutNoConsume(items[i])
+	}
+	spec, err := gres.ParseSpec(strings.Join(items, ","))
+	if err != nil {
+		return nil, invalidGRESError(err)
+	}
+	if slices.ContainsFunc(spec, func(it gres.Item) bool { return it.Count >= maxGRESCount }) {
+		return nil, invalidGRESError(errors.New("the count is too large"))
+	}
+	return spec, nil
+}
+
+// maxGRESCount bounds a node's count of one GRES, as in cluster.toml, so that totals cannot
+// overflow.
+const maxGRESCount = 1 << 44
+
+// parseInstances parses InstanceId= or InstanceType=, a hostlist expression. An empty value clears
+// the field.
+func parseInstances(p api.Pair) ([]string, error) {
+	if p.Value == "" {
+		return []string{""}, nil
+	}
+	values, err := hostlist.Expand(p.Value)
+	if err != nil {
+		return nil, service.InvalidValueError(p)
+	}
+	return values, nil
+}
+
+// parseCPUBind parses CpuBind= of a node or partition and returns it as Slurm displays it. "off"
+// yields "".
+func parseCPUBind(p api.Pair) (string, error) {
+	switch word := strings.TrimSuffix(strings.ToLower(p.Value), "s"); word {
+	case "socket", "ldom", "core", "thread":
+		return word + "s", nil
+	case "no", "none":
+		return "none", nil
+	case "off", "":
+		return "", nil
+	}
+	return "", api.Invalid("scontrol: error: Invalid input cpubind=" + p.Value)
 }
 
 // canResume reports whether a node is out of service in a way that State=RESUME clears.
@@ -84,6 +162,7 @@ func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 	if p.Op != "" {
 		return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
 	}
+	var err error
 	switch p.Name {
 	case "State":
 		word, ok := parseNodeState(value)
@@ -102,6 +181,16 @@ func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 		cmd.Comment = &value
 	case "Extra":
 		cmd.Extra = &value
+	case "Gres":
+		cmd.SetGRES = true
+		cmd.GRES, err = parseNodeGRES(value)
+	case "CpuBind":
+		value, err = parseCPUBind(p)
+		cmd.CPUBind = &value
+	case "InstanceId":
+		cmd.InstanceIDs, err = parseInstances(p)
+	case "InstanceType":
+		cmd.InstanceTypes, err = parseInstances(p)
 	case "Weight":
 		n, err := strconv.ParseUint(value, 10, 32)
 		if err != nil {
@@ -127,7 +216,7 @@ func setNodeField(cmd *state.UpdateNodes, p api.Pair) error {
 	default:
 		return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + value + "\nRequest aborted")
 	}
-	return nil
+	return err
 }
 
 // parseNodeState returns the state that word abbreviates.

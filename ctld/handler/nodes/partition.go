@@ -3,6 +3,7 @@ package nodes
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -185,6 +186,12 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		return setPartitionQOS(snap, v, f)
 	case "Alternate":
 		return setPartitionAlternate(snap, v, f)
+	case "JobDefaults":
+		return setPartitionJobDefaults(v, f)
+	case "CpuBind":
+		var err error
+		v.CPUBind, err = parseCPUBind(f)
+		return err
 	case "DefMemPerCPU":
 		return setPartitionMemory(&v.DefMemory, job.MemoryPerCPU, f)
 	case "DefMemPerNode":
@@ -379,6 +386,25 @@ func setPartitionMemory(field *job.Memory, per job.MemoryUnit, f api.Pair) error
 	*field = job.Memory{Per: per, MB: mb}
 	if mb == 0 {
 		*field = job.Memory{}
+	}
+	return nil
+}
+
+// setPartitionJobDefaults parses a list such as DefCpuPerGPU=8,DefMemPerGPU=4000, which replaces
+// all of the partition's per-GPU defaults.
+func setPartitionJobDefaults(v *partition.Partition, f api.Pair) error {
+	v.GPUDefaults = job.GPUDefaults{}
+	for item := range strings.FieldsFuncSeq(f.Value, func(r rune) bool { return r == ',' }) {
+		name, value, _ := strings.Cut(item, "=")
+		n, err := strconv.ParseUint(value, 10, 40)
+		switch {
+		case err == nil && strings.EqualFold(name, "DefCpuPerGPU") && n <= math.MaxUint16:
+			v.GPUDefaults.CPUs = uint16(n)
+		case err == nil && strings.EqualFold(name, "DefMemPerGPU"):
+			v.GPUDefaults.MemoryMB = n
+		default:
+			return api.Invalid(service.UpdateErrorPrefix + "Invalid JobDefaults specification")
+		}
 	}
 	return nil
 }

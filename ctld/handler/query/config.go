@@ -51,6 +51,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
 		{Key: "ClusterName", Value: c.Name},
 		memorySetting("DefMem", p.DefMemory),
+		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
 		{Key: "Epilog", Value: orDefault(c.Programs.Epilog, "(null)")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},

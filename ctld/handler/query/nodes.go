@@ -131,6 +131,7 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
 		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: node.Version,
 		BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
+		NoConsume: node.GRES.NoConsume, CPUBind: node.CPUBind, InstanceID: node.InstanceID, InstanceType: node.InstanceType,
 	}
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
@@ -259,6 +260,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
+		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind,
 	}
 	list := make([]string, 0, len(p.Nodes))
 	for _, id := range p.Nodes {

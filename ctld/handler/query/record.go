@@ -68,6 +68,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	fillPreemption(r, j)
 	p := v.snap.Partition(firstItem(r.Partition))
 	r.Memory = v.memoryLimit(q, p)
+	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)
 	r.Times.Limit = v.timeLimit(j, p)
 	r.Count = v.counts(j, p)
 	v.fillOptional(r, j, p)

@@ -76,11 +76,8 @@ func signalText(n uint8) string {
 // (slurm.conf(5), DefMemPerCPU and related parameters).
 func (v *jobView) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
 	m := q.Memory
-	if m.Per == job.MemoryUnset && p != nil {
-		m = p.DefMemory
-	}
 	if m.Per == job.MemoryUnset {
-		m = v.cluster.Policy.DefMemory
+		m = v.cluster.Policy.MemoryFor(q, p)
 	}
 	return api.JobMemory{Per: m.Per, MB: m.MB}
 }

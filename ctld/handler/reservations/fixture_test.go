@@ -3,7 +3,8 @@ package reservations
 import (
 	"testing"
 
+	"muster/ctld/handler/admit"
 	"muster/test/handlertest"
 )
 
-func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods()) }
+func newCore(t testing.TB) *handlertest.Core { return handlertest.New(t, Methods(), admit.Methods()) }

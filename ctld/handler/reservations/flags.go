@@ -121,15 +121,25 @@ func (u *reservationUpdate) resolveFlags() error {
 		return api.Invalid("scontrol: error: PART_NODES flag requires specifying a Partition and ALL nodes" + u.errorSuffix())
 	case u.create && u.demand.NodesNamed && replacesNodes:
 		return api.Invalid("scontrol: error: REPLACE or REPLACE_DOWN flags should be used with the NodeCnt reservation option; do not specify Nodes\n" + u.prefix + slurm.TextNodeName)
+	case replacesNodes && (u.demand.NodesNamed || v.HasFlag(reservation.SpecNodes)):
+		return u.flagConflictError("REPLACE and REPLACE_DOWN flags cannot be used with named nodes; use NodeCnt")
+	case replacesNodes && (v.HasFlag(partition.FlagStatic) || v.IsMaintenance()):
+		return u.flagConflictError("REPLACE and REPLACE_DOWN flags cannot be used with STATIC_ALLOC or MAINT flags")
+	case floats && recurs > 0:
+		return u.flagConflictError("A TIME_FLOAT reservation cannot recur")
 	case recurs > 1,
 		recurs == 1 && v.End == 0,
-		v.HasFlag(partition.FlagReplace) && v.HasFlag(partition.FlagStatic),
 		v.HasFlag(partition.FlagAnyNodes) && len(v.Licenses) == 0 && !u.demand.NodesNamed:
 		return api.Invalid(u.prefix + slurm.TextReservation)
 	case v.Period != 0 && v.End-v.Start > v.Period:
 		return api.Invalid(u.prefix + textOverlap)
 	}
 	return nil
+}
+
+// flagConflictError returns Slurm's error for flags that exclude each other.
+func (u *reservationUpdate) flagConflictError(reason string) error {
+	return api.Invalid("scontrol: error: " + reason + "\n" + u.prefix + slurm.TextNotSupported)
 }
 
 // sortFlags sorts the flags into Slurm's display order.

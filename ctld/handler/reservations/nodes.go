@@ -100,8 +100,7 @@ func (u *reservationUpdate) setNodeFlags() {
 	v.Flags = append(v.Flags, flags...)
 }
 
-// selectWholeNodes gives the reservation whole nodes: the named ones, NodeCnt selected ones, or
-// all nodes of its partition.
+// selectWholeNodes gives the reservation whole nodes: the named ones or NodeCnt selected ones.
 func (u *reservationUpdate) selectWholeNodes() error {
 	v := &u.value
 	if u.demand.Nodes > 0 || u.demand.NodesNamed {
@@ -125,13 +124,34 @@ func (u *reservationUpdate) selectWholeNodes() error {
 		}
 		u.selector.SetNodes(names)
 	}
-	if len(v.Nodes) > 0 || len(v.Licenses) > 0 {
-		return nil
-	}
-	if v.Partition == "" || !u.create || u.demand.Nodes != 0 {
+	if len(v.Nodes)+len(v.Licenses) == 0 {
 		return api.Invalid(textNeedsNodes)
 	}
-	u.selector.SetNodes(u.selector.PartitionNodes())
+	return nil
+}
+
+// defaultToPartitionNodes treats a new reservation that names a partition but no resources like
+// one with Nodes=ALL, so that it follows the partition's nodes.
+func (u *reservationUpdate) defaultToPartitionNodes() {
+	d := &u.demand
+	hasResources := d.NodesNamed || d.Nodes+d.Cores+len(d.GRES)+len(d.GRESPerNode)+len(u.value.Licenses) > 0
+	if u.create && u.value.Partition != "" && !hasResources {
+		d.NodesNamed = true
+		u.allNodes = true
+	}
+}
+
+// setPartition parses PartitionName=. An empty name in an update removes the partition; the
+// reservation keeps its nodes.
+func (u *reservationUpdate) setPartition(name string) error {
+	v := &u.value
+	switch {
+	case name == "" && !u.create:
+		v.Flags = slices.DeleteFunc(slices.Clone(v.Flags), func(f string) bool { return f == reservation.PartNodes })
+	case u.snap.Partition(name) == nil:
+		return api.Invalid(u.prefix + slurm.TextPartition)
+	}
+	v.Partition = name
 	return nil
 }
 

@@ -205,11 +205,9 @@ func (u *reservationUpdate) setField(f api.Pair) error {
 		u.demand.Nodes = int(n.Min)
 		return nil
 	case "PartitionName":
-		if u.snap.Partition(f.Value) == nil {
-			return api.Invalid(u.prefix + slurm.TextPartition)
-		}
-		v.Partition = f.Value
-		return nil
+		return u.setPartition(f.Value)
+	case "AllowedPartitions":
+		return u.setAllowedPartitions(f)
 	case "Comment":
 		if len(f.Value) > service.MaxTextLen {
 			return api.Errorf(api.ErrInvalid, "%sthe comment is longer than %d bytes", u.prefix, service.MaxTextLen)
@@ -279,7 +277,7 @@ func (u *reservationUpdate) errorSuffix() string {
 
 // setQOS updates the list of QOS that may use the reservation. Each must exist.
 func (u *reservationUpdate) setQOS(f api.Pair) error {
-	if err := service.UpdateList(&u.value.QOS, f); err != nil {
+	if err := u.updateAccessList(&u.value.QOS, f); err != nil {
 		return err
 	}
 	for _, name := range u.value.QOS {
@@ -290,23 +288,67 @@ func (u *reservationUpdate) setQOS(f api.Pair) error {
 	return nil
 }
 
-// updateAccessList is like service.UpdateList for lists in which a minus sign denies access. When
-// an existing list without denials is assigned only signed names, they are added or removed
-// instead (scontrol(1): Accounts=-bio).
-func (u *reservationUpdate) updateAccessList(list *[]string, f api.Pair) error {
-	words := strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
-	signed := func(w string) bool { return strings.HasPrefix(w, "+") || strings.HasPrefix(w, "-") }
-	allSigned := len(words) > 0 && !slices.ContainsFunc(words, func(w string) bool { return !signed(w) })
-	incremental := !u.create && f.Op == "" && allSigned
-	if !incremental || slices.ContainsFunc(*list, signed) {
-		return service.UpdateList(list, f)
+// setAllowedPartitions updates the list of partitions whose jobs may use the reservation. Each
+// must exist.
+func (u *reservationUpdate) setAllowedPartitions(f api.Pair) error {
+	if err := u.updateAccessList(&u.value.AllowedPartitions, f); err != nil {
+		return err
 	}
-	for _, w := range words {
-		if err := service.UpdateList(list, api.Pair{Name: f.Name, Op: w[:1], Value: w[1:]}); err != nil {
-			return err
+	for _, name := range u.value.AllowedPartitions {
+		if u.snap.Partition(strings.TrimPrefix(name, "-")) == nil {
+			return api.Invalid(u.prefix + slurm.TextPartition)
 		}
 	}
 	return nil
+}
+
+// updateAccessList is like service.UpdateList for lists in which a minus sign denies access
+// (scontrol(1), Accounts). += and -= put their sign before each name. In an update, names that all
+// have a sign grant or revoke access instead of replacing the list.
+func (u *reservationUpdate) updateAccessList(list *[]string, f api.Pair) error {
+	var names []string
+	if err := service.UpdateList(&names, api.Pair{Name: f.Name, Value: f.Value}); err != nil {
+		return err
+	}
+	incremental := len(names) > 0 || f.Op != ""
+	for i, name := range names {
+		if f.Op != "" && !hasSign(name) {
+			names[i] = f.Op + name
+		}
+		incremental = incremental && hasSign(names[i])
+	}
+	if u.create || !incremental {
+		for i, name := range names {
+			names[i] = strings.TrimPrefix(name, "+")
+		}
+		*list = names
+		return nil
+	}
+	*list = amendAccessList(*list, names)
+	return nil
+}
+
+func hasSign(name string) bool { return strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-") }
+
+// amendAccessList returns a copy of list in which each +name has access and each -name has none.
+func amendAccessList(list, changes []string) []string {
+	hasDenials := slices.ContainsFunc(list, hasSign)
+	hasGrants := slices.ContainsFunc(list, func(name string) bool { return !hasSign(name) })
+	list = slices.Clone(list)
+	for _, change := range changes {
+		name := change[1:]
+		entry, opposite := name, "-"+name
+		needed := hasGrants || !hasDenials
+		if change[0] == '-' {
+			entry, opposite = opposite, entry
+			needed = hasDenials || !hasGrants
+		}
+		list = slices.DeleteFunc(list, func(have string) bool { return have == opposite })
+		if needed && !slices.Contains(list, entry) {
+			list = append(list, entry)
+		}
+	}
+	return list
 }
 
 // resolve validates the reservation as a whole and selects its nodes, cores and GRES.
@@ -324,6 +366,7 @@ func (u *reservationUpdate) resolve() error {
 	if v.Name == "" {
 		v.Name = u.generateName()
 	}
+	u.defaultToPartitionNodes()
 	if err := u.resolveFlags(); err != nil {
 		return err
 	}
@@ -404,9 +447,14 @@ func (u *reservationUpdate) accountsAreValid() bool {
 // maxStartInPast is how far in the past a new reservation may start, as in Slurm.
 const maxStartInPast = 600 * time.Second
 
-// defaultPartition returns the partition to select nodes from if none is given. "" means all
-// nodes.
+// defaultPartition returns the partition to select nodes from if none is given: the first allowed
+// partition, or else the cluster's default. "" means all nodes.
 func (u *reservationUpdate) defaultPartition() string {
+	for _, name := range u.value.AllowedPartitions {
+		if !hasSign(name) {
+			return name
+		}
+	}
 	for p := range u.snap.Partitions() {
 		if p.Default {
 			return p.Name
@@ -422,7 +470,7 @@ const unlimitedDuration job.Minutes = 365 * 24 * 60
 // followed by a number.
 func (u *reservationUpdate) generateName() string {
 	v := &u.value
-	base := ""
+	base := "resv"
 	if names := slices.Concat(v.Users, v.Groups, v.Accounts, v.QOS); len(names) > 0 {
 		base = strings.TrimPrefix(names[0], "-")
 	}

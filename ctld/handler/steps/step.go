@@ -59,6 +59,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		if req.Attach {
 			return attach(core, r, snap, j, req.Step)
 		}
+		dropNonConsumable(j, &req.GRES)
 		layout, busy, err := layoutStep(snap, j, &req)
 		if j.Alloc.Booting {
 			busy = "the job's nodes are booting"

@@ -27,6 +27,7 @@ type reservationUpdater struct {
 func (u *reservationUpdater) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	var list []state.Command
 	idle := make(map[string]job.Time)
+	replaced := false
 	for r := range snap.Reservations() {
 		r = r.At(now)
 		switch {
@@ -38,8 +39,9 @@ func (u *reservationUpdater) commands(snap *state.Snapshot, now job.Time) []stat
 			list = append(list, u.expire(snap, r, r.End)...)
 		default:
 			next, ok := reservation.SyncNodes(snap, r)
-			if !ok {
+			if !ok && !replaced { // two replacements from one snapshot could take the same node
 				next, ok = reservation.ReplaceNodes(snap, now, r)
+				replaced = ok
 			}
 			if ok {
 				u.log.Info("replacing nodes of reservation", "reservation", r.Name, "nodes", next.NodeList, "before", r.NodeList)

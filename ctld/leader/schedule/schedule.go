@@ -168,6 +168,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 			return false, pause, maxCycleInterval
 		}
 	}
+	s.replaceAllocatedNodes(ctx, list)
 	return plan.Truncated, pause, timeout
 }
 

@@ -1,0 +1,53 @@
+package schedule
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"muster/ctld/reservation"
+	"muster/job"
+	"muster/partition"
+	"muster/state"
+)
+
+// replaceAllocatedNodes gives REPLACE reservations new nodes for those that the committed starts in
+// list allocated. The periodic tasks would miss a job that ends between two of their runs.
+func (s *Scheduler) replaceAllocatedNodes(ctx context.Context, list []state.Command) {
+	allocated := nodesByReservation(list)
+	for _, name := range slices.Sorted(maps.Keys(allocated)) {
+		snap := s.Core.Snapshot() // includes the previous replacement, so that no node is taken twice
+		r := snap.Reservation(name)
+		if r == nil || !r.HasFlag(partition.FlagReplace) {
+			continue
+		}
+		next, changed := reservation.ReplaceNodes(snap, s.Core.Now(), r, allocated[name]...)
+		if changed && s.Propose(ctx, "reservation update", &state.SetReservation{Value: *next}) {
+			s.Log.Info("replaced nodes of reservation", "reservation", name, "nodes", next.NodeList, "before", r.NodeList)
+		}
+	}
+}
+
+// nodesByReservation returns the nodes that the starts in list allocate in each reservation.
+func nodesByReservation(list []state.Command) map[string][]job.NodeID {
+	nodes := map[string][]job.NodeID{}
+	add := func(a *job.Allocation) {
+		if a.Reservation == "" {
+			return
+		}
+		for i := range a.Nodes {
+			nodes[a.Reservation] = append(nodes[a.Reservation], a.Nodes[i].Node)
+		}
+	}
+	for _, cmd := range list {
+		switch cmd := cmd.(type) {
+		case *state.Start:
+			add(&cmd.Alloc)
+		case *state.StartHet:
+			for i := range cmd.Components {
+				add(&cmd.Components[i].Alloc)
+			}
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,31 @@
+package job
+
+import (
+	"strconv"
+	"strings"
+)
+
+// GPUDefaults holds the CPUs and memory that a job gets for each of its GPUs unless it requests
+// them itself (slurm.conf(5), DefCpuPerGPU and DefMemPerGPU). A zero field is unset.
+type GPUDefaults struct {
+	CPUs     uint16 `wire:"1"`
+	MemoryMB uint64 `wire:"2"`
+}
+
+// String formats the defaults like Slurm's JobDefaults: DefCpuPerGPU=8,DefMemPerGPU=4000. It
+// returns "" if none is set.
+func (d GPUDefaults) String() string {
+	var parts []string
+	if d.CPUs > 0 {
+		parts = append(parts, "DefCpuPerGPU="+strconv.Itoa(int(d.CPUs)))
+	}
+	if d.MemoryMB > 0 {
+		parts = append(parts, "DefMemPerGPU="+strconv.FormatUint(d.MemoryMB, 10))
+	}
+	return strings.Join(parts, ",")
+}
+
+// HasGPUs reports whether g requests whole GPUs.
+func (g *GRESRequest) HasGPUs() bool {
+	return g.PerNode.Count("gpu") > 0 || g.PerJob.Count("gpu") > 0 || g.PerSocket.Count("gpu") > 0 || g.PerTask.Count("gpu") > 0
+}

@@ -1,0 +1,48 @@
+package partition
+
+import (
+	"cmp"
+
+	"muster/job"
+)
+
+// GPUDefaultsFor returns the per-GPU defaults that apply to a request in partition p, which may be
+// nil. The partition's values override the cluster's. As in Slurm, the CPU default yields to
+// --cpus-per-task, --cpus-per-gpu and --ntasks-per-gpu, and the memory default to any memory option.
+func (pol *Policy) GPUDefaultsFor(r *job.Request, p *Partition) job.GPUDefaults {
+	d := pol.GPUDefaults
+	if p != nil {
+		d.CPUs = cmp.Or(p.GPUDefaults.CPUs, d.CPUs)
+		d.MemoryMB = cmp.Or(p.GPUDefaults.MemoryMB, d.MemoryMB)
+	}
+	if d == (job.GPUDefaults{}) || !r.GRES.HasGPUs() {
+		return job.GPUDefaults{}
+	}
+	if r.Size.CPUsPerTask > 0 || r.GRES.CPUsPerGPU > 0 || r.Size.TasksPerGPU > 0 {
+		d.CPUs = 0
+	}
+	if r.Memory.Normalized().Per != job.MemoryUnset {
+		d.MemoryMB = 0
+	}
+	return d
+}
+
+// CPUsPerGPUFor returns the CPUs per GPU of a request in partition p, which may be nil, or 0 if it
+// has neither --cpus-per-gpu nor a default.
+func (pol *Policy) CPUsPerGPUFor(r *job.Request, p *Partition) uint16 {
+	return cmp.Or(r.GRES.CPUsPerGPU, pol.GPUDefaultsFor(r, p).CPUs)
+}
+
+// MemoryFor returns the memory of a request in partition p, which may be nil: the requested amount,
+// else the default per GPU, else the partition's default, else the cluster's. The result is unset
+// if there is none.
+func (pol *Policy) MemoryFor(r *job.Request, p *Partition) job.Memory {
+	if mb := pol.GPUDefaultsFor(r, p).MemoryMB; mb > 0 {
+		return job.Memory{Per: job.MemoryPerGPU, MB: mb}
+	}
+	m := r.Memory.Normalized()
+	if p != nil {
+		m = cmp.Or(m, p.DefMemory.Normalized())
+	}
+	return cmp.Or(m, pol.DefMemory.Normalized())
+}
