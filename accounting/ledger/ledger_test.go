@@ -305,7 +305,7 @@ func TestOpen_RejectsInvalidFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "version 4") {
+	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "version 5") {
 		t.Errorf("a later version: %v", err)
 	}
 }

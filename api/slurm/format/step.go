@@ -20,7 +20,7 @@ func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 	tres := null
 	if s.ID < job.InteractiveStep {
 		allocated := a.allocated()
-		tres = string(slurm.AppendTRES(nil, &allocated, x.Unit))
+		tres = string(slurm.AppendSortedTRES(nil, &allocated, x.Unit))
 	}
 	w.newLine("TRES", tres)
 	w.newLine("ResvPorts", orNull(s.Ports.String()))

@@ -60,8 +60,9 @@ func (e listEdit) apply(list []string) []string {
 		out = slices.Clone(list)
 	}
 	for _, item := range e.items {
-		out = slices.DeleteFunc(out, func(name string) bool { return name == item.name })
-		if !item.remove {
+		if item.remove {
+			out = slices.DeleteFunc(out, func(name string) bool { return name == item.name })
+		} else if !slices.Contains(out, item.name) {
 			out = append(out, item.name)
 		}
 	}

@@ -108,6 +108,14 @@ User - 'alice':DefaultAccount='phys':Comment='on leave':Fairshare=1:QOS='+short'
 	if qos := allowedQOS(c, "phys", "alice"); qos != "high,normal,short" || comment != "on leave" || !strings.Contains(reply.Warning, "Classification") {
 		t.Errorf("got QOS %s, comment %q and warning %q", qos, comment, reply.Warning)
 	}
+	req.Names = []string{"clean"}
+	req.Text = strings.Replace(req.Text, "Parent", "Account - 'phys'\nParent", 1)
+	if err := c.Call(t, 0, api.MethodAccountingChange, req, &reply); err != nil {
+		t.Fatal(err)
+	}
+	if qos := allowedQOS(c, "phys", "alice"); qos != "normal,short" {
+		t.Errorf("after a clean load: got QOS %s, want normal,short", qos)
+	}
 }
 
 // Conditions select exactly the associations that they name.

@@ -319,6 +319,10 @@ func (l *loader) loadAssoc(key [3]string, parent, kind string, set []api.Pair) e
 		next = *old
 		next.Parent = parent
 	}
+	setsQOS := slices.ContainsFunc(set, func(p api.Pair) bool { return listOption(p.Name) == "qos" })
+	if setsQOS && slices.Contains(l.tx.req.Names, "clean") {
+		next.QOS = nil // signed names then refer to the parent's list, as when the file was written
+	}
 	for _, p := range set {
 		if err := l.tx.setAssoc(&next, p); err != nil {
 			return err
