@@ -17,7 +17,7 @@ const (
 	MethodReady     = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
 	MethodComplete  = "job.complete" // CompleteRequest, ChangeReply
 	MethodStep      = "step.create"  // StepRequest, StepReply: blocks until the step has resources
-	MethodStepEnd   = "step.end"     // StepEndRequest, ChangeReply
+	MethodStepEnd   = "step.end"     // StepEndRequest, StepEndReply
 	MethodStepLimit = "step.limit"   // StepLimitRequest, ChangeReply
 	MethodAdopt     = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
 	MethodRun       = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
@@ -83,6 +83,10 @@ type StepRequest struct {
 	GPUsFromEnv bool   `wire:"33"` // Gres.PerJob came from the environment, not the command line
 	Ports       int32  `wire:"34"` // number of ports to reserve, or PortsByTasks
 	Interactive bool   `wire:"90"` // create job.InteractiveStep, which holds no resources
+	// Queue stores a step that has to wait as pending, and returns a grant without nodes.
+	Queue bool `wire:"85"`
+	// Dequeue starts the pending step Step instead of creating one.
+	Dequeue bool `wire:"86"`
 }
 
 // CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
@@ -149,6 +153,11 @@ type Grant struct {
 	Epilog   string      `wire:"14"` // site program that srun runs after the step; "" for none
 	MPI      string      `wire:"15"` // default for --mpi; "" for none
 	Ports    job.Ports   `wire:"16"` // reserved for the step
+
+	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
+	KillOnBadExit bool   `wire:"85"`
+	WaitTime      uint32 `wire:"86"`
+	OOMKillStep   bool   `wire:"87"`
 }
 
 // GrantNode is one node's share of a step.
@@ -179,6 +188,11 @@ type StepEndRequest struct {
 	Signal   uint8            `wire:"5"`
 	Usage    job.Usage        `wire:"6"`
 	Ranges   []job.UsageRange `wire:"7"` // ranges of task usage; Node is an index into Grant.Nodes
+}
+
+// StepEndReply names the nodes of the step that failed while it ran.
+type StepEndReply struct {
+	FailedNodes []string `wire:"1"`
 }
 
 // Add merges one task's exit status and usage into r. node is an index into Grant.Nodes.
@@ -257,6 +271,10 @@ type StepStart struct {
 	// failed task ends immediately instead.
 	WaitForChildren bool `wire:"41"`
 	KillOnBadExit   bool `wire:"42"`
+	// NoKill lets the step continue when one of its nodes fails.
+	NoKill bool `wire:"85"`
+	// OOMKillStep kills all of a node's tasks when any process of the step is killed for memory.
+	OOMKillStep bool `wire:"86"`
 
 	// X11Nodes lists the nodes, as indexes into Grant.Nodes, whose tasks get a forwarded display.
 	X11Nodes []uint32 `wire:"90"`
@@ -353,6 +371,7 @@ type StepEvent struct {
 	Reconnected   bool         `wire:"13"` // the node was reconnected; resend its unconsumed input
 	Widened       bool         `wire:"14"` // the node accepts WideInputWindow
 	X11           []byte       `wire:"90"` // frame of the node's X11 tunnel
+	NodeFailed    bool         `wire:"85"` // the controllers have declared the node failed
 }
 
 // TaskUsage is the current resource usage of a running task, summed over its processes.

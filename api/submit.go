@@ -131,6 +131,16 @@ type WaitRequest struct {
 	Start   bool   `wire:"2"`
 	Steps   bool   `wire:"4"`
 	Notices bool   `wire:"3"` // also stream messages for the job's user as they arrive
+	// Failures, if set, makes the call wait for node failures in a step instead.
+	Failures *FailureWatch `wire:"85"`
+}
+
+// FailureWatch waits until more than Known nodes of a running step have failed. The reply has
+// FailedNodes and the job's State.
+type FailureWatch struct {
+	Attempt uint32     `wire:"1"`
+	Step    job.StepID `wire:"2"`
+	Known   uint32     `wire:"3"`
 }
 
 // WaitReply holds the highest exit code of all tasks. Signal is set if the script was killed.
@@ -141,5 +151,6 @@ type WaitReply struct {
 	State  job.State `wire:"4"`
 	// Notice is a message for the job's user. A reply that carries one is followed by another
 	// reply.
-	Notice string `wire:"5"`
+	Notice      string   `wire:"5"`
+	FailedNodes []string `wire:"85"` // see FailureWatch
 }

@@ -325,6 +325,13 @@ func (f *Failure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FailureWatch) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Attempt)
+	wire.Uint(coder, 2, &f.Step)
+	wire.Uint(coder, 3, &f.Known)
+}
+
+// Code implements wire.Message.
 func (f *Fence) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &f.Pairs)
 	coder.String(2, &f.Name)
@@ -360,6 +367,9 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	coder.Bool(85, &g.KillOnBadExit)
+	wire.Uint(coder, 86, &g.WaitTime)
+	coder.Bool(87, &g.OOMKillStep)
 }
 
 // Code implements wire.Message.
@@ -925,6 +935,11 @@ func (s *StatsUser) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *StepEndReply) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &s.FailedNodes)
+}
+
+// Code implements wire.Message.
 func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.Job)
 	wire.Uint(coder, 2, &s.Attempt)
@@ -951,6 +966,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Uint64(12, &s.Seq)
 	coder.Bool(13, &s.Reconnected)
 	coder.Bool(14, &s.Widened)
+	coder.Bool(85, &s.NodeFailed)
 	coder.Bytes(90, &s.X11)
 }
 
@@ -1023,6 +1039,8 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 32, &s.TasksPerGPU)
 	coder.Bool(33, &s.GPUsFromEnv)
 	wire.Int(coder, 34, &s.Ports)
+	coder.Bool(85, &s.Queue)
+	coder.Bool(86, &s.Dequeue)
 	coder.Bool(90, &s.Interactive)
 }
 
@@ -1079,6 +1097,8 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(40, &s.Unbuffered)
 	coder.Bool(41, &s.WaitForChildren)
 	coder.Bool(42, &s.KillOnBadExit)
+	coder.Bool(85, &s.NoKill)
+	coder.Bool(86, &s.OOMKillStep)
 	wire.Ints(coder, 90, &s.X11Nodes)
 }
 
@@ -1350,6 +1370,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Known)
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
+	wire.Texts(coder, 85, &w.FailedNodes)
 }
 
 // Code implements wire.Message.
@@ -1358,6 +1379,7 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 	coder.Bool(2, &w.Start)
 	coder.Bool(3, &w.Notices)
 	coder.Bool(4, &w.Steps)
+	wire.Pointer(coder, 85, &w.Failures)
 }
 
 // Code implements wire.Message.

@@ -32,16 +32,18 @@ func (b *builder) build() *File {
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
 		Timers: partition.Timers{
-			KillWait:             uint32(s.Timers.KillWait),
-			MinJobAge:            uint32(s.Timers.MinJobAge),
-			NodeTimeout:          uint32(s.Timers.NodeTimeout),
-			NotRespondingTimeout: uint32(s.Timers.UnresponsiveTimeout),
-			HeartbeatInterval:    uint32(s.Timers.Heartbeat),
-			OverTimeLimit:        s.Timers.OverTimeLimit,
-			SampleInterval:       uint32(s.Timers.SampleInterval),
-			BatchStartTimeout:    uint32(s.Timers.BatchStartTimeout),
-			Lease:                uint32(s.Timers.Lease),
-			RebootTimeout:        uint32(s.Timers.RebootTimeout),
+			KillWait:              uint32(s.Timers.KillWait),
+			WaitTime:              uint32(s.Timers.WaitTime),
+			UnkillableStepTimeout: uint32(s.Timers.UnkillableStepTimeout),
+			MinJobAge:             uint32(s.Timers.MinJobAge),
+			NodeTimeout:           uint32(s.Timers.NodeTimeout),
+			NotRespondingTimeout:  uint32(s.Timers.UnresponsiveTimeout),
+			HeartbeatInterval:     uint32(s.Timers.Heartbeat),
+			OverTimeLimit:         s.Timers.OverTimeLimit,
+			SampleInterval:        uint32(s.Timers.SampleInterval),
+			BatchStartTimeout:     uint32(s.Timers.BatchStartTimeout),
+			Lease:                 uint32(s.Timers.Lease),
+			RebootTimeout:         uint32(s.Timers.RebootTimeout),
 		},
 		Programs: partition.Programs{
 			Prolog:     b.absolutePath("programs", "prolog", s.Programs.Prolog),
@@ -55,6 +57,8 @@ func (b *builder) build() *File {
 
 			UseInteractiveStep:     s.Programs.UseInteractiveStep,
 			InteractiveStepOptions: s.Programs.InteractiveStepOptions,
+
+			UnkillableStep: b.absolutePath("programs", "unkillable_step_program", s.Programs.UnkillableStep),
 		},
 	}
 	if mpi := b.oneOf("programs", "mpi", s.Programs.MPI, "none", "pmi2", "pmix"); mpi != "none" {
@@ -129,6 +133,9 @@ func (b *builder) checkTimers() {
 	}
 	if t.Lease < 2 || uint64(t.Lease)*1000 < 3*uint64(t.HeartbeatInterval) {
 		b.fail("timers.lease", "lease: %d s; want at least 2 s and three heartbeats of %d ms, or jobs would be frozen needlessly", t.Lease, t.HeartbeatInterval)
+	}
+	if t.UnkillableStepTimeout == 0 {
+		b.fail("timers.unkillable_step_timeout", "unkillable_step_timeout: want at least 1s; with 0, killing a job could drain its nodes")
 	}
 	if t.NodeTimeout < t.NotRespondingTimeout {
 		b.fail("timers.node_timeout", "node_timeout: %d s is less than unresponsive_timeout (%d s)", t.NodeTimeout, t.NotRespondingTimeout)

@@ -230,6 +230,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[timers]\nkill_wait = \"5 s\"\n", "cluster.toml:6: kill_wait: want a time such as"},
 		{minimalConfig + "[timers]\nkill_wait = -1\n", "kill_wait: want a time such as"},
 		{minimalConfig + "[timers]\nunresponsive_timeout = 1\n", "less than two heartbeats"},
+		{minimalConfig + "[timers]\nunkillable_step_timeout = 0\n", "want at least 1s"},
 		{minimalConfig + "[limits]\nmax_script = \"1G\"\n", "max_script and max_environment: want at most 14M together"},
 		{minimalConfig + "[limits]\nmax_environment = \"0\"\n", "max_environment: want at least 1M"},
 		{minimalConfig + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},

@@ -22,6 +22,8 @@ func (b *builder) buildPolicy() {
 	b.file.Cluster.Policy = partition.Policy{
 		EnforcePartLimits: b.oneOf("policy", "enforce_part_limits", p.PartLimits, "NO", "ANY", "ALL"),
 		Requeue:           p.Requeue,
+		KillOnBadExit:     p.KillOnBadExit,
+		OOMKillStep:       p.OOMKillStep,
 		AllocCores:        p.AllocCores,
 		TrackMemory:       p.TrackMemory,
 		Enforce:           b.eachOneOf("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),

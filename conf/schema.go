@@ -158,16 +158,18 @@ type submitTable struct {
 }
 
 type timersTable struct {
-	KillWait            seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
-	MinJobAge           seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
-	NodeTimeout         seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
-	UnresponsiveTimeout seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
-	Heartbeat           millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
-	Lease               seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
-	OverTimeLimit       uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
-	SampleInterval      seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
-	RebootTimeout       seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
-	BatchStartTimeout   seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
+	KillWait              seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
+	WaitTime              seconds `toml:"wait_time" default:"0" doc:"Time after the first task of a step exits at which srun kills the remaining tasks; 0 means never (WaitTime). srun --wait overrides it."`
+	UnkillableStepTimeout seconds `toml:"unkillable_step_timeout" default:"60s" doc:"Time that the processes of a job or step may survive SIGKILL. After that, the node is drained with the reason Kill task failed, and [programs] unkillable_step_program runs (UnkillableStepTimeout). The job's resources stay allocated until the processes exit."`
+	MinJobAge             seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
+	NodeTimeout           seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
+	UnresponsiveTimeout   seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
+	Heartbeat             millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
+	Lease                 seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
+	OverTimeLimit         uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
+	SampleInterval        seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
+	RebootTimeout         seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
+	BatchStartTimeout     seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
 }
 
 type programsTable struct {
@@ -183,6 +185,7 @@ type programsTable struct {
 	UseInteractiveStep     bool    `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
 	InteractiveStepOptions string  `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
 	Reboot                 string  `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	UnkillableStep         string  `toml:"unkillable_step_program" doc:"Program run on a node, as noded's user, once for each step whose processes outlast [timers] unkillable_step_timeout (UnkillableStepProgram). It gets SLURM_JOB_ID, SLURM_JOB_SLUID and SLURM_STEP_ID, and is killed after five minutes."`
 }
 
 type scratchTable struct {
@@ -216,6 +219,8 @@ type policyTable struct {
 	MaxMemPerNode     megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
+	KillOnBadExit     bool      `toml:"kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
+	OOMKillStep       bool      `toml:"oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
 	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`

@@ -56,6 +56,7 @@ type Request struct {
 	SitePriority     uint32      `wire:"22"`
 	Requeue          bool        `wire:"23"` // the job may be requeued; the cluster default is already applied
 	KillOnInvalidDep TriState    `wire:"24"` // --kill-on-invalid-dep
+	OOMKillStep      TriState    `wire:"85"` // --oom-kill-step
 	NoKill           bool        `wire:"25"` // --no-kill: keep running if a node fails
 	Interactive      bool        `wire:"26"` // submitted by salloc or srun, so there is no batch script
 	X11              X11Mode     `wire:"90"` // --x11

@@ -11,8 +11,23 @@ type StepPart struct {
 	Cores    *bitset.Set `wire:"5"` // subset of the share's cores; nil if no specific cores are held
 }
 
-// IsActive reports whether the step has not ended.
+// OOMSignal is the signal number in Slurm's exit code for a job, step or task that ran out of
+// memory (0:125).
+const OOMSignal = 125
+
+// IsActive reports whether the step has started and not ended.
 func (s *Step) IsActive() bool { return s.State.IsActive() }
+
+// FindStep returns the step with the given ID, or nil. The record of a running job holds only the
+// steps that have not ended.
+func (j *Job) FindStep(id StepID) *Step {
+	for i := range j.Steps {
+		if j.Steps[i].ID == id {
+			return &j.Steps[i]
+		}
+	}
+	return nil
+}
 
 // InGraceTime reports whether the job has been preempted but is still running out its grace time.
 // It may still create steps, for example to write a checkpoint.

@@ -295,6 +295,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 29, &r.Staging)
 	coder.Bool(30, &r.Reboot)
 	coder.Bool(31, &r.QOSByAdmin)
+	wire.Uint(coder, 85, &r.OOMKillStep)
 	wire.Uint(coder, 90, &r.X11)
 }
 
@@ -402,6 +403,8 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.String(27, &s.Stderr)
 	wire.Slice(coder, 28, &s.Ranges)
 	wire.Struct(coder, 29, &s.Ports)
+	wire.Ints(coder, 85, &s.FailedNodes)
+	coder.Uint64(86, &s.QueueKey)
 }
 
 // Code implements wire.Message.

@@ -123,17 +123,16 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 	n.inherited = nil
 }
 
-// sweepCgroups removes the idle cgroups that the previous noded process had pooled for future
-// jobs.
+// sweepCgroups removes the cgroups for which the previous noded process left no launch record.
 func (n *Node) sweepCgroups() {
-	if n.pool == nil {
+	if n.tree == nil {
 		return
 	}
 	var used []string
 	for _, r := range n.inherited {
 		used = append(used, r.TrackerID)
 	}
-	for _, name := range n.pool.Sweep(used) {
+	for _, name := range n.tree.Sweep(used) {
 		n.log.Error("cgroup contains processes of an unknown job", "group", name)
 	}
 }
@@ -146,9 +145,6 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	a.clock = attemptClock(r.ClockOffsetMS)
 	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)
-	if a.hasLease() && a.tracker != nil {
-		a.tracker.Share() // never released: the shepherd might freeze the cgroup
-	}
 	for _, e := range w.Exits {
 		if e.Key == k {
 			n.attempts[k] = a

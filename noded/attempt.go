@@ -57,6 +57,7 @@ type attempt struct {
 	usage         pb.Usage     // peak samples, including steps
 	scriptPeak    job.Usage    // peak memory samples of the batch script
 	stepUsage     pb.Usage     // CPU time of step tasks that have exited on this node
+	kills         killLog
 
 	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
 	taskEpilog        *shepherd.Spec
@@ -276,6 +277,7 @@ func (a *attempt) timeUntilKill() time.Duration {
 func (n *Node) terminateHolding(ctx context.Context, a *attempt, first bool) {
 	isIdle := !n.steps.HasTasks(a.key)
 	if a.ending.Immediate || isIdle || n.mustKillAtOnce(a) {
+		n.steps.Kill(a.key, nil) // finish would first wait for the steps to end
 		n.finish(ctx, a, a.holdingOutcome())
 		return
 	}
@@ -332,6 +334,7 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 	if a.state != running {
 		return
 	}
+	a.kills.wholeJob.Store(true)
 	n.runBackground(ctx, a, func() { // a process may be stuck on a stalled file system
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()

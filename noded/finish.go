@@ -13,6 +13,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/cgroup"
+	"muster/noded/procs"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
@@ -206,6 +207,7 @@ func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
 	if pids, err := a.tracker.PIDs(); err == nil && len(pids) > 0 {
 		n.log.Info("killing processes that outlived their job", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(pids))
 	}
+	a.kills.wholeJob.Store(true)
 	for try := 1; ; try++ {
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		err := a.tracker.Kill(timeoutCtx)
@@ -228,8 +230,7 @@ func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
 }
 
 // batchUsage returns an attempt's resource usage excluding its steps. It combines the tracker's
-// counters, which cover all processes including steps, with the exit record, which covers only
-// processes that were waited for.
+// counters with the exit record, which covers only processes that were waited for.
 func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 	u := &pb.Usage{
 		UserUs:    o.usage.UserUs,
@@ -240,10 +241,12 @@ func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 		ReadKb:    o.usage.ReadKb,
 		WrittenKb: o.usage.WrittenKb,
 	}
-	if used.UserUS+used.SystemUS > 0 {
-		u.UserUs = max(u.UserUs, used.UserUS-min(used.UserUS, o.steps.UserUs))
-		u.SystemUs = max(u.SystemUs, used.SystemUS-min(used.SystemUS, o.steps.SystemUs))
+	if _, includesSteps := a.tracker.(*procs.Tracker); includesSteps {
+		used.UserUS -= min(used.UserUS, o.steps.UserUs)
+		used.SystemUS -= min(used.SystemUS, o.steps.SystemUs)
 	}
+	u.UserUs = max(u.UserUs, used.UserUS)
+	u.SystemUs = max(u.SystemUs, used.SystemUS)
 	return u
 }
 

@@ -251,14 +251,14 @@ func (n *Node) launchProbe(ctx context.Context, limits cgroup.Limits) error {
 	// The epilog number routes the shepherd's events to RunProcess.
 	spec := &shepherd.Spec{Key: shepherd.Key{Epilog: 1}, Path: n.cfg.Shepherd, Args: []string{n.cfg.Shepherd, shepherd.ProbeCommand},
 		Dir: "/", UID: l.Uid, GID: l.Gid, Stdout: os.DevNull}
-	if n.pool != nil {
-		slot, err := n.pool.Acquire(limits)
+	if n.tree != nil {
+		group, err := n.tree.CreateJob("probe", limits, true)
 		if err != nil {
 			return err
 		}
-		defer slot.Remove()
-		spec.CgroupsV1 = slot.V1Dirs()
-		spec.CgroupV2 = slot.V2Dir()
+		defer group.Remove()
+		spec.CgroupsV1 = group.V1Dirs()
+		spec.CgroupV2 = group.V2Dir()
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, 2*probeTimeout) // in case the shepherd is stuck too
 	defer cancel()

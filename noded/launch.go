@@ -138,7 +138,7 @@ func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
 // allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
 // it, and creates the scratch directories.
 func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
-	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch))
+	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch), a.launch.Batch)
 	if err != nil {
 		return nil, err
 	}

@@ -38,12 +38,8 @@ func (n *Node) leaseTimestamp() int64 {
 }
 
 // startLease requests the first renewal at once, so that the attempt need not wait for the next
-// heartbeat. It also keeps the attempt's cgroups from being reused, since the shepherd might
-// freeze them.
+// heartbeat.
 func (n *Node) startLease(a *attempt) {
-	if a.tracker != nil {
-		a.tracker.Share() // never released
-	}
 	if n.isLeaseExpired(a) {
 		n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
 	}

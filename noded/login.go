@@ -61,12 +61,12 @@ func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
 		l.result <- done
 		return
 	}
-	slot, ok := a.tracker.(*cgroup.Slot)
+	group, ok := a.tracker.(*cgroup.Job)
 	if !ok {
 		l.result <- loginResult{err: fmt.Errorf("node %s has no cgroups, which are required to end a login with its job", n.cfg.Name)}
 		return
 	}
-	if err := slot.AddProcess(int(l.req.PID)); err != nil {
+	if err := group.AddProcess(int(l.req.PID)); err != nil {
 		l.result <- loginResult{err: err}
 		return
 	}

@@ -136,6 +136,9 @@ type settings struct {
 	samplingInterval time.Duration
 	signalChildren   bool // SignalChildrenProcesses
 	sendUserSignal   bool // PreemptParameters=send_user_signal
+
+	unkillableTimeout time.Duration // UnkillableStepTimeout; 0 until it is received
+	unkillableProgram string        // UnkillableStepProgram; "" for none
 }
 
 // maxWorkers bounds the launches and cleanups that run concurrently outside the event loop.
@@ -167,7 +170,6 @@ func (n *Node) run(ctx context.Context) error {
 	n.records.Close()
 	os.Remove(n.cfg.SpoolDir) // succeeds only if no job directory remains
 	if n.tree != nil {
-		n.pool.Close()
 		n.tree.Close()
 	}
 	if err != nil && ctx.Err() == nil {
@@ -272,7 +274,6 @@ func (n *Node) openCgroups() {
 		n.log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", err)
 		return
 	}
-	n.pool = cgroup.NewPool(n.tree)
 	if err := n.tree.DeviceRulesError(); err != nil && n.inventory().HasDeviceFiles() {
 		n.log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
 	}

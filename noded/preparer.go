@@ -22,7 +22,6 @@ type preparer struct {
 	bootID  string // boot ID
 	records *journal.Launches
 	tree    *cgroup.Tree   // nil if cgroups are unavailable
-	pool    *cgroup.Pool   // nil if cgroups are unavailable
 	procs   *procs.Scanner // fallback without cgroups
 	names   *nss.Resolver
 	blobs   *blobCache

@@ -22,19 +22,18 @@ type procTracker interface {
 	Freeze(on bool) error
 	// Stats returns the current resource usage.
 	Stats() cgroup.Stats
-	// FinalStats returns the counters that remain meaningful after all processes have exited.
+	// FinalStats returns the counters that remain meaningful after all processes have exited. With
+	// cgroups they exclude the steps.
 	FinalStats() cgroup.Stats
-	// OOMKills returns FinalStats().OOMKills.
+	// OOMKills returns how many processes were killed for exceeding the memory limit.
 	OOMKills() uint64
 	// Remove releases the tracker. It returns cgroup.ErrBusy while processes remain.
 	Remove() error
 	// NonStepPIDs returns the processes that do not belong to a step.
 	NonStepPIDs() []int
-	// Share records that processes other than the batch script are being started in the tracker,
-	// until end is called.
-	Share() (end func())
-	// V1Dirs and V2Dir return the v1 and v2 cgroups that the shepherd puts a new
-	// process into.
+	// LiveSteps returns the names of the steps that have processes, such as "batch" and "0".
+	LiveSteps() []string
+	// V1Dirs and V2Dir return the v1 and v2 cgroups that the shepherd puts the batch script into.
 	V1Dirs() []string
 	V2Dir() string
 	// FreezerFile returns the control file that freezes all processes, or "" if there is none.
@@ -42,18 +41,22 @@ type procTracker interface {
 }
 
 // newTracker creates the process tracker of an attempt.
-func (p *preparer) newTracker(k shepherd.Key, l cgroup.Limits) (procTracker, error) {
-	if p.pool == nil {
+func (p *preparer) newTracker(k shepherd.Key, l cgroup.Limits, batch bool) (procTracker, error) {
+	if p.tree == nil {
 		return p.procs.NewTracker(k, l.MemoryMB), nil
 	}
-	return p.pool.Acquire(l)
+	group, err := p.tree.CreateJob(cgroup.JobName(k.Job), l, batch)
+	if err != nil {
+		return nil, err
+	}
+	return group, nil
 }
 
 // trackerID returns the string that identifies a tracker in the launch record, or "" if it is not
 // a cgroup.
 func trackerID(tracker procTracker) string {
-	if s, ok := tracker.(*cgroup.Slot); ok {
-		return s.ID()
+	if group, ok := tracker.(*cgroup.Job); ok {
+		return group.Name()
 	}
 	return ""
 }
@@ -61,11 +64,11 @@ func trackerID(tracker procTracker) string {
 // findTracker returns the tracker that an earlier noded process created for an attempt, or nil if
 // it no longer exists.
 func (p *preparer) findTracker(r journal.Record) procTracker {
-	if p.pool == nil {
+	if p.tree == nil {
 		return p.procs.NewTracker(toKey(r.Launch.Attempt), r.Launch.GetResources().GetMemoryMb())
 	}
-	if s := p.pool.Find(r.TrackerID); s != nil {
-		return s
+	if group := p.tree.FindJob(r.TrackerID); group != nil {
+		return group
 	}
 	return nil
 }

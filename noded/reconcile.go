@@ -148,6 +148,8 @@ func (n *Node) applyWelcome(ctx context.Context, w *pb.NodeConfig) {
 	}
 	n.settings.signalChildren = w.SignalChildren
 	n.settings.sendUserSignal = w.SendUserSignal
+	n.settings.unkillableTimeout = time.Duration(w.UnkillableStepTimeoutS) * time.Second
+	n.settings.unkillableProgram = w.UnkillableStepProgram
 	n.applyDevices(w)
 	n.checkDevices()
 	n.setScratchBase(ctx, w.ScratchDir)

@@ -197,14 +197,14 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	var enter func(pid int) error
-	if p.pool != nil {
-		slot, err := p.pool.Acquire(p.cgroupLimits(l))
+	if p.tree != nil {
+		group, err := p.tree.CreateJob(cgroup.JobName(l.Attempt.Job)+".stage", p.cgroupLimits(l), false)
 		if err != nil {
 			return fmt.Errorf("stage-%s on node %s: %w", direction, p.cfg.Name, err)
 		}
-		defer p.removeCopyCgroup(l, slot)
+		defer p.removeCopyCgroup(l, group)
 		enter = func(pid int) error {
-			return errors.Join(shepherd.WaitForStop(pid), slot.AddProcess(pid), unix.PtraceDetach(pid))
+			return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
 		}
 	}
 	args := append(slices.Clone(g.Program), from, to)
@@ -225,10 +225,10 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 }
 
 // removeCopyCgroup kills any processes that a copy program left behind and removes its cgroup.
-func (p *preparer) removeCopyCgroup(l *pb.Launch, slot *cgroup.Slot) {
+func (p *preparer) removeCopyCgroup(l *pb.Launch, group *cgroup.Job) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // must also run during shutdown
 	defer cancel()
-	if err := errors.Join(slot.Kill(ctx), slot.Remove()); err != nil {
+	if err := errors.Join(group.Kill(ctx), group.Remove()); err != nil {
 		p.log.Error("failed to remove cgroup of copy program", "job", l.Attempt.Job, "err", err)
 	}
 }

@@ -133,7 +133,7 @@ while [ ! -s %s/stray ]; do sleep 0.02; done; exec cp "$1" "$2"
 	stray := strings.TrimSpace(s.output("stray"))
 	waitRemoved(t, filepath.Join("/proc", stray))
 	own, err := os.ReadFile("/proc/self/cgroup")
-	if got := s.output("groups"); err != nil || got == string(own) || !strings.Contains(got, "slot_") {
+	if got := s.output("groups"); err != nil || got == string(own) || !strings.Contains(got, "/job_") {
 		t.Errorf("the program ran in %q, the daemon in %q (%v)", got, own, err)
 	}
 	s.send(&pb.ToNode{Desired: &pb.DesiredState{Begin: []*pb.Attempt{{Job: 1}}}})

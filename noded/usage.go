@@ -54,8 +54,8 @@ type monitoredAttempt struct {
 	pid     int
 }
 
-// monitorUsage samples the resource usage of running jobs until ctx is canceled. Without cgroups
-// it also enforces their memory limits.
+// monitorUsage samples the resource usage of running jobs, and looks for processes that survive
+// SIGKILL, until ctx is canceled. Without cgroups it also enforces the jobs' memory limits.
 func (n *Node) monitorUsage(ctx context.Context) {
 	var lastSample, lastMetered time.Time
 	for {
@@ -77,6 +77,7 @@ func (n *Node) monitorUsage(ctx context.Context) {
 		collected := make(chan struct{})
 		n.post(ctx, func() {
 			defer close(collected)
+			n.checkKilledSteps(ctx)
 			sample = n.settings.samplingInterval > 0 && time.Since(lastSample) >= n.settings.samplingInterval
 			if sample || n.tree == nil {
 				for _, a := range n.attempts {

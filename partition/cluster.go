@@ -45,16 +45,18 @@ type SiteOption struct {
 
 // Timers holds the cluster's timeouts and intervals.
 type Timers struct {
-	KillWait             uint32 `wire:"1"`  // seconds between SIGTERM and SIGKILL
-	MinJobAge            uint32 `wire:"2"`  // seconds a finished job stays in memory
-	NodeTimeout          uint32 `wire:"3"`  // seconds without a heartbeat until a node is down
-	NotRespondingTimeout uint32 `wire:"4"`  // seconds without a heartbeat until a node is NOT_RESPONDING
-	HeartbeatInterval    uint32 `wire:"5"`  // milliseconds between node heartbeats
-	OverTimeLimit        uint32 `wire:"6"`  // OverTimeLimit, minutes
-	SampleInterval       uint32 `wire:"7"`  // seconds between memory usage samples
-	BatchStartTimeout    uint32 `wire:"8"`  // seconds allowed for a batch script to start
-	Lease                uint32 `wire:"9"`  // seconds that FenceLease jobs keep running without the leader
-	RebootTimeout        uint32 `wire:"10"` // ResumeTimeout: seconds allowed for a node to reboot
+	KillWait              uint32 `wire:"1"`  // seconds between SIGTERM and SIGKILL
+	MinJobAge             uint32 `wire:"2"`  // seconds a finished job stays in memory
+	NodeTimeout           uint32 `wire:"3"`  // seconds without a heartbeat until a node is down
+	NotRespondingTimeout  uint32 `wire:"4"`  // seconds without a heartbeat until a node is NOT_RESPONDING
+	HeartbeatInterval     uint32 `wire:"5"`  // milliseconds between node heartbeats
+	OverTimeLimit         uint32 `wire:"6"`  // OverTimeLimit, minutes
+	SampleInterval        uint32 `wire:"7"`  // seconds between memory usage samples
+	BatchStartTimeout     uint32 `wire:"8"`  // seconds allowed for a batch script to start
+	Lease                 uint32 `wire:"9"`  // seconds that FenceLease jobs keep running without the leader
+	RebootTimeout         uint32 `wire:"10"` // ResumeTimeout: seconds allowed for a node to reboot
+	WaitTime              uint32 `wire:"85"` // default for srun --wait, in seconds
+	UnkillableStepTimeout uint32 `wire:"86"` // seconds that processes may survive SIGKILL before their node is drained
 }
 
 // Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
@@ -71,6 +73,8 @@ type Programs struct {
 
 	MPI    string `wire:"8"` // default for srun --mpi; empty means none
 	Reboot string `wire:"9"` // RebootProgram: reboots the node that runs it
+
+	UnkillableStep string `wire:"85"` // runs on a node where processes survive SIGKILL
 
 	Ports job.Ports `wire:"10"` // range that steps may reserve (MpiParams=ports=)
 
@@ -135,6 +139,8 @@ type Policy struct {
 	Enforce           []string   `wire:"5"` // AccountingStorageEnforce: associations, limits, qos, safe
 	PropagateExcept   []string   `wire:"6"` // resource limits (ulimits) that jobs do not inherit
 	PrivateData       []string   `wire:"7"`
+	KillOnBadExit     bool       `wire:"85"` // default for srun --kill-on-bad-exit
+	OOMKillStep       bool       `wire:"86"` // default for --oom-kill-step
 	Priority          Priority   `wire:"8"`
 	GRES              GRESPolicy `wire:"14"`
 	Preempt           Preemption `wire:"16"`
@@ -166,6 +172,12 @@ type Policy struct {
 	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
 	// declares.
 	ConfigOverrides bool `wire:"23"`
+}
+
+// KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
+// describes, unless srun says otherwise.
+func (p *Policy) KillsStepOnOOM(request *job.Request) bool {
+	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && p.OOMKillStep
 }
 
 // Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or

@@ -187,6 +187,8 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(22, &p.CompletionProgram)
 	coder.Bool(23, &p.ConfigOverrides)
 	coder.Bool(70, &p.SignalChildren)
+	coder.Bool(85, &p.KillOnBadExit)
+	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 }
 
@@ -240,6 +242,7 @@ func (p *Programs) Code(coder *wire.Coder) {
 	coder.String(8, &p.MPI)
 	coder.String(9, &p.Reboot)
 	wire.Struct(coder, 10, &p.Ports)
+	coder.String(85, &p.UnkillableStep)
 	coder.Bool(90, &p.UseInteractiveStep)
 	coder.String(91, &p.InteractiveStepOptions)
 }
@@ -343,6 +346,8 @@ func (t *Timers) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &t.BatchStartTimeout)
 	wire.Uint(coder, 9, &t.Lease)
 	wire.Uint(coder, 10, &t.RebootTimeout)
+	wire.Uint(coder, 85, &t.WaitTime)
+	wire.Uint(coder, 86, &t.UnkillableStepTimeout)
 }
 
 // Code implements wire.Message.

@@ -140,6 +140,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 	cleanedUp = cleanedUp || r.Alloc.Booting
 	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	if r.State.IsActive() {
+		r.markFailedNode(n.ID)
 		isLeaving := r.Alloc.Nodes[at].Leaving
 		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
 		if isLeaving || survives && r.Alloc.UnreleasedCount() > 1 {

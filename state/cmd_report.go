@@ -15,9 +15,6 @@ const maxLaunchFailures = 3
 // after another out of service.
 const maxNodeFaults = 5
 
-// oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
-const oomSignal = 125
-
 // AttemptReport is a node's report on an attempt, for example that the batch script has exited or
 // that cleanup is complete.
 type AttemptReport struct {
@@ -163,7 +160,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		state = job.OutOfMemory
 		reason = job.ReasonOutOfMemory
 		res.ExitCode = 0
-		res.Signal = oomSignal
+		res.Signal = job.OOMSignal
 	case c.TimedOut:
 		state = job.Timeout
 		reason = job.ReasonTimeLimit
@@ -216,6 +213,7 @@ func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
 		r.LaunchFailures = maxLaunchFailures
 	}
 	r.Detail = c.Detail
+	r.markFailedNode(m.work.NodeByName(c.Node).ID)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
 		r.Flags |= job.Requeued

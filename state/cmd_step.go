@@ -11,7 +11,7 @@ import (
 // Limits on the steps of a job.
 const (
 	MaxSteps        = 40_000 // per attempt, like MaxStepCount in slurm.conf(5)
-	maxRunningSteps = 4_096  // running at the same time
+	maxRunningSteps = 4_096  // running or pending at the same time
 )
 
 // StepCreate starts a step of a running job. The ID, state and start time of Step are filled in
@@ -25,6 +25,10 @@ type StepCreate struct {
 	// EvenInGrace allows the step during the job's grace time. Log entries that predate this field
 	// leave it unset.
 	EvenInGrace bool `wire:"5"`
+	// Queue stores the step as pending, without resources (srun --async). A later command with
+	// Dequeue and the step's ID starts it.
+	Queue   bool `wire:"85"`
+	Dequeue bool `wire:"86"`
 }
 
 // Kind implements Command.
@@ -36,10 +40,17 @@ func (c *StepCreate) apply(m *Machine) Result {
 	switch {
 	case r == nil:
 		return Result{Code: NoSuchJob, Text: fmt.Sprintf("job %d is not known", c.Job)}
-	case r.State != job.Running || r.Attempt != c.Attempt || r.isClosedToSteps(c.EvenInGrace):
+	case !r.State.IsActive(), r.State == job.Suspended && !c.Queue, r.Attempt != c.Attempt, r.isClosedToSteps(c.EvenInGrace):
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot start a step; its state is %s", c.Job, r.State)}
+	}
+	if c.Dequeue && !m.takePendingStep(r, c.Step.ID) {
+		return Result{Code: WrongState, Text: fmt.Sprintf("step %d.%d is not pending", c.Job, c.Step.ID)}
+	}
+	switch {
 	case r.endedSteps.len()+len(r.Steps) >= MaxSteps:
 		return Result{Code: Invalid, Text: "Step limit reached for this job"}
+	case c.Queue:
+		return c.queue(m, r)
 	case len(c.Step.Parts) == 0 || len(c.Step.Parts) != len(c.Step.Nodes):
 		return Result{Code: Invalid, Text: "step must list its nodes and its resources on each node"}
 	}
@@ -63,20 +74,55 @@ func (c *StepCreate) apply(m *Machine) Result {
 		return Result{Code: StepMustWait, Text: "ports " + c.Step.Ports.String() + " are reserved by another step"}
 	}
 	s := c.Step
-	if !c.KeepID {
+	if !c.KeepID && !c.Dequeue {
 		s.ID = m.nextStepID(r)
 	}
 	s.State = job.Running
 	s.Start = m.work.now
 	s.End = 0
 	s.Suspended = -r.Times.TotalSuspended()
+	return m.addStep(r, &s)
+}
+
+// queue stores the step as pending.
+func (c *StepCreate) queue(m *Machine, r *jobRow) Result {
+	if len(r.Steps) >= maxRunningSteps {
+		return Result{Code: Invalid, Text: fmt.Sprintf("job %d has %d running or queued steps; wait for some to end", c.Job, len(r.Steps))}
+	}
+	if err := m.work.CheckStepSize(&r.Job, &c.Step); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
+	s := c.Step
+	s.ID = m.nextStepID(r)
+	s.State = job.Pending
+	return m.addStep(r, &s)
+}
+
+// addStep adds a step to the row, whose steps are sorted by ID, and stores the row.
+func (m *Machine) addStep(r *jobRow, s *job.Step) Result {
 	if s.ID != job.InteractiveStep {
 		r.StepSeq = max(r.StepSeq, uint32(s.ID)+1)
 	}
-	r.Steps = append(slices.Clip(r.Steps), s)
-	r.StepBytes += uint32(stepSize(&m.sizer, &s))
+	at := len(r.Steps)
+	for at > 0 && r.Steps[at-1].ID > s.ID {
+		at--
+	}
+	r.Steps = slices.Insert(slices.Clip(r.Steps), at, *s)
+	r.StepBytes += uint32(stepSize(&m.sizer, s))
 	m.put(r)
-	return Result{Jobs: []job.ID{c.Job}, Step: s.ID}
+	return Result{Jobs: []job.ID{r.ID}, Step: s.ID}
+}
+
+// takePendingStep removes a pending step from a row that is being edited, and reports whether
+// there was one.
+func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == id && s.State == job.Pending })
+	if at < 0 {
+		return false
+	}
+	r.StepBytes -= uint32(stepSize(&m.sizer, &r.Steps[at]))
+	r.Steps = slices.Concat(r.Steps[:at], r.Steps[at+1:])
+	return true
 }
 
 // isClosedToSteps reports whether a termination request keeps the job from creating steps.
@@ -178,7 +224,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	if r == nil || r.Attempt != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && s.IsActive() })
+	at := slices.IndexFunc(r.Steps, func(s job.Step) bool { return s.ID == c.Step && !s.State.HasEnded() })
 	if at < 0 {
 		return Result{Code: Stale, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
@@ -186,6 +232,9 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s := &step
 	s.ExitCode = c.ExitCode
 	s.Signal = c.Signal
+	if len(s.FailedNodes) > 0 && c.ExitCode == 0 && c.Signal == 0 && r.State.IsActive() {
+		s.Signal = signalKill // the tasks on a failed node count as killed
+	}
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
 	s.Parts = nil // most of a wide step's size, and needed only while it holds resources
@@ -197,9 +246,10 @@ func (c *StepEnd) apply(m *Machine) Result {
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
-	case c.Signal == oomSignal:
+	case c.Signal == job.OOMSignal:
 		s.State = job.OutOfMemory
-	case c.Signal != 0: // sacct shows a signaled step as CANCELLED, whoever sent the signal
+		s.ExitCode = 0 // whatever the other tasks exited with
+	case s.Signal != 0: // sacct shows a signaled step as CANCELLED, whoever sent the signal
 		s.State = job.Cancelled
 	case c.ExitCode != 0:
 		s.State = job.Failed
@@ -221,6 +271,11 @@ func (c *StepEnd) apply(m *Machine) Result {
 
 // setStepEnd sets the end time of a step and the total time it was suspended.
 func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
+	if s.Start == 0 { // it was still pending
+		s.Start = at
+		s.End = at
+		return
+	}
 	s.End = max(at, s.Start)
 	s.Suspended += r.Times.TotalSuspended()
 	if r.State == job.Suspended {
@@ -256,6 +311,10 @@ func (c *StepCancel) apply(m *Machine) Result {
 		r.Steps[at].CancelledBy, r.Steps[at].UserCancelled = m.actor.UID, true
 	}
 	m.put(r)
+	if r.Steps[at].State == job.Pending { // it has no tasks whose end srun would report
+		end := &StepEnd{Job: c.Job, Attempt: c.Attempt, Step: c.Step, Signal: signalKill, At: m.work.now}
+		return end.apply(m)
+	}
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
@@ -320,6 +379,9 @@ func (c *CompleteAllocation) apply(m *Machine) Result {
 	}
 	state, reason := job.Completed, job.ReasonNone
 	switch {
+	case c.Signal == job.OOMSignal:
+		state = job.OutOfMemory
+		reason = job.ReasonOutOfMemory
 	case c.Signal != 0:
 		state = job.Failed
 		reason = job.ReasonRaisedSignal

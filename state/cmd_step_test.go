@@ -227,3 +227,30 @@ func TestStep_PortsAreExclusive(t *testing.T) {
 	h.must(&StepEnd{Job: a.Job})
 	h.must(b)
 }
+
+// A queued step gets its ID at once and keeps it when it starts. It can start only once, and not
+// after it has been cancelled.
+func TestStepCreate_Queue(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	first := h.must(&StepCreate{Job: id, Queue: true}).Step
+	second := h.must(&StepCreate{Job: id, Queue: true}).Step
+	if later := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 0)}).Step; first != 0 || second != 1 || later != 2 {
+		t.Fatalf("step IDs are %d, %d and %d", first, second, later)
+	}
+	dequeue := func(step job.StepID, cpus uint32) *StepCreate {
+		c := &StepCreate{Job: id, Step: stepOn(h, "n1", cpus), Dequeue: true}
+		c.Step.ID = step
+		return c
+	}
+	h.mustFail(StepMustWait, dequeue(first, 1000))
+	h.must(dequeue(first, 0))
+	h.mustFail(WrongState, dequeue(first, 0))
+	h.must(&StepCancel{Job: id, Step: second})
+	h.mustFail(WrongState, dequeue(second, 0))
+	steps := h.m.Snapshot().WithSteps(h.job(id)).Steps
+	if len(steps) != 3 || steps[0].State != job.Running || steps[1].State != job.Cancelled || steps[1].Start != steps[1].End {
+		t.Errorf("steps: %+v", steps)
+	}
+}

@@ -109,7 +109,7 @@ func (r *jobRow) postpone(until, lag job.Time) {
 	}
 	r.Steps = slices.Clone(r.Steps)
 	for i := range r.Steps {
-		if r.Steps[i].Start <= until {
+		if r.Steps[i].State != job.Pending && r.Steps[i].Start <= until {
 			r.Steps[i].Start += lag
 		}
 	}

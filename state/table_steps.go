@@ -128,17 +128,50 @@ func (s *Snapshot) ReservedPorts(nodes []job.NodeID) (held []job.Ports) {
 	return held
 }
 
-// signalTerm is SIGTERM, the signal that steps receive when their job ends.
-const signalTerm = 15
+// markFailedNode records the failure of a node in the steps that run on it.
+func (r *jobRow) markFailedNode(id job.NodeID) {
+	r.Steps = slices.Clone(r.Steps)
+	for i := range r.Steps {
+		s := &r.Steps[i]
+		if s.IsActive() && slices.Contains(s.Nodes, id) && !slices.Contains(s.FailedNodes, id) {
+			s.FailedNodes = append(slices.Clip(s.FailedNodes), id)
+		}
+	}
+}
+
+// FailedStepNodes returns the names of the nodes that have failed under a running step. j may be
+// nil.
+func (s *Snapshot) FailedStepNodes(j *job.Job, attempt uint32, id job.StepID) []string {
+	if j == nil || j.Attempt != attempt {
+		return nil
+	}
+	step := j.FindStep(id)
+	if step == nil {
+		return nil
+	}
+	var names []string
+	for _, failed := range step.FailedNodes {
+		if n := s.Node(failed); n != nil {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// Signals in the exit code of a step that did not report its own.
+const (
+	signalKill = 9  // it lost a node, or was canceled while pending
+	signalTerm = 15 // its job ended
+)
 
 // closeSteps moves all steps of an ended attempt into the job record. Once the job holds no nodes,
-// it also marks steps that are still running as cancelled; until then they may still report their
-// own result.
+// it also marks steps that have not ended as cancelled; until then they may still report their own
+// result.
 func closeSteps(r *jobRow, at job.Time) {
 	r.Steps = slices.Clone(r.allSteps())
 	r.endedSteps = nil
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.IsActive() && !r.Alloc.HoldsNodes() {
+		if s := &r.Steps[i]; !s.State.HasEnded() && !r.Alloc.HoldsNodes() {
 			s.State = job.Cancelled
 			s.Signal = signalTerm
 			setStepEnd(r, s, at)
@@ -147,11 +180,17 @@ func closeSteps(r *jobRow, at job.Time) {
 }
 
 // deriveExitCode sets the derived exit code to the highest exit code of the ended steps. Signals
-// only break ties between equal exit codes, and are ignored if the job itself was terminated.
+// only break ties between equal exit codes, and are ignored if the job itself was terminated. As
+// in Slurm, a step that ran out of memory outranks all others.
 func deriveExitCode(r *jobRow) {
 	terminated := r.Cancel != nil || r.State == job.Timeout
 	for i := range r.Steps {
 		s := &r.Steps[i]
+		if s.State == job.OutOfMemory {
+			r.Result.DerivedExitCode = 0
+			r.Result.DerivedSignal = job.OOMSignal
+			return
+		}
 		higherSignal := s.ExitCode == r.Result.DerivedExitCode && s.Signal > r.Result.DerivedSignal && !terminated
 		if !s.IsActive() && (s.ExitCode > r.Result.DerivedExitCode || higherSignal) {
 			r.Result.DerivedExitCode = s.ExitCode

@@ -408,6 +408,8 @@ func (s *StepCreate) Code(coder *wire.Coder) {
 	wire.Struct(coder, 3, &s.Step)
 	coder.Bool(4, &s.KeepID)
 	coder.Bool(5, &s.EvenInGrace)
+	coder.Bool(85, &s.Queue)
+	coder.Bool(86, &s.Dequeue)
 }
 
 // Code implements wire.Message.

@@ -2701,16 +2701,18 @@ func (x *Process) GetLocalId() uint32 {
 // NodeConfig holds the settings that a node needs. The leader sends it before the
 // first DesiredState and again whenever the configuration changes.
 type NodeConfig struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	HeartbeatMs  uint32                 `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs" json:"heartbeat_ms,omitempty"`
-	KillWaitS    uint32                 `protobuf:"varint,2,opt,name=kill_wait_s,json=killWaitS" json:"kill_wait_s,omitempty"`
-	Cluster      string                 `protobuf:"bytes,3,opt,name=cluster" json:"cluster,omitempty"`
-	SamplingS    uint32                 `protobuf:"varint,5,opt,name=sampling_s,json=samplingS" json:"sampling_s,omitempty"`
-	OpenDevices  bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that are not allocated to them
-	Devices      []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // devices that cluster.toml declares for the node
-	NicVariables []string               `protobuf:"bytes,8,rep,name=nic_variables,json=nicVariables" json:"nic_variables,omitempty"` // environment variables that list the NICs near a job's GPUs
-	Serial       uint64                 `protobuf:"varint,9,opt,name=serial" json:"serial,omitempty"`                                // serial number of the configuration
-	ScratchDir   string                 `protobuf:"bytes,10,opt,name=scratch_dir,json=scratchDir" json:"scratch_dir,omitempty"`      // parent of the per-job directories; empty if there are none
+	state                  protoimpl.MessageState `protogen:"open.v1"`
+	HeartbeatMs            uint32                 `protobuf:"varint,1,opt,name=heartbeat_ms,json=heartbeatMs" json:"heartbeat_ms,omitempty"`
+	KillWaitS              uint32                 `protobuf:"varint,2,opt,name=kill_wait_s,json=killWaitS" json:"kill_wait_s,omitempty"`
+	Cluster                string                 `protobuf:"bytes,3,opt,name=cluster" json:"cluster,omitempty"`
+	SamplingS              uint32                 `protobuf:"varint,5,opt,name=sampling_s,json=samplingS" json:"sampling_s,omitempty"`
+	UnkillableStepTimeoutS uint32                 `protobuf:"varint,85,opt,name=unkillable_step_timeout_s,json=unkillableStepTimeoutS" json:"unkillable_step_timeout_s,omitempty"`
+	UnkillableStepProgram  string                 `protobuf:"bytes,86,opt,name=unkillable_step_program,json=unkillableStepProgram" json:"unkillable_step_program,omitempty"`
+	OpenDevices            bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that are not allocated to them
+	Devices                []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // devices that cluster.toml declares for the node
+	NicVariables           []string               `protobuf:"bytes,8,rep,name=nic_variables,json=nicVariables" json:"nic_variables,omitempty"` // environment variables that list the NICs near a job's GPUs
+	Serial                 uint64                 `protobuf:"varint,9,opt,name=serial" json:"serial,omitempty"`                                // serial number of the configuration
+	ScratchDir             string                 `protobuf:"bytes,10,opt,name=scratch_dir,json=scratchDir" json:"scratch_dir,omitempty"`      // parent of the per-job directories; empty if there are none
 	// The node's path from the top of the network topology, and the kind of each element
 	// (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
 	TopologyAddress string `protobuf:"bytes,11,opt,name=topology_address,json=topologyAddress" json:"topology_address,omitempty"`
@@ -2782,6 +2784,20 @@ func (x *NodeConfig) GetSamplingS() uint32 {
 		return x.SamplingS
 	}
 	return 0
+}
+
+func (x *NodeConfig) GetUnkillableStepTimeoutS() uint32 {
+	if x != nil {
+		return x.UnkillableStepTimeoutS
+	}
+	return 0
+}
+
+func (x *NodeConfig) GetUnkillableStepProgram() string {
+	if x != nil {
+		return x.UnkillableStepProgram
+	}
+	return ""
 }
 
 func (x *NodeConfig) GetOpenDevices() bool {
@@ -4897,14 +4913,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xe7\x04\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xda\x05\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
 	"\vkill_wait_s\x18\x02 \x01(\rR\tkillWaitS\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1d\n" +
 	"\n" +
-	"sampling_s\x18\x05 \x01(\rR\tsamplingS\x12!\n" +
+	"sampling_s\x18\x05 \x01(\rR\tsamplingS\x129\n" +
+	"\x19unkillable_step_timeout_s\x18U \x01(\rR\x16unkillableStepTimeoutS\x126\n" +
+	"\x17unkillable_step_program\x18V \x01(\tR\x15unkillableStepProgram\x12!\n" +
 	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12(\n" +
 	"\adevices\x18\a \x03(\v2\x0e.muster.DeviceR\adevices\x12#\n" +
 	"\rnic_variables\x18\b \x03(\tR\fnicVariables\x12\x16\n" +

@@ -219,6 +219,29 @@ func FuzzSlurmConf(f *testing.F) {
 	})
 }
 
+// TestStepSettings checks the parameters that decide when a step is killed.
+func TestStepSettings(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "slurm.conf")
+	text := "ClusterName=c\nSlurmctldHost=h\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n" +
+		"KillOnBadExit=1\nWaitTime=30\nTaskPluginParam=Cores,OOMKillStep\nUnkillableStepTimeout=180\nUnkillableStepProgram=/bin/report\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := FromSlurm(file, "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"kill_on_bad_exit = true", `wait_time = "30s"`, "oom_kill_step = true",
+		`unkillable_step_timeout = "180s"`, `unkillable_step_program = "/bin/report"`} {
+		if !strings.Contains(string(r.File), "\n"+want+"\n") {
+			t.Errorf("the result lacks %s:\n%s", want, r.File)
+		}
+	}
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.Parameter == "TaskPluginParam=Cores" }) {
+		t.Errorf("no note about Cores: %v", r.Notes)
+	}
+}
+
 // TestSlurmdParameters checks that config_overrides is converted and other values are reported.
 func TestSlurmdParameters(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "slurm.conf")

@@ -99,6 +99,18 @@ func asProgram(key string) converter {
 	}
 }
 
+// convertTaskPluginParam converts OOMKillStep. The other values control CPU binding.
+func convertTaskPluginParam(m *migration, p *param) {
+	for _, value := range splitList(p.value) {
+		switch {
+		case strings.EqualFold(value, "OOMKillStep"):
+			m.section("policy").set("oom_kill_step", "true")
+		case !isNone(value):
+			m.noteLost(p.withValue(value), "tasks are bound according to srun --cpu-bind; there is no cluster-wide setting")
+		}
+	}
+}
+
 // converters returns the converter for each parameter that has an equivalent, by lowercase name.
 func converters() map[string]converter {
 	return map[string]converter{
@@ -123,6 +135,12 @@ func converters() map[string]converter {
 		"overtimelimit":          asInt("timers", "over_time_limit"),
 		"slurmdtimeout":          convertNodeTimeout,
 		"jobacctgatherfrequency": convertGatherFrequency,
+
+		"killonbadexit":         asBool("policy", "kill_on_bad_exit"),
+		"waittime":              asSeconds("timers", "wait_time"),
+		"taskpluginparam":       convertTaskPluginParam,
+		"unkillablesteptimeout": asSeconds("timers", "unkillable_step_timeout"),
+		"unkillablestepprogram": asProgram("unkillable_step_program"),
 
 		"prolog":              asProgram("prolog"),
 		"epilog":              asProgram("epilog"),

@@ -65,6 +65,8 @@ type stepRun struct {
 	exited     map[uint32]bool // ranks of the tasks that have exited
 	end        api.StepEndRequest
 	flushTimer *time.Timer // flushes buffered events; nil if there are none
+
+	failures nodeFailures
 }
 
 // runStep handles step.run. It relays a step between the client and the nodes, and then reports
@@ -100,7 +102,9 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 		r.startRelay(b, r.resumed, sync.OnceFunc(r.linked.Done))
 	}
 	go c.guard(r.forwardInput)
+	stopWatching := r.watchNodes()
 	r.relays.Wait()
+	stopWatching()
 	if ctx.Err() != nil {
 		return io.ErrUnexpectedEOF
 	}
@@ -163,6 +167,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	}
 	start.Resume = nil
 	r.start = wire.Encode(nil, &start)
+	r.failures.noKill = start.NoKill
 	r.fanout = cmp.Or(start.Fanout, defaultTreeWidth)
 	r.end.Job = r.grant.Job
 	r.end.Attempt = r.grant.Attempt
@@ -187,12 +192,12 @@ func (r *stepRun) resumeMessage(i int) ([]byte, error) {
 
 // openStream opens a stream to node i and sends the start message. If resume is set, it asks the
 // node to resume a step it already has.
-func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepClient, func(), error) {
+func (r *stepRun) openStream(ctx context.Context, i int, below []uint32, resume bool) (pb.Node_StepClient, func(), error) {
 	conn, done, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
 	if err != nil {
 		return nil, nil, err
 	}
-	stream, err := pb.NewNodeClient(conn).Step(r.ctx)
+	stream, err := pb.NewNodeClient(conn).Step(ctx)
 	start := r.start
 	if err == nil && resume {
 		start, err = r.resumeMessage(i)
@@ -209,6 +214,9 @@ func (r *stepRun) openStream(i int, below []uint32, resume bool) (pb.Node_StepCl
 	r.linksMu.Unlock()
 	if r.clientGone.Load() {
 		stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
+	}
+	if r.failures.killed.Load() {
+		stream.Send(newKillRequest())
 	}
 	return stream, done, nil
 }
@@ -227,6 +235,9 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 		responded, err := r.relayStream(&b, resume, linked)
 		switch {
 		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
+			return
+		case r.failures.isAbandoned(i):
+			r.forwardEvent(i, &api.StepEvent{Done: true})
 			return
 		case responded:
 			deadline = time.Now().Add(nodeReconnectTimeout)
@@ -259,7 +270,16 @@ func (r *stepRun) relayStream(b *branch, resume bool, linked func()) (responded 
 		}
 		b.below = nil
 	}()
-	stream, release, err := r.openStream(i, b.below, resume)
+	ctx, cancel, err := r.failures.streamContext(r.ctx, b)
+	if err != nil {
+		return false, err
+	}
+	defer func() {
+		if err != nil { // otherwise dismissNodes still needs the stream
+			cancel()
+		}
+	}()
+	stream, release, err := r.openStream(ctx, i, b.below, resume)
 	if isLinked {
 		linked()
 	}
@@ -460,41 +480,59 @@ func (r *stepRun) reportEnd() {
 		return
 	}
 	if len(r.exited) < int(r.grant.Tasks) && r.end.ExitCode == 0 {
-		r.end.Signal = 9
+		r.end.Signal = max(r.end.Signal, 9)
 	}
-	r.c.writeAsCaller(api.MethodStepEnd, &r.end, time.Now())
+	// The tasks may have been killed for a node failure that the watch has not reported yet.
+	var reply api.StepEndReply
+	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd, &r.end, time.Now()), &reply) == nil {
+		r.announceFailures(r.nodeIndexes(reply.FailedNodes))
+	}
 }
 
 // writeAsCaller reports, on behalf of the connection's user, that a step or allocation ended at the
 // given time. If the controllers are unavailable it returns, so that an outage does not prolong the
-// job, and the report is retried in the background until the agent stops.
-func (c *conn) writeAsCaller(method string, m wire.Message, ended time.Time) {
+// job, and the report is retried in the background until the agent stops. The result is
+// the encoded reply, or nil if there was none.
+func (c *conn) writeAsCaller(method string, m wire.Message, ended time.Time) []byte {
 	lookup, cancel := context.WithTimeout(context.Background(), endReportWait)
 	defer cancel()
 	caller, apiErr := c.encodedCaller(lookup, false)
 	if apiErr != nil {
 		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", method, "uid", c.caller.UID, "err", apiErr)
-		return
+		return nil
 	}
 	call := api.Call{Method: method, Body: wire.Encode(nil, m), RequestID: api.NewRequestID(), FirstTry: ended.UnixMilli(), Version: api.Version}
-	tried := make(chan struct{})
-	go c.retryAsCaller(&call, caller, ended, sync.OnceFunc(func() { close(tried) }))
+	tried := make(chan []byte, 1)
+	go c.retryAsCaller(&call, caller, ended, func(reply []byte) {
+		select {
+		case tried <- reply:
+		default: // only the first round is waited for
+		}
+	})
 	select {
-	case <-tried:
+	case reply := <-tried:
+		return reply
 	case <-lookup.Done():
+		return nil
 	}
 }
 
-// retryAsCaller sends call until it is answered. It calls onTried after each round of tries.
-func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onTried func()) {
-	defer onTried()
+// retryAsCaller sends call until it is answered. It calls onTried after each round of tries, with
+// the reply if there was one.
+func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onTried func(reply []byte)) {
+	var reply []byte
+	defer func() { onTried(reply) }()
+	keepReply := func(chunk []byte) error {
+		reply = append(reply, chunk...)
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), endReportTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.agentCtx, func() { time.AfterFunc(shutdownReportTimeout, cancel) })()
 	deadline, _ := ctx.Deadline()
 	for try := 0; ; try++ {
 		call.AgeMS = uint64(time.Since(ended).Milliseconds())
-		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, call.Method, toLeader, func([]byte) error { return nil })
+		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, call.Method, toLeader, keepReply)
 		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
 			if end.Err == nil {
 				c.user.recordWrite(end.Index, time.Now())
@@ -502,7 +540,7 @@ func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onT
 			return
 		}
 		if err != nil || end.Err.Kind == api.ErrUnavailable {
-			onTried()
+			onTried(nil)
 		}
 		if !backOff(ctx, try, deadline) {
 			break

@@ -300,15 +300,9 @@ func TestDevices_DeniedToStep(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pool := NewPool(tree)
-	defer pool.Close()
-	slot, err := pool.Acquire(Limits{HasDevices: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer slot.Remove()
+	job := createJob(t, tree, Limits{HasDevices: true})
 	for range 2 { // the second round simulates a restarted noded
-		part, err := slot.CreateStepGroup("step", 0, files[1:], true)
+		part, err := job.CreateStepGroup("0", 0, files[1:])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -320,7 +314,7 @@ func TestDevices_DeniedToStep(t *testing.T) {
 			m.wait()
 		}
 	}
-	m := join(t, slot.Group, "open "+files[1])
+	m := joinAt(t, job.V1Dirs(), job.V2Dir(), "open "+files[1])
 	if got := m.readLine(); got != unix.ENXIO.Error() {
 		t.Errorf("the job itself: %q", got)
 	}
@@ -337,14 +331,8 @@ func TestDevices_DeniedToTask(t *testing.T) {
 	if err := unix.Mknod(file, unix.S_IFCHR|0o600, int(unix.Mkdev(unusedMajor, 0))); err != nil {
 		t.Fatal(err)
 	}
-	pool := NewPool(tree)
-	defer pool.Close()
-	slot, err := pool.Acquire(Limits{HasDevices: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer slot.Remove()
-	part, err := slot.CreateStepGroup("step", 0, nil, true)
+	job := createJob(t, tree, Limits{HasDevices: true})
+	part, err := job.CreateStepGroup("0", 0, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/cgroups"
@@ -20,9 +21,14 @@ type Group struct {
 	v2      string            // v2 directory; "" without a v2 hierarchy
 	unified bool              // the controllers are in v2 (see Tree)
 
-	files  fileCache
-	limits Limits // the limits most recently set
+	job *Group // the job's group, if this is a step's
+	// removed is set once Remove has succeeded. The job's next attempt may then reuse the
+	// directories' names, and must not be affected by late calls.
+	removed atomic.Bool
 }
+
+// isRemoved reports whether the group or its job has been removed.
+func (g *Group) isRemoved() bool { return g.removed.Load() || g.job != nil && g.job.removed.Load() }
 
 // Create creates the cgroups of a job and sets their limits.
 func (t *Tree) Create(name string, l Limits) (*Group, error) {
@@ -93,7 +99,12 @@ func (t *Tree) List() []string {
 	if base == "" {
 		base = t.v1["memory"]
 	}
-	entries, err := os.ReadDir(base)
+	return listChildren(base)
+}
+
+// listChildren returns the names of the cgroups directly below dir.
+func listChildren(dir string) []string {
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil
 	}
@@ -141,6 +152,9 @@ func (g *Group) trackingDir() string {
 
 // PIDs returns the group's processes, including those in nested cgroups.
 func (g *Group) PIDs() ([]int, error) {
+	if g.isRemoved() {
+		return nil, nil
+	}
 	pids, err := cgroups.GetAllPids(g.trackingDir())
 	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ENODEV) { // those two mean it was just removed
 		return nil, fmt.Errorf("list processes of cgroup %s: %w", g.name, err)
@@ -216,7 +230,9 @@ var ErrBusy = errors.New("processes remain")
 // Remove removes the cgroups. It starts with the v2 cgroup, so nothing is removed while that has
 // processes.
 func (g *Group) Remove() error {
-	g.files.close()
+	if g.isRemoved() {
+		return nil
+	}
 	dirs := g.allDirs()
 	for i := len(dirs) - 1; i >= 0; i-- {
 		err := rmdir(dirs[i], i == len(dirs)-1)
@@ -227,6 +243,7 @@ func (g *Group) Remove() error {
 			return fmt.Errorf("remove cgroup %s: %w", dirs[i], err)
 		}
 	}
+	g.removed.Store(true)
 	return nil
 }
 
@@ -255,14 +272,11 @@ func rmdir(dir string, first bool) error {
 }
 
 func removeChildren(dir string) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return
-	}
-	for _, e := range entries {
-		if e.IsDir() {
-			removeChildren(filepath.Join(dir, e.Name()))
-			unix.Rmdir(filepath.Join(dir, e.Name()))
+	for _, name := range listChildren(dir) {
+		child := filepath.Join(dir, name)
+		if unix.Rmdir(child) != nil {
+			removeChildren(child)
+			unix.Rmdir(child)
 		}
 	}
 }

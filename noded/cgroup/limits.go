@@ -24,7 +24,7 @@ type Limits struct {
 // needsDeviceRules reports whether the job or one of its steps may need device rules.
 func (l *Limits) needsDeviceRules() bool { return len(l.DeniedDevices) > 0 || l.HasDevices }
 
-// applyLimits sets a group's limits, replacing those of an earlier job.
+// applyLimits sets the limits of a new group.
 func (t *Tree) applyLimits(g *Group, l Limits) error {
 	if err := g.setResourceLimits(l); err != nil || len(l.DeniedDevices) == 0 || t.DeviceRulesError() != nil {
 		return err
@@ -32,20 +32,12 @@ func (t *Tree) applyLimits(g *Group, l Limits) error {
 	return g.denyDeviceFiles(l.DeniedDevices)
 }
 
-// setResourceLimits sets the memory, process and CPU limits. It writes only those that changed,
-// since most jobs are like the previous one. Memory plus swap is limited to the same value as
-// memory.
+// setResourceLimits sets the memory, process and CPU limits. Memory plus swap is limited to the
+// same value as memory.
 func (g *Group) setResourceLimits(l Limits) error {
-	r := &cgroups.Resources{SkipDevices: true}
-	if l.MemoryMB != g.limits.MemoryMB {
-		r.Memory = int64(l.MemoryMB << 20)
-		r.MemorySwap = int64(l.MemoryMB << 20)
-	}
-	if l.PIDs != g.limits.PIDs {
+	r := &cgroups.Resources{SkipDevices: true, Memory: int64(l.MemoryMB << 20), MemorySwap: int64(l.MemoryMB << 20), CpusetCpus: l.CPUs}
+	if l.PIDs != 0 {
 		r.PidsLimit = new(int64(l.PIDs))
-	}
-	if l.CPUs != g.limits.CPUs {
-		r.CpusetCpus = l.CPUs
 	}
 	var err error
 	if g.unified {
@@ -56,7 +48,6 @@ func (g *Group) setResourceLimits(l Limits) error {
 	if err != nil {
 		return fmt.Errorf("set limits of cgroup %s: %w", g.name, err)
 	}
-	g.limits = l
 	return nil
 }
 

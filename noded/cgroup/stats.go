@@ -1,22 +1,18 @@
 package cgroup
 
 import (
+	"bytes"
 	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
 )
 
-// Stats is the cumulative resource usage of a job. Values that cannot be measured are 0.
+// Stats is the cumulative resource usage of a job or step. Values that cannot be measured are 0.
 type Stats struct {
 	UserUS, SystemUS uint64 // CPU time in microseconds
 	RSSKB            uint64 // current resident memory, excluding page cache
 	OOMKills         uint64 // processes killed for exceeding the memory limit
-}
-
-// since returns s with its counters reduced by an earlier reading of the same group.
-func (s Stats) since(before Stats) Stats {
-	s.UserUS -= min(before.UserUS, s.UserUS)
-	s.SystemUS -= min(before.SystemUS, s.SystemUS)
-	s.OOMKills -= min(before.OOMKills, s.OOMKills)
-	return s
 }
 
 // Stats returns the group's current usage.
@@ -28,36 +24,71 @@ func (g *Group) Stats() Stats {
 
 // rssKB returns the current resident memory of the group's processes.
 func (g *Group) rssKB() uint64 {
-	var bytes uint64
+	var size uint64
 	if g.unified {
-		g.files.readKeyed(filepath.Join(g.v2, "memory.stat"), map[string]*uint64{"anon": &bytes})
+		readKeyed(filepath.Join(g.v2, "memory.stat"), map[string]*uint64{"anon": &size})
 	} else if d := g.dirs["memory"]; d != "" {
-		g.files.readKeyed(filepath.Join(d, "memory.stat"), map[string]*uint64{"total_rss": &bytes})
+		readKeyed(filepath.Join(d, "memory.stat"), map[string]*uint64{"total_rss": &size})
 	}
-	return bytes / 1024
+	return size / 1024
 }
 
 // FinalStats is like Stats but omits the current memory usage.
 func (g *Group) FinalStats() Stats {
 	var s Stats
 	if g.v2 != "" {
-		g.files.readKeyed(filepath.Join(g.v2, "cpu.stat"), map[string]*uint64{"user_usec": &s.UserUS, "system_usec": &s.SystemUS})
+		readKeyed(filepath.Join(g.v2, "cpu.stat"), map[string]*uint64{"user_usec": &s.UserUS, "system_usec": &s.SystemUS})
 	} else if d := g.dirs["cpuacct"]; d != "" {
-		s.UserUS = g.files.readUint(filepath.Join(d, "cpuacct.usage_user")) / 1000
-		s.SystemUS = g.files.readUint(filepath.Join(d, "cpuacct.usage_sys")) / 1000
+		s.UserUS = readUint(filepath.Join(d, "cpuacct.usage_user")) / 1000
+		s.SystemUS = readUint(filepath.Join(d, "cpuacct.usage_sys")) / 1000
 	}
 	s.OOMKills = g.OOMKills()
 	return s
 }
 
 // OOMKills returns only Stats.OOMKills, which is cheap because the kernel need not aggregate
-// anything.
+// anything. A kill counts for the victim's cgroup, even if the limit was that of an ancestor.
 func (g *Group) OOMKills() uint64 {
 	var kills uint64
 	if g.unified {
-		g.files.readKeyed(filepath.Join(g.v2, "memory.events"), map[string]*uint64{"oom_kill": &kills})
+		readKeyed(filepath.Join(g.v2, "memory.events"), map[string]*uint64{"oom_kill": &kills})
 	} else if d := g.dirs["memory"]; d != "" {
-		g.files.readKeyed(filepath.Join(d, "memory.oom_control"), map[string]*uint64{"oom_kill": &kills})
+		readKeyed(filepath.Join(d, "memory.oom_control"), map[string]*uint64{"oom_kill": &kills})
 	}
 	return kills
+}
+
+// readControlFile returns the contents of a cgroup file, or nil on error. os.ReadFile would need
+// twice as many system calls.
+func readControlFile(name string) []byte {
+	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(fd)
+	buf := make([]byte, 4096) // holds all values that are read this way
+	n, err := unix.Read(fd, buf)
+	if err != nil {
+		return nil
+	}
+	return buf[:n]
+}
+
+// readUint returns the single number in a file, or 0 on error.
+func readUint(name string) uint64 {
+	n, _ := strconv.ParseUint(string(bytes.TrimSpace(readControlFile(name))), 10, 64)
+	return n
+}
+
+// readKeyed parses a file of "name value" lines and stores the values named in into. Missing names
+// are left unchanged.
+func readKeyed(file string, into map[string]*uint64) {
+	for line := range bytes.Lines(readControlFile(file)) {
+		name, value, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
+		if dst := into[string(name)]; dst != nil {
+			if n, err := strconv.ParseUint(string(value), 10, 64); err == nil {
+				*dst = n
+			}
+		}
+	}
 }

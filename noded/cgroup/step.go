@@ -17,56 +17,66 @@ type StepGroup struct {
 	v1Dirs []string
 }
 
-// jobLeaf is the cgroup that holds a job's non-step processes once a step has its own limit,
-// because cgroup v2 allows processes only in leaves.
-const jobLeaf = "own"
-
-// CreateStepGroup creates a step's cgroup inside the slot. A nonzero memoryMB lowers its memory
-// limit, and its processes cannot open the device files in deny. Set tasks if CreateTaskGroup will
-// be used.
-func (s *Slot) CreateStepGroup(name string, memoryMB uint64, deny []string, tasks bool) (*StepGroup, error) {
-	if s.pool.tree.DeviceRulesError() != nil {
-		deny = nil
-	}
-	p := &StepGroup{Group: Group{name: s.name + "/" + name, dirs: map[string]string{}, unified: s.unified}}
-	nested := map[string]bool{"freezer": s.v2 == "", "devices": len(deny) > 0 || tasks, "memory": memoryMB > 0 || s.v2 == "" && s.dirs["freezer"] == ""}
+// step returns the cgroup of the named step, whether or not it exists.
+func (j *Job) step(name string) *StepGroup {
+	name = stepPrefix + name
+	p := &StepGroup{Group: Group{name: j.name + "/" + name, dirs: map[string]string{}, unified: j.unified, job: j.Group}}
 	for _, c := range v1Controllers {
-		switch dir := s.dirs[c]; {
+		switch dir := j.dirs[c]; {
 		case dir == "":
-		case nested[c]:
+		case c == "pids" || c == "hugetlb": // nothing is limited or measured per step
+			p.v1Dirs = append(p.v1Dirs, dir)
+		default:
 			p.dirs[c] = filepath.Join(dir, name)
 			p.v1Dirs = append(p.v1Dirs, p.dirs[c])
-		default:
-			p.v1Dirs = append(p.v1Dirs, dir)
 		}
 	}
-	if s.v2 != "" {
-		p.v2 = filepath.Join(s.v2, name)
+	if j.v2 != "" {
+		p.v2 = filepath.Join(j.v2, name)
 	}
+	return p
+}
+
+// CreateStepGroup creates the cgroup of a step, such as "0" or BatchStep, unless it exists. A
+// nonzero memoryMB lowers its memory limit, and its processes cannot open the device files in deny.
+func (j *Job) CreateStepGroup(name string, memoryMB uint64, deny []string) (*StepGroup, error) {
+	if j.isRemoved() {
+		return nil, fmt.Errorf("create cgroup for step %s: cgroup %s has been removed", name, j.name)
+	}
+	if j.tree.DeviceRulesError() != nil {
+		deny = nil
+	}
+	p := j.step(name)
+	if err := p.create(memoryMB, deny); err != nil {
+		return nil, errors.Join(err, p.Remove())
+	}
+	return p, nil
+}
+
+// create creates the step's directories and sets its limits.
+func (p *StepGroup) create(memoryMB uint64, deny []string) error {
 	created := true // false if a previous noded process created it and set its rules
 	for _, dir := range p.allDirs() {
 		err := unix.Mkdir(dir, 0o755)
 		if err != nil && err != unix.EEXIST {
-			return nil, errors.Join(fmt.Errorf("create cgroup %s: %w", dir, err), p.Remove())
+			return fmt.Errorf("create cgroup %s: %w", dir, err)
 		}
 		created = created && err == nil
 	}
+	if dir := p.dirs["cpuset"]; dir != "" {
+		if err := initCpuset(dir, &cgroups.Resources{}); err != nil {
+			return fmt.Errorf("set CPUs of cgroup %s: %w", p.name, err)
+		}
+	}
 	if created && len(deny) > 0 {
 		if err := p.denyDeviceFiles(deny); err != nil {
-			return nil, errors.Join(err, p.Remove())
+			return err
 		}
 	}
 	if memoryMB == 0 {
-		return p, nil
+		return nil
 	}
-	err := s.enableStepLimits()
-	if err == nil {
-		err = p.setResourceLimits(Limits{MemoryMB: memoryMB})
-	}
-	if err != nil {
-		return nil, errors.Join(err, p.Remove())
-	}
-	return p, nil
+	return p.setResourceLimits(Limits{MemoryMB: memoryMB})
 }
 
 // CreateTaskGroup creates a nested cgroup for a task that additionally cannot open the device
@@ -96,65 +106,5 @@ func (p *StepGroup) CreateTaskGroup(name string, deny []string) (v1Dirs []string
 	return v1Dirs, v2Dir, t.denyDeviceFiles(deny)
 }
 
-// LimitsMemory reports whether the step has its own memory limit.
-func (p *StepGroup) LimitsMemory() bool { return p.limits.MemoryMB > 0 }
-
-// enableStepLimits lets the children of a v2 cgroup have memory limits, which requires moving its
-// own processes to jobLeaf. The slot is not reused afterwards.
-func (s *Slot) enableStepLimits() error {
-	if !s.unified {
-		return nil
-	}
-	s.retire()
-	leaf := filepath.Join(s.v2, jobLeaf)
-	if err := unix.Mkdir(leaf, 0o755); err != nil && err != unix.EEXIST {
-		return fmt.Errorf("create cgroup %s: %w", leaf, err)
-	}
-	const tries = 100 // the processes may be forking
-	var err error
-	for range tries {
-		pids, rerr := cgroups.GetPids(s.v2)
-		if rerr != nil {
-			return fmt.Errorf("list processes of cgroup %s: %w", s.name, rerr)
-		}
-		for _, pid := range dropForeignPIDs(pids) {
-			_ = cgroups.WriteCgroupProc(leaf, pid) // the process may have exited
-		}
-		err = write(filepath.Join(s.v2, "cgroup.subtree_control"), "+memory")
-		if err == nil {
-			return nil
-		}
-	}
-	return fmt.Errorf("enable memory controller for steps: %w", err)
-}
-
 // V1Dirs returns the v1 directories that a process of the step must join.
 func (p *StepGroup) V1Dirs() []string { return p.v1Dirs }
-
-// AddProcess moves a running process into the slot, which is then not reused.
-func (s *Slot) AddProcess(pid int) error {
-	s.retire()
-	for _, dir := range s.V1Dirs() {
-		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
-			return err
-		}
-	}
-	if s.v2 == "" {
-		return nil
-	}
-	err := cgroups.WriteCgroupProc(s.v2, pid)
-	if errors.Is(err, unix.EBUSY) { // steps have limits, so only leaves accept processes
-		err = cgroups.WriteCgroupProc(filepath.Join(s.v2, jobLeaf), pid)
-	}
-	return err
-}
-
-// NonStepPIDs returns the job's processes that are in no step's cgroup.
-func (s *Slot) NonStepPIDs() []int {
-	var out []int
-	for _, dir := range []string{s.trackingDir(), filepath.Join(s.trackingDir(), jobLeaf)} {
-		pids, _ := cgroups.GetPids(dir) // the leaf may not exist
-		out = append(out, dropForeignPIDs(pids)...)
-	}
-	return out
-}

@@ -1,9 +1,9 @@
 // Package cgroup manages the cgroups of jobs, steps and tasks. It supports cgroup v2 and v1; on
 // hybrid hosts it uses the v2 hierarchy for tracking and killing.
 //
-// A Tree is noded's subtree in each hierarchy. A Pool lends its Groups to jobs as Slots and reuses
-// them, and a StepGroup is nested in a Slot. Discovering hierarchies, setting limits and device
-// rules, and listing and moving processes are delegated to opencontainers/cgroups.
+// A Tree is noded's subtree in each hierarchy. It holds a Job for each attempt, which holds a
+// StepGroup for each step. Discovering hierarchies, setting limits and device rules, and listing
+// and moving processes are delegated to opencontainers/cgroups.
 package cgroup
 
 import (
@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/cgroups/fs2"
@@ -28,6 +29,8 @@ type Tree struct {
 	leaf    string // v2 cgroup that the daemon moved itself into, if unified
 	// deviceRulesErr is why device access cannot be restricted, or nil.
 	deviceRulesErr error
+
+	createMu sync.Mutex // held while a job's name is chosen and created
 }
 
 // v1Controllers lists the v1 controllers that are used if they are mounted.
@@ -217,10 +220,15 @@ func createBaseV1(controller, dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("create cgroup: %w", err)
 	}
-	if controller != "cpuset" {
-		return nil
+	switch controller {
+	case "cpuset":
+		return initCpuset(dir, &cgroups.Resources{})
+	case "memory": // before Linux 5.11, a job's limit would otherwise not cover its steps
+		if file := filepath.Join(dir, "memory.use_hierarchy"); cgroups.PathExists(file) && readUint(file) == 0 {
+			return write(file, "1")
+		}
 	}
-	return initCpuset(dir, &cgroups.Resources{})
+	return nil
 }
 
 // v2MountPoint returns where the v2 hierarchy is mounted, or "" if it is not.

@@ -34,7 +34,7 @@ type Record struct {
 	Instance  string // ID of the shepherd that got the job; "" if none did
 	Index     uint64 // Raft index of the message that requested the launch
 	Launch    *pb.Launch
-	TrackerID string // identifies the attempt's cgroups (see cgroup.Slot.ID)
+	TrackerID string // identifies the attempt's cgroups (see cgroup.Job.Name)
 
 	ClockOffsetMS int64 // the attempt clock minus the machine's monotonic clock
 

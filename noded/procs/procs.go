@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -206,6 +207,22 @@ func (t *Tracker) NonStepPIDs() []int {
 	return out
 }
 
+// LiveSteps returns the names of the steps that have processes, such as "batch" and "0".
+func (t *Tracker) LiveSteps() []string {
+	list, _ := t.Processes(MaxScanAge) // on error there are none
+	var live []string
+	for _, p := range list {
+		name := cgroup.BatchStep
+		if step, err := strconv.ParseUint(p.Step, 10, 32); err == nil && job.StepID(step) < job.InteractiveStep {
+			name = strconv.FormatUint(step, 10)
+		}
+		if !slices.Contains(live, name) {
+			live = append(live, name)
+		}
+	}
+	return live
+}
+
 // SetLeader records the PID of the attempt's first process, whose session is then tracked.
 func (t *Tracker) SetLeader(pid int) {
 	t.mu.Lock()
@@ -288,9 +305,6 @@ func (t *Tracker) V1Dirs() []string { return nil }
 
 // V2Dir returns "", since there is no cgroup to join.
 func (t *Tracker) V2Dir() string { return "" }
-
-// Share does nothing, since a Tracker is never reused for another job.
-func (t *Tracker) Share() (end func()) { return func() {} }
 
 // FreezerFile returns "", since there is no cgroup freezer.
 func (t *Tracker) FreezerFile() string { return "" }

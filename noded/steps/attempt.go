@@ -3,6 +3,10 @@ package steps
 // This file holds the Runner methods that cover all steps of one attempt.
 
 import (
+	"iter"
+	"maps"
+	"slices"
+
 	"golang.org/x/sys/unix"
 
 	"muster/job"
@@ -47,6 +51,21 @@ func (r *Runner) HasTasks(attempt shepherd.Key) bool {
 // HasSteps reports whether an attempt has steps on this node that are running, or whose end srun
 // has not yet received. It is safe for concurrent use.
 func (r *Runner) HasSteps(attempt shepherd.Key) bool { return len(r.steps.byAttempt(attempt)) > 0 }
+
+// KilledSteps yields the attempt and cgroup name of each step on this node whose processes have
+// been sent SIGKILL.
+func (r *Runner) KilledSteps() iter.Seq2[shepherd.Key, string] {
+	return func(yield func(shepherd.Key, string) bool) {
+		r.steps.mu.Lock()
+		all := slices.Collect(maps.Values(r.steps.steps))
+		r.steps.mu.Unlock()
+		for _, st := range all {
+			if (st.killed || st.killsLeftovers.Load()) && !yield(st.attemptKey(), st.cgroupName()) {
+				return
+			}
+		}
+	}
+}
 
 // Usage returns the combined resource usage of an attempt's running steps. It is safe for
 // concurrent use.

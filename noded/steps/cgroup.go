@@ -2,7 +2,6 @@ package steps
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -21,7 +20,7 @@ const killTimeout = 10 * time.Second
 // The cgroup limits memory if the step has less than the job, and denies the job's devices that
 // the step was not allocated.
 func (st *step) createCgroup() error {
-	slot, ok := st.job.Tracker.(*cgroup.Slot)
+	jobGroup, ok := st.job.Tracker.(*cgroup.Job)
 	if !ok {
 		return nil
 	}
@@ -31,36 +30,16 @@ func (st *step) createCgroup() error {
 	}
 	var err error
 	withheld := st.runner.cfg.Inventory().DeniedToStep(st.job.Launch.GetResources().GetDevices(), st.devices())
-	st.cgroup, err = slot.CreateStepGroup("step_"+stepName(st.grant.Step), memory, withheld, len(st.nodeGrant.Devices) > 0 && st.isolatesTaskDevices())
+	st.cgroup, err = jobGroup.CreateStepGroup(st.cgroupName(), memory, withheld)
 	return err
 }
 
-// oomKills returns how many processes have been killed for exceeding the memory limit that applies
-// to the step, by the kernel or, without cgroups, by noded.
-func (st *step) oomKills() uint64 {
-	if st.cgroup != nil && st.cgroup.LimitsMemory() {
-		return st.cgroup.OOMKills()
+// cgroupName returns the name of the step in its cgroup path.
+func (st *step) cgroupName() string {
+	if st.grant.Step == job.InteractiveStep {
+		return cgroup.InteractiveStep
 	}
-	return st.job.Tracker.OOMKills()
-}
-
-// oomSignal is the signal number that Slurm shows for a process killed for exceeding its memory
-// limit.
-const oomSignal = 125
-
-// writeOOMMessage writes Slurm's out-of-memory message to the step's output if any task was
-// killed.
-func (st *step) writeOOMMessage() {
-	if !st.oomKilled.Load() {
-		return
-	}
-	n := st.oomKills() - st.oomKillsBefore
-	plural := "s"
-	if n == 1 {
-		plural = ""
-	}
-	st.writeStderr(fmt.Sprintf("slurmstepd: error: Detected %d oom_kill event%s in StepId=%d.%d. Some of the step tasks have been OOM Killed.\n",
-		n, plural, st.grant.Job, st.grant.Step))
+	return stepName(st.grant.Step)
 }
 
 // cgroups returns the v1 and v2 cgroups that the step's tasks start in.
@@ -68,7 +47,7 @@ func (st *step) cgroups() (v1 []string, v2 string) {
 	if st.cgroup != nil {
 		return st.cgroup.V1Dirs(), st.cgroup.V2Dir()
 	}
-	return st.job.Tracker.V1Dirs(), st.job.Tracker.V2Dir()
+	return nil, ""
 }
 
 // killLeftovers kills the processes that the tasks left behind and removes the step's cgroup.
@@ -81,6 +60,7 @@ func (st *step) killLeftovers(ctx context.Context) {
 	if err == nil {
 		return // the usual case
 	}
+	st.killsLeftovers.Store(true)
 	timeoutCtx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	err = st.cgroup.Kill(timeoutCtx)

@@ -81,11 +81,9 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 	select {
 	case hasOrphans := <-found:
 		if !hasOrphans {
-			st.unshare()
 			return refuse(stream, fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, s.runner.cfg.Node))
 		}
 	case <-ctx.Done():
-		st.unshare()
 		return ctx.Err()
 	}
 	st.resumed = true
@@ -101,7 +99,6 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 	st.tasksReady = make(chan struct{})
 	st.x11 = st.newX11Relay(s.ctx)
 	if err := st.selectMPI(s.ctx); err != nil {
-		st.unshare()
 		return refuse(stream, err)
 	}
 	err := st.reserve()
@@ -110,7 +107,6 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 	}
 	if err != nil {
 		st.unreserve()
-		st.unshare()
 		return refuse(stream, err)
 	}
 	go func() {
@@ -122,7 +118,6 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 		}
 		defer s.runner.steps.remove(st)
 		st.guard(s.ctx, func() {
-			st.unshare()
 			st.ended.Store(true)
 			st.send(&api.StepEvent{Done: true})
 			st.viewers.end()

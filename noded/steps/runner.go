@@ -87,18 +87,12 @@ type Job struct {
 	Lease          shepherd.Lease
 }
 
-// ProcTracker tracks a job's processes. It is a *cgroup.Slot or, without cgroups, a
-// *procs.Tracker.
+// ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.
 type ProcTracker interface {
-	// V1Dirs and V2Dir return the v1 and v2 cgroups that new processes start in.
-	V1Dirs() []string
-	V2Dir() string
 	// NonStepPIDs returns the processes that do not belong to a step.
 	NonStepPIDs() []int
 	// OOMKills returns how many processes were killed for exceeding the memory limit.
 	OOMKills() uint64
-	// Share records that step processes may be started in the tracker, until end is called.
-	Share() (end func())
 }
 
 // Runner runs the steps of a node's jobs. Its methods must be called on the Host's event loop

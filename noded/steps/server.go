@@ -164,12 +164,7 @@ func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 		return err
 	case <-wait.Done():
 	}
-	r.host.Post(daemonCtx, func() {
-		delete(r.waiting, st)
-		if st.unshare != nil { // the job started just too late
-			st.unshare()
-		}
-	})
+	r.host.Post(daemonCtx, func() { delete(r.waiting, st) })
 	return fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
 }
 
@@ -186,7 +181,6 @@ func (r *Runner) resolveJob(st *step, result chan error) {
 		result <- errors.New("--mpi=" + st.start.MPI + ": the node's shepherd is too old to support MPI; the node must be rebooted")
 	default:
 		st.job = j
-		st.unshare = j.Tracker.Share()
 		result <- nil
 	}
 }

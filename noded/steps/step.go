@@ -21,20 +21,19 @@ const drainTimeout = 2 * time.Second
 
 // step is the part of a job step that runs on this node.
 type step struct {
-	runner       *Runner
-	grant        *api.Grant
-	nodeIndex    uint32         // index of this node in the grant
-	nodeGrant    *api.GrantNode // this node's entry in the grant
-	start        *api.StepStart
-	startBytes   int                // approximate size of start in memory
-	shared       *shepherd.StepData // environment and arguments of all tasks
-	tempDirEntry string             // the TMPDIR entry of the environment
-	job          *Job
-	cgroup       *cgroup.StepGroup // the step's cgroup; nil without cgroups
-	// oomKillsBefore is the value of oomKills when the step started.
-	oomKillsBefore    uint64
-	oomKilled         atomic.Bool // a task was killed for exceeding the memory limit
-	unshare           func()      // ends the ProcTracker.Share
+	runner            *Runner
+	grant             *api.Grant
+	nodeIndex         uint32         // index of this node in the grant
+	nodeGrant         *api.GrantNode // this node's entry in the grant
+	start             *api.StepStart
+	startBytes        int                // approximate size of start in memory
+	shared            *shepherd.StepData // environment and arguments of all tasks
+	tempDirEntry      string             // the TMPDIR entry of the environment
+	job               *Job
+	cgroup            *cgroup.StepGroup // the step's cgroup; nil without cgroups
+	oomKilled         atomic.Bool       // a task was killed for exceeding the memory limit
+	exits             exitTally
+	killsLeftovers    atomic.Bool // processes that the tasks left behind have been sent SIGKILL
 	dir               string
 	tasks             []*task
 	bindings          []binding   // by local task index
@@ -109,6 +108,9 @@ func (st *step) run(daemonCtx context.Context) {
 	}
 	r.host.Post(daemonCtx, func() { st.guard(daemonCtx, begin) })
 	go st.guard(daemonCtx, func() { st.feedInput(ctx) })
+	if st.start.OOMKillStep && st.cgroup != nil {
+		go st.guard(daemonCtx, func() { st.killOnOOM(ctx) })
+	}
 	var running sync.WaitGroup
 	for _, t := range st.tasks {
 		running.Go(func() { st.guard(daemonCtx, func() { t.run(daemonCtx) }) })
@@ -219,9 +221,6 @@ func (st *step) prepare() error {
 	}
 	if err := errors.Join(st.buildSharedData(), st.bindTasks(), st.createCgroup()); err != nil {
 		return err
-	}
-	if st.resumed || st.cgroup == nil || !st.cgroup.LimitsMemory() { // otherwise the counter is that of a new cgroup
-		st.oomKillsBefore = st.oomKills()
 	}
 	for local, rank := range st.nodeGrant.Tasks {
 		k.Task = rank

@@ -196,6 +196,7 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 		exit.Status = 1
 		exit.Failure = f.Text
 	}
+	t.step.completeExit(exit)
 	t.step.sendLazily(&api.StepEvent{Exit: exit})
 }
 
@@ -206,13 +207,6 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	t.closeInput()
 	t.runEpilogs(ctx)
 	exit := &api.TaskExit{Task: t.rank, Status: e.Status, Signal: uint8(e.Signal)}
-	// A shell reports a child killed by a signal as 128 plus the signal number.
-	killed := e.Signal == uint32(unix.SIGKILL) || e.Status == 128+uint32(unix.SIGKILL)
-	if killed && t.step.oomKills() > t.step.oomKillsBefore {
-		exit.Status = 0
-		exit.Signal = oomSignal
-		t.step.oomKilled.Store(true)
-	}
 	t.peakMu.Lock()
 	exit.Usage = t.peak
 	t.peakMu.Unlock()
@@ -221,6 +215,7 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
+	t.step.completeExit(exit)
 	t.step.sendLazily(&api.StepEvent{Exit: exit})
 }
 

@@ -107,7 +107,6 @@ func checkNoLeftovers(c *cluster.Cluster, nodes []string, proofFile string) erro
 			errs = append(errs, fmt.Errorf("leftover job process: %s %q", file, command))
 		}
 	}
-	const poolSize = 64 // noded/cgroup keeps this many cgroups for reuse
 	for _, node := range nodes {
 		bases, err := os.ReadFile(filepath.Join(c.Dir, dataDir(node), "cgroups"))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -115,7 +114,7 @@ func checkNoLeftovers(c *cluster.Cluster, nodes []string, proofFile string) erro
 		}
 		errs = append(errs, err)
 		for base := range strings.FieldsSeq(string(bases)) {
-			if groups, _ := filepath.Glob(filepath.Join(base, "slot_*")); len(groups) > poolSize {
+			if groups, _ := filepath.Glob(filepath.Join(base, "job_*")); len(groups) > 0 {
 				errs = append(errs, fmt.Errorf("%s still has %d cgroups of finished jobs", base, len(groups)))
 			}
 		}

@@ -56,7 +56,7 @@ func testLoginAdoption(s *session) {
 	if got := login(socket, []string{"SSH_ORIGINAL_COMMAND=cat /var/tmp/muster-mine; exit 7", "SHELL=/bin/sh"}, testUID, "muster adopt; echo $?"); !strings.HasPrefix(got, "job\n") || !strings.HasSuffix(got, "7\n") {
 		s.t.Errorf("forced command printed %q, want the job's file and exit code 7", got)
 	}
-	if got := login(socket, []string{"PAM_TYPE=account", "PAM_USER=root"}, 0, "muster adopt && cat /proc/self/cgroup"); strings.Contains(got, "slot_") || got == "" {
+	if got := login(socket, []string{"PAM_TYPE=account", "PAM_USER=root"}, 0, "muster adopt && cat /proc/self/cgroup"); strings.Contains(got, "/job_") || got == "" {
 		s.t.Errorf("root's login is in cgroups %q, want it outside the job", got)
 	}
 	in := make(chan string, 1)

@@ -33,8 +33,9 @@ func TestStep_OOMKillStep(t *testing.T) {
 	}
 	const tasks = `echo '[ $SLURM_PROCID = 0 ] && exec tail /dev/zero; exec sleep 100' >task; `
 	runShellCases(t, []shellCase{
-		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "253\n"},
-		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "253\n"},
+		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "1\n"},
+		{"a task survives its child", `srun -N2 --mem=50 --oom-kill-step sh -c '[ $SLURM_PROCID = 0 ] && tail /dev/zero; sleep 100'; echo $?`, "1\n"},
+		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "1\n"},
 		{"sbatch", `sbatch -Q -W -o out --oom-kill-step --wrap 'for o in -n1 --oom-kill-step=0; do srun $o printenv SLURM_OOM_KILL_STEP; done'; cat out`, "1\n0\n"},
 	})
 }

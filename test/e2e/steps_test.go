@@ -177,7 +177,7 @@ func TestStep_ConfinesTasks(t *testing.T) {
 	allocScript := s.script("eat.sh", "#!/bin/sh\ndd if=/dev/zero of=/dev/null bs=200M count=1 status=none && echo fits\n")
 	stdout, stderr, code = s.runCommand("salloc", "-Q", "-n1", "--mem=1500", "sh", "-c", "srun --mem=100 "+allocScript+"; echo $?; srun "+allocScript)
 	want := "slurmstepd: error: Detected 1 oom_kill event in StepId=J.S. Some of the step tasks have been OOM Killed.\nsrun: error: n1: task 0: Out Of Memory\n"
-	if stdout != "253\nfits\n" || code != 0 {
+	if stdout != "1\nfits\n" || code != 0 {
 		t.Errorf("exit code %d, stdout %q, stderr:\n%swant\n%s", code, stdout, stderr, want)
 	}
 	stderr = strings.Replace(stderr, "Killed\n", "", 1) // printed by the shell, in no fixed order

@@ -61,7 +61,7 @@ func triagedDifferences() []knownDifference {
 		{where: "stderr", key: `sbatch --external yes .*`, reason: "Muster reads the script before it validates the options against it."},
 		{where: "code|stdout|stderr", key: `sbatch --get-user-env=yes .*`, reason: "Muster accepts and ignores a value, for scripts written for older Slurm versions."},
 		{where: "record:Features", options: []string{"delay-boot"}, want: `.* DelayBoot=\S+`, reason: "Muster does not store `--delay-boot`: nodes that must reboot for a job do so immediately."},
-		{where: "record:OOMKillStep", options: []string{"oom-kill-step"}, want: "0|1", reason: "Muster passes `--oom-kill-step` to steps through the environment and does not store it in the job record."},
+
 		{where: "record:QOS", key: "sbatch --qos=NORMAL .*", want: "NORMAL", got: "normal", reason: "Muster shows the QOS name as it is defined, not as it was typed."},
 		{where: "record:Reason", key: `sbatch --n(tasks|odes)=.*`, want: "PartitionConfig", got: "BeginTime|PartitionNodeLimit", reason: "Slurm shows `PartitionConfig` briefly after submission, then the same reason as Muster."},
 		{where: "record:Reason", want: "BeginTime", got: "PartitionNodeLimit|PartitionDown", reason: "Muster immediately shows why a job can never start; Slurm shows `BeginTime` until its scheduler has examined the job."},

@@ -38,6 +38,8 @@ func probeSuites() []probeSuite {
 		spellingSuite(),
 		signalSuite(),
 		signalSettingsSuite(),
+		nodeLossSuite(),
+		outOfMemorySuite(),
 	}
 }
 

@@ -137,8 +137,9 @@ func (j *Job) setIdentity(e *environ) {
 	e.set("HOSTNAME", j.Node)
 	e.set("ENVIRONMENT", "BATCH")
 	e.set("SLURM_PRIO_PROCESS", "0")
-	if _, given := e.index["SLURM_OOM_KILL_STEP"]; !given {
-		e.set("SLURM_OOM_KILL_STEP", "0")
+	e.set("SLURM_OOM_KILL_STEP", "0")
+	if j.Request.OOMKillStep == job.Yes {
+		e.set("SLURM_OOM_KILL_STEP", "1")
 	}
 	e.set("SLURM_JOB_OVERSUBSCRIBE", yesNo(j.Request.Placement.Sharing == job.Oversubscribe))
 	exclusive := "NO"

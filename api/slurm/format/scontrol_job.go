@@ -262,6 +262,9 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 		w.newLine("Switches", decimal(n)+"@"+string(slurm.AppendDuration(nil, int64(cmp.Or(q.Placement.SwitchWait, defaultSwitchWait)))))
 	}
 	writeJobFlags(w, q)
+	if q.OOMKillStep != job.Default {
+		w.newLine("OOMKillStep", boolDigit(q.OOMKillStep == job.Yes))
+	}
 	for _, p := range [][2]string{
 		{"CpusPerTres", CPUsPerTRES(r)}, {"MemPerTres", MemoryPerTRES(r)},
 		{"TresBind", TRESBind(q)}, {"TresFreq", q.GRES.Freq},

@@ -203,7 +203,6 @@ type StepOptions struct {
 	PreserveEnv      bool   // --preserve-env
 
 	KillOnBadExit string // --kill-on-bad-exit: "" if not given, "0" for no, anything else for yes
-	KillOnOOM     bool   // --oom-kill-step
 	WaitChildren  bool   // --wait-for-children
 	Wait          uint32 // seconds to wait after the first task exits; 0 means forever
 

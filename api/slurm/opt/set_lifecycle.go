@@ -97,7 +97,10 @@ func setOOMKillStep(o *Options, v string) error {
 	if v != "" && v != "0" && v != "1" {
 		return invalidValue("oom-kill-step")
 	}
-	o.Step.KillOnOOM = v != "0"
+	o.Job.OOMKillStep = job.Yes
+	if v == "0" {
+		o.Job.OOMKillStep = job.No
+	}
 	return nil
 }
 

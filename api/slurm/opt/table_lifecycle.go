@@ -46,8 +46,7 @@ func appendLifecycleOptions(table []Option) []Option {
 		flag("no-requeue", 0, "never requeue the job",
 			func(o *Options) { o.setRequeue(false) }, "SBATCH_NO_REQUEUE").only(Sbatch),
 		withOptionalValue("oom-kill-step", 0, "0|1", "kill the whole step (1) or only the task (0) when a task runs out of memory",
-			setOOMKillStep).
-			differs("the step is killed when a task itself is OOM-killed, not when a task survives the OOM kill of a child process"),
+			setOOMKillStep),
 		withValue("priority", 0, "VALUE", "set a fixed priority for the job (operators only)",
 			setPriority),
 		withValue("profile", 0, "TYPE", "profiling data to collect; only none is implemented",

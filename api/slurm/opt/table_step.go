@@ -9,9 +9,9 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("accel-bind", 0, "LETTERS", "g binds tasks to the closest GPUs, and v reports the binding",
 			setAccelBind).only(Srun).perComponent().
 			differs("n, for network interfaces, is ignored with a warning"),
-		srunFlag("async", 0, "return once the step has started; the nodes write its output",
+		srunFlag("async", 0, "queue the step and return at once; the nodes write its output (see swait)",
 			func(s *StepOptions) { s.Async = true }).
-			differs("srun returns when the step starts rather than when it is queued, and leaves a process on the host; the step ends if that process exits"),
+			differs("srun leaves a process on the host, and the step ends if that process exits; a queued step is listed by sacct but not by squeue"),
 		withOptionalValue("bcast", 0, "PATH", "copy the executable to the nodes before running it",
 			setBcast, "SLURM_BCAST").only(Srun),
 		withValue("bcast-exclude", 0, "DIRS", "directories whose libraries --send-libs does not copy, or NONE",

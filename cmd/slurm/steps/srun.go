@@ -368,11 +368,8 @@ func (c *StepCommand) allocateAndRun() int {
 	} else {
 		code = c.runStep(a.ID, env)
 	}
-	request := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
-	if code > 128 && !c.app.exitedWith(code) {
-		request.ExitCode = 0
-		request.Signal = uint8(code - 128)
-	}
+	request := api.CompleteRequest{Job: a.ID}
+	request.ExitCode, request.Signal = c.app.jobResult(code)
 	var done api.ChangeReply
 	if _, err := holder.Invoke(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)
@@ -418,7 +415,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		err = s.broadcastProgram()
 	}
 	if err == nil && c.isAsyncChild() {
-		err = s.detach()
+		err = s.detach(s.grant)
 		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may run srun themselves
 			return strings.HasPrefix(entry, asyncVariable+"=")
 		})
@@ -494,12 +491,17 @@ func (s *stepRunner) obtainGrant(id job.ID) error {
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}
 	}
-	if err := s.requestStep(request); err != nil {
+	requestStep := s.requestStep
+	if s.cmd.isAsyncChild() {
+		requestStep = s.queueStep
+	}
+	if err := requestStep(request); err != nil {
 		return err
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("decode step grant: %w", err)
 	}
+	s.applyDefaults()
 	if request.Ports != 0 && s.grant.Ports.Count == 0 {
 		return errors.New("no ports were reserved; retry when all controllers run a version that supports --resv-ports")
 	}

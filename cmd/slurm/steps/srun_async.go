@@ -9,7 +9,9 @@ import (
 	"strings"
 	"syscall"
 
+	"muster/api"
 	"muster/api/slurm/opt"
+	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -18,7 +20,7 @@ import (
 const asyncVariable = "MUSTER_SRUN_ASYNC"
 
 // runAsync implements --async of srun(1). It starts a detached background srun that stays with the
-// step, and returns once the step has been created.
+// step, and returns once the step has been created or queued.
 func (c *StepCommand) runAsync(id job.ID) int {
 	in := c.In
 	switch {
@@ -70,9 +72,35 @@ func (c *StepCommand) runAsync(id job.ID) int {
 // isAsyncChild reports whether this is the background srun of an asynchronous step.
 func (c *StepCommand) isAsyncChild() bool { return c.opts.Step.Async && c.In.Env(asyncVariable) != "" }
 
-// detach sends the step ID to the parent srun and redirects the standard streams to /dev/null. The
-// tasks' output goes to files.
-func (s *stepRunner) detach() error {
+// queueStep requests an asynchronous step. If it has to wait, the controller stores it as pending,
+// and the parent srun gets its ID and exits before the wait begins.
+func (s *stepRunner) queueStep(request *api.StepRequest) error {
+	request.Queue = true
+	if _, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply); err != nil {
+		return err
+	}
+	var grant api.Grant
+	if err := wire.Decode(s.start.Grant, &grant); err != nil || len(grant.Nodes) > 0 {
+		return err
+	}
+	if err := s.detach(&grant); err != nil {
+		return err
+	}
+	request.Queue = false
+	request.Dequeue = true
+	request.Step = grant.Step
+	s.start.StepReply = api.StepReply{}
+	_, err := s.cmd.Client.Invoke(api.MethodStep, request, &s.start.StepReply)
+	return err
+}
+
+// detach sends the step ID to the parent srun and redirects the standard streams to /dev/null,
+// unless it has already done so. The tasks' output goes to files.
+func (s *stepRunner) detach(grant *api.Grant) error {
+	if s.detached {
+		return nil
+	}
+	s.detached = true
 	b := &s.cmd.opts.Job.Batch
 	if _, isTask := opt.ParseTaskNumber(b.Stdin); b.Stdin == "" || strings.EqualFold(b.Stdin, "all") || isTask {
 		b.Stdin = os.DevNull
@@ -87,7 +115,7 @@ func (s *stepRunner) detach() error {
 	defer null.Close()
 	parent := os.NewFile(3, "waiting srun")
 	defer parent.Close()
-	if _, err := fmt.Fprintf(parent, "%d.%d\n", s.grant.Job, s.grant.Step); err != nil {
+	if _, err := fmt.Fprintf(parent, "%d.%d\n", grant.Job, grant.Step); err != nil {
 		return fmt.Errorf("send step ID to the parent srun: %w", err)
 	}
 	for fd := range 3 {

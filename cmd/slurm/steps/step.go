@@ -37,6 +37,8 @@ type stepRunner struct {
 	partial          map[streamKey][]byte // incomplete last line of each stream
 	received         map[streamKey]uint64 // bytes received on each stream
 	exitCode         int                  // highest exit code
+	failedNodes      map[uint32]bool      // nodes whose failure has been reported
+	detached         bool                 // the parent srun of an asynchronous step has its ID
 	numExited        uint32               // number of tasks that have exited
 	terminating      atomic.Bool          // the step was told to terminate
 	abortReported    atomic.Bool          // the abort message was printed
@@ -83,6 +85,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.resume = resumeState{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unacked: make([]int, len(s.grant.Nodes))}
 	s.resume.widened = make([]bool, len(s.grant.Nodes))
 	s.exited = map[uint32]bool{}
+	s.failedNodes = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
 	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.TotalTasks)-1), 10))
 	st := s.start
@@ -97,11 +100,13 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren
 	st.KillOnBadExit = o.Step.KillOnBadExit != "" && o.Step.KillOnBadExit != "0"
+	st.OOMKillStep = o.Job.OOMKillStep == job.Yes
 	st.Dist = o.Job.Placement.Dist
 	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
 	st.MPI = s.mpiType()
+	st.NoKill = o.Job.NoKill && st.MPI == "" // MPI ranks would wait for the lost ones
 	st.Fanout = o.Step.TreeWidth
 	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
 	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
@@ -256,7 +261,8 @@ func (s *stepRunner) run() int {
 	for k := range s.partial {
 		s.flushPartialLine(k)
 	}
-	if s.numExited < s.grant.Tasks && s.exitCode == 0 {
+	unfinished := s.numExited < s.grant.Tasks && s.exitCode == 0
+	if unfinished || len(s.failedNodes) > 0 || s.ranOutOfMemory() { // Slurm's srun exits with 1 for these
 		return 1
 	}
 	return s.exitCode
@@ -277,11 +283,16 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.handleExit(name, e.Node, e.Exit)
 	case e.Lost != "":
 		s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
-		s.exitCode = max(s.exitCode, 1)
+		s.failedNodes[e.Node] = true
 		s.signalInputProgress()
-		if !s.cmd.opts.Job.NoKill || s.start.MPI != "" {
+		if !s.start.NoKill {
 			s.abort()
 		}
+	case e.NodeFailed: // the agent kills the step
+		if !s.failedNodes[e.Node] {
+			s.cmd.In.Errorf("Node failure on %s", name)
+		}
+		s.failedNodes[e.Node] = true
 	case e.Started != nil:
 		s.taskStarted(e.Node)
 	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks

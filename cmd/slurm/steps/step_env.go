@@ -58,7 +58,7 @@ func (c *StepCommand) placementVariables(tasks uint32, nodes int) []string {
 	for _, s := range o.Job.Options {
 		set = append(set, opt.SiteVariable(s.Name)+"="+s.Value)
 	}
-	if o.Step.KillOnOOM {
+	if o.Job.OOMKillStep == job.Yes {
 		set = append(set, "SLURM_OOM_KILL_STEP=1")
 	} else {
 		set = append(set, "SLURM_OOM_KILL_STEP=0")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/job"
 )
 
 // watchSignals forwards signals to the tasks until stop is called; see SIGNALS AND ESCAPE
@@ -140,12 +141,9 @@ func (s *stepRunner) exitAfterTimeout() {
 	os.Exit(code)
 }
 
-// outOfMemory is the pseudo-signal that a node reports for a task killed by the OOM killer.
-const outOfMemory = 125
-
 // signalText returns the description of a signal as strsignal(3) words it.
 func signalText(n uint8) string {
-	if n == outOfMemory {
+	if n == job.OOMSignal {
 		return "Out Of Memory"
 	}
 	text := syscall.Signal(n).String()

@@ -5,11 +5,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
+	"muster/job"
 )
 
 // infof prints a message from srun to standard error, unless --quiet was given.
@@ -65,6 +68,24 @@ func (s *stepRunner) isActive() bool {
 	return len(s.exited) < int(s.grant.Tasks) && slices.ContainsFunc(s.resume.nodes, func(n api.NodeResume) bool { return !n.Done })
 }
 
+// applyDefaults sets the options that decide when a step is terminated to the cluster's defaults,
+// unless they were given.
+func (s *stepRunner) applyDefaults() {
+	o := s.cmd.opts
+	if o.Step.KillOnBadExit == "" && s.grant.KillOnBadExit {
+		o.Step.KillOnBadExit = "1"
+	}
+	if o.SetFrom("wait") == opt.Unset {
+		o.Step.Wait = s.grant.WaitTime
+	}
+	if o.Job.OOMKillStep == job.Default && s.grant.OOMKillStep {
+		o.Job.OOMKillStep = job.Yes
+	}
+}
+
+// ranOutOfMemory reports whether a process of the step was killed for exceeding its memory limit.
+func (s *stepRunner) ranOutOfMemory() bool { return s.resume.end.Signal == job.OOMSignal }
+
 // taskExited applies --kill-on-bad-exit, --oom-kill-step and --wait, which act across all
 // components.
 func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
@@ -75,7 +96,7 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	// MPI programs are killed by default: their other processes would wait for the failed one.
 	kill := stepOpts.KillOnBadExit != "0" && (stepOpts.KillOnBadExit != "" || app.isMPI)
 	switch {
-	case stepOpts.KillOnOOM && x.Signal == outOfMemory:
+	case s.start.OOMKillStep && x.Signal == job.OOMSignal:
 		app.terminate((*stepRunner).abort)
 	case kill && (x.Status != 0 || x.Signal != 0):
 		app.terminate((*stepRunner).terminateAfterFailure)
@@ -105,15 +126,26 @@ func (app *application) terminate(end func(*stepRunner)) {
 	}
 }
 
-// exitedWith reports whether code is a task's own exit status rather than 128 plus a signal
-// number.
-func (app *application) exitedWith(code int) bool {
-	if app == nil {
-		return false
+// jobResult returns the exit code and signal to record for a job that consisted of the
+// application. code is srun's exit code, which does not tell all outcomes apart. app may be nil.
+func (app *application) jobResult(code int) (exitCode uint32, signal uint8) {
+	var steps []*stepRunner
+	maxStatus := 0
+	if app != nil {
+		app.mu.Lock()
+		defer app.mu.Unlock()
+		steps = app.steps
+		maxStatus = app.maxStatus
 	}
-	app.mu.Lock()
-	defer app.mu.Unlock()
-	return app.maxStatus == code
+	switch {
+	case slices.ContainsFunc(steps, (*stepRunner).ranOutOfMemory):
+		return 0, job.OOMSignal
+	case maxStatus == 0 && slices.ContainsFunc(steps, func(s *stepRunner) bool { return s.start.NoKill && len(s.failedNodes) > 0 }):
+		return 0, uint8(syscall.SIGKILL) // the lost tasks count as killed
+	case code > 128 && code != maxStatus:
+		return 0, uint8(code - 128)
+	}
+	return uint32(code), 0
 }
 
 // terminateAfterWait kills the tasks that are still running when the --wait time after the first

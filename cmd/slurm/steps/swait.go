@@ -31,8 +31,8 @@ const (
 	swaitFailed   = 2
 )
 
-// Swait implements swait(1), which waits until a job has no running steps, including those of srun
-// --async.
+// Swait implements swait(1), which waits until a job has no running steps, and none that srun
+// --async has queued.
 func Swait(in *cli.Invocation) int {
 	given, rest, ok, code := in.ParseOptions(SwaitFlags(), swaitFailed)
 	if !ok {

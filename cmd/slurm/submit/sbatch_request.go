@@ -16,6 +16,7 @@ import (
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/startlimit"
+	"muster/job"
 )
 
 // buildRequest builds the submit request from the resolved options.
@@ -112,8 +113,11 @@ func OptionVariables(o *opt.Options) []string {
 	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
 		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.GRES.PerNode))
 	}
-	if o.Step.KillOnOOM {
+	switch o.Job.OOMKillStep {
+	case job.Yes:
 		out = append(out, "SLURM_OOM_KILL_STEP=1")
+	case job.No:
+		out = append(out, "SLURM_OOM_KILL_STEP=0")
 	}
 	if b := o.Step.MemBind; b != nil {
 		out = append(out, b.Variables()...)

@@ -28,6 +28,7 @@ func checkRanges(req *job.Request) error {
 		{"count of specialized cores or threads", size.CoreSpec != 0 || size.ThreadSpec != 0},
 		{"list of node counts", slices.ContainsFunc(size.NodeCounts, func(n uint32) bool { return n > maxNodeCount })},
 		{"value of --kill-on-invalid-dep", req.KillOnInvalidDep > job.Yes},
+		{"value of --oom-kill-step", req.OOMKillStep > job.Yes},
 		{"value of --open-mode", req.Batch.Append > job.Yes},
 		{"signal number", req.Signal.Number > maxSignal},
 		{"nice value", req.Nice > maxNice || req.Nice < -maxNice},

@@ -297,8 +297,7 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 		if j.State == job.Pending {
 			continue // it has no steps yet, and Slurm reports no error
 		}
-		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *target.step && s.IsActive() })
-		if !j.State.IsActive() || !running {
+		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
 			result.Failure = slurm.TextFinished
 			continue
 		}

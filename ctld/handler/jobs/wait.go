@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"slices"
+	"time"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -86,6 +87,9 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 			return api.Errorf(api.ErrUnavailable, "waiting for index %d: %v", r.MinIndex, err)
 		}
 	}
+	if req.Failures != nil {
+		return waitForNodeFailure(ctx, core, r, &req)
+	}
 	var seen uint32 // number of the last notice seen
 	watching := false
 	vis := r.Visibility(core.Snapshot(), "jobs")
@@ -126,6 +130,32 @@ func waitJob(ctx context.Context, core service.Core, r *service.Request) error {
 	}
 }
 
+// failureCheckInterval is the minimum time between two checks of a step for failed nodes. Every
+// running step may be waiting, so a check after each log entry would cost too much.
+const failureCheckInterval = 250 * time.Millisecond
+
+// waitForNodeFailure blocks until more nodes of a step have failed than the caller knows of. It
+// also waits if the step is unknown, because this controller may lag behind the leader.
+func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Request, req *api.WaitRequest) error {
+	watch := req.Failures
+	for ctx.Err() == nil {
+		snap := core.Snapshot()
+		j := r.VisibleJob(snap, req.Job)
+		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
+			return r.Reply(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
+		}
+		select {
+		case <-time.After(failureCheckInterval):
+		case <-ctx.Done():
+		}
+		select {
+		case <-core.Changed(snap):
+		case <-ctx.Done():
+		}
+	}
+	return api.Errorf(api.ErrUnavailable, "watching step %d.%d: %v", req.Job, watch.Step, ctx.Err())
+}
+
 // recordsToWatch returns the records that decide whether a wait is over. It runs after every log
 // entry and an array may have a million tasks, so while any task is unfinished it returns just
 // that one.
@@ -144,10 +174,10 @@ func recordsToWatch(snap *state.Snapshot, req *api.WaitRequest) []*job.Job {
 	return records
 }
 
-// hasRunningSteps reports whether the job has a running step other than the batch script or
-// salloc's shell.
+// hasRunningSteps reports whether the job has a running or pending step other than the batch
+// script or salloc's shell.
 func hasRunningSteps(j *job.Job) bool {
-	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.IsActive() && s.ID < job.InteractiveStep })
+	return j != nil && slices.ContainsFunc(j.Steps, func(s job.Step) bool { return !s.State.HasEnded() && s.ID < job.InteractiveStep })
 }
 
 // combinedOutcome returns the result of the record with the highest exit code.

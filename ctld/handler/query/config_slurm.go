@@ -30,7 +30,7 @@ SlurmdParameters CertgenParameters CertgenType CertmgrParameters CertmgrType Dat
 HttpParserType JobAcctGatherParams MetricsAuthUsers MetricsParameters SlurmctldAddr SlurmctldHttpAuthParameters
 SlurmctldLogFile SlurmctldSyslogDebug SlurmdHttpAuthParameters SlurmdLogFile SlurmdSyslogDebug SlurmSchedLogFile
 TLSParameters UrlParserType SuspendExcNodes SuspendExcParts SuspendExcStates SuspendProgram SwitchParameters SwitchType
-TaskPluginParam TopologyParam UnkillableStepProgram X11Parameters
+TopologyParam X11Parameters
 `
 
 // fixedParameters returns the Slurm parameters that mostly have no cluster.toml equivalent, with

@@ -50,6 +50,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		return resendGrant(core, r, &req, result)
 	}
+	key := queueKey(&req)
 	for {
 		snap := core.Snapshot()
 		j, err := lookupJob(snap, r, req.Job)
@@ -60,7 +61,14 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 			return attach(core, r, snap, j, req.Step)
 		}
 		dropNonConsumable(j, &req.GRES)
-		layout, busy, err := layoutStep(snap, j, &req)
+		if req.Dequeue && !isPending(j, req.Step) { // it was canceled
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+		}
+		var layout *stepLayout
+		busy := earlierInQueue(j, &req, key)
+		if busy == "" {
+			layout, busy, err = layoutStep(snap, j, &req)
+		}
 		if j.Alloc.Booting {
 			busy = "the job's nodes are booting"
 		} else if j.State == job.Suspended && !req.Hidden {
@@ -83,6 +91,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 			case result.Code != state.StepMustWait:
 				return service.ResultError(result)
 			}
+		case req.Queue:
+			return queueStep(ctx, core, r, j, &req, key)
 		case req.Immediate:
 			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
 		}
@@ -114,7 +124,7 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 // proposeStep proposes the new step. The result is StepMustWait if another step took the resources
 // first.
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
@@ -130,6 +140,10 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.Prolog = programs.SrunProlog
 		g.Epilog = programs.SrunEpilog
 		g.MPI = programs.MPI
+		policy := &snap.Cluster().Policy
+		g.KillOnBadExit = policy.KillOnBadExit
+		g.OOMKillStep = policy.KillsStepOnOOM(j.Request)
+		g.WaitTime = snap.Cluster().Timers.WaitTime
 	}
 	if l.req.Ports != 0 {
 		g.Ports = stepPorts(core.Snapshot().Job(j.ID), id)
@@ -196,11 +210,14 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, re
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
-	if at < 0 {
+	if isPending(j, id) {
+		return sendGrant(core, r, snap, j, &stepLayout{req: req}, id)
+	}
+	step := j.FindStep(id)
+	if step == nil {
 		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
-	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Steps[at], req), id)
+	return sendGrant(core, r, snap, j, layoutOfStep(j, step, req), id)
 }
 
 // nodeAddress returns the address at which a node's daemon accepts steps: the last one it
@@ -232,10 +249,11 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := r.VisibleJob(core.Snapshot(), req.Job)
+	snap := core.Snapshot()
+	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
-		return r.Reply(&api.ChangeReply{}) // purged; the job's end already closed the step
+		return r.Reply(&api.StepEndReply{}) // purged; the job's end already closed the step
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
@@ -244,7 +262,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return err
 	}
-	return r.Reply(&api.ChangeReply{})
+	return r.Reply(&api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)})
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the

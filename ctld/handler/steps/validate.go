@@ -26,6 +26,8 @@ func validateRequest(req *api.StepRequest) error {
 		return api.Errorf(api.ErrInvalid, "a step may have at most %d CPUs per task and tasks per node", math.MaxUint16)
 	case req.Memory.Per > job.MemoryPerGPU:
 		return api.Invalid("The request has an unsupported memory unit")
+	case req.Queue && req.Dequeue, (req.Queue || req.Dequeue) && req.HasStepID:
+		return api.Invalid("The request has conflicting ways to identify the step")
 	case req.Ports < api.PortsByTasks:
 		return api.Invalid("The request has a negative number of ports")
 	}

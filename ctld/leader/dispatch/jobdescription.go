@@ -32,7 +32,11 @@ func (d *Dispatcher) describeJob(snap *state.Snapshot, j *job.Job) *jobDescripti
 // addFull adds the complete job description to l.
 func (d *jobDescription) addFull(l *pb.Launch) {
 	if d.full == nil {
-		d.full = newJobInfo(d.snap, d.job, d.job.Request)
+		request := *d.job.Request
+		if d.snap.Cluster().Policy.KillsStepOnOOM(&request) { // the node does not know the cluster's default
+			request.OOMKillStep = job.Yes
+		}
+		d.full = newJobInfo(d.snap, d.job, &request)
 		d.nodes = allocatedNodes(d.snap, d.job.Alloc)
 		if lead := d.snap.Job(d.job.Het.Leader); lead != nil {
 			for _, id := range lead.Het.IDs {

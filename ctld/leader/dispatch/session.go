@@ -293,6 +293,8 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 		ControllerAddresses: s.d.cfg.Controllers, SamplingS: c.Timers.SampleInterval,
 		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		OpenDevices: c.Policy.GRES.Unconstrained, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
+	cfg.UnkillableStepTimeoutS = c.Timers.UnkillableStepTimeout
+	cfg.UnkillableStepProgram = c.Programs.UnkillableStep
 	if n := snap.Node(s.node); n != nil {
 		cfg.ScratchDir = n.Scratch
 		cfg.TopologyAddress, cfg.TopologyPattern = c.MainTopology().Address(n.Name)

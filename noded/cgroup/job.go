@@ -1,0 +1,154 @@
+package cgroup
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/opencontainers/cgroups"
+)
+
+// Names of the steps that have no number.
+const (
+	BatchStep       = "batch"       // the batch script
+	ExternStep      = "extern"      // processes adopted from outside, such as SSH logins
+	InteractiveStep = "interactive" // the shell of salloc
+)
+
+// Cgroups are named as in Slurm, job_41/step_0, because monitoring tools find a process's job by
+// its cgroup path.
+const (
+	jobPrefix  = "job_"
+	stepPrefix = "step_"
+)
+
+// Job is the cgroup of a job. Its processes are in the cgroups of its steps. A Job is safe for
+// concurrent use.
+type Job struct {
+	*Group
+	tree *Tree
+}
+
+// JobName returns the name of a job's cgroup.
+func JobName(id uint32) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
+
+// CreateJob creates a job's cgroups and sets their limits. If the name is taken, for example by an
+// earlier attempt that is still being killed, a suffix such as ".2" is added. Set batch to create
+// the cgroup that V1Dirs and V2Dir return.
+func (t *Tree) CreateJob(name string, l Limits, batch bool) (*Job, error) {
+	g, err := t.createUnique(name, l)
+	if err != nil {
+		return nil, err
+	}
+	j := &Job{Group: g, tree: t}
+	if t.unified { // lets steps have memory limits and counters
+		err = write(filepath.Join(g.v2, "cgroup.subtree_control"), "+memory")
+	}
+	if err == nil && batch {
+		_, err = j.CreateStepGroup(BatchStep, 0, nil)
+	}
+	if err != nil {
+		return nil, errors.Join(err, g.Remove())
+	}
+	return j, nil
+}
+
+// createUnique is like Create but adds a suffix to a name that is taken.
+func (t *Tree) createUnique(name string, l Limits) (*Group, error) {
+	t.createMu.Lock()
+	defer t.createMu.Unlock()
+	unique := name
+	for n := 2; t.Find(unique) != nil; n++ {
+		unique = name + "." + strconv.Itoa(n)
+	}
+	return t.Create(unique, l)
+}
+
+// Name returns the name that FindJob takes.
+func (j *Job) Name() string { return j.name }
+
+// FindJob returns the job that a previous noded process created, or nil if its cgroups no longer
+// exist.
+func (t *Tree) FindJob(name string) *Job {
+	if !strings.HasPrefix(name, jobPrefix) || strings.Contains(name, "/") {
+		return nil
+	}
+	g := t.Find(name)
+	if g == nil {
+		return nil
+	}
+	return &Job{Group: g, tree: t}
+}
+
+// Sweep removes the job cgroups that are not named in keep. Those that still have processes are
+// left alone, and their names are returned.
+func (t *Tree) Sweep(keep []string) (busy []string) {
+	for _, name := range t.List() {
+		if slices.Contains(keep, name) {
+			continue
+		}
+		if j := t.FindJob(name); j != nil && errors.Is(j.Remove(), ErrBusy) {
+			busy = append(busy, name)
+		}
+	}
+	return busy
+}
+
+// V1Dirs returns the v1 directories that the batch script must join.
+func (j *Job) V1Dirs() []string { return j.step(BatchStep).V1Dirs() }
+
+// V2Dir returns the v2 directory that the batch script is created in, or "" if there is none.
+func (j *Job) V2Dir() string { return j.step(BatchStep).V2Dir() }
+
+// FinalStats returns the usage of the processes that srun did not start. Only the batch script's
+// out-of-memory kills are counted.
+func (j *Job) FinalStats() Stats {
+	s := j.step(BatchStep).FinalStats()
+	extern := j.step(ExternStep).FinalStats()
+	s.UserUS += extern.UserUS
+	s.SystemUS += extern.SystemUS
+	return s
+}
+
+// AddProcess moves a running process into the job's extern step.
+func (j *Job) AddProcess(pid int) error {
+	step, err := j.CreateStepGroup(ExternStep, 0, nil)
+	if err != nil {
+		return err
+	}
+	dirs := step.V1Dirs()
+	if step.v2 != "" {
+		dirs = append(slices.Clip(dirs), step.v2)
+	}
+	for _, dir := range dirs {
+		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
+			return fmt.Errorf("move process %d to cgroup %s: %w", pid, step.name, err)
+		}
+	}
+	return nil
+}
+
+// NonStepPIDs returns the job's processes that srun did not start.
+func (j *Job) NonStepPIDs() []int {
+	batch, _ := j.step(BatchStep).PIDs() // on error, the processes are left out of a sample
+	extern, _ := j.step(ExternStep).PIDs()
+	return append(batch, extern...)
+}
+
+// LiveSteps returns the names of the steps that have processes, such as "batch" and "0".
+func (j *Job) LiveSteps() []string {
+	var live []string
+	for _, dir := range listChildren(j.trackingDir()) {
+		name, ok := strings.CutPrefix(dir, stepPrefix)
+		if !ok {
+			continue
+		}
+		if pids, _ := j.step(name).PIDs(); len(pids) > 0 {
+			live = append(live, name)
+		}
+	}
+	return live
+}

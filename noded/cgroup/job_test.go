@@ -1,0 +1,136 @@
+package cgroup
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// createJob creates the cgroups of job 41, which are removed when the test ends.
+func createJob(t *testing.T, tree *Tree, l Limits) *Job {
+	t.Helper()
+	j, err := tree.CreateJob(JobName(41), l, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		killGroup(t, j.Group)
+		if err := j.Remove(); err != nil {
+			t.Error(err)
+		}
+	})
+	return j
+}
+
+// startSleeper starts a process in the job's batch step.
+func startSleeper(t *testing.T, j *Job) *member {
+	t.Helper()
+	m := joinAt(t, j.V1Dirs(), j.V2Dir(), "sleep")
+	if m.readLine() != "asleep" {
+		t.Fatal("sleep workload did not start")
+	}
+	t.Cleanup(func() {
+		m.cmd.Process.Kill()
+		m.wait()
+	})
+	return m
+}
+
+// A step that hits the job's memory limit is charged with the kill, and the batch script is not.
+func TestJob_CountsOOMKillsPerStep(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector takes more memory than the limit of this test leaves")
+	}
+	j := createJob(t, openTree(t), Limits{MemoryMB: 40})
+	steps := make([]*StepGroup, 2)
+	for i := range steps {
+		var err error
+		if steps[i], err = j.CreateStepGroup(strconv.Itoa(i), 0, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if signal := joinAt(t, steps[0].V1Dirs(), steps[0].V2Dir(), "memory 80").wait(); signal != syscall.SIGKILL {
+		t.Fatalf("the step ended with signal %d, want SIGKILL", signal)
+	}
+	if first, second := steps[0].OOMKills(), steps[1].OOMKills(); first == 0 || second != 0 {
+		t.Errorf("the steps have %d and %d kills, want only the first to have any", first, second)
+	}
+	if got := j.FinalStats(); got != (Stats{}) {
+		t.Errorf("the batch script has the step's usage: %+v", got)
+	}
+	joinAt(t, j.V1Dirs(), j.V2Dir(), "memory 80").wait()
+	if j.FinalStats().OOMKills == 0 {
+		t.Error("the batch script's kill was not counted")
+	}
+}
+
+func TestJob_AddProcess(t *testing.T) {
+	j := createJob(t, openTree(t), Limits{MemoryMB: 500})
+	pid := startSleeper(t, j).cmd.Process.Pid
+	if got := j.LiveSteps(); !slices.Equal(got, []string{BatchStep}) {
+		t.Errorf("LiveSteps = %q, want the batch step", got)
+	}
+	if err := j.AddProcess(pid); err != nil {
+		t.Fatal(err)
+	}
+	paths, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cgroup")
+	if err != nil || !strings.Contains(string(paths), "/job_41/step_extern\n") || strings.Contains(string(paths), "step_batch") {
+		t.Errorf("the process is in\n%s(%v), want job_41/step_extern", paths, err)
+	}
+	if got := j.NonStepPIDs(); !slices.Equal(got, []int{pid}) {
+		t.Errorf("NonStepPIDs = %v, want %d", got, pid)
+	}
+}
+
+// Two attempts of a job never share a cgroup, and an earlier one cannot affect a later one.
+func TestJob_SeparatesAttempts(t *testing.T) {
+	tree := openTree(t)
+	first := createJob(t, tree, Limits{})
+	if overlapping := createJob(t, tree, Limits{}); overlapping.Name() != "job_41.2" {
+		t.Errorf("an overlapping attempt is named %s, want job_41.2", overlapping.Name())
+	}
+	if err := first.Remove(); err != nil {
+		t.Fatal(err)
+	}
+	later := createJob(t, tree, Limits{})
+	if later.Name() != "job_41" {
+		t.Errorf("a later attempt is named %s, want job_41", later.Name())
+	}
+	startSleeper(t, later)
+	killGroup(t, first.Group)
+	if err := later.Remove(); !errors.Is(err, ErrBusy) {
+		t.Errorf("Remove = %v, want ErrBusy: the earlier attempt must not kill the later one", err)
+	}
+	if _, err := first.CreateStepGroup("0", 0, nil); err == nil {
+		t.Error("a removed attempt created a step")
+	}
+}
+
+func TestTree_FindAndSweepAfterRestart(t *testing.T) {
+	tree := openTree(t)
+	known := createJob(t, tree, Limits{MemoryMB: 64})
+	empty := createJob(t, tree, Limits{MemoryMB: 64})
+	busy := createJob(t, tree, Limits{})
+	startSleeper(t, busy)
+
+	later, err := Open("", tree.BaseDirs())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := later.Sweep([]string{known.Name()}); !slices.Equal(got, []string{busy.Name()}) {
+		t.Errorf("Sweep = %q, want %s", got, busy.Name())
+	}
+	found := later.FindJob(known.Name())
+	if found == nil || found.V2Dir() != known.V2Dir() || !slices.Equal(found.V1Dirs(), known.V1Dirs()) {
+		t.Errorf("FindJob(%s) = %+v", known.Name(), found)
+	}
+	for _, name := range []string{"", empty.Name(), "..", "job_41/.."} {
+		if j := later.FindJob(name); j != nil {
+			t.Errorf("FindJob(%q) found %s", name, j.Name())
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package noded
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"muster/api/pb"
+	"muster/job"
+	"muster/noded/cgroup"
+)
+
+// unkillableProgramTimeout is how long the UnkillableStepProgram may run, as in Slurm.
+const unkillableProgramTimeout = 5 * time.Minute
+
+// allSteps stands for every step of an attempt in a killLog.
+const allSteps = ""
+
+// killLog records which steps of an attempt have been sent SIGKILL. Steps are named as in
+// procTracker.LiveSteps. The maps are owned by the event loop.
+type killLog struct {
+	wholeJob atomic.Bool     // all of the attempt's processes have been sent SIGKILL
+	watched  map[string]bool // a check for survivors is scheduled or done
+	reported map[string]bool // found to be unkillable
+}
+
+// checkKilledSteps schedules a check for survivors in each attempt and step that has been sent
+// SIGKILL since the last call.
+func (n *Node) checkKilledSteps(ctx context.Context) {
+	if n.settings.unkillableTimeout == 0 {
+		return
+	}
+	for _, a := range n.attempts {
+		if a.kills.wholeJob.Load() {
+			n.watchKilledStep(ctx, a, allSteps)
+		}
+	}
+	for k, step := range n.steps.KilledSteps() {
+		if a := n.attempts[k]; a != nil {
+			n.watchKilledStep(ctx, a, step)
+		}
+	}
+}
+
+// watchKilledStep reports a step, or all steps, if processes remain after UnkillableStepTimeout.
+func (n *Node) watchKilledStep(ctx context.Context, a *attempt, step string) {
+	if a.kills.watched[step] || a.tracker == nil {
+		return
+	}
+	if a.kills.watched == nil {
+		a.kills.watched = map[string]bool{}
+		a.kills.reported = map[string]bool{}
+	}
+	a.kills.watched[step] = true
+	n.afterFunc(ctx, a, n.settings.unkillableTimeout, func() {
+		live := a.tracker.LiveSteps()
+		slices.Sort(live)
+		for _, name := range live {
+			if (step == allSteps || step == name) && !a.kills.reported[name] && !a.reported {
+				a.kills.reported[name] = true
+				n.reportUnkillable(ctx, a, name)
+			}
+		}
+	})
+}
+
+// reportUnkillable drains the node and runs the UnkillableStepProgram (slurm.conf(5)). The attempt
+// keeps its resources until the processes exit.
+func (n *Node) reportUnkillable(ctx context.Context, a *attempt, step string) {
+	n.log.Error("processes survived SIGKILL; draining node", "job", a.key.Job, "step", step, "timeout", n.settings.unkillableTimeout)
+	reason := fmt.Sprintf("Kill task failed (JobId=%d StepId=%s)", a.key.Job, step)
+	n.queueReport(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), DrainReason: reason})
+	path := n.settings.unkillableProgram
+	if path == "" {
+		return
+	}
+	jobID := strconv.FormatUint(uint64(a.key.Job), 10)
+	stepID := numericStepID(step)
+	env := []string{sitePathEnv, "SLURM_JOB_SLUID=" + sluid(a.launch.GetInfo()),
+		"SLURM_JOB_ID=" + jobID, "SLURM_JOBID=" + jobID, "SLURM_STEP_ID=" + stepID, "SLURM_STEPID=" + stepID}
+	n.runBackground(ctx, a, func() {
+		err := runWithTimeout(ctx, unkillableProgramTimeout, []string{path}, func(cmd *exec.Cmd) {
+			cmd.Dir = "/"
+			cmd.Env = env
+		}, nil)
+		if err != nil && ctx.Err() == nil {
+			n.log.Error("unkillable_step_program failed", "job", a.key.Job, "step", step, "program", path, "err", err)
+		}
+	})
+}
+
+// numericStepID returns the decimal ID of a named step.
+func numericStepID(name string) string {
+	switch name {
+	case cgroup.BatchStep:
+		return strconv.FormatUint(uint64(job.BatchStep), 10)
+	case cgroup.InteractiveStep:
+		return strconv.FormatUint(uint64(job.InteractiveStep), 10)
+	case cgroup.ExternStep:
+		return strconv.FormatUint(uint64(job.ExternStep), 10)
+	}
+	return name
+}
