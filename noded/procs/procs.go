@@ -118,6 +118,9 @@ func (s *Scanner) read(pid int) (Process, bool) {
 		id, _ := strconv.ParseUint(getenv(env, "SLURM_JOB_ID"), 10, 32)
 		proc.Job = uint32(id)
 		proc.Step = getenv(env, "SLURM_STEP_ID")
+		if step, err := strconv.ParseInt(proc.Step, 10, 32); err == nil && step < 0 { // the interactive step
+			proc.Step = strconv.FormatUint(uint64(uint32(step)), 10)
+		}
 	}
 	if marked {
 		proc.Job = uint32(mark.Cur)

@@ -10,6 +10,7 @@ import (
 	"muster/api/pb"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/job"
 	"muster/noded/inventory"
 )
 
@@ -56,7 +57,11 @@ func (t *task) deviceEnv() []string {
 		out = append(out, "SLURMD_TRES_BIND=gres/gpu:"+text)
 	}
 	if len(ids) > 0 {
-		out = append(out, "SLURM_STEP_GPUS="+strings.Join(ids, ","), "SLURM_GPUS_ON_NODE="+strconv.FormatUint(total, 10))
+		name := "SLURM_STEP_GPUS"
+		if t.step.grant.Step == job.InteractiveStep { // like a batch script
+			name = "SLURM_JOB_GPUS"
+		}
+		out = append(out, name+"="+strings.Join(ids, ","), "SLURM_GPUS_ON_NODE="+strconv.FormatUint(total, 10))
 	}
 	return append(out, t.step.shardsEnv()...)
 }

@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/api/slurm"
 	"muster/noded/shepherd"
 )
 
@@ -50,7 +51,7 @@ func (st *step) announceTermination(reason string) {
 // writeCancelLine writes the step's cancellation message, once and only on its first node.
 func (st *step) writeCancelLine(reason string) {
 	if st.nodeIndex == 0 && !st.cancelLineWritten.Swap(true) {
-		st.writeStderr(CancelledLine(st.job.Launch, fmt.Sprintf("STEP %d.%d ON %s", st.grant.Job, st.grant.Step, st.runner.cfg.Node), reason, st.runner.cfg.LeaderNow()))
+		st.writeStderr(CancelledLine(st.job.Launch, fmt.Sprintf("STEP %d.%s ON %s", st.grant.Job, slurm.StepName(st.grant.Step), st.runner.cfg.Node), reason, st.runner.cfg.LeaderNow()))
 	}
 }
 
@@ -99,7 +100,7 @@ func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
 			continue
 		}
 		announced[st] = true
-		text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%d", st.grant.Job, st.grant.Step), r.cfg.Node, e, r.cfg.LeaderNow())
+		text := TerminationLine(st.job.Launch, fmt.Sprintf("STEP %d.%s", st.grant.Job, slurm.StepName(st.grant.Step)), r.cfg.Node, e, r.cfg.LeaderNow())
 		// srun may be slow to accept events, and the event loop must not wait.
 		go func() {
 			st.send(&api.StepEvent{Terminating: true})

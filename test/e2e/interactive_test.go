@@ -54,6 +54,7 @@ name = "c1"
 names = "n[1-2]"
 cpus = 2
 memory = 500
+gres = ["gpu:2"]
 [programs]
 use_interactive_step = true
 `
@@ -63,15 +64,15 @@ use_interactive_step = true
 	s := &session{Cluster: cluster.Up(t, "--conf", conf), t: t, dir: dir}
 	s.script("shell", `#!/bin/sh
 exec >result
-test -t 0 && echo terminal on $SLURMD_NODENAME
+test -t 0 && echo terminal on $SLURMD_NODENAME step $SLURM_STEP_ID GPUs $SLURM_JOB_GPUS $CUDA_VISIBLE_DEVICES
 srun --immediate printenv SLURMD_NODENAME | sort | xargs
 srun -N1 -n1 printenv SLURM_STEP_ID SLURMD_NODENAME | xargs
 squeue -h -s -j $SLURM_JOB_ID -o '%i %N'
 srun --interactive true 2>&1 | grep -c 'already had'
 exit 3
 `)
-	_, stderr, code := s.runCommand("timeout", "-s", "KILL", "40", "script", "-qec", "SHELL=$PWD/shell salloc -N2 -n4", "/dev/null")
-	const want = "terminal on n1\nn1 n1 n2 n2\n1 n1\n1.interactive n1\n1\n"
+	_, stderr, code := s.runCommand("timeout", "-s", "KILL", "40", "script", "-qec", "SHELL=$PWD/shell salloc -N2 -n4 --gres=gpu:2", "/dev/null")
+	const want = "terminal on n1 step -6 GPUs 0,1 0,1\nn1 n1 n2 n2\n1 n1\n1.interactive n1\n1\n"
 	if got := s.read("result"); got != want || code != 3 {
 		t.Errorf("got exit code %d and %q, want 3 and %q\n%s", code, got, want, stderr)
 	}

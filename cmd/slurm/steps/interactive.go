@@ -27,7 +27,7 @@ func interactiveCommand(options string) []string {
 // them in the step's shell.
 func (s *stepRunner) interactiveEnvironment(vars []string) []byte {
 	id := strconv.FormatUint(uint64(s.grant.Job), 10)
-	step := strconv.FormatUint(uint64(s.grant.Step), 10)
+	step := strconv.Itoa(int(int32(s.grant.Step))) // -6, as in Slurm
 	return env.Merge(vars, []string{
 		"SLURM_JOB_ID=" + id, "SLURM_JOBID=" + id, "SLURM_STEP_ID=" + step, "SLURM_STEPID=" + step,
 		"SLURM_STEP_NODELIST=" + s.grant.Nodes[0].Name, "SLURM_STEP_NUM_NODES=1", "SLURM_STEP_NUM_TASKS=1", "SLURM_STEP_TASKS_PER_NODE=1",

@@ -24,7 +24,7 @@ BurstBufferType CliFilterParameters CliFilterPlugins CommunicationParameters Deb
 DependencyParameters FederationParameters GpuFreqDef HealthCheckProgram
 LicenseParameters MCSParameters MCSPlugin MailDomain MetricsType NamespaceType NodeFeaturesPlugins
 PlugStackConfig PrEpParameters PriorityParameters PrioritySiteFactorParameters
-PrioritySiteFactorPlugin PrologFlags ReconfigFlags RequeueExit RequeueExitHold ResumeFailProgram
+PrioritySiteFactorPlugin ReconfigFlags RequeueExit RequeueExitHold ResumeFailProgram
 ResumeProgram ResvEpilog ResvProlog SlurmctldParameters SlurmctldPrimaryOffProg SlurmctldPrimaryOnProg
 SlurmdParameters CertgenParameters CertgenType CertmgrParameters CertmgrType DataParserParameters
 HttpParserType JobAcctGatherParams MetricsAuthUsers MetricsParameters SlurmctldAddr SlurmctldHttpAuthParameters
@@ -61,6 +61,7 @@ func fixedParameters(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "MessageTimeout", Value: formatSeconds(uint32(api.ReadTimeout / time.Second))},
 		{Key: "MULTIPLE_SLURMD", Value: "yes"},
 		{Key: "NEXT_JOB_ID", Value: core.Snapshot().NextJobID().String()},
+		{Key: "PrologFlags", Value: "X11"}, // --x11 needs no setting
 		{Key: "PropagatePrioProcess", Value: "0"},
 		{Key: "ScronParameters", Value: "enable"},
 		{Key: "SLURM_CONF", Value: api.DefaultConf},
