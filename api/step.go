@@ -75,7 +75,7 @@ type StepRequest struct {
 	PID          uint32          `wire:"26"`
 	CommandLine  string          `wire:"27"` // the command line as typed
 	Constraint   string          `wire:"28"` // required node features
-	// --ntasks-per-gpu: minimum tasks for each of the job's GPUs on the step's nodes.
+	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.
 	TasksPerGPU uint16 `wire:"32"`
 	Stdin       string `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's
 	Stdout      string `wire:"30"`
@@ -87,6 +87,11 @@ type StepRequest struct {
 	Queue bool `wire:"85"`
 	// Dequeue starts the pending step Step instead of creating one.
 	Dequeue bool `wire:"86"`
+	// OwnJob is set if srun created the job for this step. The step then takes its GRES counts from
+	// the job's request.
+	OwnJob bool `wire:"80"`
+	// AllGRES gives the step all of the job's GRES on its nodes (--external-launcher).
+	AllGRES bool `wire:"81"`
 }
 
 // CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
@@ -153,11 +158,27 @@ type Grant struct {
 	Epilog   string      `wire:"14"` // site program that srun runs after the step; "" for none
 	MPI      string      `wire:"15"` // default for --mpi; "" for none
 	Ports    job.Ports   `wire:"16"` // reserved for the step
+	JobInfo  GrantJob    `wire:"80"`
 
 	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
 	KillOnBadExit bool   `wire:"85"`
 	WaitTime      uint32 `wire:"86"`
 	OOMKillStep   bool   `wire:"87"`
+}
+
+// GrantJob describes a job at the time when one of its steps is created, for the environment of the
+// step's tasks.
+type GrantJob struct {
+	SLUID     uint64   `wire:"1"`
+	GID       uint32   `wire:"2"`
+	User      string   `wire:"3"`
+	Group     string   `wire:"4"`
+	Partition string   `wire:"5"`
+	Account   string   `wire:"6"`
+	QOS       string   `wire:"7"`
+	Licenses  string   `wire:"8"`
+	Start     job.Time `wire:"9"`
+	End       job.Time `wire:"10"` // 0 if the job has no time limit
 }
 
 // GrantNode is one node's share of a step.

@@ -367,9 +367,24 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	wire.Struct(coder, 80, &g.JobInfo)
 	coder.Bool(85, &g.KillOnBadExit)
 	wire.Uint(coder, 86, &g.WaitTime)
 	coder.Bool(87, &g.OOMKillStep)
+}
+
+// Code implements wire.Message.
+func (g *GrantJob) Code(coder *wire.Coder) {
+	coder.Uint64(1, &g.SLUID)
+	wire.Uint(coder, 2, &g.GID)
+	coder.String(3, &g.User)
+	coder.String(4, &g.Group)
+	coder.String(5, &g.Partition)
+	coder.String(6, &g.Account)
+	coder.String(7, &g.QOS)
+	coder.String(8, &g.Licenses)
+	wire.Int(coder, 9, &g.Start)
+	wire.Int(coder, 10, &g.End)
 }
 
 // Code implements wire.Message.
@@ -1039,6 +1054,8 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 32, &s.TasksPerGPU)
 	coder.Bool(33, &s.GPUsFromEnv)
 	wire.Int(coder, 34, &s.Ports)
+	coder.Bool(80, &s.OwnJob)
+	coder.Bool(81, &s.AllGRES)
 	coder.Bool(85, &s.Queue)
 	coder.Bool(86, &s.Dequeue)
 	coder.Bool(90, &s.Interactive)

@@ -339,6 +339,7 @@ type Step struct {
 	Stderr      string       `wire:"27"`
 	Ranges      []UsageRange `wire:"28"` // per-task usage by metric; empty for a single-task step
 	Ports       Ports        `wire:"29"` // --resv-ports; exclusive to this step on its nodes
+	TRES        *StepTRES    `wire:"80"` // nil if the step requested and inherited nothing to show
 	// FailedNodes are those of Nodes that failed while the step ran, in order of failure.
 	FailedNodes []NodeID `wire:"85"`
 	// QueueKey is equal for pending steps (srun --async) that request the same resources.

@@ -161,6 +161,13 @@ type GRESRequest struct {
 	Flags      string    `wire:"8"`  // --gres-flags, as given
 	NodeText   string    `wire:"9"`  // PerNode as Slurm displays it; "" if derived from PerNode
 	TaskText   string    `wire:"10"` // --tres-per-task, as given
+	// Implied is set if PerJob's GPUs were not requested but follow from --ntasks-per-gpu.
+	Implied bool `wire:"80"`
+}
+
+// HasCounts reports whether g requests any GRES.
+func (g *GRESRequest) HasCounts() bool {
+	return len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) > 0
 }
 
 // Validate returns a *gres.SpecError if one of g's lists is malformed.

@@ -11,6 +11,26 @@ type StepPart struct {
 	Cores    *bitset.Set `wire:"5"` // subset of the share's cores; nil if no specific cores are held
 }
 
+// StepTRES holds a step's resource requests in the form that scontrol show step prints them, such
+// as "gres/gpu:2". A field is empty if there was no such request.
+type StepTRES struct {
+	CPUsPerTRES   string `wire:"1"`
+	MemoryPerTRES string `wire:"2"`
+	Bind          string `wire:"3"`
+	PerStep       string `wire:"4"`
+	PerNode       string `wire:"5"`
+	PerSocket     string `wire:"6"`
+	PerTask       string `wire:"7"`
+}
+
+// RequestedTRES returns the step's resource requests.
+func (s *Step) RequestedTRES() StepTRES {
+	if s.TRES == nil {
+		return StepTRES{}
+	}
+	return *s.TRES
+}
+
 // OOMSignal is the signal number in Slurm's exit code for a job, step or task that ran out of
 // memory (0:125).
 const OOMSignal = 125

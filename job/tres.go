@@ -29,6 +29,18 @@ func (g *GRESRequest) PerNodeText() string {
 	return FormatTRES(g.PerNode, ":")
 }
 
+// BindText returns the GPU binding in the syntax of --tres-bind, or "" if there is none. Per-task
+// GPUs imply a binding.
+func (g *GRESRequest) BindText() string {
+	if g.Bind != "" {
+		return "gres/gpu:" + g.Bind
+	}
+	if gpus := g.PerTask.Count("gpu"); gpus > 0 {
+		return "gres/gpu:per_task:" + strconv.FormatUint(gpus, 10)
+	}
+	return ""
+}
+
 // PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
 // gres/gpu=N from --gpus-per-task, then --tres-per-task as typed.
 func (r *Request) PerTaskText() string {

@@ -126,6 +126,7 @@ func (g *GRESRequest) Code(coder *wire.Coder) {
 	coder.String(8, &g.Flags)
 	coder.String(9, &g.NodeText)
 	coder.String(10, &g.TaskText)
+	coder.Bool(80, &g.Implied)
 }
 
 // Code implements wire.Message.
@@ -403,6 +404,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.String(27, &s.Stderr)
 	wire.Slice(coder, 28, &s.Ranges)
 	wire.Struct(coder, 29, &s.Ports)
+	wire.Pointer(coder, 80, &s.TRES)
 	wire.Ints(coder, 85, &s.FailedNodes)
 	coder.Uint64(86, &s.QueueKey)
 }
@@ -414,6 +416,17 @@ func (s *StepPart) Code(coder *wire.Coder) {
 	coder.Uint64(3, &s.MemoryMB)
 	wire.Slice(coder, 4, &s.GRES)
 	wire.Pointer(coder, 5, &s.Cores)
+}
+
+// Code implements wire.Message.
+func (s *StepTRES) Code(coder *wire.Coder) {
+	coder.String(1, &s.CPUsPerTRES)
+	coder.String(2, &s.MemoryPerTRES)
+	coder.String(3, &s.Bind)
+	coder.String(4, &s.PerStep)
+	coder.String(5, &s.PerNode)
+	coder.String(6, &s.PerSocket)
+	coder.String(7, &s.PerTask)
 }
 
 // Code implements wire.Message.

@@ -40,7 +40,7 @@ func (t *task) deviceEnv() []string {
 		out = append(out, name+unsetSuffix)
 	}
 	if len(ids) == 0 && hasGPU(held) {
-		out = append(out, "SLURM_GPUS_ON_NODE"+unsetSuffix)
+		out = append(out, "SLURM_GPUS_ON_NODE"+unsetSuffix, "SLURM_STEP_GPUS"+unsetSuffix)
 	}
 	accessible := t.step.devices()
 	given := t.deviceFilter()
@@ -53,7 +53,7 @@ func (t *task) deviceEnv() []string {
 		out = slices.DeleteFunc(out, func(e string) bool { return e == name+unsetSuffix })
 		out = append(out, v)
 	}
-	if text := t.step.gpuBindText(); text != "" && total > 0 {
+	if text := t.step.gpuBindText(); text != "" {
 		out = append(out, "SLURMD_TRES_BIND=gres/gpu:"+text)
 	}
 	if len(ids) > 0 {
@@ -234,7 +234,8 @@ func (t *task) assignedDevices(name string) (assigned []int) {
 		ids := t.step.deviceIndexes(name, p.Type).Slice()
 		if name != "gpu" {
 			assigned = append(assigned, window(ids, int(p.Count)*int(t.local), int(p.Count))...)
-		} else if gpus, ok := t.boundGPUs(&gres.Binding{Kind: gres.BindPerTask, Count: int(p.Count)}, ids); ok {
+		} else if len(ids) > 0 {
+			gpus, _ := t.boundGPUs(&gres.Binding{Kind: gres.BindPerTask, Count: int(p.Count)}, ids)
 			assigned = append(assigned, gpus...)
 		}
 	}

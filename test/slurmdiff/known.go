@@ -30,10 +30,7 @@ const tmpDiskReason = "If cluster.toml sets no `tmp_disk`, Muster uses the node'
 func generalDifferences() []knownDifference {
 	return []knownDifference{
 		{where: "env:(MUSTER_.*|SLURM_CONF)", reason: "These variables tell a job how to reach its cluster."},
-		{where: "env:(HYDRA_.*|I_MPI_HYDRA_.*|OMPI_MCA_.*|PRTE_MCA_.*)", reason: "MPI launchers need no extra options to start their daemons with Muster's srun."},
-		{where: "env:SLURM_JOB_GROUP", got: userName, reason: "Muster sets the variable for all users; Slurm omits it for the test user."},
 		{where: "env:.*", key: "run: .*--(export=(NONE|NIL|FOO.*|ALL,.*)|export-file=.*|get-user-env).*|run: (SBATCH_EXPORT|SLURM_EXPORT_ENV)=NONE.*", reason: "The test user cannot log in. Slurm never starts the job; Muster starts it without the login environment."},
-		{where: "env:SLURM_GPUS_PER_TASK", reason: "sbatch(1) documents the variable, but Slurm 26.05.3 does not set it for the batch script."},
 		{where: "code", options: []string{"tmp"}, want: "1", got: "0", reason: tmpDiskReason},
 		{where: "stdout", options: []string{"tmp"}, want: "", got: ".*<ID>.*", reason: tmpDiskReason},
 		{where: "stderr", options: []string{"tmp"}, want: ".*(Temporary disk specification can not be satisfied|Requested node configuration is not available).*", reason: tmpDiskReason},

@@ -40,6 +40,7 @@ func probeSuites() []probeSuite {
 		signalSettingsSuite(),
 		nodeLossSuite(),
 		outOfMemorySuite(),
+		stepSuite(),
 	}
 }
 

@@ -206,7 +206,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	writeTimeLimit(w, "time_limit", r.Times.Limit)
 	w.SetNumber("time_minimum", int64(q.Timing.MinLimit))
 	w.NonZeroNumber("threads_per_core", int64(q.Size.ThreadsPerCore))
-	w.String("tres_bind", format.TRESBind(q))
+	w.String("tres_bind", q.GRES.BindText())
 	w.String("tres_freq", q.GRES.Freq)
 	w.String("tres_per_job", job.FormatTRES(q.GRES.PerJob, ":"))
 	w.String("tres_per_node", q.GRES.PerNodeText())

@@ -92,11 +92,15 @@ func writeStepFiles(w *Writer, r *api.JobRecord, s *job.Step) {
 }
 
 func writeStepTRES(w *Writer, s *job.Step, isRegular bool) {
+	t := s.RequestedTRES()
 	w.Map("tres", func() {
 		w.Map("per", func() {
-			for _, k := range []string{"cpu", "memory", "step", "node", "socket", "task"} {
-				w.String(k, "")
-			}
+			w.String("cpu", t.CPUsPerTRES)
+			w.String("memory", t.MemoryPerTRES)
+			w.String("step", t.PerStep)
+			w.String("node", t.PerNode)
+			w.String("socket", t.PerSocket)
+			w.String("task", t.PerTask)
 		})
 		allocated := ""
 		if isRegular {
@@ -105,7 +109,7 @@ func writeStepTRES(w *Writer, s *job.Step, isRegular bool) {
 			allocated = string(slurm.AppendTRES(nil, &r, slurm.AutoExact))
 		}
 		w.String("allocation", allocated)
-		w.String("binding", "")
+		w.String("binding", t.Bind)
 		w.String("frequency", "")
 	})
 }

@@ -1,7 +1,7 @@
 // Package env builds the environment that Slurm gives a job: the SLURM_* variables, the variables
 // that select GPUs, and the expansion of file name patterns such as %j.
 //
-// ForBatchScript and ForAllocation derive the variables from a Job. FilterForStep applies srun's
+// ForBatchScript and ForAllocation derive the variables from a Job. ForStep adds those that only tasks get, FilterForStep applies srun's
 // --export, VisibleDevices computes CUDA_VISIBLE_DEVICES and its equivalents, and ExpandPattern
 // expands the names of I/O files. Names and values follow Slurm 26.05.
 package env
@@ -110,7 +110,6 @@ func (j *Job) setIdentity(e *environ) {
 	e.set("SLURM_JOB_USER", j.User)
 	e.setUint("SLURM_JOB_UID", uint64(j.UID))
 	e.setUint("SLURM_JOB_GID", uint64(j.GID))
-	e.setNonEmpty("SLURM_JOB_GROUP", j.Group)
 	e.setNonEmpty("SLURM_JOB_ACCOUNT", j.Account)
 	e.setNonEmpty("SLURM_JOB_QOS", j.QOS)
 	e.setNonEmpty("SLURM_JOB_RESERVATION", j.Reservation)
@@ -274,14 +273,13 @@ func (j *Job) setRequest(e *environ) {
 			e.setUint(c.name, uint64(c.value))
 		}
 	}
-	e.setNonEmpty("SLURM_GPUS", FormatGPUs(g.PerJob))
+	if !g.Implied {
+		e.setNonEmpty("SLURM_GPUS", FormatGPUs(g.PerJob))
+	}
 	e.setNonEmpty("SLURM_GPUS_PER_SOCKET", FormatGPUs(g.PerSocket))
-	e.setNonEmpty("SLURM_GPUS_PER_TASK", FormatGPUs(g.PerTask)) // documented in sbatch(1), although Slurm 26.05.3 omits it
-	switch gpus := g.PerTask.Count("gpu"); {
-	case g.Bind != "":
-		e.set("SLURM_TRES_BIND", "gres/gpu:"+g.Bind)
-	case gpus > 0:
-		e.set("SLURM_TRES_BIND", "gres/gpu:per_task:"+strconv.FormatUint(gpus, 10))
+	impliedBind := g.Implied && g.Bind == "single:"+strconv.Itoa(int(s.TasksPerGPU))
+	if !impliedBind {
+		e.setNonEmpty("SLURM_TRES_BIND", g.BindText())
 	}
 	e.setNonEmpty("SLURM_TRES_PER_TASK", r.PerTaskText())
 	if s.Overcommit {
@@ -304,13 +302,13 @@ func (j *Job) setRequest(e *environ) {
 }
 
 // DistributionVars returns the NAME=value entries for a --distribution value. A * is replaced by
-// Slurm's default: block across nodes, cyclic across sockets and cores.
+// Slurm's default: block across nodes, cyclic across sockets, and the sockets' method across cores.
 func DistributionVars(dist string) []string {
 	if size, ok := strings.CutPrefix(dist, "plane="); ok {
 		return []string{"SLURM_DISTRIBUTION=plane", "SLURM_DIST_PLANESIZE=" + size}
 	}
 	levels, pack, packed := strings.Cut(dist, ",")
-	if levels == "" || strings.HasSuffix(levels, "pack") {
+	if levels == "" {
 		return nil
 	}
 	words := strings.Split(levels, ":")
@@ -318,8 +316,10 @@ func DistributionVars(dist string) []string {
 		switch {
 		case w == "*" && i == 0:
 			words[i] = "block"
-		case w == "*":
+		case w == "*" && i == 1:
 			words[i] = "cyclic"
+		case w == "*":
+			words[i] = words[1]
 		}
 	}
 	text := strings.Join(words, ":")

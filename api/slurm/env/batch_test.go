@@ -107,7 +107,7 @@ func TestForBatchScript_GPUOptions(t *testing.T) {
 	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, GRES: job.GRESRequest{
 		PerJob: gres.Spec{{Name: "gpu", Count: 2}}, PerTask: gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}, CPUsPerGPU: 2}}
 	env := ForBatchScript(j, nil)
-	for _, v := range []string{"SLURM_GPUS=2", "SLURM_CPUS_PER_GPU=2", "SLURM_MEM_PER_GPU=64", "SLURM_GPUS_PER_TASK=a100:1", "SLURM_TRES_PER_TASK=gres/gpu:a100=1"} {
+	for _, v := range []string{"SLURM_GPUS=2", "SLURM_CPUS_PER_GPU=2", "SLURM_MEM_PER_GPU=64", "SLURM_TRES_PER_TASK=gres/gpu:a100=1"} {
 		if !slices.Contains(env, v) {
 			t.Errorf("missing %s", v)
 		}

@@ -48,6 +48,49 @@ func Merge(environ, set []string) []byte {
 	return slurm.JoinEnvironment(nil, e.entries...)
 }
 
+// ForStep returns the NAME=value entries for the job j that each new step sets again, because
+// salloc does not set them or their values can change.
+func ForStep(j *Job) []string {
+	e := newEnviron(nil)
+	e.set("SLURM_JOB_SLUID", j.SLUID)
+	e.set("SLURM_JOB_USER", j.User)
+	e.setUint("SLURM_JOB_UID", uint64(j.UID))
+	e.setUint("SLURM_JOB_GID", uint64(j.GID))
+	e.setNonEmpty("SLURM_JOB_GROUP", j.Group)
+	e.setNonEmpty("SLURM_CLUSTER_NAME", j.Cluster)
+	e.setNonEmpty("SLURM_JOB_PARTITION", j.Partition)
+	e.setNonEmpty("SLURM_JOB_ACCOUNT", j.Account)
+	e.setNonEmpty("SLURM_JOB_QOS", j.QOS)
+	e.setNonEmpty("SLURM_JOB_LICENSES", j.Licenses)
+	j.setTimes(e)
+	return e.entries
+}
+
+// LauncherVars returns the NAME=value entries that make mpirun and mpiexec start their daemons with
+// srun --external-launcher. Without it, the ranks would share the CPUs and GPUs of a single task.
+// Variables that getenv finds are left to the user, and so is a Hydra that does not use srun.
+func LauncherVars(getenv func(string) (string, bool)) []string {
+	const option = "--external-launcher"
+	var out []string
+	setDefault := func(name, value string) {
+		if _, given := getenv(name); !given {
+			out = append(out, name+"="+value)
+		}
+	}
+	setDefault("OMPI_MCA_plm_slurm_args", option)
+	setDefault("PRTE_MCA_plm_slurm_args", option)
+	for _, hydra := range []struct{ bootstrap, args string }{
+		{"HYDRA_BOOTSTRAP", "HYDRA_LAUNCHER_EXTRA_ARGS"},
+		{"I_MPI_HYDRA_BOOTSTRAP", "I_MPI_HYDRA_BOOTSTRAP_EXEC_EXTRA_ARGS"},
+	} {
+		if method, given := getenv(hydra.bootstrap); !given || method == "slurm" {
+			setDefault(hydra.bootstrap, "slurm")
+			setDefault(hydra.args, option)
+		}
+	}
+	return out
+}
+
 // ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
 // plus the job's variables, without the node-specific ones.
 func ForAllocation(j *Job, base []string) []string {
@@ -102,14 +145,14 @@ func (j *Job) setHetAllocation(e *environ) {
 	e.setUint("SLURM_NPROCS", totalTasks)
 }
 
-// isBatchOnly reports whether a variable describes the batch script or its node rather than the
-// job.
+// isBatchOnly reports whether a variable of batch scripts is missing from salloc's environment.
 func isBatchOnly(name string) bool {
 	switch name {
 	case "SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS", "SLURM_NODEID", "SLURM_STEP_ID", "SLURM_STEPID", "SLURMD_NODENAME",
 		"HOSTNAME", "ENVIRONMENT", "SLURM_PRIO_PROCESS", "SLURM_CPUS_ON_NODE", "TMPDIR", "SLURM_TOPOLOGY_ADDR",
 		"SLURM_TOPOLOGY_ADDR_PATTERN", "SLURM_OOM_KILL_STEP", "SLURM_GPUS_ON_NODE",
-		"SLURM_JOB_EXCLUSIVE", "SLURM_JOB_OVERSUBSCRIBE": // Slurm sets these two only for scripts
+		"SLURM_JOB_EXCLUSIVE", "SLURM_JOB_OVERSUBSCRIBE", "SLURM_JOB_SLUID", "SLURM_JOB_UID", "SLURM_JOB_GID", "SLURM_JOB_USER",
+		"SLURM_JOB_LICENSES", "SLURM_JOB_START_TIME", "SLURM_JOB_END_TIME":
 		return true
 	}
 	return false

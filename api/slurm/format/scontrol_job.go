@@ -267,7 +267,7 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 	}
 	for _, p := range [][2]string{
 		{"CpusPerTres", CPUsPerTRES(r)}, {"MemPerTres", MemoryPerTRES(r)},
-		{"TresBind", TRESBind(q)}, {"TresFreq", q.GRES.Freq},
+		{"TresBind", q.GRES.BindText()}, {"TresFreq", q.GRES.Freq},
 		{"TresPerJob", job.FormatTRES(q.GRES.PerJob, ":")}, {"TresPerNode", q.GRES.PerNodeText()},
 		{"TresPerSocket", job.FormatTRES(q.GRES.PerSocket, ":")}, {"TresPerTask", q.PerTaskText()},
 	} {

@@ -179,21 +179,6 @@ func jobRequestFields() []jobField {
 	}
 }
 
-// TRESBind returns a job's GPU binding in the syntax of --tres-bind. A per-task GPU count implies
-// a binding.
-func TRESBind(q *job.Request) string {
-	const gpus = "gres/gpu:"
-	if q.GRES.Bind != "" {
-		return gpus + q.GRES.Bind
-	}
-	for _, it := range q.GRES.PerTask {
-		if it.Name == "gpu" {
-			return gpus + "per_task:" + decimal(it.Count)
-		}
-	}
-	return ""
-}
-
 // Licenses formats license counts, such as foo:2,bar:1.
 func Licenses(list []job.License) string {
 	var dst []byte
@@ -247,7 +232,7 @@ func jobSizeFields() []jobField {
 		{Name: "Threads", Letter: 'J', Header: "THREADS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.ThreadsPerCore) })},
 		{Name: "Tres", Header: "TRES_ALLOC", Hidden: true, Needs: needResources, Text: appendJobTRES},
 		{Name: "tres-alloc", Header: "TRES_ALLOC", Needs: needResources, Text: appendJobTRES},
-		{Name: "tres-bind", Header: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, TRESBind(q), "N/A") })},
+		{Name: "tres-bind", Header: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.GRES.BindText(), "N/A") })},
 		{Name: "tres-freq", Header: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.GRES.Freq, "N/A") })},
 		{Name: "tres-per-job", Header: "TRES_PER_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
 			return appendOr(dst, job.FormatTRES(q.GRES.PerJob, ":"), "N/A")

@@ -29,7 +29,12 @@ func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 		w.add("Dist", StepDist(s))
 	}
 	w.newLine("SrunHost:Pid", orNull(s.Host)+":"+decimal(s.PID))
-	for _, f := range [][2]string{{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)}} {
+	t := s.RequestedTRES()
+	for _, f := range [][2]string{
+		{"CpusPerTres", t.CPUsPerTRES}, {"MemPerTres", t.MemoryPerTRES}, {"TresBind", t.Bind}, {"TresPerStep", t.PerStep},
+		{"TresPerNode", t.PerNode}, {"TresPerSocket", t.PerSocket}, {"TresPerTask", t.PerTask},
+		{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)},
+	} {
 		if f[1] != "" {
 			w.newLine(f[0], f[1])
 		}
@@ -123,7 +128,7 @@ func StepFields() []Field[AcctRow] {
 			return slurm.AppendShortDuration(dst, a.elapsed(x.Now))
 		}},
 		{Name: "tres-per-job", Letter: 'b', Header: "TRES_PER_JOB", Text: text(func(*AcctRow) string { return null })},
-		{Name: "tres-per-step", Header: "TRES_PER_STEP", Note: "always (null)", Text: text(func(*AcctRow) string { return null })},
+		{Name: "tres-per-step", Header: "TRES_PER_STEP", Text: text(func(a *AcctRow) string { return orNull(a.Step.RequestedTRES().PerStep) })},
 		{Name: "UserId", Letter: 'U', Header: "USER", Text: text(func(a *AcctRow) string { return decimal(a.Job.Owner.UID) })},
 		{Name: "UserName", Letter: 'u', Header: "USER", Text: text(func(a *AcctRow) string { return a.Job.Owner.User })},
 	}

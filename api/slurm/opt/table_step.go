@@ -1,6 +1,10 @@
 package opt
 
-import "sync"
+import (
+	"sync"
+
+	"muster/api/slurm"
+)
 
 // stepTable returns the long options of srun(1) and salloc(1) in Slurm 26.05 that sbatch does not
 // have. It is built on first use. Callers must not modify it.
@@ -34,6 +38,8 @@ var stepTable = sync.OnceValue(func() []Option {
 		srunFlag("external-launcher", 0, "create a step for an external task launcher, sharing all of the job's resources on its nodes",
 			func(s *StepOptions) {
 				s.ExternalLauncher = true
+				s.CPUBind = &slurm.CPUBind{Kind: "none"}
+				s.MemBind = &slurm.MemBind{Kind: "none"}
 				s.Overlap = true
 			}).ignoreValue(""),
 		withValue("ignore-signals", 0, "LIST", "signals for srun to ignore",
@@ -79,7 +85,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP").ignoreValue(""), // --overlap=force is an older spelling
 		withValue("pack-group", 0, "INDEXES", "same as --het-group",
 			stepStringSetter(func(s *StepOptions) *string { return &s.HetGroup })).only(Srun).perComponent().aliasOf("het-group"),
-		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_JOB_NUM_NODES and SLURM_NTASKS to the tasks unchanged",
+		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_NTASKS and SLURM_TASKS_PER_NODE to the tasks unchanged",
 			func(s *StepOptions) { s.PreserveEnv = true }, "SLURM_PRESERVE_ENV"),
 		withValue("prolog", 0, "PROGRAM", "run this program on srun's host before the step",
 			stepStringSetter(func(s *StepOptions) *string { return &s.Prolog }), "SLURM_PROLOG").only(Srun).

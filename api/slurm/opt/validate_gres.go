@@ -15,12 +15,18 @@ func (o *Options) checkGRES() error {
 	if o.isStep() && o.isExplicit("gpus") && o.set["gpus-per-node"] == FromEnvironment { // inherited from the job
 		o.Job.GRES.PerNode = withoutGRES(o.Job.GRES.PerNode, "gpu")
 	}
+	if o.isStep() { // counts inherited from the job may conflict; the controller applies the most specific one
+		if o.isExplicit("gpus-per-socket") {
+			o.Warnings = append(o.Warnings, "warning: Ignoring --gpus-per-socket because it can only be specified at job allocation time, not during step allocation.")
+		}
+		return nil
+	}
 	if err := o.countTasksByGPU(); err != nil {
 		return err
 	}
 	o.countTasksByNode()
 	g := &o.Job.GRES
-	if !o.requestsGRES("gpu") && !o.isStep() { // a step inherits its job's GPUs
+	if !o.requestsGRES("gpu") {
 		if o.memPerGPU > 0 {
 			return gresCountError("Requested mem_per_tres=gres/gpu:%d but did not request any GPU.", o.memPerGPU)
 		}
@@ -119,13 +125,13 @@ func (o *Options) countTasksByGPU() error {
 	}
 	switch gpus := g.PerJob.Count("gpu"); {
 	case tasksPerGPU == 0:
-	case o.isStep(): // only the controller knows the step's GPU count
 	case gpus > 0:
 		o.setTaskCount(gpus * tasksPerGPU)
 	case g.PerNode.Count("gpu") > 0:
 		o.setTaskCount(g.PerNode.Count("gpu") * nodes * tasksPerGPU)
 	case tasks > 0:
 		g.PerJob = append(g.PerJob, gres.Item{Name: "gpu", Count: max(tasks/tasksPerGPU, 1)})
+		g.Implied = true
 		if g.Bind == "" {
 			g.Bind = fmt.Sprintf("single:%d", tasksPerGPU)
 		}
@@ -136,11 +142,13 @@ func (o *Options) countTasksByGPU() error {
 }
 
 // countTasksByNode derives the task count for a job with per-task GRES and a fixed node count:
-// --ntasks-per-node on each node, or else one.
+// --ntasks-per-node on each node, or else one. With --ntasks-per-node, --nodelist can supply the
+// node count.
 func (o *Options) countTasksByNode() {
 	s := &o.Job.Size
+	countedByList := s.TasksPerNode > 0 && o.set["nodes"] == Unset && len(o.Job.Placement.Nodes) > 0
 	switch {
-	case len(o.Job.GRES.PerTask) == 0, len(o.Job.GRES.PerJob) > 0, o.isStep(), !o.hasExactNodeCount():
+	case len(o.Job.GRES.PerTask) == 0, len(o.Job.GRES.PerJob) > 0, !o.hasExactNodeCount() && !countedByList:
 	case s.TasksPerNode > 0:
 		o.setTaskCount(uint64(s.MinNodes) * uint64(s.TasksPerNode))
 	case s.CPUsPerTask == 0:
@@ -170,7 +178,7 @@ func (o *Options) checkCountOrder(c *gresCounts) error {
 		return gresCountError("Failed to ensure --%ss >= --gres=%s/--%ss-per-node >= --%ss-per-socket", c.name, c.name, c.name, c.name)
 	case c.node > 0 && max(c.task, c.socket) > c.node:
 		return gresCountError("Failed to ensure --%ss >= --%ss-per-task", c.name, c.name)
-	case c.socket > 0 && o.Job.Size.SocketsPerNode == 0 && !o.isStep():
+	case c.socket > 0 && o.Job.Size.SocketsPerNode == 0:
 		return gresCountError("--%ss-per-socket option requires --sockets-per-node specification", c.name)
 	}
 	return nil
@@ -211,7 +219,7 @@ func (o *Options) checkPerSocket(c *gresCounts) error {
 
 func (o *Options) checkTasksPerGPU(c *gresCounts) error {
 	s := &o.Job.Size
-	applies := c.name == "gpu" && s.TasksPerGPU > 0 && o.HasTaskCount && !o.isStep()
+	applies := c.name == "gpu" && s.TasksPerGPU > 0 && o.HasTaskCount
 	if applies && s.Tasks%uint32(s.TasksPerGPU) != 0 {
 		return gresCountError("Failed to validate job spec, -n/--ntasks has to be a multiple of --ntasks-per-%s.", c.name)
 	}
@@ -225,7 +233,7 @@ func (o *Options) checkPerTask(c *gresCounts) error {
 	}
 	s := &o.Job.Size
 	switch {
-	case c.job == 0 && (o.HasTaskCount || o.isStep()): // without -n, a step has one task per node
+	case c.job == 0 && o.HasTaskCount:
 	case c.job == 0 && c.name == "gpu":
 		return gresCountError("Failed to validate job spec. --gpus-per-task or --tres-per-task used without either --gpus or -n/--ntasks is not allowed.")
 	case c.job == 0:
@@ -264,7 +272,7 @@ func (o *Options) checkTaskLayout(c *gresCounts) error {
 // maximum node count if necessary.
 func (o *Options) checkNodeCount(c *gresCounts) error {
 	s := &o.Job.Size
-	if c.job == 0 || o.isStep() {
+	if c.job == 0 {
 		return nil
 	}
 	if c.job < uint64(s.MinNodes) {

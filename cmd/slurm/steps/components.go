@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"muster/api/slurm/env"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/internal/hostlist"
 )
 
 // parseStepCommand parses the command line of srun or salloc: options and a program, followed by
@@ -138,7 +140,12 @@ func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
 	if len(used)+want > all {
 		return fmt.Errorf("Allocation failure of %d nodes: job size of %d, already allocated %d nodes to previous components.", want, all, len(used))
 	}
-	o.Job.Placement.Exclude = slices.Concat(o.Job.Placement.Exclude, used)
+	place := &o.Job.Placement
+	place.Exclude = slices.Concat(place.Exclude, used)
+	if slices.ContainsFunc(place.Nodes, func(name string) bool { return slices.Contains(used, name) }) {
+		c.In.Errorf("Requested nodelist %s overlaps with excluded %s.", hostlist.Compress(place.Nodes), hostlist.Compress(place.Exclude))
+		return errors.New("Job not submitted.") //lint:ignore ST1005 Slurm's text
+	}
 	return nil
 }
 

@@ -96,7 +96,7 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
-	cmd.Env = append(a.Environment(in.Environ), submit.OptionVariables(c.opts)...)
+	cmd.Env = append(a.Environment(in.Environ), submit.OptionVariables(c.opts, in.Getenv)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr

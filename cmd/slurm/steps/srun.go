@@ -256,16 +256,8 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if !c.allocated && c.opts.SetFrom("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
-	if stepOpts.ExternalLauncher { // an external launcher manages resources itself
-		r.CPUsPerTask = 0
-		r.TasksPerNode = 0
-		r.Memory = job.Memory{}
-		r.GRES = job.GRESRequest{}
-		r.Exact = false
-	}
-	if c.opts.SetFrom("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
-		r.GRES.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
-	}
+	r.OwnJob = c.allocated
+	r.GRES.TaskText = c.perTaskText()
 	if n := q.Size.TasksPerGPU; n > 0 && r.GRES.Bind == "" {
 		r.GRES.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
@@ -279,9 +271,9 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	r.NoGRES = !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
 		r.Constraint = q.Placement.Constraint
-		if c.opts.SetFrom("ntasks-per-gpu") == opt.FromCommandLine {
-			r.TasksPerGPU = q.Size.TasksPerGPU
-		}
+	}
+	if !c.allocated && !r.NoGRES {
+		r.TasksPerGPU = q.Size.TasksPerGPU
 	}
 	if r.Name == "" || c.opts.SetFrom("job-name") != opt.FromCommandLine {
 		r.Name = filepath.Base(c.args[0])
@@ -290,10 +282,28 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if c.opts.SetFrom("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
 		r.TasksPerNode = 0 // inherited from the job; the explicit task count wins
 	}
-	if c.opts.SetFrom("cpus-per-task") == opt.FromCommandLine && c.opts.SetFrom("exact") == opt.Unset {
-		r.Exact = true // srun(1): -c implies --exact
+	// A CPU count implies --exact (srun(1)), also if it is inherited from the job.
+	hasCPUCount := c.hasCPUsPerTask() && !r.Overcommit || r.GRES.CPUsPerGPU > 0 && !r.NoGRES
+	r.Exact = r.Exact || hasCPUCount
+	if stepOpts.ExternalLauncher { // an external launcher manages resources itself
+		r.CPUsPerTask = 0
+		r.TasksPerNode = 0
+		r.TasksPerGPU = 0
+		r.Memory = job.Memory{}
+		r.GRES = job.GRESRequest{}
+		r.AllGRES = true
+		r.Exact = false
 	}
 	return r
+}
+
+// hasCPUsPerTask reports whether the step has a number of CPUs per task, from an option or from its
+// job.
+func (c *StepCommand) hasCPUsPerTask() bool {
+	if c.allocated { // clearJobOptions has set a default
+		return c.opts.SetFrom("cpus-per-task") != opt.Unset || c.opts.Job.Size.CPUsPerTask > 1
+	}
+	return c.opts.Job.Size.CPUsPerTask > 0
 }
 
 // recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
@@ -355,7 +365,13 @@ func (c *StepCommand) allocateAndRun() int {
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Placement.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts)...)
+	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts, c.In.Getenv)...)
+	env = slices.DeleteFunc(env, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		isCount := name == "SLURM_NNODES" || name == "SLURM_NTASKS" || name == "SLURM_NPROCS"
+		_, inherited := c.In.Getenv(name)
+		return (isCount && c.opts.Step.PreserveEnv || name == "SLURM_PROFILE") && !inherited
+	})
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
 	c.Client = nil
@@ -487,7 +503,7 @@ func (c *StepCommand) createStep(id job.ID) *stepRunner {
 // obtainGrant requests the step and decodes the controller's grant.
 func (s *stepRunner) obtainGrant(id job.ID) error {
 	request := s.cmd.stepRequest(id)
-	s.noGRES = request.NoGRES
+	s.request = *request
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}
 	}

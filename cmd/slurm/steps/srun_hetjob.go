@@ -94,13 +94,14 @@ type hetLayout struct {
 	tasks, cpus []uint32 // per node: the application's tasks and the job's CPUs
 }
 
-// shareLayout gives each step the combined layout of all steps, if the job is heterogeneous.
+// shareLayout gives each step the combined layout of all steps, if there are several or the job is
+// heterogeneous.
 func shareLayout(steps []*stepRunner) {
+	if len(steps) == 1 && steps[0].record.Het.Leader == 0 {
+		return
+	}
 	var all hetLayout
 	for _, s := range steps {
-		if s.record.Het.Leader == 0 {
-			return
-		}
 		for _, n := range s.grant.Nodes {
 			all.nodes = append(all.nodes, n.Name)
 			all.tasks = append(all.tasks, uint32(len(n.Tasks)))
@@ -124,6 +125,13 @@ var errReported = errors.New("error already reported")
 func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err error) {
 	groups, err := c.assignGroups()
 	if err != nil {
+		return nil, err
+	}
+	highest := uint32(0)
+	for _, g := range groups {
+		highest = max(highest, g.offset)
+	}
+	if err := c.checkHetGroup(leader, highest, len(groups) > 1); err != nil {
 		return nil, err
 	}
 	var used []string
@@ -152,6 +160,33 @@ func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err 
 	return steps, nil
 }
 
+// checkHetGroup returns an error if the job has no component with the offset highest. Slurm's
+// message depends on whether the step runs in several components.
+func (c *StepCommand) checkHetGroup(leader job.ID, highest uint32, several bool) error {
+	if highest == 0 {
+		return nil
+	}
+	query := *c
+	query.Client = nil
+	if err := query.connect(); err != nil {
+		return err
+	}
+	defer query.Client.Close()
+	r, err := query.LookupAllocationByRef(api.JobRef{ID: leader})
+	if err != nil {
+		return fmt.Errorf("Unable to confirm allocation for job %d: %w", leader, err)
+	}
+	last := max(len(r.Het.IDs)-1, 0)
+	dividesRegularJob := r.Het.Leader == 0 && c.opts.Step.HetGroup == ""
+	switch {
+	case int(highest) <= last, dividesRegularJob:
+		return nil
+	case several && last > 0:
+		return fmt.Errorf("Attempt to run a job step with het group value of %d, but the job allocation has maximum value of %d", highest, last)
+	}
+	return fmt.Errorf("Requested het-group offset exceeds highest hetjob index (%d > %d)", highest, last)
+}
+
 // resolveComponent returns the job record of a component and sizes the step to it, unless the
 // command line gives a size. If several commands run in a job that is not heterogeneous, each gets
 // nodes that are not in used.
@@ -165,9 +200,6 @@ func (c *StepCommand) resolveComponent(leader job.ID, group uint32, used []strin
 		isRegularJob := err == nil && r.Het.Leader == 0
 		if isRegularJob && several && c.opts.Step.HetGroup == "" {
 			return r, c.useDisjointNodes(r, used)
-		}
-		if err == nil && r.Het.Leader != 0 {
-			return nil, fmt.Errorf("Requested het-group offset exceeds highest hetjob index (%d > %d)", group, len(r.Het.IDs)-1)
 		}
 		if err != nil || group != 0 {
 			return nil, fmt.Errorf("Attempt to run a job step with het group value of %d, which job %d does not have", group, leader)

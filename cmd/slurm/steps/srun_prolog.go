@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -41,7 +42,7 @@ func (s *stepRunner) runHook(path, context string, environ []string) int {
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
-	cmd.Env = slurm.SplitEnvironment(env.Merge(environ, []string{
+	cmd.Env = slurm.SplitEnvironment(env.Merge(slices.Concat(environ, s.jobVariables()), []string{
 		fmt.Sprintf("SLURM_JOB_ID=%d", s.grant.Job), fmt.Sprintf("SLURM_STEP_ID=%d", s.grant.Step), fmt.Sprintf("SLURM_NTASKS=%d", s.grant.Tasks),
 		"SLURM_SCRIPT_CONTEXT=" + context,
 	}))

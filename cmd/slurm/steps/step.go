@@ -4,20 +4,16 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/api/slurm/env"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
-	"muster/internal/hostlist"
 	"muster/internal/x11"
 	"muster/job"
 )
@@ -52,10 +48,10 @@ type stepRunner struct {
 	resume           resumeState
 	tunnels          map[uint32]*x11.Tunnel // by index of the nodes that get a display
 
-	libraryDir string         // directory of copied libraries on the nodes, or ""
-	noGRES     bool           // the step uses none of the job's GRES
-	record     *api.JobRecord // the component's job; set only by createGroupSteps
-	layout     *hetLayout     // nil unless the job is heterogeneous
+	libraryDir string          // directory of copied libraries on the nodes, or ""
+	request    api.StepRequest // zero for the hidden steps of sbcast
+	record     *api.JobRecord  // the component's job; set only by createGroupSteps
+	layout     *hetLayout      // nil unless the job is heterogeneous
 
 	labeled [2]string           // per-task file patterns that srun writes, because of --label
 	files   map[string]*os.File // open files for those patterns, by path
@@ -141,85 +137,6 @@ func (s *stepRunner) prepare(environ []string) error {
 		return err
 	}
 	return s.openOutputs(b.Stdout, b.Stderr)
-}
-
-// environment returns the environment common to all tasks: srun's own, filtered by --export, plus
-// the step's variables.
-func (s *stepRunner) environment(environ []string) ([]byte, error) {
-	export, err := slurm.ParseExport(s.cmd.opts.Job.Batch.Export)
-	if err != nil {
-		return nil, err
-	}
-	vars := env.FilterForStep(export, environ)
-	if s.cmd.opts.Step.Interactive {
-		return s.interactiveEnvironment(vars), nil
-	}
-	g := s.grant
-	nodes := make([]string, len(g.Nodes))
-	tasks := make([]uint32, len(g.Nodes))
-	for i, n := range g.Nodes {
-		nodes[i] = n.Name
-		tasks[i] = uint32(len(n.Tasks))
-	}
-	if s.layout != nil {
-		nodes = s.layout.nodes
-		tasks = s.layout.tasks
-	}
-	jobID := g.Job
-	if s.start.Leader != 0 {
-		jobID = s.start.Leader
-	}
-	id := strconv.FormatUint(uint64(jobID), 10)
-	step := strconv.FormatUint(uint64(g.Step), 10)
-	count := strconv.FormatUint(uint64(max(g.Tasks, s.start.TotalTasks)), 10)
-	list := hostlist.Compress(nodes)
-	perNode := env.CompressCounts(tasks)
-	numNodes := strconv.Itoa(len(nodes))
-	set := []string{
-		"SLURM_JOB_ID=" + id, "SLURM_JOBID=" + id, "SLURM_STEP_ID=" + step, "SLURM_STEPID=" + step,
-		"SLURM_NTASKS=" + count, "SLURM_NPROCS=" + count, "SLURM_STEP_NUM_TASKS=" + count, "SLURM_STEP_NUM_NODES=" + numNodes,
-		"SLURM_STEP_NODELIST=" + list, "SLURM_STEP_TASKS_PER_NODE=" + perNode, "SLURM_NNODES=" + numNodes,
-		"SLURM_NODELIST=" + list, "SLURM_TASKS_PER_NODE=" + perNode,
-		fmt.Sprintf("SLURM_UMASK=%04o", s.start.Umask), "SLURM_SUBMIT_DIR=" + s.cmd.In.Dir,
-		"SLURM_STEP_LAUNCHER_PORT=0", "SLURM_SRUN_COMM_PORT=0",
-	}
-	if host, err := os.Hostname(); err == nil {
-		set = append(set, "SLURM_SUBMIT_HOST="+host)
-	}
-	switch {
-	case s.cmd.opts.SetFrom("job-name") == opt.FromCommandLine:
-		set = append(set, "SLURM_JOB_NAME="+s.cmd.opts.Job.Name)
-	case len(s.cmd.args) > 0 && getenv(environ, "SLURM_JOB_NAME") == "": // srun was started outside the job, with --jobid
-		set = append(set, "SLURM_JOB_NAME="+filepath.Base(s.cmd.args[0]))
-	}
-	if s.layout != nil {
-		set = append(set, "SLURM_JOB_NODELIST="+list, "SLURM_JOB_NUM_NODES="+numNodes, "SLURM_JOB_CPUS_PER_NODE="+env.CompressCounts(s.layout.cpus))
-	}
-	set = append(set, s.cmd.placementVariables(max(g.Tasks, s.start.TotalTasks), len(nodes))...)
-	if s.cmd.opts.Step.PreserveEnv {
-		for _, name := range []string{"SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_NTASKS", "SLURM_NPROCS"} {
-			if v := s.cmd.In.Env(name); v != "" {
-				set = append(set, name+"="+v)
-			}
-		}
-	}
-	if g.Ports.Count > 0 {
-		set = append(set, "SLURM_STEP_RESV_PORTS="+g.Ports.String())
-	}
-	if s.libraryDir != "" {
-		path := s.libraryDir
-		if old := getenv(vars, "LD_LIBRARY_PATH"); old != "" {
-			path += ":" + old
-		}
-		set = append(set, "LD_LIBRARY_PATH="+path)
-	}
-	if s.noGRES { // hide the batch script's GRES variables from the step
-		vars = slices.DeleteFunc(slices.Clone(vars), func(entry string) bool {
-			name, _, _ := strings.Cut(entry, "=")
-			return env.IsVisibleDevicesVar(name)
-		})
-	}
-	return env.Merge(vars, set), nil
 }
 
 // run launches the tasks, relays their input and output until all have exited, and returns the

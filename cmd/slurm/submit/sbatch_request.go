@@ -96,7 +96,7 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 	if o.Dependency != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_JOB_DEPENDENCY="+o.Dependency)
 	}
-	env = slurm.JoinEnvironment(env, OptionVariables(o)...)
+	env = slurm.JoinEnvironment(env, OptionVariables(o, s.In.Getenv)...)
 	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
 	}
@@ -108,8 +108,8 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 
 // OptionVariables returns the job's environment variables that follow from options and cannot be
 // derived from the job record.
-func OptionVariables(o *opt.Options) []string {
-	out := slices.Clone(o.ExtraEnv)
+func OptionVariables(o *opt.Options, getenv func(string) (string, bool)) []string {
+	out := slices.Concat(o.ExtraEnv, env.LauncherVars(getenv))
 	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
 		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.GRES.PerNode))
 	}

@@ -20,14 +20,14 @@ import (
 
 // stepLayout describes which nodes and resources of a job a step uses and where its tasks run.
 type stepLayout struct {
-	req     *api.StepRequest
-	nodes   []stepNode
-	perTask []job.GRESShare
-	ports   job.Ports
-	// jobGPUs is set if the step inherited its job's --gpus. It then gets the job's GPUs on each
-	// of its nodes.
-	jobGPUs    bool
-	gresByNode map[gres.Item][]uint64 // cached results of distributeGRES
+	req   *api.StepRequest
+	nodes []stepNode
+	ports job.Ports
+	gres  job.GRESRequest // the step's GRES counts, or else its job's
+	// inherited is set if gres comes from the job's request, and jobGPUs if at least its --gpus
+	// does. Such counts are reduced to the GRES that the job has on the step's nodes.
+	inherited, jobGPUs bool
+	gresByNode         map[gres.Item][]uint64 // cached results of distributeGRES
 }
 
 // stepNode is one node of a stepLayout.
@@ -75,8 +75,8 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 
 // layoutOnMaxNodes is layoutStep on the largest number of nodes that the request allows.
 func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
-	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{},
-		jobGPUs: req.GPUsFromEnv && req.GRES.PerJob.Count("gpu") == j.Request.GRES.PerJob.Count("gpu")}
+	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{}}
+	l.resolveGRES(j)
 	if l.isArbitrary() && len(req.Nodes) == 0 {
 		return nil, "", &api.Error{Kind: api.ErrInvalid, Text: textStepNodes, Hint: "--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE"}
 	}
@@ -111,7 +111,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 			return nil, l.describeBusy(j, "CPUs", l.nodes), nil
 		}
 	}
-	if err := l.assignResources(j, perNode); err != nil {
+	if err := l.assignResources(perNode); err != nil {
 		return nil, "", err
 	}
 	l.assignRanks(perNode)
@@ -127,23 +127,28 @@ const maxStepTasks = 100_000
 
 func (l *stepLayout) cpusPerTask() uint32 { return max(1, l.req.CPUsPerTask) }
 
-// tasksForGPUs returns the task count implied by --ntasks-per-gpu for the GPUs that the step
-// requests, or else for the job's GPUs on the step's nodes.
+// tasksForGPUs returns the minimum task count that --ntasks-per-gpu implies for the step's GPUs.
+// It returns 0 if the number of GPUs follows from the task count instead.
 func (l *stepLayout) tasksForGPUs() (uint32, error) {
-	if l.req.TasksPerGPU == 0 {
+	perGPU := uint64(l.req.TasksPerGPU)
+	if perGPU == 0 {
 		return 0, nil
 	}
-	gpus := l.req.GRES.PerJob.Count("gpu") + l.req.GRES.PerNode.Count("gpu")*uint64(len(l.nodes))
-	if gpus == 0 || l.jobGPUs {
-		gpus = 0
-		for i := range l.nodes {
-			gpus += countGRES(l.nodes[i].share, gres.Item{Name: "gpu"})
-		}
+	held := l.countOnNodes(gres.Item{Name: "gpu"})
+	perStep := l.gres.PerJob.Count("gpu")
+	if l.jobGPUs {
+		perStep = min(perStep, held)
 	}
-	if gpus == 0 {
+	gpus := max(perStep, l.gres.PerNode.Count("gpu")*uint64(len(l.nodes)))
+	switch {
+	case held == 0:
 		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "--ntasks-per-gpu requires a job with GPUs"}
+	case gpus == 0 && uint64(l.req.Tasks) > held*perGPU:
+		return 0, &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few GPUs for --ntasks and --ntasks-per-gpu"}
+	case gpus == 0 && l.req.Tasks == 0:
+		gpus = held
 	}
-	return uint32(min(gpus*uint64(l.req.TasksPerGPU), maxStepTasks)), nil
+	return uint32(min(gpus*perGPU, maxStepTasks)), nil
 }
 
 // candidates returns the job's nodes that the step may use.
@@ -234,9 +239,9 @@ func (l *stepLayout) checkResources(n *stepNode, tasks uint32, nodes int) {
 		n.equipped = m.MB <= n.share.MemoryMB
 		n.available = m.MB <= n.unused.MemoryMB
 	}
-	want, requested := l.requestedGRES(nil, tasks)
-	if !requested && !l.jobGPUs {
-		for _, it := range l.req.GRES.PerJob {
+	want := l.requestedGRES(nil, tasks)
+	if len(want) == 0 && !l.jobGPUs {
+		for _, it := range l.gres.PerJob {
 			it.Count = (it.Count + uint64(nodes) - 1) / uint64(nodes)
 			want = append(want, it)
 		}
@@ -326,7 +331,7 @@ func nodesWithSteps(j *job.Job) *bitset.Set {
 func countDistinct(names []string) int { return len(setof.List(names)) }
 
 // assignResources computes the CPUs, cores, GRES and memory that the step holds on each node.
-func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
+func (l *stepLayout) assignResources(perNode []uint32) error {
 	for i := range l.nodes {
 		n := &l.nodes[i]
 		if limit := max(job.MaxTasksPerNode, n.share.CPUs); perNode[i] > limit {
@@ -336,7 +341,7 @@ func (l *stepLayout) assignResources(j *job.Job, perNode []uint32) error {
 		if l.req.Exact {
 			n.part.CPUs = min(n.share.CPUs, perNode[i]*l.cpusPerTask())
 		}
-		if err := l.assignGRES(j, n); err != nil {
+		if err := l.assignGRES(n); err != nil {
 			return err
 		}
 		if err := l.applyCPUsPerGPU(n); err != nil {

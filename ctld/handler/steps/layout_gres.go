@@ -9,67 +9,103 @@ import (
 	"muster/job"
 )
 
-// assignGRES chooses the step's GRES on a node: those it requests, or else all that the job has
-// there. As in Slurm, GRES that the job holds only because it has the node exclusively go only to
-// steps that request them.
-func (l *stepLayout) assignGRES(j *job.Job, n *stepNode) error {
-	if l.req.NoGRES {
+// resolveGRES determines the step's GRES counts. As in Slurm, a step that requests no GRES inherits
+// the job's request, which can be less than an exclusive job holds.
+func (l *stepLayout) resolveGRES(j *job.Job) {
+	req := l.req
+	switch {
+	case req.NoGRES:
+	case req.GRES.HasCounts() && !req.OwnJob:
+		l.gres = req.GRES
+		l.jobGPUs = req.GPUsFromEnv && req.GRES.PerJob.Count("gpu") == j.Request.GRES.PerJob.Count("gpu")
+	default:
+		l.gres = j.Request.GRES
+		l.inherited = true
+		l.jobGPUs = true
+		if l.gres.Implied && req.TasksPerGPU > 0 { // the step's own task count determines its GPUs
+			l.gres.PerJob = nil
+		}
+	}
+}
+
+// assignGRES chooses the step's GRES on a node.
+func (l *stepLayout) assignGRES(n *stepNode) error {
+	if l.req.AllGRES {
+		n.part.GRES = slices.Clone(n.share.GRES)
 		return nil
 	}
-	want, requested := l.requestedGRES(n, n.part.Tasks)
-	if g := &j.Request.GRES; !requested && len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) == 0 {
-		return nil
-	}
-	free := n.unused.Devices
+	want := l.requestedGRES(n, n.part.Tasks)
 	for k := range n.share.GRES {
 		d := &n.share.GRES[k]
-		if !requested {
-			n.part.GRES = append(n.part.GRES, *d)
-			continue
+		take := uint64(0)
+		for i := range want {
+			if it := &want[i]; it.Name == d.Name && (it.Type == "" || it.Type == d.Type) {
+				part := min(it.Count, d.Count-take)
+				it.Count -= part
+				take += part
+			}
 		}
-		at := slices.IndexFunc(want, func(it gres.Item) bool { return it.Name == d.Name && (it.Type == "" || it.Type == d.Type) })
-		if at < 0 || want[at].Count == 0 {
-			continue
+		if take > 0 {
+			n.part.GRES = append(n.part.GRES, pickDevices(d, take, n.unused.Devices[d.Name]))
 		}
-		take := min(want[at].Count, d.Count)
-		want[at].Count -= take
-		n.part.GRES = append(n.part.GRES, pickDevices(d, take, free[d.Name]))
 	}
 	for _, it := range want {
-		if it.Count > 0 && len(l.req.GRES.PerTask) > 0 && slices.ContainsFunc(n.share.GRES, func(d job.GRESShare) bool { return d.Name == it.Name }) {
+		if it.Count == 0 || l.inherited {
+			continue
+		}
+		isPerTask := l.gres.PerTask.Count(it.Name) > 0 && l.gres.PerNode.Count(it.Name) == 0
+		if isPerTask && countGRES(n.share, gres.Item{Name: it.Name}) > 0 {
 			return tooLargeError("the job has too few %s on node %s", it.Name, n.share.Name)
 		}
-		if it.Count > 0 {
-			return &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
-		}
+		return &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
 	}
 	return nil
 }
 
-// requestedGRES returns the GRES that the given number of tasks need on n, and whether the step
-// requests any. If n is nil, per-step counts are left out. It also sets l.perTask.
-func (l *stepLayout) requestedGRES(n *stepNode, tasks uint32) (want gres.Spec, requested bool) {
-	q := &l.req.GRES
-	l.perTask = nil
-	for _, it := range q.PerTask {
-		l.perTask = append(l.perTask, job.GRESShare{Name: it.Name, Type: it.Type, Count: it.Count})
-		it.Count *= uint64(tasks)
-		want = append(want, it)
-	}
-	// For each GRES, a per-task count overrides a per-node count, which overrides a per-step
-	// count.
-	for _, it := range q.PerNode {
-		if q.PerTask.Count(it.Name) == 0 {
-			want = append(want, it)
+// requestedGRES returns the GRES that the given number of tasks need on n. If n is nil, per-step
+// and per-socket counts are left out.
+//
+// As in Slurm, only one kind of count applies to each GRES. In order of precedence these are per
+// node, per task, per step and per socket, and then --ntasks-per-gpu. A step cannot select sockets,
+// so a per-socket count stands for all that the job has on the node.
+func (l *stepLayout) requestedGRES(n *stepNode, tasks uint32) gres.Spec {
+	want := slices.Clone(l.gres.PerNode)
+	add := func(spec gres.Spec, count func(gres.Item) uint64) {
+		earlier := want
+		for _, it := range spec {
+			if !slices.ContainsFunc(earlier, func(e gres.Item) bool { return e.Name == it.Name }) {
+				it.Count = count(it)
+				want = append(want, it)
+			}
 		}
 	}
-	for _, it := range q.PerJob {
-		if n != nil && q.PerTask.Count(it.Name)+q.PerNode.Count(it.Name) == 0 {
-			it.Count = l.gresOnNode(it, n)
-			want = append(want, it)
-		}
+	add(l.gres.PerTask, func(it gres.Item) uint64 { return it.Count * uint64(tasks) })
+	if n == nil {
+		return want
 	}
-	return want, len(want) > 0
+	add(l.gres.PerJob, func(it gres.Item) uint64 { return l.gresOnNode(it, n) })
+	add(l.gres.PerSocket, func(it gres.Item) uint64 { return max(1, countGRES(n.share, it)) })
+	if perGPU := uint64(l.req.TasksPerGPU); perGPU > 0 {
+		add(gres.Spec{{Name: "gpu"}}, func(gres.Item) uint64 { return (uint64(tasks) + perGPU - 1) / perGPU })
+	}
+	return want
+}
+
+// perTaskGRES returns the GRES that the nodes bind to each task. Only the step's own request binds
+// tasks.
+func (l *stepLayout) perTaskGRES() (out []job.GRESShare) {
+	for _, it := range l.req.GRES.PerTask {
+		out = append(out, job.GRESShare{Name: it.Name, Type: it.Type, Count: it.Count})
+	}
+	return out
+}
+
+// countOnNodes returns how many devices of a kind the job has on the step's nodes.
+func (l *stepLayout) countOnNodes(kind gres.Item) (count uint64) {
+	for i := range l.nodes {
+		count += countGRES(l.nodes[i].share, kind)
+	}
+	return count
 }
 
 // countGRES returns how many devices of the given name, and type if set, a job's share of a node
@@ -86,9 +122,6 @@ func countGRES(s *job.Share, kind gres.Item) uint64 {
 
 // gresOnNode returns the part of a per-step GRES count that falls on n.
 func (l *stepLayout) gresOnNode(want gres.Item, n *stepNode) uint64 {
-	if l.jobGPUs {
-		return countGRES(n.share, want)
-	}
 	if l.gresByNode[want] == nil {
 		l.gresByNode[want] = l.distributeGRES(want)
 	}
@@ -96,9 +129,13 @@ func (l *stepLayout) gresOnNode(want gres.Item, n *stepNode) uint64 {
 	return l.gresByNode[want][i]
 }
 
-// distributeGRES spreads a per-step GRES count round-robin over the nodes that have such devices,
-// using free devices first. Any shortfall is assigned to the last node.
+// distributeGRES divides a per-step GRES count among the nodes, using free devices first. As in
+// Slurm, each node takes as many as it can while leaving one for each later node. Any shortfall is
+// assigned to the last node.
 func (l *stepLayout) distributeGRES(want gres.Item) []uint64 {
+	if l.jobGPUs {
+		want.Count = min(want.Count, l.countOnNodes(want))
+	}
 	has := make([]uint64, len(l.nodes))
 	free := make([]uint64, len(l.nodes))
 	for i := range l.nodes {
@@ -110,15 +147,19 @@ func (l *stepLayout) distributeGRES(want gres.Item) []uint64 {
 	}
 	part := make([]uint64, len(l.nodes))
 	left := want.Count
+	for i := range part {
+		limit := left
+		if later := uint64(len(part) - i - 1); left > later {
+			limit -= later
+		}
+		part[i] = min(limit, free[i])
+		left -= part[i]
+	}
 	for _, limit := range [][]uint64{free, has} {
-		for before := left + 1; left > 0 && left < before; {
-			before = left
-			for i := range part {
-				if left > 0 && part[i] < limit[i] {
-					part[i]++
-					left--
-				}
-			}
+		for i := range part {
+			more := min(left, limit[i]-part[i])
+			part[i] += more
+			left -= more
 		}
 	}
 	part[len(part)-1] += left

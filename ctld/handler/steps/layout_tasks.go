@@ -64,7 +64,7 @@ func (l *stepLayout) distributeTasks(count uint32, cpus func(*stepNode) uint32) 
 // request.
 func (l *stepLayout) maxTasksByGRES(n *stepNode) uint32 {
 	tasks := uint64(maxStepTasks)
-	for _, want := range l.req.GRES.PerTask {
+	for _, want := range l.gres.PerTask {
 		tasks = min(tasks, countGRES(n.share, want)/max(1, want.Count))
 	}
 	return uint32(tasks)

@@ -88,7 +88,8 @@ func TestLayout(t *testing.T) {
 		{"missing GRES besides GPUs per task", api.StepRequest{GRES: job.GRESRequest{PerTask: perTask(1).PerTask, PerNode: gres.Spec{{Name: "nic", Count: 1}}}}, textStepGRES},
 		{"CPUs per GPU", api.StepRequest{Tasks: 1, GRES: job.GRESRequest{PerTask: perTask(1).PerTask, CPUsPerGPU: 2}}, "n1:[0]/2"},
 		{"too many CPUs per GPU", api.StepRequest{Tasks: 1, GRES: job.GRESRequest{PerTask: perTask(2).PerTask, CPUsPerGPU: 3}}, textMoreCPUs},
-		{"tasks per GPU", api.StepRequest{Tasks: 1, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+		{"tasks per GPU", api.StepRequest{TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, "n1:[0 1]/4"},
+		{"more tasks than GPUs", api.StepRequest{Tasks: 3, TasksPerGPU: 1, MinNodes: 1, MaxNodes: 1}, textStepGRES},
 	} {
 		if tt.req.Relative == 0 {
 			tt.req.Relative = -1

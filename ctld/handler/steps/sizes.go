@@ -23,6 +23,9 @@ func checkTexts(req *api.StepRequest) error {
 	}{
 		{"name", req.Name, maxStepTextLen},
 		{"distribution", req.Dist, maxStepTextLen},
+		{"GRES list", req.GRES.NodeText, maxStepTextLen},
+		{"per-task resource list", req.GRES.TaskText, maxStepTextLen},
+		{"GPU binding", req.GRES.Bind, maxStepTextLen},
 		{"input file", req.Stdin, maxStepTextLen},
 		{"output file", req.Stdout, maxStepTextLen},
 		{"error file", req.Stderr, maxStepTextLen},

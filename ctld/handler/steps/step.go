@@ -126,6 +126,7 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
+	cmd.Step.TRES = l.describeTRES(j)
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
 	}
@@ -144,6 +145,8 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.KillOnBadExit = policy.KillOnBadExit
 		g.OOMKillStep = policy.KillsStepOnOOM(j.Request)
 		g.WaitTime = snap.Cluster().Timers.WaitTime
+		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
+			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
 	}
 	if l.req.Ports != 0 {
 		g.Ports = stepPorts(core.Snapshot().Job(j.ID), id)
@@ -156,7 +159,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
-			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
+			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTaskGRES(), Tasks: n.ranks, Cores: n.part.Cores}
 		out.X11 = !g.Hidden && !g.Attach && j.Request.X11.Selects(n.index, len(j.Alloc.Nodes))
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
@@ -193,7 +196,6 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 		}
 	}
 	l.assignRanks(tasks)
-	l.requestedGRES(nil, 0) // sets l.perTask
 	return l
 }
 
