@@ -46,14 +46,16 @@ func (b *builder) build() *File {
 			RebootTimeout:         uint32(s.Timers.RebootTimeout),
 		},
 		Programs: partition.Programs{
-			Prolog:     b.absolutePath("programs", "prolog", s.Programs.Prolog),
-			Epilog:     b.absolutePath("programs", "epilog", s.Programs.Epilog),
-			Timeout:    uint32(s.Programs.Timeout),
-			TaskProlog: b.absolutePath("programs", "task_prolog", s.Programs.TaskProlog),
-			TaskEpilog: b.absolutePath("programs", "task_epilog", s.Programs.TaskEpilog),
-			SrunProlog: b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
-			SrunEpilog: b.absolutePath("programs", "srun_epilog", s.Programs.SrunEpilog),
-			Reboot:     b.absolutePath("programs", "reboot", s.Programs.Reboot),
+			Prolog:          b.programPatterns("prolog", s.Programs.Prolog),
+			Epilog:          b.programPatterns("epilog", s.Programs.Epilog),
+			PrologSlurmctld: b.programList("prolog_slurmctld", s.Programs.PrologSlurmctld),
+			EpilogSlurmctld: b.programList("epilog_slurmctld", s.Programs.EpilogSlurmctld),
+			Timeout:         uint32(s.Programs.Timeout),
+			TaskProlog:      b.absolutePath("programs", "task_prolog", s.Programs.TaskProlog),
+			TaskEpilog:      b.absolutePath("programs", "task_epilog", s.Programs.TaskEpilog),
+			SrunProlog:      b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
+			SrunEpilog:      b.absolutePath("programs", "srun_epilog", s.Programs.SrunEpilog),
+			Reboot:          b.absolutePath("programs", "reboot", s.Programs.Reboot),
 
 			UseInteractiveStep:     s.Programs.UseInteractiveStep,
 			InteractiveStepOptions: s.Programs.InteractiveStepOptions,
@@ -145,7 +147,9 @@ func (b *builder) checkTimers() {
 // checkPrograms rejects zero timeouts for configured programs. A prolog or epilog without any time
 // to run would fail for every job and drain all nodes.
 func (b *builder) checkPrograms() {
-	if p := b.file.Cluster.Programs; p.Timeout == 0 && p.Prolog+p.Epilog+p.TaskEpilog != "" {
+	p := &b.file.Cluster.Programs
+	programs := len(p.Prolog) + len(p.Epilog) + len(p.PrologSlurmctld) + len(p.EpilogSlurmctld)
+	if p.Timeout == 0 && (programs > 0 || p.TaskEpilog != "") {
 		b.fail("programs.prolog_epilog_timeout", "prolog_epilog_timeout: want at least 1s when a prolog or epilog is set")
 	}
 	if b.file.Cluster.Programs.Reboot != "" && b.file.Cluster.Timers.RebootTimeout == 0 {

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"cmp"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,11 +20,15 @@ func rlimitNames() []string {
 
 func (b *builder) buildPolicy() {
 	p := b.schema.Policy
+	requeueExit, _ := p.RequeueExit.expand() // validated when decoded
+	requeueExitHold, _ := p.RequeueExitHold.expand()
 	b.file.Cluster.Policy = partition.Policy{
 		EnforcePartLimits: b.oneOf("policy", "enforce_part_limits", p.PartLimits, "NO", "ANY", "ALL"),
 		Requeue:           p.Requeue,
 		KillOnBadExit:     p.KillOnBadExit,
 		OOMKillStep:       p.OOMKillStep,
+		RequeueExit:       requeueExit,
+		RequeueExitHold:   requeueExitHold,
 		AllocCores:        p.AllocCores,
 		TrackMemory:       p.TrackMemory,
 		Enforce:           b.eachOneOf("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),
@@ -92,6 +97,27 @@ func (b *builder) absolutePath(path, key, name string) string {
 		b.fail(path+"."+key, "%s: %s: want an absolute path or an empty string", key, describe(name))
 	}
 	return name
+}
+
+// programList validates a list of programs in [programs], and drops empty entries.
+func (b *builder) programList(key string, names []string) []string {
+	var programs []string
+	for _, name := range names {
+		if name != "" {
+			programs = append(programs, b.absolutePath("programs", key, name))
+		}
+	}
+	return programs
+}
+
+// programPatterns is like programList for a list that may contain glob patterns.
+func (b *builder) programPatterns(key string, patterns []string) []string {
+	for _, pattern := range patterns {
+		if _, err := path.Match(pattern, ""); err != nil {
+			b.fail("programs."+key, "%s: %s: invalid glob pattern", key, describe(pattern))
+		}
+	}
+	return b.programList(key, patterns)
 }
 
 // overSubscribe validates a partition's oversubscribe value and returns its canonical form.

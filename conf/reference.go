@@ -153,6 +153,8 @@ func typeName(t reflect.Type) string {
 		return "time (ms)"
 	case reflect.TypeFor[timeLimit]():
 		return "time limit"
+	case reflect.TypeFor[exitCodes]():
+		return "exit codes"
 	case reflect.TypeFor[ports]():
 		return "port"
 	case reflect.TypeFor[count]():

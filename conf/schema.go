@@ -173,19 +173,21 @@ type timersTable struct {
 }
 
 type programsTable struct {
-	Prolog                 string  `toml:"prolog" doc:"Program run on each node of a job before the job's first process (Prolog). It runs as noded's user, with SLURM_ variables describing the job and none of the user's environment. If it fails, the node is drained and the job is requeued and held. It may run again if noded restarts in the meantime."`
-	Epilog                 string  `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until it exits. If it fails, the node is drained."`
-	Timeout                seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
-	TaskProlog             string  `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
-	TaskEpilog             string  `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
-	SrunProlog             string  `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
-	SrunEpilog             string  `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
-	Ports                  string  `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
-	MPI                    string  `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
-	UseInteractiveStep     bool    `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
-	InteractiveStepOptions string  `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
-	Reboot                 string  `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
-	UnkillableStep         string  `toml:"unkillable_step_program" doc:"Program run on a node, as noded's user, once for each step whose processes outlast [timers] unkillable_step_timeout (UnkillableStepProgram). It gets SLURM_JOB_ID, SLURM_JOB_SLUID and SLURM_STEP_ID, and is killed after five minutes."`
+	Prolog                 []string `toml:"prolog" doc:"Program, or list of programs, run on each node of a job before the job's first process (Prolog). An entry may be a glob pattern such as /etc/muster/prolog.d/*, whose matches run in reverse alphabetical order. Programs run as noded's user, with SLURM_ variables describing the job and none of the user's environment. If one fails or an entry matches nothing, no more are run, the node is drained and the job is requeued and held. They may run again if noded restarts in the meantime."`
+	Epilog                 []string `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until the programs exit. If one fails, the node is drained."`
+	PrologSlurmctld        []string `toml:"prolog_slurmctld" doc:"Program, or list of programs, that the leader runs as the controller's user when a job starts (PrologSlurmctld). The job is CONFIGURING until they exit. If one fails, a batch job is requeued, and a job that cannot be requeued is canceled. They must exist on every controller, and run again if the leader changes in the meantime."`
+	EpilogSlurmctld        []string `toml:"epilog_slurmctld" doc:"Like prolog_slurmctld, but run when a job ends or is requeued (EpilogSlurmctld). The job is COMPLETING until the programs exit. A failure is only logged."`
+	Timeout                seconds  `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of each prolog and epilog, on nodes and controllers. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
+	TaskProlog             string   `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
+	TaskEpilog             string   `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
+	SrunProlog             string   `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
+	SrunEpilog             string   `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
+	Ports                  string   `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
+	MPI                    string   `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
+	UseInteractiveStep     bool     `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
+	InteractiveStepOptions string   `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
+	Reboot                 string   `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	UnkillableStep         string   `toml:"unkillable_step_program" doc:"Program run on a node, as noded's user, once for each step whose processes outlast [timers] unkillable_step_timeout (UnkillableStepProgram). It gets SLURM_JOB_ID, SLURM_JOB_SLUID and SLURM_STEP_ID, and is killed after five minutes."`
 }
 
 type scratchTable struct {
@@ -221,6 +223,8 @@ type policyTable struct {
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
 	KillOnBadExit     bool      `toml:"kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
 	OOMKillStep       bool      `toml:"oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
+	RequeueExit       exitCodes `toml:"requeue_exit" doc:"Exit codes of a batch script that requeue the job, such as 99, [85, 99] or \"1-9,18\" (RequeueExit). It can start again after two minutes. Canceled jobs and jobs with --no-requeue are exempt."`
+	RequeueExitHold   exitCodes `toml:"requeue_exit_hold" doc:"Like requeue_exit, but the job is held in the state SPECIAL_EXIT until its owner releases it (RequeueExitHold)."`
 	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`

@@ -11,6 +11,7 @@ import (
 	"muster/ctld/leader/liveness"
 	"muster/ctld/leader/mail"
 	"muster/ctld/leader/periodic"
+	"muster/ctld/leader/prolog"
 	"muster/ctld/leader/schedule"
 	"muster/ctld/nodeconn"
 	"muster/ctld/store"
@@ -70,6 +71,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	runner := &periodic.Runner{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	monitor := &liveness.Monitor{Core: c, Nodes: l.dispatcher, Clock: c.clock, Log: c.log, Propose: c.proposeInternal}
 	mailer := &mail.Sender{Core: c, Clock: c.clock, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
+	programs := &prolog.Runner{Core: c, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 
 	var loops sync.WaitGroup
 	for name, loop := range map[string]func(context.Context){
@@ -81,6 +83,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
 		"mail sender":           mailer.Run,
+		"prologs and epilogs":   programs.Run,
 	} {
 		loops.Go(func() { c.guard.Restart(ctx, name, loop) })
 	}

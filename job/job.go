@@ -66,6 +66,8 @@ type Job struct {
 	// WaitTimes breaks down why the attempt was pending. It is nil if the attempt did not wait or
 	// the reasons are unknown.
 	WaitTimes *WaitTimes `wire:"29"`
+	// EndedAttempt is set if the job was updated while requeuing; see AsRun.
+	EndedAttempt *AttemptSettings `wire:"75"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -221,8 +223,13 @@ type Allocation struct {
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`
-	// Booting is set until all nodes have rebooted for Request.Reboot. Nothing runs before then.
+	// Booting is set until all nodes have rebooted for Request.Reboot and PrologPending is cleared.
+	// Nothing runs before then.
 	Booting bool `wire:"11"`
+	// PrologPending and EpilogPending are set from the start of the attempt until its
+	// PrologSlurmctld or EpilogSlurmctld has exited. The job is COMPLETING until the latter has.
+	PrologPending bool `wire:"75"`
+	EpilogPending bool `wire:"76"`
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	AdminSuspended bool `wire:"12"`
@@ -246,6 +253,14 @@ func (j *Job) HasActiveSteps() bool {
 		}
 	}
 	return false
+}
+
+// AwaitsProlog reports whether the job has started and waits for its PrologSlurmctld.
+func (j *Job) AwaitsProlog() bool { return j.State.IsActive() && j.Alloc.PrologPending }
+
+// AwaitsEpilog reports whether the job's attempt has ended and waits for its EpilogSlurmctld.
+func (j *Job) AwaitsEpilog() bool {
+	return j.State.HasEnded() && j.Alloc != nil && j.Alloc.EpilogPending
 }
 
 // IsUnconfirmed reports whether it is unknown what happened to the job's running attempt during an

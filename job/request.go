@@ -53,7 +53,7 @@ type Request struct {
 	Mail             Mail        `wire:"20"`
 	Cron             Cron        `wire:"28"`
 	Nice             int32       `wire:"21"` // subtracted from the priority
-	SitePriority     uint32      `wire:"22"`
+	SitePriority     int32       `wire:"22"` // SiteFactor; added to the priority
 	Requeue          bool        `wire:"23"` // the job may be requeued; the cluster default is already applied
 	KillOnInvalidDep TriState    `wire:"24"` // --kill-on-invalid-dep
 	OOMKillStep      TriState    `wire:"85"` // --oom-kill-step

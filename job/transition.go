@@ -8,8 +8,8 @@ import (
 // transitions lists the legal changes of the base state, indexed by the old and then the new
 // state. Every change to a job record is checked against it.
 //
-// An ended job can only return to PENDING, by being requeued; the end state of an attempt never
-// changes.
+// An ended job can only return to PENDING, by being requeued. The end state of an attempt changes
+// only if the job is canceled while requeuing, which CheckTransition allows.
 var transitions = [...][OutOfMemory + 1]bool{
 	Pending: {Running: true, Cancelled: true, Deadline: true, Failed: true, NodeFail: true, BootFail: true, Preempted: true},
 	Running: {Suspended: true, Completed: true, Cancelled: true, Failed: true, Timeout: true, NodeFail: true,
@@ -46,7 +46,7 @@ func CheckTransition(old, next *Job) error {
 		return fmt.Errorf("job %d cannot be created in state %s", next.ID, next.State)
 	case old == nil:
 		return nil
-	case !old.State.CanTransitionTo(next.State):
+	case !old.State.CanTransitionTo(next.State) && !(old.IsRequeuing() && next.State == Cancelled):
 		return fmt.Errorf("job %d cannot transition from %s to %s", next.ID, old.State, next.State)
 	case old.State.HasEnded() && next.State == Pending && next.Attempt != old.Attempt+1:
 		return fmt.Errorf("job %d cannot be requeued as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)

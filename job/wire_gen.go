@@ -25,6 +25,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 14, &a.ReservationEnd)
 	wire.Int(coder, 20, &a.UnconfirmedSince)
 	wire.Int(coder, 21, &a.ClockLag)
+	coder.Bool(75, &a.PrologPending)
+	coder.Bool(76, &a.EpilogPending)
 }
 
 // Code implements wire.Message.
@@ -43,6 +45,14 @@ func (a *ArrayBounds) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &a.Min)
 	wire.Uint(coder, 3, &a.Max)
 	wire.Uint(coder, 4, &a.Step)
+}
+
+// Code implements wire.Message.
+func (a *AttemptSettings) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Request)
+	coder.String(2, &a.Account)
+	coder.String(3, &a.QOS)
+	wire.Uint(coder, 4, &a.Limit)
 }
 
 // Code implements wire.Message.
@@ -178,6 +188,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Ints(coder, 30, &j.PriorityOffsets)
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
+	wire.Pointer(coder, 75, &j.EndedAttempt)
 	coder.Uint64(100, &j.ResizedSLUID)
 }
 
@@ -286,7 +297,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 19, &r.Signal)
 	wire.Struct(coder, 20, &r.Mail)
 	wire.Int(coder, 21, &r.Nice)
-	wire.Uint(coder, 22, &r.SitePriority)
+	wire.Int(coder, 22, &r.SitePriority)
 	coder.Bool(23, &r.Requeue)
 	wire.Uint(coder, 24, &r.KillOnInvalidDep)
 	coder.Bool(25, &r.NoKill)

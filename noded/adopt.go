@@ -141,7 +141,7 @@ func (n *Node) sweepCgroups() {
 // shepherd's running processes to their PIDs.
 func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.Welcome, held map[shepherd.Key]int) {
 	k := toKey(r.Launch.Attempt)
-	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules()}
+	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = attemptClock(r.ClockOffsetMS)
 	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)

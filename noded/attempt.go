@@ -43,6 +43,8 @@ type attempt struct {
 	preparationClaimed atomic.Bool
 	// prologStarted is set once the prolog has been started (or skipped), so the epilog must run.
 	prologStarted atomic.Bool
+	// epilogEnv has a buffer of one, and receives the environment that the leader sends for the epilog.
+	epilogEnv chan *pb.EpilogEnv
 	// instance identifies the shepherd that the launch is meant for.
 	instance string
 

@@ -273,10 +273,11 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 // cleanUp runs the epilog, removes the job's scratch directories unless stage-out failed, and
 // sends the attempt's final report. The job's end is reported before the epilog starts.
 func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report, stagedOut bool) {
-	if a.launch.GetPrograms().GetEpilog() != "" && a.prologStarted.Load() {
+	if len(a.launch.GetPrograms().GetEpilog()) > 0 && a.prologStarted.Load() {
 		if r.Ended {
 			n.report(ctx, a, r)
 			r = &pb.Report{Attempt: toPBAttempt(a.key)}
+			a.awaitEpilogEnv(ctx)
 		}
 		if drain := n.runEpilog(ctx, a, o); drain != "" && r.DrainReason == "" {
 			r.DrainReason = drain

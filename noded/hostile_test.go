@@ -2,12 +2,10 @@ package noded
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"muster/api/pb"
 	"muster/job"
@@ -18,23 +16,6 @@ func TestReport_TruncatesDetail(t *testing.T) {
 	s.launch(1, "true", stdout(strings.Repeat("%x", 30)), func(l *pb.Launch, _ *job.Request) { l.Info.Name = strings.Repeat("x", 1000) })
 	if r := s.waitReleased(1); len(r.Detail) > 1<<10 || !strings.HasSuffix(r.Detail, "file name too long") {
 		t.Errorf("a detail of %d bytes: %.100q", len(r.Detail), r.Detail)
-	}
-}
-
-func TestProlog_SurvivesLongOption(t *testing.T) {
-	s := newTestNode(t)
-	s.launch(1, "true", withPrograms(&pb.Programs{Prolog: "/bin/true", TimeoutS: 60}),
-		func(l *pb.Launch, _ *job.Request) { l.Info.Licenses = strings.Repeat("l,", 100_000) })
-	if r := s.waitReleased(1); r.DrainReason != "" {
-		t.Errorf("the node is drained: %s", r.Detail)
-	}
-}
-
-// Users control the output of the copy program, for example with --stage-out to /dev/stdout.
-func TestRunWithTimeout_BoundsOutput(t *testing.T) {
-	err := runWithTimeout(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {}, nil)
-	if err == nil || len(err.Error()) > 2*maxProgramOutput {
-		t.Errorf("got %.100v, want an error with only the tail of the output", err)
 	}
 }
 

@@ -34,7 +34,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 		return
 	}
 	n.cacheBlobs(l.Script)
-	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules()}
+	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	n.attempts[k] = a
 	n.attemptsChanged = true

@@ -11,7 +11,6 @@ import (
 	"muster/api/pb"
 	"muster/job"
 	"muster/noded/inventory"
-	"muster/noded/journal"
 )
 
 // siteProgram writes a shell script and returns its path. In the script, $LOG names a file shared
@@ -26,7 +25,19 @@ func siteProgram(t *testing.T, s *testNode, name, text string) string {
 }
 
 func withPrograms(p *pb.Programs) launchOption {
-	return func(l *pb.Launch, _ *job.Request) { l.Programs = p }
+	return func(l *pb.Launch, _ *job.Request) {
+		l.Programs = p
+		l.ProgramEnv = [][]byte{fmt.Append(nil, "SLURM_JOB_ID=", l.Attempt.Job), []byte("SLURM_JOB_USER=" + l.User)}
+	}
+}
+
+// epilogEnv returns the message that the leader sends when a job has ended.
+func epilogEnv(id uint32, variables ...string) []*pb.EpilogEnv {
+	e := &pb.EpilogEnv{Attempt: &pb.Attempt{Job: id}}
+	for _, v := range variables {
+		e.Env = append(e.Env, []byte(v))
+	}
+	return []*pb.EpilogEnv{e}
 }
 
 // log returns the words that site programs and the job have written to $LOG.
@@ -47,11 +58,12 @@ func (s *testNode) reportsFor(id uint32) (out []*pb.Report) {
 }
 
 // The prolog ends before the script starts, and the epilog starts after the job's last process has
-// exited. Neither sees the user's environment.
+// exited. Neither sees the user's environment. The leader is silent, so the node supplies the exit
+// code.
 func TestPrologEpilog_Order(t *testing.T) {
 	s := newTestNode(t)
 	line := `echo "$SLURM_SCRIPT_CONTEXT:$SLURM_JOB_ID:$SLURM_JOB_USER:$SLURMD_NODENAME:$MYVAR:$SLURM_JOB_EXIT_CODE2" >> $LOG; chmod 666 $LOG`
-	p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", "sleep 0.2; "+line), Epilog: siteProgram(t, s, "epilog", line), TimeoutS: 20}
+	p := &pb.Programs{Prolog: []string{siteProgram(t, s, "prolog", "sleep 0.2; "+line)}, Epilog: []string{siteProgram(t, s, "epilog", line)}, TimeoutS: 20}
 	s.launch(31, `echo job >> log; (sleep 0.3; echo late >> log) & exit 4`, withPrograms(p))
 	s.waitReleased(31)
 	reports := s.reportsFor(31)
@@ -76,7 +88,7 @@ func TestPrologEpilog_Order(t *testing.T) {
 func TestPrologFails(t *testing.T) {
 	s := newTestNode(t)
 	for id, text := range map[uint32]string{41: "echo no disk >&2; exit 3", 42: "sleep 60"} {
-		p := &pb.Programs{Prolog: siteProgram(t, s, "prolog", text), TimeoutS: 1}
+		p := &pb.Programs{Prolog: []string{siteProgram(t, s, "prolog", text)}, TimeoutS: 1}
 		s.launch(id, `touch ran`, withPrograms(p))
 		r := s.waitReleased(id)
 		if !r.Failed || r.DrainReason != reasonPrologError || r.Ended {
@@ -93,7 +105,8 @@ func TestPrologFails(t *testing.T) {
 
 func TestEpilogFails(t *testing.T) {
 	s := newTestNode(t)
-	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: siteProgram(t, s, "epilog", "exit 1"), TimeoutS: 20}))
+	s.launch(51, `exit 0`, withPrograms(&pb.Programs{Epilog: []string{siteProgram(t, s, "epilog", "exit 1")}, TimeoutS: 20}))
+	s.send(&pb.ToNode{Desired: &pb.DesiredState{EpilogEnvs: epilogEnv(51)}})
 	s.waitReleased(51)
 	all := s.reportsFor(51)
 	last := all[len(all)-1]
@@ -105,7 +118,7 @@ func TestEpilogFails(t *testing.T) {
 // A restarted noded runs the epilog of a job that its predecessor launched.
 func TestEpilogAfterRestart(t *testing.T) {
 	s := newTestNode(t)
-	p := &pb.Programs{Epilog: siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`), TimeoutS: 20}
+	p := &pb.Programs{Epilog: []string{siteProgram(t, s, "epilog", `echo "$SLURM_JOB_ID:$SLURM_JOB_PARTITION" >> $LOG`)}, TimeoutS: 20}
 	s.launch(61, `echo running > up; while [ ! -e go ]; do sleep 0.05; done`, withPrograms(p))
 	s.waitForOutput("up", "running")
 	s.stop()
@@ -113,11 +126,11 @@ func TestEpilogAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 61}}}
+	s.full = &pb.DesiredState{Full: true, Keep: []*pb.Attempt{{Job: 61}}, EpilogEnvs: epilogEnv(61, "SLURM_JOB_ID=61", "SLURM_JOB_PARTITION=new")}
 	s.mu.Unlock()
 	s.start()
 	s.waitReleased(61)
-	if got := s.log(); len(got) != 1 || !strings.HasPrefix(got[0], "61:") {
+	if got := s.log(); len(got) != 1 || got[0] != "61:new" {
 		t.Errorf("the epilog wrote %q", got)
 	}
 }
@@ -138,15 +151,17 @@ func TestSiteProgramEnv_UsesNodeGPUIndexes(t *testing.T) {
 	}
 }
 
-func TestSiteProgramEnv_SameForBriefLaunch(t *testing.T) {
+func TestProlog_StopsAtFirstFailure(t *testing.T) {
 	s := newTestNode(t)
-	a := &pb.Attempt{Job: 1}
-	p := &pb.Programs{Epilog: "/bin/true"}
-	want := s.node.siteProgramEnv(&pb.Launch{Attempt: a, Nodes: []*pb.AllocatedNode{{Name: "n1"}, {Name: "n2"}}})
-	brief := &pb.Launch{Attempt: a, Programs: p, Info: &pb.JobInfo{}, NodeList: "n[1-2]", NodeCount: 2}
-	for _, l := range []*pb.Launch{brief, journal.StripLaunch(brief)} {
-		if got := s.node.siteProgramEnv(l); !slices.Equal(got, want) {
-			t.Errorf("environment\n%q, want\n%q", got, want)
+	first := siteProgram(t, s, "first", "echo first >> $LOG")
+	bad := siteProgram(t, s, "bad", "echo bad >> $LOG; exit 1")
+	for id, patterns := range [][]string{{first, bad, first}, {first, filepath.Join(t.TempDir(), "*")}} {
+		s.launch(uint32(id+1), "true", withPrograms(&pb.Programs{Prolog: patterns, TimeoutS: 20}))
+		if r := s.waitReleased(uint32(id + 1)); r.DrainReason != reasonPrologError {
+			t.Errorf("%q: reported %v, want a prolog error", patterns, r)
 		}
+	}
+	if got, want := s.log(), []string{"first", "bad"}; !slices.Equal(got, want) {
+		t.Errorf("ran %q, want %q", got, want)
 	}
 }

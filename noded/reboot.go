@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"muster/api/pb"
+	"muster/internal/siteprogram"
 )
 
 // reboot runs the RebootProgram (slurm.conf(5)) once per request. The program runs in its own
@@ -19,7 +20,7 @@ func (n *Node) reboot(r *pb.Reboot) {
 	n.log.Warn("rebooting node", "program", r.Program)
 	cmd := exec.Command(r.Program)
 	cmd.Dir = "/"
-	cmd.Env = []string{sitePathEnv, "SLURM_NODE_NAME=" + n.cfg.Name}
+	cmd.Env = []string{siteprogram.PathEnv, "SLURM_NODE_NAME=" + n.cfg.Name}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	// Avoid a pipe, which would break when noded exits.
 	cmd.Stdout = os.Stderr

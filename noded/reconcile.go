@@ -174,6 +174,11 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 	for _, l := range d.Launch {
 		n.guardAttempt(ctx, toKey(l.Attempt), func() { n.startAttempt(ctx, l, index) })
 	}
+	for _, e := range d.EpilogEnvs {
+		if a := n.attempts[toKey(e.Attempt)]; a != nil {
+			a.setEpilogEnv(e)
+		}
+	}
 	for _, e := range d.Terminate {
 		k := toKey(e.Attempt)
 		if a := n.attempts[k]; a != nil {

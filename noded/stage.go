@@ -19,6 +19,7 @@ import (
 	"muster/api/pb"
 	"muster/api/slurm/env"
 	"muster/internal/durable"
+	"muster/internal/siteprogram"
 	"muster/noded/cgroup"
 	"muster/noded/journal"
 	"muster/noded/shepherd"
@@ -212,7 +213,7 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 	if os.Geteuid() == 0 {
 		command = shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
 	}
-	err := runWithTimeout(ctx, time.Duration(g.TimeoutS)*time.Second, command, func(cmd *exec.Cmd) {
+	err := siteprogram.Run(ctx, time.Duration(g.TimeoutS)*time.Second, command, func(cmd *exec.Cmd) {
 		cmd.Dir = filepath.Join(p.scratchDir(l), scratchName)
 		cmd.Env = append(append(p.siteProgramEnv(l), p.scratchEnv(l)...), "MUSTER_STAGE="+direction, "HOME="+home, "USER="+l.User)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

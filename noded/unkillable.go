@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/noded/cgroup"
 )
@@ -80,10 +81,10 @@ func (n *Node) reportUnkillable(ctx context.Context, a *attempt, step string) {
 	}
 	jobID := strconv.FormatUint(uint64(a.key.Job), 10)
 	stepID := numericStepID(step)
-	env := []string{sitePathEnv, "SLURM_JOB_SLUID=" + sluid(a.launch.GetInfo()),
+	env := []string{siteprogram.PathEnv, "SLURM_JOB_SLUID=" + sluid(a.launch.GetInfo()),
 		"SLURM_JOB_ID=" + jobID, "SLURM_JOBID=" + jobID, "SLURM_STEP_ID=" + stepID, "SLURM_STEPID=" + stepID}
 	n.runBackground(ctx, a, func() {
-		err := runWithTimeout(ctx, unkillableProgramTimeout, []string{path}, func(cmd *exec.Cmd) {
+		err := siteprogram.Run(ctx, unkillableProgramTimeout, []string{path}, func(cmd *exec.Cmd) {
 			cmd.Dir = "/"
 			cmd.Env = env
 		}, nil)

@@ -62,9 +62,12 @@ type Timers struct {
 // Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
 // Epilog run as the user of noded, normally root.
 type Programs struct {
-	Prolog  string `wire:"1"` // runs on each node before the job's first process
-	Epilog  string `wire:"2"` // runs on each node after the job's last process
-	Timeout uint32 `wire:"3"` // seconds allowed for each of Prolog and Epilog
+	Prolog  []string `wire:"1"` // glob patterns; run on each node before the job's first process
+	Epilog  []string `wire:"2"` // glob patterns; run on each node after the job's last process
+	Timeout uint32   `wire:"3"` // seconds allowed for each prolog and epilog
+
+	PrologSlurmctld []string `wire:"75"` // run by the leader before the job is launched
+	EpilogSlurmctld []string `wire:"76"` // run by the leader when an attempt has ended
 
 	TaskProlog string `wire:"4"` // runs as the job's user before each task and batch script
 	TaskEpilog string `wire:"5"` // runs as the job's user after each task and batch script
@@ -132,12 +135,14 @@ const (
 
 // Policy holds the cluster-wide scheduling and admission settings.
 type Policy struct {
-	EnforcePartLimits string     `wire:"1"` // NO, ALL, ANY
-	Requeue           bool       `wire:"2"` // JobRequeue: batch jobs may be requeued by default
-	AllocCores        bool       `wire:"3"` // allocate whole cores (CR_Core) instead of single CPUs
-	TrackMemory       bool       `wire:"4"` // memory is a consumable resource (CR_*_Memory)
-	Enforce           []string   `wire:"5"` // AccountingStorageEnforce: associations, limits, qos, safe
-	PropagateExcept   []string   `wire:"6"` // resource limits (ulimits) that jobs do not inherit
+	EnforcePartLimits string     `wire:"1"`  // NO, ALL, ANY
+	Requeue           bool       `wire:"2"`  // JobRequeue: batch jobs may be requeued by default
+	RequeueExit       []uint32   `wire:"75"` // exit codes that requeue a batch job, ascending
+	RequeueExitHold   []uint32   `wire:"76"` // exit codes that requeue it in SPECIAL_EXIT, ascending
+	AllocCores        bool       `wire:"3"`  // allocate whole cores (CR_Core) instead of single CPUs
+	TrackMemory       bool       `wire:"4"`  // memory is a consumable resource (CR_*_Memory)
+	Enforce           []string   `wire:"5"`  // AccountingStorageEnforce: associations, limits, qos, safe
+	PropagateExcept   []string   `wire:"6"`  // resource limits (ulimits) that jobs do not inherit
 	PrivateData       []string   `wire:"7"`
 	KillOnBadExit     bool       `wire:"85"` // default for srun --kill-on-bad-exit
 	OOMKillStep       bool       `wire:"86"` // default for --oom-kill-step

@@ -187,6 +187,8 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(22, &p.CompletionProgram)
 	coder.Bool(23, &p.ConfigOverrides)
 	coder.Bool(70, &p.SignalChildren)
+	wire.Ints(coder, 75, &p.RequeueExit)
+	wire.Ints(coder, 76, &p.RequeueExitHold)
 	coder.Bool(85, &p.KillOnBadExit)
 	coder.Bool(86, &p.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
@@ -232,8 +234,8 @@ func (p *Priority) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (p *Programs) Code(coder *wire.Coder) {
-	coder.String(1, &p.Prolog)
-	coder.String(2, &p.Epilog)
+	wire.Texts(coder, 1, &p.Prolog)
+	wire.Texts(coder, 2, &p.Epilog)
 	wire.Uint(coder, 3, &p.Timeout)
 	coder.String(4, &p.TaskProlog)
 	coder.String(5, &p.TaskEpilog)
@@ -242,6 +244,8 @@ func (p *Programs) Code(coder *wire.Coder) {
 	coder.String(8, &p.MPI)
 	coder.String(9, &p.Reboot)
 	wire.Struct(coder, 10, &p.Ports)
+	wire.Texts(coder, 75, &p.PrologSlurmctld)
+	wire.Texts(coder, 76, &p.EpilogSlurmctld)
 	coder.String(85, &p.UnkillableStep)
 	coder.Bool(90, &p.UseInteractiveStep)
 	coder.String(91, &p.InteractiveStepOptions)

@@ -91,6 +91,9 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	case r.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
 	}
+	if c.Ended && batch && !c.NodeFault {
+		m.requeueOnExit(r)
+	}
 	switch {
 	case c.Released || c.Failed:
 		r.Alloc = releaseShare(r.Alloc, at)

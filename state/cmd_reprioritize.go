@@ -34,7 +34,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 		m.charge(lookupWork)
 		p := c.List[at.item]
 		r := m.work.jobs.Get(uint64(p.Job))
-		isAdjustable := r != nil && r.State == job.Pending && !r.Hold.IsHeld() && !r.FixedPriority
+		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing()) && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue
@@ -44,6 +44,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 			m.audit.capture(&r.Job)
 			e := m.edit(p.Job)
 			if renice {
+				e.saveEndedAttempt()
 				req := *e.Request
 				req.Nice = p.Nice
 				e.Request = &req

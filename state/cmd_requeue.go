@@ -2,9 +2,15 @@ package state
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"muster/job"
 )
+
+// RequeueDelay is how long a job must wait before it can start again after scontrol requeue, an
+// exit code in RequeueExit or a failed PrologSlurmctld, as in Slurm (slurm.conf(5), requeue_delay).
+const RequeueDelay = 121 * time.Second
 
 // Requeue returns running or ended batch jobs to the queue.
 type Requeue struct {
@@ -13,6 +19,8 @@ type Requeue struct {
 	Special bool     `wire:"3"` // hold the jobs in the SPECIAL_EXIT state
 	Detail  string   `wire:"4"`
 	Begin   job.Time `wire:"5"` // earliest time of the next start; 0 means immediately
+	// OnlyActive leaves jobs that are neither running nor suspended unchanged, without an error.
+	OnlyActive bool `wire:"75"`
 }
 
 // Kind implements Command.
@@ -38,12 +46,15 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	case c.Hold.IsHeld():
 		flags = job.RequeueHold
 	}
+	// The other components of a heterogeneous job have just been requeued with their leader.
+	isPending := r.State == job.Pending || r.IsRequeuing() && r.Het.Offset == 0
 	switch {
+	case c.OnlyActive && !r.State.IsActive():
 	case r.Request.Interactive:
 		return newSkip(r, NotBatchJob, "has no batch script")
 	case !r.Request.Requeue:
 		return newSkip(r, NotRequeueable, "may not be requeued")
-	case r.State == job.Pending && flags == job.Requeued:
+	case isPending && flags == job.Requeued:
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
@@ -86,4 +97,42 @@ func (m *Machine) holdRequeued(r *jobRow, c *Requeue) {
 		r.Flags |= job.SpecialExit
 	}
 	m.putPending(r)
+}
+
+// requeueOnExit marks an ended job for requeue if the exit code of its script is in RequeueExit or
+// RequeueExitHold. As in Slurm, this includes a script that exits when its time limit expires.
+func (m *Machine) requeueOnExit(r *jobRow) {
+	isExempt := r.State == job.Cancelled || r.IsRequeuing() || r.Request.Cron.Spec != ""
+	if !r.State.HasEnded() || isExempt || !isRequeueable(r) {
+		return
+	}
+	policy := &m.work.cluster.Policy
+	switch {
+	case slices.Contains(policy.RequeueExit, r.Result.ExitCode):
+		r.Flags |= job.Requeued
+	case slices.Contains(policy.RequeueExitHold, r.Result.ExitCode):
+		r.Flags |= job.Requeued | job.SpecialExit
+	default:
+		return
+	}
+	deferBegin(r, m.work.now.Add(RequeueDelay))
+}
+
+// saveEndedAttempt must precede an update of r. If the job is requeuing, it saves the settings for
+// the accounting record of the attempt that has ended.
+func (r *jobRow) saveEndedAttempt() {
+	if r.IsRequeuing() && r.EndedAttempt == nil {
+		r.EndedAttempt = &job.AttemptSettings{Request: *r.Request, Account: r.Account, QOS: r.QOS, Limit: r.Times.Limit}
+	}
+}
+
+// restoreUpdates copies from updated the settings that job.Job.AsRun reverts.
+func (r *jobRow) restoreUpdates(updated *job.Job) {
+	req := *updated.Request
+	r.Request = &req
+	r.Account = updated.Account
+	r.QOS = updated.QOS
+	r.Times.Limit = updated.Times.Limit
+	r.Deps = updated.Deps
+	r.AnyDep = updated.AnyDep
 }

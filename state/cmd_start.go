@@ -94,8 +94,10 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.Cancel = nil
 	r.Deps = nil // fulfilled for good, and every task of an array would repeat them
 	r.AnyDep = false
-	if r.Request.Reboot {
-		// A booting node has no contact with the leader, so the attempt gets no lease yet.
+	alloc.PrologPending = m.runsControllerPrograms() && len(m.work.cluster.Programs.PrologSlurmctld) > 0
+	alloc.EpilogPending = m.runsControllerPrograms() && len(m.work.cluster.Programs.EpilogSlurmctld) > 0
+	if r.Request.Reboot || alloc.PrologPending {
+		// Nothing runs yet, and a booting node has no contact with the leader, so there is no lease.
 		r.Flags = job.Configuring
 		alloc.Booting = true
 		alloc.Lease = 0

@@ -139,7 +139,7 @@ func (r *jobRow) checkNewStep(c *StepCreate) Result {
 	case c.KeepID && r.hasStep(c.Step.ID):
 		return Result{Code: Invalid, Text: fmt.Sprintf("job %d already has a step %d", c.Job, c.Step.ID)}
 	case r.Alloc.Booting:
-		return Result{Code: StepMustWait, Text: fmt.Sprintf("the nodes of job %d are still rebooting", c.Job)}
+		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d is still configuring", c.Job)}
 	case len(r.Steps) >= maxRunningSteps:
 		return Result{Code: StepMustWait, Text: fmt.Sprintf("job %d has %d running steps", c.Job, len(r.Steps))}
 	case c.KeepID && !isInteractive && (r.Het.Leader == 0 || c.Step.ID >= MaxSteps):

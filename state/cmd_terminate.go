@@ -63,6 +63,11 @@ func (m *Machine) terminateJob(r *jobRow, c *Terminate) *Skip {
 		m.requestCancel(r, c)
 	case r.Flags&requeueFlags != 0 && c.Flags&requeueFlags == 0:
 		r.Flags &^= requeueFlags | job.LaunchFailed // cancel the pending requeue
+		if c.FinalState == job.Cancelled {
+			r.State = job.Cancelled
+			r.Result.CancelledBy = m.actor.UID
+			r.Result.UserCancelled = true
+		}
 		m.finish(r)
 	default:
 		return newSkip(r, AlreadyDone, "is already completing")
@@ -97,10 +102,16 @@ func (m *Machine) putCancelled(r *jobRow) {
 		return
 	}
 	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, r.ConfirmedUntil(m.work.now))
-	if r.Alloc.Booting {
-		for at := range r.Alloc.Nodes {
-			r.Alloc = releaseShare(r.Alloc, at)
-		}
-	}
+	r.releaseUnlaunched()
 	m.finish(r)
+}
+
+// releaseUnlaunched releases all nodes of an ended attempt that was never sent to them.
+func (r *jobRow) releaseUnlaunched() {
+	if !r.Alloc.Booting {
+		return
+	}
+	for at := range r.Alloc.Nodes {
+		r.Alloc = releaseShare(r.Alloc, at)
+	}
 }

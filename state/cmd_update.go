@@ -45,7 +45,7 @@ func (c *Update) apply(m *Machine) Result {
 
 // updateJob applies c to one job, or returns why the job was skipped.
 func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
-	pending := r.State == job.Pending
+	pending := r.State == job.Pending || r.IsRequeuing()
 	switch {
 	case r.IsTerminal():
 		return newSkip(r, AlreadyDone, "has already ended")
@@ -72,6 +72,7 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 			return skip
 		}
 	}
+	r.saveEndedAttempt()
 	if c.SetLicenses {
 		m.setLicenses(r, c.Licenses)
 	}
@@ -108,13 +109,15 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 	}
 	m.updateLimit(r, c)
 	m.updateHold(r, c)
-	if !pending {
+	if c.Deps != nil {
+		r.Deps = c.Deps.List
+		r.AnyDep = c.Deps.Any
+	}
+	if r.State != job.Pending {
 		m.put(r)
 		return nil
 	}
 	if c.Deps != nil {
-		r.Deps = c.Deps.List
-		r.AnyDep = c.Deps.Any
 		m.wakeCorresponding(r)
 	}
 	if c.Account != nil || c.QOS != nil {
@@ -152,7 +155,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 		return
 	}
 	r.Times.Limit = *c.Limit
-	if r.State == job.Pending {
+	if r.State == job.Pending || r.IsRequeuing() {
 		req := *r.Request
 		req.Timing.Limit = *c.Limit
 		r.Request = &req
@@ -168,12 +171,15 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 // updateHold applies the hold, release and priority changes of c. Holding a running job does not
 // stop it, but keeps it pending if it is requeued (scontrol(1), hold).
 func (m *Machine) updateHold(r *jobRow, c *Update) {
+	if c.Hold != nil && !c.Hold.IsHeld() && r.IsRequeuing() { // drops the hold that the requeue would set
+		r.Flags = r.Flags&^job.RequeueHold | job.Requeued
+	}
 	switch {
 	case c.Hold != nil && c.Hold.IsHeld():
 		r.Hold = *c.Hold
 		r.Priority = 0
 		r.Detail = ""
-	case c.Hold != nil && r.Hold.IsHeld():
+	case c.Hold != nil && (r.Hold.IsHeld() || r.IsRequeuing()):
 		r.Hold = job.NotHeld
 		r.Detail = ""
 		r.LaunchFailures = 0
@@ -182,7 +188,7 @@ func (m *Machine) updateHold(r *jobRow, c *Update) {
 		r.Priority = 0
 		r.FixedPriority = false
 	}
-	if c.Hold != nil && r.State != job.Pending {
+	if c.Hold != nil && r.State != job.Pending && !r.IsRequeuing() {
 		r.Reason = holdReason(r.Hold)
 	}
 	if c.Priority != nil && !r.Hold.IsHeld() {

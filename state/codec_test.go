@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 41 {
-		t.Errorf("%d kinds are known, want 41", found)
+	if found != 42 {
+		t.Errorf("%d kinds are known, want 42", found)
 	}
 }
 

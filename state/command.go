@@ -61,6 +61,7 @@ const (
 	KindSetTimeLimits
 	KindRecover
 	KindSkipped
+	KindProgramExit
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -106,6 +107,7 @@ var commandConstructors = [...]func() Command{
 	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },
 	KindRecover:             func() Command { return new(Recover) },
 	KindSkipped:             func() Command { return new(Skipped) },
+	KindProgramExit:         func() Command { return new(ProgramExit) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

@@ -189,6 +189,7 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 }
 
 func (t *dependencyCounts) add(o *job.Job) {
+	o = o.AsPending()
 	if o.State != job.Pending {
 		begun := o.Times.Start
 		if begun == 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 // requeueFlags are the flags that send an ended job back to the queue.
-const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
+const requeueFlags = job.RequeueFlags
 
 // isRequeueable reports whether a job may be requeued automatically.
 func isRequeueable(r *jobRow) bool { return r.Request.Requeue && !r.Request.Interactive }
@@ -149,12 +149,12 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 	m.finish(r)
 }
 
-// finish stores an ended row. The job is COMPLETING while it still holds nodes. Once all are
-// released, its record is appended to the outbox and the job is requeued if its flags request
-// that.
+// finish stores an ended row. The job is COMPLETING while it still holds nodes or waits for its
+// EpilogSlurmctld. After that, its record is appended to the outbox and the job is requeued if its
+// flags request that.
 func (m *Machine) finish(r *jobRow) {
 	m.endComponents(r)
-	if r.Alloc.HoldsNodes() {
+	if r.Alloc.HoldsNodes() || r.AwaitsEpilog() && m.runsControllerPrograms() {
 		r.Flags |= job.Completing
 		m.put(r)
 		return
@@ -165,13 +165,20 @@ func (m *Machine) finish(r *jobRow) {
 		deriveExitCode(r)
 	}
 	r.Cancel = nil
+	updated := r.Job
+	r.Job = *r.AsRun()
 	if !m.put(r) {
 		return
 	}
 	m.recordAttempt(r)
-	if r.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
-		m.returnToQueue(m.edit(r.ID))
+	if !r.IsRequeuing() {
+		return
 	}
+	next := m.edit(r.ID)
+	if updated.EndedAttempt != nil {
+		next.restoreUpdates(&updated)
+	}
+	m.returnToQueue(next)
 }
 
 // endComponents ends the running components of a heterogeneous job when its leader has ended,
@@ -211,6 +218,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	}
 	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
 	special := r.Flags&job.SpecialExit != 0
+	byExitCode := special && r.Flags&job.Requeued != 0
 	r.State = job.Pending
 	r.Flags = 0
 	r.Attempt++
@@ -237,6 +245,8 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	case r.LaunchFailures >= maxLaunchFailures:
 		r.Hold = job.HeldByUser
 		r.Detail = "launch failed requeued held"
+	case byExitCode:
+		r.Hold = max(r.Hold, job.HeldByUser)
 	case held:
 		r.Hold = max(r.Hold, job.HeldByUser) // an administrator's hold stays
 		r.Detail = "job requeued in held state"
@@ -245,6 +255,10 @@ func (m *Machine) returnToQueue(r *jobRow) {
 		r.Priority = 0
 	} else if r.Priority == 0 {
 		r.Priority = m.nextPriority()
+	}
+	if len(r.Deps) > 0 {
+		m.wakeCorresponding(r)
+		m.updateDependencies(r)
 	}
 	m.putPending(r)
 	m.requeueComponents(r)

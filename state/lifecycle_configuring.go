@@ -7,11 +7,11 @@ import (
 	"muster/partition"
 )
 
-// finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once all its nodes
-// have rebooted (Allocation.Booting) and staged in their data. Nodes that the job has lost are not
-// waited for. The caller stores the row.
+// finishConfiguring clears the CONFIGURING flag and starts the attempt's clock once its
+// PrologSlurmctld has exited and all its nodes have rebooted and staged in their data. Nodes that
+// the job has lost are not waited for. The caller stores the row.
 func (m *Machine) finishConfiguring(r *jobRow) {
-	if r.Flags&job.Configuring == 0 || !r.State.IsActive() {
+	if r.Flags&job.Configuring == 0 || !r.State.IsActive() || r.Alloc.PrologPending {
 		return
 	}
 	if r.Alloc.Booting {

@@ -91,7 +91,7 @@ func (m *Machine) checkNewJobs(jobs []NewJob) error {
 // checkUpdatedRequest returns an error if c would make the request of r too large, or take its
 // owner over a quota. Updating one task of an array gives it a request of its own.
 func (m *Machine) checkUpdatedRequest(r *jobRow, c *Update) error {
-	setsLimit := c.Limit != nil && r.State == job.Pending
+	setsLimit := c.Limit != nil && (r.State == job.Pending || r.IsRequeuing())
 	changesRequest := c.Request != nil || c.Comment != nil || setsLimit
 	if !changesRequest || m.changes != nil {
 		return nil

@@ -77,14 +77,17 @@ type jobLoad struct {
 	timedOut    bool // the job is being terminated at its time limit
 }
 
-// newJobLoad returns the load of a job row. It is zero for a job that has ended.
+// newJobLoad returns the load of a job row. It is zero for a job that has ended for good.
 func newJobLoad(r *jobRow) jobLoad {
 	active := r.State.IsActive()
-	if r.State != job.Pending && !active {
+	if r.State != job.Pending && !active && !r.IsRequeuing() {
 		return jobLoad{}
 	}
 	load := jobLoad{limitScope: limitScope{account: r.Account, user: r.Owner.User, qos: r.QOS, partitions: strings.Join(r.Job.Request.Partitions, ",")},
 		submitted: uint64(max(1, r.tasks))}
+	if r.IsRequeuing() {
+		return load
+	}
 	if !active {
 		load.accruing = accruingCount(r)
 		return load

@@ -101,7 +101,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 		batch.charge(&old.Job, old.Alloc, t.chargedUntil(&old.Job), max(updated.Times.End, old.Times.Start))
 	}
 	if consumed { // a node was released, with or after the end of the attempt
-		batch.accumulate(&old.Job, old.Alloc.Partition, accounting.EnergyUsage(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
+		batch.accumulate(old.AsRun(), old.Alloc.Partition, accounting.EnergyUsage(updated.Alloc.Joules-old.Alloc.Joules), 0, (*accounting.Usage).Add)
 	}
 	batch.flush()
 }

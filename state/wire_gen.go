@@ -225,6 +225,14 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *ProgramExit) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Job)
+	wire.Uint(coder, 2, &p.Attempt)
+	coder.Bool(3, &p.Epilog)
+	coder.String(4, &p.Failure)
+}
+
+// Code implements wire.Message.
 func (p *PromiseDelay) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Job)
 	wire.Int(coder, 2, &p.From)
@@ -307,6 +315,7 @@ func (r *Requeue) Code(coder *wire.Coder) {
 	coder.Bool(3, &r.Special)
 	coder.String(4, &r.Detail)
 	wire.Int(coder, 5, &r.Begin)
+	coder.Bool(75, &r.OnlyActive)
 }
 
 // Code implements wire.Message.

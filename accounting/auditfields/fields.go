@@ -200,7 +200,7 @@ func requestFields(r *job.Request) []Field {
 	return []Field{
 		{"JobName", r.Name}, {"Partition", FormatList(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
 		{"AdminComment", r.AdminComment}, {"Extra", r.Extra}, {"ReservationName", r.Reservation}, {"Licenses", r.Licenses},
-		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", FormatUint(r.SitePriority)}, {"Requeue", formatBool(r.Requeue)},
+		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", strconv.FormatInt(int64(r.SitePriority), 10)}, {"Requeue", formatBool(r.Requeue)},
 		{"NumNodes", FormatUint(s.MinNodes) + "-" + FormatUint(s.MaxNodes)}, {"NumTasks", FormatUint(s.Tasks)}, {"CPUs/Task", FormatUint(s.CPUsPerTask)},
 		{"NtasksPerNode", FormatUint(s.TasksPerNode)}, {"MinCPUsNode", FormatUint(s.MinCPUsPerNode)}, {"CoreSpec", FormatUint(s.CoreSpec)},
 		{"ThreadSpec", FormatUint(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", FormatUint(p.TmpDiskMB)},

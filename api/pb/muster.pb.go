@@ -2901,7 +2901,8 @@ type DesiredState struct {
 	Reboot     *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
 	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
 	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
-	RestoreId     uint64 `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	RestoreId     uint64       `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	EpilogEnvs    []*EpilogEnv `protobuf:"bytes,75,rep,name=epilog_envs,json=epilogEnvs" json:"epilog_envs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3013,6 +3014,66 @@ func (x *DesiredState) GetRestoreId() uint64 {
 	return 0
 }
 
+func (x *DesiredState) GetEpilogEnvs() []*EpilogEnv {
+	if x != nil {
+		return x.EpilogEnvs
+	}
+	return nil
+}
+
+// EpilogEnv replaces Launch.program_env once an attempt that has an epilog has ended.
+type EpilogEnv struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Env           [][]byte               `protobuf:"bytes,2,rep,name=env" json:"env,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EpilogEnv) Reset() {
+	*x = EpilogEnv{}
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EpilogEnv) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EpilogEnv) ProtoMessage() {}
+
+func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
+func (*EpilogEnv) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *EpilogEnv) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *EpilogEnv) GetEnv() [][]byte {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
 // Reboot asks a node to run the reboot program, once for each value of requested_ms.
 type Reboot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3024,7 +3085,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3097,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3110,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -3077,7 +3138,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3150,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3163,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -3132,7 +3193,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3205,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3218,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -3195,7 +3256,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3268,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3281,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -3286,18 +3347,17 @@ type Launch struct {
 	// node freezes it; 0 means no limit.
 	LeaseS  uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
 	Scratch *Scratch `protobuf:"bytes,20,opt,name=scratch" json:"scratch,omitempty"` // absent if the job has no per-job directories
-	// A node that does not run the batch script gets a brief launch, in which these two
-	// fields replace nodes. It also omits info.het, and the node lists and command line
-	// in info.request.
-	NodeCount     uint32 `protobuf:"varint,21,opt,name=node_count,json=nodeCount" json:"node_count,omitempty"`
-	NodeList      string `protobuf:"bytes,22,opt,name=node_list,json=nodeList" json:"node_list,omitempty"` // host list; set only with programs or scratch.staging
+	// The NAME=value pairs that describe the job to the prolog, the epilog and the copy program; set
+	// only if there is one. A node that does not run the batch script gets a brief launch, which omits
+	// nodes, info.het, and the node lists and command line in info.request.
+	ProgramEnv    [][]byte `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3369,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3382,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -3472,18 +3532,11 @@ func (x *Launch) GetScratch() *Scratch {
 	return nil
 }
 
-func (x *Launch) GetNodeCount() uint32 {
+func (x *Launch) GetProgramEnv() [][]byte {
 	if x != nil {
-		return x.NodeCount
+		return x.ProgramEnv
 	}
-	return 0
-}
-
-func (x *Launch) GetNodeList() string {
-	if x != nil {
-		return x.NodeList
-	}
-	return ""
+	return nil
 }
 
 // Scratch describes the per-job directories that a node creates.
@@ -3498,7 +3551,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3563,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3576,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Scratch) GetBase() string {
@@ -3561,7 +3614,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3626,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3639,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -3635,7 +3688,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3700,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3713,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Copy) GetFrom() string {
@@ -3680,8 +3733,8 @@ func (x *Copy) GetTo() string {
 // Programs holds the paths of the configured prologs and epilogs; empty means none.
 type Programs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prolog        string                 `protobuf:"bytes,1,opt,name=prolog" json:"prolog,omitempty"`
-	Epilog        string                 `protobuf:"bytes,2,opt,name=epilog" json:"epilog,omitempty"`
+	Prolog        []string               `protobuf:"bytes,1,rep,name=prolog" json:"prolog,omitempty"` // glob patterns
+	Epilog        []string               `protobuf:"bytes,2,rep,name=epilog" json:"epilog,omitempty"`
 	TimeoutS      uint32                 `protobuf:"varint,3,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`      // for each run
 	TaskProlog    string                 `protobuf:"bytes,4,opt,name=task_prolog,json=taskProlog" json:"task_prolog,omitempty"` // runs before each task and batch script, as the job's user
 	TaskEpilog    string                 `protobuf:"bytes,5,opt,name=task_epilog,json=taskEpilog" json:"task_epilog,omitempty"` // runs after them
@@ -3691,7 +3744,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3756,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,21 +3769,21 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
-func (x *Programs) GetProlog() string {
+func (x *Programs) GetProlog() []string {
 	if x != nil {
 		return x.Prolog
 	}
-	return ""
+	return nil
 }
 
-func (x *Programs) GetEpilog() string {
+func (x *Programs) GetEpilog() []string {
 	if x != nil {
 		return x.Epilog
 	}
-	return ""
+	return nil
 }
 
 func (x *Programs) GetTimeoutS() uint32 {
@@ -3786,7 +3839,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3851,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3864,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -3984,7 +4037,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4049,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4062,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -4075,7 +4128,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4140,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4153,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -4144,7 +4197,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4209,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4222,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -4214,7 +4267,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4279,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4292,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -4290,7 +4343,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4355,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4368,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -4358,7 +4411,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4423,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4436,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -4424,7 +4477,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4436,7 +4489,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4449,7 +4502,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -4524,7 +4577,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4536,7 +4589,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4549,7 +4602,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -4598,7 +4651,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4663,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4676,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -4651,7 +4704,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4663,7 +4716,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4676,7 +4729,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -4936,7 +4989,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x0fhuge_page_sizes\x18\x0e \x03(\x04R\rhugePageSizes\x121\n" +
 	"\x14controller_addresses\x18\x0f \x03(\tR\x13controllerAddresses\x12'\n" +
 	"\x0fsignal_children\x18F \x01(\bR\x0esignalChildren\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xc2\x03\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xf6\x03\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -4951,7 +5004,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06reboot\x18\n" +
 	" \x01(\v2\x0e.muster.RebootR\x06reboot\x12\x1d\n" +
 	"\n" +
-	"restore_id\x18\v \x01(\x04R\trestoreId\"E\n" +
+	"restore_id\x18\v \x01(\x04R\trestoreId\x122\n" +
+	"\vepilog_envs\x18K \x03(\v2\x11.muster.EpilogEnvR\n" +
+	"epilogEnvs\"H\n" +
+	"\tEpilogEnv\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x10\n" +
+	"\x03env\x18\x02 \x03(\fR\x03env\"E\n" +
 	"\x06Reboot\x12\x18\n" +
 	"\aprogram\x18\x01 \x01(\tR\aprogram\x12!\n" +
 	"\frequested_ms\x18\x02 \x01(\x03R\vrequestedMs\"G\n" +
@@ -4968,7 +5026,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xeb\x05\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xd0\x05\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -4994,10 +5052,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"clockLagMs\x12,\n" +
 	"\bprograms\x18\x12 \x01(\v2\x10.muster.ProgramsR\bprograms\x12\x17\n" +
 	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
-	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1d\n" +
-	"\n" +
-	"node_count\x18\x15 \x01(\rR\tnodeCount\x12\x1b\n" +
-	"\tnode_list\x18\x16 \x01(\tR\bnodeList\"b\n" +
+	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1f\n" +
+	"\vprogram_env\x18K \x03(\fR\n" +
+	"programEnv\"b\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
@@ -5013,8 +5070,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"\x99\x01\n" +
 	"\bPrograms\x12\x16\n" +
-	"\x06prolog\x18\x01 \x01(\tR\x06prolog\x12\x16\n" +
-	"\x06epilog\x18\x02 \x01(\tR\x06epilog\x12\x1b\n" +
+	"\x06prolog\x18\x01 \x03(\tR\x06prolog\x12\x16\n" +
+	"\x06epilog\x18\x02 \x03(\tR\x06epilog\x12\x1b\n" +
 	"\ttimeout_s\x18\x03 \x01(\rR\btimeoutS\x12\x1f\n" +
 	"\vtask_prolog\x18\x04 \x01(\tR\n" +
 	"taskProlog\x12\x1f\n" +
@@ -5138,7 +5195,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -5181,26 +5238,27 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Process)(nil),            // 38: muster.Process
 	(*NodeConfig)(nil),         // 39: muster.NodeConfig
 	(*DesiredState)(nil),       // 40: muster.DesiredState
-	(*Reboot)(nil),             // 41: muster.Reboot
-	(*Notice)(nil),             // 42: muster.Notice
-	(*TimeLimit)(nil),          // 43: muster.TimeLimit
-	(*Termination)(nil),        // 44: muster.Termination
-	(*Launch)(nil),             // 45: muster.Launch
-	(*Scratch)(nil),            // 46: muster.Scratch
-	(*Staging)(nil),            // 47: muster.Staging
-	(*Copy)(nil),               // 48: muster.Copy
-	(*Programs)(nil),           // 49: muster.Programs
-	(*JobInfo)(nil),            // 50: muster.JobInfo
-	(*HetComponent)(nil),       // 51: muster.HetComponent
-	(*BatchScript)(nil),        // 52: muster.BatchScript
-	(*AllocatedNode)(nil),      // 53: muster.AllocatedNode
-	(*NodeResources)(nil),      // 54: muster.NodeResources
-	(*AllocatedGres)(nil),      // 55: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 56: muster.WarningSignal
-	(*Signal)(nil),             // 57: muster.Signal
-	(*RelayRequest)(nil),       // 58: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 59: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 60: muster.RelayReply
+	(*EpilogEnv)(nil),          // 41: muster.EpilogEnv
+	(*Reboot)(nil),             // 42: muster.Reboot
+	(*Notice)(nil),             // 43: muster.Notice
+	(*TimeLimit)(nil),          // 44: muster.TimeLimit
+	(*Termination)(nil),        // 45: muster.Termination
+	(*Launch)(nil),             // 46: muster.Launch
+	(*Scratch)(nil),            // 47: muster.Scratch
+	(*Staging)(nil),            // 48: muster.Staging
+	(*Copy)(nil),               // 49: muster.Copy
+	(*Programs)(nil),           // 50: muster.Programs
+	(*JobInfo)(nil),            // 51: muster.JobInfo
+	(*HetComponent)(nil),       // 52: muster.HetComponent
+	(*BatchScript)(nil),        // 53: muster.BatchScript
+	(*AllocatedNode)(nil),      // 54: muster.AllocatedNode
+	(*NodeResources)(nil),      // 55: muster.NodeResources
+	(*AllocatedGres)(nil),      // 56: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 57: muster.WarningSignal
+	(*Signal)(nil),             // 58: muster.Signal
+	(*RelayRequest)(nil),       // 59: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 60: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 61: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -5226,7 +5284,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	29, // 20: muster.Report.usage:type_name -> muster.Usage
 	39, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
 	40, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	57, // 23: muster.ToNode.signal:type_name -> muster.Signal
+	58, // 23: muster.ToNode.signal:type_name -> muster.Signal
 	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
 	37, // 26: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
@@ -5235,63 +5293,65 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	38, // 29: muster.NodeStep.processes:type_name -> muster.Process
 	25, // 30: muster.NodeConfig.devices:type_name -> muster.Device
 	24, // 31: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	45, // 32: muster.DesiredState.launch:type_name -> muster.Launch
-	44, // 33: muster.DesiredState.terminate:type_name -> muster.Termination
+	46, // 32: muster.DesiredState.launch:type_name -> muster.Launch
+	45, // 33: muster.DesiredState.terminate:type_name -> muster.Termination
 	26, // 34: muster.DesiredState.keep:type_name -> muster.Attempt
-	43, // 35: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	44, // 35: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
 	26, // 36: muster.DesiredState.suspend:type_name -> muster.Attempt
 	26, // 37: muster.DesiredState.resume:type_name -> muster.Attempt
-	42, // 38: muster.DesiredState.notices:type_name -> muster.Notice
+	43, // 38: muster.DesiredState.notices:type_name -> muster.Notice
 	26, // 39: muster.DesiredState.begin:type_name -> muster.Attempt
-	41, // 40: muster.DesiredState.reboot:type_name -> muster.Reboot
-	26, // 41: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 42: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 43: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 44: muster.Launch.attempt:type_name -> muster.Attempt
-	50, // 45: muster.Launch.info:type_name -> muster.JobInfo
-	52, // 46: muster.Launch.script:type_name -> muster.BatchScript
-	53, // 47: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	54, // 48: muster.Launch.resources:type_name -> muster.NodeResources
-	56, // 49: muster.Launch.signal:type_name -> muster.WarningSignal
-	49, // 50: muster.Launch.programs:type_name -> muster.Programs
-	46, // 51: muster.Launch.scratch:type_name -> muster.Scratch
-	47, // 52: muster.Scratch.staging:type_name -> muster.Staging
-	48, // 53: muster.Staging.out:type_name -> muster.Copy
-	51, // 54: muster.JobInfo.het:type_name -> muster.HetComponent
-	53, // 55: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	55, // 56: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 57: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 58: muster.RelayRequest.message:type_name -> muster.FromNode
-	59, // 59: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 60: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 61: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 62: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 63: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 64: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 65: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 66: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 67: muster.Controller.Plans:input_type -> muster.PlansRequest
-	58, // 68: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 69: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 70: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 71: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 72: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 73: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 74: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 75: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 76: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 77: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 78: muster.Controller.Plans:output_type -> muster.PlansReply
-	60, // 79: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 80: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 81: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 82: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 83: muster.Node.Step:output_type -> muster.StepStreamReply
-	73, // [73:84] is the sub-list for method output_type
-	62, // [62:73] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	42, // 40: muster.DesiredState.reboot:type_name -> muster.Reboot
+	41, // 41: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	26, // 42: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26, // 43: muster.Notice.attempt:type_name -> muster.Attempt
+	26, // 44: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26, // 45: muster.Termination.attempt:type_name -> muster.Attempt
+	26, // 46: muster.Launch.attempt:type_name -> muster.Attempt
+	51, // 47: muster.Launch.info:type_name -> muster.JobInfo
+	53, // 48: muster.Launch.script:type_name -> muster.BatchScript
+	54, // 49: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	55, // 50: muster.Launch.resources:type_name -> muster.NodeResources
+	57, // 51: muster.Launch.signal:type_name -> muster.WarningSignal
+	50, // 52: muster.Launch.programs:type_name -> muster.Programs
+	47, // 53: muster.Launch.scratch:type_name -> muster.Scratch
+	48, // 54: muster.Scratch.staging:type_name -> muster.Staging
+	49, // 55: muster.Staging.out:type_name -> muster.Copy
+	52, // 56: muster.JobInfo.het:type_name -> muster.HetComponent
+	54, // 57: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	56, // 58: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26, // 59: muster.Signal.attempt:type_name -> muster.Attempt
+	21, // 60: muster.RelayRequest.message:type_name -> muster.FromNode
+	60, // 61: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27, // 62: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32, // 63: muster.RelayReply.message:type_name -> muster.ToNode
+	4,  // 64: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 65: muster.Controller.Calls:input_type -> muster.CallBatch
+	21, // 66: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 67: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 68: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 69: muster.Controller.Plans:input_type -> muster.PlansRequest
+	59, // 70: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16, // 71: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 72: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 73: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 74: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,  // 75: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 76: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32, // 77: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 78: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 79: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 80: muster.Controller.Plans:output_type -> muster.PlansReply
+	61, // 81: muster.Controller.Relay:output_type -> muster.RelayReply
+	17, // 82: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 83: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 84: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 85: muster.Node.Step:output_type -> muster.StepStreamReply
+	75, // [75:86] is the sub-list for method output_type
+	64, // [64:75] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -5305,7 +5365,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -32,6 +32,7 @@ func TestSite(t *testing.T) {
 		"name":               {c.Name, "site"},
 		"controllers":        {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Voter, f.Controllers[1].Voter), "[10.0.0.1] 6820 true false"},
 		"kill wait":          {c.Timers.KillWait, uint32(30)},
+		"prolog":             {c.Programs.Prolog, "[/etc/slurm/prolog.d/*]"},
 		"nodes":              {len(c.Nodes), 9},
 		"inherited CPUs":     {g1.Declared.CPUs, uint32(8)},
 		"memory":             {g1.Declared.MemoryMB, uint64(48000)},
@@ -57,7 +58,7 @@ func TestSite(t *testing.T) {
 			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, what))
 		}
 	}
-	want := []string{"slurm.conf:5 SlurmctldHost", "slurm.conf:10 SchedulerParameters", "slurm.conf:21 Prolog", "slurm.conf:24 NoSuchThing", "slurm.conf:29 AllocNodes",
+	want := []string{"slurm.conf:5 SlurmctldHost", "slurm.conf:10 SchedulerParameters", "slurm.conf:24 NoSuchThing", "slurm.conf:29 AllocNodes",
 		"nodes.conf:4 State", "nodes.conf:5 Gres", "nodes.conf:6 NodeName", "topology.conf:2 LinkSpeed"}
 	if !slices.Equal(lost, want) {
 		t.Errorf("lost:\n%s\nwant\n%s", strings.Join(lost, "\n"), strings.Join(want, "\n"))
@@ -90,7 +91,7 @@ func TestEveryParameterIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name := range strings.FieldsSeq(strings.ToLower(string(text))) {
-		if _, hasReason := reason[name]; !hasReason && known[name] == nil {
+		if _, hasReason := reason[name]; !hasReason && known[name] == nil && programLists()[name] == "" {
 			t.Errorf("%s has neither a converter nor a skip reason", name)
 		}
 	}

@@ -40,8 +40,8 @@ func skipReasons() map[string]skipReason {
 			"run the program from a timer on each node and have it drain the node with scontrol update", true},
 		{"SuspendProgram SuspendTime SuspendRate SuspendTimeout SuspendExcNodes SuspendExcParts SuspendExcStates ResumeProgram ResumeRate ResumeFailProgram PowerParameters PowerPlugin PowerAction",
 			"power saving is not supported", true},
-		{"PrologSlurmctld EpilogSlurmctld PrEpPlugins PrEpParameters SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg ResvProlog ResvEpilog",
-			"controllers do not run such programs; use the node prolog and epilog", true},
+		{"PrEpPlugins PrEpParameters SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg ResvProlog ResvEpilog",
+			"controllers do not run such programs; use the prologs and epilogs in [programs]", true},
 		{"PrologTimeout EpilogTimeout",
 			"[programs] prolog_epilog_timeout applies to both", true},
 		{"SallocDefaultCommand",
@@ -64,7 +64,7 @@ func skipReasons() map[string]skipReason {
 			"MCS labels are not supported", true},
 		{"FederationParameters AccountingStorageExternalHost",
 			"multi-cluster operation is not supported", true},
-		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters X11Parameters JobFileAppend MaxBatchRequeue RequeueExit RequeueExitHold ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
+		{"AccountingStorageLoc CompleteWait InactiveLimit SlurmctldParameters X11Parameters JobFileAppend MaxBatchRequeue ResvOverRun ScronParameters LicenseParameters NodeFeaturesPlugins PriorityParameters PrioritySiteFactorPlugin PrioritySiteFactorParameters SlurmctldAddr SlurmctldHttpAuthParameters SlurmdHttpAuthParameters SwitchParameters TmpFS UsePAM MetricsType MetricsParameters MetricsAuthUsers JobDefaults",
 			"not supported", true},
 	} {
 		for name := range strings.FieldsSeq(g.names) {

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -111,6 +112,30 @@ func convertTaskPluginParam(m *migration, p *param) {
 	}
 }
 
+// programLists maps the parameters that name one more program on each line to their keys.
+func programLists() map[string]string {
+	return map[string]string{"prolog": "prolog", "epilog": "epilog", "prologslurmctld": "prolog_slurmctld", "epilogslurmctld": "epilog_slurmctld"}
+}
+
+// importProgramLists converts the parameters in programLists.
+func (m *migration) importProgramLists(list []param) {
+	keys := programLists()
+	programs := map[string][]string{}
+	for i := range list {
+		p := &list[i]
+		switch key := keys[strings.ToLower(p.name)]; {
+		case key == "" || p.value == "":
+		case !strings.HasPrefix(p.value, "/"):
+			m.noteLost(p, "the path must be absolute; install the program on every host that runs it and add it to "+key+" in [programs]")
+		default:
+			programs[key] = append(programs[key], p.value)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(programs)) {
+		m.section("programs").setList(key, programs[key])
+	}
+}
+
 // converters returns the converter for each parameter that has an equivalent, by lowercase name.
 func converters() map[string]converter {
 	return map[string]converter{
@@ -142,8 +167,6 @@ func converters() map[string]converter {
 		"unkillablesteptimeout": asSeconds("timers", "unkillable_step_timeout"),
 		"unkillablestepprogram": asProgram("unkillable_step_program"),
 
-		"prolog":              asProgram("prolog"),
-		"epilog":              asProgram("epilog"),
 		"taskprolog":          asProgram("task_prolog"),
 		"taskepilog":          asProgram("task_epilog"),
 		"srunprolog":          asProgram("srun_prolog"),
@@ -166,6 +189,8 @@ func converters() map[string]converter {
 		"maxmempernode":            asInt("policy", "max_mem_per_node"),
 		"enforcepartlimits":        convertEnforcePartLimits,
 		"jobrequeue":               asBool("policy", "requeue"),
+		"requeueexit":              asString("policy", "requeue_exit"),
+		"requeueexithold":          asString("policy", "requeue_exit_hold"),
 		"accountingstorageenforce": convertEnforce,
 		"privatedata":              convertPrivateData,
 		"licenses":                 convertLicenses,
@@ -226,12 +251,13 @@ func tresWeights(v string) []string {
 }
 
 // importSettings converts the cluster-wide parameters, recording a note for each one it skips. If
-// a parameter is repeated, the last value wins, except for SlurmctldHost.
+// a parameter is repeated, the last value wins, except for SlurmctldHost and programLists.
 func (m *migration) importSettings(list []param) {
 	last := map[string]int{}
 	for i := range list {
 		last[strings.ToLower(list[i].name)] = i
 	}
+	m.importProgramLists(list)
 	known := converters()
 	reason := skipReasons()
 	for i := range list {
@@ -239,6 +265,7 @@ func (m *migration) importSettings(list []param) {
 		name := strings.ToLower(p.name)
 		r, hasReason := reason[name]
 		switch convert := known[name]; {
+		case programLists()[name] != "":
 		case last[name] != i && name != "slurmctldhost":
 			m.noteUnneeded(p, "overridden by a later line")
 		case convert != nil:

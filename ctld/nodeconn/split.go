@@ -15,9 +15,33 @@ const maxLaunchBytes = 4 << 20
 // because there may be thousands of launches with thousands of nodes each.
 func launchBytes(list ...*pb.Launch) (bytes int) {
 	for _, l := range list {
-		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + len(l.NodeList)
+		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + envBytes(l.ProgramEnv)
 	}
 	return bytes
+}
+
+func envBytes(env [][]byte) (bytes int) {
+	for _, variable := range env {
+		bytes += len(variable) + 4
+	}
+	return bytes
+}
+
+// sendEpilogEnvs removes the epilog environments from m and sends them in messages of their own,
+// unless they are small.
+func sendEpilogEnvs(out Outbox, m *pb.ToNode) {
+	d := m.Desired
+	bytes := 0
+	for _, e := range d.EpilogEnvs {
+		bytes += envBytes(e.Env)
+	}
+	if bytes <= maxLaunchBytes/4 {
+		return
+	}
+	for _, e := range d.EpilogEnvs {
+		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Desired: &pb.DesiredState{EpilogEnvs: []*pb.EpilogEnv{e}}})
+	}
+	d.EpilogEnvs = nil
 }
 
 // countFitting returns how many of the leading launches fit in one message. It is at least 1 for a
@@ -36,6 +60,7 @@ func countFitting(list []*pb.Launch) int {
 // SendDesired sends m, which must have a desired state, to out. Launches that do not fit are sent
 // first in separate messages; a full desired state then lists them as attempts to keep.
 func SendDesired(out Outbox, m *pb.ToNode) {
+	sendEpilogEnvs(out, m)
 	d := m.Desired
 	for n := countFitting(d.Launch); n < len(d.Launch); n = countFitting(d.Launch) {
 		ahead := d.Launch[:n:n]

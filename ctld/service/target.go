@@ -18,8 +18,8 @@ import (
 // JobTarget is the result of resolving one job ID given by a user: the matching job records and
 // the state.Target that addresses them in a command.
 type JobTarget struct {
-	Name    string // as printed by scancel and scontrol
-	Records []*job.Job
+	Name    string     // as printed by scancel and scontrol
+	Records []*job.Job // a requeuing job appears as pending; see job.Job.AsPending
 	State   state.Target
 	// Component is set if the ID has the form JOB+OFFSET and so names one component of a
 	// heterogeneous job.
@@ -217,6 +217,9 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 		t.Records = nil
 		t.State = state.Target{Job: n.ID, Tasks: n.Tasks}
 	}
+	for i, j := range t.Records {
+		t.Records[i] = j.AsPending()
+	}
 	return t, nil
 }
 
@@ -358,7 +361,7 @@ func ResolveWholeJob(snap *state.Snapshot, id job.ID) ([]*job.Job, state.Target)
 // AllFinished reports whether all records have ended and none is to be requeued.
 func AllFinished(records []*job.Job) bool {
 	for _, j := range records {
-		if !j.State.HasEnded() || j.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 {
+		if !j.State.HasEnded() || j.IsRequeuing() {
 			return false
 		}
 	}

@@ -149,36 +149,29 @@ func encodeRecord(kind byte, r Record) ([]byte, error) {
 	return b, err
 }
 
-// StripLaunch returns a copy of l without the script, environment and request. Fields that only
-// the epilog needs are kept only if there is one. Later steps need the resources and programs.
+// StripLaunch returns a copy of l without the script, environment and request. Later steps and the
+// epilog need the resources and programs.
 func StripLaunch(l *pb.Launch) *pb.Launch {
 	out := &pb.Launch{
-		Attempt:   l.Attempt,
-		BootId:    l.BootId,
-		JournalId: l.JournalId,
-		Batch:     l.Batch,
-		Uid:       l.Uid,
-		Gid:       l.Gid,
-		User:      l.User,
-		Group:     l.Group,
-		Groups:    l.Groups,
-		NodeIndex: l.NodeIndex,
-		StartMs:   l.StartMs,
-		EndMs:     l.EndMs,
-		Signal:    l.Signal,
-		LeaseS:    l.LeaseS,
-		Info:      &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
-		Resources: l.Resources,
-		Programs:  l.Programs,
-		Scratch:   l.Scratch,
-	}
-	if l.GetPrograms().GetEpilog() != "" {
-		out.ClockLagMs = l.ClockLagMs
-		out.Nodes = l.Nodes
-		out.NodeList = l.NodeList
-		out.NodeCount = l.NodeCount
-		out.Info = proto.CloneOf(l.Info)
-		out.Info.Request = nil
+		Attempt:    l.Attempt,
+		BootId:     l.BootId,
+		JournalId:  l.JournalId,
+		Batch:      l.Batch,
+		Uid:        l.Uid,
+		Gid:        l.Gid,
+		User:       l.User,
+		Group:      l.Group,
+		Groups:     l.Groups,
+		NodeIndex:  l.NodeIndex,
+		StartMs:    l.StartMs,
+		EndMs:      l.EndMs,
+		Signal:     l.Signal,
+		LeaseS:     l.LeaseS,
+		Info:       &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
+		Resources:  l.Resources,
+		Programs:   l.Programs,
+		Scratch:    l.Scratch,
+		ProgramEnv: l.ProgramEnv,
 	}
 	return out
 }

@@ -72,7 +72,7 @@ func ComputeFactors(m *Inputs, p *partition.Priority) Factors {
 // Multifactor returns a job's priority: the weighted sum of its factors, plus the TRES terms and
 // the site factor, minus nice. The result is never 0, which would mean a hold. As in Slurm, the
 // sum is rounded down, not each term.
-func Multifactor(f *Factors, p *partition.Priority, tres []TRESTerm, site uint32, nice int32) uint32 {
+func Multifactor(f *Factors, p *partition.Priority, tres []TRESTerm, site, nice int32) uint32 {
 	sum := weigh(f.Age, p.Age) + weigh(f.FairShare, p.FairShare) + weigh(f.JobSize, p.JobSize) +
 		weigh(f.Partition, p.Partition) + weigh(f.QOS, p.QOS) + weigh(f.Assoc, p.Assoc)
 	for _, t := range tres {

@@ -48,7 +48,7 @@ func changeDifferences() []knownDifference {
 		{where: "code|stderr|record:.*", key: `waiting: .*('ExcNodeList=n\[1-4\]'|'Features=fast&slow'|Gres=gpu:9|MinCPUsNode=9|NumNodes=9)`, reason: "Muster rejects an update that no node can satisfy; Slurm leaves the job pending forever."},
 		{where: "record:(NumCPUs|NumNodes|NumTasks|MinCPUsNode|ReqTRES|TresPerTask)", key: `waiting: .*(NumCPUs|ReqProcs|CPUsPerTask|NumTasks)=\S+`, reason: "Muster keeps a job's tasks, CPUs and memory consistent; Slurm changes only the field that is named."},
 		{where: "code|stderr|record:Features", key: `waiting: .*(DelayBoot|ClusterFeatures)=.*`, reason: "Muster rejects these fields: nodes reboot without delay, and there is only one cluster."},
-		{where: "code|stderr|record:.*", key: `waiting: .*(EndTime=x|Nice=(x|2147483645)|NumNodes=(x|2-1)|Switches=x|SiteFactor=-5|MinCPUsNode=0|WorkDir=(nosuch)?|Partition=)`, reason: badValueReason},
+		{where: "code|stderr|record:.*", key: `waiting: .*(EndTime=x|Nice=(x|2147483645)|NumNodes=(x|2-1)|Switches=x|MinCPUsNode=0|WorkDir=(nosuch)?|Partition=)`, reason: badValueReason},
 		{where: "record:TresPerNode", key: `waiting: .*Gres=`, want: "gres/", got: "", reason: "Muster omits the field for a job that requests no GRES."},
 		{where: "code|stderr", key: `waiting: .*Gres=none`, reason: "Muster reads `Gres=none` as requesting no GRES, as sbatch does."},
 		{where: "stderr", key: `waiting: .*(ArrayTaskThrottle|Contiguous|CoreSpec|CPUsPerTask|Deadline|NumCPUs|NumTasks|OverSubscribe|Priority|ResetAccrueTime)=.*`, reason: wordingReason},

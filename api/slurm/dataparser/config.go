@@ -57,6 +57,9 @@ func WriteConfig(w *Writer, c *api.ConfigReply) {
 		if strings.HasPrefix(p.Key, "SlurmctldHost[") {
 			values["controllers"] += "," + p.Value
 		}
+		if name, _, numbered := strings.Cut(strings.ToLower(p.Key), "["); numbered { // such as Prolog[0]
+			values[name] = strings.TrimPrefix(values[name]+","+p.Value, ",")
+		}
 		if p.Value != "(null)" {
 			values[strings.ToLower(p.Key)] = p.Value
 		}

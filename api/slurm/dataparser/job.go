@@ -132,7 +132,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 		w.Null("job_resources")
 	}
 	w.List("job_size_str", func() {})
-	w.Strings("job_state", job.StateNames(r.State, r.Flags))
+	w.Strings("job_state", jobStateNames(r))
 	w.SetNumber("last_sched_evaluation", max(r.Times.Start, r.Times.Submit).Unix())
 	w.String("licenses", q.Licenses)
 	w.String("licenses_allocated", format.Licenses(r.Used.Licenses))
@@ -382,4 +382,10 @@ func valueIf(b bool, n uint64) int64 {
 		return 0
 	}
 	return int64(n)
+}
+
+// jobStateNames returns the job_state of a job, in which a requeuing job is already pending.
+func jobStateNames(r *api.JobRecord) []string {
+	shown := (&job.Job{State: r.State, Flags: r.Flags}).AsPending()
+	return job.StateNames(shown.State, shown.Flags)
 }

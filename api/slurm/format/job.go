@@ -319,7 +319,7 @@ func resolvePath(r *api.JobRecord, name string, expand bool) string {
 // restartCount returns how many times a job has been requeued, including a requeue whose cleanup
 // is still in progress.
 func restartCount(r *api.JobRecord) uint32 {
-	if r.State.HasEnded() && r.Flags&requeueFlags != 0 {
+	if r.State.HasEnded() && r.Flags&job.RequeueFlags != 0 {
 		return r.Attempt + 1
 	}
 	return r.Attempt

@@ -18,9 +18,6 @@ type AcctRow struct {
 	Tasks []TaskUsage
 }
 
-// requeueFlags are the state flags of a job that is being requeued.
-const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
-
 // Steps returns a job's steps as sacct shows them. If the batch step is not stored, it is
 // synthesized from the job's result.
 func Steps(r *api.JobRecord) []job.Step {
@@ -151,7 +148,7 @@ func (a *AcctRow) nodeCount() uint32 {
 func (a *AcctRow) state() string {
 	r := a.Job
 	if s := a.Step; s != nil {
-		isCompletingRequeue := r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&requeueFlags != 0
+		isCompletingRequeue := r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&job.RequeueFlags != 0
 		if s.ID == job.BatchStep && s.State == job.Cancelled && isCompletingRequeue {
 			return "REQUEUED"
 		}
@@ -161,7 +158,7 @@ func (a *AcctRow) state() string {
 		return s.State.String()
 	}
 	switch {
-	case r.State == job.Cancelled && r.Flags&requeueFlags != 0:
+	case r.State == job.Cancelled && r.Flags&job.RequeueFlags != 0:
 		return "REQUEUED"
 	case r.State == job.Cancelled && r.End != nil && r.End.UserCancelled:
 		return cancelledBy(r.End.CancelledBy)

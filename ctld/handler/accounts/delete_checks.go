@@ -68,7 +68,7 @@ func (tx *transaction) listBlockingJobs(snap *state.Snapshot) string {
 	var out strings.Builder
 	n := 0
 	for j := range snap.Jobs() {
-		if j.State.HasEnded() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
+		if j.AsPending().State.HasEnded() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
 			continue
 		}
 		n++

@@ -56,7 +56,7 @@ var jobFields = []field{
 	{name: "Dependency", set: setDependency},
 	{name: "StartTime", set: setStartTime},
 	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", placement: true, set: setPartition},
+	{name: "Partition", running: true, placement: true, set: setPartition},
 	{name: "ReservationName", running: true, placement: true, set: setReservation},
 	{name: "Licenses", running: true, placement: true, set: setLicenses},
 	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
@@ -91,7 +91,7 @@ var jobFields = []field{
 	{name: "Switches", running: true, placement: true, set: setSwitches},
 	{name: "wait-for-switch", placement: true, set: setSwitchWait},
 	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
-	{name: "SiteFactor", operator: true, set: setSiteFactor},
+	{name: "SiteFactor", running: true, operator: true, set: setSiteFactor},
 	{name: "CoreSpec", running: true, set: rejectDenied},
 	{name: "ThreadSpec", running: true, set: rejectDenied},
 	{name: "BurstBuffer", running: true, set: rejectUnsupported},
@@ -144,8 +144,11 @@ func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) err
 
 func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		if u.job.State != job.Pending {
+		switch u.job.State {
+		case job.Running:
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextExternStep}
+		case job.Suspended:
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
 		}
 		mb, err := slurm.ParseMegabytes(p.Value)
 		if err != nil {
@@ -370,6 +373,12 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 // setPartition moves the job to other partitions. A time limit inherited from the old partition is
 // kept.
 func setPartition(u *jobUpdate, p api.Pair) error {
+	if u.job.State != job.Pending {
+		if p.Value != u.job.Alloc.Partition {
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+		}
+		return nil
+	}
 	if u.request.Timing.Limit == 0 {
 		u.request.Timing.Limit = u.currentLimit()
 	}
@@ -495,13 +504,14 @@ func rejectDenied(*jobUpdate, api.Pair) error { return api.Denied(slurm.TextDeni
 // rejectUnsupported is the setter for fields of features that Muster lacks.
 func rejectUnsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.TextNotSupported) }
 
-// setSiteFactor sets the amount that an administrator adds to the job's priority.
+// setSiteFactor sets the amount that an administrator adds to the job's priority. It has the
+// range of a nice value.
 func setSiteFactor(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
+	n, err := strconv.ParseInt(p.Value, 10, 32)
+	if err != nil || n > maxNice || n < -maxNice {
 		return service.InvalidValueError(p)
 	}
-	u.request.SitePriority = uint32(n)
+	u.request.SitePriority = int32(n)
 	u.changed = true
 	return nil
 }

@@ -77,6 +77,7 @@ func (c *canceller) selectTargets() error {
 	f := c.r.NewJobFinder(c.snap)
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
+			j = j.AsPending()
 			if !j.State.HasEnded() && f.Visibility.CanSeeJob(j) && c.filter.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
@@ -149,13 +150,13 @@ func (f *cancelFilter) matches(j *job.Job) bool {
 	case len(f.nodes) == 0:
 		return true
 	}
-	return j.Alloc != nil && j.State.IsActive() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
+	return j.Alloc != nil && !j.State.HasEnded() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
 }
 
 // jobPartitions returns the partition of a started job, or the requested partitions of a pending
 // one.
 func jobPartitions(j *job.Job) []string {
-	if j.Alloc != nil {
+	if j.Alloc != nil && j.State != job.Pending {
 		return []string{j.Alloc.Partition}
 	}
 	return j.Request.Partitions

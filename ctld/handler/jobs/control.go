@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"muster/api"
 	"muster/api/slurm"
@@ -60,10 +59,6 @@ func controlJob(ctx context.Context, core service.Core, r *service.Request) erro
 	return r.Reply(&reply)
 }
 
-// requeueDelay is how long a job that a user requeued must wait before it can start again, as in
-// Slurm (scontrol(1), requeue). It leaves time to inspect, hold or update the job.
-const requeueDelay = 121 * time.Second
-
 // controlCall holds the state of one job.control request.
 type controlCall struct {
 	core   service.Core
@@ -89,8 +84,8 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 		}
 		return []api.Failure{*t.Failure(reason)}, nil
 	}
-	if c.req.Incomplete && !slices.ContainsFunc(t.Records, func(j *job.Job) bool { return j.State.IsActive() }) {
-		return nil, nil // no part of the job is running
+	if c.req.Incomplete && !keepActive(&t) {
+		return nil, nil
 	}
 	cmd, reason := c.buildCommand(&t)
 	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
@@ -107,7 +102,7 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 	case cmd == nil:
 		return nil, nil // already in the requested state
 	}
-	if _, requeued := cmd.(*state.Requeue); requeued {
+	if _, requeued := cmd.(*state.Requeue); requeued && c.req.Verb == "requeue" {
 		if err := c.holdSuspended(ctx, &t); err != nil {
 			return nil, err
 		}
@@ -124,6 +119,17 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 		return nil, err
 	}
 	return c.failures(&t, &result), nil
+}
+
+// keepActive restricts an array to its running and suspended tasks, and reports whether any part of
+// t is running or suspended.
+func keepActive(t *service.JobTarget) bool {
+	active := slices.DeleteFunc(slices.Clone(t.Records), func(j *job.Job) bool { return !j.State.IsActive() })
+	if len(active) > 0 && active[0].Array.JobID != 0 {
+		t.Records = active
+		t.State = service.TargetOfRecords(active)
+	}
+	return len(active) > 0
 }
 
 // failures converts a command's result into the failures to report. If the command applied to only
@@ -249,7 +255,7 @@ func (c *controlCall) requeue(t *service.JobTarget) (state.Command, string) {
 	case pending == len(t.Records):
 		return nil, slurm.TextPending
 	}
-	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, Begin: c.core.Now().Add(requeueDelay)}
+	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, OnlyActive: c.req.Incomplete, Begin: c.core.Now().Add(state.RequeueDelay)}
 	if c.req.Verb == "requeuehold" {
 		cmd.Hold = job.HeldByUser // also when an operator asks, as in Slurm
 	}

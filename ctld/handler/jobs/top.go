@@ -70,9 +70,22 @@ func (c *controlCall) buildTop() (*state.Reprioritize, string) {
 		groups[peerKeyFor(snap.Job(id))] = nil
 	}
 	rank := c.rankFunc()
-	for j := range snap.PendingJobs() {
+	add := func(j *job.Job) {
 		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == "" {
 			groups[peerKeyFor(j)] = append(group, rank(j))
+		}
+	}
+	for j := range snap.PendingJobs() {
+		add(j)
+	}
+	for j := range snap.AllocatedJobs() {
+		if j.IsRequeuing() && positions[j.ID] == 0 {
+			add(j.AsPending())
+		}
+	}
+	for id := range positions { // a requeuing job may have released its nodes already
+		if j := snap.Job(id); j.IsRequeuing() {
+			add(j.AsPending())
 		}
 	}
 	cmd := &state.Reprioritize{}

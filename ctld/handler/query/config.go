@@ -53,7 +53,6 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		memorySetting("DefMem", p.DefMemory),
 		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
-		{Key: "Epilog", Value: orDefault(c.Programs.Epilog, "(null)")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
 		{Key: "FirstJobId", Value: "1"},
 		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
@@ -100,11 +99,12 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "PriorityWeightQOS", Value: strconv.Itoa(int(p.Priority.QOS))},
 		{Key: "PriorityWeightTRES", Value: cmp.Or(formatTRESWeights(p.Priority.TRES), "(null)")},
 		{Key: "PrivateData", Value: orNone(p.PrivateData)},
-		{Key: "Prolog", Value: orDefault(c.Programs.Prolog, "(null)")},
 		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Timeout))},
 		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},
 		{Key: "PropagateResourceLimitsExcept", Value: orDefault(strings.Join(p.PropagateExcept, ","), "(null)")},
 		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
+		{Key: "RequeueExit", Value: formatExitCodes(p.RequeueExit)},
+		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
 		{Key: "ResumeTimeout", Value: formatSeconds(t.RebootTimeout)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
@@ -130,6 +130,7 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
 	}
 	pairs = append(pairs, fixedParameters(core, c)...)
+	pairs = append(pairs, programSettings(&c.Programs)...)
 	for i, ctl := range core.Controllers() {
 		host, _, err := net.SplitHostPort(ctl.Address)
 		if err != nil {

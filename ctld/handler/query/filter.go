@@ -120,6 +120,7 @@ func (f *filter) match(j *job.Job) bool {
 
 // inState reports whether the job is in one of the requested states.
 func (f *filter) inState(j *job.Job) bool {
+	j = j.AsPending()
 	if f.q.FlagsMaskState && j.Flags&job.DisplayFlags != 0 {
 		return j.Flags&f.q.Flags != 0
 	}
@@ -127,7 +128,7 @@ func (f *filter) inState(j *job.Job) bool {
 }
 
 func (f *filter) inPartition(j *job.Job) bool {
-	if j.Alloc != nil && j.State != job.Pending {
+	if j.Alloc != nil && j.State != job.Pending && !j.IsRequeuing() {
 		return f.partitions[j.Alloc.Partition]
 	}
 	for _, p := range j.Request.Partitions {

@@ -64,6 +64,9 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	v.fillPlacement(r, j)
 	v.fillArrayAndHet(r, j)
 	v.fillReason(r, j)
+	if j.IsRequeuing() && !v.endedSteps {
+		fillRequeuing(r, j)
+	}
 	v.fillEarliestStart(r, j)
 	fillPreemption(r, j)
 	p := v.snap.Partition(firstItem(r.Partition))
@@ -278,6 +281,23 @@ func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
 	}
 	if v.wants(api.JobPlanned) {
 		r.SchedNodes = v.nodeNames(v.plannedNodes(j, diagnosis.Nodes))
+	}
+}
+
+// fillRequeuing shows the hold and partitions of a requeuing job's next attempt.
+func fillRequeuing(r *api.JobRecord, j *job.Job) {
+	next := j.AsPending()
+	r.Partition = strings.Join(j.Request.Partitions, ",")
+	r.Priority = next.Priority
+	r.Held = next.Hold
+	switch next.Hold {
+	case job.HeldByAdmin:
+		r.Reason = job.ReasonJobHeldAdmin
+	case job.HeldByUser:
+		r.Reason = job.ReasonJobHeldUser
+		if j.Flags&(job.RequeueHold|job.SpecialExit) != 0 {
+			r.Detail = "job requeued in held state"
+		}
 	}
 }
 

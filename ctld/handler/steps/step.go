@@ -70,7 +70,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 			layout, busy, err = layoutStep(snap, j, &req)
 		}
 		if j.Alloc.Booting {
-			busy = "the job's nodes are booting"
+			busy = "the job's nodes are booting, or its PrologSlurmctld is running"
 		} else if j.State == job.Suspended && !req.Hidden {
 			busy = "the job is suspended; resume it with scontrol resume"
 		}

@@ -2,7 +2,7 @@ package dispatch
 
 import (
 	"muster/api/pb"
-	"muster/internal/hostlist"
+	"muster/ctld/leader/prolog"
 	"muster/job"
 	"muster/state"
 )
@@ -18,7 +18,7 @@ type jobDescription struct {
 
 	full, brief *pb.JobInfo
 	nodes       []*pb.AllocatedNode
-	hostList    string
+	env         [][]byte
 }
 
 // describeJob returns the description of j in snap. Only the most recent one is cached.
@@ -49,7 +49,7 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 }
 
 // addBrief adds to l only what a node that does not run the batch script needs. Steps bring their
-// own environment, so the job's host list is included only for prologs, epilogs and staging.
+// own environment.
 func (d *jobDescription) addBrief(l *pb.Launch) {
 	if d.brief == nil {
 		request := *d.job.Request
@@ -60,16 +60,14 @@ func (d *jobDescription) addBrief(l *pb.Launch) {
 		d.brief = newJobInfo(d.snap, d.job, &request)
 	}
 	l.Info = d.brief
-	l.NodeCount = uint32(len(d.job.Alloc.Nodes))
-	if l.Programs == nil && l.Scratch.GetStaging() == nil {
-		return
-	}
-	if d.hostList == "" {
-		names := make([]string, len(d.job.Alloc.Nodes))
-		for i := range names {
-			names[i] = d.job.Alloc.Nodes[i].Name
+}
+
+// programEnv returns the job's environment for the site's programs on its nodes.
+func (d *jobDescription) programEnv() [][]byte {
+	if d.env == nil {
+		for _, variable := range prolog.NodeEnv(d.snap, d.job) {
+			d.env = append(d.env, []byte(variable))
 		}
-		d.hostList = hostlist.Compress(names)
 	}
-	l.NodeList = d.hostList
+	return d.env
 }

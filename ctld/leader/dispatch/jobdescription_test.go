@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"strings"
@@ -21,7 +22,7 @@ func newWideCluster(t *testing.T, count int) (c *fakeCluster, nodes []*fakeNode,
 	shape := conf.Nodes[0].Declared
 	all := partition.Partition{Name: "debug", NodeList: fmt.Sprintf("n[1-%d]", count), Default: true}
 	conf.Nodes = nil
-	conf.Programs.Prolog = "/bin/true"
+	conf.Programs.Prolog = []string{"/bin/true"}
 	for i := range count {
 		names = append(names, fmt.Sprint("n", i+1))
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: names[i], Declared: shape})
@@ -55,8 +56,8 @@ func TestLaunch_SizeIndependentOfNodeCount(t *testing.T) {
 			if len(l.Nodes) != count {
 				t.Fatalf("batch node %s got %d nodes, want the whole allocation", n.name, len(l.Nodes))
 			}
-		case proto.Size(l) > 400 || l.NodeList != "n[1-500]" || l.NodeCount != count:
-			t.Fatalf("%s got a launch of %d bytes with %d nodes %q, want a brief one naming all nodes", n.name, proto.Size(l), l.NodeCount, l.NodeList)
+		case proto.Size(l) > 1200 || !bytes.Contains(bytes.Join(l.ProgramEnv, nil), []byte("SLURM_JOB_NODELIST=n[1-500]")):
+			t.Fatalf("%s got a launch of %d bytes with the environment %q, want a brief one naming all nodes", n.name, proto.Size(l), l.ProgramEnv)
 		}
 	}
 	runtime.ReadMemStats(&after)

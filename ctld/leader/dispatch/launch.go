@@ -57,7 +57,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if sig := j.Request.Signal; sig.Number != 0 {
 		l.Signal = &pb.WarningSignal{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
 	}
-	if p := snap.Cluster().Programs; p.Prolog+p.Epilog+p.TaskProlog+p.TaskEpilog != "" {
+	if p := snap.Cluster().Programs; len(p.Prolog)+len(p.Epilog) > 0 || p.TaskProlog+p.TaskEpilog != "" {
 		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeoutS: p.Timeout, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}
 	}
 	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() {
@@ -74,6 +74,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		desc.addFull(l)
 	} else {
 		desc.addBrief(l)
+	}
+	if len(l.Programs.GetProlog())+len(l.Programs.GetEpilog()) > 0 || l.Scratch.GetStaging() != nil {
+		l.ProgramEnv = s.d.describeJob(snap, j).programEnv()
 	}
 	if l.Batch {
 		b := &j.Request.Batch

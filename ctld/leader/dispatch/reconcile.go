@@ -46,6 +46,9 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 	if i < 0 || j.Alloc.Booting && shouldRun(j) {
 		return
 	}
+	if e := s.newEpilogEnv(snap, j, t); e != nil {
+		s.pendingUpdate().EpilogEnvs = append(s.pendingUpdate().EpilogEnvs, e)
+	}
 	switch {
 	case shouldRunOn(j, i) && t == nil:
 		n := snap.Node(s.node)
@@ -73,6 +76,16 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
 	}
+}
+
+// newEpilogEnv returns the environment for the epilog of an attempt that has ended, once. It
+// returns nil otherwise. t is nil if the attempt was never sent to the node.
+func (s *Session) newEpilogEnv(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.EpilogEnv {
+	if t == nil || t.sentEpilogEnv || !j.State.HasEnded() || len(snap.Cluster().Programs.Epilog) == 0 {
+		return nil
+	}
+	t.sentEpilogEnv = true
+	return &pb.EpilogEnv{Attempt: toAttempt(j), Env: s.d.describeJob(snap, j).programEnv()}
 }
 
 // addLaunch adds the launch of j's share i on node n to desired. A panic leaves out only this job,

@@ -47,14 +47,15 @@ type sentAttempt struct {
 	terminating bool
 	// inGrace means that the termination was sent during the job's grace time. The node
 	// then holds its share until it gets a second termination.
-	inGrace   bool
-	suspended bool
-	ended     bool // the node reported that the script has exited
-	released  bool // the node reported that cleanup is complete
-	endMS     int64
-	askedAt   job.Time // when the node was last asked to confirm the attempt
-	notice    uint32   // number of the last notice
-	staging   bool     // the job was still staging in
+	inGrace       bool
+	suspended     bool
+	ended         bool // the node reported that the script has exited
+	sentEpilogEnv bool
+	released      bool // the node reported that cleanup is complete
+	endMS         int64
+	askedAt       job.Time // when the node was last asked to confirm the attempt
+	notice        uint32   // number of the last notice
+	staging       bool     // the job was still staging in
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -256,6 +257,9 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 			t.terminating = true
 			t.inGrace = j.InGraceTime()
 			full.Terminate = append(full.Terminate, newTermination(j))
+			if e := s.newEpilogEnv(snap, j, t); e != nil {
+				full.EpilogEnvs = append(full.EpilogEnvs, e)
+			}
 		case running[key]:
 			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})
 			full.TimeLimits = append(full.TimeLimits, &pb.TimeLimit{Attempt: toAttempt(j), EndMs: t.endMS})

@@ -1,0 +1,42 @@
+package query
+
+import (
+	"fmt"
+	"strings"
+
+	"muster/api"
+	"muster/partition"
+)
+
+// programSettings returns one numbered parameter, such as Prolog[0], for each prolog and epilog.
+func programSettings(p *partition.Programs) []api.ConfigPair {
+	var pairs []api.ConfigPair
+	add := func(name string, programs []string) {
+		for i, program := range programs {
+			pairs = append(pairs, api.ConfigPair{Key: fmt.Sprintf("%s[%d]", name, i), Value: program})
+		}
+	}
+	add("Epilog", p.Epilog)
+	add("EpilogSlurmctld", p.EpilogSlurmctld)
+	add("Prolog", p.Prolog)
+	add("PrologSlurmctld", p.PrologSlurmctld)
+	return pairs
+}
+
+// formatExitCodes formats ascending exit codes as in 1-9,18.
+func formatExitCodes(codes []uint32) string {
+	var ranges []string
+	for len(codes) > 0 {
+		n := 1
+		for n < len(codes) && codes[n] == codes[n-1]+1 {
+			n++
+		}
+		text := fmt.Sprint(codes[0])
+		if n > 1 {
+			text += fmt.Sprintf("-%d", codes[n-1])
+		}
+		ranges = append(ranges, text)
+		codes = codes[n:]
+	}
+	return orDefault(strings.Join(ranges, ","), "(null)")
+}

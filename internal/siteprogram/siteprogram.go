@@ -1,0 +1,93 @@
+// Package siteprogram runs programs that the site has configured, such as prologs and epilogs.
+package siteprogram
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"muster/internal/capture"
+)
+
+// PathEnv is the PATH entry for site programs.
+const PathEnv = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// maxOutput is how many trailing bytes of a failed program's output its error includes.
+const maxOutput = 1 << 10
+
+// Run runs a site program and kills its process group after limit. configure adjusts
+// the command before it starts. started, if not nil, is called with the PID once it runs. A
+// returned error includes the tail of the program's output.
+func Run(ctx context.Context, limit time.Duration, args []string, configure func(*exec.Cmd), started func(pid int) error) error {
+	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cmd := exec.CommandContext(timeoutCtx, args[0], args[1:]...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second // leftover children may hold the output pipe open
+	configure(cmd)
+	output := capture.Tail{Max: maxOutput}
+	cmd.Stdout = &output
+	cmd.Stderr = &output
+	err := cmd.Start()
+	if err == nil && started != nil {
+		if err = started(cmd.Process.Pid); err != nil {
+			cmd.Process.Kill()
+			err = errors.Join(err, cmd.Wait())
+		}
+	}
+	if err == nil {
+		err = cmd.Wait()
+	}
+	if errors.Is(err, exec.ErrWaitDelay) {
+		err = nil // the program itself succeeded
+	}
+	switch {
+	case err == nil:
+		return nil
+	case timeoutCtx.Err() == context.DeadlineExceeded:
+		err = fmt.Errorf("killed after timeout of %s", limit)
+	}
+	if text := strings.TrimSpace(string(output.Bytes)); text != "" {
+		return fmt.Errorf("%w: %s", err, text)
+	}
+	return err
+}
+
+// Expand returns the programs that absolute glob(7) patterns match. It keeps the order of the
+// patterns and sorts the matches of each in reverse, as Slurm does (slurm.conf(5), Prolog). A pattern
+// without a match is an error.
+func Expand(patterns []string) ([]string, error) {
+	var programs []string
+	for _, pattern := range patterns {
+		matches, err := filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^"))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", pattern, err)
+		}
+		matches = slices.DeleteFunc(matches, func(path string) bool { return matchesHiddenName(pattern, path) })
+		if len(matches) == 0 {
+			return nil, fmt.Errorf("%s: no such program", pattern)
+		}
+		slices.Sort(matches)
+		slices.Reverse(matches)
+		programs = append(programs, matches...)
+	}
+	return programs, nil
+}
+
+// matchesHiddenName reports whether a wildcard in pattern has matched the leading dot of a name in
+// path, such as an editor's swap file. filepath.Glob allows that, and glob(7) does not.
+func matchesHiddenName(pattern, path string) bool {
+	for pattern, path = filepath.Clean(pattern), filepath.Clean(path); path != filepath.Dir(path); pattern, path = filepath.Dir(pattern), filepath.Dir(path) {
+		if strings.HasPrefix(filepath.Base(path), ".") && !strings.HasPrefix(filepath.Base(pattern), ".") {
+			return true
+		}
+	}
+	return false
+}
