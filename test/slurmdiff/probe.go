@@ -41,6 +41,8 @@ func probeSuites() []probeSuite {
 		nodeLossSuite(),
 		outOfMemorySuite(),
 		stepSuite(),
+		jobStatesSuite(),
+		prologSuite(),
 	}
 }
 

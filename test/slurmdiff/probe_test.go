@@ -1,7 +1,9 @@
 package slurmdiff
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -71,6 +73,11 @@ func TestProbes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			testdata, err := filepath.Abs("testdata")
+			if err != nil {
+				t.Fatal(err)
+			}
+			layout = bytes.ReplaceAll(layout, []byte("TESTDATA"), []byte(testdata))
 			got, err := startMusterWith(t, string(layout), "--controllers", "1").runProbes(probes, s.workers)
 			if err != nil {
 				t.Fatal(err)
