@@ -172,6 +172,11 @@ const srunFlushDelay = 100 * time.Millisecond
 // rest of the time until SIGKILL. The processes left by its script live as long as the steps, so
 // that srun can relay their last output and report how they ended.
 func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
+	if a.tracker == nil || a.ending == nil {
+		n.runWorkerFor(ctx, a, f)
+		return
+	}
+	tasks := n.taskPIDs(a)
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	hadSteps := false
 	var flushDeadline time.Time
@@ -180,7 +185,7 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 		if !inKillWait && time.Now().After(stepDeadline) {
 			return false
 		}
-		if n.steps.HasSteps(a.key) || inKillWait && n.hasRunningSteps(a) {
+		if n.steps.HasSteps(a.key) || inKillWait && n.hasRunningSteps(a, tasks) {
 			hadSteps = true
 			return true
 		}
@@ -189,7 +194,7 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 		}
 		return time.Now().Before(flushDeadline)
 	}
-	if a.tracker == nil || a.ending == nil || !mustWait() {
+	if !mustWait() {
 		n.runWorkerFor(ctx, a, f)
 		return
 	}

@@ -48,10 +48,7 @@ func (n *Node) suspend(ctx context.Context, a *attempt) {
 // catchesSIGTSTP reports whether any recipient of SIGTSTP has a handler for it. For the others the
 // signal has no effect, because their process groups are orphaned (see signal(7) and setpgid(2)).
 func (n *Node) catchesSIGTSTP(a *attempt) bool {
-	pids := []int{a.pid}
-	for _, s := range n.steps.RunningSteps(a.key, nil) {
-		pids = append(pids, s.TaskPIDs...)
-	}
+	pids := append(n.taskPIDs(a), a.pid)
 	if n.settings.signalChildren {
 		all, _ := a.tracker.PIDs() // on failure, the children get no time to react
 		pids = append(pids, all...)

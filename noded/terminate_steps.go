@@ -15,7 +15,8 @@ import (
 func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next func()) {
 	n.steps.Sample(a.key) // last chance: exit records are useless for small tasks
 	n.postFor(ctx, a, func() {
-		if !n.hasRunningSteps(a) || n.isLeaseExpired(a) {
+		tasks := n.taskPIDs(a)
+		if !n.hasRunningSteps(a, tasks) || n.isLeaseExpired(a) {
 			next()
 			return
 		}
@@ -26,7 +27,7 @@ func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next 
 		n.steps.AnnounceJobEnd(a.key, e)
 		n.beginKillWait(ctx, a, routeStepEnd)
 		n.runBackground(ctx, a, func() { // not on a worker: this may take all of KillWait
-			for backoff := 5 * time.Millisecond; ctx.Err() == nil && a.timeUntilKill() > 0 && n.hasRunningSteps(a); backoff = min(2*backoff, 100*time.Millisecond) {
+			for backoff := 5 * time.Millisecond; ctx.Err() == nil && a.timeUntilKill() > 0 && n.hasRunningSteps(a, tasks); backoff = min(2*backoff, 100*time.Millisecond) {
 				time.Sleep(backoff)
 			}
 			next()
@@ -34,19 +35,24 @@ func (n *Node) terminateSteps(ctx context.Context, a *attempt, o *outcome, next 
 	})
 }
 
+// taskPIDs returns the PIDs of the attempt's running tasks. It runs on the event loop.
+func (n *Node) taskPIDs(a *attempt) []int {
+	var pids []int
+	for _, s := range n.steps.RunningSteps(a.key, nil) {
+		pids = append(pids, s.TaskPIDs...)
+	}
+	return pids
+}
+
 // hasRunningSteps reports whether a step of the attempt runs on this node, or a step started from
-// this node runs anywhere.
-func (n *Node) hasRunningSteps(a *attempt) bool {
+// this node runs anywhere. tasks is an earlier result of taskPIDs; it covers the tasks of a previous
+// noded process, which belong to no step until their srun reconnects.
+func (n *Node) hasRunningSteps(a *attempt, tasks []int) bool {
 	if n.steps.HasSteps(a.key) {
 		return true
 	}
 	pids, err := a.tracker.PIDs()
-	if err != nil || len(pids) == 0 {
-		return false
-	}
-	nonStep := a.tracker.NonStepPIDs()
-	if len(nonStep) < len(pids) { // tasks of a previous noded process, whose srun has not reconnected
-		return true
-	}
-	return n.cfg.RunsStep != nil && slices.ContainsFunc(nonStep, n.cfg.RunsStep)
+	return err == nil && slices.ContainsFunc(pids, func(pid int) bool {
+		return slices.Contains(tasks, pid) || n.cfg.RunsStep != nil && n.cfg.RunsStep(pid)
+	})
 }
