@@ -46,7 +46,7 @@ func TestConfigure_Preview(t *testing.T) {
 	made := partition.Partition{Name: "made", NodeList: "n1"}
 	c.MustApply(t, &state.SetPartition{Value: made})
 	lines := func(s ...string) []string { return s }
-	always := lines("partition debug: changes made with scontrol will be reverted", "partition made: created with scontrol and will be removed", "node n1: weight and features changed with scontrol", "node n2: not responding")
+	always := lines("partition debug: changes made with scontrol will be reverted", "partition made: created with scontrol and will be removed", "node n1: weight, features, GRES and CpuBind changed with scontrol", "node n2: not responding")
 	for name, tt := range map[string]struct {
 		req           *api.ConfigureRequest
 		same          bool
