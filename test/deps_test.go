@@ -22,7 +22,7 @@ type importRule struct {
 func importRules() []importRule {
 	const controller = "state sched sched/... accounting accounting/... partition/... job gres conf conf/jobsubmit api api/..."
 	return []importRule{
-		{"accounting", "job partition/...", "accounting rules must not depend on Raft or daemons"},
+		{"accounting", "job partition/... gres", "accounting rules must not depend on Raft or daemons"},
 		{"accounting/auditfields", "accounting job partition/...", "audit fields depend only on the records they describe"},
 		{"accounting/jobcomp", "job", "completion records depend only on jobs"},
 		{"accounting/ledger", "accounting accounting/rollup job", "the ledger only stores records"},
@@ -41,7 +41,7 @@ func importRules() []importRule {
 		{"cmd/slurm/cli", "api api/slurm/... job", "shared command code must not depend on a specific command"},
 		{"conf", "conf/jobsubmit job gres partition/... accounting", "cluster.toml is parsed without daemons"},
 		{"conf/jobsubmit", "", "the job submit script sees only its input"},
-		{"conf/migrate", "conf api/slurm/...", "the importer only generates cluster.toml"},
+		{"conf/migrate", "conf api/slurm/... gres", "the importer only generates cluster.toml"},
 		{"ctld", "ctld/... " + controller, "the controller must not depend on node code"},
 		{"ctld/authz", "ctld/service ctld/store state api api/identity job", "authorization runs before any handler"},
 		{"ctld/backup", "ctld/history ctld/store state api job", "a backup only reads the store and the ledger"},
@@ -56,7 +56,7 @@ func importRules() []importRule {
 		{"ctld/handler/config", "ctld/service state api api/slurm/... partition/... job conf", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/dumpfile", "api/slurm/... accounting", "the dump format depends only on accounting records"},
 		{"ctld/handler/jobs", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
-		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/priority api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reservations", "ctld/service ctld/reservation state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
