@@ -30,8 +30,6 @@ func (s *session) expect(command, want string) {
 // The cluster's defaults apply to a step unless an option overrides them.
 //
 // Verifies: srun option kill-on-bad-exit wait
-// Verifies: srun output SLURM_OOM_KILL_STEP
-// Verifies: sbatch output SLURM_OOM_KILL_STEP
 func TestStep_ClusterDefaults(t *testing.T) {
 	s := startWithSettings(t, "[policy]\nkill_on_bad_exit = true\noom_kill_step = true\n[timers]\nwait_time = 1")
 	s.script("task", "[ $SLURM_PROCID = 0 ] && exit $1; sleep $2; echo finished")
