@@ -13,9 +13,9 @@ import (
 // With --no-kill, a lost node makes the step fail but does not terminate it.
 func TestNoKillSparesOtherNodes(t *testing.T) {
 	c := &StepCommand{In: &cli.Invocation{Stderr: io.Discard}, opts: &opt.Options{Job: job.Request{NoKill: true}}}
-	s := &stepRunner{cmd: c, start: &api.StepStart{}, grant: &api.Grant{}}
+	s := &stepRunner{cmd: c, start: &api.StepStart{}, grant: &api.Grant{}, failedNodes: map[uint32]bool{}}
 	s.handleEvent(&api.StepEvent{Lost: "the connection broke"})
-	if s.terminating.Load() || s.exitCode != 1 {
-		t.Errorf("ending %t, exit code %d; want false and 1", s.terminating.Load(), s.exitCode)
+	if s.terminating.Load() || !s.failedNodes[0] {
+		t.Errorf("terminating %t, failed nodes %v; want the step to continue without node 0", s.terminating.Load(), s.failedNodes)
 	}
 }
