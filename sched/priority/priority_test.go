@@ -20,7 +20,7 @@ func TestMultifactor(t *testing.T) {
 	cases := []struct {
 		name string
 		m    Inputs
-		site uint32
+		site int32
 		nice int32
 		want uint32
 	}{
@@ -36,7 +36,8 @@ func TestMultifactor(t *testing.T) {
 		{"nice takes away", Inputs{FairShare: One}, 0, 10, 9990},
 		{"nice never holds", Inputs{}, 0, math.MaxInt32, 1},
 		{"negative nice and site add", Inputs{}, 7, -5, 12},
-		{"no overflow", Inputs{}, math.MaxUint32, math.MinInt32, 4294901759},
+		{"negative site factor", Inputs{FairShare: One}, -100, 0, 9900},
+		{"no overflow", Inputs{}, math.MaxInt32, math.MinInt32, 4294901759},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
