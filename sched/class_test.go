@@ -20,7 +20,7 @@ func TestKeyTellsRequestsApart(t *testing.T) {
 		"Placement": func(r *job.Request) any { return &r.Placement },
 	}
 	// What placement does not look at: display and steps.
-	skip := map[string]bool{"Bind": true, "Freq": true, "Dist": true, "MinCPUs": true, "LikelyNodes": true, "NodeText": true, "TaskText": true, "ByAdmin": true}
+	skip := map[string]bool{"Bind": true, "Freq": true, "Dist": true, "MinCPUs": true, "LikelyNodes": true, "NodeText": true, "TaskText": true, "ByAdmin": true, "Implied": true}
 	for name, part := range parts {
 		kind := reflect.TypeOf(part(&job.Request{})).Elem()
 		for i := range kind.NumField() {

@@ -192,7 +192,7 @@ func TestChangedByteIsNeverServed(t *testing.T) {
 		}
 		got, err := queryAll(l)
 		if err == nil && got != want || err != nil && !errors.Is(err, ErrIncomplete) {
-			t.Fatalf("byte %d of %s: wrong answers (error: %v)", at, file, err)
+			t.Fatalf("byte %d of %s: wrong answers (error: %v):\n%s\nwant:\n%s", at, file, err, got, want)
 		}
 		if err != nil {
 			detected++

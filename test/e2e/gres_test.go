@@ -230,7 +230,7 @@ func testInvalidGPURequests(s *session) {
 		{"--gres=gpu:a100:x", "Invalid generic resource (gres) specification"},
 		{"--gpu-bind=bogus", "Invalid --gpu-bind argument: bogus"},
 		{"--gpu-bind=map_gpu:a", "Invalid --gpu-bind argument"},
-		{"--tres-bind=nic:closest", "Invalid --tres-bind argument"},
+		{"--tres-bind=nic:closest", "Invalid Trackable RESource (TRES) specification"},
 		{"--gpus-per-task=1", "without either --gpus or -n/--ntasks"},
 		{"--gres=gpu:h100:1", "Requested node configuration is not available"},
 		{"--gres=gpu:9", "Requested node configuration is not available"},
