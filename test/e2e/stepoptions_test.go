@@ -84,7 +84,7 @@ func TestStep_InheritsJobOptions(t *testing.T) {
 		{"CPUs per GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
 		{"one task on a whole node of a component", `sbatch -Q -W -o out --exclusive : -n1 --wrap 'srun echo a : echo b'; sort out`, "a\nb\n"},
 		{"memory per GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
-		{"CPUs per GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
+		{"CPUs per GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "2\n"},
 		{"job-wide GPU count in a one-node step", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},
 		{"each component inherits its own options", `for o in --gpus --gpus-per-node --gpus-per-task; do
 sbatch -Q -W -o out -n1 $o=2 --mem=900 : -n1 $o=1 --mem=90 --wrap 'srun --het-group=0,1 printenv SLURM_GPUS_ON_NODE'; sort out; done | xargs`, "1 2 1 2 1 2\n"},

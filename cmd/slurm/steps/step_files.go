@@ -1,7 +1,6 @@
 package steps
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/env"
+	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 )
@@ -205,7 +205,8 @@ func (s *stepRunner) expandPath(pattern string) string { return s.expandTaskPath
 func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
 	names := &env.PatternValues{
 		Job: s.grant.Job, ArrayJob: s.start.ArrayJob, ArrayTask: s.start.ArrayTask, Name: s.start.JobName, Rank: s.start.TaskOffset + task,
-		User: cmp.Or(getenv(s.environ, "SLURM_JOB_USER"), s.cmd.In.Env("USER")), Step: strconv.FormatUint(uint64(s.grant.Step), 10), SLUID: getenv(s.environ, "SLURM_JOB_SLUID"),
+		User: s.grant.JobInfo.User, Step: strconv.FormatUint(uint64(s.grant.Step), 10),
+		SLUID: string(format.AppendSLUID(nil, s.grant.JobInfo.SLUID)),
 	}
 	for i := range s.grant.Nodes {
 		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
