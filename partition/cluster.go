@@ -181,8 +181,8 @@ type Policy struct {
 
 // KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
 // describes, unless srun says otherwise.
-func (p *Policy) KillsStepOnOOM(request *job.Request) bool {
-	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && p.OOMKillStep
+func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
+	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
 }
 
 // Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or
