@@ -20,7 +20,7 @@ func changeDifferences() []knownDifference {
 		{where: "record:.*", key: `waiting: scontrol (release|hold) jobname=base`, reason: "Timing: the job may or may not have started or ended by the time it is queried."},
 		{where: "record:MinNodes", key: "partition: .*", want: "1|4294967295", got: "0|1", reason: "In Muster, a new partition has no minimum node count, and a malformed count is rejected."},
 		{where: "stderr", key: "allocation: .*", want: `salloc: Granted job allocation <ID>\nsalloc: Nodes n\d are ready for job\nsalloc: Relinquishing job allocation <ID>\n.*`,
-			got: `salloc: Granted job allocation <ID>\nsalloc: Nodes n(\d|\[\d-\d\]) are ready for job\nsalloc: Relinquishing job allocation <ID>\n`, reason: placementReason},
+			got: `(salloc: warning: --\S+ has no effect here: [^\n]*\n)?salloc: Granted job allocation <ID>\nsalloc: Nodes n(\d|\[\d-\d\]) are ready for job\nsalloc: Relinquishing job allocation <ID>\n`, reason: placementReason},
 		{where: "stderr", key: "allocation: srun --test-only .*", want: `srun: Job <ID> to start at <now> a using \d+ processors on nodes n\S+ in partition debug\n`,
 			got: `srun: Job <ID> to start at <now> a using \d+ processors on nodes n\S+ in partition debug\n`, reason: placementReason},
 		{where: "code|stderr", key: `allocation: srun --test-only --wait-for-children true`, got: `0|srun: Job <ID> to start .*\n`, reason: "Slurm needs cgroups for this option, and the recorded cluster had none."},

@@ -88,6 +88,8 @@ func jobStatesSuite() probeSuite {
 	s := probeSuite{name: "jobstates", workers: 8, sample: 13, known: []knownDifference{
 		{where: `record:after\.(Restarts|Priority|Reason)`, key: `.* requeuing.*: .*scancel .*`, want: "1|0|job_requeued_in_held_state", got: `0|None|\(not there\)`,
 			reason: "A job that is canceled while it is being requeued never restarts, so Muster shows neither the restart nor the hold of `requeuehold`."},
+		{where: `record:after\.(Restarts|Reason)`, key: `.* requeuing heterogeneous: .*scancel .*`, want: `1\n1|None\nNone`, got: `0\n1|None\nBeginTime`,
+			reason: "If a heterogeneous job is canceled while it is being requeued, only the components that were already pending show the restart and keep their reason."},
 		{where: `record:after\.Reason`, key: `.* requeuing held: scontrol hold \$job`, got: "JobHeldAdmin",
 			reason: "When an administrator holds a job after `requeuehold`, Muster shows JobHeldAdmin; Slurm keeps the earlier reason."},
 		{where: `record:(before|after)\.Reason`, key: `.* (requeuing heterogeneous: queries and updates|exit 99 -a 1)`, want: `None\nBeginTime|NonZeroExitCode`,
