@@ -132,20 +132,13 @@ func (u *InUse) IsEmpty() bool { return u.Submitted == 0 && u.Jobs == 0 }
 // AllocationInUse returns the resources held by one job with the given allocation.
 func AllocationInUse(a *job.Allocation) InUse {
 	u := InUse{Jobs: 1, Submitted: 1, CPUs: uint64(a.CPUs), MemoryMB: a.MemoryMB, Nodes: uint64(len(a.Nodes)), Billing: a.Billing}
-	add := func(name string, n uint64) {
-		have, _ := u.Others.Get(name)
-		u.Others = u.Others.With(name, have+n)
-	}
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
-			add("gres/"+d.Name, d.Count)
-			if d.Type != "" {
-				add("gres/"+d.Name+":"+d.Type, d.Count)
-			}
+			u.Others = u.Others.PlusGRES(d.Name, d.Type, d.Count)
 		}
 	}
 	for _, l := range a.Licenses {
-		add("license/"+l.Name, uint64(l.Count))
+		u.Others = u.Others.Plus("license/"+l.Name, uint64(l.Count))
 	}
 	return u
 }
@@ -171,21 +164,25 @@ func yieldQOSKeys(qos, account, user string, yield func(UsageKey) bool) bool {
 		yield(UsageKey{Kind: HeldByQOSAccount, QOS: qos, Account: account})
 }
 
-// MinRequested returns a lower bound on a job's resources, derived from its request before
-// placement.
-func MinRequested(q *job.Request) InUse {
-	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
-	switch q.Memory.Per {
-	case job.MemoryPerNode:
-		u.MemoryMB = q.Memory.MB * u.Nodes
-	case job.MemoryPerCPU:
-		u.MemoryMB = q.Memory.MB * u.CPUs
-	}
+// MinRequestedGRES returns a lower bound on the GRES of a job that gets at least the given number
+// of nodes. The request's lists describe the same devices, so the largest counts.
+func MinRequestedGRES(q *job.Request, nodes uint64) TRESList {
+	var perJob, perNode, perSocket, perTask, least TRESList
 	for _, d := range q.GRES.PerJob {
-		u.Others = u.Others.With("gres/"+d.Name, d.Count)
+		perJob = perJob.PlusGRES(d.Name, d.Type, d.Count)
 	}
 	for _, d := range q.GRES.PerNode {
-		u.Others = u.Others.With("gres/"+d.Name, d.Count*u.Nodes)
+		perNode = perNode.PlusGRES(d.Name, d.Type, d.Count*nodes)
 	}
-	return u
+	for _, d := range q.GRES.PerSocket {
+		perSocket = perSocket.PlusGRES(d.Name, d.Type, d.Count*nodes*uint64(max(1, q.Size.SocketsPerNode)))
+	}
+	for _, d := range q.GRES.PerTask {
+		perTask = perTask.PlusGRES(d.Name, d.Type, d.Count*uint64(max(1, q.Size.Tasks)))
+	}
+	for _, a := range slices.Concat(perJob, perNode, perSocket, perTask) {
+		have, _ := least.Get(a.Name)
+		least = least.With(a.Name, max(have, a.Count))
+	}
+	return least
 }

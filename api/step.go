@@ -17,7 +17,7 @@ const (
 	MethodReady     = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
 	MethodComplete  = "job.complete" // CompleteRequest, ChangeReply
 	MethodStep      = "step.create"  // StepRequest, StepReply: blocks until the step has resources
-	MethodStepEnd   = "step.end"     // StepEndRequest, ChangeReply
+	MethodStepEnd   = "step.end"     // StepEndRequest, StepEndReply
 	MethodStepLimit = "step.limit"   // StepLimitRequest, ChangeReply
 	MethodAdopt     = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
 	MethodRun       = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
@@ -75,13 +75,23 @@ type StepRequest struct {
 	PID          uint32          `wire:"26"`
 	CommandLine  string          `wire:"27"` // the command line as typed
 	Constraint   string          `wire:"28"` // required node features
-	// --ntasks-per-gpu: minimum tasks for each of the job's GPUs on the step's nodes.
+	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.
 	TasksPerGPU uint16 `wire:"32"`
 	Stdin       string `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's
 	Stdout      string `wire:"30"`
 	Stderr      string `wire:"31"`
 	GPUsFromEnv bool   `wire:"33"` // Gres.PerJob came from the environment, not the command line
 	Ports       int32  `wire:"34"` // number of ports to reserve, or PortsByTasks
+	Interactive bool   `wire:"90"` // create job.InteractiveStep, which holds no resources
+	// Queue stores a step that has to wait as pending, and returns a grant without nodes.
+	Queue bool `wire:"85"`
+	// Dequeue starts the pending step Step instead of creating one.
+	Dequeue bool `wire:"86"`
+	// OwnJob is set if srun created the job for this step. The step then takes its GRES counts from
+	// the job's request.
+	OwnJob bool `wire:"80"`
+	// AllGRES gives the step all of the job's GRES on its nodes (--external-launcher).
+	AllGRES bool `wire:"81"`
 }
 
 // CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
@@ -141,13 +151,34 @@ type Grant struct {
 	Tasks    uint32      `wire:"7"` // total over all nodes
 	Nodes    []GrantNode `wire:"8"`
 	Hidden   bool        `wire:"9"`
-	Attach   bool        `wire:"10"` // permits only attaching to the step's output
+	Attach   bool        `wire:"10"` // permits only attaching to the step's input and output
 	GPUBind  string      `wire:"11"` // --gpu-bind; "" binds according to GrantNode.PerTask
 	KillWait uint32      `wire:"12"` // seconds between SIGTERM and SIGKILL
 	Prolog   string      `wire:"13"` // site program that srun runs before the step; "" for none
 	Epilog   string      `wire:"14"` // site program that srun runs after the step; "" for none
 	MPI      string      `wire:"15"` // default for --mpi; "" for none
 	Ports    job.Ports   `wire:"16"` // reserved for the step
+	JobInfo  GrantJob    `wire:"80"`
+
+	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
+	KillOnBadExit bool   `wire:"85"`
+	WaitTime      uint32 `wire:"86"`
+	OOMKillStep   bool   `wire:"87"`
+}
+
+// GrantJob describes a job at the time when one of its steps is created, for the environment of the
+// step's tasks.
+type GrantJob struct {
+	SLUID     uint64   `wire:"1"`
+	GID       uint32   `wire:"2"`
+	User      string   `wire:"3"`
+	Group     string   `wire:"4"`
+	Partition string   `wire:"5"`
+	Account   string   `wire:"6"`
+	QOS       string   `wire:"7"`
+	Licenses  string   `wire:"8"`
+	Start     job.Time `wire:"9"`
+	End       job.Time `wire:"10"` // 0 if the job has no time limit
 }
 
 // GrantNode is one node's share of a step.
@@ -158,9 +189,10 @@ type GrantNode struct {
 	CPUs      uint32          `wire:"4"`
 	MemoryMB  uint64          `wire:"5"`
 	Devices   []job.GRESShare `wire:"6"`
-	PerTask   []job.GRESShare `wire:"7"` // GRES for each task; empty gives every task all of Devices
-	Cores     *bitset.Set     `wire:"8"` // cores on the node; nil means the job's cores
-	Preferred []string        `wire:"9"` // host:port pairs from cluster.toml, tried before Address
+	PerTask   []job.GRESShare `wire:"7"`  // GRES for each task; empty gives every task all of Devices
+	Cores     *bitset.Set     `wire:"8"`  // cores on the node; nil means the job's cores
+	Preferred []string        `wire:"9"`  // host:port pairs from cluster.toml, tried before Address
+	X11       bool            `wire:"90"` // the job's --x11 selects this node
 }
 
 // Route returns all of the node's addresses, comma-separated, in order of preference.
@@ -177,6 +209,11 @@ type StepEndRequest struct {
 	Signal   uint8            `wire:"5"`
 	Usage    job.Usage        `wire:"6"`
 	Ranges   []job.UsageRange `wire:"7"` // ranges of task usage; Node is an index into Grant.Nodes
+}
+
+// StepEndReply names the nodes of the step that failed while it ran.
+type StepEndReply struct {
+	FailedNodes []string `wire:"1"`
 }
 
 // Add merges one task's exit status and usage into r. node is an index into Grant.Nodes.
@@ -255,6 +292,13 @@ type StepStart struct {
 	// failed task ends immediately instead.
 	WaitForChildren bool `wire:"41"`
 	KillOnBadExit   bool `wire:"42"`
+	// NoKill lets the step continue when one of its nodes fails.
+	NoKill bool `wire:"85"`
+	// OOMKillStep kills all of a node's tasks when any process of the step is killed for memory.
+	OOMKillStep bool `wire:"86"`
+
+	// X11Nodes lists the nodes, as indexes into Grant.Nodes, whose tasks get a forwarded display.
+	X11Nodes []uint32 `wire:"90"`
 
 	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
 	// program started by MPI_Comm_spawn.
@@ -318,10 +362,11 @@ type StepInput struct {
 	EndReason  uint8  `wire:"6"`  // why Signal terminates the step; reported in its output
 	Fence      *Fence `wire:"7"`  // MPI key-value exchange
 	Offset     uint64 `wire:"8"`  // offset of Data in the input stream
-	Node       uint32 `wire:"9"`  // index of the node that Ack refers to
+	Node       uint32 `wire:"9"`  // index of the node that Ack and X11 refer to
 	Ack        uint64 `wire:"10"` // srun has received Node's events up to this sequence number
 	ClientGone bool   `wire:"11"` // srun has exited; terminate the tasks
 	Widen      bool   `wire:"12"` // input is stalled; srun requests WideInputWindow
+	X11        []byte `wire:"90"` // frame of the X11 tunnel to Node
 }
 
 // Values of StepInput.EndReason.
@@ -346,6 +391,8 @@ type StepEvent struct {
 	Seq           uint64       `wire:"12"` // per-node sequence number; 0 for an unsequenced event
 	Reconnected   bool         `wire:"13"` // the node was reconnected; resend its unconsumed input
 	Widened       bool         `wire:"14"` // the node accepts WideInputWindow
+	X11           []byte       `wire:"90"` // frame of the node's X11 tunnel
+	NodeFailed    bool         `wire:"85"` // the controllers have declared the node failed
 }
 
 // TaskUsage is the current resource usage of a running task, summed over its processes.

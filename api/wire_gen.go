@@ -22,6 +22,7 @@ func (a *AccountingChangeReply) Code(coder *wire.Coder) {
 	coder.String(1, &a.Text)
 	coder.Bool(2, &a.NothingChanged)
 	coder.Bool(3, &a.UpToDate)
+	coder.String(100, &a.Warning)
 }
 
 // Code implements wire.Message.
@@ -324,6 +325,13 @@ func (f *Failure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FailureWatch) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.Attempt)
+	wire.Uint(coder, 2, &f.Step)
+	wire.Uint(coder, 3, &f.Known)
+}
+
+// Code implements wire.Message.
 func (f *Fence) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &f.Pairs)
 	coder.String(2, &f.Name)
@@ -359,6 +367,24 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	wire.Struct(coder, 80, &g.JobInfo)
+	coder.Bool(85, &g.KillOnBadExit)
+	wire.Uint(coder, 86, &g.WaitTime)
+	coder.Bool(87, &g.OOMKillStep)
+}
+
+// Code implements wire.Message.
+func (g *GrantJob) Code(coder *wire.Coder) {
+	coder.Uint64(1, &g.SLUID)
+	wire.Uint(coder, 2, &g.GID)
+	coder.String(3, &g.User)
+	coder.String(4, &g.Group)
+	coder.String(5, &g.Partition)
+	coder.String(6, &g.Account)
+	coder.String(7, &g.QOS)
+	coder.String(8, &g.Licenses)
+	wire.Int(coder, 9, &g.Start)
+	wire.Int(coder, 10, &g.End)
 }
 
 // Code implements wire.Message.
@@ -372,6 +398,7 @@ func (g *GrantNode) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &g.PerTask)
 	wire.Pointer(coder, 8, &g.Cores)
 	wire.Texts(coder, 9, &g.Preferred)
+	coder.Bool(90, &g.X11)
 }
 
 // Code implements wire.Message.
@@ -491,6 +518,8 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
+	coder.Uint64(100, &j.ResizedSLUID)
+	wire.Struct(coder, 105, &j.GPUDefaults)
 }
 
 // Code implements wire.Message.
@@ -639,6 +668,10 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(35, &n.Owner)
 	wire.Uint(coder, 36, &n.OwnerUID)
 	wire.Texts(coder, 37, &n.GRESUsed.Details)
+	wire.Texts(coder, 105, &n.NoConsume)
+	coder.String(106, &n.CPUBind)
+	coder.String(107, &n.InstanceID)
+	coder.String(108, &n.InstanceType)
 }
 
 // Code implements wire.Message.
@@ -761,6 +794,8 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(30, &p.Alternate)
 	wire.Texts(coder, 31, &p.NodeNames)
 	coder.String(32, &p.Billing)
+	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.String(106, &p.CPUBind)
 }
 
 // Code implements wire.Message.
@@ -825,6 +860,7 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, &r.GRES)
 	wire.Slice(coder, 18, &r.Parts)
 	wire.Uint(coder, 19, &r.MaxStartDelay)
+	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 
 // Code implements wire.Message.
@@ -914,6 +950,11 @@ func (s *StatsUser) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *StepEndReply) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &s.FailedNodes)
+}
+
+// Code implements wire.Message.
 func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.Job)
 	wire.Uint(coder, 2, &s.Attempt)
@@ -940,6 +981,8 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Uint64(12, &s.Seq)
 	coder.Bool(13, &s.Reconnected)
 	coder.Bool(14, &s.Widened)
+	coder.Bool(85, &s.NodeFailed)
+	coder.Bytes(90, &s.X11)
 }
 
 // Code implements wire.Message.
@@ -956,6 +999,7 @@ func (s *StepInput) Code(coder *wire.Coder) {
 	coder.Uint64(10, &s.Ack)
 	coder.Bool(11, &s.ClientGone)
 	coder.Bool(12, &s.Widen)
+	coder.Bytes(90, &s.X11)
 }
 
 // Code implements wire.Message.
@@ -1010,6 +1054,11 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 32, &s.TasksPerGPU)
 	coder.Bool(33, &s.GPUsFromEnv)
 	wire.Int(coder, 34, &s.Ports)
+	coder.Bool(80, &s.OwnJob)
+	coder.Bool(81, &s.AllGRES)
+	coder.Bool(85, &s.Queue)
+	coder.Bool(86, &s.Dequeue)
+	coder.Bool(90, &s.Interactive)
 }
 
 // Code implements wire.Message.
@@ -1065,6 +1114,9 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(40, &s.Unbuffered)
 	coder.Bool(41, &s.WaitForChildren)
 	coder.Bool(42, &s.KillOnBadExit)
+	coder.Bool(85, &s.NoKill)
+	coder.Bool(86, &s.OOMKillStep)
+	wire.Ints(coder, 90, &s.X11Nodes)
 }
 
 // Code implements wire.Message.
@@ -1084,6 +1136,7 @@ func (s *SubmitReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &s.Messages)
 	coder.String(3, &s.Cluster)
 	wire.Struct(coder, 4, &s.Test)
+	coder.String(90, &s.InteractiveStepOptions)
 }
 
 // Code implements wire.Message.
@@ -1334,6 +1387,7 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.Bool(3, &w.Known)
 	wire.Uint(coder, 4, &w.State)
 	coder.String(5, &w.Notice)
+	wire.Texts(coder, 85, &w.FailedNodes)
 }
 
 // Code implements wire.Message.
@@ -1342,6 +1396,7 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 	coder.Bool(2, &w.Start)
 	coder.Bool(3, &w.Notices)
 	coder.Bool(4, &w.Steps)
+	wire.Pointer(coder, 85, &w.Failures)
 }
 
 // Code implements wire.Message.

@@ -32,30 +32,42 @@ func (b *builder) build() *File {
 		Name:     s.Name,
 		TimeZone: s.TimeZone,
 		Timers: partition.Timers{
-			KillWait:             uint32(s.Timers.KillWait),
-			MinJobAge:            uint32(s.Timers.MinJobAge),
-			NodeTimeout:          uint32(s.Timers.NodeTimeout),
-			NotRespondingTimeout: uint32(s.Timers.UnresponsiveTimeout),
-			HeartbeatInterval:    uint32(s.Timers.Heartbeat),
-			OverTimeLimit:        s.Timers.OverTimeLimit,
-			SampleInterval:       uint32(s.Timers.SampleInterval),
-			BatchStartTimeout:    uint32(s.Timers.BatchStartTimeout),
-			Lease:                uint32(s.Timers.Lease),
-			RebootTimeout:        uint32(s.Timers.RebootTimeout),
+			KillWait:              uint32(s.Timers.KillWait),
+			WaitTime:              uint32(s.Timers.WaitTime),
+			UnkillableStepTimeout: uint32(s.Timers.UnkillableStepTimeout),
+			MinJobAge:             uint32(s.Timers.MinJobAge),
+			NodeTimeout:           uint32(s.Timers.NodeTimeout),
+			NotRespondingTimeout:  uint32(s.Timers.UnresponsiveTimeout),
+			HeartbeatInterval:     uint32(s.Timers.Heartbeat),
+			OverTimeLimit:         s.Timers.OverTimeLimit,
+			SampleInterval:        uint32(s.Timers.SampleInterval),
+			BatchStartTimeout:     uint32(s.Timers.BatchStartTimeout),
+			Lease:                 uint32(s.Timers.Lease),
+			RebootTimeout:         uint32(s.Timers.RebootTimeout),
 		},
 		Programs: partition.Programs{
-			Prolog:     b.absolutePath("programs", "prolog", s.Programs.Prolog),
-			Epilog:     b.absolutePath("programs", "epilog", s.Programs.Epilog),
-			Timeout:    uint32(s.Programs.Timeout),
-			TaskProlog: b.absolutePath("programs", "task_prolog", s.Programs.TaskProlog),
-			TaskEpilog: b.absolutePath("programs", "task_epilog", s.Programs.TaskEpilog),
-			SrunProlog: b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
-			SrunEpilog: b.absolutePath("programs", "srun_epilog", s.Programs.SrunEpilog),
-			Reboot:     b.absolutePath("programs", "reboot", s.Programs.Reboot),
+			Prolog:          b.programPatterns("prolog", s.Programs.Prolog),
+			Epilog:          b.programPatterns("epilog", s.Programs.Epilog),
+			PrologSlurmctld: b.programList("prolog_slurmctld", s.Programs.PrologSlurmctld),
+			EpilogSlurmctld: b.programList("epilog_slurmctld", s.Programs.EpilogSlurmctld),
+			Timeout:         uint32(s.Programs.Timeout),
+			TaskProlog:      b.absolutePath("programs", "task_prolog", s.Programs.TaskProlog),
+			TaskEpilog:      b.absolutePath("programs", "task_epilog", s.Programs.TaskEpilog),
+			SrunProlog:      b.absolutePath("programs", "srun_prolog", s.Programs.SrunProlog),
+			SrunEpilog:      b.absolutePath("programs", "srun_epilog", s.Programs.SrunEpilog),
+			Reboot:          b.absolutePath("programs", "reboot", s.Programs.Reboot),
+
+			UseInteractiveStep:     s.Programs.UseInteractiveStep,
+			InteractiveStepOptions: s.Programs.InteractiveStepOptions,
+
+			UnkillableStep: b.absolutePath("programs", "unkillable_step_program", s.Programs.UnkillableStep),
 		},
 	}
 	if mpi := b.oneOf("programs", "mpi", s.Programs.MPI, "none", "pmi2", "pmix"); mpi != "none" {
 		b.file.Cluster.Programs.MPI = mpi
+	}
+	if s.Programs.UseInteractiveStep && s.Programs.InteractiveStepOptions == "" {
+		b.fail("programs.interactive_step_options", "interactive_step_options must not be empty if use_interactive_step is set")
 	}
 	b.file.Cluster.Programs.Ports = b.stepPorts(s.Programs.Ports)
 	b.checkName("name", "cluster", s.Name)
@@ -124,6 +136,9 @@ func (b *builder) checkTimers() {
 	if t.Lease < 2 || uint64(t.Lease)*1000 < 3*uint64(t.HeartbeatInterval) {
 		b.fail("timers.lease", "lease: %d s; want at least 2 s and three heartbeats of %d ms, or jobs would be frozen needlessly", t.Lease, t.HeartbeatInterval)
 	}
+	if t.UnkillableStepTimeout == 0 {
+		b.fail("timers.unkillable_step_timeout", "unkillable_step_timeout: want at least 1s; with 0, killing a job could drain its nodes")
+	}
 	if t.NodeTimeout < t.NotRespondingTimeout {
 		b.fail("timers.node_timeout", "node_timeout: %d s is less than unresponsive_timeout (%d s)", t.NodeTimeout, t.NotRespondingTimeout)
 	}
@@ -132,7 +147,9 @@ func (b *builder) checkTimers() {
 // checkPrograms rejects zero timeouts for configured programs. A prolog or epilog without any time
 // to run would fail for every job and drain all nodes.
 func (b *builder) checkPrograms() {
-	if p := b.file.Cluster.Programs; p.Timeout == 0 && p.Prolog+p.Epilog+p.TaskEpilog != "" {
+	p := &b.file.Cluster.Programs
+	programs := len(p.Prolog) + len(p.Epilog) + len(p.PrologSlurmctld) + len(p.EpilogSlurmctld)
+	if p.Timeout == 0 && (programs > 0 || p.TaskEpilog != "") {
 		b.fail("programs.prolog_epilog_timeout", "prolog_epilog_timeout: want at least 1s when a prolog or epilog is set")
 	}
 	if b.file.Cluster.Programs.Reboot != "" && b.file.Cluster.Timers.RebootTimeout == 0 {

@@ -39,7 +39,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.checkScratchBase(path, "scratch", scratch)
 	}
 	for _, f := range n.Features {
-		b.checkName(path+".features", "feature", f)
+		b.checkFeature(path+".features", f)
 	}
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
@@ -128,12 +128,21 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 	}
 	used := map[string]int{}
 	for _, text := range n.GRES {
-		item, err := parseGRESItem(text)
+		plain, noConsume := gres.CutNoConsume(text)
+		item, err := parseGRESItem(plain)
 		if err != nil {
 			b.fail(path+".gres", "gres: %v", err)
 			continue
 		}
-		if !b.hasVisibilityVariable(item) && files[item.Name] == nil || item.Name == gres.Shard {
+		countedOnly := !b.hasVisibilityVariable(item) && files[item.Name] == nil
+		switch {
+		case !noConsume || slices.Contains(inv.NoConsume, item.Name):
+		case !countedOnly || item.Name == gres.Shard || item.Name == gres.HugePages:
+			b.fail(path+".gres", "gres: %s: no_consume does not apply to devices, shards or huge pages; to share GPUs, declare shards", describe(text))
+		default:
+			inv.NoConsume = append(inv.NoConsume, item.Name)
+		}
+		if countedOnly || item.Name == gres.Shard {
 			inv.Counts = append(inv.Counts, item)
 			continue
 		}
@@ -254,4 +263,13 @@ func (b *builder) partitionNodes(path string, p *partitionTable) string {
 		}
 	}
 	return p.Nodes
+}
+
+// checkFeature checks that a feature can be named in --constraint. Sites use punctuation in
+// features, as in GPU_MEM:80GB.
+func (b *builder) checkFeature(path, name string) {
+	const punctuation = "-_.:=+/@%#~^"
+	if name == "" || len(name) > 64 || !hasOnly(name, alphanumerics+punctuation) {
+		b.fail(path, "feature name %s: want 1 to 64 letters, digits and characters of %s", describe(name), punctuation)
+	}
 }

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"cmp"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,9 +20,15 @@ func rlimitNames() []string {
 
 func (b *builder) buildPolicy() {
 	p := b.schema.Policy
+	requeueExit, _ := p.RequeueExit.expand() // validated when decoded
+	requeueExitHold, _ := p.RequeueExitHold.expand()
 	b.file.Cluster.Policy = partition.Policy{
 		EnforcePartLimits: b.oneOf("policy", "enforce_part_limits", p.PartLimits, "NO", "ANY", "ALL"),
 		Requeue:           p.Requeue,
+		KillOnBadExit:     p.KillOnBadExit,
+		OOMKillStep:       p.OOMKillStep,
+		RequeueExit:       requeueExit,
+		RequeueExitHold:   requeueExitHold,
 		AllocCores:        p.AllocCores,
 		TrackMemory:       p.TrackMemory,
 		Enforce:           b.eachOneOf("policy", "enforce", p.Enforce, "associations", "limits", "qos", "safe", "wckeys"),
@@ -32,10 +39,12 @@ func (b *builder) buildPolicy() {
 		Priority:          b.priority(),
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
+		SignalChildren:    b.schema.Policy.SignalChildren,
 		OrderClasses:      b.orderClasses(p.OrderClasses),
 		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
+		GPUDefaults:       job.GPUDefaults{CPUs: p.DefCPUPerGPU, MemoryMB: uint64(p.DefMemPerGPU)},
 		GRES:              b.gresPolicy(),
 		CompletionFile:    b.absolutePath("policy", "completion_file", p.CompletionFile),
 		CompletionProgram: b.absolutePath("policy", "completion_program", p.CompletionProgram),
@@ -72,7 +81,7 @@ func (b *builder) preemption() partition.Preemption {
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
 	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
-	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority}
+	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority, SendUserSignal: p.SendUserSignal}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}
@@ -88,6 +97,27 @@ func (b *builder) absolutePath(path, key, name string) string {
 		b.fail(path+"."+key, "%s: %s: want an absolute path or an empty string", key, describe(name))
 	}
 	return name
+}
+
+// programList validates a list of programs in [programs], and drops empty entries.
+func (b *builder) programList(key string, names []string) []string {
+	var programs []string
+	for _, name := range names {
+		if name != "" {
+			programs = append(programs, b.absolutePath("programs", key, name))
+		}
+	}
+	return programs
+}
+
+// programPatterns is like programList for a list that may contain glob patterns.
+func (b *builder) programPatterns(key string, patterns []string) []string {
+	for _, pattern := range patterns {
+		if _, err := path.Match(pattern, ""); err != nil {
+			b.fail("programs."+key, "%s: %s: invalid glob pattern", key, describe(pattern))
+		}
+	}
+	return b.programList(key, patterns)
 }
 
 // overSubscribe validates a partition's oversubscribe value and returns its canonical form.
@@ -270,6 +300,7 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 		JobFactor:      p.JobFactor,
 		DefMemory:      b.memoryLimit(path, "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:      b.memoryLimit(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
+		GPUDefaults:    job.GPUDefaults{CPUs: p.DefCPUPerGPU, MemoryMB: uint64(p.DefMemPerGPU)},
 		MaxCPUsPerNode: p.MaxCPUsNode,
 		OverSubscribe:  b.overSubscribe(path, p.OverSubscribe),
 		AllowAccounts:  p.AllowAccounts,

@@ -57,7 +57,7 @@ type nodeTable struct {
 	Threads   count             `toml:"threads" default:"1" doc:"Hardware threads per core."`
 	Memory    megabytes         `toml:"memory" doc:"Memory available to jobs, in MB or as a size such as 4000M or 64G (RealMemory). Required."`
 	TmpDisk   megabytes         `toml:"tmp_disk" default:"0" doc:"Temporary disk space available to jobs (TmpDisk)."`
-	GRES      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests."`
+	GRES      []string          `toml:"gres" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G or T suffix multiplies the count by a power of 1024. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests. With no_consume before the count, as in bandwidth:lustre:no_consume:4G, a job needs a node that has the requested count but uses none of it (Gres)."`
 	Devices   map[string]string `toml:"devices" doc:"Device files for each GRES name, in index order: { gpu = \"/dev/nvidia[0-7]\" }."`
 	NICs      map[string]string `toml:"nics" doc:"NICs by role (fabric, storage or control), named as in muster gres show: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Multi-node jobs get GPUs near fabric NICs, and only fabric NICs are reported to jobs. Roles left out are inferred from where the NICs are attached."`
 	Features  []string          `toml:"features" doc:"Features that jobs can request with --constraint."`
@@ -81,6 +81,8 @@ type partitionTable struct {
 	JobFactor     uint16     `toml:"priority_job_factor" default:"1" doc:"The partition's factor in the multifactor priority."`
 	DefMemPerCPU  megabytes  `toml:"def_mem_per_cpu" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	DefMemPerNode megabytes  `toml:"def_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
+	DefCPUPerGPU  uint16     `toml:"def_cpu_per_gpu" default:"0" doc:"If not 0, overrides the [policy] key of the same name for this partition (DefCpuPerGPU)."`
+	DefMemPerGPU  megabytes  `toml:"def_mem_per_gpu" default:"0" doc:"If not 0, overrides the [policy] key of the same name for this partition (DefMemPerGPU)."`
 	MaxMemPerCPU  megabytes  `toml:"max_mem_per_cpu" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	MaxMemPerNode megabytes  `toml:"max_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	MaxCPUsNode   uint32     `toml:"max_cpus_per_node" default:"0" doc:"Maximum CPUs per node that this partition's jobs may use; 0 means no limit."`
@@ -96,7 +98,7 @@ type partitionTable struct {
 	DisableRoot   bool       `toml:"disable_root_jobs" default:"false" doc:"Root may not run jobs in the partition."`
 	Topology      string     `toml:"topology" doc:"Topology used to select nodes, as named in [[switch]] or [[block]] tables. If unset, the network is treated as flat."`
 	PreemptMode   string     `toml:"preempt_mode" doc:"How this partition's jobs are preempted: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Defaults to the [policy] setting."`
-	GraceTime     seconds    `toml:"grace_time" default:"0" doc:"Time between notifying a preempted job (SIGCONT, SIGTERM) and SIGKILL; 0 means [timers] kill_wait (GraceTime)."`
+	GraceTime     seconds    `toml:"grace_time" default:"0" doc:"Time that a preempted job keeps running after its tasks have received SIGTERM. It is then terminated like a canceled job (GraceTime)."`
 	LLN           bool       `toml:"lln" default:"false" doc:"Prefer the least loaded nodes (LLN)."`
 	QOS           string     `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). A QOS that does not exist in sacctmgr imposes no limits."`
 	Billing       []string   `toml:"tres_billing_weights" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). If unset, jobs are billed for their CPUs."`
@@ -156,29 +158,36 @@ type submitTable struct {
 }
 
 type timersTable struct {
-	KillWait            seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
-	MinJobAge           seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
-	NodeTimeout         seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
-	UnresponsiveTimeout seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
-	Heartbeat           millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
-	Lease               seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
-	OverTimeLimit       uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
-	SampleInterval      seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
-	RebootTimeout       seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
-	BatchStartTimeout   seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
+	KillWait              seconds `toml:"kill_wait" default:"30s" doc:"Time between SIGTERM and SIGKILL when a job is terminated (KillWait)."`
+	WaitTime              seconds `toml:"wait_time" default:"0" doc:"Time after the first task of a step exits at which srun kills the remaining tasks; 0 means never (WaitTime). srun --wait overrides it."`
+	UnkillableStepTimeout seconds `toml:"unkillable_step_timeout" default:"60s" doc:"Time that the processes of a job or step may survive SIGKILL. After that, the node is drained with the reason Kill task failed, and [programs] unkillable_step_program runs (UnkillableStepTimeout). The job's resources stay allocated until the processes exit."`
+	MinJobAge             seconds `toml:"min_job_age" default:"5m" doc:"How long a finished job remains visible to squeue and scontrol (MinJobAge)."`
+	NodeTimeout           seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
+	UnresponsiveTimeout   seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
+	Heartbeat             millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
+	Lease                 seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
+	OverTimeLimit         uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
+	SampleInterval        seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
+	RebootTimeout         seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`
+	BatchStartTimeout     seconds `toml:"batch_start_timeout" default:"10s" doc:"Time allowed for a batch script to start (BatchStartTimeout)." unimplemented:"launch monitoring"`
 }
 
 type programsTable struct {
-	Prolog     string  `toml:"prolog" doc:"Program run on each node of a job before the job's first process (Prolog). It runs as noded's user, with SLURM_ variables describing the job and none of the user's environment. If it fails, the node is drained and the job is requeued and held. It may run again if noded restarts in the meantime."`
-	Epilog     string  `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until it exits. If it fails, the node is drained."`
-	Timeout    seconds `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of the prolog and of the epilog. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
-	TaskProlog string  `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
-	TaskEpilog string  `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
-	SrunProlog string  `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
-	SrunEpilog string  `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
-	Ports      string  `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
-	MPI        string  `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
-	Reboot     string  `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	Prolog                 []string `toml:"prolog" doc:"Program, or list of programs, run on each node of a job before the job's first process (Prolog). An entry may be a glob pattern such as /etc/muster/prolog.d/*, whose matches run in reverse alphabetical order. Programs run as noded's user, with SLURM_ variables describing the job and none of the user's environment. If one fails or an entry matches nothing, no more are run, the node is drained and the job is requeued and held. They may run again if noded restarts in the meantime."`
+	Epilog                 []string `toml:"epilog" doc:"Like prolog, but run after the job's last process (Epilog). The node is not given to other jobs until the programs exit. If one fails, the node is drained."`
+	PrologSlurmctld        []string `toml:"prolog_slurmctld" doc:"Program, or list of programs, that the leader runs as the controller's user when a job starts (PrologSlurmctld). The job is CONFIGURING until they exit. If one fails, a batch job is requeued, and a job that cannot be requeued is canceled. They must exist on every controller, and run again if the leader changes in the meantime."`
+	EpilogSlurmctld        []string `toml:"epilog_slurmctld" doc:"Like prolog_slurmctld, but run when a job ends or is requeued (EpilogSlurmctld). The job is COMPLETING until the programs exit. A failure is only logged."`
+	Timeout                seconds  `toml:"prolog_epilog_timeout" default:"5m" doc:"Maximum run time of each prolog and epilog, on nodes and controllers. A program that exceeds it is killed and counts as failed (PrologEpilogTimeout)."`
+	TaskProlog             string   `toml:"task_prolog" doc:"Program run before each task and batch script, with its user, working directory, environment and cgroup (TaskProlog). Output lines of the form export NAME=value and unset NAME change the task's environment, and print TEXT writes to the task's output. If the program fails, the task exits with its exit code."`
+	TaskEpilog             string   `toml:"task_epilog" doc:"Program run as the job's user after each task and batch script (TaskEpilog). Its output is discarded, and it is killed after prolog_epilog_timeout."`
+	SrunProlog             string   `toml:"srun_prolog" doc:"Program that srun runs before a step, as the calling user and on srun's host (SrunProlog). srun --prolog overrides it."`
+	SrunEpilog             string   `toml:"srun_epilog" doc:"Like srun_prolog, but run after a step (SrunEpilog)."`
+	Ports                  string   `toml:"ports" doc:"Port range, such as 12000-12999, from which srun --resv-ports reserves ports (MpiParams=ports=). Choose ports that nothing else on the nodes uses."`
+	MPI                    string   `toml:"mpi" default:"none" doc:"MPI launch protocol used when srun has no --mpi: none, pmi2 or pmix (MpiDefault). With pmi2 or pmix, every step runs one extra process per node, even if it is not an MPI program."`
+	UseInteractiveStep     bool     `toml:"use_interactive_step" default:"false" doc:"Whether salloc without a command starts the shell on the job's first node instead of the local host (LaunchParameters=use_interactive_step). The shell's step holds no resources, so srun in it can use the whole allocation."`
+	InteractiveStepOptions string   `toml:"interactive_step_options" default:"--interactive --preserve-env --pty $SHELL" doc:"Arguments of the srun that starts the shell if use_interactive_step is set, expanded by /bin/sh (InteractiveStepOptions)."`
+	Reboot                 string   `toml:"reboot" doc:"Program that reboots the node, such as /sbin/reboot, run as noded's user (RebootProgram). Without it, scontrol reboot and jobs with --reboot are rejected."`
+	UnkillableStep         string   `toml:"unkillable_step_program" doc:"Program run on a node, as noded's user, once for each step whose processes outlast [timers] unkillable_step_timeout (UnkillableStepProgram). It gets SLURM_JOB_ID, SLURM_JOB_SLUID and SLURM_STEP_ID, and is killed after five minutes."`
 }
 
 type scratchTable struct {
@@ -206,10 +215,16 @@ type limitsTable struct {
 type policyTable struct {
 	DefMemPerCPU      megabytes `toml:"def_mem_per_cpu" default:"0" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
 	DefMemPerNode     megabytes `toml:"def_mem_per_node" default:"0" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
+	DefCPUPerGPU      uint16    `toml:"def_cpu_per_gpu" default:"0" doc:"CPUs for each GPU of a job that requests GPUs without --cpus-per-task, --cpus-per-gpu or --ntasks-per-gpu. 0 disables it (DefCpuPerGPU)."`
+	DefMemPerGPU      megabytes `toml:"def_mem_per_gpu" default:"0" doc:"Memory for each GPU of a job that requests GPUs but no memory. For such a job it takes precedence over def_mem_per_cpu and def_mem_per_node, even those of a partition. 0 disables it (DefMemPerGPU)."`
 	MaxMemPerCPU      megabytes `toml:"max_mem_per_cpu" default:"0" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem or --mem-per-cpu gets more CPUs, and --mem=0 gets this much for each CPU. It does not apply to --mem-per-gpu."`
 	MaxMemPerNode     megabytes `toml:"max_mem_per_node" default:"0" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
 	PartLimits        string    `toml:"enforce_part_limits" default:"NO" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	Requeue           bool      `toml:"requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
+	KillOnBadExit     bool      `toml:"kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
+	OOMKillStep       bool      `toml:"oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
+	RequeueExit       exitCodes `toml:"requeue_exit" doc:"Exit codes of a batch script that requeue the job, such as 99, [85, 99] or \"1-9,18\" (RequeueExit). It can start again after two minutes. Canceled jobs and jobs with --no-requeue are exempt."`
+	RequeueExitHold   exitCodes `toml:"requeue_exit_hold" doc:"Like requeue_exit, but the job is held in the state SPECIAL_EXIT until its owner releases it (RequeueExitHold)."`
 	AllocCores        bool      `toml:"allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	TrackMemory       bool      `toml:"track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
 	Enforce           []string  `toml:"enforce" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
@@ -219,6 +234,8 @@ type policyTable struct {
 	Preempt           string    `toml:"preempt" default:"none" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`
 	PreemptMode       string    `toml:"preempt_mode" default:"REQUEUE" doc:"How jobs are preempted, unless their QOS or partition overrides it: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Adding WITHIN, as in \"REQUEUE,WITHIN\", also lets a job preempt lower-priority jobs of its own QOS. Adding PRIORITY prevents a job from preempting jobs of higher priority. Jobs that cannot be requeued are canceled. Suspended jobs release only their cores, keep their memory and GRES, and resume when the preempting job ends."`
 	PreemptExempt     seconds   `toml:"preempt_exempt_time" default:"0" doc:"Minimum time that a job runs before it can be preempted (PreemptExemptTime)."`
+	SendUserSignal    bool      `toml:"send_user_signal" default:"false" doc:"Send a preempted job the signal that it requested with --signal, unless it has already received it. At the start of a grace time, that signal replaces SIGTERM (PreemptParameters=send_user_signal)."`
+	SignalChildren    bool      `toml:"signal_children_processes" default:"false" doc:"Send the signals for a task to all processes of its step, and those that terminate or suspend a job to all of its processes. This kills child processes that do not handle them, such as data loader workers (SignalChildrenProcesses in cgroup.conf)."`
 	CompletionFile    string    `toml:"completion_file" doc:"File to which each controller appends one JSON line per finished job; see docs/admin/reports.md for the fields (JobCompType, JobCompLoc). Disabled if empty."`
 	CompletionProgram string    `toml:"completion_program" doc:"Program that the leader runs, as its own user, with batches of those JSON lines on standard input. If it fails, it receives the same lines again (JobCompType=jobcomp/script)."`
 	Prices            []string  `toml:"prices" doc:"Price per hour of each TRES for muster report chargeback, with up to six decimals, such as cpu=0.0125, mem=0.002 (per GiB), gres/gpu=0.8 or billing=0.01. A GRES type with its own price, such as gres/gpu:a100, is not also charged as gres/gpu."`

@@ -1,6 +1,8 @@
 package job
 
 import (
+	"cmp"
+
 	"muster/internal/bitset"
 	"muster/internal/taskset"
 )
@@ -43,6 +45,9 @@ type Job struct {
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`
 	SLUID   uint64 `wire:"23"` // unique for all time; orders jobs by submission or requeue
+	// ResizedSLUID identifies the accounting record that the attempt's latest resize began. It is 0
+	// if the attempt has not been resized.
+	ResizedSLUID uint64 `wire:"100"`
 	// LaunchFailures counts consecutive attempts that failed to launch.
 	LaunchFailures uint8 `wire:"24"`
 	// NodeFaults counts consecutive attempts that a node ended because of a fault of its own.
@@ -61,6 +66,8 @@ type Job struct {
 	// WaitTimes breaks down why the attempt was pending. It is nil if the attempt did not wait or
 	// the reasons are unknown.
 	WaitTimes *WaitTimes `wire:"29"`
+	// EndedAttempt is set if the job was updated while requeuing; see AsRun.
+	EndedAttempt *AttemptSettings `wire:"75"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -195,7 +202,7 @@ type Cancel struct {
 	FinalState State  `wire:"3"` // Cancelled, Timeout, Preempted, NodeFail or Deadline
 	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
 	Reason     Reason `wire:"5"` // reason to record for the attempt
-	Grace      uint32 `wire:"6"` // seconds between the warning signal and SIGKILL; 0 means KillWait
+	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
@@ -216,8 +223,13 @@ type Allocation struct {
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`
-	// Booting is set until all nodes have rebooted for Request.Reboot. Nothing runs before then.
+	// Booting is set until all nodes have rebooted for Request.Reboot and PrologPending is cleared.
+	// Nothing runs before then.
 	Booting bool `wire:"11"`
+	// PrologPending and EpilogPending are set from the start of the attempt until its
+	// PrologSlurmctld or EpilogSlurmctld has exited. The job is COMPLETING until the latter has.
+	PrologPending bool `wire:"75"`
+	EpilogPending bool `wire:"76"`
 	// AdminSuspended is set if a job that is suspended by preemption (Share.PreemptSuspended) was
 	// also suspended explicitly. It then does not resume automatically when its preemptors end.
 	AdminSuspended bool `wire:"12"`
@@ -241,6 +253,14 @@ func (j *Job) HasActiveSteps() bool {
 		}
 	}
 	return false
+}
+
+// AwaitsProlog reports whether the job has started and waits for its PrologSlurmctld.
+func (j *Job) AwaitsProlog() bool { return j.State.IsActive() && j.Alloc.PrologPending }
+
+// AwaitsEpilog reports whether the job's attempt has ended and waits for its EpilogSlurmctld.
+func (j *Job) AwaitsEpilog() bool {
+	return j.State.HasEnded() && j.Alloc != nil && j.Alloc.EpilogPending
 }
 
 // IsUnconfirmed reports whether it is unknown what happened to the job's running attempt during an
@@ -287,7 +307,7 @@ type Share struct {
 type GRESShare struct {
 	Name  string      `wire:"1"`
 	Type  string      `wire:"2"`
-	Count uint64      `wire:"3"`
+	Count uint64      `wire:"3"` // 0 for a non-consumable GRES
 	Index *bitset.Set `wire:"4"` // device indices; nil for a GRES without device files
 }
 
@@ -334,6 +354,11 @@ type Step struct {
 	Stderr      string       `wire:"27"`
 	Ranges      []UsageRange `wire:"28"` // per-task usage by metric; empty for a single-task step
 	Ports       Ports        `wire:"29"` // --resv-ports; exclusive to this step on its nodes
+	TRES        *StepTRES    `wire:"80"` // nil if the step requested and inherited nothing to show
+	// FailedNodes are those of Nodes that failed while the step ran, in order of failure.
+	FailedNodes []NodeID `wire:"85"`
+	// QueueKey is equal for pending steps (srun --async) that request the same resources.
+	QueueKey uint64 `wire:"86"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have
@@ -381,3 +406,10 @@ func (j *Job) IsUnlistedTask() bool {
 
 // IsHeld reports whether the job is held by its user or by an administrator.
 func (h Hold) IsHeld() bool { return h != NotHeld }
+
+// MaxTasksPerNode is the maximum number of a step's tasks on a node that has fewer CPUs than that
+// (slurm.conf(5), MaxTasksPerNode).
+const MaxTasksPerNode = 512
+
+// RecordSLUID returns the SLUID of the job's accounting record, which is unique among all records.
+func (j *Job) RecordSLUID() uint64 { return cmp.Or(j.ResizedSLUID, j.SLUID) }

@@ -53,11 +53,13 @@ type Request struct {
 	Mail             Mail        `wire:"20"`
 	Cron             Cron        `wire:"28"`
 	Nice             int32       `wire:"21"` // subtracted from the priority
-	SitePriority     uint32      `wire:"22"`
+	SitePriority     int32       `wire:"22"` // SiteFactor; added to the priority
 	Requeue          bool        `wire:"23"` // the job may be requeued; the cluster default is already applied
 	KillOnInvalidDep TriState    `wire:"24"` // --kill-on-invalid-dep
+	OOMKillStep      TriState    `wire:"85"` // --oom-kill-step
 	NoKill           bool        `wire:"25"` // --no-kill: keep running if a node fails
 	Interactive      bool        `wire:"26"` // submitted by salloc or srun, so there is no batch script
+	X11              X11Mode     `wire:"90"` // --x11
 	Reboot           bool        `wire:"30"` // --reboot: reboot the nodes before the job starts
 	QOSByAdmin       bool        `wire:"31"` // an operator set the QOS, so the user needs no access to it
 	Options          []Option    `wire:"27"`
@@ -159,6 +161,13 @@ type GRESRequest struct {
 	Flags      string    `wire:"8"`  // --gres-flags, as given
 	NodeText   string    `wire:"9"`  // PerNode as Slurm displays it; "" if derived from PerNode
 	TaskText   string    `wire:"10"` // --tres-per-task, as given
+	// Implied is set if PerJob's GPUs were not requested but follow from --ntasks-per-gpu.
+	Implied bool `wire:"80"`
+}
+
+// HasCounts reports whether g requests any GRES.
+func (g *GRESRequest) HasCounts() bool {
+	return len(g.PerNode)+len(g.PerJob)+len(g.PerSocket)+len(g.PerTask) > 0
 }
 
 // Validate returns a *gres.SpecError if one of g's lists is malformed.

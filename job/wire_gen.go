@@ -25,6 +25,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 14, &a.ReservationEnd)
 	wire.Int(coder, 20, &a.UnconfirmedSince)
 	wire.Int(coder, 21, &a.ClockLag)
+	coder.Bool(75, &a.PrologPending)
+	coder.Bool(76, &a.EpilogPending)
 }
 
 // Code implements wire.Message.
@@ -43,6 +45,14 @@ func (a *ArrayBounds) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &a.Min)
 	wire.Uint(coder, 3, &a.Max)
 	wire.Uint(coder, 4, &a.Step)
+}
+
+// Code implements wire.Message.
+func (a *AttemptSettings) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Request)
+	coder.String(2, &a.Account)
+	coder.String(3, &a.QOS)
+	wire.Uint(coder, 4, &a.Limit)
 }
 
 // Code implements wire.Message.
@@ -109,6 +119,12 @@ func (f *FileCopy) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (g *GPUDefaults) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &g.CPUs)
+	coder.Uint64(2, &g.MemoryMB)
+}
+
+// Code implements wire.Message.
 func (g *GRESRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, (*[]gres.Item)(&g.PerNode))
 	wire.Slice(coder, 2, (*[]gres.Item)(&g.PerJob))
@@ -120,6 +136,7 @@ func (g *GRESRequest) Code(coder *wire.Coder) {
 	coder.String(8, &g.Flags)
 	coder.String(9, &g.NodeText)
 	coder.String(10, &g.TaskText)
+	coder.Bool(80, &g.Implied)
 }
 
 // Code implements wire.Message.
@@ -171,6 +188,8 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Ints(coder, 30, &j.PriorityOffsets)
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
+	wire.Pointer(coder, 75, &j.EndedAttempt)
+	coder.Uint64(100, &j.ResizedSLUID)
 }
 
 // Code implements wire.Message.
@@ -278,7 +297,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 19, &r.Signal)
 	wire.Struct(coder, 20, &r.Mail)
 	wire.Int(coder, 21, &r.Nice)
-	wire.Uint(coder, 22, &r.SitePriority)
+	wire.Int(coder, 22, &r.SitePriority)
 	coder.Bool(23, &r.Requeue)
 	wire.Uint(coder, 24, &r.KillOnInvalidDep)
 	coder.Bool(25, &r.NoKill)
@@ -288,6 +307,8 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 29, &r.Staging)
 	coder.Bool(30, &r.Reboot)
 	coder.Bool(31, &r.QOSByAdmin)
+	wire.Uint(coder, 85, &r.OOMKillStep)
+	wire.Uint(coder, 90, &r.X11)
 }
 
 // Code implements wire.Message.
@@ -394,6 +415,9 @@ func (s *Step) Code(coder *wire.Coder) {
 	coder.String(27, &s.Stderr)
 	wire.Slice(coder, 28, &s.Ranges)
 	wire.Struct(coder, 29, &s.Ports)
+	wire.Pointer(coder, 80, &s.TRES)
+	wire.Ints(coder, 85, &s.FailedNodes)
+	coder.Uint64(86, &s.QueueKey)
 }
 
 // Code implements wire.Message.
@@ -403,6 +427,17 @@ func (s *StepPart) Code(coder *wire.Coder) {
 	coder.Uint64(3, &s.MemoryMB)
 	wire.Slice(coder, 4, &s.GRES)
 	wire.Pointer(coder, 5, &s.Cores)
+}
+
+// Code implements wire.Message.
+func (s *StepTRES) Code(coder *wire.Coder) {
+	coder.String(1, &s.CPUsPerTRES)
+	coder.String(2, &s.MemoryPerTRES)
+	coder.String(3, &s.Bind)
+	coder.String(4, &s.PerStep)
+	coder.String(5, &s.PerNode)
+	coder.String(6, &s.PerSocket)
+	coder.String(7, &s.PerTask)
 }
 
 // Code implements wire.Message.

@@ -123,17 +123,16 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 	n.inherited = nil
 }
 
-// sweepCgroups removes the idle cgroups that the previous noded process had pooled for future
-// jobs.
+// sweepCgroups removes the cgroups for which the previous noded process left no launch record.
 func (n *Node) sweepCgroups() {
-	if n.pool == nil {
+	if n.tree == nil {
 		return
 	}
 	var used []string
 	for _, r := range n.inherited {
 		used = append(used, r.TrackerID)
 	}
-	for _, name := range n.pool.Sweep(used) {
+	for _, name := range n.tree.Sweep(used) {
 		n.log.Error("cgroup contains processes of an unknown job", "group", name)
 	}
 }
@@ -142,12 +141,10 @@ func (n *Node) sweepCgroups() {
 // shepherd's running processes to their PIDs.
 func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.Welcome, held map[shepherd.Key]int) {
 	k := toKey(r.Launch.Attempt)
-	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules()}
+	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = attemptClock(r.ClockOffsetMS)
+	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)
-	if a.hasLease() && a.tracker != nil {
-		a.tracker.Share() // never released: the shepherd might freeze the cgroup
-	}
 	for _, e := range w.Exits {
 		if e.Key == k {
 			n.attempts[k] = a
@@ -168,12 +165,15 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	case !r.Launch.Batch && !wasStaging:
 		a.state = holding
 		n.attempts[k] = a
+		n.armTimeLimit(ctx, a, a.launch.EndMs)
 	case isHeld:
 		n.attempts[k] = a
 		a.state = starting
 		n.armTimeLimit(ctx, a, a.launch.EndMs)
 		if pid != 0 {
+			a.suspended = false // or handleStarted would send SIGTSTP again
 			n.handleStarted(ctx, shepherd.Process{Key: k, PID: pid})
+			a.suspended = r.Signals.Suspended
 		}
 	case wasStaging, r.Instance == w.Instance:
 		// The shepherd survived but never received the launch, so nothing has run. The leader will

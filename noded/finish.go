@@ -13,6 +13,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/cgroup"
+	"muster/noded/procs"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
@@ -167,21 +168,24 @@ const stepExitTimeout = time.Second
 // still has to receive the exits from the step's other nodes and print them.
 const srunFlushDelay = 100 * time.Millisecond
 
-// runAfterGrace runs f on a worker. If the attempt is being terminated, processes left by its
-// script first get the rest of the time until SIGKILL, so that srun, for example, can report how
-// its tasks ended.
+// runAfterGrace runs f on a worker. If the attempt is being terminated, its steps first get the
+// rest of the time until SIGKILL. The processes left by its script live as long as the steps, so
+// that srun can relay their last output and report how they ended.
 func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
+	if a.tracker == nil || a.ending == nil {
+		n.runWorkerFor(ctx, a, f)
+		return
+	}
+	tasks := n.taskPIDs(a)
 	stepDeadline := time.Now().Add(stepExitTimeout)
 	hadSteps := false
 	var flushDeadline time.Time
 	mustWait := func() bool {
-		if a.timeUntilKill() > 0 {
-			pids, err := a.tracker.PIDs()
-			return err == nil && len(pids) > 0
-		} else if time.Now().After(stepDeadline) {
+		inKillWait := a.timeUntilKill() > 0
+		if !inKillWait && time.Now().After(stepDeadline) {
 			return false
 		}
-		if n.steps.HasSteps(a.key) {
+		if n.steps.HasSteps(a.key) || inKillWait && n.hasRunningSteps(a, tasks) {
 			hadSteps = true
 			return true
 		}
@@ -190,7 +194,7 @@ func (n *Node) runAfterGrace(ctx context.Context, a *attempt, f func()) {
 		}
 		return time.Now().Before(flushDeadline)
 	}
-	if a.tracker == nil || a.ending == nil || !mustWait() {
+	if !mustWait() {
 		n.runWorkerFor(ctx, a, f)
 		return
 	}
@@ -208,6 +212,7 @@ func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
 	if pids, err := a.tracker.PIDs(); err == nil && len(pids) > 0 {
 		n.log.Info("killing processes that outlived their job", "job", a.key.Job, "attempt", a.key.Attempt, "count", len(pids))
 	}
+	a.kills.wholeJob.Store(true)
 	for try := 1; ; try++ {
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		err := a.tracker.Kill(timeoutCtx)
@@ -230,8 +235,7 @@ func (n *Node) killLeftovers(ctx context.Context, a *attempt) error {
 }
 
 // batchUsage returns an attempt's resource usage excluding its steps. It combines the tracker's
-// counters, which cover all processes including steps, with the exit record, which covers only
-// processes that were waited for.
+// counters with the exit record, which covers only processes that were waited for.
 func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 	u := &pb.Usage{
 		UserUs:    o.usage.UserUs,
@@ -242,10 +246,12 @@ func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 		ReadKb:    o.usage.ReadKb,
 		WrittenKb: o.usage.WrittenKb,
 	}
-	if used.UserUS+used.SystemUS > 0 {
-		u.UserUs = max(u.UserUs, used.UserUS-min(used.UserUS, o.steps.UserUs))
-		u.SystemUs = max(u.SystemUs, used.SystemUS-min(used.SystemUS, o.steps.SystemUs))
+	if _, includesSteps := a.tracker.(*procs.Tracker); includesSteps {
+		used.UserUS -= min(used.UserUS, o.steps.UserUs)
+		used.SystemUS -= min(used.SystemUS, o.steps.SystemUs)
 	}
+	u.UserUs = max(u.UserUs, used.UserUS)
+	u.SystemUs = max(u.SystemUs, used.SystemUS)
 	return u
 }
 
@@ -272,10 +278,11 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 // cleanUp runs the epilog, removes the job's scratch directories unless stage-out failed, and
 // sends the attempt's final report. The job's end is reported before the epilog starts.
 func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report, stagedOut bool) {
-	if a.launch.GetPrograms().GetEpilog() != "" && a.prologStarted.Load() {
+	if len(a.launch.GetPrograms().GetEpilog()) > 0 && a.prologStarted.Load() {
 		if r.Ended {
 			n.report(ctx, a, r)
 			r = &pb.Report{Attempt: toPBAttempt(a.key)}
+			a.awaitEpilogEnv(ctx)
 		}
 		if drain := n.runEpilog(ctx, a, o); drain != "" && r.DrainReason == "" {
 			r.DrainReason = drain

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -33,7 +34,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 		return
 	}
 	n.cacheBlobs(l.Script)
-	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules()}
+	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	n.attempts[k] = a
 	n.attemptsChanged = true
@@ -137,7 +138,7 @@ func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
 // allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
 // it, and creates the scratch directories.
 func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
-	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch))
+	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch), a.launch.Batch)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +267,8 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
-		Node: p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
+		GPUDefaults: job.GPUDefaults{CPUs: uint16(info.DefCpusPerGpu), MemoryMB: info.DefMemoryPerGpuMb},
+		Node:        p.cfg.Name, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
 		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, l.EndMs),
 	}
 	for _, node := range l.Nodes {
@@ -357,9 +359,10 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	n.markStarted(a.launch)
 	if r.spec == nil {
 		a.state = holding
+		a.activeSince = time.Now()
 		if a.suspended { // suspended during preparation
 			a.suspended = false
-			n.setSuspended(a, true)
+			n.suspend(ctx, a)
 		}
 	} else {
 		a.state = starting
@@ -382,6 +385,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	}
 	a.state = running
 	a.pid = r.PID
+	a.activeSince = time.Now()
 	n.log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
 	if tracker, ok := a.tracker.(*procs.Tracker); ok {
 		tracker.SetLeader(r.PID)
@@ -404,7 +408,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	a.queuedSignals = nil
 	if a.suspended {
 		a.suspended = false
-		n.setSuspended(a, true)
+		n.suspend(ctx, a)
 	}
 	n.steps.WakeWaiting(a.key)
 }

@@ -45,24 +45,29 @@ type SiteOption struct {
 
 // Timers holds the cluster's timeouts and intervals.
 type Timers struct {
-	KillWait             uint32 `wire:"1"`  // seconds between SIGTERM and SIGKILL
-	MinJobAge            uint32 `wire:"2"`  // seconds a finished job stays in memory
-	NodeTimeout          uint32 `wire:"3"`  // seconds without a heartbeat until a node is down
-	NotRespondingTimeout uint32 `wire:"4"`  // seconds without a heartbeat until a node is NOT_RESPONDING
-	HeartbeatInterval    uint32 `wire:"5"`  // milliseconds between node heartbeats
-	OverTimeLimit        uint32 `wire:"6"`  // OverTimeLimit, minutes
-	SampleInterval       uint32 `wire:"7"`  // seconds between memory usage samples
-	BatchStartTimeout    uint32 `wire:"8"`  // seconds allowed for a batch script to start
-	Lease                uint32 `wire:"9"`  // seconds that FenceLease jobs keep running without the leader
-	RebootTimeout        uint32 `wire:"10"` // ResumeTimeout: seconds allowed for a node to reboot
+	KillWait              uint32 `wire:"1"`  // seconds between SIGTERM and SIGKILL
+	MinJobAge             uint32 `wire:"2"`  // seconds a finished job stays in memory
+	NodeTimeout           uint32 `wire:"3"`  // seconds without a heartbeat until a node is down
+	NotRespondingTimeout  uint32 `wire:"4"`  // seconds without a heartbeat until a node is NOT_RESPONDING
+	HeartbeatInterval     uint32 `wire:"5"`  // milliseconds between node heartbeats
+	OverTimeLimit         uint32 `wire:"6"`  // OverTimeLimit, minutes
+	SampleInterval        uint32 `wire:"7"`  // seconds between memory usage samples
+	BatchStartTimeout     uint32 `wire:"8"`  // seconds allowed for a batch script to start
+	Lease                 uint32 `wire:"9"`  // seconds that FenceLease jobs keep running without the leader
+	RebootTimeout         uint32 `wire:"10"` // ResumeTimeout: seconds allowed for a node to reboot
+	WaitTime              uint32 `wire:"85"` // default for srun --wait, in seconds
+	UnkillableStepTimeout uint32 `wire:"86"` // seconds that processes may survive SIGKILL before their node is drained
 }
 
 // Programs holds the paths of site-provided hooks; an empty path disables a hook. Prolog and
 // Epilog run as the user of noded, normally root.
 type Programs struct {
-	Prolog  string `wire:"1"` // runs on each node before the job's first process
-	Epilog  string `wire:"2"` // runs on each node after the job's last process
-	Timeout uint32 `wire:"3"` // seconds allowed for each of Prolog and Epilog
+	Prolog  []string `wire:"1"` // glob patterns; run on each node before the job's first process
+	Epilog  []string `wire:"2"` // glob patterns; run on each node after the job's last process
+	Timeout uint32   `wire:"3"` // seconds allowed for each prolog and epilog
+
+	PrologSlurmctld []string `wire:"75"` // run by the leader before the job is launched
+	EpilogSlurmctld []string `wire:"76"` // run by the leader when an attempt has ended
 
 	TaskProlog string `wire:"4"` // runs as the job's user before each task and batch script
 	TaskEpilog string `wire:"5"` // runs as the job's user after each task and batch script
@@ -72,7 +77,12 @@ type Programs struct {
 	MPI    string `wire:"8"` // default for srun --mpi; empty means none
 	Reboot string `wire:"9"` // RebootProgram: reboots the node that runs it
 
+	UnkillableStep string `wire:"85"` // runs on a node where processes survive SIGKILL
+
 	Ports job.Ports `wire:"10"` // range that steps may reserve (MpiParams=ports=)
+
+	UseInteractiveStep     bool   `wire:"90"` // salloc without a command runs srun with InteractiveStepOptions
+	InteractiveStepOptions string `wire:"91"` // in shell syntax
 }
 
 // Scratch configures the per-job directories on compute nodes, which are created under
@@ -125,13 +135,17 @@ const (
 
 // Policy holds the cluster-wide scheduling and admission settings.
 type Policy struct {
-	EnforcePartLimits string     `wire:"1"` // NO, ALL, ANY
-	Requeue           bool       `wire:"2"` // JobRequeue: batch jobs may be requeued by default
-	AllocCores        bool       `wire:"3"` // allocate whole cores (CR_Core) instead of single CPUs
-	TrackMemory       bool       `wire:"4"` // memory is a consumable resource (CR_*_Memory)
-	Enforce           []string   `wire:"5"` // AccountingStorageEnforce: associations, limits, qos, safe
-	PropagateExcept   []string   `wire:"6"` // resource limits (ulimits) that jobs do not inherit
+	EnforcePartLimits string     `wire:"1"`  // NO, ALL, ANY
+	Requeue           bool       `wire:"2"`  // JobRequeue: batch jobs may be requeued by default
+	RequeueExit       []uint32   `wire:"75"` // exit codes that requeue a batch job, ascending
+	RequeueExitHold   []uint32   `wire:"76"` // exit codes that requeue it in SPECIAL_EXIT, ascending
+	AllocCores        bool       `wire:"3"`  // allocate whole cores (CR_Core) instead of single CPUs
+	TrackMemory       bool       `wire:"4"`  // memory is a consumable resource (CR_*_Memory)
+	Enforce           []string   `wire:"5"`  // AccountingStorageEnforce: associations, limits, qos, safe
+	PropagateExcept   []string   `wire:"6"`  // resource limits (ulimits) that jobs do not inherit
 	PrivateData       []string   `wire:"7"`
+	KillOnBadExit     bool       `wire:"85"` // default for srun --kill-on-bad-exit
+	OOMKillStep       bool       `wire:"86"` // default for --oom-kill-step
 	Priority          Priority   `wire:"8"`
 	GRES              GRESPolicy `wire:"14"`
 	Preempt           Preemption `wire:"16"`
@@ -142,6 +156,11 @@ type Policy struct {
 	OrderClasses []uint32   `wire:"17"`
 	DefMemory    job.Memory `wire:"10"`
 	MaxMemory    job.Memory `wire:"11"`
+	// SignalChildren sends the signals for a task or batch shell to its descendants as well
+	// (SignalChildrenProcesses).
+	SignalChildren bool `wire:"70"`
+	// GPUDefaults applies to jobs that request GPUs; see GPUDefaultsFor.
+	GPUDefaults job.GPUDefaults `wire:"105"`
 	// Administrators are the users who may change accounts and the configuration, as root may.
 	Administrators []string `wire:"19"`
 	// CompletionFile is a file on each controller that receives one JSON line per finished job.
@@ -158,6 +177,12 @@ type Policy struct {
 	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
 	// declares.
 	ConfigOverrides bool `wire:"23"`
+}
+
+// KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
+// describes, unless srun says otherwise.
+func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
+	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
 }
 
 // Price is the hourly cost of one unit of a TRES: one CPU, GRES, node, license or billing unit, or

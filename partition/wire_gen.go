@@ -3,6 +3,7 @@
 package partition
 
 import (
+	"muster/gres"
 	"muster/internal/wire"
 )
 
@@ -23,6 +24,12 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &c.JobSubmit)
 	wire.Struct(coder, 14, &c.Scratch)
 	wire.Slice(coder, 15, &c.Options)
+}
+
+// Code implements wire.Message.
+func (g *GRESOverride) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, (*[]gres.Item)(&g.Spec))
+	wire.Struct(coder, 2, &g.Full)
 }
 
 // Code implements wire.Message.
@@ -110,6 +117,10 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(41, &n.Scratch)
 	wire.Struct(coder, 42, &n.Reboot)
 	coder.Uint64(50, &n.PendingRestore)
+	wire.Pointer(coder, 105, &n.GRESOverride)
+	coder.String(106, &n.CPUBind)
+	coder.String(107, &n.InstanceID)
+	coder.String(108, &n.InstanceType)
 }
 
 // Code implements wire.Message.
@@ -146,6 +157,8 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.String(30, &p.Alternate)
 	wire.Slice(coder, 31, &p.Billing)
 	coder.String(32, &p.Topology)
+	wire.Struct(coder, 105, &p.GPUDefaults)
+	coder.String(106, &p.CPUBind)
 }
 
 // Code implements wire.Message.
@@ -173,6 +186,12 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(21, &p.Currency)
 	coder.String(22, &p.CompletionProgram)
 	coder.Bool(23, &p.ConfigOverrides)
+	coder.Bool(70, &p.SignalChildren)
+	wire.Ints(coder, 75, &p.RequeueExit)
+	wire.Ints(coder, 76, &p.RequeueExitHold)
+	coder.Bool(85, &p.KillOnBadExit)
+	coder.Bool(86, &p.OOMKillStep)
+	wire.Struct(coder, 105, &p.GPUDefaults)
 }
 
 // Code implements wire.Message.
@@ -182,6 +201,7 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &p.ExemptTime)
 	coder.Bool(4, &p.Within)
 	coder.Bool(5, &p.ByPriority)
+	coder.Bool(70, &p.SendUserSignal)
 }
 
 // Code implements wire.Message.
@@ -214,8 +234,8 @@ func (p *Priority) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (p *Programs) Code(coder *wire.Coder) {
-	coder.String(1, &p.Prolog)
-	coder.String(2, &p.Epilog)
+	wire.Texts(coder, 1, &p.Prolog)
+	wire.Texts(coder, 2, &p.Epilog)
 	wire.Uint(coder, 3, &p.Timeout)
 	coder.String(4, &p.TaskProlog)
 	coder.String(5, &p.TaskEpilog)
@@ -224,6 +244,11 @@ func (p *Programs) Code(coder *wire.Coder) {
 	coder.String(8, &p.MPI)
 	coder.String(9, &p.Reboot)
 	wire.Struct(coder, 10, &p.Ports)
+	wire.Texts(coder, 75, &p.PrologSlurmctld)
+	wire.Texts(coder, 76, &p.EpilogSlurmctld)
+	coder.String(85, &p.UnkillableStep)
+	coder.Bool(90, &p.UseInteractiveStep)
+	coder.String(91, &p.InteractiveStepOptions)
 }
 
 // Code implements wire.Message.
@@ -259,6 +284,7 @@ func (r *Reservation) Code(coder *wire.Coder) {
 	wire.Slice(coder, 21, &r.GRES)
 	wire.Uint(coder, 22, &r.MaxStartDelay)
 	wire.Int(coder, 23, &r.DSTShift)
+	wire.Texts(coder, 105, &r.AllowedPartitions)
 }
 
 // Code implements wire.Message.
@@ -324,6 +350,8 @@ func (t *Timers) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &t.BatchStartTimeout)
 	wire.Uint(coder, 9, &t.Lease)
 	wire.Uint(coder, 10, &t.RebootTimeout)
+	wire.Uint(coder, 85, &t.WaitTime)
+	wire.Uint(coder, 86, &t.UnkillableStepTimeout)
 }
 
 // Code implements wire.Message.

@@ -15,9 +15,6 @@ const maxLaunchFailures = 3
 // after another out of service.
 const maxNodeFaults = 5
 
-// oomSignal is the signal number in Slurm's exit code for a job that ran out of memory (0:125).
-const oomSignal = 125
-
 // AttemptReport is a node's report on an attempt, for example that the batch script has exited or
 // that cleanup is complete.
 type AttemptReport struct {
@@ -30,7 +27,7 @@ type AttemptReport struct {
 	Result job.Result `wire:"6"`
 	OOM    bool       `wire:"7"`
 	// TimedOut is set if the node is killing, or has killed, the attempt for exceeding its time
-	// limit.
+	// limit or its grace time.
 	TimedOut bool `wire:"8"`
 	// Released is set once all processes have exited and cleanup is complete.
 	Released bool `wire:"9"`
@@ -94,6 +91,9 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	case r.Cancel != nil && c.Ended && batch:
 		r.setScriptResult(c.Result) // the earlier termination has already decided the state
 	}
+	if c.Ended && batch && !c.NodeFault {
+		m.requeueOnExit(r)
+	}
 	switch {
 	case c.Released || c.Failed:
 		r.Alloc = releaseShare(r.Alloc, at)
@@ -144,13 +144,13 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	}
 }
 
-// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit. The
-// node reports the script's exit status later.
+// endTimedOut ends an attempt that its node has started to kill for exceeding the time limit or
+// the grace time. The node reports the script's exit status later.
 func (m *Machine) endTimedOut(r *jobRow, at job.Time) {
 	if r.Cancel == nil {
 		r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Timeout, Reason: job.ReasonTimeLimit}
-		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, at)
 	}
+	m.endAttempt(r, r.Cancel.FinalState, r.Cancel.Reason, at)
 }
 
 // endExited ends an attempt with the state implied by the batch script's exit status. A committed
@@ -163,7 +163,7 @@ func (m *Machine) endExited(r *jobRow, c *AttemptReport, at job.Time) {
 		state = job.OutOfMemory
 		reason = job.ReasonOutOfMemory
 		res.ExitCode = 0
-		res.Signal = oomSignal
+		res.Signal = job.OOMSignal
 	case c.TimedOut:
 		state = job.Timeout
 		reason = job.ReasonTimeLimit
@@ -216,6 +216,7 @@ func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
 		r.LaunchFailures = maxLaunchFailures
 	}
 	r.Detail = c.Detail
+	r.markFailedNode(m.work.NodeByName(c.Node).ID)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
 		r.Flags |= job.Requeued

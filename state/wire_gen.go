@@ -3,6 +3,7 @@
 package state
 
 import (
+	"muster/gres"
 	"muster/internal/wire"
 )
 
@@ -224,6 +225,14 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *ProgramExit) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Job)
+	wire.Uint(coder, 2, &p.Attempt)
+	coder.Bool(3, &p.Epilog)
+	coder.String(4, &p.Failure)
+}
+
+// Code implements wire.Message.
 func (p *PromiseDelay) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Job)
 	wire.Int(coder, 2, &p.From)
@@ -306,6 +315,7 @@ func (r *Requeue) Code(coder *wire.Coder) {
 	coder.Bool(3, &r.Special)
 	coder.String(4, &r.Detail)
 	wire.Int(coder, 5, &r.Begin)
+	coder.Bool(75, &r.OnlyActive)
 }
 
 // Code implements wire.Message.
@@ -407,6 +417,8 @@ func (s *StepCreate) Code(coder *wire.Coder) {
 	wire.Struct(coder, 3, &s.Step)
 	coder.Bool(4, &s.KeepID)
 	coder.Bool(5, &s.EvenInGrace)
+	coder.Bool(85, &s.Queue)
+	coder.Bool(86, &s.Dequeue)
 }
 
 // Code implements wire.Message.
@@ -500,6 +512,11 @@ func (u *UpdateNodes) Code(coder *wire.Coder) {
 	wire.OptString(coder, 8, &u.Extra)
 	coder.Bool(9, &u.SetActive)
 	wire.Texts(coder, 10, &u.Active)
+	coder.Bool(105, &u.SetGRES)
+	wire.Slice(coder, 106, (*[]gres.Item)(&u.GRES))
+	wire.OptString(coder, 107, &u.CPUBind)
+	wire.Texts(coder, 108, &u.InstanceIDs)
+	wire.Texts(coder, 109, &u.InstanceTypes)
 }
 
 // Code implements wire.Message.

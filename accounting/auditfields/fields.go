@@ -97,6 +97,7 @@ func Node(n *partition.Node) []Field {
 	return []Field{
 		{"State", state}, {"Reason", n.Reason}, {"Weight", FormatUint(n.Weight)}, {"AvailableFeatures", FormatList(n.Features)},
 		{"ActiveFeatures", FormatList(n.Active)}, {"Comment", n.Comment}, {"Extra", n.Extra},
+		{"Gres", n.GRES.Totals().String()}, {"CpuBind", n.CPUBind}, {"InstanceId", n.InstanceID}, {"InstanceType", n.InstanceType},
 	}
 }
 
@@ -120,7 +121,7 @@ func Partition(p *partition.Partition) []Field {
 		{"AllowQos", FormatList(p.AllowQOS)}, {"DenyQos", FormatList(p.DenyQOS)}, {"QoS", p.QOS}, {"Hidden", formatBool(p.Hidden)},
 		{"RootOnly", formatBool(p.RootOnly)}, {"ReqResv", formatBool(p.ReqResv)}, {"DisableRootJobs", formatBool(p.DisableRoot)}, {"LLN", formatBool(p.LLN)},
 		{"PreemptMode", p.PreemptMode}, {"GraceTime", FormatUint(p.GraceTime)}, {"Fence", fence}, {"Alternate", p.Alternate},
-		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology},
+		{"TRESBillingWeights", FormatList(weights)}, {"Topology", p.Topology}, {"JobDefaults", p.GPUDefaults.String()}, {"CpuBind", p.CPUBind},
 	}
 }
 
@@ -141,7 +142,7 @@ func Reservation(r *partition.Reservation, nodes []string) []Field {
 		{"StartTime", FormatTime(r.Start)}, {"EndTime", FormatTime(r.End)}, {"Nodes", hostlist.Compress(nodes)}, {"Users", FormatList(r.Users)},
 		{"Accounts", FormatList(r.Accounts)}, {"Groups", FormatList(r.Groups)}, {"QOS", FormatList(r.QOS)}, {"PartitionName", r.Partition},
 		{"Flags", FormatList(r.Flags)}, {"Features", r.Features}, {"CoreCnt", FormatUint(r.CoreCount)}, {"Licenses", FormatList(licenses)}, {"Comment", r.Comment},
-		{"MaxStartDelay", delay},
+		{"MaxStartDelay", delay}, {"AllowedPartitions", FormatList(r.AllowedPartitions)},
 	}
 }
 
@@ -199,11 +200,12 @@ func requestFields(r *job.Request) []Field {
 	return []Field{
 		{"JobName", r.Name}, {"Partition", FormatList(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
 		{"AdminComment", r.AdminComment}, {"Extra", r.Extra}, {"ReservationName", r.Reservation}, {"Licenses", r.Licenses},
-		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", FormatUint(r.SitePriority)}, {"Requeue", formatBool(r.Requeue)},
+		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", strconv.FormatInt(int64(r.SitePriority), 10)}, {"Requeue", formatBool(r.Requeue)},
 		{"NumNodes", FormatUint(s.MinNodes) + "-" + FormatUint(s.MaxNodes)}, {"NumTasks", FormatUint(s.Tasks)}, {"CPUs/Task", FormatUint(s.CPUsPerTask)},
 		{"NtasksPerNode", FormatUint(s.TasksPerNode)}, {"MinCPUsNode", FormatUint(s.MinCPUsPerNode)}, {"CoreSpec", FormatUint(s.CoreSpec)},
 		{"ThreadSpec", FormatUint(s.ThreadSpec)}, {"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", FormatUint(p.TmpDiskMB)},
 		{"TresPerNode", r.GRES.PerNode.String()}, {"TresPerJob", r.GRES.PerJob.String()}, {"TresPerTask", r.GRES.PerTask.String()},
+		{"TresBind", r.GRES.Bind}, {"TresFreq", r.GRES.Freq},
 		{"Features", p.Constraint}, {"Prefer", p.Prefer}, {"ReqNodeList", hostlist.Compress(p.Nodes)}, {"ExcNodeList", hostlist.Compress(p.Exclude)},
 		{"OverSubscribe", FormatUint(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", FormatUint(p.Switches)},
 		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", FormatTime(r.Timing.Deadline)},
@@ -245,7 +247,7 @@ func Association(a *accounting.Association) []Field {
 	}
 	return append([]Field{
 		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", FormatUint(a.Shares)},
-		{"Priority", formatBound(a.Priority)}, {"QOS", FormatList(a.QOS)}, {"DefaultQOS", a.DefaultQOS},
+		{"Priority", formatBound(a.Priority)}, {"QOS", FormatList(a.QOS)}, {"DefaultQOS", a.DefaultQOS}, {"Comment", a.Comment},
 	}, limitFields(&a.Limits)...)
 }
 

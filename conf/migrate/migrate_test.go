@@ -32,6 +32,7 @@ func TestSite(t *testing.T) {
 		"name":               {c.Name, "site"},
 		"controllers":        {fmt.Sprint(f.Controllers[0].Addresses, f.Controllers[0].Port, f.Controllers[0].Voter, f.Controllers[1].Voter), "[10.0.0.1] 6820 true false"},
 		"kill wait":          {c.Timers.KillWait, uint32(30)},
+		"prolog":             {c.Programs.Prolog, "[/etc/slurm/prolog.d/*]"},
 		"nodes":              {len(c.Nodes), 9},
 		"inherited CPUs":     {g1.Declared.CPUs, uint32(8)},
 		"memory":             {g1.Declared.MemoryMB, uint64(48000)},
@@ -57,7 +58,7 @@ func TestSite(t *testing.T) {
 			lost = append(lost, fmt.Sprintf("%s:%d %s", filepath.Base(n.File), n.Line, what))
 		}
 	}
-	want := []string{"slurm.conf:5 SlurmctldHost", "slurm.conf:10 SchedulerParameters", "slurm.conf:21 Prolog", "slurm.conf:24 NoSuchThing", "slurm.conf:29 AllocNodes",
+	want := []string{"slurm.conf:5 SlurmctldHost", "slurm.conf:10 SchedulerParameters", "slurm.conf:24 NoSuchThing", "slurm.conf:29 AllocNodes",
 		"nodes.conf:4 State", "nodes.conf:5 Gres", "nodes.conf:6 NodeName", "topology.conf:2 LinkSpeed"}
 	if !slices.Equal(lost, want) {
 		t.Errorf("lost:\n%s\nwant\n%s", strings.Join(lost, "\n"), strings.Join(want, "\n"))
@@ -90,7 +91,7 @@ func TestEveryParameterIsKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name := range strings.FieldsSeq(strings.ToLower(string(text))) {
-		if _, hasReason := reason[name]; !hasReason && known[name] == nil {
+		if _, hasReason := reason[name]; !hasReason && known[name] == nil && programLists()[name] == "" {
 			t.Errorf("%s has neither a converter nor a skip reason", name)
 		}
 	}
@@ -219,6 +220,29 @@ func FuzzSlurmConf(f *testing.F) {
 	})
 }
 
+// TestStepSettings checks the parameters that decide when a step is killed.
+func TestStepSettings(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "slurm.conf")
+	text := "ClusterName=c\nSlurmctldHost=h\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n" +
+		"KillOnBadExit=1\nWaitTime=30\nTaskPluginParam=Cores,OOMKillStep\nUnkillableStepTimeout=180\nUnkillableStepProgram=/bin/report\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := FromSlurm(file, "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"kill_on_bad_exit = true", `wait_time = "30s"`, "oom_kill_step = true",
+		`unkillable_step_timeout = "180s"`, `unkillable_step_program = "/bin/report"`} {
+		if !strings.Contains(string(r.File), "\n"+want+"\n") {
+			t.Errorf("the result lacks %s:\n%s", want, r.File)
+		}
+	}
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && n.Parameter == "TaskPluginParam=Cores" }) {
+		t.Errorf("no note about Cores: %v", r.Notes)
+	}
+}
+
 // TestSlurmdParameters checks that config_overrides is converted and other values are reported.
 func TestSlurmdParameters(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "slurm.conf")
@@ -250,6 +274,27 @@ func TestReclaimLicenses_ReportedAsLost(t *testing.T) {
 	}
 	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Lost && strings.Contains(n.Reason, "licenses") }) {
 		t.Errorf("notes: %+v", r.Notes)
+	}
+}
+
+func TestSignalSettings(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"slurm.conf":  "ClusterName=c\nSlurmctldHost=h\nPreemptParameters=youngest_first,send_user_signal\nNodeName=n1 CPUs=2\nPartitionName=p Nodes=ALL\n",
+		"cgroup.conf": "SignalChildrenProcesses=yes\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r, err := FromSlurm(filepath.Join(dir, "slurm.conf"), "UTC")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"\nsend_user_signal = true\n", "\nsignal_children_processes = true\n"} {
+		if !strings.Contains(string(r.File), want) {
+			t.Errorf("the converted file lacks %q:\n%s", want, r.File)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,42 @@ func asProgram(key string) converter {
 	}
 }
 
+// convertTaskPluginParam converts OOMKillStep. The other values control CPU binding.
+func convertTaskPluginParam(m *migration, p *param) {
+	for _, value := range splitList(p.value) {
+		switch {
+		case strings.EqualFold(value, "OOMKillStep"):
+			m.section("policy").set("oom_kill_step", "true")
+		case !isNone(value):
+			m.noteLost(p.withValue(value), "tasks are bound according to srun --cpu-bind; there is no cluster-wide setting")
+		}
+	}
+}
+
+// programLists maps the parameters that name one more program on each line to their keys.
+func programLists() map[string]string {
+	return map[string]string{"prolog": "prolog", "epilog": "epilog", "prologslurmctld": "prolog_slurmctld", "epilogslurmctld": "epilog_slurmctld"}
+}
+
+// importProgramLists converts the parameters in programLists.
+func (m *migration) importProgramLists(list []param) {
+	keys := programLists()
+	programs := map[string][]string{}
+	for i := range list {
+		p := &list[i]
+		switch key := keys[strings.ToLower(p.name)]; {
+		case key == "" || p.value == "":
+		case !strings.HasPrefix(p.value, "/"):
+			m.noteLost(p, "the path must be absolute; install the program on every host that runs it and add it to "+key+" in [programs]")
+		default:
+			programs[key] = append(programs[key], p.value)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(programs)) {
+		m.section("programs").setList(key, programs[key])
+	}
+}
+
 // converters returns the converter for each parameter that has an equivalent, by lowercase name.
 func converters() map[string]converter {
 	return map[string]converter{
@@ -124,8 +161,12 @@ func converters() map[string]converter {
 		"slurmdtimeout":          convertNodeTimeout,
 		"jobacctgatherfrequency": convertGatherFrequency,
 
-		"prolog":              asProgram("prolog"),
-		"epilog":              asProgram("epilog"),
+		"killonbadexit":         asBool("policy", "kill_on_bad_exit"),
+		"waittime":              asSeconds("timers", "wait_time"),
+		"taskpluginparam":       convertTaskPluginParam,
+		"unkillablesteptimeout": asSeconds("timers", "unkillable_step_timeout"),
+		"unkillablestepprogram": asProgram("unkillable_step_program"),
+
 		"taskprolog":          asProgram("task_prolog"),
 		"taskepilog":          asProgram("task_epilog"),
 		"srunprolog":          asProgram("srun_prolog"),
@@ -135,14 +176,21 @@ func converters() map[string]converter {
 		"mpidefault":          convertMPIDefault,
 		"mpiparams":           convertMPIParams,
 
+		"launchparameters":       convertLaunchParameters,
+		"interactivestepoptions": asString("programs", "interactive_step_options"),
+
 		"maxarraysize":             asInt("limits", "max_array_size"),
 		"maxjobcount":              asInt("limits", "max_jobs"),
+		"defcpupergpu":             asInt("policy", "def_cpu_per_gpu"),
+		"defmempergpu":             asInt("policy", "def_mem_per_gpu"),
 		"defmempercpu":             asInt("policy", "def_mem_per_cpu"),
 		"defmempernode":            asInt("policy", "def_mem_per_node"),
 		"maxmempercpu":             asInt("policy", "max_mem_per_cpu"),
 		"maxmempernode":            asInt("policy", "max_mem_per_node"),
 		"enforcepartlimits":        convertEnforcePartLimits,
 		"jobrequeue":               asBool("policy", "requeue"),
+		"requeueexit":              asString("policy", "requeue_exit"),
+		"requeueexithold":          asString("policy", "requeue_exit_hold"),
 		"accountingstorageenforce": convertEnforce,
 		"privatedata":              convertPrivateData,
 		"licenses":                 convertLicenses,
@@ -156,6 +204,7 @@ func converters() map[string]converter {
 		"returntoservice":      convertReturnToService,
 		"preempttype":          convertPreemptType,
 		"preemptmode":          convertPreemptMode,
+		"preemptparameters":    convertPreemptParameters,
 		"preemptexempttime":    asDuration("policy", "preempt_exempt_time"),
 		"selecttype":           func(m *migration, p *param) { m.linear = p.value == "select/linear" },
 		"selecttypeparameters": convertSelectParameters,
@@ -202,12 +251,13 @@ func tresWeights(v string) []string {
 }
 
 // importSettings converts the cluster-wide parameters, recording a note for each one it skips. If
-// a parameter is repeated, the last value wins, except for SlurmctldHost.
+// a parameter is repeated, the last value wins, except for SlurmctldHost and programLists.
 func (m *migration) importSettings(list []param) {
 	last := map[string]int{}
 	for i := range list {
 		last[strings.ToLower(list[i].name)] = i
 	}
+	m.importProgramLists(list)
 	known := converters()
 	reason := skipReasons()
 	for i := range list {
@@ -215,6 +265,7 @@ func (m *migration) importSettings(list []param) {
 		name := strings.ToLower(p.name)
 		r, hasReason := reason[name]
 		switch convert := known[name]; {
+		case programLists()[name] != "":
 		case last[name] != i && name != "slurmctldhost":
 			m.noteUnneeded(p, "overridden by a later line")
 		case convert != nil:

@@ -3,6 +3,10 @@ package steps
 // This file holds the Runner methods that cover all steps of one attempt.
 
 import (
+	"iter"
+	"maps"
+	"slices"
+
 	"golang.org/x/sys/unix"
 
 	"muster/job"
@@ -48,6 +52,21 @@ func (r *Runner) HasTasks(attempt shepherd.Key) bool {
 // has not yet received. It is safe for concurrent use.
 func (r *Runner) HasSteps(attempt shepherd.Key) bool { return len(r.steps.byAttempt(attempt)) > 0 }
 
+// KilledSteps yields the attempt and cgroup name of each step on this node whose processes have
+// been sent SIGKILL.
+func (r *Runner) KilledSteps() iter.Seq2[shepherd.Key, string] {
+	return func(yield func(shepherd.Key, string) bool) {
+		r.steps.mu.Lock()
+		all := slices.Collect(maps.Values(r.steps.steps))
+		r.steps.mu.Unlock()
+		for _, st := range all {
+			if (st.killed || st.killsLeftovers.Load()) && !yield(st.attemptKey(), st.cgroupName()) {
+				return
+			}
+		}
+	}
+}
+
 // Usage returns the combined resource usage of an attempt's running steps. It is safe for
 // concurrent use.
 func (r *Runner) Usage(attempt shepherd.Key) job.Usage {
@@ -84,7 +103,7 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 // Forget drops the record of which steps a finished attempt has launched, and aborts its launches
 // that still hang.
 func (r *Runner) Forget(attempt shepherd.Key) {
-	r.Signal(attempt, uint32(unix.SIGKILL), nil)
+	r.Kill(attempt, nil)
 	for k := range r.epilogs {
 		if k.AttemptKey() == attempt {
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL)})

@@ -43,6 +43,9 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if in.Fence != nil && st.mpi != nil {
 			st.mpi.completeFence(in.Fence)
 		}
+		if len(in.X11) > 0 && in.Node == st.nodeIndex {
+			st.x11.forward(in.X11)
+		}
 		if in.Rows > 0 {
 			st.resize(daemonCtx, in.Rows, in.Columns)
 		}
@@ -103,23 +106,4 @@ func (st *step) resize(ctx context.Context, rows, columns uint16) {
 			st.runner.host.Post(ctx, func() { st.runner.host.Shepherd().Resize(&shepherd.Resize{Key: t.key, Rows: rows, Columns: columns}) })
 		}
 	}
-}
-
-// signal signals the process groups of all tasks. While the job is being terminated, SIGKILL from
-// srun only aborts launches, so that running tasks get all of KillWait: srun may be running in the
-// job's script and have received the same SIGTERM.
-func (st *step) signal(ctx context.Context, sig unix.Signal) {
-	r := st.runner
-	r.host.Post(ctx, func() {
-		sparesRunning := sig == unix.SIGKILL && !st.job.InGrace && r.host.HasGrace(st.attemptKey())
-		st.killed = st.killed || sig == unix.SIGKILL && !sparesRunning
-		if !st.prepared.Load() {
-			return
-		}
-		for _, t := range st.tasks {
-			if r.tasks[t.key] == t && !(sparesRunning && t.startDelivered) {
-				r.host.Shepherd().Signal(&shepherd.Signal{Key: t.key, Number: uint32(sig), Group: true})
-			}
-		}
-	})
 }

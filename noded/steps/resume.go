@@ -81,11 +81,9 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 	select {
 	case hasOrphans := <-found:
 		if !hasOrphans {
-			st.unshare()
 			return refuse(stream, fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, s.runner.cfg.Node))
 		}
 	case <-ctx.Done():
-		st.unshare()
 		return ctx.Err()
 	}
 	st.resumed = true
@@ -98,8 +96,9 @@ func (s *server) resume(stream pb.Node_StepServer, st *step) error {
 func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error {
 	st.events = newEventQueue(acked)
 	st.input = newInputQueue(len(st.nodeGrant.Tasks), st.inputConsumed.Load(), &s.runner.inputBudget)
+	st.tasksReady = make(chan struct{})
+	st.x11 = st.newX11Relay(s.ctx)
 	if err := st.selectMPI(s.ctx); err != nil {
-		st.unshare()
 		return refuse(stream, err)
 	}
 	err := st.reserve()
@@ -108,7 +107,6 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 	}
 	if err != nil {
 		st.unreserve()
-		st.unshare()
 		return refuse(stream, err)
 	}
 	go func() {
@@ -120,7 +118,6 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 		}
 		defer s.runner.steps.remove(st)
 		st.guard(s.ctx, func() {
-			st.unshare()
 			st.ended.Store(true)
 			st.send(&api.StepEvent{Done: true})
 			st.viewers.end()
@@ -195,6 +192,7 @@ func (st *step) adoptOrphans() {
 		if o.last.Started != nil {
 			r.tasks[t.key] = t
 			t.startDelivered = true
+			t.loopPID = o.last.Started.PID
 		}
 		t.events <- o.last
 	}

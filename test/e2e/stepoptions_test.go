@@ -6,6 +6,8 @@ import (
 )
 
 // TestStep_ExitCodes checks when a step ends and with which exit code.
+//
+// Verifies: srun option wait-for-children
 func TestStep_ExitCodes(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"exit code above 128", `id=$(srun sh -c 'echo $SLURM_JOB_ID; exit 200'); sacct -XnP -j $id -o exitcode`, "200:0\n"},
@@ -21,19 +23,26 @@ func TestStep_ExitCodes(t *testing.T) {
 
 // With --oom-kill-step on srun or on the job, an OOM kill also terminates the tasks on other
 // nodes.
+//
+// Verifies: srun option oom-kill-step
+// Verifies: salloc option oom-kill-step
+// Verifies: sbatch option oom-kill-step
 func TestStep_OOMKillStep(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("memory limits need root")
 	}
 	const tasks = `echo '[ $SLURM_PROCID = 0 ] && exec tail /dev/zero; exec sleep 100' >task; `
 	runShellCases(t, []shellCase{
-		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "253\n"},
-		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "253\n"},
+		{"srun", tasks + `srun -N2 --mem=50 --oom-kill-step sh task; echo $?`, "1\n"},
+		{"a task survives its child", `srun -N2 --mem=50 --oom-kill-step sh -c '[ $SLURM_PROCID = 0 ] && tail /dev/zero; sleep 100'; echo $?`, "1\n"},
+		{"salloc", tasks + `salloc -N2 --mem=50 --oom-kill-step=1 srun sh task; echo $?`, "1\n"},
 		{"sbatch", `sbatch -Q -W -o out --oom-kill-step --wrap 'for o in -n1 --oom-kill-step=0; do srun $o printenv SLURM_OOM_KILL_STEP; done'; cat out`, "1\n0\n"},
 	})
 }
 
 // TestStep_LaunchOptions covers options that control what a step runs, where and when.
+//
+// Verifies: srun option multi-prog relative immediate
 func TestStep_LaunchOptions(t *testing.T) {
 	runShellCases(t, []shellCase{
 		{"multi-prog sets the task count", `echo '0-2 echo %t' >conf; srun --multi-prog conf | sort | xargs`, "0 1 2\n"},
@@ -50,6 +59,8 @@ srun echo ran & scontrol resume $SLURM_JOB_ID; wait'`, "2\nran\n"},
 
 // TestSbcast_TargetNodes checks which nodes receive a file. The nodes share a directory, so the
 // destination is a missing one, and each node names itself in the error.
+//
+// Verifies: sbcast option jobid
 func TestSbcast_TargetNodes(t *testing.T) {
 	const nodes = ` 2>&1 | grep -o 'BCAST(n.)' | sort | cut -c7-8`
 	runShellCases(t, []shellCase{
@@ -65,13 +76,15 @@ PATH=$PWD:$PATH salloc sbcast dirname copy && test -e copy && ! test -e ran`, ""
 }
 
 // srun accepts the environment variables set by its job's options.
+//
+// Verifies: salloc option distribution
 func TestStep_InheritsJobOptions(t *testing.T) {
 	const nodes = ` -l printenv SLURMD_NODENAME | sort | cut -c4- | xargs`
 	runShellCases(t, []shellCase{
 		{"CPUs per GPU", `salloc --gres=gpu:2 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "4\n"},
 		{"one task on a whole node of a component", `sbatch -Q -W -o out --exclusive : -n1 --wrap 'srun echo a : echo b'; sort out`, "a\nb\n"},
 		{"memory per GPU", `salloc --gres=gpu:2 --mem-per-gpu=100 srun printenv SLURM_GPUS_ON_NODE`, "2\n"},
-		{"CPUs per GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "8\n"},
+		{"CPUs per GPU on a whole node", `salloc --exclusive --gres=gpu:1 --cpus-per-gpu=2 srun printenv SLURM_CPUS_ON_NODE`, "2\n"},
 		{"job-wide GPU count in a one-node step", `salloc -N2 --gpus=4 sh -c 'srun -N1 printenv SLURM_GPUS_ON_NODE; ! srun -N1 --gpus=4 true'`, "2\n"},
 		{"each component inherits its own options", `for o in --gpus --gpus-per-node --gpus-per-task; do
 sbatch -Q -W -o out -n1 $o=2 --mem=900 : -n1 $o=1 --mem=90 --wrap 'srun --het-group=0,1 printenv SLURM_GPUS_ON_NODE'; sort out; done | xargs`, "1 2 1 2 1 2\n"},

@@ -53,6 +53,8 @@ func (s *session) runCommand(args ...string) (stdout, stderr string, code int) {
 }
 
 // srun reports failed tasks with the same messages as in Slurm 26.05.
+//
+// Verifies: srun option kill-on-bad-exit wait
 func TestSrun_FailureMessages(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "8", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const aborted = "srun: Job step aborted: Waiting up to 32 seconds for job step to finish.\n"
@@ -73,7 +75,10 @@ func TestSrun_FailureMessages(t *testing.T) {
 			"srun: First task exited 1s ago\nsrun: StepId=J.S task 0: running\nsrun: StepId=J.S task 1: exited\n" +
 				"srun: Terminating StepId=J.S\n" + aborted + killed + "srun: error: n1: task 0: Killed\n", 137},
 		{"-v", "srun -v -n1 sh -c 'exit 1'",
-			"srun: jobid 6: nodes(1):`n1', cpu counts: 1(x1)\nsrun: CpuBindType=(null type)\n" +
+			"srun: defined options\nsrun: -------------------- --------------------\n" +
+				"srun: ntasks              : 1\nsrun: verbose             : 1\n" +
+				"srun: -------------------- --------------------\nsrun: end of defined options\n" +
+				"srun: jobid 6: nodes(1):`n1', cpu counts: 1(x1)\nsrun: CpuBindType=(null type)\n" +
 				"srun: launching StepId=J.S on host n1, 1 tasks: 0\nsrun: Node n1, 1 tasks started\n" +
 				"srun: Received task exit notification for 1 task of StepId=J.S (status=0x0100).\n" +
 				"srun: error: n1: task 0: Exited with exit code 1\n", 1},
@@ -89,6 +94,8 @@ func TestSrun_FailureMessages(t *testing.T) {
 
 // srun runs its prolog and epilog on its own host, before and after the tasks, and passes them the
 // step's command line.
+//
+// Verifies: srun option prolog epilog
 func TestSrun_PrologAndEpilog(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	hook := s.script("say.sh", "#!/bin/sh\necho $SLURM_SCRIPT_CONTEXT $SLURM_JOB_ID.$SLURM_STEP_ID \"$@\"\n")
@@ -113,6 +120,10 @@ func TestSrun_PrologAndEpilog(t *testing.T) {
 
 // The cluster's task prolog and then the step's may change a task's environment and print to its
 // output. Task epilogs run after the task, as its user.
+//
+// Verifies: srun option task-prolog task-epilog
+// Verifies: srun output SLURM_TASK_PID
+// Verifies: sbatch option quiet
 func TestTask_PrologAndEpilog(t *testing.T) {
 	dir := t.TempDir()
 	s := &session{t: t, dir: dir}
@@ -166,7 +177,7 @@ func TestStep_ConfinesTasks(t *testing.T) {
 	allocScript := s.script("eat.sh", "#!/bin/sh\ndd if=/dev/zero of=/dev/null bs=200M count=1 status=none && echo fits\n")
 	stdout, stderr, code = s.runCommand("salloc", "-Q", "-n1", "--mem=1500", "sh", "-c", "srun --mem=100 "+allocScript+"; echo $?; srun "+allocScript)
 	want := "slurmstepd: error: Detected 1 oom_kill event in StepId=J.S. Some of the step tasks have been OOM Killed.\nsrun: error: n1: task 0: Out Of Memory\n"
-	if stdout != "253\nfits\n" || code != 0 {
+	if stdout != "1\nfits\n" || code != 0 {
 		t.Errorf("exit code %d, stdout %q, stderr:\n%swant\n%s", code, stdout, stderr, want)
 	}
 	stderr = strings.Replace(stderr, "Killed\n", "", 1) // printed by the shell, in no fixed order
@@ -181,6 +192,9 @@ func TestStep_ConfinesTasks(t *testing.T) {
 
 // sstat reports which task uses the most memory, and the batch step's usage separately from that
 // of other steps.
+//
+// Verifies: sstat option allsteps jobs format noheader parsable2
+// Verifies: sstat field JobID NTasks MaxRSS MaxRSSNode MaxRSSTask
 func TestSstat_RunningSteps(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	// Task 1 holds 20 MB in a shell variable; task 0 does not.
@@ -192,12 +206,15 @@ func TestSstat_RunningSteps(t *testing.T) {
 	if code != 0 || len(lines) != 4 || lines[1] != "1.batch|1|n1|0" || lines[2] != "1.0|2|n2|1" {
 		t.Fatalf("exit code %d, unexpected sstat output:\n%s%s", code, stdout, stderr)
 	}
-	if kb, err := strconv.Atoi(strings.TrimSuffix(lines[3], "K")); err != nil || kb < 19_000 || kb > 80_000 {
+	if rss, err := strconv.Atoi(lines[3]); err != nil || rss < 19_000<<10 || rss > 80_000<<10 {
 		t.Errorf("got MaxRSS %s for a shell that holds 20 MB", lines[3])
 	}
 }
 
 // Commands separated by colons run as one application.
+//
+// Verifies: srun output SLURM_JOB_ID SLURM_STEP_ID SLURM_PROCID SLURM_NTASKS SLURM_NODEID SLURMD_NODENAME
+// Verifies: salloc option quiet
 func TestStep_Heterogeneous(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "3", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	const show = `sh -c 'echo $0 $SLURM_JOB_ID.$SLURM_STEP_ID rank $SLURM_PROCID of $SLURM_NTASKS, node $SLURM_NODEID' `
@@ -220,6 +237,8 @@ func TestStep_Heterogeneous(t *testing.T) {
 }
 
 // On a node with real CPUs, each task is bound to the CPUs that --cpu-bind selects.
+//
+// Verifies: srun option cpu-bind mem-bind
 func TestStep_CPUBinding(t *testing.T) {
 	c := startRealNodeCluster(t, t.TempDir())
 	s := &session{Cluster: c, t: t, dir: t.TempDir()}
@@ -254,6 +273,8 @@ func TestStep_CPUBinding(t *testing.T) {
 
 // TestSrun_LaunchModes covers --bcast, --async, and a step that waits for the resources of
 // another.
+//
+// Verifies: srun option bcast bcast-exclude send-libs async parsable
 func TestSrun_LaunchModes(t *testing.T) {
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
 	s.script("tell", "#!/bin/sh\necho $0 $SLURMD_NODENAME\n")

@@ -57,6 +57,9 @@ func WriteConfig(w *Writer, c *api.ConfigReply) {
 		if strings.HasPrefix(p.Key, "SlurmctldHost[") {
 			values["controllers"] += "," + p.Value
 		}
+		if name, _, numbered := strings.Cut(strings.ToLower(p.Key), "["); numbered { // such as Prolog[0]
+			values[name] = strings.TrimPrefix(values[name]+","+p.Value, ",")
+		}
 		if p.Value != "(null)" {
 			values[strings.ToLower(p.Key)] = p.Value
 		}
@@ -74,7 +77,7 @@ func WriteConfig(w *Writer, c *api.ConfigReply) {
 		w.Int("HashValue", 0)
 		next, known := values["next_job_id"]
 		w.Number("NEXT_JOB_ID", known, false, leadingNumber(next))
-		w.String("SLURM_CONF", "")
+		w.String("SLURM_CONF", values["slurm_conf"])
 		w.String("SLURM_VERSION", api.SlurmVersion)
 	})
 }

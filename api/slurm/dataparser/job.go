@@ -89,7 +89,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Number("cpu_frequency_minimum", false, false, 0)
 	w.Number("cpu_frequency_maximum", false, false, 0)
 	w.Number("cpu_frequency_governor", false, false, 0)
-	w.String("cpus_per_tres", perGPU("gres/gpu:", uint64(q.GRES.CPUsPerGPU)))
+	w.String("cpus_per_tres", format.CPUsPerTRES(r))
 	w.String("cron", q.Cron.Spec)
 	w.SetNumber("deadline", q.Timing.Deadline.Unix())
 	w.SetNumber("delay_boot", 0)
@@ -132,7 +132,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 		w.Null("job_resources")
 	}
 	w.List("job_size_str", func() {})
-	w.Strings("job_state", job.StateNames(r.State, r.Flags))
+	w.Strings("job_state", jobStateNames(r))
 	w.SetNumber("last_sched_evaluation", max(r.Times.Start, r.Times.Submit).Unix())
 	w.String("licenses", q.Licenses)
 	w.String("licenses_allocated", format.Licenses(r.Used.Licenses))
@@ -141,7 +141,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.SetNumber("max_cpus", 0)
 	w.SetNumber("max_nodes", int64(q.Size.MaxNodes))
 	w.String("mcs_label", "")
-	w.String("memory_per_tres", memoryPerGPU(r))
+	w.String("memory_per_tres", format.MemoryPerTRES(r))
 	w.Int("memory_update_delay", 0)
 	w.Int("memory_update_margin", 0)
 	w.String("name", r.Name)
@@ -177,7 +177,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Bool("requeue", q.Requeue)
 	w.SetNumber("resize_time", 0)
 	w.Int("restart_cnt", int64(r.Attempt))
-	w.String("resv_name", r.Reservation)
+	w.String("resv_name", format.Reservations(r))
 	w.String("scheduled_nodes", r.SchedNodes)
 	w.Int("segment_size", int64(q.Placement.Segment))
 	w.String("selinux_context", "")
@@ -206,7 +206,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	writeTimeLimit(w, "time_limit", r.Times.Limit)
 	w.SetNumber("time_minimum", int64(q.Timing.MinLimit))
 	w.NonZeroNumber("threads_per_core", int64(q.Size.ThreadsPerCore))
-	w.String("tres_bind", format.TRESBind(q))
+	w.String("tres_bind", q.GRES.BindText())
 	w.String("tres_freq", q.GRES.Freq)
 	w.String("tres_per_job", job.FormatTRES(q.GRES.PerJob, ":"))
 	w.String("tres_per_node", q.GRES.PerNodeText())
@@ -256,14 +256,6 @@ func jobFlags(r *api.JobRecord, q *job.Request) []string {
 		}
 	}
 	return out
-}
-
-// perGPU formats a per-GPU amount after prefix, or returns "" if n is 0.
-func perGPU(prefix string, n uint64) string {
-	if n == 0 {
-		return ""
-	}
-	return prefix + decimal(n)
 }
 
 // writeExitCode writes the exit status of a job or step.
@@ -392,9 +384,8 @@ func valueIf(b bool, n uint64) int64 {
 	return int64(n)
 }
 
-func memoryPerGPU(r *api.JobRecord) string {
-	if r.Memory.Per != job.MemoryPerGPU {
-		return ""
-	}
-	return perGPU("gres/gpu:", r.Memory.MB)
+// jobStateNames returns the job_state of a job, in which a requeuing job is already pending.
+func jobStateNames(r *api.JobRecord) []string {
+	shown := (&job.Job{State: r.State, Flags: r.Flags}).AsPending()
+	return job.StateNames(shown.State, shown.Flags)
 }

@@ -223,6 +223,14 @@ func NodeNames(names []string) string {
 	return hostlist.Compress(sorted)
 }
 
+// JobName returns a job as the user named it: by its SLUID if that is not 0, and else by its ID.
+func JobName(id job.ID, sluid uint64) string {
+	if sluid != 0 {
+		return string(AppendSLUID(nil, sluid))
+	}
+	return id.String()
+}
+
 // AppendSLUID appends a SLUID as "s" followed by 13 base-32 digits.
 func AppendSLUID(dst []byte, id uint64) []byte {
 	dst = append(dst, 's')
@@ -311,8 +319,40 @@ func resolvePath(r *api.JobRecord, name string, expand bool) string {
 // restartCount returns how many times a job has been requeued, including a requeue whose cleanup
 // is still in progress.
 func restartCount(r *api.JobRecord) uint32 {
-	if r.State.HasEnded() && r.Flags&requeueFlags != 0 {
+	if r.State.HasEnded() && r.Flags&job.RequeueFlags != 0 {
 		return r.Attempt + 1
 	}
 	return r.Attempt
+}
+
+// Reservations returns the reservation that a job runs in or requests. As in Slurm, a job that
+// requests several keeps showing all of them after it starts.
+func Reservations(r *api.JobRecord) string {
+	if r.Request != nil && strings.Contains(r.Request.Reservation, ",") {
+		return r.Request.Reservation
+	}
+	return r.Reservation
+}
+
+// CPUsPerTRES returns a job's CPUs per GPU in Slurm's notation, or "" if it has none. Slurm omits
+// the prefix "gres/" from a default.
+func CPUsPerTRES(r *api.JobRecord) string {
+	switch {
+	case r.GPUDefaults.CPUs > 0:
+		return "gpu:" + decimal(r.GPUDefaults.CPUs)
+	case r.Request != nil && r.Request.GRES.CPUsPerGPU > 0:
+		return "gres/gpu:" + decimal(r.Request.GRES.CPUsPerGPU)
+	}
+	return ""
+}
+
+// MemoryPerTRES is like CPUsPerTRES for a job's memory per GPU, in MB.
+func MemoryPerTRES(r *api.JobRecord) string {
+	switch {
+	case r.GPUDefaults.MemoryMB > 0:
+		return "gpu:" + decimal(r.GPUDefaults.MemoryMB)
+	case r.Memory.Per == job.MemoryPerGPU:
+		return "gres/gpu:" + decimal(r.Memory.MB)
+	}
+	return ""
 }

@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/gres"
 	"muster/job"
 )
 
@@ -16,9 +17,6 @@ type AcctRow struct {
 	// Tasks holds the current usage of a running step's tasks, or nil if it is unknown.
 	Tasks []TaskUsage
 }
-
-// requeueFlags are the state flags of a job that is being requeued.
-const requeueFlags = job.Requeued | job.RequeueHold | job.SpecialExit
 
 // Steps returns a job's steps as sacct shows them. If the batch step is not stored, it is
 // synthesized from the job's result.
@@ -150,7 +148,7 @@ func (a *AcctRow) nodeCount() uint32 {
 func (a *AcctRow) state() string {
 	r := a.Job
 	if s := a.Step; s != nil {
-		isCompletingRequeue := r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&requeueFlags != 0
+		isCompletingRequeue := r.State == job.Cancelled && r.Flags&job.Completing != 0 && r.Flags&job.RequeueFlags != 0
 		if s.ID == job.BatchStep && s.State == job.Cancelled && isCompletingRequeue {
 			return "REQUEUED"
 		}
@@ -160,7 +158,7 @@ func (a *AcctRow) state() string {
 		return s.State.String()
 	}
 	switch {
-	case r.State == job.Cancelled && r.Flags&requeueFlags != 0:
+	case r.State == job.Cancelled && r.Flags&job.RequeueFlags != 0:
 		return "REQUEUED"
 	case r.State == job.Cancelled && r.End != nil && r.End.UserCancelled:
 		return cancelledBy(r.End.CancelledBy)
@@ -194,16 +192,7 @@ func (a *AcctRow) allocated() api.Resources {
 	}
 	r := api.Resources{CPUs: a.Step.CPUs, Nodes: uint32(len(a.Step.Nodes)), MemoryMB: cmp.Or(a.Step.MemoryMB, slurm.MemoryNotRequested)}
 	for _, d := range a.Step.GRES {
-		found := false
-		for i := range r.GRES {
-			if r.GRES[i].Name == d.Name {
-				r.GRES[i].Count += d.Count
-				found = true
-			}
-		}
-		if !found {
-			r.GRES = append(r.GRES, gresItem(d.Name, d.Count))
-		}
+		r.GRES = append(r.GRES, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
 	}
 	return r
 }

@@ -34,9 +34,11 @@ func appendLifecycleOptions(table []Option) []Option {
 			setKillOnInvalidDep).only(Sbatch),
 		withValue("mail-type", 0, "LIST", "send email on these events, e.g. BEGIN, END, FAIL, REQUEUE, TIME_LIMIT, ALL",
 			setMailType).perComponent().
-			rejectValues(reasonNoBurstBuffers, "STAGE_OUT"),
+			differs("STAGE_OUT sends no mail"),
 		withValue("mail-user", 0, "ADDRESS", "recipient of the email requested with --mail-type",
-			setMailUser).perComponent(),
+			stringSetter(func(o *Options) *string { return &o.Job.Mail.User })).perComponent().
+			differs("an entry that is not an address, such as `$USER@example.org`, is skipped with a warning; "+
+				"if none is left, mail goes to the job's user"),
 		withOptionalValue("nice", 0, "ADJUSTMENT", "lower the job's priority by this amount (default 100)",
 			setNice),
 		withOptionalValue("no-kill", 'k', "off", "keep the job running if one of its nodes fails",
@@ -44,8 +46,7 @@ func appendLifecycleOptions(table []Option) []Option {
 		flag("no-requeue", 0, "never requeue the job",
 			func(o *Options) { o.setRequeue(false) }, "SBATCH_NO_REQUEUE").only(Sbatch),
 		withOptionalValue("oom-kill-step", 0, "0|1", "kill the whole step (1) or only the task (0) when a task runs out of memory",
-			setOOMKillStep).
-			differs("the step is killed when a task itself is OOM-killed, not when a task survives the OOM kill of a child process"),
+			setOOMKillStep),
 		withValue("priority", 0, "VALUE", "set a fixed priority for the job (operators only)",
 			setPriority),
 		withValue("profile", 0, "TYPE", "profiling data to collect; only none is implemented",

@@ -1,14 +1,21 @@
 package opt
 
-import "sync"
+import (
+	"sync"
+
+	"muster/api/slurm"
+)
 
 // stepTable returns the long options of srun(1) and salloc(1) in Slurm 26.05 that sbatch does not
 // have. It is built on first use. Callers must not modify it.
 var stepTable = sync.OnceValue(func() []Option {
 	return []Option{
-		srunFlag("async", 0, "return once the step has started; the nodes write its output",
+		withValue("accel-bind", 0, "LETTERS", "g binds tasks to the closest GPUs, and v reports the binding",
+			setAccelBind).only(Srun).perComponent().
+			differs("n, for network interfaces, is ignored with a warning"),
+		srunFlag("async", 0, "queue the step and return at once; the nodes write its output (see swait)",
 			func(s *StepOptions) { s.Async = true }).
-			differs("srun returns when the step starts rather than when it is queued, and leaves a process on the host; the step ends if that process exits"),
+			differs("srun leaves a process on the host, and the step ends if that process exits; a queued step is listed by sacct but not by squeue"),
 		withOptionalValue("bcast", 0, "PATH", "copy the executable to the nodes before running it",
 			setBcast, "SLURM_BCAST").only(Srun),
 		withValue("bcast-exclude", 0, "DIRS", "directories whose libraries --send-libs does not copy, or NONE",
@@ -21,6 +28,9 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("cpu-bind", 0, "TYPE", "bind tasks to CPUs: none, threads, cores, sockets, map_cpu:LIST, mask_cpu:LIST, ...",
 			setCPUBind, "SLURM_CPU_BIND").only(Srun).perComponent().
 			differs("map_cpu and mask_cpu apply to every step, limited to the CPUs that the step has; a socket means a NUMA domain"),
+		withValue("cpu_bind", 0, "TYPE", "same as --cpu-bind",
+			setCPUBind).only(Srun).perComponent().aliasOf("cpu-bind"),
+		unsupported("debugger-test", 0, NoArg, "Muster has no MPIR debugger interface").only(Srun),
 		withValue("mem-bind", 0, "TYPE", "bind tasks to NUMA memory: [prefer,]local, rank, map_mem:LIST, mask_mem:LIST or none",
 			setMemBind, "SLURM_MEM_BIND").only(Srun).perComponent(),
 		srunFlag("disable-status", 'X', "act on the first SIGINT (Ctrl-C) instead of printing the task status",
@@ -28,8 +38,10 @@ var stepTable = sync.OnceValue(func() []Option {
 		srunFlag("external-launcher", 0, "create a step for an external task launcher, sharing all of the job's resources on its nodes",
 			func(s *StepOptions) {
 				s.ExternalLauncher = true
+				s.CPUBind = &slurm.CPUBind{Kind: "none"}
+				s.MemBind = &slurm.MemBind{Kind: "none"}
 				s.Overlap = true
-			}),
+			}).ignoreValue(""),
 		withValue("ignore-signals", 0, "LIST", "signals for srun to ignore",
 			setIgnoreSignals).only(Srun),
 		withValue("msg-timeout", 0, "SECONDS", "message timeout (ignored; a lost node is detected by its connection)",
@@ -49,6 +61,8 @@ var stepTable = sync.OnceValue(func() []Option {
 			stepStringSetter(func(s *StepOptions) *string { return &s.HetGroup }), "SLURM_HET_GROUP").only(Srun).perComponent(),
 		withOptionalValue("immediate", 'I', "SECONDS", "exit if the resources are not available within this time (default 1)",
 			setImmediate, "SBATCH_IMMEDIATE").only(Srun | Salloc),
+		srunFlag("interactive", 0, "run one task on the job's first node without holding any resources, as salloc does for its shell",
+			func(s *StepOptions) { s.Interactive = true }),
 		withValue("jobid", 0, "ID", "run in this existing allocation",
 			stepStringSetter(func(s *StepOptions) *string { return &s.JobID })).only(Srun | Salloc),
 		withOptionalValue("kill-command", 'K', "SIGNAL", "signal the command if its allocation is revoked (default TERM)",
@@ -68,8 +82,10 @@ var stepTable = sync.OnceValue(func() []Option {
 		flag("no-shell", 0, "exit once the allocation is granted, and leave it in place",
 			func(o *Options) { o.Step.NoShell = true }, "SBATCH_NO_SHELL").only(Salloc),
 		srunFlag("overlap", 0, "allow the step to share resources with the job's other steps",
-			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP"),
-		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_JOB_NUM_NODES and SLURM_NTASKS to the tasks unchanged",
+			func(s *StepOptions) { s.Overlap = true }, "SLURM_OVERLAP").ignoreValue(""), // --overlap=force is an older spelling
+		withValue("pack-group", 0, "INDEXES", "same as --het-group",
+			stepStringSetter(func(s *StepOptions) *string { return &s.HetGroup })).only(Srun).perComponent().aliasOf("het-group"),
+		srunFlag("preserve-env", 'E', "pass SLURM_NNODES, SLURM_NTASKS and SLURM_TASKS_PER_NODE to the tasks unchanged",
 			func(s *StepOptions) { s.PreserveEnv = true }, "SLURM_PRESERVE_ENV"),
 		withValue("prolog", 0, "PROGRAM", "run this program on srun's host before the step",
 			stepStringSetter(func(s *StepOptions) *string { return &s.Prolog }), "SLURM_PROLOG").only(Srun).
@@ -83,7 +99,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			differs("only steps that request ports get any, and always as a single range"),
 		withOptionalValue("send-libs", 0, "yes|no", "with --bcast, also copy the executable's shared libraries",
 			setSendLibs).only(Srun),
-		withValue("slurmd-debug", 0, "LEVEL", "log level of the node daemon (root only; ignored)",
+		withValue("slurmd-debug", 0, "LEVEL", "log level of the node daemon (ignored; only root may give another level than error)",
 			setSlurmdDebug).only(Srun),
 		withValue("task-epilog", 0, "PROGRAM", "run this program as the user after each task",
 			stepStringSetter(func(s *StepOptions) *string { return &s.TaskEpilog }), "SLURM_TASK_EPILOG").only(Srun),
@@ -92,11 +108,14 @@ var stepTable = sync.OnceValue(func() []Option {
 		withValue("threads", 'T', "COUNT", "number of threads for launching tasks (ignored)",
 			validateNumber("threads", 1, 1<<16), "SLURM_THREADS").only(Srun),
 		srunFlag("unbuffered", 'u', "forward output as soon as it is written, without line buffering",
-			func(s *StepOptions) { s.Unbuffered = true }, "SLURM_UNBUFFEREDIO").
-			differs("with --label, a line is printed only when it is complete"),
+			func(s *StepOptions) { s.Unbuffered = true }, "SLURM_UNBUFFEREDIO"),
 		withValue("wait", 'W', "SECONDS", "kill the remaining tasks this long after the first task exits; 0 waits forever",
 			setWait, "SLURM_WAIT").only(Srun),
-		unsupported("x11", 0, OptionalArg, "use ssh -X to one of the job's nodes, if the site allows logins there").only(Srun | Salloc),
+		srunFlag("whole", 0, "give the step all of the job's CPUs on its nodes (the default without --exact or -c)",
+			func(s *StepOptions) { s.Whole = true }),
+		withOptionalValue("x11", 0, "all|first|last", "let tasks on all nodes (the default), the first or the last use this X11 display",
+			setX11).only(Srun | Salloc).
+			differs("each step has its own display, which goes to the display of its srun and closes with the step"),
 	}
 })
 

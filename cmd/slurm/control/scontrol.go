@@ -30,7 +30,7 @@ func ScontrolFlags() []opt.Flag {
 		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "uid", Short: 'u', Arg: required, ArgName: "USER", Help: "act as USER", Note: "only root may use it, and scontrol then runs as that user"},
 		{Name: "usage", Help: "same as --help"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: "print the time and the number of records before jobs, nodes, partitions and reservations"},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "yaml", Arg: optional, ArgName: "PARSER", Help: cli.HelpYAML},
 	}
@@ -41,7 +41,7 @@ func ScontrolFlags() []opt.Flag {
 type ScontrolOptions struct {
 	clusters                              cli.ClusterSelection
 	all, details, future, oneliner, quiet bool
-	json, yaml                            bool
+	verbose, json, yaml                   bool
 }
 
 // Scontrol implements scontrol(1), which shows and changes jobs, nodes, partitions, reservations
@@ -117,6 +117,10 @@ func (o *ScontrolOptions) enable(name string) {
 		o.oneliner = true
 	case "quiet":
 		o.quiet = true
+		o.verbose = false
+	case "verbose":
+		o.verbose = true
+		o.quiet = false
 	case "json":
 		o.json = true
 	case "yaml":
@@ -194,7 +198,7 @@ func Subcommands() []Subcommand {
 			args: "NODES", help: "print the network addresses of nodes"},
 		{Name: "help", minAbbrev: 2, run: scontrolHelp,
 			help: "print this help"},
-		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return Ping(in, o, "Slurmctld") },
+		{Name: "ping", minAbbrev: 3, run: func(in *cli.Invocation, o *ScontrolOptions, _ []string) int { return ping(in, o, "Slurmctld") },
 			help: "show whether each controller is up; fails if there is no leader"},
 		{Name: "show", minAbbrev: 3, minArgs: 1, maxArgs: anyArgs, run: show,
 			args: "ENTITY [ID]", help: "show one of the entities listed below"},

@@ -1,7 +1,9 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"strings"
 
 	"muster/api"
@@ -141,6 +143,7 @@ func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if o.json || o.yaml {
 		return writeJobs(in, o.yaml, &list)
 	}
+	o.printRecordCount(in, len(list.Jobs))
 	in.ApplyBitstrLen(list.Jobs)
 	if len(list.Jobs) == 0 {
 		if id != "" {
@@ -175,6 +178,7 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		return writeNodes(in, o.yaml, &list)
 	}
 	x := in.FormatContext(list.Now, list.Cluster, false)
+	o.printRecordCount(in, len(list.Nodes))
 	have := map[string]bool{}
 	for i := range list.Nodes {
 		n := &list.Nodes[i]
@@ -185,6 +189,13 @@ func showNodes(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		in.Stdout.Write(format.AppendNode(nil, x, n, o.oneliner, o.details))
 	}
 	return reportNotFound(in, "Node", names, have)
+}
+
+// printRecordCount prints the line that --verbose puts before a listing of n records.
+func (o *ScontrolOptions) printRecordCount(in *cli.Invocation, n int) {
+	if o.verbose {
+		fmt.Fprintf(in.Stdout, "last_update_time=%s, records=%d\n", in.Now().Format("2006-01-02T15:04:05"), n)
+	}
 }
 
 // reportNotFound prints a message for each name that is missing from found. It returns exit code 1
@@ -210,6 +221,7 @@ func showPartitions(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	if o.json || o.yaml {
 		return writePartitions(in, o.yaml, x, &list)
 	}
+	o.printRecordCount(in, len(list.Partitions))
 	found := map[string]bool{}
 	for i := range list.Partitions {
 		p := &list.Partitions[i]
@@ -232,6 +244,7 @@ func showReservations(in *cli.Invocation, o *ScontrolOptions, id string) int {
 		return writeReservations(in, o.yaml, &list)
 	}
 	x := in.FormatContext(list.Now, list.Cluster, false)
+	o.printRecordCount(in, len(list.Reservations))
 	found := map[string]bool{}
 	for i := range list.Reservations {
 		found[list.Reservations[i].Name] = true
@@ -275,11 +288,16 @@ func showConfig(in *cli.Invocation, o *ScontrolOptions) int {
 	if code := in.FetchOrReport("slurm_load_ctl_conf", api.MethodConfig, &api.NameQuery{}, &reply); code != 0 {
 		return code
 	}
+	for i := range reply.Pairs {
+		if p := &reply.Pairs[i]; p.Key == "SLURM_CONF" { // the file that "scontrol reconfigure" reads on this host
+			p.Value = cmp.Or(in.Env(api.ConfEnv), p.Value)
+		}
+	}
 	if o.json || o.yaml {
 		return writeConfig(in, o.yaml, &reply)
 	}
 	in.Stdout.Write(format.AppendConfig(nil, in.FormatContext(reply.Now, reply.Cluster, false), &reply))
-	return Ping(in, &ScontrolOptions{}, "Slurmctld")
+	return ping(in, &ScontrolOptions{}, "Slurmctld")
 }
 
 // showSteps implements "scontrol show step".
@@ -326,16 +344,30 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	return 0
 }
 
-// Ping implements "scontrol ping". It prints one line per controller, starting with the leader as
+// accountingService is the daemon name that "sacctmgr ping" reports.
+const accountingService = "slurmdbd"
+
+// PingAccounting implements "sacctmgr ping". It names the controllers by their hosts, as
+// AccountingStorageHost does.
+func PingAccounting(in *cli.Invocation, json, yaml bool) int {
+	return ping(in, &ScontrolOptions{json: json, yaml: yaml}, accountingService)
+}
+
+// ping implements "scontrol ping". It prints one line per controller, starting with the leader as
 // "primary", under the daemon name service. Without a leader, it adds a summary line and the exit
 // code is 1.
-func Ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
+func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
 	start := in.Now()
 	c, err := in.Connect()
 	if err == nil {
 		defer c.Close()
 		_, err = c.Invoke(api.MethodPing, &api.NameQuery{}, &reply)
+	}
+	if service == accountingService {
+		for i, ctl := range reply.Controllers {
+			reply.Controllers[i].Name, _, _ = net.SplitHostPort(ctl.Address)
+		}
 	}
 	if o.json || o.yaml {
 		return writePing(in, o.yaml, &reply, in.Now().Sub(start), err)

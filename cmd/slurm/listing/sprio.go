@@ -71,7 +71,7 @@ func SprioFlags() []opt.Flag {
 		{Name: "format", Short: 'o', Arg: required, ArgName: "FORMAT", Help: "output format with %-letters, such as \"%.15i %.10Y\""},
 		{Name: "help", Help: cli.HelpHelp},
 		{Name: "helpformat", Help: "list the letters for --format"},
-		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs"},
+		{Name: "jobs", Short: 'j', Arg: optional, ArgName: "LIST", Help: "show only these jobs, by job ID or SLUID"},
 		{Name: "local", Note: cli.NoteSingleCluster},
 		{Name: "long", Short: 'l', Help: "show all priority factors, the user and the account"},
 		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
@@ -79,10 +79,10 @@ func SprioFlags() []opt.Flag {
 		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
 		{Name: "sibling", Note: cli.NoteSingleCluster},
 		{Name: "sort", Short: 'S', Arg: required, ArgName: "KEYS", Help: cli.HelpSort},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "user", Short: 'u', Arg: required, ArgName: "LIST", Help: "show only jobs of these users, by name or ID"},
 		{Name: "users", Short: 'u', Arg: required, ArgName: "LIST", Help: "same as --user"},
-		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
+		{Name: "verbose", Short: 'v', Help: helpVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 		{Name: "weights", Short: 'w', Help: "show the configured weight of each factor instead of jobs"},
 	}
@@ -95,6 +95,7 @@ type sprioOptions struct {
 	jobs, users, partitions       []string
 	long, norm, weights, noHeader bool
 	jobsInNextArg                 bool   // -j had no value, so the next argument may be the job list
+	verbose                       int    // number of -v options
 	help                          string // name of the help option given, if any
 }
 
@@ -121,6 +122,8 @@ func (o *sprioOptions) applyOption(g *opt.ParsedFlag) {
 		o.sort = g.Value
 	case "user", "users":
 		o.users = cli.SplitList(g.Value)
+	case "verbose":
+		o.verbose++
 	case "weights":
 		o.weights = true
 	}
@@ -158,7 +161,7 @@ func Sprio(in *cli.Invocation) int {
 	}
 	switch o.help {
 	case "help", "usage":
-		return cli.PrintHelp(in, cli.Help{
+		return cli.PrintHelpOrUsage(in, o.help, cli.Help{
 			Usage:   "[OPTIONS...]",
 			Summary: "Show the factors that make up the priority of pending jobs.",
 			Flags:   SprioFlags(),
@@ -174,6 +177,9 @@ func Sprio(in *cli.Invocation) int {
 	}
 	if code := o.clusters.Verify(in); code != 0 {
 		return code
+	}
+	if o.verbose > 0 {
+		printSettings(in, o.settings())
 	}
 	return o.list(in)
 }
@@ -212,7 +218,7 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 			fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
 			return 0
 		}
-		cli.FilterRows(t, "jobid", o.jobs)
+		filterPriorityJobs(t, o.jobs)
 		cli.FilterRows(t, "user", resolveUserNames(o.users))
 		cli.FilterRows(t, "partition", o.partitions)
 		if bad, ok := sortPriorities(t, o.sort); !ok {
@@ -221,6 +227,28 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 		}
 	}
 	return printPriorities(in, text, t, o.noHeader)
+}
+
+// filterPriorityJobs keeps the rows of the given jobs, arrays, tasks and SLUIDs, or all rows if jobs
+// is empty.
+func filterPriorityJobs(t *api.Table, jobs []string) {
+	if len(jobs) == 0 {
+		return
+	}
+	wanted := map[string]bool{}
+	sluids := map[string]bool{}
+	for _, text := range jobs {
+		if spec, _ := slurm.ParseJobSpec(text); spec.SLUID != 0 { // Sprio has validated the list
+			sluids[strconv.FormatUint(spec.SLUID, 10)] = true
+		}
+		wanted[text] = true
+	}
+	id := cli.ColumnIndex(t, "jobid")
+	sluid := cli.ColumnIndex(t, "sluid")
+	t.Rows = slices.DeleteFunc(t.Rows, func(r api.TableRow) bool {
+		array, _, _ := strings.Cut(r.Values[id], "_")
+		return !wanted[r.Values[id]] && !wanted[array] && !sluids[r.Values[sluid]]
+	})
 }
 
 // resolveUserNames returns users with numeric IDs replaced by login names.

@@ -36,10 +36,10 @@ func SstatFlags() []opt.Flag {
 		{Name: "noheader", Short: 'n', Help: cli.HelpNoHeader},
 		{Name: "parsable", Short: 'p', Help: cli.HelpParsable},
 		{Name: "parsable2", Short: 'P', Help: cli.HelpParsable2},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
-		{Name: "noconvert", Help: cli.HelpNoConvert},
+		{Name: "noconvert", Help: "show measured memory and disk I/O in bytes"},
 		{Name: "pidformat", Short: 'i', Help: "show the nodes and process IDs of each step"},
 	}
 }
@@ -81,7 +81,7 @@ func Sstat(in *cli.Invocation) int {
 			in.Stdout.Write(format.SstatHelp())
 			return 0
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...] -j job[.step]",
 				Summary: "Show the resource usage of running job steps.",
 				Flags:   SstatFlags(),
@@ -154,13 +154,17 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 
 // noStepMessage returns Slurm's message for a reference that matches no running step.
 func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
+	label, id := "JobId", format.JobName(ref.ID, ref.SLUID)
+	if ref.SLUID != 0 {
+		label = "SLUID"
+	}
 	switch {
 	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return matchesJob(ref, &r) }):
-		return fmt.Sprintf("couldn't get steps for JobId=%d", ref.ID)
+		return fmt.Sprintf("couldn't get steps for %s=%s", label, id)
 	case ref.HasStep:
-		return fmt.Sprintf("StepId=%d.%s not found running.", ref.ID, slurm.StepName(ref.Step))
+		return fmt.Sprintf("StepId=%s.%s not found running.", id, slurm.StepName(ref.Step))
 	}
-	return fmt.Sprintf("No steps running for JobId=%d", ref.ID)
+	return fmt.Sprintf("No steps running for %s=%s", label, id)
 }
 
 // fetchStepUsage asks the nodes for the current usage of a running step. It returns nil if they do

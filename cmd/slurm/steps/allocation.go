@@ -22,10 +22,11 @@ import (
 
 // Allocation is a job allocation granted to salloc or srun.
 type Allocation struct {
-	ID         job.ID
-	Record     *api.JobRecord
-	Components []*api.JobRecord // all heterogeneous job components, starting with Record
-	cluster    string
+	ID                     job.ID
+	Record                 *api.JobRecord
+	Components             []*api.JobRecord // all heterogeneous job components, starting with Record
+	cluster                string
+	interactiveStepOptions string // see api.SubmitReply
 }
 
 // allocate requests an allocation and waits until it is granted. The allocation lasts as long as
@@ -58,7 +59,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 	if code, ok := c.waitForStart(id); !ok {
 		return nil, code
 	}
-	a := &Allocation{ID: id, cluster: reply.Cluster}
+	a := &Allocation{ID: id, cluster: reply.Cluster, interactiveStepOptions: reply.InteractiveStepOptions}
 	for _, id := range reply.Jobs {
 		r, err := c.lookupAllocation(id)
 		if err != nil {
@@ -346,7 +347,7 @@ func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {
 func (c *StepCommand) LookupAllocationByRef(ref api.JobRef) (*api.JobRecord, error) {
 	r, err := c.lookupJob(ref)
 	if err == nil && r.Alloc == nil {
-		return nil, fmt.Errorf("job %d has no allocation", ref.ID)
+		return nil, fmt.Errorf("job %d has no allocation", r.ID)
 	}
 	return r, err
 }
@@ -381,7 +382,7 @@ func (a *Allocation) Environment(base []string) []string {
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
 		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
 		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
-		Start: r.Times.Start, End: r.Times.LimitEnd,
+		Start: r.Times.Start, End: r.Times.LimitEnd, GPUDefaults: r.GPUDefaults,
 	}
 	if len(a.Components) > 1 {
 		j.Het = hetEnvironment(a.Components)

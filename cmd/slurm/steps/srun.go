@@ -140,7 +140,11 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 		return nil, cli.PrintJobHelp(in, p, "[OPTIONS...] executable [args...]",
 			"Run parallel tasks as a step of the current job, or in a new allocation.")
 	case clientOpts.Usage:
-		cli.PrintUsage(in, "[command [args...]]", cli.JobFlags(p))
+		operands := "executable [args...]"
+		if p == opt.Salloc {
+			operands = "[command [args...]]"
+		}
+		cli.PrintUsage(in, operands, cli.JobFlags(p))
 		return nil, 0
 	case clientOpts.Version:
 		return nil, cli.PrintVersion(in)
@@ -155,6 +159,10 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 		s.Warnings = nil // the parent srun has already printed them
 	}
 	s.FlushWarnings(c.opts.Client.Quiet && p != opt.Srun) // srun prints warnings even with --quiet
+	if err := c.checkDisplay(); err != nil {
+		in.Errorf("%v", err)
+		return nil, 255 // as in Slurm
+	}
 	return c, 0
 }
 
@@ -241,22 +249,15 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
+	r.Interactive = stepOpts.Interactive
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}
 	if !c.allocated && c.opts.SetFrom("time") != opt.Unset {
 		r.Limit = q.Timing.Limit
 	}
-	if stepOpts.ExternalLauncher { // an external launcher manages resources itself
-		r.CPUsPerTask = 0
-		r.TasksPerNode = 0
-		r.Memory = job.Memory{}
-		r.GRES = job.GRESRequest{}
-		r.Exact = false
-	}
-	if c.opts.SetFrom("cpus-per-gpu") == opt.FromEnvironment && !r.Exact {
-		r.GRES.CPUsPerGPU = 0 // like the job's --cpus-per-task, it does not imply --exact
-	}
+	r.OwnJob = c.allocated
+	r.GRES.TaskText = c.perTaskText()
 	if n := q.Size.TasksPerGPU; n > 0 && r.GRES.Bind == "" {
 		r.GRES.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
 	}
@@ -270,9 +271,9 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	r.NoGRES = !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
 		r.Constraint = q.Placement.Constraint
-		if c.opts.SetFrom("ntasks-per-gpu") == opt.FromCommandLine {
-			r.TasksPerGPU = q.Size.TasksPerGPU
-		}
+	}
+	if !c.allocated && !r.NoGRES {
+		r.TasksPerGPU = q.Size.TasksPerGPU
 	}
 	if r.Name == "" || c.opts.SetFrom("job-name") != opt.FromCommandLine {
 		r.Name = filepath.Base(c.args[0])
@@ -281,10 +282,28 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	if c.opts.SetFrom("ntasks-per-node") == opt.FromEnvironment && r.MinNodes > 0 && r.Tasks > r.TasksPerNode*r.MinNodes {
 		r.TasksPerNode = 0 // inherited from the job; the explicit task count wins
 	}
-	if c.opts.SetFrom("cpus-per-task") == opt.FromCommandLine && c.opts.SetFrom("exact") == opt.Unset {
-		r.Exact = true // srun(1): -c implies --exact
+	// A CPU count implies --exact (srun(1)), also if it is inherited from the job.
+	hasCPUCount := c.hasCPUsPerTask() && !r.Overcommit || r.GRES.CPUsPerGPU > 0 && !r.NoGRES
+	r.Exact = r.Exact || hasCPUCount
+	if stepOpts.ExternalLauncher { // an external launcher manages resources itself
+		r.CPUsPerTask = 0
+		r.TasksPerNode = 0
+		r.TasksPerGPU = 0
+		r.Memory = job.Memory{}
+		r.GRES = job.GRESRequest{}
+		r.AllGRES = true
+		r.Exact = false
 	}
 	return r
+}
+
+// hasCPUsPerTask reports whether the step has a number of CPUs per task, from an option or from its
+// job.
+func (c *StepCommand) hasCPUsPerTask() bool {
+	if c.allocated { // clearJobOptions has set a default
+		return c.opts.SetFrom("cpus-per-task") != opt.Unset || c.opts.Job.Size.CPUsPerTask > 1
+	}
+	return c.opts.Job.Size.CPUsPerTask > 0
 }
 
 // recordedPath returns an I/O file pattern as the step record shows it: as an absolute path,
@@ -346,7 +365,13 @@ func (c *StepCommand) allocateAndRun() int {
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Placement.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts)...)
+	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts, c.In.Getenv)...)
+	env = slices.DeleteFunc(env, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		isCount := name == "SLURM_NNODES" || name == "SLURM_NTASKS" || name == "SLURM_NPROCS"
+		_, inherited := c.In.Getenv(name)
+		return (isCount && c.opts.Step.PreserveEnv || name == "SLURM_PROFILE") && !inherited
+	})
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
 	c.Client = nil
@@ -359,11 +384,8 @@ func (c *StepCommand) allocateAndRun() int {
 	} else {
 		code = c.runStep(a.ID, env)
 	}
-	request := api.CompleteRequest{Job: a.ID, ExitCode: uint32(code)}
-	if code > 128 && !c.app.exitedWith(code) {
-		request.ExitCode = 0
-		request.Signal = uint8(code - 128)
-	}
+	request := api.CompleteRequest{Job: a.ID}
+	request.ExitCode, request.Signal = c.app.jobResult(code)
 	var done api.ChangeReply
 	if _, err := holder.Invoke(api.MethodComplete, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)
@@ -409,7 +431,7 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 		err = s.broadcastProgram()
 	}
 	if err == nil && c.isAsyncChild() {
-		err = s.detach()
+		err = s.detach(s.grant)
 		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may run srun themselves
 			return strings.HasPrefix(entry, asyncVariable+"=")
 		})
@@ -481,16 +503,21 @@ func (c *StepCommand) createStep(id job.ID) *stepRunner {
 // obtainGrant requests the step and decodes the controller's grant.
 func (s *stepRunner) obtainGrant(id job.ID) error {
 	request := s.cmd.stepRequest(id)
-	s.noGRES = request.NoGRES
+	s.request = *request
 	if err := s.assignPrograms(request.Tasks); err != nil {
 		return multiProgError{err}
 	}
-	if err := s.requestStep(request); err != nil {
+	requestStep := s.requestStep
+	if s.cmd.isAsyncChild() {
+		requestStep = s.queueStep
+	}
+	if err := requestStep(request); err != nil {
 		return err
 	}
 	if err := wire.Decode(s.start.Grant, s.grant); err != nil {
 		return fmt.Errorf("decode step grant: %w", err)
 	}
+	s.applyDefaults()
 	if request.Ports != 0 && s.grant.Ports.Count == 0 {
 		return errors.New("no ports were reserved; retry when all controllers run a version that supports --resv-ports")
 	}

@@ -4,20 +4,17 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/api/slurm/env"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
-	"muster/internal/hostlist"
+	"muster/internal/x11"
 	"muster/job"
 )
 
@@ -36,6 +33,8 @@ type stepRunner struct {
 	partial          map[streamKey][]byte // incomplete last line of each stream
 	received         map[streamKey]uint64 // bytes received on each stream
 	exitCode         int                  // highest exit code
+	failedNodes      map[uint32]bool      // nodes whose failure has been reported
+	detached         bool                 // the parent srun of an asynchronous step has its ID
 	numExited        uint32               // number of tasks that have exited
 	terminating      atomic.Bool          // the step was told to terminate
 	abortReported    atomic.Bool          // the abort message was printed
@@ -47,11 +46,12 @@ type stepRunner struct {
 	environ          []string     // srun's environment, with the job's variables
 	reportedExits    []string     // exit messages that are not to be repeated
 	resume           resumeState
+	tunnels          map[uint32]*x11.Tunnel // by index of the nodes that get a display
 
-	libraryDir string         // directory of copied libraries on the nodes, or ""
-	noGRES     bool           // the step uses none of the job's GRES
-	record     *api.JobRecord // the component's job; set only by createGroupSteps
-	layout     *hetLayout     // nil unless the job is heterogeneous
+	libraryDir string          // directory of copied libraries on the nodes, or ""
+	request    api.StepRequest // zero for the hidden steps of sbcast
+	record     *api.JobRecord  // the component's job; set only by createGroupSteps
+	layout     *hetLayout      // nil unless the job is heterogeneous
 
 	labeled [2]string           // per-task file patterns that srun writes, because of --label
 	files   map[string]*os.File // open files for those patterns, by path
@@ -81,6 +81,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.resume = resumeState{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unacked: make([]int, len(s.grant.Nodes))}
 	s.resume.widened = make([]bool, len(s.grant.Nodes))
 	s.exited = map[uint32]bool{}
+	s.failedNodes = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
 	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.TotalTasks)-1), 10))
 	st := s.start
@@ -95,11 +96,13 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren
 	st.KillOnBadExit = o.Step.KillOnBadExit != "" && o.Step.KillOnBadExit != "0"
+	st.OOMKillStep = o.Job.OOMKillStep == job.Yes
 	st.Dist = o.Job.Placement.Dist
 	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
 	st.MPI = s.mpiType()
+	st.NoKill = o.Job.NoKill && st.MPI == "" // MPI ranks would wait for the lost ones
 	st.Fanout = o.Step.TreeWidth
 	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
 	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
@@ -109,6 +112,12 @@ func (s *stepRunner) prepare(environ []string) error {
 	if b := o.Step.MemBind; b != nil {
 		st.MemBind = b.String()
 	}
+	if o.Step.Interactive { // binding and MPI options are meant for the steps that the shell starts
+		st.CPUBind = "none"
+		st.MemBind = ""
+		st.MPI = ""
+	}
+	s.prepareX11()
 	if id, err := strconv.ParseUint(in.Env("SLURM_ARRAY_JOB_ID"), 10, 32); err == nil {
 		task, _ := strconv.ParseUint(in.Env("SLURM_ARRAY_TASK_ID"), 10, 32)
 		st.ArrayJob = job.ID(id)
@@ -128,82 +137,6 @@ func (s *stepRunner) prepare(environ []string) error {
 		return err
 	}
 	return s.openOutputs(b.Stdout, b.Stderr)
-}
-
-// environment returns the environment common to all tasks: srun's own, filtered by --export, plus
-// the step's variables.
-func (s *stepRunner) environment(environ []string) ([]byte, error) {
-	export, err := slurm.ParseExport(s.cmd.opts.Job.Batch.Export)
-	if err != nil {
-		return nil, err
-	}
-	vars := env.FilterForStep(export, environ)
-	g := s.grant
-	nodes := make([]string, len(g.Nodes))
-	tasks := make([]uint32, len(g.Nodes))
-	for i, n := range g.Nodes {
-		nodes[i] = n.Name
-		tasks[i] = uint32(len(n.Tasks))
-	}
-	if s.layout != nil {
-		nodes = s.layout.nodes
-		tasks = s.layout.tasks
-	}
-	jobID := g.Job
-	if s.start.Leader != 0 {
-		jobID = s.start.Leader
-	}
-	id := strconv.FormatUint(uint64(jobID), 10)
-	step := strconv.FormatUint(uint64(g.Step), 10)
-	count := strconv.FormatUint(uint64(max(g.Tasks, s.start.TotalTasks)), 10)
-	list := hostlist.Compress(nodes)
-	perNode := env.CompressCounts(tasks)
-	numNodes := strconv.Itoa(len(nodes))
-	set := []string{
-		"SLURM_JOB_ID=" + id, "SLURM_JOBID=" + id, "SLURM_STEP_ID=" + step, "SLURM_STEPID=" + step,
-		"SLURM_NTASKS=" + count, "SLURM_NPROCS=" + count, "SLURM_STEP_NUM_TASKS=" + count, "SLURM_STEP_NUM_NODES=" + numNodes,
-		"SLURM_STEP_NODELIST=" + list, "SLURM_STEP_TASKS_PER_NODE=" + perNode, "SLURM_NNODES=" + numNodes,
-		"SLURM_NODELIST=" + list, "SLURM_TASKS_PER_NODE=" + perNode,
-		fmt.Sprintf("SLURM_UMASK=%04o", s.start.Umask), "SLURM_SUBMIT_DIR=" + s.cmd.In.Dir,
-		"SLURM_STEP_LAUNCHER_PORT=0", "SLURM_SRUN_COMM_PORT=0",
-	}
-	if host, err := os.Hostname(); err == nil {
-		set = append(set, "SLURM_SUBMIT_HOST="+host)
-	}
-	switch {
-	case s.cmd.opts.SetFrom("job-name") == opt.FromCommandLine:
-		set = append(set, "SLURM_JOB_NAME="+s.cmd.opts.Job.Name)
-	case len(s.cmd.args) > 0 && getenv(environ, "SLURM_JOB_NAME") == "": // srun was started outside the job, with --jobid
-		set = append(set, "SLURM_JOB_NAME="+filepath.Base(s.cmd.args[0]))
-	}
-	if s.layout != nil {
-		set = append(set, "SLURM_JOB_NODELIST="+list, "SLURM_JOB_NUM_NODES="+numNodes, "SLURM_JOB_CPUS_PER_NODE="+env.CompressCounts(s.layout.cpus))
-	}
-	set = append(set, s.cmd.placementVariables(max(g.Tasks, s.start.TotalTasks), len(nodes))...)
-	if s.cmd.opts.Step.PreserveEnv {
-		for _, name := range []string{"SLURM_NNODES", "SLURM_JOB_NUM_NODES", "SLURM_NTASKS", "SLURM_NPROCS"} {
-			if v := s.cmd.In.Env(name); v != "" {
-				set = append(set, name+"="+v)
-			}
-		}
-	}
-	if g.Ports.Count > 0 {
-		set = append(set, "SLURM_STEP_RESV_PORTS="+g.Ports.String())
-	}
-	if s.libraryDir != "" {
-		path := s.libraryDir
-		if old := getenv(vars, "LD_LIBRARY_PATH"); old != "" {
-			path += ":" + old
-		}
-		set = append(set, "LD_LIBRARY_PATH="+path)
-	}
-	if s.noGRES { // hide the batch script's GRES variables from the step
-		vars = slices.DeleteFunc(slices.Clone(vars), func(entry string) bool {
-			name, _, _ := strings.Cut(entry, "=")
-			return env.IsVisibleDevicesVar(name)
-		})
-	}
-	return env.Merge(vars, set), nil
 }
 
 // run launches the tasks, relays their input and output until all have exited, and returns the
@@ -245,7 +178,8 @@ func (s *stepRunner) run() int {
 	for k := range s.partial {
 		s.flushPartialLine(k)
 	}
-	if s.numExited < s.grant.Tasks && s.exitCode == 0 {
+	unfinished := s.numExited < s.grant.Tasks && s.exitCode == 0
+	if unfinished || len(s.failedNodes) > 0 || s.ranOutOfMemory() { // Slurm's srun exits with 1 for these
 		return 1
 	}
 	return s.exitCode
@@ -257,6 +191,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	if int(e.Node) < len(s.grant.Nodes) {
 		name = s.grant.Nodes[e.Node].Name
 		s.recordEvent(e)
+		s.handleX11Event(e)
 	}
 	switch {
 	case e.Output != nil:
@@ -265,13 +200,20 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.handleExit(name, e.Node, e.Exit)
 	case e.Lost != "":
 		s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
-		s.exitCode = max(s.exitCode, 1)
+		s.failedNodes[e.Node] = true
 		s.signalInputProgress()
-		if !s.cmd.opts.Job.NoKill || s.start.MPI != "" {
+		if !s.start.NoKill {
 			s.abort()
 		}
+	case e.NodeFailed: // the agent kills the step
+		if !s.failedNodes[e.Node] {
+			s.cmd.In.Errorf("Node failure on %s", name)
+		}
+		s.failedNodes[e.Node] = true
 	case e.Started != nil:
 		s.taskStarted(e.Node)
+	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks
+		s.inputBuf.warning.Do(func() { s.cmd.infof("warning: %s", e.Notice) })
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
 			fmt.Fprintf(&cli.SanitizingWriter{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)

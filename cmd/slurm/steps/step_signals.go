@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/job"
 )
 
 // watchSignals forwards signals to the tasks until stop is called; see SIGNALS AND ESCAPE
@@ -66,8 +67,8 @@ func exitOnSignal(ch <-chan os.Signal) {
 	}
 }
 
-// signalGracePeriod is how long tasks get to exit on a signal that reached them at the same time
-// as srun.
+// signalGracePeriod is how long tasks get to exit on a forwarded SIGINT, or on a signal that
+// reached them at the same time as srun.
 const signalGracePeriod = 200 * time.Millisecond
 
 func (s *stepRunner) handleSignal(number syscall.Signal) {
@@ -117,9 +118,8 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 	}
 }
 
-// forceTerminate aborts the step after signalGracePeriod. The tasks have already been signaled, by
-// srun or because the whole job is ending, and keep their own exit status if they exit in that
-// time.
+// forceTerminate aborts the step after signalGracePeriod. Tasks that have been signaled, by srun or
+// because the whole job is ending, keep their own exit status if they exit in that time.
 func (s *stepRunner) forceTerminate() {
 	time.AfterFunc(s.abortTimeout(), s.exitAfterTimeout)
 	s.infof("forcing job termination")
@@ -141,12 +141,9 @@ func (s *stepRunner) exitAfterTimeout() {
 	os.Exit(code)
 }
 
-// outOfMemory is the pseudo-signal that a node reports for a task killed by the OOM killer.
-const outOfMemory = 125
-
 // signalText returns the description of a signal as strsignal(3) words it.
 func signalText(n uint8) string {
-	if n == outOfMemory {
+	if n == job.OOMSignal {
 		return "Out Of Memory"
 	}
 	text := syscall.Signal(n).String()

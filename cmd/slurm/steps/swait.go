@@ -17,9 +17,9 @@ import (
 func SwaitFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "help", Short: 'h', Help: cli.HelpHelp},
-		{Name: "quiet", Short: 'Q', Help: "ignored: swait prints only errors"},
+		{Name: "quiet", Short: 'Q', Help: "print only errors; cannot be combined with --verbose"},
 		{Name: "timeout", Arg: opt.RequiredArg, ArgName: "SECONDS", Help: "exit with code 1 after this time (default: wait indefinitely)"},
-		{Name: "usage", Help: "same as --help"},
+		{Name: "usage", Help: cli.HelpUsage},
 		{Name: "verbose", Short: 'v', Note: cli.NoteNoVerbose},
 		{Name: "version", Short: 'V', Help: cli.HelpVersion},
 	}
@@ -31,8 +31,8 @@ const (
 	swaitFailed   = 2
 )
 
-// Swait implements swait(1), which waits until a job has no running steps, including those of srun
-// --async.
+// Swait implements swait(1), which waits until a job has no running steps, and none that srun
+// --async has queued.
 func Swait(in *cli.Invocation) int {
 	given, rest, ok, code := in.ParseOptions(SwaitFlags(), swaitFailed)
 	if !ok {
@@ -46,7 +46,7 @@ func Swait(in *cli.Invocation) int {
 	for _, g := range given {
 		switch g.Flag.Name {
 		case "help", "usage":
-			return cli.PrintHelp(in, cli.Help{
+			return cli.PrintHelpOrUsage(in, g.Flag.Name, cli.Help{
 				Usage:   "[OPTIONS...] [JOB[_TASK]]",
 				Summary: "Wait until all steps of a job, by default the current one, have finished.",
 				Flags:   SwaitFlags(),
@@ -60,6 +60,9 @@ func Swait(in *cli.Invocation) int {
 			}
 			timeout = time.Duration(seconds) * time.Second
 		}
+	}
+	if hasFlag(given, "quiet") && hasFlag(given, "verbose") {
+		return fail("--verbose (-v) and --quiet (-Q) are mutually exclusive")
 	}
 	if len(rest) > 1 {
 		return fail("too many arguments: give at most one job")

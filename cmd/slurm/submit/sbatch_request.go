@@ -16,6 +16,7 @@ import (
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/startlimit"
+	"muster/job"
 )
 
 // buildRequest builds the submit request from the resolved options.
@@ -95,7 +96,7 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 	if o.Dependency != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_JOB_DEPENDENCY="+o.Dependency)
 	}
-	env = slurm.JoinEnvironment(env, OptionVariables(o)...)
+	env = slurm.JoinEnvironment(env, OptionVariables(o, s.In.Getenv)...)
 	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
 		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
 	}
@@ -107,13 +108,16 @@ func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, e
 
 // OptionVariables returns the job's environment variables that follow from options and cannot be
 // derived from the job record.
-func OptionVariables(o *opt.Options) []string {
-	out := slices.Clone(o.ExtraEnv)
+func OptionVariables(o *opt.Options, getenv func(string) (string, bool)) []string {
+	out := slices.Concat(o.ExtraEnv, env.LauncherVars(getenv))
 	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
 		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.GRES.PerNode))
 	}
-	if o.Step.KillOnOOM {
+	switch o.Job.OOMKillStep {
+	case job.Yes:
 		out = append(out, "SLURM_OOM_KILL_STEP=1")
+	case job.No:
+		out = append(out, "SLURM_OOM_KILL_STEP=0")
 	}
 	if b := o.Step.MemBind; b != nil {
 		out = append(out, b.Variables()...)

@@ -30,7 +30,7 @@ func (s *submission) checkStrings(req *job.Request) error {
 	b := &req.Batch
 	for _, t := range []struct{ what, text string }{
 		{"job name", req.Name}, {"QOS", req.QOS}, {"workload key", req.WCKey}, {"reservation", req.Reservation},
-		{"mail user", req.Mail.User}, {"host name", b.SubmitHost},
+		{"mail user", req.Mail.User}, {"host name", b.SubmitHost}, {"GPU frequency", req.GRES.Freq},
 	} {
 		if len(t.text) > service.MaxTextLen {
 			return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTooLong, Hint: fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen)}
@@ -54,9 +54,6 @@ func (s *submission) checkStrings(req *job.Request) error {
 		case len(o.Value) > maxPath || strings.ContainsAny(o.Value, "\x00\n"):
 			return api.Invalid(fmt.Sprintf("The value of --%s is longer than %d bytes or contains a line break", o.Name, maxPath))
 		}
-	}
-	if !slurm.ValidMailUser(req.Mail.User) {
-		return api.Invalid("The mail user must not start with - or contain spaces or control characters")
 	}
 	if strings.HasPrefix(req.WCKey, "*") && req.WCKey != s.oldWCKey {
 		return api.Invalid(slurm.TextWCKey)
@@ -99,6 +96,9 @@ func (s *submission) checkNumbers(req *job.Request) error {
 	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
 		return api.Invalid(slurm.TextNodeConfig)
 	case req.Timing.Deadline != 0 && !s.canMeetDeadline(req):
+		if req.Timing.MinLimit != 0 && req.Timing.Deadline >= max(s.now, req.Timing.Begin) {
+			return api.Invalid(slurm.TextTimeMin)
+		}
 		return api.Invalid(slurm.TextTimeLimit)
 	case req.Timing.Begin < 0 || req.Timing.Deadline < 0:
 		return api.Invalid(slurm.TextTimeLimit)
@@ -218,17 +218,29 @@ func (s *submission) checkNodes(req *job.Request) error {
 	return nil
 }
 
-// checkReservation checks that every requested reservation exists and admits the user.
+// checkReservation checks that every requested reservation exists and admits the job in at least
+// one of its partitions.
 func (s *submission) checkReservation(req *job.Request, account, qos string) error {
 	if req.Reservation == "" {
 		return nil
 	}
+	requester := s.requester(account, qos)
 	for name := range strings.SplitSeq(req.Reservation, ",") {
 		r := s.snap.Reservation(name)
+		acceptsIn := func(partition string) bool {
+			requester.Partition = partition
+			return r.AcceptsJobsFrom(requester)
+		}
 		switch {
-		case r == nil, s.r.HidesReservation(s.snap, name) && !r.AcceptsJobsFrom(s.requester(account, qos)):
+		case r == nil:
 			return api.Invalid(slurm.TextReservation)
-		case !r.AcceptsJobsFrom(s.requester(account, qos)):
+		case len(req.Partitions) == 0, slices.ContainsFunc(req.Partitions, acceptsIn): // checkPartitions rejects the former
+		case s.r.HidesReservation(s.snap, name):
+			return api.Invalid(slurm.TextReservation)
+		case r.FloatOffset == 0 && r.PermitsOwner(requester):
+			return &api.Error{Kind: api.ErrDenied, Text: textReservationProblem + "\n" + slurm.TextNodeConfig,
+				Hint: fmt.Sprintf("reservation %s does not admit the job's QOS or partition; see scontrol show reservation", name)}
+		default:
 			return api.Denied(slurm.TextReservationUse)
 		}
 	}

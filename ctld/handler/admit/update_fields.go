@@ -42,7 +42,7 @@ var jobFields = []field{
 	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
 	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
 	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
-	{name: "MailUser", running: true, set: setMailUser},
+	{name: "MailUser", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Mail.User })},
 	{name: "MailType", running: true, set: setMailType},
 	{name: "Requeue", running: true, set: setRequeue},
 	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
@@ -56,7 +56,7 @@ var jobFields = []field{
 	{name: "Dependency", set: setDependency},
 	{name: "StartTime", set: setStartTime},
 	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", placement: true, set: setPartition},
+	{name: "Partition", running: true, placement: true, set: setPartition},
 	{name: "ReservationName", running: true, placement: true, set: setReservation},
 	{name: "Licenses", running: true, placement: true, set: setLicenses},
 	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
@@ -83,13 +83,15 @@ var jobFields = []field{
 	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
 	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
 	{name: "TresPerTask", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerTask })},
+	{name: "TresBind", set: setTRESBind},
+	{name: "TresFreq", set: setTRESFreq},
 	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
 	{name: "Reboot", placement: true, operator: true, set: setReboot},
 	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
 	{name: "Switches", running: true, placement: true, set: setSwitches},
 	{name: "wait-for-switch", placement: true, set: setSwitchWait},
 	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
-	{name: "SiteFactor", operator: true, set: setSiteFactor},
+	{name: "SiteFactor", running: true, operator: true, set: setSiteFactor},
 	{name: "CoreSpec", running: true, set: rejectDenied},
 	{name: "ThreadSpec", running: true, set: rejectDenied},
 	{name: "BurstBuffer", running: true, set: rejectUnsupported},
@@ -142,8 +144,11 @@ func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) err
 
 func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		if u.job.State != job.Pending {
+		switch u.job.State {
+		case job.Running:
 			return &api.Error{Kind: api.ErrState, Text: slurm.TextExternStep}
+		case job.Suspended:
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
 		}
 		mb, err := slurm.ParseMegabytes(p.Value)
 		if err != nil {
@@ -199,11 +204,24 @@ func resetAccrueTime(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setMailUser(u *jobUpdate, p api.Pair) error {
-	if !slurm.ValidMailUser(p.Value) {
-		return service.InvalidValueError(p)
+// setTRESBind replaces the job's GPU binding. Other GRES cannot be bound.
+func setTRESBind(u *jobUpdate, p api.Pair) error {
+	bind, others, ok := gres.SplitTRESBind(p.Value)
+	if !ok || len(others) > 0 || len(bind) > service.MaxTextLen {
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gres/gpu:TYPE, with a TYPE as for --gpu-bind"}
 	}
-	u.request.Mail.User = p.Value
+	u.request.GRES.Bind = bind
+	u.changed = true
+	return nil
+}
+
+// setTRESFreq replaces the recorded GPU frequency.
+func setTRESFreq(u *jobUpdate, p api.Pair) error {
+	frequency, isGPU := strings.CutPrefix(p.Value, "gpu:")
+	if p.Value != "" && (!isGPU || !gres.ValidFrequency(frequency)) {
+		return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextTRES, Hint: "use gpu:SPEC, with a SPEC as for --gpu-freq"}
+	}
+	u.request.GRES.Freq = p.Value
 	u.changed = true
 	return nil
 }
@@ -355,6 +373,12 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 // setPartition moves the job to other partitions. A time limit inherited from the old partition is
 // kept.
 func setPartition(u *jobUpdate, p api.Pair) error {
+	if u.job.State != job.Pending {
+		if p.Value != u.job.Alloc.Partition {
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextNotPending}
+		}
+		return nil
+	}
 	if u.request.Timing.Limit == 0 {
 		u.request.Timing.Limit = u.currentLimit()
 	}
@@ -480,13 +504,14 @@ func rejectDenied(*jobUpdate, api.Pair) error { return api.Denied(slurm.TextDeni
 // rejectUnsupported is the setter for fields of features that Muster lacks.
 func rejectUnsupported(*jobUpdate, api.Pair) error { return api.Invalid(slurm.TextNotSupported) }
 
-// setSiteFactor sets the amount that an administrator adds to the job's priority.
+// setSiteFactor sets the amount that an administrator adds to the job's priority. It has the
+// range of a nice value.
 func setSiteFactor(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
+	n, err := strconv.ParseInt(p.Value, 10, 32)
+	if err != nil || n > maxNice || n < -maxNice {
 		return service.InvalidValueError(p)
 	}
-	u.request.SitePriority = uint32(n)
+	u.request.SitePriority = int32(n)
 	u.changed = true
 	return nil
 }

@@ -77,6 +77,7 @@ func (c *canceller) selectTargets() error {
 	f := c.r.NewJobFinder(c.snap)
 	if len(c.req.Jobs) == 0 {
 		for j := range c.snap.Jobs() {
+			j = j.AsPending()
 			if !j.State.HasEnded() && f.Visibility.CanSeeJob(j) && c.filter.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)
 			}
@@ -149,13 +150,13 @@ func (f *cancelFilter) matches(j *job.Job) bool {
 	case len(f.nodes) == 0:
 		return true
 	}
-	return j.Alloc != nil && j.State.IsActive() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
+	return j.Alloc != nil && !j.State.HasEnded() && slices.ContainsFunc(j.Alloc.Nodes, func(n job.Share) bool { return f.nodes[n.Name] })
 }
 
 // jobPartitions returns the partition of a started job, or the requested partitions of a pending
 // one.
 func jobPartitions(j *job.Job) []string {
-	if j.Alloc != nil {
+	if j.Alloc != nil && j.State != job.Pending {
 		return []string{j.Alloc.Partition}
 	}
 	return j.Request.Partitions
@@ -297,8 +298,7 @@ func (c *canceller) killStep(ctx context.Context, target cancelTarget) {
 		if j.State == job.Pending {
 			continue // it has no steps yet, and Slurm reports no error
 		}
-		running := slices.ContainsFunc(j.Steps, func(s job.Step) bool { return s.ID == *target.step && s.IsActive() })
-		if !j.State.IsActive() || !running {
+		if !j.State.IsActive() || j.FindStep(*target.step) == nil {
 			result.Failure = slurm.TextFinished
 			continue
 		}
@@ -336,14 +336,14 @@ func (c *canceller) reportSkipped(skipped []state.Skip) {
 }
 
 // signal sends the requested signal to the selected jobs that are running. As in Slurm, SIGKILL
-// cancels the job instead, whether pending or running. The exception is --batch without --full
-// when a batch script is running.
+// cancels the job instead, whether pending or running. The exception is --batch, which
+// kills the script of a running job.
 func (c *canceller) signal(ctx context.Context) error {
 	number := c.req.Signal
 	if number == 0 {
 		number = sigkill
 	}
-	batchOnly := c.req.Batch && !c.req.Full && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
+	batchOnly := c.req.Batch && slices.ContainsFunc(c.targets, cancelTarget.isRunning)
 	if number == sigkill && !batchOnly {
 		return c.terminate(ctx)
 	}
@@ -355,6 +355,10 @@ func (c *canceller) signal(ctx context.Context) error {
 		return err
 	}
 	for _, target := range c.targets {
+		if target.step != nil && *target.step != job.BatchStep && number == sigkill {
+			c.killStep(ctx, target)
+			continue
+		}
 		for _, j := range target.target.Records {
 			if !j.State.IsActive() {
 				if !j.State.HasEnded() && !c.req.Batch {
@@ -364,6 +368,10 @@ func (c *canceller) signal(ctx context.Context) error {
 			}
 			if j.State == job.Suspended {
 				c.reply.Jobs[target.index].Failure = slurm.TextTransition // a suspended job cannot handle signals
+				continue
+			}
+			if c.req.Batch && target.step == nil && j.Request.Interactive {
+				c.reply.Jobs[target.index].Failure = slurm.TextNoScript
 				continue
 			}
 			err := c.core.Signal(ctx, service.Signal{Job: j.ID, Number: number, Batch: c.req.Batch, Full: c.req.Full, Step: target.step})

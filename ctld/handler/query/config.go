@@ -44,15 +44,15 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 	p := &c.Policy
 	pairs := []api.ConfigPair{
 		{Key: "AccountingStorageEnforce", Value: orNone(p.Enforce)},
-		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(c), ",")},
-		{Key: "AccountingStorageType", Value: "accounting_storage/muster"},
+		{Key: "AccountingStorageTRES", Value: strings.Join(trackedTRES(core.Snapshot()), ",")},
+		{Key: "AccountingStorageType", Value: "accounting_storage/slurmdbd"}, // scripts detect accounting by this value
 		{Key: "AcctGatherNodeFreq", Value: "0 sec"},
 		{Key: "BatchStartTimeout", Value: formatSeconds(t.BatchStartTimeout)},
 		{Key: "BOOT_TIME", Value: strconv.FormatInt(core.Counters().Started.Unix(), 10)},
 		{Key: "ClusterName", Value: c.Name},
 		memorySetting("DefMem", p.DefMemory),
+		{Key: "JobDefaults", Value: orDefault(p.GPUDefaults.String(), "(null)")},
 		{Key: "EnforcePartLimits", Value: orDefault(p.EnforcePartLimits, "NO")},
-		{Key: "Epilog", Value: orDefault(c.Programs.Epilog, "(null)")},
 		{Key: "FairShareDampeningFactor", Value: strconv.Itoa(int(max(1, p.Priority.DampeningFactor)))},
 		{Key: "FirstJobId", Value: "1"},
 		{Key: "GresTypes", Value: orDefault(strings.Join(gresTypes(c), ","), "(null)")},
@@ -64,10 +64,11 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TmpFS", Value: "/tmp"},
 		{Key: "TrackWCKey", Value: yesIf(slices.Contains(p.Enforce, "wckeys"))},
 		{Key: "JobAcctGatherFrequency", Value: strconv.Itoa(int(t.SampleInterval))},
+		{Key: "JobCompLoc", Value: cmp.Or(p.CompletionProgram, p.CompletionFile, "(null)")},
 		{Key: "JobCompType", Value: jobCompType(p)},
 		{Key: "JobFileAppend", Value: "0"},
 		{Key: "JobRequeue", Value: oneIf(p.Requeue)},
-		{Key: "KillOnBadExit", Value: "0"},
+		{Key: "KillOnBadExit", Value: oneIf(p.KillOnBadExit)},
 		{Key: "KillWait", Value: formatSeconds(t.KillWait)},
 		{Key: "Licenses", Value: licenseList(c.Licenses)},
 		{Key: "MaxArraySize", Value: strconv.Itoa(int(l.MaxArraySize))},
@@ -80,6 +81,8 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "OverTimeLimit", Value: fmt.Sprintf("%d min", t.OverTimeLimit)},
 		{Key: "PreemptExemptTime", Value: string(slurm.AppendDuration(nil, int64(p.Preempt.ExemptTime)))},
 		{Key: "PreemptMode", Value: preemptMode(p)},
+		{Key: "PreemptParameters", Value: preemptParameters(p)},
+		{Key: "SignalChildrenProcesses", Value: yesIf(p.SignalChildren)},
 		{Key: "PreemptType", Value: preemptType(p)},
 		{Key: "PriorityCalcPeriod", Value: formatSpan(p.Priority.CalcPeriod)},
 		{Key: "PriorityDecayHalfLife", Value: formatSpan(p.Priority.HalfLife)},
@@ -96,11 +99,12 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "PriorityWeightQOS", Value: strconv.Itoa(int(p.Priority.QOS))},
 		{Key: "PriorityWeightTRES", Value: cmp.Or(formatTRESWeights(p.Priority.TRES), "(null)")},
 		{Key: "PrivateData", Value: orNone(p.PrivateData)},
-		{Key: "Prolog", Value: orDefault(c.Programs.Prolog, "(null)")},
 		{Key: "PrologEpilogTimeout", Value: strconv.Itoa(int(c.Programs.Timeout))},
 		{Key: "PropagateResourceLimits", Value: map[bool]string{true: "ALL", false: "(null)"}[len(p.PropagateExcept) == 0]},
 		{Key: "PropagateResourceLimitsExcept", Value: orDefault(strings.Join(p.PropagateExcept, ","), "(null)")},
 		{Key: "RebootProgram", Value: orDefault(c.Programs.Reboot, "(null)")},
+		{Key: "RequeueExit", Value: formatExitCodes(p.RequeueExit)},
+		{Key: "RequeueExitHold", Value: formatExitCodes(p.RequeueExitHold)},
 		{Key: "ResumeTimeout", Value: formatSeconds(t.RebootTimeout)},
 		{Key: "ResvOverRun", Value: "0 min"},
 		{Key: "ReturnToService", Value: "1"},
@@ -116,13 +120,17 @@ func configPairs(core service.Core, c *partition.Cluster) []api.ConfigPair {
 		{Key: "TaskProlog", Value: orDefault(c.Programs.TaskProlog, "(null)")},
 		{Key: "TopologyPlugin", Value: topologyPlugin(c)},
 		{Key: "UsePam", Value: "no"},
-		{Key: "WaitTime", Value: "0 sec"},
+		{Key: "WaitTime", Value: formatSeconds(t.WaitTime)},
+		{Key: "TaskPluginParam", Value: map[bool]string{true: "OOMKillStep", false: "(null)"}[p.OOMKillStep]},
+		{Key: "UnkillableStepProgram", Value: orDefault(c.Programs.UnkillableStep, "(null)")},
+		{Key: "UnkillableStepTimeout", Value: formatSeconds(t.UnkillableStepTimeout)},
 		{Key: "SlurmctldDebug", Value: slurm.LogLevelName(int32(core.LogLevel()))},
 		{Key: "SlurmUser", Value: processUser()},
 		{Key: "SlurmdUser", Value: "root(0)"},
 		{Key: "SlurmdTimeout", Value: formatSeconds(t.NodeTimeout)},
 	}
 	pairs = append(pairs, fixedParameters(core, c)...)
+	pairs = append(pairs, programSettings(&c.Programs)...)
 	for i, ctl := range core.Controllers() {
 		host, _, err := net.SplitHostPort(ctl.Address)
 		if err != nil {
@@ -213,15 +221,6 @@ func gresTypes(c *partition.Cluster) []string {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// trackedTRES returns the TRES that accounting records.
-func trackedTRES(c *partition.Cluster) []string {
-	tres := []string{"cpu", "mem", "energy", "node", "billing", "fs/disk", "vmem", "pages"}
-	for _, name := range gresTypes(c) {
-		tres = append(tres, "gres/"+name)
-	}
-	return tres
 }
 
 // memorySetting returns a memory default or limit, with PerCPU or PerNode appended to name
@@ -315,4 +314,12 @@ func mpiParams(p *partition.Programs) string {
 		return "(null)"
 	}
 	return "ports=" + p.Ports.String()
+}
+
+// preemptParameters returns the value of PreemptParameters.
+func preemptParameters(p *partition.Policy) string {
+	if p.Preempt.SendUserSignal {
+		return "send_user_signal"
+	}
+	return "(null)"
 }

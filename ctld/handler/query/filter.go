@@ -24,7 +24,7 @@ type filter struct {
 	partitions    map[string]bool
 	reservations  map[string]bool
 	licenses      map[string]bool
-	jobs          map[api.JobRef]bool // canonical references, without SLUIDs
+	jobs          map[api.JobRef]bool // canonical references
 	visibility    service.Visibility
 	includeHidden bool // include array tasks that listings normally hide
 }
@@ -36,7 +36,6 @@ func newFilter(q *api.JobQuery, vis service.Visibility) *filter {
 		partitions: toSet(q.Partitions), reservations: toSet(q.Reservations), licenses: toSet(q.Licenses), jobs: map[api.JobRef]bool{},
 	}
 	for _, ref := range q.Jobs {
-		ref.SLUID = 0
 		f.jobs[canonicalRef(ref)] = true
 	}
 	for _, u := range q.Users {
@@ -69,9 +68,12 @@ func canonicalRef(ref api.JobRef) api.JobRef {
 }
 
 // isReferenced reports whether a job is among those named in the query. It is true if the query
-// names none.
-func (f *filter) isReferenced(j *job.Job) bool {
+// names none. A SLUID names one accounting record or, with allSizes, also those of later resizes.
+func (f *filter) isReferenced(j *job.Job, allSizes bool) bool {
 	if len(f.jobs) == 0 {
+		return true
+	}
+	if f.jobs[api.JobRef{SLUID: j.RecordSLUID()}] || allSizes && f.jobs[api.JobRef{SLUID: j.SLUID}] {
 		return true
 	}
 	asWhole := f.jobs[api.JobRef{ID: j.ID}] || f.jobs[api.JobRef{ID: j.Array.JobID}] || f.jobs[api.JobRef{ID: j.Het.Leader}]
@@ -118,6 +120,7 @@ func (f *filter) match(j *job.Job) bool {
 
 // inState reports whether the job is in one of the requested states.
 func (f *filter) inState(j *job.Job) bool {
+	j = j.AsPending()
 	if f.q.FlagsMaskState && j.Flags&job.DisplayFlags != 0 {
 		return j.Flags&f.q.Flags != 0
 	}
@@ -125,7 +128,7 @@ func (f *filter) inState(j *job.Job) bool {
 }
 
 func (f *filter) inPartition(j *job.Job) bool {
-	if j.Alloc != nil && j.State != job.Pending {
+	if j.Alloc != nil && j.State != job.Pending && !j.IsRequeuing() {
 		return f.partitions[j.Alloc.Partition]
 	}
 	for _, p := range j.Request.Partitions {

@@ -131,6 +131,7 @@ func (n *nodeView) record(node *partition.Node) api.NodeRecord {
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
 		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: node.Version,
 		BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
+		NoConsume: node.GRES.NoConsume, CPUBind: node.CPUBind, InstanceID: node.InstanceID, InstanceType: node.InstanceType,
 	}
 	if len(node.Address) > 0 {
 		r.Address = node.Address[0]
@@ -162,7 +163,7 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 			whole--
 		}
 		for _, d := range s.GRES {
-			completing.GRES = addItem(completing.GRES, d.Name+":"+d.Type, d.Count)
+			completing.GRES = addItem(completing.GRES, d.Name, d.Type, d.Count)
 		}
 	}
 	r.Used = api.Resources{MemoryMB: use.MemoryMB - completing.MemoryMB}
@@ -174,12 +175,12 @@ func (n *nodeView) fillUsage(r *api.NodeRecord, node *partition.Node, use *state
 	for _, d := range use.GRES {
 		count := d.Count
 		for _, l := range completing.GRES {
-			if l.Name == d.Name+":"+d.Type {
+			if l.Name == d.Name && l.Type == d.Type {
 				count -= l.Count
 			}
 		}
 		if count > 0 {
-			r.Used.GRES = addItem(r.Used.GRES, d.Name, count)
+			r.Used.GRES = addItem(r.Used.GRES, d.Name, d.Type, count)
 			r.GRESUsed.Counts = append(r.GRESUsed.Counts, gres.Item{Name: d.Name, Type: d.Type, Count: count})
 		}
 	}
@@ -259,6 +260,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
+		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind,
 	}
 	list := make([]string, 0, len(p.Nodes))
 	for _, id := range p.Nodes {
@@ -271,7 +273,7 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
 		for _, it := range inventory(&node.GRES) {
-			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Count)
+			r.Total.GRES = addItem(r.Total.GRES, it.Name, it.Type, it.Count)
 		}
 	}
 	r.Total.Billing = uint64(r.Total.CPUs)

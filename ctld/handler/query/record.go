@@ -57,16 +57,21 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	r.Owner = api.JobOwner{User: j.Owner.User, Group: j.Owner.Group, UID: j.Owner.UID, GID: j.Owner.GID}
 	r.Attempt = j.Attempt
 	r.SLUID = j.SLUID
+	r.ResizedSLUID = j.ResizedSLUID
 	r.Held = j.Hold
 	r.Times = j.Times
 	r.Reservation = jobReservation(j)
 	v.fillPlacement(r, j)
 	v.fillArrayAndHet(r, j)
 	v.fillReason(r, j)
+	if j.IsRequeuing() && !v.endedSteps {
+		fillRequeuing(r, j)
+	}
 	v.fillEarliestStart(r, j)
 	fillPreemption(r, j)
 	p := v.snap.Partition(firstItem(r.Partition))
 	r.Memory = v.memoryLimit(q, p)
+	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)
 	r.Times.Limit = v.timeLimit(j, p)
 	r.Count = v.counts(j, p)
 	v.fillOptional(r, j, p)
@@ -276,6 +281,23 @@ func (v *jobView) fillReason(r *api.JobRecord, j *job.Job) {
 	}
 	if v.wants(api.JobPlanned) {
 		r.SchedNodes = v.nodeNames(v.plannedNodes(j, diagnosis.Nodes))
+	}
+}
+
+// fillRequeuing shows the hold and partitions of a requeuing job's next attempt.
+func fillRequeuing(r *api.JobRecord, j *job.Job) {
+	next := j.AsPending()
+	r.Partition = strings.Join(j.Request.Partitions, ",")
+	r.Priority = next.Priority
+	r.Held = next.Hold
+	switch next.Hold {
+	case job.HeldByAdmin:
+		r.Reason = job.ReasonJobHeldAdmin
+	case job.HeldByUser:
+		r.Reason = job.ReasonJobHeldUser
+		if j.Flags&(job.RequeueHold|job.SpecialExit) != 0 {
+			r.Detail = "job requeued in held state"
+		}
 	}
 }
 

@@ -76,11 +76,8 @@ func signalText(n uint8) string {
 // (slurm.conf(5), DefMemPerCPU and related parameters).
 func (v *jobView) memoryLimit(q *job.Request, p *partition.Partition) api.JobMemory {
 	m := q.Memory
-	if m.Per == job.MemoryUnset && p != nil {
-		m = p.DefMemory
-	}
 	if m.Per == job.MemoryUnset {
-		m = v.cluster.Policy.DefMemory
+		m = v.cluster.Policy.MemoryFor(q, p)
 	}
 	return api.JobMemory{Per: m.Per, MB: m.MB}
 }
@@ -248,22 +245,22 @@ func (v *jobView) billing(r *api.Resources, p *partition.Partition) uint64 {
 	return a.Billing
 }
 
-// addItems adds n times the GRES in spec to a list, ignoring their types.
+// addItems adds n times the GRES in spec to a list.
 func addItems(to []gres.Item, spec gres.Spec, n uint64) []gres.Item {
 	for _, it := range spec {
-		to = addItem(to, it.Name, it.Count*n)
+		to = addItem(to, it.Name, it.Type, it.Count*n)
 	}
 	return to
 }
 
-func addItem(to []gres.Item, name string, n uint64) []gres.Item {
+func addItem(to []gres.Item, name, typ string, n uint64) []gres.Item {
 	for i := range to {
-		if to[i].Name == name {
+		if to[i].Name == name && to[i].Type == typ {
 			to[i].Count += n
 			return to
 		}
 	}
-	return append(to, gres.Item{Name: name, Count: n})
+	return append(to, gres.Item{Name: name, Type: typ, Count: n})
 }
 
 // allocatedTRES returns the TRES of an allocation.
@@ -274,7 +271,7 @@ func allocatedTRES(a *job.Allocation) api.Resources {
 	}
 	for i := range a.Nodes {
 		for _, d := range a.Nodes[i].GRES {
-			r.GRES = addItem(r.GRES, d.Name, d.Count)
+			r.GRES = addItem(r.GRES, d.Name, d.Type, d.Count)
 		}
 	}
 	return r

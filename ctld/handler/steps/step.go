@@ -38,6 +38,9 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
+	if req.HasStepID && req.Step == job.InteractiveStep {
+		req.Interactive = true // no other layout may have this ID
+	}
 	if err := validateRequest(&req); err != nil {
 		return err
 	}
@@ -47,6 +50,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		return resendGrant(core, r, &req, result)
 	}
+	key := queueKey(&req)
 	for {
 		snap := core.Snapshot()
 		j, err := lookupJob(snap, r, req.Job)
@@ -56,9 +60,17 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		if req.Attach {
 			return attach(core, r, snap, j, req.Step)
 		}
-		layout, busy, err := layoutStep(snap, j, &req)
+		dropNonConsumable(j, &req.GRES)
+		if req.Dequeue && !isPending(j, req.Step) { // it was canceled
+			return &api.Error{Kind: api.ErrState, Text: slurm.TextFinished}
+		}
+		var layout *stepLayout
+		busy := earlierInQueue(j, &req, key)
+		if busy == "" {
+			layout, busy, err = layoutStep(snap, j, &req)
+		}
 		if j.Alloc.Booting {
-			busy = "the job's nodes are booting"
+			busy = "the job's nodes are booting, or its PrologSlurmctld is running"
 		} else if j.State == job.Suspended && !req.Hidden {
 			busy = "the job is suspended; resume it with scontrol resume"
 		}
@@ -79,6 +91,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 			case result.Code != state.StepMustWait:
 				return service.ResultError(result)
 			}
+		case req.Queue:
+			return queueStep(ctx, core, r, j, &req, key)
 		case req.Immediate:
 			return &api.Error{Kind: api.ErrState, Text: textNodesBusy, Hint: busy}
 		}
@@ -110,8 +124,9 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 // proposeStep proposes the new step. The result is StepMustWait if another step took the resources
 // first.
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
-	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true}
+	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
+	cmd.Step.TRES = l.describeTRES(j)
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
 	}
@@ -126,6 +141,12 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.Prolog = programs.SrunProlog
 		g.Epilog = programs.SrunEpilog
 		g.MPI = programs.MPI
+		policy := &snap.Cluster().Policy
+		g.KillOnBadExit = policy.KillOnBadExit
+		g.OOMKillStep = policy.KillsStepOnOOM(j.Request)
+		g.WaitTime = snap.Cluster().Timers.WaitTime
+		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
+			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
 	}
 	if l.req.Ports != 0 {
 		g.Ports = stepPorts(core.Snapshot().Job(j.ID), id)
@@ -138,7 +159,8 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		}
 		out := api.GrantNode{Name: n.share.Name, Address: address, Preferred: preferredAddresses(snap.Node(n.share.Node)),
 			CPUs: n.part.CPUs, MemoryMB: n.part.MemoryMB,
-			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTask, Tasks: n.ranks, Cores: n.part.Cores}
+			Devices: placement.WithShardedGPUs(snap.Node(n.share.Node), n.part.GRES), PerTask: l.perTaskGRES(), Tasks: n.ranks, Cores: n.part.Cores}
+		out.X11 = !g.Hidden && !g.Attach && j.Request.X11.Selects(n.index, len(j.Alloc.Nodes))
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
@@ -150,7 +172,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	return r.Reply(reply)
 }
 
-// attach replies with a grant to read the output of a running step.
+// attach replies with a grant to read the output of a running step and write to its input.
 func attach(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, id job.StepID) error {
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
@@ -174,7 +196,6 @@ func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
 		}
 	}
 	l.assignRanks(tasks)
-	l.requestedGRES(nil, 0) // sets l.perTask
 	return l
 }
 
@@ -191,11 +212,14 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, re
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
-	if at < 0 {
+	if isPending(j, id) {
+		return sendGrant(core, r, snap, j, &stepLayout{req: req}, id)
+	}
+	step := j.FindStep(id)
+	if step == nil {
 		return &api.Error{Kind: api.ErrNotFound, Text: "Job/step already completing or completed"}
 	}
-	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Steps[at], req), id)
+	return sendGrant(core, r, snap, j, layoutOfStep(j, step, req), id)
 }
 
 // nodeAddress returns the address at which a node's daemon accepts steps: the last one it
@@ -227,10 +251,11 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if err := r.Decode(&req); err != nil {
 		return err
 	}
-	j := r.VisibleJob(core.Snapshot(), req.Job)
+	snap := core.Snapshot()
+	j := r.VisibleJob(snap, req.Job)
 	switch {
 	case j == nil:
-		return r.Reply(&api.ChangeReply{}) // purged; the job's end already closed the step
+		return r.Reply(&api.StepEndReply{}) // purged; the job's end already closed the step
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
@@ -239,7 +264,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return err
 	}
-	return r.Reply(&api.ChangeReply{})
+	return r.Reply(&api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)})
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the
