@@ -19,7 +19,7 @@ const oneNodeLayout = "[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = 4000\n[[part
 // Verifies: sbatch output SLURM_RESTART_COUNT
 func TestRequeue_ScriptUpdatesAndReleasesItself(t *testing.T) {
 	s := &session{t: t, dir: t.TempDir()}
-	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", "[priority]\nmultifactor = true\n"+oneNodeLayout))
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", "[priority]\nmultifactor = true\n"+oneNodeLayout+adminPolicy(t)))
 	id := s.submit("--requeue", "-t5", s.script("job.sh", `#!/bin/bash
 [ -n "$SLURM_RESTART_COUNT" ] && exit
 trap '' TERM
