@@ -249,7 +249,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	case c.Signal == job.OOMSignal:
 		s.State = job.OutOfMemory
 		s.ExitCode = 0 // whatever the other tasks exited with
-	case s.Signal != 0: // sacct shows a signaled step as CANCELLED, whoever sent the signal
+	case s.Signal != 0: // sacct shows a signaled step as CANCELLED, regardless of the signal's sender
 		s.State = job.Cancelled
 	case c.ExitCode != 0:
 		s.State = job.Failed

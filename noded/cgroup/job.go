@@ -83,8 +83,8 @@ func (t *Tree) FindJob(name string) *Job {
 	return &Job{Group: g, tree: t}
 }
 
-// Sweep removes the job cgroups that are not named in keep. Those that still have processes are
-// left alone, and their names are returned.
+// Sweep removes the job cgroups that are not named in keep. It skips cgroups that still have
+// processes and returns their names.
 func (t *Tree) Sweep(keep []string) (busy []string) {
 	for _, name := range t.List() {
 		if slices.Contains(keep, name) {

@@ -108,8 +108,8 @@ func (v *viewerInput) feedTask(ctx context.Context, t *task) {
 	}
 }
 
-// injectInput writes data to the task's standard input. It opens the pipe anew, so that canceling
-// ctx interrupts only this write.
+// injectInput writes data to the task's standard input. It uses a descriptor of its own, so that
+// canceling ctx interrupts only this write.
 func (t *task) injectInput(ctx context.Context, data []byte) error {
 	if !t.isInputOpen() {
 		return os.ErrClosed

@@ -3,7 +3,7 @@ package slurmdiff
 // prologFunctions are the shell functions of the prolog suite; see testdata/prolog.sh.
 //
 // environments prints the saved environments of a job. It replaces the values that vary between
-// runs, and leaves out the variables of the shell and those that locate the cluster.
+// runs, and omits the shell's own variables and the cluster's connection settings.
 const prologFunctions = `
 environments() {
 	local job=$1 label=$2 context file

@@ -1,9 +1,10 @@
 // Package env builds the environment that Slurm gives a job: the SLURM_* variables, the variables
 // that select GPUs, and the expansion of file name patterns such as %j.
 //
-// ForBatchScript and ForAllocation derive the variables from a Job. ForStep adds those that only tasks get, FilterForStep applies srun's
-// --export, VisibleDevices computes CUDA_VISIBLE_DEVICES and its equivalents, and ExpandPattern
-// expands the names of I/O files. Names and values follow Slurm 26.05.
+// ForBatchScript and ForAllocation derive the variables from a Job. ForStep returns the job
+// variables that srun sets for its tasks, FilterForStep applies srun's --export, VisibleDevices
+// computes CUDA_VISIBLE_DEVICES and its equivalents, and ExpandPattern expands the names of I/O
+// files. Names and values follow Slurm 26.05.
 package env
 
 import (

@@ -23,7 +23,7 @@ func interactiveCommand(options string) []string {
 }
 
 // interactiveEnvironment returns the environment of the interactive step: vars, with the variables
-// that identify the step. Those that describe the allocation stay as they are, because srun reads
+// that identify the step. The allocation's variables are unchanged, because srun reads
 // them in the step's shell.
 func (s *stepRunner) interactiveEnvironment(vars []string) []byte {
 	id := strconv.FormatUint(uint64(s.grant.Job), 10)

@@ -44,8 +44,8 @@ func TestSubmit_ContradictoryGRES(t *testing.T) {
 	}
 }
 
-// DenyOnLimit counts what follows from the request and the partition: billing, default memory and
-// per-task GPUs.
+// DenyOnLimit also checks the TRES that are derived from the request and the partition: billing,
+// default memory and per-task GPUs.
 func TestSubmit_DenyOnLimitDerivedTRES(t *testing.T) {
 	for _, tt := range []struct{ change, want string }{
 		{"qos high set maxtres=billing=4", "QOSMaxBillingPerJob"},

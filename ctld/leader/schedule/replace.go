@@ -11,8 +11,8 @@ import (
 	"muster/state"
 )
 
-// replaceAllocatedNodes gives REPLACE reservations new nodes for those that the committed starts in
-// list allocated. The periodic tasks would miss a job that ends between two of their runs.
+// replaceAllocatedNodes replaces the nodes of REPLACE reservations on which the committed commands
+// in list have started jobs. The periodic check would miss a job that ends between two of its runs.
 func (s *Scheduler) replaceAllocatedNodes(ctx context.Context, list []state.Command) {
 	allocated := nodesByReservation(list)
 	for _, name := range slices.Sorted(maps.Keys(allocated)) {
