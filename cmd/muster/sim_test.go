@@ -225,7 +225,6 @@ func TestSim_InvalidArguments(t *testing.T) {
 		{[]string{"run", "--trace", trace, "--policy", "fair"}, `--policy: "fair"`},
 		{[]string{"run", "--trace", trace, "--type", "csv"}, `--type: "csv"`},
 		{[]string{"run", "--trace", trace, "--format", "png"}, `--format: "png"`},
-		{[]string{"run", "--trace", trace, "--classes", "9,5"}, "--classes"},
 		{[]string{"run", "--trace", trace, "more"}, "1 arguments"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no earlier line has id=prep"},

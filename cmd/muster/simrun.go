@@ -33,7 +33,6 @@ func simRunCommand() *cli.Command {
 			&cli.StringFlag{Name: "trace", Usage: "workload `FILE`: SWF, sacct -P output, an openb pod list or a scenario; plain, .gz or .zst", Required: true},
 			&cli.StringFlag{Name: "type", Usage: "trace `TYPE`: swf, sacct, openb or scenario (default: detected)"},
 			&cli.StringFlag{Name: "policy", Usage: "queue `ORDER`, overriding the cluster file: slurm or balanced"},
-			classesFlag(),
 			&cli.Int64Flag{Name: "seed", Usage: "shuffle the gaps between submissions with this `SEED`; 0 leaves them unchanged"},
 			&cli.IntFlag{Name: "from", Usage: "zero-based `INDEX` of the first job to simulate"},
 			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs", DefaultText: "all"},
@@ -74,13 +73,6 @@ func simRun(c *cli.Context) error {
 	cluster, err := simCluster(c.String("cluster"), c.String("policy"), w)
 	if err != nil {
 		return err
-	}
-	bounds, err := parseClasses(c)
-	if err != nil {
-		return err
-	}
-	if bounds != nil {
-		cluster.Policy.OrderClasses = bounds
 	}
 	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
 	var skipped int

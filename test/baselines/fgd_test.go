@@ -118,14 +118,10 @@ func TestFGDCurve(t *testing.T) {
 	}
 }
 
-// Muster's allocator must not exceed capacity, and must do at least as well with a queue as
-// without.
+// Muster's allocator must not exceed capacity.
 func TestMusterAllocator(t *testing.T) {
 	m := smallOpenb().Muster(3)
 	if len(m.OneByOne) != 131 || !slices.IsSorted(m.OneByOne) || m.OneByOne[130] > 100 {
 		t.Errorf("one by one: %v", m.OneByOne)
-	}
-	if m.Queue > 100 || m.Queue < m.OneByOne[100] || m.Spread < 0 {
-		t.Errorf("with a queue %g, spread %g; one by one %g", m.Queue, m.Spread, m.OneByOne[100])
 	}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"strconv"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -37,7 +35,6 @@ func newApp() *cli.App {
 				&cli.StringFlag{Name: "data", Required: true, Usage: "`DIR` that holds the traces, which may be compressed"},
 				&cli.StringFlag{Name: "workload", Usage: "run only the workload `NAME` (default: all)"},
 				&cli.StringFlag{Name: "policy", Usage: "run only the policy `NAME` (default: all)"},
-				&cli.StringFlag{Name: "classes", Usage: "ascending upper bounds of the balanced order's job length classes, in `SECONDS`, such as 120,2700"},
 				&cli.IntFlag{Name: "seeds", DefaultText: "10, as published", Usage: "average the fgd table over `N` seeds"},
 				&cli.StringFlag{Name: "format", Value: "table", Usage: "output `FORMAT`: table, csv, json"},
 			},
@@ -55,17 +52,12 @@ func printTable(c *cli.Context) error {
 	if c.Int("seeds") < 0 {
 		return fmt.Errorf("--seeds: %d, want 1 or more", c.Int("seeds"))
 	}
-	classes, err := parseClasses(c.String("classes"))
-	if err != nil {
-		return err
-	}
 	name := c.Command.Name
 	rows, err := Table(name, Options{
 		Data:     c.String("data"),
 		Workload: c.String("workload"),
 		Policy:   c.String("policy"),
 		Seeds:    c.Int("seeds"),
-		Classes:  classes,
 	})
 	if err != nil {
 		return err
@@ -78,20 +70,4 @@ func printTable(c *cli.Context) error {
 	default:
 		return fmt.Errorf("--format: %q, want table, csv or json", format)
 	}
-}
-
-// parseClasses parses a comma-separated list of ascending seconds.
-func parseClasses(list string) ([]uint32, error) {
-	var out []uint32
-	for text := range strings.SplitSeq(list, ",") {
-		if text == "" && len(out) == 0 {
-			continue
-		}
-		n, err := strconv.ParseUint(text, 10, 32)
-		if err != nil || len(out) > 0 && uint32(n) <= out[len(out)-1] {
-			return nil, fmt.Errorf("--classes: %q, want ascending seconds such as 120,2700", list)
-		}
-		out = append(out, uint32(n))
-	}
-	return out, nil
 }

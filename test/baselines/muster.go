@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"math/bits"
 	"math/rand"
 	"slices"
@@ -86,55 +85,17 @@ func (o *Openb) musterOneByOne(seed, order int64) []float64 {
 	return o.allocationCurve(o.arrivals(seed, fgdMaxDemand), o.newAllocator(o.shuffledNodes(rand.New(rand.NewSource(order)))).place)
 }
 
-// musterQueue returns the percentage of GPUs that Muster's allocator fills when all of one seed's
-// pods are queued at once. It tries several queue orders and keeps the best.
-func (o *Openb) musterQueue(seed int64) float64 {
-	nodes := o.shuffledNodes(rand.New(rand.NewSource(seed)))
-	queue := o.arrivals(seed, fgdMaxDemand)
-	best := int64(0)
-	for _, order := range o.queueOrders() {
-		list := slices.Clone(queue)
-		slices.SortStableFunc(list, order)
-		a := o.newAllocator(nodes)
-		allocated := int64(0)
-		for i := range list {
-			if a.place(&list[i]) {
-				allocated += o.demand(&list[i])
-			}
-		}
-		best = max(best, allocated)
-	}
-	return 100 * float64(best) / float64(o.capacity)
-}
-
-// queueOrders returns the orders that musterQueue tries.
-func (o *Openb) queueOrders() []func(a, b gpuPod) int {
-	arrival := func(a, b gpuPod) int { return 0 }
-	largest := func(a, b gpuPod) int { return cmp.Compare(o.demand(&b), o.demand(&a)) }
-	wholeFirst := func(a, b gpuPod) int { // whole GPUs first, then fractions by arrival
-		return cmp.Compare(o.demand(&b)/gpuWhole, o.demand(&a)/gpuWhole)
-	}
-	constrainedFirst := func(a, b gpuPod) int { // largest first, then fewest acceptable models
-		x := &o.kinds[a.kind]
-		y := &o.kinds[b.kind]
-		return cmp.Or(largest(a, b), cmp.Compare(bits.OnesCount64(x.models), bits.OnesCount64(y.models)))
-	}
-	return []func(a, b gpuPod) int{arrival, largest, wholeFirst, constrainedFirst}
-}
-
 // MusterResult holds the results of Muster's allocator, as percentages of GPU capacity.
 type MusterResult struct {
 	Seeds    int
-	OneByOne []float64 // mean curve without a queue, as in FGDResult
-	Queue    float64   // mean allocation with all 130% of demand queued
-	Spread   float64   // range over ten node orders, first seed, at 100% demand, no queue
+	OneByOne []float64 // mean curve, as in FGDResult
+	Spread   float64   // range over ten node orders, first seed, at 100% demand
 }
 
 // Muster runs Muster's allocator with the paper's seeds.
 func (o *Openb) Muster(seeds int) *MusterResult {
 	m := &MusterResult{Seeds: seeds, OneByOne: make([]float64, fgdMaxDemand+1)}
 	curves := make([][]float64, seeds)
-	queues := make([]float64, seeds)
 	var orders [10]float64
 	parallel(seeds+len(orders), func(i int) {
 		if i >= seeds {
@@ -143,13 +104,11 @@ func (o *Openb) Muster(seeds int) *MusterResult {
 		}
 		seed := firstSeed + int64(i)
 		curves[i] = o.musterOneByOne(seed, seed)
-		queues[i] = o.musterQueue(seed)
 	})
 	for i := range curves {
 		for x := range m.OneByOne {
 			m.OneByOne[x] += curves[i][x] / float64(seeds)
 		}
-		m.Queue += queues[i] / float64(seeds)
 	}
 	m.Spread = slices.Max(orders[:]) - slices.Min(orders[:])
 	return m

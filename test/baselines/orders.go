@@ -12,32 +12,12 @@ import (
 // orders returns Muster's queue orders, which the "orders" table compares.
 func orders() []string { return []string{partition.OrderSlurm, partition.OrderBalanced} }
 
-// express is the balanced order plus a higher-tier partition for jobs of up to one minute, which
-// suspend other jobs. It shows what no order can achieve alone.
-const express = "express"
-
 // runMuster simulates jobs with Muster's scheduler on a machine of procs processors.
-func runMuster(jobs []trace.Job, procs int, order string, classes []uint32) (*sim.Result, error) {
+func runMuster(jobs []trace.Job, procs int, order string) (*sim.Result, error) {
 	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
 	setup.Cluster.Policy.Order = order
-	setup.Cluster.Policy.OrderClasses = classes
 	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
-	if order == express {
-		addExpress(&setup)
-	}
 	return sim.Run(&setup)
-}
-
-func addExpress(s *sim.Setup) {
-	c := &s.Cluster
-	c.Policy.Order = partition.OrderBalanced
-	c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptSuspend}
-	c.Partitions = append(c.Partitions, partition.Partition{Name: express, NodeList: "ALL", PriorityTier: c.Partitions[0].PriorityTier + 1})
-	for i := range s.Tasks {
-		if r := &s.Tasks[i].New[0].Request; r.Timing.Limit == 1 {
-			r.Partitions = []string{express}
-		}
-	}
 }
 
 // ordersTable returns a row for each trace and order. It uses RLScheduler's ten windows of the
@@ -47,11 +27,7 @@ func ordersTable(o Options) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := orders()
-	if o.Policy != "" {
-		all = append(all, express) // not just an order, so run only on request
-	}
-	policies, err := selectNames("policy", o.Policy, all)
+	policies, err := selectNames("policy", o.Policy, orders())
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +39,7 @@ func ordersTable(o Options) ([]Row, error) {
 		}
 		list := make([]*Row, len(policies))
 		errs := make([]error, len(policies))
-		parallel(len(policies), func(i int) { list[i], errs[i] = orderRow(w, name, policies[i], o.Classes) })
+		parallel(len(policies), func(i int) { list[i], errs[i] = orderRow(w, name, policies[i]) })
 		for i, p := range policies {
 			if errs[i] != nil {
 				return nil, fmt.Errorf("%s, %s: %w", name, p, errs[i])
@@ -79,10 +55,10 @@ func traceFile(workload string) string {
 	return map[string]string{"KTH-SP2": "KTH-SP2-1996.swf", "Lublin-1": "lublin_256.swf", "Lublin-2": "lublin_256_new2.swf", "CEA-Curie": "CEA-Curie-sample.swf"}[workload]
 }
 
-func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, error) {
+func orderRow(w *trace.Workload, name, order string) (*Row, error) {
 	r := &Row{Workload: name, Policy: order}
 	if name != "Lublin-1" && name != "Lublin-2" {
-		result, err := runMuster(SC15Jobs(w), w.Procs, order, classes)
+		result, err := runMuster(SC15Jobs(w), w.Procs, order)
 		if err != nil {
 			return nil, err
 		}
@@ -99,7 +75,7 @@ func orderRow(w *trace.Workload, name, order string, classes []uint32) (*Row, er
 		return r, nil
 	}
 	m, err := Windows(w, func(jobs []trace.Job) ([]measure.Outcome, error) {
-		result, err := runMuster(jobs, w.Procs, order, classes)
+		result, err := runMuster(jobs, w.Procs, order)
 		if err != nil {
 			return nil, err
 		}

@@ -26,18 +26,17 @@ func Describe(name string) string {
 	case "fgd":
 		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs Muster's scheduler"
 	case "orders":
-		return "Muster's scheduler with each of its queue orders; --policy express lets short jobs suspend others"
+		return "Muster's scheduler with each of its queue orders"
 	}
 	return ""
 }
 
 // Options selects which part of a table to compute.
 type Options struct {
-	Data     string   // directory of the traces, which may be compressed
-	Workload string   // "" means all
-	Policy   string   // "" means all
-	Classes  []uint32 // class bounds of the balanced order, in seconds; nil for default
-	Seeds    int      // number of fgd seeds; 0 means ten, as in the paper
+	Data     string // directory of the traces, which may be compressed
+	Workload string // "" means all
+	Policy   string // "" means all
+	Seeds    int    // number of fgd seeds; 0 means ten, as in the paper
 }
 
 // Row is one row of a table. Metrics that the table does not report are zero.
@@ -55,9 +54,8 @@ type Row struct {
 	MaxTurnaround  int64              `json:"max_turnaround_s,omitempty"`
 	Utilization    float64            `json:"utilization,omitempty"`
 	Seeds          int                `json:"seeds,omitempty"`
-	Allocated      map[string]float64 `json:"allocated_pct,omitempty"`  // keyed by percent of demand
-	OneByOne       map[string]float64 `json:"one_by_one_pct,omitempty"` // Muster's allocator without a queue
-	Spread         float64            `json:"spread_pct,omitempty"`     // range at 100% demand, across seeds or (Muster) node orders
+	Allocated      map[string]float64 `json:"allocated_pct,omitempty"` // keyed by percent of demand
+	Spread         float64            `json:"spread_pct,omitempty"`    // range at 100% demand, across seeds or (Muster) node orders
 }
 
 // Table computes the named table. It fails on invalid options and on missing or malformed trace
@@ -106,9 +104,9 @@ func workloadName(workload string) string {
 	return workload
 }
 
-// loadTrace reads a trace from dir or its swf or csv subdirectory. The file may be compressed.
+// loadTrace reads a trace from dir or its swf, csv or misc subdirectory. The file may be compressed.
 func loadTrace(dir, name string) ([]byte, error) {
-	for _, sub := range []string{"", "swf", "csv"} {
+	for _, sub := range []string{"", "swf", "csv", "misc"} {
 		for _, packed := range []string{"", ".zst", ".gz"} {
 			path := filepath.Join(dir, sub, name+packed)
 			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +115,7 @@ func loadTrace(dir, name string) ([]byte, error) {
 			return trace.Load(path)
 		}
 	}
-	return nil, fmt.Errorf("no %s (plain, .zst or .gz) in %s or its swf and csv subdirectories", name, dir)
+	return nil, fmt.Errorf("no %s (plain, .zst or .gz) in %s or its swf, csv and misc subdirectories", name, dir)
 }
 
 func loadSWF(dir, name string) (*trace.Workload, error) {
@@ -274,17 +272,11 @@ func (o *Openb) fillFGD(policy string, r *Row) error {
 	return nil
 }
 
-// fill stores the results in r. Allocated uses the results without a queue up to 100% demand, and
-// the queued result at 130%.
+// fill stores the results in r.
 func (m *MusterResult) fill(r *Row) {
 	r.Allocated = map[string]float64{}
-	r.OneByOne = map[string]float64{}
 	r.Spread = m.Spread
 	for _, x := range reportedDemands() {
-		r.OneByOne[strconv.Itoa(x)] = m.OneByOne[x]
-		if x <= 100 {
-			r.Allocated[strconv.Itoa(x)] = m.OneByOne[x]
-		}
+		r.Allocated[strconv.Itoa(x)] = m.OneByOne[x]
 	}
-	r.Allocated[strconv.Itoa(fgdMaxDemand)] = m.Queue
 }
