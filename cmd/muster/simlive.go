@@ -13,6 +13,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/recovery"
@@ -26,11 +27,12 @@ func simLiveCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "live",
 		Usage: "predict when a running cluster's pending jobs will start, and how a change would affect them",
-		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--runtime-percent PERCENT]\n\n" +
+		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--accounts FILE] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--runtime-percent PERCENT]\n\n" +
 			"Without --from, the state is fetched from the cluster, which requires root on a controller or login host.\nThe cluster is not modified.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "read the state from a muster backup `FILE` instead of the running cluster"},
 			&cli.StringFlag{Name: "conf", Usage: "simulate applying this cluster `FILE`"},
+			accountsFlag(),
 			&cli.IntFlag{Name: "add", Usage: "simulate adding `N` nodes (requires --like)"},
 			&cli.StringFlag{Name: "like", Usage: "existing `NODE` that the added nodes are copies of"},
 			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "simulate submitting the jobs of a scenario `LINE` (see docs/admin/simulator.md); repeatable"},
@@ -80,7 +82,9 @@ func simLive(c *cli.Context) error {
 	a := liveReport{At: isoTime(live.Now()), Now: summarizeLive(live, before)}
 	var after *sim.Result
 	if w.changed {
-		after, err = sim.Run(live.Setup(w.cluster, w.tasks, percent))
+		setup := live.Setup(w.cluster, w.tasks, percent)
+		setup.Accounts = w.accounts
+		after, err = sim.Run(setup)
 		if err != nil {
 			return err
 		}
@@ -127,11 +131,12 @@ func fetchState(path string) ([]byte, error) {
 	return state.Bytes(), err
 }
 
-// parseWhatIf holds the hypothetical changes to simulate.
+// whatIf holds the hypothetical changes to simulate.
 type whatIf struct {
-	changed bool
-	cluster *partition.Cluster // nil means the current configuration
-	tasks   []sim.Task
+	changed  bool
+	cluster  *partition.Cluster // nil means the current configuration
+	accounts []accounting.Change
+	tasks    []sim.Task
 }
 
 func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
@@ -165,7 +170,12 @@ func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
 			return nil, fmt.Errorf("--submit: %d of the jobs are larger than the cluster", skipped)
 		}
 	}
-	w.changed = w.cluster != nil || len(w.tasks) > 0
+	var err error
+	w.accounts, err = loadAccounts(c.String("accounts"), live.Registry(), &cluster)
+	if err != nil {
+		return nil, err
+	}
+	w.changed = w.cluster != nil || len(w.tasks) > 0 || c.IsSet("accounts")
 	return w, nil
 }
 

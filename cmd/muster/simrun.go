@@ -14,6 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/accounting"
 	"muster/conf"
 	"muster/job"
 	"muster/partition"
@@ -27,10 +28,11 @@ func simRunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "run",
 		Usage:     "simulate a workload trace on a cluster",
-		UsageText: "muster sim run [--cluster cluster.toml] --trace FILE [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
+		UsageText: "muster sim run [--cluster cluster.toml] --trace FILE [--accounts FILE] [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "cluster", Usage: "cluster `FILE`, or an openb node list (.csv) (default: one machine with the trace's processor count)"},
 			&cli.StringFlag{Name: "trace", Usage: "workload `FILE`: SWF, sacct -P output, an openb pod list or a scenario; plain, .gz or .zst", Required: true},
+			accountsFlag(),
 			&cli.StringFlag{Name: "type", Usage: "trace `TYPE`: swf, sacct, openb or scenario (default: detected)"},
 			&cli.StringFlag{Name: "policy", Usage: "queue `ORDER`, overriding the cluster file: slurm or balanced"},
 			&cli.Int64Flag{Name: "seed", Usage: "shuffle the gaps between submissions with this `SEED`; 0 leaves them unchanged"},
@@ -75,6 +77,10 @@ func simRun(c *cli.Context) error {
 		return err
 	}
 	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
+	setup.Accounts, err = loadAccounts(c.String("accounts"), accounting.NewRegistry(), &cluster)
+	if err != nil {
+		return err
+	}
 	var skipped int
 	setup.Tasks, skipped = sim.Tasks(w, &cluster, sim.Options{Clairvoyant: c.Bool("clairvoyant"), From: c.Int("from"), Count: c.Int("count")})
 	if seed := c.Int64("seed"); seed != 0 {

@@ -30,10 +30,36 @@ func (s *simulation) ensureAssociations() error {
 			b.add(&t.New[k])
 		}
 	}
-	if len(b.changes) == 0 {
+	if err := s.updateRegistry(b.changes); err != nil {
+		return err
+	}
+	setDefaultTimeLimits(s.machine.Current(), setup.Tasks)
+	return nil
+}
+
+// updateRegistry applies changes to the accounts, users and QOS.
+func (s *simulation) updateRegistry(changes []accounting.Change) error {
+	if len(changes) == 0 {
 		return nil
 	}
-	return s.applySetup([]state.Command{&state.UpdateRegistry{BaseSerial: b.registry.Serial, Changes: b.changes}})
+	serial := s.machine.Current().Registry().Serial
+	return s.applySetup([]state.Command{&state.UpdateRegistry{BaseSerial: serial, Changes: changes}})
+}
+
+// setDefaultTimeLimits gives each job without a time limit the longest that its QOS and association
+// allow, as a controller does at submission.
+func setDefaultTimeLimits(snap *state.Snapshot, tasks []Task) {
+	rules := snap.Rules()
+	if !rules.Limits {
+		return
+	}
+	for i := range tasks {
+		n := &tasks[i].New[0]
+		if timing := &n.Request.Timing; timing.Limit == 0 {
+			timing.Limit = snap.DefaultTimeLimit(rules, &n.Request, accounting.LimitRequest{Account: n.Account, User: n.Owner.User, QOS: n.QOS})
+			timing.ByPolicy = timing.Limit != 0
+		}
+	}
 }
 
 // registryBuilder collects the registry changes that a set of jobs needs.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/accounting"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -38,6 +39,9 @@ func (l *Live) Cluster() partition.Cluster {
 	c.Partitions = slices.Clone(c.Partitions)
 	return c
 }
+
+// Registry returns the snapshot's accounts, users and QOS.
+func (l *Live) Registry() *accounting.Registry { return l.snap.Registry() }
 
 // Grow adds count copies of the node named like to c. They have the same size, GRES and
 // partitions, and are placed in new blocks or leaf switches next to the original's.

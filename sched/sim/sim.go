@@ -9,6 +9,7 @@ package sim
 import (
 	"fmt"
 
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -35,8 +36,10 @@ type Task struct {
 type Setup struct {
 	Cluster partition.Cluster
 	Tasks   []Task // sorted by At
-	Budget  sched.Budget
-	Record  *cyclelog.Log // if not nil, cycles are recorded here
+	// Accounts are applied to the accounts, users and QOS before the first submission.
+	Accounts []accounting.Change
+	Budget   sched.Budget
+	Record   *cyclelog.Log // if not nil, cycles are recorded here
 	// Live, if not nil, is the state to start from instead of an empty cluster. Cluster is then
 	// applied as a new configuration, unless it has no nodes.
 	Live           *Live

@@ -60,7 +60,9 @@ func TestRun(t *testing.T) {
 		{"limit too long to backfill", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{}, []int64{0, 600, 660}},
 		{"backfilled when clairvoyant", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
 		{"time limit ends a job", []trace.Job{traceJob(0, 500, 60, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 60}},
-		{"run time is the default limit", []trace.Job{traceJob(0, 90, -1, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
+		{"no limit", []trace.Job{traceJob(0, 90, -1, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
+		{"not backfilled without a limit", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, -1, 1)}, Options{}, []int64{0, 600, 660}},
+		{"no limit but clairvoyant", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, -1, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
 	} {
 		r := run(t, Machine(4), c.jobs, c.o)
 		if got := starts(r); !slices.Equal(got, c.want) {

@@ -50,6 +50,9 @@ func newSimulation(setup *Setup) (*simulation, error) {
 	if err := initialize(); err != nil {
 		return nil, err
 	}
+	if err := s.updateRegistry(setup.Accounts); err != nil {
+		return nil, err
+	}
 	if err := s.ensureAssociations(); err != nil {
 		return nil, err
 	}

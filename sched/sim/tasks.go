@@ -63,10 +63,9 @@ type Options struct {
 	From, Count int  // use Count jobs starting at index From; Count 0 means all
 }
 
-// Tasks converts the jobs of a trace into tasks. A job without a time limit gets its run time as
-// the limit, and limits are rounded up to minutes. Jobs that never ran or exceed the cluster are
-// skipped and counted. A dependency on a skipped job, or on one before o.From, is treated as
-// satisfied.
+// Tasks converts the jobs of a trace into tasks. Time limits are rounded up to minutes, and a job
+// without one is submitted without one. Jobs that never ran or exceed the cluster are skipped and
+// counted. A dependency on a skipped job, or on one before o.From, is treated as satisfied.
 func Tasks(w *trace.Workload, c *partition.Cluster, o Options) (list []Task, skipped int) {
 	cpus := 0
 	for i := range c.Nodes {
@@ -153,8 +152,8 @@ func (b *taskBuilder) uidFor(user string) uint32 {
 
 func (b *taskBuilder) task(j *trace.Job) Task {
 	run := j.Run
-	limit := j.Estimate()
-	if j.Limit > 0 {
+	limit := max(0, j.Limit)
+	if limit > 0 {
 		run = min(run, limit)
 	}
 	if b.clairvoyant {
@@ -179,7 +178,7 @@ func (b *taskBuilder) task(j *trace.Job) Task {
 }
 
 // newSubmission returns the submission for j. limit applies if the request has no time limit, or
-// in clairvoyant mode.
+// in clairvoyant mode; 0 leaves the limit to the cluster's defaults.
 func (b *taskBuilder) newSubmission(j *trace.Job, limit job.Minutes) []state.NewJob {
 	n := state.NewJob{Owner: job.Owner{User: j.User, UID: b.uidFor(j.User)}, Account: j.Account, QOS: j.QOS, Deps: j.Deps, AnyDep: j.AnyDep}
 	r := &n.Request

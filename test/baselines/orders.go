@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"muster/partition"
 	"muster/sched/sim"
@@ -12,8 +13,13 @@ import (
 // orders returns Muster's queue orders, which the "orders" table compares.
 func orders() []string { return []string{partition.OrderSlurm, partition.OrderBalanced} }
 
-// runMuster simulates jobs with Muster's scheduler on a machine of procs processors.
+// runMuster simulates jobs with Muster's scheduler on a machine of procs processors. As in the
+// papers, a job without a time limit gets its run time as one.
 func runMuster(jobs []trace.Job, procs int, order string) (*sim.Result, error) {
+	jobs = slices.Clone(jobs)
+	for i := range jobs {
+		jobs[i].Limit = jobs[i].Estimate()
+	}
 	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
 	setup.Cluster.Policy.Order = order
 	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})

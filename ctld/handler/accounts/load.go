@@ -26,6 +26,22 @@ type loader struct {
 	coordinators []coordinatorRef
 }
 
+// LoadDump returns the changes that sacctmgr load would make to registry for the text of a dump
+// file, whichever cluster the file names. It does not apply them.
+func LoadDump(registry *accounting.Registry, text string) ([]accounting.Change, error) {
+	const cluster = "local"
+	req := &api.AccountingChange{Text: text, Names: []string{"cluster=" + cluster}}
+	tx := &transaction{registry: registry, cluster: cluster, req: req, isOperator: true}
+	if err := tx.loadDump(); err != nil {
+		return nil, err
+	}
+	next, err := registry.With(tx.changes)
+	if err != nil {
+		return nil, err
+	}
+	return tx.changes, tx.checkDefaultQOS(next)
+}
+
 // loadDump implements sacctmgr load. The request carries the file's text. Among its names,
 // cluster=NAME permits loading a file of another cluster, and "clean" deletes everything that the
 // file does not list.
