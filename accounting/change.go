@@ -74,7 +74,8 @@ func keyParts[E entity](e E) []string {
 	return k[:]
 }
 
-// validate returns an error if a record refers to one that does not exist.
+// validate returns an error if a record refers to one that does not exist, or if guarantees are
+// inconsistent.
 func (r *Registry) validate() error {
 	for _, a := range r.Accounts {
 		if r.Assoc(a.Name, "", "") == nil {
@@ -106,7 +107,7 @@ func (r *Registry) validate() error {
 			}
 		}
 	}
-	return nil
+	return r.validateGuarantees()
 }
 
 // isMember reports whether user has an association with the account, for any partition.

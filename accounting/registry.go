@@ -79,6 +79,9 @@ type Association struct {
 	DefaultQOS string   `wire:"8"` // QOS for jobs that specify none
 	Limits     Limits   `wire:"9"`
 	Comment    string   `wire:"100"`
+	// GuaranteedTRES is the capacity that the account and its sub-accounts can count on. Only account
+	// associations have it, and it is not inherited. See package sched/quota.
+	GuaranteedTRES TRESList `wire:"70"`
 }
 
 // SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association

@@ -26,6 +26,7 @@ func (a *Association) Code(coder *wire.Coder) {
 	wire.Texts(coder, 7, &a.QOS)
 	coder.String(8, &a.DefaultQOS)
 	wire.Struct(coder, 9, &a.Limits)
+	wire.Slice(coder, 70, (*[]TRESCount)(&a.GuaranteedTRES))
 	coder.String(100, &a.Comment)
 }
 

@@ -102,6 +102,7 @@ func importRules() []importRule {
 		{"sched/feed", "sched sched/limits state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
 		{"sched/limits", "job accounting", "limits do not depend on placement"},
 		{"sched/priority", "job gres partition/... accounting", "priorities do not depend on free resources"},
+		{"sched/quota", "accounting job", "guarantees do not depend on placement"},
 		{"sched/sim", "sched/sim/... sched sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs without daemons"},
 		{"state", "job gres partition/... accounting accounting/auditfields", "the state machine must not depend on daemons, the network or storage"},
 		{"test", "...", "tests may import anything"},

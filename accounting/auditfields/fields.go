@@ -248,6 +248,7 @@ func Association(a *accounting.Association) []Field {
 	return append([]Field{
 		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", FormatUint(a.Shares)},
 		{"Priority", formatBound(a.Priority)}, {"QOS", FormatList(a.QOS)}, {"DefaultQOS", a.DefaultQOS}, {"Comment", a.Comment},
+		{"GuaranteedTRES", formatTRES(a.GuaranteedTRES)},
 	}, limitFields(&a.Limits)...)
 }
 
