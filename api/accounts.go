@@ -25,14 +25,14 @@ type AccountingChangeReply struct {
 	Text           string `wire:"1"`   // standard output
 	NothingChanged bool   `wire:"2"`   // nothing was changed, and sacctmgr exits with 1
 	UpToDate       bool   `wire:"3"`   // nothing needed changing, which counts as success
-	Warning        string `wire:"100"` // for standard error
+	Warning        string `wire:"100"` // for standard error, one warning per line
 }
 
 // TableQuery requests a Table of accounting data.
 type TableQuery struct {
 	// Entity selects the table: account, user, assoc, ownassoc (associations without inherited
-	// limits), qos, cluster, tres, dump, share, priority, weight, wckey, transaction, event or
-	// reservation.
+	// limits), qos, cluster, tres, dump, share, quota, priority, weight, wckey, transaction, event
+	// or reservation.
 	Entity string `wire:"1"`
 	// From and To limit the time range of historical records; 0 leaves that end open.
 	From    job.Time `wire:"2"`

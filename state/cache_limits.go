@@ -44,6 +44,22 @@ func (s *Snapshot) relativeLimitBase(qos string) accounting.TRESList {
 	return s.totalTRES(nodes)
 }
 
+// Capacity returns the TRES of the nodes that include accepts, and the cluster's licenses. Billing
+// is taken to equal the CPU count.
+func (s *Snapshot) Capacity(include func(*partition.Node) bool) accounting.TRESList {
+	var nodes []job.NodeID
+	for n := range s.Nodes() {
+		if include(n) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	total := s.totalTRES(nodes)
+	for _, l := range s.cluster.Licenses {
+		total = total.With("license/"+l.Name, uint64(l.Total))
+	}
+	return total
+}
+
 func (s *Snapshot) totalTRES(nodes []job.NodeID) accounting.TRESList {
 	var total accounting.TRESList
 	for _, id := range nodes {

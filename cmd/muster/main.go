@@ -61,6 +61,7 @@ func newApp() *cli.App {
 			joinCommand(),
 			logsCommand(),
 			policyCommand(),
+			quotaCommand(),
 			reportCommand(),
 			restoreCommand(),
 			simCommand(),

@@ -12,7 +12,7 @@ func (b *AccountingTables) writeAssociation(w *Writer, r record) {
 		shares = "2147483647"
 	}
 	isDefault := func(w *Writer, key string) { w.Bool(key, r["user"] != "" && r["defaccount"] == r["account"]) }
-	writeLeaves(w, []leaf{
+	leaves := []leaf{
 		{"accounting", listValue(nil)},
 		{"account", stringValue(r["account"])},
 		{"cluster", stringValue(r["cluster"])},
@@ -46,7 +46,12 @@ func (b *AccountingTables) writeAssociation(w *Writer, r record) {
 		{"qos", listValue(splitList(r["qos"]))},
 		{"shares_raw", func(w *Writer, key string) { w.Int(key, parseIntOrZero(shares)) }},
 		{"user", stringValue(r["user"])},
-	})
+	}
+	// Slurm's schema has no such key, so it appears only where a guarantee is set.
+	if guarantee := r["guaranteedtres"]; guarantee != "" {
+		leaves = append(leaves, leaf{"guaranteed_tres", b.tresValue(guarantee)})
+	}
+	writeLeaves(w, leaves)
 }
 
 func (b *AccountingTables) writeQOS(w *Writer, r record) {

@@ -354,7 +354,9 @@ func sendChange(in *cli.Invocation, c *api.Client, req *api.AccountingChange, o 
 		fmt.Fprint(in.Stdout, reply.Text)
 	}
 	if show && reply.Warning != "" && !o.has("quiet") {
-		fmt.Fprintf(in.Stderr, "%s: warning: %s\n", in.Name, reply.Warning)
+		for warning := range strings.SplitSeq(reply.Warning, "\n") {
+			fmt.Fprintf(in.Stderr, "%s: warning: %s\n", in.Name, warning)
+		}
 	}
 	if reply.NothingChanged {
 		return 1, false

@@ -30,7 +30,7 @@ func SshareFlags() []opt.Flag {
 	}
 }
 
-// shareColumns returns all columns of sshare(1).
+// shareColumns returns the columns that Slurm's sshare(1) has.
 func shareColumns() []column {
 	return []column{
 		{"Account", -20, "account", ""}, {"User", 10, "user", ""}, {"Partition", 12, "partition", ""}, {"RawShares", 10, "rawshares", ""}, {"NormShares", 11, "normshares", ""},
@@ -39,13 +39,41 @@ func shareColumns() []column {
 	}
 }
 
+// quotaColumns returns the columns for team guarantees, which are Muster's own.
+func quotaColumns() []column {
+	return []column{
+		{"GuaranteedTRES", 20, "guaranteedtres", ""}, {"UsedTRES", 20, "usedtres", ""},
+		{"BorrowedTRES", 20, "borrowedtres", ""}, {"LentTRES", 20, "lenttres", ""},
+	}
+}
+
+// defaultQuotaColumns returns the quota columns to append to the default ones, as wide as their
+// values. There are none without guarantees, or if the options ask for output that scripts parse.
+func defaultQuotaColumns(t *api.Table, o *tableOptions) []column {
+	forScripts := o.parsable || o.parsable2 || o.noHeader
+	hasGuarantees := slices.ContainsFunc(columnValues(t, "guaranteedtres"), func(value string) bool { return value != "" })
+	if forScripts || !hasGuarantees {
+		return nil
+	}
+	columns := quotaColumns()
+	for i := range columns {
+		c := &columns[i]
+		c.width = len(c.name)
+		for _, value := range columnValues(t, c.field) {
+			c.width = max(c.width, len(value))
+		}
+	}
+	return columns
+}
+
 // Sshare implements sshare(1), which shows fair shares and the usage they are computed from.
 func Sshare(in *cli.Invocation) int {
 	// Extra arguments are ignored, as in Slurm.
 	o, _, code := parseTableOptions(in, cli.Help{
-		Usage:   "[OPTIONS...]",
-		Summary: "Show the shares, usage and fair-share factors of accounts and users.",
-		Flags:   slices.Concat(SshareFlags(), TableFlags('h', 'o')),
+		Usage: "[OPTIONS...]",
+		Summary: "Show the shares, usage and fair-share factors of accounts and users.\n" +
+			"Team guarantees are in the fields GuaranteedTRES, UsedTRES, BorrowedTRES and LentTRES.",
+		Flags: slices.Concat(SshareFlags(), TableFlags('h', 'o')),
 	})
 	if code != 0 || o.stop {
 		return code
@@ -73,7 +101,7 @@ func Sshare(in *cli.Invocation) int {
 	})
 	if o.format != "" {
 		var err error
-		if selected, err = parseFormat(columns, o.format); err != nil {
+		if selected, err = parseFormat(slices.Concat(columns, quotaColumns()), o.format); err != nil {
 			text := strings.TrimSpace(err.Error())
 			if name, ok := strings.CutPrefix(text, "Unknown field '"); ok {
 				text = "Invalid field requested: \"" + strings.TrimSuffix(name, "'") + "\""
@@ -86,6 +114,9 @@ func Sshare(in *cli.Invocation) int {
 	filterShares(in, t, o)
 	if o.isStructured() {
 		return in.PrintDocument(o.has("yaml"), clusterName(t), nil, func(w *dataparser.Writer) { dataparser.WriteShares(w, t) })
+	}
+	if o.format == "" {
+		selected = append(selected, defaultQuotaColumns(t, o)...)
 	}
 	indentAccounts(t)
 	printTable(in, selected, t, o)

@@ -69,7 +69,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request) er
 			return err
 		}
 		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
-		reply.Warning = tx.warning
+		reply.Warning = strings.Join(tx.warnings, "\n")
 		if len(tx.changes) == 0 || !req.Commit {
 			return r.Reply(reply)
 		}
@@ -121,6 +121,9 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 	if err := tx.checkGrowth(r.Caller.User, next); err != nil {
 		return err
 	}
+	if err := tx.checkGuarantees(snap, r.Caller.User, next); err != nil {
+		return err
+	}
 	return tx.checkDefaultQOS(next)
 }
 
@@ -169,8 +172,8 @@ type transaction struct {
 	isOperator bool // the caller has operator rights
 	changes    []accounting.Change
 	output     strings.Builder
-	warning    string // about a setting that has no effect
-	noopOK     bool   // report success even if there are no changes
+	warnings   []string // about settings that cannot take effect
+	noopOK     bool     // report success even if there are no changes
 }
 
 // changesAdminLevel reports whether the changes alter an existing user's admin level or add an

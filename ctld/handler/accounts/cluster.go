@@ -86,7 +86,7 @@ func (tx *transaction) dropClusterFields(set []api.Pair) ([]api.Pair, error) {
 	for _, p := range set {
 		switch {
 		case isField(p.Name, "classification", 3):
-			tx.warning = "Classification has no effect and is not stored"
+			tx.warnings = append(tx.warnings, "Classification has no effect and is not stored")
 		case isField(p.Name, "features", 2), isField(p.Name, "federation", 3), isField(p.Name, "fedstate", 2):
 			return nil, api.Invalid(fmt.Sprintf(" %s is not supported: Muster has no federations", p.Name))
 		default:

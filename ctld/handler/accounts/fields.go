@@ -139,7 +139,7 @@ func setOption(list []limitOption, p api.Pair) (ok bool, err error) {
 // setAssoc applies one Name=Value assignment to an association.
 func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
 	assocOnly := []limitOption{{name: "maxjobs", minLen: 4, count: &a.Limits.MaxJobs}, {name: "maxjobsaccrue", minLen: 8, count: &a.Limits.MaxJobsAccrue},
-		{name: "maxsubmitjobs", minLen: 4, count: &a.Limits.MaxSubmit}}
+		{name: "maxsubmitjobs", minLen: 4, count: &a.Limits.MaxSubmit}, {name: "guaranteedtres", minLen: 4, tres: &a.GuaranteedTRES}}
 	if ok, err := setOption(append(assocOnly, limitOptions(&a.Limits)...), p); ok {
 		return err
 	}

@@ -44,6 +44,7 @@ func formatSettings(a *accounting.Association, parent string) string {
 	text("GrpTRESMins", dumpfile.FormatTRES(l.GrpTRESMins))
 	text("GrpTRESRunMins", dumpfile.FormatTRES(l.GrpTRESRunMins))
 	wall("GrpWall", l.GrpWall)
+	text("GuaranteedTRES", dumpfile.FormatTRES(a.GuaranteedTRES))
 	bound("MaxJobs", l.MaxJobs)
 	bound("MaxJobsPrioAcc", l.MaxJobsAccrue)
 	bound("MaxSubmitJobs", l.MaxSubmit)

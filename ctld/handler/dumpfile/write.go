@@ -169,6 +169,7 @@ func AssociationOptions(a *accounting.Association) []Option {
 	o.addBound("GrpJobsAccrue", l.GrpJobsAccrue)
 	o.addBound("GrpSubmitJobs", l.GrpSubmit)
 	o.addBound("GrpWall", l.GrpWall)
+	o.add("GuaranteedTRES", FormatTRESSorted(a.GuaranteedTRES))
 	o.add("MaxTRESMinsPerJob", FormatTRESSorted(l.MaxTRESMins))
 	o.add("MaxTRESPerJob", FormatTRESSorted(l.MaxTRES))
 	o.add("MaxTRESPerNode", FormatTRESSorted(l.MaxTRESPerNode))

@@ -33,7 +33,7 @@ func deletedTables() map[string]deletedTable {
 		return more
 	}
 	assoc := deletedTable{accounting.AuditAssociation, []string{"account", "user", "partition"},
-		with(map[string]string{"account": "Account", "user": "User", "partition": "Partition", "parentname": "Parent", "share": "Fairshare", "qos": "QOS", "defaultqos": "DefaultQOS"})}
+		with(map[string]string{"account": "Account", "user": "User", "partition": "Partition", "parentname": "Parent", "share": "Fairshare", "qos": "QOS", "defaultqos": "DefaultQOS", "guaranteedtres": "GuaranteedTRES"})}
 	return map[string]deletedTable{
 		"account": {accounting.AuditAccount, []string{"account"}, map[string]string{"account": "Name", "descr": "Description", "org": "Organization"}},
 		"user":    {accounting.AuditUser, []string{"user"}, map[string]string{"user": "Name", "adminlevel": "AdminLevel"}},

@@ -12,7 +12,9 @@ import (
 // shares lists the fair-share tree (sshare(1)). Usage of finished jobs is included immediately,
 // and that of running jobs up to the last calc_period.
 func (t *tableBuilder) shares() {
-	t.setColumns("cluster account user partition rawshares normshares rawusage normusage effectvusage fairshare levelfs grptresmins tresrunmins grptresraw depth parentname tresseconds tresrunseconds")
+	t.setColumns("cluster account user partition rawshares normshares rawusage normusage effectvusage fairshare levelfs grptresmins tresrunmins grptresraw depth parentname tresseconds tresrunseconds " +
+		"guaranteedtres usedtres borrowedtres lenttres")
+	balances := t.quotaBalances()
 	names := trackedTRES(t.snap)
 	left := t.remainingUsage()
 	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
@@ -36,10 +38,15 @@ func (t *tableBuilder) shares() {
 		if running == nil {
 			running = &accounting.Usage{}
 		}
+		var guarantee quotaLists
+		if a.User == "" {
+			guarantee = formatBalances(balances[a.Account])
+		}
 		t.addRow(t.cluster, a.Account, a.User, a.Partition, raw, formatRatio(s.NormShares), strconv.FormatUint(s.Usage.Raw.Seconds(), 10), normal, formatRatio(s.EffectiveUsage),
 			factor, level, dumpfile.FormatTRES(a.Limits.GrpTRESMins),
 			formatUsage(names, running.Get, 60), formatUsage(names, s.Usage.Get, 60), strconv.Itoa(s.Depth), a.Parent,
-			formatUsage(names, s.Usage.Get, 1), formatUsage(names, running.Get, 1))
+			formatUsage(names, s.Usage.Get, 1), formatUsage(names, running.Get, 1),
+			guarantee.guaranteed, guarantee.used, guarantee.borrowed, guarantee.lent)
 	}
 }
 

@@ -22,8 +22,8 @@ import (
 	"muster/state"
 )
 
-// listTable serves sacctmgr show, sshare and sprio. The response is a table of preformatted
-// strings.
+// listTable serves sacctmgr show, sshare, sprio and muster quota. The response is a table of
+// preformatted strings.
 func listTable(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.TableQuery
 	if err := r.Decode(&q); err != nil {
@@ -56,6 +56,8 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 		t.dump()
 	case "share":
 		t.shares()
+	case "quota":
+		t.quotas()
 	case "priority":
 		t.priorities(max(core.Now(), snap.Now()), r.Visibility(snap, "jobs"))
 	case "manager":
@@ -84,7 +86,7 @@ func listTable(ctx context.Context, core service.Core, r *service.Request) error
 // that the caller belongs to or coordinates.
 func (t *tableBuilder) hidePrivateRows(entity string, r *service.Request) {
 	category := map[string]string{
-		"account": "accounts", "problem": "accounts", "share": "usage",
+		"account": "accounts", "problem": "accounts", "share": "usage", "quota": quotaCategory(t.snap, r),
 		"user": "users", "assoc": "users", "ownassoc": "users", "manager": assocMgrCategory(t.snap, r), "wckey": "users",
 	}[entity]
 	if category == "" || !r.IsPrivate(t.snap, category) {
@@ -124,10 +126,12 @@ func (t *tableBuilder) addRow(values ...string) {
 }
 
 func (t *tableBuilder) accounts() {
-	t.setColumns("account descr org coord flags")
+	t.setColumns("account descr org coord flags guaranteedtres")
 	coordinators := t.coordinators()
 	for _, a := range t.registry.Accounts {
-		t.addRow(a.Name, a.Description, a.Organization, strings.Join(coordinators[a.Name], ","), map[bool]string{true: "UsersAreCoords"}[a.UsersAreCoords])
+		flags := map[bool]string{true: "UsersAreCoords"}[a.UsersAreCoords]
+		guarantee := dumpfile.FormatTRESSorted(t.registry.Assoc(a.Name, "", "").GuaranteedTRES)
+		t.addRow(a.Name, a.Description, a.Organization, strings.Join(coordinators[a.Name], ","), flags, guarantee)
 	}
 }
 
@@ -198,7 +202,7 @@ func (t *tableBuilder) assocs(resolve func(*accounting.Association) *accounting.
 grpjobs grptres grpsubmit maxjobs maxtres maxsubmit maxwall
 grptresmins grpwall maxtresmins grptresrunmins maxtrespernode
 minprio grpjobsaccrue maxjobsaccrue flags qos defaultqos
-depth parentname defaccount adminlevel defwckey lineage comment`)
+depth parentname defaccount adminlevel defwckey lineage comment guaranteedtres`)
 	t.walk(func(a *accounting.Association, depth int) {
 		a = resolve(a)
 		l := &a.Limits
@@ -215,7 +219,7 @@ depth parentname defaccount adminlevel defwckey lineage comment`)
 			formatBound(l.MaxJobs), tres(l.MaxTRES), formatBound(l.MaxSubmit), formatWall(l.MaxWall),
 			tres(l.GrpTRESMins), formatWall(l.GrpWall), tres(l.MaxTRESMins), tres(l.GrpTRESRunMins), tres(l.MaxTRESPerNode),
 			formatBound(l.MinPrio), formatBound(l.GrpJobsAccrue), formatBound(l.MaxJobsAccrue), "None", strings.Join(a.QOS, ","), a.DefaultQOS,
-			strconv.Itoa(depth), a.Parent, def, admin, key, lineage(t.registry, a), a.Comment,
+			strconv.Itoa(depth), a.Parent, def, admin, key, lineage(t.registry, a), a.Comment, tres(a.GuaranteedTRES),
 		)
 	})
 }
