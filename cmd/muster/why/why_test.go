@@ -1,14 +1,13 @@
-package main
+package why
 
 import (
-	"strings"
 	"testing"
 
 	"muster/api"
 	"muster/job"
 )
 
-func TestWriteWhy(t *testing.T) {
+func TestFormat(t *testing.T) {
 	noon := job.Time(1_700_000_000_000)
 	for _, c := range []struct {
 		name string
@@ -32,9 +31,8 @@ It would start sooner with any of these changes:
 		{"never", api.WhyReply{Job: "9", State: job.Pending, Reasons: []api.WhyReason{{Reason: job.ReasonJobHeldUser, Detail: "held"}}},
 			"Job 9 is pending. Jobs ahead of it in the queue: 0.\n  JobHeldUser: held\nIt has no expected start time.\n"},
 	} {
-		var out strings.Builder
-		if err := writeWhy(&out, &c.r); err != nil || out.String() != c.want {
-			t.Errorf("%s: %v\n%s\nwant\n%s", c.name, err, out.String(), c.want)
+		if got := Format(&c.r); got != c.want {
+			t.Errorf("%s: got\n%s\nwant\n%s", c.name, got, c.want)
 		}
 	}
 }
