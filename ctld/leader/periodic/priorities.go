@@ -15,27 +15,11 @@ import (
 const maxBatch = 4096
 
 // RunPriorities keeps the priorities and time limits of pending jobs up to date until ctx is
-// canceled. It recomputes all priorities after each usage update (every PriorityCalcPeriod) and
-// whenever the accounts or the configuration change. A requeued job has the minimum priority, so
-// it is recomputed immediately.
+// canceled.
 func (r *Runner) RunPriorities(ctx context.Context) {
-	var prev *state.Snapshot
-	var ranker *priority.Ranker
+	updater := r.NewPriorityUpdater()
 	for {
-		snap := r.updateUsage(ctx, r.Core.Snapshot())
-		policyChanged := prev == nil || prev.Registry() != snap.Registry() || prev.Cluster() != snap.Cluster()
-		all := policyChanged || prev.UsageAt() != snap.UsageAt()
-		if policyChanged {
-			r.updateTimeLimits(ctx, snap)
-		}
-		if all {
-			r.startAccrual(ctx, snap)
-			ranker = service.NewRanker(snap)
-		}
-		if ranker != nil {
-			r.updatePriorities(ctx, ranker, snap, prev, all)
-		}
-		prev = snap
+		snap := updater.Update(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -43,6 +27,40 @@ func (r *Runner) RunPriorities(ctx context.Context) {
 		case <-r.Clock.After(max(r.untilUsageUpdate(snap), time.Second)):
 		}
 	}
+}
+
+// PriorityUpdater is one pass of RunPriorities at a time, for callers that own the clock.
+type PriorityUpdater struct {
+	runner *Runner
+	prev   *state.Snapshot // snapshot of the previous update
+	ranker *priority.Ranker
+}
+
+// NewPriorityUpdater returns an updater whose first update examines all pending jobs.
+func (r *Runner) NewPriorityUpdater() *PriorityUpdater { return &PriorityUpdater{runner: r} }
+
+// Update commits the priorities and time limits that are out of date, and returns the snapshot
+// that it examined. It recomputes all priorities after each usage update (every
+// PriorityCalcPeriod) and whenever the accounts or the configuration change. A requeued job has the
+// minimum priority, so it is recomputed immediately.
+func (u *PriorityUpdater) Update(ctx context.Context) *state.Snapshot {
+	r := u.runner
+	prev := u.prev
+	snap := r.updateUsage(ctx, r.Core.Snapshot())
+	policyChanged := prev == nil || prev.Registry() != snap.Registry() || prev.Cluster() != snap.Cluster()
+	all := policyChanged || prev.UsageAt() != snap.UsageAt()
+	if policyChanged {
+		r.updateTimeLimits(ctx, snap)
+	}
+	if all {
+		r.startAccrual(ctx, snap)
+		u.ranker = service.NewRanker(snap)
+	}
+	if u.ranker != nil {
+		r.updatePriorities(ctx, u.ranker, snap, prev, all)
+	}
+	u.prev = snap
+	return snap
 }
 
 // startAccrual lets pending jobs start accruing age priority if an accrual limit prevented that
