@@ -101,9 +101,10 @@ func importRules() []importRule {
 		{"sched/demand", "job gres partition/...", "demand estimates do not depend on scheduling decisions"},
 		{"sched/feed", "sched sched/limits state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
 		{"sched/limits", "job accounting", "limits do not depend on placement"},
+		{"sched/predict", "sched job", "predictions only ask the scheduler about a modified view"},
 		{"sched/priority", "job gres partition/... accounting", "priorities do not depend on free resources"},
 		{"sched/quota", "accounting job", "guarantees do not depend on placement"},
-		{"sched/sim", "sched/sim/... sched sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs without daemons"},
+		{"sched/sim", "sched/sim/... sched sched/predict sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs without daemons"},
 		{"state", "job gres partition/... accounting accounting/auditfields", "the state machine must not depend on daemons, the network or storage"},
 		{"test", "...", "tests may import anything"},
 	}

@@ -17,7 +17,7 @@ import (
 func purePackages() []string {
 	return []string{
 		"./state", "./job", "./gres", "./partition", "./partition/placement", "./accounting", "./accounting/auditfields",
-		"./sched", "./sched/demand", "./sched/limits", "./sched/priority", "./sched/feed",
+		"./sched", "./sched/demand", "./sched/limits", "./sched/predict", "./sched/priority", "./sched/feed",
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/csv"
 	"fmt"
 	"io"
 	"os/signal"
@@ -37,12 +38,7 @@ func formatFlag(formats ...string) cli.Flag {
 // writeColumns prints rows as aligned columns, or comma-separated if asCSV is set.
 func writeColumns(w io.Writer, lines [][]string, asCSV bool) error {
 	if asCSV {
-		for _, line := range lines {
-			if _, err := fmt.Fprintln(w, strings.Join(line, ",")); err != nil {
-				return err
-			}
-		}
-		return nil
+		return csv.NewWriter(w).WriteAll(lines)
 	}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	for _, line := range lines {

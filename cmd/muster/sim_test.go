@@ -140,13 +140,14 @@ topology = "default"
 func TestWriteLive(t *testing.T) {
 	at := func(s float64) *float64 { return &s }
 	a := &liveReport{At: "now", Now: liveSummary{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSummary{Starts: 2, MeanStart: 30, LastStart: 60},
-		Jobs: []liveJob{{Job: "7", Partition: "main", Start: at(3660), Changed: at(0)}, {Job: "8_1", Partition: "main", Changed: at(60)}}}
+		Jobs: []liveJob{{Job: "7", Partition: "main", Start: at(3660), Changed: at(0)}, {Job: "8_1", Partition: "main", Changed: at(60)},
+			{Job: "9_[1,3]", Partition: "main", Never: "Resources", Changed: at(5)}}}
 	var b bytes.Buffer
-	if err := writeLive(&b, "csv", a); err != nil || b.String() != "job,partition,start,changed,sooner\n7,main,3660,0,3660\n8_1,main,-,60,-\n" {
+	if err := writeLive(&b, "csv", a); err != nil || b.String() != "job,partition,start,changed,sooner\n7,main,3660,0,3660\n8_1,main,-,60,-\n\"9_[1,3]\",main,never (Resources),5,-\n" {
 		t.Errorf("%v, %q", err, b.String())
 	}
 	b.Reset()
-	if err := writeLive(&b, "table", a); err != nil || !strings.Contains(b.String(), "7    main       1h1m   0s       1h1m\n") {
+	if err := writeLive(&b, "table", a); err != nil || !strings.Contains(b.String(), "7        main       1h1m               0s       1h1m\n") {
 		t.Errorf("%v, %s", err, b.String())
 	}
 	if err := writeLive(&b, "svg", a); err == nil {
@@ -225,6 +226,7 @@ func TestSim_InvalidArguments(t *testing.T) {
 		{[]string{"run", "--trace", trace, "--policy", "fair"}, `--policy: "fair"`},
 		{[]string{"run", "--trace", trace, "--type", "csv"}, `--type: "csv"`},
 		{[]string{"run", "--trace", trace, "--format", "png"}, `--format: "png"`},
+		{[]string{"run", "--trace", trace, "--likely", "-1"}, "--likely: -1"},
 		{[]string{"run", "--trace", trace, "more"}, "1 arguments"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no earlier line has id=prep"},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/slurm"
 	"muster/conf"
 	"muster/ctld/recovery"
 	"muster/internal/wire"
@@ -201,6 +203,9 @@ type liveJob struct {
 	Partition string   `json:"partition"`
 	Start     *float64 `json:"start_s"` // null if the job never starts or is hypothetical
 	Changed   *float64 `json:"changed_start_s,omitempty"`
+	// Never and ChangedNever are the pending reason of a job that never starts in that run.
+	Never        string `json:"never_starts,omitempty"`
+	ChangedNever string `json:"changed_never_starts,omitempty"`
 }
 
 func isoTime(t job.Time) string { return time.UnixMilli(int64(t)).Format(time.RFC3339) }
@@ -217,37 +222,59 @@ func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
 	return s
 }
 
-// liveJobs lists the jobs in order of their start without the changes, followed by those that
-// start only with them.
+// liveJobs lists the jobs in order of their start without the changes, then those that never start,
+// then those that exist only with the changes.
 func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 	list := []liveJob{}
 	indexByName := map[string]int{}
-	entry := func(e *sim.Prediction) *liveJob {
-		name := fmt.Sprint(e.Job)
-		if e.Index != job.NoTask {
-			name = fmt.Sprintf("%d_%d", e.Job, e.Index)
-		}
+	entry := func(name, partition string) *liveJob {
 		i, ok := indexByName[name]
 		if !ok {
 			i = len(list)
 			indexByName[name] = i
-			list = append(list, liveJob{Job: name, Partition: e.Partition})
+			list = append(list, liveJob{Job: name, Partition: partition})
 		}
 		return &list[i]
 	}
-	seconds := func(e *sim.Prediction) *float64 {
-		s := float64(e.Start-live.Now()) / 1000
+	strandedEntry := func(j *job.Job) *liveJob {
+		return entry(pendingName(j), strings.Join(j.Request.Partitions, ","))
+	}
+	seconds := func(start job.Time) *float64 {
+		s := float64(start-live.Now()) / 1000
 		return &s
 	}
-	for _, e := range live.Predictions(before) {
-		entry(&e).Start = seconds(&e)
+	for _, p := range live.Predictions(before) {
+		entry(taskName(p.Job, p.Index), p.Partition).Start = seconds(p.Start)
 	}
-	if after != nil {
-		for _, e := range live.Predictions(after) {
-			entry(&e).Changed = seconds(&e)
-		}
+	for _, s := range before.Stranded {
+		strandedEntry(s.Job).Never = s.Reason.String()
+	}
+	if after == nil {
+		return list
+	}
+	for _, p := range live.Predictions(after) {
+		entry(taskName(p.Job, p.Index), p.Partition).Changed = seconds(p.Start)
+	}
+	for _, s := range after.Stranded {
+		strandedEntry(s.Job).ChangedNever = s.Reason.String()
 	}
 	return list
+}
+
+// taskName formats the ID of a job, or of a task of an array.
+func taskName(id job.ID, index uint32) string {
+	if index == job.NoTask {
+		return fmt.Sprint(id)
+	}
+	return fmt.Sprintf("%d_%d", id, index)
+}
+
+// pendingName formats the ID of a pending record as squeue does.
+func pendingName(j *job.Job) string {
+	if j.IsArrayMeta() {
+		return fmt.Sprintf("%d_[%s]", j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
+	}
+	return taskName(cmp.Or(j.Array.JobID, j.ID), j.Array.Task)
 }
 
 func writeLive(w io.Writer, format string, a *liveReport) error {
@@ -264,8 +291,10 @@ func writeLive(w io.Writer, format string, a *liveReport) error {
 	if a.Changed != nil {
 		lines[0] = append(lines[0], "changed", "sooner")
 	}
-	cell := func(s *float64) string {
+	cell := func(s *float64, neverReason string) string {
 		switch {
+		case s == nil && neverReason != "":
+			return "never (" + neverReason + ")"
 		case s == nil:
 			return "-"
 		case format == "csv":
@@ -275,14 +304,14 @@ func writeLive(w io.Writer, format string, a *liveReport) error {
 	}
 	for i := range a.Jobs {
 		j := &a.Jobs[i]
-		line := []string{j.Job, j.Partition, cell(j.Start)}
+		line := []string{j.Job, j.Partition, cell(j.Start, j.Never)}
 		if a.Changed != nil {
 			var sooner *float64
 			if j.Start != nil && j.Changed != nil {
 				d := *j.Start - *j.Changed
 				sooner = &d
 			}
-			line = append(line, cell(j.Changed), cell(sooner))
+			line = append(line, cell(j.Changed, j.ChangedNever), cell(sooner, ""))
 		}
 		lines = append(lines, line)
 	}
@@ -306,13 +335,4 @@ func writeSummaries(w io.Writer, a *liveReport) error {
 		return err
 	}
 	return writeColumns(w, lines, false)
-}
-
-// formatSeconds formats a duration in whole seconds, such as "45s" or "1h1m".
-func formatSeconds(seconds float64) string {
-	text := (time.Duration(seconds) * time.Second).String()
-	if strings.HasSuffix(text, "m0s") {
-		return strings.TrimSuffix(text, "0s")
-	}
-	return text
 }

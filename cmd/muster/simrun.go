@@ -1,14 +1,10 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,11 +12,9 @@ import (
 
 	"muster/accounting"
 	"muster/conf"
-	"muster/job"
 	"muster/partition"
 	"muster/sched/cyclelog"
 	"muster/sched/sim"
-	"muster/sched/sim/measure"
 	"muster/sched/sim/trace"
 )
 
@@ -39,6 +33,7 @@ func simRunCommand() *cli.Command {
 			&cli.IntFlag{Name: "from", Usage: "zero-based `INDEX` of the first job to simulate"},
 			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs", DefaultText: "all"},
 			&cli.BoolFlag{Name: "clairvoyant", Usage: "set each job's time limit to its actual run time"},
+			&cli.IntFlag{Name: "likely", Value: 1000, Usage: "compute likely starts for a sample of at most `N` submissions; 0 for none"},
 			&cli.StringFlag{Name: "record", Usage: "record the last scheduling cycles in `DIR` for muster sim replay"},
 			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "keep the last `N` recorded cycles"},
 			formatFlag("table", "csv", "json", "svg"),
@@ -47,26 +42,12 @@ func simRunCommand() *cli.Command {
 	}
 }
 
-// runReport is the --format json output of sim run.
-type simReport struct {
-	measure.Summary
-	Policy      string  `json:"policy"`
-	Utilization float64 `json:"utilization"`
-	ToLastStart float64 `json:"utilization_to_last_start"`
-	Allocated   float64 `json:"gpu_allocated_pct"`
-	Unstarted   int     `json:"unstarted"`
-	LeftOut     int     `json:"left_out"`
-	Cycles      int     `json:"cycles"`
-	Steps       int     `json:"steps"`
-	Refused     int     `json:"refused_starts"`
-	Delays      int     `json:"delayed_promises"`
-	Hash        string  `json:"state_hash"`
-	Wall        float64 `json:"wall_s"`
-}
-
 func simRun(c *cli.Context) error {
 	if err := checkArgs(c, 0, 0, "none"); err != nil {
 		return err
+	}
+	if n := c.Int("likely"); n < 0 {
+		return fmt.Errorf("--likely: %d, want 0 or more", n)
 	}
 	w, err := loadWorkload(c.String("trace"), c.String("type"))
 	if err != nil {
@@ -76,7 +57,7 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
+	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget(), LikelySample: c.Int("likely")}
 	setup.Accounts, err = loadAccounts(c.String("accounts"), accounting.NewRegistry(), &cluster)
 	if err != nil {
 		return err
@@ -97,29 +78,7 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return writeRun(c.String("format"), r, newSimReport(r, &cluster, skipped, time.Since(start)))
-}
-
-func newSimReport(r *sim.Result, cluster *partition.Cluster, skipped int, elapsed time.Duration) *simReport {
-	a := &simReport{
-		Summary:   r.Summary(),
-		Policy:    cluster.Policy.Order,
-		Allocated: 100 * r.GPUUtilization(),
-		Unstarted: r.Unstarted,
-		LeftOut:   skipped,
-		Cycles:    r.Cycles,
-		Steps:     r.Steps,
-		Refused:   r.Refused,
-		Delays:    r.Delays,
-		Hash:      fmt.Sprintf("%x", r.Hash),
-		Wall:      elapsed.Seconds(),
-	}
-	a.Utilization = a.Summary.Utilization(int(r.CPUs))
-	a.ToLastStart = a.Summary.UtilizationToLastStart(int(r.CPUs))
-	if a.Policy == "" {
-		a.Policy = partition.OrderSlurm
-	}
-	return a
+	return writeRun(os.Stdout, c.String("format"), r, newSimReport(r, &cluster, skipped, time.Since(start)))
 }
 
 // simCluster loads the cluster at path or, if path is empty, builds a single machine of the size
@@ -185,67 +144,4 @@ func loadWorkload(path, kind string) (*trace.Workload, error) {
 		return nil, fmt.Errorf("parse %s as %s: %w", filepath.Base(path), kind, err)
 	}
 	return w, nil
-}
-
-func writeRun(format string, r *sim.Result, a *simReport) error {
-	switch format {
-	case "json":
-		e := json.NewEncoder(os.Stdout)
-		e.SetIndent("", "  ")
-		return e.Encode(a)
-	case "svg":
-		return sim.WriteSVG(os.Stdout, r)
-	case "csv":
-		return writeSpans(os.Stdout, r)
-	case "table":
-		return writeRunTable(os.Stdout, a)
-	}
-	return fmt.Errorf("--format: %q, want table, csv, json or svg", format)
-}
-
-// writeRunTable prints the fields of the report, one per line.
-func writeRunTable(w io.Writer, a *simReport) error {
-	text, err := json.Marshal(a)
-	if err != nil {
-		return err
-	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	var lines [][]string
-	for {
-		name, err := d.Token()
-		if err != nil {
-			break
-		}
-		if _, brace := name.(json.Delim); brace {
-			continue
-		}
-		value, err := d.Token()
-		if err != nil {
-			return err
-		}
-		lines = append(lines, []string{strings.ReplaceAll(fmt.Sprint(name), "_", " "), fmt.Sprint(value)})
-	}
-	return writeColumns(w, lines, false)
-}
-
-// writeSpans prints one CSV line per attempt. Times are in seconds since the first submission.
-func writeSpans(w io.Writer, r *sim.Result) error {
-	lines := [][]string{{"job", "task", "submit", "start", "end", "cpus", "gpus", "nodes", "partition", "state", "index", "suspended"}}
-	zero := r.FirstSubmit()
-	at := func(t int64) string { return strconv.FormatFloat(float64(t)/1000, 'f', -1, 64) }
-	for i := range r.Spans {
-		s := &r.Spans[i]
-		index := "" // not an array task
-		if s.Index != job.NoTask {
-			index = fmt.Sprint(s.Index)
-		}
-		lines = append(lines, []string{
-			fmt.Sprint(s.Job), strconv.Itoa(s.Task),
-			at(int64(s.Submit - zero)), at(int64(s.Start - zero)), at(int64(s.End - zero)),
-			fmt.Sprint(s.CPUs), fmt.Sprint(s.GPUs), strconv.Itoa(len(s.Nodes)),
-			s.Partition, s.State.String(), index, at(int64(s.Suspended())),
-		})
-	}
-	return writeColumns(w, lines, true)
 }

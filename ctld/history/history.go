@@ -288,6 +288,12 @@ func (l *Ledger) JobsByNumber(ctx context.Context, numbers []uint64, f func(uint
 	return l.unavailable(l.file.JobsByNumber(ctx, numbers, f))
 }
 
+// RecentJobs calls f for a user's recent job records, the last to end first, until f returns false.
+// f must not block. Records that are still in the outbox are omitted.
+func (l *Ledger) RecentJobs(ctx context.Context, uid uint32, f func(*job.Job) bool) error {
+	return l.unavailable(l.file.RecentJobs(ctx, uid, f))
+}
+
 // read passes f the jobs from readDisk, followed by the outbox jobs that match wanted. If the
 // ledger is missing records it returns an error rather than an incomplete result.
 func (l *Ledger) read(ctx context.Context, wanted func(*job.Job) bool, readDisk func(func(uint64, *job.Job) bool) error, f func(uint64, *job.Job) bool) error {

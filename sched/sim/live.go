@@ -157,6 +157,28 @@ func (s *simulation) runTimeFromLimit(j *job.Job) (job.Time, bool) {
 	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(s.RuntimePercent)/100), true
 }
 
+// StrandedJob is a job, or the rest of an array, that never starts.
+type StrandedJob struct {
+	Job    *job.Job
+	Reason job.Reason // why it is still pending when no events remain
+}
+
+// strandedJobs returns the jobs that are pending at the end of a run, by ascending ID.
+func (s *simulation) strandedJobs() []StrandedJob {
+	budget := s.Budget
+	budget.SkipReasons = false
+	reasons := map[job.ID]job.Reason{}
+	for _, d := range s.cache.Plan(s.updateView(), s.now, budget).Diagnoses {
+		reasons[d.Job] = d.Reasons[0].Reason
+	}
+	var stranded []StrandedJob
+	for j := range s.machine.Current().PendingJobs() {
+		stranded = append(stranded, StrandedJob{Job: j, Reason: reasons[cmp.Or(j.Het.Leader, j.ID)]})
+	}
+	slices.SortFunc(stranded, func(a, b StrandedJob) int { return cmp.Compare(a.Job.ID, b.Job.ID) })
+	return stranded
+}
+
 // Prediction is the simulated start of a job.
 type Prediction struct {
 	Job       job.ID // for an array task, the array's ID

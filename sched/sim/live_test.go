@@ -81,6 +81,18 @@ func TestLive(t *testing.T) {
 	}
 }
 
+func TestLive_StrandedJobs(t *testing.T) {
+	// Job 1 has no time limit, so it never releases the node that job 2 needs.
+	l := liveAt(t, 0, traceJob(0, 600, -1, 4), traceJob(0, 60, 60, 8))
+	r, err := Run(l.Setup(nil, nil, 100))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Unstarted != 1 || len(r.Stranded) != 1 || r.Stranded[0].Job.ID != 2 || r.Stranded[0].Reason != job.ReasonResources {
+		t.Errorf("%d unstarted, stranded %+v; want job 2 with reason Resources", r.Unstarted, r.Stranded)
+	}
+}
+
 // Added nodes must join the partitions of the node they copy.
 func TestGrow(t *testing.T) {
 	l := liveAt(t, 1, traceJob(0, 10, 10, 1))

@@ -44,29 +44,47 @@ type Setup struct {
 	// applied as a new configuration, unless it has no nodes.
 	Live           *Live
 	RuntimePercent int // percentage of its time limit that a job from Live runs
+	// LikelySample is the maximum number of Tasks, evenly spaced, for which a likely start is
+	// computed. Each costs about one scheduling cycle.
+	LikelySample int
 }
 
 // Span describes one finished attempt of a job.
 type Span struct {
-	Job        job.ID
-	ArrayJob   job.ID // ID of the job's array, or of the job itself
-	Task       int    // index in Setup.Tasks; -1 for a job from Setup.Live
-	Index      uint32 // array index, or job.NoTask
-	Submit     job.Time
-	Start, End job.Time
-	Pauses     []Pause // suspensions, during which it keeps its GPUs but not its CPUs
-	CPUs       uint32
-	GPUs       uint64 // GPUs
-	Nodes      []job.NodeID
-	Partition  string
-	Final      bool // true for the job's last attempt
-	State      job.State
+	Job           job.ID
+	ArrayJob      job.ID // ID of the job's array, or of the job itself
+	Task          int    // index in Setup.Tasks; -1 for a job from Setup.Live
+	Index         uint32 // array index, or job.NoTask
+	Submit        job.Time
+	Start, End    job.Time
+	Pauses        []Pause // suspensions, during which it keeps its GPUs but not its CPUs
+	CPUs          uint32
+	GPUs          uint64
+	Nodes         []job.NodeID
+	Shares        []Resources // what it holds of each of Nodes
+	User, Account string
+	Partition     string
+	Final         bool // true for the job's last attempt
+	State         job.State
+	Told          Estimates // start times that it was given while pending
+}
+
+// Resources is an amount of CPUs and GPUs.
+type Resources struct{ CPUs, GPUs uint32 }
+
+// Node is a node of the simulated cluster.
+type Node struct {
+	ID   job.NodeID
+	Name string
+	Size Resources
 }
 
 // Result is the outcome of a simulation.
 type Result struct {
-	Spans     []Span // sorted by end time
-	Unstarted int    // jobs and array tasks that never ran
+	Spans     []Span        // sorted by end time
+	Unstarted int           // jobs and array tasks that never ran
+	Stranded  []StrandedJob // records that are still pending at the end; only with Setup.Live
+	Nodes     []Node
 	Cycles    int    // scheduling cycles
 	Refused   int    // starts that the state rejected
 	Delays    int    // promises that were postponed

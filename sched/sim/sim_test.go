@@ -1,13 +1,9 @@
 package sim
 
 import (
-	"bytes"
-	"encoding/xml"
 	"fmt"
-	"io"
 	"math/rand"
 	"slices"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -184,32 +180,6 @@ func TestMachine(t *testing.T) {
 	}
 	if cpus != 93_312 {
 		t.Errorf("%d CPUs", cpus)
-	}
-}
-
-// The SVG must be valid XML with a bar for each job.
-func TestWriteSVG(t *testing.T) {
-	for _, c := range []partition.Cluster{Machine(4), gpuCluster()} {
-		r := run(t, c, []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 300, 1)}, Options{})
-		var b bytes.Buffer
-		if err := WriteSVG(&b, r); err != nil {
-			t.Fatal(err)
-		}
-		text := b.String()
-		for d := xml.NewDecoder(strings.NewReader(text)); ; {
-			if _, err := d.Token(); err == io.EOF {
-				break
-			} else if err != nil {
-				t.Fatal(err)
-			}
-		}
-		if n := strings.Count(text, "<title>job"); n < 3 {
-			t.Errorf("%d bars", n)
-		}
-	}
-	var b bytes.Buffer
-	if err := WriteSVG(&b, &Result{}); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -31,6 +31,7 @@ type simulation struct {
 	suspendedJobs int                // number of jobs suspended by preemption
 	pauses        map[job.ID][]Pause // suspensions of the running attempts
 	purgeable     []job.ID           // finished jobs that have not been purged
+	estimator     *estimator
 	result        Result
 	commands      []state.Command    // commands for the next log entry
 	finished      []state.AttemptEnd // job completions applied before those commands
@@ -40,6 +41,7 @@ const never = job.Time(math.MaxInt64)
 
 func newSimulation(setup *Setup) (*simulation, error) {
 	s := &simulation{Setup: setup, feed: feed.New(), ids: dependencyTargets(setup.Tasks), wake: never, pauses: map[job.ID][]Pause{}}
+	s.estimator = newEstimator(len(setup.Tasks), setup.LikelySample)
 	if len(setup.Tasks) > 0 {
 		s.now = max(1, setup.Tasks[0].At-1000)
 	}
@@ -60,12 +62,15 @@ func newSimulation(setup *Setup) (*simulation, error) {
 	s.updateView()
 	s.result.Spans = make([]Span, 0, len(setup.Tasks)) // most jobs run once
 	for n := range s.machine.Current().Nodes() {
-		s.result.CPUs += uint64(n.Size().CPUs)
+		size := Resources{CPUs: n.Size().CPUs}
 		for _, d := range n.GRES.Devices {
 			if d.Name == "gpu" {
-				s.result.GPUs++
+				size.GPUs++
 			}
 		}
+		s.result.Nodes = append(s.result.Nodes, Node{ID: n.ID, Name: n.Name, Size: size})
+		s.result.CPUs += uint64(size.CPUs)
+		s.result.GPUs += uint64(size.GPUs)
 	}
 	return s, nil
 }
@@ -173,6 +178,7 @@ func (s *simulation) flush(others int) error {
 			return fmt.Errorf("job %d of the workload was rejected: %s", first+i+1, r.Text)
 		}
 		s.taskIndexes.set(r.Jobs[0], first+i)
+		s.estimator.onSubmit(r.Jobs[0], first+i)
 		if id := s.Tasks[first+i].ID; s.isDependencyTarget(id) {
 			s.ids[id] = r.Jobs[0]
 		}
@@ -212,6 +218,9 @@ func (s *simulation) recordSpan(j *job.Job) {
 		Partition: j.Alloc.Partition,
 		Pauses:    s.takePauses(j.ID),
 		Nodes:     make([]job.NodeID, len(j.Alloc.Nodes)),
+		Shares:    make([]Resources, len(j.Alloc.Nodes)),
+		User:      j.Owner.User,
+		Account:   j.Account,
 		Final:     j.Cancel == nil || j.Cancel.Flags&job.Requeued == 0,
 		State:     job.Completed,
 	}
@@ -219,13 +228,17 @@ func (s *simulation) recordSpan(j *job.Job) {
 		span.State = j.Cancel.FinalState
 	}
 	for i := range j.Alloc.Nodes {
-		span.Nodes[i] = j.Alloc.Nodes[i].Node
-		for _, d := range j.Alloc.Nodes[i].GRES {
+		share := &j.Alloc.Nodes[i]
+		span.Nodes[i] = share.Node
+		span.Shares[i].CPUs = uint32(share.CPUs)
+		for _, d := range share.GRES {
 			if d.Name == "gpu" {
+				span.Shares[i].GPUs += uint32(d.Count)
 				span.GPUs += d.Count
 			}
 		}
 	}
+	span.Told = s.estimator.onEnd(j, &span)
 	s.result.Spans = append(s.result.Spans, span)
 	if span.Final && span.Task >= 0 && !s.isDependencyTarget(s.Tasks[span.Task].ID) {
 		s.purgeable = append(s.purgeable, j.ID)
@@ -265,6 +278,7 @@ func (s *simulation) cycle() (bool, error) {
 			return false, err
 		}
 	}
+	s.estimator.onPlan(view, s.now, plan)
 	s.wake = s.nextWake(view, plan)
 	list := feed.Commands(plan, snap)
 	if change := s.feed.Promises(plan, snap); change != nil {
@@ -278,10 +292,10 @@ func (s *simulation) cycle() (bool, error) {
 	for i, c := range list {
 		switch c := c.(type) {
 		case *state.Start:
-			s.onStart(results[i].Code, results[i].Jobs, 0)
+			s.onStart(c, &results[i], 0)
 		case *state.StartHet:
 			for k := range c.Components {
-				s.onStart(results[i].Code, results[i].Jobs, k)
+				s.onStart(&c.Components[k], &results[i], k)
 			}
 		case *state.Terminate:
 			again = true
@@ -340,13 +354,14 @@ func (s *simulation) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 	return at
 }
 
-// onStart schedules the end of the job started[index], or counts the start as refused.
-func (s *simulation) onStart(code state.Code, started []job.ID, index int) {
-	if code != state.OK || index >= len(started) {
+// onStart schedules the end of the job r.Jobs[index], which c started, or counts c as refused.
+func (s *simulation) onStart(c *state.Start, r *state.Result, index int) {
+	if r.Code != state.OK || index >= len(r.Jobs) {
 		s.result.Refused++
 		return
 	}
-	if e, ends := s.endEventFor(s.machine.Current().Job(started[index])); ends {
+	s.estimator.onStart(c.Job, r.Jobs[index])
+	if e, ends := s.endEventFor(s.machine.Current().Job(r.Jobs[index])); ends {
 		s.ends.Push(e)
 	}
 }
@@ -366,8 +381,9 @@ func (s *simulation) finish() *Result {
 	snap := s.machine.Snapshot()
 	s.result.Hash = snap.Hash()
 	if s.Live != nil {
-		for j := range snap.PendingJobs() {
-			s.result.Unstarted += max(1, j.Array.Pending.Len())
+		s.result.Stranded = s.strandedJobs()
+		for _, stranded := range s.result.Stranded {
+			s.result.Unstarted += max(1, stranded.Job.Array.Pending.Len())
 		}
 		return &s.result
 	}

@@ -81,7 +81,8 @@ func ParseOpenb(data []byte) (*Workload, error) {
 			r.Placement.Constraint = p.Models
 		}
 		timed = timed || p.Deleted > 0
-		w.Jobs = append(w.Jobs, Job{ID: int64(i + 1), Submit: p.Created, Run: p.Deleted - p.Scheduled, Limit: -1, Procs: cpus, Held: cpus, Request: r})
+		start := max(p.Scheduled, p.Created) // a pod that was never scheduled has no such time
+		w.Jobs = append(w.Jobs, Job{ID: int64(i + 1), Submit: p.Created, Run: p.Deleted - start, Limit: -1, Procs: cpus, Held: cpus, Request: r})
 	}
 	if len(pods) > 0 && !timed {
 		return nil, errors.New("the pod list has no creation and deletion times; use go run ./test/baselines fgd for such lists")

@@ -116,6 +116,14 @@ func TestOpenb(t *testing.T) {
 	}
 }
 
+func TestParseOpenb_RunTimes(t *testing.T) {
+	w, err := ParseOpenb([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli,creation_time,deletion_time,scheduled_time\n" +
+		"scheduled,1,1,0,0,1000,1100,1020\nunscheduled,1,1,0,0,1000,1100,\n"))
+	if err != nil || w.Jobs[0].Run != 80 || w.Jobs[1].Run != 100 {
+		t.Errorf("got %+v, %v; want run times of 80 and 100 s", w, err)
+	}
+}
+
 // The parsers must not panic on any input.
 func FuzzReaders(f *testing.F) {
 	f.Add([]byte("1 2 3 4 5\n"))
