@@ -75,13 +75,22 @@ func (b *builder) prices(list []string) []partition.Price {
 	return out
 }
 
-// preemption converts the preempt keys of [policy].
+// preemption converts the preempt and reclaim keys of [policy].
 func (b *builder) preemption() partition.Preemption {
 	p := b.schema.Policy
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
 	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
-	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority, SendUserSignal: p.SendUserSignal}
+	out := partition.Preemption{
+		Type:              kind,
+		Mode:              mode,
+		ExemptTime:        uint32(p.PreemptExempt),
+		Within:            within,
+		ByPriority:        byPriority,
+		SendUserSignal:    p.SendUserSignal,
+		ReclaimMinRunTime: uint32(p.ReclaimMinRunTime),
+		ReclaimGraceTime:  uint32(p.ReclaimGraceTime),
+	}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}

@@ -61,6 +61,10 @@ type Preemption struct {
 	ByPriority bool `wire:"5"`
 	// SendUserSignal sends a job its --signal signal when it is preempted.
 	SendUserSignal bool `wire:"70"`
+	// ReclaimMinRunTime is the number of seconds that a job runs before the resources that it has
+	// borrowed can be reclaimed, and ReclaimGraceTime its grace time then. Both apply whatever Type is.
+	ReclaimMinRunTime uint32 `wire:"75"`
+	ReclaimGraceTime  uint32 `wire:"76"`
 }
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into

@@ -202,6 +202,8 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	coder.Bool(4, &p.Within)
 	coder.Bool(5, &p.ByPriority)
 	coder.Bool(70, &p.SendUserSignal)
+	wire.Uint(coder, 75, &p.ReclaimMinRunTime)
+	wire.Uint(coder, 76, &p.ReclaimGraceTime)
 }
 
 // Code implements wire.Message.
