@@ -518,6 +518,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
+	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 105, &j.GPUDefaults)
 }

@@ -68,6 +68,8 @@ type Job struct {
 	WaitTimes *WaitTimes `wire:"29"`
 	// EndedAttempt is set if the job was updated while requeuing; see AsRun.
 	EndedAttempt *AttemptSettings `wire:"75"`
+	// Preemption is the job's most recent preemption, in this or an earlier attempt, or nil.
+	Preemption *Preemption `wire:"76"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -139,6 +141,7 @@ type Times struct {
 	Requeued   Time    `wire:"10"` // most recent requeue
 	Resized    Time    `wire:"12"` // when the job last shrank; 0 if it has its original size
 	Limit      Minutes `wire:"11"`
+	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
 }
 
 // Earliest returns the earliest of the submit, eligible and start times that are set.

@@ -189,6 +189,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
 	wire.Pointer(coder, 75, &j.EndedAttempt)
+	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
 }
 
@@ -272,6 +273,14 @@ func (p *Placement) Code(coder *wire.Coder) {
 func (p *Ports) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.First)
 	wire.Uint(coder, 2, &p.Count)
+}
+
+// Code implements wire.Message.
+func (p *Preemption) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.By)
+	wire.Int(coder, 2, &p.At)
+	wire.Uint(coder, 3, &p.Attempt)
+	coder.Bool(4, &p.Reclaim)
 }
 
 // Code implements wire.Message.
@@ -454,6 +463,7 @@ func (t *Times) Code(coder *wire.Coder) {
 	wire.Int(coder, 10, &t.Requeued)
 	wire.Uint(coder, 11, &t.Limit)
 	wire.Int(coder, 12, &t.Resized)
+	wire.Int(coder, 75, &t.Queued)
 }
 
 // Code implements wire.Message.

@@ -179,6 +179,9 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 			a.setEpilogEnv(e)
 		}
 	}
+	for _, m := range d.Notices { // before terminations, which they may explain
+		n.notify(m)
+	}
 	for _, e := range d.Terminate {
 		k := toKey(e.Attempt)
 		if a := n.attempts[k]; a != nil {
@@ -206,9 +209,6 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 		if a := n.attempts[toKey(s)]; a != nil {
 			n.resume(ctx, a)
 		}
-	}
-	for _, m := range d.Notices {
-		n.notify(m)
 	}
 	n.reboot(d.Reboot)
 }

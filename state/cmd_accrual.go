@@ -34,12 +34,16 @@ func (c *StartAccrual) apply(m *Machine) Result {
 }
 
 // startAccrual sets the accrue time of an eligible job: its eligible time if no limit on accruing
-// jobs applies, otherwise the current time if the limit allows. The caller stores the row.
+// jobs applies, otherwise the current time if the limit allows. A preempted job that still has an
+// accrue time keeps it. The caller stores the row.
 func (m *Machine) startAccrual(r *jobRow) {
 	headroom, limited := m.accrualHeadroom(r)
-	r.Times.Accrue = r.Times.Eligible
-	if limited {
+	switch {
+	case r.Times.Accrue != 0:
+	case limited:
 		r.Times.Accrue = m.work.now
+	default:
+		r.Times.Accrue = r.Times.Eligible
 	}
 	r.capAccrual(headroom, limited)
 }

@@ -19,6 +19,10 @@ type Terminate struct {
 	// EvenInGrace also ends a job that is in its grace time, immediately. Otherwise the earlier
 	// termination request stands.
 	EvenInGrace bool `wire:"8"`
+	// Preemptor is the job for which the targets are preempted, or 0, and Reclaim is set if it takes
+	// back guaranteed resources. Both are recorded in job.Job.Preemption.
+	Preemptor job.ID `wire:"75"`
+	Reclaim   bool   `wire:"76"`
 }
 
 // Kind implements Command.
@@ -87,6 +91,9 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 		}
 	}
 	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	if c.Preemptor != 0 {
+		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Reclaim: c.Reclaim}
+	}
 	if c.Detail != "" {
 		r.Detail = c.Detail
 	}

@@ -70,9 +70,11 @@ func (m *Machine) putPending(r *jobRow) {
 	case reason == job.ReasonBeginTime:
 		t.Eligible = r.Request.Timing.Begin
 		t.Accrue = 0
+		t.Queued = 0
 	case reason != job.ReasonNone:
 		t.Eligible = 0
 		t.Accrue = 0
+		t.Queued = 0
 	case t.Eligible == 0 || t.Eligible > m.work.now:
 		t.Eligible = m.work.now
 		m.startAccrual(r)
@@ -204,17 +206,13 @@ func (m *Machine) endComponents(leader *jobRow) {
 	}
 }
 
-// preemptRequeueDelay is the minimum time, in milliseconds, before a preempted job may start
-// again. It may have a higher priority than its preemptor, and would otherwise take the resources
-// back before the preemptor gets them.
-const preemptRequeueDelay = 30_000
-
-// returnToQueue resets an ended row for its next attempt and stores it as pending.
+// returnToQueue resets an ended row for its next attempt and stores it as pending. A preempted job
+// keeps its place in the queue and its age priority.
 func (m *Machine) returnToQueue(r *jobRow) {
+	times := job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	if r.State == job.Preempted {
-		q := *r.Request
-		q.Timing.Begin = max(q.Timing.Begin, m.work.now+preemptRequeueDelay)
-		r.Request = &q
+		times.Queued = r.Times.QueuedSince()
+		times.Accrue = r.Times.Accrue
 	}
 	held := r.Flags&(job.RequeueHold|job.SpecialExit) != 0
 	special := r.Flags&job.SpecialExit != 0
@@ -235,7 +233,7 @@ func (m *Machine) returnToQueue(r *jobRow) {
 	r.Result = job.Result{SystemComment: comment}
 	r.SLUID = m.nextSLUID()
 	r.ResizedSLUID = 0
-	r.Times = job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
+	r.Times = times
 	r.Reason = job.ReasonNone
 	r.Detail = ""
 	if special {

@@ -79,3 +79,42 @@ func TestRequeueExit_AfterTermination(t *testing.T) {
 		}
 	}
 }
+
+func TestRequeue_OnlyPreemptedJobKeepsItsPlace(t *testing.T) {
+	for name, tc := range map[string]struct {
+		end       Terminate
+		keepsAge  bool
+		preemptor job.ID
+	}{
+		"preempted":          {Terminate{FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 9}, true, 9},
+		"preempted and held": {Terminate{FinalState: job.Preempted, Flags: job.RequeueHold, Preemptor: 9}, false, 9},
+		"node failure":       {Terminate{FinalState: job.NodeFail, Flags: job.Requeued}, false, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(func(j *NewJob) { j.Request.Requeue = true })
+			before := h.job(id).Times
+			h.start(id, "n1")
+			tc.end.Targets = []Target{{Job: id}}
+			h.must(&tc.end)
+			h.exit(id, 0)
+
+			j := h.job(id)
+			if j.Request.Timing.Begin != 0 || j.Times.Eligible == before.Eligible {
+				t.Errorf("begin time %d, eligible time %d; want none and a new one", j.Request.Timing.Begin, j.Times.Eligible)
+			}
+			keepsPlace := j.Times.QueuedSince() == before.Eligible
+			keepsAge := j.Times.Accrue == before.Accrue
+			if keepsPlace != tc.keepsAge || keepsAge != tc.keepsAge {
+				t.Errorf("keeps its place: %t, its age: %t; want %t", keepsPlace, keepsAge, tc.keepsAge)
+			}
+			preemptor := job.ID(0)
+			if j.Preemption != nil {
+				preemptor = j.Preemption.By
+			}
+			if preemptor != tc.preemptor || j.WasPreempted() {
+				t.Errorf("attempt %d has preemption %+v, want one of attempt 0 for job %d", j.Attempt, j.Preemption, tc.preemptor)
+			}
+		})
+	}
+}

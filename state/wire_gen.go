@@ -463,6 +463,8 @@ func (t *Terminate) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &t.Attempt)
 	wire.Uint(coder, 7, &t.Grace)
 	coder.Bool(8, &t.EvenInGrace)
+	wire.Uint(coder, 75, &t.Preemptor)
+	coder.Bool(76, &t.Reclaim)
 }
 
 // Code implements wire.Message.

@@ -25,7 +25,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace}
+		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}

@@ -136,13 +136,21 @@ func TestPreempt_RequeuedJobYields(t *testing.T) {
 	for _, line := range []string{"add qos low", "add qos high preempt=low", "modify account lab set qos+=low,high"} {
 		s.MustRun(s.dir, "sacctmgr", append([]string{"-i"}, strings.Fields(line)...)...)
 	}
-	low := s.submit("-Alab", "-qlow", "--requeue", "--exclusive", "--wrap", "sleep 300")
+	low := s.submit("-Alab", "-qlow", "--requeue", "--exclusive", "-olow.out", "--open-mode=append", "--wrap", "echo started; sleep 300")
 	state := func(id string) string { return strings.TrimSpace(s.MustRun(s.dir, "squeue", "-ho%T", "-j", id)) }
-	s.await("the first job runs", func() bool { return state(low) == "RUNNING" })
+	s.await("the first job runs", func() bool { return s.fileSize("low.out") > 0 })
 	high := s.submit("-Alab", "-qhigh", "--exclusive", "--wrap", "true")
 	s.awaitRecord(high, "COMPLETED|0:0")
-	if got := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-ho%T|%r", "-j", low)); got != "PENDING|BeginTime" {
-		t.Errorf("preempted job is %s, want PENDING|BeginTime", got)
+	s.await("the preempted job runs again", func() bool { return state(low) == "RUNNING" })
+	want := "preempted for job " + high
+	if got := s.MustRun(s.dir, "sacct", "-nXPD", "-j", low, "-o", "state,systemcomment"); got != "PREEMPTED|"+want+"\nRUNNING|\n" {
+		t.Errorf("sacct prints %q, want only the first attempt %s", got, want)
+	}
+	if got := s.MustRun(s.dir, "scontrol", "show", "job", low); !strings.Contains(got, "PreemptedBy="+high+" ") {
+		t.Errorf("scontrol does not name job %s:\n%s", high, got)
+	}
+	if got := s.MustRun(s.dir, "cat", "low.out"); !strings.Contains(got, want) {
+		t.Errorf("the job's output is %q, want it to contain %q", got, want)
 	}
 	if n := strings.TrimSpace(s.MustRun(s.dir, "sacct", "-nXPD", "-j", low, "-o", "restarts")); strings.Count(n, "\n") != 1 {
 		t.Errorf("job was not preempted exactly once: attempts %q", n)

@@ -87,6 +87,9 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 	if r.Preemptable != 0 {
 		w.newLine("PreemptEligibleTime", formatTime(x, r.Preemptable, "None")).add("PreemptTime", formatTime(x, r.Preempted, "None"))
 	}
+	if p := r.Preemption; p != nil {
+		w.newLine("PreemptedBy", decimal(uint32(p.By))).add("LastPreemptTime", formatTime(x, p.At, "None"))
+	}
 	lastEval := t.Start
 	if r.State == job.Pending {
 		lastEval = max(t.Submit, t.Eligible)
@@ -232,12 +235,16 @@ func cpuIDs(n *job.Share) string {
 	return slurm.FormatIndices(all)
 }
 
-// SystemComment returns the system's note on a job, such as why its last attempt failed to launch.
+// SystemComment returns the system's note on a job, such as why its last attempt failed to launch
+// or for which job it was preempted.
 func SystemComment(r *api.JobRecord) string {
-	if r.End == nil {
-		return ""
+	switch {
+	case r.End != nil && r.End.SystemComment != "":
+		return r.End.SystemComment
+	case r.Preemption != nil && r.Preemption.Attempt == r.Attempt:
+		return r.Preemption.String()
 	}
-	return r.End.SystemComment
+	return ""
 }
 
 // writeJobScript writes a job's command, its I/O files and its remaining options.

@@ -10,9 +10,10 @@ import (
 	"muster/sched/priority"
 )
 
-// fillPreemption fills in when a job was preempted. A job with a grace time ends when that
-// expires.
+// fillPreemption fills in when and for which job a job was preempted. A job with a grace time ends
+// when that expires.
 func fillPreemption(r *api.JobRecord, j *job.Job) {
+	r.Preemption = j.Preemption
 	switch c := j.Cancel; {
 	case c != nil && c.FinalState == job.Preempted:
 		r.Preempted = c.At

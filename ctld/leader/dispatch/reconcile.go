@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"fmt"
+
 	"muster/api/pb"
 	"muster/ctld/nodeconn"
 	"muster/job"
@@ -69,6 +71,10 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGraceTime()}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
 	case !t.terminating, t.inGrace && !j.InGraceTime():
+		if !t.terminating && j.WasPreempted() {
+			notice := &pb.Notice{Attempt: toAttempt(j), Text: fmt.Sprintf("job %d is being %s", j.ID, j.Preemption)}
+			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, notice)
+		}
 		t.terminating = true
 		t.inGrace = j.InGraceTime()
 		if t.ended {

@@ -92,7 +92,7 @@ func needsNewPriority(old, j *job.Job) bool {
 	if old == nil {
 		return false
 	}
-	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account ||
+	return old.Request != j.Request || old.QOS != j.QOS || old.Account != j.Account || old.Attempt != j.Attempt ||
 		old.Times.Accrue != j.Times.Accrue
 }
 
