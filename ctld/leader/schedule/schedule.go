@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// pauseFactor is the pause after a cycle as a multiple of its duration. It limits a busy
-	// scheduler to half of one CPU.
+	// pauseFactor is the pause after a cycle as a multiple of its duration, and at most maxPause.
+	// It leaves CPU time for requests while the state keeps changing.
 	pauseFactor = 1
+	maxPause    = 250 * time.Millisecond
 	// idlePauseFactor is the pause after a quick cycle that started nothing, as a multiple of its
 	// CPU time and at most maxIdlePause. It avoids scanning a long queue once for each of many
 	// submissions that cannot start.
@@ -112,6 +113,7 @@ func (s *Scheduler) loop(ctx context.Context) {
 			continue
 		}
 		end := s.Clock.Now()
+		pause = s.fullCycles.limitPause(pause, end)
 		select {
 		case <-ctx.Done():
 			return
@@ -132,18 +134,18 @@ func (s *Scheduler) loop(ctx context.Context) {
 // least pause, and is due after timeout even if nothing changes.
 func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bool, pause, timeout time.Duration) {
 	start := s.Clock.Now()
-	untilFull := s.fullCycles.untilDue(start)
+	quick := s.fullCycles.untilDue(start) > 0
 	now := s.Core.Now()
 	var plan *sched.Plan
-	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, untilFull > 0) })
+	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, quick) })
 	s.OnCPUTime(cpu)
 	end := s.Clock.Now()
 	list := feed.Commands(plan, snap)
 	s.waits.annotateStarts(list, now)
-	pause = min(end.Sub(start)*pauseFactor, time.Second)
+	pause = min(end.Sub(start)*pauseFactor, maxPause)
 	timeout = maxCycleInterval
 	if plan.Quick {
-		timeout = min(timeout, untilFull)
+		timeout = min(timeout, s.fullCycles.untilDue(end))
 		if len(list) == 0 {
 			pause = max(pause, min(idlePauseFactor*cpu, maxIdlePause))
 		}
