@@ -8,6 +8,7 @@
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
 # make bench           benchmark a cluster of three controllers and four nodes
+# make bench-live      benchmark scheduling on 10,000 simulated nodes with 100,000 pending jobs
 # make bench-packages  run the Go benchmarks
 # make chaos-selftest  check that test/chaos detects deliberately injected bugs
 # make generate        regenerate the codecs, protobuf code and reference pages
@@ -44,7 +45,7 @@ comma := ,
 COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scrontab \
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
-.PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-packages \
+.PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
         chaos-selftest generate clean
 
 build:
@@ -111,6 +112,9 @@ conformance: build
 
 bench: build
 	BIN="$(abspath $(BIN))" GO=$(GO) test/bench/run.sh $(BENCH_FLAGS)
+
+bench-live: build
+	$(GO) run ./test/livebench -bin "$(abspath $(BIN))" $(BENCH_FLAGS)
 
 bench-packages:
 	$(GO) test -run '^$$' -bench . -benchmem ./...

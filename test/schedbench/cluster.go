@@ -3,7 +3,7 @@
 //
 // New builds a World of a given Size, deterministically. Benchmarks schedule its snapshots and
 // advance it by starting, finishing and submitting jobs. World.ExportSlurm writes the same
-// workload for Slurm, for comparison.
+// workload for Slurm, for comparison, and Workload provides it to a running Muster cluster.
 package schedbench
 
 import (

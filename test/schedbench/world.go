@@ -151,18 +151,23 @@ func (w *World) runJob(share job.Share, spec gres.Spec) {
 	if w.size.Preempt && w.rng.IntN(5) == 0 {
 		qos = "spare"
 	}
-	n := w.newJob(r, user, qos)
+	n := newJob(w.rng, r, user, qos)
 	id := w.mustApply(&state.Submit{Jobs: []state.NewJob{n}})[0].Jobs[0]
 	w.mustApply(&state.Start{Job: id, Task: job.NoTask, Limit: r.Timing.Limit,
 		Alloc: job.Allocation{Partition: "all", Nodes: []job.Share{share}, CPUs: share.CPUs, MemoryMB: share.MemoryMB, BatchNode: share.Node}})
 	w.running = append(w.running, id)
 }
 
-func (w *World) newJob(r job.Request, user int, qos string) state.NewJob {
+func newJob(rng *rand.Rand, r job.Request, user int, qos string) state.NewJob {
 	return state.NewJob{
 		Owner:   job.Owner{UID: uint32(1000 + user), GID: 100, User: fmt.Sprintf("u%03d", user), Group: "users"},
-		Request: r, Account: fmt.Sprintf("acct%02d", user%numAccounts), QOS: qos, Priority: 1 + w.rng.Uint32N(1_000_000),
+		Request: r, Account: fmt.Sprintf("acct%02d", user%numAccounts), QOS: qos, Priority: 1 + rng.Uint32N(1_000_000),
 	}
+}
+
+// randomJob returns a job with one of the requests, for a random user and QOS.
+func randomJob(rng *rand.Rand, shapes []job.Request) state.NewJob {
+	return newJob(rng, shapes[rng.IntN(len(shapes))], rng.IntN(numUsers), []string{"low", "plain", "capped", "high"}[rng.IntN(4)])
 }
 
 // Submit queues n jobs, 1,000 per log entry. One in forty has a dependency and one in forty is an
@@ -170,7 +175,7 @@ func (w *World) newJob(r job.Request, user int, qos string) state.NewJob {
 func (w *World) Submit(n int) {
 	var list []state.Command
 	for i := range n {
-		j := w.newJob(w.shapes[w.rng.IntN(len(w.shapes))], w.rng.IntN(numUsers), []string{"low", "plain", "capped", "high"}[w.rng.IntN(4)])
+		j := randomJob(w.rng, w.shapes)
 		switch w.rng.IntN(40) {
 		case 0:
 			on := w.running[w.rng.IntN(len(w.running))]

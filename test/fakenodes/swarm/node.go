@@ -1,4 +1,4 @@
-package main
+package swarm
 
 import (
 	"context"
@@ -14,27 +14,25 @@ import (
 
 // node is a simulated compute node.
 type node struct {
-	swarm   *swarm
-	name    string
-	id      *identity.Identity
-	started int64 // Unix milliseconds
+	swarm    *Swarm
+	name     string
+	hardware *pb.Inventory
+	id       *identity.Identity
+	started  int64 // Unix milliseconds
 
 	running    map[uint32]uint32     // attempt number by job ID
 	reports    map[uint64]*pb.Report // unacknowledged reports by number
 	lastReport uint64                // number of the most recent report
-	finished   chan *pb.Attempt      // receives attempts whose run time is over
+	finished   chan *pb.Attempt      // receives the attempts passed to Swarm.Finish
 	config     uint64                // configuration version in use
 	changed    bool                  // whether running changed since the last heartbeat
-	ctx        context.Context       // canceled when the node shuts down
 }
 
 // run keeps a stream to a controller open until ctx is canceled. It starts with the controller at
 // index first and moves to the next one after each failure.
 func (n *node) run(ctx context.Context, first int) {
-	n.ctx = ctx
 	n.running = map[uint32]uint32{}
 	n.reports = map[uint64]*pb.Report{}
-	n.finished = make(chan *pb.Attempt)
 	for next := first; ctx.Err() == nil; next++ {
 		if err := n.stream(ctx, n.swarm.controllers[next%len(n.swarm.controllers)]); err != nil && ctx.Err() == nil {
 			n.swarm.brokenStreams.Add(1)
@@ -51,7 +49,7 @@ func (n *node) hello() *pb.Hello {
 	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
 		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Version: "swarm", ConfigSerial: n.config,
 		Port:      1, // steps are granted, but nothing listens on this port
-		Inventory: &pb.Inventory{Boards: 1, Sockets: 1, CoresPerSocket: uint32(n.swarm.cpus), ThreadsPerCore: 1, Cpus: uint32(n.swarm.cpus), MemoryMb: memoryMB}}
+		Inventory: n.hardware}
 	h.Running = n.attempts()
 	return h
 }
@@ -147,7 +145,7 @@ func (n *node) stream(ctx context.Context, controller string) error {
 			}
 			err = n.handleMessage(m, s.Send)
 		case <-heartbeat.C:
-			h := &pb.Heartbeat{ConfigSerial: n.config, FreeMemoryMb: memoryMB, HasRunning: n.changed}
+			h := &pb.Heartbeat{ConfigSerial: n.config, FreeMemoryMb: n.hardware.MemoryMb, HasRunning: n.changed}
 			if n.changed {
 				h.Running = n.attempts()
 				n.changed = false
@@ -187,15 +185,7 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 		}
 		n.running[a.Job] = a.Attempt
 		n.changed = true
-		if !l.Batch {
-			continue // other nodes hold the allocation until told to end it
-		}
-		time.AfterFunc(n.swarm.jobDuration, func() {
-			select {
-			case n.finished <- a:
-			case <-n.ctx.Done():
-			}
-		})
+		n.swarm.onLaunch(Launch{Node: n.name, Job: a.Job, Attempt: a.Attempt, Batch: l.Batch})
 	}
 	for _, e := range m.Desired.Terminate {
 		if err := n.endAttempt(e.Attempt, false, send); err != nil {
@@ -220,7 +210,7 @@ func (n *node) hasAttempt(a *pb.Attempt) bool {
 }
 
 // endAttempt removes an attempt and reports its resources as released. completed is true if the
-// job ran for its full time, and false if the leader ended it.
+// job's script ended, and false if the leader ended it.
 func (n *node) endAttempt(a *pb.Attempt, completed bool, send func(*pb.FromNode) error) error {
 	delete(n.running, a.Job)
 	n.lastReport++

@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"muster/api"
+	"muster/api/identity"
+	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/conf"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/state"
+)
+
+// initialConfig is the cluster file before the simulated nodes are added. A development cluster
+// needs one real node.
+const initialConfig = `[policy]
+order = %q
+def_mem_per_cpu = 2000
+enforce = ["associations", "limits", "qos"]
+[timers]
+heartbeat = "%s"
+unresponsive_timeout = "%s"
+[priority]
+qos = 1000
+fair_share = 1000
+[[node]]
+names = "real1"
+cpus = 1
+memory = 2000
+`
+
+// missedHeartbeats is the default ratio of unresponsive_timeout to the heartbeat interval.
+const missedHeartbeats = 4
+
+// cluster is a running development cluster.
+type cluster struct {
+	bin    string
+	tmp    string // holds dir
+	dir    string
+	socket string           // of the login agent
+	conn   *grpc.ClientConn // to a controller, as a login host
+}
+
+// startCluster starts a development cluster in a temporary directory.
+func startCluster(s settings) (*cluster, error) {
+	tmp, err := os.MkdirTemp("", "muster-livebench.")
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{bin: s.bin, tmp: tmp, dir: filepath.Join(tmp, "c")}
+	if err := c.start(s); err != nil {
+		return nil, errors.Join(err, c.stop())
+	}
+	return c, nil
+}
+
+func (c *cluster) start(s settings) error {
+	initial := filepath.Join(c.tmp, "initial.toml")
+	text := fmt.Appendf(nil, initialConfig, s.order, s.heartbeat, missedHeartbeats*s.heartbeat)
+	if err := os.WriteFile(initial, text, 0o644); err != nil {
+		return err
+	}
+	if _, err := c.command("muster", "dev", "up", "--dir", c.dir, "--conf", initial, "--controllers", strconv.Itoa(s.controllers)); err != nil {
+		return err
+	}
+	env, err := c.command("muster", "dev", "env", "--dir", c.dir)
+	if err != nil {
+		return err
+	}
+	_, rest, found := strings.Cut(env, api.SocketEnv+"=")
+	if !found {
+		return fmt.Errorf("muster dev env did not set %s", api.SocketEnv)
+	}
+	c.socket = strings.Trim(strings.Fields(rest)[0], `"';`)
+	return c.dial()
+}
+
+// dial connects to a controller with a login host's certificate. That allows submitting jobs for
+// users who do not exist on this host.
+func (c *cluster) dial() error {
+	ca, err := identity.LoadAuthority(filepath.Join(c.dir, "ca"))
+	if err != nil {
+		return err
+	}
+	certs := filepath.Join(c.tmp, "certs")
+	if err := ca.Issue(certs, identity.Login, "livebench", time.Now()); err != nil {
+		return err
+	}
+	id, err := identity.Load(certs)
+	if err != nil {
+		return err
+	}
+	file, err := conf.Load(filepath.Join(c.dir, "cluster.toml"))
+	if err != nil {
+		return err
+	}
+	c.conn, err = rpc.Dial(id, "127.0.0.1:"+strconv.Itoa(int(file.Controllers[0].Port)))
+	return err
+}
+
+// stop stops the cluster and removes its files.
+func (c *cluster) stop() error {
+	if c.conn != nil {
+		c.conn.Close()
+	}
+	_, err := c.command("muster", "dev", "down", "--dir", c.dir)
+	return errors.Join(err, os.RemoveAll(c.tmp))
+}
+
+// command runs one of Muster's programs against the cluster and returns its output.
+func (c *cluster) command(name string, args ...string) (string, error) {
+	cmd := exec.Command(filepath.Join(c.bin, name), args...)
+	cmd.Env = append(os.Environ(), api.SocketEnv+"="+c.socket)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, out)
+	}
+	return string(out), nil
+}
+
+// extendConfig appends tables to the cluster file and applies it.
+func (c *cluster) extendConfig(tables string) error {
+	path := filepath.Join(c.dir, "cluster.toml")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(path, append(text, tables...), 0o644); err != nil {
+		return err
+	}
+	_, err = c.command("muster", "conf", "apply", path)
+	return err
+}
+
+// submit submits a job on behalf of its owner. A rejection is returned as an *api.Error.
+func (c *cluster) submit(ctx context.Context, j state.NewJob) error {
+	request := j.Request
+	request.Account = j.Account
+	request.QOS = j.QOS
+	request.Batch = job.Batch{WorkDir: "/", Stdout: "/dev/null"}
+	body := &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: request}}}
+	call := &api.Call{Method: api.MethodSubmit, Body: wire.Encode(nil, body), Version: api.Version, FirstTry: time.Now().UnixMilli()}
+	rand.Read(call.RequestID[:])
+	caller := &api.Caller{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewControllerClient(c.conn).Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, caller)})
+	if err != nil {
+		return err
+	}
+	for {
+		reply, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if reply.End == nil {
+			continue
+		}
+		var end api.End
+		if err := wire.Decode(reply.End, &end); err != nil {
+			return err
+		}
+		if end.Err != nil {
+			return end.Err
+		}
+		return nil
+	}
+}
+
+// pendingJobs returns the IDs of the pending jobs by descending priority.
+func (c *cluster) pendingJobs() ([]string, error) {
+	out, err := c.command("squeue", "--noheader", "--states=PENDING", "--sort=-p", "--format=%A")
+	return strings.Fields(out), err
+}
