@@ -11,6 +11,9 @@
 // A GRES with a type draws from the account's pool for that type, else from its pool for all types.
 // Use beyond a pool is borrowed.
 //
+// A [Tree] holds the totals that sshare and muster quota show. A [Ledger] adds the decisions of the
+// scheduler: which running jobs are borrowers, and which pending jobs may reclaim from them.
+//
 // The package is deterministic and does no I/O.
 package quota
 
@@ -20,20 +23,6 @@ import (
 	"strings"
 
 	"muster/accounting"
-)
-
-// Standing is the relation of a job to the guarantees.
-type Standing uint8
-
-const (
-	// Unaffected means that the job uses no TRES that any account is guaranteed.
-	Unaffected Standing = iota
-	// Guaranteed means that the job draws from at least one pool, and none of its pools is
-	// overdrawn. CPUs, memory, nodes and billing for which it has no pool come with the job, so
-	// that a guarantee of GPUs alone is enough to run on.
-	Guaranteed
-	// Borrowing means that the job overdraws a pool, or uses a TRES that only others are guaranteed.
-	Borrowing
 )
 
 // Tree is the account tree with its guarantees and current use. It is not safe for concurrent use.
@@ -48,6 +37,8 @@ type account struct {
 	name      string
 	parent    *account   // nil for the root
 	children  []*account // sorted by name
+	depth     int        // 0 for the root
+	shares    uint32     // Fairshare
 	guarantee accounting.Guarantee
 	pools     map[string]*pool // by TRES name
 	used      []uint64         // by the whole subtree, indexed like Tree.tres
@@ -73,7 +64,7 @@ func New(registry *accounting.Registry, inUse accounting.InUseSource) *Tree {
 	}
 	slices.Sort(t.tres)
 	t.tres = slices.Compact(t.tres)
-	t.root = t.addAccount(registry, registry.Guarantees(), registry.Assoc(accounting.RootAccount, "", ""))
+	t.root = t.addAccount(registry, registry.Guarantees(), registry.Assoc(accounting.RootAccount, "", ""), 0)
 	if inUse == nil {
 		return t
 	}
@@ -89,9 +80,11 @@ func New(registry *accounting.Registry, inUse accounting.InUseSource) *Tree {
 }
 
 // addAccount adds the account of an association and its descendants to the tree.
-func (t *Tree) addAccount(registry *accounting.Registry, guarantees map[string]accounting.Guarantee, assoc *accounting.Association) *account {
+func (t *Tree) addAccount(registry *accounting.Registry, guarantees map[string]accounting.Guarantee, assoc *accounting.Association, depth int) *account {
 	a := &account{
 		name:      assoc.Account,
+		depth:     depth,
+		shares:    assoc.Shares,
 		guarantee: guarantees[assoc.Account],
 		pools:     newPools(assoc.GuaranteedTRES, guarantees[assoc.Account]),
 		used:      make([]uint64, len(t.tres)),
@@ -99,7 +92,7 @@ func (t *Tree) addAccount(registry *accounting.Registry, guarantees map[string]a
 	t.accounts[a.name] = a
 	for _, below := range registry.Children(a.name) {
 		if below.User == "" {
-			child := t.addAccount(registry, guarantees, below)
+			child := t.addAccount(registry, guarantees, below, depth+1)
 			child.parent = a
 			a.children = append(a.children, child)
 		}
@@ -159,42 +152,80 @@ func (t *Tree) update(accountName string, use *accounting.InUse, apply func(tota
 	}
 }
 
-// StandingIfAdded returns the standing that a pending job would have if it started now with use.
-// A GRES without a type does not draw from the pool of a type, so pass the use of an allocation
-// where there is one.
-func (t *Tree) StandingIfAdded(accountName string, use *accounting.InUse) Standing {
-	t.Add(accountName, use)
-	defer t.Remove(accountName, use)
-	return t.Standing(accountName, use)
+// draw is a job's use of one TRES that some account is guaranteed.
+type draw struct {
+	tres  string
+	count uint64
+	pool  *pool // nil if the TRES is guaranteed only to others
+	// offset is what the job's earlier draws, of other types of a GRES, take from the same pool.
+	offset uint64
 }
 
-// Standing returns the standing of a running job, whose use the tree includes. All jobs that draw
-// from an overdrawn pool are Borrowing, until enough of them are removed.
-func (t *Tree) Standing(accountName string, use *accounting.InUse) Standing {
-	a := t.lookup(accountName)
+// draws returns what a job of an account takes of the guaranteed TRES. If the job has any pool,
+// the CPUs, memory, nodes and billing for which it has none come with it, so that a guarantee of
+// GPUs alone is enough to run on.
+func (t *Tree) draws(a *account, use *accounting.InUse) []draw {
+	var draws []draw
 	hasPool := false
-	lacksPool := false
-	for name := range distinctTRES(use) {
-		p := a.poolFor(name)
-		switch {
-		case p != nil && p.used > p.size:
-			return Borrowing
-		case p != nil:
-			hasPool = true
-		case !t.isGuaranteed(name):
-		case strings.Contains(name, "/"): // a GRES or a license
-			return Borrowing
-		default:
-			lacksPool = true
+	for name, n := range distinctTRES(use) {
+		if !t.isGuaranteed(name) {
+			continue
+		}
+		d := draw{tres: name, count: n, pool: a.poolFor(name)}
+		for _, earlier := range draws {
+			if earlier.pool == d.pool {
+				d.offset += earlier.count
+			}
+		}
+		hasPool = hasPool || d.pool != nil
+		draws = append(draws, d)
+	}
+	return slices.DeleteFunc(draws, func(d draw) bool {
+		isGRESOrLicense := strings.Contains(d.tres, "/")
+		return hasPool && d.pool == nil && !isGRESOrLicense
+	})
+}
+
+// overdraft returns the part of the draw for which its pool has no room left.
+func (d draw) overdraft() uint64 {
+	if d.pool == nil {
+		return d.count
+	}
+	return excess(d.count, excess(d.pool.size, d.pool.used+d.offset))
+}
+
+// countsAs reports whether the draw is of the named TRES or of one of its types.
+func (d draw) countsAs(name string) bool {
+	untyped, _ := accounting.UntypedTRES(d.tres)
+	return name == d.tres || name == untyped
+}
+
+// sumAs returns the total of the draws that count as the named TRES.
+func sumAs(draws []draw, name string) uint64 {
+	var sum uint64
+	for _, d := range draws {
+		if d.countsAs(name) {
+			sum += d.count
 		}
 	}
-	switch {
-	case hasPool:
-		return Guaranteed
-	case lacksPool:
-		return Borrowing
+	return sum
+}
+
+// admits reports whether an account's own GuaranteedTRES names each of the draws, and has room for
+// them on top of used, which is indexed like t.tres.
+func (t *Tree) admits(a *account, used []uint64, draws []draw) bool {
+	for _, d := range draws {
+		if a.ownPool(d.tres) == nil {
+			return false
+		}
 	}
-	return Unaffected
+	for i, name := range t.tres {
+		guaranteed, _ := a.guarantee.Total.Get(name)
+		if n := sumAs(draws, name); n > 0 && a.pools[name] != nil && used[i]+n > guaranteed {
+			return false
+		}
+	}
+	return true
 }
 
 // lookup returns the named account, or the root if there is none.
@@ -213,17 +244,37 @@ func (t *Tree) isGuaranteed(name string) bool {
 
 // poolFor returns the pool from which the account's jobs draw a TRES, or nil.
 func (a *account) poolFor(name string) *pool {
-	untyped, _ := accounting.UntypedTRES(name)
 	for above := a; above != nil; above = above.parent {
-		if p := above.pools[name]; p != nil {
-			return p
-		}
-		if p := above.pools[untyped]; p != nil {
+		if p := above.ownPool(name); p != nil {
 			return p
 		}
 	}
 	return nil
 }
+
+// ownPool returns the account's pool for a TRES, else that for all types of it, or nil.
+func (a *account) ownPool(name string) *pool {
+	if p := a.pools[name]; p != nil {
+		return p
+	}
+	untyped, _ := accounting.UntypedTRES(name)
+	return a.pools[untyped]
+}
+
+// ancestorAt returns the account at a depth on the path from the root to a, or nil if a is above
+// that depth.
+func (a *account) ancestorAt(depth int) *account {
+	if a.depth < depth {
+		return nil
+	}
+	for a.depth > depth {
+		a = a.parent
+	}
+	return a
+}
+
+// isWithin reports whether a is other or one of its descendants.
+func (a *account) isWithin(other *account) bool { return a.ancestorAt(other.depth) == other }
 
 // distinctTRES yields the non-zero counts of use, with each device counted once: gres/NAME stands
 // only for the devices that have no type.

@@ -23,14 +23,14 @@ func parseTRES(t *testing.T, text string) accounting.TRESList {
 	return list
 }
 
-// newTree builds a tree from entries such as "root/research gres/gpu=32".
-func newTree(t *testing.T, accounts []string) *Tree {
+// newRegistry builds a registry from entries such as "root/research gres/gpu=32".
+func newRegistry(t *testing.T, accounts []string) *accounting.Registry {
 	t.Helper()
 	var changes []accounting.Change
 	for _, entry := range accounts {
 		path, guarantee, _ := strings.Cut(entry, " ")
 		parent, name, _ := strings.Cut(path, "/")
-		assoc := &accounting.Association{Account: name, Parent: parent}
+		assoc := &accounting.Association{Account: name, Parent: parent, Shares: 1}
 		if guarantee != "" {
 			assoc.GuaranteedTRES = parseTRES(t, guarantee)
 		}
@@ -40,7 +40,7 @@ func newTree(t *testing.T, accounts []string) *Tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return New(registry, nil)
+	return registry
 }
 
 // parseJob parses an entry such as "vision cpu=4,gres/gpu:h100=8".
@@ -62,50 +62,6 @@ func parseJob(t *testing.T, entry string) (account string, use *accounting.InUse
 func TestNew_NoGuarantees(t *testing.T) {
 	if tree := New(accounting.NewRegistry(), nil); tree != nil {
 		t.Errorf("New = %v, want nil", tree)
-	}
-}
-
-func TestStandingIfAdded(t *testing.T) {
-	flat := []string{"root/a gres/gpu=16", "root/b cpu=100", "root/c"}
-	nested := []string{"root/p gres/gpu=32", "p/a gres/gpu=24", "p/b", "p/zero gres/gpu=0"}
-	typed := []string{"root/a gres/gpu:h100=8", "root/b gres/gpu=12,gres/gpu:h100=4", "root/c gres/gpu=8"}
-	for _, tc := range []struct {
-		name     string
-		accounts []string
-		running  []string
-		job      string
-		want     Standing
-	}{
-		{"up to the guarantee", flat, []string{"a gres/gpu=8"}, "a cpu=4,gres/gpu=8", Guaranteed},
-		{"one above", flat, []string{"a gres/gpu=8"}, "a gres/gpu=9", Borrowing},
-		{"others' use is irrelevant", flat, []string{"c gres/gpu=32"}, "a gres/gpu=16", Guaranteed},
-		{"no guarantee", flat, nil, "c gres/gpu=1", Borrowing},
-		{"unknown account", flat, nil, "x gres/gpu=1", Borrowing},
-		{"CPU guarantee does not cover GPUs", flat, nil, "b cpu=1,gres/gpu=1", Borrowing},
-		{"GPU guarantee does not cover a CPU job", flat, nil, "a cpu=1", Borrowing},
-		{"TRES that no account is guaranteed", nested, nil, "a cpu=1,gres/nic=1", Unaffected},
-		{"rest of the parent's", nested, []string{"a gres/gpu=32"}, "b gres/gpu=8", Guaranteed},
-		{"rest is shared with the parent's jobs", nested, []string{"p gres/gpu=1"}, "b gres/gpu=8", Borrowing},
-		{"sibling's unused guarantee", nested, nil, "a gres/gpu=25", Borrowing},
-		{"guarantee of zero", nested, nil, "zero gres/gpu=1", Borrowing},
-		{"guaranteed type", typed, []string{"a gres/gpu:a100=8"}, "a gres/gpu:h100=8", Guaranteed},
-		{"other type", typed, nil, "a gres/gpu:a100=1", Borrowing},
-		{"type within all types", typed, nil, "b gres/gpu:h100=4,gres/gpu:a100=8", Guaranteed},
-		{"other types get the rest", typed, nil, "b gres/gpu:a100=9", Borrowing},
-		{"types share an untyped guarantee", typed, nil, "c gres/gpu:h100=5,gres/gpu:a100=4", Borrowing},
-		{"any type", typed, nil, "c gres/gpu:h100=8", Guaranteed},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			tree := newTree(t, tc.accounts)
-			for _, entry := range tc.running {
-				tree.Add(parseJob(t, entry))
-			}
-			for range 2 { // the first call must leave the tree unchanged
-				if got := tree.StandingIfAdded(parseJob(t, tc.job)); got != tc.want {
-					t.Errorf("StandingIfAdded(%s) = %d, want %d", tc.job, got, tc.want)
-				}
-			}
-		})
 	}
 }
 
@@ -137,7 +93,7 @@ func TestBalances(t *testing.T) {
 			map[string]figures{"a": {32, 32, 0, 0}, "b": {32, 0, 0, 0}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tree := newTree(t, tc.accounts)
+			tree := New(newRegistry(t, tc.accounts), nil)
 			for _, entry := range tc.running {
 				tree.Add(parseJob(t, entry))
 			}
