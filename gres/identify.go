@@ -4,7 +4,8 @@ import "slices"
 
 // MatchDetected returns, for each declared device, the index of the matching detected device, or
 // -1. cluster.toml may reorder devices, omit some, or name them differently (npu), so devices are
-// matched by file, then by type, then by vendor, and finally by order.
+// matched by file, then by type, then by vendor, and finally by order. A MIG slice matches
+// only a declared slice of the same profile.
 func MatchDetected(declared, detected []Device) []int {
 	at := slices.Repeat([]int{-1}, len(declared))
 	taken := make([]bool, len(detected))
@@ -18,7 +19,7 @@ func MatchDetected(declared, detected []Device) []int {
 	} {
 		for i := range declared {
 			for k := 0; k < len(detected) && at[i] < 0; k++ {
-				if !taken[k] && same(&declared[i], &detected[k]) {
+				if !taken[k] && same(&declared[i], &detected[k]) && sameSlicing(&declared[i], &detected[k]) {
 					at[i] = k
 					taken[k] = true
 				}

@@ -46,7 +46,7 @@ func (inv *Inventory) renumber(list []*pb.Device) {
 		declared = append(declared, gres.Device{Name: d.Name, Type: d.Type, File: d.File})
 	}
 	for _, d := range inv.detectedDevices() {
-		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, VisibleEnv: d.Visible})
+		found = append(found, gres.Device{Name: d.Name, Type: d.Type, File: d.File, UUID: d.UUID, VisibleEnv: d.Visible})
 	}
 	inv.Devices = nil
 	inv.detectedIndex = gres.MatchDetected(declared, found)

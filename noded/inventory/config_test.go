@@ -40,6 +40,7 @@ func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 		{twoCards(t, "0x120000", "0xcabc"), &pb.Device{Name: "mlu"}, "/dev/cambricon_dev1", "MLU_VISIBLE_DEVICES=0"},
 		{twoCards(t, "0x0b4000", "0x1d94"), &pb.Device{Name: "dcu"}, "/dev/dri/renderD129", "HIP_VISIBLE_DEVICES=0"},
 		{mig, &pb.Device{Name: "gpu", Type: "1c"}, "/dev/nvidia1", "CUDA_VISIBLE_DEVICES=MIG-a"},
+		{mig, &pb.Device{Name: "gpu"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
 		{mig, &pb.Device{Name: "gpu", Type: "a100"}, "cap /dev/nvidia0", "CUDA_VISIBLE_DEVICES=GPU-c"},
 	} {
 		earlier := c.found.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})

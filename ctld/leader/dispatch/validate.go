@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"muster/api/pb"
+	"muster/gres"
 	"muster/partition"
 	"muster/state"
 )
@@ -24,8 +25,8 @@ func (s *Session) problem(snap *state.Snapshot) string {
 const minMemoryPercent = 98
 
 // resourceShortfall describes the resources of which a node has less than cluster.toml declares,
-// for example after a memory module or GPU fails. It returns "" if there are none. A node that
-// reports no GPUs at all passes, because it may be unable to detect them.
+// for example after a memory module fails or a GPU is cut into MIG slices. It returns "" if there
+// are none. A node that reports no GPUs at all passes, because it may be unable to detect them.
 func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	if found == nil {
 		return ""
@@ -40,8 +41,10 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	if want := n.Declared.MemoryMB; found.MemoryMb < want*minMemoryPercent/100 {
 		addShortfall("RealMemory", found.MemoryMb, want)
 	}
-	if got, want := countGPUs(n, found); got > 0 && got < want {
-		addShortfall("gres/gpu", got, want)
+	for _, c := range countGPUs(n, found) {
+		if c.detected < c.declared {
+			addShortfall(c.tres, c.detected, c.declared)
+		}
 	}
 	if list == nil {
 		return ""
@@ -49,22 +52,43 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	return "has fewer resources than configured: " + strings.Join(list, ", ")
 }
 
-// countGPUs returns the number of GPUs that the node detected and the number declared for it.
-func countGPUs(n *partition.Node, found *pb.Inventory) (detected, declared uint64) {
+// gpuCount compares the declared GPUs of one type with those that a node detected.
+type gpuCount struct {
+	tres               string // such as gres/gpu:h100
+	detected, declared uint64
+}
+
+// countGPUs returns a gpuCount for each declared GPU type. It returns nil if the node declares or
+// detects no GPUs.
+func countGPUs(n *partition.Node, found *pb.Inventory) []gpuCount {
+	var detected []gres.Device
 	for _, d := range found.Devices {
 		if d.Name == "gpu" {
-			detected++
+			detected = append(detected, gres.Device{Name: d.Name, Type: d.Type, UUID: d.Uuid})
 		}
 	}
-	if n.GRES.Detected { // the GPUs are autodetected, not declared
-		return detected, 0
+	if n.GRES.Detected || len(detected) == 0 {
+		return nil
 	}
+	var counts []gpuCount
+	var declared []gres.Device
+	var countOf []int // index in counts of each declared device
 	for _, k := range n.GRES.Kinds() {
-		if k.Name == "gpu" {
-			declared += k.Total
+		if k.Name != "gpu" {
+			continue
+		}
+		for range k.Total {
+			declared = append(declared, gres.Device{Name: k.Name, Type: k.Type})
+			countOf = append(countOf, len(counts))
+		}
+		counts = append(counts, gpuCount{tres: strings.TrimSuffix("gres/gpu:"+k.Type, ":"), declared: k.Total})
+	}
+	for i, match := range gres.MatchDetected(declared, detected) {
+		if match >= 0 {
+			counts[countOf[i]].detected++
 		}
 	}
-	return detected, declared
+	return counts
 }
 
 func declaresCPUs(n *partition.Node) bool {

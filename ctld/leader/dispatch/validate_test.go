@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"muster/api/pb"
@@ -88,5 +89,42 @@ func TestResourceShortfall(t *testing.T) {
 		if got := resourceShortfall(c.node, c.found); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestResourceShortfall_MIG(t *testing.T) {
+	devices := func(text string) (list []gres.Device) {
+		spec, err := gres.ParseCounts("gpu", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, it := range spec {
+			for range it.Count {
+				list = append(list, gres.Device{Name: it.Name, Type: it.Type, Index: len(list)})
+			}
+		}
+		return list
+	}
+	for _, c := range []struct{ name, declared, detected, want string }{
+		{"a GPU is sliced", "h100:8", "2g.20gb:3,h100:7", "gres/gpu:h100 7 of 8"},
+		{"declared without a type", "8", "h100:7,2g.20gb:3", "gres/gpu 7 of 8"},
+		{"all GPUs are sliced", "h100:1", "1g.10gb:7", "gres/gpu:h100 0 of 1"},
+		{"MIG was turned off", "h100:1,3g.40gb:1", "h100:2", "gres/gpu:3g.40gb 0 of 1"},
+		{"another profile", "3g.40gb:2", "1g.10gb:7", "gres/gpu:3g.40gb 0 of 2"},
+		{"as declared", "h100:7,2g.20gb:3", "2g.20gb:3,h100:7", ""},
+		{"the site's own type names", "hopper:7,hopper_2g.20gb:3", "2g.20gb:3,h100:7", ""},
+		{"slices left undeclared", "h100:7", "2g.20gb:3,h100:7", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found := &pb.Inventory{}
+			for _, d := range devices(c.detected) {
+				found.Devices = append(found.Devices, &pb.Device{Name: d.Name, Type: d.Type})
+			}
+			node := &partition.Node{GRES: gres.Inventory{Devices: devices(c.declared)}}
+			got := strings.TrimPrefix(resourceShortfall(node, found), "has fewer resources than configured: ")
+			if got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
 	}
 }
