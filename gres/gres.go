@@ -17,17 +17,33 @@ import (
 // Item is a count of one GRES, optionally of a specific type.
 type Item struct {
 	Name  string `wire:"1"` // such as gpu, nic or shard
-	Type  string `wire:"2"` // such as a100 or 1g.10gb; empty means any
+	Type  string `wire:"2"` // such as a100 or 1g.10gb; empty means any but MIG slices
 	Count uint64 `wire:"3"`
 }
 
-// NoType is an Item.Type that matches only devices without a type. Users cannot write it.
-const NoType = ":"
+// Values of Item.Type that users cannot write.
+const (
+	NoType  = ":" // matches only devices without a type
+	AnyType = "*" // matches all types, including MIG slices
+)
+
+// HasType reports whether the item is restricted to one type.
+func (it Item) HasType() bool { return it.Type != "" && it.Type != AnyType }
 
 // Accepts reports whether devices of kind k satisfy the item.
 func (it Item) Accepts(k *Kind) bool {
-	typeMatches := it.Type == "" || it.Type == k.Type || k.Type == "" && it.Type == NoType
-	return typeMatches && k.Name == it.Name
+	if k.Name != it.Name {
+		return false
+	}
+	switch it.Type {
+	case "":
+		return !k.Slice
+	case AnyType:
+		return true
+	case NoType:
+		return k.Type == ""
+	}
+	return k.Type == it.Type
 }
 
 // Spec is a GRES request, as given by --gres or --gpus.

@@ -14,6 +14,7 @@ type Kind struct {
 	Index      *bitset.Set // device numbers; nil if the GRES is only counted
 	Layout     *Layout     // nil if the GRES is only counted
 	NoConsume  bool        // a request may be as large as Total and takes none of it
+	Slice      bool        // the devices are MIG slices, not whole GPUs
 }
 
 // Kinds groups the inventory by name and type, sorted in that order. Slices of per-kind counts
@@ -26,7 +27,7 @@ func (v *Inventory) Kinds() []Kind {
 				return &out[i]
 			}
 		}
-		out = append(out, Kind{Name: name, Type: typ})
+		out = append(out, Kind{Name: name, Type: typ, Slice: name == gpuName && IsSliceType(typ)})
 		return &out[len(out)-1]
 	}
 	for i := range v.Devices {
@@ -69,7 +70,7 @@ func (v *Inventory) Kinds() []Kind {
 func (s Spec) Match(kinds []Kind, free, take []int64) bool {
 	for pass := range 2 {
 		for _, it := range s {
-			if it.Count == 0 || (it.Type != "") != (pass == 0) {
+			if it.Count == 0 || it.HasType() != (pass == 0) {
 				continue
 			}
 			if !it.match(kinds, free, take) {

@@ -1,6 +1,7 @@
 package gres
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -13,15 +14,16 @@ func (v *Inventory) Resize(spec Spec) (Inventory, error) {
 	out := *v
 	out.Counts = nil
 	for _, it := range spec {
-		at := slices.IndexFunc(kinds, func(k Kind) bool { return it.Accepts(&k) })
-		total := Item{Name: it.Name}.total(kinds)
+		named := Item{Name: it.Name, Type: cmp.Or(it.Type, AnyType)}
+		at := slices.IndexFunc(kinds, func(k Kind) bool { return named.Accepts(&k) })
+		total := Item{Name: it.Name, Type: AnyType}.total(kinds)
 		switch {
 		case at < 0:
 			return Inventory{}, &SpecError{it.String(), "the node has no such GRES; declare it in cluster.toml"}
 		case it.Count == 0:
 		case kinds[at].Index == nil:
 			out.Counts = append(out.Counts, Item{Name: it.Name, Type: kinds[at].Type, Count: it.Count})
-		case it.Count != it.total(kinds) || spec.Count(it.Name) != total:
+		case it.Count != named.total(kinds) || spec.Count(it.Name) != total:
 			return Inventory{}, &SpecError{it.String(), fmt.Sprintf("the node's %d devices can only be set to all or none", total)}
 		case it.Name == Shard && spec.Count(gpuName) == 0:
 			return Inventory{}, &SpecError{it.String(), "shards need the node's GPUs"}

@@ -37,6 +37,7 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 	coder.Bool(1, &g.Unconstrained)
 	coder.Bool(2, &g.MixTypes)
 	wire.Texts(coder, 3, &g.NICVariables)
+	coder.Bool(85, &g.UntypedSlices)
 }
 
 // Code implements wire.Message.

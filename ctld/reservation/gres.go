@@ -10,9 +10,9 @@ import (
 )
 
 // MatchesGRES reports whether a GRES kind satisfies the name and optional type of a requested
-// item.
+// item. As for jobs, an item without a type does not match MIG slices.
 func MatchesGRES(k *gres.Kind, it *gres.Item) bool {
-	return k.Name == it.Name && (it.Type == "" || strings.EqualFold(k.Type, it.Type))
+	return k.Name == it.Name && (it.Type == "" && !k.Slice || strings.EqualFold(k.Type, it.Type))
 }
 
 // nodeShare holds the cores and GRES that one node contributes to a reservation.

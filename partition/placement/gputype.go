@@ -13,7 +13,8 @@ import (
 // gpuTypes returns the candidates' GPU types in descending order of free GPUs, or nil if the job
 // is not restricted to a single type.
 func gpuTypes(req *Requirements, cands []Candidate) []string {
-	if req.MixTypes || !wantsUntypedGPUs(req.GRES.Node, req.GRES.Task, req.GRES.Job) {
+	anyGPU, untyped := req.GRES.untypedGPUs()
+	if req.MixTypes || !untyped {
 		return nil
 	}
 	type sum struct {
@@ -23,7 +24,7 @@ func gpuTypes(req *Requirements, cands []Candidate) []string {
 	var sums []sum
 	for i := range cands {
 		for k, kind := range cands[i].Host.Kinds {
-			if kind.Name != "gpu" {
+			if !anyGPU.Accepts(&kind) {
 				continue
 			}
 			at := slices.IndexFunc(sums, func(s sum) bool { return s.name == kind.Type })
@@ -47,13 +48,14 @@ func gpuTypes(req *Requirements, cands []Candidate) []string {
 // MustChooseGPUType reports whether a multi-node job has to choose between several GPU types among
 // the hosts. If so, hosts that each have enough GPUs may still be incompatible.
 func (req *Requirements) MustChooseGPUType(hosts iter.Seq[*Host]) bool {
-	if req.MaxNodes == 1 || req.MixTypes || !wantsUntypedGPUs(req.GRES.Node, req.GRES.Task, req.GRES.Job) {
+	anyGPU, untyped := req.GRES.untypedGPUs()
+	if req.MaxNodes == 1 || req.MixTypes || !untyped {
 		return false
 	}
 	first, found := "", false
 	for h := range hosts {
 		for _, kind := range h.Kinds {
-			if kind.Name != "gpu" {
+			if !anyGPU.Accepts(&kind) {
 				continue
 			}
 			if found && kind.Type != first {
@@ -66,34 +68,32 @@ func (req *Requirements) MustChooseGPUType(hosts iter.Seq[*Host]) bool {
 	return false
 }
 
-// wantsUntypedGPUs reports whether the lists request GPUs and none of them names a type.
-func wantsUntypedGPUs(lists ...gres.Spec) bool {
-	requested := false
-	for _, list := range lists {
+// untypedGPUs returns an item that requests GPUs. ok is false if there is none, or if any names a
+// type.
+func (g *GRESRequirements) untypedGPUs() (item gres.Item, ok bool) {
+	for _, list := range [...]gres.Spec{g.Node, g.Task, g.Job} {
 		for _, it := range list {
 			if it.Name != "gpu" || it.Count == 0 {
 				continue
 			}
-			if it.Type != "" {
-				return false
+			if it.HasType() {
+				return gres.Item{}, false
 			}
-			requested = true
+			item = it
 		}
 	}
-	return requested
+	return item, item.Count > 0
 }
 
-// withGPUType returns a copy of n that requests GPUs of the given type. GPUs without a type count
-// as a type of their own.
-func withGPUType(req *Requirements, typ string) *Requirements {
-	out := *req
-	for _, list := range []*gres.Spec{&out.GRES.Node, &out.GRES.Task, &out.GRES.Job} {
+// WithGPUType returns a copy of g in which the GPUs that have no type are of the given one.
+func (g GRESRequirements) WithGPUType(typ string) GRESRequirements {
+	for _, list := range [...]*gres.Spec{&g.Node, &g.Task, &g.Job} {
 		*list = slices.Clone(*list)
 		for i := range *list {
-			if it := &(*list)[i]; it.Name == "gpu" {
-				it.Type = cmp.Or(typ, gres.NoType)
+			if it := &(*list)[i]; it.Name == "gpu" && !it.HasType() {
+				it.Type = typ
 			}
 		}
 	}
-	return &out
+	return g
 }

@@ -97,3 +97,45 @@ func TestPlace_UntypedGPUsAreOneType(t *testing.T) {
 		}
 	}
 }
+
+func TestPlace_MIGSlices(t *testing.T) {
+	node := &partition.Node{State: partition.NodeUp, Declared: partition.Hardware{CPUs: 8, MemoryMB: 100}}
+	for i, typ := range []string{"a100", "a100", "a100_3g.40gb", "1g.10gb", "1g.10gb", "1g.10gb"} {
+		node.GRES.Devices = append(node.GRES.Devices, gres.Device{Name: "gpu", Type: typ, Index: i})
+	}
+	host := NewHost(node)
+	perNode := func(typ string, count uint64) job.GRESRequest {
+		return job.GRESRequest{PerNode: spec("gpu", typ, count)}
+	}
+	for _, c := range []struct {
+		name   string
+		gres   job.GRESRequest
+		policy partition.GRESPolicy
+		want   string // empty if the job does not fit
+	}{
+		{"per node", perNode("", 1), partition.GRESPolicy{}, "gpu:a100:1"},
+		{"per job", job.GRESRequest{PerJob: spec("gpu", "", 2)}, partition.GRESPolicy{}, "gpu:a100:2"},
+		{"per task", job.GRESRequest{PerTask: spec("gpu", "", 1)}, partition.GRESPolicy{}, "gpu:a100:1"},
+		{"more than the whole GPUs", perNode("", 3), partition.GRESPolicy{}, ""},
+		{"mixing types does not include slices", perNode("", 3), partition.GRESPolicy{MixTypes: true}, ""},
+		{"slices by type", perNode("1g.10gb", 2), partition.GRESPolicy{}, "gpu:1g.10gb:2"},
+		{"the site allows slices", perNode("", 3), partition.GRESPolicy{UntypedSlices: true}, "gpu:1g.10gb:3"},
+		{"still of one type", perNode("", 4), partition.GRESPolicy{UntypedSlices: true}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			req := NewRequirements(&job.Request{GRES: c.gres}, &partition.Partition{}, &partition.Policy{GRES: c.policy})
+			placed, _, _ := new(Placer).Place(req, []Candidate{{Host: host, Free: host.Total()}})
+			var got gres.Spec
+			for _, a := range placed {
+				for k, kind := range host.Kinds {
+					if a.Devices[k] > 0 {
+						got = append(got, gres.Item{Name: kind.Name, Type: kind.Type, Count: uint64(a.Devices[k])})
+					}
+				}
+			}
+			if got.String() != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}

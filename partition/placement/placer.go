@@ -60,8 +60,10 @@ func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Assignme
 	if len(types) < 2 {
 		return pl.place(req, cands)
 	}
+	narrowed := *req
 	for _, typ := range types {
-		typed, usable, ok := pl.place(withGPUType(req, typ), cands)
+		narrowed.GRES = req.GRES.WithGPUType(cmp.Or(typ, gres.NoType)) // GPUs without a type are a type of their own
+		typed, usable, ok := pl.place(&narrowed, cands)
 		fit = max(fit, usable)
 		if ok && (placed == nil || isBetterPlacement(req, cands, typed, placed)) {
 			placed = typed

@@ -90,6 +90,9 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	}
 	req.MixTypes = pol.GRES.MixTypes
 	req.setGRES(&r.GRES, s)
+	if pol.GRES.UntypedSlices {
+		req.GRES = req.GRES.WithGPUType(gres.AnyType)
+	}
 	for word := range strings.SplitSeq(strings.ToLower(r.GRES.Flags), ",") {
 		req.EnforceBinding = req.EnforceBinding || word == "enforce-binding"
 		req.DisableBinding = req.DisableBinding || word == "disable-binding"

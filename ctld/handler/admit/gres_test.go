@@ -1,7 +1,9 @@
 package admit
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,6 +84,25 @@ func TestSubmit_DenyOnLimitDerivedTRES(t *testing.T) {
 		}
 		if err := submit(3); !strings.Contains(fmt.Sprint(err), tt.want) {
 			t.Errorf("%s: got %v, want %s", tt.change, err, tt.want)
+		}
+	}
+}
+
+func TestSubmit_UntypedGPUsOnSlices(t *testing.T) {
+	for _, allowed := range []bool{false, true} {
+		c := newCore(t)
+		cluster := *c.Snapshot().Cluster()
+		cluster.Policy.GRES.UntypedSlices = allowed
+		cluster.Nodes = slices.Clone(cluster.Nodes)
+		for i := range cluster.Nodes {
+			cluster.Nodes[i].GRES = gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "1g.10gb"}}}
+		}
+		c.Configure(t, cluster)
+		_, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.GRES.PerNode = gpus(1) })
+		var rejection *api.Error
+		hinted := errors.As(err, &rejection) && strings.Contains(rejection.Hint, "--gres=gpu:1g.10gb:1")
+		if allowed && err != nil || !allowed && !hinted {
+			t.Errorf("untyped_slices = %v: got %#v", allowed, err)
 		}
 	}
 }

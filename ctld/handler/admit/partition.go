@@ -1,12 +1,14 @@
 package admit
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/gres"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
@@ -225,7 +227,27 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	case max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs) > cpus:
 		text = "CPU count per node can not be satisfied\n" + text
 	}
-	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: oneTypeHint(need, hosts)}
+	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts))}
+}
+
+// sliceHint returns a hint if a job that names no GPU type would fit only on MIG slices, which
+// Slurm would allow. Otherwise it returns "".
+func sliceHint(need *placement.Requirements, hosts []placement.Candidate) string {
+	var placer placement.Placer
+	if _, _, fits := placer.Place(need, hosts); fits {
+		return ""
+	}
+	sliced := *need
+	sliced.GRES = need.GRES.WithGPUType(gres.AnyType)
+	placed, _, _ := placer.Place(&sliced, hosts)
+	for _, a := range placed {
+		for k, kind := range hosts[a.Candidate].Host.Kinds {
+			if kind.Slice && a.Devices[k] > 0 {
+				return fmt.Sprintf("too few whole GPUs; MIG slices must be requested by type on this cluster (gres.untyped_slices), as in --gres=gpu:%s:1", kind.Type)
+			}
+		}
+	}
+	return ""
 }
 
 // oneTypeHint returns a hint if the job would fit only with GPUs of mixed types, which Slurm would

@@ -39,11 +39,16 @@ func (l *stepLayout) assignGRES(n *stepNode) error {
 		d := &n.share.GRES[k]
 		take := uint64(0)
 		for i := range want {
-			if it := &want[i]; it.Name == d.Name && (it.Type == "" || it.Type == d.Type) {
-				part := min(it.Count, d.Count-take)
-				it.Count -= part
-				take += part
+			it := &want[i]
+			if it.Name != d.Name || it.Type != "" && it.Type != d.Type {
+				continue
 			}
+			part := min(it.Count, d.Count-take)
+			if it.Type == "" && gres.IsSliceType(d.Type) { // slices only make up for missing whole GPUs
+				part = min(part, it.Count-min(it.Count, countWhole(n.share.GRES[k+1:], d.Name)))
+			}
+			it.Count -= part
+			take += part
 		}
 		if take > 0 {
 			n.part.GRES = append(n.part.GRES, pickDevices(d, take, n.unused.Devices[d.Name]))
@@ -60,6 +65,16 @@ func (l *stepLayout) assignGRES(n *stepNode) error {
 		return &api.Error{Kind: api.ErrInvalid, Text: textStepGRES, Hint: "the job has too few " + it.Name + " on node " + n.share.Name}
 	}
 	return nil
+}
+
+// countWhole returns how many devices of a GRES name in list are not MIG slices.
+func countWhole(list []job.GRESShare, name string) (count uint64) {
+	for _, d := range list {
+		if d.Name == name && !gres.IsSliceType(d.Type) {
+			count += d.Count
+		}
+	}
+	return count
 }
 
 // requestedGRES returns the GRES that the given number of tasks need on n. If n is nil, per-step

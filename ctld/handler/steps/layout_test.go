@@ -271,3 +271,29 @@ func TestLayout_DistributesGPUsOnce(t *testing.T) {
 		t.Errorf("allocated %d bytes per node, want at most 8000", each)
 	}
 }
+
+func TestAssignGRES_WholeGPUsBeforeSlices(t *testing.T) {
+	share := &job.Share{GRES: []job.GRESShare{{Name: "gpu", Type: "1g.10gb", Count: 7}, {Name: "gpu", Type: "a100", Count: 2}}}
+	for request, want := range map[string]string{
+		"gpu:2":         "gpu:a100:2",
+		"gpu:3":         "gpu:1g.10gb:1,gpu:a100:2",
+		"gpu:1g.10gb:2": "gpu:1g.10gb:2",
+	} {
+		spec, err := gres.ParseSpec(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := &stepLayout{req: &api.StepRequest{}, gres: job.GRESRequest{PerNode: spec}}
+		n := &stepNode{share: share}
+		if err := l.assignGRES(n); err != nil {
+			t.Fatal(err)
+		}
+		var got gres.Spec
+		for _, d := range n.part.GRES {
+			got = append(got, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
+		}
+		if got.String() != want {
+			t.Errorf("--gres=%s: got %s, want %s", request, got, want)
+		}
+	}
+}
