@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -30,11 +31,12 @@ func newApp() *cli.App {
 		app.Commands = append(app.Commands, &cli.Command{
 			Name:      name,
 			Usage:     Describe(name),
-			UsageText: "go run ./test/baselines " + name + " --data DIR [--workload NAME] [--policy NAME] [--seeds N] [--format table|csv|json]",
+			UsageText: "go run ./test/baselines " + name + " --data DIR [--workload NAME] [--policy NAME] [--variant NAME] [--seeds N] [--format table|csv|json]",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "data", Required: true, Usage: "`DIR` that holds the traces, which may be compressed"},
 				&cli.StringFlag{Name: "workload", Usage: "run only the workload `NAME` (default: all)"},
 				&cli.StringFlag{Name: "policy", Usage: "run only the policy `NAME` (default: all)"},
+				&cli.StringFlag{Name: "variant", Usage: "run only the variant `NAME` of the orders table: " + strings.Join(orderVariants, ", ")},
 				&cli.IntFlag{Name: "seeds", DefaultText: "10, as published", Usage: "average the fgd table over `N` seeds"},
 				&cli.StringFlag{Name: "format", Value: "table", Usage: "output `FORMAT`: table, csv, json"},
 			},
@@ -57,6 +59,7 @@ func printTable(c *cli.Context) error {
 		Data:     c.String("data"),
 		Workload: c.String("workload"),
 		Policy:   c.String("policy"),
+		Variant:  c.String("variant"),
 		Seeds:    c.Int("seeds"),
 	})
 	if err != nil {

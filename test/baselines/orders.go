@@ -1,95 +1,149 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"math/rand"
 	"slices"
 
 	"muster/partition"
 	"muster/sched/sim"
-	"muster/sched/sim/measure"
 	"muster/sched/sim/trace"
 )
 
-// orders returns Muster's queue orders, which the "orders" table compares.
-func orders() []string { return []string{partition.OrderSlurm, partition.OrderBalanced} }
+const week = 7 * 24 * 60 * 60 // in seconds
 
-// runMuster simulates jobs with Muster's scheduler on a machine of procs processors. As in the
-// papers, a job without a time limit gets its run time as one.
-func runMuster(jobs []trace.Job, procs int, order string) (*sim.Result, error) {
-	jobs = slices.Clone(jobs)
-	for i := range jobs {
-		jobs[i].Limit = jobs[i].Estimate()
-	}
-	setup := sim.Setup{Cluster: sim.Machine(procs), Budget: sim.Budget()}
-	setup.Cluster.Policy.Order = order
-	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
-	return sim.Run(&setup)
+// phillyNodes is the size of the cluster for the Philly trace. Its 768 GPUs just cover the mean
+// demand of the busiest week.
+const phillyNodes = 96
+
+// swfFiles maps the names of workloads to their traces.
+var swfFiles = map[string]string{
+	"KTH-SP2":    "KTH-SP2-1996.swf",
+	"Lublin-1":   "lublin_256.swf",
+	"Lublin-2":   "lublin_256_new2.swf",
+	"CEA-Curie":  "CEA-Curie-sample.swf",
+	"LLNL-Atlas": "LLNL-Atlas-2006-2.1-cln.swf",
+	"NASA-iPSC":  "NASA-iPSC-1993-3.1-cln.swf",
+	"LCG":        "LCG-2005-1.swf",
 }
 
-// ordersTable returns a row for each trace and order. It uses RLScheduler's ten windows of the
-// Lublin traces, and the whole of the others.
+// The "orders" table has a row for each combination of these workloads, variants and orders.
+var (
+	orderWorkloads = []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie", "LLNL-Atlas", "NASA-iPSC", "LCG", "Philly"}
+	orderVariants  = []string{"original", "load-80", "load-120", "shuffled", "7-day-limits"}
+	orders         = []string{partition.OrderSlurm, partition.OrderBalanced}
+)
+
+// ordersTable simulates whole traces with Muster's scheduler in each queue order.
 func ordersTable(o Options) ([]Row, error) {
-	workloads, err := selectNames("workload", o.Workload, []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie"})
+	workloads, err := selectNames("workload", o.Workload, orderWorkloads)
 	if err != nil {
 		return nil, err
 	}
-	policies, err := selectNames("policy", o.Policy, orders())
+	variants, err := selectNames("variant", o.Variant, orderVariants)
 	if err != nil {
 		return nil, err
 	}
+	policies, err := selectNames("policy", o.Policy, orders)
+	if err != nil {
+		return nil, err
+	}
+
 	var rows []Row
 	for _, name := range workloads {
-		w, err := loadSWF(o.Data, traceFile(name))
+		jobs, cluster, err := loadOrderWorkload(o.Data, name)
 		if err != nil {
 			return nil, err
 		}
-		list := make([]*Row, len(policies))
-		errs := make([]error, len(policies))
-		parallel(len(policies), func(i int) { list[i], errs[i] = orderRow(w, name, policies[i]) })
-		for i, p := range policies {
-			if errs[i] != nil {
-				return nil, fmt.Errorf("%s, %s: %w", name, p, errs[i])
+		for _, variant := range variants {
+			varied := applyVariant(jobs, variant)
+			for _, order := range policies {
+				row, err := simulateOrder(varied, cluster, order)
+				if err != nil {
+					return nil, fmt.Errorf("%s, %s, %s: %w", name, variant, order, err)
+				}
+				row.Workload = name
+				row.Variant = variant
+				rows = append(rows, row)
 			}
-			rows = append(rows, *list[i])
 		}
 	}
 	return rows, nil
 }
 
-// traceFile returns the file name of a workload's trace.
-func traceFile(workload string) string {
-	return map[string]string{"KTH-SP2": "KTH-SP2-1996.swf", "Lublin-1": "lublin_256.swf", "Lublin-2": "lublin_256_new2.swf", "CEA-Curie": "CEA-Curie-sample.swf"}[workload]
+// loadOrderWorkload returns the jobs of a workload and the cluster to run them on. As in the
+// papers, an SWF machine is one pool of processors, and a job without a time limit gets its run
+// time as the limit.
+func loadOrderWorkload(dir, name string) ([]trace.Job, partition.Cluster, error) {
+	if name == "Philly" {
+		w, err := loadPhilly(dir)
+		if err != nil {
+			return nil, partition.Cluster{}, err
+		}
+		return w.Jobs, phillyCluster(phillyNodes), nil
+	}
+	w, err := loadSWF(dir, swfFiles[name])
+	if err != nil {
+		return nil, partition.Cluster{}, err
+	}
+	for i := range w.Jobs {
+		w.Jobs[i].Limit = w.Jobs[i].Estimate()
+	}
+	return w.Jobs, sim.Machine(w.Procs), nil
 }
 
-func orderRow(w *trace.Workload, name, order string) (*Row, error) {
-	r := &Row{Workload: name, Policy: order}
-	if name != "Lublin-1" && name != "Lublin-2" {
-		result, err := runMuster(SC15Jobs(w), w.Procs, order)
-		if err != nil {
-			return nil, err
-		}
-		s := result.Summary()
-		r.Jobs = s.Jobs
-		r.MeanSlowdown = s.MeanSlowdown
-		r.RMSSlowdown = s.RMSSlowdown
-		r.MaxSlowdown = s.MaxSlowdown
-		r.MeanWait = s.MeanWait
-		r.MaxWait = float64(s.MaxWait)
-		r.MeanTurnaround = s.MeanTurnaround
-		r.MaxTurnaround = s.MaxTurnaround
-		r.Utilization = s.Utilization(w.Procs)
-		return r, nil
+// applyVariant returns a copy of jobs, changed as one of orderVariants describes. The copy is
+// sorted by submit time, which counts from the first submission.
+func applyVariant(jobs []trace.Job, variant string) []trace.Job {
+	if len(jobs) == 0 {
+		return nil
 	}
-	m, err := Windows(w, func(jobs []trace.Job) ([]measure.Outcome, error) {
-		result, err := runMuster(jobs, w.Procs, order)
-		if err != nil {
-			return nil, err
+	bySubmit := func(a, b trace.Job) int { return cmp.Compare(a.Submit, b.Submit) }
+	jobs = slices.SortedStableFunc(slices.Values(jobs), bySubmit)
+	first := jobs[0].Submit
+	weeks := (jobs[len(jobs)-1].Submit-first)/week + 1
+	shuffledWeeks := rand.New(rand.NewSource(1)).Perm(int(weeks))
+
+	for i := range jobs {
+		j := &jobs[i]
+		j.Submit -= first
+		switch variant {
+		case "load-80":
+			j.Submit = j.Submit * 100 / 80
+		case "load-120":
+			j.Submit = j.Submit * 100 / 120
+		case "shuffled":
+			j.Submit = int64(shuffledWeeks[j.Submit/week])*week + j.Submit%week
+		case "7-day-limits":
+			j.Run = min(j.Run, j.Limit)
+			j.Limit = week
 		}
-		return result.Outcomes(), nil
-	})
-	r.Jobs = rlWindow * len(rlWindows)
-	r.MeanSlowdown = m.Slowdown
-	r.Utilization = m.Utilization
-	r.MaxWait = m.MaxWait
-	return r, err
+	}
+	slices.SortStableFunc(jobs, bySubmit)
+	return jobs
+}
+
+// simulateOrder runs jobs on a cluster in the given queue order. It fails if a job never starts,
+// because the metrics would not count that job.
+func simulateOrder(jobs []trace.Job, cluster partition.Cluster, order string) (Row, error) {
+	cluster.Policy.Order = order
+	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
+	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
+	result, err := sim.Run(&setup)
+	if err != nil {
+		return Row{}, err
+	}
+	if result.Unstarted > 0 {
+		return Row{}, fmt.Errorf("%d jobs never started", result.Unstarted)
+	}
+	s := result.Summary()
+	return Row{
+		Policy:       order,
+		Jobs:         s.Jobs,
+		MeanSlowdown: s.MeanSlowdown,
+		MeanWait:     s.MeanWait,
+		MaxWait:      float64(s.MaxWait),
+		Utilization:  s.Utilization(int(result.CPUs)),
+	}, nil
 }

@@ -53,7 +53,7 @@ func columnNames(table string) []string {
 	case "rlscheduler":
 		return []string{"workload", "policy", "backfill", "bsld", "utilization", "max wait"}
 	case "orders":
-		return []string{"workload", "policy", "jobs", "bsld", "utilization", "max wait", "max turnaround"}
+		return []string{"workload", "variant", "policy", "jobs", "bsld", "utilization", "mean wait", "max wait"}
 	default:
 		return []string{"workload", "policy", "jobs", "bsld", "rms", "max bsld", "turnaround", "max turnaround", "utilization"}
 	}
@@ -82,8 +82,8 @@ func formatRow(table string, r *Row) []string {
 		return []string{r.Workload, r.Policy, backfill, fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MaxWait, 0)}
 	case "orders":
 		return []string{
-			r.Workload, r.Policy, strconv.Itoa(r.Jobs),
-			fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MaxWait, 0), maxTurnaround,
+			r.Workload, r.Variant, r.Policy, strconv.Itoa(r.Jobs),
+			fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MeanWait, 0), fixed(r.MaxWait, 0),
 		}
 	default:
 		return []string{

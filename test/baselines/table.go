@@ -36,12 +36,14 @@ type Options struct {
 	Data     string // directory of the traces, which may be compressed
 	Workload string // "" means all
 	Policy   string // "" means all
+	Variant  string // of the orders table's workloads; "" means all
 	Seeds    int    // number of fgd seeds; 0 means ten, as in the paper
 }
 
 // Row is one row of a table. Metrics that the table does not report are zero.
 type Row struct {
 	Workload       string             `json:"workload"`
+	Variant        string             `json:"variant,omitempty"`
 	Policy         string             `json:"policy"`
 	Backfill       *bool              `json:"backfill,omitempty"`
 	Jobs           int                `json:"jobs,omitempty"`
@@ -62,6 +64,9 @@ type Row struct {
 // files.
 func Table(name string, o Options) ([]Row, error) {
 	o.Workload = workloadName(o.Workload)
+	if o.Variant != "" && name != "orders" {
+		return nil, fmt.Errorf("table %s has no variants; only orders has", name)
+	}
 	switch name {
 	case "rlscheduler":
 		return rlTable(o)
@@ -91,15 +96,10 @@ func selectNames(kind, want string, list []string) ([]string, error) {
 func workloadName(workload string) string {
 	workload = strings.TrimSuffix(strings.TrimSuffix(workload, ".csv"), ".swf")
 	workload = strings.TrimPrefix(workload, podListPrefix)
-	switch workload {
-	case "lublin_256":
-		return "Lublin-1"
-	case "lublin_256_new2":
-		return "Lublin-2"
-	case "KTH-SP2-1996":
-		return "KTH-SP2"
-	case "CEA-Curie-sample":
-		return "CEA-Curie"
+	for name, file := range swfFiles {
+		if file == workload+".swf" {
+			return name
+		}
 	}
 	return workload
 }
@@ -140,10 +140,9 @@ func rlTable(o Options) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := map[string]string{"Lublin-1": "lublin_256.swf", "Lublin-2": "lublin_256_new2.swf"}
 	var rows []Row
 	for _, name := range workloads {
-		w, err := loadSWF(o.Data, file[name])
+		w, err := loadSWF(o.Data, swfFiles[name])
 		if err != nil {
 			return nil, err
 		}

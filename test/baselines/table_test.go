@@ -208,7 +208,7 @@ func TestTableOfSmallTraces(t *testing.T) {
 	if err != nil || len(rows) != 1 || rows[0].Jobs != 2 || rows[0].MeanSlowdown != (1+1.4)/2 {
 		t.Errorf("%+v, %v", rows, err)
 	}
-	rows, err = Table("orders", Options{Data: dir, Workload: "KTH-SP2"})
+	rows, err = Table("orders", Options{Data: dir, Workload: "KTH-SP2", Variant: "original"})
 	if err != nil || len(rows) != 2 || rows[0].Jobs != 2 || rows[1].Policy != "balanced" {
 		t.Errorf("%+v, %v", rows, err)
 	}
