@@ -18,6 +18,7 @@ type NodeFree struct {
 	CPUs, Memory int64
 	Type         int     // device type number, below 64
 	Free         []int32 // free thousandths of each device
+	Idle         bool    // no job runs on the node
 }
 
 // Fits reports whether the request could run on the node.

@@ -20,12 +20,14 @@ const maxLayoutDevices = 64
 // Layout holds the interconnect and CPU affinity of a node's devices of one kind, in the form that
 // Choose needs. It is immutable.
 type Layout struct {
-	index  []int         // device numbers, ascending
-	cores  []*bitset.Set // cores of each affinity domain; nil means all
-	domain []int         // affinity domain of each device
-	link   [][]int       // bandwidth between two devices; 0 if unknown
-	nic    []int         // bandwidth from each device to its nearest fabric NIC
-	peers  []uint64      // for each device, the set of interchangeable devices, including itself
+	index      []int         // device numbers, ascending
+	cores      []*bitset.Set // cores of each affinity domain; nil means all
+	domain     []int         // affinity domain of each device
+	bandwidth  [][]int       // between two devices; 0 if unknown
+	nic        []int         // bandwidth from each device to its nearest fabric NIC
+	peers      []uint64      // for each device, the set of interchangeable devices, including itself
+	links      [][]Link      // between two devices; nil if unknown
+	fabricNICs int           // number of fabric NICs on the node
 }
 
 // newLayout builds the layout of the first 64 devices with the given name and type. Links are used
@@ -62,23 +64,33 @@ func newLayout(v *Inventory, name, typ string) *Layout {
 	return l
 }
 
-// fillBandwidths sets l.link and l.nic. rows are the devices' rows in the link matrix, in which
-// numDevices device rows precede the NIC rows.
+// fillBandwidths sets the fields that describe links. rows are the devices' rows in the link
+// matrix, in which numDevices device rows precede the NIC rows.
 func (l *Layout) fillBandwidths(v *Inventory, rows []int, numDevices int) {
-	n := numDevices + len(v.NICs)
-	known := numDevices > 0 && len(v.Links) == n*n
 	l.nic = make([]int, len(rows))
+	for range rows {
+		l.bandwidth = append(l.bandwidth, make([]int, len(rows)))
+	}
+	n := numDevices + len(v.NICs)
+	if numDevices == 0 || len(v.Links) != n*n {
+		return
+	}
 	for i, row := range rows {
-		l.link = append(l.link, make([]int, len(rows)))
+		l.links = append(l.links, make([]Link, len(rows)))
 		for k, other := range rows {
-			if known && i != k {
-				l.link[i][k] = v.Links[row*n+other].Bandwidth()
+			if i != k {
+				l.links[i][k] = v.Links[row*n+other]
+				l.bandwidth[i][k] = l.links[i][k].Bandwidth()
 			}
 		}
-		for k := range v.NICs {
-			if known && v.NICRole(k) == RoleFabric {
-				l.nic[i] = max(l.nic[i], v.Links[row*n+numDevices+k].Bandwidth())
-			}
+	}
+	for k := range v.NICs {
+		if v.NICRole(k) != RoleFabric {
+			continue
+		}
+		l.fabricNICs++
+		for i, row := range rows {
+			l.nic[i] = max(l.nic[i], v.Links[row*n+numDevices+k].Bandwidth())
 		}
 	}
 }
@@ -101,7 +113,7 @@ func (l *Layout) interchangeable(i, k int) bool {
 		return false
 	}
 	for x := range l.index {
-		if x != i && x != k && l.link[i][x] != l.link[k][x] {
+		if x != i && x != k && l.bandwidth[i][x] != l.bandwidth[k][x] {
 			return false
 		}
 	}
@@ -125,11 +137,15 @@ type Selection struct {
 	// CoresFirst ranks having enough nearby free cores above link bandwidth.
 	CoresFirst  bool
 	SocketCores int // cores per socket; 0 if unknown
+	// Rails counts, by device number, the job's nodes that can provide that device. In a
+	// rail-optimized network, devices with the same number reach each other through one switch.
+	Rails []int
 }
 
 // Choose returns the numbers of the best Count free devices, or nil if Count is 0 or too few are
 // free. Sets are compared by, in order:
 //   - the bandwidth of their slowest link, then of all their links;
+//   - the rails shared with the job's other nodes;
 //   - nearby free cores, up to the number needed;
 //   - proximity to fabric NICs (distance from them for a single-node job);
 //   - the bandwidth left among the remaining free devices;
@@ -138,14 +154,54 @@ type Selection struct {
 //
 // The search is exhaustive for up to 16 free devices and greedy beyond that.
 func (l *Layout) Choose(w *Selection) *bitset.Set {
+	best := l.search(w)
+	if best == 0 {
+		return nil
+	}
+	out := &bitset.Set{}
+	for set := best; set != 0; set &= set - 1 {
+		out.Add(l.index[lowestBit(set)])
+	}
+	return out
+}
+
+// SlowestLink returns the slowest link within the best set of count free devices. It returns the
+// zero Link if count is below 2, too few devices are free or their links are unknown.
+func (l *Layout) SlowestLink(free *bitset.Set, count int) Link {
+	if count < 2 || !l.HasLinks() {
+		return 0
+	}
+	var slowest Link
+	for set := l.search(&Selection{Free: free, Count: count}); set != 0; set &= set - 1 {
+		for more := set & (set - 1); more != 0; more &= more - 1 {
+			link := l.links[lowestBit(set)][lowestBit(more)]
+			if slowest == 0 || link.Bandwidth() < slowest.Bandwidth() {
+				slowest = link
+			}
+		}
+	}
+	return slowest
+}
+
+// HasLinks reports whether the links between the devices are known.
+func (l *Layout) HasLinks() bool { return l.links != nil }
+
+// HasRails reports whether the node's devices reach the network through several fabric NICs.
+func (l *Layout) HasRails() bool { return l.fabricNICs > 1 }
+
+// search returns the best set for Choose as a bit mask over the layout's devices, or 0.
+func (l *Layout) search(w *Selection) uint64 {
 	s := &setSearch{layout: l, selection: w, left: w.Count}
 	for i, n := range l.index {
 		if w.Free.Has(n) {
 			s.free |= 1 << i
 		}
 	}
-	if w.Count <= 0 || bits.OnesCount64(s.free) < w.Count {
-		return nil
+	switch free := bits.OnesCount64(s.free); {
+	case w.Count <= 0 || free < w.Count:
+		return 0
+	case free == w.Count:
+		return s.free
 	}
 	for _, c := range l.cores {
 		s.nearbyFree = append(s.nearbyFree, countNearbyFree(w.Cores, c))
@@ -155,11 +211,7 @@ func (l *Layout) Choose(w *Selection) *bitset.Set {
 	} else {
 		s.growGreedily()
 	}
-	out := &bitset.Set{}
-	for set := s.best; set != 0; set &= set - 1 {
-		out.Add(l.index[lowestBit(set)])
-	}
-	return out
+	return s.best
 }
 
 // AddNearbyCores adds to the set to the cores near the devices in index. A device without CPU
@@ -229,7 +281,7 @@ type setSearch struct {
 }
 
 // score ranks a set of devices. Scores compare lexicographically; higher is better.
-type score [8]int
+type score [9]int
 
 func (a *score) compare(b *score) int {
 	for i := range a {
@@ -256,7 +308,26 @@ func (s *setSearch) enumerate(open uint64) {
 	s.enumerate(open &^ (1 << i))
 	s.picked &^= 1 << i
 	s.left++
-	s.enumerate(open &^ s.layout.peers[i])
+	s.enumerate(open &^ s.peers(i))
+}
+
+// peers returns the devices that are interchangeable with device i in this search.
+func (s *setSearch) peers(i int) uint64 {
+	peers := s.layout.peers[i]
+	for set := peers; set != 0 && s.selection.Rails != nil; set &= set - 1 {
+		if k := lowestBit(set); s.rail(k) != s.rail(i) {
+			peers &^= 1 << k
+		}
+	}
+	return peers
+}
+
+// rail returns the entry of Selection.Rails for device i.
+func (s *setSearch) rail(i int) int {
+	if number := s.layout.index[i]; number < len(s.selection.Rails) {
+		return s.selection.Rails[number]
+	}
+	return 0
 }
 
 // keepIfBest scores s.picked and records it if it is the best set so far.
@@ -280,13 +351,13 @@ func hasLowerNumbers(a, b uint64) bool {
 // keeping the best result. Among interchangeable devices it tries only the first.
 func (s *setSearch) growGreedily() {
 	initial := *s
-	for seeds := s.free; seeds != 0; seeds &^= s.layout.peers[lowestBit(seeds)] {
+	for seeds := s.free; seeds != 0; seeds &^= s.peers(lowestBit(seeds)) {
 		try := initial
 		try.picked = seeds & -seeds
 		for try.best = try.picked; bits.OnesCount64(try.picked) < s.selection.Count; try.picked = try.best {
 			try.best = 0
 			base := try.picked
-			for set := s.free &^ base; set != 0; set &^= s.layout.peers[lowestBit(set)] {
+			for set := s.free &^ base; set != 0; set &^= s.peers(lowestBit(set)) {
 				try.picked = base | set&-set
 				try.keepIfBest()
 			}
@@ -302,14 +373,16 @@ func (s *setSearch) scorePicked() score {
 	weakest := 0
 	sum := 0
 	rest := 0
+	rails := 0
 	nicBandwidth := 0
 	var domains uint64
 	for set := s.picked; set != 0; set &= set - 1 {
 		i := lowestBit(set)
 		domains |= 1 << l.domain[i]
 		nicBandwidth += l.nic[i]
+		rails += s.rail(i)
 		for more := set & (set - 1); more != 0; more &= more - 1 {
-			b := l.link[i][lowestBit(more)]
+			b := l.bandwidth[i][lowestBit(more)]
 			if sum == 0 || b < weakest {
 				weakest = b
 			}
@@ -317,7 +390,7 @@ func (s *setSearch) scorePicked() score {
 		}
 	}
 	for set := s.free &^ s.picked; set != 0; set &= set - 1 {
-		row := l.link[lowestBit(set)]
+		row := l.bandwidth[lowestBit(set)]
 		for more := set & (set - 1); more != 0; more &= more - 1 {
 			rest += row[lowestBit(more)]
 		}
@@ -334,5 +407,5 @@ func (s *setSearch) scorePicked() score {
 	if s.selection.CoresFirst {
 		coresFirst = cores
 	}
-	return score{coresFirst, weakest, sum, cores, nicBandwidth, rest, s.colocatedPairs(s.picked), s.colocatedPairs(s.free &^ s.picked)}
+	return score{coresFirst, weakest, sum, rails, cores, nicBandwidth, rest, s.colocatedPairs(s.picked), s.colocatedPairs(s.free &^ s.picked)}
 }

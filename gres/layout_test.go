@@ -70,6 +70,8 @@ func TestChoose(t *testing.T) {
 		want Selection
 		set  *bitset.Set
 	}{
+		{"rails of the other nodes", switched, Selection{Free: all, Count: 2, Rails: []int{1, 2, 1, 1, 1, 1, 2, 1}}, bitset.Of(1, 6)},
+		{"links before rails", nvlinkPairs(), Selection{Free: all, Count: 2, Rails: []int{1, 1, 1, 2, 1, 1, 1, 1}}, bitset.Of(2, 3)},
 		{"a pair with NVLink", nvlinkPairs(), Selection{Free: bitset.Of(1, 2, 3), Count: 2}, bitset.Of(2, 3)},
 		{"a single GPU leaves pairs intact", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 2), Count: 1}, bitset.Of(2)},
 		{"a pair leaves a socket whole", nvlinkPairs(), Selection{Free: bitset.Of(0, 1, 2, 3, 6, 7), Count: 2}, bitset.Of(6, 7)},
@@ -244,5 +246,25 @@ func TestInferRoles(t *testing.T) {
 	far.InferRoles()
 	if far.NICs[0].Role != RoleFabric {
 		t.Errorf("the only NIC has role %v, want fabric", far.NICs[0].Role)
+	}
+}
+
+func TestSlowestLink(t *testing.T) {
+	layout := nvlinkPairs().Kinds()[0].Layout
+	for _, c := range []struct {
+		free     *bitset.Set
+		count    int
+		link     string
+		distance int
+	}{
+		{bitset.Of(1, 2, 3, 4), 2, "NV4", 0},
+		{bitset.Of(1, 2, 4), 2, "NODE", 2},
+		{bitset.Of(1, 2, 4), 3, "SYS", 3},
+		{bitset.Of(1, 4), 1, "N/A", 0},
+		{bitset.Of(1), 2, "N/A", 0},
+	} {
+		if got := layout.SlowestLink(c.free, c.count); got.String() != c.link || got.Distance() != c.distance {
+			t.Errorf("%d of %s: got %v at distance %d, want %s at %d", c.count, FormatIndex(c.free), got, got.Distance(), c.link, c.distance)
+		}
 	}
 }

@@ -99,6 +99,20 @@ func (l Link) Bandwidth() int {
 	return 0
 }
 
+// Distance groups links by what their traffic has to cross: 0 for a direct GPU interconnect or an
+// unknown link, 1 for PCIe switches, 2 for a host bridge and 3 for the link between sockets.
+func (l Link) Distance() int {
+	switch l.Path() {
+	case PIX, PXB:
+		return 1
+	case PHB, NODE:
+		return 2
+	case SYS:
+		return 3
+	}
+	return 0
+}
+
 // NICRole is the purpose of a network interface.
 type NICRole uint8
 

@@ -14,6 +14,7 @@ type Mix struct {
 	values        *valueTable
 	cpusPerDevice int64     // 90% of the mean number of CPUs requested per device
 	pressure      [64]int64 // indexed by device type; see typePressure
+	reliable      bool      // the mix is based on at least minReliableSample requests
 }
 
 // maxTypical limits the number of typical shapes, since evaluating a node costs time for each.
@@ -24,16 +25,31 @@ const maxTypical = 128
 // count, they keep nodes empty that small jobs could have used.
 const singleDeviceWeight = 4
 
-// NewMix returns the Mix of the weighted request shapes on a cluster whose idle nodes are given.
-// Shapes with a weight of 0 or less are ignored.
+// The next job may be larger than any in the mix, and then it is too late to make room. Idle nodes
+// and idle devices are therefore worth more than the mix suggests. Amounts are in thousandths of a
+// device.
+const (
+	// minReliableSample is the number of requests below which a mix says little about the next
+	// job. An idle node is then worth all of its devices, so that used nodes fill up first.
+	minReliableSample = 256
+	// idleNodeWorth is the worth of an idle node given a reliable mix. It decides close calls only,
+	// because always filling used nodes strands GPUs without CPUs on a busy cluster.
+	idleNodeWorth = 2 * scoreStep
+	// idleDeviceWorth makes fractional requests share a device unless that wastes much of it.
+	idleDeviceWorth = WholeDevice / 3
+)
+
+// NewMix returns the Mix of the weighted request shapes on a cluster whose idle nodes are given. A
+// weight is a number of requests; shapes with a weight of 0 or less are ignored.
 func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 	m := &Mix{values: newValueTable(demands), pressure: typePressure(demands, nodes)}
-	var all, cpus, devices int64
+	var requests, all, cpus, devices int64
 	for _, a := range demands {
 		if a.Weight <= 0 {
 			continue
 		}
 		a.Weight = min(a.Weight, 1<<30)
+		requests += a.Weight
 		if n := a.deviceAmount(); n > 0 {
 			cpus += a.Weight * a.CPUs
 			devices += a.Weight * n
@@ -42,6 +58,7 @@ func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 		m.typical = append(m.typical, a)
 		all += a.Weight
 	}
+	m.reliable = requests >= minReliableSample
 	if devices > 0 {
 		m.cpusPerDevice = mulDiv(cpus, WholeDevice*9/10, devices)
 	}
@@ -126,7 +143,8 @@ func (m *Mix) Fragmentation(r *NodeFree) int64 {
 // Fragmentation looks only one request ahead, so Loss corrects it by:
 //   - adding the free amount that even an optimal packing cannot use;
 //   - adding most of the usable amount that will lack CPUs at the mean CPU-to-device ratio;
-//   - subtracting the free amount on contended types, so that untyped requests avoid them.
+//   - subtracting the free amount on contended types, so that untyped requests avoid them;
+//   - subtracting the worth of an idle node and of idle devices.
 func (m *Mix) Loss(r *NodeFree) int64 {
 	free := int64(0)
 	value := int64(0)
@@ -138,5 +156,19 @@ func (m *Mix) Loss(r *NodeFree) int64 {
 	if m.cpusPerDevice > 0 {
 		loss += max(0, value-r.CPUs*WholeDevice/m.cpusPerDevice) * 4 / 5
 	}
-	return loss
+	return loss - m.idleWorth(r)
+}
+
+// idleWorth returns what a node's idleness and its idle devices are worth to requests that the mix
+// does not foresee.
+func (m *Mix) idleWorth(r *NodeFree) int64 {
+	devices, amount := r.devicesWithFree(WholeDevice)
+	worth := int64(devices) * idleDeviceWorth
+	switch {
+	case !r.Idle:
+		return worth
+	case m.reliable:
+		return worth + idleNodeWorth
+	}
+	return worth + amount
 }

@@ -3,6 +3,7 @@ package gres
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 )
 
 // Scoreboard scores nodes for a request by how useful their remaining resources will be to a
@@ -44,6 +45,7 @@ func NewScoreboard(mix *Mix) *Scoreboard {
 // Intern returns the ID of r's current value. The Scoreboard keeps a copy.
 func (b *Scoreboard) Intern(r *NodeFree) FreeID {
 	b.key = binary.AppendVarint(binary.AppendVarint(append(b.key[:0], byte(r.Type)), r.CPUs), r.Memory)
+	b.key = strconv.AppendBool(b.key, r.Idle)
 	for _, free := range r.Free {
 		b.key = binary.AppendUvarint(b.key, uint64(free))
 	}
@@ -127,6 +129,7 @@ func (s *Scorer) score(id FreeID, device int) int32 {
 // Allocate subtracts a request that fits, using the first devices at or after index device that
 // have enough free.
 func (r *NodeFree) Allocate(a *Demand, device int) {
+	r.Idle = false
 	r.CPUs -= a.CPUs
 	r.Memory -= a.Memory
 	for left := a.Count; left > 0; device++ {

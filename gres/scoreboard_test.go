@@ -77,3 +77,57 @@ func TestScoreboard_CacheMatchesFreshScores(t *testing.T) {
 		}
 	})
 }
+
+// placeInTurn gives each request the best node, knowing only the requests so far, and returns the
+// node and device of each.
+func placeInTurn(nodes []NodeFree, requests []Demand) (placed [][2]int) {
+	for k := range requests {
+		board := NewScoreboard(NewMix(requests[:k+1], nodes))
+		at := -1
+		var best Fit
+		for i := range nodes {
+			if fit := board.ScorerFor(requests[k]).BestFit(board.Intern(&nodes[i])); fit.Fits && (at < 0 || fit.Score > best.Score) {
+				at = i
+				best = fit
+			}
+		}
+		nodes[at].Allocate(&requests[k], int(best.Device))
+		placed = append(placed, [2]int{at, int(best.Device)})
+	}
+	return placed
+}
+
+// Requests that fit on one node together leave the other node idle, although none needs it yet.
+func TestScoreboard_KeepsNodeIdle(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var requests []Demand
+		for left := 8; left > 0; {
+			count := rapid.IntRange(1, left).Draw(t, "GPUs")
+			cpus := rapid.Int64Range(1, 4*int64(count)).Draw(t, "CPUs")
+			requests = append(requests, Demand{CPUs: cpus, Count: count, Share: WholeDevice, Weight: 1})
+			left -= count
+		}
+		idle := func() NodeFree { return NodeFree{CPUs: 32, Free: slices.Repeat([]int32{WholeDevice}, 8), Idle: true} }
+		nodes := []NodeFree{idle(), idle()}
+		if placed := placeInTurn(nodes, requests); !nodes[1].Idle {
+			t.Fatalf("%+v are placed on %v", requests, placed)
+		}
+	})
+}
+
+// Likewise, shards that fit on one GPU together leave the other GPU idle.
+func TestScoreboard_KeepsDeviceIdle(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		shards := rapid.SampledFrom([]int{2, 3, 4, 5, 8}).Draw(t, "shards per GPU")
+		var requests []Demand
+		for left := shards; left > 0; {
+			count := rapid.IntRange(1, left).Draw(t, "shards")
+			requests = append(requests, Demand{CPUs: 1, Count: 1, Share: count * WholeDevice / shards, Weight: 1})
+			left -= count
+		}
+		nodes := []NodeFree{{CPUs: 32, Free: []int32{WholeDevice, WholeDevice}, Idle: true}}
+		if placed := placeInTurn(nodes, requests); nodes[0].Free[1] != WholeDevice {
+			t.Fatalf("%+v are placed on %v", requests, placed)
+		}
+	})
+}

@@ -70,7 +70,7 @@ func (o *Openb) newAllocator(nodes []gpuNode) *allocator {
 		for g := range free {
 			free[g] = int32(n.free[g])
 		}
-		capacities[i] = gres.NodeFree{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free}
+		capacities[i] = gres.NodeFree{CPUs: n.cpu, Memory: n.mib, Type: bits.TrailingZeros64(n.model), Free: free, Idle: true}
 	}
 	a := &allocator{board: gres.NewScoreboard(gres.NewMix(requests, capacities)), requests: requests, requestIndex: number, nodes: capacities}
 	for i := range capacities {
