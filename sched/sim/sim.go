@@ -47,6 +47,8 @@ type Setup struct {
 	// LikelySample is the maximum number of Tasks, evenly spaced, for which a likely start is
 	// computed. Each costs about one scheduling cycle.
 	LikelySample int
+	// Checkpoints lets a requeued job continue where it stopped. Otherwise it starts over.
+	Checkpoints bool
 }
 
 // Span describes one finished attempt of a job.

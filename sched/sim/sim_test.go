@@ -275,6 +275,33 @@ func TestRun_KeepsDependencyTargets(t *testing.T) {
 	}
 }
 
+func TestRun_RequeuesAfterGraceTime(t *testing.T) {
+	for checkpoints, want := range map[bool][]int64{false: {40, 90, 190}, true: {40, 90, 150}} {
+		c := Machine(4)
+		high := c.Partitions[0]
+		high.Name = "high"
+		high.Default = false
+		high.PriorityTier = 5
+		c.Partitions[0].GraceTime = 30
+		c.Partitions = append(c.Partitions, high)
+		c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptRequeue}
+		s := Setup{Cluster: c, Budget: Budget(), Checkpoints: checkpoints}
+		s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(0, 100, 120, 4), traceJob(10, 50, 60, 3)}}, &c, Options{})
+		s.Tasks[1].New[0].Request.Partitions = []string{"high"}
+		r, err := Run(&s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ends []int64
+		for _, span := range r.Spans {
+			ends = append(ends, int64(span.End-r.FirstSubmit())/1000)
+		}
+		if !slices.Equal(ends, want) {
+			t.Errorf("checkpoints %t: attempts end after %v s, want %v", checkpoints, ends, want)
+		}
+	}
+}
+
 // A job suspended by preemption resumes when the preempting job ends, and gets its full run time.
 func TestRun_ResumesSuspendedJobs(t *testing.T) {
 	c := Machine(4)

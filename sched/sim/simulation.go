@@ -28,9 +28,10 @@ type simulation struct {
 	ends          endQueue
 	wake          job.Time // time of the next timer-driven cycle, or never
 	priorities    priorityState
-	suspendedJobs int                // number of jobs suspended by preemption
-	pauses        map[job.ID][]Pause // suspensions of the running attempts
-	purgeable     []job.ID           // finished jobs that have not been purged
+	suspendedJobs int                 // number of jobs suspended by preemption
+	pauses        map[job.ID][]Pause  // suspensions of the running attempts
+	progress      map[job.ID]job.Time // run time that requeued jobs have saved; see Setup.Checkpoints
+	purgeable     []job.ID            // finished jobs that have not been purged
 	estimator     *estimator
 	result        Result
 	commands      []state.Command    // commands for the next log entry
@@ -40,7 +41,7 @@ type simulation struct {
 const never = job.Time(math.MaxInt64)
 
 func newSimulation(setup *Setup) (*simulation, error) {
-	s := &simulation{Setup: setup, feed: feed.New(), ids: dependencyTargets(setup.Tasks), wake: never, pauses: map[job.ID][]Pause{}}
+	s := &simulation{Setup: setup, feed: feed.New(), ids: dependencyTargets(setup.Tasks), wake: never, pauses: map[job.ID][]Pause{}, progress: map[job.ID]job.Time{}}
 	s.estimator = newEstimator(len(setup.Tasks), setup.LikelySample)
 	if len(setup.Tasks) > 0 {
 		s.now = max(1, setup.Tasks[0].At-1000)
@@ -240,6 +241,9 @@ func (s *simulation) recordSpan(j *job.Job) {
 	}
 	span.Told = s.estimator.onEnd(j, &span)
 	s.result.Spans = append(s.result.Spans, span)
+	if s.Checkpoints && !span.Final {
+		s.progress[j.ID] += span.End - span.Start - span.Suspended()
+	}
 	if span.Final && span.Task >= 0 && !s.isDependencyTarget(s.Tasks[span.Task].ID) {
 		s.purgeable = append(s.purgeable, j.ID)
 	}
@@ -366,12 +370,12 @@ func (s *simulation) onStart(c *state.Start, r *state.Result, index int) {
 	}
 }
 
-// onEnd schedules the immediate completion of jobs that the scheduler terminated.
+// onEnd schedules the completion of jobs that the scheduler terminated, after their grace time.
 func (s *simulation) onEnd(c *state.Terminate) {
 	snap := s.machine.Current()
 	for _, t := range c.Targets {
 		if j := snap.Job(t.Job); j != nil && (j.State.IsActive() || j.Flags&job.Completing != 0) {
-			s.ends.Push(endEvent{at: s.now, job: j.ID, attempt: j.Attempt})
+			s.ends.Push(endEvent{at: s.now + job.Time(c.Grace)*1000, job: j.ID, attempt: j.Attempt})
 		}
 	}
 }

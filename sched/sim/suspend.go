@@ -38,6 +38,7 @@ func (s *simulation) endEventFor(j *job.Job) (endEvent, bool) {
 	if !ends {
 		return endEvent{}, false
 	}
+	run = max(0, run-s.progress[j.ID])
 	e := endEvent{at: j.Times.Start + run + j.Times.TotalSuspended(), job: j.ID, attempt: j.Attempt}
 	if end := j.Times.LimitEnd; end != 0 && end < e.at {
 		e.at = end
