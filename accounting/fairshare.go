@@ -21,7 +21,7 @@ type Share struct {
 	Usage      Usage // for an account, the sum over its subtree
 	// EffectiveUsage is sshare's EffectvUsage: with Fair Tree the fraction of the parent account's
 	// usage, with the classic algorithm the fraction of all usage that is charged to the
-	// association.
+	// association. Like the figures below, it includes the lookahead of running jobs.
 	EffectiveUsage *big.Rat
 	// NormUsage is the fraction of the whole cluster's usage.
 	NormUsage *big.Rat
@@ -33,9 +33,12 @@ type Share struct {
 	// associations.
 	Rank, Users uint32
 
-	parent      *Share   // nearest ancestor that has shares of its own
-	children    []*Share // shares whose parent is this one
-	childShares int64    // sum of the children's shares
+	account     *Share      // the account directly above
+	parent      *Share      // nearest ancestor that has shares of its own
+	children    []*Share    // shares whose parent is this one
+	childShares int64       // sum of the children's shares
+	position    int         // in tree order
+	charged     TRESSeconds // Usage.Raw plus the lookahead of running jobs
 }
 
 // UsageSource provides the past usage of an association or a QOS.
@@ -51,39 +54,54 @@ type UsageTotals interface {
 }
 
 // ComputeShares returns the fair shares of all associations in tree order: an account, its users,
-// then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents.
-func ComputeShares(reg *Registry, used UsageSource, p *partition.Priority) []*Share {
-	t := &shareTree{}
-	for _, a := range reg.Assocs {
-		if a.User != "" {
-			t.users++
-		}
-	}
-	root := reg.Assoc(RootAccount, "", "")
-	if root == nil {
+// then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents. inUse is
+// read only if p has a Lookahead.
+func ComputeShares(reg *Registry, used UsageSource, inUse InUseSource, p *partition.Priority) []*Share {
+	t := newShareTree(reg, used, inUse, p.Lookahead)
+	if len(t.all) == 0 {
 		return nil
 	}
-	top := t.build(root, nil, 0, reg.Tree(), used)
+	top := t.all[0]
 	t.normalize(top)
 	if p.Classic {
 		t.computeClassic(top, max(1, p.DampeningFactor))
 	} else {
-		t.rankFairTree(top)
+		t.computeLevelFS(top)
+		t.rankUsers()
 	}
 	return t.all
 }
 
 type shareTree struct {
-	all   []*Share
-	users uint32
+	all       []*Share // in tree order
+	users     uint32
+	lookahead uint32 // seconds
+}
+
+// newShareTree returns the shares of all associations with their usage, but without ratios or ranks.
+func newShareTree(reg *Registry, used UsageSource, inUse InUseSource, lookahead uint32) *shareTree {
+	t := &shareTree{lookahead: lookahead}
+	for _, a := range reg.Assocs {
+		if a.User != "" {
+			t.users++
+		}
+	}
+	if root := reg.Assoc(RootAccount, "", ""); root != nil {
+		t.build(root, nil, 0, reg.Tree(), used)
+	}
+	if lookahead > 0 {
+		t.chargeRunningJobs(inUse)
+	}
+	return t
 }
 
 // build creates the shares of an association and its subtree, and sums their usage.
 func (t *shareTree) build(a *Association, parent *Share, depth int, children map[string][]*Association, used UsageSource) *Share {
-	s := &Share{Assoc: a, Depth: depth, Users: t.users, parent: parent}
+	s := &Share{Assoc: a, Depth: depth, Users: t.users, parent: parent, position: len(t.all)}
 	t.all = append(t.all, s)
 	if a.User != "" {
 		s.Usage = *used.Usage(a.Account, a.User, a.Partition, "")
+		s.charged = s.Usage.Raw
 		return s
 	}
 	next := s
@@ -92,12 +110,14 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 	}
 	for _, c := range children[a.Account] {
 		child := t.build(c, next, depth+1, children, used)
+		child.account = s
 		next.children = append(next.children, child)
 		if c.Shares != SharesOfParent {
 			next.childShares += int64(c.Shares)
 		}
 		s.Usage.Add(&child.Usage)
 	}
+	s.charged = s.Usage.Raw
 	return s
 }
 
@@ -106,7 +126,7 @@ func (t *shareTree) normalize(top *Share) {
 	top.NormShares = new(big.Rat)
 	top.EffectiveUsage = big.NewRat(1, 1)
 	top.NormUsage = new(big.Rat)
-	all := top.Usage.Raw.rat()
+	all := top.charged.rat()
 	for _, s := range t.all[1:] {
 		s.NormShares = new(big.Rat)
 		switch {
@@ -115,8 +135,8 @@ func (t *shareTree) normalize(top *Share) {
 		case s.parent.childShares > 0:
 			s.NormShares.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
 		}
-		s.NormUsage = divOrZero(s.Usage.Raw.rat(), all)
-		s.EffectiveUsage = divOrZero(s.Usage.Raw.rat(), s.parent.Usage.Raw.rat())
+		s.NormUsage = divOrZero(s.charged.rat(), all)
+		s.EffectiveUsage = divOrZero(s.charged.rat(), s.parent.charged.rat())
 	}
 }
 
@@ -135,9 +155,8 @@ func divOrZero(a, b *big.Rat) *big.Rat {
 	return new(big.Rat).Quo(a, b)
 }
 
-// rankFairTree ranks the users: siblings by LevelFS, and the whole subtree of one account before
-// that of the next.
-func (t *shareTree) rankFairTree(top *Share) {
+// computeLevelFS sets LevelFS from the normalized shares and usage.
+func (t *shareTree) computeLevelFS(top *Share) {
 	for _, s := range t.all[1:] {
 		if s.Assoc.Shares != SharesOfParent && s.NormShares.Sign() == 0 {
 			s.LevelFS = new(big.Rat)
@@ -146,8 +165,13 @@ func (t *shareTree) rankFairTree(top *Share) {
 		}
 	}
 	top.LevelFS = new(big.Rat)
+}
+
+// rankUsers ranks the users by Fair Tree: siblings by LevelFS, and the whole subtree of one account
+// before that of the next.
+func (t *shareTree) rankUsers() {
 	r := &ranking{rank: t.users, next: t.users}
-	r.rankSiblings(top.children, false)
+	r.rankSiblings(t.all[0].children, false)
 }
 
 // ranking assigns descending ranks. Tied users share a rank, and the next user gets the rank that
@@ -161,9 +185,8 @@ type ranking struct{ rank, next uint32 }
 // Slurm 26.05 actually ranks one account after the other, and so does this code, to produce the
 // same numbers.
 func (r *ranking) rankSiblings(list []*Share, tied bool) {
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b *Share) int {
-		return cmp.Or(compareLevelFS(b, a), accountsLast(a)-accountsLast(b))
+	slices.SortFunc(list, func(a, b *Share) int {
+		return cmp.Or(compareLevelFS(b, a), accountsLast(a)-accountsLast(b), a.position-b.position)
 	})
 	for i, s := range list {
 		if i > 0 {
@@ -200,26 +223,39 @@ func newFraction(a, b uint64) Fraction {
 	return Fraction(q)
 }
 
-// compareLevelFS orders shares by LevelFS, treating users with Fairshare=parent as having no
+// compareLevelFS orders siblings by LevelFS, treating users with Fairshare=parent as having no
 // usage. The position of an account with Fairshare=parent is irrelevant, because its children are
 // ranked with those of its parent.
 func compareLevelFS(a, b *Share) int {
 	x := a.levelClass()
 	y := b.levelClass()
-	if x != y || x != 0 {
-		return x - y
+	if x != y || x != levelFinite {
+		return int(x - y)
 	}
-	return a.LevelFS.Cmp(b.LevelFS)
+	// Siblings are normalized by the same totals, so shares/usage decides.
+	return b.charged.Mul(uint64(a.Assoc.Shares)).Compare(a.charged.Mul(uint64(b.Assoc.Shares)))
 }
 
-func (s *Share) levelClass() int {
+// levelClass is the range of a LevelFS.
+type levelClass int
+
+const (
+	levelZero levelClass = iota
+	levelFinite
+	levelOfParent // an account with Fairshare=parent
+	levelInfinite
+)
+
+func (s *Share) levelClass() levelClass {
 	switch {
-	case s.LevelFS != nil:
-		return 0
+	case s.Assoc.Shares == 0:
+		return levelZero
 	case s.Assoc.Shares == SharesOfParent && s.Assoc.User == "":
-		return 1
+		return levelOfParent
+	case s.Assoc.Shares == SharesOfParent || s.charged.IsZero():
+		return levelInfinite
 	}
-	return 2
+	return levelFinite
 }
 
 // computeClassic applies the classic formula: factor = 2^(-EffectiveUsage / NormShares / damp).

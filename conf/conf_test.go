@@ -440,3 +440,44 @@ func TestParseAccepted_ToleratesInvalidValues(t *testing.T) {
 		t.Errorf("no difference: %v", err)
 	}
 }
+
+func TestInit_BillsGPUs(t *testing.T) {
+	for _, tc := range []struct {
+		name   string
+		gres   []string
+		expect bool
+		want   string
+	}{
+		{name: "CPUs per GPU", gres: []string{"gpu:h100:6", "gpu:a100:2", "nic:4"}, want: "CPU=1.0,GRES/gpu=4.0"},
+		{name: "more GPUs than CPUs", gres: []string{"gpu:64"}, want: "CPU=1.0,GRES/gpu=1.0"},
+		{name: "GPUs to be added", expect: true, want: "CPU=1.0,GRES/gpu=8.0"},
+		{name: "no GPUs"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var b strings.Builder
+			err := Init(&b, Starter{
+				Controllers: []Daemon{{Name: "c1"}},
+				Nodes:       []StarterNodes{{Names: "n1", Cores: 32, MemoryMB: 1000, GRES: tc.gres}},
+				ExpectGPUs:  tc.expect,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := partition.FormatBillingWeights(parse(t, b.String()).Cluster.Partitions[0].Billing); got != tc.want {
+				t.Errorf("billing weights = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestFairShareLookahead(t *testing.T) {
+	const setting = minimalConfig + "[priority]\nfair_share_lookahead = \"1h\"\n"
+	if got := parse(t, setting+"fair_share = 1\n").Cluster.Policy.Priority.Lookahead; got != 3600 {
+		t.Errorf("Lookahead = %d, want 3600", got)
+	}
+	for _, rest := range []string{"", "fair_share = 1\nmultifactor = false\n", "fair_share = 1\nfair_share_rule = \"classic\"\n"} {
+		if _, err := Parse("cluster.toml", []byte(setting+rest)); err == nil || !strings.Contains(err.Error(), "fair_share_lookahead requires") {
+			t.Errorf("with %q: error = %v, want one about fair_share_lookahead", rest, err)
+		}
+	}
+}

@@ -1,12 +1,14 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"strings"
 
+	"muster/gres"
 	"muster/internal/hostlist"
 )
 
@@ -17,6 +19,9 @@ type Starter struct {
 	Controllers []Daemon
 	Nodes       []StarterNodes // at least one
 	Order       string         // value of [policy] order; "" omits the key
+	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, for a file to which an
+	// administrator will add them.
+	ExpectGPUs bool
 	// Administrators lists the users with administrator rights besides root.
 	Administrators []string
 }
@@ -39,9 +44,20 @@ func (n StarterNodes) cpus() uint64 {
 	return uint64(max(n.Sockets, 1)) * uint64(max(n.Cores, 1)) * uint64(max(n.Threads, 1))
 }
 
-// Init writes a commented starter cluster file to w. The file sets a default memory per CPU and
-// does not propagate the MEMLOCK limit; its comments explain why. Init returns an error, and
-// writes nothing, if the result does not pass Parse.
+// gpus returns the number of GPUs of each node. It skips invalid GRES, which Parse reports.
+func (n StarterNodes) gpus() uint64 {
+	var count uint64
+	for _, text := range n.GRES {
+		if spec, err := gres.ParseSpec(text); err == nil {
+			count += spec.Count("gpu")
+		}
+	}
+	return count
+}
+
+// Init writes a commented starter cluster file to w. The file sets a default memory per CPU, bills
+// GPUs and does not propagate the MEMLOCK limit; its comments explain why. Init returns an error,
+// and writes nothing, if the result does not pass Parse.
 func Init(w io.Writer, s Starter) error {
 	var b strings.Builder
 	b.WriteString("# Muster cluster configuration. See docs/reference/cluster-toml.md for all keys.\n" +
@@ -55,6 +71,7 @@ func Init(w io.Writer, s Starter) error {
 		writeNodes(&b, n)
 	}
 	b.WriteString("\n[[partition]]\nname = \"main\"\nnodes = \"ALL\"\ndefault = true\n")
+	writeBillingWeights(&b, s)
 	writePolicy(&b, s.Nodes, s.Order, s.Administrators)
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
@@ -97,6 +114,27 @@ func writeNodes(b *strings.Builder, n StarterNodes) {
 		}
 		writeString(b, kind, n.Devices[kind])
 	}
+}
+
+// defaultCPUsPerGPU is the billing weight of a GPU while the GPU nodes are unknown. It suits a node
+// with 64 CPUs and 8 GPUs.
+const defaultCPUsPerGPU = 8
+
+// writeBillingWeights bills a GPU like the CPUs that come with it, on the node type that has most.
+func writeBillingWeights(b *strings.Builder, s Starter) {
+	var weight uint64
+	for _, n := range s.Nodes {
+		if gpus := n.gpus(); gpus > 0 {
+			weight = max(weight, (n.cpus()+gpus-1)/gpus)
+		}
+	}
+	if weight == 0 && !s.ExpectGPUs {
+		return
+	}
+	fmt.Fprintf(b, `# What jobs are charged for in fair share. Without weights only CPUs count, and
+# GPUs are free. Weigh a GPU like the number of CPUs per GPU of your GPU nodes.
+tres_billing_weights = ["cpu=1", "gres/gpu=%d"]
+`, cmp.Or(weight, defaultCPUsPerGPU))
 }
 
 func writePolicy(b *strings.Builder, nodes []StarterNodes, order string, admins []string) {

@@ -59,6 +59,9 @@ type Job struct {
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
 	// partition is below Priority. It is nil if the priority is the same in all of them.
 	PriorityOffsets []uint32 `wire:"30"`
+	// FairSharePoints is the part of a computed Priority that comes from fair share. It is set only
+	// with a fair-share lookahead, under which the scheduler replaces it with the current value.
+	FairSharePoints uint32 `wire:"70"`
 	// Imported is set if the record was imported from another workload manager.
 	Imported bool `wire:"27"`
 	// Notice is the latest message sent to the running attempt, or nil.

@@ -188,6 +188,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Ints(coder, 30, &j.PriorityOffsets)
 	wire.Uint(coder, 40, &j.StepBytes)
 	wire.Uint(coder, 41, &j.NodeFaults)
+	wire.Uint(coder, 70, &j.FairSharePoints)
 	wire.Pointer(coder, 75, &j.EndedAttempt)
 	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)

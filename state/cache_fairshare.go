@@ -15,6 +15,7 @@ import (
 type fairShareCache struct {
 	registry *accounting.Registry
 	usage    *btree.BTreeG[*usageRow]
+	inUse    *btree.BTreeG[*inUseRow] // nil without a lookahead
 	priority *partition.Priority
 
 	once    sync.Once
@@ -23,7 +24,11 @@ type fairShareCache struct {
 
 // invalidateFairShares replaces the cache with an empty one based on the current state.
 func (t *tables) invalidateFairShares() {
-	t.work.fairShares = &fairShareCache{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
+	cache := &fairShareCache{registry: t.work.registry, usage: t.work.usage.Copy(), priority: &t.work.cluster.Policy.Priority}
+	if cache.priority.Lookahead > 0 {
+		cache.inUse = t.work.inUse.Copy()
+	}
+	t.work.fairShares = cache
 }
 
 // FairShare returns the fair-share factor of a user association as of the last DecayUsage. a must
@@ -44,7 +49,8 @@ func (s *Snapshot) FairShares() interface {
 func (s *fairShareCache) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}
-		for _, share := range accounting.ComputeShares(s.registry, &Snapshot{usage: s.usage}, s.priority) {
+		source := &Snapshot{usage: s.usage, inUse: s.inUse}
+		for _, share := range accounting.ComputeShares(s.registry, source, source, s.priority) {
 			s.factors[share.Assoc] = share.Factor
 		}
 	})

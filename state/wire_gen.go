@@ -149,6 +149,7 @@ func (j *JobPriority) Code(coder *wire.Coder) {
 	coder.Bool(3, &j.SetNice)
 	wire.Int(coder, 4, &j.Nice)
 	wire.Ints(coder, 5, &j.Offsets)
+	wire.Uint(coder, 70, &j.FairSharePoints)
 }
 
 // Code implements wire.Message.
@@ -193,6 +194,7 @@ func (n *NewJob) Code(coder *wire.Coder) {
 	coder.Bool(12, &n.AnyDep)
 	coder.Bool(14, &n.FixedPriority)
 	wire.Ints(coder, 15, &n.PriorityOffsets)
+	wire.Uint(coder, 70, &n.FairSharePoints)
 }
 
 // Code implements wire.Message.

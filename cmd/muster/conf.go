@@ -24,13 +24,14 @@ func confCommand() *cli.Command {
 			{
 				Name:      "init",
 				Usage:     "write a commented starter cluster.toml",
-				UsageText: "muster conf init [--name NAME] [--controllers c[1-3]] [--nodes n[1-4]] [--cpus N] [--mem MB] [FILE]",
+				UsageText: "muster conf init [--name NAME] [--controllers c[1-3]] [--nodes n[1-4]] [--cpus N] [--mem MB] [--gres gpu:h100:8] [FILE]",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "name", Value: "cluster", Usage: "cluster `NAME`"},
 					&cli.StringFlag{Name: "controllers", Usage: "controller names as a `HOSTLIST` (default: this host)"},
 					&cli.StringFlag{Name: "nodes", Usage: "node names as a `HOSTLIST` (default: this host)"},
 					&cli.IntFlag{Name: "cpus", Value: runtime.NumCPU(), Usage: "`N` CPUs per node"},
 					&cli.Uint64Flag{Name: "mem", Value: hostMemory(), Usage: "memory per node, in `MB`"},
+					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:h100:8"},
 				},
 				Action: confInit,
 			},
@@ -101,7 +102,8 @@ func confInit(c *cli.Context) error {
 	err = conf.Init(out, conf.Starter{
 		Name: c.String("name"), TimeZone: conf.HostZone(), Order: partition.OrderBalanced,
 		Controllers: controllers,
-		Nodes:       []conf.StarterNodes{{Names: nodes, Cores: uint32(c.Int("cpus")), MemoryMB: c.Uint64("mem")}},
+		Nodes:       []conf.StarterNodes{{Names: nodes, Cores: uint32(c.Int("cpus")), MemoryMB: c.Uint64("mem"), GRES: c.StringSlice("gres")}},
+		ExpectGPUs:  true,
 	})
 	if out != os.Stdout {
 		err = errors.Join(err, out.Close())

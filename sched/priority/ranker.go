@@ -30,15 +30,16 @@ type Ranker struct {
 
 // Rank is a job's priority together with its components.
 type Rank struct {
-	Factors  Factors
-	TRES     []TRESTerm
-	Priority uint32
-	Offsets  []uint32 // see job.Job.PriorityOffsets
+	Factors         Factors
+	TRES            []TRESTerm
+	Priority        uint32
+	Offsets         []uint32 // see job.Job.PriorityOffsets
+	FairSharePoints uint32   // see job.Job.FairSharePoints
 }
 
 // Differs reports whether the job's stored priorities differ from the rank.
 func (k *Rank) Differs(j *job.Job) bool {
-	return k.Priority != j.Priority || !slices.Equal(k.Offsets, j.PriorityOffsets)
+	return k.Priority != j.Priority || k.FairSharePoints != j.FairSharePoints || !slices.Equal(k.Offsets, j.PriorityOffsets)
 }
 
 // New returns a Ranker for a cluster with the given weights, partitions, total CPUs and accounts.
@@ -90,7 +91,11 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	m.MaxPart = r.maxPart
 	f := ComputeFactors(&m, r.Weights)
 	tres := r.tresTerms(j, part)
-	return Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
+	rank := Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
+	if r.Weights.Lookahead > 0 {
+		rank.FairSharePoints = fairSharePoints(f.FairShare, r.Weights)
+	}
+	return rank
 }
 
 func firstPartition(j *job.Job) string {
@@ -100,15 +105,15 @@ func firstPartition(j *job.Job) string {
 	return j.Request.Partitions[0]
 }
 
-// association returns the association of the first of the job's partitions that has one, or nil.
+// Association returns the association of the first of the job's partitions that has one, or nil.
 // As in Slurm, it applies to all of the job's partitions.
-func (r *Ranker) association(j *job.Job) *accounting.Association {
+func Association(registry *accounting.Registry, j *job.Job) *accounting.Association {
 	for _, part := range j.Request.Partitions {
-		if a := r.Registry.AssocForJob(j.Account, j.User(), part); a != nil {
+		if a := registry.AssocForJob(j.Account, j.User(), part); a != nil {
 			return a
 		}
 	}
-	return r.Registry.AssocForJob(j.Account, j.User(), "")
+	return registry.AssocForJob(j.Account, j.User(), "")
 }
 
 // inputs returns the partition-independent inputs of a job. A job without an association has a
@@ -120,10 +125,9 @@ func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
 	if q := r.Registry.LookupQOS(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)
 	}
-	if own := r.association(j); own != nil {
+	if own := Association(r.Registry, j); own != nil {
 		if r.Weights.FairShare > 0 {
-			hi, lo := bits.Mul64(uint64(r.Fair.FairShare(own)), One)
-			m.FairShare, _ = bits.Div64(hi, lo, uint64(accounting.One))
+			m.FairShare = toFactor(r.Fair.FairShare(own))
 		}
 		for a := own; a != nil; a = r.Registry.ParentAssoc(a) {
 			if n, ok := a.Priority.Get(); ok {
@@ -133,6 +137,18 @@ func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
 		}
 	}
 	return m
+}
+
+// toFactor converts a fair-share factor to this package's fixed-point unit.
+func toFactor(f accounting.Fraction) uint64 {
+	hi, lo := bits.Mul64(uint64(f), One)
+	factor, _ := bits.Div64(hi, lo, uint64(accounting.One))
+	return factor
+}
+
+// fairSharePoints returns the whole priority points that a fair-share factor is worth.
+func fairSharePoints(factor uint64, weights *partition.Priority) uint32 {
+	return uint32(wholePoints(weigh(factor, weights.FairShare)))
 }
 
 // Breakdown returns a job's stored priority in one partition, with the factors as of time at, for

@@ -23,7 +23,7 @@ func (t *tableBuilder) assocMgr(now job.Time, vis service.Visibility) {
 		t.addRow("users", "", u.Name, "", fmt.Sprintf("UserName=%s() DefAccount=%s DefWckey=%s AdminLevel=%s", u.Name, u.DefaultAccount, u.DefaultWCKey, u.Admin))
 	}
 	m := &assocMgrFormatter{snap: t.snap, registry: t.registry, cluster: t.cluster, names: trackedTRES(t.snap), now: now, visibility: vis}
-	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(t.registry, t.snap, t.snap, &t.snap.Cluster().Policy.Priority) {
 		t.addRow(append([]string{"assoc", s.Assoc.Account, s.Assoc.User, ""}, m.assocRecord(s)...)...)
 	}
 	for _, q := range t.registry.QOS {

@@ -17,7 +17,7 @@ func (t *tableBuilder) shares() {
 	balances := t.quotaBalances()
 	names := trackedTRES(t.snap)
 	left := t.remainingUsage()
-	for _, s := range accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority) {
+	for _, s := range accounting.ComputeShares(t.registry, t.snap, t.snap, &t.snap.Cluster().Policy.Priority) {
 		a := s.Assoc
 		raw := formatShares(a)
 		factor := ""
