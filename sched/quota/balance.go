@@ -45,6 +45,9 @@ func (t *Tree) Balance(accountName, tres string) Balance {
 func (t *Tree) Balances(tres string, capacity uint64) map[string]Balance {
 	all := make(map[string]Balance, len(t.accounts))
 	root := t.Balance(t.root.name, tres)
+	if t.root.pools[tres] == nil {
+		root.Borrowed = 0 // the cluster has no one to borrow from
+	}
 	all[t.root.name] = root
 	t.addChildBalances(all, t.root, max(capacity, root.Guaranteed))
 	return all

@@ -80,7 +80,7 @@ func TestBalances(t *testing.T) {
 		{"lent in proportion", flat, []string{"c gres/gpu=20"},
 			map[string]figures{"a": {16, 0, 0, 8}, "b": {8, 0, 0, 4}, "c": {0, 20, 20, 0}}},
 		{"full cluster", flat, []string{"a gres/gpu=4", "b gres/gpu=28"},
-			map[string]figures{"a": {16, 4, 0, 12}, "b": {8, 28, 20, 0}, "root": {24, 32, 8, 0}}},
+			map[string]figures{"a": {16, 4, 0, 12}, "b": {8, 28, 20, 0}, "root": {24, 32, 0, 0}}},
 		{"siblings lend first", nested, []string{"a gres/gpu=12"},
 			map[string]figures{"a": {8, 12, 4, 0}, "b": {8, 0, 0, 4}, "p": {16, 12, 0, 0}, "q": {16, 0, 0, 0}}},
 		{"then cousins", nested, []string{"a gres/gpu=20"},
