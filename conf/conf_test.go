@@ -99,21 +99,13 @@ func TestLoad_FullFile(t *testing.T) {
 }
 
 func TestOrder(t *testing.T) {
-	var manyTimes string
-	for i := range 101 {
-		manyTimes += fmt.Sprintf("\"%ds\", ", i+1)
-	}
 	for _, c := range []struct {
 		text, order, problem string
-		classes              []uint32
 	}{
-		{"", "slurm", "", nil},
-		{"order = \"balanced\"", "balanced", "", nil},
-		{"order = \"balanced\"\norder_classes = [\"90s\", \"10m\"]", "balanced", "", []uint32{90, 600}},
-		{"order = \"fair\"", "", "order", nil},
-		{"order_classes = [\"10m\", \"90s\"]", "", "each longer than the one before", nil},
-		{"order_classes = [\"soon\"]", "", "want times such as", nil},
-		{"order_classes = [" + manyTimes + "]", "", "101 times, want 100 at most", nil},
+		{"", "slurm", ""},
+		{`order = "balanced"`, "balanced", ""},
+		{`order = "fair"`, "", "order"},
+		{`order_classes = ["90s", "10m"]`, "", "order_classes is no longer supported: the balanced order has no classes; remove the key"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
@@ -121,7 +113,7 @@ func TestOrder(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.problem) {
 				t.Errorf("%q: error %v, want %q", c.text, err, c.problem)
 			}
-		case err != nil || f.Cluster.Policy.Order != c.order || !reflect.DeepEqual(f.Cluster.Policy.OrderClasses, c.classes):
+		case err != nil || f.Cluster.Policy.Order != c.order:
 			t.Errorf("%q: %v, %+v", c.text, err, f)
 		}
 	}

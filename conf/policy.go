@@ -40,7 +40,6 @@ func (b *builder) buildPolicy() {
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
 		SignalChildren:    b.schema.Policy.SignalChildren,
-		OrderClasses:      b.orderClasses(p.OrderClasses),
 		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
@@ -151,23 +150,6 @@ func (b *builder) mailDomain(name string) string {
 		b.fail("policy.mail_domain", "mail_domain: %s: want a name such as example.org", describe(name))
 	}
 	return name
-}
-
-// orderClasses parses the class bounds of the balanced order, in seconds.
-func (b *builder) orderClasses(list []string) []uint32 {
-	var out []uint32
-	for _, text := range list {
-		var s seconds
-		if err := s.set(text); err != nil || len(out) > 0 && uint32(s) <= out[len(out)-1] {
-			b.fail("policy.order_classes", "order_classes: %s: want times such as \"2m\", each longer than the one before", text)
-			continue
-		}
-		out = append(out, uint32(s))
-	}
-	if len(out) > partition.MaxOrderClasses {
-		b.fail("policy.order_classes", "order_classes: %d times, want %d at most", len(out), partition.MaxOrderClasses)
-	}
-	return out
 }
 
 // eachOneOf applies oneOf to every value.

@@ -244,8 +244,7 @@ type policyTable struct {
 	Currency          string    `toml:"currency" doc:"Currency of the prices, as shown in reports."`
 	MailProg          string    `toml:"mail_prog" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
 	MailDomain        string    `toml:"mail_domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
-	Order             string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (short jobs first, but a pending job can be overtaken only for one to eight times its time limit). See docs/admin/simulator.md for measurements."`
-	OrderClasses      []string  `toml:"order_classes" doc:"Ascending upper bounds of the job length classes in the balanced order, such as [\"2m\", \"45m\"], for jobs that request all CPUs of their partition. The defaults were chosen by simulation."`
+	Order             string    `toml:"order" default:"slurm" doc:"Order of jobs with equal priority: slurm (by submit time) or balanced (by time waited, with a head start for jobs whose time limit is an hour or less; the shorter and smaller the job, the larger its head start). See docs/admin/simulator.md for the rule and measurements."`
 	ConfigOverrides   bool      `toml:"config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
 	SchedInterval     millis    `toml:"sched_interval" default:"1s" doc:"Maximum interval between scheduling cycles. A cycle also runs whenever the state changes." unimplemented:"periodic scheduling"`
 }

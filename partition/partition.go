@@ -5,10 +5,6 @@ import "muster/job"
 // MaxPartitions is the maximum number of partitions. The scheduler indexes them with 16 bits.
 const MaxPartitions = 10_000
 
-// MaxOrderClasses is the maximum length of Policy.OrderClasses. The scheduler indexes the classes
-// with 8 bits.
-const MaxOrderClasses = 100
-
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).
 type Partition struct {
