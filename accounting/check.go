@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -185,7 +186,7 @@ func (c *limitCheck) checkMaxWall(l *Level) Refusal {
 	if !ok || c.req.Wall == 0 || withinLimit {
 		return Refusal{}
 	}
-	return Refusal{l.pickReason(job.ReasonQOSMaxWallDurationPerJobLimit, job.ReasonAssocMaxWallDurationPerJobLimit), fmt.Sprintf("%s: MaxWall is %d minutes", l, n)}
+	return Refusal{l.pickReason(job.ReasonQOSMaxWallDurationPerJobLimit, job.ReasonAssocMaxWallDurationPerJobLimit), fmt.Sprintf("%s: MaxWall is %s", l, english.Minutes(n))}
 }
 
 // checkTRES checks that the resources in use plus the request stay within limits.
@@ -195,7 +196,12 @@ func (c *limitCheck) checkTRES(l *Level, limits TRESList, useFor func(*Level) In
 	}
 	use := useFor(l)
 	for _, a := range limits {
-		if held, want := use.Get(a.Name), c.req.Want.Get(a.Name); want > 0 && held+want > a.Count {
+		held := use.Get(a.Name)
+		want := c.req.Want.Get(a.Name)
+		if want > a.Count {
+			return Refusal{resourceReasons(a.Name)[kind], fmt.Sprintf("%s: %s is limited to %d, but the job requests %d", l, a.Name, a.Count, want)}
+		}
+		if want > 0 && held+want > a.Count {
 			return limitReached(resourceReasons(a.Name)[kind], l.String(), a.Name, a.Count, held)
 		}
 	}

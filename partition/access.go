@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -88,7 +89,7 @@ func formatMinutes(m job.Minutes) string {
 	if m == job.Unlimited {
 		return "unlimited time"
 	}
-	return fmt.Sprintf("%d minutes", m)
+	return english.Minutes(m)
 }
 
 // RestrictsAccess reports whether the result of CheckAccess depends on the requester.

@@ -1,0 +1,57 @@
+// Package english formats counts, lists, durations and sizes for messages to users.
+package english
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Integer is the constraint for the numbers that this package formats.
+type Integer interface {
+	~int | ~int64 | ~uint16 | ~uint32 | ~uint64
+}
+
+// Count returns n followed by a noun with a regular plural: "1 node", "2 nodes".
+func Count[T Integer](n T, noun string) string {
+	return fmt.Sprintf("%d %s", n, Choose(n, noun, noun+"s"))
+}
+
+// Choose returns singular if n is 1, and plural otherwise.
+func Choose[T Integer](n T, singular, plural string) string {
+	if n == 1 {
+		return singular
+	}
+	return plural
+}
+
+// List joins items as in "a, b and c".
+func List(items []string) string {
+	if len(items) < 2 {
+		return strings.Join(items, "")
+	}
+	last := len(items) - 1
+	return strings.Join(items[:last], ", ") + " and " + items[last]
+}
+
+// Minutes returns a non-negative duration exactly, as in "2 days 3 hours 5 minutes".
+func Minutes[T Integer](minutes T) string {
+	var parts []string
+	if days := minutes / (24 * 60); days > 0 {
+		parts = append(parts, Count(days, "day"))
+	}
+	if hours := minutes / 60 % 24; hours > 0 {
+		parts = append(parts, Count(hours, "hour"))
+	}
+	if rest := minutes % 60; rest > 0 || minutes == 0 {
+		parts = append(parts, Count(rest, "minute"))
+	}
+	return strings.Join(parts, " ")
+}
+
+// Megabytes returns a size exactly and in the syntax of --mem, as in "64G" or "1500M".
+func Megabytes[T Integer](mb T) string {
+	if mb > 0 && mb%1024 == 0 {
+		return fmt.Sprintf("%dG", mb/1024)
+	}
+	return fmt.Sprintf("%dM", mb)
+}
