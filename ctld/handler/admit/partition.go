@@ -227,7 +227,7 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	case max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs) > cpus:
 		text = "CPU count per node can not be satisfied\n" + text
 	}
-	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts))}
+	return &api.Error{Kind: api.ErrInvalid, Text: text, Hint: cmp.Or(sliceHint(need, hosts), oneTypeHint(need, hosts), gresHint(need, hosts))}
 }
 
 // sliceHint returns a hint if a job that names no GPU type would fit only on MIG slices, which
