@@ -143,6 +143,7 @@ func (b *benchmark) fillQueue(ctx context.Context) error {
 	if err := b.submitMany(ctx, probeNodes+probeBacklog, true); err != nil {
 		return fmt.Errorf("submit probe jobs: %w", err)
 	}
+	lastSubmit := time.Now()
 	for {
 		pending, err := b.cluster.pendingJobs()
 		if err != nil {
@@ -152,7 +153,8 @@ func (b *benchmark) fillQueue(ctx context.Context) error {
 		switch missing := b.settings.pending - len(pending); {
 		case missing > 0:
 			err = b.submitMany(ctx, missing, false)
-		case time.Since(lastLaunch) < quietPeriod:
+			lastSubmit = time.Now()
+		case min(time.Since(lastLaunch), time.Since(lastSubmit)) < quietPeriod:
 			err = sleep(ctx, quietPeriod)
 		default:
 			fmt.Printf("%d jobs running and %d pending after %.0f s\n", running, len(pending), time.Since(begin).Seconds())
