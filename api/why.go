@@ -9,15 +9,27 @@ type WhyRequest struct {
 
 // WhyReply is the scheduler's explanation for a pending job. Unknown times are 0.
 type WhyReply struct {
-	Job         string          `wire:"1"` // job ID as squeue prints it
-	State       job.State       `wire:"2"`
-	Reasons     []WhyReason     `wire:"3"` // the decisive reason comes first
-	Ahead       uint32          `wire:"4"` // number of jobs ahead in the queue
+	Job     string      `wire:"1"` // job ID as squeue prints it
+	State   job.State   `wire:"2"`
+	Reasons []WhyReason `wire:"3"` // the decisive reason comes first
+	Ahead   uint32      `wire:"4"` // number of jobs ahead in the queue
+	// Planned is the start that squeue shows. It assumes that all jobs use their full time limits,
+	// so it is the latest start unless the job is overtaken in the queue.
 	Planned     job.Time        `wire:"5"`
 	Nodes       string          `wire:"6"` // hostlist of the planned nodes
-	Blockers    []WhyBlocker    `wire:"7"` // jobs ahead that take nodes this job could use
+	Blockers    []WhyBlocker    `wire:"7"` // jobs whose end it waits for, by end time
 	Suggestions []WhySuggestion `wire:"8"` // changes that would each let the job start sooner
 	Zone        string          `wire:"9"` // the cluster's IANA time zone
+	Now         job.Time        `wire:"10"`
+	// NotBefore is the begin time of a job without a planned start, or the start of its advance
+	// reservation. squeue shows it in place of a planned start.
+	NotBefore    job.Time `wire:"11"`
+	Unplanned    string   `wire:"12"` // why the job has no planned start, if the reasons do not say
+	Never        bool     `wire:"13"` // it cannot start unless its request or the configuration changes
+	MoreBlockers uint32   `wire:"14"` // blockers that are not listed: too many, or private
+	// Preemption is set if the previous attempt was preempted. By is 0 if that job is private.
+	Preemption *job.Preemption `wire:"15"`
+	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
 }
 
 // WhyReason is one constraint that keeps a job pending.
@@ -26,11 +38,15 @@ type WhyReason struct {
 	Detail string     `wire:"2"`
 }
 
-// WhyBlocker is a job that is scheduled first on some of the nodes that the pending job could use.
+// WhyBlocker is a running job, or a pending job ahead in the queue, that has resources which the
+// explained job needs. Fields 1 and 3 are reserved.
 type WhyBlocker struct {
-	Job   job.ID   `wire:"1"`
-	Start job.Time `wire:"2"`
-	Nodes uint32   `wire:"3"`
+	Start   job.Time `wire:"2"` // planned start of a pending job
+	Job     string   `wire:"4"` // job ID as squeue prints it
+	Running bool     `wire:"5"`
+	Nodes   string   `wire:"6"` // hostlist
+	End     job.Time `wire:"7"` // when it reaches its time limit
+	Holds   string   `wire:"8"` // its share of a limit or of licenses, such as "8 GPUs of the limit"
 }
 
 // WhySuggestion is a change to a job's request and the start time that it would give.

@@ -1402,9 +1402,12 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (w *WhyBlocker) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &w.Job)
 	wire.Int(coder, 2, &w.Start)
-	wire.Uint(coder, 3, &w.Nodes)
+	coder.String(4, &w.Job)
+	coder.Bool(5, &w.Running)
+	coder.String(6, &w.Nodes)
+	wire.Int(coder, 7, &w.End)
+	coder.String(8, &w.Holds)
 }
 
 // Code implements wire.Message.
@@ -1424,6 +1427,13 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &w.Blockers)
 	wire.Slice(coder, 8, &w.Suggestions)
 	coder.String(9, &w.Zone)
+	wire.Int(coder, 10, &w.Now)
+	wire.Int(coder, 11, &w.NotBefore)
+	coder.String(12, &w.Unplanned)
+	coder.Bool(13, &w.Never)
+	wire.Uint(coder, 14, &w.MoreBlockers)
+	wire.Pointer(coder, 15, &w.Preemption)
+	coder.String(16, &w.Postponed)
 }
 
 // Code implements wire.Message.

@@ -24,10 +24,6 @@ const (
 	queueTimeout     = 250 * time.Millisecond // maximum wait for a running forecast
 )
 
-// maxExplainSteps bounds the scheduling work for one explanation. A job far back in
-// a long queue is then explained against only some of the jobs ahead of it.
-const maxExplainSteps = 20_000_000
-
 // State provides the controller's latest snapshot and state time.
 type State struct {
 	Snapshot func() *state.Snapshot
@@ -91,6 +87,6 @@ func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*sched.Explanation
 	if err := ctx.Err(); err != nil { // the caller gave up while waiting for the lock
 		return nil, false, err
 	}
-	explanation, ok := feed.New().Update(f.state.Snapshot()).Explain(f.state.Now(), sched.Budget{Steps: maxExplainSteps}, id)
+	explanation, ok := feed.New().Update(f.state.Snapshot()).Explain(f.state.Now(), sched.Budget{Steps: maxForecastSteps}, id)
 	return explanation, ok, nil
 }

@@ -60,6 +60,7 @@ func newStatusPage(cfg Config) *statusPage {
 			}
 		}
 	}
+	p.headers = append(p.headers, "PLANNED START")
 	return p
 }
 
@@ -206,9 +207,22 @@ func (p *statusPage) addJobs(data *pageData, fc *format.Context, jobs []api.JobR
 		for k, f := range p.columns {
 			row[k] = string(f.Text(nil, fc, &jobs[i]))
 		}
-		data.Rows = append(data.Rows, row)
+		data.Rows = append(data.Rows, append(row, plannedStart(fc, &jobs[i])))
 	}
 	data.Omitted = len(jobs) - len(data.Rows)
+}
+
+// plannedStart returns the start that squeue --start shows for a pending job, and says whether it
+// is the latest or the earliest possible.
+func plannedStart(fc *format.Context, r *api.JobRecord) string {
+	if r.State != job.Pending || r.Times.Planned == 0 {
+		return ""
+	}
+	date := string(fc.Times.Append(nil, r.Times.Planned, ""))
+	if r.SchedNodes == "" {
+		return "not before " + date
+	}
+	return date + " at the latest"
 }
 
 // partitionRows sums the CPUs and GPUs of each partition's nodes.

@@ -7,41 +7,140 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/english"
 	"muster/job"
 )
 
 // Format returns the explanation for a job, with times in the cluster's time zone.
 func Format(r *api.WhyReply) string {
+	if r.State != job.Pending {
+		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
+	}
 	zone, err := time.LoadLocation(r.Zone)
 	if err != nil {
 		zone = time.UTC
 	}
-	at := func(t job.Time) string { return t.Std().In(zone).Format("2006-01-02T15:04:05") }
-	var text strings.Builder
-	if r.State != job.Pending {
-		fmt.Fprintf(&text, "Job %s is not pending; its state is %s.\n", r.Job, r.State)
-		return text.String()
-	}
-	fmt.Fprintf(&text, "Job %s is pending. Jobs ahead of it in the queue: %d.\n", r.Job, r.Ahead)
+	p := &printer{zone: zone, now: r.Now}
+	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
 	for _, w := range r.Reasons {
-		fmt.Fprintf(&text, "  %s: %s\n", w.Reason, w.Detail)
+		p.line("  %s: %s", w.Reason, w.Detail)
+	}
+	if r.Preemption != nil {
+		p.printPreemption(r.Preemption)
+	}
+	p.printBlockers(r.Blockers, r.MoreBlockers)
+	p.printStart(r)
+	p.printSuggestions(r)
+	return p.text.String()
+}
+
+// printer collects the lines of an explanation.
+type printer struct {
+	zone *time.Location
+	now  job.Time
+	text strings.Builder
+}
+
+func (p *printer) line(format string, args ...any) {
+	fmt.Fprintf(&p.text, format+"\n", args...)
+}
+
+// date formats a time as squeue does.
+func (p *printer) date(t job.Time) string {
+	return t.Std().In(p.zone).Format("2006-01-02T15:04:05")
+}
+
+// fromNow formats the distance to a time, rounded to a minute, or to an hour if it is days away.
+func (p *printer) fromNow(t job.Time) string {
+	left := t.Std().Sub(p.now.Std()).Round(time.Minute)
+	if left >= 24*time.Hour {
+		left = left.Round(time.Hour)
+	}
+	if left <= 0 {
+		return "in less than a minute"
+	}
+	return "in " + english.Minutes(left/time.Minute)
+}
+
+func (p *printer) printPreemption(preemption *job.Preemption) {
+	by := "another job"
+	if preemption.By != 0 {
+		by = fmt.Sprint("job ", preemption.By)
+	}
+	if preemption.Reclaim {
+		by += ", whose account reclaimed the resources that it had borrowed"
+	}
+	p.line("It was preempted at %s for %s.", p.date(preemption.At), by)
+}
+
+func (p *printer) printBlockers(blockers []api.WhyBlocker, more uint32) {
+	if len(blockers) == 0 {
+		if more > 0 {
+			p.line("It is waiting for %s.", english.Count(more, "other job"))
+		}
+		return
+	}
+	p.line("It is waiting for:")
+	for i := range blockers {
+		p.line("  job %s, %s", blockers[i].Job, p.describeBlocker(&blockers[i]))
+	}
+	if more > 0 {
+		p.line("  and %s", english.Count(more, "other job"))
+	}
+}
+
+func (p *printer) describeBlocker(b *api.WhyBlocker) string {
+	until := "with no time limit"
+	if b.End != 0 {
+		until = "until " + p.date(b.End)
 	}
 	switch {
-	case r.Planned != 0 && r.Nodes != "":
-		fmt.Fprintf(&text, "It is expected to start at %s on %s.\n", at(r.Planned), r.Nodes)
+	case b.Holds != "":
+		return fmt.Sprintf("which holds %s %s", b.Holds, until)
+	case b.Running:
+		return fmt.Sprintf("running on %s %s", b.Nodes, until)
+	case b.Start == 0:
+		return fmt.Sprintf("ahead in the queue, for which %s will be kept free", b.Nodes)
+	}
+	return fmt.Sprintf("ahead in the queue, planned on %s from %s %s", b.Nodes, p.date(b.Start), until)
+}
+
+func (p *printer) printStart(r *api.WhyReply) {
+	switch {
+	case r.Never:
+		p.line("It can never start as requested. Change it with scontrol update, cancel it, or ask an administrator.")
 	case r.Planned != 0:
-		fmt.Fprintf(&text, "It is expected to start at %s.\n", at(r.Planned))
-	default:
-		fmt.Fprintf(&text, "It has no expected start time.\n")
-	}
-	for _, b := range r.Blockers {
-		fmt.Fprintf(&text, "  ahead: job %d takes %d of the nodes it could use, starting at %s\n", b.Job, b.Nodes, at(b.Start))
-	}
-	for i, c := range r.Suggestions {
-		if i == 0 {
-			fmt.Fprintf(&text, "It would start sooner with any of these changes:\n")
+		where := ""
+		if r.Nodes != "" {
+			where = ", on " + r.Nodes
 		}
-		fmt.Fprintf(&text, "  %s: at %s\n", c.Change, at(c.Start))
+		p.line("It is planned to start at %s at the latest (%s)%s.", p.date(r.Planned), p.fromNow(r.Planned), where)
+		if r.Postponed != "" {
+			p.line("Its planned start was postponed: %s.", r.Postponed)
+		}
+	case r.NotBefore != 0:
+		p.line("It cannot start before %s (%s), and has no planned start until then.", p.date(r.NotBefore), p.fromNow(r.NotBefore))
+	case r.Unplanned != "":
+		p.line("It has no planned start: %s.", r.Unplanned)
+	default:
+		p.line("It has no planned start.")
 	}
-	return text.String()
+}
+
+func (p *printer) printSuggestions(r *api.WhyReply) {
+	switch {
+	case len(r.Suggestions) == 0:
+		return
+	case r.Never:
+		p.line("It could start with any of these changes:")
+	default:
+		p.line("It would start sooner with any of these changes:")
+	}
+	for _, s := range r.Suggestions {
+		when := "now"
+		if s.Start > p.now {
+			when = p.fromNow(s.Start)
+		}
+		p.line("  %s: %s", s.Change, when)
+	}
 }

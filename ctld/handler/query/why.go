@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -8,6 +9,7 @@ import (
 	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
+	"muster/sched"
 )
 
 // explainJob serves muster why, which explains why a job is pending.
@@ -18,7 +20,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	v := newJobView(core, snap, 0)
+	v := newJobView(core, snap, api.JobPlanned)
 	found := v.find(&q.Job)
 	vis := r.Visibility(snap, "jobs")
 	if len(found) == 0 || !vis.CanSeeJobs(found) {
@@ -42,8 +44,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 		return api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
 	}
 	reply.Ahead = uint32(x.Ahead)
-	reply.Planned = x.Planned
-	reply.Nodes = v.nodeNames(x.Nodes)
+	v.fillWhyStart(&reply, j, x)
 	for _, w := range x.Reasons {
 		w.Detail = redactDetail(snap, r, w.Detail)
 		if w.Reason == job.ReasonJobLaunchFailure && j.Result.SystemComment != "" {
@@ -52,15 +53,47 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
 	for _, b := range x.Before {
-		if !vis.SeesAll() && vis.Job(snap, b.Job) == nil {
+		other := vis.Job(snap, b.Job)
+		if other == nil {
+			reply.MoreBlockers++
 			continue
 		}
-		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: b.Job, Start: b.Start, Nodes: uint32(b.Nodes)})
+		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: displayID(other), Start: b.Start, Nodes: fmt.Sprint(b.Nodes, " of its nodes")})
 	}
 	for _, c := range x.Sooner {
 		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: c.What, Start: c.Start})
 	}
+	reply.Now = core.Now()
+	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt {
+		preemption := *p
+		if !vis.SeesAll() && vis.Job(snap, p.By) == nil {
+			preemption.By = 0
+		}
+		reply.Preemption = &preemption
+	}
+	if len(j.Delays) > 0 {
+		reply.Postponed = redactDetail(snap, r, j.Delays[len(j.Delays)-1].Cause)
+	}
 	return r.Reply(&reply)
+}
+
+// fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result
+// is used only for a job that no scheduling cycle has diagnosed yet.
+func (v *jobView) fillWhyStart(reply *api.WhyReply, j *job.Job, x *sched.Explanation) {
+	var record api.JobRecord
+	v.fillReason(&record, j)
+	reply.Planned = record.Times.Planned
+	reply.Nodes = record.SchedNodes
+	if _, diagnosed := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID)); !diagnosed {
+		reply.Planned = x.Planned
+		reply.Nodes = v.nodeNames(x.Nodes)
+	}
+	v.fillEarliestStart(&record, j)
+	if record.Times.Planned > reply.Planned {
+		reply.NotBefore = record.Times.Planned
+		reply.Planned = 0
+		reply.Nodes = ""
+	}
 }
 
 // displayID formats a job ID for muster why. An array's pending remainder is shown with its

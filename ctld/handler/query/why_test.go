@@ -32,7 +32,7 @@ func TestWhy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if reply.Job != "2_[0-2]" || len(reply.Reasons) != 2 || reply.Reasons[1].Detail != "full" || reply.Nodes != "n[1-2]" || reply.Ahead != 1 ||
-		reply.Blockers[0].Nodes != 2 || reply.Suggestions[0].Change != "fewer" {
+		reply.Blockers[0].Job != "1" || reply.Suggestions[0].Change != "fewer" {
 		t.Errorf("reply %+v", reply)
 	}
 	reply = api.WhyReply{}
