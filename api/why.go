@@ -30,6 +30,8 @@ type WhyReply struct {
 	// Preemption is set if the previous attempt was preempted. By is 0 if that job is private.
 	Preemption *job.Preemption `wire:"15"`
 	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
+	// Likely is the start predicted from past run times. It is never after Planned.
+	Likely job.Time `wire:"90"`
 }
 
 // WhyReason is one constraint that keeps a job pending.

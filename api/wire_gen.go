@@ -1434,6 +1434,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 14, &w.MoreBlockers)
 	wire.Pointer(coder, 15, &w.Preemption)
 	coder.String(16, &w.Postponed)
+	wire.Int(coder, 90, &w.Likely)
 }
 
 // Code implements wire.Message.

@@ -170,7 +170,6 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.submitFilter = submitfilter.NewCache(c.clock)
-	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, c.clock)
 	c.methods = map[string]service.Method{}
 	for _, m := range allMethods() {
 		c.methods[m.Name] = m
@@ -199,6 +198,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	if err != nil {
 		return err
 	}
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.ledger.RecentJobs}, c.clock)
 	opened := make(chan struct{}) // closed once c.members has the store
 	defer close(opened)
 	c.store, err = store.Open(store.Config{

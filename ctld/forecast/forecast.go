@@ -24,10 +24,12 @@ const (
 	queueTimeout     = 250 * time.Millisecond // maximum wait for a running forecast
 )
 
-// State provides the controller's latest snapshot and state time.
+// State provides the controller's latest snapshot, state time and job history.
 type State struct {
 	Snapshot func() *state.Snapshot
 	Now      func() job.Time
+	// RecentJobs calls f for a user's finished jobs, the last to end first, until f returns false.
+	RecentJobs func(ctx context.Context, uid uint32, f func(*job.Job) bool) error
 }
 
 // Forecaster computes forecasts and explanations, at most one of each at a time. It

@@ -23,6 +23,10 @@ import (
 // maxSteps bounds the scheduler's work for one likely start to that of a normal cycle.
 const maxSteps = 2_000_000
 
+// MaxAhead is the most jobs that may be ahead of a job in the queue for it to have a likely start.
+// All of them have to be planned, and their errors add up.
+const MaxAhead = 1000
+
 // LikelyStart returns when the pending job id is likely to start, or 0 if that cannot be predicted,
 // for example because the job is held. latest is the job's planned start, or 0 if it has none; the
 // result is never later. The view is not modified.

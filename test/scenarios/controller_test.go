@@ -78,7 +78,7 @@ func newController(t *testing.T, config string, v variant) (*controller, error) 
 		},
 	}
 	c.priorities = runner.NewPriorityUpdater()
-	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, clock.NewFake(epoch.Std()))
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.recentJobs}, clock.NewFake(epoch.Std()))
 	return c, nil
 }
 
@@ -105,6 +105,25 @@ func (c *controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation
 
 // Usage implements service.Core. Simulated jobs report no usage.
 func (c *controller) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
+
+// LikelyStart implements service.Core.
+func (c *controller) LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time {
+	return c.forecaster.LikelyStart(ctx, id, latest)
+}
+
+// recentJobs implements forecast.State.RecentJobs from the outbox.
+func (c *controller) recentJobs(_ context.Context, uid uint32, f func(*job.Job) bool) error {
+	var jobs []*job.Job
+	for _, j := range c.Snapshot().OutboxJobs(0) {
+		jobs = append(jobs, j)
+	}
+	for _, j := range slices.Backward(jobs) {
+		if j.Owner.UID == uid && !f(j) {
+			break
+		}
+	}
+	return nil
+}
 
 // Ledger implements service.Core.
 func (c *controller) Ledger() service.Ledger {

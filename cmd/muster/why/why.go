@@ -125,6 +125,9 @@ func (p *printer) printStart(r *api.WhyReply) {
 	default:
 		p.line("It has no planned start.")
 	}
+	if r.Likely != 0 {
+		p.line("It is likely to start at %s (%s).", p.date(r.Likely), p.fromNow(r.Likely))
+	}
 }
 
 func (p *printer) printSuggestions(r *api.WhyReply) {

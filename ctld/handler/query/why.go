@@ -10,6 +10,7 @@ import (
 	"muster/ctld/service"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/predict"
 )
 
 // explainJob serves muster why, which explains why a job is pending.
@@ -70,6 +71,9 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 			preemption.By = 0
 		}
 		reply.Preemption = &preemption
+	}
+	if !reply.Never && x.Ahead <= predict.MaxAhead {
+		reply.Likely = core.LikelyStart(ctx, j.ID, reply.Planned)
 	}
 	if len(j.Delays) > 0 {
 		reply.Postponed = redactDetail(snap, r, j.Delays[len(j.Delays)-1].Cause)

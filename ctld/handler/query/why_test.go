@@ -18,6 +18,11 @@ func (c *fakeCore) Explain(_ context.Context, id job.ID) (*sched.Explanation, bo
 	return &sched.Explanation{Diagnosis: v, Ahead: 1, Before: []sched.Before{{Job: 1, Start: 5, Nodes: 2}}, Sooner: []sched.Change{{What: "fewer", Start: 4}}}, ok, nil
 }
 
+// LikelyStart implements service.Core. Every job is likely to start just before its latest start.
+func (c *fakeCore) LikelyStart(_ context.Context, _ job.ID, latest job.Time) job.Time {
+	return max(0, latest-1)
+}
+
 func TestWhy(t *testing.T) {
 	c := newCore(t)
 	run := c.submit(t, nil)

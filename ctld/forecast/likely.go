@@ -1,0 +1,59 @@
+package forecast
+
+import (
+	"context"
+
+	"muster/job"
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/sched/predict"
+)
+
+// maxRecordsPerUser bounds the search for a user's last run times, which skips jobs that never
+// started or were interrupted.
+const maxRecordsPerUser = 16
+
+// LikelyStart returns when a pending job is likely to start in the latest snapshot, judging by past
+// run times. latest is its planned start, or 0; the result is never later. It returns 0 if there is
+// no prediction or the job history is unavailable.
+func (f *Forecaster) LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time {
+	f.explainMu.Lock()
+	defer f.explainMu.Unlock()
+	if ctx.Err() != nil { // the caller gave up while waiting for the lock
+		return 0
+	}
+	v := feed.New().Update(f.state.Snapshot())
+	history, err := f.readHistory(ctx, v)
+	if err != nil {
+		return 0 // the ledger reports its own damage, and the explanation is useful without a prediction
+	}
+	return predict.LikelyStart(v, history, f.state.Now(), id, latest)
+}
+
+// readHistory reads the last run times of the users who have running or pending jobs in v.
+func (f *Forecaster) readHistory(ctx context.Context, v *sched.View) (predict.History, error) {
+	users := map[uint32]bool{}
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Allocs {
+			users[v.Nodes[i].Allocs[k].Of.Owner.UID] = true
+		}
+	}
+	for i := range v.Pending {
+		users[v.Pending[i].Job.Owner.UID] = true
+	}
+	history := predict.History{}
+	for uid := range users {
+		records := 0
+		err := f.state.RecentJobs(ctx, uid, func(j *job.Job) bool {
+			if runTime, ok := predict.RunTime(j); ok {
+				history.Add(uid, runTime)
+			}
+			records++
+			return len(history[uid]) < predict.Depth && records < maxRecordsPerUser
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return history, nil
+}
