@@ -6,6 +6,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 func TestArrayThrottle(t *testing.T) {
@@ -36,14 +37,14 @@ func TestArrayFillsTheNode(t *testing.T) {
 func TestAnArrayStartsEachTaskOnce(t *testing.T) {
 	for _, quick := range []bool{false, true} {
 		w := newWorld(2, 4)
-		w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "more", PriorityTier: 1, Nodes: []job.NodeID{2}}, Nodes: []int{1}})
+		w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "more", PriorityTier: 1, Nodes: []job.NodeID{2}}, Nodes: []int{1}})
 		w.Partitions[0].Nodes = []int{0}
 		id := w.submit(func(j *job.Job) {
 			ask(1, 10)(j)
 			j.Request.Partitions = []string{"debug", "more"}
 			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 20), Throttle: 7}
 		})
-		p := w.Plan(w.now, Budget{Quick: quick, Planned: -1})
+		p := w.schedule(w.now, Budget{Quick: quick, Planned: -1})
 		for i, s := range p.Starts {
 			if s.Job != id || s.Task != uint32(i) {
 				t.Errorf("quick %v: start %d is of task %d", quick, i, s.Task)
@@ -58,7 +59,7 @@ func TestAnArrayStartsEachTaskOnce(t *testing.T) {
 // Tasks that start in one partition may take the room that was planned for the next one in another.
 func TestThePlannedTaskOfAnArrayHasRoomBesideThoseThatStart(t *testing.T) {
 	w := newWorld(2, 8)
-	w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "short", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
+	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
 	w.submit(ask(3, 1))
 	w.apply(w.plan())
 	id := w.submit(func(j *job.Job) {

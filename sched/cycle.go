@@ -1,75 +1,173 @@
 package sched
 
 import (
+	"cmp"
+
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/sched/limits"
+	"muster/sched/fit"
+	"muster/sched/profile"
+	"muster/sched/queue"
+	"muster/sched/view"
 )
 
-// cycle is one run of the planner: what it has decided so far, and the room that is left.
+// cycle is one run of the scheduler.
 type cycle struct {
-	*finder
-	plan          *Plan
-	ledger        *limits.Tracker       // nil: none are enforced
-	minBilling    map[billingKey]uint64 // cache of checkMinimum
-	reasons       reasons
-	planned       int // waiting jobs that were given a planned start
-	balancing     balancing
-	promises      *promises // nil: the view has none
-	given         map[job.ID]Promise
-	preemptor     preemptor
-	tentative     bool   // the job that is looked at gets no promise, see skipsTheQueue
-	further       []spot // planned for the tasks behind the first, of the array that is looked at
-	turns         []turn
-	limitTurns    limitTurns
-	plannedLimits plannedLimits
-	throttles     throttles
-	socketClaims  map[int][]socketClaim // by node
-	keptOff       *socketClaim          // what has refused the job that is looked at its last start; nil: none has
-	admitted      []bitset.Set          // payers by partition, see letsIn
-	drawing       bool                  // the queue may have entries inMagnets
-	drawn         map[int32]*several    // what magnetic reservations have started, by place in view.Waiting
-	listed
+	view    *view.View
+	now     job.Time
+	budget  Budget
+	plan    *Plan
+	queue   []queue.Entry
+	finder  *fit.Finder
+	profile *profile.Profile
+
+	timetable timetable  // the starts and backfill reservations so far
+	promises  promiseSet // the promises of the view, and what becomes of them
+	limits    limitGuard
+	preemptor *preemptor
+	groups    contentionGroups
+	throttles arrayThrottles
+	admission admissionCache
+	contended bitset.Set // partitions in which a job is waiting for resources
+	alarm     alarm
+	progress  map[int32]*jobProgress // of jobs with several entries, by index in View.Pending
+	idleCores int                    // on available nodes; maintained only in quick cycles
+	needsFull bool                   // a quick cycle has reached a decision that it cannot make
+
+	cache      *Cache
+	unnumbered map[*view.Class]*classState
+	queries    map[fit.Target]*fit.Query // those that are valid only in this cycle
+	spare      candidate                 // see newCandidate
 }
 
-// finish completes the plan and leaves the working memory to the next one.
-func (c *cycle) finish() {
-	c.plan.Steps = c.steps
-	c.giveBack()
-	c.Cache.cycle = c
-}
+func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
+	b.Planned = cmp.Or(b.Planned, DefaultPlanned)
+	b.SkipReasons = b.SkipReasons || b.Quick
+	v = v.WithSuspendedEnds(now)
+	cache.begin(v, now, len(v.Nodes) >= cmp.Or(b.GridNodes, DefaultGridNodes))
 
-// verdict notes what holds a job. A silent plan says only when one is to start.
-func (c *cycle) verdict(v Diagnosis) {
-	if !c.budget.SkipReasons || v.Planned != 0 {
-		c.plan.Diagnoses = append(c.plan.Diagnoses, v)
+	c := &cycle{
+		view:       v,
+		now:        now,
+		budget:     b,
+		plan:       &Plan{Quick: b.Quick},
+		queue:      cache.queue.Build(v, now),
+		finder:     cache.finder,
+		profile:    cache.finder.Profile(),
+		promises:   newPromiseSet(v, cache.finder),
+		limits:     newLimitGuard(v, now),
+		groups:     newContentionGroups(len(v.Partitions), cache.cycles),
+		alarm:      alarm{now: now},
+		progress:   map[int32]*jobProgress{},
+		cache:      cache,
+		unnumbered: map[*view.Class]*classState{},
+		queries:    map[fit.Target]*fit.Query{},
 	}
-}
-
-func newCycle(v *View, now job.Time, b Budget) *cycle { return newCycleWith(&Cache{}, v, now, b) }
-
-func newCycleWith(m *Cache, v *View, now job.Time, b Budget) *cycle {
-	v = v.withParkedEnds(now)
-	f := newFinder(m, v, now, b)
-	if m.given == nil {
-		m.given = map[job.ID]Promise{}
+	c.preemptor = newPreemptor(v, now, c.finder, &c.alarm)
+	if b.Quick {
+		c.idleCores = c.countIdleCores()
 	}
-	clear(m.given)
-	f.promising, f.firsts, f.spots = f.promising[:0], f.firsts[:0], f.spots[:0]
-	f.headed, f.heads = cleared(f.headed, len(v.Partitions)), f.heads[:0]
-	c := m.cycle
-	if m.cycle = nil; c == nil {
-		c = &cycle{}
-	}
-	*c = cycle{finder: f, plan: m.newPlan(b), reasons: reasons{finder: f}, given: m.given, limitTurns: limitTurns{noted: c.limitTurns.noted[:0]}}
-	f.holdings.plan = c.plan
-	c.preemptor.cycle = c
-	if v.Limits != nil {
-		c.ledger = v.Limits.Begin(now)
-		c.scopes = c.scopes[:0]
-		for _, p := range v.Partitions {
-			c.scopes = append(c.scopes, c.ledger.ScopeOf(p.Name))
-		}
+	if !b.SkipReasons {
+		c.plan.Diagnoses = make([]Diagnosis, 0, len(v.Pending))
 	}
 	return c
+}
+
+// run evaluates entries in order, and returns those that the budget did not allow for.
+func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
+	for i := range entries {
+		if c.hasAllStarts() {
+			c.plan.Truncated = true
+			return entries[i:]
+		}
+		if c.budget.Quick && c.isQuickCycleOver() {
+			return entries[i:]
+		}
+		c.evaluate(&entries[i])
+	}
+	return nil
+}
+
+// evaluate is one step of conservative backfill: start the job if it fits now, and otherwise
+// reserve the earliest interval in which it does. Every job ahead has already taken its resources
+// from the profile, so neither can delay it.
+func (c *cycle) evaluate(e *queue.Entry) {
+	j := c.newCandidate(e)
+	if j.hasStartedElsewhere() {
+		return
+	}
+	c.preemptor.closeSurplus(j.pending, int(e.Partition))
+	if e.Magnetic {
+		c.startInMagneticReservations(j)
+		return
+	}
+
+	if reasons := c.checkEligibility(j); reasons != nil {
+		c.reserveUnderLimit(j)
+		c.leavePending(j, reasons)
+		return
+	}
+
+	c.withdrawOtherPartition(j)
+	refusal, started := c.startTasks(j)
+	switch {
+	case started:
+	case refusal.Reason.IsSet():
+		c.reserveAfterRefusal(j, refusal)
+		c.leavePending(j, []job.PendingReason{refusal.Reason})
+	default:
+		c.noteShortages(j)
+		c.backfill(j)
+		c.leavePending(j, c.resourceReasons(j))
+	}
+}
+
+func (c *cycle) hasAllStarts() bool {
+	return c.budget.Starts > 0 && len(c.plan.Starts) >= c.budget.Starts
+}
+
+// quickDepth is the number of backfill reservations after which a quick cycle ends. It equals
+// Slurm's default_queue_depth.
+const quickDepth = 100
+
+// isQuickCycleOver reports whether a quick cycle can start nothing more at a low cost.
+func (c *cycle) isQuickCycleOver() bool {
+	return c.needsFull || c.idleCores <= 0 || c.timetable.planned >= quickDepth || !c.mayImprove()
+}
+
+func (c *cycle) countIdleCores() int {
+	cores := 0
+	for i := range c.view.Nodes {
+		if n := &c.view.Nodes[i]; n.Host.Node.Available() {
+			cores += max(0, n.Host.Cores-n.BusyCores.Len())
+		}
+	}
+	return cores
+}
+
+// finish completes the plan.
+func (c *cycle) finish(unreached []queue.Entry) *Plan {
+	c.plan.Steps = c.profile.Steps
+	if c.budget.Quick {
+		return c.plan
+	}
+	c.plan.Resume = c.preemptor.resumable(c.plan.Starts)
+	c.settlePromises(unreached)
+	for _, r := range c.view.Reservations {
+		c.alarm.set(r.Start)
+		c.alarm.set(r.End)
+	}
+	c.plan.Wake = c.alarm.at
+	return c.plan
+}
+
+// alarm tracks the earliest future time at which the clock alone changes what may start.
+type alarm struct {
+	now, at job.Time
+}
+
+func (a *alarm) set(t job.Time) {
+	if t > a.now && (a.at == 0 || t < a.at) {
+		a.at = t
+	}
 }

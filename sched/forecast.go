@@ -4,6 +4,10 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/sched/fit"
+	"muster/sched/profile"
+	"muster/sched/queue"
+	"muster/sched/view"
 )
 
 // Forecast is when and where a job is expected to start.
@@ -12,97 +16,108 @@ type Forecast struct {
 	Partition string
 	Nodes     []job.NodeID
 	CPUs      uint32
-	Holds     []PendingReason // what would keep the job waiting though there is room at Start
+	Holds     []job.PendingReason // what would keep the job pending although it fits at Start
 }
 
-// Forecast plans all jobs ahead of a plain waiting job, and then that one with as many steps again. If something
-// else than room holds it, the answer is when there is room for it. It is nil if no start is in sight.
-func (v *View) Forecast(now job.Time, b Budget, id job.ID) *Forecast {
+// ForecastStart plans all jobs ahead of a pending job that is not heterogeneous, and then the job
+// itself with a fresh budget of steps. If anything but resources holds the job, the forecast says
+// when it would fit. It returns nil if no start is in sight.
+func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 	b.Planned = len(v.Pending) + DefaultPlanned
-	c := newCycle(v, now, b)
-	c.asked = id
-	order := c.order()
-	c.pinAll(order)
-	for len(order) > 0 && !c.holds(order[len(order)-1], id) {
-		order = order[:len(order)-1]
-	}
-	if len(order) == 0 {
+	c := newCycle(&Cache{}, v, now, b)
+	first, last := c.entriesOf(id)
+	if first < 0 {
 		return nil
 	}
-	for i := range order {
-		if b.Steps > 0 && c.holds(order[i], id) {
-			c.budget.Steps = c.steps + b.Steps
-		}
-		c.look(&order[i])
+	c.run(c.queue[:first])
+	if b.Steps > 0 {
+		c.budget.Steps = c.profile.Steps + b.Steps
 	}
-	if at := slices.IndexFunc(c.plan.Starts, func(s Start) bool { return s.Job == id }); at >= 0 {
-		return forecastOfStart(now, &c.plan.Starts[at].Alloc)
-	}
-	if c.expect(); c.forecast == nil {
-		c.forecastRoom(&v.Pending[order[len(order)-1].at])
-		if c.forecast != nil {
-			c.forecast.Holds = c.plan.holdsBesidesRoom(id)
-		}
-	}
-	return c.forecast
-}
+	c.run(c.queue[first : last+1])
 
-// holdsBesidesRoom lists the reasons of a job's verdict that forecastRoom does not go by.
-func (p *Plan) holdsBesidesRoom(id job.ID) (out []PendingReason) {
-	at := slices.IndexFunc(p.Diagnoses, func(v Diagnosis) bool { return v.Job == id })
-	if at < 0 {
-		return nil
-	}
-	for _, why := range p.Diagnoses[at].Reasons {
-		switch why.Reason {
-		case job.ReasonResources, job.ReasonPriority, job.ReasonLicenses, job.ReasonBeginTime, job.ReasonReservation, job.ReasonReqNodeNotAvail:
-		default:
-			if !slices.Contains(out, why) {
-				out = append(out, why)
-			}
+	for _, booked := range c.timetable.all {
+		if booked.job.Summary.ID == id && (booked.kind == bookedStart || booked.kind == bookedPlanned) {
+			return c.newForecast(booked.query, &booked.slot)
 		}
 	}
-	return out
-}
-
-func forecastOfStart(now job.Time, a *job.Allocation) *Forecast {
-	f := &Forecast{Start: now, Partition: a.Partition, CPUs: a.CPUs}
-	for i := range a.Nodes {
-		f.Nodes = append(f.Nodes, a.Nodes[i].Node)
+	f := c.forecastIgnoringHolds(&c.view.Pending[c.queue[last].Index])
+	if d := c.plan.diagnosisOf(id); f != nil && d != nil {
+		f.Holds = holdsOtherThanResources(d.Reasons)
 	}
 	return f
 }
 
-// noteForecast keeps the earliest room that was found for the job that a forecast is asked of.
-func (c *cycle) noteForecast(id job.ID, t *trial, s *spot) {
-	if id != c.asked || c.forecast != nil && c.forecast.Start <= s.start {
-		return
+// entriesOf returns the positions of the first and last queue entry of a job, or of the
+// heterogeneous job that it belongs to. They are -1 if the job is not in the queue.
+func (c *cycle) entriesOf(id job.ID) (first, last int) {
+	index := slices.IndexFunc(c.view.Pending, func(p view.PendingJob) bool {
+		return p.Summary.ID == id || slices.ContainsFunc(p.Components, func(p view.PendingJob) bool { return p.Summary.ID == id })
+	})
+	first = slices.IndexFunc(c.queue, func(e queue.Entry) bool { return int(e.Index) == index })
+	last = first
+	for i := first + 1; first >= 0 && c.queue[first].Repeated && i < len(c.queue); i++ {
+		if int(c.queue[i].Index) == index {
+			last = i
+		}
 	}
-	c.forecast = &Forecast{Start: s.start, Partition: t.part.Name, Nodes: c.view.nodeIDs(s.placed)}
-	for i := range s.placed {
-		c.forecast.CPUs += uint32(s.placed[i].CPUs)
-	}
+	return first, last
 }
 
-// forecastRoom looks for room from a job's begin time on, whatever else holds it.
-func (c *cycle) forecastRoom(w *PendingJob) {
-	for _, name := range w.Job.Request.Partitions {
-		part := c.view.partition(name)
-		if part < 0 || w.Class.Bad != "" {
-			continue
-		}
-		resv, _ := c.reservation(w.Job, part)
-		t := c.newTrial(w.Class, part, resv)
-		if len(t.absent) > 0 {
-			continue
-		}
-		t.after = max(t.after, w.Job.Request.Timing.Begin)
-		s, ok := c.at(t, t.after, t.limit, false)
-		if !ok {
-			s, ok = c.ifSteps(t)
-		}
-		if ok {
-			c.noteForecast(w.Job.ID, t, &s)
+func (p *Plan) diagnosisOf(id job.ID) *Diagnosis {
+	for i := len(p.Diagnoses) - 1; i >= 0; i-- {
+		if p.Diagnoses[i].Job == id {
+			return &p.Diagnoses[i]
 		}
 	}
+	return nil
+}
+
+func (c *cycle) newForecast(q *fit.Query, s *fit.Slot) *Forecast {
+	f := &Forecast{Start: s.Start, Partition: q.Partition.Name, Nodes: c.view.NodeIDs(s.Nodes)}
+	for i := range s.Nodes {
+		f.CPUs += uint32(s.Nodes[i].CPUs)
+	}
+	return f
+}
+
+// forecastIgnoringHolds finds when a job first fits after its begin time, or returns nil.
+func (c *cycle) forecastIgnoringHolds(p *view.PendingJob) *Forecast {
+	var best *Forecast
+	for _, name := range p.Job.Request.Partitions {
+		part := c.view.PartitionIndex(name)
+		if part < 0 || p.Class.Invalid != "" {
+			continue
+		}
+		r, _ := c.findReservation(p.Job, part)
+		q := c.finder.NewQuery(fit.Target{Class: p.Class, Partition: part, Reservation: r})
+		if q.LacksRequiredNodes() {
+			continue
+		}
+		from := max(c.now, p.Job.Request.Timing.Begin)
+		if r.ConfinesJobs() {
+			from = max(from, r.Start)
+		}
+		s, ok := c.finder.At(q, from)
+		if !ok {
+			s, ok = c.finder.Earliest(q, profile.Window{From: from, MaxSteps: c.budget.Steps})
+		}
+		if ok && (best == nil || s.Start < best.Start) {
+			best = c.newForecast(q, &s)
+		}
+	}
+	return best
+}
+
+func holdsOtherThanResources(reasons []job.PendingReason) []job.PendingReason {
+	var holds []job.PendingReason
+	for _, r := range reasons {
+		switch r.Reason {
+		case job.ReasonResources, job.ReasonPriority, job.ReasonLicenses, job.ReasonBeginTime, job.ReasonReservation, job.ReasonReqNodeNotAvail:
+		default:
+			if !slices.Contains(holds, r) {
+				holds = append(holds, r)
+			}
+		}
+	}
+	return holds
 }

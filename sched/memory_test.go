@@ -9,15 +9,15 @@ import (
 
 	"muster/job"
 	"muster/partition"
-	"muster/sched/limits"
+	"muster/sched/view"
 )
 
 // number gives the classes of the queue numbers, those of classes that are gone again.
-func (w *world) number(used []*Class) []*Class {
+func (w *world) number(used []*view.Class) []*view.Class {
 	for i := range w.Pending {
 		if cl := w.Pending[i].Class; !slices.Contains(used, cl) {
-			free := slices.IndexFunc(used, func(x *Class) bool {
-				return !slices.ContainsFunc(w.Pending, func(y PendingJob) bool { return y.Class == x })
+			free := slices.IndexFunc(used, func(x *view.Class) bool {
+				return !slices.ContainsFunc(w.Pending, func(y view.PendingJob) bool { return y.Class == x })
 			})
 			if free < 0 {
 				free, used = len(used), append(used, nil)
@@ -28,21 +28,11 @@ func (w *world) number(used []*Class) []*Class {
 	return used
 }
 
-// know works out what follows from a record, as the feed does.
-func (w *PendingJob) know(payer *limits.Subject) {
-	known := NewJobInfo(w.Job, payer)
-	w.Info = &known
-	w.JobSummary = w.Info.Summary
-}
-
 // version gives the nodes versions as a feed does, by how they were before.
-func (w *world) version(before []Node) {
+func (w *world) version(before []view.Node) {
 	for i := range w.Nodes {
 		if n := &w.Nodes[i]; n.Version == 0 || !reflect.DeepEqual(n.Allocs, before[i].Allocs) {
 			n.Version = before[i].Version + 1
-		}
-		if n := &w.Nodes[i]; w.Versions != nil && (n.Version != before[i].Version || n.Host != before[i].Host) {
-			w.Versions[i/64]++
 		}
 	}
 	copy(before, w.Nodes)
@@ -56,23 +46,18 @@ func TestAMemoryChangesNoPlan(t *testing.T) {
 		w.Policy.Order = rapid.SampledFrom([]string{partition.OrderSlurm, partition.OrderBalanced}).Draw(t, "order")
 		b := Budget{GridNodes: w.grid, Planned: rapid.SampledFrom([]int{0, 2}).Draw(t, "planned")}
 		kinds := []func(*job.Job){anyJob(t), anyJob(t), anyJob(t)}
-		memory, payer := &Cache{}, &limits.Subject{}
-		var classes []*Class
-		before := make([]Node, len(w.Nodes))
-		if rapid.Bool().Draw(t, "versions") {
-			w.Versions = make([]uint64, wordsFor(len(w.Nodes)))
-		}
+		memory := &Cache{}
+		var classes []*view.Class
+		before := make([]view.Node, len(w.Nodes))
 		for range rapid.IntRange(2, 6).Draw(t, "cycles") {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
 				w.submit(rapid.SampledFrom(kinds).Draw(t, "kind"))
 			}
 			classes = w.number(classes)
-			for i := range w.Pending {
-				w.Pending[i].know(payer)
-			}
+			w.refresh()
 			w.version(before)
 			b.Quick = rapid.IntRange(0, 4).Draw(t, "quick") == 0
-			p, want := memory.Plan(&w.View, w.now, b), w.Plan(w.now, b)
+			p, want := memory.Schedule(&w.View, w.now, b), w.schedule(w.now, b)
 			if !reflect.DeepEqual(p, want) {
 				t.Fatalf("with a memory %+v\nwithout %+v", p, want)
 			}
@@ -106,14 +91,12 @@ func TestAMemoryChangesNoStepsBesideAMagnet(t *testing.T) {
 	w.submit(ask(4, 10))
 	w.submit(ask(3, 10))
 	w.number(nil)
-	for i := range w.Pending {
-		w.Pending[i].know(&limits.Subject{})
-	}
+	w.refresh()
 	m := &Cache{}
-	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 1})
-	m.Plan(&w.View, w.now, Budget{GridNodes: 1, Planned: 2})
+	m.Schedule(&w.View, w.now, Budget{GridNodes: 1, Planned: 1})
+	m.Schedule(&w.View, w.now, Budget{GridNodes: 1, Planned: 2})
 	b := Budget{GridNodes: 1, Planned: 1}
-	if p, want := m.Plan(&w.View, w.now, b), w.Plan(w.now, b); p.Steps != want.Steps {
+	if p, want := m.Schedule(&w.View, w.now, b), w.schedule(w.now, b); p.Steps != want.Steps {
 		t.Errorf("%d steps with a memory, %d without", p.Steps, want.Steps)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/sched/view"
 )
 
 func TestStartsInOrderAndPacks(t *testing.T) {
@@ -52,7 +53,7 @@ func TestBackfill(t *testing.T) {
 	p := w.plan()
 	wantStarts(t, p, short)
 	v := wantReason(t, p, b, job.ReasonResources)
-	if want := second(w.now + 5*minute); v.Planned != want {
+	if want := view.CeilSecond(w.now + 5*minute); v.Planned != want {
 		t.Errorf("job %d is planned at %d, want %d, when job %d ends", b, v.Planned, want, a)
 	}
 	wantReason(t, p, long, job.ReasonPriority)
@@ -94,7 +95,7 @@ func TestReasons(t *testing.T) {
 		{"more than a node has", func(w *world, j *job.Job) { j.Request.Size.CPUsPerTask = 9 }, job.ReasonPartitionConfig},
 		{"licences", func(w *world, j *job.Job) {
 			j.Request.Licenses = "bar:2"
-			w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 1}}}}
+			w.LicenseAllocs = []view.LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "bar", Count: 1}}}}
 		}, job.ReasonLicenses},
 		{"node reserved for others", func(w *world, j *job.Job) {
 			j.Request.Placement.Nodes = []string{"n3"}
@@ -262,7 +263,7 @@ func TestTaskByItself(t *testing.T) {
 
 func TestSeveralPartitions(t *testing.T) {
 	w := newWorld(4, 8)
-	w.Partitions = append(w.Partitions, Partition{
+	w.Partitions = append(w.Partitions, view.Partition{
 		Partition: &partition.Partition{Name: "short", MaxTime: 5, PriorityTier: 10, Nodes: []job.NodeID{1, 2}}, Nodes: []int{0, 1}})
 	both := func(j *job.Job) { j.Request.Partitions = []string{"debug", "short"}; j.Request.Timing.Limit = 2 }
 	id := w.submit(both)
@@ -441,8 +442,8 @@ func TestNodeCountsTakeTheLargest(t *testing.T) {
 	for free, want := range map[int]int{4: 4, 3: 1} {
 		w := newWorld(4, 8)
 		for i := free; i < 4; i++ {
-			w.Nodes[i].Allocs = []NodeAlloc{{Job: 99, Resources: placement.Resources{Cores: 8, Devices: []int64{0}}}}
-			w.Nodes[i].Busy = bitset.Range(0, 8)
+			w.Nodes[i].Allocs = []view.NodeAlloc{{Job: 99, Resources: placement.Resources{Cores: 8, Devices: []int64{0}}}}
+			w.Nodes[i].BusyCores = bitset.Range(0, 8)
 		}
 		id := w.submit(func(j *job.Job) {
 			j.Request.Size.MinNodes, j.Request.Size.MaxNodes, j.Request.Size.NodeCounts = 1, 4, []uint32{1, 4}
@@ -455,7 +456,7 @@ func TestNodeCountsTakeTheLargest(t *testing.T) {
 
 func TestLicenceAlternatives(t *testing.T) {
 	w := newWorld(4, 8)
-	w.LicenseAllocs = []LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "foo", Count: 4}}}}
+	w.LicenseAllocs = []view.LicenseAlloc{{Job: 77, Licenses: []job.License{{Name: "foo", Count: 4}}}}
 	id := w.submit(func(j *job.Job) { j.Request.Licenses = "foo:2|bar:1" })
 	p := w.plan()
 	wantStarts(t, p, id)
@@ -468,20 +469,20 @@ func TestHeterogeneousJobStartsTogether(t *testing.T) {
 	w := newWorld(2, 8)
 	busy := w.submit(func(j *job.Job) { ask(8, 10)(j); j.Request.Placement.Nodes = []string{"n2"} })
 	w.apply(w.plan())
-	part := func(node string) Part {
+	part := func(node string) view.PendingJob {
 		j := &job.Job{ID: w.next, State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Array: job.Array{Task: job.NoTask},
 			Request: &job.Request{Partitions: []string{"debug"}, Placement: job.Placement{Nodes: []string{node}}}}
 		w.next++
-		return Part{j, NewClass(j.Request)}
+		return view.PendingJob{Job: j, Class: view.NewClass(j.Request)}
 	}
-	parts := []Part{part("n1"), part("n2")}
-	w.Pending = []PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
+	parts := []view.PendingJob{part("n1"), part("n2")}
+	w.Pending = []view.PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Components: parts}}
 	p := w.plan()
 	wantStarts(t, p)
-	if v := wantReason(t, p, parts[0].Job.ID, job.ReasonResources); v.Planned != second(w.now+10*minute) {
+	if v := wantReason(t, p, parts[0].Job.ID, job.ReasonResources); v.Planned != view.CeilSecond(w.now+10*minute) {
 		t.Fatalf("planned at %d, want when job %d ends", v.Planned, busy)
 	}
-	w.Nodes[1].Allocs, w.Nodes[1].Busy = nil, &bitset.Set{}
+	w.Nodes[1].Allocs, w.Nodes[1].BusyCores = nil, &bitset.Set{}
 	wantStarts(t, w.plan(), parts[0].Job.ID, parts[1].Job.ID)
 }
 

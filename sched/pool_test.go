@@ -6,6 +6,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 // in puts a job into the reservation "r".
@@ -24,7 +25,7 @@ func TestReservationOfCores(t *testing.T) {
 	wide, own := w.submit(in(ask(4, 10))), w.submit(in(ask(2, 20)))
 	p := w.plan()
 	wantStarts(t, p, own, rest)
-	if v := p.verdict(many); v.Planned != second(w.now+60*minute) {
+	if v := p.verdict(many); v.Planned != view.CeilSecond(w.now+60*minute) {
 		t.Errorf("job %d is planned for %d, want the end of the reservation: %+v", many, v.Planned, v)
 	}
 	if p.verdict(wide) == nil {

@@ -10,6 +10,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 // byQOS makes jobs of QOS high preempt those of low.
@@ -57,7 +58,7 @@ func TestDisplacesTheCheapest(t *testing.T) {
 	if v := p.Preempt[0]; v.For != high || !v.Requeue || v.Grace != 0 {
 		t.Errorf("preemption %+v", v)
 	}
-	if v := p.verdict(high); v.Planned != second(w.now+overdue) || !slices.Equal(v.Nodes, []job.NodeID{2}) {
+	if v := p.verdict(high); v.Planned != view.CeilSecond(w.now+view.Overrun) || !slices.Equal(v.Nodes, []job.NodeID{2}) {
 		t.Errorf("planned %+v, want on n2 as soon as job %d is gone", v, young)
 	}
 	w.end(young)
@@ -116,7 +117,7 @@ func TestWhoIsDisplaced(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(1, 8)
-			w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "top", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
+			w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "top", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
 			byQOS(w, partition.PreemptCancel)
 			id := w.submit(func(j *job.Job) { of("low", 8)(j) })
 			victim := w.Pending[0].Job
@@ -147,7 +148,7 @@ func TestGraceTime(t *testing.T) {
 	w.now += minute
 	high := w.submit(of("high", 8))
 	p := w.plan()
-	ends := second(w.now + 90_000 + overdue)
+	ends := view.CeilSecond(w.now + 90_000 + view.Overrun)
 	if len(p.Preempt) != 1 || p.Preempt[0].Grace != 90 || p.verdict(high).Planned != ends {
 		t.Fatalf("preempted %+v of %d and %d, planned %d, want %d", p.Preempt, a, b, p.verdict(high).Planned, ends)
 	}

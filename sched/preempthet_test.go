@@ -7,6 +7,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 // components starts a heterogeneous job of QOS low with a component of so many
@@ -66,7 +67,7 @@ func TestAHeterogeneousJobMakesRoomAsAWhole(t *testing.T) {
 			if v := p.Preempt[0]; v.Requeue != c.requeue || v.Grace != c.grace {
 				t.Errorf("preemption %+v, want requeue %v and grace %d", v, c.requeue, c.grace)
 			}
-			if v, at := p.verdict(high), second(w.now+job.Time(c.grace)*1000+overdue); v.Planned != at {
+			if v, at := p.verdict(high), view.CeilSecond(w.now+job.Time(c.grace)*1000+view.Overrun); v.Planned != at {
 				t.Errorf("planned at %d, want %d", v.Planned, at)
 			}
 			for _, part := range parts {
@@ -105,7 +106,7 @@ func TestOthersMakeRoomForAllComponents(t *testing.T) {
 			w.apply(w.plan())
 			w.now += minute
 			lead := w.next
-			var parts []Part
+			var parts []view.PendingJob
 			for i := range 2 {
 				w.submit(func(j *job.Job) {
 					of("high", 8)(j)
@@ -113,9 +114,9 @@ func TestOthersMakeRoomForAllComponents(t *testing.T) {
 				})
 				last := w.Pending[len(w.Pending)-1]
 				w.Pending = w.Pending[:len(w.Pending)-1]
-				parts = append(parts, Part{Job: last.Job, Class: last.Class})
+				parts = append(parts, view.PendingJob{Job: last.Job, Class: last.Class})
 			}
-			w.Pending = append(w.Pending, PendingJob{Job: parts[0].Job, Class: parts[0].Class, Parts: parts})
+			w.Pending = append(w.Pending, view.PendingJob{Job: parts[0].Job, Class: parts[0].Class, Components: parts})
 			var want []job.ID
 			for _, node := range c.want {
 				want = append(want, on[node-1])
@@ -129,7 +130,7 @@ func TestOthersMakeRoomForAllComponents(t *testing.T) {
 			if len(want) == 0 {
 				continue
 			}
-			at := second(w.now + overdue)
+			at := view.CeilSecond(w.now + view.Overrun)
 			if v := p.verdict(lead); v.Planned != at || len(v.Nodes) != 2 {
 				t.Errorf("%s: planned %+v, want both at %d", c.name, v, at)
 			}
@@ -156,7 +157,7 @@ func TestAHeterogeneousJobFreesAllItHolds(t *testing.T) {
 	w.now += minute
 	both := w.submit(func(j *job.Job) { ask(16, 60)(j); j.QOS = "high" })
 	p := w.plan()
-	if len(p.Preempt) != 1 || p.verdict(both).Planned != second(w.now+overdue) || len(p.verdict(both).Nodes) != 2 {
+	if len(p.Preempt) != 1 || p.verdict(both).Planned != view.CeilSecond(w.now+view.Overrun) || len(p.verdict(both).Nodes) != 2 {
 		t.Fatalf("displaced %+v, planned %+v, want job %d alone for both nodes", p.Preempt, p.verdict(both), parts[0].ID)
 	}
 
@@ -192,7 +193,7 @@ func TestAJobOfSeveralPartitionsDisplaces(t *testing.T) {
 			w := newWorld(2, 8)
 			byQOS(w, partition.PreemptRequeue)
 			for i, name := range []string{"left", "right"} {
-				w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: name, Nodes: []job.NodeID{job.NodeID(i + 1)}}, Nodes: []int{i}})
+				w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: name, Nodes: []job.NodeID{job.NodeID(i + 1)}}, Nodes: []int{i}})
 			}
 			on := [2]job.ID{}
 			for i, qos := range c.qos {
@@ -218,13 +219,13 @@ func TestAJobOfSeveralPartitionsDisplaces(t *testing.T) {
 				t.Fatalf("displaced %v, want job %d of node %d", victims(p), victim, c.want)
 			}
 			w.keep(p)
-			if v := p.verdict(high); v.Planned != second(w.now+overdue) || !slices.Equal(v.Nodes, []job.NodeID{job.NodeID(c.want)}) {
+			if v := p.verdict(high); v.Planned != view.CeilSecond(w.now+view.Overrun) || !slices.Equal(v.Nodes, []job.NodeID{job.NodeID(c.want)}) {
 				t.Errorf("planned %+v, want node %d as soon as job %d is gone", v, c.want, victim)
 			}
 			if pr := p.promise(high); pr == nil || pr.Partition != []string{"left", "right"}[c.want-1] {
 				t.Errorf("promise %+v, want one in the partition of node %d", pr, c.want)
 			}
-			w.cancel(victim, second(w.now+overdue))
+			w.cancel(victim, view.CeilSecond(w.now+view.Overrun))
 			if q := w.plan(); len(q.Preempt) > 0 {
 				t.Errorf("displaces %v too, while job %d is about to end", victims(q), victim)
 			}

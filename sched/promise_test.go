@@ -10,12 +10,13 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 // keep makes a plan's promises those of the view, as committing them does.
 func (w *world) keep(p *Plan) { w.Promises = p.Promises }
 
-func (p *Plan) promise(id job.ID) *Promise {
+func (p *Plan) promise(id job.ID) *view.Promise {
 	for i := range p.Promises {
 		if p.Promises[i].Job == id {
 			return &p.Promises[i]
@@ -47,7 +48,7 @@ func (w *world) end(id job.ID) {
 func (w *world) ahead(f func(*job.Job)) job.ID {
 	id := w.submit(f)
 	last := len(w.Pending) - 1
-	w.Pending = append([]PendingJob{w.Pending[last]}, w.Pending[:last]...)
+	w.Pending = append([]view.PendingJob{w.Pending[last]}, w.Pending[:last]...)
 	return id
 }
 
@@ -151,7 +152,7 @@ func TestWhatDelaysAPromise(t *testing.T) {
 					j, r := *w.Pending[i].Job, *w.Pending[i].Job.Request
 					r.Timing.Limit = 50
 					j.Request = &r
-					w.Pending[i] = PendingJob{Job: &j, Class: NewClass(&r)}
+					w.Pending[i] = view.PendingJob{Job: &j, Class: view.NewClass(&r)}
 				}
 			}
 		}, "its request or the limits of its partition were changed", false},
@@ -227,7 +228,7 @@ func TestNothingInsideMovesAPromiseLater(t *testing.T) {
 }
 
 // step lets some time pass, not beyond the first promise, and ends some jobs early.
-func (w *world) step(t *rapid.T, promises []Promise) {
+func (w *world) step(t *rapid.T, promises []view.Promise) {
 	next := w.now + job.Time(rapid.IntRange(0, 30).Draw(t, "minutes"))*minute
 	for _, p := range promises {
 		next = min(next, max(w.now, p.Start))
@@ -298,7 +299,7 @@ func TestACutPlanKeepsPromises(t *testing.T) {
 	w.steady()
 	w.now = w.Promises[0].Start
 	w.expire()
-	p := w.Plan(w.now, Budget{Starts: 1})
+	p := w.schedule(w.now, Budget{Starts: 1})
 	if len(p.Starts) != 1 || !p.Truncated || len(p.Promises) != 3 || len(p.Delays) != 0 {
 		t.Errorf("starts %d, cut %v, promises %+v, delays %+v", len(p.Starts), p.Truncated, p.Promises, p.Delays)
 	}
@@ -338,7 +339,7 @@ func TestAnArrayGetsAllThatIsFreeEarly(t *testing.T) {
 // task that it was found for starts in another.
 func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
 	w := newWorld(2, 4)
-	w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
+	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
 		Nodes: []job.NodeID{1}}, Nodes: []int{0}})
 	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n1"} })
 	w.steady()

@@ -12,6 +12,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/sched/view"
 )
 
 // anyJob draws a request of the kinds that the planner treats differently.
@@ -60,7 +61,7 @@ func anyJob(t *rapid.T) func(*job.Job) {
 func anyWorld(t *rapid.T) *world {
 	w := newWorld(rapid.IntRange(1, 5).Draw(t, "hosts"), 8)
 	w.grid = rapid.SampledFrom([]int{0, 1}).Draw(t, "grid")
-	w.Partitions = append(w.Partitions, Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
+	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
 		Nodes: []job.NodeID{1}}, Nodes: []int{0}})
 	if rapid.Bool().Draw(t, "reserved") {
 		start := w.now + job.Time(rapid.IntRange(0, 30).Draw(t, "begin"))*minute
@@ -100,7 +101,7 @@ func TestSilentPlansDecideTheSame(t *testing.T) {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
 				w.submit(anyJob(t))
 			}
-			p, silent := w.plan(), w.Plan(w.now, Budget{GridNodes: w.grid, SkipReasons: true})
+			p, silent := w.plan(), w.schedule(w.now, Budget{GridNodes: w.grid, SkipReasons: true})
 			if !reflect.DeepEqual(p.Starts, silent.Starts) || !reflect.DeepEqual(p.Promises, silent.Promises) {
 				t.Fatalf("starts %v, silent %v; promises %v, silent %v", p.Starts, silent.Starts, p.Promises, silent.Promises)
 			}
@@ -154,11 +155,11 @@ func nothingTwice(t *rapid.T, w *world) {
 		if sum.Cores > all.Cores || sum.MemoryMB > all.MemoryMB || gpus > all.Devices[0] {
 			t.Fatalf("node %s: %+v and %d GPUs are held of %+v", n.Host.Node.Name, sum, gpus, all)
 		}
-		if n.Busy.Len() != sum.Cores {
-			t.Fatalf("node %s: %d cores are counted as held, %d are named: one was given twice", n.Host.Node.Name, sum.Cores, n.Busy.Len())
+		if n.BusyCores.Len() != sum.Cores {
+			t.Fatalf("node %s: %d cores are counted as held, %d are named: one was given twice", n.Host.Node.Name, sum.Cores, n.BusyCores.Len())
 		}
-		if len(n.Held) > 0 && int64(n.Held[0].Len()) != gpus {
-			t.Fatalf("node %s: %d GPUs are counted as held, %d are named", n.Host.Node.Name, gpus, n.Held[0].Len())
+		if len(n.BusyDevices) > 0 && int64(n.BusyDevices[0].Len()) != gpus {
+			t.Fatalf("node %s: %d GPUs are counted as held, %d are named", n.Host.Node.Name, gpus, n.BusyDevices[0].Len())
 		}
 	}
 	used := map[string]uint32{}
@@ -217,7 +218,7 @@ func TestPlannedStartsAreKept(t *testing.T) {
 			}
 		}
 		for len(promised) > 0 {
-			next := never
+			next := view.Never
 			for _, at := range promised {
 				next = min(next, at)
 			}
@@ -242,24 +243,24 @@ func BenchmarkPlan(b *testing.B) {
 	for _, c := range []struct{ nodes, cores, jobs, shapes int }{{4, 8, 2000, 1}, {4, 8, 10000, 1}, {100, 32, 10000, 50}, {100, 32, 10000, 2000}} {
 		b.Run(fmt.Sprintf("nodes=%d/jobs=%d/shapes=%d", c.nodes, c.jobs, c.shapes), func(b *testing.B) {
 			w := newWorld(c.nodes, c.cores)
-			classes := map[string]*Class{}
+			classes := map[string]*view.Class{}
 			for i := range c.nodes*c.cores + c.jobs {
 				r := &job.Request{Partitions: []string{"debug"}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1}}
 				r.Size.Tasks = 1 + uint32(i%c.shapes%8)
 				r.Timing.Limit = 10 + job.Minutes(i%c.shapes)
-				k := Key(r)
+				k := view.ClassKey(r)
 				if classes[k] == nil {
-					classes[k] = NewClass(r)
+					classes[k] = view.NewClass(r)
 				}
 				j := &job.Job{ID: job.ID(i + 1), State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Request: r, Array: job.Array{Task: job.NoTask}}
-				w.Pending = append(w.Pending, PendingJob{Job: j, Class: classes[k]})
+				w.Pending = append(w.Pending, view.PendingJob{Job: j, Class: classes[k]})
 			}
 			for p := w.plan(); len(p.Starts) > 0; p = w.plan() {
 				w.apply(p)
 			}
 			b.ReportAllocs()
 			for b.Loop() {
-				w.Plan(w.now, Budget{Steps: 200000})
+				w.schedule(w.now, Budget{Steps: 200000})
 			}
 		})
 	}

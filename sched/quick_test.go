@@ -7,9 +7,10 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/job"
+	"muster/sched/view"
 )
 
-func (w *world) quick() *Plan { return w.Plan(w.now, Budget{GridNodes: w.grid, Quick: true}) }
+func (w *world) quick() *Plan { return w.schedule(w.now, Budget{GridNodes: w.grid, Quick: true}) }
 
 // A quick plan starts what a complete one would start of a queue of equal jobs, and
 // touches nothing else.
@@ -75,8 +76,8 @@ func TestQuickPlansKeepPromises(t *testing.T) {
 				p := w.quick()
 				w.apply(p)
 				nothingTwice(t, w)
-				w.Promises = slices.DeleteFunc(slices.Clone(w.Promises), func(x Promise) bool { // as state does
-					return !slices.ContainsFunc(w.Pending, func(y PendingJob) bool { return y.Job.ID == x.Job })
+				w.Promises = slices.DeleteFunc(slices.Clone(w.Promises), func(x view.Promise) bool { // as state does
+					return !slices.ContainsFunc(w.Pending, func(y view.PendingJob) bool { return y.Job.ID == x.Job })
 				})
 			}
 			if p := w.plan(); len(p.Delays) > 0 {

@@ -1,80 +1,108 @@
-// Package sched is the planner: a pure function from a view of the cluster, the
-// time and a budget to a plan. It knows no raft, no storage and no clock.
+// Package sched decides which pending jobs start, and when the others may, by conservative
+// backfill with preemption.
+//
+// A scheduling cycle is a pure function from a [view.View], the time and a [Budget] to a [Plan]. It
+// uses no clock, randomness or I/O, so a recorded cycle replays exactly. DESIGN.md describes one
+// cycle and the packages involved; the main loop is in cycle.go.
 package sched
 
 import (
 	"muster/job"
+	"muster/sched/view"
 )
 
-// Budget bounds one cycle, counted in steps (one look at one stretch of time of
-// one node), so that a cycle can be recorded and replayed bit for bit.
+// Defaults for the zero values of Budget.
+const (
+	DefaultPlanned   = 200
+	DefaultGridNodes = 128 // below this size, reading every node's timeline is faster
+)
+
+// Budget bounds the work of one cycle.
 type Budget struct {
-	Steps  int // after so many no more starts are planned for later, except for heads (heads.go); 0: no bound
-	Starts int // most starts in one plan, 0: no bound
-	// Planned is the most planned starts that waiting jobs get, besides those of
-	// heads; 0 is DefaultPlanned, below 0 is none.
+	// Steps limits the searches for backfill reservations. A step is about one look at one node.
+	// Zero means no limit.
+	Steps int
+	// Starts limits the jobs started. Zero means no limit.
+	Starts int
+	// Planned limits the backfill reservations, not counting those that prevent starvation. Zero
+	// means DefaultPlanned, and a negative value disables reservations.
 	Planned int
-	// GridNodes is the number of nodes from which on the search works on a coarse
-	// picture of the nodes first; 0 is DefaultGridNodes.
+	// GridNodes is the cluster size from which the availability profile uses a grid. Zero means
+	// DefaultGridNodes.
 	GridNodes int
-	// Quick makes a plan that only starts jobs, from the head of the queue on, and says
-	// nothing of those that wait: their promises and their last verdicts stand.
+	// Quick selects a cycle that evaluates only the front of the queue and reports only Starts and
+	// Expired. It starts no job that a full cycle would not start.
 	Quick bool
-	// SkipReasons makes a plan that decides the same but says neither why jobs wait, nor what
-	// those without a planned start may expect, nor where the others will start, and has no
-	// verdicts of the former: for simulations, where nobody asks. It holds until the next plan
-	// that is made with the same Memory.
+	// SkipReasons omits pending reasons and planned nodes, and the diagnoses of jobs without a
+	// planned start. The decisions are the same. Simulations use it.
 	SkipReasons bool
 }
 
-// Plan is what one cycle came to.
+// Plan is the result of one cycle.
 type Plan struct {
 	Starts    []Start
 	Preempt   []Preemption
-	Resume    []job.ID    // jobs that were suspended for others and may go on
-	Diagnoses []Diagnosis // for each waiting job that was looked at and not started
-	// Promises are the planned starts of the first jobs in order, in the order of
-	// the view; Delays are the promises of the view that are not kept.
-	Promises []Promise
-	Delays   []Delay
-	Expired  []job.ID // waiting jobs that can no longer end before their deadline
-	Steps    int
-	// Backfilled counts the starts behind a job that waits with a planned start.
-	Backfilled int
-	Truncated  bool // it has as many starts as it may; the next cycle goes on there
-	Quick      bool // it only starts jobs, see Budget.Quick
-	// Wake is when the next plan is due though nothing changes: an exempt time or a wait for switches is over,
-	// a reservation begins or ends. 0: never, or the plan is quick.
+	Resume    []job.ID       // jobs suspended by preemption that may continue
+	Expired   []job.ID       // pending jobs that can no longer meet their deadline
+	Diagnoses []Diagnosis    // of the evaluated jobs that remain pending
+	Promises  []view.Promise // all backfill reservations to commit, in the order of View.Pending
+	Delays    []Delay        // promises of the view that were postponed or dropped
+
+	Steps      int
+	Backfilled int  // starts behind a job that has a backfill reservation
+	Truncated  bool // the cycle stopped at Budget.Starts
+	Quick      bool // see Budget.Quick
+
+	// Wake is when the next cycle is due even if nothing changes, because an exempt time or a wait
+	// for switches ends, or an advance reservation begins or ends. It is 0 if there is no such
+	// time, and in quick cycles.
 	Wake job.Time
 }
 
-// Start is one job to start now.
+// Start is a job to start now.
 type Start struct {
 	Job   job.ID
-	Task  uint32 // array index, job.NoTask for a plain job
+	Task  uint32 // array index, or job.NoTask
 	Alloc job.Allocation
 	Limit job.Minutes
 }
 
-// Preemption ends or suspends a running job for another one.
+// Preemption terminates or suspends a running job for a pending one.
 type Preemption struct {
 	Victim, For job.ID
 	Attempt     uint32 // of the victim
 	Requeue     bool
-	Suspend     bool   // it goes on when its cores are free again (Plan.Resume)
-	Grace       uint32 // seconds between the notice to the victim and its end; 0: as for any other end
+	Suspend     bool   // the victim continues when its cores are free again; see Plan.Resume
+	Grace       uint32 // seconds from the signal to the termination; 0 as for a canceled job
 }
 
-// Diagnosis is everything that holds one waiting job.
+// Diagnosis says why a job is pending and when it is planned to start.
 type Diagnosis struct {
 	Job     job.ID
-	Reasons []PendingReason // the binding one first; never empty
-	Planned job.Time
-	Nodes   []job.NodeID
+	Reasons []job.PendingReason // the decisive one first; shared, and must not be modified
+	Planned job.Time            // 0 if the job has no planned start
+	Nodes   []job.NodeID        // planned nodes
 }
 
-// PendingReason is one reason with its particulars.
-type PendingReason struct {
-	Reason job.Reason
-	Detail string // for people: which node, which limit, how much is missing
+// Delay reports a promise that a cycle could not keep.
+type Delay struct {
+	Job      job.ID
+	From, To job.Time // To is 0 if the job has no planned start now
+	Cause    string   // for people
+}
+
+// Schedule runs one cycle.
+func Schedule(v *view.View, now job.Time, b Budget) *Plan {
+	return new(Cache).Schedule(v, now, b)
+}
+
+// Schedule is like the function Schedule, and faster for successive views of one cluster.
+func (cache *Cache) Schedule(v *view.View, now job.Time, b Budget) *Plan {
+	if len(v.Pending) == 0 && len(v.Promises) == 0 && v.PreemptSuspended == 0 {
+		cache.trim()
+		return &Plan{Quick: b.Quick}
+	}
+	c := newCycle(cache, v, now, b)
+	unreached := c.run(c.queue)
+	return c.finish(unreached)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched/view"
 )
 
 // forced is a world with one node of four cores, on each of which two jobs of the
@@ -12,7 +13,7 @@ func forced() *world {
 	w := newWorld(1, 4)
 	p := *w.Partitions[0].Partition
 	p.Name, p.OverSubscribe = "shared", "FORCE:2"
-	w.Partitions = append(w.Partitions, Partition{Partition: &p, Nodes: []int{0}})
+	w.Partitions = append(w.Partitions, view.Partition{Partition: &p, Nodes: []int{0}})
 	return w
 }
 
@@ -62,7 +63,7 @@ func TestSharedCoresKeepPromises(t *testing.T) {
 	long, short := w.submit(shared(1, 60)), w.submit(shared(1, 5))
 	p := w.plan()
 	wantStarts(t, p, first, short)
-	if a, b := p.verdict(big).Planned, p.verdict(long).Planned; a != second(w.now+10*minute) || b < a {
+	if a, b := p.verdict(big).Planned, p.verdict(long).Planned; a != view.CeilSecond(w.now+10*minute) || b < a {
 		t.Errorf("job %d is planned for %d, job %d for %d", big, a, long, b)
 	}
 }

@@ -25,7 +25,7 @@ func TestAStartIsPlannedForAfterTheWaitForSwitches(t *testing.T) {
 				t.Fatalf("case %d: %+v, want a start at %d; %v start, delays %v", i, got, over, started(p), p.Delays)
 			}
 			w.keep(p)
-			wantStarts(t, w.Plan(w.now, Budget{GridNodes: w.grid, Quick: true}))
+			wantStarts(t, w.schedule(w.now, Budget{GridNodes: w.grid, Quick: true}))
 		}
 		wantStarts(t, w.plan(), id)
 		w.now -= minute // had a leaf come free before

@@ -5,19 +5,20 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched/view"
 )
 
 // together makes a waiting heterogeneous job of some requests.
-func (w *world) together(requests ...func(*job.Job)) []Part {
-	var parts []Part
+func (w *world) together(requests ...func(*job.Job)) []view.PendingJob {
+	var parts []view.PendingJob
 	for _, ask := range requests {
 		j := &job.Job{ID: w.next, State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Array: job.Array{Task: job.NoTask},
 			Request: &job.Request{Partitions: []string{"debug"}}}
 		w.next++
 		ask(j)
-		parts = append(parts, Part{j, NewClass(j.Request)})
+		parts = append(parts, view.PendingJob{Job: j, Class: view.NewClass(j.Request)})
 	}
-	w.Pending = []PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Parts: parts}}
+	w.Pending = []view.PendingJob{{Job: parts[0].Job, Class: parts[0].Class, Components: parts}}
 	return parts
 }
 

@@ -13,7 +13,7 @@ func TestDifferencesLeadFromOnePlanToTheNext(t *testing.T) {
 	draw := func(t *rapid.T) (list []Diagnosis, table map[job.ID]Diagnosis) {
 		table = map[job.ID]Diagnosis{}
 		for _, id := range rapid.SliceOfDistinct(rapid.IntRange(1, 12), rapid.ID).Draw(t, "jobs") {
-			v := Diagnosis{Job: job.ID(id), Reasons: []PendingReason{{job.ReasonResources, "few"}}}
+			v := Diagnosis{Job: job.ID(id), Reasons: []job.PendingReason{{Reason: job.ReasonResources, Detail: "few"}}}
 			switch rapid.IntRange(0, 5).Draw(t, "difference") {
 			case 1:
 				v.Planned = 1

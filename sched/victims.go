@@ -4,174 +4,610 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/accounting"
 	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched/fit"
+	"muster/sched/profile"
+	"muster/sched/view"
 )
 
-const (
-	// victimLooks is how many nodes may be looked at to find a cheaper set of victims for one
-	// job, once a set that suffices is known.
-	victimLooks = 20_000
-	// mostBargained is the same for all jobs of a cycle.
-	mostBargained = 1_000_000
-)
+// preemptor knows which running jobs may be preempted, finds the cheapest set of them that makes a
+// job fit, and applies their departure to the profile.
+type preemptor struct {
+	view    *view.View
+	now     job.Time
+	finder  *fit.Finder
+	profile *profile.Profile
+	alarm   *alarm
 
-// looksOn is how many sets of victims may be tried for a job on so many nodes.
-func (pr *preemptor) looksOn(nodes int) int {
-	looks := min(victimLooks, mostBargained-pr.bargained)
-	pr.bargained += looks
-	return looks / max(1, nodes)
+	running   []*victim // nil until needed
+	sets      map[victimKey]*victimSet
+	bySubject []subjectVictims // cache in front of sets, by subject number
+
+	preemptors map[job.ID]bool // jobs for which this cycle preempts
+	lastEnd    job.Time        // when all of this cycle's victims will have ended
+	surplus    surplus
+
+	// Work done so far, each with its own bound.
+	nodeProbes      int
+	setTrials       int
+	exemptForecasts int
 }
 
-// cheapest finds the victims without which a job fits, of those that are given. What they
-// lose in the highest QOS and tier counts first, then in the next and so on (price). It
-// begins with the first ones, if they suffice, without those not needed. Then it looks for a
-// cheaper set, which is the cheapest of all if so many looks are enough; more victims must
-// never make a job fit less.
-func (pr *preemptor) cheapest(all []*victim, first, looks int, fits func([]*victim) (spot, bool)) (chosen []*victim, s spot, ok bool) {
-	n := first
-	if _, ok := fits(all[:n]); !ok || n == 0 {
-		n = enoughOf(all, fits)
-	}
-	if n == 0 {
-		return nil, s, false
-	}
-	chosen = inTheWay(all[:n], fits)
-	for i := len(chosen) - 1; i >= 0 && looks > 0; i-- {
-		looks--
-		fewer := slices.Delete(slices.Clone(chosen), i, i+1)
-		if _, ok := fits(fewer); ok {
-			chosen = fewer
-		}
-	}
-	b := &bargain{fits: fits, looks: looks, best: chosen, price: priceOf(chosen)}
-	for _, v := range all { // one that costs as much by itself is in no cheaper set
-		if cheaper(priceOf([]*victim{v}), b.price) {
-			b.all = append(b.all, v)
-		}
-	}
-	slices.SortFunc(b.all, func(a, b *victim) int { return byPrice(b, a) })
-	if b.suffices(nil, 0) {
-		b.look(nil, 0)
-	}
-	s, ok = fits(b.best)
-	return b.best, s, ok && len(b.best) > 0
+func newPreemptor(v *view.View, now job.Time, f *fit.Finder, a *alarm) *preemptor {
+	return &preemptor{view: v, now: now, finder: f, profile: f.Profile(), alarm: a, sets: map[victimKey]*victimSet{}, preemptors: map[job.ID]bool{}}
 }
 
-// inTheWay lists those of some victims that suffice who are on the nodes which the job gets. Where its nodes must lie
-// together, the cheapest that suffice are all over the cluster: far more than can be tried one by one.
-func inTheWay(some []*victim, fits func([]*victim) (spot, bool)) []*victim {
-	s, _ := fits(some)
-	var nodes bitset.Set
-	s.addNodes(&nodes)
-	there := slices.DeleteFunc(slices.Clone(some), func(v *victim) bool {
-		return !slices.ContainsFunc(v.holds, func(h taken) bool { return nodes.Has(h.node) })
+func (pr *preemptor) hasPreemptedFor(id job.ID) bool { return pr.preemptors[id] }
+
+// victim is a running job that may be preempted. The components of a heterogeneous job form one
+// victim; where they differ, the fields hold the value that protects them most.
+type victim struct {
+	job    *job.Job // the leader of a heterogeneous job
+	shares []victimShare
+
+	qos         []string // of each component
+	tier        int
+	qosPriority uint32
+	priority    uint32
+	exemptUntil job.Time // Never if its preemption mode is OFF
+	protected   bool     // it is terminating, or was suspended by a user
+
+	loss  uint64 // CPU milliseconds that preemption would waste, plus a minute of its CPUs
+	class int    // see classify
+
+	wantsRequeue bool // by the preemption mode of any component
+	noRequeue    bool
+	suspends     bool     // it makes way by being suspended, and gives up only its cores
+	suspended    bool     // preemption has already suspended it
+	grace        job.Time // duration
+	end          job.Time // when it would be gone
+
+	lenders []string // advance reservations whose nodes it has borrowed
+	notice  job.Time // the grace time that they give it
+
+	gone     bool         // this cycle preempts it, or has earmarked it
+	goneFor  job.ID       // the job for which it goes
+	original *victim      // of a copy made by findVictimsAt
+	sets     []*victimSet // that list it
+}
+
+// victimShare is what a victim holds of one node.
+type victimShare struct {
+	node  int
+	until job.Time
+	freed placement.Resources  // by preemption; without cores if overlapping is set
+	held  *placement.Resources // everything that the profile counts for it
+	cores *bitset.Set
+	// overlapping is set if jobs on the node may hold the same cores; see releaseOverlappingCores.
+	overlapping bool
+}
+
+// requeues reports whether the victim returns to the queue. As in Slurm, a heterogeneous job does
+// if the mode of any component says so (slurm.conf(5), PreemptMode).
+func (v *victim) requeues() bool { return v.wantsRequeue && !v.noRequeue }
+
+// endsBy reports whether the victim reaches its time limit by the given time.
+func (v *victim) endsBy(t job.Time) bool {
+	return !slices.ContainsFunc(v.shares, func(s victimShare) bool { return s.until > t })
+}
+
+func (v *victim) isOn(nodes *bitset.Set) bool {
+	return slices.ContainsFunc(v.shares, func(s victimShare) bool { return nodes.Has(s.node) })
+}
+
+// endIfPreemptedAt returns when the victim's resources are free if it is preempted at a time.
+func (v *victim) endIfPreemptedAt(t job.Time) job.Time {
+	if v.suspends {
+		return view.CeilSecond(t + 1) // as soon as the suspension is committed
+	}
+	return view.CeilSecond(t + v.grace + view.Overrun)
+}
+
+// allVictims returns the running jobs that some rule may preempt.
+func (pr *preemptor) allVictims() []*victim {
+	if pr.running != nil {
+		return pr.running
+	}
+	all := []*victim{}
+	byLeader := map[job.ID]*victim{}
+	seen := map[job.ID]bool{}
+	isSafe := safeAllocTest(pr.view)
+	for node := range pr.view.Nodes {
+		n := &pr.view.Nodes[node]
+		checked := false
+		overlapping := false
+		for k := range n.Allocs {
+			a := &n.Allocs[k]
+			if isSafe(a) {
+				continue
+			}
+			if !checked {
+				checked = true
+				overlapping = hasOverlappingCores(n)
+			}
+			v := byLeader[a.Leader()]
+			if v == nil {
+				v = &victim{suspends: true, suspended: true} // until a component says otherwise
+				byLeader[a.Leader()] = v
+				all = append(all, v)
+			}
+			if !seen[a.Job] {
+				seen[a.Job] = true
+				pr.addComponent(v, a)
+			}
+			pr.addLenders(v, a.Record, node)
+			v.shares = append(v.shares, victimShare{
+				node:        node,
+				until:       view.AllocEnd(a.Until, pr.now),
+				freed:       a.Resources,
+				held:        &a.Resources,
+				cores:       n.Host.BlockedCores(a.Share),
+				overlapping: overlapping,
+			})
+		}
+	}
+	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
+		// Without the leader, the other components are about to end.
+		return v.job == nil || v.protected || v.exemptUntil == view.Never && v.lenders == nil
 	})
-	if len(there) < len(some) {
-		if _, ok := fits(there); !ok {
-			return slices.Clone(some)
+	for _, v := range pr.running {
+		v.complete(pr.now)
+	}
+	classify(pr.running)
+	return pr.running
+}
+
+// safeAllocTest returns a cheap test for allocations that no job may preempt. In most clusters those
+// are the majority.
+func safeAllocTest(v *view.View) func(*view.NodeAlloc) bool {
+	safePartitions := map[string]bool{}
+	safeQOS := map[string]bool{}
+	switch {
+	case slices.ContainsFunc(v.Reservations, func(r *partition.Reservation) bool { return r.MaxStartDelay > 0 }):
+		// Any job may have borrowed its nodes.
+	case !v.PreemptsByQOS():
+		for _, p := range v.Partitions {
+			safePartitions[p.Name] = !slices.ContainsFunc(v.Partitions, func(o view.Partition) bool { return o.PriorityTier > p.PriorityTier })
+		}
+	case v.Registry != nil:
+		for _, qos := range v.Registry.QOS {
+			preemptsItself, _ := qos.CanPreempt(qos.Name, &v.Policy.Preempt)
+			safeQOS[qos.Name] = !preemptsItself
+		}
+		for _, qos := range v.Registry.QOS {
+			for _, name := range qos.Preempt {
+				delete(safeQOS, name)
+			}
 		}
 	}
-	return there
-}
-
-// addNodes adds all nodes of which a spot takes something to a set.
-func (s *spot) addNodes(to *bitset.Set) {
-	for i := range s.placed {
-		to.Add(s.placed[i].Candidate)
-	}
-	for i := range s.later {
-		s.later[i].addNodes(to)
+	return func(a *view.NodeAlloc) bool {
+		if a.Record == nil {
+			return true
+		}
+		// Every component of a heterogeneous job affects whether the others may be preempted.
+		return a.Record.Het.Leader == 0 && (safePartitions[a.Partition] || safeQOS[a.Record.QOS])
 	}
 }
 
-// enoughOf is the least number of victims, from the first on, with which a job fits; 0 if it
-// does not with all of them.
-func enoughOf(all []*victim, fits func([]*victim) (spot, bool)) int {
-	if _, ok := fits(all); !ok {
-		return 0
-	}
-	low, high := 0, len(all) // low does not suffice, high does
-	for high-low > 1 {
-		mid := low + (high-low)/2
-		if _, ok := fits(all[:mid]); ok {
-			high = mid
-		} else {
-			low = mid
+// hasOverlappingCores reports whether jobs on a node may hold the same cores, because they
+// oversubscribe them or are suspended for others.
+func hasOverlappingCores(n *view.Node) bool {
+	for i := range n.Allocs {
+		if a := &n.Allocs[i]; a.PreemptSuspended || a.Share != nil && a.Share.Shared {
+			return true
 		}
 	}
-	return high
+	return false
 }
 
-// bargain is a search for the cheapest set: it decides on one victim after the other, the
-// dearest first.
-type bargain struct {
-	all   []*victim // by falling price
-	fits  func([]*victim) (spot, bool)
-	looks int // that are left
-	best  []*victim
-	price []uint64
+// addComponent adds a job, or one component of a heterogeneous job, to a victim.
+func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
+	j := a.Record
+	if a.Leader() == a.Job {
+		v.job = j
+	}
+	part := pr.view.PartitionIndex(a.Partition)
+	var p *partition.Partition
+	if part >= 0 {
+		p = pr.view.Partitions[part].Partition
+	}
+	mode, exempt, grace := PreemptionOf(pr.view.Policy, pr.view.Registry, j, p)
+
+	v.qos = append(v.qos, j.QOS)
+	v.tier = max(v.tier, pr.view.Tier(part))
+	v.priority = max(v.priority, j.Priority)
+	if qos := pr.view.QOS(j.QOS); qos != nil {
+		v.qosPriority = max(v.qosPriority, qos.Priority)
+	}
+	v.exemptUntil = max(v.exemptUntil, j.Times.Start+job.Time(exempt)*view.Second)
+	if mode == partition.PreemptOff || mode == partition.PreemptUnset {
+		v.exemptUntil = view.Never
+	}
+
+	suspended := j.State == job.Suspended && a.PreemptSuspended
+	v.protected = v.protected || j.State != job.Running && !suspended || j.Cancel != nil
+	v.suspends = v.suspends && mode == partition.PreemptSuspend || suspended
+	v.suspended = v.suspended && suspended
+	v.grace = max(v.grace, job.Time(grace)*view.Second)
+	v.wantsRequeue = v.wantsRequeue || mode == partition.PreemptRequeue
+	v.noRequeue = v.noRequeue || j.Request == nil || !j.Request.Requeue || j.Request.Interactive
+	if j.Alloc != nil {
+		wasted := max(0, pr.now-j.Times.Start)
+		if mode == partition.PreemptSuspend {
+			wasted = 0
+		}
+		v.loss += uint64(j.Alloc.CPUs) * uint64(wasted+view.Minute)
+	}
 }
 
-// suffices tells whether the victims chosen so far do with all that are not decided on.
-func (b *bargain) suffices(chosen []*victim, at int) bool {
-	if b.looks--; b.looks < 0 {
+// addLenders records the advance reservations from which a job has borrowed a node. Their jobs may
+// preempt it regardless of QOS, tier and exempt time (scontrol(1), MaxStartDelay).
+func (pr *preemptor) addLenders(v *victim, j *job.Job, node int) {
+	for _, r := range pr.profile.ReservationsOn(node) {
+		borrowed := r.MaxStartDelay > 0 && r.Active(pr.now) && j.Request.Signal.Resv && j.Alloc.Reservation == ""
+		if !borrowed || slices.Contains(v.lenders, r.Name) {
+			continue
+		}
+		notice := job.Time(min(uint32(j.Request.Signal.Before), r.MaxStartDelay)) * view.Second
+		if v.lenders == nil || notice < v.notice {
+			v.notice = notice
+		}
+		v.lenders = append(v.lenders, r.Name)
+	}
+}
+
+// complete computes the fields that depend on all of a victim's components.
+func (v *victim) complete(now job.Time) {
+	if v.lenders != nil {
+		v.suspends = false
+		v.suspended = false
+		v.grace = v.notice
+	}
+	v.end = v.endIfPreemptedAt(now)
+	if v.suspended {
+		v.end = now
+		v.loss = 1
+	}
+	for i := range v.shares {
+		s := &v.shares[i]
+		if v.suspends {
+			s.freed = placement.Resources{Cores: s.freed.Cores}
+		}
+		if s.overlapping {
+			s.freed.Cores = 0
+		}
+	}
+}
+
+// classify numbers the distinct pairs of QOS priority and tier from 1, the lowest first. Jobs that
+// are already suspended are in class 0.
+func classify(victims []*victim) {
+	sorted := slices.DeleteFunc(slices.Clone(victims), func(v *victim) bool { return v.suspended })
+	compare := func(a, b *victim) int {
+		return cmp.Or(cmp.Compare(a.qosPriority, b.qosPriority), cmp.Compare(a.tier, b.tier))
+	}
+	slices.SortFunc(sorted, compare)
+	class := 0
+	for i, v := range sorted {
+		if i == 0 || compare(v, sorted[i-1]) != 0 {
+			class++
+		}
+		v.class = class
+	}
+}
+
+// PreemptionOf returns how a running job is preempted: the mode, its exempt time and its grace time,
+// both in seconds. registry and the job's partition p may be nil.
+func PreemptionOf(policy *partition.Policy, registry *accounting.Registry, j *job.Job, p *partition.Partition) (mode partition.PreemptMode, exempt, grace uint32) {
+	var jobQOS, partitionQOS *accounting.QOS
+	if registry != nil {
+		jobQOS = registry.LookupQOS(j.QOS)
+		if p != nil {
+			partitionQOS = registry.LookupQOS(p.QOS)
+		}
+	}
+	mode = policy.Preempt.Mode
+	if jobQOS != nil && policy.Preempt.Type == partition.PreemptByQOS {
+		mode = cmp.Or(jobQOS.PreemptMode, mode)
+		grace = jobQOS.GraceTime
+	}
+	if p != nil && policy.Preempt.Type == partition.PreemptByTier {
+		partitionMode, _ := partition.ParsePreemptMode(p.PreemptMode)
+		mode = cmp.Or(partitionMode, mode)
+		grace = p.GraceTime
+	}
+	if mode == partition.PreemptSuspend {
+		grace = 0 // the job loses no work
+	}
+	return mode, exemptTime(jobQOS, partitionQOS, policy.Preempt.ExemptTime), grace
+}
+
+// exemptTime returns the first PreemptExemptTime that is set: that of the partition's QOS, the job's
+// QOS, or the cluster. OverPartQOS swaps the first two (sacctmgr(1)).
+func exemptTime(jobQOS, partitionQOS *accounting.QOS, clusterDefault uint32) uint32 {
+	order := [...]*accounting.QOS{partitionQOS, jobQOS}
+	if jobQOS != nil && jobQOS.Flags.Has(accounting.OverPartQOS) {
+		slices.Reverse(order[:])
+	}
+	for _, qos := range order {
+		if qos == nil {
+			continue
+		}
+		if seconds, ok := qos.PreemptExemptTime.Get(); ok {
+			return uint32(min(seconds, 1<<31))
+		}
+	}
+	return clusterDefault
+}
+
+// victimKey holds everything about a pending job that decides whom it may preempt.
+type victimKey struct {
+	qos  string // empty if tiers decide
+	tier int
+	// priority is set if the policy compares job priorities. Zero includes every job that some
+	// priority could preempt.
+	priority      uint32
+	lender        string // the job's advance reservation, if that lends its nodes
+	reboots       bool   // a suspended job would not survive the reboot of its nodes
+	onlySuspended bool
+}
+
+// victimSet holds the running jobs that jobs with one victimKey may preempt.
+type victimSet struct {
+	list      []*victim // by ascending cost
+	exempt    []*victim // would be listed but for their exempt time
+	remaining int       // in list and not gone
+	soonest   job.Time  // earliest end in list
+	futile    fit.Failures
+
+	// Built by indexByNode.
+	byNode map[int][]nodeVictim // by ascending cost
+	nodes  []int                // by the cost of their cheapest victim
+}
+
+// nodeVictim is a victim with its share of one node.
+type nodeVictim struct {
+	victim *victim
+	share  *victimShare
+}
+
+// subjectVictims caches the set of a subject's jobs in partitions of one tier.
+type subjectVictims struct {
+	tier int
+	set  *victimSet
+}
+
+func (pr *preemptor) keyOf(qos string, q *fit.Query) victimKey {
+	key := victimKey{qos: qos, tier: pr.view.Tier(q.Target.Partition), reboots: q.Target.Class.Request.Reboot}
+	if r := q.Target.Reservation; r != nil && r.MaxStartDelay > 0 {
+		key.lender = r.Name
+	}
+	if !pr.view.PreemptsByQOS() {
+		key.qos = ""
+	}
+	return key
+}
+
+// priorityFor returns victimKey.priority for a job.
+func (pr *preemptor) priorityFor(j *job.Job) uint32 {
+	rule := &pr.view.Policy.Preempt
+	compares := rule.ByPriority
+	if pr.view.PreemptsByQOS() {
+		qos := pr.view.QOS(j.QOS)
+		compares = compares || rule.Within || qos != nil && (qos.Within || qos.ByPriority)
+	}
+	if compares {
+		return j.Priority
+	}
+	return 0
+}
+
+// victimsOf returns the jobs that a job may preempt.
+func (pr *preemptor) victimsOf(j *job.Job, q *fit.Query, onlySuspended bool) *victimSet {
+	key := pr.keyOf(j.QOS, q)
+	key.priority = pr.priorityFor(j)
+	key.onlySuspended = onlySuspended
+	return pr.setFor(key)
+}
+
+// victimsOfSubject returns a superset of victimsOf, usually without reading the job's record.
+func (pr *preemptor) victimsOfSubject(p *view.PendingJob, q *fit.Query) *victimSet {
+	subject := int(p.Summary.Subject)
+	if subject == 0 || q.Target.Reservation != nil || q.Target.Class.Request.Reboot {
+		return pr.setFor(pr.keyOf(p.Job.QOS, q))
+	}
+	for subject >= len(pr.bySubject) {
+		pr.bySubject = append(pr.bySubject, subjectVictims{})
+	}
+	cached := &pr.bySubject[subject]
+	if tier := pr.view.Tier(q.Target.Partition); cached.set == nil || cached.tier != tier {
+		*cached = subjectVictims{tier: tier, set: pr.setFor(pr.keyOf(p.Job.QOS, q))}
+	}
+	return cached.set
+}
+
+func (pr *preemptor) setFor(key victimKey) *victimSet {
+	set := pr.sets[key]
+	if set == nil {
+		set = pr.newVictimSet(key)
+		pr.sets[key] = set
+	}
+	return set
+}
+
+func (pr *preemptor) newVictimSet(key victimKey) *victimSet {
+	set := &victimSet{soonest: view.Never}
+	qos := pr.view.QOS(key.qos)
+	qosPreempts := qos != nil && (len(qos.Preempt) > 0 || qos.Within || pr.view.Policy.Preempt.Within)
+	if key.lender == "" && pr.view.PreemptsByQOS() && !qosPreempts {
+		return set
+	}
+	for _, v := range pr.allVictims() {
+		if v.gone || key.onlySuspended && !v.suspended || key.reboots && v.suspends {
+			continue
+		}
+		switch {
+		case slices.Contains(v.lenders, key.lender):
+		case v.exemptUntil == view.Never || !pr.mayPreempt(key, v):
+			continue
+		case v.exemptUntil > pr.now:
+			set.exempt = append(set.exempt, v)
+			pr.alarm.set(v.exemptUntil)
+			continue
+		}
+		set.list = append(set.list, v)
+		set.soonest = min(set.soonest, v.end)
+		v.sets = append(v.sets, set)
+	}
+	set.remaining = len(set.list)
+	slices.SortFunc(set.list, compareCost)
+	return set
+}
+
+// mayPreempt applies the cluster's policy, which must allow preempting every component.
+func (pr *preemptor) mayPreempt(key victimKey, v *victim) bool {
+	rule := &pr.view.Policy.Preempt
+	if !pr.view.PreemptsByQOS() {
+		outranks := rule.ByPriority && key.priority != 0 && v.priority > key.priority
+		return key.tier > v.tier && !outranks
+	}
+	qos := pr.view.QOS(key.qos)
+	if qos == nil {
 		return false
 	}
-	_, ok := b.fits(slices.Concat(chosen, b.all[at:]))
-	return ok
-}
-
-// look decides on the victims from a place on; those chosen do with all of them.
-func (b *bargain) look(chosen []*victim, at int) {
-	price := priceOf(chosen)
-	if !cheaper(price, b.price) {
-		return
-	}
-	if at == len(b.all) {
-		b.best, b.price = slices.Clone(chosen), price
-		return
-	}
-	if b.suffices(chosen, at+1) {
-		b.look(chosen, at+1)
-	}
-	b.look(append(slices.Clip(chosen), b.all[at]), at+1)
-}
-
-// priceOf is what a set of victims loses, by class from the highest on that one of them
-// is in.
-func priceOf(set []*victim) []uint64 {
-	out := make([]uint64, 0, 8)
-	for _, v := range set {
-		for len(out) <= v.class {
-			out = append(out, 0)
+	for _, name := range v.qos {
+		allowed, byPriority := qos.CanPreempt(name, rule)
+		if !allowed || byPriority && key.priority != 0 && v.priority >= key.priority {
+			return false
 		}
 	}
-	for _, v := range set {
-		out[len(out)-1-v.class] += v.worth
+	return true
+}
+
+// subset returns a temporary set of the remaining victims that pass keep.
+func (s *victimSet) subset(keep func(*victim) bool) *victimSet {
+	sub := &victimSet{soonest: s.soonest}
+	for _, v := range s.list {
+		if !v.gone && keep(v) {
+			sub.list = append(sub.list, v)
+		}
 	}
-	return out
+	sub.remaining = len(sub.list)
+	return sub
 }
 
-// cheaper tells whether one price is below another.
-func cheaper(a, b []uint64) bool {
-	return cmp.Or(cmp.Compare(len(a), len(b)), slices.Compare(a, b)) < 0
+// isFutile reports whether preempting all of the set is known not to help a query's jobs. That
+// stays true, because neither free resources nor victims increase during a cycle.
+func (s *victimSet) isFutile(q *fit.Query) bool { return s.remaining == 0 || s.futile.Has(q) }
+
+func (s *victimSet) indexByNode() {
+	if s.byNode != nil {
+		return
+	}
+	s.byNode = make(map[int][]nodeVictim, len(s.list))
+	for _, v := range s.list {
+		for i := range v.shares {
+			share := &v.shares[i]
+			if s.byNode[share.node] == nil {
+				s.nodes = append(s.nodes, share.node)
+			}
+			s.byNode[share.node] = append(s.byNode[share.node], nodeVictim{victim: v, share: share})
+		}
+	}
 }
 
-// byPrice sorts victims: first those that are suspended already, then those of the lowest
-// QOS and partition, of these the ones that lose the least CPU time.
-func byPrice(a, b *victim) int {
-	return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.worth, b.worth), cmp.Compare(b.job.ID, a.job.ID))
+// markGone reserves victims for one job, whose slot is s, so that they are not preempted for others.
+func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) {
+	for _, chosen := range victims {
+		if chosen.suspends {
+			pr.surplus.open(chosen, s)
+		}
+		v := cmp.Or(chosen.original, chosen)
+		v.gone = true
+		v.goneFor = preemptor
+		pr.lastEnd = max(pr.lastEnd, v.end)
+		for _, set := range v.sets {
+			set.remaining--
+		}
+		for i := range v.shares {
+			pr.profile.Reindex(v.shares[i].node)
+		}
+	}
 }
 
-// classify numbers the QOS and tiers of victims from 1 on, the lowest first. In class 0
-// are those that are suspended already.
-func classify(list []*victim) {
-	sorted := slices.DeleteFunc(slices.Clone(list), func(v *victim) bool { return v.parked })
-	order := func(a, b *victim) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.tier, b.tier)) }
-	slices.SortFunc(sorted, order)
-	for i, v := range sorted {
-		if v.class = 1; i > 0 {
-			v.class = sorted[i-1].class + min(1, order(v, sorted[i-1]))
+// release frees the resources of victims in the profile from their early ends on, and returns a
+// function that undoes that.
+func (pr *preemptor) release(victims []*victim) (undo func()) {
+	for _, v := range victims {
+		pr.finder.AssumeEnded(v.job.ID, v.end, v.suspends)
+	}
+	pr.applyRelease(victims, pr.profile.Add)
+	return func() { pr.unrelease(victims) }
+}
+
+func (pr *preemptor) unrelease(victims []*victim) {
+	for _, v := range victims {
+		pr.finder.AssumeRunning(v.job.ID)
+	}
+	pr.applyRelease(victims, pr.profile.Subtract)
+}
+
+// adjustFunc is Profile.Add or Profile.Subtract.
+type adjustFunc func(node int, from, to job.Time, r *placement.Resources)
+
+func (pr *preemptor) applyRelease(victims []*victim, adjust adjustFunc) {
+	var overlapping bitset.Set
+	for _, v := range victims {
+		for i := range v.shares {
+			s := &v.shares[i]
+			if s.until <= v.end {
+				continue
+			}
+			adjust(s.node, v.end, s.until, &s.freed)
+			if s.overlapping {
+				overlapping.Add(s.node)
+			}
+		}
+	}
+	if overlapping.Empty() {
+		return
+	}
+	ends := make(map[job.ID]job.Time, len(victims))
+	for _, v := range victims {
+		ends[v.job.ID] = v.end
+	}
+	for node := range overlapping.All {
+		pr.releaseOverlappingCores(node, ends, adjust)
+	}
+}
+
+// releaseOverlappingCores frees each core of a node when the last job that holds it is gone. ends
+// has the early ends of the victims.
+func (pr *preemptor) releaseOverlappingCores(node int, ends map[job.ID]job.Time, adjust adjustFunc) {
+	n := &pr.view.Nodes[node]
+	before := make([]job.Time, n.Host.Cores)
+	after := make([]job.Time, n.Host.Cores)
+	for i := range n.Allocs {
+		a := &n.Allocs[i]
+		until := view.AllocEnd(a.Until, pr.now)
+		early := until
+		if end, isVictim := ends[a.Leader()]; isVictim {
+			early = min(until, end)
+		}
+		for core := range n.Host.BlockedCores(a.Share).All {
+			if core < len(before) {
+				before[core] = max(before[core], until)
+				after[core] = max(after[core], early)
+			}
+		}
+	}
+	for core := range before {
+		if after[core] < before[core] {
+			adjust(node, after[core], before[core], &placement.Resources{Cores: 1})
 		}
 	}
 }

@@ -11,13 +11,15 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/sched/limits"
+	"muster/sched/view"
 )
 
 const minute = job.Time(60000)
 
 // world is a small cluster for tests, changed by hand.
 type world struct {
-	View
+	view.View
 	now  job.Time
 	grid int // Budget.GridNodes
 	next job.ID
@@ -37,7 +39,7 @@ func newWorld(nodes, cores int) *world {
 	w := &world{now: 1000000, next: 1}
 	w.Policy = &partition.Policy{AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}
 	p := &partition.Partition{Name: "debug", Default: true, DefaultTime: 10, PriorityTier: 1}
-	part := Partition{Partition: p}
+	part := view.Partition{Partition: p}
 	for i := range nodes {
 		n := &partition.Node{
 			ID: job.NodeID(i + 1), Name: fmt.Sprintf("n%d", i+1), State: partition.NodeUp,
@@ -46,11 +48,11 @@ func newWorld(nodes, cores int) *world {
 		for g := range 4 {
 			n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "a100", Index: g, File: "/dev/null"})
 		}
-		w.Nodes = append(w.Nodes, Node{Host: placement.NewHost(n), Busy: &bitset.Set{}, Place: i})
+		w.Nodes = append(w.Nodes, view.Node{Host: placement.NewHost(n), BusyCores: &bitset.Set{}, Position: i})
 		p.Nodes = append(p.Nodes, n.ID)
 		part.Nodes = append(part.Nodes, i)
 	}
-	w.Partitions = []Partition{part}
+	w.Partitions = []view.Partition{part}
 	w.Licenses = []partition.License{{Name: "foo", Total: 4}, {Name: "bar", Total: 2}}
 	return w
 }
@@ -72,18 +74,18 @@ func (w *world) submit(f func(*job.Job)) job.ID {
 	if f != nil {
 		f(j)
 	}
-	w.Pending = append(w.Pending, PendingJob{Job: j, Class: w.class(j.Request)})
+	w.Pending = append(w.Pending, view.PendingJob{Job: j, Class: w.class(j.Request)})
 	return j.ID
 }
 
 // class shares classes of equal shape, as the feed does.
-func (w *world) class(r *job.Request) *Class {
+func (w *world) class(r *job.Request) *view.Class {
 	for _, x := range w.Pending {
-		if Key(x.Job.Request) == Key(r) {
+		if view.ClassKey(x.Job.Request) == view.ClassKey(r) {
 			return x.Class
 		}
 	}
-	return NewClass(r)
+	return view.NewClass(r)
 }
 
 // ask is a job of so many tasks with a limit in minutes.
@@ -102,14 +104,14 @@ func (w *world) apply(p *Plan) {
 }
 
 func (w *world) run(s Start) {
-	at := slices.IndexFunc(w.Pending, func(x PendingJob) bool { return x.Job.ID == s.Job })
+	at := slices.IndexFunc(w.Pending, func(x view.PendingJob) bool { return x.Job.ID == s.Job })
 	x := &w.Pending[at]
 	of := x.Job
 	if x.Job.IsArrayMeta() && x.Job.Array.Pending.Len() > 1 {
 		j := *x.Job
 		j.Array.Pending = j.Array.Pending.Without(taskset.Of(int(s.Task)))
 		x.Job = &j
-		x.Active++
+		x.ActiveTasks++
 	} else {
 		w.Pending = slices.Delete(slices.Clone(w.Pending), at, at+1)
 	}
@@ -130,11 +132,11 @@ func (w *world) hold(s *ran) {
 	for i := range s.Alloc.Nodes {
 		share := &s.Alloc.Nodes[i]
 		n := &w.Nodes[share.Node-1]
-		n.Allocs = append(slices.Clone(n.Allocs), NodeAlloc{Job: s.Job, Of: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Resources: n.Host.ResourcesOf(share), Apart: s.of.Request.Placement.Sharing == job.ExclusiveTopo})
-		n.hold(share)
+		n.Allocs = append(slices.Clone(n.Allocs), view.NodeAlloc{Job: s.Job, Record: s.of, Share: share, Partition: s.Alloc.Partition, Until: s.until, Resources: n.Host.ResourcesOf(share), ExclusiveTopo: s.of.Request.Placement.Sharing == job.ExclusiveTopo})
+		holdOn(n, share)
 	}
 	if len(s.Alloc.Licenses) > 0 {
-		w.LicenseAllocs = append(w.LicenseAllocs, LicenseAlloc{Job: s.Job, Until: s.until, Licenses: s.Alloc.Licenses, Reservation: s.Alloc.Reservation})
+		w.LicenseAllocs = append(w.LicenseAllocs, view.LicenseAlloc{Job: s.Job, Until: s.until, Licenses: s.Alloc.Licenses, Reservation: s.Alloc.Reservation})
 	}
 }
 
@@ -164,7 +166,7 @@ func (w *world) expire() {
 	w.Nodes = slices.Clone(w.Nodes)
 	for i := range w.Nodes {
 		n := &w.Nodes[i]
-		n.Allocs, n.Busy, n.Held = nil, &bitset.Set{}, nil
+		n.Allocs, n.BusyCores, n.BusyDevices = nil, &bitset.Set{}, nil
 	}
 	w.LicenseAllocs = nil
 	for i := range w.runs {
@@ -173,14 +175,14 @@ func (w *world) expire() {
 }
 
 // hold counts the cores and devices of a share as held.
-func (n *Node) hold(share *job.Share) {
-	n.Busy = n.Busy.Clone()
-	n.Busy.Union(share.Cores)
+func holdOn(n *view.Node, share *job.Share) {
+	n.BusyCores = n.BusyCores.Clone()
+	n.BusyCores.Union(share.Cores)
 	held := make([]*bitset.Set, len(n.Host.Kinds))
 	for k := range held {
 		held[k] = &bitset.Set{}
-		if k < len(n.Held) {
-			held[k].Union(n.Held[k])
+		if k < len(n.BusyDevices) {
+			held[k].Union(n.BusyDevices[k])
 		}
 		for _, d := range share.GRES {
 			if d.Name == n.Host.Kinds[k].Name && d.Type == n.Host.Kinds[k].Type {
@@ -188,10 +190,10 @@ func (n *Node) hold(share *job.Share) {
 			}
 		}
 	}
-	n.Held = held
+	n.BusyDevices = held
 }
 
-func (w *world) plan() *Plan { return w.Plan(w.now, Budget{GridNodes: w.grid}) }
+func (w *world) plan() *Plan { return w.schedule(w.now, Budget{GridNodes: w.grid}) }
 
 // started lists the jobs that a plan starts.
 func started(p *Plan) []job.ID {
@@ -244,4 +246,34 @@ func nodesOf(p *Plan, id job.ID) []string {
 		}
 	}
 	return nil
+}
+
+// schedule runs a cycle. It first derives the cached data of the pending jobs, whose records tests
+// modify freely.
+func (w *world) schedule(now job.Time, b Budget) *Plan {
+	w.refresh()
+	return Schedule(&w.View, now, b)
+}
+
+func (w *world) refresh() {
+	w.Pending = slices.Clone(w.Pending)
+	for i := range w.Pending {
+		refreshPending(&w.Pending[i])
+	}
+}
+
+func refreshPending(p *view.PendingJob) {
+	p.Info = new(view.NewJobInfo(p.Job, new(limits.SubjectOf(p.Job))))
+	p.Summary = p.Info.Summary
+	p.ClassNumber = uint32(p.Class.Number)
+	for i := range p.Components {
+		refreshPending(&p.Components[i])
+	}
+}
+
+func onNode(name string, limit job.Minutes) func(*job.Job) {
+	return func(j *job.Job) {
+		ask(4, limit)(j)
+		j.Request.Placement.Nodes = []string{name}
+	}
 }

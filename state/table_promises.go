@@ -23,10 +23,8 @@ type PromisedStart struct {
 	// discards a promise whose fingerprint no longer matches.
 	Fingerprint uint64      `wire:"7"`
 	Limit       job.Minutes `wire:"8"` // reduced time limit of a --time-min job, or 0
-	// Rank is the job's priority tier and priority when the promise was made. The scheduler uses
-	// it to detect jobs that have overtaken this one since.
-	Rank         uint64 `wire:"9"`
-	HasPreempted bool   `wire:"11"` // jobs were preempted for this start
+	// Field 9 is reserved.
+	HasPreempted bool `wire:"11"` // jobs were preempted for this start
 	// NextTasks holds the planned starts of the following tasks of an array.
 	NextTasks []PromisedTask `wire:"10"`
 }

@@ -263,7 +263,6 @@ func (p *PromisedStart) Code(coder *wire.Coder) {
 	wire.Slice(coder, 6, &p.Licenses)
 	coder.Uint64(7, &p.Fingerprint)
 	wire.Uint(coder, 8, &p.Limit)
-	coder.Uint64(9, &p.Rank)
 	wire.Slice(coder, 10, &p.NextTasks)
 	coder.Bool(11, &p.HasPreempted)
 }

@@ -2,6 +2,7 @@ package diagnoses
 
 import (
 	"muster/internal/wire"
+	"muster/job"
 	"muster/sched"
 )
 
@@ -22,7 +23,7 @@ func (d *wireDiagnosis) Code(c *wire.Coder) {
 }
 
 // codeReasons encodes or decodes reasons as the given field, by way of wireReason.
-func codeReasons(c *wire.Coder, field int, reasons *[]sched.PendingReason) {
+func codeReasons(c *wire.Coder, field int, reasons *[]job.PendingReason) {
 	var coded []wireReason
 	if !c.Decoding() {
 		for _, r := range *reasons {
@@ -37,8 +38,8 @@ func codeReasons(c *wire.Coder, field int, reasons *[]sched.PendingReason) {
 	}
 }
 
-// wireReason adds a codec to sched.PendingReason.
-type wireReason struct{ sched.PendingReason }
+// wireReason adds a codec to job.PendingReason.
+type wireReason struct{ job.PendingReason }
 
 // Code implements wire.Message.
 func (r *wireReason) Code(c *wire.Coder) {

@@ -89,6 +89,6 @@ func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*sched.Explanation
 	if err := ctx.Err(); err != nil { // the caller gave up while waiting for the lock
 		return nil, false, err
 	}
-	explanation, ok := feed.New().Update(f.state.Snapshot()).Explain(f.state.Now(), sched.Budget{Steps: maxForecastSteps}, id)
+	explanation, ok := sched.Explain(feed.New().Update(f.state.Snapshot()), f.state.Now(), sched.Budget{Steps: maxForecastSteps}, id)
 	return explanation, ok, nil
 }

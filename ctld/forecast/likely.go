@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"muster/job"
-	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/predict"
+	"muster/sched/view"
 )
 
 // maxRecordsPerUser bounds the search for a user's last run times, which skips jobs that never
@@ -31,11 +31,11 @@ func (f *Forecaster) LikelyStart(ctx context.Context, id job.ID, latest job.Time
 }
 
 // readHistory reads the last run times of the users who have running or pending jobs in v.
-func (f *Forecaster) readHistory(ctx context.Context, v *sched.View) (predict.History, error) {
+func (f *Forecaster) readHistory(ctx context.Context, v *view.View) (predict.History, error) {
 	users := map[uint32]bool{}
 	for i := range v.Nodes {
 		for k := range v.Nodes[i].Allocs {
-			users[v.Nodes[i].Allocs[k].Of.Owner.UID] = true
+			users[v.Nodes[i].Allocs[k].Record.Owner.UID] = true
 		}
 	}
 	for i := range v.Pending {

@@ -280,6 +280,17 @@ func (req *Requirements) usableNodes(low, high int) int {
 	return high
 }
 
+// MinTasksPerNode returns the fewest tasks with which a node can be part of a placement.
+func (req *Requirements) MinTasksPerNode() int {
+	switch {
+	case req.Tasks == 0:
+		return max(1, req.TasksPerNode)
+	case req.MaxNodes == 1:
+		return req.Tasks
+	}
+	return 1
+}
+
 // TotalTasks returns the job's task count when it runs on the given number of nodes.
 func (req *Requirements) TotalTasks(nodes int) int {
 	if req.Tasks > 0 {

@@ -201,13 +201,13 @@ func replay(path string) (*ReplayResult, error) {
 	if err := m.Restore(r); err != nil {
 		return nil, err
 	}
-	view := feed.New().Update(m.Snapshot())
-	plan := view.Plan(h.Now, h.Budget)
+	v := feed.New().Update(m.Snapshot())
+	plan := sched.Schedule(v, h.Now, h.Budget)
 	again, err := canonical(plan, m.Snapshot())
 	if err != nil {
 		return nil, err
 	}
-	out := &ReplayResult{Now: h.Now, Pending: len(view.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
+	out := &ReplayResult{Now: h.Now, Pending: len(v.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
 	if !out.Same {
 		out.Difference = firstDifference(string(recorded), string(again))
 	}

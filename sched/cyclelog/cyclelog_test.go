@@ -41,7 +41,7 @@ func newSnapshot(t *testing.T) *state.Snapshot {
 
 func add(t *testing.T, l *Log, snap *state.Snapshot, change func(*sched.Plan)) {
 	t.Helper()
-	plan := feed.New().Update(snap).Plan(snap.Now(), sched.Budget{})
+	plan := sched.Schedule(feed.New().Update(snap), snap.Now(), sched.Budget{})
 	if len(plan.Starts) != 2 || len(plan.Diagnoses) != 1 {
 		t.Fatalf("%+v", plan)
 	}

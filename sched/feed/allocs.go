@@ -8,7 +8,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
-	"muster/sched"
+	"muster/sched/view"
 )
 
 // holdsResources reports whether a job has unreleased resources on any node.
@@ -24,30 +24,29 @@ func holdsResources(j *job.Job) bool {
 func (f *Feed) replaceNode(at int, n *partition.Node) {
 	d := f.modifyNode(at)
 	old := *d
-	*d = newNode(n, old.Place)
+	*d = newNode(n, old.Position)
 	f.simple[at] = false
 	for _, h := range old.Allocs {
-		for i := range h.Of.Alloc.Nodes {
-			if s := &h.Of.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
-				insertAlloc(d, newAlloc(d.Host, h.Of, s, h.Subject))
+		for i := range h.Record.Alloc.Nodes {
+			if s := &h.Record.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
+				insertAlloc(d, newAlloc(d.Host, h.Record, s, h.Subject))
 			}
 		}
 	}
 }
 
 // modifyNode marks a node as modified and returns its entry in the view.
-func (f *Feed) modifyNode(at int) *sched.Node {
+func (f *Feed) modifyNode(at int) *view.Node {
 	d := &f.view.Nodes[at]
 	if !f.changed[at] {
 		d.Version++
-		f.view.Versions[at/64]++
 		f.changed[at] = true
 		f.dirty = append(f.dirty, at)
 	}
 	return d
 }
 
-func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched.NodeAlloc {
+func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.NodeAlloc {
 	until := j.Times.LimitEnd
 	if j.State.HasEnded() || j.Cancel != nil {
 		until = 1 // the job is about to end
@@ -58,8 +57,8 @@ func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) sched
 	if j.State == job.Suspended {
 		until = 0
 	}
-	return sched.NodeAlloc{Job: j.ID, Subject: subject, Of: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
-		Apart: j.Request.Placement.Sharing == job.ExclusiveTopo}
+	return view.NodeAlloc{Job: j.ID, Subject: subject, Record: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
+		ExclusiveTopo: j.Request.Placement.Sharing == job.ExclusiveTopo}
 }
 
 func (f *Feed) addJob(j *job.Job) {
@@ -70,12 +69,12 @@ func (f *Feed) addJob(j *job.Job) {
 		if at, ok := f.nodeIndex[s.Node]; ok && !s.Released {
 			d := f.modifyNode(at)
 			insertAlloc(d, newAlloc(d.Host, j, s, subject))
-			d.Busy.Union(s.Cores)
+			d.BusyCores.Union(s.Cores)
 			f.simple[at] = f.simple[at] && isSimple(s)
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
-		h := sched.LicenseAlloc{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
+		h := view.LicenseAlloc{Job: j.ID, Until: j.Times.LimitEnd, Licenses: j.Alloc.Licenses, Reservation: j.Alloc.Reservation}
 		f.view.LicenseAllocs = append(f.view.LicenseAllocs, h)
 	}
 }
@@ -96,7 +95,7 @@ func (f *Feed) removeJob(j *job.Job) {
 		}
 	}
 	if len(j.Alloc.Licenses) > 0 {
-		f.view.LicenseAllocs = slices.DeleteFunc(f.view.LicenseAllocs, func(h sched.LicenseAlloc) bool { return h.Job == j.ID })
+		f.view.LicenseAllocs = slices.DeleteFunc(f.view.LicenseAllocs, func(h view.LicenseAlloc) bool { return h.Job == j.ID })
 	}
 }
 
@@ -115,18 +114,18 @@ func isSimple(s *job.Share) bool {
 }
 
 // recount recomputes a node's allocated resources and reports whether all its shares are simple.
-func recount(d *sched.Node) bool {
+func recount(d *view.Node) bool {
 	attributeSharedCores(d)
 	attributeShardedGPUs(d)
 	recomputeBusy(d)
-	return !slices.ContainsFunc(d.Allocs, func(h sched.NodeAlloc) bool { return !isSimple(h.Share) })
+	return !slices.ContainsFunc(d.Allocs, func(h view.NodeAlloc) bool { return !isSimple(h.Share) })
 }
 
 // removeAlloc removes a job's allocation from a node, if it has one.
-func removeAlloc(d *sched.Node, id job.ID) {
+func removeAlloc(d *view.Node, id job.ID) {
 	for i := range d.Allocs {
 		if d.Allocs[i].Job == id {
-			d.Busy.Subtract(d.Allocs[i].Share.Cores)
+			d.BusyCores.Subtract(d.Allocs[i].Share.Cores)
 			d.Allocs = slices.Delete(d.Allocs, i, i+1)
 			return
 		}
@@ -134,7 +133,7 @@ func removeAlloc(d *sched.Node, id job.ID) {
 }
 
 // insertAlloc adds an allocation to a node, keeping the list sorted.
-func insertAlloc(d *sched.Node, h sched.NodeAlloc) {
+func insertAlloc(d *view.Node, h view.NodeAlloc) {
 	at := len(d.Allocs) // search from the back: new jobs usually end last
 	for at > 0 && compareByEnd(&d.Allocs[at-1], &h) > 0 {
 		at--
@@ -143,28 +142,28 @@ func insertAlloc(d *sched.Node, h sched.NodeAlloc) {
 }
 
 // compareByEnd orders a node's allocations by end time, then by job ID.
-func compareByEnd(a, b *sched.NodeAlloc) int {
+func compareByEnd(a, b *view.NodeAlloc) int {
 	return cmp.Or(cmp.Compare(a.Until, b.Until), cmp.Compare(a.Job, b.Job))
 }
 
-func sortAllocs(d *sched.Node) {
-	slices.SortFunc(d.Allocs, func(a, b sched.NodeAlloc) int { return compareByEnd(&a, &b) })
+func sortAllocs(d *view.Node) {
+	slices.SortFunc(d.Allocs, func(a, b view.NodeAlloc) int { return compareByEnd(&a, &b) })
 }
 
 // recomputeBusy rebuilds a node's sets of allocated cores and devices.
-func recomputeBusy(d *sched.Node) {
-	d.Busy.Clear()
-	for k := range d.Held {
-		if d.Held[k] == nil {
-			d.Held[k] = &bitset.Set{}
+func recomputeBusy(d *view.Node) {
+	d.BusyCores.Clear()
+	for k := range d.BusyDevices {
+		if d.BusyDevices[k] == nil {
+			d.BusyDevices[k] = &bitset.Set{}
 		}
-		d.Held[k].Clear()
+		d.BusyDevices[k].Clear()
 	}
 	for i := range d.Allocs {
 		s := d.Allocs[i].Share
-		d.Busy.Union(s.Cores)
+		d.BusyCores.Union(s.Cores)
 		for k := range s.GRES {
-			d.Host.MarkHeld(d.Held, &s.GRES[k])
+			d.Host.MarkHeld(d.BusyDevices, &s.GRES[k])
 		}
 	}
 }

@@ -47,7 +47,7 @@ func BenchmarkUpdate(b *testing.B) {
 		last = do(&state.Submit{Jobs: []state.NewJob{n}}).Jobs[0]
 	}
 	f := New()
-	for _, s := range f.Update(m.Snapshot()).Plan(now, sched.Budget{}).Starts {
+	for _, s := range sched.Schedule(f.Update(m.Snapshot()), now, sched.Budget{}).Starts {
 		do(&state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit})
 	}
 	prio := uint32(1)
@@ -55,6 +55,6 @@ func BenchmarkUpdate(b *testing.B) {
 	for b.Loop() {
 		prio++
 		do(&state.Reprioritize{List: []state.JobPriority{{Job: last, Priority: prio}}})
-		f.Update(m.Snapshot()).Plan(now, sched.Budget{})
+		sched.Schedule(f.Update(m.Snapshot()), now, sched.Budget{})
 	}
 }

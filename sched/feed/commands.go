@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -148,7 +149,7 @@ func droppedPromises(plan *sched.Plan, all []*state.PromisedStart) []job.ID {
 }
 
 // sharesNodeList reports whether p still uses the node slice that the view holds for old.
-func (f *Feed) sharesNodeList(old *state.PromisedStart, p *sched.Promise) bool {
+func (f *Feed) sharesNodeList(old *state.PromisedStart, p *view.Promise) bool {
 	if len(p.Nodes) < 2 {
 		return false // comparing is just as fast
 	}
@@ -158,21 +159,21 @@ func (f *Feed) sharesNodeList(old *state.PromisedStart, p *sched.Promise) bool {
 
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
-func promiseUnchanged(old *state.PromisedStart, p *sched.Promise, sameNodes bool) bool {
+func promiseUnchanged(old *state.PromisedStart, p *view.Promise, sameNodes bool) bool {
 	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
-	sameRequest := old.Fingerprint == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
-	if !sameStart || !sameRequest || old.Rank != p.Rank || old.HasPreempted != p.Cleared {
+	sameRequest := old.Fingerprint == p.Fingerprint && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
+	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted {
 		return false
 	}
-	sameTask := func(a state.PromisedTask, b sched.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
-	if !slices.EqualFunc(old.NextTasks, p.Further, sameTask) {
+	sameTask := func(a state.PromisedTask, b view.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
+	if !slices.EqualFunc(old.NextTasks, p.NextTasks, sameTask) {
 		return false
 	}
 	return sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, shareUnchanged)
 }
 
 // shareUnchanged reports whether a stored share equals the scheduler's share of a node.
-func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
+func shareUnchanged(a state.PromisedShare, b view.PromisedNode) bool {
 	sameCPUs := a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores)
 	if a.Node != b.Node || !sameCPUs || a.MemoryMB != uint64(max(0, b.MemoryMB)) {
 		return false
@@ -182,11 +183,11 @@ func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
 }
 
 // toState converts a scheduler promise to its stored form.
-func toState(p *sched.Promise) state.PromisedStart {
-	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Shape, Limit: p.Limit, Rank: p.Rank,
-		HasPreempted: p.Cleared, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
-	for i := range p.Further {
-		x := toState(&p.Further[i])
+func toState(p *view.Promise) state.PromisedStart {
+	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+		HasPreempted: p.HasPreempted, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
+	for i := range p.NextTasks {
+		x := toState(&p.NextTasks[i])
 		out.NextTasks = append(out.NextTasks, state.PromisedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
 	}
 	for i := range p.Nodes {

@@ -7,13 +7,14 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 	"muster/test/statetest"
 )
 
-func newPromise(id job.ID, start job.Time) sched.Promise {
-	return sched.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 9,
-		Nodes: []sched.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
+func newPromise(id job.ID, start job.Time) view.Promise {
+	return view.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Fingerprint: 9,
+		Nodes: []view.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
 }
 
 func TestPromises_OnlyChanges(t *testing.T) {
@@ -23,7 +24,7 @@ func TestPromises_OnlyChanges(t *testing.T) {
 	moves := ids[1]
 	goes := ids[2]
 	starts := ids[3]
-	first := &sched.Plan{Promises: []sched.Promise{newPromise(stays, 10), newPromise(moves, 10), newPromise(goes, 10), newPromise(starts, 10)}}
+	first := &sched.Plan{Promises: []view.Promise{newPromise(stays, 10), newPromise(moves, 10), newPromise(goes, 10), newPromise(starts, 10)}}
 	c := Promises(first, m.Snapshot())
 	if len(c.Set) != 4 || len(c.Drop) != 0 {
 		t.Fatalf("the first promises: %+v", c)
@@ -32,7 +33,7 @@ func TestPromises_OnlyChanges(t *testing.T) {
 	if c := Promises(first, m.Snapshot()); c != nil {
 		t.Fatalf("got command %+v for unchanged promises, want nil", c)
 	}
-	next := &sched.Plan{Promises: []sched.Promise{newPromise(stays, 10), newPromise(moves, 20)}, Starts: []sched.Start{{Job: starts}},
+	next := &sched.Plan{Promises: []view.Promise{newPromise(stays, 10), newPromise(moves, 20)}, Starts: []sched.Start{{Job: starts}},
 		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	c = Promises(next, m.Snapshot())
 	want := &state.UpdatePromises{Drop: []job.ID{goes}, Delayed: []state.PromiseDelay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}

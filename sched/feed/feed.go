@@ -1,6 +1,6 @@
 // Package feed connects the scheduler to the replicated state.
 //
-// A [Feed] maintains a [sched.View] incrementally from successive state snapshots. In the other
+// A [Feed] maintains a [view.View] incrementally from successive state snapshots. In the other
 // direction, [Commands] and [Promises] convert the resulting [sched.Plan] into state commands. The
 // controller and the simulator both use this package.
 package feed
@@ -13,8 +13,8 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
-	"muster/sched"
 	"muster/sched/limits"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -27,10 +27,10 @@ type Feed struct {
 
 	snap           *state.Snapshot    // passed to the last Update
 	cluster        *partition.Cluster // configuration of the view; nil before the first update
-	view           sched.View
+	view           view.View
 	nodeIndex      map[job.NodeID]int       // index of each node in view.Nodes
 	pending        map[job.ID]*pendingEntry // cached data of each pending job
-	classes        map[string]*classRef     // by sched.Key
+	classes        map[string]*classRef     // by view.ClassKey
 	idleClasses    int                      // classes without pending jobs
 	freeNumbers    []int                    // class numbers available for reuse
 	storedPromises []*state.PromisedStart   // stored form of view.Promises
@@ -43,7 +43,7 @@ type Feed struct {
 	dependents     []dependent                // sorted by job ID
 	classByRequest map[*job.Request]*classRef // cache in front of classes
 	removals       []int                      // updateQueue buffer: indices of entries to remove
-	insertions     []sched.PendingJob         // updateQueue buffer: entries to insert
+	insertions     []view.PendingJob          // updateQueue buffer: entries to insert
 	moves          []move                     // merge buffer
 	freeEntries    []*pendingEntry            // entries available for reuse
 }
@@ -53,13 +53,13 @@ type pendingEntry struct {
 	request *job.Request
 	class   *classRef
 	job     *job.Job // the record from which info was computed
-	info    sched.JobInfo
+	info    view.JobInfo
 }
 
 // classRef is a class with the number of pending jobs that use it.
 type classRef struct {
 	key   string
-	class *sched.Class
+	class *view.Class
 	refs  int
 }
 
@@ -72,19 +72,19 @@ func NewExcluding(exclude func(*job.Job) bool) *Feed { return &Feed{exclude: exc
 
 // Update returns the view of a snapshot. Successive snapshots must come from the same
 // state.Machine; after a restore, use a new Feed.
-func (f *Feed) Update(snap *state.Snapshot) *sched.View {
+func (f *Feed) Update(snap *state.Snapshot) *view.View {
 	var changes state.Changes
 	if f.snap != nil {
 		changes = snap.ChangesSince(f.snap)
 	}
 	f.snap = snap
-	view := *f.Apply(snap, &changes) // a copy, so that the caller may replace its promises
-	return &view
+	v := *f.Apply(snap, &changes) // a copy, so that the caller may replace its promises
+	return &v
 }
 
 // Apply is like Update for a caller that tracks the changes since the last view. snap may be the
 // previous snapshot, modified in place. Do not mix calls of Update and Apply on one Feed.
-func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *sched.View {
+func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	if f.cluster == nil || f.configChanged(snap) || !f.applyChanges(snap, changes) {
 		f.rebuild(snap)
 		f.rebuildQueue(snap)
@@ -113,7 +113,7 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *sched.View {
 // updatePromises converts the snapshot's promises for the view, reusing those that are unchanged.
 func (f *Feed) updatePromises(snap *state.Snapshot) {
 	list := snap.Promises()
-	out := make([]sched.Promise, len(list))
+	out := make([]view.Promise, len(list))
 	at := 0 // index in the previous lists, which are also sorted by job
 	for i, p := range list {
 		for at < len(f.storedPromises) && f.storedPromises[at].Job < p.Job {
@@ -130,20 +130,20 @@ func (f *Feed) updatePromises(snap *state.Snapshot) {
 }
 
 // fromState converts a stored promise to the scheduler's form.
-func fromState(p *state.PromisedStart) sched.Promise {
-	out := sched.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Shape: p.Fingerprint, Limit: p.Limit, Rank: p.Rank,
-		Cleared: p.HasPreempted, Nodes: make([]sched.PromisedNode, 0, len(p.Nodes))}
+func fromState(p *state.PromisedStart) view.Promise {
+	out := view.Promise{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+		HasPreempted: p.HasPreempted, Nodes: make([]view.PromisedNode, 0, len(p.Nodes))}
 	for k := range p.Nodes {
 		out.Nodes = append(out.Nodes, shareFromState(&p.Nodes[k]))
 	}
 	for i := range p.NextTasks {
-		out.Further = append(out.Further, fromState(taskPromise(&p.NextTasks[i])))
+		out.NextTasks = append(out.NextTasks, fromState(taskPromise(&p.NextTasks[i])))
 	}
 	return out
 }
 
-func shareFromState(s *state.PromisedShare) sched.PromisedNode {
-	n := sched.PromisedNode{Node: s.Node}
+func shareFromState(s *state.PromisedShare) view.PromisedNode {
+	n := view.PromisedNode{Node: s.Node}
 	n.BookedGPUs = s.Booked
 	n.Tasks = int(s.Tasks)
 	n.CPUs = int(s.CPUs)
@@ -179,8 +179,7 @@ func (f *Feed) rebuild(snap *state.Snapshot) {
 	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(n, len(f.view.Nodes)))
 	}
-	slices.SortStableFunc(f.view.Nodes, func(a, b sched.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
-	f.view.Versions = make([]uint64, (len(f.view.Nodes)+63)/64)
+	slices.SortStableFunc(f.view.Nodes, func(a, b view.Node) int { return cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight) })
 	f.changed = make([]bool, len(f.view.Nodes))
 	f.simple = make([]bool, len(f.view.Nodes))
 	for i := range f.view.Nodes {
@@ -195,14 +194,14 @@ func (f *Feed) rebuild(snap *state.Snapshot) {
 	f.flushNodes()
 }
 
-func newNode(n *partition.Node, position int) sched.Node {
+func newNode(n *partition.Node, position int) view.Node {
 	h := placement.NewHost(n)
-	return sched.Node{Place: position, Host: h, Version: 1, Busy: &bitset.Set{}, Held: make([]*bitset.Set, len(h.Kinds))}
+	return view.Node{Position: position, Host: h, Version: 1, BusyCores: &bitset.Set{}, BusyDevices: make([]*bitset.Set, len(h.Kinds))}
 }
 
 // partitionView resolves a partition's nodes to their indices in the view.
-func (f *Feed) partitionView(p *partition.Partition) sched.Partition {
-	out := sched.Partition{Partition: p}
+func (f *Feed) partitionView(p *partition.Partition) view.Partition {
+	out := view.Partition{Partition: p}
 	for _, id := range p.Nodes {
 		if i, ok := f.nodeIndex[id]; ok {
 			out.Nodes = append(out.Nodes, i)

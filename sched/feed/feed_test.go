@@ -11,6 +11,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -147,17 +148,17 @@ func (c *cluster) cancel() {
 // plan, all of which the state must accept.
 func (c *cluster) cycle() {
 	snap := c.m.Snapshot()
-	view := c.feed.Update(snap)
+	v := c.feed.Update(snap)
 	fresh := New().Update(snap)
-	c.compare(view, fresh)
-	plan := view.Plan(c.now, sched.Budget{})
-	other := fresh.Plan(c.now, sched.Budget{})
+	c.compare(v, fresh)
+	plan := sched.Schedule(v, c.now, sched.Budget{})
+	other := sched.Schedule(fresh, c.now, sched.Budget{})
 	c.kept = append(c.kept, retainedPlan{plan, other})
 	if !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("plan from the incremental view: %+v\nfrom a fresh view: %+v", plan, other)
 	}
 	changes := c.simulated.Changes()
-	if other := c.follower.Apply(c.simulated.Current(), &changes).Plan(c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
+	if other := sched.Schedule(c.follower.Apply(c.simulated.Current(), &changes), c.now, sched.Budget{}); !reflect.DeepEqual(plan, other) {
 		c.t.Fatalf("plan: %+v\nplan of the simulated cluster: %+v", plan, other)
 	}
 	for _, cmd := range Commands(plan, snap) {
@@ -204,23 +205,23 @@ func (c *cluster) reprioritize() {
 }
 
 // comparableNode converts a node to a value for reflect.DeepEqual.
-func comparableNode(n *sched.Node) any {
+func comparableNode(n *view.Node) any {
 	type node struct {
 		Place  int
 		Record *partition.Node
 		Busy   []int
 		Held   [][]int
-		Holds  []sched.NodeAlloc
+		Holds  []view.NodeAlloc
 	}
-	out := node{Place: n.Place, Record: n.Host.Node, Busy: n.Busy.Slice(), Holds: append([]sched.NodeAlloc{}, n.Allocs...)}
+	out := node{Place: n.Position, Record: n.Host.Node, Busy: n.BusyCores.Slice(), Holds: append([]view.NodeAlloc{}, n.Allocs...)}
 	for k := range n.Host.Kinds {
-		out.Held = append(out.Held, n.Held[k].Slice())
+		out.Held = append(out.Held, n.BusyDevices[k].Slice())
 	}
 	return out
 }
 
 // compare fails unless two views are equivalent. Classes are compared by key.
-func (c *cluster) compare(got, want *sched.View) {
+func (c *cluster) compare(got, want *view.View) {
 	for i := range want.Nodes {
 		if i > 0 && want.Nodes[i].Host.Node.Weight < want.Nodes[i-1].Host.Node.Weight {
 			c.t.Fatalf("node %d has a lower weight than its predecessor", i)
@@ -235,7 +236,7 @@ func (c *cluster) compare(got, want *sched.View) {
 	for i := range got.Pending {
 		a := got.Pending[i]
 		b := want.Pending[i]
-		if a.Job != b.Job || a.Active != b.Active || sched.Key(a.Class.Request) != sched.Key(a.Job.Request) || !reflect.DeepEqual(a.Info, b.Info) {
+		if a.Job != b.Job || a.ActiveTasks != b.ActiveTasks || view.ClassKey(a.Class.Request) != view.ClassKey(a.Job.Request) || !reflect.DeepEqual(a.Info, b.Info) {
 			c.t.Fatalf("waiting %+v, want %+v", a, b)
 		}
 	}

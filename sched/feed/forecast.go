@@ -3,6 +3,7 @@ package feed
 import (
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -13,6 +14,6 @@ func Forecast(snap *state.Snapshot, now job.Time, b sched.Budget, n *state.NewJo
 	f.Update(snap)
 	j := snap.DraftJob(n, now)
 	w, _ := f.queueEntry(snap, j) // always succeeds for a plain job
-	f.merge(nil, []sched.PendingJob{w})
-	return f.view.Forecast(now, b, j.ID)
+	f.merge(nil, []view.PendingJob{w})
+	return sched.ForecastStart(&f.view, now, b, j.ID)
 }

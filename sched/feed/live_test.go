@@ -103,7 +103,7 @@ func BenchmarkLive(b *testing.B) {
 				if !quick {
 					full = l.now
 				}
-				plan := m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, Quick: quick})
+				plan := m.Schedule(f.Update(l.m.Snapshot()), l.now, sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, Quick: quick})
 				list := Commands(plan, l.m.Snapshot())
 				if change := Promises(plan, l.m.Snapshot()); change != nil {
 					list = append(list, change)
@@ -137,12 +137,12 @@ func BenchmarkHeld(b *testing.B) {
 			f := New()
 			m := &sched.Cache{}
 			l.queue(20_000, held)
-			m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises})
+			m.Schedule(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises})
 			used := time.Duration(0)
 			for range b.N {
 				l.queue(12, held)
 				before := cpuTime()
-				m.Plan(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises, Quick: quick})
+				m.Schedule(f.Update(l.m.Snapshot()), l.now, sched.Budget{Planned: state.MaxPromises, Quick: quick})
 				used += cpuTime() - before
 			}
 			b.ReportMetric(float64(used.Nanoseconds())/float64(b.N), "cpu-ns/op")

@@ -7,14 +7,14 @@ import (
 	"sort"
 
 	"muster/job"
-	"muster/sched"
 	"muster/sched/limits"
+	"muster/sched/view"
 	"muster/state"
 )
 
 // rebuildQueue recomputes the list of pending jobs.
 func (f *Feed) rebuildQueue(snap *state.Snapshot) {
-	list := make([]sched.PendingJob, 0, snap.PendingCount()+16)
+	list := make([]view.PendingJob, 0, snap.PendingCount()+16)
 	f.dependents = f.dependents[:0]
 	for j := range snap.PendingJobs() {
 		if isDependent(j) {
@@ -50,21 +50,21 @@ func isDependent(j *job.Job) bool {
 
 // queueEntry returns the queue entry of a pending job, or false if the job is not currently
 // scheduled on its own.
-func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (sched.PendingJob, bool) {
+func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (view.PendingJob, bool) {
 	if j.Flags&job.Revoked != 0 || j.Het.Leader != 0 && j.Het.Leader != j.ID {
-		return sched.PendingJob{}, false // components are scheduled with their leader
+		return view.PendingJob{}, false // components are scheduled with their leader
 	}
 	if f.exclude != nil && f.exclude(j) {
-		return sched.PendingJob{}, false
+		return view.PendingJob{}, false
 	}
 	s := f.entryFor(j)
-	w := sched.PendingJob{Job: j, Class: s.class.class, Number: uint32(s.class.class.Number), Info: &s.info, JobSummary: s.info.Summary}
+	w := view.NewPendingJob(j, s.class.class, &s.info)
 	if j.Array.JobID != 0 && j.Array.Throttle > 0 {
-		w.Active = snap.ArrayCounts(j.Array.JobID).Active
+		w.ActiveTasks = snap.ArrayCounts(j.Array.JobID).Active
 	}
 	if j.Het.Leader == j.ID {
-		w.Parts = f.hetComponents(snap, j)
-		if w.Parts == nil {
+		w.Components = f.hetComponents(snap, j)
+		if w.Components == nil {
 			return w, false
 		}
 	}
@@ -92,13 +92,13 @@ func (f *Feed) updateQueue(snap *state.Snapshot, changed []state.JobChange) {
 		j := snap.Job(c.ID)
 		pending := j != nil && j.State == job.Pending
 		f.setDependent(snap, c.ID, pending && isDependent(j))
-		var w sched.PendingJob
+		var w view.PendingJob
 		isQueued := false
 		if pending {
 			w, isQueued = f.queueEntry(snap, j)
 		}
 		unchanged := wasQueued && isQueued && old[at].Job == j
-		if unchanged && len(w.Parts) == 0 && old[at].Active == w.Active {
+		if unchanged && len(w.Components) == 0 && old[at].ActiveTasks == w.ActiveTasks {
 			continue
 		}
 		if wasQueued {
@@ -148,12 +148,12 @@ func compareQueueOrder(a, b *job.Job) int {
 // move shifts the queue entries [from, end) to index to.
 type move struct {
 	from, end, to int
-	insert        *sched.PendingJob // new entry to insert after them, or nil
+	insert        *view.PendingJob // new entry to insert after them, or nil
 }
 
 // merge removes the queue entries at the indices in out and inserts those in in, moving each
 // remaining entry at most once.
-func (f *Feed) merge(out []int, in []sched.PendingJob) {
+func (f *Feed) merge(out []int, in []view.PendingJob) {
 	length := len(f.view.Pending) - len(out) + len(in)
 	moves := f.computeMoves(out, in)
 	list := slices.Grow(f.view.Pending, len(in))[:max(length, len(f.view.Pending))]
@@ -177,13 +177,13 @@ func (f *Feed) merge(out []int, in []sched.PendingJob) {
 }
 
 // computeMoves splits the queue into the runs between removals and insertions.
-func (f *Feed) computeMoves(out []int, in []sched.PendingJob) []move {
+func (f *Feed) computeMoves(out []int, in []view.PendingJob) []move {
 	old := f.view.Pending
 	slices.Sort(out)
-	slices.SortFunc(in, func(a, b sched.PendingJob) int { return compareQueueOrder(a.Job, b.Job) })
+	slices.SortFunc(in, func(a, b view.PendingJob) int { return compareQueueOrder(a.Job, b.Job) })
 	f.moves = f.moves[:0]
 	from, to := 0, 0
-	upTo := func(end int, insert *sched.PendingJob) {
+	upTo := func(end int, insert *view.PendingJob) {
 		for ; len(out) > 0 && out[0] < end; out = out[1:] {
 			f.moves = append(f.moves, move{from, out[0], to, nil})
 			to += out[0] - from
@@ -205,14 +205,14 @@ func (f *Feed) computeMoves(out []int, in []sched.PendingJob) []move {
 func (f *Feed) queueIndex(j *job.Job) (at int, found bool) {
 	list := f.view.Pending
 	return sort.Find(len(list), func(i int) int {
-		return cmp.Or(cmp.Compare(list[i].Priority, j.Priority), cmp.Compare(j.ID, list[i].ID))
+		return cmp.Or(cmp.Compare(list[i].Summary.Priority, j.Priority), cmp.Compare(j.ID, list[i].Summary.ID))
 	})
 }
 
 // hetComponents returns the components of a heterogeneous job, omitting those that have finished.
 // It returns nil if a component is still running, since the job cannot start as a whole yet.
-func (f *Feed) hetComponents(snap *state.Snapshot, leader *job.Job) []sched.Part {
-	out := make([]sched.Part, 0, len(leader.Het.IDs))
+func (f *Feed) hetComponents(snap *state.Snapshot, leader *job.Job) []view.PendingJob {
+	out := make([]view.PendingJob, 0, len(leader.Het.IDs))
 	for _, id := range leader.Het.IDs {
 		j := snap.Job(id)
 		if j == nil || j.IsTerminal() {
@@ -221,7 +221,8 @@ func (f *Feed) hetComponents(snap *state.Snapshot, leader *job.Job) []sched.Part
 		if j.State != job.Pending {
 			return nil
 		}
-		out = append(out, sched.Part{Job: j, Class: f.entryFor(j).class.class})
+		entry := f.entryFor(j)
+		out = append(out, view.NewPendingJob(j, entry.class.class, &entry.info))
 	}
 	return out
 }
@@ -243,7 +244,7 @@ func (f *Feed) entryFor(j *job.Job) *pendingEntry {
 	}
 	if s.job != j {
 		s.job = j
-		s.info = sched.NewJobInfo(j, f.internSubject(j))
+		s.info = view.NewJobInfo(j, f.internSubject(j))
 	}
 	return s
 }
@@ -283,10 +284,10 @@ func (f *Feed) acquireClass(j *job.Job) *classRef {
 
 // lookupClass returns the class of a job, creating it if necessary.
 func (f *Feed) lookupClass(j *job.Job) *classRef {
-	key := sched.Key(j.Request)
+	key := view.ClassKey(j.Request)
 	ref := f.classes[key]
 	if ref == nil {
-		ref = &classRef{key: key, class: sched.NewClass(j.Request)}
+		ref = &classRef{key: key, class: view.NewClass(j.Request)}
 		if last := len(f.freeNumbers) - 1; last >= 0 {
 			ref.class.Number = f.freeNumbers[last]
 			f.freeNumbers = f.freeNumbers[:last]

@@ -7,13 +7,13 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/sched"
+	"muster/sched/view"
 )
 
 // attributeSharedCores counts each core that several jobs hold only for the job that holds it
 // longest, so that the allocations add up correctly at any time. Jobs hold the same core through
 // OverSubscribe, or because one is suspended by preemption.
-func attributeSharedCores(d *sched.Node) {
+func attributeSharedCores(d *view.Node) {
 	several := false
 	for i := range d.Allocs {
 		a := &d.Allocs[i]
@@ -43,7 +43,7 @@ func attributeSharedCores(d *sched.Node) {
 
 // attributeShardedGPUs counts each GPU with allocated shards for the job that holds shards of it
 // longest.
-func attributeShardedGPUs(d *sched.Node) {
+func attributeShardedGPUs(d *view.Node) {
 	if d.Host.ShardKind() < 0 {
 		return
 	}
@@ -65,7 +65,7 @@ func attributeShardedGPUs(d *sched.Node) {
 }
 
 // longestFirst returns the indices of a node's allocations, latest end first.
-func longestFirst(d *sched.Node) []int {
+func longestFirst(d *view.Node) []int {
 	order := make([]int, len(d.Allocs))
 	for i := range order {
 		order[i] = i
@@ -79,14 +79,14 @@ func longestFirst(d *sched.Node) []int {
 
 // suspendedEnd estimates when a job suspended by preemption will end: its remaining time limit
 // after the last job on its cores has ended. It returns 0 for never.
-func suspendedEnd(d *sched.Node, i int) job.Time {
-	t := &d.Allocs[i].Of.Times
+func suspendedEnd(d *view.Node, i int) job.Time {
+	t := &d.Allocs[i].Record.Times
 	if t.LimitEnd == 0 {
 		return 0
 	}
 	from := t.Suspend
 	for k := range d.Allocs {
-		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Of.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
+		if h := &d.Allocs[k]; (!h.PreemptSuspended || h.Record.Times.Suspend > t.Suspend) && h.Share.Cores.Overlaps(d.Allocs[i].Share.Cores) {
 			until := h.Until
 			if h.PreemptSuspended { // h preempted this job and resumes first
 				until = suspendedEnd(d, k)

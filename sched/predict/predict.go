@@ -18,6 +18,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
 )
 
 // maxSteps bounds the scheduler's work for one likely start to that of a normal cycle.
@@ -30,12 +31,12 @@ const MaxAhead = 1000
 // LikelyStart returns when the pending job id is likely to start, or 0 if that cannot be predicted,
 // for example because the job is held. latest is the job's planned start, or 0 if it has none; the
 // result is never later. The view is not modified.
-func LikelyStart(v *sched.View, history History, now job.Time, id job.ID, latest job.Time) job.Time {
+func LikelyStart(v *view.View, history History, now job.Time, id job.ID, latest job.Time) job.Time {
 	predicted := *v
 	predicted.Promises = nil // they were planned with time limits
 	shortenRunning(&predicted, history, now)
 	shortenPending(&predicted, history, id)
-	forecast := predicted.Forecast(now, sched.Budget{Steps: maxSteps}, id)
+	forecast := sched.ForecastStart(&predicted, now, sched.Budget{Steps: maxSteps}, id)
 	if forecast == nil || len(forecast.Holds) > 0 {
 		return 0
 	}
@@ -46,9 +47,8 @@ func LikelyStart(v *sched.View, history History, now job.Time, id job.ID, latest
 }
 
 // shortenRunning replaces the allocations in v with copies that last until their predicted ends.
-func shortenRunning(v *sched.View, history History, now job.Time) {
+func shortenRunning(v *view.View, history History, now job.Time) {
 	jobs := map[job.ID]*job.Job{}
-	v.Versions = nil
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		node := &v.Nodes[i]
@@ -56,12 +56,12 @@ func shortenRunning(v *sched.View, history History, now job.Time) {
 		node.Allocs = slices.Clone(node.Allocs)
 		for k := range node.Allocs {
 			alloc := &node.Allocs[k]
-			alloc.Until = history.predictEnd(alloc.Of, now, alloc.Until)
-			if len(alloc.Of.Alloc.Licenses) > 0 {
-				jobs[alloc.Job] = alloc.Of
+			alloc.Until = history.predictEnd(alloc.Record, now, alloc.Until)
+			if len(alloc.Record.Alloc.Licenses) > 0 {
+				jobs[alloc.Job] = alloc.Record
 			}
 		}
-		slices.SortStableFunc(node.Allocs, func(a, b sched.NodeAlloc) int { return cmp.Compare(a.Until, b.Until) })
+		slices.SortStableFunc(node.Allocs, func(a, b view.NodeAlloc) int { return cmp.Compare(a.Until, b.Until) })
 	}
 	v.LicenseAllocs = slices.Clone(v.LicenseAllocs)
 	for i := range v.LicenseAllocs {
@@ -75,38 +75,38 @@ func shortenRunning(v *sched.View, history History, now job.Time) {
 // shortenPending replaces the pending jobs in v with copies that occupy their nodes for their
 // predicted run times. Job id keeps its time limit, because the scheduler will start it only where
 // the whole limit fits.
-func shortenPending(v *sched.View, history History, id job.ID) {
-	classes := shortClasses{view: v, history: history, cache: map[classKey]*sched.Class{}}
+func shortenPending(v *view.View, history History, id job.ID) {
+	classes := shortClasses{view: v, history: history, cache: map[classKey]*view.Class{}}
 	v.Pending = slices.Clone(v.Pending)
 	for i := range v.Pending {
 		p := &v.Pending[i]
-		isTarget := p.Job.ID == id || slices.ContainsFunc(p.Parts, func(part sched.Part) bool { return part.Job.ID == id })
+		isTarget := p.Job.ID == id || slices.ContainsFunc(p.Components, func(part view.PendingJob) bool { return part.Job.ID == id })
 		if isTarget {
 			continue
 		}
 		p.Class = classes.shorten(p.Class, p.Job.Owner.UID)
-		p.Number = uint32(p.Class.Number)
-		p.Parts = slices.Clone(p.Parts)
-		for k := range p.Parts {
-			p.Parts[k].Class = classes.shorten(p.Parts[k].Class, p.Job.Owner.UID)
+		p.ClassNumber = uint32(p.Class.Number)
+		p.Components = slices.Clone(p.Components)
+		for k := range p.Components {
+			p.Components[k].Class = classes.shorten(p.Components[k].Class, p.Job.Owner.UID)
 		}
 	}
 }
 
 // shortClasses derives classes with predicted run times as their time limits.
 type shortClasses struct {
-	view    *sched.View
+	view    *view.View
 	history History
-	cache   map[classKey]*sched.Class
+	cache   map[classKey]*view.Class
 }
 
 type classKey struct {
-	class *sched.Class
+	class *view.Class
 	uid   uint32
 }
 
 // shorten returns the class that stands in for the given one in a user's jobs.
-func (s *shortClasses) shorten(class *sched.Class, uid uint32) *sched.Class {
+func (s *shortClasses) shorten(class *view.Class, uid uint32) *view.Class {
 	key := classKey{class, uid}
 	if short := s.cache[key]; short != nil {
 		return short
@@ -117,14 +117,14 @@ func (s *shortClasses) shorten(class *sched.Class, uid uint32) *sched.Class {
 		request := *class.Request
 		request.Timing.Limit = predicted
 		request.Timing.MinLimit = min(request.Timing.MinLimit, predicted)
-		short = sched.NewClass(&request)
+		short = view.NewClass(&request)
 	}
 	s.cache[key] = short
 	return short
 }
 
 // timeLimit returns the shortest time limit that a request gets in any of its partitions.
-func timeLimit(v *sched.View, r *job.Request) job.Minutes {
+func timeLimit(v *view.View, r *job.Request) job.Minutes {
 	limit := job.Unlimited
 	for _, p := range v.Partitions {
 		if slices.Contains(r.Partitions, p.Name) {

@@ -54,7 +54,7 @@ func startFirst(t *testing.T, order string, jobs []testJob) *state.Snapshot {
 		apply(&state.Submit{Jobs: []state.NewJob{n}})
 		if i == 0 {
 			snap := m.Snapshot()
-			apply(feed.Commands(feed.New().Update(snap).Plan(origin, sched.Budget{}), snap)...)
+			apply(feed.Commands(sched.Schedule(feed.New().Update(snap), origin, sched.Budget{}), snap)...)
 		}
 	}
 	return m.Snapshot()

@@ -5,6 +5,7 @@ import (
 	"muster/sched"
 	"muster/sched/predict"
 	"muster/sched/sim/measure"
+	"muster/sched/view"
 )
 
 // Estimates are the start times that a pending job was given. A time is 0 if it was given none.
@@ -51,7 +52,7 @@ func (e *estimator) onSubmit(id job.ID, index int) {
 
 // onPlan records the estimates of the jobs for which plan is the first to have a planned start, and
 // of the sampled jobs that it is the first to see.
-func (e *estimator) onPlan(v *sched.View, now job.Time, plan *sched.Plan) {
+func (e *estimator) onPlan(v *view.View, now job.Time, plan *sched.Plan) {
 	for i := range plan.Starts {
 		id := plan.Starts[i].Job
 		if estimates, ok := e.pending[id]; ok {
@@ -74,7 +75,7 @@ func (e *estimator) onPlan(v *sched.View, now job.Time, plan *sched.Plan) {
 	e.fresh = e.fresh[:0]
 }
 
-func (e *estimator) estimate(v *sched.View, now job.Time, id job.ID, latest job.Time) {
+func (e *estimator) estimate(v *view.View, now job.Time, id job.ID, latest job.Time) {
 	estimates := Estimates{Latest: latest}
 	if e.sampled[id] {
 		estimates.Likely = predict.LikelyStart(v, e.history, now, id, latest)

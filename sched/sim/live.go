@@ -168,7 +168,7 @@ func (s *simulation) strandedJobs() []StrandedJob {
 	budget := s.Budget
 	budget.SkipReasons = false
 	reasons := map[job.ID]job.Reason{}
-	for _, d := range s.cache.Plan(s.updateView(), s.now, budget).Diagnoses {
+	for _, d := range s.cache.Schedule(s.updateView(), s.now, budget).Diagnoses {
 		reasons[d.Job] = d.Reasons[0].Reason
 	}
 	var stranded []StrandedJob

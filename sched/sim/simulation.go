@@ -9,6 +9,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -273,7 +274,7 @@ func (s *simulation) cycle() (bool, error) {
 	view := s.updateView()
 	budget := s.Budget
 	budget.SkipReasons = s.Record == nil
-	plan := s.cache.Plan(view, s.now, budget)
+	plan := s.cache.Schedule(view, s.now, budget)
 	s.result.Cycles++
 	s.result.Steps += plan.Steps
 	s.result.Delays += len(plan.Delays)
@@ -313,7 +314,7 @@ func (s *simulation) cycle() (bool, error) {
 }
 
 // updateView brings the scheduler's view up to date with the state.
-func (s *simulation) updateView() *sched.View {
+func (s *simulation) updateView() *view.View {
 	changes := s.machine.Changes()
 	return s.feed.Apply(s.machine.Current(), &changes)
 }
@@ -324,7 +325,7 @@ func isIdle(snap *state.Snapshot) bool { return snap.PendingCount()+snap.Promise
 // nextWake returns the earliest future time at which a cycle is needed without any submission or
 // completion: a planned start, a begin time, a dependency delay, the plan's own wake-up time or a
 // priority update.
-func (s *simulation) nextWake(v *sched.View, plan *sched.Plan) job.Time {
+func (s *simulation) nextWake(v *view.View, plan *sched.Plan) job.Time {
 	at := never
 	if len(v.Pending) == 0 {
 		return at
@@ -337,11 +338,8 @@ func (s *simulation) nextWake(v *sched.View, plan *sched.Plan) job.Time {
 	for i := range plan.Diagnoses {
 		consider(plan.Diagnoses[i].Planned)
 	}
-	for i := range plan.Promises { // with slack, promises are later than the diagnosed starts
-		consider(plan.Promises[i].Start)
-	}
 	for i := range v.Pending {
-		if v.Pending[i].Clear <= s.now {
+		if v.Pending[i].Summary.ReadyAt <= s.now {
 			continue
 		}
 		j := v.Pending[i].Job

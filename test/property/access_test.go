@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/job"
+	"muster/sched"
 	"muster/sched/feed"
 )
 
@@ -16,7 +17,7 @@ func (tc *testCluster) submitAs(uid uint32, edit func(*job.Request)) *job.Job {
 	if err != nil {
 		return nil
 	}
-	for _, c := range feed.Commands(tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget), tc.Snapshot()) {
+	for _, c := range feed.Commands(sched.Schedule(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget), tc.Snapshot()) {
 		tc.commit(c)
 	}
 	return tc.Snapshot().Job(id)

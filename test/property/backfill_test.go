@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/job"
+	"muster/sched"
 )
 
 // withAndWithoutGrid runs f on a two-node cluster twice: with the scheduler's timeline search and
@@ -35,7 +36,7 @@ func (tc *testCluster) reserveAt(start job.Time, name, fields string) {
 // is allowed, because submissions advance the clock.
 func (tc *testCluster) checkPlannedIn(id job.ID, minutes job.Time) {
 	tc.t.Helper()
-	for _, v := range tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget).Diagnoses {
+	for _, v := range sched.Schedule(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget).Diagnoses {
 		if v.Job == id {
 			if in := (v.Planned - tc.Time + 30_000) / 60_000; in != minutes && in != minutes+1 {
 				tc.t.Errorf("job %d is planned for %d, in %d minutes; want %d", id, v.Planned, in, minutes)

@@ -6,8 +6,10 @@
 //
 //   - Property tests submit random options and check each allocation against sbatch(1), using
 //     rules that share no code with the scheduler.
-//   - TestSearch simulates random queues in many configurations and checks every plan with the
-//     oracles in oracles_test.go.
+//   - TestSearch and the TestRandomClusters tests simulate random queues in many configurations
+//     and check every plan with the oracles in oracles*_test.go: backfill delays no job ahead in
+//     the queue, free resources go to the first job that can use them, nothing is allocated twice,
+//     no job starves, and neither the cache nor a replay changes a plan.
 //   - Hand-written cases cover single features such as limits, preemption and reservations.
 //
 // Setting MUSTER_FULL runs more seeds and larger clusters.

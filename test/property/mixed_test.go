@@ -12,8 +12,8 @@ import (
 	"muster/state"
 )
 
-// Jobs of all kinds arrive faster than they finish, and all eventually run. With order = "slurm",
-// no promise is ever delayed.
+// Jobs of all kinds arrive faster than they finish, and all eventually run. A promise is
+// postponed only by a job ahead of it.
 func TestLargeCluster_DrainsMixedQueue(t *testing.T) {
 	racks := gridRacks
 	minutes := 4
@@ -33,8 +33,8 @@ func TestLargeCluster_DrainsMixedQueue(t *testing.T) {
 				tc.runToLimit = false
 				tc.onPlan = func(p *sched.Plan) {
 					tc.checkAllocations()
-					if order == "slurm" && len(p.Delays) > 0 {
-						t.Fatalf("promise broken: %v: %+v", tc.jobOptions(p.Delays[0].Job), p.Delays[0])
+					if delays := tc.unjustifiedDelays(p, tc.queue()); len(delays) > 0 {
+						t.Fatalf("promise broken: %v: %+v", tc.jobOptions(delays[0].Job), delays[0])
 					}
 				}
 				for i := 0; i < minutes || tc.Snapshot().PendingCount() > 0; i++ {

@@ -2,36 +2,39 @@ package property
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"muster/job"
 	"muster/sched"
 )
 
-// This file holds the oracles' model of partitions, heterogeneous jobs, topology and the balanced
-// order.
+// This file holds the oracles' model of partitions, heterogeneous jobs and topology.
 
-// fitsFrom reports whether j fits from now until it would end if it began at start. Only the
-// bookings of jobs for which counts returns true are considered.
-func (s *simulation) fitsFrom(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
+// fits reports whether j fits throughout w. Only the bookings of jobs for which counts returns true
+// are considered.
+func (s *simulation) fits(w window, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
+	return slices.ContainsFunc(j.Request.Partitions, func(in string) bool { return s.fitsIn(in, w, j, b, counts) })
+}
+
+// fitsIn is like fits for one of j's partitions.
+func (s *simulation) fitsIn(partition string, w window, j *job.Job, b bookings, counts func(*job.Job) bool) bool {
 	if j.Het.Leader == 0 {
-		return slices.ContainsFunc(j.Request.Partitions, func(in string) bool { return s.nodesSuffice(j, s.availableNodes(start, j, in, b, counts)) })
+		return s.nodesSuffice(j, s.availableNodes(w, j, partition, b, counts))
 	}
 	return slices.ContainsFunc([][2]bool{{false, false}, {false, true}, {true, false}, {true, true}}, func(right [2]bool) bool {
-		return s.componentsFit(start, j, b, counts, right)
+		return s.componentsFit(w, j, b, counts, right)
 	})
 }
 
-// componentsFit is fitsFrom for a heterogeneous job. right[i] selects the right or left leaf
+// componentsFit is fits for a heterogeneous job. right[i] selects the right or left leaf
 // switch for component i, if it is waiting for a single switch.
-func (s *simulation) componentsFit(start job.Time, j *job.Job, b bookings, counts func(*job.Job) bool, right [2]bool) bool {
+func (s *simulation) componentsFit(w window, j *job.Job, b bookings, counts func(*job.Job) bool, right [2]bool) bool {
 	others := func(x *job.Job) bool { return x.Het.Leader != j.Het.Leader && counts(x) }
 	var all []job.NodeID
 	wanted := 0
 	for i, id := range s.Snapshot().Job(j.Het.Leader).Het.IDs { // Hall's marriage condition for two components
 		x := s.Snapshot().Job(id)
-		nodes := s.availableNodes(start, x, x.Request.Partitions[0], b, others)
+		nodes := s.availableNodes(w, x, x.Request.Partitions[0], b, others)
 		if s.waitsForLeaf(x) {
 			nodes = slices.DeleteFunc(nodes, func(n job.NodeID) bool { return int(n) > s.nodes/2 != right[i] })
 		}
@@ -125,11 +128,4 @@ func (s *simulation) checkPlacement(p *sched.Plan, j *job.Job, a *job.Allocation
 			s.failf("components", j, "component %d does not start or shares a node with it", id)
 		}
 	}
-}
-
-// lengthClass returns j's length class in the balanced order (see docs/admin/simulator.md).
-func (s *simulation) lengthClass(j *job.Job) int {
-	root := math.Floor(256*math.Sqrt(math.Sqrt(float64(8*s.nodes)/float64(j.Request.Size.MinCPUs)))) / 256
-	class, _ := slices.BinarySearch([]float64{75, 1050, 1260}, float64(j.Request.Timing.Limit)*60/root)
-	return class
 }

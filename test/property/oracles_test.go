@@ -3,13 +3,12 @@ package property
 import (
 	"cmp"
 	"fmt"
-	"math"
-	"reflect"
 	"slices"
 	"strings"
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
 )
 
 // This file holds the oracles that TestSearch applies to every plan. They do their own resource
@@ -50,9 +49,9 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 	}
 	promises := p.Promises
 	if p.Quick {
-		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Snapshot()).Promises), func(x sched.Promise) bool { return startsJob(p, x.Job) })
+		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Snapshot()).Promises), func(x view.Promise) bool { return startsJob(p, x.Job) })
 	}
-	for _, x := range s.withArrayTasks(promises) {
+	for _, x := range withArrayTasks(promises) {
 		j := s.Snapshot().Job(x.Job)
 		for _, n := range x.Nodes {
 			y := booking{job: j, from: x.Start, to: x.Start + job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000, cpus: n.Cores}
@@ -66,10 +65,10 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 }
 
 // withArrayTasks returns promises plus one promise for each additional array task that they cover.
-func (s *simulation) withArrayTasks(promises []sched.Promise) []sched.Promise {
+func withArrayTasks(promises []view.Promise) []view.Promise {
 	all := slices.Clone(promises)
 	for _, x := range promises {
-		for _, task := range x.Further {
+		for _, task := range x.NextTasks {
 			task.Job = x.Job
 			all = append(all, task)
 		}
@@ -77,28 +76,41 @@ func (s *simulation) withArrayTasks(promises []sched.Promise) []sched.Promise {
 	return all
 }
 
-// availableNodes returns the nodes of partition on which j fits from now until it would end if it
-// began at start. Only the bookings of jobs for which counts returns true are considered.
-func (s *simulation) availableNodes(start job.Time, j *job.Job, partition string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
-	r := j.Request
-	end := start + job.Time(r.Timing.Limit)*60_000
-	if r.Timing.MinLimit != 0 {
-		end = start + job.Time(r.Timing.MinLimit)*60_000
+// window is the time for which a job needs its nodes: from from until it would end if it began at
+// start.
+type window struct{ from, start job.Time }
+
+// startingNow returns the window of a job that starts now.
+func (s *simulation) startingNow() window { return window{s.Time, s.Time} }
+
+// hasRoom reports whether node has the given CPUs and GPUs left at a time, next to list.
+func (s *simulation) hasRoom(node job.NodeID, list []booking, at job.Time, cpus, gpus int) bool {
+	for _, x := range list {
+		if x.from <= at && at < x.to {
+			cpus += x.cpus
+			gpus += x.gpus
+		}
 	}
+	n := s.Snapshot().Node(node)
+	for _, d := range n.GRES.Devices {
+		if d.Name == "gpu" {
+			gpus--
+		}
+	}
+	return cpus <= int(n.Size().CPUs) && gpus <= 0
+}
+
+// availableNodes returns the nodes of partition on which j fits throughout w. Only the bookings of
+// jobs for which counts returns true are considered.
+func (s *simulation) availableNodes(w window, j *job.Job, partition string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
+	r := j.Request
+	end := w.start + job.Time(cmp.Or(r.Timing.MinLimit, r.Timing.Limit))*60_000
+	cpus := int(r.Size.CPUsPerTask)
+	gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
 	for _, node := range s.Snapshot().Partition(partition).Nodes {
-		full := slices.ContainsFunc(b[node], func(at booking) bool {
-			if at.from >= end {
-				return false
-			}
-			cpus := int(r.Size.CPUsPerTask)
-			gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
-			for _, x := range b[node] {
-				if x.from <= at.from && at.from < x.to && x.job != j && counts(x.job) {
-					cpus += x.cpus
-					gpus += x.gpus
-				}
-			}
-			return cpus > 8 || gpus > 4
+		others := slices.DeleteFunc(slices.Clone(b[node]), func(x booking) bool { return x.job == j || !counts(x.job) })
+		full := slices.ContainsFunc(others, func(x booking) bool {
+			return x.from < end && !s.hasRoom(node, others, max(x.from, w.from), cpus, gpus)
 		})
 		if !full && s.reservationsAllow(j, node, end) {
 			found = append(found, node)
@@ -147,16 +159,18 @@ func (s *simulation) runOracles(p *sched.Plan) {
 		s.tracePlan(p)
 	}
 	if s.Time%240_000 == 0 {
-		if fresh := s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget); !reflect.DeepEqual(fresh.Starts, p.Starts) || !reflect.DeepEqual(fresh.Promises, p.Promises) {
-			s.t.Fatalf("cache: at %ds the plan differs from one computed without the cache", s.seconds(s.Time))
-		}
+		s.checkColdPlan(p)
 	}
 	queue := s.queue()
 	b := s.bookingsAfter(p)
 	s.checkStarts(p)
+	s.checkNoDoubleAllocation(p)
 	s.checkTiers(p, queue, b)
+	s.checkDelays(p, queue)
 	if !p.Quick {
-		s.checkPromises(p, queue)
+		s.checkPromises(p)
+		s.checkPromisesFit(b)
+		s.checkEarliestStarts(p, queue, b)
 		s.checkQueueHead(p, queue)
 		s.checkIdleResources(p, queue, b)
 		s.checkMissedPreemption(p, queue, b)
@@ -201,20 +215,17 @@ func (s *simulation) checkSuspendedCores(j *job.Job, a *job.Allocation) {
 func (s *simulation) checkTiers(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
 		if s.hasQOSTiers() && len(p.Preempt) == 0 && qosRank(j) > 0 && s.isReady(j, p) &&
-			s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) }) &&
-			!s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) || startsJob(p, x.ID) }) {
+			s.fits(s.startingNow(), j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) }) &&
+			!s.fits(s.startingNow(), j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) || startsJob(p, x.ID) }) {
 			s.failf("tier", j, "a job of a lower QOS took the resources it needs")
 		}
 	}
 }
 
-// checkPromises checks that jobs start when promised, and that a promise is delayed only by a job
-// ahead that had no promise or has a higher rank.
-func (s *simulation) checkPromises(p *sched.Plan, queue []*job.Job) {
-	promised := map[job.ID]bool{}
+// checkPromises checks that jobs start when promised.
+func (s *simulation) checkPromises(p *sched.Plan) {
 	for _, x := range p.Promises {
 		j := s.Snapshot().Job(x.Job)
-		promised[x.Job] = true
 		if x.Start <= s.Time && j.Account != "phys" {
 			s.failf("overdue", j, "does not start at its promised time")
 		}
@@ -224,54 +235,66 @@ func (s *simulation) checkPromises(p *sched.Plan, queue []*job.Job) {
 			s.failf("miscounted", s.Snapshot().Job(v.Job), "%s", v.Reasons[0].Detail)
 		}
 	}
-	if len(p.Delays) == 0 || s.hasPreemption() {
-		return
+}
+
+// checkEarliestStarts checks that each job starts, or is promised a start, as early as the running
+// jobs and the jobs ahead of it allow. No job behind it can therefore have delayed it, and resources
+// that become free early go to the first job that can use them.
+func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b bookings) {
+	if len(p.Preempt) > 0 {
+		return // victims are requeued or suspended, which bookings do not show yet
 	}
-	for _, x := range p.Starts {
-		if x.Alloc.Reservation != "" && s.Snapshot().Job(x.Job).Request.Reservation == "" && s.Snapshot().PromiseFor(x.Job) == nil {
-			return // a magnetic reservation pulled a new job ahead
-		}
+	rounding := job.Time(0)
+	if s.budget.GridNodes != 0 {
+		rounding = 60_000 // the grid search plans in full minutes
 	}
+	ahead := map[*job.Job]bool{}
+	hasMagnet := strings.Contains(fmt.Sprint(s.scenario.reservations), "MAGNETIC")
 	for _, j := range queue {
-		if s.Snapshot().PromiseFor(j.ID) == nil && (promised[j.ID] || startsJob(p, j.ID) || j.Request.Reservation != "") || qosRank(j) < qosRank(queue[0]) {
-			return
+		ahead[j] = true
+		if !s.isReady(j, p) {
+			continue
 		}
-		if j != queue[0] && j.Request.GRES.Flags != "" || j.Account == "phys" {
-			return // jobs ahead may take its sockets or exhaust its limit
+		counts := func(x *job.Job) bool {
+			isAttracted := hasMagnet && j.Request.Reservation != "" // x is also queued among the reservation's jobs
+			return x.State != job.Pending || ahead[x] || isAttracted && x.ID < j.ID
 		}
-		if s.hasOvertaken(j, queue, math.MaxInt64) {
-			return
+		if s.fits(window{s.Time, s.Time + rounding}, j, b, counts) {
+			s.failf("priority", j, "is pending although only jobs behind it are in its way")
 		}
-		for _, d := range p.Delays {
-			if j.Request.Reservation != "" && s.lastReplacement == s.Time {
-				break // a node of its reservation was just replaced
-			}
-			if d.Job == j.ID && !strings.Contains(d.Cause, "same socket") && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
-				s.failf("delay", j, "promise moved from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
+		at := slices.IndexFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID })
+		if at < 0 || strings.Contains(j.Request.Reservation, ",") {
+			continue // a promise does not say which of several reservations it is for
+		}
+		promised := p.Promises[at].Start
+		for _, free := range b.endsBetween(s.Time, promised-rounding) {
+			if s.fitsIn(p.Promises[at].Partition, window{free, free + 2*rounding}, j, b, counts) {
+				s.failf("priority", j, "is promised %ds although the jobs ahead allow %ds", s.seconds(promised), s.seconds(free))
 			}
 		}
 	}
 }
 
-// hasOvertaken reports whether j is now ahead of a job that it was behind when their promises were
-// made. Only jobs promised a start earlier than before are considered.
-func (s *simulation) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) bool {
-	own := s.Snapshot().PromiseFor(j.ID)
-	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
-		other := s.Snapshot().PromiseFor(x.ID)
-		if other != nil && s.isBalanced() && other.Rank == own.Rank { // the balanced order does not order equal ranks
-			return other.Start < before && j.Priority > x.Priority && s.Snapshot().Cluster().Policy.Priority.Multifactor
+// endsBetween returns the distinct times strictly between from and to at which a booking ends, in
+// ascending order.
+func (b bookings) endsBetween(from, to job.Time) []job.Time {
+	var ends []job.Time
+	for _, list := range b {
+		for _, x := range list {
+			if from < x.to && x.to < to {
+				ends = append(ends, x.to)
+			}
 		}
-		return other != nil && other.Start < before &&
-			cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
-	})
+	}
+	slices.Sort(ends)
+	return slices.Compact(ends)
 }
 
 // checkIdleResources checks that no job stays pending for three cycles although it fits in
 // resources that are neither allocated nor promised.
 func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
-		if !s.isReady(j, p) || !s.fitsFrom(s.Time, j, b, func(*job.Job) bool { return true }) {
+		if !s.isReady(j, p) || !s.fits(s.startingNow(), j, b, func(*job.Job) bool { return true }) {
 			delete(s.idleCycles, j.ID)
 			continue
 		}
@@ -292,7 +315,7 @@ func (s *simulation) checkVictims(p *sched.Plan, queue []*job.Job) {
 		} else if s.preemptorDeadline[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
 			old := s.Snapshot().PromiseFor(j.ID)
 			moved = old == nil || startsJob(p, j.ID) && old.Start > s.Time ||
-				slices.ContainsFunc(p.Promises, func(x sched.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
+				slices.ContainsFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
 		}
 	}
 	for id, deadline := range s.preemptorDeadline {
@@ -338,13 +361,10 @@ func (s *simulation) checkQueueHead(p *sched.Plan, queue []*job.Job) {
 	case s.head != j.ID:
 		s.head = j.ID
 		s.headDeadline = s.Time
-		if old := s.Snapshot().PromiseFor(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
+		if old := s.Snapshot().PromiseFor(j.ID); old != nil {
 			s.headDeadline = old.Start
 		}
 		s.headDeadline = max(s.headDeadline, j.Times.Eligible+job.Time(j.Request.Placement.SwitchWait)*1000)
-		if s.isBalanced() { // allow for the maximum slack
-			s.headDeadline = max(s.headDeadline, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
-		}
 		for x := range s.Snapshot().AllocatedJobs() {
 			s.headDeadline = max(s.headDeadline, x.Times.LimitEnd)
 			if x.State == job.Suspended {
@@ -368,7 +388,7 @@ func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bo
 			awaited := suspends && j != queue[0] // a job ahead may be waiting for x to end
 			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || x.Times.Start+s.exemptTime() > s.Time)
 		}
-		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {
+		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fits(window{s.Time, s.Time + 1000}, j, b, stays) {
 			delete(s.missedPreemptCycles, j.ID)
 			continue
 		}

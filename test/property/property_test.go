@@ -89,13 +89,14 @@ def_mem_per_cpu = 100
 // clock.
 type testCluster struct {
 	*handlertest.Core
-	t         *testing.T
-	feed      *feed.Feed
-	cache     sched.Cache
-	budget    sched.Budget
-	submitted map[string]options // submitted options, by job name
-	// allowOvertaking permits later jobs to go first. It disables the checks that every pending
-	// job has a planned start and keeps it.
+	t             *testing.T
+	feed          *feed.Feed
+	cache         sched.Cache
+	budget        sched.Budget
+	submitted     map[string]options // submitted options, by job name
+	displacements displacements
+	// allowOvertaking disables the checks that every pending job has a planned start, and that
+	// only the jobs ahead of it in queue postpone that start.
 	allowOvertaking bool
 	runToLimit      bool              // no job ends before its time limit
 	quickCycleFirst bool              // run a quick cycle before every full one
@@ -206,7 +207,7 @@ func (tc *testCluster) advanceMinute() {
 func (tc *testCluster) runCycle(quick bool) {
 	snap := tc.Snapshot()
 	tc.budget.Quick = quick
-	plan := tc.cache.Plan(tc.feed.Update(snap), tc.Time, tc.budget)
+	plan := tc.cache.Schedule(tc.feed.Update(snap), tc.Time, tc.budget)
 	tc.checkPlan(plan)
 	if tc.onPlan != nil {
 		tc.onPlan(plan)
@@ -219,14 +220,16 @@ func (tc *testCluster) runCycle(quick bool) {
 	}
 }
 
-// checkPlan checks that each allocation satisfies its job's options and, unless allowOvertaking is
-// set, that every pending job has a planned start that was not delayed.
+// checkPlan checks that each allocation satisfies its job's options and each postponement has a
+// cause. Unless allowOvertaking is set, every pending job must have a planned start that only the
+// jobs ahead of it postpone.
 func (tc *testCluster) checkPlan(plan *sched.Plan) {
 	for _, start := range plan.Starts {
 		if name := tc.jobOptions(start.Job).violatedOption(&start.Alloc); name != "" {
 			tc.t.Errorf("allocation violates %s: %v: %+v", name, tc.jobOptions(start.Job), start.Alloc.Nodes)
 		}
 	}
+	tc.checkDelaysAreRecorded(plan)
 	if tc.allowOvertaking {
 		return
 	}
@@ -235,8 +238,8 @@ func (tc *testCluster) checkPlan(plan *sched.Plan) {
 			tc.t.Errorf("no planned start: %v: %+v", tc.jobOptions(v.Job), v.Reasons)
 		}
 	}
-	for _, d := range plan.Delays {
-		tc.t.Errorf("promise broken: %v: %s", tc.jobOptions(d.Job), d.Cause)
+	for _, d := range tc.unjustifiedDelays(plan, tc.queue()) {
+		tc.t.Errorf("promise broken: job %d (%v): %s", d.Job, tc.jobOptions(d.Job), d.Cause)
 	}
 }
 

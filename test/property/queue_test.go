@@ -40,7 +40,7 @@ func features() map[string]feature {
 		"time-min before reservation": {reservation: "Nodes=ALL", options: []options{{"time-min": 1}}},
 		"exempt time":                 {conf: preempt + `preempt_exempt_time = "5m"` + other + `priority_tier = 2`, options: inOther, allowOvertaking: true},
 		"heterogeneous":               {hetero: true},
-		"balanced":                    {conf: `order = "balanced"`, allowOvertaking: true},
+		"balanced":                    {conf: `order = "balanced"`},
 		"requeue":                     {conf: preempt + other + `priority_tier = 2`, options: inOther, allowOvertaking: true},
 		"suspend":                     {conf: preempt + `preempt_mode = "SUSPEND"` + other + `priority_tier = 2`, options: inOther, allowOvertaking: true},
 	}

@@ -8,6 +8,7 @@ import (
 
 	"muster/ctld/reservation"
 	"muster/job"
+	"muster/sched"
 	"muster/state"
 )
 
@@ -119,7 +120,7 @@ func TestReservation_ReasonForJobExceedingReservedCores(t *testing.T) {
 	tc := newTwoNodeCluster(t, "")
 	tc.reserve("r", "Nodes=n1 CoreCnt=2")
 	id := tc.sbatch("time=5 reservation=r ntasks=3").ID
-	reason := tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget).Diagnoses[0].Reasons[0]
+	reason := sched.Schedule(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget).Diagnoses[0].Reasons[0]
 	if reason.Reason != job.ReasonReservation || !strings.Contains(reason.Detail, "more than reservation r") {
 		t.Errorf("pending reason is %+v, want one that says the job exceeds reservation r", reason)
 	}
@@ -142,7 +143,7 @@ func TestReservation_MaxStartDelayLendsNodes(t *testing.T) {
 		tc.requireRunningAfter(tc.sbatch(borrower).ID, 0)
 		tc.sbatch(borrower) // ahead in the queue
 		id := tc.enqueue("time=15 reservation=r")
-		if list := tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget).Preempt; len(list) != 1 || list[0].Grace != 90 {
+		if list := sched.Schedule(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget).Preempt; len(list) != 1 || list[0].Grace != 90 {
 			t.Errorf("preempted %+v, want one job with a grace time of 90 s", list)
 		}
 		tc.requireRunningAfter(id, 2)

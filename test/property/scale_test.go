@@ -16,7 +16,7 @@ const gridRacks = 8
 // preview returns the plan of a full scheduling cycle without committing it.
 func (tc *testCluster) preview() *sched.Plan {
 	tc.budget.Quick = false
-	return tc.feed.Update(tc.Snapshot()).Plan(tc.Time, tc.budget)
+	return sched.Schedule(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget)
 }
 
 // fillRacks starts one job on all nodes of each rack. One of the jobs ends every ten minutes.

@@ -18,21 +18,27 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/state"
 	"muster/test/handlertest"
 )
 
-// searchConfig is a cluster.toml format string. Its arguments are the node count, additional GRES,
-// extra partition lines, and extra lines that start in [policy].
-const searchConfig = `
+// searchNodeConfig is a format string for one node. Its arguments are the node's number, the cores
+// per socket, the GPUs and additional GRES.
+const searchNodeConfig = `
 [[node]]
-names = "n[1-%d]"
+names = "n%d"
 sockets = 2
-cores = 4
+cores = %d
 memory = 8000
-gres = ["gpu:4"%s]
+gres = ["gpu:%d"%s]
+`
+
+// searchConfig is a cluster.toml format string. Its arguments are the nodes, extra partition lines,
+// and extra lines that start in [policy].
+const searchConfig = `%s
 [[license]]
 name = "foo"
 total = 4
@@ -57,6 +63,7 @@ type scenario struct {
 	switches bool // see switchConfig
 	hetero   bool // one job in three has a second component
 	reorder  bool // priorities are randomly changed and swapped
+	uneven   bool // nodes have 8 to 16 cores and 4 to 8 GPUs instead of 8 and 4
 }
 
 // simulation is one event-driven run of a scenario, with the state of its oracles.
@@ -114,6 +121,22 @@ func TestSearch(t *testing.T) {
 	}
 }
 
+// nodeConfig returns the cluster.toml lines for the nodes.
+func (c *scenario) nodeConfig(nodes, seed int) string {
+	r := rand.New(rand.NewPCG(uint64(seed), 5))
+	var text strings.Builder
+	for n := 1; n <= nodes; n++ {
+		cores := 4
+		gpus := 4
+		if c.uneven {
+			cores += 2 * r.IntN(3)
+			gpus += 2 * r.IntN(3)
+		}
+		fmt.Fprintf(&text, searchNodeConfig, n, cores, gpus, c.gres)
+	}
+	return text.String()
+}
+
 func newSimulation(t *testing.T, c scenario, nodes, seed int) *simulation {
 	if c.blocks {
 		c.partition = `topology = "racks"`
@@ -124,7 +147,7 @@ func newSimulation(t *testing.T, c scenario, nodes, seed int) *simulation {
 		c.conf = c.conf + switchConfig
 	}
 	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(searchConfig, nodes, c.gres, c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, fmt.Sprintf(searchConfig, c.nodeConfig(nodes, seed), c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &simulation{testCluster: &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, victimEnd: map[job.ID]job.Time{}, preemptorDeadline: map[job.ID]job.Time{},
 		missedPreemptCycles: map[job.ID]int{}, idleCycles: map[job.ID]int{}}
@@ -344,28 +367,37 @@ func (s *simulation) exemptTime() job.Time {
 // qosRank returns 0, 1 or 2 for a job in QOS normal, high or top.
 func qosRank(j *job.Job) int { return 1 + slices.Index([]string{"high", "top"}, j.QOS) }
 
-func (s *simulation) hasQOSTiers() bool   { return s.Snapshot().Cluster().Policy.Priority.QOSTier }
-func (s *simulation) hasPreemption() bool { return strings.Contains(s.conf, "preempt") }
-func (s *simulation) isBalanced() bool    { return strings.Contains(s.conf, "balanced") }
+func (tc *testCluster) policy() *partition.Policy { return &tc.Snapshot().Cluster().Policy }
+func (tc *testCluster) hasQOSTiers() bool         { return tc.policy().Priority.QOSTier }
+func (tc *testCluster) hasPreemption() bool       { return tc.policy().Preempt.Type != "" }
 
-// queue returns the pending jobs in scheduling order.
-func (s *simulation) queue() []*job.Job {
-	tiered := s.hasQOSTiers() || s.hasPreemption()
-	return slices.SortedFunc(s.Snapshot().PendingJobs(), func(a, b *job.Job) int {
+// queue returns the pending jobs in scheduling order. It ignores partition tiers.
+func (tc *testCluster) queue() []*job.Job {
+	snap := tc.Snapshot()
+	tiered := tc.hasQOSTiers() || tc.hasPreemption()
+	balanced := tc.policy().Order == partition.OrderBalanced
+	return slices.SortedFunc(snap.PendingJobs(), func(a, b *job.Job) int {
 		byID := cmp.Compare(a.ID, b.ID)
-		a = s.Snapshot().Job(cmp.Or(a.Het.Leader, a.ID))
-		b = s.Snapshot().Job(cmp.Or(b.Het.Leader, b.ID))
+		a = snap.Job(cmp.Or(a.Het.Leader, a.ID))
+		b = snap.Job(cmp.Or(b.Het.Leader, b.ID))
 		if tiered && qosRank(a) != qosRank(b) {
 			return qosRank(b) - qosRank(a)
 		}
 		if x, y := a.Request.Reservation, b.Request.Reservation; (x == "") != (y == "") {
 			return len(y) - len(x)
 		}
-		if s.isBalanced() && (a.Priority == b.Priority || !s.Snapshot().Cluster().Policy.Priority.Multifactor) {
-			return cmp.Or(s.lengthClass(a)-s.lengthClass(b), byID)
+		byPriority := cmp.Compare(b.Priority, a.Priority)
+		if balanced && (byPriority == 0 || !tc.policy().Priority.Multifactor) {
+			return cmp.Or(cmp.Compare(balancedKey(a), balancedKey(b)), byPriority, byID)
 		}
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), byID)
+		return cmp.Or(byPriority, byID)
 	})
+}
+
+// balancedKey orders jobs of equal priority in the balanced order: it is the time at which j would
+// have ended had it not waited.
+func balancedKey(j *job.Job) job.Time {
+	return j.Times.Eligible + job.Time(j.Request.Timing.Limit)*60_000
 }
 
 // seconds converts at to seconds since the start of the simulation, or -1 if it is earlier.
@@ -399,7 +431,7 @@ func (s *simulation) tracePlan(p *sched.Plan) {
 		s.tracef("resume %d", id)
 	}
 	for _, x := range p.Promises {
-		for _, task := range x.Further {
+		for _, task := range x.NextTasks {
 			s.tracef("plan %d_%d at %ds from node %d", x.Job, task.Task, s.seconds(task.Start), task.Nodes[0].Node)
 		}
 	}

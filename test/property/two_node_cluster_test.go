@@ -91,7 +91,7 @@ func (tc *testCluster) nextHalfHour() string {
 func (tc *testCluster) explain(line string) *sched.Explanation {
 	tc.t.Helper()
 	id := tc.sbatch(line).ID
-	x, isPending := tc.feed.Update(tc.Snapshot()).Explain(tc.Time, tc.budget, id)
+	x, isPending := sched.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)
 	if !isPending {
 		tc.t.Fatalf("job is not pending: %s", line)
 	}

@@ -166,7 +166,7 @@ func (c *controller) runCycle(quick bool) bool {
 	budget.GridNodes = c.variant.gridNodes
 	budget.Quick = quick
 	snap := c.Snapshot()
-	plan := c.cache.Plan(c.feed.Update(snap), c.Time, budget)
+	plan := c.cache.Schedule(c.feed.Update(snap), c.Time, budget)
 	if !quick {
 		c.plan = plan
 	}

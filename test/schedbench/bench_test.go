@@ -14,6 +14,7 @@ import (
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/sim"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -80,27 +81,27 @@ func runCycles(t *testing.T, s Size) {
 	}
 	f := feed.New()
 	cache := &sched.Cache{}
-	var view *sched.View
+	var v *view.View
 	var plan *sched.Plan
-	measure(t, "cold view", func() { view = f.Update(w.Snapshot()) })
+	measure(t, "cold view", func() { v = f.Update(w.Snapshot()) })
 	if !testing.Short() {
-		measure(t, "cold plan for all", func() { plan = view.Plan(w.Now(), sched.Budget{Planned: 1 << 30}) })
+		measure(t, "cold plan for all", func() { plan = sched.Schedule(v, w.Now(), sched.Budget{Planned: 1 << 30}) })
 		summarizePlan(t, w.Snapshot(), plan)
 	}
-	measure(t, "cold plan of a controller", func() { plan = cache.Plan(view, w.Now(), sim.Budget()) })
+	measure(t, "cold plan of a controller", func() { plan = cache.Schedule(v, w.Now(), sim.Budget()) })
 	summarizePlan(t, w.Snapshot(), plan)
 	for range 3 {
 		commitPlan(t, w, plan)
 		w.FinishJobs(100)
 		w.Submit(100)
-		measure(t, "view after 100 + 100", func() { view = f.Update(w.Snapshot()) })
-		view.Promises = plan.Promises
+		measure(t, "view after 100 + 100", func() { v = f.Update(w.Snapshot()) })
+		v.Promises = plan.Promises
 		measure(t, "quick plan after 100 + 100", func() {
 			b := sim.Budget()
 			b.Quick = true
-			t.Logf("%d quick starts", len(cache.Plan(view, w.Now(), b).Starts))
+			t.Logf("%d quick starts", len(cache.Schedule(v, w.Now(), b).Starts))
 		})
-		measure(t, "plan after 100 + 100", func() { plan = cache.Plan(view, w.Now(), sim.Budget()) })
+		measure(t, "plan after 100 + 100", func() { plan = cache.Schedule(v, w.Now(), sim.Budget()) })
 		summarizePlan(t, w.Snapshot(), plan)
 	}
 }
@@ -120,8 +121,8 @@ func TestWarmPlansMatchColdPlans(t *testing.T) {
 	cache := &sched.Cache{}
 	b := sched.Budget{Planned: 10}
 	for cycle := range 30 {
-		warm := cache.Plan(f.Update(w.Snapshot()), w.Now(), b)
-		cold := feed.New().Update(w.Snapshot()).Plan(w.Now(), b)
+		warm := cache.Schedule(f.Update(w.Snapshot()), w.Now(), b)
+		cold := sched.Schedule(feed.New().Update(w.Snapshot()), w.Now(), b)
 		if hashPlan(warm) != hashPlan(cold) {
 			t.Fatalf("cycle %d: warm and cold plans differ", cycle)
 		}
@@ -137,10 +138,10 @@ func BenchmarkCold(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	view := feed.New().Update(w.Snapshot())
+	v := feed.New().Update(w.Snapshot())
 	b.ReportAllocs()
 	for b.Loop() {
-		view.Plan(w.Now(), sched.Budget{Planned: 1 << 30})
+		sched.Schedule(v, w.Now(), sched.Budget{Planned: 1 << 30})
 	}
 }
 
@@ -156,7 +157,7 @@ func benchmarkWarm(b *testing.B, prepare func(*World)) {
 	prepare(w)
 	f := feed.New()
 	cache := &sched.Cache{}
-	plan := cache.Plan(f.Update(w.Snapshot()), w.Now(), sim.Budget())
+	plan := cache.Schedule(f.Update(w.Snapshot()), w.Now(), sim.Budget())
 	delays := 0
 	b.ReportAllocs()
 	for b.Loop() {
@@ -165,9 +166,9 @@ func benchmarkWarm(b *testing.B, prepare func(*World)) {
 		w.FinishJobs(100)
 		w.Submit(100)
 		b.StartTimer()
-		view := f.Update(w.Snapshot())
-		view.Promises = plan.Promises
-		plan = cache.Plan(view, w.Now(), sim.Budget())
+		v := f.Update(w.Snapshot())
+		v.Promises = plan.Promises
+		plan = cache.Schedule(v, w.Now(), sim.Budget())
 		delays += len(plan.Delays)
 	}
 	b.ReportMetric(float64(delays)/float64(b.N), "delays/op")
@@ -183,7 +184,7 @@ func BenchmarkQuick(b *testing.B) {
 	f := feed.New()
 	cache := &sched.Cache{}
 	quick := sim.Budget()
-	plan := cache.Plan(f.Update(w.Snapshot()), w.Now(), sim.Budget())
+	plan := cache.Schedule(f.Update(w.Snapshot()), w.Now(), sim.Budget())
 	quick.Quick = true
 	var longest time.Duration
 	early, all := 0, 0
@@ -194,12 +195,12 @@ func BenchmarkQuick(b *testing.B) {
 		w.Submit(100)
 		b.StartTimer()
 		start := time.Now()
-		view := f.Update(w.Snapshot())
-		view.Promises = plan.Promises
-		early += len(cache.Plan(view, w.Now(), quick).Starts)
+		v := f.Update(w.Snapshot())
+		v.Promises = plan.Promises
+		early += len(cache.Schedule(v, w.Now(), quick).Starts)
 		longest = max(longest, time.Since(start))
 		b.StopTimer()
-		plan = cache.Plan(view, w.Now(), sim.Budget())
+		plan = cache.Schedule(v, w.Now(), sim.Budget())
 		all += len(plan.Starts)
 		b.StartTimer()
 	}

@@ -20,9 +20,9 @@ func TestReasonsMatchExhaustiveSearch(t *testing.T) {
 	}
 	view := feed.New().Update(w.Snapshot())
 	b := sched.Budget{Planned: -1}
-	quick := view.Plan(w.Now(), b)
+	quick := sched.Schedule(view, w.Now(), b)
 	b.GridNodes = s.Nodes + 1
-	full := view.Plan(w.Now(), b)
+	full := sched.Schedule(view, w.Now(), b)
 	if len(quick.Starts) == 0 || len(quick.Diagnoses) < 200 {
 		t.Fatalf("only %d starts and %d diagnoses: too few to compare", len(quick.Starts), len(quick.Diagnoses))
 	}

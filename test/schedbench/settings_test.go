@@ -10,6 +10,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -107,18 +108,18 @@ func compareWithSlowPath(t *testing.T, w *World) {
 	f := feed.New()
 	cache := &sched.Cache{}
 	b := sched.Budget{Planned: 10}
-	var promises []sched.Promise
+	var promises []view.Promise
 	for cycle := range 4 {
-		view := f.Update(w.Snapshot())
-		bare := disableFastPath(feed.New().Update(w.Snapshot()))
-		view.Promises, bare.Promises = promises, promises
-		got := cache.Plan(view, w.Now(), b)
-		want := bare.Plan(w.Now(), b)
+		v := f.Update(w.Snapshot())
+		bare := disableCaches(feed.New().Update(w.Snapshot()))
+		v.Promises = promises
+		bare.Promises = promises
+		got := cache.Schedule(v, w.Now(), b)
+		want := sched.Schedule(bare, w.Now(), b)
 		for i := range min(len(got.Diagnoses), len(want.Diagnoses)) {
-			if a, b := got.Diagnoses[i], want.Diagnoses[i]; !slices.EqualFunc(a.Reasons, b.Reasons, func(x, y sched.PendingReason) bool { return x.Reason == y.Reason }) {
+			if a, b := got.Diagnoses[i], want.Diagnoses[i]; !slices.EqualFunc(a.Reasons, b.Reasons, func(x, y job.PendingReason) bool { return x.Reason == y.Reason }) {
 				t.Fatalf("cycle %d: %+v\nwant %+v", cycle, a, b)
 			}
-			got.Diagnoses[i].Reasons, want.Diagnoses[i].Reasons = nil, nil // their free node counts are taken at different times
 		}
 		for i := range min(len(got.Promises), len(want.Promises)) {
 			if a, b := fmt.Sprintf("%+v", got.Promises[i]), fmt.Sprintf("%+v", want.Promises[i]); a != b {
@@ -126,7 +127,7 @@ func compareWithSlowPath(t *testing.T, w *World) {
 			}
 		}
 		if hashPlan(got) != hashPlan(want) {
-			t.Fatalf("cycle %d: fast-path and slow-path plans differ", cycle)
+			t.Fatalf("cycle %d: the plans with and without caches differ", cycle)
 		}
 		commitPlan(t, w, got)
 		w.FinishJobs(10)
@@ -135,10 +136,11 @@ func compareWithSlowPath(t *testing.T, w *World) {
 	}
 }
 
-// disableFastPath removes from a view everything that the feed has precomputed from job records.
-func disableFastPath(v *sched.View) *sched.View {
+// disableCaches removes from a view the numbers by which the scheduler caches results.
+func disableCaches(v *view.View) *view.View {
 	for i := range v.Pending {
-		v.Pending[i].Info, v.Pending[i].JobSummary = nil, sched.JobSummary{}
+		v.Pending[i].ClassNumber = 0
+		v.Pending[i].Summary.Subject = 0
 	}
 	for i := range v.Nodes {
 		for k := range v.Nodes[i].Allocs {

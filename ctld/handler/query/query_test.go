@@ -276,7 +276,7 @@ func TestJobRecord(t *testing.T) {
 		n.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}
 	})
 	c.diagnoses[id] = sched.Diagnosis{Job: id, Planned: c.now + 60_000, Nodes: []job.NodeID{c.m.Snapshot().NodeByName("n3").ID},
-		Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
+		Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	r := &list.Jobs[0]
 	if format.Reason(r) != "ReqNodeNotAvail, UnavailableNodes:n4" || r.SchedNodes != "n3" || r.Times.Planned != c.diagnoses[id].Planned {
@@ -485,7 +485,7 @@ func TestReason_NodesDown(t *testing.T) {
 				n.Request.Placement.Nodes = []string{named}
 			}
 		})
-		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
+		c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "UnavailableNodes:n4"}}}
 		list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 		if got := format.Reason(&list.Jobs[0]); got != want {
 			t.Errorf("nodes %q: %s, want %s", named, got, want)
@@ -496,7 +496,7 @@ func TestReason_NodesDown(t *testing.T) {
 func TestReason_Maintenance(t *testing.T) {
 	c := newCore(t)
 	id := c.submit(t, func(*state.NewJob) {})
-	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "Reserved for maintenance"}}}
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Detail: "Reserved for maintenance"}}}
 	list := c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll})
 	if got := format.Reason(&list.Jobs[0]); got != "ReqNodeNotAvail, Reserved for maintenance" {
 		t.Errorf("the reason is %q", got)
@@ -560,7 +560,7 @@ func TestReason_PartitionDown(t *testing.T) {
 	p := *c.m.Snapshot().Partition(c.m.Snapshot().Job(id).Request.Partitions[0])
 	p.State = partition.PartitionDown
 	c.mustApply(t, &state.SetPartition{Value: p})
-	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonJobHeldUser}}}
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{{Reason: job.ReasonJobHeldUser}}}
 	for range 2 {
 		if got := c.jobs(t, api.JobQuery{AnyState: true}).Jobs[0].Reason; got != job.ReasonPartitionDown {
 			t.Errorf("got reason %s, want PartitionDown", got)

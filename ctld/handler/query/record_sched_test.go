@@ -75,7 +75,7 @@ func TestJobRecord_HetPlannedNodes(t *testing.T) {
 	ids := c.mustApply(t, &state.Submit{Jobs: []state.NewJob{part, part}}).Jobs
 	nodes := []job.NodeID{c.m.Snapshot().NodeByName("n2").ID, c.m.Snapshot().NodeByName("n3").ID}
 	start := c.now + 600_000
-	c.diagnoses[ids[0]] = sched.Diagnosis{Job: ids[0], Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}, Planned: start, Nodes: nodes}
+	c.diagnoses[ids[0]] = sched.Diagnosis{Job: ids[0], Reasons: []job.PendingReason{{Reason: job.ReasonResources}}, Planned: start, Nodes: nodes}
 	for i, id := range ids {
 		c.mustApply(t, &state.UpdatePromises{Set: []state.PromisedStart{{Job: id, Task: job.NoTask, Start: start, Partition: "debug", Nodes: []state.PromisedShare{{Node: nodes[i]}}}}})
 	}
@@ -89,7 +89,7 @@ func TestJobRecord_StartsWithReservation(t *testing.T) {
 	start := c.now + 3600_000
 	c.mustApply(t, &state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Start: start, End: start + 60_000, Users: []string{"alice"}}})
 	id := c.submit(t, func(n *state.NewJob) { n.Request.Reservation = "r" })
-	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []sched.PendingReason{{Reason: job.ReasonReservation}}}
+	c.diagnoses[id] = sched.Diagnosis{Job: id, Reasons: []job.PendingReason{{Reason: job.ReasonReservation}}}
 	if got := format.StartTime(&c.jobs(t, api.JobQuery{AnyState: true, Fields: api.JobAll}).Jobs[0]); got != start {
 		t.Errorf("got expected start %d, want %d", got, start)
 	}

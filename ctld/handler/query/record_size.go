@@ -11,12 +11,11 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
-	"muster/sched"
 )
 
 // fillDiagnosedReason shows the first, binding reason of a diagnosis. Slurm adds details only to
 // ReqNodeNotAvail; muster why shows the rest.
-func (v *jobView) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []sched.PendingReason) {
+func (v *jobView) fillDiagnosedReason(r *api.JobRecord, j *job.Job, reasons []job.PendingReason) {
 	if len(reasons) == 0 {
 		return
 	}

@@ -30,7 +30,7 @@ func TestWhy(t *testing.T) {
 	array := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = taskset.Range(0, 3)
 	})
-	c.diagnoses[array] = sched.Diagnosis{Reasons: []sched.PendingReason{{Reason: job.ReasonPriority, Detail: "behind"}, {Reason: job.ReasonResources, Detail: "full"}},
+	c.diagnoses[array] = sched.Diagnosis{Reasons: []job.PendingReason{{Reason: job.ReasonPriority, Detail: "behind"}, {Reason: job.ReasonResources, Detail: "full"}},
 		Planned: 9, Nodes: []job.NodeID{2, 1}}
 	var reply api.WhyReply
 	if err := c.call(t, 1001, api.MethodWhy, &api.WhyRequest{Job: api.JobRef{ID: array}}, &reply); err != nil {
@@ -56,7 +56,7 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 	conf.Policy.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: conf})
 	id := c.submit(t, nil)
-	c.diagnoses[id] = sched.Diagnosis{Reasons: []sched.PendingReason{{Reason: job.ReasonPriority}}}
+	c.diagnoses[id] = sched.Diagnosis{Reasons: []job.PendingReason{{Reason: job.ReasonPriority}}}
 	q := &api.WhyRequest{Job: api.JobRef{ID: id}}
 	if err := c.call(t, 1002, api.MethodWhy, q, &api.WhyReply{}); err == nil {
 		t.Error("another user's private job was explained")
@@ -68,7 +68,7 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 
 func TestReason_HetComponent(t *testing.T) {
 	c := newCore(t)
-	c.diagnoses[5] = sched.Diagnosis{Job: 5, Planned: 9, Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}}
+	c.diagnoses[5] = sched.Diagnosis{Job: 5, Planned: 9, Reasons: []job.PendingReason{{Reason: job.ReasonResources}}}
 	var r api.JobRecord
 	newJobView(c, c.m.Snapshot(), 0).fillReason(&r, &job.Job{ID: 6, State: job.Pending, Het: job.Het{Leader: 5, Offset: 1}, Request: &job.Request{}})
 	if r.Reason != job.ReasonResources || r.Times.Planned != 9 {

@@ -44,7 +44,7 @@ func advance(t *testing.T, c *handlertest.Core, v *reservationUpdater, minutes j
 	for _, cmd := range v.commands(c.Snapshot(), c.Time) {
 		c.MustApply(t, cmd)
 	}
-	for _, cmd := range feed.Commands(feed.New().Update(c.Snapshot()).Plan(c.Time, sched.Budget{}), c.Snapshot()) {
+	for _, cmd := range feed.Commands(sched.Schedule(feed.New().Update(c.Snapshot()), c.Time, sched.Budget{}), c.Snapshot()) {
 		c.MustApply(t, cmd)
 	}
 }

@@ -70,7 +70,7 @@ func jobStartsAt(t *testing.T, c *handlertest.Core, now job.Time) (started bool)
 	}
 	v := &reservationUpdater{log: slog.New(slog.DiscardHandler)}
 	for range 2 {
-		plan := feed.New().Update(c.Snapshot()).Plan(c.Time, sched.Budget{})
+		plan := sched.Schedule(feed.New().Update(c.Snapshot()), c.Time, sched.Budget{})
 		started = started || len(plan.Starts) > 0
 		for _, diagnosis := range plan.Diagnoses {
 			if reason := diagnosis.Reasons[0]; reason.Reason == job.ReasonReservationDeleted {

@@ -49,7 +49,7 @@ func (p *incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool
 		p.reset()
 	}
 	p.peakPending = max(p.peakPending, pending)
-	return p.cache.Plan(p.feed.Update(snap), now, cycleBudget(quick))
+	return p.cache.Schedule(p.feed.Update(snap), now, cycleBudget(quick))
 }
 
 // cycleBudget returns the limits for one scheduling cycle.

@@ -14,7 +14,7 @@ const promiseCommitInterval = 2 * time.Second
 
 // promiseThrottle limits commits of changed promises to one per promiseCommitInterval. A skipped
 // change is not lost, because the next cycle starts from the committed promises and finds it
-// again. That is not true of preemptions (Promise.Cleared), so a plan that preempts is committed
+// again. That is not true of preemptions (Promise.HasPreempted), so a plan that preempts is committed
 // immediately.
 type promiseThrottle struct{ lastCommit time.Time }
 

@@ -7,13 +7,14 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 	"muster/test/statetest"
 )
 
-func newPromise(id job.ID, start job.Time) sched.Promise {
-	return sched.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Shape: 9,
-		Nodes: []sched.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
+func newPromise(id job.ID, start job.Time) view.Promise {
+	return view.Promise{Job: id, Task: job.NoTask, Start: start, Partition: "main", Fingerprint: 9,
+		Nodes: []view.PromisedNode{{Node: 1, NodeShare: placement.NodeShare{Tasks: 1, CPUs: 2, Resources: placement.Resources{Cores: 1, MemoryMB: 5}}}}}
 }
 
 func TestPromiseThrottle(t *testing.T) {
@@ -21,12 +22,12 @@ func TestPromiseThrottle(t *testing.T) {
 	id := statetest.SubmitPending(t, m, 1)[0]
 	p := &promiseThrottle{}
 	now := time.UnixMilli(1_800_000_000_000)
-	list, wait := p.commands(&sched.Plan{Promises: []sched.Promise{newPromise(id, 10)}}, m.Snapshot(), now)
+	list, wait := p.commands(&sched.Plan{Promises: []view.Promise{newPromise(id, 10)}}, m.Snapshot(), now)
 	if len(list) != 1 || wait != 0 {
 		t.Fatalf("first change: got %v and wait %s, want an immediate commit", list, wait)
 	}
 	statetest.Apply(t, m, list...)
-	next := &sched.Plan{Promises: []sched.Promise{newPromise(id, 9)}}
+	next := &sched.Plan{Promises: []view.Promise{newPromise(id, 9)}}
 	list, wait = p.commands(next, m.Snapshot(), now.Add(promiseCommitInterval/2))
 	if len(list) != 0 || wait != promiseCommitInterval/2 {
 		t.Errorf("within the interval: got %v and wait %s, want the change held back", list, wait)

@@ -36,12 +36,12 @@ func (s *Scheduler) updateSkipped(snap *state.Snapshot) bool {
 }
 
 // skipReason returns why the scheduler skips a pending job, or nil if it does not.
-func (s *Scheduler) skipReason(j *job.Job) []sched.PendingReason {
+func (s *Scheduler) skipReason(j *job.Job) []job.PendingReason {
 	switch {
 	case s.quarantine.contains(j):
-		return []sched.PendingReason{{Reason: job.ReasonSystemFailure, Detail: quarantineDetail}}
+		return []job.PendingReason{{Reason: job.ReasonSystemFailure, Detail: quarantineDetail}}
 	case s.arraysPaused && j.Array.Pending.Len() > 1: // the last task takes over the array's record
-		return []sched.PendingReason{{Reason: job.ReasonJobArrayTaskLimit, Detail: arraysPausedDetail}}
+		return []job.PendingReason{{Reason: job.ReasonJobArrayTaskLimit, Detail: arraysPausedDetail}}
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ func TestWaitTracker_SplitsByReason(t *testing.T) {
 	statetest.SubmitPending(t, m, 1)
 	w := &waitTracker{}
 	diagnose := func(at job.Time, r job.Reason) {
-		w.update(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 1, Reasons: []sched.PendingReason{{Reason: r}}}}}, state.New().Snapshot(), at*1000)
+		w.update(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 1, Reasons: []job.PendingReason{{Reason: r}}}}}, state.New().Snapshot(), at*1000)
 	}
 	w.jobs = map[job.ID]*jobWait{1: {reason: job.ReasonPriority, since: 100_000}, 2: {}}
 	w.previous = []sched.Diagnosis{{Job: 1}, {Job: 2}}

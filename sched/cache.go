@@ -1,0 +1,139 @@
+package sched
+
+import (
+	"muster/job"
+	"muster/partition"
+	"muster/sched/fit"
+	"muster/sched/queue"
+	"muster/sched/view"
+)
+
+// maxIdleClasses is the number of classes that a Cache keeps while the queue is empty.
+const maxIdleClasses = 1000
+
+// Cache keeps, from one cycle to the next, what follows from requests, nodes and partitions alone.
+// It never changes a plan. The zero value is ready to use, by one cycle at a time.
+type Cache struct {
+	cycles  uint32
+	finder  *fit.Finder
+	queue   *queue.Builder
+	classes []classState // by view.Class.Number
+}
+
+// classState caches data about a class in each of its partitions.
+type classState struct {
+	class      *view.Class
+	partitions []classPartition // never empty
+}
+
+// classPartition is a class in one partition.
+type classPartition struct {
+	class     *view.Class
+	query     *fit.Query // outside of advance reservations and without a switch limit; may be nil
+	limit     job.Minutes
+	index     int16 // in View.Partitions; -1 if the partition does not exist
+	admitsAll bool  // the partition starts such jobs for every user
+	// admitsSome is set if the partition starts such jobs for the users that it grants access.
+	admitsSome bool
+	// special is set if the request names advance reservations or has a switch limit.
+	special bool
+	// coveredIn is the last cycle in which the class belonged to a known contention group.
+	coveredIn uint32
+}
+
+// begin prepares the cache for a cycle, and clears it if the cluster has changed.
+func (cache *Cache) begin(v *view.View, now job.Time, useGrid bool) {
+	if cache.finder == nil || !cache.finder.Matches(v, useGrid) {
+		*cache = Cache{finder: fit.NewFinder(v, useGrid), queue: queue.NewBuilder(v)}
+	}
+	cache.cycles++
+	cache.finder.Begin(v, now)
+}
+
+// trim releases the classes of a long queue that has drained.
+func (cache *Cache) trim() {
+	if len(cache.classes) > maxIdleClasses {
+		*cache = Cache{}
+	}
+}
+
+func newClassState(v *view.View, class *view.Class) classState {
+	r := class.Request
+	s := classState{class: class}
+	for _, name := range r.Partitions {
+		cp := classPartition{class: class, index: int16(v.PartitionIndex(name)), special: r.Reservation != "" || r.Placement.Switches != 0}
+		if cp.index >= 0 {
+			p := v.Partitions[cp.index].Partition
+			accepted := acceptsRequest(p, class)
+			cp.limit = p.TimeLimitFor(r)
+			cp.admitsAll = accepted && !p.RestrictsAccess()
+			cp.admitsSome = accepted && p.RestrictsAccess()
+		}
+		s.partitions = append(s.partitions, cp)
+	}
+	if len(s.partitions) == 0 {
+		s.partitions = []classPartition{{class: class, index: -1}}
+	}
+	return s
+}
+
+// acceptsRequest reports whether a partition certainly starts jobs of a class for the users that it
+// admits. Requests that depend on the topology need the full check.
+func acceptsRequest(p *partition.Partition, class *view.Class) bool {
+	placement := &class.Request.Placement
+	needsTopology := placement.Segment > 0 || placement.Sharing == job.ExclusiveTopo
+	if class.Invalid != "" || needsTopology || p.StateReason() != job.ReasonNone {
+		return false
+	}
+	reason, _ := p.CheckLimits(class.Request, partition.WaivedLimits{})
+	return reason == job.ReasonNone
+}
+
+// classOf returns the cached state of a pending job's class.
+func (c *cycle) classOf(p *view.PendingJob) *classState {
+	number := int(p.ClassNumber)
+	if number == 0 {
+		s := c.unnumbered[p.Class]
+		if s == nil {
+			s = new(newClassState(c.view, p.Class))
+			c.unnumbered[p.Class] = s
+		}
+		return s
+	}
+	for number >= len(c.cache.classes) {
+		c.cache.classes = append(c.cache.classes, classState{})
+	}
+	s := &c.cache.classes[number]
+	if s.class != p.Class {
+		*s = newClassState(c.view, p.Class)
+	}
+	return s
+}
+
+// in returns the class's state in the partition with the given index, which it must name.
+func (s *classState) in(index int16) *classPartition {
+	for i := range s.partitions {
+		if s.partitions[i].index == index {
+			return &s.partitions[i]
+		}
+	}
+	return &s.partitions[0]
+}
+
+// queryFor returns the query of a class in a partition that exists.
+func (c *cycle) queryFor(cp *classPartition, r *partition.Reservation, waitsForSwitches bool) *fit.Query {
+	target := fit.Target{Class: cp.class, Partition: int(cp.index), Reservation: r, WaitsForSwitches: waitsForSwitches}
+	if r == nil && !waitsForSwitches {
+		if cp.query == nil {
+			cp.query = c.finder.NewQuery(target)
+		}
+		c.finder.Refresh(cp.query)
+		return cp.query
+	}
+	q := c.queries[target]
+	if q == nil {
+		q = c.finder.NewQuery(target)
+		c.queries[target] = q
+	}
+	return q
+}

@@ -1,0 +1,179 @@
+// Package queue decides the order in which a scheduling cycle evaluates the pending jobs.
+//
+// The criteria are, from the strongest to the weakest:
+//
+//  1. with qos_tier, the partition's tier and then the priority of the QOS;
+//  2. jobs that may preempt a pending job come before it;
+//  3. jobs in advance reservations;
+//  4. the partition's tier;
+//  5. the job's priority;
+//  6. the [Policy] that the cluster file selects.
+//
+// To add a policy, implement Policy and return it from newPolicy.
+package queue
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/job"
+	"muster/partition"
+	"muster/sched/view"
+)
+
+// Entry is a pending job in one of its partitions.
+type Entry struct {
+	Index     int32 // in View.Pending
+	Partition int16 // index in View.Partitions; -1 if the partition does not exist
+
+	// Magnetic marks an additional entry, at which the job may only start in the advance
+	// reservations that attract it. Slurm queues such jobs twice as well.
+	Magnetic bool
+	// Repeated is set if the job has more than one entry.
+	Repeated bool
+
+	inReservation bool
+}
+
+// Policy orders jobs that have the same tier and priority.
+type Policy interface {
+	// Sort reorders entries in place. They arrive by descending tier, descending priority and
+	// ascending job ID.
+	Sort(v *view.View, now job.Time, entries []Entry)
+}
+
+func newPolicy(name string) Policy {
+	if name == partition.OrderBalanced {
+		return &balancedPolicy{}
+	}
+	return slurmPolicy{}
+}
+
+// slurmPolicy keeps jobs of equal priority in the order of submission.
+type slurmPolicy struct{}
+
+func (slurmPolicy) Sort(*view.View, job.Time, []Entry) {}
+
+// Builder builds the queues of successive views that have the same policy, partitions and nodes.
+// It is not safe for concurrent use.
+type Builder struct {
+	policy  Policy
+	classes []classInfo // by Class.Number
+	entries []Entry
+	sorter  sorter
+}
+
+// classInfo caches the parts of a request that Build reads for every job.
+type classInfo struct {
+	class         *view.Class
+	partitions    []int16
+	inReservation bool
+}
+
+// NewBuilder returns a Builder for views like v.
+func NewBuilder(v *view.View) *Builder {
+	return &Builder{policy: newPolicy(v.Policy.Order)}
+}
+
+// Build returns the entries of all pending jobs in order. The result is valid until the next call.
+func (b *Builder) Build(v *view.View, now job.Time) []Entry {
+	entries := b.listEntries(v)
+	sortByPartitionPriority(v, entries)
+	b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
+	b.policy.Sort(v, now, entries)
+
+	entries = addMagneticEntries(v, now, entries)
+	moveReservationJobsFirst(v, entries)
+	if v.PreemptsByQOS() {
+		movePreemptorsFirst(v, now, entries)
+	}
+	if v.Policy.Priority.QOSTier {
+		b.sortByQOSTier(v, entries)
+	}
+	b.entries = entries
+	return entries
+}
+
+// listEntries returns one entry for each partition of each job, in the order of the view.
+func (b *Builder) listEntries(v *view.View) []Entry {
+	entries := slices.Grow(b.entries[:0], len(v.Pending))
+	for i := range v.Pending {
+		p := &v.Pending[i]
+		info := b.classInfo(v, p)
+		partitions := info.partitions
+		if p.Components != nil {
+			partitions = partitions[:1] // each component uses only its first partition
+		}
+		for _, part := range partitions {
+			entries = append(entries, Entry{
+				Index:         int32(i),
+				Partition:     part,
+				Repeated:      len(partitions) > 1,
+				inReservation: info.inReservation,
+			})
+		}
+	}
+	return entries
+}
+
+func (b *Builder) classInfo(v *view.View, p *view.PendingJob) *classInfo {
+	number := int(p.ClassNumber) // all unnumbered classes take turns in element 0
+	for number >= len(b.classes) {
+		b.classes = append(b.classes, classInfo{})
+	}
+	info := &b.classes[number]
+	if info.class == p.Class && number != 0 {
+		return info
+	}
+	r := p.Class.Request
+	*info = classInfo{class: p.Class, inReservation: r.Reservation != ""}
+	for _, name := range r.Partitions {
+		info.partitions = append(info.partitions, int16(v.PartitionIndex(name)))
+	}
+	if len(info.partitions) == 0 {
+		info.partitions = []int16{-1}
+	}
+	return info
+}
+
+// priorityOf returns the priority of an entry's job in the entry's partition.
+func priorityOf(v *view.View, e *Entry) uint32 {
+	p := &v.Pending[e.Index]
+	if !e.Repeated {
+		return p.Summary.Priority
+	}
+	return v.PriorityIn(p.Job, int(e.Partition))
+}
+
+// sortByPartitionPriority moves an entry back if the job's priority in that partition is below its
+// highest priority, by which the view is sorted. Otherwise a job could pass the queue of every
+// partition by also naming a favored one.
+func sortByPartitionPriority(v *view.View, entries []Entry) {
+	if !v.PriorityVariesByPartition() {
+		return
+	}
+	var moved []Entry
+	rest := entries[:0]
+	for _, e := range entries {
+		if e.Repeated && priorityOf(v, &e) < v.Pending[e.Index].Summary.Priority {
+			moved = append(moved, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	compare := func(a, b Entry) int {
+		return cmp.Or(
+			cmp.Compare(priorityOf(v, &b), priorityOf(v, &a)),
+			cmp.Compare(v.Pending[a.Index].Summary.ID, v.Pending[b.Index].Summary.ID),
+		)
+	}
+	slices.SortStableFunc(moved, compare)
+
+	// Merge from the end, where the free space is.
+	for i, e := range slices.Backward(moved) {
+		at, _ := slices.BinarySearchFunc(rest, e, compare)
+		copy(entries[at+i+1:], rest[at:])
+		entries[at+i] = e
+		rest = rest[:at]
+	}
+}

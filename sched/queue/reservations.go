@@ -1,0 +1,96 @@
+package queue
+
+import (
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/sched/view"
+)
+
+// addMagneticEntries inserts a Magnetic entry before each entry whose job an advance reservation
+// attracts.
+func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
+	if len(v.Reservations) == 0 {
+		return entries
+	}
+	isAttracted := attractionTest(v, now)
+	var attracted []int
+	for i := range entries {
+		if isAttracted(&entries[i]) {
+			attracted = append(attracted, i)
+		}
+	}
+
+	end := len(entries)
+	entries = slices.Grow(entries, len(attracted))[:end+len(attracted)]
+	for k, i := range slices.Backward(attracted) {
+		entries[i].Repeated = true
+		magnetic := entries[i]
+		magnetic.Magnetic = true
+		magnetic.inReservation = true
+		copy(entries[i+k+1:], entries[i:end])
+		entries[i+k] = magnetic
+		end = i
+	}
+	return entries
+}
+
+// attractionTest returns a function that reports whether any advance reservation attracts an
+// entry's job.
+func attractionTest(v *view.View, now job.Time) func(*Entry) bool {
+	anyMagnetic := false
+	// A negative answer holds for all jobs of a subject, unless groups matter: each job has the
+	// groups that its user had at submission.
+	cacheable := true
+	for _, r := range v.Reservations {
+		if r.HasFlag(partition.FlagMagnetic) {
+			anyMagnetic = true
+			cacheable = cacheable && len(r.Groups) == 0
+		}
+	}
+
+	var unattracted bitset.Set // subjects
+	return func(e *Entry) bool {
+		if e.Partition < 0 || !e.inReservation && !anyMagnetic {
+			return false
+		}
+		p := &v.Pending[e.Index]
+		subject := int(p.Summary.Subject)
+		if !e.inReservation && unattracted.Has(subject) {
+			return false
+		}
+		for _, r := range v.Reservations {
+			if v.Attracts(r, p.Job, -1, now) {
+				return p.Components == nil && p.Class.Invalid == ""
+			}
+		}
+		if cacheable && !e.inReservation && subject != 0 {
+			unattracted.Add(subject)
+		}
+		return false
+	}
+}
+
+// moveReservationJobsFirst moves the jobs in advance reservations ahead of the others, as Slurm
+// does, but not ahead of a tier that may preempt them. entries must be sorted by tier.
+func moveReservationJobsFirst(v *view.View, entries []Entry) {
+	if !slices.ContainsFunc(entries, func(e Entry) bool { return e.inReservation }) {
+		return
+	}
+	withinTiers := v.Preempts() && !v.PreemptsByQOS()
+	var moved []Entry // in reverse order
+	for i, e := range slices.Backward(entries) {
+		if e.inReservation {
+			moved = append(moved, e)
+		} else {
+			entries[i+len(moved)] = e
+		}
+		if i == 0 || withinTiers && v.Tier(int(entries[i-1].Partition)) != v.Tier(int(e.Partition)) {
+			slices.Reverse(moved)
+			copy(entries[i:], moved)
+			moved = moved[:0]
+		}
+	}
+}

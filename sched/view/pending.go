@@ -1,0 +1,163 @@
+package view
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/sched/limits"
+)
+
+// PendingJob is one pending record: a job, the unstarted tasks of an array, or the leader of a
+// heterogeneous job. Create it with NewPendingJob.
+type PendingJob struct {
+	Job         *job.Job
+	Class       *Class
+	Info        *JobInfo
+	Components  []PendingJob // of a heterogeneous job, starting with the leader; otherwise nil
+	ActiveTasks uint32       // running tasks of the job's array
+
+	// ClassNumber and Summary are copies from Class and Info. They let a cycle evaluate most jobs
+	// of a long queue without the cache misses of reading their records.
+	ClassNumber uint32
+	Summary     JobSummary
+}
+
+// NewPendingJob returns the queue entry of a job. info must have been computed from j.
+func NewPendingJob(j *job.Job, class *Class, info *JobInfo) PendingJob {
+	return PendingJob{Job: j, Class: class, Info: info, ClassNumber: uint32(class.Number), Summary: info.Summary}
+}
+
+// JobInfo caches the values that follow from a pending job's record alone.
+type JobInfo struct {
+	Subject    *limits.Subject
+	MinUsage   accounting.InUse // lower bound on the usage of the job, or of one array task
+	AdminLimit bool             // an operator set the time limit, so wall time limits do not apply
+	Summary    JobSummary
+
+	begin job.Time
+	holds []job.PendingReason // Holds after the begin time, if time alone will not lift them
+}
+
+// JobSummary holds the fields of a record that every cycle reads.
+type JobSummary struct {
+	// ReadyAt is the time from which Holds is empty, or Never if that takes more than time.
+	ReadyAt       job.Time
+	Eligible      job.Time
+	ID            job.ID
+	Subject       uint32 // limits.Subject.Number
+	Priority      uint32
+	Throttle      uint32 // maximum number of running tasks of the array; 0 is unlimited
+	MinUsage      limits.MinUsage
+	InArray       bool
+	HasDeadline   bool
+	FixedPriority bool // the priority was set explicitly
+}
+
+// NewJobInfo computes the JobInfo of a record. subject must be that of the job, and may be shared.
+func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
+	info := JobInfo{
+		Subject:    subject,
+		MinUsage:   limits.MinimumUsage(j),
+		AdminLimit: j.Request.Timing.ByAdmin,
+		begin:      j.Request.Timing.Begin,
+	}
+	info.Summary = JobSummary{
+		ReadyAt:       readyAt(j),
+		Eligible:      j.Times.Eligible,
+		ID:            j.ID,
+		Subject:       uint32(subject.Number),
+		Priority:      j.Priority,
+		Throttle:      j.Array.Throttle,
+		MinUsage:      limits.NewMinUsage(&info.MinUsage),
+		InArray:       j.Array.JobID != 0,
+		HasDeadline:   j.Request.Timing.Deadline != 0,
+		FixedPriority: j.FixedPriority,
+	}
+	if info.Summary.ReadyAt == Never {
+		info.holds = slices.Clip(holds(j, Never))
+	}
+	return info
+}
+
+// Holds returns the reasons for which the job's own state keeps it from starting: a hold,
+// dependencies, its begin time, or an earlier attempt that is still being cleaned up. The caller
+// must not modify the elements.
+func (p *PendingJob) Holds(now job.Time) []job.PendingReason {
+	if p.Summary.ReadyAt <= now {
+		return nil
+	}
+	if p.Info.holds != nil && p.Info.begin <= now {
+		return p.Info.holds
+	}
+	return holds(p.Job, now)
+}
+
+func holds(j *job.Job, now job.Time) []job.PendingReason {
+	var reasons []job.PendingReason
+	switch {
+	case j.Hold != job.NotHeld && j.Reason != job.ReasonNone && j.Detail != "":
+		reasons = append(reasons, j.Reason.With(j.Detail)) // held automatically, such as after a failed launch
+	case j.Hold == job.HeldByUser:
+		reasons = append(reasons, job.ReasonJobHeldUser.With("held by its owner; release it with scontrol release"))
+	case j.Hold == job.HeldByAdmin, j.Priority == 0:
+		reasons = append(reasons, job.ReasonJobHeldAdmin.With("held by an administrator"))
+	}
+	if reason := checkDependencies(j); reason.IsSet() {
+		reasons = append(reasons, reason)
+	}
+	if j.Request.Timing.Begin > now {
+		reasons = append(reasons, job.ReasonBeginTime.With("its begin time has not been reached"))
+	}
+	if j.Flags&job.Completing != 0 {
+		reasons = append(reasons, job.ReasonCleaning.With("its previous attempt is still being cleaned up"))
+	}
+
+	// The state machine refuses to start a job that it has not marked as eligible.
+	eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
+	if len(reasons) == 0 && !eligible {
+		reason := j.Reason
+		if reason == job.ReasonNone {
+			reason = job.ReasonBeginTime
+		}
+		reasons = append(reasons, reason.With("it is not eligible to run yet"))
+	}
+	return reasons
+}
+
+// checkDependencies summarizes the dependency states that the state machine has recorded.
+func checkDependencies(j *job.Job) job.PendingReason {
+	var open, failed, met int
+	var firstOpen job.ID
+	for _, d := range j.Deps {
+		switch d.State {
+		case job.DependFailed:
+			failed++
+		case job.DependFulfilled:
+			met++
+		default:
+			open++
+			if firstOpen == 0 {
+				firstOpen = d.On
+			}
+		}
+	}
+	switch {
+	case met == len(j.Deps), j.AnyDep && met > 0:
+		return job.PendingReason{}
+	case failed > 0 && !j.AnyDep, failed == len(j.Deps):
+		return job.ReasonDependencyNeverSatisfied.With("a job that it depends on did not end in the required state")
+	case firstOpen == 0:
+		return job.ReasonDependency.With("another job with the same name and user must finish first")
+	}
+	return job.ReasonDependency.Withf("waiting for %d of %d dependencies, the first on job %d", open, len(j.Deps), firstOpen)
+}
+
+func readyAt(j *job.Job) job.Time {
+	held := j.Hold != job.NotHeld || j.Priority == 0
+	cleaning := j.Flags&job.Completing != 0
+	if held || cleaning || j.Times.Eligible == 0 || checkDependencies(j).IsSet() {
+		return Never
+	}
+	return max(j.Request.Timing.Begin, j.Times.Eligible)
+}

@@ -1,0 +1,148 @@
+// Package view defines the scheduler's input: nodes with their allocations, partitions, pending
+// jobs and the promises of earlier cycles.
+//
+// Package feed builds a [View] from the replicated state. The scheduler only reads it. Throughout
+// the scheduler, a node or partition is identified by its index in View.Nodes or View.Partitions.
+package view
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched/limits"
+)
+
+// View is the cluster as the scheduler sees it.
+type View struct {
+	Policy        *partition.Policy
+	Nodes         []Node // by ascending weight, then in the order of the cluster file
+	Partitions    []Partition
+	Reservations  []*partition.Reservation
+	Topologies    []*partition.Topology
+	Licenses      []partition.License
+	LicenseAllocs []LicenseAlloc
+	Pending       []PendingJob         // by descending priority, then ascending ID
+	Promises      []Promise            // at most one per job
+	Limits        *limits.Accounts     // nil if accounting is not enforced
+	Registry      *accounting.Registry // accounts and QOS; may be nil
+
+	// PreemptSuspended is the number of jobs that preemption has suspended.
+	PreemptSuspended int
+}
+
+// Node is a compute node and its current allocations.
+type Node struct {
+	Position    int // in the cluster file
+	Host        *placement.Host
+	BusyCores   *bitset.Set
+	BusyDevices []*bitset.Set // indexed like Host.Kinds
+	Allocs      []NodeAlloc   // by ascending Until, so jobs without a time limit come first
+
+	// Version changes whenever Allocs does. Zero disables caching for the node.
+	Version uint64
+}
+
+// NodeAlloc is a job's allocation on one node.
+type NodeAlloc struct {
+	Job       job.ID
+	Subject   uint32     // limits.Subject.Number of the job; 0 if unknown
+	Record    *job.Job   // the job's record
+	Share     *job.Share // this node's entry in Record.Alloc
+	Partition string
+	Until     job.Time // end of the time limit; 0 if the job has none
+	Resources placement.Resources
+
+	PreemptSuspended bool // suspended for another job, which may use its cores
+	ExclusiveTopo    bool // no other job may use its blocks or leaf switches
+}
+
+// Leader returns the ID of the heterogeneous job that the allocation belongs to, or else of its job.
+func (a *NodeAlloc) Leader() job.ID {
+	if a.Record == nil {
+		return a.Job
+	}
+	return cmp.Or(a.Record.Het.Leader, a.Job)
+}
+
+// IsPreempted reports whether the job was preempted and is still terminating.
+func (a *NodeAlloc) IsPreempted() bool {
+	return a.Record != nil && a.Record.Cancel != nil && a.Record.Cancel.FinalState == job.Preempted
+}
+
+// LicenseAlloc lists the licenses allocated to a job.
+type LicenseAlloc struct {
+	Job         job.ID
+	Until       job.Time // as in NodeAlloc
+	Licenses    []job.License
+	Reservation string // the advance reservation in which the job runs, if any
+}
+
+// Partition is a partition with the ascending indexes of its nodes.
+type Partition struct {
+	*partition.Partition
+	Nodes []int
+}
+
+// PartitionIndex returns the index of the named partition, or -1 if it does not exist.
+func (v *View) PartitionIndex(name string) int {
+	for i := range v.Partitions {
+		if v.Partitions[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// NodeIDs returns the IDs of the nodes in a placement.
+func (v *View) NodeIDs(nodes []placement.Assignment) []job.NodeID {
+	ids := make([]job.NodeID, len(nodes))
+	for i := range nodes {
+		ids[i] = v.Nodes[nodes[i].Candidate].Host.Node.ID
+	}
+	return ids
+}
+
+// WithSuspendedEnds returns a view in which every job suspended by preemption holds all its nodes
+// until the same time. Such a job resumes on all nodes at once, and no earlier than now. v is not
+// modified.
+func (v *View) WithSuspendedEnds(now job.Time) *View {
+	if v.PreemptSuspended == 0 {
+		return v
+	}
+	ends := map[job.ID]job.Time{}
+	var nodes []int
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Allocs {
+			a := &v.Nodes[i].Allocs[k]
+			if a.PreemptSuspended {
+				remaining := a.Record.Times.LimitEnd - a.Record.Times.Suspend
+				ends[a.Job] = max(ends[a.Job], OrNever(a.Until), now+remaining)
+				nodes = append(nodes, i)
+			}
+		}
+	}
+
+	adjusted := *v
+	adjusted.Nodes = slices.Clone(v.Nodes)
+	for _, i := range slices.Compact(nodes) {
+		allocs := slices.Clone(v.Nodes[i].Allocs)
+		for k := range allocs {
+			end, suspended := ends[allocs[k].Job]
+			switch {
+			case end == Never:
+				allocs[k].Until = 0
+			case suspended:
+				allocs[k].Until = end
+			}
+		}
+		slices.SortStableFunc(allocs, func(a, b NodeAlloc) int { return cmp.Compare(a.Until, b.Until) })
+		adjusted.Nodes[i].Allocs = allocs
+		adjusted.Nodes[i].Version = 0
+	}
+	return &adjusted
+}
