@@ -105,7 +105,7 @@ func importRules() []importRule {
 		{"sched/view", "sched/limits sched/priority job gres partition/... accounting", "the scheduler's input does not depend on its decisions"},
 		{"sched/feed", "sched sched/view sched/limits state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
 		{"sched/limits", "job accounting", "limits do not depend on placement"},
-		{"sched/predict", "sched sched/view job", "predictions only ask the scheduler about a modified view"},
+		{"sched/predict", "sched sched/queue sched/view job", "predictions only ask the scheduler about a modified view"},
 		{"sched/priority", "job gres partition/... accounting", "priorities do not depend on free resources"},
 		{"sched/quota", "accounting job", "guarantees do not depend on placement"},
 		{"sched/sim", "sched/sim/... sched sched/view sched/predict sched/priority sched/feed sched/cyclelog state job gres partition/... accounting", "the simulator runs without daemons"},

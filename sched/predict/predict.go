@@ -18,6 +18,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/queue"
 	"muster/sched/view"
 )
 
@@ -32,10 +33,14 @@ const MaxAhead = 1000
 // for example because the job is held. latest is the job's planned start, or 0 if it has none; the
 // result is never later. The view is not modified.
 func LikelyStart(v *view.View, history History, now job.Time, id job.ID, latest job.Time) job.Time {
+	ahead, found := jobsAhead(v, now, id)
+	if !found {
+		return 0
+	}
 	predicted := *v
 	predicted.Promises = nil // they were planned with time limits
 	shortenRunning(&predicted, history, now)
-	shortenPending(&predicted, history, id)
+	shortenPending(&predicted, history, ahead)
 	forecast := sched.ForecastStart(&predicted, now, sched.Budget{Steps: maxSteps}, id)
 	if forecast == nil || len(forecast.Holds) > 0 {
 		return 0
@@ -44,6 +49,27 @@ func LikelyStart(v *view.View, history History, now job.Time, id job.ID, latest 
 		return forecast.Start
 	}
 	return min(forecast.Start, latest)
+}
+
+// jobsAhead returns the indexes in v.Pending of the jobs that precede job id in the queue. It returns
+// false if the job is not in the queue or has more than MaxAhead jobs ahead of it.
+func jobsAhead(v *view.View, now job.Time, id job.ID) ([]int32, bool) {
+	isTarget := func(p view.PendingJob) bool { return p.Summary.ID == id }
+	var ahead []int32
+	for _, e := range queue.NewBuilder(v).Build(v, now) {
+		p := v.Pending[e.Index]
+		if isTarget(p) || slices.ContainsFunc(p.Components, isTarget) {
+			return ahead, true
+		}
+		if e.Repeated && slices.Contains(ahead, e.Index) {
+			continue
+		}
+		if len(ahead) == MaxAhead {
+			break
+		}
+		ahead = append(ahead, e.Index)
+	}
+	return nil, false
 }
 
 // shortenRunning replaces the allocations in v with copies that last until their predicted ends.
@@ -72,23 +98,20 @@ func shortenRunning(v *view.View, history History, now job.Time) {
 	}
 }
 
-// shortenPending replaces the pending jobs in v with copies that occupy their nodes for their
-// predicted run times. Job id keeps its time limit, because the scheduler will start it only where
-// the whole limit fits.
-func shortenPending(v *view.View, history History, id job.ID) {
+// shortenPending replaces the pending jobs at the given indexes with copies that occupy their nodes
+// for their predicted run times.
+//
+// Only the jobs ahead are shortened. The job in question will start only where its whole time limit
+// fits, and a shorter limit could move a job from behind it to the front of the queue.
+func shortenPending(v *view.View, history History, ahead []int32) {
 	classes := shortClasses{view: v, history: history, cache: map[classKey]*view.Class{}}
 	v.Pending = slices.Clone(v.Pending)
-	for i := range v.Pending {
+	for _, i := range ahead {
 		p := &v.Pending[i]
-		isTarget := p.Job.ID == id || slices.ContainsFunc(p.Components, func(part view.PendingJob) bool { return part.Job.ID == id })
-		if isTarget {
-			continue
-		}
-		p.Class = classes.shorten(p.Class, p.Job.Owner.UID)
-		p.ClassNumber = uint32(p.Class.Number)
+		classes.shorten(p)
 		p.Components = slices.Clone(p.Components)
 		for k := range p.Components {
-			p.Components[k].Class = classes.shorten(p.Components[k].Class, p.Job.Owner.UID)
+			classes.shorten(&p.Components[k])
 		}
 	}
 }
@@ -105,22 +128,26 @@ type classKey struct {
 	uid   uint32
 }
 
-// shorten returns the class that stands in for the given one in a user's jobs.
-func (s *shortClasses) shorten(class *view.Class, uid uint32) *view.Class {
-	key := classKey{class, uid}
-	if short := s.cache[key]; short != nil {
-		return short
+// shorten gives a pending job the class that stands in for its own.
+func (s *shortClasses) shorten(p *view.PendingJob) {
+	key := classKey{p.Class, p.Job.Owner.UID}
+	if s.cache[key] == nil {
+		s.cache[key] = s.derive(key.class, key.uid)
 	}
-	short := class
+	p.Class = s.cache[key]
+	p.ClassNumber = uint32(p.Class.Number)
+}
+
+func (s *shortClasses) derive(class *view.Class, uid uint32) *view.Class {
 	limit := timeLimit(s.view, class.Request)
-	if predicted := s.history.predictMinutes(uid, limit); predicted < limit {
-		request := *class.Request
-		request.Timing.Limit = predicted
-		request.Timing.MinLimit = min(request.Timing.MinLimit, predicted)
-		short = view.NewClass(&request)
+	predicted := s.history.predictMinutes(uid, limit)
+	if predicted == limit {
+		return class
 	}
-	s.cache[key] = short
-	return short
+	request := *class.Request
+	request.Timing.Limit = predicted
+	request.Timing.MinLimit = min(request.Timing.MinLimit, predicted)
+	return view.NewClass(&request)
 }
 
 // timeLimit returns the shortest time limit that a request gets in any of its partitions.

@@ -1,6 +1,8 @@
 package predict
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 
 	"muster/job"
@@ -67,11 +69,12 @@ func TestLikelyStart(t *testing.T) {
 	}
 	history.Add(bob, 30*minute)
 
-	// The start of the last job is predicted. Times are in minutes after the first job started.
+	// The start of the last job is predicted, unless id says otherwise. Times are in minutes after the first job started.
 	for _, tt := range []struct {
 		name              string
 		order             string
 		jobs              []testJob
+		id                job.ID
 		now, latest, want job.Time
 	}{
 		{name: "mean of the last two", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}}, latest: 60, want: 10},
@@ -83,6 +86,9 @@ func TestLikelyStart(t *testing.T) {
 		{name: "neither limit nor history", jobs: []testJob{{uid: newcomer}, {uid: ann, limit: 60}}, want: none},
 		{name: "pending jobs ahead", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}, {uid: bob, limit: 5}, {uid: ann, limit: 60}}, latest: 125, want: 45},
 		{name: "never after the latest start", jobs: []testJob{{uid: bob, limit: 60}, {uid: ann, limit: 60}}, latest: 7, want: 7},
+		{name: "a job behind stays behind", order: partition.OrderBalanced, jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60}, {uid: ann, limit: 600}}, id: 2, want: 10},
+		{name: "too far back", jobs: slices.Repeat([]testJob{{uid: ann, limit: 60}}, MaxAhead+3), want: none},
+		{name: "last to be predicted", jobs: slices.Repeat([]testJob{{uid: ann, limit: 60}}, MaxAhead+2), want: 10 * (MaxAhead + 1)},
 		{name: "held", jobs: []testJob{{uid: ann, limit: 60}, {uid: bob, limit: 60, held: true}}, want: none},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -94,7 +100,7 @@ func TestLikelyStart(t *testing.T) {
 			if tt.want != none {
 				want = origin + tt.want*minute
 			}
-			if got := LikelyStart(v, history, origin+tt.now*minute, job.ID(len(tt.jobs)), latest); got != want {
+			if got := LikelyStart(v, history, origin+tt.now*minute, cmp.Or(tt.id, job.ID(len(tt.jobs))), latest); got != want {
 				t.Errorf("likely start is %d, want %d; the first job started at %d", got, want, origin)
 			}
 		})
