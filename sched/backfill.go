@@ -136,7 +136,8 @@ func (c *cycle) earliest(j *candidate, queries []*fit.Query, w profile.Window) [
 
 // reserve makes slots the backfill reservation of a job's next task.
 func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
-	preempted := c.preemptor.hasPreemptedFor(j.id()) || j.hasPreemptedFor(slots[0].Start)
+	// A promise that slips because its victims are late remains theirs.
+	preempted := c.preemptor.hasPreemptedFor(j.id()) || j.hasPreemptedFor(slots[0].Start) || j.hasPreempted() && c.followsVictims(slots)
 	// A new reservation beyond the budget is not committed: jobs ahead without one may need its place.
 	beyondBudget := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 	commit := preempted || j.promise != nil || !beyondBudget || !c.groups.hasLeader(int(j.classes[0].index))
