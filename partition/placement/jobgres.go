@@ -75,17 +75,6 @@ func (pl *Placer) tasksNearGPUs(req *Requirements, c *Candidate, item, limit, ta
 	return with(gpus/uint64(nodes) + 1)
 }
 
-// evenShare returns how many of the remaining devices of an item the k-th picked node should get
-// so that it and the later nodes get about the same number.
-func (pl *Placer) evenShare(req *Requirements, k, item int, left uint64) uint64 {
-	nodes := uint64(len(pl.picks) - k)
-	others := uint64(0)
-	for _, i := range pl.picks[k+1:] {
-		others += uint64(pl.jobGRESCapacity(req, i)[item])
-	}
-	return max((left+nodes-1)/nodes, left-min(left, others))
-}
-
 // jobGRESCapacity returns the counts that measureJobGRES recorded for a candidate, indexed like
 // GRES.Job.
 func (pl *Placer) jobGRESCapacity(req *Requirements, cand int) []int {
@@ -116,24 +105,23 @@ func (pl *Placer) hasEnoughJobGRES(req *Requirements) bool {
 	return true
 }
 
-// distributeJobGRES gives each picked node as many of each per-job GRES item as it can provide
-// while leaving one for every later node. It returns nil if the job requests none.
+// distributeJobGRES divides each per-job GRES item as equally as the picked nodes allow. It returns
+// nil if the job requests none.
 func (pl *Placer) distributeJobGRES(req *Requirements) []gres.Spec {
 	if isEmpty(req.GRES.Job) {
 		return nil
 	}
-	left := slices.Clone(req.GRES.Job)
 	shares := make([]gres.Spec, len(pl.picks))
-	for k, i := range pl.picks {
-		shares[k] = slices.Clone(left)
-		after := uint64(len(pl.picks) - k - 1)
-		for item, limit := range pl.jobGRESCapacity(req, i) {
-			count := min(uint64(limit), left[item].Count-min(after, left[item].Count))
-			if req.EnforceBinding { // a node's GPUs limit the cores that the job can use there
-				count = min(count, pl.evenShare(req, k, item, left[item].Count))
-			}
-			shares[k][item].Count = count
-			left[item].Count -= count
+	for k := range shares {
+		shares[k] = slices.Clone(req.GRES.Job)
+	}
+	capacities := make([]int, len(pl.picks))
+	for item, it := range req.GRES.Job {
+		for k, i := range pl.picks {
+			capacities[k] = pl.jobGRESCapacity(req, i)[item]
+		}
+		for k, count := range spreadEvenly(int(it.Count), capacities) {
+			shares[k][item].Count = uint64(count)
 		}
 	}
 	return shares

@@ -17,6 +17,12 @@ type Candidate struct {
 	Position int   // position in cluster.toml, which defines contiguity
 	Class    int32 // caller-defined ID of Host.EquivalenceKey; 0 if unknown
 	Required bool  // the job must use this host (--nodelist, feature counts)
+	Fallback bool  // use this host only if the others do not suffice (--prefer, FLEX reservations)
+}
+
+// sameTier reports whether neither the job nor the administrator prefers one of two candidates.
+func (c *Candidate) sameTier(o *Candidate) bool {
+	return c.Required == o.Required && c.Fallback == o.Fallback && c.Host.Node.Weight == o.Host.Node.Weight
 }
 
 // IsEquivalent reports whether two candidates are certain to have the same capacity for any job.
@@ -220,6 +226,11 @@ func (pl *Placer) placeOn(req *Requirements, cands []Candidate, low, high int) (
 	if required {
 		slices.SortStableFunc(pl.order, func(a, b int) int { return cmp.Compare(requiredRank(&cands[b]), requiredRank(&cands[a])) })
 	}
+	if req.SplitsGRES() {
+		if placed, ok := pl.placeBalanced(req, cands, low, high); ok {
+			return placed, true
+		}
+	}
 	placed, ok := pl.pick(req, cands, low, high)
 	if !ok && high > 0 && high < len(pl.order) { // the preferred nodes were too small for the node limit
 		placed, ok = prefer(func(i int) int64 { return int64(pl.capacity[i]) })
@@ -350,7 +361,7 @@ func (pl *Placer) pick(req *Requirements, cands []Candidate, low, high int) ([]A
 
 // distribute assigns per-job GRES and tasks to the picked nodes. By default each node is filled
 // while one task is left for every later node (Slurm's block distribution). Tasks are spread
-// evenly with --spread-job, --ntasks-per-node, --overcommit or whole nodes.
+// evenly with --spread-job, --ntasks-per-node, --overcommit, whole nodes or a total of GPUs.
 func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Assignment, bool) {
 	shares := pl.distributeJobGRES(req)
 	pl.pickedCapacity = pl.pickedCapacity[:0]
@@ -361,7 +372,25 @@ func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Assignment
 			pl.pickedCapacity[k] = min(pl.capacity[i], int(shares[k].Count("gpu"))*req.TasksPerGPU)
 		}
 	}
+	if shares != nil && req.SplitsGRES() {
+		pl.limitTasksByGPUs(req, shares)
+	}
 	return pl.distributeTasks(req, cands, shares)
+}
+
+// limitTasksByGPUs lowers pl.pickedCapacity so that tasks are divided in proportion to the GPUs in
+// shares, provided that all tasks still fit.
+func (pl *Placer) limitTasksByGPUs(req *Requirements, shares []gres.Spec) {
+	gpus := int(req.GRES.Job[0].Count)
+	limited := make([]int, len(shares))
+	sum := 0
+	for k, share := range shares {
+		limited[k] = min(pl.pickedCapacity[k], (req.Tasks*int(share[0].Count)+gpus-1)/gpus)
+		sum += limited[k]
+	}
+	if req.Tasks > 0 && sum >= req.Tasks {
+		copy(pl.pickedCapacity, limited)
+	}
 }
 
 // distributeTasks assigns the tasks, given each picked node's GRES in shares and its task capacity
@@ -371,16 +400,16 @@ func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares [
 	out := make([]Assignment, nodes)
 	rest := req.Tasks
 	var even []int
-	spreadsEvenly := req.Spread || req.TasksPerNode > 0 || req.Overcommit || req.WholeNodes
+	spreadsEvenly := req.Spread || req.TasksPerNode > 0 || req.Overcommit || req.WholeNodes || req.SplitsGRES()
 	if req.Tasks > 0 && spreadsEvenly {
-		even = pl.spreadEvenly(req.Tasks)
+		even = spreadEvenly(req.Tasks, pl.pickedCapacity)
 	}
 	for k, i := range pl.picks {
 		t := pl.pickedCapacity[k]
 		if req.Tasks > 0 {
 			after := nodes - k - 1
 			if even != nil {
-				t = even[k]
+				t = max(1, even[k])
 			} else {
 				t = max(1, min(t, rest-after))
 			}
@@ -399,24 +428,4 @@ func (pl *Placer) distributeTasks(req *Requirements, cands []Candidate, shares [
 		}
 	}
 	return out, rest <= 0
-}
-
-// spreadEvenly distributes tasks round-robin over the picked nodes, giving each at least one and
-// at most its capacity.
-func (pl *Placer) spreadEvenly(tasks int) []int {
-	out := make([]int, len(pl.picks))
-	rest := tasks - len(out)
-	for k := range out {
-		out[k] = 1
-	}
-	for before := rest + 1; rest > 0 && rest < before; {
-		before = rest
-		rounds := max(1, rest/max(1, len(out))) // many rounds at once: --overcommit allows billions of tasks
-		for k, capacity := range pl.pickedCapacity {
-			more := max(0, min(rounds, rest, capacity-out[k]))
-			out[k] += more
-			rest -= more
-		}
-	}
-	return out
 }
