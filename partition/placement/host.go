@@ -2,6 +2,7 @@ package placement
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 	"slices"
 
 	"muster/gres"
@@ -62,7 +63,7 @@ func NewHost(n *partition.Node) *Host {
 }
 
 // EquivalenceKey returns a string that is equal for hosts that no request can distinguish except
-// by name. It covers hardware, GRES, features and availability.
+// by name. It covers hardware, GRES and their links, features and availability.
 func (h *Host) EquivalenceKey() string { return h.key }
 
 // HardwareKey is like EquivalenceKey but ignores whether the node is available.
@@ -93,6 +94,13 @@ func (h *Host) buildKey() string {
 		for _, k := range h.GPUs {
 			b = binary.AppendUvarint(append(b, '@'), uint64(s.GPUs[k].Len()))
 		}
+	}
+	if links := h.Node.GRES.Links; len(links) > 0 {
+		matrix := make([]byte, 0, 2*len(links))
+		for _, link := range links {
+			matrix = binary.LittleEndian.AppendUint16(matrix, uint16(link))
+		}
+		b = binary.LittleEndian.AppendUint32(append(b, '~'), crc32.ChecksumIEEE(matrix))
 	}
 	for _, f := range h.Node.ActiveFeatures() {
 		b = append(append(b, '&'), f...)
