@@ -376,8 +376,8 @@ func TestDevices(t *testing.T) {
 		{"by job over two nodes", func(r *job.Request) {
 			r.Size.MinNodes, r.Size.MaxNodes = 2, 2
 			r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 6}}
-		}, []uint64{4, 2}},
-		{"by job, as many nodes as it takes", func(r *job.Request) { r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 5}} }, []uint64{4, 1}},
+		}, []uint64{3, 3}},
+		{"by job, as many nodes as it takes", func(r *job.Request) { r.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 5}} }, []uint64{3, 2}},
 		{"by task", func(r *job.Request) {
 			r.Size.Tasks = 2
 			r.GRES.PerTask = gres.Spec{{Name: "gpu", Type: "a100", Count: 2}}

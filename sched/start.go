@@ -84,7 +84,7 @@ func (c *cycle) fitNow(j *candidate) []fit.Slot {
 	queries := c.avoidClearedNodes(j, j.queries)
 	if j.isHeterogeneous() {
 		var slots []fit.Slot
-		slots, j.stuck = c.finder.AllAt(queries, c.now)
+		slots, j.stuck = c.finder.AllNow(queries)
 		return slots
 	}
 	s, ok := c.finder.Now(queries[0])

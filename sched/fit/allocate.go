@@ -32,16 +32,18 @@ func (f *Finder) Allocate(id job.ID, q *Query, s *Slot) (job.Allocation, Refusal
 			alloc.ReservationEnd = r.End
 		}
 	}
+	rails := f.allocator.countRails(s.Nodes)
 	for i := range s.Nodes {
 		a := &s.Nodes[i]
-		share, ok := f.allocator.allocateShare(q.Need, a, len(s.Nodes) > 1)
+		share, ok := f.allocator.allocateShare(q.Need, a, rails)
 		if !ok { // only an inconsistent view causes this
 			return alloc, Refusal{Reason: job.ReasonResources.With("cores or GRES that should be free are still allocated")}
 		}
-		if refusal := f.avoidClaimedSockets(id, q, s, a, &share); refusal.Reason.IsSet() {
+		if refusal := f.avoidClaimedSockets(id, q, s, a, rails, &share); refusal.Reason.IsSet() {
 			return alloc, refusal
 		}
 		f.allocator.blockSharedGPU(s, a.Candidate, &share)
+		rails.withdraw(&f.allocator, a.Candidate, &share)
 		alloc.Nodes[i] = share
 		alloc.CPUs += share.CPUs
 		alloc.MemoryMB += share.MemoryMB
@@ -57,8 +59,8 @@ func (f *Finder) Commit(q *Query, s *Slot, alloc *job.Allocation) {
 	f.allocator.unbook(s) // the job now holds specific GPUs
 	for i := range s.Nodes {
 		node := s.Nodes[i].Candidate
+		f.states.noteStart(node)
 		f.allocator.occupy(node, alloc.Partition, &alloc.Nodes[i], s.End)
-		f.packer.invalidate(node)
 		if q.Need.Isolated {
 			f.owners.extend(node, s.End)
 		}
@@ -238,7 +240,7 @@ type coreHints struct {
 }
 
 // allocateShare chooses the devices and cores of a job on one node.
-func (al *allocator) allocateShare(need *placement.Requirements, a *placement.Assignment, multiNode bool) (job.Share, bool) {
+func (al *allocator) allocateShare(need *placement.Requirements, a *placement.Assignment, rails railVotes) (job.Share, bool) {
 	h := al.view.Nodes[a.Candidate].Host
 	share := job.Share{
 		Node:      h.Node.ID,
@@ -266,7 +268,10 @@ func (al *allocator) allocateShare(need *placement.Requirements, a *placement.As
 		}
 		device := job.GRESShare{Name: kind.Name, Type: kind.Type, Count: uint64(count)}
 		if kind.Index != nil {
-			selection := gres.Selection{Count: int(count), Cores: open, Fabric: multiNode}
+			selection := gres.Selection{Count: int(count), Cores: open, Fabric: rails != nil}
+			if slices.Contains(h.Accelerators, k) {
+				selection.Rails = rails
+			}
 			device.Index = al.chooseDevices(need, a, k, selection, &hints)
 			if device.Index == nil {
 				return share, false
@@ -283,8 +288,7 @@ func (al *allocator) allocateShare(need *placement.Requirements, a *placement.As
 func (al *allocator) chooseDevices(need *placement.Requirements, a *placement.Assignment, k int, s gres.Selection, hints *coreHints) *bitset.Set {
 	h := al.view.Nodes[a.Candidate].Host
 	kind := &h.Kinds[k]
-	s.Free = kind.Index.Clone()
-	s.Free.Subtract(al.busyDevices(a.Candidate)[k])
+	s.Free = al.busyDevicesOf(a.Candidate).freeOf(h, k)
 	s.NumCores = a.Cores
 	s.CoresFirst = need.EnforceBinding
 	s.SocketCores = int(h.Size.CoresPerSocket)

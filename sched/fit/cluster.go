@@ -29,6 +29,7 @@ type cluster struct {
 	groups       []int32 // by node; requests cannot tell the nodes of a group apart
 	groupCount   int
 	weightStarts []int // index of the first node of each weight
+	runEnds      []int // by node; the end of its run of neighbors with the same group and weight
 	byID         map[job.NodeID]int
 	byName       map[string]int // built on demand
 
@@ -72,6 +73,9 @@ func newCluster(v *view.View) *cluster {
 		c.hasShards = c.hasShards || h.ShardKind() >= 0
 	}
 	c.groupCount = len(groupOf)
+	c.runEnds = runEnds(len(records), func(a, b int) bool {
+		return c.groups[a] == c.groups[b] && records[a].Weight == records[b].Weight
+	})
 
 	c.fleet = demand.NewFleet(slices.Values(records))
 	if c.fleet != nil {
@@ -118,6 +122,19 @@ func (c *cluster) weightRange(k int) (first, end int) {
 		return c.weightStarts[k], c.weightStarts[k+1]
 	}
 	return c.weightStarts[k], len(c.hosts)
+}
+
+// weightRangeOf returns the range of node indexes from the lowest to the highest weight of a
+// placement.
+func (c *cluster) weightRangeOf(nodes []placement.Assignment) (first, end int) {
+	first = len(c.hosts)
+	for i := range nodes {
+		next, _ := slices.BinarySearch(c.weightStarts, nodes[i].Candidate+1)
+		from, to := c.weightRange(next - 1)
+		first = min(first, from)
+		end = max(end, to)
+	}
+	return first, end
 }
 
 // nodesNamed returns the indexes of the named nodes that exist.

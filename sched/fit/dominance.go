@@ -3,6 +3,7 @@ package fit
 import (
 	"slices"
 
+	"muster/gres"
 	"muster/job"
 	"muster/sched/profile"
 	"muster/sched/view"
@@ -17,11 +18,12 @@ const maxBounds = 96
 
 // size is a request reduced to comparable quantities.
 type size struct {
-	perNode    profile.Amount
-	gpuType    string
-	wholeNodes bool
-	nodes      int
-	duration   job.Time
+	perNode     profile.Amount
+	gpuType     string
+	takesSlices bool
+	wholeNodes  bool
+	nodes       int
+	duration    job.Time
 }
 
 // within reports whether s needs no more of anything than o.
@@ -30,7 +32,9 @@ func (s *size) within(o *size) bool {
 	if !perNode || s.nodes > o.nodes || s.duration > o.duration {
 		return false
 	}
-	return (o.wholeNodes || !s.wholeNodes) && (s.gpuType == "" || s.gpuType == o.gpuType)
+	// A request without a type accepts every GPU but MIG slices.
+	acceptsGPUs := s.gpuType == o.gpuType || s.gpuType == "" && (s.perNode.GPUs == 0 && !s.wholeNodes || !o.takesSlices)
+	return acceptsGPUs && (o.wholeNodes || !s.wholeNodes)
 }
 
 // size returns the query's size, or false if its fit depends on more than that.
@@ -49,6 +53,7 @@ func (q *Query) size() (size, bool) {
 			return size{}, false
 		}
 		s.gpuType = item.Type
+		s.takesSlices = item.Type == gres.AnyType || gres.IsSliceType(item.Type)
 	}
 	return s, true
 }

@@ -28,7 +28,8 @@ type Finder struct {
 	allocator allocator
 	pools     map[*partition.Reservation]*pool
 	owners    nodeOwners
-	packer    packer
+	states    nodeStates
+	ranking   ranking
 	sockets   map[int][]socketClaim // by node
 
 	// Buffers.
@@ -45,6 +46,15 @@ func NewFinder(v *view.View, useGrid bool) *Finder {
 	f := &Finder{cluster: c, profile: profile.New(v, c.groups, useGrid)}
 	f.allocator.nodes = make([]nodeUsage, len(v.Nodes))
 	f.owners.unownedVersion = make([]uint64, len(v.Nodes))
+	f.states = nodeStates{
+		cluster:    c,
+		profile:    f.profile,
+		allocator:  &f.allocator,
+		nodes:      make([]nodeState, len(v.Nodes)),
+		idleInUnit: map[*network][]int{},
+		distances:  map[linkKey]int{},
+	}
+	f.ranking = ranking{used: profile.NewMask(len(v.Nodes)), idle: profile.NewMask(len(v.Nodes))}
 	return f
 }
 
@@ -61,7 +71,8 @@ func (f *Finder) Begin(v *view.View, now job.Time) {
 	f.cluster.begin(v)
 	f.allocator.begin(v, now)
 	f.owners.begin()
-	f.packer = packer{}
+	f.states.begin(f.cycle)
+	f.ranking.steps = 0
 	f.sockets = nil
 
 	f.profile.Reset(v, now, f.NodeIndex)

@@ -63,6 +63,22 @@ func (f *Finder) allInOrder(queries []*Query, order []int, start job.Time) (slot
 	return slots, 0
 }
 
+// AllNow is like AllAt for the present, and gives each component the best nodes that the others
+// leave.
+func (f *Finder) AllNow(queries []*Query) (slots []Slot, stuck int) {
+	slots, stuck = f.AllAt(queries, f.now)
+	for i := range slots {
+		var others bitset.Set
+		for k := range slots {
+			if k != i {
+				slots[k].AllNodes(others.Add)
+			}
+		}
+		f.improve(queries[i].Excluding(&others), &slots[i])
+	}
+	return slots, stuck
+}
+
 // EarliestAll finds the earliest time in a window at which all components fit, or returns nil.
 func (f *Finder) EarliestAll(queries []*Query, w profile.Window) []Slot {
 	if len(queries) == 1 {

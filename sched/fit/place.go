@@ -34,20 +34,24 @@ func (f *Finder) place(q *Query, from, to job.Time, open profile.Mask) ([]placem
 	return f.placeAmong(q, open.All(), from, to)
 }
 
-// placeAmong places a job on nodes that the grid has selected. If the first nodes that suffice are
+// placeAmong places a job on the given nodes, none of them required. If the first nodes that suffice are
 // as good as any, it does not look at the rest.
 func (f *Finder) placeAmong(q *Query, nodes iter.Seq[int], from, to job.Time) ([]placement.Assignment, bool) {
 	f.candidates = f.candidates[:0]
 	minTasks := q.Need.MinTasksPerNode()
 	allTasks := max(minTasks, q.Need.Tasks)
 	total := 0
+	roomy := 0 // candidates with room for an equal share on the fewest nodes
 	for node := range nodes {
 		if q.excluded.Has(node) {
 			continue
 		}
 		// For later starts, the profile has already checked the timeline and the reservations.
-		if from <= f.now && (!f.profile.Passes(node, q.filter, from, to) || f.isBlocked(q, node, from, to)) {
-			continue
+		if from <= f.now {
+			tooFull := q.filter != nil && !f.profile.Passes(node, q.filter, from, to)
+			if tooFull || f.isBlocked(q, node, from, to) {
+				continue
+			}
 		}
 		c := f.addCandidate(q, node, false, from, to)
 		tasks := q.Need.Capacity(c.Host, &c.Free, allTasks, &f.share)
@@ -56,7 +60,11 @@ func (f *Finder) placeAmong(q *Query, nodes iter.Seq[int], from, to job.Time) ([
 			continue
 		}
 		total += tasks
-		if q.firstFit && q.hasEnough(len(f.candidates), total, tasks == allTasks) {
+		if tasks >= ceilDiv(allTasks, q.MinNodes) {
+			roomy++
+		}
+		isBalanced := roomy >= q.MinNodes || !q.Need.SplitsGRES()
+		if q.firstFit && isBalanced && q.hasEnough(len(f.candidates), total, tasks == allTasks) {
 			return f.selector.choose(q, f.candidates)
 		}
 	}
@@ -193,6 +201,7 @@ func (f *Finder) discountSteps() (restore func()) {
 // throughout [from, to).
 func (f *Finder) addCandidate(q *Query, node int, required bool, from, to job.Time) *placement.Candidate {
 	c := f.nextCandidate(node, required)
+	c.Fallback = q.isFallback(c.Host)
 	free := &c.Free
 	f.profile.Node(node).MinFree(from, to, free)
 	free.Sockets = f.freeBySocket(q, node, from)

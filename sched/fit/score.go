@@ -2,205 +2,136 @@ package fit
 
 import (
 	"cmp"
-	"iter"
-	"slices"
 
 	"muster/gres"
-	"muster/job"
 	"muster/partition/placement"
-	"muster/sched/profile"
-	"muster/sched/view"
 )
 
-// Among the nodes that have room, a job prefers the lowest weight (slurm.conf(5), Weight), and then
-// the fewest free GPUs. That keeps free GPUs together, and keeps jobs without GPUs away from them.
-// A single-node job that starts now may then be moved to a better node of the same weight by pack.
-
-// sortByPreference orders the candidates of a query that does not use the grid. On a large cluster
-// those are only special cases, and keep the order of the view.
-func (f *Finder) sortByPreference(q *Query, candidates []placement.Candidate) {
-	if !f.cluster.hasGPUs || f.profile.HasGrid() || q.request().Placement.Prefer != "" {
-		return
-	}
-	slices.SortStableFunc(candidates, func(a, b placement.Candidate) int {
-		return cmp.Or(cmp.Compare(a.Host.Node.Weight, b.Host.Node.Weight), cmp.Compare(a.Host.CountGPUs(&a.Free), b.Host.CountGPUs(&b.Free)))
-	})
+// score says how well a node suits a job that starts now. Scores compare field by field, and lower
+// is better. A score decides where a job starts, never whether.
+type score struct {
+	notPreferred bool   // the node lacks the features of --prefer
+	weight       uint32 // slurm.conf(5), Weight
+	blocksGPUs   bool   // the job needs no GPU, and would take CPUs next to free ones
+	linkLoss     int32  // how much farther apart its GPUs would be than on the best node of their type
+	breaksBlock  int32  // size in nodes of the largest idle block or switch that contains the node
+	// waste is the added GPU fragmentation for a job on part of one GPU node. For other jobs it is
+	// the number of free GPUs, which gives a best fit.
+	waste      int32
+	idle       bool  // no job runs on the node
+	idleInLeaf int32 // for an idle node, the idle nodes in its block or leaf switch
+	freeGPUs   int32
 }
 
-// byPreferenceNow yields the nodes that the grid has found free, in order of preference.
-func (f *Finder) byPreferenceNow(q *Query, free profile.Mask, until job.Time) iter.Seq[int] {
-	return func(yield func(int) bool) {
-		for k := range f.cluster.weightStarts {
-			first, end := f.cluster.weightRange(k)
-			for node := range f.profile.ByFewestGPUs(free, q.filter, until, first, end) {
-				if !yield(node) {
-					return
-				}
-			}
+func (a *score) compare(b *score) int {
+	switch {
+	case a.notPreferred != b.notPreferred:
+		return trueLast(a.notPreferred)
+	case a.weight != b.weight:
+		return cmp.Compare(a.weight, b.weight)
+	case a.blocksGPUs != b.blocksGPUs:
+		return trueLast(a.blocksGPUs)
+	case a.linkLoss != b.linkLoss:
+		return cmp.Compare(a.linkLoss, b.linkLoss)
+	case a.breaksBlock != b.breaksBlock:
+		return cmp.Compare(a.breaksBlock, b.breaksBlock)
+	case a.waste != b.waste:
+		return cmp.Compare(a.waste, b.waste)
+	case a.idle != b.idle:
+		return trueLast(a.idle)
+	case a.idleInLeaf != b.idleInLeaf:
+		return cmp.Compare(a.idleInLeaf, b.idleInLeaf)
+	}
+	return cmp.Compare(a.freeGPUs, b.freeGPUs)
+}
+
+// trueLast compares a with its negation.
+func trueLast(a bool) int {
+	if a {
+		return 1
+	}
+	return -1
+}
+
+// scorer scores nodes for one job.
+type scorer struct {
+	query     *Query
+	states    *nodeStates
+	wantsGPUs bool
+	linked    int          // whole GPUs per node that should be close together; 0 if fewer than two
+	nearest   map[int]int  // by GPU type, the least link distance among that many GPUs of an idle node
+	packing   *gres.Scorer // nil unless the job takes part of one node with free GPUs
+}
+
+// newScorer returns a scorer for a job whose shares are like those of the slot.
+func (f *Finder) newScorer(q *Query, s *Slot) scorer {
+	sc := scorer{query: q, states: &f.states}
+	first := &s.Nodes[0]
+	h := f.host(first.Candidate)
+	sc.wantsGPUs = q.WantsGRES() && h.CountAccelerators(&first.Resources) > 0 || q.Need.WantsShards()
+
+	for i := range s.Nodes {
+		a := &s.Nodes[i]
+		if count := wholeGPUs(f.host(a.Candidate), a); sc.wantsGPUs && count > 1 {
+			sc.linked = max(sc.linked, count)
 		}
 	}
-}
-
-// preferenceBoundaries yields each n for which all of candidates[:n] are preferred to the rest:
-// they have a lower weight, or no free GPUs where the others have some.
-func preferenceBoundaries(candidates []placement.Candidate) iter.Seq[int] {
-	return func(yield func(int) bool) {
-		for first := 0; first < len(candidates); {
-			end := first
-			withoutGPUs := 0
-			leading := true // the nodes without free GPUs come first
-			for ; end < len(candidates) && candidates[end].Host.Node.Weight == candidates[first].Host.Node.Weight; end++ {
-				if c := &candidates[end]; c.Host.CountGPUs(&c.Free) == 0 {
-					leading = leading && withoutGPUs == end-first
-					withoutGPUs++
-				}
-			}
-			splits := leading && withoutGPUs > 0 && first+withoutGPUs < end
-			if splits && !yield(first+withoutGPUs) {
-				return
-			}
-			if end < len(candidates) && !yield(end) {
-				return
-			}
-			first = end
-		}
+	if sc.linked > 0 {
+		sc.nearest = f.states.nearestLinks(q.set.kinds, sc.linked)
 	}
-}
 
-const (
-	// demandSample is the number of running jobs, and of pending jobs, that stand for future demand.
-	demandSample = 1024
-	// stepsPerEvaluation is the cost of scoring one node state, in search steps.
-	stepsPerEvaluation = 16
-	// maxPackingSteps is the packer's own budget per cycle. Beyond it, jobs keep their first node.
-	maxPackingSteps = 2_000_000
-)
-
-// packer limits GPU fragmentation. It scores a node by how well its remaining resources would serve
-// future jobs (gres.Scoreboard, after Weng et al., "Beware of Fragmentation", USENIX ATC 2023).
-// Packing decides where a job starts, never whether.
-type packer struct {
-	board  *gres.Scoreboard // nil until the first job is packed
-	states []gres.FreeID    // by node; 0 if unknown
-	idle   []gres.FreeID    // of idle nodes, by group
-	buffer gres.NodeFree
-	steps  int
-}
-
-func (p *packer) invalidate(node int) {
-	if p.board != nil {
-		p.states[node] = 0
-	}
-}
-
-// mayPack reports whether any node of the same weight suits the job as well as that of the slot.
-func (f *Finder) mayPack(q *Query, s *Slot) bool {
-	if f.cluster.fleet == nil || len(s.Nodes) != 1 || len(f.host(s.Nodes[0].Candidate).Accelerators) == 0 {
-		return false
-	}
 	wholeNode := q.Need.WholeNodes || q.Need.Isolated
-	ownOrder := q.namesNodes() || q.Partition.LLN || q.request().Placement.Prefer != "" || q.prefersReservedNodes()
-	return !wholeNode && !ownOrder && !s.pool.hasCores()
+	if len(s.Nodes) == 1 && !wholeNode && f.cluster.fleet != nil && f.states.hasGPUCapacity(first.Candidate) {
+		packing := f.states.scoreboard().ScorerFor(demandOf(q, h, &first.NodeShare))
+		if packing.BestFit(f.states.freeID(first.Candidate)).Fits { // not if the GPUs are only counted
+			sc.packing = packing
+		}
+	}
+	return sc
 }
 
-// pack moves a slot that starts now to the node with the best score. Ties go to the node with the
-// fewest free GPUs.
-func (f *Finder) pack(q *Query, s *Slot) {
-	if !f.mayPack(q, s) {
-		return
+// score is the scoring function. It returns false for some of the nodes that have no room.
+func (sc *scorer) score(node int) (score, bool) {
+	q := sc.query
+	state := sc.states.of(node)
+	s := score{
+		notPreferred: q.isFallback(state.host),
+		weight:       state.weight,
+		blocksGPUs:   !sc.wantsGPUs && state.freeGPUs > 0,
+		waste:        state.freeGPUs,
+		idle:         state.idle,
+		freeGPUs:     state.freeGPUs,
 	}
-	p := &f.packer
-	if p.board == nil {
-		p.board = gres.NewScoreboard(f.cluster.fleet.Mix(sampleDemand(f.view)))
-		p.states = make([]gres.FreeID, len(f.view.Nodes))
-		p.idle = make([]gres.FreeID, f.cluster.groupCount)
-	}
-	if p.steps+p.board.Evaluations*stepsPerEvaluation >= maxPackingSteps {
-		return
-	}
-
-	first := s.Nodes[0].Candidate
-	scorer := p.board.ScorerFor(demandOf(q, f.host(first), &s.Nodes[0].NodeShare))
-	best := scorer.BestFit(f.stateOf(first))
-	if !best.Fits { // the node's GPUs are only counted, not numbered
-		return
-	}
-	f.moveTo(q, s, first, best) // selects the best of its GPUs
-
-	k, _ := slices.BinarySearch(f.cluster.weightStarts, first+1)
-	peers := q.Nodes.Mask
-	if q.filter != nil {
-		peers = f.profile.FreeNow(q.Nodes, q.filter, s.End)
-	}
-	for node := range peers.Range(f.cluster.weightRange(k - 1)) {
-		p.steps++
-		fit := scorer.BestFit(f.stateOf(node))
-		if !fit.Fits || fit.Score < best.Score {
-			continue
+	if sc.packing != nil {
+		fit := sc.packing.BestFit(sc.states.freeID(node))
+		if !fit.Fits {
+			return s, false
 		}
-		better := fit.Score > best.Score || f.freeGPUsNow(node) < f.freeGPUsNow(s.Nodes[0].Candidate)
-		if better && f.moveTo(q, s, node, fit) {
-			best = fit
-		}
+		s.waste = -fit.Score
 	}
+	if sc.nearest != nil {
+		s.linkLoss = int32(max(0, sc.states.linkDistance(node, sc.linked)-sc.nearest[sc.states.cluster.gpuTypes[node]]))
+	}
+	if state.idle && q.network != nil {
+		s.breaksBlock, s.idleInLeaf = sc.states.idleAround(q.network, node)
+	}
+	return s, true
 }
 
-// sampleDemand yields the requests at the head of the queue, and an even sample of the jobs that
-// run on nodes with GPUs.
-func sampleDemand(v *view.View) iter.Seq[*job.Request] {
-	allocsOn := func(n *view.Node) []view.NodeAlloc {
-		if len(n.BusyDevices) == 0 || len(n.Host.Accelerators) == 0 {
-			return nil
-		}
-		return n.Allocs
-	}
-	return func(yield func(*job.Request) bool) {
-		for i := range min(len(v.Pending), demandSample) {
-			if !yield(v.Pending[i].Class.Request) {
-				return
-			}
-		}
-		total := 0
-		for i := range v.Nodes {
-			total += len(allocsOn(&v.Nodes[i]))
-		}
-		stride := total/demandSample + 1
-		next := 0
-		for i := range v.Nodes {
-			allocs := allocsOn(&v.Nodes[i])
-			for ; next < len(allocs); next += stride {
-				if !yield(allocs[next].Record.Request) {
-					return
-				}
-			}
-			next -= len(allocs)
-		}
-	}
+// isFallback reports whether a job uses a host only if those with its --prefer features are busy.
+func (q *Query) isFallback(h *placement.Host) bool {
+	return q.request().Placement.Prefer != "" && !hasFeatures(h, q.Target.Class.Prefer)
 }
 
-// moveTo moves a slot to a node, if the job fits there for its whole duration.
-func (f *Finder) moveTo(q *Query, s *Slot, node int, fit gres.Fit) bool {
-	f.packer.steps += stepsPerEvaluation
-	h := f.host(node)
-	gpu := int(fit.Device)
-	usesShards := q.usesShardsOn(h)
-	if q.excluded.Has(node) || f.isBlocked(q, node, s.Start, s.End) || usesShards && !f.mayShareGPU(q, node, gpu, s.End) {
-		return false
-	}
-	f.candidates = f.candidates[:0]
-	f.addCandidate(q, node, false, s.Start, s.End)
-	nodes, ok := f.selector.choose(q, f.candidates)
-	if !ok {
-		return false
-	}
-	if usesShards {
-		if int64(f.allocator.shardsFree(node, gpu, s.Start, s.End)) < nodes[0].Devices[h.ShardKind()] {
-			return false // this node divides its GPUs into fewer shards than the first
+// wholeGPUs returns the accelerators of an assignment, without MIG slices.
+func wholeGPUs(h *placement.Host, a *placement.Assignment) int {
+	count := 0
+	for _, k := range h.Accelerators {
+		if !h.Kinds[k].Slice {
+			count += int(a.Devices[k])
 		}
-		nodes[0].Shards = h.Shards.SubsetAt(gpu, h.Kinds[h.ShardKind()].Index)
 	}
-	s.Nodes = nodes
-	return true
+	return count
 }
 
 // demandOf converts a share of a node to the scoreboard's units.
@@ -214,41 +145,4 @@ func demandOf(q *Query, h *placement.Host, share *placement.NodeShare) gres.Dema
 		d.Share = int(share.Devices[k]) * gres.WholeDevice / h.Shards.PerGPU
 	}
 	return d
-}
-
-func (f *Finder) freeGPUsNow(node int) int64 {
-	f.profile.Node(node).FreeNow(&f.free)
-	return f.host(node).CountAccelerators(&f.free)
-}
-
-// stateOf returns the scoreboard's ID for a node's free resources now.
-func (f *Finder) stateOf(node int) gres.FreeID {
-	id := &f.packer.states[node]
-	if len(f.view.Nodes[node].Allocs) == 0 && !f.profile.Node(node).Modified() {
-		id = &f.packer.idle[f.cluster.groups[node]]
-	}
-	if *id == 0 {
-		*id = f.internState(node)
-	}
-	return *id
-}
-
-func (f *Finder) internState(node int) gres.FreeID {
-	h := f.host(node)
-	f.profile.Node(node).FreeNow(&f.free)
-	state := &f.packer.buffer
-	*state = gres.NodeFree{CPUs: int64(f.free.Cores * h.Threads), Memory: f.free.MemoryMB, Type: f.cluster.gpuTypes[node], Free: state.Free[:0]}
-	if !f.view.Policy.TrackMemory {
-		state.Memory = h.Total().MemoryMB
-	}
-	if h.ShardKind() >= 0 {
-		for gpu := range h.Shards.GPUs {
-			state.Free = append(state.Free, int32(f.allocator.shardsFreeNow(node, gpu)*gres.WholeDevice/h.Shards.PerGPU))
-		}
-	} else {
-		for range min(h.CountAccelerators(&f.free), int64(len(h.Node.GRES.Devices))) {
-			state.Free = append(state.Free, gres.WholeDevice)
-		}
-	}
-	return f.packer.board.Intern(state)
 }

@@ -66,7 +66,7 @@ func (f *Finder) Now(q *Query) (Slot, bool) {
 		s, ok = f.nowWithShorterLimit(q)
 	}
 	if ok {
-		f.pack(q, &s)
+		f.improve(q, &s)
 		return s, true
 	}
 	if q.Need.MaxCoreSharers > 0 && !q.Need.EnforceBinding {

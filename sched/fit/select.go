@@ -50,6 +50,7 @@ func (s *selector) chooseReservedFirst(q *Query, candidates []placement.Candidat
 		if c.Required || reserved.Has(c.Index) {
 			inside = append(inside, c)
 		} else {
+			c.Fallback = true
 			outside = append(outside, c)
 		}
 	}

@@ -90,12 +90,12 @@ func (f *Finder) ClaimSockets(id job.ID, q *Query, s *Slot) {
 
 // avoidClaimedSockets replaces a share that would break a claim with other cores and GPUs of the
 // same node, or refuses it.
-func (f *Finder) avoidClaimedSockets(id job.ID, q *Query, s *Slot, a *placement.Assignment, share *job.Share) Refusal {
+func (f *Finder) avoidClaimedSockets(id job.ID, q *Query, s *Slot, a *placement.Assignment, rails railVotes, share *job.Share) Refusal {
 	claim := f.brokenClaim(id, a.Candidate, *share, s.End)
 	if claim == nil {
 		return Refusal{}
 	}
-	other, ok := f.allocator.allocateBeside(claim, q.Need, a, len(s.Nodes) > 1)
+	other, ok := f.allocator.allocateBeside(claim, q.Need, a, rails)
 	if ok && f.brokenClaim(id, a.Candidate, other, s.End) == nil {
 		*share = other
 		return Refusal{}
@@ -133,7 +133,7 @@ func (f *Finder) brokenClaim(id job.ID, node int, share job.Share, end job.Time)
 
 // allocateBeside allocates a share as if the cores and GPUs that a claim needs were busy. The claim
 // is assumed to take resources that are busy now before those that are free.
-func (al *allocator) allocateBeside(claim *socketClaim, need *placement.Requirements, a *placement.Assignment, multiNode bool) (job.Share, bool) {
+func (al *allocator) allocateBeside(claim *socketClaim, need *placement.Requirements, a *placement.Assignment, rails railVotes) (job.Share, bool) {
 	if need.WantsShards() || need.TasksBound { // the GPU is already chosen, or other cores may span too few sockets
 		return job.Share{}, false
 	}
@@ -162,7 +162,7 @@ func (al *allocator) allocateBeside(claim *socketClaim, need *placement.Requirem
 	if claimed.EnforceBinding {
 		cores.Union(coresOnSockets(al.openCores(h, laterCores, claimed), cores, sockets, ceilDiv(claim.share.CPUs, h.Threads)))
 	}
-	return al.allocateShare(need, a, multiNode)
+	return al.allocateShare(need, a, rails)
 }
 
 // chooseGPUsBySocket chooses the GPUs of a job that is bound to sockets, and also returns the cores

@@ -18,6 +18,11 @@ type network struct {
 	leafOf    []int                    // by node; -1 for a node outside the topology
 	leafNodes [][]int                  // by leaf, ascending
 	outside   []int                    // nodes outside the topology
+	runEnds   []int                    // by node; the end of its run of neighbors in the same leaf
+
+	// A unit is a leaf, a higher switch or a group of blocks; see partition.Topology.Units.
+	leafUnits [][]int // by leaf, the units that contain it, starting with itself
+	unitSizes []int   // in nodes
 
 	// Results of countUsable.
 	usableInLeaf []int  // candidates that can take a share of the job
@@ -68,7 +73,28 @@ func newNetwork(t *partition.Topology, hosts []*placement.Host) *network {
 		n.leafOf[node] = leaf
 		n.leafNodes[leaf] = append(n.leafNodes[leaf], node)
 	}
+	n.runEnds = runEnds(len(hosts), func(a, b int) bool { return n.leafOf[a] == n.leafOf[b] })
+
+	n.leafUnits = make([][]int, len(t.Leaves))
+	for unit, u := range t.Units() {
+		size := 0
+		for _, name := range u.Nodes {
+			if leaf := leafByName[name]; !slices.Contains(n.leafUnits[leaf], unit) {
+				n.leafUnits[leaf] = append(n.leafUnits[leaf], unit)
+				size += len(n.leafNodes[leaf])
+			}
+		}
+		n.unitSizes = append(n.unitSizes, size)
+	}
 	return n
+}
+
+// unitsOf returns the units that contain a node, starting with its leaf. n may be nil.
+func (n *network) unitsOf(node int) []int {
+	if n == nil || n.leafOf[node] < 0 {
+		return nil
+	}
+	return n.leafUnits[n.leafOf[node]]
 }
 
 // spansNetwork reports whether the job may have several nodes in a topology.
@@ -107,12 +133,12 @@ func (s *selector) chooseNearby(q *Query, need *placement.Requirements, candidat
 			if n < q.MinNodes {
 				continue
 			}
-			if nodes, ok := s.chooseNearbyAmong(q, need, candidates[:n]); ok {
+			if nodes, ok := s.chooseRoomyFirst(q, need, candidates[:n]); ok {
 				return nodes, true
 			}
 		}
 	}
-	nodes, ok := s.chooseNearbyAmong(q, need, candidates)
+	nodes, ok := s.chooseRoomyFirst(q, need, candidates)
 	if ok || q.MinNodes == 1 || q.totals == (profile.Totals{}) || !q.needsLocality() {
 		return nodes, ok
 	}
@@ -123,6 +149,20 @@ func (s *selector) chooseNearby(q *Query, need *placement.Requirements, candidat
 		return nil, false
 	}
 	return s.chooseNearbyAmong(q, need, roomy)
+}
+
+// chooseRoomyFirst is like chooseNearbyAmong. For a job that requests a total of GPUs, equal shares
+// on the fewest nodes come before the topology.
+func (s *selector) chooseRoomyFirst(q *Query, need *placement.Requirements, candidates []placement.Candidate) ([]placement.Assignment, bool) {
+	if need.SplitsGRES() && !need.PrefersMoreNodes() && q.request().Placement.Prefer == "" {
+		roomy := s.withRoomForEvenShare(q, candidates)
+		if len(roomy) >= q.MinNodes && len(roomy) < len(candidates) {
+			if nodes, ok := s.chooseNearbyAmong(q, need, roomy); ok {
+				return nodes, true
+			}
+		}
+	}
+	return s.chooseNearbyAmong(q, need, candidates)
 }
 
 // withRoomForEvenShare returns the required candidates, and those that have room for an equal

@@ -103,6 +103,20 @@ func (p *Profile) ByFewestGPUs(free Mask, f *Filter, until job.Time, first, end 
 	}
 }
 
+// SplitIdle divides nodes into those whose cores the grid knows to be all free now, and the others.
+// Without a grid, all nodes count as used.
+func (p *Profile) SplitIdle(nodes, used, idle Mask) {
+	copy(used, nodes)
+	if p.grid == nil {
+		clear(idle)
+		return
+	}
+	for word, set := range p.grid.free.nodes(p.grid.scale.idleRow(), 0) {
+		idle[word] = nodes[word] & set
+		used[word] &^= set
+	}
+}
+
 // Passes reports whether a node's timeline has a filter's amount free throughout [from, to). It
 // ignores advance reservations.
 func (p *Profile) Passes(node int, f *Filter, from, to job.Time) bool {

@@ -2,6 +2,7 @@ package profile
 
 import (
 	"iter"
+	"math"
 	"math/bits"
 )
 
@@ -47,6 +48,14 @@ func (m Mask) Range(first, end int) iter.Seq[int] {
 			}
 		}
 	}
+}
+
+// Next returns the first node from the given index on, or math.MaxInt if there is none.
+func (m Mask) Next(from int) int {
+	for node := range m.Range(from, len(m)*64) {
+		return node
+	}
+	return math.MaxInt
 }
 
 // wordRange returns the bits of a word that stand for nodes in [first, end).
