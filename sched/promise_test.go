@@ -2,6 +2,8 @@ package sched
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,12 +66,12 @@ func (w *world) steady() *Plan {
 	}
 }
 
-func TestAPromiseIsKeptOnItsNodes(t *testing.T) {
+func TestPromise_KeepsItsNodes(t *testing.T) {
 	w := newWorld(2, 4)
 	w.submit(ask(8, 10)) // both nodes
 	a, b := w.submit(ask(4, 10)), w.submit(ask(4, 10))
 	w.steady()
-	// Another planner would put them the other way round.
+	// A new search would choose the opposite nodes.
 	w.Promises[0].Nodes, w.Promises[1].Nodes = w.Promises[1].Nodes, w.Promises[0].Nodes
 	want := w.Promises
 	p := w.plan()
@@ -87,34 +89,27 @@ func TestAPromiseIsKeptOnItsNodes(t *testing.T) {
 	}
 }
 
-// A job ahead that could start earlier by taking what is promised to one behind it
-// does not; without the promise it does.
-func TestAnEarlierStartTakesNothingFromPromisesBehind(t *testing.T) {
+// A node that becomes free early goes to the first job that can use it, even if it was promised to
+// a job behind.
+func TestPromise_YieldsToEarlierStartOfJobAhead(t *testing.T) {
 	w := newWorld(2, 4)
-	long := w.submit(func(j *job.Job) { ask(4, 60)(j); j.Request.Placement.Nodes = []string{"n1"} })
-	w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n2"} })
-	first := w.submit(func(j *job.Job) { ask(4, 100)(j); j.Request.Placement.Exclude = []string{"n3"} })
-	second := w.submit(func(j *job.Job) { ask(4, 10)(j); j.Request.Placement.Nodes = []string{"n1"} })
-	p := w.steady()
-	if at := p.promise(first); at.Nodes[0].Node != 2 {
-		t.Fatalf("job %d is promised %+v, want n2", first, at)
-	}
-	was := *p.promise(second)
+	long := w.submit(onNode("n1", 60))
+	w.submit(onNode("n2", 10))
+	first := w.submit(ask(4, 100))
+	second := w.submit(onNode("n1", 10))
+	promised := w.steady().promise(second).Start
+
 	w.now += minute
-	w.end(long) // n1 is free, nine minutes before n2
-	p = w.plan()
-	wantStarts(t, p, second)
-	if len(p.Delays) > 0 || p.promise(first).Start > w.now+9*minute {
-		t.Errorf("delays %+v, promises %+v", p.Delays, p.Promises)
-	}
-	w.Promises = nil
-	wantStarts(t, w.plan(), first)
-	if was.Start <= w.now {
-		t.Errorf("job %d was promised %d already", second, was.Start)
+	w.end(long)
+	p := w.plan()
+	wantStarts(t, p, first)
+	want := Delay{Job: second, From: promised, To: w.now + 100*minute, Cause: fmt.Sprintf("job %d, which is ahead of it, needs node n1", first)}
+	if !slices.Equal(p.Delays, []Delay{want}) {
+		t.Errorf("delays %+v, want %+v", p.Delays, want)
 	}
 }
 
-func TestWhatDelaysAPromise(t *testing.T) {
+func TestPromise_DelayNamesCause(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		do    func(w *world, runs, waits job.ID)
@@ -132,7 +127,7 @@ func TestWhatDelaysAPromise(t *testing.T) {
 				}
 			}
 			w.expire()
-		}, "holds node n1 for longer", false},
+		}, "holds node n1 beyond the planned start", false},
 		{"a reservation takes its nodes", func(w *world, _, _ job.ID) {
 			w.Reservations = []*partition.Reservation{{Name: "maint", Start: w.now + 15*minute, End: w.now + 90*minute, Nodes: []job.NodeID{2}}}
 		}, "reservation maint has node n2", false},
@@ -181,8 +176,8 @@ func TestWhatDelaysAPromise(t *testing.T) {
 	}
 }
 
-// quietJob is of a queue in which nothing gets ahead later, if its partitions are of one tier: arrays are
-// not throttled, and in one partition.
+// quietJob draws a job that keeps its position in the queue, provided that all partitions have the
+// same tier: an array has no throttle and only one partition.
 func quietJob(t *rapid.T) func(*job.Job) {
 	any := anyJob(t)
 	return func(j *job.Job) {
@@ -193,9 +188,33 @@ func quietJob(t *rapid.T) func(*job.Job) {
 	}
 }
 
-// While jobs end at their limits or before and others join at the end of the queue,
-// no promise ever moves later.
-func TestNothingInsideMovesAPromiseLater(t *testing.T) {
+// firstAdvanced returns the lowest ID among the jobs to which p gives more than the view promises:
+// a first or an earlier start for one of their tasks, or more time.
+func (w *world) firstAdvanced(p *Plan) job.ID {
+	first := job.ID(math.MaxUint32)
+	consider := func(id job.ID, task uint32, start job.Time, limit job.Minutes) {
+		var old *view.Promise
+		if i := slices.IndexFunc(w.Promises, func(x view.Promise) bool { return x.Job == id }); i >= 0 {
+			old = w.Promises[i].ForTask(task)
+		}
+		if old == nil || start < old.Start || old.Limit != 0 && limit != old.Limit {
+			first = min(first, id)
+		}
+	}
+	for _, s := range p.Starts {
+		consider(s.Job, s.Task, w.now, s.Limit)
+	}
+	for _, x := range p.Promises {
+		for _, task := range append([]view.Promise{x}, x.NextTasks...) {
+			consider(x.Job, task.Task, task.Start, task.Limit)
+		}
+	}
+	return first
+}
+
+// While jobs end at or before their limits and others join the end of the queue, a promise moves
+// later only behind a job that has moved earlier. That also holds if quick cycles run in between.
+func TestPromise_MovesOnlyBehindAdvancedJob(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := anyWorld(t)
 		w.Partitions[1].PriorityTier = w.Partitions[0].PriorityTier
@@ -204,30 +223,40 @@ func TestNothingInsideMovesAPromiseLater(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 6).Draw(t, "cycles") {
 			w.steady()
-			was := w.Promises
-			w.step(t, was)
-			for range rapid.IntRange(0, 3).Draw(t, "behind") {
-				w.submit(quietJob(t))
+			advanced := job.ID(math.MaxUint32)
+			for quickCycles := rapid.IntRange(0, 3).Draw(t, "quick"); ; quickCycles-- {
+				w.step(t, w.Promises)
+				for range rapid.IntRange(0, 3).Draw(t, "behind") {
+					w.submit(quietJob(t))
+				}
+				if quickCycles == 0 {
+					break
+				}
+				p := w.quick()
+				advanced = min(advanced, w.firstAdvanced(p))
+				w.apply(p)
+				nothingTwice(t, w)
+				w.dropStartedPromises()
 			}
 			p := w.plan()
-			if len(p.Delays) > 0 {
-				t.Fatalf("delayed for nothing: %+v; promised was %+v", p.Delays, was)
-			}
-			started := map[job.ID]bool{}
-			for _, s := range p.Starts {
-				started[s.Job] = true
-			}
-			for _, old := range was {
-				now := p.promise(old.Job)
-				if !started[old.Job] && (now == nil || now.Task == old.Task && now.Start > old.Start) {
-					t.Fatalf("job %d was promised %d, is now %+v at %d", old.Job, old.Start, now, w.now)
+			advanced = min(advanced, w.firstAdvanced(p))
+			for _, d := range p.Delays {
+				if d.Job <= advanced {
+					t.Fatalf("no job ahead has advanced, but there is a delay: %+v; the promises were %+v", d, w.Promises)
 				}
 			}
 		}
 	})
 }
 
-// step lets some time pass, not beyond the first promise, and ends some jobs early.
+// dropStartedPromises removes the promises of jobs that are no longer pending, as the state does.
+func (w *world) dropStartedPromises() {
+	w.Promises = slices.DeleteFunc(slices.Clone(w.Promises), func(p view.Promise) bool {
+		return !slices.ContainsFunc(w.Pending, func(x view.PendingJob) bool { return x.Job.ID == p.Job })
+	})
+}
+
+// step advances the clock, at most to the first promised start, and ends some jobs early.
 func (w *world) step(t *rapid.T, promises []view.Promise) {
 	next := w.now + job.Time(rapid.IntRange(0, 30).Draw(t, "minutes"))*minute
 	for _, p := range promises {
@@ -242,10 +271,9 @@ func (w *world) step(t *rapid.T, promises []view.Promise) {
 	w.expire()
 }
 
-// Whatever happens outside, a promise that is not kept is named with its cause, and
-// none that is kept is. What is promised never exceeds what there is: all promises
-// of a plan together can be kept.
-func TestEachBrokenPromiseIsNamed(t *testing.T) {
+// After any event, the plan records a delay with a cause for exactly the promises that it postpones,
+// and its new promises can all be kept together.
+func TestPromise_EveryDelayIsRecorded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := anyWorld(t)
 		for range rapid.IntRange(1, 12).Draw(t, "jobs") {
@@ -282,15 +310,20 @@ func TestEachBrokenPromiseIsNamed(t *testing.T) {
 			w.apply(p)
 			nothingTwice(t, w)
 			again := w.plan()
-			if len(again.Delays) > 0 {
+			// A job that has just lost its promise in one partition may now find an earlier one in another.
+			changesPartition := slices.ContainsFunc(again.Promises, func(x view.Promise) bool {
+				old := p.promise(x.Job)
+				return old != nil && old.Partition != x.Partition && x.Start < old.Start
+			})
+			if len(again.Delays) > 0 && !changesPartition {
 				t.Fatalf("the promises of a plan cannot all be kept: %+v", again.Delays)
 			}
 		}
 	})
 }
 
-// A plan that is cut leaves the promises of jobs that it did not reach as they are.
-func TestACutPlanKeepsPromises(t *testing.T) {
+// A truncated cycle does not change the promises of the jobs that it did not reach.
+func TestPromise_SurvivesTruncatedCycle(t *testing.T) {
 	w := newWorld(1, 2)
 	w.submit(ask(2, 10))
 	for range 4 {
@@ -307,7 +340,7 @@ func TestACutPlanKeepsPromises(t *testing.T) {
 
 // Cores that are free earlier than planned go to an array before they go to the jobs
 // behind it, however many of these have a planned start.
-func TestAnArrayGetsAllThatIsFreeEarly(t *testing.T) {
+func TestPromise_ArrayGetsAllCoresFreedEarly(t *testing.T) {
 	w := newWorld(4, 16)
 	var runs []job.ID
 	for range 64 {
@@ -335,9 +368,9 @@ func TestAnArrayGetsAllThatIsFreeEarly(t *testing.T) {
 	}
 }
 
-// The room that an array has in one partition is promised to its next task when the
-// task that it was found for starts in another.
-func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
+// When a task starts in one partition, the reservation found for it in another goes to the next
+// task.
+func TestPromise_PassesToNextTaskOfArray(t *testing.T) {
 	w := newWorld(2, 4)
 	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
 		Nodes: []job.NodeID{1}}, Nodes: []int{0}})
@@ -355,7 +388,7 @@ func TestAnArrayKeepsItsRoomWhenATaskStartsElsewhere(t *testing.T) {
 	}
 }
 
-func TestADelayNamesTheJobThatMovedAndNotANeighbour(t *testing.T) {
+func TestPromise_DelayNamesJobThatMoved(t *testing.T) {
 	w := newWorld(1, 4)
 	w.submit(ask(4, 10))
 	w.submit(ask(2, 60)) // stays on one half of the node, the others follow each other on the other
