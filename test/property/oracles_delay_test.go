@@ -96,6 +96,15 @@ func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sche
 			break
 		}
 	}
+	for _, x := range p.Starts {
+		// A magnetic reservation queues the job among its own jobs, by priority and ID.
+		isAttracted := x.Alloc.Reservation != "" && tc.Snapshot().Job(x.Job).Request.Reservation == ""
+		for _, j := range queue {
+			if isAttracted && (j.Request.Reservation == "" || j.ID > x.Job) {
+				d.exposed[j.ID] = true
+			}
+		}
+	}
 	if p.Quick {
 		return nil
 	}
@@ -124,20 +133,17 @@ func (tc *testCluster) checkDelaysAreRecorded(p *sched.Plan) {
 // checkDelays fails the test for each postponement that neither a job ahead nor a change outside
 // the scheduler accounts for.
 func (s *simulation) checkDelays(p *sched.Plan, queue []*job.Job) {
+	positions := s.displacements.positions
 	delays := s.unjustifiedDelays(p, queue)
 	if len(delays) == 0 || s.hasPreemption() {
 		return
-	}
-	for _, x := range p.Starts {
-		if x.Alloc.Reservation != "" && s.Snapshot().Job(x.Job).Request.Reservation == "" {
-			return // a magnetic reservation pulled a job ahead
-		}
 	}
 	for _, j := range queue {
 		if j.Request.Reservation != "" && (s.Snapshot().PromiseFor(j.ID) == nil || s.lastReplacement == s.Time) {
 			return // its reservation has ended or has just had a node replaced
 		}
-		if j != queue[0] && j.Request.GRES.Flags != "" || j.Account == "phys" {
+		hadJobsAhead := j != queue[0] || positions[j.ID] > 0
+		if hadJobsAhead && j.Request.GRES.Flags != "" || j.Account == "phys" {
 			return // jobs ahead may take its sockets or exhaust its limit
 		}
 		for _, d := range delays {

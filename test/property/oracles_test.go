@@ -45,7 +45,7 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 		}
 	}
 	for _, x := range p.Starts {
-		b.add(s.Snapshot().Job(x.Job), &x.Alloc, s.Time, s.Time+job.Time(x.Limit)*60_000)
+		b.add(s.Snapshot().Job(x.Job), &x.Alloc, s.Time, s.endInReservation(x.Alloc.Reservation, s.Time+job.Time(x.Limit)*60_000))
 	}
 	promises := p.Promises
 	if p.Quick {
@@ -53,8 +53,9 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 	}
 	for _, x := range withArrayTasks(promises) {
 		j := s.Snapshot().Job(x.Job)
+		end := s.endInReservation(j.Request.Reservation, x.Start+job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000)
 		for _, n := range x.Nodes {
-			y := booking{job: j, from: x.Start, to: x.Start + job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000, cpus: n.Cores}
+			y := booking{job: j, from: x.Start, to: end, cpus: n.Cores}
 			for _, count := range n.Devices {
 				y.gpus += int(count)
 			}
@@ -62,6 +63,15 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 		}
 	}
 	return b
+}
+
+// endInReservation returns when a job whose time limit expires at limitEnd ends, if it runs in the
+// named reservation.
+func (s *simulation) endInReservation(name string, limitEnd job.Time) job.Time {
+	if r := s.Snapshot().Reservation(name); r != nil && r.ConfinesJobs() {
+		return min(limitEnd, r.End)
+	}
+	return limitEnd
 }
 
 // withArrayTasks returns promises plus one promise for each additional array task that they cover.
@@ -252,8 +262,8 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 	hasMagnet := strings.Contains(fmt.Sprint(s.scenario.reservations), "MAGNETIC")
 	for _, j := range queue {
 		ahead[j] = true
-		if !s.isReady(j, p) {
-			continue
+		if old := s.Snapshot().PromiseFor(j.ID); !s.isReady(j, p) || old != nil && old.HasPreempted {
+			continue // a preemptor waits for the nodes that it has cleared; see checkVictims
 		}
 		counts := func(x *job.Job) bool {
 			isAttracted := hasMagnet && j.Request.Reservation != "" // x is also queued among the reservation's jobs
