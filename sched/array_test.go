@@ -1,77 +1,84 @@
 package sched
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
-	"muster/sched/view"
 )
 
-func TestArrayThrottle(t *testing.T) {
-	w := newWorld(1, 8)
-	id := w.submit(func(j *job.Job) {
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(1, 6), Throttle: 2}
-	})
-	p := w.plan()
-	wantStarts(t, p, id, id)
-	if p.Starts[0].Task != 1 || p.Starts[1].Task != 2 {
-		t.Fatalf("tasks %d and %d start, want 1 and 2", p.Starts[0].Task, p.Starts[1].Task)
+func TestArray_Throttle(t *testing.T) {
+	c := newTestCluster(1, 8)
+	id := c.submit(asArray(taskset.Range(1, 6), 2))
+
+	plan := c.runCycle()
+	wantStarts(t, plan, id, id)
+	if plan.Starts[0].Task != 1 || plan.Starts[1].Task != 2 {
+		t.Errorf("started tasks %d and %d, want 1 and 2", plan.Starts[0].Task, plan.Starts[1].Task)
 	}
-	wantReason(t, p, id, job.ReasonJobArrayTaskLimit)
+	wantReason(t, plan, id, job.ReasonJobArrayTaskLimit)
 }
 
-func TestArrayFillsTheNode(t *testing.T) {
-	w := newWorld(1, 8)
-	id := w.submit(func(j *job.Job) {
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 1000000)}
-	})
-	p := w.plan()
-	if len(p.Starts) != 8 {
-		t.Fatalf("%d tasks start on 8 cores", len(p.Starts))
+func TestArray_FillsNode(t *testing.T) {
+	c := newTestCluster(1, 8)
+	id := c.submit(asArray(taskset.Range(0, 1_000_000), 0))
+
+	plan := c.runCycle()
+	if len(plan.Starts) != 8 {
+		t.Fatalf("started %d tasks, want 8", len(plan.Starts))
 	}
-	wantReason(t, p, id, job.ReasonResources)
+	wantReason(t, plan, id, job.ReasonResources)
 }
 
-func TestAnArrayStartsEachTaskOnce(t *testing.T) {
+// A task that was requeued or has its own dependency has a separate record.
+func TestArray_SeparateTaskKeepsIndex(t *testing.T) {
+	c := newTestCluster(1, 8)
+	id := c.submit(func(j *job.Job) { j.Array = job.Array{JobID: 77, Task: 3} })
+
+	plan := c.runCycle()
+	wantStarts(t, plan, id)
+	if got := plan.Starts[0].Task; got != 3 {
+		t.Errorf("started task %d, want 3", got)
+	}
+}
+
+func TestArray_StartsEachTaskOnceAcrossPartitions(t *testing.T) {
+	const throttle = 7 // of 8 cores
 	for _, quick := range []bool{false, true} {
-		w := newWorld(2, 4)
-		w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "more", PriorityTier: 1, Nodes: []job.NodeID{2}}, Nodes: []int{1}})
-		w.Partitions[0].Nodes = []int{0}
-		id := w.submit(func(j *job.Job) {
-			ask(1, 10)(j)
-			j.Request.Partitions = []string{"debug", "more"}
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 20), Throttle: 7}
-		})
-		p := w.schedule(w.now, Budget{Quick: quick, Planned: -1})
-		for i, s := range p.Starts {
-			if s.Job != id || s.Task != uint32(i) {
-				t.Errorf("quick %v: start %d is of task %d", quick, i, s.Task)
+		t.Run(fmt.Sprintf("quick=%t", quick), func(t *testing.T) {
+			c := newTestCluster(2, 4)
+			c.addPartition(partition.Partition{Name: "more", PriorityTier: 1}, 1)
+			c.Partitions[0].Nodes = []int{0}
+			id := c.submit(cpuJob(1, 10), withPartitions("debug", "more"), asArray(taskset.Range(0, 20), throttle))
+
+			plan := c.runCycleWith(Budget{Quick: quick, Planned: -1})
+			wantStarts(t, plan, slices.Repeat([]job.ID{id}, throttle)...)
+			for i, s := range plan.Starts {
+				if s.Task != uint32(i) {
+					t.Errorf("start %d is of task %d", i, s.Task)
+				}
 			}
-		}
-		if len(p.Starts) != 7 {
-			t.Errorf("quick %v: %d tasks start, 8 have room and 7 may run", quick, len(p.Starts))
-		}
+		})
 	}
 }
 
-// Tasks that start in one partition may take the room that was planned for the next one in another.
-func TestThePlannedTaskOfAnArrayHasRoomBesideThoseThatStart(t *testing.T) {
-	w := newWorld(2, 8)
-	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
-	w.submit(ask(3, 1))
-	w.apply(w.plan())
-	id := w.submit(func(j *job.Job) {
-		ask(6, 2)(j)
-		j.Request.Partitions = []string{"short", "debug"}
-		j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5)}
-	})
-	p := w.plan()
-	wantStarts(t, p, id, id)
-	w.apply(p)
-	w.keep(p)
-	if again := w.plan(); len(again.Delays) > 0 {
-		t.Errorf("what was promised (%+v) cannot be kept: %+v", p.Promises, again.Delays)
+// Tasks that start in one partition may take the nodes reserved for the next task in another. The
+// promise must account for them.
+func TestArray_PromiseAccountsForStartedTasks(t *testing.T) {
+	c := newTestCluster(2, 8)
+	c.addPartition(partition.Partition{Name: "short", PriorityTier: 1}, 0)
+	c.submit(cpuJob(3, 1))
+	c.startJobs()
+	id := c.submit(cpuJob(6, 2), withPartitions("short", "debug"), asArray(taskset.Range(0, 5), 0))
+
+	plan := c.runCycle()
+	wantStarts(t, plan, id, id)
+	c.apply(plan)
+	c.commitPromises(plan)
+	if delays := c.runCycle().Delays; len(delays) > 0 {
+		t.Errorf("the next cycle broke the promises %+v: %+v", plan.Promises, delays)
 	}
 }

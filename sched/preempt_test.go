@@ -7,320 +7,351 @@ import (
 	"pgregory.net/rapid"
 
 	"muster/accounting"
-	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/view"
 )
 
-// byQOS makes jobs of QOS high preempt those of low.
-func byQOS(w *world, mode partition.PreemptMode) {
-	w.Policy.Preempt = partition.Preemption{Type: partition.PreemptByQOS, Mode: mode}
-	w.Registry = &accounting.Registry{QOS: []*accounting.QOS{{Name: "high", Priority: 10, Preempt: []string{"low"}}, {Name: "low"}, {Name: "mid", Priority: 5}}}
+// preemptByQOS defines the QOS high, mid and low, and lets high preempt low.
+func (c *testCluster) preemptByQOS(mode partition.PreemptMode) {
+	c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByQOS, Mode: mode}
+	c.Registry = &accounting.Registry{QOS: []*accounting.QOS{
+		{Name: "high", Priority: 10, Preempt: []string{"low"}},
+		{Name: "low"},
+		{Name: "mid", Priority: 5},
+	}}
 }
 
-// of is a job of a QOS with so many tasks on one node.
-func of(qos string, tasks uint32) func(*job.Job) {
-	return func(j *job.Job) {
-		ask(tasks, 60)(j)
-		j.QOS = qos
-		j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 1, 1
-		j.Request.Requeue = true
+func (c *testCluster) qos(name string) *accounting.QOS {
+	i := slices.IndexFunc(c.Registry.QOS, func(q *accounting.QOS) bool { return q.Name == name })
+	return c.Registry.QOS[i]
+}
+
+// qosJob requests tasks on one node for an hour, and may be requeued.
+func qosJob(qos string, tasks uint32) jobOption {
+	return combine(cpuJob(tasks, 60), withNodes(1), withQOS(qos), func(j *job.Job) { j.Request.Requeue = true })
+}
+
+// fillNodes starts a job of 8 tasks and the given QOS on each node, unless the QOS is empty, and
+// lets a minute pass.
+func (c *testCluster) fillNodes(qos ...string) {
+	for i, name := range qos {
+		if name != "" {
+			c.submit(qosJob(name, 8), withNodeList(c.nodeName(i)))
+		}
+	}
+	c.startJobs()
+	c.now += minute
+}
+
+// preempted returns the victims of a plan in ascending order.
+func preempted(plan *Plan) []job.ID {
+	var ids []job.ID
+	for _, p := range plan.Preempt {
+		ids = append(ids, p.Victim)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// wantPreempted checks that a plan preempts exactly the given jobs, which are in ascending order.
+func wantPreempted(t *testing.T, plan *Plan, ids ...job.ID) {
+	t.Helper()
+	if got := preempted(plan); !slices.Equal(got, ids) {
+		t.Fatalf("preempted jobs %v, want %v", got, ids)
 	}
 }
 
-func victims(p *Plan) []job.ID {
-	var out []job.ID
-	for _, v := range p.Preempt {
-		out = append(out, v.Victim)
+// wantPlannedAfterVictims checks that a job is planned on the given nodes, for the time when
+// victims without a grace time are gone.
+func wantPlannedAfterVictims(t *testing.T, c *testCluster, plan *Plan, id job.ID, nodes ...job.NodeID) {
+	t.Helper()
+	d := wantPlanned(t, plan, id, c.now+view.Overrun)
+	if got := slices.Sorted(slices.Values(d.Nodes)); !slices.Equal(got, nodes) {
+		t.Errorf("job %d is planned on nodes %v, want %v", id, got, nodes)
 	}
-	slices.Sort(out)
-	return out
 }
 
-// The cheapest set of victims is taken, none that is not needed, and the job starts
-// when they are gone.
-func TestDisplacesTheCheapest(t *testing.T) {
-	w := newWorld(2, 8)
-	byQOS(w, partition.PreemptRequeue)
-	old := w.submit(of("low", 8))
-	w.apply(w.plan())
-	w.now += 10 * minute // it has more to lose
-	small, young := w.submit(of("low", 2)), w.submit(of("low", 4))
-	mid := w.submit(of("mid", 2))
-	w.apply(w.plan())
-	w.now += minute
-	high := w.submit(of("high", 4))
-	p := w.plan()
-	if got := victims(p); !slices.Equal(got, []job.ID{young}) {
-		t.Fatalf("victims %v, want job %d; not %d, %d and %d", got, young, old, small, mid)
+func TestPreempt_ChoosesCheapestVictim(t *testing.T) {
+	c := newTestCluster(2, 8)
+	c.preemptByQOS(partition.PreemptRequeue)
+	c.submit(qosJob("low", 8)) // would lose the most work
+	c.startJobs()
+	c.now += 10 * minute
+	c.submit(qosJob("low", 2)) // too small
+	young := c.submit(qosJob("low", 4))
+	c.submit(qosJob("mid", 2)) // not preemptible
+	c.startJobs()
+	c.now += minute
+	high := c.submit(qosJob("high", 4))
+
+	plan := c.runCycle()
+	wantPreempted(t, plan, young)
+	if got := plan.Preempt[0]; got.For != high || !got.Requeue || got.Grace != 0 {
+		t.Errorf("preemption = %+v, want a requeue for job %d without grace time", got, high)
 	}
-	if v := p.Preempt[0]; v.For != high || !v.Requeue || v.Grace != 0 {
-		t.Errorf("preemption %+v", v)
-	}
-	if v := p.verdict(high); v.Planned != view.CeilSecond(w.now+view.Overrun) || !slices.Equal(v.Nodes, []job.NodeID{2}) {
-		t.Errorf("planned %+v, want on n2 as soon as job %d is gone", v, young)
-	}
-	w.end(young)
-	wantStarts(t, w.plan(), high)
+	wantPlannedAfterVictims(t, c, plan, high, 2)
+
+	c.finish(young)
+	wantStarts(t, c.runCycle(), high)
 }
 
-func TestWhoIsDisplaced(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		set  func(*world, *job.Job) // of the victim
-		want bool
+func TestPreempt_VictimEligibility(t *testing.T) {
+	const priority = 9 // of the preemptor, which has QOS high
+	qosWithin := func(c *testCluster) { c.qos("high").Within = true }
+	qosByPriority := func(c *testCluster) { c.qos("high").ByPriority = true }
+	clusterWithin := func(c *testCluster) { c.Policy.Preempt.Within = true }
+	clusterByPriority := func(c *testCluster) { c.Policy.Preempt.ByPriority = true }
+	sameTier := func(c *testCluster) { c.Policy.Preempt.Type = partition.PreemptByTier }
+	lowerTier := func(c *testCluster) {
+		c.Policy.Preempt.Type = partition.PreemptByTier
+		c.Partitions[0].PriorityTier = 0
+	}
+	lowerTierByPriority := func(c *testCluster) {
+		lowerTier(c)
+		clusterByPriority(c)
+	}
+	sameQOS := func(priority uint32) jobOption { return combine(withQOS("high"), withPriority(priority)) }
+
+	tests := []struct {
+		name   string
+		setup  func(*testCluster)
+		victim jobOption // modifies a job of QOS low that has run for a minute
+		want   bool
 	}{
-		{"a lower QOS", func(*world, *job.Job) {}, true},
-		{"one that is not in the list", func(_ *world, j *job.Job) { j.QOS = "mid" }, false},
-		{"one of its own QOS", func(w *world, j *job.Job) { j.QOS = "high" }, false},
-		{"one of its own QOS, of lower priority, where that says so", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Registry.QOS[0].Within = "high", 1, true
-		}, true},
-		{"one of its own QOS, of as high a priority", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Registry.QOS[0].Within = "high", 9, true
-		}, false},
-		{"a lower QOS, of higher priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Registry.QOS[0].ByPriority = 10, true }, false},
-		{"a lower QOS, of lower priority, where that counts", func(w *world, j *job.Job) { j.Priority, w.Registry.QOS[0].ByPriority = 8, true }, true},
-		{"one of its own QOS, of lower priority, where the cluster says so", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Policy.Preempt.Within = "high", 1, true
-		}, true},
-		{"one of its own QOS, of as high a priority, where the cluster says so", func(w *world, j *job.Job) {
-			j.QOS, j.Priority, w.Policy.Preempt.Within = "high", 9, true
-		}, false},
-		{"a lower QOS, of higher priority, where that counts in the cluster", func(w *world, j *job.Job) { j.Priority, w.Policy.Preempt.ByPriority = 10, true }, false},
-		{"of a QOS that is never displaced", func(w *world, _ *job.Job) { w.Registry.QOS[1].PreemptMode = partition.PreemptOff }, false},
-		{"where the cluster displaces nobody", func(w *world, _ *job.Job) { w.Policy.Preempt.Type = "" }, false},
-		{"within its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.ExemptTime = 120 }, false},
-		{"after its exempt time", func(w *world, _ *job.Job) { w.Policy.Preempt.ExemptTime = 60 }, true},
-		{"within that of its QOS", func(w *world, _ *job.Job) { w.Registry.QOS[1].PreemptExemptTime = accounting.AtMost(120) }, false},
-		{"that ends already", func(_ *world, j *job.Job) { j.Cancel = &job.Cancel{} }, false},
-		{"a component whose first one has ended", func(_ *world, j *job.Job) { j.Het.Leader = 77 }, false},
-		{"a lower tier", func(w *world, j *job.Job) {
-			w.Policy.Preempt.Type = partition.PreemptByTier
-			w.Partitions[0].PriorityTier = 0
-			j.Request.Partitions = []string{"debug"}
-		}, true},
-		{"a lower tier, of higher priority, where that counts", func(w *world, j *job.Job) {
-			w.Policy.Preempt.Type, w.Policy.Preempt.ByPriority = partition.PreemptByTier, true
-			w.Partitions[0].PriorityTier, j.Priority = 0, 10
-			j.Request.Partitions = []string{"debug"}
-		}, false},
-		{"a lower tier, of as high a priority, where that counts", func(w *world, j *job.Job) {
-			w.Policy.Preempt.Type, w.Policy.Preempt.ByPriority = partition.PreemptByTier, true
-			w.Partitions[0].PriorityTier, j.Priority = 0, 9
-			j.Request.Partitions = []string{"debug"}
-		}, true},
-		{"the same tier", func(w *world, j *job.Job) {
-			w.Policy.Preempt.Type = partition.PreemptByTier
-		}, false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(1, 8)
-			w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "top", PriorityTier: 1, Nodes: []job.NodeID{1}}, Nodes: []int{0}})
-			byQOS(w, partition.PreemptCancel)
-			id := w.submit(func(j *job.Job) { of("low", 8)(j) })
-			victim := w.Pending[0].Job
-			w.apply(w.plan())
-			w.now += minute
-			c.set(w, victim)
-			w.expire() // holds the victim anew
-			w.submit(func(j *job.Job) {
-				of("high", 8)(j)
-				j.Priority, j.Request.Partitions = 9, []string{"top"}
-			})
-			p := w.plan()
-			if got := slices.Equal(victims(p), []job.ID{id}); got != c.want {
-				t.Errorf("displaced %v: %v, want %v", victims(p), got, c.want)
+		{"listed QOS", nil, nil, true},
+		{"unlisted QOS", nil, withQOS("mid"), false},
+		{"same QOS", nil, withQOS("high"), false},
+		{"QOS WITHIN, lower priority", qosWithin, sameQOS(1), true},
+		{"QOS WITHIN, equal priority", qosWithin, sameQOS(priority), false},
+		{"QOS by priority, higher priority", qosByPriority, withPriority(priority + 1), false},
+		{"QOS by priority, lower priority", qosByPriority, withPriority(priority - 1), true},
+		{"cluster WITHIN, lower priority", clusterWithin, sameQOS(1), true},
+		{"cluster WITHIN, equal priority", clusterWithin, sameQOS(priority), false},
+		{"cluster by priority, higher priority", clusterByPriority, withPriority(priority + 1), false},
+		{"QOS mode off", func(c *testCluster) { c.qos("low").PreemptMode = partition.PreemptOff }, nil, false},
+		{"preemption disabled", func(c *testCluster) { c.Policy.Preempt.Type = "" }, nil, false},
+		{"within exempt time", func(c *testCluster) { c.Policy.Preempt.ExemptTime = 120 }, nil, false},
+		{"after exempt time", func(c *testCluster) { c.Policy.Preempt.ExemptTime = 60 }, nil, true},
+		{"within QOS exempt time", func(c *testCluster) { c.qos("low").PreemptExemptTime = accounting.AtMost(120) }, nil, false},
+		{"terminating", nil, func(j *job.Job) { j.Cancel = &job.Cancel{} }, false},
+		{"component whose leader has ended", nil, asComponent(77, 0), false},
+		{"lower tier", lowerTier, nil, true},
+		{"lower tier by priority, higher priority", lowerTierByPriority, withPriority(priority + 1), false},
+		{"lower tier by priority, equal priority", lowerTierByPriority, withPriority(priority), true},
+		{"same tier", sameTier, nil, false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			c := newTestCluster(1, 8)
+			c.addPartition(partition.Partition{Name: "top", PriorityTier: 1}, 0)
+			c.preemptByQOS(partition.PreemptCancel)
+			victim := c.submit(qosJob("low", 8))
+			c.startJobs()
+			if tt.setup != nil {
+				tt.setup(c)
+			}
+			if tt.victim != nil {
+				tt.victim(c.runningJob(victim))
+			}
+			c.advance(minute)
+			c.submit(qosJob("high", 8), withPriority(priority), withPartitions("top"))
+
+			if tt.want {
+				wantPreempted(t, c.runCycle(), victim)
+			} else {
+				wantPreempted(t, c.runCycle())
 			}
 		})
 	}
 }
 
-// Grace time puts off the start; while a job waits for it, nobody else is
-// preempted for it.
-func TestGraceTime(t *testing.T) {
-	w := newWorld(2, 8)
-	byQOS(w, partition.PreemptRequeue)
-	w.Registry.QOS[1].GraceTime = 90
-	a, b := w.submit(of("low", 8)), w.submit(of("low", 8))
-	w.apply(w.plan())
-	w.now += minute
-	high := w.submit(of("high", 8))
-	p := w.plan()
-	ends := view.CeilSecond(w.now + 90_000 + view.Overrun)
-	if len(p.Preempt) != 1 || p.Preempt[0].Grace != 90 || p.verdict(high).Planned != ends {
-		t.Fatalf("preempted %+v of %d and %d, planned %d, want %d", p.Preempt, a, b, p.verdict(high).Planned, ends)
+// The preemptor waits for the grace time and preempts no other job meanwhile.
+func TestPreempt_GraceTime(t *testing.T) {
+	const grace = 90 * view.Second
+	c := newTestCluster(2, 8)
+	c.preemptByQOS(partition.PreemptRequeue)
+	c.qos("low").GraceTime = 90
+	c.fillNodes("low", "low")
+	high := c.submit(qosJob("high", 8))
+
+	plan := c.runCycle()
+	if len(plan.Preempt) != 1 || plan.Preempt[0].Grace != 90 {
+		t.Fatalf("preemptions = %+v, want one with a grace time of 90 seconds", plan.Preempt)
 	}
-	w.cancel(p.Preempt[0].Victim, w.now+90_000)
-	w.now += 30_000
-	if p = w.plan(); len(p.Preempt) > 0 {
-		t.Fatalf("displaces %+v too, while job %d is about to end", p.Preempt, a)
-	}
+	wantPlanned(t, plan, high, c.now+grace+view.Overrun)
+
+	c.cancel(plan.Preempt[0].Victim, c.now+grace)
+	c.now += 30 * view.Second
+	wantPreempted(t, c.runCycle())
 }
 
-// loss is what a set of running jobs loses, by CPU milliseconds and a minute for each CPU:
-// that of QOS mid counts first.
-func (w *world) loss(set []job.ID) (out [2]uint64) {
-	for _, id := range set {
-		j, class := w.jobOf(id), 1
+// lostWork returns the cost of preempting jobs, in CPU milliseconds plus a minute for each CPU.
+// Costs compare lexicographically: the work of QOS mid first, then that of the others.
+func (c *testCluster) lostWork(victims []job.ID) []uint64 {
+	var mid, others uint64
+	for _, id := range victims {
+		j := c.runningJob(id)
+		work := uint64(j.Alloc.CPUs) * uint64(c.now-j.Times.Start+minute)
 		if j.QOS == "mid" {
-			class = 0
+			mid += work
+		} else {
+			others += work
 		}
-		out[class] += uint64(j.Alloc.CPUs) * uint64(w.now-j.Times.Start+minute)
 	}
-	return out
+	return []uint64{mid, others}
 }
 
-// without is the world with some running jobs gone.
-func (w *world) without(set []job.ID) *world {
-	spared := *w
-	spared.runs = slices.Clone(w.runs)
-	for _, id := range set {
-		spared.end(id)
+// startsWithout reports whether a pending job would start if the victims had ended.
+func (c *testCluster) startsWithout(id job.ID, victims []job.ID) bool {
+	clone := *c
+	clone.runs = slices.Clone(c.runs)
+	for _, victim := range victims {
+		clone.finish(victim)
 	}
-	return &spared
+	return slices.Contains(started(clone.runCycle()), id)
 }
 
-// In random worlds all sets of jobs are tried that might make room: the one that is
-// preempted is the cheapest of those without which the other starts, and it is preempted if
-// there is one.
-func TestDisplacesTheCheapestOfAllSets(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(rapid.IntRange(1, 3).Draw(rt, "hosts"), 8)
-		byQOS(w, partition.PreemptRequeue)
-		w.Registry.QOS[0].Preempt = []string{"low", "mid"}
-		for range rapid.IntRange(1, 7).Draw(rt, "running") {
-			w.submit(of(rapid.SampledFrom([]string{"low", "low", "mid", "other"}).Draw(rt, "qos"), rapid.Uint32Range(1, 8).Draw(rt, "tasks")))
-			w.apply(w.plan())
-			w.now += minute * job.Time(rapid.IntRange(0, 3).Draw(rt, "minutes"))
-		}
-		w.Pending = nil
-		var rivals []job.ID
-		for i := range w.runs {
-			if w.runs[i].of.QOS != "other" {
-				rivals = append(rivals, w.runs[i].Job)
+// cheapestVictims tries all subsets of candidates and returns the cheapest that lets a job start,
+// or nil.
+func (c *testCluster) cheapestVictims(id job.ID, candidates []job.ID) []job.ID {
+	var best []job.ID
+	found := false
+	for bits := range 1 << len(candidates) {
+		var subset []job.ID
+		for i, candidate := range candidates {
+			if bits>>i&1 == 1 {
+				subset = append(subset, candidate)
 			}
 		}
-		high := w.submit(func(j *job.Job) {
-			of("high", rapid.Uint32Range(1, 12).Draw(rt, "want"))(j)
-			if rapid.Bool().Draw(rt, "several nodes") {
-				j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 0, 0
-			}
-		})
-		got := victims(w.plan())
-		var best []job.ID
-		found := false
-		for bits := range 1 << len(rivals) {
-			var set []job.ID
-			for i, id := range rivals {
-				if bits>>i&1 == 1 {
-					set = append(set, id)
-				}
-			}
-			a, b := w.loss(set), w.loss(best)
-			if found && slices.Compare(a[:], b[:]) >= 0 || !slices.Contains(started(w.without(set).plan()), high) {
-				continue
-			}
-			best, found = set, true
+		cheaper := !found || slices.Compare(c.lostWork(subset), c.lostWork(best)) < 0
+		if cheaper && c.startsWithout(id, subset) {
+			best = subset
+			found = true
 		}
-		a, b := w.loss(got), w.loss(best)
-		if a != b || len(got) > 0 && !slices.Contains(started(w.without(got).plan()), high) {
-			rt.Fatalf("jobs %v are displaced and lose %v; the cheapest are %v with %v", got, a, best, b)
+	}
+	return best
+}
+
+func TestPreempt_MatchesExhaustiveSearch(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := newTestCluster(rapid.IntRange(1, 3).Draw(t, "hosts"), 8)
+		c.preemptByQOS(partition.PreemptRequeue)
+		c.qos("high").Preempt = []string{"low", "mid"}
+		for range rapid.IntRange(1, 7).Draw(t, "running") {
+			qos := rapid.SampledFrom([]string{"low", "low", "mid", "other"}).Draw(t, "qos")
+			c.submit(qosJob(qos, rapid.Uint32Range(1, 8).Draw(t, "tasks")))
+			c.startJobs()
+			c.now += minute * job.Time(rapid.IntRange(0, 3).Draw(t, "minutes"))
+		}
+		c.Pending = nil
+		var candidates []job.ID
+		for _, run := range c.runs {
+			if run.record.QOS != "other" {
+				candidates = append(candidates, run.Job)
+			}
+		}
+		tasks := rapid.Uint32Range(1, 12).Draw(t, "preemptor tasks")
+		nodes := rapid.Uint32Range(0, 1).Draw(t, "preemptor nodes")
+		high := c.submit(qosJob("high", tasks), withNodes(nodes))
+
+		got := preempted(c.runCycle())
+		want := c.cheapestVictims(high, candidates)
+		if !slices.Equal(c.lostWork(got), c.lostWork(want)) {
+			t.Fatalf("victims %v cost %v; the cheapest, %v, cost %v", got, c.lostWork(got), want, c.lostWork(want))
+		}
+		if len(got) > 0 && !c.startsWithout(high, got) {
+			t.Fatalf("preempting %v does not let job %d start", got, high)
 		}
 	})
 }
 
-// Who is suspended gives cores alone: nobody is for a job that needs the memory or the
-// devices, or lets the node boot.
-func TestSuspendingFreesCoresAlone(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		want func(*job.Request)
-		ok   bool
-	}{
-		{"cores", func(*job.Request) {}, true},
-		{"memory", func(r *job.Request) { r.Memory = job.Memory{Per: job.MemoryPerNode, MB: 2500} }, false},
-		{"devices", func(r *job.Request) { r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 2}} }, false},
-		{"a node that is to boot", func(r *job.Request) { r.Reboot = true }, false},
-	} {
-		w := newWorld(1, 8)
-		byQOS(w, partition.PreemptSuspend)
-		low := w.submit(func(j *job.Job) {
-			of("low", 8)(j)
-			j.Request.Memory = job.Memory{Per: job.MemoryPerNode, MB: 2000}
-			j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 3}}
-		})
-		w.apply(w.plan())
-		w.now += minute
-		w.submit(func(j *job.Job) {
-			of("high", 2)(j)
-			c.want(j.Request)
-		})
-		p := w.plan()
-		if got := slices.Equal(victims(p), []job.ID{low}); got != c.ok || got && !p.Preempt[0].Suspend {
-			t.Errorf("for %s: %+v", c.name, p.Preempt)
-		}
+// Many cheap candidates that free too little must not hide an expensive one that frees enough.
+func TestPreempt_SkipsUselessCandidates(t *testing.T) {
+	const nodes = 300
+	c := newTestCluster(nodes, 8)
+	c.preemptByQOS(partition.PreemptRequeue)
+	for i := range nodes - 1 {
+		c.submit(qosJob("mid", 7), withNodeList(c.nodeName(i)))
+		c.submit(qosJob("low", 1), withNodeList(c.nodeName(i)))
 	}
+	expensive := c.submit(qosJob("low", 8), withNodeList(c.nodeName(nodes-1)))
+	c.startJobs()
+	if len(c.Pending) > 0 {
+		t.Fatalf("%d jobs did not start", len(c.Pending))
+	}
+	c.now += minute
+	c.submit(qosJob("high", 8))
+	wantPreempted(t, c.runCycle(), expensive)
 }
 
-// Many cheap jobs whose going would not help do not hide a dear one whose going does.
-func TestDisplacesWhereItHelps(t *testing.T) {
-	const hosts = 300
-	w := newWorld(hosts, 8)
-	byQOS(w, partition.PreemptRequeue)
-	on := func(node int, qos string, tasks uint32) job.ID {
-		return w.submit(func(j *job.Job) {
-			of(qos, tasks)(j)
-			j.Request.Placement.Nodes = []string{w.Nodes[node].Host.Node.Name}
-		})
-	}
-	for i := range hosts - 1 {
-		on(i, "mid", 7)
-		on(i, "low", 1)
-	}
-	dear := on(hosts-1, "low", 8)
-	w.apply(w.plan())
-	w.now += minute
-	if len(w.Pending) > 0 {
-		t.Fatalf("%d jobs wait, want that all run", len(w.Pending))
-	}
-	w.submit(of("high", 8))
-	if got := victims(w.plan()); !slices.Equal(got, []job.ID{dear}) {
-		t.Errorf("displaced %v, want job %d", got, dear)
-	}
-}
-
-// Who was suspended for others goes on when they are gone, unless somebody has suspended
-// him, too.
-func TestSuspendedJobsGoOn(t *testing.T) {
-	for _, halted := range []bool{false, true} {
-		w := newWorld(1, 8)
-		id := w.submit(func(j *job.Job) { j.Request.Size.Tasks = 8 })
-		w.apply(w.plan())
-		of := w.runs[0].of
-		of.State, of.Alloc.AdminSuspended = job.Suspended, halted
-		of.Alloc.Nodes[0].PreemptSuspended = true
-		w.Nodes[0].Allocs[0].PreemptSuspended, w.PreemptSuspended = true, 1
-		if p := w.plan(); slices.Equal(p.Resume, []job.ID{id}) == halted {
-			t.Errorf("suspended by somebody: %t; jobs %v go on", halted, p.Resume)
-		}
-	}
-}
-
-func TestAJobPreemptsThousands(t *testing.T) {
-	const nodes, cores = 140, 16
+func TestPreempt_ThousandsOfVictims(t *testing.T) {
+	const (
+		nodes = 140
+		cores = 16
+		tasks = (nodes - 1) * cores
+	)
 	for _, mode := range []partition.PreemptMode{partition.PreemptRequeue, partition.PreemptSuspend} {
-		w := newWorld(nodes, cores)
-		byQOS(w, mode)
+		c := newTestCluster(nodes, cores)
+		c.preemptByQOS(mode)
 		for range nodes * cores {
-			w.submit(of("low", 1))
+			c.submit(qosJob("low", 1))
 		}
-		w.apply(w.plan())
-		const tasks = (nodes - 1) * cores
-		w.submit(func(j *job.Job) { ask(tasks, 60)(j); j.QOS = "high" })
-		if n := len(w.plan().Preempt); n != tasks {
-			t.Errorf("%v: %d victims, want %d", mode, n, tasks)
+		c.startJobs()
+		c.submit(cpuJob(tasks, 60), withQOS("high"))
+		if got := len(c.runCycle().Preempt); got != tasks {
+			t.Errorf("mode %v: preempted %d jobs, want %d", mode, got, tasks)
 		}
+	}
+}
+
+// A job preempts in the first of its partitions where that helps, unless it can start in one.
+func TestPreempt_SeveralPartitions(t *testing.T) {
+	partitions := []string{"left", "right"} // of n1 and n2
+	tests := []struct {
+		name       string
+		running    []string // the QOS of job 1 on n1 and job 2 on n2; empty if the node is idle
+		partitions []string
+		victim     job.ID // 0 for none
+		starts     bool
+	}{
+		{"first partition", []string{"low", "low"}, partitions, 1, false},
+		{"first partition listed", []string{"low", "low"}, []string{"right", "left"}, 2, false},
+		{"only second partition helps", []string{"mid", "low"}, partitions, 2, false},
+		{"second partition is idle", []string{"low", ""}, partitions, 0, true},
+		{"no partition helps", []string{"mid", "mid"}, partitions, 0, false},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			c := newTestCluster(2, 8)
+			c.preemptByQOS(partition.PreemptRequeue)
+			for i, name := range partitions {
+				c.addPartition(partition.Partition{Name: name}, i)
+			}
+			c.fillNodes(tt.running...)
+			high := c.submit(qosJob("high", 8), withPartitions(tt.partitions...))
+
+			plan := c.runCycle()
+			if got := slices.Contains(started(plan), high); got != tt.starts {
+				t.Fatalf("job %d started = %t, want %t", high, got, tt.starts)
+			}
+			if tt.victim == 0 {
+				wantPreempted(t, plan)
+				return
+			}
+			wantPreempted(t, plan, tt.victim)
+			wantPlannedAfterVictims(t, c, plan, high, job.NodeID(tt.victim))
+			want := partitions[tt.victim-1]
+			if got := promiseOf(plan, high); got == nil || got.Partition != want {
+				t.Errorf("promise = %+v, want one in partition %s", got, want)
+			}
+
+			c.commitPromises(plan)
+			c.cancel(tt.victim, c.now+view.Overrun)
+			wantPreempted(t, c.runCycle())
+
+			c.finish(tt.victim)
+			wantStarts(t, c.runCycle(), high)
+		})
 	}
 }

@@ -1,267 +1,220 @@
 package sched
 
 import (
-	"fmt"
+	"cmp"
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
 
-	"muster/gres"
-	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/sched/internal/schedtest"
 	"muster/sched/view"
 )
 
-// anyJob draws a request of the kinds that the planner treats differently.
-func anyJob(t *rapid.T) func(*job.Job) {
-	tasks := rapid.Uint32Range(0, 12).Draw(t, "tasks")
-	nodes := rapid.Uint32Range(0, 5).Draw(t, "nodes")
-	limit := job.Minutes(rapid.Uint32Range(1, 60).Draw(t, "limit"))
-	gpus := rapid.Uint64Range(0, 5).Draw(t, "gpus")
-	mem := rapid.Uint64Range(0, 3000).Draw(t, "mem")
-	kind := rapid.IntRange(0, 9).Draw(t, "kind")
-	return func(j *job.Job) {
-		r := j.Request
-		r.Size = job.Size{Tasks: tasks, MinNodes: nodes, MaxNodes: nodes}
-		r.Timing.Limit = limit
-		if mem > 0 {
-			r.Memory = job.Memory{Per: job.MemoryPerNode, MB: mem}
-		}
-		if gpus > 0 {
-			r.GRES.PerNode = gres.Spec{{Name: "gpu", Count: gpus}}
-		}
-		switch kind {
-		case 0:
-			r.Placement.Sharing = job.Exclusive
-		case 1:
-			r.Licenses = "foo:2"
-		case 2:
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 3}
-		case 3:
-			// Fewer than nodes are refused at submit (api/slurm, checkNodesOfJob).
-			r.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: max(gpus+1, uint64(nodes))}}}
-		case 4:
-			r.Placement.Nodes = []string{"n2"}
-		case 5:
-			r.Placement.Contiguous = true
-		case 6:
-			r.Timing.MinLimit = 1
-		case 7:
-			r.Partitions = []string{"debug", "short"}
-		case 8:
-			r.Partitions = []string{"short", "debug"}
-			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 4}
-		}
-	}
-}
-
-func anyWorld(t *rapid.T) *world {
-	w := newWorld(rapid.IntRange(1, 5).Draw(t, "hosts"), 8)
-	w.grid = rapid.SampledFrom([]int{0, 1}).Draw(t, "grid")
-	w.Partitions = append(w.Partitions, view.Partition{Partition: &partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10,
-		Nodes: []job.NodeID{1}}, Nodes: []int{0}})
-	if rapid.Bool().Draw(t, "reserved") {
-		start := w.now + job.Time(rapid.IntRange(0, 30).Draw(t, "begin"))*minute
-		w.Reservations = []*partition.Reservation{{Name: "r", Start: start, End: start + 20*minute, Nodes: []job.NodeID{1}, Users: []string{"root"}}}
-	}
-	return w
-}
-
-// In a run of cycles nothing is promised twice, each waiting record has a start
-// or a verdict with a reason, and the same view gives the same plan.
-func TestPlanKeepsItsPromises(t *testing.T) {
+// Over successive cycles, equal views give equal plans, every job starts or has a pending reason,
+// and no resource is allocated twice.
+func TestSchedule_Invariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := anyWorld(t)
+		c := drawCluster(t)
 		for range rapid.IntRange(1, 4).Draw(t, "cycles") {
 			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
-				w.submit(anyJob(t))
+				c.submit(schedtest.DrawJob(t))
 			}
-			p := w.plan()
-			if again := w.plan(); !reflect.DeepEqual(p, again) {
-				t.Fatal("the same view gave two plans")
+			plan := c.runCycle()
+			if again := c.runCycle(); !reflect.DeepEqual(plan, again) {
+				t.Fatalf("one view gave two plans:\n%+v\n%+v", plan, again)
 			}
-			everyJobIsAnswered(t, w, p)
-			w.apply(p)
-			nothingTwice(t, w)
-			w.now += job.Time(rapid.IntRange(1, 30).Draw(t, "minutes")) * minute
-			w.expire()
+			checkStartedOrDiagnosed(t, c, plan)
+			c.apply(plan)
+			checkNotOverallocated(t, c)
+			c.advance(job.Time(rapid.IntRange(1, 30).Draw(t, "minutes")) * minute)
 		}
 	})
 }
 
-// A silent plan decides the same.
-func TestSilentPlansDecideTheSame(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		w := anyWorld(t)
-		w.Policy.Order = rapid.SampledFrom([]string{partition.OrderSlurm, partition.OrderBalanced}).Draw(t, "order")
-		for range rapid.IntRange(1, 4).Draw(t, "cycles") {
-			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
-				w.submit(anyJob(t))
-			}
-			p, silent := w.plan(), w.schedule(w.now, Budget{GridNodes: w.grid, SkipReasons: true})
-			if !reflect.DeepEqual(p.Starts, silent.Starts) || !reflect.DeepEqual(p.Promises, silent.Promises) {
-				t.Fatalf("starts %v, silent %v; promises %v, silent %v", p.Starts, silent.Starts, p.Promises, silent.Promises)
-			}
-			w.apply(p)
-			w.keep(p)
-			if rapid.Bool().Draw(t, "ahead") {
-				w.ahead(anyJob(t)) // promises may be broken
-			}
-			w.now += minute
-			w.expire()
+func checkStartedOrDiagnosed(t *rapid.T, c *testCluster, plan *Plan) {
+	t.Helper()
+	startedTasks := map[job.ID][]uint32{}
+	for _, s := range plan.Starts {
+		if slices.Contains(startedTasks[s.Job], s.Task) {
+			t.Fatalf("task %d of job %d started twice", s.Task, s.Job)
 		}
-	})
-}
-
-func everyJobIsAnswered(t *rapid.T, w *world, p *Plan) {
-	starts, tasks := map[job.ID]bool{}, map[[2]uint32]bool{}
-	for _, s := range p.Starts {
-		if task := [2]uint32{uint32(s.Job), s.Task}; tasks[task] {
-			t.Fatalf("task %d of job %d starts twice", s.Task, s.Job)
-		} else {
-			tasks[task] = true
-		}
-		starts[s.Job] = true
+		startedTasks[s.Job] = append(startedTasks[s.Job], s.Task)
 	}
-	for _, x := range w.Pending {
-		v := p.verdict(x.Job.ID)
-		if v == nil && !starts[x.Job.ID] {
-			t.Fatalf("job %d has neither a start nor a verdict", x.Job.ID)
+	for _, p := range c.Pending {
+		id := p.Job.ID
+		d := plan.diagnosisOf(id)
+		if d == nil {
+			if len(startedTasks[id]) == 0 {
+				t.Fatalf("job %d has neither a start nor a diagnosis", id)
+			}
+			continue
 		}
-		if v != nil && (len(v.Reasons) == 0 || v.Reasons[0].Reason == job.ReasonNone) {
-			t.Fatalf("job %d waits for no reason: %+v", x.Job.ID, v)
+		if len(d.Reasons) == 0 || d.Reasons[0].Reason == job.ReasonNone {
+			t.Fatalf("job %d has no pending reason: %+v", id, d)
 		}
-		if v != nil && v.Planned != 0 && v.Planned <= w.now {
-			t.Fatalf("job %d is planned at %d, which is not after now %d", x.Job.ID, v.Planned, w.now)
+		if d.Planned != 0 && d.Planned <= c.now {
+			t.Fatalf("job %d is planned at %d, want after %d", id, d.Planned, c.now)
 		}
 	}
 }
 
-// nothingTwice checks that what jobs hold is what there is, at most.
-func nothingTwice(t *rapid.T, w *world) {
-	for i := range w.Nodes {
-		n := &w.Nodes[i]
-		var sum placement.Resources
-		gpus := int64(0)
-		for _, h := range n.Allocs {
-			sum.Cores += h.Resources.Cores
-			sum.MemoryMB += h.Resources.MemoryMB
-			gpus += h.Resources.Devices[0]
+// checkNotOverallocated checks that the running jobs fit the cluster and share no core or GPU.
+func checkNotOverallocated(t *rapid.T, c *testCluster) {
+	t.Helper()
+	for i, n := range c.Nodes {
+		var used placement.Resources
+		var gpus int64
+		for _, a := range n.Allocs {
+			used.Cores += a.Resources.Cores
+			used.MemoryMB += a.Resources.MemoryMB
+			gpus += a.Resources.Devices[0]
 		}
-		all := n.Host.Total()
-		if sum.Cores > all.Cores || sum.MemoryMB > all.MemoryMB || gpus > all.Devices[0] {
-			t.Fatalf("node %s: %+v and %d GPUs are held of %+v", n.Host.Node.Name, sum, gpus, all)
+		total := n.Host.Total()
+		if used.Cores > total.Cores || used.MemoryMB > total.MemoryMB || gpus > total.Devices[0] {
+			t.Fatalf("node %s: %+v and %d GPUs are allocated of %+v", c.nodeName(i), used, gpus, total)
 		}
-		if n.BusyCores.Len() != sum.Cores {
-			t.Fatalf("node %s: %d cores are counted as held, %d are named: one was given twice", n.Host.Node.Name, sum.Cores, n.BusyCores.Len())
+		if n.BusyCores.Len() != used.Cores {
+			t.Fatalf("node %s: %d allocated cores have the indexes %v", c.nodeName(i), used.Cores, n.BusyCores)
 		}
 		if len(n.BusyDevices) > 0 && int64(n.BusyDevices[0].Len()) != gpus {
-			t.Fatalf("node %s: %d GPUs are counted as held, %d are named", n.Host.Node.Name, gpus, n.BusyDevices[0].Len())
+			t.Fatalf("node %s: %d allocated GPUs have the indexes %v", c.nodeName(i), gpus, n.BusyDevices[0])
 		}
 	}
-	used := map[string]uint32{}
-	for _, h := range w.LicenseAllocs {
-		for _, l := range h.Licenses {
-			used[l.Name] += l.Count
+	licenses := map[string]uint32{}
+	for _, a := range c.LicenseAllocs {
+		for _, l := range a.Licenses {
+			licenses[l.Name] += l.Count
 		}
 	}
-	if used["foo"] > 4 || used["bar"] > 2 {
-		t.Fatalf("licences %v are held", used)
+	for _, l := range c.Licenses {
+		if licenses[l.Name] > l.Total {
+			t.Fatalf("license %s: %d are allocated of %d", l.Name, licenses[l.Name], l.Total)
+		}
 	}
 }
 
-// A job that joins at the end of the queue moves no planned start of the jobs
-// before it, and stops none of their starts.
-func TestJobsBehindDelayNobody(t *testing.T) {
+func TestSchedule_SkipReasonsKeepsDecisions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := anyWorld(t)
+		c := drawCluster(t)
+		c.Policy.Order = rapid.SampledFrom([]string{partition.OrderSlurm, partition.OrderBalanced}).Draw(t, "order")
+		for range rapid.IntRange(1, 4).Draw(t, "cycles") {
+			for range rapid.IntRange(0, 8).Draw(t, "jobs") {
+				c.submit(schedtest.DrawJob(t))
+			}
+			want := c.runCycle()
+			got := c.runCycleWith(Budget{GridNodes: c.grid, SkipReasons: true})
+			if !reflect.DeepEqual(got.Starts, want.Starts) {
+				t.Fatalf("starts with SkipReasons = %v\nwithout = %v", got.Starts, want.Starts)
+			}
+			if !reflect.DeepEqual(got.Promises, want.Promises) {
+				t.Fatalf("promises with SkipReasons = %v\nwithout = %v", got.Promises, want.Promises)
+			}
+			c.apply(want)
+			c.commitPromises(want)
+			if rapid.Bool().Draw(t, "ahead") {
+				c.submitFirst(schedtest.DrawJob(t)) // may break promises
+			}
+			c.advance(minute)
+		}
+	})
+}
+
+func TestBackfill_JobsBehindDoNotMovePlannedStarts(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := drawCluster(t)
 		for range rapid.IntRange(1, 12).Draw(t, "jobs") {
-			w.submit(anyJob(t))
+			c.submit(schedtest.DrawJob(t))
 		}
-		w.apply(w.plan())
-		before := w.plan()
+		c.startJobs()
+		before := c.runCycle()
 		for range rapid.IntRange(1, 6).Draw(t, "behind") {
-			w.submit(func(j *job.Job) { anyJob(t)(j); j.Request.Partitions = []string{"debug"} })
+			c.submit(schedtest.DrawJob(t), withPartitions("debug"))
 		}
-		after := w.plan()
-		for _, v := range before.Diagnoses {
-			if now := after.verdict(v.Job); now == nil || now.Planned != v.Planned {
-				t.Fatalf("job %d was planned at %d, now %v", v.Job, v.Planned, now)
+
+		after := c.runCycle()
+		for _, want := range before.Diagnoses {
+			if got := after.diagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
+				t.Fatalf("job %d was planned at %d; its diagnosis is now %+v", want.Job, want.Planned, got)
 			}
 		}
 	})
 }
 
-// What waits with a planned start does start then, when all jobs run to their limits and
-// nobody else comes. Each plan knows what the one before promised: by itself it could choose
-// other nodes for a job, since which ones it prefers goes by who else is there.
-func TestPlannedStartsAreKept(t *testing.T) {
+// If all jobs run to their limits and no job arrives, each job starts by its planned time. This
+// needs the promises: without them a cycle may prefer other nodes as the allocations change.
+func TestBackfill_JobsStartAsPlanned(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := newWorld(rapid.IntRange(1, 4).Draw(t, "hosts"), 8)
+		c := newTestCluster(rapid.IntRange(1, 4).Draw(t, "hosts"), 8)
+		fixedLimit := func(j *job.Job) { j.Request.Timing.MinLimit = 0 }
 		for range rapid.IntRange(1, 14).Draw(t, "jobs") {
-			w.submit(func(j *job.Job) {
-				anyJob(t)(j)
-				j.Array, j.Request.Partitions = job.Array{Task: job.NoTask}, []string{"debug"}
-				j.Request.Timing.MinLimit = 0
-			})
+			c.submit(schedtest.DrawJob(t), withoutArray, withPartitions("debug"), fixedLimit)
 		}
-		w.apply(w.plan())
-		promised := map[job.ID]job.Time{}
-		first := w.plan()
-		w.keep(first)
-		for _, v := range first.Diagnoses {
-			if v.Planned != 0 {
-				promised[v.Job] = v.Planned
+		c.startJobs()
+		first := c.runCycle()
+		c.commitPromises(first)
+		planned := map[job.ID]job.Time{}
+		for _, d := range first.Diagnoses {
+			if d.Planned != 0 {
+				planned[d.Job] = d.Planned
 			}
 		}
-		for len(promised) > 0 {
-			next := view.Never
-			for _, at := range promised {
-				next = min(next, at)
+
+		for len(planned) > 0 {
+			c.now = slices.Min(slices.Collect(maps.Values(planned)))
+			c.expire()
+			plan := c.runCycle()
+			for _, s := range plan.Starts {
+				delete(planned, s.Job)
 			}
-			w.now = next
-			w.expire()
-			p := w.plan()
-			for _, s := range p.Starts {
-				delete(promised, s.Job)
-			}
-			for id, at := range promised {
-				if at <= w.now {
-					t.Fatalf("job %d was promised %d and does not start at %d: %+v", id, at, w.now, p.verdict(id))
+			for id, start := range planned {
+				if start <= c.now {
+					t.Fatalf("job %d did not start at its planned time %d: %+v", id, start, plan.diagnosisOf(id))
 				}
 			}
-			w.keep(p)
-			w.apply(p)
+			c.commitPromises(plan)
+			c.apply(plan)
 		}
 	})
 }
 
-func BenchmarkPlan(b *testing.B) {
-	for _, c := range []struct{ nodes, cores, jobs, shapes int }{{4, 8, 2000, 1}, {4, 8, 10000, 1}, {100, 32, 10000, 50}, {100, 32, 10000, 2000}} {
-		b.Run(fmt.Sprintf("nodes=%d/jobs=%d/shapes=%d", c.nodes, c.jobs, c.shapes), func(b *testing.B) {
-			w := newWorld(c.nodes, c.cores)
-			classes := map[string]*view.Class{}
-			for i := range c.nodes*c.cores + c.jobs {
-				r := &job.Request{Partitions: []string{"debug"}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1}}
-				r.Size.Tasks = 1 + uint32(i%c.shapes%8)
-				r.Timing.Limit = 10 + job.Minutes(i%c.shapes)
-				k := view.ClassKey(r)
-				if classes[k] == nil {
-					classes[k] = view.NewClass(r)
-				}
-				j := &job.Job{ID: job.ID(i + 1), State: job.Pending, Priority: 1, Times: job.Times{Eligible: 1}, Request: r, Array: job.Array{Task: job.NoTask}}
-				w.Pending = append(w.Pending, view.PendingJob{Job: j, Class: classes[k]})
-			}
-			for p := w.plan(); len(p.Starts) > 0; p = w.plan() {
-				w.apply(p)
-			}
-			b.ReportAllocs()
-			for b.Loop() {
-				w.schedule(w.now, Budget{Steps: 200000})
-			}
-		})
+// reprioritize replaces the priorities of the pending jobs and sorts the queue by them.
+func (c *testCluster) reprioritize(next func(old uint32) uint32) {
+	for i := range c.Pending {
+		j := *c.Pending[i].Job
+		j.Priority = next(j.Priority)
+		c.Pending[i].Job = &j
 	}
+	slices.SortFunc(c.Pending, func(a, b view.PendingJob) int {
+		return cmp.Or(cmp.Compare(b.Job.Priority, a.Job.Priority), cmp.Compare(a.Job.ID, b.Job.ID))
+	})
+}
+
+// New priorities never delay the job that they put first, and delay no job if the order is unchanged.
+func TestBackfill_PrioritiesDelayOnlyOvertakenJobs(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := drawCluster(t)
+		c.Partitions[1].PriorityTier = c.Partitions[0].PriorityTier
+		for range rapid.IntRange(2, 12).Draw(t, "jobs") {
+			c.submit(schedtest.DrawJob(t), withoutArray)
+		}
+		c.settle()
+		c.reprioritize(func(uint32) uint32 { return rapid.Uint32Range(1, 5).Draw(t, "priority") })
+		if len(c.Pending) > 0 && len(c.Pending[0].Job.Request.Partitions) == 1 {
+			if d := delayOf(c.runCycle(), c.Pending[0].Job.ID); d != nil {
+				t.Fatalf("the first job was delayed: %+v", d)
+			}
+		}
+
+		c.settle()
+		c.reprioritize(func(old uint32) uint32 { return old + 100 })
+		if delays := c.runCycle().Delays; len(delays) > 0 {
+			t.Fatalf("jobs were delayed although the order is unchanged: %+v", delays)
+		}
+	})
 }

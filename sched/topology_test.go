@@ -2,244 +2,217 @@ package sched
 
 import (
 	"fmt"
-	"slices"
+	"strings"
 	"testing"
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/internal/schedtest"
+	"muster/sched/view"
 )
 
-// inBlocks puts the nodes of a world into leaves of so many, two below each switch.
-func inBlocks(w *world, size int, block bool) {
-	t := &partition.Topology{Name: "net", Block: block}
-	for i := range w.Nodes {
-		if i%size == 0 {
-			t.Leaves = append(t.Leaves, partition.Leaf{Name: fmt.Sprintf("s%d", i/size), Ancestors: []string{fmt.Sprintf("up%d", i/size/2), "top"}})
-		}
-		l := &t.Leaves[len(t.Leaves)-1]
-		l.Nodes = append(l.Nodes, w.Nodes[i].Host.Node.Name)
-	}
-	if block {
-		for i := range t.Leaves {
-			t.Leaves[i].Ancestors = nil
-		}
-	}
-	w.Topologies = []*partition.Topology{t}
-	w.Partitions[0].Topology = "net"
+func withSegment(nodes uint32) jobOption {
+	return func(j *job.Job) { j.Request.Placement.Segment = nodes }
 }
 
-// whole is a job of so many whole nodes.
-func whole(nodes uint32, limit job.Minutes) func(*job.Job) {
+// withSwitches is --switches=count@waitSeconds.
+func withSwitches(count, waitSeconds uint32) jobOption {
 	return func(j *job.Job) {
-		j.Request.Size.MinNodes, j.Request.Size.MaxNodes = nodes, nodes
-		j.Request.Placement.Sharing = job.Exclusive
-		j.Request.Timing.Limit = limit
+		j.Request.Placement.Switches = count
+		j.Request.Placement.SwitchWait = waitSeconds
 	}
 }
 
-// busy holds some nodes for an hour.
-func (w *world) busy(names ...string) {
-	for _, n := range names {
-		w.submit(func(j *job.Job) { whole(1, 60)(j); j.Request.Placement.Nodes = []string{n} })
-	}
-	w.apply(w.plan())
-	w.Pending = nil
+func eligibleAt(t job.Time) jobOption {
+	return func(j *job.Job) { j.Times.Eligible = t }
 }
 
-func TestPlacesNearEachOther(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		busy  []string
-		block bool
-		set   func(*job.Job)
-		want  []string // nil: it waits
+// topologyCase is a job on 16 nodes in leaves of 4. The node lists are separated by spaces.
+type topologyCase struct {
+	name string
+	busy string
+	job  jobOption
+	want string // empty if the job is pending with a planned start
+}
+
+func runTopologyCases(t *testing.T, setTopology func(*view.View), tests []topologyCase) {
+	for _, tt := range tests {
+		withAndWithoutGrid(t, tt.name, func(t *testing.T, grid int) {
+			c := newTestCluster(16, 4)
+			c.grid = grid
+			setTopology(&c.View)
+			c.occupy(strings.Fields(tt.busy)...)
+			id := c.submit(eligibleAt(c.now), tt.job)
+
+			plan := c.runCycle()
+			wantNodes(t, plan, id, strings.Fields(tt.want)...)
+			if tt.want == "" {
+				wantAnyPlanned(t, plan, id)
+			}
+		})
+	}
+}
+
+func TestTopology_Tree(t *testing.T) {
+	runTopologyCases(t, func(v *view.View) { schedtest.SetTree(v, 4) }, []topologyCase{
+		{"best-fitting leaf", "n1 n5 n6", exclusiveJob(2, 10), "n7 n8"},
+		{"one upper switch", "n1 n2 n5 n6", exclusiveJob(5, 10), "n9 n10 n11 n12 n13"},
+		{"fewest leaves", "n2 n3 n9 n10 n11", exclusiveJob(6, 10), "n1 n4 n5 n6 n7 n8"},
+		{"waits for switches", "n1 n5 n9 n13", combine(exclusiveJob(4, 10), withSwitches(1, 0)), ""},
+		{"wait for switches over", "n1 n5 n9 n13", combine(exclusiveJob(4, 10), withSwitches(1, 60), eligibleAt(1)), "n2 n3 n4 n6"},
+		{"leaf of required node", "", combine(exclusiveJob(2, 10), withNodeList("n6")), "n5 n6"},
+	})
+}
+
+func TestTopology_Segments(t *testing.T) {
+	runTopologyCases(t, func(v *view.View) { schedtest.SetBlocks(v, 4) }, []topologyCase{
+		{"one block", "n1 n5 n9", combine(exclusiveJob(4, 10), withSegment(2)), "n13 n14 n15 n16"},
+		{"whole segments", "n1 n5 n9 n13", combine(exclusiveJob(6, 10), withSegment(2)), "n2 n3 n6 n7 n10 n11"},
+		{"no partial segments", "n1 n5 n9 n13", combine(exclusiveJob(4, 10), withSegment(4)), ""},
+	})
+}
+
+// A job waits for the smallest group of blocks that is large enough for it.
+func TestTopology_EnforcedBlockSizes(t *testing.T) {
+	runTopologyCases(t, func(v *view.View) { schedtest.SetBlocks(v, 4, 4, 8) }, []topologyCase{
+		{"one block", "n1 n5 n6", exclusiveJob(3, 10), "n2 n3 n4"},
+		{"no partial blocks", "n1 n5 n9 n13", exclusiveJob(4, 10), ""},
+		{"two blocks of a group", "n1 n5", exclusiveJob(6, 10), "n2 n3 n4 n6 n7 n8"},
+		{"no blocks of different groups", "n1 n13", exclusiveJob(8, 10), ""},
+		{"tasks in one block", "n1 n5 n6", cpuJob(11, 10), "n2 n3 n4"},
+		{"tasks in a group", "", cpuJob(20, 10), "n1 n2 n3 n4 n5"},
+		{"block of required node", "n5", combine(exclusiveJob(2, 10), withNodeList("n6")), "n6 n7"},
+		{"one group per segment", "", combine(exclusiveJob(12, 10), withSegment(6)), "n1 n2 n3 n4 n5 n6 n9 n10 n11 n12 n13 n14"},
+		{"single node", "n1", exclusiveJob(1, 10), "n2"},
+	})
+}
+
+func TestTopology_BlockSizesDoNotApplyToContiguousJobs(t *testing.T) {
+	withAndWithoutGrid(t, "across two blocks", func(t *testing.T, grid int) {
+		c := newTestCluster(8, 4)
+		c.grid = grid
+		schedtest.SetBlocks(&c.View, 4, 4, 8)
+		c.occupy("n1", "n2", "n7", "n8")
+		id := c.submit(exclusiveJob(4, 10), withContiguous)
+		wantStarts(t, c.runCycle(), id)
+	})
+}
+
+func TestTopology_BlocksTooSmall(t *testing.T) {
+	c := newTestCluster(16, 4)
+	schedtest.SetBlocks(&c.View, 4, 8, 16)
+	id := c.submit(exclusiveJob(6, 10))
+	wantReason(t, c.runCycle(), id, job.ReasonPartitionConfig)
+}
+
+func TestTopology_SegmentWithoutBlocks(t *testing.T) {
+	c := newTestCluster(4, 4)
+	id := c.submit(exclusiveJob(2, 10), withSegment(2))
+	wantStarts(t, c.runCycle(), id)
+}
+
+// An allocation lists its nodes in topology order rather than configuration order.
+func TestTopology_OrdersNodes(t *testing.T) {
+	c := newTestCluster(4, 4)
+	c.Topologies = []*partition.Topology{{Name: "net", Leaves: []partition.Leaf{
+		{Name: "a", Nodes: []string{"n1", "n3"}},
+		{Name: "b", Nodes: []string{"n2", "n4"}},
+	}}}
+	c.Partitions[0].Topology = "net"
+	id := c.submit(exclusiveJob(4, 10))
+	wantNodes(t, c.runCycle(), id, "n1", "n3", "n2", "n4")
+}
+
+// A job with --exclusive=topo starts only in empty leaves and keeps other jobs out of them.
+func TestTopology_Exclusive(t *testing.T) {
+	c := newTestCluster(12, 2)
+	schedtest.SetBlocks(&c.View, 4)
+	c.occupy("n2")
+	first := c.submit(exclusiveJob(2, 30), withSharing(job.ExclusiveTopo))
+	needsTwoLeaves := c.submit(exclusiveJob(5, 30), withSharing(job.ExclusiveTopo))
+	tooWide := c.submit(exclusiveJob(8, 5))
+	rest := c.submit(exclusiveJob(7, 5))
+
+	plan := c.runCycle()
+	wantStarts(t, plan, first, rest)
+	wantNodes(t, plan, first, "n5", "n6")
+	wantPending(t, plan, needsTwoLeaves)
+	wantPending(t, plan, tooWide)
+
+	c.apply(plan)
+	c.Pending = nil
+	c.submit(exclusiveJob(1, 5))
+	wantStarts(t, c.runCycle())
+}
+
+// A CPU job prefers a low weight and nodes without GPUs over the best-fitting leaf, which is n[5-8].
+func TestTopology_YieldsToNodePreferences(t *testing.T) {
+	tests := []struct {
+		name   string
+		update func(leaf int, n *partition.Node)
+		want   []string
 	}{
-		{"in the leaf that it fills best", []string{"n1", "n5", "n6"}, false, whole(2, 10), []string{"n7", "n8"}},
-		{"below one switch", []string{"n1", "n2", "n5", "n6"}, false, whole(5, 10), []string{"n9", "n10", "n11", "n12", "n13"}},
-		{"in the fewest leaves", []string{"n2", "n3", "n9", "n10", "n11"}, false, whole(6, 10), []string{"n1", "n4", "n5", "n6", "n7", "n8"}},
-		{"in segments", []string{"n1", "n5", "n9"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Segment = 2 }, []string{"n13", "n14", "n15", "n16"}},
-		{"in whole segments only", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(6, 10)(j); j.Request.Placement.Segment = 2 }, []string{"n2", "n3", "n6", "n7", "n10", "n11"}},
-		{"not in parts of segments", []string{"n1", "n5", "n9", "n13"}, true, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Segment = 4 }, nil},
-		{"not on more switches than wanted", []string{"n1", "n5", "n9", "n13"}, false, func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Switches = 1 }, nil},
-		{"on more after the wait", []string{"n1", "n5", "n9", "n13"}, false, func(j *job.Job) {
-			whole(4, 10)(j)
-			j.Request.Placement.Switches, j.Request.Placement.SwitchWait = 1, 60
-			j.Times.Eligible = 1
-		}, []string{"n2", "n3", "n4", "n6"}},
-		{"with the nodes that it names", nil, false, func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Nodes = []string{"n6"} }, []string{"n5", "n6"}},
-	} {
-		for _, grid := range []int{0, 1} {
-			t.Run(fmt.Sprint(c.name, grid), func(t *testing.T) {
-				w := newWorld(16, 4)
-				w.grid = grid
-				w.now = 1_000_000_000
-				inBlocks(w, 4, c.block)
-				w.busy(c.busy...)
-				id := w.submit(func(j *job.Job) { j.Times.Eligible = w.now; c.set(j) })
-				p := w.plan()
-				if got := nodesOf(p, id); !slices.Equal(got, c.want) {
-					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Diagnoses)
-				}
-				if v := p.verdict(id); c.want == nil && v.Planned == 0 {
-					t.Errorf("it has no planned start: %+v", v)
-				}
-			})
-		}
-	}
-}
-
-// Where block sizes are enforced, a job lies within the smallest group of blocks that has room
-// for it, and waits for that.
-func TestEnforcedBlockSizes(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		busy []string
-		set  func(*job.Job)
-		want []string // nil: it waits
-	}{
-		{"in one block", []string{"n1", "n5", "n6"}, whole(3, 10), []string{"n2", "n3", "n4"}},
-		{"not in parts of several", []string{"n1", "n5", "n9", "n13"}, whole(4, 10), nil},
-		{"in two blocks of a group", []string{"n1", "n5"}, whole(6, 10), []string{"n2", "n3", "n4", "n6", "n7", "n8"}},
-		{"not in two of different groups", []string{"n1", "n13"}, whole(8, 10), nil},
-		{"tasks in one block", []string{"n1", "n5", "n6"}, ask(11, 10), []string{"n2", "n3", "n4"}},
-		{"tasks in a group", nil, ask(20, 10), []string{"n1", "n2", "n3", "n4", "n5"}},
-		{"with the node that it names", []string{"n5"}, func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Nodes = []string{"n6"} }, []string{"n6", "n7"}},
-		{"segments that are a group each", nil, func(j *job.Job) { whole(12, 10)(j); j.Request.Placement.Segment = 6 }, []string{"n1", "n2", "n3", "n4", "n5", "n6", "n9", "n10", "n11", "n12", "n13", "n14"}},
-		{"one node anywhere", []string{"n1"}, whole(1, 10), []string{"n2"}},
-	} {
-		for _, grid := range []int{0, 1} {
-			t.Run(fmt.Sprint(c.name, grid), func(t *testing.T) {
-				w := newWorld(16, 4)
-				w.grid = grid
-				inBlocks(w, 4, true)
-				w.Topologies[0].Sizes = []uint32{4, 8}
-				w.busy(c.busy...)
-				id := w.submit(c.set)
-				p := w.plan()
-				if got := nodesOf(p, id); !slices.Equal(got, c.want) {
-					t.Fatalf("got %v, want %v; %+v", got, c.want, p.Diagnoses)
-				}
-				if v := p.verdict(id); c.want == nil && v.Planned == 0 {
-					t.Errorf("it has no planned start: %+v", v)
-				}
-			})
-		}
-	}
-}
-
-// A job that no group of blocks can ever hold says so.
-func TestBlocksAreTooSmall(t *testing.T) {
-	w := newWorld(16, 4)
-	inBlocks(w, 4, true)
-	w.Topologies[0].Sizes = []uint32{8, 16}
-	id := w.submit(whole(6, 10))
-	wantReason(t, w.plan(), id, job.ReasonPartitionConfig)
-}
-
-// Ranks follow the network, also where the cluster file has its nodes in another
-// order.
-func TestRanksFollowTheNetwork(t *testing.T) {
-	w := newWorld(4, 4)
-	w.Topologies = []*partition.Topology{{Name: "net", Leaves: []partition.Leaf{{Name: "a", Nodes: []string{"n1", "n3"}}, {Name: "b", Nodes: []string{"n2", "n4"}}}}}
-	w.Partitions[0].Topology = "net"
-	id := w.submit(whole(4, 10))
-	if got, want := nodesOf(w.plan(), id), []string{"n1", "n3", "n2", "n4"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
-// A segment means nothing where there are no blocks.
-func TestSegmentsWithoutBlocks(t *testing.T) {
-	w := newWorld(4, 4)
-	id := w.submit(func(j *job.Job) { whole(2, 10)(j); j.Request.Placement.Segment = 2 })
-	wantStarts(t, w.plan(), id)
-}
-
-// A job with --exclusive=topo starts in leaves where nobody else is, and nobody else starts
-// there.
-func TestLeavesOfTheirOwn(t *testing.T) {
-	w := newWorld(12, 2)
-	inBlocks(w, 4, true)
-	w.busy("n2")
-	apart := func(nodes uint32) func(*job.Job) {
-		return func(j *job.Job) {
-			whole(nodes, 30)(j)
-			j.Request.Placement.Sharing = job.ExclusiveTopo
-		}
-	}
-	first, second := w.submit(apart(2)), w.submit(apart(5))
-	all := w.submit(whole(8, 5))
-	some := w.submit(whole(7, 5))
-	p := w.plan()
-	wantStarts(t, p, first, some)
-	if got := nodesOf(p, first); !slices.Equal(got, []string{"n5", "n6"}) {
-		t.Errorf("job %d has %v", first, got)
-	}
-	if p.verdict(second) == nil || p.verdict(all) == nil {
-		t.Errorf("jobs %d and %d start: %+v", second, all, p.Starts)
-	}
-	w.apply(p)
-	w.Pending = nil
-	w.submit(whole(1, 5))
-	if p = w.plan(); len(p.Starts) > 0 {
-		t.Errorf("a job starts on %v beside job %d", p.Starts[0].Alloc.Nodes[0].Name, first)
-	}
-}
-
-// What nodes cost, and whether they have GPUs, goes before where they are.
-func TestNetworkOfPreferredNodes(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		set  func(i int, n *partition.Node)
-		want []string
-	}{
-		{"all alike", func(int, *partition.Node) {}, []string{"n7", "n8"}},
-		{"the leaf that it fills best costs more", func(i int, n *partition.Node) {
-			if i >= 4 {
+		{"equal nodes", func(int, *partition.Node) {}, []string{"n7", "n8"}},
+		{"first leaf has the lowest weight", func(leaf int, n *partition.Node) {
+			if leaf > 0 {
 				n.Weight = 9
 			}
 		}, []string{"n2", "n3"}},
-		{"it has GPUs", func(i int, n *partition.Node) {
-			if i < 4 {
+		{"first leaf has no GPUs", func(leaf int, n *partition.Node) {
+			if leaf == 0 {
 				n.GRES.Devices = nil
 			}
 		}, []string{"n2", "n3"}},
-	} {
-		for _, grid := range []int{0, 1} {
-			w := newWorld(16, 4)
-			w.grid = grid
-			inBlocks(w, 4, false)
-			for i := range w.Nodes {
-				w.node(i, func(n *partition.Node) { c.set(i, n) })
+	}
+	for _, tt := range tests {
+		withAndWithoutGrid(t, tt.name, func(t *testing.T, grid int) {
+			c := newTestCluster(16, 4)
+			c.grid = grid
+			schedtest.SetTree(&c.View, 4)
+			for i := range c.Nodes {
+				c.updateNode(i, func(n *partition.Node) { tt.update(i/4, n) })
 			}
-			w.busy("n1", "n5", "n6")
-			id := w.submit(func(j *job.Job) {
-				ask(8, 10)(j)
-				j.Request.Size.MinNodes, j.Request.Size.MaxNodes = 2, 2
-			})
-			if got := nodesOf(w.plan(), id); !slices.Equal(got, c.want) {
-				t.Errorf("%s, grid from %d nodes on: on %v, want %v", c.name, grid, got, c.want)
-			}
-		}
+			c.occupy("n1", "n5", "n6")
+			id := c.submit(cpuJob(8, 10), withNodes(2))
+			wantNodes(t, c.runCycle(), id, tt.want...)
+		})
 	}
 }
 
-// That is so on large clusters as on small ones.
-func TestBlockSizesDoNotBindContiguousJobs(t *testing.T) {
-	var starts [2]int
-	for grid := range 2 {
-		w := newWorld(8, 4)
-		w.grid = grid
-		inBlocks(w, 4, true)
-		w.Topologies[0].Sizes = []uint32{4, 8}
-		for _, name := range []string{"n1", "n2", "n7", "n8"} {
-			w.submit(onNode(name, 60))
-		}
-		w.apply(w.plan())
-		w.submit(func(j *job.Job) { whole(4, 10)(j); j.Request.Placement.Contiguous = true })
-		starts[grid] = len(w.plan().Starts)
-	}
-	if starts != [2]int{1, 1} {
-		t.Errorf("%d starts without the grid, %d with it", starts[0], starts[1])
+// One node of each leaf is busy for longer than a job waits for a single switch. The job is planned
+// for the end of its wait, and a longer job behind it cannot take its nodes.
+func TestTopology_PlansStartAfterSwitchWait(t *testing.T) {
+	const leafSize = 4
+	for _, nodes := range []uint32{leafSize, leafSize + 1} {
+		withAndWithoutGrid(t, fmt.Sprintf("nodes=%d", nodes), func(t *testing.T, grid int) {
+			c := newTestCluster(2*leafSize, 4)
+			c.grid = grid
+			c.now = 1000 * minute
+			schedtest.SetTree(&c.View, leafSize)
+			c.occupy("n1", "n5")
+			waitEnd := c.now + 10*minute
+			id := c.submit(exclusiveJob(nodes, 10), withSwitches(1, 600), eligibleAt(c.now))
+			c.submit(exclusiveJob(6, 30))
+
+			for ; c.now < waitEnd; c.now += 5 * minute {
+				plan := c.runCycle()
+				wantStarts(t, plan)
+				wantPlanned(t, plan, id, waitEnd)
+				if len(plan.Delays) > 0 {
+					t.Fatalf("delays = %+v, want none", plan.Delays)
+				}
+				c.commitPromises(plan)
+				wantStarts(t, c.runCycleWith(Budget{GridNodes: grid, Quick: true}))
+			}
+			wantStarts(t, c.runCycle(), id)
+
+			if nodes == leafSize {
+				// The job starts earlier if a leaf becomes idle.
+				c.now -= minute
+				c.finish(1)
+				c.Promises = c.Promises[:1]
+				wantStarts(t, c.runCycle(), id)
+			}
+		})
 	}
 }
