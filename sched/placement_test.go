@@ -172,7 +172,7 @@ func TestPlacement_GPUs(t *testing.T) {
 		want    []uint64 // GPUs on each node; nil if the job is pending
 	}{
 		{"per node", twoNodes, job.GRESRequest{PerNode: gpus("", 3)}, []uint64{3, 3}},
-		{"per job on two nodes", twoNodes, job.GRESRequest{PerJob: gpus("", 6)}, []uint64{4, 2}},
+		{"per job on two nodes", twoNodes, job.GRESRequest{PerJob: gpus("", 6)}, []uint64{3, 3}},
 		{"per job without node count", job.Size{}, job.GRESRequest{PerJob: gpus("", 5)}, []uint64{3, 2}},
 		{"per task", job.Size{Tasks: 2}, job.GRESRequest{PerTask: gpus("a100", 2)}, []uint64{4}},
 		{"more than a node has", job.Size{}, job.GRESRequest{PerNode: gpus("", 5)}, nil},

@@ -104,6 +104,7 @@ func importRules() []importRule {
 		{"sched/queue", "sched/view sched/priority job partition/... accounting", "the queue order does not depend on free resources"},
 		{"sched/view", "sched/limits sched/priority job gres partition/... accounting", "the scheduler's input does not depend on its decisions"},
 		{"sched/feed", "sched sched/view sched/limits state job gres partition/... accounting", "the feed only converts between the state and the scheduler"},
+		{"sched/internal/schedtest", "sched/view job gres partition/...", "the tests of all scheduler packages must be able to import it"},
 		{"sched/limits", "job accounting", "limits do not depend on placement"},
 		{"sched/predict", "sched sched/queue sched/view job", "predictions only ask the scheduler about a modified view"},
 		{"sched/priority", "job gres partition/... accounting", "priorities do not depend on free resources"},
@@ -140,6 +141,7 @@ func thirdPartyRules() map[string]string {
 		"golang.org/x/tools":                  "test internal/wire/wiregen",
 		"github.com/hanwen/go-fuse":           "test/faultfs",
 		"github.com/anishathalye/porcupine":   "test/chaos",
+		"pgregory.net/rapid":                  "sched/internal/schedtest",
 		"github.com/rogpeppe/go-internal":     "test/scripts",
 	}
 }

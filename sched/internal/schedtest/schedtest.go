@@ -2,7 +2,9 @@
 package schedtest
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"pgregory.net/rapid"
 
@@ -148,6 +150,45 @@ func DrawJob(t *rapid.T) func(*job.Job) {
 		case 8:
 			r.Partitions = []string{"short", "debug"}
 			j.Array = job.Array{JobID: j.ID, Task: job.NoTask, Pending: taskset.Range(0, 5), Throttle: 4}
+		}
+	}
+}
+
+// Occupy adds a running job to the node with index i, until the given time. The
+// node must have the cores and GPUs free.
+func Occupy(v *view.View, i int, r placement.Resources, until job.Time) {
+	n := &v.Nodes[i]
+	first := n.BusyCores.Len()
+	share := job.Share{Node: n.Host.Node.ID, CPUs: uint32(r.Cores), MemoryMB: uint64(r.MemoryMB), Cores: bitset.Range(first, first+r.Cores)}
+	n.BusyCores.Union(share.Cores)
+	if gpus := int(r.Devices[0]); gpus > 0 {
+		if n.BusyDevices == nil {
+			n.BusyDevices = n.Host.NewDeviceSets()
+		}
+		first := n.BusyDevices[0].Len()
+		share.GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: uint64(gpus), Index: bitset.Range(first, first+gpus)}}
+		n.BusyDevices[0].Union(share.GRES[0].Index)
+	}
+	record := &job.Job{State: job.Running, Request: &job.Request{}, Alloc: &job.Allocation{Partition: "debug", Nodes: []job.Share{share}}}
+	n.Allocs = append(n.Allocs, view.NodeAlloc{Record: record, Share: &record.Alloc.Nodes[0], Partition: "debug", Until: until, Resources: r})
+	slices.SortStableFunc(n.Allocs, func(a, b view.NodeAlloc) int { return cmp.Compare(a.Until, b.Until) })
+	n.Version++
+}
+
+// DrawRunningJobs occupies up to three quarters of each resource of some nodes for up to an hour.
+// Neighbors often get the same jobs, as they do from a wide job.
+func DrawRunningJobs(t *rapid.T, v *view.View) {
+	for range rapid.IntRange(0, 3).Draw(t, "running") {
+		first := rapid.IntRange(0, len(v.Nodes)-1).Draw(t, "first node")
+		last := rapid.IntRange(first, len(v.Nodes)-1).Draw(t, "last node")
+		until := Now + job.Time(rapid.IntRange(1, 240).Draw(t, "until"))*15*view.Second
+		r := placement.Resources{
+			Cores:    rapid.IntRange(1, v.Nodes[first].Host.Cores/4).Draw(t, "cores"),
+			MemoryMB: rapid.Int64Range(0, MemoryMB/4).Draw(t, "memory"),
+			Devices:  []int64{rapid.Int64Range(0, GPUs/4).Draw(t, "gpus")},
+		}
+		for i := first; i <= last; i++ {
+			Occupy(v, i, r, until)
 		}
 	}
 }
