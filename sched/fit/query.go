@@ -60,7 +60,7 @@ type Query struct {
 // queryMemo holds what one cycle has found out about a query.
 type queryMemo struct {
 	cycle     uint32
-	notBefore job.Time // no job of the class fits earlier
+	notBefore job.Time // no job of the class fits earlier with its full limit, on cores of its own
 	failedNow bool     // none fits now in any way
 	noHorizon bool     // AtHorizon has failed
 	fitsAt    int      // profile version at which one would have fit now

@@ -58,7 +58,7 @@ func (f *Finder) chooseLicenses(q *Query, from, to job.Time) ([]job.License, boo
 // Now finds the best placement for a job that starts now. It falls back to a shorter time limit if
 // the job has --time-min, and to cores shared with other jobs if the partition allows that.
 func (f *Finder) Now(q *Query) (Slot, bool) {
-	if q.memo.failedNow || q.memo.notBefore > f.now {
+	if q.memo.failedNow || f.earliestAllowed(q) > f.now {
 		return Slot{}, false
 	}
 	s, ok := f.nowWithFullLimit(q)

@@ -54,7 +54,8 @@ func (q *Query) ExceedsSwitches(s *Slot) bool {
 	return leaves.Len() > int(q.request().Placement.Switches)
 }
 
-// IsFree reports whether all resources of a slot are free for the query's job.
+// IsFree reports whether all resources of a slot are free for the query's job. It counts no steps,
+// because its work depends on which timelines earlier cycles left shared.
 func (f *Finder) IsFree(q *Query, s *Slot) bool {
 	onlyAmountsMatter := !f.cluster.hasShards && !q.Need.SocketBound() && q.Partition.MaxCPUsPerNode == 0
 	for i := range s.Nodes {
@@ -65,7 +66,6 @@ func (f *Finder) IsFree(q *Query, s *Slot) bool {
 				continue
 			}
 		}
-		f.profile.Steps++
 		if !f.isShareFree(q, s, a) {
 			return false
 		}
