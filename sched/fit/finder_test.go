@@ -3,6 +3,7 @@ package fit
 import (
 	"pgregory.net/rapid"
 
+	"muster/gres"
 	"muster/job"
 	"muster/sched/internal/schedtest"
 	"muster/sched/view"
@@ -28,16 +29,36 @@ func drawRequest(t *rapid.T) *job.Request {
 	return j.Request
 }
 
+// drawComparableRequest returns a request that has a size, from few enough values that sizes are
+// often within each other.
+func drawComparableRequest(t *rapid.T) *job.Request {
+	r := &job.Request{}
+	r.Size.MinNodes = rapid.Uint32Range(1, 3).Draw(t, "nodes")
+	r.Size.MaxNodes = r.Size.MinNodes
+	r.Size.TasksPerNode = rapid.SampledFrom([]uint16{1, 4, 7}).Draw(t, "tasks per node")
+	r.Memory = job.Memory{Per: job.MemoryPerNode, MB: rapid.SampledFrom([]uint64{100, 1500, 3500}).Draw(t, "memory")}
+	r.Timing.Limit = rapid.SampledFrom([]job.Minutes{2, 10, 45}).Draw(t, "limit")
+	r.Placement.Sharing = rapid.SampledFrom([]job.Sharing{job.ShareDefault, job.ShareDefault, job.Exclusive}).Draw(t, "sharing")
+	if gpus := rapid.Uint64Range(0, 3).Draw(t, "gpus"); gpus > 0 {
+		r.GRES.PerNode = gres.Spec{{Name: "gpu", Type: rapid.SampledFrom([]string{"", "a100"}).Draw(t, "type"), Count: gpus}}
+	}
+	return r
+}
+
 // drawQueries returns queries for the partitions of drawFinder. Some repeat, as they do for the
 // jobs of one class.
 func drawQueries(t *rapid.T, f *Finder) []*Query {
 	var queries []*Query
-	for range rapid.IntRange(1, 20).Draw(t, "jobs") {
-		if i := rapid.IntRange(-20, len(queries)-1).Draw(t, "same class as"); i >= 0 {
-			queries = append(queries, queries[i])
+	for range rapid.IntRange(8, 24).Draw(t, "jobs") {
+		if len(queries) > 0 && rapid.IntRange(0, 3).Draw(t, "repeat") == 3 {
+			queries = append(queries, queries[rapid.IntRange(0, len(queries)-1).Draw(t, "same class as")])
 			continue
 		}
-		class := view.NewClass(drawRequest(t))
+		draw := drawRequest
+		if rapid.Bool().Draw(t, "comparable") {
+			draw = drawComparableRequest
+		}
+		class := view.NewClass(draw(t))
 		queries = append(queries, f.NewQuery(Target{Class: class, Partition: rapid.IntRange(0, 1).Draw(t, "partition")}))
 	}
 	return queries
