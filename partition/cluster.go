@@ -130,7 +130,7 @@ type Retention struct {
 // Values of Policy.Order.
 const (
 	OrderSlurm    = "slurm"    // by priority, then by submit time
-	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched
+	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched/queue
 )
 
 // Policy holds the cluster-wide scheduling and admission settings.
@@ -151,11 +151,8 @@ type Policy struct {
 	Preempt           Preemption `wire:"16"`
 	SchedInterval     uint32     `wire:"9"`  // maximum milliseconds between two scheduling cycles
 	Order             string     `wire:"15"` // OrderSlurm or OrderBalanced; empty means OrderSlurm
-	// OrderClasses are the upper bounds, in seconds and ascending, of the time limit classes of
-	// the balanced order. Empty selects the scheduler's defaults.
-	OrderClasses []uint32   `wire:"17"`
-	DefMemory    job.Memory `wire:"10"`
-	MaxMemory    job.Memory `wire:"11"`
+	DefMemory         job.Memory `wire:"10"`
+	MaxMemory         job.Memory `wire:"11"`
 	// SignalChildren sends the signals for a task or batch shell to its descendants as well
 	// (SignalChildrenProcesses).
 	SignalChildren bool `wire:"70"`

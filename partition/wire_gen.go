@@ -180,7 +180,6 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Struct(coder, 14, &p.GRES)
 	coder.String(15, &p.Order)
 	wire.Struct(coder, 16, &p.Preempt)
-	wire.Ints(coder, 17, &p.OrderClasses)
 	coder.String(18, &p.CompletionFile)
 	wire.Texts(coder, 19, &p.Administrators)
 	wire.Slice(coder, 20, &p.Prices)

@@ -42,9 +42,9 @@ type Policy interface {
 	Sort(v *view.View, now job.Time, entries []Entry)
 }
 
-func newPolicy(name string) Policy {
-	if name == partition.OrderBalanced {
-		return &balancedPolicy{}
+func newPolicy(v *view.View) Policy {
+	if v.Policy.Order == partition.OrderBalanced {
+		return &balancedPolicy{sizers: make([]*sizer, len(v.Partitions))}
 	}
 	return slurmPolicy{}
 }
@@ -72,7 +72,7 @@ type classInfo struct {
 
 // NewBuilder returns a Builder for views like v.
 func NewBuilder(v *view.View) *Builder {
-	return &Builder{policy: newPolicy(v.Policy.Order)}
+	return &Builder{policy: newPolicy(v)}
 }
 
 // Build returns the entries of all pending jobs in order. The result is valid until the next call.
@@ -126,14 +126,21 @@ func (b *Builder) classInfo(v *view.View, p *view.PendingJob) *classInfo {
 		return info
 	}
 	r := p.Class.Request
-	*info = classInfo{class: p.Class, inReservation: r.Reservation != ""}
-	for _, name := range r.Partitions {
-		info.partitions = append(info.partitions, int16(v.PartitionIndex(name)))
-	}
-	if len(info.partitions) == 0 {
-		info.partitions = []int16{-1}
-	}
+	*info = classInfo{class: p.Class, partitions: partitionsOf(v, r), inReservation: r.Reservation != ""}
 	return info
+}
+
+// partitionsOf returns the indexes of a request's partitions, as in Entry.Partition. The result is
+// never empty.
+func partitionsOf(v *view.View, r *job.Request) []int16 {
+	if len(r.Partitions) == 0 {
+		return []int16{-1}
+	}
+	indexes := make([]int16, len(r.Partitions))
+	for i, name := range r.Partitions {
+		indexes[i] = int16(v.PartitionIndex(name))
+	}
+	return indexes
 }
 
 // priorityOf returns the priority of an entry's job in the entry's partition.

@@ -43,7 +43,7 @@ type JobInfo struct {
 type JobSummary struct {
 	// ReadyAt is the time from which Holds is empty, or Never if that takes more than time.
 	ReadyAt       job.Time
-	Eligible      job.Time
+	QueuedSince   job.Time // see job.Times.QueuedSince
 	ID            job.ID
 	Subject       uint32 // limits.Subject.Number
 	Priority      uint32
@@ -64,7 +64,7 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 	}
 	info.Summary = JobSummary{
 		ReadyAt:       readyAt(j),
-		Eligible:      j.Times.Eligible,
+		QueuedSince:   j.Times.QueuedSince(),
 		ID:            j.ID,
 		Subject:       uint32(subject.Number),
 		Priority:      j.Priority,

@@ -21,6 +21,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/queue"
 	"muster/state"
 	"muster/test/handlertest"
 )
@@ -376,6 +377,10 @@ func (tc *testCluster) queue() []*job.Job {
 	snap := tc.Snapshot()
 	tiered := tc.hasQOSTiers() || tc.hasPreemption()
 	balanced := tc.policy().Order == partition.OrderBalanced
+	var positions map[job.ID]int
+	if balanced {
+		positions = tc.queuePositions()
+	}
 	return slices.SortedFunc(snap.PendingJobs(), func(a, b *job.Job) int {
 		byID := cmp.Compare(a.ID, b.ID)
 		a = snap.Job(cmp.Or(a.Het.Leader, a.ID))
@@ -388,16 +393,21 @@ func (tc *testCluster) queue() []*job.Job {
 		}
 		byPriority := cmp.Compare(b.Priority, a.Priority)
 		if balanced && (byPriority == 0 || !tc.policy().Priority.Multifactor) {
-			return cmp.Or(cmp.Compare(balancedKey(a), balancedKey(b)), byPriority, byID)
+			return cmp.Or(cmp.Compare(positions[a.ID], positions[b.ID]), byID)
 		}
 		return cmp.Or(byPriority, byID)
 	})
 }
 
-// balancedKey orders jobs of equal priority in the balanced order: it is the time at which j would
-// have ended had it not waited.
-func balancedKey(j *job.Job) job.Time {
-	return j.Times.Eligible + job.Time(j.Request.Timing.Limit)*60_000
+// queuePositions returns each job's first position in the scheduler's queue. The oracles take the
+// balanced order of equal priorities from it; package queue tests that order.
+func (tc *testCluster) queuePositions() map[job.ID]int {
+	v := tc.feed.Update(tc.Snapshot())
+	positions := map[job.ID]int{}
+	for i, e := range slices.Backward(queue.NewBuilder(v).Build(v, tc.Time)) {
+		positions[v.Pending[e.Index].Summary.ID] = i
+	}
+	return positions
 }
 
 // seconds converts at to seconds since the start of the simulation, or -1 if it is earlier.
