@@ -281,7 +281,7 @@ type jobProgress struct {
 func (c *cycle) progressOf(j *candidate) *jobProgress {
 	p := c.progress[j.entry.Index]
 	if p == nil {
-		p = &jobProgress{partitions: len(c.classOf(j.pending).partitions)}
+		p = &jobProgress{partitions: 1 + len(c.classOf(j.pending).others)}
 		c.progress[j.entry.Index] = p
 	}
 	return p

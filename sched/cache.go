@@ -22,8 +22,8 @@ type Cache struct {
 
 // classState caches data about a class in each of its partitions.
 type classState struct {
-	class      *view.Class
-	partitions []classPartition // never empty
+	first  classPartition // inline, because a cycle reads it for every job
+	others []classPartition
 }
 
 // classPartition is a class in one partition.
@@ -47,6 +47,18 @@ func (cache *Cache) begin(v *view.View, now job.Time, useGrid bool) {
 		*cache = Cache{finder: fit.NewFinder(v, useGrid), queue: queue.NewBuilder(v)}
 	}
 	cache.cycles++
+	// Grow now, because the cycle keeps pointers into the slice.
+	var highest uint32
+	for i := range v.Pending {
+		p := &v.Pending[i]
+		highest = max(highest, p.ClassNumber)
+		for k := range p.Components {
+			highest = max(highest, p.Components[k].ClassNumber)
+		}
+	}
+	if missing := int(highest) + 1 - len(cache.classes); missing > 0 {
+		cache.classes = append(cache.classes, make([]classState, missing)...)
+	}
 	cache.finder.Begin(v, now)
 }
 
@@ -59,8 +71,8 @@ func (cache *Cache) trim() {
 
 func newClassState(v *view.View, class *view.Class) classState {
 	r := class.Request
-	s := classState{class: class}
-	for _, name := range r.Partitions {
+	s := classState{first: classPartition{class: class, index: -1}}
+	for i, name := range r.Partitions {
 		cp := classPartition{class: class, index: int16(v.PartitionIndex(name)), special: r.Reservation != "" || r.Placement.Switches != 0}
 		if cp.index >= 0 {
 			p := v.Partitions[cp.index].Partition
@@ -69,10 +81,11 @@ func newClassState(v *view.View, class *view.Class) classState {
 			cp.admitsAll = accepted && !p.RestrictsAccess()
 			cp.admitsSome = accepted && p.RestrictsAccess()
 		}
-		s.partitions = append(s.partitions, cp)
-	}
-	if len(s.partitions) == 0 {
-		s.partitions = []classPartition{{class: class, index: -1}}
+		if i == 0 {
+			s.first = cp
+		} else {
+			s.others = append(s.others, cp)
+		}
 	}
 	return s
 }
@@ -100,11 +113,8 @@ func (c *cycle) classOf(p *view.PendingJob) *classState {
 		}
 		return s
 	}
-	for number >= len(c.cache.classes) {
-		c.cache.classes = append(c.cache.classes, classState{})
-	}
 	s := &c.cache.classes[number]
-	if s.class != p.Class {
+	if s.first.class != p.Class {
 		*s = newClassState(c.view, p.Class)
 	}
 	return s
@@ -112,12 +122,12 @@ func (c *cycle) classOf(p *view.PendingJob) *classState {
 
 // in returns the class's state in the partition with the given index, which it must name.
 func (s *classState) in(index int16) *classPartition {
-	for i := range s.partitions {
-		if s.partitions[i].index == index {
-			return &s.partitions[i]
+	for i := range s.others {
+		if s.others[i].index == index {
+			return &s.others[i]
 		}
 	}
-	return &s.partitions[0]
+	return &s.first
 }
 
 // queryFor returns the query of a class in a partition that exists.

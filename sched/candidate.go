@@ -58,7 +58,7 @@ func (c *cycle) initCandidate(j *candidate, e *queue.Entry) {
 		return
 	}
 	for i := range p.Components {
-		j.classes = append(j.classes, &c.classOf(&p.Components[i]).partitions[0])
+		j.classes = append(j.classes, &c.classOf(&p.Components[i]).first)
 	}
 }
 

@@ -38,11 +38,11 @@ type Query struct {
 	MinLimit  job.Minutes // --time-min; 0 if not given
 
 	memo        queryMemo
-	feasibility feasibility
-	set         *candidateSet
-	network     *network        // nil if the partition has no topology
 	filter      *profile.Filter // nil if the query reads every node's timeline
-	perNode     profile.Amount  // the least that the job takes of a node
+	set         *candidateSet
+	feasibility feasibility
+	network     *network       // nil if the partition has no topology
+	perNode     profile.Amount // the least that the job takes of a node
 	totals      profile.Totals
 	blockSize   int // upper bound on the block that the job may span, in nodes; 0 is none
 	fingerprint uint64

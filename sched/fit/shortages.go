@@ -49,6 +49,9 @@ func (f *Finder) checkReservations(q *Query, end job.Time) job.PendingReason {
 	if !f.profile.HasReservations() {
 		return job.PendingReason{}
 	}
+	if q.filter != nil && !f.profile.AnyReservedFreeNow(q.Nodes, q.filter, end) {
+		return job.PendingReason{}
+	}
 	if !q.set.memo.unreserved.run(q, func() bool { return f.fitsIgnoringReservations(q, end) }) {
 		return job.PendingReason{}
 	}

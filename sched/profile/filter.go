@@ -10,9 +10,10 @@ import (
 // Filter is the least that a node must have free to take any share of a job, in the form that the
 // grid needs. The methods that take a Filter return supersets of the nodes that fit.
 type Filter struct {
-	min   Amount
-	level level
-	rows  []int // the highest row of each resource, the most selective first
+	rows    []int  // the highest row of each resource, the most selective first
+	storage [4]int // of rows; saves a cache miss for each class in each cycle
+	min     Amount
+	level   level
 }
 
 // NewFilter returns the filter for nodes with at least the given amount free, and with all cores
@@ -24,6 +25,7 @@ func (p *Profile) NewFilter(least Amount, idle bool) *Filter {
 	s := &p.grid.scale
 	f := &Filter{min: least, level: s.levelOfAmount(least)}
 	f.level.idle = idle
+	f.rows = f.storage[:0]
 	if idle {
 		f.rows = append(f.rows, s.idleRow())
 	}
@@ -53,14 +55,15 @@ func (p *Profile) FreeNow(nodes *NodeSet, f *Filter, until job.Time) Mask {
 	return p.grid.selectNodes(&p.grid.free, nodes, f, until)
 }
 
-// ReservedFreeNow is like FreeNow for the nodes in advance reservations, as if those did not
-// exist. It returns nil if no node passes.
+// AnyReservedFreeNow is like AnyFreeNow for the nodes in advance reservations, as if those did not
+// exist.
+func (p *Profile) AnyReservedFreeNow(nodes *NodeSet, f *Filter, until job.Time) bool {
+	return p.HasReservations() && p.grid.reserved.any(nodes, f.rows, p.grid.column(until))
+}
+
+// ReservedFreeNow is the corresponding variant of FreeNow. HasReservations must be true.
 func (p *Profile) ReservedFreeNow(nodes *NodeSet, f *Filter, until job.Time) Mask {
-	g := p.grid
-	if !p.HasReservations() || !g.reserved.any(nodes, f.rows, g.column(until)) {
-		return nil
-	}
-	return g.selectNodes(&g.reserved, nodes, f, until)
+	return p.grid.selectNodes(&p.grid.reserved, nodes, f, until)
 }
 
 func (g *grid) selectNodes(sets *rowSets, nodes *NodeSet, f *Filter, until job.Time) Mask {
