@@ -6,6 +6,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/sched/internal/schedtest"
+	"muster/sched/view"
 )
 
 // Former names of the helpers in cluster_test.go.
@@ -38,3 +39,11 @@ func (c *testCluster) schedule(now job.Time, b Budget) *Plan {
 	c.refresh()
 	return Schedule(&c.View, now, b)
 }
+
+func (c *testCluster) keep(p *Plan)             { c.commitPromises(p) }
+func (c *testCluster) end(id job.ID)            { c.finish(id) }
+func (c *testCluster) ahead(f jobOption) job.ID { return c.submitFirst(f) }
+func (c *testCluster) steady() *Plan            { return c.settle() }
+func (c *testCluster) quick() *Plan             { return c.runQuickCycle() }
+func (p *Plan) promise(id job.ID) *view.Promise { return promiseOf(p, id) }
+func (p *Plan) delay(id job.ID) *Delay          { return delayOf(p, id) }

@@ -7,36 +7,38 @@ import (
 	"muster/job"
 )
 
-func (w *world) quick() *Plan { return w.schedule(w.now, Budget{GridNodes: w.grid, Quick: true}) }
+func (c *testCluster) runQuickCycle() *Plan {
+	return c.runCycleWith(Budget{GridNodes: c.grid, Quick: true})
+}
 
 // A quick cycle starts the same jobs as a full one, and reports nothing else.
 func TestQuickCycle_StartsHeadOfQueue(t *testing.T) {
-	w := newWorld(2, 4)
+	c := newTestCluster(2, 4)
 	for range 30 {
-		w.submit(ask(1, 10))
+		c.submit(cpuJob(1, 10))
 	}
-	w.steady()
-	w.now += minute
+	c.settle()
+	c.now += minute
 	for _, id := range []job.ID{2, 3, 7} {
-		w.end(id)
+		c.finish(id)
 	}
-	p := w.quick()
-	if want := started(w.plan()); len(want) != 3 || !slices.Equal(started(p), want) {
-		t.Errorf("a quick plan starts %v, a complete one %v", started(p), want)
+	plan := c.runQuickCycle()
+	if want := started(c.runCycle()); len(want) != 3 || !slices.Equal(started(plan), want) {
+		t.Errorf("the quick cycle started %v, the full cycle %v", started(plan), want)
 	}
-	if !p.Quick || len(p.Diagnoses)+len(p.Promises)+len(p.Delays) != 0 {
-		t.Errorf("a quick plan says more than what starts: %+v", p)
+	if !plan.Quick || len(plan.Diagnoses)+len(plan.Promises)+len(plan.Delays) != 0 {
+		t.Errorf("the quick cycle reported more than its starts: %+v", plan)
 	}
 }
 
 // A quick cycle backfills like a full one: around the reservation of the job ahead, even before that
 // job has a promise.
 func TestQuickCycle_DoesNotDelayJobAhead(t *testing.T) {
-	w := newWorld(2, 4)
-	w.submit(ask(4, 10))
-	w.steady()
-	w.submit(ask(8, 10))
-	w.submit(ask(1, 11))
-	short := w.submit(ask(1, 5))
-	wantStarts(t, w.quick(), short)
+	c := newTestCluster(2, 4)
+	c.submit(cpuJob(4, 10))
+	c.settle()
+	c.submit(cpuJob(8, 10))
+	c.submit(cpuJob(1, 11))
+	short := c.submit(cpuJob(1, 5))
+	wantStarts(t, c.runQuickCycle(), short)
 }
