@@ -103,7 +103,7 @@ func applyVariant(jobs []trace.Job, variant string) []trace.Job {
 	jobs = slices.SortedStableFunc(slices.Values(jobs), bySubmit)
 	first := jobs[0].Submit
 	weeks := (jobs[len(jobs)-1].Submit-first)/week + 1
-	shuffledWeeks := rand.New(rand.NewSource(1)).Perm(int(weeks))
+	shuffledWeeks := derangement(int(weeks))
 
 	for i := range jobs {
 		j := &jobs[i]
@@ -122,6 +122,19 @@ func applyVariant(jobs []trace.Job, variant string) []trace.Job {
 	}
 	slices.SortStableFunc(jobs, bySubmit)
 	return jobs
+}
+
+// derangement returns a fixed, pseudo-random permutation of 0 to n-1 that moves every element if
+// n > 1 (Sattolo's algorithm). A plain shuffle may leave a trace of a few weeks unchanged.
+func derangement(n int) []int {
+	rng := rand.New(rand.NewSource(1))
+	result := make([]int, n)
+	for i := 1; i < n; i++ {
+		k := rng.Intn(i)
+		result[i] = result[k]
+		result[k] = i
+	}
+	return result
 }
 
 // simulateOrder runs jobs on a cluster in the given queue order. It fails if a job never starts,

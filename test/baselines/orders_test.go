@@ -1,7 +1,6 @@
 package main
 
 import (
-	"slices"
 	"testing"
 
 	"muster/sched/sim/trace"
@@ -35,14 +34,12 @@ func TestApplyVariant_ShufflesWholeWeeks(t *testing.T) {
 	for i := range int64(10) {
 		jobs = append(jobs, trace.Job{ID: i, Submit: i*week + i})
 	}
-	var ids []int64
 	for i, j := range applyVariant(jobs, "shuffled") {
 		if want := int64(i)*week + j.ID; j.Submit != want {
 			t.Errorf("job %d is submitted at %d, want %d", j.ID, j.Submit, want)
 		}
-		ids = append(ids, j.ID)
-	}
-	if slices.IsSorted(ids) {
-		t.Errorf("the weeks kept their order: %v", ids)
+		if j.ID == int64(i) {
+			t.Errorf("week %d kept its place", i)
+		}
 	}
 }
