@@ -155,11 +155,8 @@ func TestBackfill_JobsStartAsPlanned(t *testing.T) {
 		for range rapid.IntRange(1, 14).Draw(t, "jobs") {
 			c.submit(schedtest.DrawJob(t), withoutArray, withPartitions("debug"), fixedLimit)
 		}
-		c.startJobs()
-		first := c.runCycle()
-		c.commitPromises(first)
 		planned := map[job.ID]job.Time{}
-		for _, d := range first.Diagnoses {
+		for _, d := range c.settle().Diagnoses {
 			if d.Planned != 0 {
 				planned[d.Job] = d.Planned
 			}
