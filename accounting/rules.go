@@ -214,10 +214,18 @@ func (r *Rules) CheckSubmit(inUse InUseSource, req *LimitRequest) Refusal {
 // CheckFeasible checks whether a job could ever start, that is, whether it stays within all limits
 // when no other jobs exist. It applies only if a QOS of the job has DenyOnLimit.
 func (r *Rules) CheckFeasible(req *LimitRequest) Refusal {
-	c := r.newLimitCheck(emptyCluster{}, req)
-	if !r.Limits || !c.levels.hasFlag(DenyOnLimit) {
+	if levels := r.levelsFor(req); !levels.hasFlag(DenyOnLimit) {
 		return Refusal{}
 	}
+	return r.CheckAlone(req)
+}
+
+// CheckAlone is like CheckFeasible whatever the flags of the job's QOS.
+func (r *Rules) CheckAlone(req *LimitRequest) Refusal {
+	if !r.Limits {
+		return Refusal{}
+	}
+	c := r.newLimitCheck(emptyCluster{}, req)
 	c.isolated = true
 	return c.checkFeasible()
 }

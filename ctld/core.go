@@ -12,6 +12,7 @@ import (
 	"muster/internal/faults"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 )
 
@@ -65,7 +66,7 @@ func (c *Controller) Ledger() service.Ledger { return c.ledger }
 func (c *Controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 
 // Explain implements service.Core.
-func (c *Controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *Controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

@@ -1,39 +1,155 @@
 package sched
 
 import (
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/bitset"
 	"muster/job"
+	"muster/sched/explain"
+	"muster/sched/fit"
+	"muster/sched/limits"
+	"muster/sched/profile"
+	"muster/sched/queue"
 	"muster/sched/view"
 )
 
-// Explanation is a placeholder.
-type Explanation struct {
-	Diagnosis
-	Ahead  int
-	Before []Before
-	Sooner []Change
-}
-
-type Before struct {
-	Job   job.ID
-	Start job.Time
-	Nodes int
-}
-
-type Change struct {
-	What  string
-	Start job.Time
-}
-
-func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*Explanation, bool) {
+// Explain runs a cycle up to a pending job and describes why the job waits. With the budget of the
+// real cycles it finds the same planned start as they do. A component of a heterogeneous job stands
+// for the whole job. Explain returns false if the job is not in the queue.
+func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
 	c := newCycle(&Cache{}, v, now, b)
 	first, last := c.entriesOf(id)
 	if first < 0 {
 		return nil, false
 	}
-	c.run(c.queue[:last+1])
-	x := &Explanation{Ahead: first, Diagnosis: Diagnosis{Job: id, Planned: now, Reasons: []job.PendingReason{job.ReasonNone.With("it will start in the next scheduling cycle")}}}
-	if d := c.plan.diagnosisOf(c.view.Pending[c.queue[first].Index].Summary.ID); d != nil {
-		x.Diagnosis = *d
+	p := &c.view.Pending[c.queue[first].Index]
+	c.run(c.queue[:first])
+	beyondPlan := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
+	c.run(c.queue[first : last+1])
+
+	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p)}
+	if d := c.plan.diagnosisOf(p.Summary.ID); d != nil {
+		stopped.Reasons = d.Reasons
 	}
-	return x, true
+	for _, booked := range c.timetable.all {
+		switch {
+		case booked.kind == bookedCanceled:
+		case booked.kind == bookedStart || booked.entry.Index != c.queue[first].Index:
+			stopped.Booked = append(stopped.Booked, booked.describe())
+		default:
+			stopped.Own = appendFirstTask(stopped.Own, booked.describe())
+			c.finder.Release(&booked.slot) // variations of the request replace the job
+		}
+	}
+	stopped.BeyondPlan = beyondPlan && len(stopped.Own) == 0
+	probe := &prober{cycle: c, pending: p}
+	if b.Steps > 0 {
+		probe.maxSteps = c.profile.Steps + b.Steps
+	}
+	stopped.Prober = probe
+	return explain.Explain(stopped), true
+}
+
+// countJobs counts the jobs of some entries. A job has an entry for each of its partitions.
+func countJobs(entries []queue.Entry) int {
+	var seen bitset.Set
+	for i := range entries {
+		if !entries[i].Magnetic {
+			seen.Add(int(entries[i].Index))
+		}
+	}
+	return seen.Len()
+}
+
+func (b *booking) describe() explain.Slot {
+	s := explain.Slot{Job: b.job.Summary.ID, Partition: b.query.Target.Partition, Start: b.slot.Start, End: b.slot.End, Nodes: b.slot.Nodes}
+	if b.kind == bookedOpenEnded {
+		s.Start = limits.FarFuture // the horizon of a grid looks like a real time
+	}
+	return s
+}
+
+// appendFirstTask adds s to slots, keeping only the earliest slot of an array.
+func appendFirstTask(slots []explain.Slot, s explain.Slot) []explain.Slot {
+	i := slices.IndexFunc(slots, func(other explain.Slot) bool { return other.Job == s.Job })
+	if i < 0 {
+		return append(slots, s)
+	}
+	if s.Start < slots[i].Start {
+		slots[i] = s
+	}
+	return slots
+}
+
+// victimsOf returns the running jobs that the cycle has chosen to preempt for a job.
+func (c *cycle) victimsOf(p *view.PendingJob) []explain.Victim {
+	var victims []explain.Victim
+	for _, v := range c.preemptor.running {
+		if v.gone && v.goneFor == p.Summary.ID && !v.suspended {
+			victims = append(victims, explain.Victim{Job: v.job.ID, Exempt: v.exemptUntil > c.now && v.lenders == nil})
+		}
+	}
+	return victims
+}
+
+// prober implements explain.Prober for one job of a stopped cycle.
+type prober struct {
+	cycle    *cycle
+	pending  *view.PendingJob
+	maxSteps int // shared by all searches; 0 means no limit
+}
+
+// Resolve implements explain.Prober.
+func (p *prober) Resolve(component *view.PendingJob, partition int) explain.Resolved {
+	c := p.cycle
+	r, _ := c.findReservation(component.Job, partition)
+	q := c.finder.NewQuery(fit.Target{Class: component.Class, Partition: partition, Reservation: r})
+	resolved := explain.Resolved{Need: q.Need, MinNodes: q.MinNodes, Nodes: q.Nodes.List}
+	if s, ok := c.finder.OnIdleNodes(q); ok {
+		resolved.Usage = accounting.AllocationInUse(new(c.finder.Amounts(q, &s)))
+	} else {
+		resolved.Usage = component.Info.MinUsage
+	}
+	return resolved
+}
+
+// Earliest implements explain.Prober.
+func (p *prober) Earliest(r *job.Request, before job.Time) job.Time {
+	c := p.cycle
+	changed := *p.pending.Job
+	changed.Request = r
+	variant := view.NewPendingJob(&changed, view.NewClass(r), new(view.NewJobInfo(&changed, p.pending.Info.Subject)))
+	start := view.Never
+	class := c.classOf(&variant)
+	for i := range class.partitions {
+		start = min(start, p.earliestIn(&variant, &class.partitions[i], min(before, c.profile.Horizon())))
+	}
+	return start
+}
+
+func (p *prober) earliestIn(variant *view.PendingJob, cp *classPartition, before job.Time) job.Time {
+	c := p.cycle
+	if len(c.checkRules(variant, cp)) > 0 || c.limits.checkMinimum(variant, cp).IsSet() {
+		return view.Never
+	}
+	r, unavailable := c.findReservation(variant.Job, int(cp.index))
+	if unavailable.IsSet() {
+		return view.Never
+	}
+	q := c.queryFor(cp, r, c.waitsForSwitches(variant.Job))
+	if c.finder.Infeasible(q) != nil {
+		return view.Never
+	}
+	s, ok := c.finder.At(q, c.now)
+	if !ok && before > c.now+1 {
+		s, ok = c.finder.Earliest(q, profile.Window{Before: before, MaxSteps: p.maxSteps})
+	}
+	if !ok || s.Start >= before || c.timetable.checkOpenEnded(q, &s).IsSet() {
+		return view.Never
+	}
+	if t := c.limits.tracker; t != nil && t.CheckStarts([]limits.Run{c.runOf(variant.Job, q, &s)}).Refused() {
+		return view.Never
+	}
+	return s.Start
 }

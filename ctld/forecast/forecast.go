@@ -12,6 +12,7 @@ import (
 	"muster/internal/clock"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/state"
 )
@@ -83,12 +84,13 @@ func (f *Forecaster) runThrottled(ctx context.Context, work func()) error {
 
 // Explain returns why a job is pending in the latest snapshot, or false if it is
 // not pending.
-func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	f.explainMu.Lock()
 	defer f.explainMu.Unlock()
 	if err := ctx.Err(); err != nil { // the caller gave up while waiting for the lock
 		return nil, false, err
 	}
-	explanation, ok := sched.Explain(feed.New().Update(f.state.Snapshot()), f.state.Now(), sched.Budget{Steps: maxForecastSteps}, id)
+	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
+	explanation, ok := sched.Explain(feed.New().Update(f.state.Snapshot()), f.state.Now(), budget, id)
 	return explanation, ok, nil
 }

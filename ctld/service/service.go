@@ -19,6 +19,7 @@ import (
 	"muster/conf/jobsubmit"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 )
 
@@ -47,7 +48,7 @@ type Core interface {
 	Diagnosis(id job.ID) (sched.Diagnosis, bool)
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
 	// pending. Each call costs a full scheduling cycle, and calls are serialized.
-	Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error)
+	Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error)
 	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
 	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
 	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)

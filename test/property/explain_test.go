@@ -8,9 +8,9 @@ import (
 
 func TestExplain_NamesShortageAndSuggestions(t *testing.T) {
 	for line, wants := range map[string][]string{
-		"time=5 gres=gpu:3":                           {"gpu:3 on each node", "1 GPU instead of 3"},
-		"time=5 gpus=4":                               {"gpu:4 in total", "2 GPUs instead of 4"},
-		"time=5 mem=4000":                             {"4000 MB for each node", "2000 MB of memory"},
+		"time=5 gres=gpu:3":                           {"1 node with 3 GPUs", "only 2 GPUs are free", "1 GPU per node instead of 3"},
+		"time=5 gpus=4":                               {"needs 4 GPUs", "2 GPUs instead of 4"},
+		"time=5 mem=4000":                             {"and 4000M of memory", "2000M of memory per node"},
 		"time=5 gres=gpu:2" + enforceBinding:          {"on the sockets of its GPUs"},
 		"time=60 partition=short":                     {"a time limit of 30 minutes", "partition main"},
 		"time=5 partition=short,main cpus-per-task=8": {"1 node with 8 CPUs"},
@@ -19,7 +19,7 @@ func TestExplain_NamesShortageAndSuggestions(t *testing.T) {
 		tc.sbatch("time=60 nodes=2 gres=gpu:3 mem=6000")
 		x := tc.explain(line)
 		for _, want := range wants {
-			if text := fmt.Sprint(x.Reasons, x.Sooner); strings.Count(text, want) != 1 {
+			if text := fmt.Sprint(x.Reasons, x.Suggestions); strings.Count(text, want) != 1 {
 				t.Errorf("%s: want %q once in %s", line, want, text)
 			}
 		}
@@ -31,8 +31,8 @@ func TestExplain_SuggestsOnlyEarlierStarts(t *testing.T) {
 	tc.sbatch("time=60 nodelist=n1 mem=5000")
 	tc.sbatch("time=30 nodelist=n1 mem=3000")
 	tc.sbatch("time=10 nodelist=n2 mem=8000")
-	if x := tc.explain("time=5 partition=short,main mem=4000"); len(x.Sooner) > 0 {
-		t.Errorf("job planned for %d got suggestions %v, want none", x.Planned, x.Sooner)
+	if x := tc.explain("time=5 partition=short,main mem=4000"); len(x.Suggestions) > 0 {
+		t.Errorf("job planned for %d got suggestions %v, want none", x.Planned, x.Suggestions)
 	}
 }
 

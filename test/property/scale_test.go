@@ -120,8 +120,8 @@ func TestLargeCluster_EachComponentCountsAsPromise(t *testing.T) {
 
 func TestLargeCluster_ReasonNamesUnmetConstraint(t *testing.T) {
 	for _, c := range []struct{ topology, line, want string }{
-		{"", "gpus=1152", "needs 144 nodes"},
-		{"", "nodes=144 exclusive", "136 are free"},
+		{"", "gpus=1152", "on 144 or more nodes"},
+		{"", "nodes=144 exclusive", "only 136 nodes are idle"},
 		{"racks", "nodes=18 exclusive", "block sizes"},
 		{"racks", "nodes=36 segment=18 exclusive", "--segment"},
 		{"racks", "nodes=2 exclusive=topo", "--exclusive=topo"},
@@ -133,8 +133,7 @@ func TestLargeCluster_ReasonNamesUnmetConstraint(t *testing.T) {
 		for i := range gridRacks {
 			tc.submitf("nodelist=n%d exclusive time=30", i*rackNodes+1)
 		}
-		tc.submitf("%s time=60", c.line)
-		if reason := tc.preview().Diagnoses[0].Reasons[0]; reason.Reason != job.ReasonResources || !strings.Contains(reason.Detail, c.want) {
+		if reason := tc.explain(c.line + " time=60").Reasons[0]; reason.Reason != job.ReasonResources || !strings.Contains(reason.Detail, c.want) {
 			t.Errorf("%s: %v, want %q in it", c.line, reason, c.want)
 		}
 	}

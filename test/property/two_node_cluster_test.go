@@ -10,6 +10,7 @@ import (
 	"muster/ctld/handler/reservations"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/test/handlertest"
 )
@@ -88,7 +89,7 @@ func (tc *testCluster) nextHalfHour() string {
 }
 
 // explain submits a job that is expected to stay pending and returns the scheduler's explanation.
-func (tc *testCluster) explain(line string) *sched.Explanation {
+func (tc *testCluster) explain(line string) *explain.Explanation {
 	tc.t.Helper()
 	id := tc.sbatch(line).ID
 	x, isPending := sched.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)

@@ -34,6 +34,7 @@ import (
 	"muster/internal/setof"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 	"muster/test/handlertest"
 )
@@ -179,7 +180,7 @@ func (c callCore) Changed(snap *state.Snapshot) <-chan struct{} {
 	return changed
 }
 
-func (c *controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

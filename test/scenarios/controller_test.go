@@ -21,6 +21,7 @@ import (
 	"muster/internal/clock"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/sim"
 	"muster/state"
@@ -99,7 +100,7 @@ func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
 }
 
 // Explain implements service.Core.
-func (c *controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

@@ -9,7 +9,7 @@ import (
 	"muster/api/slurm"
 	"muster/ctld/service"
 	"muster/job"
-	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/predict"
 )
 
@@ -53,16 +53,19 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
-	for _, b := range x.Before {
+	reply.Never = x.Never
+	reply.Unplanned = redactDetail(snap, r, x.Unplanned)
+	reply.MoreBlockers = uint32(x.MoreBlockers)
+	for _, b := range x.Blockers {
 		other := vis.Job(snap, b.Job)
 		if other == nil {
 			reply.MoreBlockers++
 			continue
 		}
-		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: displayID(other), Start: b.Start, Nodes: fmt.Sprint(b.Nodes, " of its nodes")})
+		reply.Blockers = append(reply.Blockers, api.WhyBlocker{Job: displayID(other), Running: b.Running, Nodes: b.Nodes, Start: b.Start, End: b.End, Holds: b.Holds})
 	}
-	for _, c := range x.Sooner {
-		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: c.What, Start: c.Start})
+	for _, s := range x.Suggestions {
+		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: s.Change, Start: s.Start})
 	}
 	reply.Now = core.Now()
 	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt {
@@ -83,7 +86,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 
 // fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result
 // is used only for a job that no scheduling cycle has diagnosed yet.
-func (v *jobView) fillWhyStart(reply *api.WhyReply, j *job.Job, x *sched.Explanation) {
+func (v *jobView) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanation) {
 	var record api.JobRecord
 	v.fillReason(&record, j)
 	reply.Planned = record.Times.Planned

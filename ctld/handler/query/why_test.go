@@ -9,13 +9,21 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 )
 
 // Explain implements service.Core from the test's diagnoses.
-func (c *fakeCore) Explain(_ context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *fakeCore) Explain(_ context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	v, ok := c.diagnoses[id]
-	return &sched.Explanation{Diagnosis: v, Ahead: 1, Before: []sched.Before{{Job: 1, Start: 5, Nodes: 2}}, Sooner: []sched.Change{{What: "fewer", Start: 4}}}, ok, nil
+	return &explain.Explanation{
+		Ahead:       1,
+		Reasons:     v.Reasons,
+		Planned:     v.Planned + 1, // the published start must win
+		Unplanned:   "job 1 has no time limit",
+		Blockers:    []explain.Blocker{{Job: 1, Running: true, Nodes: "n1"}},
+		Suggestions: []explain.Suggestion{{Change: "fewer", Start: 4}},
+	}, ok, nil
 }
 
 // LikelyStart implements service.Core. Every job is likely to start just before its latest start.
@@ -36,7 +44,7 @@ func TestWhy(t *testing.T) {
 	if err := c.call(t, 1001, api.MethodWhy, &api.WhyRequest{Job: api.JobRef{ID: array}}, &reply); err != nil {
 		t.Fatal(err)
 	}
-	if reply.Job != "2_[0-2]" || len(reply.Reasons) != 2 || reply.Reasons[1].Detail != "full" || reply.Nodes != "n[1-2]" || reply.Ahead != 1 ||
+	if reply.Job != "2_[0-2]" || len(reply.Reasons) != 2 || reply.Reasons[1].Detail != "full" || reply.Nodes != "n[1-2]" || reply.Ahead != 1 || reply.Planned != 9 ||
 		reply.Blockers[0].Job != "1" || reply.Suggestions[0].Change != "fewer" {
 		t.Errorf("reply %+v", reply)
 	}
@@ -63,6 +71,27 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 	}
 	if err := c.call(t, 1001, api.MethodWhy, q, &api.WhyReply{}); err != nil {
 		t.Errorf("the owner: %v", err)
+	}
+}
+
+// With PrivateData=jobs, an explanation names no job of another user.
+func TestWhy_HidesPrivateBlockers(t *testing.T) {
+	c := newCore(t)
+	conf := *c.m.Snapshot().Cluster()
+	conf.Policy.PrivateData = []string{"jobs"}
+	c.mustApply(t, &state.Configure{Cluster: conf})
+	c.submit(t, func(n *state.NewJob) { n.Owner = job.Owner{UID: 1002, User: "bob"} }) // job 1, the blocker
+	id := c.submit(t, nil)
+	c.diagnoses[id] = sched.Diagnosis{Reasons: []job.PendingReason{job.ReasonResources.With("n1 is kept for job 1")}}
+	var reply api.WhyReply
+	if err := c.call(t, 1001, api.MethodWhy, &api.WhyRequest{Job: api.JobRef{ID: id}}, &reply); err != nil {
+		t.Fatal(err)
+	}
+	if len(reply.Blockers) > 0 || reply.MoreBlockers != 1 {
+		t.Errorf("got blockers %+v and %d more, want only a count of 1", reply.Blockers, reply.MoreBlockers)
+	}
+	if text := reply.Reasons[0].Detail + "; " + reply.Unplanned; text != "n1 is kept for another job; another job has no time limit" {
+		t.Errorf("got %q, want job 1 to be redacted", text)
 	}
 }
 

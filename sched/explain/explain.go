@@ -1,0 +1,161 @@
+// Package explain describes why a job is pending: which resources it lacks, which jobs it waits
+// for, and which changes to its request would start it sooner.
+//
+// It only reads. The scheduler evaluates the queue up to the job and hands over the result as a
+// [Cycle], so nothing here can affect a scheduling decision, and no scheduling cycle pays for the
+// details that only muster why shows.
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/partition/placement"
+	"muster/sched/limits"
+	"muster/sched/view"
+)
+
+// Cycle is a scheduling cycle that has stopped after evaluating the job to be explained.
+type Cycle struct {
+	View    *view.View
+	Now     job.Time
+	Job     *view.PendingJob
+	Ahead   int                 // number of jobs ahead of it in the queue
+	Reasons []job.PendingReason // the decisive one first; empty if the job starts in this cycle
+	Own     []Slot              // its backfill reservation, one slot per component; empty if none
+	Booked  []Slot              // starts and backfill reservations of the jobs ahead
+	Victims []Victim            // running jobs that the scheduler will preempt for it
+
+	// BeyondPlan reports that the job has no backfill reservation because the jobs ahead have used
+	// up the cycle's budget.
+	BeyondPlan bool
+
+	Prober Prober
+}
+
+// Prober answers questions about requests from the state of a Cycle, without changing its plan.
+type Prober interface {
+	// Resolve prepares the request of a job, or of one component, for a partition.
+	Resolve(component *view.PendingJob, partition int) Resolved
+	// Earliest returns when the job could start around the jobs ahead if it had the given request.
+	// It returns view.Never unless that is before the given time and no rule or limit prevents it.
+	Earliest(r *job.Request, before job.Time) job.Time
+}
+
+// Resolved is a request with the defaults and nodes of one partition.
+type Resolved struct {
+	Need     *placement.Requirements
+	MinNodes int              // Need.MinNodes, or more if so few nodes cannot hold the job
+	Nodes    []int            // the available nodes that suit the request
+	Usage    accounting.InUse // what the job would count against limits on idle nodes
+}
+
+// Slot is the resources that one job takes from Start to End. Times from limits.FarFuture on stand
+// for the unknown end of a job without a time limit.
+type Slot struct {
+	Job        job.ID
+	Partition  int
+	Start, End job.Time
+	Nodes      []placement.Assignment // Candidate is an index in View.Nodes
+}
+
+// Victim is a running job that is to be preempted.
+type Victim struct {
+	Job    job.ID
+	Exempt bool // it may not be preempted yet
+}
+
+// Explanation describes one pending job. Times that are not known are 0. Texts refer to other jobs
+// as "job 12" and to advance reservations as "reservation NAME", so that callers can redact them.
+type Explanation struct {
+	Ahead   int                 // number of jobs ahead of it in the queue
+	Reasons []job.PendingReason // the decisive one first
+	Planned job.Time
+	Nodes   []job.NodeID // planned nodes
+
+	Never     bool   // it cannot start unless its request or the configuration changes
+	Unplanned string // why it has no planned start, if Reasons do not say
+
+	Blockers     []Blocker // by end time
+	MoreBlockers int       // blockers beyond maxListed
+	Suggestions  []Suggestion
+}
+
+// maxListed is the number of jobs, nodes or reservations that an explanation lists of each kind.
+const maxListed = 5
+
+// Explain returns the explanation of c.Job.
+func Explain(c *Cycle) *Explanation {
+	x := &Explanation{Ahead: c.Ahead}
+	if len(c.Reasons) == 0 {
+		x.Planned = c.Now
+		x.Reasons = []job.PendingReason{job.ReasonNone.With("it will start in the next scheduling cycle")}
+		return x
+	}
+	if len(c.Own) > 0 && isKnown(c.Own[0].Start) {
+		x.Planned = c.Own[0].Start
+		for i := range c.Own {
+			x.Nodes = append(x.Nodes, c.View.NodeIDs(c.Own[i].Nodes)...)
+		}
+	}
+
+	demands := newDemands(c)
+	limit := checkLimits(c, demands)
+	x.Reasons = describeReasons(c, demands, limit)
+	x.Never = len(c.Own) == 0 && (limit.exceedsAlone || isPermanent(c))
+	if !x.Never {
+		blockers := slices.Concat(limit.holders, findBlockers(c, demands))
+		x.Blockers, x.MoreBlockers = summarizeBlockers(blockers)
+		if x.Planned == 0 {
+			x.Unplanned = whyUnplanned(c, limit, blockers)
+		}
+	}
+	if len(c.Job.Components) == 0 && len(demands) == 1 {
+		x.Suggestions = suggest(c, demands[0])
+	}
+	return x
+}
+
+// whyUnplanned returns why a job that can start some day has no planned start, or "" if it is
+// simply held, or waits for a dependency or its begin time.
+func whyUnplanned(c *Cycle, limit limitStatus, blockers []Blocker) string {
+	if len(c.Job.Holds(c.Now)) > 0 {
+		return ""
+	}
+	if limit.freedBy != 0 {
+		return fmt.Sprintf("the limit has room for it when job %d ends, unless a job ahead of it takes that room", limit.freedBy)
+	}
+	if !hasReason(c.Reasons, job.ReasonResources, job.ReasonPriority, job.ReasonLicenses) {
+		return ""
+	}
+	if c.BeyondPlan {
+		return "the scheduler plans only the front of a long queue; it still starts as soon as it fits without delaying a planned job"
+	}
+	if i := slices.IndexFunc(blockers, func(b Blocker) bool { return b.Running && b.End == 0 }); i >= 0 {
+		return fmt.Sprintf("job %d has no time limit", blockers[i].Job)
+	}
+	if i := slices.IndexFunc(blockers, func(b Blocker) bool { return b.Start != 0 && b.End == 0 }); i >= 0 {
+		return fmt.Sprintf("job %d has no time limit", blockers[i].Job)
+	}
+	if len(c.Own) > 0 {
+		return "its start is too far away to plan, but its nodes are kept for it"
+	}
+	return ""
+}
+
+// isKnown reports whether t is a real time rather than the end of a job without a time limit.
+func isKnown(t job.Time) bool { return t < limits.FarFuture }
+
+// knownOrZero returns t, or 0 if it is not a real time.
+func knownOrZero(t job.Time) job.Time {
+	if !isKnown(t) {
+		return 0
+	}
+	return t
+}
+
+// compareEnds orders end times with 0, which stands for no time limit, last.
+func compareEnds(a, b job.Time) int { return cmp.Compare(view.OrNever(a), view.OrNever(b)) }

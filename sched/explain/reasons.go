@@ -1,0 +1,281 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"muster/internal/english"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched/fit"
+	"muster/sched/view"
+)
+
+// unavailablePrefix begins Slurm's text for ReqNodeNotAvail. A list of nodes follows.
+const unavailablePrefix = "UnavailableNodes:"
+
+// describeReasons returns the cycle's pending reasons, each once and with full details, followed by
+// the circumstances that they do not cover.
+func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.PendingReason {
+	var reasons []job.PendingReason
+	add := func(more ...job.PendingReason) {
+		for _, r := range more {
+			if !slices.Contains(reasons, r) {
+				reasons = append(reasons, r)
+			}
+		}
+	}
+	isSimple := len(demands) == 1 && len(c.Job.Job.Request.Partitions) == 1
+	for _, r := range c.Reasons {
+		switch {
+		case r.Reason == limit.reason.Reason:
+			add(limit.reason)
+		case r == fit.LacksResources:
+			add(describeResources(c, demands)...)
+		case r.Reason == job.ReasonPartitionConfig && isSimple:
+			add(describeMisfit(c.View, demands[0], r))
+		case strings.HasPrefix(r.Detail, unavailablePrefix):
+			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail[len(unavailablePrefix):]))
+		default:
+			add(r)
+		}
+	}
+	if limit.exceedsAlone {
+		add(limit.reason)
+	}
+	if len(c.Own) > 0 && isKnown(c.Own[0].Start) && c.View.MissesDeadline(c.Job.Job, c.Own[0].Partition, c.Own[0].Start) {
+		add(job.ReasonDeadLine.With("its planned start is too late for its deadline; it will be canceled unless resources free up sooner"))
+	}
+	add(describeVictims(c)...)
+	for _, d := range demands {
+		add(describeReservations(c, d)...)
+	}
+	return reasons
+}
+
+// describeMisfit adds to a PartitionConfig reason what the partition lacks, if it lacks resources.
+func describeMisfit(v *view.View, d *demand, reason job.PendingReason) job.PendingReason {
+	if len(d.nodes) < d.need.MinNodes {
+		return reason.Reason.Withf("%s; %s in partition %s can run a part of it", d.describeNeed(v), english.Count(len(d.nodes), "node"), d.partition.Name)
+	}
+	idle := *v
+	idle.Nodes = slices.Clone(v.Nodes)
+	for i := range idle.Nodes {
+		idle.Nodes[i].Allocs = nil
+	}
+	shortage := d.describeShortage(&idle)
+	if shortage == "" {
+		return reason
+	}
+	return reason.Reason.Withf("%s; even with partition %s idle, %s", d.describeNeed(v), d.partition.Name, shortage)
+}
+
+// describeResources returns what each component needs, and why it cannot have that now.
+func describeResources(c *Cycle, demands []*demand) []job.PendingReason {
+	var reasons []job.PendingReason
+	for _, d := range demands {
+		text := d.describeNeed(c.View)
+		if len(d.job.Request.Partitions) > 1 {
+			text = "in partition " + d.partition.Name + ", " + text
+		}
+		if len(demands) > 1 {
+			text = fmt.Sprintf("component %d %s", d.job.Het.Offset, text)
+		}
+		if obstacle := describeObstacle(c, d); obstacle != "" {
+			text += "; " + obstacle
+		}
+		reasons = append(reasons, job.ReasonResources.With(text))
+	}
+	if len(reasons) == 0 {
+		return []job.PendingReason{fit.LacksResources}
+	}
+	return reasons
+}
+
+// describeObstacle returns the first of running jobs, backfill reservations and the topology that
+// keeps a job from starting now.
+func describeObstacle(c *Cycle, d *demand) string {
+	if shortage := d.describeShortage(c.View); shortage != "" {
+		return shortage
+	}
+	nodes, jobs := bookedNodes(c, d)
+	if len(nodes) == 0 {
+		return d.describeTopology(c.View)
+	}
+	return fmt.Sprintf("%s %s room now, but %s kept for %s, which it would delay",
+		formatNodes(c.View, nodes), english.Choose(len(nodes), "has", "have"), english.Choose(len(nodes), "is", "are"), formatJobs(jobs))
+}
+
+// bookedNodes returns the nodes with room now that the jobs ahead need before the job would end,
+// and those jobs. It returns nothing if the job would fit without these nodes.
+func bookedNodes(c *Cycle, d *demand) (nodes []int, jobs []job.ID) {
+	end := view.EndOf(c.Now, d.limit)
+	occupants := indexBookings(c.Booked)
+	var share placement.NodeShare
+	var unbooked []int
+	left := map[int]placement.Resources{}
+	for _, i := range d.nodesWithRoom(c.View) {
+		n := &c.View.Nodes[i]
+		free, booked := leastFree(n, occupants[i], c.Now, end)
+		left[i] = free
+		now := freeNow(n)
+		lost := d.need.Capacity(n.Host, &free, d.need.TotalTasks(1), &share) < d.need.Capacity(n.Host, &now, d.need.TotalTasks(1), &share)
+		lostGPUs := d.need.GRES.Job.Count("gpu") > 0 && n.Host.CountGPUs(&free) < n.Host.CountGPUs(&now)
+		if len(booked) > 0 && (lost || lostGPUs || d.needsIdleNodes()) {
+			nodes = append(nodes, i)
+			jobs = append(jobs, booked...)
+		}
+		if len(booked) == 0 || !d.needsIdleNodes() {
+			unbooked = append(unbooked, i)
+		}
+	}
+	if d.place(c.View, unbooked, func(i int) placement.Resources { return left[i] }) != nil {
+		return nil, nil
+	}
+	return nodes, jobs
+}
+
+// leastFree returns the resources of a node that stay free from now until end, and the jobs whose
+// bookings begin in that time.
+func leastFree(n *view.Node, bookings []occupant, now, end job.Time) (placement.Resources, []job.ID) {
+	least := freeNow(n)
+	all := slices.Concat(runningOn(n, now), bookings)
+	var jobs []job.ID
+	for _, b := range bookings {
+		if b.start >= end {
+			continue
+		}
+		jobs = append(jobs, b.job)
+		free := cloneResources(n.Host.Total())
+		for k := range all {
+			if o := &all[k]; o.start <= b.start && b.start < o.end {
+				subtract(&free, o.resources)
+			}
+		}
+		least.Cores = max(0, min(least.Cores, free.Cores))
+		least.MemoryMB = min(least.MemoryMB, free.MemoryMB)
+		for k := range least.Devices {
+			least.Devices[k] = max(0, min(least.Devices[k], free.Devices[k]))
+		}
+	}
+	return least, jobs
+}
+
+// describeVictims names the jobs that are being preempted to make room for the job.
+func describeVictims(c *Cycle) []job.PendingReason {
+	var terminating, next, exempt []job.ID
+	for _, s := range c.Own {
+		for _, share := range s.Nodes {
+			for _, a := range c.View.Nodes[share.Candidate].Allocs {
+				if a.IsPreempted() {
+					terminating = append(terminating, a.Job)
+				}
+			}
+		}
+	}
+	for _, v := range c.Victims {
+		if v.Exempt {
+			exempt = append(exempt, v.Job)
+		} else {
+			next = append(next, v.Job)
+		}
+	}
+	var reasons []job.PendingReason
+	add := func(state string, jobs []job.ID) {
+		if len(jobs) > 0 {
+			reasons = append(reasons, job.ReasonResources.Withf("on its nodes, %s: %s", state, formatJobs(jobs)))
+		}
+	}
+	add("preempted and still terminating", terminating)
+	add("about to be preempted", next)
+	add("to be preempted once their exempt time has passed", exempt)
+	return reasons
+}
+
+// describeReservations names the advance reservations that hold nodes or licenses which the job is
+// short of. It names none if reservations are private.
+func describeReservations(c *Cycle, d *demand) []job.PendingReason {
+	if slices.Contains(c.View.Policy.PrivateData, "reservations") {
+		return nil
+	}
+	r := d.job.Request
+	isUsable := map[job.NodeID]bool{}
+	for _, i := range d.nodes {
+		n := c.View.Nodes[i].Host.Node
+		isUsable[n.ID] = d.need.MaxUsableNodes() > len(r.Placement.Nodes) || slices.Contains(r.Placement.Nodes, n.Name)
+	}
+	var own *partition.Reservation
+	if i := slices.IndexFunc(c.View.Reservations, func(resv *partition.Reservation) bool { return resv.Name == r.Reservation }); i >= 0 {
+		own = c.View.Reservations[i]
+	}
+	lacksNodes := hasReason(c.Reasons, job.ReasonResources, job.ReasonReqNodeNotAvail)
+	lacksLicenses := hasReason(c.Reasons, job.ReasonLicenses)
+
+	var reasons []job.PendingReason
+	for _, resv := range c.View.Reservations {
+		if _, _, overlaps := resv.At(c.Now).Occurrence(c.Now, view.EndOf(c.Now, d.limit)); !overlaps || resv == own {
+			continue
+		}
+		var held []string
+		if lacksNodes && resv.Excludes(own) && slices.ContainsFunc(resv.Nodes, func(id job.NodeID) bool { return isUsable[id] }) {
+			held = append(held, "resources on nodes that it could use")
+		}
+		if lacksLicenses {
+			held = append(held, wantedLicenses(r, resv.Licenses)...)
+		}
+		if len(held) > 0 {
+			reasons = append(reasons, job.ReasonReservation.Withf("reservation %s holds %s before its time limit would end", resv.Name, english.List(held)))
+		}
+	}
+	return reasons[:min(len(reasons), maxListed)]
+}
+
+// wantedLicenses formats those of the licenses that a request names, as in "2 matlab licenses".
+func wantedLicenses(r *job.Request, licenses []job.License) []string {
+	wanted, _ := partition.ParseLicenses(r.Licenses) // a malformed request names none
+	var list []string
+	for _, l := range licenses {
+		if slices.ContainsFunc(wanted.List, func(w job.License) bool { return w.Name == l.Name }) {
+			list = append(list, english.Count(l.Count, l.Name+" license"))
+		}
+	}
+	return list
+}
+
+// isPermanent reports whether waiting cannot help the job in any of its partitions.
+func isPermanent(c *Cycle) bool {
+	if hasReason(c.Reasons, job.ReasonDependencyNeverSatisfied, job.ReasonInvalidAccount, job.ReasonInvalidQOS) {
+		return true
+	}
+	permanent := 0
+	for _, r := range c.Reasons {
+		switch r.Reason {
+		case job.ReasonPartitionConfig, job.ReasonPartitionNodeLimit, job.ReasonPartitionTimeLimit, job.ReasonBadConstraints,
+			job.ReasonAccountNotAllowed, job.ReasonQOSNotAllowed, job.ReasonReservationInvalid, job.ReasonReservationDeleted:
+			permanent++
+		}
+	}
+	if len(c.Job.Job.Request.Partitions) > 1 {
+		return permanent == len(c.Reasons) // the reasons of all partitions are merged
+	}
+	return permanent > 0
+}
+
+func hasReason(reasons []job.PendingReason, wanted ...job.Reason) bool {
+	return slices.ContainsFunc(reasons, func(r job.PendingReason) bool { return slices.Contains(wanted, r.Reason) })
+}
+
+// formatJobs names the first of the jobs, each once, and counts the rest.
+func formatJobs(jobs []job.ID) string {
+	jobs = slices.Compact(slices.Sorted(slices.Values(jobs)))
+	var names []string
+	for _, id := range jobs[:min(len(jobs), maxListed)] {
+		names = append(names, fmt.Sprint("job ", id))
+	}
+	if more := len(jobs) - maxListed; more > 0 {
+		return strings.Join(names, ", ") + fmt.Sprintf(" and %d more", more)
+	}
+	return english.List(names)
+}

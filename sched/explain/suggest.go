@@ -1,0 +1,225 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/gres"
+	"muster/internal/english"
+	"muster/job"
+	"muster/sched/limits"
+)
+
+// Suggestion is a change to a job's request and the start that it would give.
+type Suggestion struct {
+	Change string // such as "2 nodes instead of 3 (--nodes)"
+	Start  job.Time
+}
+
+// longestLimit bounds the search for a time limit. If this one helps, any does.
+const longestLimit = 365 * 24 * 60
+
+// suggester tries variations of one request.
+type suggester struct {
+	cycle  *Cycle
+	demand *demand
+	before job.Time // a variation helps if it starts before this time
+	found  []Suggestion
+}
+
+// suggest returns, for each kind of change, the smallest that starts the job sooner.
+func suggest(c *Cycle, d *demand) []Suggestion {
+	if len(c.Job.Holds(c.Now)) > 0 || hasReason(c.Reasons, job.ReasonJobArrayTaskLimit) {
+		return nil
+	}
+	s := &suggester{cycle: c, demand: d}
+	switch {
+	case d.slot != nil:
+		s.before = min(d.slot.Start, limits.FarFuture)
+	case c.BeyondPlan:
+		s.before = c.Now + 1 // later starts would ignore the unplanned jobs ahead
+	default:
+		s.before = min(c.Prober.Earliest(d.job.Request, limits.FarFuture), limits.FarFuture)
+	}
+	if s.before <= c.Now {
+		return nil
+	}
+	s.trySegments()
+	s.tryShorterLimit()
+	s.tryFewerNodes()
+	s.tryFewerGPUs()
+	s.tryFewerCPUs()
+	s.tryLessMemory()
+	s.tryWithoutOptions()
+	s.tryOtherPartitions()
+	return s.found
+}
+
+// startWith returns when the job would start with a changed request.
+func (s *suggester) startWith(change func(*job.Request)) job.Time {
+	r := *s.demand.job.Request
+	change(&r)
+	return s.cycle.Prober.Earliest(&r, s.before)
+}
+
+// try records a change if it helps, and reports whether it does.
+func (s *suggester) try(text string, change func(*job.Request)) bool {
+	start := s.startWith(change)
+	if start < s.before {
+		s.found = append(s.found, Suggestion{Change: text, Start: start})
+	}
+	return start < s.before
+}
+
+// tryLargest records the largest value from 1 to high that helps. It assumes that a smaller value
+// never starts later.
+func (s *suggester) tryLargest(high int, set func(*job.Request, int), describe func(int) string) {
+	startAt := func(n int) job.Time { return s.startWith(func(r *job.Request) { set(r, n) }) }
+	if high < 1 {
+		return
+	}
+	best := 1
+	start := startAt(best)
+	if start >= s.before {
+		return
+	}
+	for best < high {
+		middle := best + (high-best+1)/2
+		if at := startAt(middle); at < s.before {
+			best = middle
+			start = at
+		} else {
+			high = middle - 1
+		}
+	}
+	s.found = append(s.found, Suggestion{Change: describe(best), Start: start})
+}
+
+// trySegments tries to split a job across blocks, in segments as large as possible.
+func (s *suggester) trySegments() {
+	t := s.demand.topology(s.cycle.View)
+	if t == nil || !t.Block {
+		return
+	}
+	nodes := s.demand.need.MinNodes
+	current := nodes
+	if segment := s.demand.job.Request.Placement.Segment; segment > 0 {
+		current = min(nodes, int(segment))
+	}
+	for size := current - 1; size >= 1; size-- {
+		text := fmt.Sprintf("segments of %s in different blocks (--segment=%d)", english.Count(size, "node"), size)
+		if nodes%size == 0 && s.try(text, func(r *job.Request) { r.Placement.Segment = uint32(size) }) {
+			return
+		}
+	}
+}
+
+func (s *suggester) tryShorterLimit() {
+	set := func(r *job.Request, minutes int) {
+		r.Timing.Limit = job.Minutes(minutes)
+		r.Timing.MinLimit = min(r.Timing.MinLimit, r.Timing.Limit)
+	}
+	s.tryLargest(int(min(s.demand.limit-1, longestLimit)), set, func(minutes int) string {
+		if minutes == longestLimit {
+			return "any time limit (--time)"
+		}
+		return fmt.Sprintf("a time limit of %s or less (--time=%s)", english.Minutes(minutes), formatTimeOption(minutes))
+	})
+}
+
+// formatTimeOption formats minutes in the syntax of --time.
+func formatTimeOption(minutes int) string {
+	const day = 24 * 60
+	clock := fmt.Sprintf("%02d:%02d:00", minutes%day/60, minutes%60)
+	if minutes < day {
+		return clock
+	}
+	return fmt.Sprintf("%d-%s", minutes/day, clock)
+}
+
+func (s *suggester) tryFewerNodes() {
+	nodes := s.demand.need.MinNodes
+	set := func(r *job.Request, n int) {
+		size := &r.Size
+		size.Tasks = uint32(uint64(size.Tasks) * uint64(n) / uint64(nodes))
+		size.MinCPUs = uint32(uint64(size.MinCPUs) * uint64(n) / uint64(nodes))
+		size.MinNodes = uint32(n)
+		size.MaxNodes = uint32(n)
+		size.NodeCounts = nil
+	}
+	s.tryLargest(nodes-1, set, func(n int) string {
+		return fmt.Sprintf("%s instead of %d (--nodes)", english.Count(n, "node"), nodes)
+	})
+}
+
+// tryFewerGPUs lowers the count of a job that has exactly one, per node or in total.
+func (s *suggester) tryFewerGPUs() {
+	g := &s.demand.job.Request.GRES
+	items := slices.Concat(g.PerNode, g.PerJob)
+	if len(items) != 1 || items[0].Name != "gpu" || len(g.PerTask)+len(g.PerSocket) > 0 {
+		return
+	}
+	set := func(r *job.Request, n int) {
+		fewer := gres.Spec{items[0]}
+		fewer[0].Count = uint64(n)
+		if len(g.PerNode) > 0 {
+			r.GRES.PerNode = fewer
+		} else {
+			r.GRES.PerJob = fewer
+		}
+	}
+	format := "%s instead of %d (--gpus)"
+	if len(g.PerNode) > 0 {
+		format = "%s per node instead of %d (--gres, --gpus-per-node)"
+	}
+	s.tryLargest(int(items[0].Count)-1, set, func(n int) string { return fmt.Sprintf(format, english.Count(n, "GPU"), items[0].Count) })
+}
+
+func (s *suggester) tryFewerCPUs() {
+	cpus := int(s.demand.job.Request.Size.CPUsPerTask)
+	set := func(r *job.Request, n int) {
+		r.Size.CPUsPerTask = uint16(n)
+		r.Size.MinCPUs = uint32(uint64(r.Size.MinCPUs) * uint64(n) / uint64(cpus))
+		r.Size.MinCPUsPerNode = r.Size.MinCPUsPerNode / uint16(cpus) * uint16(n)
+	}
+	s.tryLargest(cpus-1, set, func(n int) string {
+		return fmt.Sprintf("%s per task instead of %d (--cpus-per-task)", english.Count(n, "CPU"), cpus)
+	})
+}
+
+func (s *suggester) tryLessMemory() {
+	if !s.demand.need.TrackMemory {
+		return
+	}
+	perNode := s.demand.minShare(s.cycle.View).MemoryMB
+	set := func(r *job.Request, mb int) { r.Memory = job.Memory{Per: job.MemoryPerNode, MB: uint64(mb)} }
+	s.tryLargest(int(perNode)-1, set, func(mb int) string {
+		return fmt.Sprintf("%s of memory per node instead of %s (--mem)", english.Megabytes(mb), english.Megabytes(perNode))
+	})
+}
+
+// tryWithoutOptions drops options that narrow the choice of nodes.
+func (s *suggester) tryWithoutOptions() {
+	p := &s.demand.job.Request.Placement
+	if len(p.Nodes) > 0 {
+		s.try("any nodes (no --nodelist)", func(r *job.Request) {
+			r.Placement.Nodes = nil
+			r.Size.MinNodes = uint32(s.demand.need.MinNodes)
+		})
+	}
+	if p.Sharing == job.Exclusive {
+		s.try("sharing its nodes (no --exclusive)", func(r *job.Request) { r.Placement.Sharing = 0 })
+	}
+	if p.Contiguous {
+		s.try("nodes in any order (no --contiguous)", func(r *job.Request) { r.Placement.Contiguous = false })
+	}
+}
+
+func (s *suggester) tryOtherPartitions() {
+	for _, p := range s.cycle.View.Partitions {
+		if p.Hidden || slices.Contains(s.demand.job.Request.Partitions, p.Name) {
+			continue
+		}
+		s.try(fmt.Sprintf("partition %s (--partition)", p.Name), func(r *job.Request) { r.Partitions = []string{p.Name} })
+	}
+}
