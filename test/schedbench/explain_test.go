@@ -1,0 +1,78 @@
+package schedbench
+
+import (
+	"regexp"
+	"slices"
+	"testing"
+
+	"muster/sched"
+	"muster/sched/feed"
+	"muster/sched/limits"
+	"muster/sched/sim"
+)
+
+// TestExplanationsMatchPlan checks, for jobs throughout a mixed queue, that an explanation has the
+// planned start and first reason of the real cycle, and that no blocker ends after that start.
+func TestExplanationsMatchPlan(t *testing.T) {
+	w, err := New(Size{Nodes: 200, Pending: 200, Shapes: 100, Reservations: 4, FillPercent: 97, IdlePercent: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	budget := sched.Budget{Planned: 100}
+	v := feed.New().Update(w.Snapshot())
+	plan := sched.Schedule(v, w.Now(), budget)
+	badText := regexp.MustCompile(`\b1 (nodes|CPUs|GPUs)\b|\d{10}| -\d|%!`)
+	for i := 0; i < len(plan.Diagnoses); i += 5 {
+		d := plan.Diagnoses[i]
+		x, ok := sched.Explain(v, w.Now(), budget, d.Job)
+		if !ok {
+			t.Fatalf("job %d has no explanation", d.Job)
+		}
+		if x.Planned != d.Planned || !slices.Equal(x.Nodes, d.Nodes) || x.Reasons[0].Reason != d.Reasons[0].Reason {
+			t.Errorf("job %d: explained as %+v, but diagnosed as %+v", d.Job, x, d)
+		}
+		if d.Planned != 0 && x.Never {
+			t.Errorf("job %d has a planned start, but can never start", d.Job)
+		}
+		for _, b := range x.Blockers {
+			if d.Planned != 0 && b.Holds == "" && (b.End == 0 || b.End > d.Planned) {
+				t.Errorf("job %d is planned at %d, but waits for %+v", d.Job, d.Planned, b)
+			}
+		}
+		for _, s := range x.Suggestions {
+			if s.Start >= limits.FarFuture || d.Planned != 0 && s.Start >= d.Planned {
+				t.Errorf("job %d is planned at %d, but got the suggestion %+v", d.Job, d.Planned, s)
+			}
+		}
+		for _, r := range x.Reasons {
+			if badText.MatchString(r.Detail) {
+				t.Errorf("job %d: malformed reason %q", d.Job, r.Detail)
+			}
+		}
+	}
+}
+
+// BenchmarkExplain measures the view and the explanation that muster why needs, for a job at the
+// head, in the middle and at the tail of the queue.
+func BenchmarkExplain(b *testing.B) {
+	w, err := New(sizeFromEnv())
+	if err != nil {
+		b.Fatal(err)
+	}
+	queue := sched.Schedule(feed.New().Update(w.Snapshot()), w.Now(), sim.Budget()).Diagnoses
+	for _, position := range []struct {
+		name  string
+		first int
+		step  int
+	}{{"head", 0, 1}, {"middle", len(queue) / 2, 1}, {"tail", len(queue) - 1, -1}} {
+		b.Run(position.name, func(b *testing.B) {
+			const jobs = 10
+			start := cpuTime()
+			for i := 0; b.Loop(); i++ {
+				id := queue[position.first+position.step*(i%jobs)].Job
+				sched.Explain(feed.New().Update(w.Snapshot()), w.Now(), sim.Budget(), id)
+			}
+			b.ReportMetric(float64((cpuTime()-start).Milliseconds())/float64(b.N), "cpu-ms/op")
+		})
+	}
+}
