@@ -122,8 +122,9 @@ func (p *prober) Earliest(r *job.Request, before job.Time) job.Time {
 	variant := view.NewPendingJob(&changed, view.NewClass(r), new(view.NewJobInfo(&changed, p.pending.Info.Subject)))
 	start := view.Never
 	class := c.classOf(&variant)
-	for i := range class.partitions {
-		start = min(start, p.earliestIn(&variant, &class.partitions[i], min(before, c.profile.Horizon())))
+	for _, name := range r.Partitions {
+		cp := class.in(int16(c.view.PartitionIndex(name)))
+		start = min(start, p.earliestIn(&variant, cp, min(before, c.profile.Horizon())))
 	}
 	return start
 }
