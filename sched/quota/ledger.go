@@ -94,14 +94,39 @@ func NewLedger(registry *accounting.Registry, capacity accounting.TRESList, runn
 	return l
 }
 
-// Book adds the use of a job that starts, or for which resources are reserved.
-func (l *Ledger) Book(j *Job) {
+// Book adds the use of a job that starts, or for which resources are reserved. It returns a function
+// that undoes that.
+func (l *Ledger) Book(j *Job) (undo func()) {
+	var open []uint64
 	if !j.Reclaimable {
-		for i, n := range l.overdraft(j) {
-			l.openUsed[i] += n
-		}
+		open = l.overdraft(j)
+	}
+	for i, n := range open {
+		l.openUsed[i] += n
 	}
 	l.tree.Add(j.Account, &j.Use)
+	return func() {
+		for i, n := range open {
+			l.openUsed[i] -= n
+		}
+		l.tree.Remove(j.Account, &j.Use)
+	}
+}
+
+// Release removes a reclaimable running job that is being preempted.
+func (l *Ledger) Release(id job.ID) {
+	if r := l.running[id]; r != nil && r.Reclaimable {
+		l.tree.Remove(r.Account, &r.Use)
+		delete(l.running, id)
+	}
+}
+
+// HasTypes reports whether any guarantee is of one type of a GRES.
+func (l *Ledger) HasTypes() bool {
+	return slices.ContainsFunc(l.tree.tres, func(name string) bool {
+		_, isTyped := accounting.UntypedTRES(name)
+		return isTyped
+	})
 }
 
 // overdraft returns how much of each guaranteed TRES a pending job needs beyond its pools.
@@ -136,9 +161,18 @@ func (l *Ledger) CheckStart(j *Job) error {
 	return nil
 }
 
-// IsAffected reports whether a job uses a TRES that some account is guaranteed.
-func (l *Ledger) IsAffected(j *Job) bool {
-	return len(l.tree.draws(l.tree.lookup(j.Account), &j.Use)) > 0
+// MayGetClaim reports whether a guarantee could cover a job once other jobs have ended.
+func (l *Ledger) MayGetClaim(j *Job) bool {
+	own := l.tree.lookup(j.Account)
+	draws := l.tree.draws(own, &j.Use)
+	unused := make([]uint64, len(l.tree.tres))
+	fitsPools := !slices.ContainsFunc(draws, func(d draw) bool { return d.pool == nil || d.count > d.pool.size })
+	for a := own; !fitsPools && a.parent != nil; a = a.parent {
+		if l.tree.admits(a, unused, draws) {
+			return true
+		}
+	}
+	return fitsPools && len(draws) > 0
 }
 
 // ClaimOf returns the claim that a pending job would have if the running jobs in without had ended.
@@ -179,13 +213,18 @@ func (l *Ledger) LessUrgent(j *Job) []job.ID {
 	return ids
 }
 
-// Held returns the claim of a running job. ok is false if the job uses no guaranteed TRES.
-func (l *Ledger) Held(id job.ID) (claim Claim, ok bool) {
-	r := l.running[id]
-	if r == nil {
-		return NoClaim, false
+// ClaimOfRunning returns the claim of a running job.
+func (l *Ledger) ClaimOfRunning(id job.ID) Claim {
+	if r := l.running[id]; r != nil {
+		return r.claim
 	}
-	return r.claim, true
+	return NoClaim
+}
+
+// IsReclaimable reports whether a running job uses a guaranteed TRES and can be requeued.
+func (l *Ledger) IsReclaimable(id job.ID) bool {
+	r := l.running[id]
+	return r != nil && r.Reclaimable
 }
 
 // MayReclaim reports whether a pending job of an account that has the given claim may take the

@@ -148,3 +148,30 @@ func TestCheckStart(t *testing.T) {
 		})
 	}
 }
+
+func TestLendingOrder(t *testing.T) {
+	flat := []string{"root/a gres/gpu=16", "root/b", "root/c"}
+	nested := []string{"root/p gres/gpu=8", "p/a", "p/b", "root/c"}
+	for _, tc := range []struct {
+		name     string
+		accounts []string
+		running  []string
+		queue    string // the account of each loan of 8 GPUs
+		want     []int
+	}{
+		{"accounts alternate", flat, nil, "bbbcc", []int{0, 3, 1, 4, 2}},
+		{"borrowers wait", flat, []string{"b gres/gpu=12"}, "bccc", []int{1, 2, 0, 3}},
+		{"use within the guarantee does not count", flat, []string{"a gres/gpu=16"}, "aabb", []int{0, 2, 1, 3}},
+		{"departments share first", nested, nil, "aabbcc", []int{0, 4, 2, 5, 1, 3}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var loans []Loan
+			for _, account := range tc.queue {
+				loans = append(loans, Loan{Account: string(account), Share: WholeCluster / 6})
+			}
+			if got := newLedger(t, tc.accounts, tc.running).LendingOrder(loans); !slices.Equal(got, tc.want) {
+				t.Errorf("LendingOrder(%s) = %v, want %v", tc.queue, got, tc.want)
+			}
+		})
+	}
+}
