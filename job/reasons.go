@@ -227,6 +227,7 @@ const (
 	ReasonMaxUnknownRunMinsPerUser
 	ReasonMaxPoweredUpNodes
 	ReasonMpiPortsBusy
+	ReasonAssocGuaranteeLimit // not in Slurm: the job would have to borrow, but cannot be requeued
 )
 
 // reasonNames maps each Reason to its Slurm name.
@@ -447,6 +448,7 @@ var reasonNames = [...]string{
 	ReasonMaxUnknownRunMinsPerUser:        "MaxUnknownRunMinsPerUser",
 	ReasonMaxPoweredUpNodes:               "MaxPoweredUpNodes",
 	ReasonMpiPortsBusy:                    "MpiPortsBusy",
+	ReasonAssocGuaranteeLimit:             "AssocGuaranteeLimit",
 }
 
 // IsReason reports whether name is the name of a reason, ignoring case.
@@ -454,9 +456,9 @@ func IsReason(name string) bool {
 	return slices.ContainsFunc(reasonNames[:], func(s string) bool { return s != "" && strings.EqualFold(s, name) })
 }
 
-// ReasonNames returns the names of all reasons, in Slurm's order.
+// ReasonNames returns the names of the reasons that Slurm has, in its order.
 func ReasonNames() []string {
-	return slices.DeleteFunc(slices.Clone(reasonNames[:]), func(s string) bool { return s == "" })
+	return slices.DeleteFunc(slices.Clone(reasonNames[:ReasonAssocGuaranteeLimit]), func(s string) bool { return s == "" })
 }
 
 // String returns the name that squeue prints for %r.

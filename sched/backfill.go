@@ -43,10 +43,23 @@ func (c *cycle) backfill(j *candidate) {
 			return
 		}
 		c.reserve(j, slots)
-		if j.hasSeveralPartitions() || !j.advance() || j.tasks == 0 {
+		if !c.advanceAfterReservation(j) {
 			return
 		}
 	}
+}
+
+// advanceAfterReservation moves on from a task that has got a reservation, and reports whether the
+// entry has another. A job in several partitions gets only one reservation.
+func (c *cycle) advanceAfterReservation(j *candidate) bool {
+	if j.hasSeveralPartitions() {
+		return false
+	}
+	if j.hasLaterTasks() {
+		j.progress.lastTask = j.task
+		j.progress.reservedTasks++
+	}
+	return j.advance() && j.tasks > 0
 }
 
 // mayReserve reports whether the nth pending task of a job is entitled to a backfill reservation.
@@ -141,6 +154,7 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 	// A new reservation beyond the budget is not committed: jobs ahead without one may need its place.
 	beyondBudget := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 	commit := preempted || j.promise != nil || !beyondBudget || !c.groups.hasLeader(int(j.classes[0].index))
+	strength := c.claimOf(j).strength
 	bookings := make([]*booking, len(slots))
 	for i, q := range j.queries {
 		b := &booking{
@@ -151,14 +165,16 @@ func (c *cycle) reserve(j *candidate, slots []fit.Slot) {
 			query:     q,
 			slot:      slots[i],
 			kept:      j.isPromised(i, c.view, &slots[i]),
-			commit:    commit,
+			commit:    commit && !j.pending.Summary.Terminating,
 			preempted: preempted,
+			claim:     strength,
 		}
 		c.finder.Reserve(&b.slot)
 		c.finder.ClaimSockets(b.job.Summary.ID, q, &b.slot)
 		c.timetable.add(b)
 		bookings[i] = b
 	}
+	bookings[0].unbook = c.bookGuarantee(j)
 	if j.reserved == nil {
 		j.reserved = bookings
 	}
@@ -177,6 +193,7 @@ func (c *cycle) cancelReservation(j *candidate) []fit.Slot {
 	}
 	if slots != nil {
 		c.throttles.add(j.pending, -1)
+		j.reserved[0].unbook()
 	}
 	j.reserved = nil
 	return slots
@@ -197,10 +214,39 @@ func (c *cycle) reserveFrom(j *candidate, from, keepFrom job.Time) {
 	}
 }
 
+// reserveUnderQuota handles a job that is not eligible. If a quota holds it, it displaces other jobs
+// or waits for their end.
+func (c *cycle) reserveUnderQuota(j *candidate) {
+	if j.lacksQuota {
+		c.reserveByDisplacing(j)
+	}
+	if j.reserved == nil {
+		c.reserveUnderLimit(j)
+	}
+}
+
+// reserveForRequeue keeps the place of a preempted job that is still terminating, so that jobs behind
+// it do not take the resources that it will need again.
+func (c *cycle) reserveForRequeue(j *candidate) {
+	if j.entry.Magnetic || len(c.checkRules(j.pending, j.classes[0])) > 0 || c.prepareQueries(j) != nil || !c.mayReserve(j, 0) {
+		return
+	}
+	if slots := c.earliest(j, j.queries, profile.Window{From: j.pending.Info.RequeuedAt}); slots != nil {
+		c.reserve(j, slots)
+	} else {
+		c.reserveAtHorizon(j)
+	}
+	if j.progress != nil {
+		j.progress.started = true // one reservation is enough
+	}
+}
+
 // reserveAfterRefusal handles a job that fits now but may not start.
 func (c *cycle) reserveAfterRefusal(j *candidate, refusal fit.Refusal) {
 	if refusal.SocketsUntil == 0 {
-		c.reserveUnderLimit(j)
+		waiter := c.limits.waiterOf(j.entry)
+		j.lacksQuota = waiter != nil && waiter.cause == waitsForLimit || refusal.Reason.Reason == job.ReasonAssocGuaranteeLimit
+		c.reserveUnderQuota(j)
 	} else if !j.isHeterogeneous() && !j.hasSeveralPartitions() && c.mayReserve(j, 0) {
 		c.reserveFrom(j, refusal.SocketsUntil, c.now)
 	}
@@ -219,7 +265,7 @@ func (c *cycle) reserveAtHorizon(j *candidate) {
 		return
 	}
 	for i, q := range j.queries {
-		b := &booking{kind: bookedOpenEnded, entry: j.entry, job: &j.components[i], task: j.task, query: q, slot: slots[i], barrier: view.Never}
+		b := &booking{kind: bookedOpenEnded, entry: j.entry, job: &j.components[i], task: j.task, query: q, slot: slots[i], claim: c.claimOf(j).strength, barrier: view.Never}
 		// The profile does not count what an advance reservation or MaxCPUsPerNode leaves. There,
 		// as in EASY backfill (Lifka, JSSPP 1995), jobs behind must end before the running ones.
 		if q.Target.Reservation != nil || q.Partition.MaxCPUsPerNode > 0 {
@@ -266,11 +312,12 @@ func (c *cycle) lastCompetingEnd(q *fit.Query) job.Time {
 
 // jobProgress combines the evaluations of a job that has several entries.
 type jobProgress struct {
-	partitions   int  // number of partitions that the job names
-	evaluated    int  // partitions evaluated so far
-	started      bool // nothing of the job remains pending
-	startedTasks int
-	lastTask     uint32 // the last started array index
+	partitions    int  // number of partitions that the job names
+	evaluated     int  // partitions evaluated so far
+	started       bool // nothing of the job remains pending
+	startedTasks  int
+	reservedTasks int    // by entries that stand for part of an array
+	lastTask      uint32 // the last array index that either counts
 
 	reasons   []job.PendingReason // from all partitions, those of best first
 	eligible  []*candidate        // partitions in which only resources are lacking

@@ -26,6 +26,9 @@ type candidate struct {
 	promise  *promiseState // nil if the view has no promise for the job
 	progress *jobProgress  // nil if the job has only this entry
 
+	claim      claim // of its next task; set before it preempts or gets a reservation
+	lacksQuota bool  // only a limit or its guarantee keeps it from starting
+
 	reserved  []*booking // the backfill reservation of its first pending task, by component
 	stuck     int        // the component that did not fit now
 	limitFull bool       // reservations ahead exhaust one of its limits
@@ -73,6 +76,9 @@ func (j *candidate) hasSeveralPartitions() bool {
 	return j.progress != nil && j.progress.partitions > 1
 }
 
+// hasLaterTasks reports whether a later entry stands for the rest of the job's array.
+func (j *candidate) hasLaterTasks() bool { return j.entry.Tasks > 0 }
+
 func (j *candidate) hasStartedElsewhere() bool { return j.progress != nil && j.progress.started }
 
 // firstTask returns the lowest index of an array record that has not started in this cycle.
@@ -80,7 +86,7 @@ func firstTask(j *job.Job, progress *jobProgress) uint32 {
 	if !j.IsArrayMeta() {
 		return j.Array.Task
 	}
-	if progress != nil && progress.startedTasks > 0 {
+	if progress != nil && progress.startedTasks+progress.reservedTasks > 0 {
 		return nextTask(j, progress.lastTask)
 	}
 	return nextTask(j, job.NoTask)

@@ -21,18 +21,20 @@ type cycle struct {
 	finder  *fit.Finder
 	profile *profile.Profile
 
-	timetable timetable  // the starts and backfill reservations so far
-	promises  promiseSet // the promises of the view, and what becomes of them
-	limits    limitGuard
-	preemptor *preemptor
-	groups    contentionGroups
-	throttles arrayThrottles
-	admission admissionCache
-	contended bitset.Set // partitions in which a job is waiting for resources
-	alarm     alarm
-	progress  map[int32]*jobProgress // of jobs with several entries, by index in View.Pending
-	idleCores int                    // on available nodes; maintained only in quick cycles
-	needsFull bool                   // a quick cycle has reached a decision that it cannot make
+	timetable  timetable  // the starts and backfill reservations so far
+	promises   promiseSet // the promises of the view, and what becomes of them
+	limits     limitGuard
+	guarantees guarantees
+	preemptor  *preemptor
+	holes      holeSearch
+	groups     contentionGroups
+	throttles  arrayThrottles
+	admission  admissionCache
+	contended  bitset.Set // partitions in which a job is waiting for resources
+	alarm      alarm
+	progress   map[int32]*jobProgress // of jobs with several entries, by index in View.Pending
+	idleCores  int                    // on available nodes; maintained only in quick cycles
+	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -43,7 +45,7 @@ type cycle struct {
 func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 	b.Planned = cmp.Or(b.Planned, DefaultPlanned)
 	b.SkipReasons = b.SkipReasons || b.Quick
-	v = v.WithSuspendedEnds(now)
+	v = v.WithSuspendedEnds(now).WithPreemptedJobs(now)
 	cache.begin(v, now, len(v.Nodes) >= cmp.Or(b.GridNodes, DefaultGridNodes))
 
 	c := &cycle{
@@ -56,6 +58,8 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		profile:    cache.finder.Profile(),
 		promises:   newPromiseSet(v, cache.finder),
 		limits:     newLimitGuard(v, now),
+		guarantees: newGuarantees(v),
+		holes:      newHoleSearch(),
 		groups:     newContentionGroups(len(v.Partitions), cache.cycles),
 		alarm:      alarm{now: now},
 		progress:   map[int32]*jobProgress{},
@@ -63,7 +67,8 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		unnumbered: map[*view.Class]*classState{},
 		queries:    map[fit.Target]*fit.Query{},
 	}
-	c.preemptor = newPreemptor(v, now, c.finder, &c.alarm)
+	c.preemptor = newPreemptor(v, now, c.finder, c.guarantees.ledger, &c.alarm)
+	c.queue = c.orderByGuarantees(c.queue)
 	if b.Quick {
 		c.idleCores = c.countIdleCores()
 	}
@@ -97,13 +102,17 @@ func (c *cycle) evaluate(e *queue.Entry) {
 		return
 	}
 	c.preemptor.closeSurplus(j.pending, int(e.Partition))
+	if j.pending.Summary.Terminating {
+		c.reserveForRequeue(j)
+		return
+	}
 	if e.Magnetic {
 		c.startInMagneticReservations(j)
 		return
 	}
 
 	if reasons := c.checkEligibility(j); reasons != nil {
-		c.reserveUnderLimit(j)
+		c.reserveUnderQuota(j)
 		c.leavePending(j, reasons)
 		return
 	}
@@ -115,6 +124,7 @@ func (c *cycle) evaluate(e *queue.Entry) {
 	case refusal.Reason.IsSet():
 		c.reserveAfterRefusal(j, refusal)
 		c.leavePending(j, []job.PendingReason{refusal.Reason})
+	case c.fillHoles(j):
 	default:
 		c.noteShortages(j)
 		c.backfill(j)

@@ -26,7 +26,7 @@ func (c *cycle) noteShortages(j *candidate) {
 // resourceReasons returns why an eligible job does not fit now. As in Slurm, the first such job in
 // a partition waits for Resources, and the others for Priority.
 func (c *cycle) resourceReasons(j *candidate) []job.PendingReason {
-	if c.budget.SkipReasons {
+	if c.budget.SkipReasons || j.hasLaterTasks() {
 		return nil
 	}
 	q := j.queries[j.stuck]
@@ -48,6 +48,12 @@ func (c *cycle) resourceReasons(j *candidate) []job.PendingReason {
 
 // leavePending reports a job that remains pending in one of its partitions.
 func (c *cycle) leavePending(j *candidate, reasons []job.PendingReason) {
+	if j.hasLaterTasks() {
+		return
+	}
+	if j.progress != nil && j.progress.reservedTasks > 0 {
+		j.reserved = c.timetable.byJob[j.id()][:1]
+	}
 	if j.promise != nil && len(reasons) > 0 && j.reserved == nil && j.promise.old.Partition == c.partitionName(j) {
 		j.notePromiseLost(reasons[0].Detail, nil)
 	}

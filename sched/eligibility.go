@@ -13,11 +13,13 @@ import (
 )
 
 // checkEligibility returns everything other than free resources that keeps a job from starting,
-// the decisive reason first, or nil. It sets j.queries and j.tasks.
+// the decisive reason first, or nil. It sets j.queries, j.tasks and j.lacksQuota.
 func (c *cycle) checkEligibility(j *candidate) []job.PendingReason {
 	var reasons []job.PendingReason
+	isHeld := false
 	for i := range j.components {
 		own := c.checkRules(&j.components[i], j.classes[i])
+		isHeld = isHeld || len(own) > 0
 		if reason := c.limits.checkMinimum(&j.components[i], j.classes[i]); reason.IsSet() {
 			if len(own) == 0 {
 				c.limits.noteWaiting(j.entry, waitsForLimit, nil)
@@ -26,11 +28,16 @@ func (c *cycle) checkEligibility(j *candidate) []job.PendingReason {
 		}
 		reasons = concat(reasons, own)
 	}
+	if reason := c.checkBorrowing(j); reason.IsSet() {
+		reasons = append(slices.Clip(reasons), reason)
+	}
 	if j.pending.Summary.InArray && !c.setTaskAllowance(j) {
+		isHeld = true
 		reasons = append(reasons, c.throttles.reason(j.pending))
 	}
 
 	unavailable := c.prepareQueries(j)
+	j.lacksQuota = reasons != nil && !isHeld && unavailable == nil
 	if reasons == nil || unavailable != nil {
 		return concat(reasons, unavailable)
 	}
@@ -57,7 +64,10 @@ func (c *cycle) setTaskAllowance(j *candidate) bool {
 	}
 	j.tasks = min(pending, c.throttles.allowance(j.pending))
 	if j.progress != nil {
-		j.tasks -= j.progress.startedTasks
+		j.tasks -= j.progress.startedTasks + j.progress.reservedTasks
+	}
+	if j.hasLaterTasks() {
+		j.tasks = min(j.tasks, int(j.entry.Tasks))
 	}
 	return j.tasks > 0
 }

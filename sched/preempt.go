@@ -1,26 +1,20 @@
 package sched
 
 import (
-	"slices"
-	"sort"
-
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/sched/fit"
 	"muster/sched/limits"
+	"muster/sched/quota"
 	"muster/sched/view"
 )
 
 // This file decides when a pending job preempts. The preemptor (victims.go, victimsearch.go)
 // decides whom.
 
-// maxExemptForecasts is the number of jobs per cycle that are planned for the end of exempt times.
-// Each costs several searches for victims.
-const maxExemptForecasts = 16
-
 // preempt returns slots that begin sooner than planned because running jobs make way, or nil.
-// planned may be nil, and must not be reserved. Unless the job is planned for the end of exempt
-// times, which only a first task is, the victims are added to the plan.
+// planned may be nil, and must not be reserved. The victims are added to the plan, unless they have
+// time left; see preemptLater, which searches only for a first task.
 func (c *cycle) preempt(j *candidate, planned []fit.Slot, firstTask bool) []fit.Slot {
 	if !c.mayGainByPreemption(j) {
 		return nil
@@ -41,10 +35,17 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, firstTask bool) []fit.
 	}
 
 	q := j.queries[0]
+	granted := j.claim
+	if granted.displaces { // that is the last resort
+		j.claim = claim{}
+	}
 	s, ok := c.preemptNow(j, q, before)
-	if !ok && firstTask && c.mayAwaitExemptTimes(j, planned) {
-		c.preemptor.exemptForecasts++
-		s, ok = c.preemptAfterExemptTimes(j, q, before)
+	if !ok && c.finder.Infeasible(q) == nil && (planned != nil || c.mayReserve(j, 0)) {
+		s, ok = c.preemptLater(j, q, before, firstTask)
+	}
+	if granted.displaces && !ok {
+		j.claim = granted
+		s, ok = c.displace(j, before)
 	}
 	if !ok {
 		return nil
@@ -52,9 +53,9 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, firstTask bool) []fit.
 	return []fit.Slot{s}
 }
 
-// mayGainByPreemption is a cheap test that rules out most jobs of a long queue.
+// mayGainByPreemption is a cheap test that rules out most jobs of a long queue. It sets j.claim.
 func (c *cycle) mayGainByPreemption(j *candidate) bool {
-	if !c.view.Preempts() {
+	if !c.view.MayPreempt() {
 		return false
 	}
 	for _, q := range j.queries {
@@ -62,8 +63,10 @@ func (c *cycle) mayGainByPreemption(j *candidate) bool {
 			return false
 		}
 	}
-	set := c.preemptor.victimsOfSubject(j.pending, j.queries[0])
-	return !set.isFutile(j.queries[0]) || len(set.exempt) > 0 && c.preemptor.exemptForecasts < maxExemptForecasts
+	j.claim = c.claimOf(j)
+	set := c.preemptor.victimsOfSubject(j.pending, j.claim.strength, j.queries[0])
+	mayPlanLater := j.promise != nil || j.claim.displaces || c.preemptor.laterSearches < maxLaterSearches
+	return !set.isFutile(j.queries[0]) || mayPlanLater && !set.isEmpty()
 }
 
 // canUsePreemption is false if a required node is unavailable, or if the job's cores come from the
@@ -77,8 +80,8 @@ func canUsePreemption(q *fit.Query) bool {
 func (c *cycle) preemptNow(j *candidate, q *fit.Query, before job.Time) (fit.Slot, bool) {
 	pr := c.preemptor
 	record := j.pending.Job
-	victims, s, ok := pr.findVictimsKeepingOrder(q, pr.victimsOf(record, q, false), before)
-	if !ok || c.view.MissesDeadline(record, q.Target.Partition, s.Start) {
+	victims, s, ok := pr.findVictimsKeepingOrder(q, pr.victimsOf(record, j.claim.strength, q, false), before)
+	if !ok || c.view.MissesDeadline(record, q.Target.Partition, s.Start) || !c.claimCovers(j, q, &s, victims) {
 		return fit.Slot{}, false
 	}
 	if !c.limitsAllowSlot(j, q, &s) {
@@ -97,7 +100,7 @@ func (c *cycle) preemptNow(j *candidate, q *fit.Query, before job.Time) (fit.Slo
 		case v.suspends && v.endsBy(s.Start):
 			// If it were suspended, it would keep memory and GRES that the job counts on.
 		default:
-			c.addPreemption(v, j.id())
+			c.addPreemption(v, j)
 		}
 	}
 	pr.handOverCores(suspended)
@@ -109,76 +112,18 @@ func (c *cycle) limitsAllowSlot(j *candidate, q *fit.Query, s *fit.Slot) bool {
 	return c.limits.tracker == nil || c.limitsAllowLater(j, []limits.Run{c.runOf(j.pending.Job, q, s)}, s.Start)
 }
 
-func (c *cycle) addPreemption(v *victim, preemptor job.ID) {
+func (c *cycle) addPreemption(v *victim, j *candidate) {
 	c.plan.Preempt = append(c.plan.Preempt, Preemption{
 		Victim:  v.job.ID,
 		Attempt: v.job.Attempt,
-		For:     preemptor,
+		For:     j.id(),
+		Reclaim: v.byGuarantee && v.job.Account != j.pending.Job.Account,
 		Suspend: v.suspends,
 		Requeue: !v.suspends && v.requeues(),
 		Grace:   uint32(v.grace / view.Second),
 	})
-	c.preemptor.preemptors[preemptor] = true
-}
-
-func (c *cycle) mayAwaitExemptTimes(j *candidate, planned []fit.Slot) bool {
-	q := j.queries[0]
-	pr := c.preemptor
-	if pr.exemptForecasts == maxExemptForecasts || len(pr.victimsOfSubject(j.pending, q).exempt) == 0 {
-		return false
-	}
-	return c.finder.Infeasible(q) == nil && (planned != nil || c.mayReserve(j, 0))
-}
-
-// preemptAfterExemptTimes plans a job for the first time at which enough running jobs can be
-// preempted. It earmarks them, but preempts none yet.
-func (c *cycle) preemptAfterExemptTimes(j *candidate, q *fit.Query, before job.Time) (fit.Slot, bool) {
-	pr := c.preemptor
-	record := j.pending.Job
-	set := pr.victimsOf(record, q, false)
-	all := slices.DeleteFunc(slices.Concat(set.list, set.exempt), func(v *victim) bool { return v.gone || v.suspended })
-	slices.SortFunc(all, compareCost)
-	var times []job.Time
-	for _, v := range all {
-		if c.now < v.exemptUntil && v.exemptUntil < before {
-			times = append(times, v.exemptUntil)
-		}
-	}
-	slices.Sort(times)
-	times = slices.Compact(times)
-
-	var victims []*victim
-	var best fit.Slot
-	first := sort.Search(len(times), func(i int) bool { // the last success is the earliest
-		some, s, ok := pr.findVictimsAt(times[i], q, all)
-		if ok {
-			victims = some
-			best = s
-		}
-		return ok
-	})
-	if first == len(times) {
-		return fit.Slot{}, false
-	}
-	// Stay on the promised nodes. Others may be cheaper only because they were freed for another job.
-	if nodes := c.promisedNodeSet(j); nodes != nil {
-		if some, s, ok := pr.findVictimsAt(times[first], q.OnNodes(nodes.Has), all); ok && s.Start <= best.Start {
-			victims = some
-			best = s
-		}
-	}
-	if best.Start >= before || c.view.MissesDeadline(record, q.Target.Partition, best.Start) {
-		return fit.Slot{}, false
-	}
-	if !c.limitsAllowSlot(j, q, &best) {
-		if narrow := c.narrowToLimits(j.pending, q, &best); narrow != nil {
-			return c.preemptAfterExemptTimes(j, narrow, before)
-		}
-		return fit.Slot{}, false
-	}
-	pr.yield(victims, best.End)
-	pr.markGone(victims, j.id(), &best)
-	return best, true
+	c.preemptor.preemptors[j.id()] = true
+	v.signalled = true
 }
 
 // preemptForComponents preempts for all components of a heterogeneous job, or for none. It never
@@ -209,7 +154,7 @@ func (c *cycle) preemptForComponents(j *candidate, before job.Time) []fit.Slot {
 		return nil
 	}
 	for _, v := range victims {
-		c.addPreemption(v, j.id())
+		c.addPreemption(v, j)
 	}
 	pr.markGone(victims, j.id(), &slots[0])
 	return slots
@@ -228,7 +173,7 @@ func (c *cycle) findVictimsInOrder(j *candidate, queries []*fit.Query, order []i
 		var victims []*victim
 		s, ok := c.finder.At(q, start) // the victims so far may leave enough
 		if !ok {
-			set := pr.victimsOf(record, q, false).subset(func(v *victim) bool { return !v.suspends })
+			set := pr.victimsOf(record, j.claim.strength, q, false).subset(func(v *victim) bool { return !v.suspends })
 			victims, s, ok = pr.findVictims(q, set, before)
 		}
 		if ok && c.limits.tracker != nil {
@@ -259,6 +204,9 @@ func (c *cycle) findVictimsInOrder(j *candidate, queries []*fit.Query, order []i
 func setGone(victims []*victim, gone bool) {
 	for _, v := range victims {
 		v.gone = gone
+		if v.twin != nil {
+			v.twin.gone = gone
+		}
 	}
 }
 
@@ -267,8 +215,12 @@ func (c *cycle) promisedNodeSet(j *candidate) *bitset.Set {
 	if j.promise == nil {
 		return nil
 	}
+	return c.nodeSetOf(j.promise.old)
+}
+
+func (c *cycle) nodeSetOf(p *view.Promise) *bitset.Set {
 	nodes := &bitset.Set{}
-	for _, n := range j.promise.old.Nodes {
+	for _, n := range p.Nodes {
 		if node, ok := c.finder.NodeIndex(n.Node); ok {
 			nodes.Add(node)
 		}
@@ -298,7 +250,7 @@ func (c *cycle) awaitsVictims(j *candidate) bool {
 // followsVictims reports whether slots begin when preempted jobs have left them. Their job looks
 // no further, or the victims would have gone in vain.
 func (c *cycle) followsVictims(slots []fit.Slot) bool {
-	if !c.view.Preempts() {
+	if !c.view.MayPreempt() {
 		return false
 	}
 	for _, s := range slots {
@@ -356,7 +308,7 @@ func (c *cycle) startOverSuspended(j *candidate, q *fit.Query) (fit.Refusal, boo
 // findSuspendedVictims searches among the suspended jobs, first on the job's promised nodes.
 func (c *cycle) findSuspendedVictims(j *candidate, q *fit.Query) ([]*victim, fit.Slot, bool) {
 	pr := c.preemptor
-	set := pr.victimsOf(j.pending.Job, q, true)
+	set := pr.victimsOf(j.pending.Job, quota.NoClaim, q, true)
 	if nodes := c.promisedNodeSet(j); nodes != nil && set.remaining > 0 {
 		search := pr.findVictimsKeepingOrder
 		if c.isPromisedSuspendedCores(j) { // the order was checked before they were suspended

@@ -22,12 +22,18 @@ func (c *cycle) startTasks(j *candidate) (refusal fit.Refusal, allStarted bool) 
 			return refusal, false
 		case !c.advanceAfterStart(j):
 			return fit.Refusal{}, true
-		case j.tasks == 0:
-			return fit.Refusal{Reason: c.throttles.reason(j.pending)}, false
-		case c.hasAllStarts():
-			return fit.Refusal{Reason: job.ReasonPriority.With("more tasks will start in the next scheduling cycle")}, false
+		case j.tasks == 0 || c.hasAllStarts():
+			return fit.Refusal{Reason: c.laterTasksReason(j)}, false
 		}
 	}
+}
+
+// laterTasksReason returns why no further task of an array starts, although it might fit.
+func (c *cycle) laterTasksReason(j *candidate) job.PendingReason {
+	if j.tasks == 0 {
+		return c.throttles.reason(j.pending)
+	}
+	return job.ReasonPriority.With("more tasks will start in the next scheduling cycle")
 }
 
 // advanceAfterStart moves on from a task that has started, and reports whether any remains.
@@ -112,7 +118,7 @@ func (c *cycle) start(j *candidate, queries []*fit.Query, slots []fit.Slot) fit.
 		}
 		runs[i] = limits.Run{Job: record, Alloc: &alloc, Limit: c.view.StartLimit(record, q.Partition, c.now, slots[i].Limit)}
 	}
-	if reason := c.chargeLimits(j, queries[0], runs); reason.IsSet() {
+	if reason := c.chargeQuotas(j, queries[0], runs); reason.IsSet() {
 		return fit.Refusal{Reason: reason}
 	}
 

@@ -8,6 +8,7 @@ import (
 	"muster/sched/fit"
 	"muster/sched/limits"
 	"muster/sched/queue"
+	"muster/sched/quota"
 	"muster/sched/view"
 )
 
@@ -32,6 +33,9 @@ type booking struct {
 	kept      bool // the slot is the promised one
 	commit    bool // the reservation becomes a promise
 	preempted bool // jobs were preempted for the reservation
+
+	claim  quota.Claim // of the job, for a reservation
+	unbook func()      // takes a planned start off the job's guarantee
 
 	// barrier applies to open-ended reservations. Jobs behind it in the same partition and advance
 	// reservation must end by this time.

@@ -11,6 +11,7 @@ import (
 	"muster/partition/placement"
 	"muster/sched/fit"
 	"muster/sched/profile"
+	"muster/sched/quota"
 	"muster/sched/view"
 )
 
@@ -21,24 +22,38 @@ type preemptor struct {
 	now     job.Time
 	finder  *fit.Finder
 	profile *profile.Profile
+	ledger  *quota.Ledger // nil if no account has a guarantee
 	alarm   *alarm
 
-	running   []*victim // nil until needed
+	running   []*victim // by ascending cost; nil until needed
 	sets      map[victimKey]*victimSet
 	bySubject []subjectVictims // cache in front of sets, by subject number
 
 	preemptors map[job.ID]bool // jobs for which this cycle preempts
 	lastEnd    job.Time        // when all of this cycle's victims will have ended
 	surplus    surplus
+	departures []departure // see allDepartures
+
+	undisplaceable map[refusalKey]bool // jobs for which cycle.displace has failed
 
 	// Work done so far, each with its own bound.
-	nodeProbes      int
-	setTrials       int
-	exemptForecasts int
+	nodeProbes    int
+	setTrials     int
+	laterSearches int
 }
 
-func newPreemptor(v *view.View, now job.Time, f *fit.Finder, a *alarm) *preemptor {
-	return &preemptor{view: v, now: now, finder: f, profile: f.Profile(), alarm: a, sets: map[victimKey]*victimSet{}, preemptors: map[job.ID]bool{}}
+func newPreemptor(v *view.View, now job.Time, f *fit.Finder, ledger *quota.Ledger, a *alarm) *preemptor {
+	return &preemptor{
+		view:           v,
+		now:            now,
+		finder:         f,
+		profile:        f.Profile(),
+		ledger:         ledger,
+		alarm:          a,
+		sets:           map[victimKey]*victimSet{},
+		preemptors:     map[job.ID]bool{},
+		undisplaceable: map[refusalKey]bool{},
+	}
 }
 
 func (pr *preemptor) hasPreemptedFor(id job.ID) bool { return pr.preemptors[id] }
@@ -46,8 +61,15 @@ func (pr *preemptor) hasPreemptedFor(id job.ID) bool { return pr.preemptors[id] 
 // victim is a running job that may be preempted. The components of a heterogeneous job form one
 // victim; where they differ, the fields hold the value that protects them most.
 type victim struct {
-	job    *job.Job // the leader of a heterogeneous job
-	shares []victimShare
+	job        *job.Job // the leader of a heterogeneous job
+	components []*job.Job
+	shares     []victimShare
+
+	// A job that can be reclaimed is listed twice, because the terms differ: as the cluster's policy
+	// preempts it, and as a guarantee does. Each is the other's twin.
+	byGuarantee bool
+	twin        *victim
+	claim       quota.Claim
 
 	qos         []string // of each component
 	tier        int
@@ -69,10 +91,11 @@ type victim struct {
 	lenders []string // advance reservations whose nodes it has borrowed
 	notice  job.Time // the grace time that they give it
 
-	gone     bool         // this cycle preempts it, or has earmarked it
-	goneFor  job.ID       // the job for which it goes
-	original *victim      // of a copy made by findVictimsAt
-	sets     []*victimSet // that list it
+	gone      bool         // this cycle preempts it, or has earmarked it
+	signalled bool         // this cycle preempts it
+	goneFor   job.ID       // the job for which it goes
+	original  *victim      // of a copy made by endingAt
+	sets      []*victimSet // that list it
 }
 
 // victimShare is what a victim holds of one node.
@@ -122,7 +145,7 @@ func (pr *preemptor) allVictims() []*victim {
 		overlapping := false
 		for k := range n.Allocs {
 			a := &n.Allocs[k]
-			if isSafe(a) {
+			if isSafe(a) && !pr.isReclaimable(a.Leader()) {
 				continue
 			}
 			if !checked {
@@ -150,15 +173,81 @@ func (pr *preemptor) allVictims() []*victim {
 			})
 		}
 	}
-	pr.running = slices.DeleteFunc(all, func(v *victim) bool {
-		// Without the leader, the other components are about to end.
-		return v.job == nil || v.protected || v.exemptUntil == view.Never && v.lenders == nil
-	})
-	for _, v := range pr.running {
-		v.complete(pr.now)
+	pr.running = []*victim{}
+	for _, v := range all {
+		if v.job == nil || v.protected { // without the leader, the other components are about to end
+			continue
+		}
+		if pr.ledger != nil {
+			v.claim = pr.ledger.ClaimOfRunning(v.job.ID)
+		}
+		if pr.isReclaimable(v.job.ID) {
+			pr.addTwin(v)
+			pr.running = append(pr.running, v.twin)
+		}
+		if pr.view.Preempts() && (v.exemptUntil != view.Never || v.lenders != nil) {
+			v.complete(pr.now)
+			pr.running = append(pr.running, v)
+		}
 	}
 	classify(pr.running)
+	slices.SortStableFunc(pr.running, compareCost)
 	return pr.running
+}
+
+func (pr *preemptor) isReclaimable(id job.ID) bool {
+	return pr.ledger != nil && pr.ledger.IsReclaimable(id)
+}
+
+// addTwin gives a victim that is not yet complete a twin with the terms of reclaim.
+func (pr *preemptor) addTwin(v *victim) {
+	twin := &victim{
+		job:          v.job,
+		components:   v.components,
+		shares:       slices.Clone(v.shares),
+		byGuarantee:  true,
+		twin:         v,
+		claim:        v.claim,
+		tier:         v.tier,
+		qosPriority:  v.qosPriority,
+		wantsRequeue: true,
+	}
+	for _, j := range v.components {
+		minRunTime, grace := reclaimTerms(pr.view, j, pr.partitionNamed(j.Alloc.Partition))
+		twin.exemptUntil = max(twin.exemptUntil, j.Times.Start+job.Time(minRunTime)*view.Second)
+		twin.grace = max(twin.grace, job.Time(grace)*view.Second)
+		twin.loss += lossOf(j, pr.now-j.Times.Start)
+	}
+	twin.complete(pr.now)
+	v.twin = twin
+}
+
+// asVictim returns the victim that a pending job would be if it started now in a partition, without
+// its shares.
+func (pr *preemptor) asVictim(pending *job.Job, part int) *victim {
+	j := *pending
+	j.Times.Start = pr.now
+	j.Alloc = &job.Allocation{Partition: pr.view.Partitions[part].Name}
+	v := &victim{suspends: true}
+	pr.addComponent(v, &view.NodeAlloc{Job: j.ID, Record: &j, Partition: j.Alloc.Partition})
+	if pr.ledger != nil && isReclaimable(pr.view, &j, part) {
+		pr.addTwin(v)
+	}
+	v.complete(pr.now)
+	return v
+}
+
+// partitionNamed returns a partition of the view, or nil.
+func (pr *preemptor) partitionNamed(name string) *partition.Partition {
+	if part := pr.view.PartitionIndex(name); part >= 0 {
+		return pr.view.Partitions[part].Partition
+	}
+	return nil
+}
+
+// lossOf returns victim.loss for one component that loses the given run time.
+func lossOf(j *job.Job, wasted job.Time) uint64 {
+	return uint64(j.Alloc.CPUs) * uint64(max(0, wasted)+view.Minute)
 }
 
 // safeAllocTest returns a cheap test for allocations that no job may preempt. In most clusters those
@@ -210,15 +299,11 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	if a.Leader() == a.Job {
 		v.job = j
 	}
-	part := pr.view.PartitionIndex(a.Partition)
-	var p *partition.Partition
-	if part >= 0 {
-		p = pr.view.Partitions[part].Partition
-	}
-	mode, exempt, grace := PreemptionOf(pr.view.Policy, pr.view.Registry, j, p)
+	mode, exempt, grace := PreemptionOf(pr.view.Policy, pr.view.Registry, j, pr.partitionNamed(a.Partition))
 
+	v.components = append(v.components, j)
 	v.qos = append(v.qos, j.QOS)
-	v.tier = max(v.tier, pr.view.Tier(part))
+	v.tier = max(v.tier, pr.view.Tier(pr.view.PartitionIndex(a.Partition)))
 	v.priority = max(v.priority, j.Priority)
 	if qos := pr.view.QOS(j.QOS); qos != nil {
 		v.qosPriority = max(v.qosPriority, qos.Priority)
@@ -234,13 +319,13 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	v.suspended = v.suspended && suspended
 	v.grace = max(v.grace, job.Time(grace)*view.Second)
 	v.wantsRequeue = v.wantsRequeue || mode == partition.PreemptRequeue
-	v.noRequeue = v.noRequeue || j.Request == nil || !j.Request.Requeue || j.Request.Interactive
+	v.noRequeue = v.noRequeue || !isRequeueable(j)
 	if j.Alloc != nil {
-		wasted := max(0, pr.now-j.Times.Start)
+		wasted := pr.now - j.Times.Start
 		if mode == partition.PreemptSuspend {
 			wasted = 0
 		}
-		v.loss += uint64(j.Alloc.CPUs) * uint64(wasted+view.Minute)
+		v.loss += lossOf(j, wasted)
 	}
 }
 
@@ -283,12 +368,12 @@ func (v *victim) complete(now job.Time) {
 	}
 }
 
-// classify numbers the distinct pairs of QOS priority and tier from 1, the lowest first. Jobs that
-// are already suspended are in class 0.
+// classify numbers the distinct combinations of claim, QOS priority and tier from 1, the lowest first.
+// Jobs that are already suspended are in class 0.
 func classify(victims []*victim) {
 	sorted := slices.DeleteFunc(slices.Clone(victims), func(v *victim) bool { return v.suspended })
 	compare := func(a, b *victim) int {
-		return cmp.Or(cmp.Compare(a.qosPriority, b.qosPriority), cmp.Compare(a.tier, b.tier))
+		return cmp.Or(cmp.Compare(a.claim, b.claim), cmp.Compare(a.qosPriority, b.qosPriority), cmp.Compare(a.tier, b.tier))
 	}
 	slices.SortFunc(sorted, compare)
 	class := 0
@@ -354,6 +439,11 @@ type victimKey struct {
 	lender        string // the job's advance reservation, if that lends its nodes
 	reboots       bool   // a suspended job would not survive the reboot of its nodes
 	onlySuspended bool
+
+	// These are set only if guarantees exist.
+	account string
+	claim   quota.Claim
+	urgency uint32
 }
 
 // victimSet holds the running jobs that jobs with one victimKey may preempt.
@@ -362,6 +452,7 @@ type victimSet struct {
 	exempt    []*victim // would be listed but for their exempt time
 	remaining int       // in list and not gone
 	soonest   job.Time  // earliest end in list
+	from      job.Time  // earliest start to search for; 0 is now
 	futile    fit.Failures
 
 	// Built by indexByNode.
@@ -381,13 +472,17 @@ type subjectVictims struct {
 	set  *victimSet
 }
 
-func (pr *preemptor) keyOf(qos string, q *fit.Query) victimKey {
-	key := victimKey{qos: qos, tier: pr.view.Tier(q.Target.Partition), reboots: q.Target.Class.Request.Reboot}
+func (pr *preemptor) keyOf(j *job.Job, q *fit.Query) victimKey {
+	key := victimKey{qos: j.QOS, tier: pr.view.Tier(q.Target.Partition), reboots: q.Target.Class.Request.Reboot}
 	if r := q.Target.Reservation; r != nil && r.MaxStartDelay > 0 {
 		key.lender = r.Name
 	}
 	if !pr.view.PreemptsByQOS() {
 		key.qos = ""
+	}
+	if pr.ledger != nil {
+		key.account = j.Account
+		key.urgency = urgencyOf(pr.view, j)
 	}
 	return key
 }
@@ -406,26 +501,29 @@ func (pr *preemptor) priorityFor(j *job.Job) uint32 {
 	return 0
 }
 
-// victimsOf returns the jobs that a job may preempt.
-func (pr *preemptor) victimsOf(j *job.Job, q *fit.Query, onlySuspended bool) *victimSet {
-	key := pr.keyOf(j.QOS, q)
+// victimsOf returns the jobs that a job with the given claim may preempt.
+func (pr *preemptor) victimsOf(j *job.Job, claim quota.Claim, q *fit.Query, onlySuspended bool) *victimSet {
+	key := pr.keyOf(j, q)
+	key.claim = claim
 	key.priority = pr.priorityFor(j)
 	key.onlySuspended = onlySuspended
 	return pr.setFor(key)
 }
 
 // victimsOfSubject returns a superset of victimsOf, usually without reading the job's record.
-func (pr *preemptor) victimsOfSubject(p *view.PendingJob, q *fit.Query) *victimSet {
+func (pr *preemptor) victimsOfSubject(p *view.PendingJob, claim quota.Claim, q *fit.Query) *victimSet {
 	subject := int(p.Summary.Subject)
-	if subject == 0 || q.Target.Reservation != nil || q.Target.Class.Request.Reboot {
-		return pr.setFor(pr.keyOf(p.Job.QOS, q))
+	if subject == 0 || claim != quota.NoClaim || q.Target.Reservation != nil || q.Target.Class.Request.Reboot {
+		key := pr.keyOf(p.Job, q)
+		key.claim = claim
+		return pr.setFor(key)
 	}
 	for subject >= len(pr.bySubject) {
 		pr.bySubject = append(pr.bySubject, subjectVictims{})
 	}
 	cached := &pr.bySubject[subject]
 	if tier := pr.view.Tier(q.Target.Partition); cached.set == nil || cached.tier != tier {
-		*cached = subjectVictims{tier: tier, set: pr.setFor(pr.keyOf(p.Job.QOS, q))}
+		*cached = subjectVictims{tier: tier, set: pr.setFor(pr.keyOf(p.Job, q))}
 	}
 	return cached.set
 }
@@ -443,7 +541,8 @@ func (pr *preemptor) newVictimSet(key victimKey) *victimSet {
 	set := &victimSet{soonest: view.Never}
 	qos := pr.view.QOS(key.qos)
 	qosPreempts := qos != nil && (len(qos.Preempt) > 0 || qos.Within || pr.view.Policy.Preempt.Within)
-	if key.lender == "" && pr.view.PreemptsByQOS() && !qosPreempts {
+	policyPreempts := pr.view.Preempts() && (key.lender != "" || !pr.view.PreemptsByQOS() || qosPreempts)
+	if !policyPreempts && key.claim == quota.NoClaim {
 		return set
 	}
 	for _, v := range pr.allVictims() {
@@ -452,7 +551,7 @@ func (pr *preemptor) newVictimSet(key victimKey) *victimSet {
 		}
 		switch {
 		case slices.Contains(v.lenders, key.lender):
-		case v.exemptUntil == view.Never || !pr.mayPreempt(key, v):
+		case !pr.isListed(key, v):
 			continue
 		case v.exemptUntil > pr.now:
 			set.exempt = append(set.exempt, v)
@@ -464,12 +563,41 @@ func (pr *preemptor) newVictimSet(key victimKey) *victimSet {
 		v.sets = append(v.sets, set)
 	}
 	set.remaining = len(set.list)
-	slices.SortFunc(set.list, compareCost)
 	return set
+}
+
+// isListed reports whether a key's jobs may preempt a victim on its terms. Of two twins it lists at
+// most one: the cluster's policy comes first, unless it only suspends the job, which frees no GRES.
+func (pr *preemptor) isListed(key victimKey, v *victim) bool {
+	byPolicy := v
+	if v.byGuarantee {
+		byPolicy = v.twin
+	}
+	isProtected := v.claim != quota.NoClaim && v.job.Account != key.account
+	policyAllows := !isProtected && pr.mayPreempt(key, byPolicy)
+	if byPolicy.twin != nil && pr.mayReclaim(key, v) && (!policyAllows || byPolicy.suspends) {
+		return v.byGuarantee
+	}
+	return policyAllows && !v.byGuarantee
+}
+
+// mayReclaim reports whether a key's claim lets its jobs requeue a reclaimable victim: a borrower, or
+// a less urgent job of the same account.
+func (pr *preemptor) mayReclaim(key victimKey, v *victim) bool {
+	if key.claim == quota.NoClaim {
+		return false
+	}
+	if v.job.Account == key.account {
+		return v.qosPriority < key.urgency
+	}
+	return pr.ledger.MayReclaim(key.account, key.claim, v.job.ID)
 }
 
 // mayPreempt applies the cluster's policy, which must allow preempting every component.
 func (pr *preemptor) mayPreempt(key victimKey, v *victim) bool {
+	if !pr.view.Preempts() || v.exemptUntil == view.Never {
+		return false
+	}
 	rule := &pr.view.Policy.Preempt
 	if !pr.view.PreemptsByQOS() {
 		outranks := rule.ByPriority && key.priority != 0 && v.priority > key.priority
@@ -500,6 +628,20 @@ func (s *victimSet) subset(keep func(*victim) bool) *victimSet {
 	return sub
 }
 
+// available returns the victims that a job may earmark, including exempt ones, by ascending cost.
+func (s *victimSet) available() []*victim {
+	all := slices.DeleteFunc(slices.Concat(s.list, s.exempt), func(v *victim) bool {
+		return v.gone || v.suspended || v.exemptUntil == view.Never
+	})
+	if len(s.exempt) > 0 {
+		slices.SortFunc(all, compareCost)
+	}
+	return all
+}
+
+// isEmpty reports whether the set has no victim, now or later.
+func (s *victimSet) isEmpty() bool { return s.remaining == 0 && len(s.exempt) == 0 }
+
 // isFutile reports whether preempting all of the set is known not to help a query's jobs. That
 // stays true, because neither free resources nor victims increase during a cycle.
 func (s *victimSet) isFutile(q *fit.Query) bool { return s.remaining == 0 || s.futile.Has(q) }
@@ -527,15 +669,60 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 			pr.surplus.open(chosen, s)
 		}
 		v := cmp.Or(chosen.original, chosen)
-		v.gone = true
-		v.goneFor = preemptor
+		v.setGoneFor(preemptor)
+		if v.twin != nil {
+			v.twin.setGoneFor(preemptor)
+		}
 		pr.lastEnd = max(pr.lastEnd, v.end)
-		for _, set := range v.sets {
-			set.remaining--
+		if !v.suspends {
+			pr.addDeparture(chosen)
 		}
 		for i := range v.shares {
 			pr.profile.Reindex(v.shares[i].node)
 		}
+	}
+}
+
+func (v *victim) setGoneFor(preemptor job.ID) {
+	v.gone = true
+	v.goneFor = preemptor
+	for _, set := range v.sets {
+		set.remaining--
+	}
+}
+
+// departure is a job that will stop counting against limits early, because it is preempted.
+type departure struct {
+	job       *job.Job
+	end       job.Time
+	signalled bool // otherwise it is only earmarked
+}
+
+// allDepartures returns the jobs that are in their grace time, and this cycle's victims so far.
+func (pr *preemptor) allDepartures() []departure {
+	if pr.departures != nil {
+		return pr.departures
+	}
+	pr.departures = []departure{}
+	for i := range pr.view.Nodes {
+		n := &pr.view.Nodes[i]
+		for k := range n.Allocs {
+			a := &n.Allocs[k]
+			if a.IsPreempted() && a.Record.State.IsActive() && firstHeldNode(a.Record.Alloc) == n.Host.Node.ID {
+				pr.departures = append(pr.departures, departure{job: a.Record, end: view.AllocEnd(a.Until, pr.now), signalled: true})
+			}
+		}
+	}
+	return pr.departures
+}
+
+// addDeparture takes a victim that terminates off its limits and its guarantee.
+func (pr *preemptor) addDeparture(v *victim) {
+	for _, j := range v.components {
+		pr.departures = append(pr.allDepartures(), departure{job: j, end: v.end, signalled: v.signalled})
+	}
+	if pr.ledger != nil {
+		pr.ledger.Release(v.job.ID)
 	}
 }
 

@@ -44,8 +44,8 @@ func costOf(victims []*victim) cost {
 
 func (c cost) compare(o cost) int { return cmp.Or(cmp.Compare(len(c), len(o)), slices.Compare(c, o)) }
 
-// compareCost orders victims from the cheapest: suspended jobs, then by QOS priority and tier, then
-// by lost CPU time, then the youngest.
+// compareCost orders victims from the cheapest: by class (see classify), then by lost CPU time, then
+// the youngest.
 func compareCost(a, b *victim) int {
 	return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.loss, b.loss), cmp.Compare(b.job.ID, a.job.ID))
 }
@@ -57,22 +57,20 @@ func (pr *preemptor) findVictims(q *fit.Query, set *victimSet, before job.Time) 
 	return pr.searchVictims(q, set, before, trials)
 }
 
-// findVictimsAt is like findVictims at a later time, among copies of the victims that are no longer
-// exempt then. It accepts the first sufficient set, and leaves the cycle's budget to the jobs that
-// can preempt now.
-func (pr *preemptor) findVictimsAt(t job.Time, q *fit.Query, all []*victim) ([]*victim, fit.Slot, bool) {
-	set := &victimSet{soonest: t}
+// findVictimsAt finds victims without which a job starts at a later time, among those of all that can
+// be gone by then. It returns copies that end at that time. It searches less for a cheaper set, and
+// leaves the cycle's budget to the jobs that can preempt now.
+func (pr *preemptor) findVictimsAt(start job.Time, q *fit.Query, all []*victim) ([]*victim, fit.Slot, bool) {
+	set := &victimSet{from: start, soonest: start}
 	for _, v := range all {
-		if v.exemptUntil <= t {
-			later := *v
-			later.original = v
-			later.end = v.endIfPreemptedAt(t + view.Overrun) // no cycle runs at that very moment
-			set.list = append(set.list, &later)
+		if v.earliestEnd(pr.now) <= start {
+			set.list = append(set.list, v.endingAt(start))
 		}
 	}
 	set.remaining = len(set.list)
 	defer func(probes int) { pr.nodeProbes = probes }(pr.nodeProbes)
-	return pr.searchVictims(q, set, view.Never, 0)
+	pr.nodeProbes = 0
+	return pr.searchVictims(q, set, view.Never, setTrialsPerJob/maxLaterSearches)
 }
 
 func (pr *preemptor) searchVictims(q *fit.Query, set *victimSet, before job.Time, trials int) ([]*victim, fit.Slot, bool) {
@@ -92,7 +90,7 @@ func (pr *preemptor) searchVictims(q *fit.Query, set *victimSet, before job.Time
 	all, likely := victimsOn(options, set, q)
 
 	fits := func(victims []*victim) (fit.Slot, bool) {
-		start := pr.now
+		start := max(pr.now, set.from)
 		for _, v := range victims {
 			start = max(start, v.end)
 		}
@@ -140,7 +138,7 @@ func (pr *preemptor) nodeOptions(q *fit.Query, set *victimSet) []nodeOption {
 	var options []nodeOption
 	tasks := 0
 	add := func(node int) {
-		if o, ok := pr.optionOn(q, node, set.byNode[node]); ok {
+		if o, ok := pr.optionOn(q, node, set); ok {
 			options = append(options, o)
 			tasks += o.tasks
 		}
@@ -157,7 +155,11 @@ func (pr *preemptor) nodeOptions(q *fit.Query, set *victimSet) []nodeOption {
 	}
 	if q.Need.MaxNodes != 1 { // some of the job's nodes may need no preemption
 		withVictims := len(options)
-		for node := range pr.finder.MayHaveRoomNow(q).All() {
+		others := q.Nodes.Mask
+		if set.from <= pr.now {
+			others = pr.finder.MayHaveRoomNow(q)
+		}
+		for node := range others.All() {
 			if len(options)-withVictims >= want && tasks >= q.Need.Tasks {
 				break
 			}
@@ -174,10 +176,10 @@ func (pr *preemptor) nodeOptions(q *fit.Query, set *victimSet) []nodeOption {
 }
 
 // optionOn finds the cheapest victims on a node without which a job has room there.
-func (pr *preemptor) optionOn(q *fit.Query, node int, candidates []nodeVictim) (nodeOption, bool) {
-	here := slices.DeleteFunc(slices.Clone(candidates), func(x nodeVictim) bool { return x.victim.gone })
+func (pr *preemptor) optionOn(q *fit.Query, node int, set *victimSet) (nodeOption, bool) {
+	here := slices.DeleteFunc(slices.Clone(set.byNode[node]), func(x nodeVictim) bool { return x.victim.gone })
 	minTasks := q.Need.MinTasksPerNode()
-	o := nodeOption{node: node, tasks: pr.capacityWithout(q, node, here, max(minTasks, q.Need.Tasks))}
+	o := nodeOption{node: node, tasks: pr.capacityWithout(q, node, set.from, here, max(minTasks, q.Need.Tasks))}
 	if o.tasks < minTasks {
 		return o, false
 	}
@@ -187,7 +189,7 @@ func (pr *preemptor) optionOn(q *fit.Query, node int, candidates []nodeVictim) (
 		if q.Need.MaxNodes == 1 || q.Need.Tasks == 0 {
 			tasks = minTasks
 		}
-		suffices := func(some []nodeVictim) bool { return pr.capacityWithout(q, node, some, tasks) >= tasks }
+		suffices := func(some []nodeVictim) bool { return pr.capacityWithout(q, node, set.from, some, tasks) >= tasks }
 		here = here[:sort.Search(len(here), func(n int) bool { return suffices(here[:n]) })]
 		for i := len(here) - 2; i >= 0 && len(here) <= maxPruned; i-- { // the last is known to be necessary
 			if fewer := slices.Delete(slices.Clone(here), i, i+1); suffices(fewer) {
@@ -203,10 +205,10 @@ func (pr *preemptor) optionOn(q *fit.Query, node int, candidates []nodeVictim) (
 }
 
 // capacityWithout returns how many of a job's tasks, at most want, fit on a node once the given
-// victims are gone.
-func (pr *preemptor) capacityWithout(q *fit.Query, node int, gone []nodeVictim, want int) (tasks int) {
+// victims are gone, and not before from.
+func (pr *preemptor) capacityWithout(q *fit.Query, node int, from job.Time, gone []nodeVictim, want int) (tasks int) {
 	pr.nodeProbes++
-	start := pr.now
+	start := max(pr.now, from)
 	for _, x := range gone {
 		start = max(start, x.victim.end)
 	}

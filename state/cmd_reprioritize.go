@@ -6,7 +6,8 @@ import (
 	"muster/job"
 )
 
-// Reprioritize stores recomputed priorities of pending jobs.
+// Reprioritize stores recomputed priorities of pending jobs, and of jobs that are about to be pending
+// again.
 type Reprioritize struct {
 	List []JobPriority `wire:"1"`
 }
@@ -35,7 +36,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 		m.charge(lookupWork)
 		p := c.List[at.item]
 		r := m.work.jobs.Get(uint64(p.Job))
-		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing()) && !r.Hold.IsHeld() && !r.FixedPriority
+		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing() || r.WasPreempted() && r.InGraceTime()) && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue

@@ -1,25 +1,11 @@
 package service
 
 import (
-	"slices"
-
+	"muster/sched/feed"
 	"muster/sched/priority"
 	"muster/state"
 )
 
 // NewRanker returns the multifactor priority calculator for snap, or nil if the cluster orders
 // jobs by submit time.
-func NewRanker(snap *state.Snapshot) *priority.Ranker {
-	weights := &snap.Cluster().Policy.Priority
-	if !weights.Multifactor {
-		return nil
-	}
-	parts := slices.Collect(snap.Partitions())
-	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry(), snap.FairShares())
-	r.Nodes = len(snap.Cluster().Nodes)
-	if len(weights.TRES) > 0 {
-		r.Sizes = priority.PartitionTRES(parts, snap.Node, snap.Cluster().Licenses)
-		r.DefMemory = snap.Cluster().Policy.DefMemory
-	}
-	return r
-}
+func NewRanker(snap *state.Snapshot) *priority.Ranker { return feed.NewRanker(snap) }

@@ -26,18 +26,42 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For}
+		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For, Reclaim: v.Reclaim}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
 		list = append(list, end)
 	}
+	list = appendVictimPriorities(list, plan, snap)
 	list = appendExpired(list, plan, snap)
 	list = appendStarts(list, plan, snap)
 	for _, id := range plan.Resume {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
+}
+
+// appendVictimPriorities appends a command that updates the priorities of the jobs to be requeued.
+// They were last computed before the jobs started, while the jobs behind them have aged since.
+func appendVictimPriorities(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
+	if len(plan.Preempt) == 0 {
+		return list
+	}
+	ranker := NewRanker(snap)
+	var priorities []state.JobPriority
+	for _, v := range plan.Preempt {
+		j := snap.Job(v.Victim)
+		if ranker == nil || !v.Requeue || j == nil || j.FixedPriority || j.Hold.IsHeld() {
+			continue
+		}
+		if rank := ranker.Rank(j, snap.Now()); rank.Differs(j) {
+			priorities = append(priorities, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets})
+		}
+	}
+	if priorities == nil {
+		return list
+	}
+	return append(list, &state.Reprioritize{List: priorities})
 }
 
 // appendExpired appends the commands that end the jobs which can no longer meet their deadline.

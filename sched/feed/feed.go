@@ -102,6 +102,11 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	}
 	f.view.Limits = nil
 	f.view.Registry = snap.Registry()
+	if !snap.Registry().HasGuarantees() {
+		f.view.Capacity = nil
+	} else if f.view.Capacity == nil || len(changes.Nodes) > 0 {
+		f.view.Capacity = snap.Capacity((*partition.Node).Available)
+	}
 	if snap.EnforcesAccounting() {
 		rules := snap.Rules()
 		rules.Fair = snap

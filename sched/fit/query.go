@@ -282,6 +282,14 @@ func (q *Query) WithoutGrid() *Query {
 	return c
 }
 
+// Reconsider is like WithoutGrid, and also forgets the cycle's failed searches, which do not hold
+// after resources were added.
+func (f *Finder) Reconsider(q *Query) *Query {
+	c := q.WithoutGrid()
+	c.memo = queryMemo{cycle: f.cycle, notBefore: f.earliestAllowed(q)}
+	return c
+}
+
 // OnNodes is like WithoutGrid, and limits the copy to the given nodes and the required ones.
 func (q *Query) OnNodes(keep func(node int) bool) *Query {
 	c := q.WithoutGrid()

@@ -136,6 +136,26 @@ func (l *Tracker) CheckStartsAfter(others, runs []Run) accounting.Refusal {
 	return t.check(runs, l.now)
 }
 
+// CheckStartsReplacing is like CheckStartsAfter, assuming that the running jobs in ended are gone.
+func (l *Tracker) CheckStartsReplacing(ended []*job.Job, others, runs []Run) accounting.Refusal {
+	t := l.tallyNow(runs)
+	for _, j := range ended {
+		t.release(&jobEnd{Run: Run{Job: j, Alloc: j.Alloc}, buckets: l.bucketsCharged(j, j.Alloc.Partition)})
+	}
+	for _, r := range others {
+		if t.affectedBy(r.Job, r.Alloc.Partition) {
+			t = t.with(r, l.now)
+		}
+	}
+	return t.check(runs, l.now)
+}
+
+// SharesLimit reports whether a running job counts against a limit of a subject in a partition.
+func (l *Tracker) SharesLimit(running *job.Job, p *Subject, partition string) bool {
+	shared := l.SharedBuckets(p, partition)
+	return slices.ContainsFunc(l.bucketsCharged(running, running.Alloc.Partition), func(n int) bool { return slices.Contains(shared, n) })
+}
+
 // Feasible reports whether the limits would let the runs start together on an otherwise idle
 // cluster. Usage is assumed to decay for at most one half-life, so that a job needing nearly the
 // whole budget does not block its account for months.

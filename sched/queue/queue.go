@@ -31,6 +31,11 @@ type Entry struct {
 	Magnetic bool
 	// Repeated is set if the job has more than one entry.
 	Repeated bool
+	// Guaranteed is set if the scheduler has moved the entry ahead for its account's guarantee.
+	Guaranteed bool
+	// Tasks, if positive, limits the entry to that many tasks of an array. The job's last entry has
+	// no limit.
+	Tasks int32
 
 	inReservation bool
 }

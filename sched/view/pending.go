@@ -34,6 +34,7 @@ type JobInfo struct {
 	MinUsage   accounting.InUse // lower bound on the usage of the job, or of one array task
 	AdminLimit bool             // an operator set the time limit, so wall time limits do not apply
 	Summary    JobSummary
+	RequeuedAt job.Time // when a job with Summary.Terminating will be pending
 
 	begin job.Time
 	holds []job.PendingReason // Holds after the begin time, if time alone will not lift them
@@ -52,6 +53,7 @@ type JobSummary struct {
 	InArray       bool
 	HasDeadline   bool
 	FixedPriority bool // the priority was set explicitly
+	Terminating   bool // the job is not pending yet; see View.WithPreemptedJobs
 }
 
 // NewJobInfo computes the JobInfo of a record. subject must be that of the job, and may be shared.

@@ -17,6 +17,12 @@ func (v *View) Preempts() bool {
 	return v.Policy.Preempt.Type != ""
 }
 
+// HasGuarantees reports whether any account has a GuaranteedTRES.
+func (v *View) HasGuarantees() bool { return v.Capacity != nil }
+
+// MayPreempt reports whether jobs can be preempted, by the policy or by right of a guarantee.
+func (v *View) MayPreempt() bool { return v.Preempts() || v.HasGuarantees() }
+
 // PreemptsByQOS reports whether the Preempt lists of the QOS select the victims.
 func (v *View) PreemptsByQOS() bool {
 	return v.Policy.Preempt.Type == partition.PreemptByQOS

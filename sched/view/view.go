@@ -31,6 +31,9 @@ type View struct {
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
 
+	// Capacity holds the TRES of the nodes in service. It is nil if no account has a guarantee.
+	Capacity accounting.TRESList
+
 	// PreemptSuspended is the number of jobs that preemption has suspended.
 	PreemptSuspended int
 }

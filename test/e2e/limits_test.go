@@ -156,3 +156,30 @@ func TestPreempt_RequeuedJobYields(t *testing.T) {
 		t.Errorf("job was not preempted exactly once: attempts %q", n)
 	}
 }
+
+// A borrower is warned, uses its grace time, gives way to the owner of a guarantee, and runs again.
+func TestGuarantee_ReclaimsFromBorrower(t *testing.T) {
+	s := newLimitsSession(t, func(string) {}, "reclaim_min_run_time = 0\nreclaim_grace_time = \"2s\"\nsend_user_signal = true\n")
+	me, err := osuser.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "account", "owner", "GuaranteedTRES=cpu=4")
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "user", me.Username, "account=owner")
+	const script = "trap 'echo warned' USR1; echo started; while :; do sleep 300 & wait; done"
+	borrower := s.submit("-Alab", "-n4", "--signal=B:USR1", "-oborrower.out", "--open-mode=append", "--wrap", script)
+	s.await("the borrower runs", func() bool { return s.fileSize("borrower.out") > 0 })
+
+	owner := s.submit("-Aowner", "--wrap", "true")
+	s.awaitRecord(owner, "COMPLETED|0:0")
+	var output string
+	s.await("the borrower runs again", func() bool {
+		output = s.MustRun(s.dir, "cat", "borrower.out")
+		return strings.Count(output, "started") == 2
+	})
+	for _, want := range []string{"preempted for job " + owner + ", which reclaimed borrowed resources", "warned", "DUE TO PREEMPTION"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("the borrower's output is %q, want it to contain %q", output, want)
+		}
+	}
+}

@@ -254,6 +254,11 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 	if len(p.Preempt) > 0 {
 		return // victims are requeued or suspended, which bookings do not show yet
 	}
+	for j := range s.Snapshot().AllocatedJobs() {
+		if j.WasPreempted() && j.Cancel.Flags&job.Requeued != 0 {
+			return // nor do they show the reservation with which it keeps its place
+		}
+	}
 	rounding := job.Time(0)
 	if s.budget.GridNodes != 0 {
 		rounding = 60_000 // the grid search plans in full minutes

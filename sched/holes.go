@@ -1,0 +1,173 @@
+package sched
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition/placement"
+	"muster/sched/fit"
+	"muster/sched/profile"
+	"muster/sched/quota"
+	"muster/sched/view"
+)
+
+// A job that is too long for the hole before a backfill reservation may start there all the same if
+// the holder of the reservation can preempt it in time. Later cycles keep the holder's planned start
+// by earmarking the job (preemptlater.go).
+
+const (
+	// minHole is the shortest run for which a job is started in a hole. Slurm tests the jobs of a
+	// NoReserve QOS with the same time.
+	minHole job.Minutes = 1
+	// maxHoleFailures is the number of kinds of jobs for which a cycle searches the holes in vain.
+	maxHoleFailures = 64
+)
+
+// holeSearch remembers the failed searches of a cycle.
+type holeSearch struct {
+	tooLarge fit.Failures // for the resources that are free now, even briefly
+	failed   map[refusalKey]bool
+	// unpreemptible holds the number of bookings among which a subject's jobs had no preemptor.
+	unpreemptible map[subjectPartition]int
+}
+
+func newHoleSearch() holeSearch {
+	return holeSearch{failed: map[refusalKey]bool{}, unpreemptible: map[subjectPartition]int{}}
+}
+
+// fillHoles starts a job, or tasks of an array, in holes. It reports whether the entry is done.
+func (c *cycle) fillHoles(j *candidate) (done bool) {
+	if !c.view.MayPreempt() || len(c.timetable.all) == 0 || j.isHeterogeneous() || j.hasPreempted() || j.queries[0].Target.Reservation != nil {
+		return false
+	}
+	for c.fillHole(j) {
+		if !c.advanceAfterStart(j) {
+			return true
+		}
+		if j.tasks == 0 || c.hasAllStarts() {
+			c.leavePending(j, []job.PendingReason{c.laterTasksReason(j)})
+			return true
+		}
+	}
+	return false
+}
+
+// fillHole starts a job, or the next task of an array, in a hole, and reports whether it did.
+func (c *cycle) fillHole(j *candidate) bool {
+	h := &c.holes
+	q := j.queries[0]
+	if len(h.failed) >= maxHoleFailures || h.tooLarge.Has(q) {
+		return false
+	}
+	jobs := subjectPartition{subject: *j.pending.Info.Subject, partition: j.entry.Partition}
+	key := refusalKey{subject: jobs.subject, query: q}
+	if h.unpreemptible[jobs] == len(c.timetable.all) || h.failed[key] {
+		return false
+	}
+	if _, ok := c.finder.AtWithLimit(q, c.now, minHole); !ok {
+		h.tooLarge.Add(q)
+		return false
+	}
+	filler := c.preemptor.asVictim(j.pending.Job, q.Target.Partition)
+	if !c.acceptsPreemption(j, filler) {
+		return false
+	}
+	holders := c.preemptingHolders(j, filler)
+	if holders == nil {
+		h.unpreemptible[jobs] = len(c.timetable.all)
+		return false
+	}
+
+	restore := c.releaseBookings(holders)
+	s, ok := c.finder.At(q, c.now)
+	restore()
+	// A job that can start for good before it would be preempted loses nothing by waiting.
+	ok = ok && !c.mayStartBefore(j, firstConflict(holders, &s))
+	if ok {
+		restore := c.releaseBookings(holders)
+		ok = !c.start(j, j.queries, []fit.Slot{s}).Reason.IsSet()
+		restore()
+	}
+	if !ok {
+		h.failed[key] = true
+	}
+	return ok
+}
+
+// acceptsPreemption reports whether a job may be started only to be preempted. It must return to the
+// queue then, unless its QOS is meant for scavenging.
+func (c *cycle) acceptsPreemption(j *candidate, filler *victim) bool {
+	qos := c.view.QOS(j.pending.Job.QOS)
+	return !filler.noRequeue && (filler.wantsRequeue || filler.twin != nil) || qos != nil && qos.Flags.Has(accounting.NoReserve)
+}
+
+// preemptingHolders returns the reservations whose jobs could preempt filler, which stands for j,
+// without starting late.
+func (c *cycle) preemptingHolders(j *candidate, filler *victim) []*booking {
+	// A job that its guarantee comes to cover could no longer be preempted by other accounts.
+	mayBeProtected := false
+	borrows := false
+	if c.isSubjectToGuarantees(j) {
+		wanted := c.expectedQuotaJob(j)
+		mayBeProtected = c.guarantees.ledger.MayGetClaim(wanted)
+		borrows = !mayBeProtected && filler.twin != nil && c.guarantees.ledger.Share(&wanted.Use) > 0
+	}
+	var holders []*booking
+	for _, b := range c.timetable.all {
+		isReservation := b.kind == bookedPlanned || b.kind == bookedOpenEnded
+		if !isReservation || !b.mayPreemptLater() || mayBeProtected && b.job.Job.Account != j.pending.Job.Account {
+			continue
+		}
+		key := c.preemptor.keyOf(b.job.Job, b.query)
+		key.priority = c.preemptor.priorityFor(b.job.Job)
+		v := filler
+		if filler.suspends || !c.preemptor.mayPreempt(key, filler) {
+			if !borrows || b.claim == quota.NoClaim {
+				continue
+			}
+			v = filler.twin
+		}
+		if max(v.earliestEnd(c.now), v.endIfPreemptedAt(view.EndOf(c.now, minHole))) <= b.slot.Start {
+			holders = append(holders, b)
+		}
+	}
+	return holders
+}
+
+// mayPreemptLater reports whether later cycles keep a reservation by preemption.
+func (b *booking) mayPreemptLater() bool {
+	isPromised := b.commit || b.kind == bookedOpenEnded
+	return isPromised && b.job.Job.Het.Leader == 0 && b.query.Target.Reservation == nil && !b.job.Summary.Terminating
+}
+
+// releaseBookings frees the resources of reservations, and returns a function that takes them again.
+func (c *cycle) releaseBookings(bookings []*booking) (restore func()) {
+	for _, b := range bookings {
+		c.finder.Release(&b.slot)
+	}
+	return func() {
+		for _, b := range bookings {
+			c.finder.Reserve(&b.slot)
+		}
+	}
+}
+
+// firstConflict returns the earliest start of the bookings that share a node with a slot.
+func firstConflict(bookings []*booking, s *fit.Slot) job.Time {
+	var nodes bitset.Set
+	s.AllNodes(nodes.Add)
+	first := view.Never
+	for _, b := range bookings {
+		if slices.ContainsFunc(b.slot.Nodes, func(a placement.Assignment) bool { return nodes.Has(a.Candidate) }) {
+			first = min(first, b.slot.Start)
+		}
+	}
+	return first
+}
+
+// mayStartBefore reports whether a job can get a backfill reservation that begins before a time.
+func (c *cycle) mayStartBefore(j *candidate, t job.Time) bool {
+	return c.mayReserve(j, 0) && c.earliest(j, j.queries, profile.Window{Before: min(t, c.profile.Horizon())}) != nil
+}
