@@ -14,7 +14,7 @@ import (
 )
 
 // Tables returns the names of the available tables.
-func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders"} }
+func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders", "quotas"} }
 
 // Describe returns a one-line description of a table, or "" for an unknown name.
 func Describe(name string) string {
@@ -27,6 +27,8 @@ func Describe(name string) string {
 		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs Muster's scheduler"
 	case "orders":
 		return "Muster's scheduler with each of its queue orders"
+	case "quotas":
+		return "hard quotas against borrowing, on the Philly trace with its virtual clusters as teams"
 	}
 	return ""
 }
@@ -58,6 +60,7 @@ type Row struct {
 	Seeds          int                `json:"seeds,omitempty"`
 	Allocated      map[string]float64 `json:"allocated_pct,omitempty"` // keyed by percent of demand
 	Spread         float64            `json:"spread_pct,omitempty"`    // range at 100% demand, across seeds or (Muster) node orders
+	Quotas         *QuotaMetrics      `json:"quotas,omitempty"`
 }
 
 // Table computes the named table. It fails on invalid options and on missing or malformed trace
@@ -76,6 +79,8 @@ func Table(name string, o Options) ([]Row, error) {
 		return fgdTable(o)
 	case "orders":
 		return ordersTable(o)
+	case "quotas":
+		return quotasTable(o)
 	}
 	return nil, fmt.Errorf("unknown table %q; want one of %s", name, strings.Join(Tables(), ", "))
 }
