@@ -6,7 +6,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/gres"
 	"muster/job"
+	"muster/sched/internal/schedtest"
 	"muster/sched/profile"
 )
 
@@ -67,5 +69,47 @@ func TestSize_SmallerJobFitsWhereLargerFits(t *testing.T) {
 	})
 	if !testing.Short() && compared == 0 {
 		t.Error("no sizes were comparable")
+	}
+}
+
+func TestSize_Within(t *testing.T) {
+	base := size{perNode: profile.Amount{Cores: 2, MemoryMB: 100, GPUs: 1}, nodes: 2, duration: 10}
+	tests := map[string]func(*size){
+		"cores":       func(s *size) { s.perNode.Cores++ },
+		"memory":      func(s *size) { s.perNode.MemoryMB++ },
+		"GPUs":        func(s *size) { s.perNode.GPUs++ },
+		"GPU type":    func(s *size) { s.gpuType = "a100" },
+		"whole nodes": func(s *size) { s.wholeNodes = true },
+		"nodes":       func(s *size) { s.nodes++ },
+		"duration":    func(s *size) { s.duration++ },
+	}
+	for name, enlarge := range tests {
+		t.Run(name, func(t *testing.T) {
+			larger := base
+			enlarge(&larger)
+			if !base.within(&larger) {
+				t.Errorf("%+v is not within %+v", base, larger)
+			}
+			if larger.within(&base) {
+				t.Errorf("%+v is within %+v", larger, base)
+			}
+		})
+	}
+}
+
+// Whether these jobs fit depends on more than their smallest share of a node.
+func TestSize_UndefinedForIncomparableJobs(t *testing.T) {
+	tests := map[string]job.Request{
+		"total of tasks": {Size: job.Size{Tasks: 12}},
+		"total of GPUs":  {GRES: job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: 6}}}},
+		"licenses":       {Licenses: "foo"},
+		"required node":  {Placement: job.Placement{Nodes: []string{"n2"}}},
+		"contiguous":     {Size: job.Size{MinNodes: 2, MaxNodes: 2}, Placement: job.Placement{Contiguous: true}},
+	}
+	f := newTestFinder(schedtest.NewView(4, 8), true)
+	for name, r := range tests {
+		if s, ok := queryOf(f, &r).size(); ok {
+			t.Errorf("%s: size = %+v, want none", name, s)
+		}
 	}
 }

@@ -231,3 +231,21 @@ func TestNow_ShortensLimitAfterEarliest(t *testing.T) {
 		t.Errorf("Now = %+v, %t; want a slot of 10 minutes", s, ok)
 	}
 }
+
+// A search that skips some time proves nothing about that time, for its own class or a larger one.
+func TestEarliest_LateWindowDoesNotBoundOtherSearches(t *testing.T) {
+	for _, useGrid := range []bool{false, true} {
+		f := newTestFinder(schedtest.NewView(1, 8), useGrid)
+		short := queryOf(f, &job.Request{Timing: job.Timing{Limit: 5}})
+		long := queryOf(f, &job.Request{Timing: job.Timing{Limit: 10}})
+		from := f.now + 30*view.Minute
+		if s, ok := f.Earliest(short, profile.Window{From: from}); !ok || s.Start < from {
+			t.Errorf("grid %t: Earliest from %d = %+v, %t", useGrid, from, s, ok)
+		}
+		for _, q := range []*Query{short, long} {
+			if s, _ := f.Earliest(q, profile.Window{}); s.Start != f.now {
+				t.Errorf("grid %t: a job of %d minutes starts at %d, want now", useGrid, q.Limit, s.Start)
+			}
+		}
+	}
+}
