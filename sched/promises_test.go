@@ -261,12 +261,13 @@ func TestPromise_EveryDelayIsRecorded(t *testing.T) {
 			c.apply(plan)
 			checkNotOverallocated(t, c)
 			again := c.runCycle()
-			// A job that has just lost its promise in one partition may now find an earlier one in another.
-			changesPartition := slices.ContainsFunc(again.Promises, func(x view.Promise) bool {
-				old := promiseOf(plan, x.Job)
-				return old != nil && old.Partition != x.Partition && x.Start < old.Start
+			// A job in several partitions that has just lost its promise or started a task is planned in
+			// its higher tiers only by the next cycle, where it may displace other jobs.
+			replansPartitions := slices.ContainsFunc(c.Pending, func(p view.PendingJob) bool {
+				changed := delayOf(plan, p.Job.ID) != nil || slices.Contains(started(plan), p.Job.ID)
+				return changed && len(p.Job.Request.Partitions) > 1
 			})
-			if len(again.Delays) > 0 && !changesPartition {
+			if len(again.Delays) > 0 && !replansPartitions {
 				t.Fatalf("the promises of a plan cannot all be kept: %+v", again.Delays)
 			}
 		}
