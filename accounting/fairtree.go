@@ -7,6 +7,7 @@ import "slices"
 type FairTree struct {
 	tree    *shareTree
 	byAssoc map[*Association]*Share
+	ranked  bool // the factors are up to date
 }
 
 // NewFairTree returns the factors that ComputeShares would, without computing the ratios that only
@@ -16,26 +17,28 @@ func NewFairTree(reg *Registry, used UsageSource, inUse InUseSource, lookahead u
 	for _, s := range f.tree.all {
 		f.byAssoc[s.Assoc] = s
 	}
-	if len(f.tree.all) > 0 {
-		f.tree.rankUsers()
-	}
 	return f
 }
 
 // FairShare implements FairShareSource. It returns 0 for an association that is not in the tree.
+// The first call after a Charge ranks all users.
 func (f *FairTree) FairShare(a *Association) Fraction {
-	if s := f.byAssoc[a]; s != nil {
-		return s.Factor
+	s := f.byAssoc[a]
+	if s == nil {
+		return 0
 	}
-	return 0
+	if !f.ranked {
+		f.tree.rankUsers()
+		f.ranked = true
+	}
+	return s.Factor
 }
 
-// Charge counts a job of a user association that starts with the given billing, and ranks all
-// users again.
+// Charge counts a job of a user association that starts with the given billing.
 func (f *FairTree) Charge(a *Association, billing uint64) {
 	if s := f.byAssoc[a]; s != nil {
 		f.tree.charge(s, billing)
-		f.tree.rankUsers()
+		f.ranked = false
 	}
 }
 

@@ -36,6 +36,7 @@ func TestFairTree_LookaheadEqualsPastUsage(t *testing.T) {
 			}
 			billing := rapid.Uint64Range(0, 4).Draw(t, "billing")
 			charged.Charge(a, billing)
+			charged.FairShare(a) // intermediate rankings must not affect the last
 			running.start(a.Account, a.User, "main", billing)
 			key := [2]string{a.Account, a.User}
 			later[key] = Usage{Raw: used[key].Raw.Add(NewTRESSeconds(billing, lookahead))}
@@ -92,7 +93,9 @@ func BenchmarkFairTree(b *testing.B) {
 	b.Run("Charge", func(b *testing.B) {
 		tree := NewFairTree(reg, used, fakeBilling{}, 60)
 		for i := 0; b.Loop(); i++ {
-			tree.Charge(reg.Assocs[i*31%len(reg.Assocs)], 1)
+			a := reg.Assocs[i*31%len(reg.Assocs)]
+			tree.Charge(a, 1)
+			tree.FairShare(a)
 		}
 	})
 }

@@ -81,11 +81,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 // run evaluates entries in order, and returns those that the budget did not allow for.
 func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 	for i := range entries {
-		if c.hasAllStarts() {
-			c.plan.Truncated = true
-			return entries[i:]
-		}
-		if c.budget.Quick && c.isQuickCycleOver() {
+		if c.mustStop() {
 			return entries[i:]
 		}
 		c.evaluate(&entries[i])
@@ -130,6 +126,12 @@ func (c *cycle) evaluate(e *queue.Entry) {
 		c.backfill(j)
 		c.leavePending(j, c.resourceReasons(j))
 	}
+}
+
+// mustStop reports whether the budget allows for no further entry.
+func (c *cycle) mustStop() bool {
+	c.plan.Truncated = c.hasAllStarts()
+	return c.plan.Truncated || c.budget.Quick && c.isQuickCycleOver()
 }
 
 func (c *cycle) hasAllStarts() bool {

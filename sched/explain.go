@@ -19,6 +19,7 @@ import (
 // for the whole job. Explain returns false if the job is not in the queue.
 func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
 	c := newCycle(&Cache{}, v, now, b)
+	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {
 		return nil, false

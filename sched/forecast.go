@@ -25,6 +25,7 @@ type Forecast struct {
 func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 	b.Planned = len(v.Pending) + DefaultPlanned
 	c := newCycle(&Cache{}, v, now, b)
+	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {
 		return nil

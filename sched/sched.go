@@ -8,6 +8,7 @@ package sched
 
 import (
 	"muster/job"
+	"muster/sched/queue"
 	"muster/sched/view"
 )
 
@@ -104,6 +105,8 @@ func (cache *Cache) Schedule(v *view.View, now job.Time, b Budget) *Plan {
 		return &Plan{Quick: b.Quick}
 	}
 	c := newCycle(cache, v, now, b)
-	unreached := c.run(c.queue)
-	return c.finish(unreached)
+	if order := queue.NewReranker(c.view, c.queue); order != nil {
+		return c.finish(c.runReranked(order))
+	}
+	return c.finish(c.run(c.queue))
 }

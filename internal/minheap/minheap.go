@@ -26,11 +26,17 @@ func (h *Heap[T]) Pop() T {
 	list := *h
 	top := list[0]
 	last := list[len(list)-1]
-	list = list[:len(list)-1]
-	*h = list
-	if len(list) == 0 {
-		return top
+	*h = list[:len(list)-1]
+	if len(*h) > 0 {
+		h.ReplaceMin(last)
 	}
+	return top
+}
+
+// ReplaceMin replaces the smallest value with x, at less cost than Pop and Push. The heap must not
+// be empty.
+func (h *Heap[T]) ReplaceMin(x T) {
+	list := *h
 	i := 0
 	for {
 		child := 2*i + 1
@@ -40,12 +46,11 @@ func (h *Heap[T]) Pop() T {
 		if child+1 < len(list) && list[child+1].Before(list[child]) {
 			child++
 		}
-		if !list[child].Before(last) {
+		if !list[child].Before(x) {
 			break
 		}
 		list[i] = list[child]
 		i = child
 	}
-	list[i] = last
-	return top
+	list[i] = x
 }

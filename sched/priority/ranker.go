@@ -93,7 +93,7 @@ func (r *Ranker) rankIn(j *job.Job, part string, m Inputs) Rank {
 	tres := r.tresTerms(j, part)
 	rank := Rank{Factors: f, TRES: tres, Priority: Multifactor(&f, r.Weights, tres, j.Request.SitePriority, j.Request.Nice)}
 	if r.Weights.Lookahead > 0 {
-		rank.FairSharePoints = fairSharePoints(f.FairShare, r.Weights)
+		rank.FairSharePoints = floorPoints(f.FairShare, r.Weights.FairShare)
 	}
 	return rank
 }
@@ -146,9 +146,13 @@ func toFactor(f accounting.Fraction) uint64 {
 	return factor
 }
 
-// fairSharePoints returns the whole priority points that a fair-share factor is worth.
-func fairSharePoints(factor uint64, weights *partition.Priority) uint32 {
-	return uint32(wholePoints(weigh(factor, weights.FairShare)))
+// FairSharePoints returns the whole priority points that a fair-share factor is worth.
+func FairSharePoints(f accounting.Fraction, weights *partition.Priority) uint32 {
+	return floorPoints(toFactor(f), weights.FairShare)
+}
+
+func floorPoints(factor uint64, weight uint32) uint32 {
+	return uint32(wholePoints(weigh(factor, weight)))
 }
 
 // Breakdown returns a job's stored priority in one partition, with the factors as of time at, for

@@ -9,6 +9,8 @@
 //  5. the job's priority;
 //  6. the [Policy] that the cluster file selects.
 //
+// With a fair-share lookahead, a [Reranker] keeps the priorities current as jobs start.
+//
 // To add a policy, implement Policy and return it from newPolicy.
 package queue
 

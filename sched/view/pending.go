@@ -43,17 +43,18 @@ type JobInfo struct {
 // JobSummary holds the fields of a record that every cycle reads.
 type JobSummary struct {
 	// ReadyAt is the time from which Holds is empty, or Never if that takes more than time.
-	ReadyAt       job.Time
-	QueuedSince   job.Time // see job.Times.QueuedSince
-	ID            job.ID
-	Subject       uint32 // limits.Subject.Number
-	Priority      uint32
-	Throttle      uint32 // maximum number of running tasks of the array; 0 is unlimited
-	MinUsage      limits.MinUsage
-	InArray       bool
-	HasDeadline   bool
-	FixedPriority bool // the priority was set explicitly
-	Terminating   bool // the job is not pending yet; see View.WithPreemptedJobs
+	ReadyAt         job.Time
+	QueuedSince     job.Time // see job.Times.QueuedSince
+	ID              job.ID
+	Subject         uint32 // limits.Subject.Number
+	Priority        uint32
+	FairSharePoints uint32 // see job.Job.FairSharePoints
+	Throttle        uint32 // maximum number of running tasks of the array; 0 is unlimited
+	MinUsage        limits.MinUsage
+	InArray         bool
+	HasDeadline     bool
+	FixedPriority   bool // the priority was set explicitly
+	Terminating     bool // the job is not pending yet; see View.WithPreemptedJobs
 }
 
 // NewJobInfo computes the JobInfo of a record. subject must be that of the job, and may be shared.
@@ -65,16 +66,17 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		begin:      j.Request.Timing.Begin,
 	}
 	info.Summary = JobSummary{
-		ReadyAt:       readyAt(j),
-		QueuedSince:   j.Times.QueuedSince(),
-		ID:            j.ID,
-		Subject:       uint32(subject.Number),
-		Priority:      j.Priority,
-		Throttle:      j.Array.Throttle,
-		MinUsage:      limits.NewMinUsage(&info.MinUsage),
-		InArray:       j.Array.JobID != 0,
-		HasDeadline:   j.Request.Timing.Deadline != 0,
-		FixedPriority: j.FixedPriority,
+		ReadyAt:         readyAt(j),
+		QueuedSince:     j.Times.QueuedSince(),
+		ID:              j.ID,
+		Subject:         uint32(subject.Number),
+		Priority:        j.Priority,
+		FairSharePoints: j.FairSharePoints,
+		Throttle:        j.Array.Throttle,
+		MinUsage:        limits.NewMinUsage(&info.MinUsage),
+		InArray:         j.Array.JobID != 0,
+		HasDeadline:     j.Request.Timing.Deadline != 0,
+		FixedPriority:   j.FixedPriority,
 	}
 	if info.Summary.ReadyAt == Never {
 		info.holds = slices.Clip(holds(j, Never))

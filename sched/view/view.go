@@ -30,12 +30,19 @@ type View struct {
 	Promises      []Promise            // at most one per job
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
+	Usage         Usage                // nil without a fair-share lookahead
 
 	// Capacity holds the TRES of the nodes in service. It is nil if no account has a guarantee.
 	Capacity accounting.TRESList
 
 	// PreemptSuspended is the number of jobs that preemption has suspended.
 	PreemptSuspended int
+}
+
+// Usage provides the past usage and the current allocations of associations.
+type Usage interface {
+	accounting.UsageSource
+	accounting.InUseSource
 }
 
 // Node is a compute node and its current allocations.
