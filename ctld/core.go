@@ -75,11 +75,6 @@ func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *stat
 	return c.forecaster.Forecast(ctx, snap, j)
 }
 
-// LikelyStart implements service.Core.
-func (c *Controller) LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time {
-	return c.forecaster.LikelyStart(ctx, id, latest)
-}
-
 // JobSubmitScript implements service.Core.
 func (c *Controller) JobSubmitScript() (*jobsubmit.Program, error) {
 	return c.submitFilter.Get(c.store.Snapshot().Cluster().JobSubmit)

@@ -57,7 +57,7 @@ func importRules() []importRule {
 		{"ctld/handler/dumpfile", "api/slurm/... accounting", "the dump format depends only on accounting records"},
 		{"ctld/handler/jobs", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
-		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/explain sched/predict sched/priority sched/quota api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/explain sched/priority sched/quota api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reservations", "ctld/service ctld/reservation state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/history", "ctld/service state api api/pb accounting accounting/... job partition/...", "the job history must not depend on its readers"},

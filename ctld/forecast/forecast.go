@@ -82,8 +82,8 @@ func (f *Forecaster) runThrottled(ctx context.Context, work func()) error {
 	return nil
 }
 
-// Explain returns why a job is pending in the latest snapshot, or false if it is
-// not pending.
+// Explain returns why a job is pending in the latest snapshot and when it is likely
+// to start, or false if it is not pending.
 func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	f.explainMu.Lock()
 	defer f.explainMu.Unlock()
@@ -91,6 +91,11 @@ func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 		return nil, false, err
 	}
 	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
-	explanation, ok := sched.Explain(feed.New().Update(f.state.Snapshot()), f.state.Now(), budget, id)
+	v := feed.New().Update(f.state.Snapshot())
+	now := f.state.Now()
+	explanation, ok := sched.Explain(v, now, budget, id)
+	if ok {
+		explanation.Likely = f.likelyStart(ctx, v, now, id, explanation)
+	}
 	return explanation, ok, nil
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/job"
-	"muster/sched/feed"
+	"muster/sched/explain"
 	"muster/sched/predict"
 	"muster/sched/view"
 )
@@ -13,21 +13,17 @@ import (
 // started or were interrupted.
 const maxRecordsPerUser = 16
 
-// LikelyStart returns when a pending job is likely to start in the latest snapshot, judging by past
-// run times. latest is its planned start, or 0; the result is never later. It returns 0 if there is
+// likelyStart predicts the start of an explained job from past run times. It returns 0 if there is
 // no prediction or the job history is unavailable.
-func (f *Forecaster) LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time {
-	f.explainMu.Lock()
-	defer f.explainMu.Unlock()
-	if ctx.Err() != nil { // the caller gave up while waiting for the lock
+func (f *Forecaster) likelyStart(ctx context.Context, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.Time {
+	if x.Never || x.Ahead > predict.MaxAhead {
 		return 0
 	}
-	v := feed.New().Update(f.state.Snapshot())
 	history, err := f.readHistory(ctx, v)
 	if err != nil {
 		return 0 // the ledger reports its own damage, and the explanation is useful without a prediction
 	}
-	return predict.LikelyStart(v, history, f.state.Now(), id, latest)
+	return predict.LikelyStart(v, history, now, id, x.Planned)
 }
 
 // readHistory reads the last run times of the users who have running or pending jobs in v.

@@ -52,9 +52,6 @@ type Core interface {
 	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
 	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
 	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)
-	// LikelyStart predicts the start of a pending job from past run times, or returns 0. The result
-	// is never after latest, unless that is 0. It costs as much as Explain.
-	LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time
 	// Signal sends a signal to a job's processes and waits until its nodes acknowledge it. Leader
 	// only.
 	Signal(ctx context.Context, s Signal) error

@@ -57,9 +57,6 @@ func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob
 	return feed.Forecast(snap, c.Time, sched.Budget{}, n), nil
 }
 
-// LikelyStart implements service.Core. Without a job history there is no prediction.
-func (c *Core) LikelyStart(context.Context, job.ID, job.Time) job.Time { return 0 }
-
 // Sign implements service.Core.
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
 

@@ -81,7 +81,8 @@ func newController(t *testing.T, clusterTOML string, m *meter) *controller {
 	}
 
 	c := &controller{Core: core, meter: m, checker: newChecker(core.Snapshot()), ledger: &memoryLedger{Ledger: core.Ledger()}}
-	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, clock.System{})
+	noHistory := func(context.Context, uint32, func(*job.Job) bool) error { return nil }
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: noHistory}, clock.System{})
 	c.startLoops(t.Context())
 	return c
 }

@@ -107,11 +107,6 @@ func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 // Usage implements service.Core. Simulated jobs report no usage.
 func (c *controller) Usage(job.ID) (job.Usage, bool) { return job.Usage{}, false }
 
-// LikelyStart implements service.Core.
-func (c *controller) LikelyStart(ctx context.Context, id job.ID, latest job.Time) job.Time {
-	return c.forecaster.LikelyStart(ctx, id, latest)
-}
-
 // recentJobs implements forecast.State.RecentJobs from the outbox.
 func (c *controller) recentJobs(_ context.Context, uid uint32, f func(*job.Job) bool) error {
 	var jobs []*job.Job

@@ -10,7 +10,6 @@ import (
 	"muster/ctld/service"
 	"muster/job"
 	"muster/sched/explain"
-	"muster/sched/predict"
 )
 
 // explainJob serves muster why, which explains why a job is pending.
@@ -75,8 +74,9 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 		reply.Preemption = &preemption
 	}
-	if !reply.Never && x.Ahead <= predict.MaxAhead {
-		reply.Likely = core.LikelyStart(ctx, j.ID, reply.Planned)
+	reply.Likely = x.Likely
+	if reply.Planned != 0 { // it comes from the last cycle, and may be earlier than x.Planned
+		reply.Likely = min(reply.Likely, reply.Planned)
 	}
 	if len(j.Delays) > 0 {
 		reply.Postponed = redactDetail(snap, r, j.Delays[len(j.Delays)-1].Cause)

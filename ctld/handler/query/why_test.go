@@ -26,11 +26,6 @@ func (c *fakeCore) Explain(_ context.Context, id job.ID) (*explain.Explanation, 
 	}, ok, nil
 }
 
-// LikelyStart implements service.Core. Every job is likely to start just before its latest start.
-func (c *fakeCore) LikelyStart(_ context.Context, _ job.ID, latest job.Time) job.Time {
-	return max(0, latest-1)
-}
-
 func TestWhy(t *testing.T) {
 	c := newCore(t)
 	run := c.submit(t, nil)
