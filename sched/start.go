@@ -87,7 +87,10 @@ func (c *cycle) fitNow(j *candidate) []fit.Slot {
 			return slots
 		}
 	}
-	queries := c.avoidClearedNodes(j, j.queries)
+	queries := j.queries
+	if j.hasPreempted() && j.promisedTask(0) != nil && c.keepPromise(j) != nil {
+		queries = c.avoidClearedNodes(j, queries) // it may take any node once its own are lost
+	}
 	if j.isHeterogeneous() {
 		var slots []fit.Slot
 		slots, j.stuck = c.finder.AllNow(queries)
