@@ -21,9 +21,10 @@ type displacements struct {
 
 // claim is the planned or actual start of a job or array task.
 type claim struct {
-	start job.Time
-	limit job.Minutes
-	nodes int
+	start     job.Time
+	limit     job.Minutes
+	nodes     int
+	partition string
 }
 
 // taskID identifies a job or one task of an array.
@@ -36,9 +37,9 @@ type taskID struct {
 func (tc *testCluster) promisedClaims() map[taskID]claim {
 	claims := map[taskID]claim{}
 	for _, p := range tc.Snapshot().Promises() {
-		claims[taskID{p.Job, p.Task}] = claim{p.Start, p.Limit, len(p.Nodes)}
+		claims[taskID{p.Job, p.Task}] = claim{p.Start, p.Limit, len(p.Nodes), p.Partition}
 		for _, next := range p.NextTasks {
-			claims[taskID{p.Job, next.Task}] = claim{next.Start, next.Limit, len(next.Nodes)}
+			claims[taskID{p.Job, next.Task}] = claim{next.Start, next.Limit, len(next.Nodes), p.Partition}
 		}
 	}
 	return claims
@@ -48,23 +49,26 @@ func (tc *testCluster) promisedClaims() map[taskID]claim {
 func (tc *testCluster) plannedClaims(p *sched.Plan) map[taskID]claim {
 	claims := map[taskID]claim{}
 	for _, x := range p.Starts {
-		claims[taskID{x.Job, x.Task}] = claim{tc.Time, x.Limit, len(x.Alloc.Nodes)}
+		claims[taskID{x.Job, x.Task}] = claim{tc.Time, x.Limit, len(x.Alloc.Nodes), x.Alloc.Partition}
 	}
 	for _, x := range withArrayTasks(p.Promises) {
-		claims[taskID{x.Job, x.Task}] = claim{x.Start, x.Limit, len(x.Nodes)}
+		claims[taskID{x.Job, x.Task}] = claim{x.Start, x.Limit, len(x.Nodes), x.Partition}
 	}
 	return claims
 }
 
 // advancedJobs returns the jobs to which p gives more than they were promised: a first or an
-// earlier start, more time within --time-min, or more nodes within a range.
+// earlier start, more time within --time-min, more nodes within a range, or a partition that they
+// prefer at the same time.
 func (tc *testCluster) advancedJobs(p *sched.Plan) map[job.ID]bool {
 	promised := tc.promisedClaims()
 	advanced := map[job.ID]bool{}
 	for id, now := range tc.plannedClaims(p) {
 		before, wasPromised := promised[id]
 		isLonger := before.limit != 0 && (now.limit == 0 || now.limit > before.limit)
-		if !wasPromised || now.start < before.start || isLonger || now.nodes > before.nodes {
+		isLarger := now.nodes > before.nodes
+		changesPartition := now.partition != before.partition && now.start == before.start
+		if !wasPromised || now.start < before.start || isLonger || isLarger || changesPartition {
 			advanced[cmp.Or(tc.Snapshot().Job(id.job).Het.Leader, id.job)] = true
 		}
 	}
@@ -80,9 +84,8 @@ func (d *displacements) hasOvertaken(queue []*job.Job, i int) bool {
 	})
 }
 
-// unjustifiedDelays returns the postponements in p for which no job ahead in queue is responsible.
-// It must see every plan.
-func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sched.Delay {
+// exposeBehindMovedJobs marks the jobs behind the first job that has overtaken or that p advances.
+func (tc *testCluster) exposeBehindMovedJobs(p *sched.Plan, queue []*job.Job) {
 	d := &tc.displacements
 	if d.exposed == nil {
 		d.exposed = map[job.ID]bool{}
@@ -105,9 +108,16 @@ func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sche
 			}
 		}
 	}
+}
+
+// unjustifiedDelays returns the postponements in p for which no job ahead in queue is responsible.
+// It must see every plan.
+func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sched.Delay {
+	tc.exposeBehindMovedJobs(p, queue)
 	if p.Quick {
 		return nil
 	}
+	d := &tc.displacements
 	delays := slices.DeleteFunc(slices.Clone(p.Delays), func(x sched.Delay) bool { return d.exposed[x.Job] })
 	*d = displacements{positions: map[job.ID]int{}}
 	for i, j := range queue {

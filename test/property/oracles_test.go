@@ -3,6 +3,8 @@ package property
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -47,11 +49,7 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 	for _, x := range p.Starts {
 		b.add(s.Snapshot().Job(x.Job), &x.Alloc, s.Time, s.endInReservation(x.Alloc.Reservation, s.Time+job.Time(x.Limit)*60_000))
 	}
-	promises := p.Promises
-	if p.Quick {
-		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Snapshot()).Promises), func(x view.Promise) bool { return startsJob(p, x.Job) })
-	}
-	for _, x := range withArrayTasks(promises) {
+	for _, x := range withArrayTasks(p.Promises) {
 		j := s.Snapshot().Job(x.Job)
 		end := s.endInReservation(j.Request.Reservation, x.Start+job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000)
 		for _, n := range x.Nodes {
@@ -80,6 +78,7 @@ func withArrayTasks(promises []view.Promise) []view.Promise {
 	for _, x := range promises {
 		for _, task := range x.NextTasks {
 			task.Job = x.Job
+			task.Partition = x.Partition
 			all = append(all, task)
 		}
 	}
@@ -172,19 +171,43 @@ func (s *simulation) runOracles(p *sched.Plan) {
 		s.checkColdPlan(p)
 	}
 	queue := s.queue()
-	b := s.bookingsAfter(p)
 	s.checkStarts(p)
 	s.checkNoDoubleAllocation(p)
-	s.checkTiers(p, queue, b)
 	s.checkDelays(p, queue)
-	if !p.Quick {
-		s.checkPromises(p)
-		s.checkPromisesFit(b)
-		s.checkEarliestStarts(p, queue, b)
-		s.checkQueueHead(p, queue)
-		s.checkIdleResources(p, queue, b)
-		s.checkMissedPreemption(p, queue, b)
-		s.checkVictims(p, queue)
+	s.releaseOvertakenPreemptors(p, queue)
+	if p.Quick {
+		s.checkQuickCycle(p, queue)
+		return
+	}
+	b := s.bookingsAfter(p)
+	s.checkTiers(p, queue, b)
+	s.checkPromises(p)
+	s.checkPromisesFit(b)
+	s.checkEarliestStarts(p, queue, b)
+	s.checkQueueHead(p, queue)
+	s.checkIdleResources(p, queue, b)
+	s.checkMissedPreemption(p, queue, b)
+	s.checkVictims(p)
+}
+
+// checkQuickCycle checks that the starts of a quick cycle are the first ones of a full cycle, and
+// that this full cycle respects the queue order.
+func (s *simulation) checkQuickCycle(p *sched.Plan, queue []*job.Job) {
+	if len(p.Starts) == 0 {
+		return
+	}
+	budget := s.budget
+	budget.Quick = false
+	full := sched.Schedule(s.feed.Update(s.Snapshot()), s.Time, budget)
+	if len(full.Starts) < len(p.Starts) || !reflect.DeepEqual(full.Starts[:len(p.Starts)], p.Starts) {
+		s.t.Fatalf("quick: at %ds a quick cycle starts %+v, but a full one %+v", s.seconds(s.Time), p.Starts, full.Starts)
+	}
+	b := s.bookingsAfter(full)
+	s.checkTiers(full, queue, b)
+	s.checkEarliestStarts(full, queue, b)
+	s.exposeBehindMovedJobs(full, queue) // the quick cycle has backfilled around the same reservations
+	if queue[0].ID != s.head {
+		s.head = 0
 	}
 }
 
@@ -259,35 +282,75 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 			return // nor do they show the reservation with which it keeps its place
 		}
 	}
-	rounding := job.Time(0)
-	if s.budget.GridNodes != 0 {
-		rounding = 60_000 // the grid search plans in full minutes
-	}
 	ahead := map[*job.Job]bool{}
 	hasMagnet := strings.Contains(fmt.Sprint(s.scenario.reservations), "MAGNETIC")
+	// A job without a promise keeps the jobs behind it in its reservation from outlasting the
+	// running ones.
+	blockedReservations := map[string]bool{}
 	for _, j := range queue {
 		ahead[j] = true
-		if old := s.Snapshot().PromiseFor(j.ID); !s.isReady(j, p) || old != nil && old.HasPreempted {
-			continue // a preemptor waits for the nodes that it has cleared; see checkVictims
+		if !s.isReady(j, p) || blockedReservations[j.Request.Reservation] {
+			continue
 		}
 		counts := func(x *job.Job) bool {
 			isAttracted := hasMagnet && j.Request.Reservation != "" // x is also queued among the reservation's jobs
 			return x.State != job.Pending || ahead[x] || isAttracted && x.ID < j.ID
 		}
-		if s.fits(window{s.Time, s.Time + rounding}, j, b, counts) {
+		if s.fits(window{s.Time, s.Time + s.rounding()}, j, s.withoutClearedNodes(b, j), counts) {
 			s.failf("priority", j, "is pending although only jobs behind it are in its way")
 		}
 		at := slices.IndexFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID })
-		if at < 0 || strings.Contains(j.Request.Reservation, ",") {
-			continue // a promise does not say which of several reservations it is for
+		if at >= 0 {
+			s.checkEarliestPromise(&p.Promises[at], b, counts)
+		} else if j.Request.Reservation != "" {
+			blockedReservations[j.Request.Reservation] = true
 		}
-		promised := p.Promises[at].Start
-		for _, free := range b.endsBetween(s.Time, promised-rounding) {
-			if s.fitsIn(p.Promises[at].Partition, window{free, free + 2*rounding}, j, b, counts) {
-				s.failf("priority", j, "is promised %ds although the jobs ahead allow %ds", s.seconds(promised), s.seconds(free))
+	}
+}
+
+// checkEarliestPromise checks that a job fits no earlier than promised among the bookings that count.
+func (s *simulation) checkEarliestPromise(promise *view.Promise, b bookings, counts func(*job.Job) bool) {
+	j := s.Snapshot().Job(promise.Job)
+	if promise.HasPreempted || strings.Contains(j.Request.Reservation, ",") {
+		return // it waits for its victims, or the promise does not say which reservation it is for
+	}
+	before := promise.Start - s.rounding()
+	if s.rounding() != 0 {
+		before = min(before, s.Time+119*60_000) // the grid is coarser after two hours
+	}
+	for _, free := range b.endsBetween(s.Time, before) {
+		if s.fitsIn(promise.Partition, window{free, free + 2*s.rounding()}, j, b, counts) {
+			s.failf("priority", j, "is promised %ds although the jobs ahead allow %ds", s.seconds(promise.Start), s.seconds(free))
+		}
+	}
+}
+
+// rounding returns by how much the search may round a planned start up.
+func (s *simulation) rounding() job.Time {
+	if s.budget.GridNodes == 0 {
+		return 0
+	}
+	return 60_000
+}
+
+// withoutClearedNodes returns b, but if j has preempted, with the nodes that other jobs have cleared
+// for themselves fully booked. Taking those would make the others preempt again.
+func (s *simulation) withoutClearedNodes(b bookings, j *job.Job) bookings {
+	own := s.Snapshot().PromiseFor(cmp.Or(j.Het.Leader, j.ID))
+	if own == nil || !own.HasPreempted {
+		return b
+	}
+	b = maps.Clone(b)
+	occupant := &job.Job{State: job.Running}
+	for _, other := range s.Snapshot().Promises() {
+		for _, n := range other.Nodes {
+			if other.HasPreempted && other != own {
+				full := booking{job: occupant, from: s.Time, to: 2 * s.Time, cpus: int(s.Snapshot().Node(n.Node).Size().CPUs)}
+				b[n.Node] = append(slices.Clip(b[n.Node]), full)
 			}
 		}
 	}
+	return b
 }
 
 // endsBetween returns the distinct times strictly between from and to at which a booking ends, in
@@ -320,9 +383,9 @@ func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b booki
 	}
 }
 
-// checkVictims checks that every victim may be preempted, and that the preemptor starts once its
-// victims have ended.
-func (s *simulation) checkVictims(p *sched.Plan, queue []*job.Job) {
+// releaseOvertakenPreemptors lifts the deadline of each preemptor behind a job that has arrived or
+// moved, because that job may take the resources of its victims.
+func (s *simulation) releaseOvertakenPreemptors(p *sched.Plan, queue []*job.Job) {
 	moved := false // a job ahead is new or its promise has changed
 	for _, j := range queue {
 		if moved {
@@ -333,6 +396,11 @@ func (s *simulation) checkVictims(p *sched.Plan, queue []*job.Job) {
 				slices.ContainsFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
 		}
 	}
+}
+
+// checkVictims checks that every victim may be preempted, and that the preemptor starts once its
+// victims have ended.
+func (s *simulation) checkVictims(p *sched.Plan) {
 	for id, deadline := range s.preemptorDeadline {
 		if s.Time >= deadline {
 			s.failf("wasted preemption", s.Snapshot().Job(id), "preempted jobs but did not start")
