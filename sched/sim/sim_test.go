@@ -77,16 +77,23 @@ func TestRun_Invariants(t *testing.T) {
 		cpus := rapid.IntRange(1, 6).Draw(t, "cpus")
 		c := Machine(cpus)
 		c.Policy.Order = rapid.SampledFrom([]string{"", partition.OrderBalanced}).Draw(t, "order")
+		endEarly := rapid.Bool().Draw(t, "jobs end early")
 		var jobs []trace.Job
 		at := int64(0)
 		for range rapid.IntRange(1, 25).Draw(t, "jobs") {
 			at += rapid.Int64Range(0, 200).Draw(t, "gap")
 			run := rapid.Int64Range(1, 900).Draw(t, "run")
-			jobs = append(jobs, traceJob(at, run, run+rapid.Int64Range(0, 900).Draw(t, "over"), rapid.IntRange(1, cpus).Draw(t, "procs")))
+			limit := run + rapid.Int64Range(0, 900).Draw(t, "over")
+			if !endEarly {
+				limit = (run + 59) / 60 * 60
+				run = limit
+			}
+			jobs = append(jobs, traceJob(at, run, limit, rapid.IntRange(1, cpus).Draw(t, "procs")))
 		}
 		r := run(t, c, jobs, Options{})
-		// The balanced order lets a later, shorter job postpone a promise.
-		if len(r.Spans) != len(jobs) || r.Unstarted+r.Refused != 0 || c.Policy.Order == "" && r.Delays != 0 {
+		// A promise yields only to a job that overtakes it, or to a job ahead that can start early.
+		mayPostpone := c.Policy.Order == partition.OrderBalanced || endEarly
+		if len(r.Spans) != len(jobs) || r.Unstarted+r.Refused != 0 || !mayPostpone && r.Delays != 0 {
 			t.Fatalf("%d of %d jobs ran, %d never started, %d refused, %d promises broken", len(r.Spans), len(jobs), r.Unstarted, r.Refused, r.Delays)
 		}
 		for i := range r.Spans {
