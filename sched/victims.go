@@ -669,9 +669,10 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 			pr.surplus.open(chosen, s)
 		}
 		v := cmp.Or(chosen.original, chosen)
-		v.setGoneFor(preemptor)
+		v.goneFor = preemptor
+		v.withdraw()
 		if v.twin != nil {
-			v.twin.setGoneFor(preemptor)
+			v.twin.withdraw()
 		}
 		pr.lastEnd = max(pr.lastEnd, v.end)
 		if !v.suspends {
@@ -683,9 +684,9 @@ func (pr *preemptor) markGone(victims []*victim, preemptor job.ID, s *fit.Slot) 
 	}
 }
 
-func (v *victim) setGoneFor(preemptor job.ID) {
+// withdraw makes a victim unavailable in all its sets.
+func (v *victim) withdraw() {
 	v.gone = true
-	v.goneFor = preemptor
 	for _, set := range v.sets {
 		set.remaining--
 	}
