@@ -8,6 +8,7 @@ import (
 	"muster/internal/english"
 	"muster/job"
 	"muster/sched/limits"
+	"muster/sched/view"
 )
 
 // Suggestion is a change to a job's request and the start that it would give.
@@ -35,7 +36,8 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 	s := &suggester{cycle: c, demand: d}
 	switch {
 	case d.slot != nil:
-		s.before = min(d.slot.Start, limits.FarFuture)
+		// A start planned after victims allows for their cleanup, which a change would not avoid.
+		s.before = min(d.slot.Start-view.Overrun, limits.FarFuture)
 	case c.BeyondPlan:
 		s.before = c.Now + 1 // later starts would ignore the unplanned jobs ahead
 	default:

@@ -17,6 +17,7 @@ package queue
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"muster/job"
 	"muster/partition"
@@ -118,9 +119,28 @@ func (b *Builder) listEntries(v *view.View) []Entry {
 				Repeated:      len(partitions) > 1,
 				inReservation: info.inReservation,
 			})
+			if p.Summary.PreemptedFrom != 0 {
+				returnToArray(v, entries)
+			}
 		}
 	}
 	return entries
+}
+
+// returnToArray moves the last entry, a preempted array task, ahead of the rest of its array and of
+// the jobs submitted since. The task got its own job ID only when it started.
+func returnToArray(v *view.View, entries []Entry) {
+	last := entries[len(entries)-1]
+	task := &v.Pending[last.Index].Summary
+	at := sort.Search(len(entries)-1, func(i int) bool {
+		other := &v.Pending[entries[i].Index].Summary
+		if other.PreemptedFrom != 0 {
+			return other.Priority == task.Priority && other.PreemptedFrom > task.PreemptedFrom
+		}
+		return other.Priority == task.Priority && other.ID >= task.PreemptedFrom
+	})
+	copy(entries[at+1:], entries[at:])
+	entries[at] = last
 }
 
 func (b *Builder) classInfo(v *view.View, p *view.PendingJob) *classInfo {

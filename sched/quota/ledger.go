@@ -153,9 +153,14 @@ func (l *Ledger) CheckStart(j *Job) error {
 		capacity, _ := l.capacity.Get(name)
 		guaranteed, _ := l.tree.root.guarantee.Total.Get(name)
 		open := excess(capacity, guaranteed)
-		if left := excess(open, l.openUsed[i]); needed > left {
-			return fmt.Errorf("it needs %s beyond its account's guarantee, but only %d of the %d that are guaranteed to no account are left",
-				accounting.TRESCount{Name: name, Count: needed}, left, open)
+		left := excess(open, l.openUsed[i])
+		beyond := accounting.TRESCount{Name: name, Count: needed}
+		switch {
+		case needed <= left:
+		case open == 0:
+			return fmt.Errorf("it needs %s beyond its account's guarantee, and the rest of the cluster is guaranteed to others", beyond)
+		default:
+			return fmt.Errorf("it needs %s beyond its account's guarantee, but only %d of the %d that are guaranteed to no account are left", beyond, left, open)
 		}
 	}
 	return nil

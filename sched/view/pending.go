@@ -46,6 +46,7 @@ type JobSummary struct {
 	ReadyAt         job.Time
 	QueuedSince     job.Time // see job.Times.QueuedSince
 	ID              job.ID
+	PreemptedFrom   job.ID // the array of a task that keeps its place after preemption; otherwise 0
 	Subject         uint32 // limits.Subject.Number
 	Priority        uint32
 	FairSharePoints uint32 // see job.Job.FairSharePoints
@@ -77,6 +78,9 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		InArray:         j.Array.JobID != 0,
 		HasDeadline:     j.Request.Timing.Deadline != 0,
 		FixedPriority:   j.FixedPriority,
+	}
+	if j.Times.Queued != 0 {
+		info.Summary.PreemptedFrom = j.Array.JobID
 	}
 	if info.Summary.ReadyAt == Never {
 		info.holds = slices.Clip(holds(j, Never))

@@ -65,6 +65,7 @@ func newTerminatingJob(running *job.Job, end job.Time) PendingJob {
 	info := NewJobInfo(&j, &subject)
 	info.RequeuedAt = end
 	info.Summary.Terminating = true
+	info.Summary.PreemptedFrom = running.Array.JobID
 	info.Summary.HasDeadline = false // it expires only once it is pending
 	return NewPendingJob(&j, NewClass(j.Request), &info)
 }
