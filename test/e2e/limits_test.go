@@ -167,7 +167,7 @@ func TestGuarantee_ReclaimsFromBorrower(t *testing.T) {
 	s.MustRun(s.dir, "sacctmgr", "-i", "add", "account", "owner", "GuaranteedTRES=cpu=4")
 	s.MustRun(s.dir, "sacctmgr", "-i", "add", "user", me.Username, "account=owner")
 	const script = "trap 'echo warned' USR1; echo started; while :; do sleep 300 & wait; done"
-	borrower := s.submit("-Alab", "-n4", "--signal=B:USR1", "-oborrower.out", "--open-mode=append", "--wrap", script)
+	s.submit("-Alab", "-n4", "--signal=B:USR1", "-oborrower.out", "--open-mode=append", "--wrap", script)
 	s.await("the borrower runs", func() bool { return s.fileSize("borrower.out") > 0 })
 
 	owner := s.submit("-Aowner", "--wrap", "true")
