@@ -161,9 +161,13 @@ func (c *cycle) restorePromise(j *candidate, start job.Time) ([]fit.Slot, string
 	return slots, ""
 }
 
-// duePromise returns the promised slots if their time has come and they are free, or else nil.
+// duePromise returns the promised slots if they are free now and the job should take them, or else
+// nil. That is so if jobs were preempted for them, or if the promise is due within a minute: the
+// grid rounds planned starts up, and any other nodes may be promised to jobs behind. A job that can
+// start much earlier than planned gets the best nodes instead.
 func (c *cycle) duePromise(j *candidate) []fit.Slot {
-	if p := j.promisedTask(0); p == nil || p.Start > c.now {
+	p := j.promisedTask(0)
+	if p == nil || p.Start > c.now+view.Minute && !p.HasPreempted {
 		return nil
 	}
 	slots, _ := c.restorePromise(j, c.now)

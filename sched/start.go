@@ -82,11 +82,6 @@ func (c *cycle) startTask(j *candidate) (fit.Refusal, bool) {
 
 // fitNow returns the best slots for a job that starts now, or nil.
 func (c *cycle) fitNow(j *candidate) []fit.Slot {
-	if j.hasPreempted() {
-		if slots, _ := c.restorePromise(j, c.now); slots != nil && c.isUsableNow(j, slots) {
-			return slots
-		}
-	}
 	queries := j.queries
 	if j.hasPreempted() && j.promisedTask(0) != nil && c.keepPromise(j) != nil {
 		queries = c.avoidClearedNodes(j, queries) // it may take any node once its own are lost

@@ -86,9 +86,8 @@ func TestShards_RespectPromisedGPU(t *testing.T) {
 	}
 }
 
-// With or without the grid, every start must be accepted and every job must run. No job ends
-// early, so without shards the exact search may postpone no promise. The grid rounds planned starts
-// up, and a job that starts before its promise may displace the promise of a job behind it.
+// With or without the grid, every start must be accepted and every job must run. Without shards,
+// no promise may be postponed.
 func TestPacking_Invariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := Setup{Cluster: shardedCluster(gpuNode("n1", 8, 2, "a"), gpuNode("n2", 16, 4, "b"), gpuNode("n3", 8, 4, "a")), Budget: Budget()}
@@ -112,8 +111,7 @@ func TestPacking_Invariants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mayPostpone := shared || s.Budget.GridNodes == 1
-		if r.Unstarted+r.Refused > 0 || !mayPostpone && r.Delays > 0 {
+		if r.Unstarted+r.Refused > 0 || !shared && r.Delays > 0 {
 			t.Fatalf("%d jobs never started, %d starts refused, %d promises moved", r.Unstarted, r.Refused, r.Delays)
 		}
 	})
