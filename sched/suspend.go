@@ -90,7 +90,7 @@ func (pr *preemptor) handOverCores(victims []*victim) (undo func()) {
 		}
 	}
 	saved := map[int]*bitset.Set{}
-	for node, cores := range offered { // the order does not matter
+	for node, cores := range offered { // order does not matter: nodes are independent
 		for a := range pr.finder.Allocs(node) {
 			if !isVictim[a.Leader()] {
 				cores.Subtract(pr.view.Nodes[node].Host.BlockedCores(a.Share))
@@ -101,7 +101,7 @@ func (pr *preemptor) handOverCores(victims []*victim) (undo func()) {
 		busy.Subtract(cores)
 	}
 	return func() {
-		for node, busy := range saved {
+		for node, busy := range saved { // order does not matter: nodes are independent
 			pr.finder.BusyCores(node).Copy(busy)
 		}
 	}

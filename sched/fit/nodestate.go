@@ -60,7 +60,7 @@ func (ns *nodeStates) noteStart(node int) {
 	if len(ns.idleInUnit) == 0 || !ns.isIdle(node) {
 		return
 	}
-	for n, idle := range ns.idleInUnit { // the order does not matter
+	for n, idle := range ns.idleInUnit { // order does not matter: each network has its own counts
 		for _, unit := range n.unitsOf(node) {
 			idle[unit]--
 		}

@@ -188,7 +188,7 @@ func (f *Finder) idleOwnedCores(uid uint32) map[int][]sharedCore {
 		return byNode
 	}
 	byNode := map[int][]sharedCore{}
-	for node, owned := range o.nodes { // the order does not matter
+	for node, owned := range o.nodes { // order does not matter: nodes are independent
 		if owned.uid != uid {
 			continue
 		}
