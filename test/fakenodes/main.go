@@ -60,7 +60,7 @@ func run(ctx context.Context, dir string, nodes []partition.Node, runTime time.D
 	}
 	fmt.Println(time.Now().Format(time.TimeOnly), "starting all nodes")
 	go report(ctx, s)
-	s.Run(ctx)
+	s.Run(ctx, len(nodes)) // all at once, as after a power failure
 	return nil
 }
 

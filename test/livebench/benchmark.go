@@ -31,6 +31,7 @@ const (
 
 const (
 	submitters      = 64              // concurrent submissions
+	maxJoining      = 200             // nodes that register at once
 	jobsPerShape    = 5               // as in schedbench.FullSize
 	quietPeriod     = 5 * time.Second // without a launch, after which the cluster counts as full
 	registerTimeout = 10 * time.Minute
@@ -72,7 +73,7 @@ func newBenchmark(ctx context.Context, c *cluster, s settings) (*benchmark, erro
 		return nil, err
 	}
 	b.nodes = nodes
-	go nodes.Run(ctx)
+	go nodes.Run(ctx, maxJoining)
 	for nodes.Stats().Connected < int64(len(specs)) {
 		if stats := nodes.Stats(); time.Since(begin) > registerTimeout {
 			return nil, fmt.Errorf("only %d of %d nodes registered; last error: %s", stats.Connected, len(specs), stats.LastError)

@@ -73,11 +73,15 @@ func New(dir string, nodes []partition.Node, onLaunch func(Launch)) (*Swarm, err
 	return s, nil
 }
 
-// Run connects all nodes at once, and keeps them connected until ctx is canceled.
-func (s *Swarm) Run(ctx context.Context) {
+// Run connects the nodes, and keeps them connected until ctx is canceled. It starts no node while
+// maxJoining others are waiting for a leader's welcome.
+func (s *Swarm) Run(ctx context.Context, maxJoining int) {
 	var wg sync.WaitGroup
 	started := 0
 	for _, n := range s.nodes {
+		for started-int(s.connected.Load()) >= maxJoining && ctx.Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
 		first := started
 		wg.Go(func() { n.run(ctx, first) })
 		started++
