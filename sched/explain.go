@@ -18,7 +18,12 @@ import (
 // real cycles it finds the same planned start as they do. A component of a heterogeneous job stands
 // for the whole job. Explain returns false if the job is not in the queue.
 func Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
-	c := newCycle(&Cache{}, v, now, b)
+	return new(Cache).Explain(v, now, b, id)
+}
+
+// Explain is like the function Explain, and faster for successive views of one cluster.
+func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*explain.Explanation, bool) {
+	c := newCycle(cache, v, now, b)
 	c.rerankQueue()
 	first, last := c.entriesOf(id)
 	if first < 0 {

@@ -5,14 +5,12 @@ package forecast
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/job"
 	"muster/sched"
-	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/state"
 )
@@ -42,7 +40,7 @@ type Forecaster struct {
 	slot      chan struct{} // semaphore held during a forecast; guards paidUntil
 	paidUntil time.Time     // when the work done so far is back within the duty cycle
 
-	explainMu sync.Mutex
+	workspace workspace // of Explain
 }
 
 // New returns a forecaster that reads s and measures its own work with c.
@@ -80,22 +78,4 @@ func (f *Forecaster) runThrottled(ctx context.Context, work func()) error {
 	work()
 	f.paidUntil = start.Add(debt + dutyCycleDivisor*f.clock.Now().Sub(start))
 	return nil
-}
-
-// Explain returns why a job is pending in the latest snapshot and when it is likely
-// to start, or false if it is not pending.
-func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
-	f.explainMu.Lock()
-	defer f.explainMu.Unlock()
-	if err := ctx.Err(); err != nil { // the caller gave up while waiting for the lock
-		return nil, false, err
-	}
-	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
-	v := feed.New().Update(f.state.Snapshot())
-	now := f.state.Now()
-	explanation, ok := sched.Explain(v, now, budget, id)
-	if ok {
-		explanation.Likely = f.likelyStart(ctx, v, now, id, explanation)
-	}
-	return explanation, ok, nil
 }

@@ -70,8 +70,8 @@ func New() *Feed { return &Feed{} }
 // out of the queue. exclude must always give the same answer for the same record.
 func NewExcluding(exclude func(*job.Job) bool) *Feed { return &Feed{exclude: exclude} }
 
-// Update returns the view of a snapshot. Successive snapshots must come from the same
-// state.Machine; after a restore, use a new Feed.
+// Update returns the view of a snapshot. It is fast if the snapshot shares most of its memory with
+// the previous one, and rebuilds the view after a restore.
 func (f *Feed) Update(snap *state.Snapshot) *view.View {
 	var changes state.Changes
 	if f.snap != nil {

@@ -21,10 +21,11 @@ func TestExplanationsMatchPlan(t *testing.T) {
 	budget := sched.Budget{Planned: 100}
 	v := feed.New().Update(w.Snapshot())
 	plan := sched.Schedule(v, w.Now(), budget)
+	cache := &sched.Cache{} // earlier explanations must leave no trace in it
 	badText := regexp.MustCompile(`\b1 (nodes|CPUs|GPUs)\b|\d{10}| -\d|%!`)
 	for i := 0; i < len(plan.Diagnoses); i += 5 {
 		d := plan.Diagnoses[i]
-		x, ok := sched.Explain(v, w.Now(), budget, d.Job)
+		x, ok := cache.Explain(v, w.Now(), budget, d.Job)
 		if !ok {
 			t.Fatalf("job %d has no explanation", d.Job)
 		}
@@ -53,7 +54,7 @@ func TestExplanationsMatchPlan(t *testing.T) {
 }
 
 // BenchmarkExplain measures the view and the explanation that muster why needs, for a job at the
-// head, in the middle and at the tail of the queue.
+// head, in the middle and at the tail of the queue, without and with the caches of an earlier call.
 func BenchmarkExplain(b *testing.B) {
 	w, err := New(sizeFromEnv())
 	if err != nil {
@@ -65,14 +66,22 @@ func BenchmarkExplain(b *testing.B) {
 		first int
 		step  int
 	}{{"head", 0, 1}, {"middle", len(queue) / 2, 1}, {"tail", len(queue) - 1, -1}} {
-		b.Run(position.name, func(b *testing.B) {
-			const jobs = 10
-			start := cpuTime()
-			for i := 0; b.Loop(); i++ {
-				id := queue[position.first+position.step*(i%jobs)].Job
-				sched.Explain(feed.New().Update(w.Snapshot()), w.Now(), sim.Budget(), id)
-			}
-			b.ReportMetric(float64((cpuTime()-start).Milliseconds())/float64(b.N), "cpu-ms/op")
-		})
+		var f *feed.Feed
+		var cache *sched.Cache
+		for _, mode := range []string{"cold", "warm"} {
+			b.Run(position.name+"/"+mode, func(b *testing.B) {
+				const jobs = 10
+				start := cpuTime()
+				for i := 0; b.Loop(); i++ {
+					if mode == "cold" || f == nil {
+						f = feed.New()
+						cache = &sched.Cache{}
+					}
+					id := queue[position.first+position.step*(i%jobs)].Job
+					cache.Explain(f.Update(w.Snapshot()), w.Now(), sim.Budget(), id)
+				}
+				b.ReportMetric(float64((cpuTime()-start).Milliseconds())/float64(b.N), "cpu-ms/op")
+			})
+		}
 	}
 }

@@ -1,0 +1,73 @@
+package forecast
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"muster/job"
+	"muster/sched"
+	"muster/sched/explain"
+	"muster/sched/feed"
+	"muster/sched/view"
+	"muster/state"
+)
+
+// workspaceTTL is how long the view and cache of an explanation are kept for the next one.
+const workspaceTTL = time.Minute
+
+// workspace keeps a view and a scheduler cache between requests. With 100,000 pending jobs,
+// building them takes about three quarters of the time of an explanation.
+type workspace struct {
+	mu     sync.Mutex
+	feed   *feed.Feed // nil while unused
+	cache  *sched.Cache
+	expiry *time.Timer // nil before the first use
+}
+
+// use calls work with the view of the latest snapshot, one call at a time. It returns ctx's error
+// if the caller gave up while waiting for its turn.
+func (w *workspace) use(ctx context.Context, snapshot func() *state.Snapshot, work func(*view.View, *sched.Cache)) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	f := w.feed
+	cache := w.cache
+	if f == nil {
+		f = feed.New()
+		cache = &sched.Cache{}
+	}
+	w.feed = nil // a panic must not leave them half updated
+	work(f.Update(snapshot()), cache)
+	w.feed = f
+	w.cache = cache
+
+	if w.expiry != nil {
+		w.expiry.Stop()
+	}
+	w.expiry = time.AfterFunc(workspaceTTL, w.release)
+	return nil
+}
+
+func (w *workspace) release() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.feed = nil
+	w.cache = nil
+}
+
+// Explain returns why a job is pending in the latest snapshot and when it is likely to start, or
+// false if it is not pending.
+func (f *Forecaster) Explain(ctx context.Context, id job.ID) (x *explain.Explanation, ok bool, err error) {
+	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
+	err = f.workspace.use(ctx, f.state.Snapshot, func(v *view.View, cache *sched.Cache) {
+		now := f.state.Now()
+		x, ok = cache.Explain(v, now, budget, id)
+		if ok {
+			x.Likely = f.likelyStart(ctx, v, now, id, x)
+		}
+	})
+	return x, ok, err
+}
