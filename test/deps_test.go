@@ -119,7 +119,7 @@ func importRules() []importRule {
 // thirdPartyRules maps each third-party module to the packages that may import it.
 func thirdPartyRules() map[string]string {
 	return map[string]string{
-		"google.golang.org/grpc":              "api/pb api/rpc ctld/... noded/... cmd/musterd",
+		"google.golang.org/grpc":              "api/pb api/rpc ctld/... noded/... cmd/musterd test/livebench",
 		"google.golang.org/protobuf":          "api/pb api/rpc ctld/... noded/...",
 		"github.com/hashicorp/raft":           "ctld ctld/peers ctld/store/...",
 		"github.com/hashicorp/raft-boltdb":    "ctld/store/...",

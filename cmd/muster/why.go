@@ -16,7 +16,10 @@ func whyCommand() *cli.Command {
 		Name:      "why",
 		Usage:     "explain why a job is pending, when it should start, and what would start it sooner",
 		UsageText: "muster why JOB",
-		Action:    explainJob,
+		Description: "Lists what the job lacks, the running and pending jobs that it is waiting for, and changes to its\n" +
+			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
+			"is the latest; the likely start is a prediction from past run times.",
+		Action: explainJob,
 	}
 }
 
