@@ -5,11 +5,12 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/sched/explain"
 	"muster/sched/fit"
 )
 
 var (
-	behindOthers = []job.PendingReason{job.ReasonPriority.With("jobs ahead of it are waiting for the same nodes"), fit.LacksResources}
+	behindOthers = []job.PendingReason{explain.BehindOthers, fit.LacksResources}
 	plannedLimit = job.ReasonPriority.With("it has no planned start yet, because the planned starts ahead of it exhaust a limit of its association or QOS")
 )
 

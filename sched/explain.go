@@ -141,7 +141,8 @@ func (p *prober) earliestIn(variant *view.PendingJob, cp *classPartition, before
 		return view.Never
 	}
 	r, unavailable := c.findReservation(variant.Job, int(cp.index))
-	if unavailable.IsSet() {
+	j := &candidate{entry: &queue.Entry{Partition: cp.index}, pending: variant, components: []view.PendingJob{*variant}, classes: []*classPartition{cp}}
+	if unavailable.IsSet() || c.checkBorrowing(j).IsSet() {
 		return view.Never
 	}
 	q := c.queryFor(cp, r, c.waitsForSwitches(variant.Job))

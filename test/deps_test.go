@@ -99,7 +99,7 @@ func importRules() []importRule {
 		{"sched", "sched/view sched/queue sched/profile sched/fit sched/explain sched/limits sched/quota job partition/... accounting", "the scheduler is a pure function of its view"},
 		{"sched/cyclelog", "sched sched/feed state job", "recorded cycles must replay without daemons"},
 		{"sched/demand", "job gres partition/...", "demand estimates do not depend on scheduling decisions"},
-		{"sched/explain", "sched/view sched/fit sched/limits job gres partition/... accounting", "explanations only read the result of a cycle"},
+		{"sched/explain", "sched/view sched/fit sched/limits sched/quota job gres partition/... accounting", "explanations only read the result of a cycle"},
 		{"sched/fit", "sched/view sched/profile sched/demand job gres partition/... accounting", "placement does not depend on the queue order or on limits"},
 		{"sched/profile", "sched/view sched/limits job partition/...", "the availability profile only counts resources"},
 		{"sched/queue", "sched/view sched/priority job partition/... accounting", "the queue order does not depend on free resources"},

@@ -17,7 +17,7 @@ import (
 const workspaceTTL = time.Minute
 
 // workspace keeps a view and a scheduler cache between requests. With 100,000 pending jobs,
-// building them takes about three quarters of the time of an explanation.
+// building the view alone takes about half of the time of an explanation.
 type workspace struct {
 	mu     sync.Mutex
 	feed   *feed.Feed // nil while unused

@@ -105,6 +105,9 @@ func Explain(c *Cycle) *Explanation {
 
 	demands := newDemands(c)
 	limit := checkLimits(c, demands)
+	if !limit.reason.IsSet() {
+		limit = checkGuarantee(c, demands)
+	}
 	x.Reasons = describeReasons(c, demands, limit)
 	x.Never = len(c.Own) == 0 && (limit.exceedsAlone || isPermanent(c))
 	if !x.Never {

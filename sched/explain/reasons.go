@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/bitset"
 	"muster/internal/english"
 	"muster/job"
 	"muster/partition"
@@ -12,6 +13,10 @@ import (
 	"muster/sched/fit"
 	"muster/sched/view"
 )
+
+// BehindOthers is the reason of a job that is not the first in its partition to wait for resources.
+// Explain adds the names of the others.
+var BehindOthers = job.ReasonPriority.With("jobs ahead of it are waiting for the same nodes")
 
 // unavailablePrefix begins Slurm's text for ReqNodeNotAvail. A list of nodes follows.
 const unavailablePrefix = "UnavailableNodes:"
@@ -32,6 +37,8 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		switch {
 		case r.Reason == limit.reason.Reason:
 			add(limit.reason)
+		case r == BehindOthers:
+			add(describeJobsAhead(c, demands))
 		case r == fit.LacksResources:
 			add(describeResources(c, demands)...)
 		case r.Reason == job.ReasonPartitionConfig && isSimple:
@@ -53,6 +60,26 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		add(describeReservations(c, d)...)
 	}
 	return reasons
+}
+
+// describeJobsAhead names the pending jobs ahead that have reserved nodes which the job could use.
+func describeJobsAhead(c *Cycle, demands []*demand) job.PendingReason {
+	var usable bitset.Set
+	for _, d := range demands {
+		for _, i := range d.nodes {
+			usable.Add(i)
+		}
+	}
+	var jobs []job.ID
+	for _, s := range c.Booked {
+		if s.Start > c.Now && slices.ContainsFunc(s.Nodes, func(a placement.Assignment) bool { return usable.Has(a.Candidate) }) {
+			jobs = append(jobs, s.Job)
+		}
+	}
+	if len(jobs) == 0 {
+		return BehindOthers
+	}
+	return job.ReasonPriority.Withf("%s: %s", BehindOthers.Detail, formatJobs(jobs))
 }
 
 // describeMisfit adds to a PartitionConfig reason what the partition lacks, if it lacks resources.
@@ -190,7 +217,7 @@ func describeVictims(c *Cycle) []job.PendingReason {
 	}
 	add("preempted and still terminating", terminating)
 	add("about to be preempted", next)
-	add("to be preempted once their exempt time has passed", exempt)
+	add("to be preempted once their minimum run time or exempt time has passed", exempt)
 	return reasons
 }
 

@@ -20,6 +20,9 @@ type Suggestion struct {
 // longestLimit bounds the search for a time limit. If this one helps, any does.
 const longestLimit = 365 * 24 * 60
 
+// minGain is how much sooner a change must start the job to be worth suggesting.
+const minGain = view.Minute
+
 // suggester tries variations of one request.
 type suggester struct {
 	cycle  *Cycle
@@ -36,12 +39,11 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 	s := &suggester{cycle: c, demand: d}
 	switch {
 	case d.slot != nil:
-		// A start planned after victims allows for their cleanup, which a change would not avoid.
-		s.before = min(d.slot.Start-view.Overrun, limits.FarFuture)
+		s.before = min(d.slot.Start-minGain, limits.FarFuture)
 	case c.BeyondPlan:
 		s.before = c.Now + 1 // later starts would ignore the unplanned jobs ahead
 	default:
-		s.before = min(c.Prober.Earliest(d.job.Request, limits.FarFuture), limits.FarFuture)
+		s.before = min(c.Prober.Earliest(d.job.Request, limits.FarFuture)-minGain, limits.FarFuture)
 	}
 	if s.before <= c.Now {
 		return nil
