@@ -149,7 +149,7 @@ func TestPreempt_RequeuedJobYields(t *testing.T) {
 	if got := s.MustRun(s.dir, "scontrol", "show", "job", low); !strings.Contains(got, "PreemptedBy="+high+" ") {
 		t.Errorf("scontrol does not name job %s:\n%s", high, got)
 	}
-	if got := s.MustRun(s.dir, "cat", "low.out"); !strings.Contains(got, want) {
+	if got := s.read("low.out"); !strings.Contains(got, want) {
 		t.Errorf("the job's output is %q, want it to contain %q", got, want)
 	}
 	if n := strings.TrimSpace(s.MustRun(s.dir, "sacct", "-nXPD", "-j", low, "-o", "restarts")); strings.Count(n, "\n") != 1 {
@@ -174,7 +174,7 @@ func TestGuarantee_ReclaimsFromBorrower(t *testing.T) {
 	s.awaitRecord(owner, "COMPLETED|0:0")
 	var output string
 	s.await("the borrower runs again", func() bool {
-		output = s.MustRun(s.dir, "cat", "borrower.out")
+		output = s.read("borrower.out")
 		return strings.Count(output, "started") == 2
 	})
 	for _, want := range []string{"preempted for job " + owner + ", which reclaimed borrowed resources", "warned", "DUE TO PREEMPTION"} {
