@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"muster/accounting"
 	"muster/job"
@@ -11,6 +12,9 @@ import (
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
 )
+
+// phillyNovember is one month of the trace, with a quarter of its jobs. The whole takes several minutes for each policy.
+const phillyNovember = "Philly-November"
 
 // The policies of the "quotas" table.
 const (
@@ -31,7 +35,8 @@ type QuotaMetrics struct {
 // quotasTable compares hard quotas with borrowing on the Philly trace, whose virtual clusters are
 // the teams.
 func quotasTable(o Options) ([]Row, error) {
-	if _, err := selectNames("workload", o.Workload, []string{"Philly"}); err != nil {
+	workloads, err := selectNames("workload", o.Workload, []string{phillyNovember, "Philly"})
+	if err != nil {
 		return nil, err
 	}
 	policies, err := selectNames("policy", o.Policy, []string{hardQuotas, borrowing, borrowingCheckpoint})
@@ -43,14 +48,27 @@ func quotasTable(o Options) ([]Row, error) {
 		return nil, err
 	}
 	var rows []Row
-	for _, policy := range policies {
-		row, err := quotasRow(w, policy)
-		if err != nil {
-			return nil, fmt.Errorf("policy %s: %w", policy, err)
+	for _, name := range workloads {
+		part := w
+		if name == phillyNovember {
+			part = submittedIn(w, time.November)
 		}
-		rows = append(rows, row)
+		for _, policy := range policies {
+			row, err := quotasRow(part, policy)
+			if err != nil {
+				return nil, fmt.Errorf("%s, %s: %w", name, policy, err)
+			}
+			row.Workload = name
+			rows = append(rows, row)
+		}
 	}
 	return rows, nil
+}
+
+// submittedIn returns the jobs of a workload that were submitted in a month.
+func submittedIn(w *trace.Workload, month time.Month) *trace.Workload {
+	jobs := slices.DeleteFunc(slices.Clone(w.Jobs), func(j trace.Job) bool { return time.Unix(j.Submit, 0).UTC().Month() != month })
+	return &trace.Workload{Jobs: jobs}
 }
 
 // teamNodes returns the number of nodes that each team owns. The trace does not record them, so a
@@ -110,7 +128,7 @@ func measureQuotas(setup *sim.Setup, result *sim.Result) Row {
 	from := setup.Tasks[0].At
 	to := setup.Tasks[len(setup.Tasks)-1].At
 	capacity := float64(result.GPUs) * float64(to-from)
-	row := Row{Workload: "Philly", Quotas: &QuotaMetrics{GPUs: result.GPUs}}
+	row := Row{Quotas: &QuotaMetrics{GPUs: result.GPUs}}
 	var waits []float64
 	for i := range result.Spans {
 		s := &result.Spans[i]
