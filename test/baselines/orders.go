@@ -25,12 +25,11 @@ var swfFiles = map[string]string{
 	"CEA-Curie":  "CEA-Curie-sample.swf",
 	"LLNL-Atlas": "LLNL-Atlas-2006-2.1-cln.swf",
 	"NASA-iPSC":  "NASA-iPSC-1993-3.1-cln.swf",
-	"LCG":        "LCG-2005-1.swf",
 }
 
 // The "orders" table has a row for each combination of these workloads, variants and orders.
 var (
-	orderWorkloads = []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie", "LLNL-Atlas", "NASA-iPSC", "LCG", "Philly"}
+	orderWorkloads = []string{"KTH-SP2", "Lublin-1", "Lublin-2", "CEA-Curie", "LLNL-Atlas", "NASA-iPSC", "Philly"}
 	orderVariants  = []string{"original", "load-80", "load-120", "shuffled", "7-day-limits"}
 	orders         = []string{partition.OrderSlurm, partition.OrderBalanced}
 )

@@ -1,0 +1,40 @@
+//go:build full
+
+package main
+
+import "testing"
+
+// The balanced order must not worsen the mean bounded slowdown, nor lengthen the longest wait by
+// more than a fifth. Workloads with very long queues take many minutes each and are left to
+// go run ./test/baselines orders.
+func TestBalancedOrderAgainstSlurm(t *testing.T) {
+	dir := traceDir(t)
+	all := []string{"original", "load-80", "load-120", "shuffled"}
+	for workload, variants := range map[string][]string{
+		"KTH-SP2":    all,
+		"Lublin-1":   {"original", "load-80", "shuffled"},
+		"Lublin-2":   all,
+		"CEA-Curie":  all,
+		"LLNL-Atlas": all,
+		"NASA-iPSC":  all,
+		"Philly":     {"original"},
+	} {
+		for _, variant := range variants {
+			t.Run(workload+"/"+variant, func(t *testing.T) {
+				t.Parallel()
+				rows, err := Table("orders", Options{Data: dir, Workload: workload, Variant: variant})
+				if err != nil {
+					t.Fatal(err)
+				}
+				slurm := rows[0]
+				balanced := rows[1]
+				if balanced.MeanSlowdown > slurm.MeanSlowdown {
+					t.Errorf("mean bounded slowdown is %.2f, want at most %.2f", balanced.MeanSlowdown, slurm.MeanSlowdown)
+				}
+				if balanced.MaxWait > 1.2*slurm.MaxWait {
+					t.Errorf("longest wait is %.0f s, want at most 1.2 times %.0f s", balanced.MaxWait, slurm.MaxWait)
+				}
+			})
+		}
+	}
+}
