@@ -270,17 +270,23 @@ func (s *simulation) checkPromises(p *sched.Plan) {
 	}
 }
 
+// hasRequeueInProgress reports whether a job is being preempted. Bookings show neither the resources
+// that it frees nor the reservation with which it keeps its place in the queue.
+func (s *simulation) hasRequeueInProgress(p *sched.Plan) bool {
+	for j := range s.Snapshot().AllocatedJobs() {
+		if j.WasPreempted() && j.Cancel.Flags&job.Requeued != 0 {
+			return true
+		}
+	}
+	return len(p.Preempt) > 0
+}
+
 // checkEarliestStarts checks that each job starts, or is promised a start, as early as the running
 // jobs and the jobs ahead of it allow. No job behind it can therefore have delayed it, and resources
 // that become free early go to the first job that can use them.
 func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b bookings) {
-	if len(p.Preempt) > 0 {
-		return // victims are requeued or suspended, which bookings do not show yet
-	}
-	for j := range s.Snapshot().AllocatedJobs() {
-		if j.WasPreempted() && j.Cancel.Flags&job.Requeued != 0 {
-			return // nor do they show the reservation with which it keeps its place
-		}
+	if s.hasRequeueInProgress(p) {
+		return
 	}
 	ahead := map[*job.Job]bool{}
 	hasMagnet := strings.Contains(fmt.Sprint(s.scenario.reservations), "MAGNETIC")
@@ -304,6 +310,8 @@ func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b book
 			s.checkEarliestPromise(&p.Promises[at], b, counts)
 		} else if j.Request.Reservation != "" {
 			blockedReservations[j.Request.Reservation] = true
+		} else if len(s.scenario.reservations) == 0 && j.Request.Timing.Deadline == 0 {
+			s.failf("unprotected", j, "has no promise, so the jobs behind it can starve it")
 		}
 	}
 }
@@ -372,7 +380,7 @@ func (b bookings) endsBetween(from, to job.Time) []job.Time {
 // resources that are neither allocated nor promised.
 func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
-		if !s.isReady(j, p) || !s.fits(s.startingNow(), j, b, func(*job.Job) bool { return true }) {
+		if !s.isReady(j, p) || s.hasRequeueInProgress(p) || !s.fits(s.startingNow(), j, b, func(*job.Job) bool { return true }) {
 			delete(s.idleCycles, j.ID)
 			continue
 		}
@@ -459,6 +467,20 @@ func (s *simulation) checkQueueHead(p *sched.Plan, queue []*job.Job) {
 	}
 }
 
+// isEarmarked reports whether one of the jobs ahead may be counting on preempting the running job x
+// later. The scheduler does not offer such a victim to the jobs behind.
+func (s *simulation) isEarmarked(x *job.Job, ahead []*job.Job, b bookings) bool {
+	for _, n := range x.Alloc.Nodes {
+		for _, y := range b[n.Node] {
+			mayPreempt := slices.Contains(ahead, y.job) && qosRank(y.job) > qosRank(x)
+			if mayPreempt && y.from < x.Times.LimitEnd && !s.hasRoom(n.Node, b[n.Node], y.from, 0, 0) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // checkMissedPreemption checks that no job stays pending for three cycles although it would fit by
 // preempting jobs.
 func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bookings) {
@@ -466,10 +488,11 @@ func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bo
 		return
 	}
 	suspends := strings.Contains(strings.ToLower(fmt.Sprint(s.conf, s.sacctmgr)), "suspend")
-	for _, j := range queue {
+	for i, j := range queue {
 		stays := func(x *job.Job) bool {
 			awaited := suspends && j != queue[0] // a job ahead may be waiting for x to end
-			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || x.Times.Start+s.exemptTime() > s.Time)
+			isExempt := x.Times.Start+s.exemptTime() > s.Time
+			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || isExempt || s.isEarmarked(x, queue[:i], b))
 		}
 		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fits(window{s.Time, s.Time + 1000}, j, b, stays) {
 			delete(s.missedPreemptCycles, j.ID)
