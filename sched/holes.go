@@ -84,7 +84,7 @@ func (c *cycle) fillHole(j *candidate) bool {
 	s, ok := c.finder.At(q, c.now)
 	restore()
 	// A job that can start for good before it would be preempted loses nothing by waiting.
-	ok = ok && !c.mayStartBefore(j, firstConflict(holders, &s))
+	ok = ok && !c.mayStartBefore(j, firstConflict(holders, &s)) && !c.endangersOthers(holders, &s)
 	if ok {
 		restore := c.releaseBookings(holders)
 		ok = !c.start(j, j.queries, []fit.Slot{s}).Reason.IsSet()
@@ -165,6 +165,23 @@ func firstConflict(bookings []*booking, s *fit.Slot) job.Time {
 		}
 	}
 	return first
+}
+
+// endangersOthers reports whether a slot in a hole could delay a reservation whose job cannot preempt
+// it. That reservation has room beside the slot only while the holders are released: in the next
+// cycle a holder ahead of it may take that room instead of preempting.
+func (c *cycle) endangersOthers(holders []*booking, s *fit.Slot) bool {
+	conflict := firstConflict(holders, s)
+	var others []*booking
+	behindHolder := false
+	for _, b := range c.timetable.all {
+		if slices.Contains(holders, b) {
+			behindHolder = true
+		} else if behindHolder && b.kind == bookedPlanned && b.slot.End > conflict {
+			others = append(others, b)
+		}
+	}
+	return firstConflict(others, s) < s.End
 }
 
 // mayStartBefore reports whether a job can get a backfill reservation that begins before a time.
