@@ -32,7 +32,11 @@ func (c *cycle) backfill(j *candidate) {
 		}
 		// A job in several partitions preempts only after all of them have been tried.
 		if n < maxPreemptingTasks && !j.hasSeveralPartitions() {
-			if sooner := c.preempt(j, slots, n == 0); sooner != nil {
+			timing := keepLater
+			if n == 0 {
+				timing = searchLater
+			}
+			if sooner := c.preempt(j, slots, timing); sooner != nil {
 				slots = sooner
 			}
 		}
@@ -380,19 +384,29 @@ func (c *cycle) finishPartitions(p *jobProgress, task uint32) {
 	if p.best != nil {
 		slots = c.cancelReservation(p.best)
 	}
-	for _, j := range p.eligible {
-		j.task = task
-		if sooner := c.preempt(j, slots, true); sooner != nil {
-			p.best = j
-			slots = sooner
-			break
-		}
+	if j, sooner := c.preemptInAny(p.eligible, task, slots); sooner != nil {
+		p.best = j
+		slots = sooner
 	}
 	if slots != nil {
 		c.reserve(p.best, slots)
 	} else if c.mayReserve(p.eligible[0], 0) {
 		c.reserveAtHorizon(p.eligible[0])
 	}
+}
+
+// preemptInAny preempts in the first partition in which that gives a sooner start than planned. A
+// partition in which the job can preempt now comes before one in which it has to wait.
+func (c *cycle) preemptInAny(partitions []*candidate, task uint32, planned []fit.Slot) (*candidate, []fit.Slot) {
+	for _, timing := range []preemptTiming{onlyNow, searchLater} {
+		for _, j := range partitions {
+			j.task = task
+			if sooner := c.preempt(j, planned, timing); sooner != nil {
+				return j, sooner
+			}
+		}
+	}
+	return nil, nil
 }
 
 // extraBudgets is how many times Budget.Steps the leaders of contention groups may use together,

@@ -12,10 +12,19 @@ import (
 // This file decides when a pending job preempts. The preemptor (victims.go, victimsearch.go)
 // decides whom.
 
+// preemptTiming limits the starts that preempt considers.
+type preemptTiming uint8
+
+const (
+	onlyNow     preemptTiming = iota // the victims are signalled in this cycle
+	keepLater                        // also a later start that is already promised
+	searchLater                      // also any later start
+)
+
 // preempt returns slots that begin sooner than planned because running jobs make way, or nil.
 // planned may be nil, and must not be reserved. The victims are added to the plan, unless they have
-// time left; see preemptLater, which searches only for a first task.
-func (c *cycle) preempt(j *candidate, planned []fit.Slot, firstTask bool) []fit.Slot {
+// time left; see preemptLater.
+func (c *cycle) preempt(j *candidate, planned []fit.Slot, timing preemptTiming) []fit.Slot {
 	if !c.mayGainByPreemption(j) {
 		return nil
 	}
@@ -40,8 +49,12 @@ func (c *cycle) preempt(j *candidate, planned []fit.Slot, firstTask bool) []fit.
 		j.claim = claim{}
 	}
 	s, ok := c.preemptNow(j, q, before)
+	if !ok && timing == onlyNow {
+		j.claim = granted
+		return nil
+	}
 	if !ok && c.finder.Infeasible(q) == nil && (planned != nil || c.mayReserve(j, 0)) {
-		s, ok = c.preemptLater(j, q, before, firstTask)
+		s, ok = c.preemptLater(j, q, before, timing == searchLater)
 	}
 	if granted.displaces && !ok {
 		j.claim = granted
