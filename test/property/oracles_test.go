@@ -11,6 +11,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/view"
+	"muster/state"
 )
 
 // This file holds the oracles that TestSearch applies to every plan. They do their own resource
@@ -394,6 +395,7 @@ func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b booki
 // releaseOvertakenPreemptors lifts the deadline of each preemptor behind a job that has arrived or
 // moved, because that job may take the resources of its victims.
 func (s *simulation) releaseOvertakenPreemptors(p *sched.Plan, queue []*job.Job) {
+	sameNode := func(a view.PromisedNode, b state.PromisedShare) bool { return a.Node == b.Node }
 	moved := false // a job ahead is new or its promise has changed
 	for _, j := range queue {
 		if moved {
@@ -401,7 +403,9 @@ func (s *simulation) releaseOvertakenPreemptors(p *sched.Plan, queue []*job.Job)
 		} else if s.preemptorDeadline[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
 			old := s.Snapshot().PromiseFor(j.ID)
 			moved = old == nil || startsJob(p, j.ID) && old.Start > s.Time ||
-				slices.ContainsFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
+				slices.ContainsFunc(p.Promises, func(x view.Promise) bool {
+					return x.Job == j.ID && (x.Start != old.Start || !slices.EqualFunc(x.Nodes, old.Nodes, sameNode))
+				})
 		}
 	}
 }

@@ -382,7 +382,7 @@ func (tc *testCluster) queue() []*job.Job {
 		positions = tc.queuePositions()
 	}
 	return slices.SortedFunc(snap.PendingJobs(), func(a, b *job.Job) int {
-		byID := cmp.Compare(a.ID, b.ID)
+		byID := cmp.Or(cmp.Compare(submissionOrder(a), submissionOrder(b)), cmp.Compare(a.ID, b.ID))
 		a = snap.Job(cmp.Or(a.Het.Leader, a.ID))
 		b = snap.Job(cmp.Or(b.Het.Leader, b.ID))
 		if tiered && qosRank(a) != qosRank(b) {
@@ -397,6 +397,15 @@ func (tc *testCluster) queue() []*job.Job {
 		}
 		return cmp.Or(byPriority, byID)
 	})
+}
+
+// submissionOrder orders jobs of equal priority. A preempted array task returns to the place just
+// ahead of its array.
+func submissionOrder(j *job.Job) uint64 {
+	if j.Array.JobID != 0 && j.Times.Queued != 0 {
+		return 2*uint64(j.Array.JobID) - 1
+	}
+	return 2 * uint64(j.ID)
 }
 
 // queuePositions returns each job's first position in the scheduler's queue. The oracles take the
