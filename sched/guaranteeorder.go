@@ -54,7 +54,8 @@ type jobClaim struct {
 }
 
 // add books the tasks of an entry's job for as long as they have the claim of the first. A job that
-// has preempted is booked in any case.
+// has preempted is booked even without a claim, and then leads the borrowers: if one of them could take
+// its reservation, its victims would regain their claims and restart, only to be preempted again.
 func (s *claimSorter) add(e *queue.Entry, hasPreempted bool) {
 	c := s.cycle
 	j := &s.job
@@ -69,11 +70,11 @@ func (s *claimSorter) add(e *queue.Entry, hasPreempted bool) {
 	found := jobClaim{strength: first.strength, due: c.dueStart(j), otherTasks: c.schedulableTasks(j)}
 	for found.otherTasks > 0 {
 		s.undo = append(s.undo, c.bookGuarantee(j))
-		if first.strength == quota.NoClaim {
-			break
-		}
 		found.tasks++
 		found.otherTasks--
+		if first.strength == quota.NoClaim && found.tasks > len(c.promises.byJob[j.id()].old.NextTasks) {
+			break
+		}
 		if c.claimOf(j).strength != first.strength {
 			break
 		}

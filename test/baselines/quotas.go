@@ -13,7 +13,8 @@ import (
 	"muster/sched/sim/trace"
 )
 
-// phillyNovember is one month of the trace, with a quarter of its jobs. The whole takes several minutes for each policy.
+// phillyNovember is one month of the trace, with a quarter of its jobs. The whole takes
+// minutes for each policy.
 const phillyNovember = "Philly-November"
 
 // The policies of the "quotas" table.

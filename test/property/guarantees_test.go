@@ -196,3 +196,44 @@ func TestGuarantee_FragmentedNodes(t *testing.T) {
 		}
 	})
 }
+
+// With sub-accounts, urgent jobs and a preemption policy together, jobs must not take resources from
+// each other in turn.
+func TestGuarantee_NoThrashing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := drawTeams(t, 4)
+		gpus := accounting.TRESList{{Name: "gres/gpu", Count: w.guarantees["a"] + w.guarantees["b"]}}
+		for _, change := range w.setup.Accounts {
+			if change.Assoc != nil && change.Assoc.Account != "c" {
+				change.Assoc.Parent = "department"
+			}
+		}
+		w.setup.Accounts = append([]accounting.Change{
+			{QOS: &accounting.QOS{Name: "urgent", Priority: 10, Preempt: []string{accounting.DefaultQOS}}},
+			{Account: &accounting.Account{Name: "department"}},
+			{Assoc: &accounting.Association{Account: "department", Parent: accounting.RootAccount, Shares: 1, GuaranteedTRES: gpus}},
+		}, w.setup.Accounts...)
+		w.setup.Cluster.Policy.Preempt.Type = rapid.SampledFrom([]string{"", partition.PreemptByQOS}).Draw(t, "preempt")
+		w.setup.Cluster.Policy.Preempt.Mode = partition.PreemptRequeue
+		for range rapid.IntRange(4, 20).Draw(t, "jobs") {
+			n := w.drawJob(t, rapid.SampledFrom([]string{"a", "b", "c", "guest"}).Draw(t, "team"), rapid.SampledFrom([]int{2, 4, 8, 16}).Draw(t, "GPUs"))
+			n.QOS = rapid.SampledFrom([]string{accounting.DefaultQOS, "urgent"}).Draw(t, "QOS")
+			n.Request.Requeue = true
+		}
+		result, err := sim.Run(&w.setup)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if result.Refused > 0 || result.Unstarted > 0 {
+			t.Fatalf("%d starts were refused, and %d jobs never finished", result.Refused, result.Unstarted)
+		}
+		attempts := map[job.ID]int{}
+		for _, s := range result.Spans {
+			t.Logf("job %d of %s, QOS %s, %d GPUs on %v: %d to %d, %s", s.Job, s.Account, w.setup.Tasks[s.Task].New[0].QOS, s.GPUs, s.Nodes, s.Start, s.End, s.State)
+			attempts[s.Job]++
+			if attempts[s.Job] > len(w.setup.Tasks) {
+				t.Fatalf("job %d has more attempts than there are jobs", s.Job)
+			}
+		}
+	})
+}
