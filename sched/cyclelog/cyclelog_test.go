@@ -80,7 +80,7 @@ func TestReplay_ReportsDifferences(t *testing.T) {
 	for name, change := range map[string]func(*sched.Plan){
 		"another core":   func(p *sched.Plan) { p.Starts[0].Alloc.Nodes[0].Cores.Add(1) },
 		"a start less":   func(p *sched.Plan) { p.Starts = p.Starts[:1] },
-		"another reason": func(p *sched.Plan) { p.Diagnoses[0].Reasons[0].Detail += "!" },
+		"another reason": func(p *sched.Plan) { p.Diagnoses[0].Reasons = []job.PendingReason{job.ReasonLicenses.With("in use")} },
 		"another time":   func(p *sched.Plan) { p.Diagnoses[0].Planned++ },
 		"more steps":     func(p *sched.Plan) { p.Steps++ },
 	} {
