@@ -120,6 +120,10 @@ func (c *cycle) preemptingHolders(j *candidate, filler *victim) []*booking {
 		if !isReservation || !b.mayPreemptLater() || mayBeProtected && b.job.Job.Account != j.pending.Job.Account {
 			continue
 		}
+		// A padded reservation changes its size with the jobs beside it, so it has no definite hole.
+		if c.finder.IsPadded(b.query, &b.slot) {
+			continue
+		}
 		key := c.preemptor.keyOf(b.job.Job, b.query)
 		key.priority = c.preemptor.priorityFor(b.job.Job)
 		v := filler
