@@ -518,6 +518,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
+	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 105, &j.GPUDefaults)
 }
@@ -1401,9 +1402,12 @@ func (w *WaitRequest) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (w *WhyBlocker) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &w.Job)
 	wire.Int(coder, 2, &w.Start)
-	wire.Uint(coder, 3, &w.Nodes)
+	coder.String(4, &w.Job)
+	coder.Bool(5, &w.Running)
+	coder.String(6, &w.Nodes)
+	wire.Int(coder, 7, &w.End)
+	coder.String(8, &w.Holds)
 }
 
 // Code implements wire.Message.
@@ -1423,6 +1427,14 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &w.Blockers)
 	wire.Slice(coder, 8, &w.Suggestions)
 	coder.String(9, &w.Zone)
+	wire.Int(coder, 10, &w.Now)
+	wire.Int(coder, 11, &w.NotBefore)
+	coder.String(12, &w.Unplanned)
+	coder.Bool(13, &w.Never)
+	wire.Uint(coder, 14, &w.MoreBlockers)
+	wire.Pointer(coder, 15, &w.Preemption)
+	coder.String(16, &w.Postponed)
+	wire.Int(coder, 90, &w.Likely)
 }
 
 // Code implements wire.Message.

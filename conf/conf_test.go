@@ -99,21 +99,13 @@ func TestLoad_FullFile(t *testing.T) {
 }
 
 func TestOrder(t *testing.T) {
-	var manyTimes string
-	for i := range 101 {
-		manyTimes += fmt.Sprintf("\"%ds\", ", i+1)
-	}
 	for _, c := range []struct {
 		text, order, problem string
-		classes              []uint32
 	}{
-		{"", "slurm", "", nil},
-		{"order = \"balanced\"", "balanced", "", nil},
-		{"order = \"balanced\"\norder_classes = [\"90s\", \"10m\"]", "balanced", "", []uint32{90, 600}},
-		{"order = \"fair\"", "", "order", nil},
-		{"order_classes = [\"10m\", \"90s\"]", "", "each longer than the one before", nil},
-		{"order_classes = [\"soon\"]", "", "want times such as", nil},
-		{"order_classes = [" + manyTimes + "]", "", "101 times, want 100 at most", nil},
+		{"", "slurm", ""},
+		{`order = "balanced"`, "balanced", ""},
+		{`order = "fair"`, "", "order"},
+		{`order_classes = ["90s", "10m"]`, "", "order_classes is no longer supported: the balanced order has no classes; remove the key"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
@@ -121,7 +113,7 @@ func TestOrder(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.problem) {
 				t.Errorf("%q: error %v, want %q", c.text, err, c.problem)
 			}
-		case err != nil || f.Cluster.Policy.Order != c.order || !reflect.DeepEqual(f.Cluster.Policy.OrderClasses, c.classes):
+		case err != nil || f.Cluster.Policy.Order != c.order:
 			t.Errorf("%q: %v, %+v", c.text, err, f)
 		}
 	}
@@ -438,5 +430,46 @@ func TestParseAccepted_ToleratesInvalidValues(t *testing.T) {
 	before, err := ParseAccepted("in force", []byte(minimalConfig+"bind = '[::]'\n"))
 	if err != nil || len(Diff(before, parse(t, minimalConfig))) == 0 {
 		t.Errorf("no difference: %v", err)
+	}
+}
+
+func TestInit_BillsGPUs(t *testing.T) {
+	for _, tc := range []struct {
+		name   string
+		gres   []string
+		expect bool
+		want   string
+	}{
+		{name: "CPUs per GPU", gres: []string{"gpu:h100:6", "gpu:a100:2", "nic:4"}, want: "CPU=1.0,GRES/gpu=4.0"},
+		{name: "more GPUs than CPUs", gres: []string{"gpu:64"}, want: "CPU=1.0,GRES/gpu=1.0"},
+		{name: "GPUs to be added", expect: true, want: "CPU=1.0,GRES/gpu=8.0"},
+		{name: "no GPUs"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var b strings.Builder
+			err := Init(&b, Starter{
+				Controllers: []Daemon{{Name: "c1"}},
+				Nodes:       []StarterNodes{{Names: "n1", Cores: 32, MemoryMB: 1000, GRES: tc.gres}},
+				ExpectGPUs:  tc.expect,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := partition.FormatBillingWeights(parse(t, b.String()).Cluster.Partitions[0].Billing); got != tc.want {
+				t.Errorf("billing weights = %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestFairShareLookahead(t *testing.T) {
+	const setting = minimalConfig + "[priority]\nfair_share_lookahead = \"1h\"\n"
+	if got := parse(t, setting+"fair_share = 1\n").Cluster.Policy.Priority.Lookahead; got != 3600 {
+		t.Errorf("Lookahead = %d, want 3600", got)
+	}
+	for _, rest := range []string{"", "fair_share = 1\nmultifactor = false\n", "fair_share = 1\nfair_share_rule = \"classic\"\n"} {
+		if _, err := Parse("cluster.toml", []byte(setting+rest)); err == nil || !strings.Contains(err.Error(), "fair_share_lookahead requires") {
+			t.Errorf("with %q: error = %v, want one about fair_share_lookahead", rest, err)
+		}
 	}
 }

@@ -40,7 +40,6 @@ func (b *builder) buildPolicy() {
 		Order:             b.oneOf("policy", "order", p.Order, partition.OrderSlurm, partition.OrderBalanced),
 		Preempt:           b.preemption(),
 		SignalChildren:    b.schema.Policy.SignalChildren,
-		OrderClasses:      b.orderClasses(p.OrderClasses),
 		SchedInterval:     uint32(p.SchedInterval),
 		DefMemory:         b.memoryLimit("policy", "def_mem", p.DefMemPerCPU, p.DefMemPerNode),
 		MaxMemory:         b.memoryLimit("policy", "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
@@ -75,13 +74,22 @@ func (b *builder) prices(list []string) []partition.Price {
 	return out
 }
 
-// preemption converts the preempt keys of [policy].
+// preemption converts the preempt and reclaim keys of [policy].
 func (b *builder) preemption() partition.Preemption {
 	p := b.schema.Policy
 	kind := b.oneOf("policy", "preempt", p.Preempt, "none", partition.PreemptByQOS, partition.PreemptByTier)
 	modeName, within, byPriority := partition.SplitPreemptMode(p.PreemptMode)
 	mode, _ := partition.ParsePreemptMode(b.oneOf("policy", "preempt_mode", modeName, "OFF", "CANCEL", "REQUEUE", "SUSPEND"))
-	out := partition.Preemption{Type: kind, Mode: mode, ExemptTime: uint32(p.PreemptExempt), Within: within, ByPriority: byPriority, SendUserSignal: p.SendUserSignal}
+	out := partition.Preemption{
+		Type:              kind,
+		Mode:              mode,
+		ExemptTime:        uint32(p.PreemptExempt),
+		Within:            within,
+		ByPriority:        byPriority,
+		SendUserSignal:    p.SendUserSignal,
+		ReclaimMinRunTime: uint32(p.ReclaimMinRunTime),
+		ReclaimGraceTime:  uint32(p.ReclaimGraceTime),
+	}
 	if within && kind == partition.PreemptByTier {
 		b.fail("policy.preempt_mode", "preempt_mode: WITHIN applies only to QOS preemption; remove it when preempt = %q", kind)
 	}
@@ -144,23 +152,6 @@ func (b *builder) mailDomain(name string) string {
 	return name
 }
 
-// orderClasses parses the class bounds of the balanced order, in seconds.
-func (b *builder) orderClasses(list []string) []uint32 {
-	var out []uint32
-	for _, text := range list {
-		var s seconds
-		if err := s.set(text); err != nil || len(out) > 0 && uint32(s) <= out[len(out)-1] {
-			b.fail("policy.order_classes", "order_classes: %s: want times such as \"2m\", each longer than the one before", text)
-			continue
-		}
-		out = append(out, uint32(s))
-	}
-	if len(out) > partition.MaxOrderClasses {
-		b.fail("policy.order_classes", "order_classes: %d times, want %d at most", len(out), partition.MaxOrderClasses)
-	}
-	return out
-}
-
 // eachOneOf applies oneOf to every value.
 func (b *builder) eachOneOf(path, key string, values []string, known ...string) []string {
 	var out []string
@@ -179,6 +170,11 @@ func (b *builder) priority() partition.Priority {
 	}
 	out.Classic = b.oneOf("priority", "fair_share_rule", p.Rule, "fair_tree", "classic") == "classic"
 	out.DampeningFactor = max(1, p.Damping)
+	out.Lookahead = uint32(p.Lookahead)
+	usesFairTree := out.Multifactor && out.FairShare > 0 && !out.Classic
+	if out.Lookahead > 0 && !usesFairTree {
+		b.fail("priority.fair_share_lookahead", `fair_share_lookahead requires multifactor = true, a fair_share weight above 0 and fair_share_rule = "fair_tree"`)
+	}
 	out.Reset = partition.UsageReset(b.enumIndex("priority", "usage_reset", p.UsageReset, "NONE", "DAILY", "WEEKLY", "MONTHLY", "QUARTERLY", "YEARLY"))
 	out.Billing = partition.BillingRule(b.enumIndex("priority", "billing", p.Billing, "SUM", "MAX_TRES", "MAX_TRES_GRES"))
 	for _, text := range p.TRES {

@@ -59,6 +59,9 @@ type Job struct {
 	// PriorityOffsets holds, for each of Request.Partitions, how far the job's priority in that
 	// partition is below Priority. It is nil if the priority is the same in all of them.
 	PriorityOffsets []uint32 `wire:"30"`
+	// FairSharePoints is the part of a computed Priority that comes from fair share. It is set only
+	// with a fair-share lookahead, under which the scheduler replaces it with the current value.
+	FairSharePoints uint32 `wire:"70"`
 	// Imported is set if the record was imported from another workload manager.
 	Imported bool `wire:"27"`
 	// Notice is the latest message sent to the running attempt, or nil.
@@ -68,6 +71,8 @@ type Job struct {
 	WaitTimes *WaitTimes `wire:"29"`
 	// EndedAttempt is set if the job was updated while requeuing; see AsRun.
 	EndedAttempt *AttemptSettings `wire:"75"`
+	// Preemption is the job's most recent preemption, in this or an earlier attempt, or nil.
+	Preemption *Preemption `wire:"76"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -139,6 +144,7 @@ type Times struct {
 	Requeued   Time    `wire:"10"` // most recent requeue
 	Resized    Time    `wire:"12"` // when the job last shrank; 0 if it has its original size
 	Limit      Minutes `wire:"11"`
+	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
 }
 
 // Earliest returns the earliest of the submit, eligible and start times that are set.

@@ -130,7 +130,7 @@ type Retention struct {
 // Values of Policy.Order.
 const (
 	OrderSlurm    = "slurm"    // by priority, then by submit time
-	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched
+	OrderBalanced = "balanced" // by priority, then shorter jobs first; see package sched/queue
 )
 
 // Policy holds the cluster-wide scheduling and admission settings.
@@ -151,11 +151,8 @@ type Policy struct {
 	Preempt           Preemption `wire:"16"`
 	SchedInterval     uint32     `wire:"9"`  // maximum milliseconds between two scheduling cycles
 	Order             string     `wire:"15"` // OrderSlurm or OrderBalanced; empty means OrderSlurm
-	// OrderClasses are the upper bounds, in seconds and ascending, of the time limit classes of
-	// the balanced order. Empty selects the scheduler's defaults.
-	OrderClasses []uint32   `wire:"17"`
-	DefMemory    job.Memory `wire:"10"`
-	MaxMemory    job.Memory `wire:"11"`
+	DefMemory         job.Memory `wire:"10"`
+	MaxMemory         job.Memory `wire:"11"`
 	// SignalChildren sends the signals for a task or batch shell to its descendants as well
 	// (SignalChildrenProcesses).
 	SignalChildren bool `wire:"70"`
@@ -194,9 +191,10 @@ type Price struct {
 
 // GRESPolicy controls how generic resources are allocated and isolated.
 type GRESPolicy struct {
-	Unconstrained bool     `wire:"1"` // jobs may open devices not allocated to them (ConstrainDevices=no)
-	MixTypes      bool     `wire:"2"` // a job that names no GPU type may get several types
-	NICVariables  []string `wire:"3"` // environment variables that list the NICs near a job's GPUs
+	Unconstrained bool     `wire:"1"`  // jobs may open devices not allocated to them (ConstrainDevices=no)
+	MixTypes      bool     `wire:"2"`  // a job that names no GPU type may get several types
+	NICVariables  []string `wire:"3"`  // environment variables that list the NICs near a job's GPUs
+	UntypedSlices bool     `wire:"85"` // a job that names no GPU type may get MIG slices
 }
 
 // Priority holds the weights of the multifactor priority
@@ -221,6 +219,9 @@ type Priority struct {
 	DampeningFactor uint32       `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
 	Reset           UsageReset   `wire:"15"` // when accumulated usage is reset
 	Billing         BillingRule  `wire:"16"` // how TRESBillingWeights are combined
+	// Lookahead is the number of seconds for which running jobs are charged in advance when
+	// fair-share factors are computed. 0 counts only past usage, as Slurm does.
+	Lookahead uint32 `wire:"70"`
 }
 
 // UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),

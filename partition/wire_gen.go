@@ -37,6 +37,7 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 	coder.Bool(1, &g.Unconstrained)
 	coder.Bool(2, &g.MixTypes)
 	wire.Texts(coder, 3, &g.NICVariables)
+	coder.Bool(85, &g.UntypedSlices)
 }
 
 // Code implements wire.Message.
@@ -179,7 +180,6 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Struct(coder, 14, &p.GRES)
 	coder.String(15, &p.Order)
 	wire.Struct(coder, 16, &p.Preempt)
-	wire.Ints(coder, 17, &p.OrderClasses)
 	coder.String(18, &p.CompletionFile)
 	wire.Texts(coder, 19, &p.Administrators)
 	wire.Slice(coder, 20, &p.Prices)
@@ -202,6 +202,8 @@ func (p *Preemption) Code(coder *wire.Coder) {
 	coder.Bool(4, &p.Within)
 	coder.Bool(5, &p.ByPriority)
 	coder.Bool(70, &p.SendUserSignal)
+	wire.Uint(coder, 75, &p.ReclaimMinRunTime)
+	wire.Uint(coder, 76, &p.ReclaimGraceTime)
 }
 
 // Code implements wire.Message.
@@ -230,6 +232,7 @@ func (p *Priority) Code(coder *wire.Coder) {
 	wire.Uint(coder, 16, &p.Billing)
 	coder.Bool(17, &p.QOSTier)
 	coder.Bool(18, &p.UserTop)
+	wire.Uint(coder, 70, &p.Lookahead)
 }
 
 // Code implements wire.Message.

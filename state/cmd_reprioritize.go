@@ -6,16 +6,18 @@ import (
 	"muster/job"
 )
 
-// Reprioritize stores recomputed priorities of pending jobs.
+// Reprioritize stores recomputed priorities of pending jobs, and of jobs that are about to be pending
+// again.
 type Reprioritize struct {
 	List []JobPriority `wire:"1"`
 }
 
 // JobPriority is the new priority of a pending job.
 type JobPriority struct {
-	Job      job.ID   `wire:"1"`
-	Priority uint32   `wire:"2"`
-	Offsets  []uint32 `wire:"5"` // see job.Job.PriorityOffsets
+	Job             job.ID   `wire:"1"`
+	Priority        uint32   `wire:"2"`
+	Offsets         []uint32 `wire:"5"`  // see job.Job.PriorityOffsets
+	FairSharePoints uint32   `wire:"70"` // see job.Job.FairSharePoints
 	// SetNice also sets the job's nice value to Nice, so that the change survives the next
 	// priority calculation.
 	SetNice bool  `wire:"3"`
@@ -34,13 +36,14 @@ func (c *Reprioritize) apply(m *Machine) Result {
 		m.charge(lookupWork)
 		p := c.List[at.item]
 		r := m.work.jobs.Get(uint64(p.Job))
-		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing()) && !r.Hold.IsHeld() && !r.FixedPriority
+		isAdjustable := r != nil && (r.State == job.Pending || r.IsRequeuing() || r.WasPreempted() && r.InGraceTime()) && !r.Hold.IsHeld() && !r.FixedPriority
 		if !isAdjustable || p.Priority == 0 {
 			res.Skipped = append(res.Skipped, Skip{Job: p.Job, Code: WrongState, Text: "not waiting, held, or with a priority that somebody set"})
 			continue
 		}
 		renice := p.SetNice && p.Nice != r.Request.Nice
-		if renice || r.Priority != p.Priority || !slices.Equal(r.PriorityOffsets, p.Offsets) {
+		unchanged := r.Priority == p.Priority && r.FairSharePoints == p.FairSharePoints && slices.Equal(r.PriorityOffsets, p.Offsets)
+		if renice || !unchanged {
 			m.audit.capture(&r.Job)
 			e := m.edit(p.Job)
 			if renice {
@@ -52,6 +55,7 @@ func (c *Reprioritize) apply(m *Machine) Result {
 			}
 			e.Priority = p.Priority
 			e.PriorityOffsets = p.Offsets
+			e.FairSharePoints = p.FairSharePoints
 			m.put(e)
 		}
 	}

@@ -149,6 +149,7 @@ func (j *JobPriority) Code(coder *wire.Coder) {
 	coder.Bool(3, &j.SetNice)
 	wire.Int(coder, 4, &j.Nice)
 	wire.Ints(coder, 5, &j.Offsets)
+	wire.Uint(coder, 70, &j.FairSharePoints)
 }
 
 // Code implements wire.Message.
@@ -193,6 +194,7 @@ func (n *NewJob) Code(coder *wire.Coder) {
 	coder.Bool(12, &n.AnyDep)
 	coder.Bool(14, &n.FixedPriority)
 	wire.Ints(coder, 15, &n.PriorityOffsets)
+	wire.Uint(coder, 70, &n.FairSharePoints)
 }
 
 // Code implements wire.Message.
@@ -261,7 +263,6 @@ func (p *PromisedStart) Code(coder *wire.Coder) {
 	wire.Slice(coder, 6, &p.Licenses)
 	coder.Uint64(7, &p.Fingerprint)
 	wire.Uint(coder, 8, &p.Limit)
-	coder.Uint64(9, &p.Rank)
 	wire.Slice(coder, 10, &p.NextTasks)
 	coder.Bool(11, &p.HasPreempted)
 }
@@ -463,6 +464,8 @@ func (t *Terminate) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &t.Attempt)
 	wire.Uint(coder, 7, &t.Grace)
 	coder.Bool(8, &t.EvenInGrace)
+	wire.Uint(coder, 75, &t.Preemptor)
+	coder.Bool(76, &t.Reclaim)
 }
 
 // Code implements wire.Message.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/accounting"
 	"muster/api"
+	"muster/api/slurm"
 	"muster/conf"
 	"muster/ctld/recovery"
 	"muster/internal/wire"
@@ -26,11 +29,12 @@ func simLiveCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "live",
 		Usage: "predict when a running cluster's pending jobs will start, and how a change would affect them",
-		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--runtime-percent PERCENT]\n\n" +
+		UsageText: "muster sim live [--from BACKUP] [--conf cluster.toml] [--accounts FILE] [--add N --like NODE] [--submit 'run=1h -- -N 4 -t 2:00:00']... [--runtime-percent PERCENT]\n\n" +
 			"Without --from, the state is fetched from the cluster, which requires root on a controller or login host.\nThe cluster is not modified.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "from", Usage: "read the state from a muster backup `FILE` instead of the running cluster"},
 			&cli.StringFlag{Name: "conf", Usage: "simulate applying this cluster `FILE`"},
+			accountsFlag(),
 			&cli.IntFlag{Name: "add", Usage: "simulate adding `N` nodes (requires --like)"},
 			&cli.StringFlag{Name: "like", Usage: "existing `NODE` that the added nodes are copies of"},
 			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "simulate submitting the jobs of a scenario `LINE` (see docs/admin/simulator.md); repeatable"},
@@ -80,7 +84,9 @@ func simLive(c *cli.Context) error {
 	a := liveReport{At: isoTime(live.Now()), Now: summarizeLive(live, before)}
 	var after *sim.Result
 	if w.changed {
-		after, err = sim.Run(live.Setup(w.cluster, w.tasks, percent))
+		setup := live.Setup(w.cluster, w.tasks, percent)
+		setup.Accounts = w.accounts
+		after, err = sim.Run(setup)
 		if err != nil {
 			return err
 		}
@@ -127,11 +133,12 @@ func fetchState(path string) ([]byte, error) {
 	return state.Bytes(), err
 }
 
-// parseWhatIf holds the hypothetical changes to simulate.
+// whatIf holds the hypothetical changes to simulate.
 type whatIf struct {
-	changed bool
-	cluster *partition.Cluster // nil means the current configuration
-	tasks   []sim.Task
+	changed  bool
+	cluster  *partition.Cluster // nil means the current configuration
+	accounts []accounting.Change
+	tasks    []sim.Task
 }
 
 func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
@@ -165,7 +172,12 @@ func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
 			return nil, fmt.Errorf("--submit: %d of the jobs are larger than the cluster", skipped)
 		}
 	}
-	w.changed = w.cluster != nil || len(w.tasks) > 0
+	var err error
+	w.accounts, err = loadAccounts(c.String("accounts"), live.Registry(), &cluster)
+	if err != nil {
+		return nil, err
+	}
+	w.changed = w.cluster != nil || len(w.tasks) > 0 || c.IsSet("accounts")
 	return w, nil
 }
 
@@ -191,6 +203,9 @@ type liveJob struct {
 	Partition string   `json:"partition"`
 	Start     *float64 `json:"start_s"` // null if the job never starts or is hypothetical
 	Changed   *float64 `json:"changed_start_s,omitempty"`
+	// Never and ChangedNever are the pending reason of a job that never starts in that run.
+	Never        string `json:"never_starts,omitempty"`
+	ChangedNever string `json:"changed_never_starts,omitempty"`
 }
 
 func isoTime(t job.Time) string { return time.UnixMilli(int64(t)).Format(time.RFC3339) }
@@ -207,37 +222,59 @@ func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
 	return s
 }
 
-// liveJobs lists the jobs in order of their start without the changes, followed by those that
-// start only with them.
+// liveJobs lists the jobs in order of their start without the changes, then those that never start,
+// then those that exist only with the changes.
 func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 	list := []liveJob{}
 	indexByName := map[string]int{}
-	entry := func(e *sim.Prediction) *liveJob {
-		name := fmt.Sprint(e.Job)
-		if e.Index != job.NoTask {
-			name = fmt.Sprintf("%d_%d", e.Job, e.Index)
-		}
+	entry := func(name, partition string) *liveJob {
 		i, ok := indexByName[name]
 		if !ok {
 			i = len(list)
 			indexByName[name] = i
-			list = append(list, liveJob{Job: name, Partition: e.Partition})
+			list = append(list, liveJob{Job: name, Partition: partition})
 		}
 		return &list[i]
 	}
-	seconds := func(e *sim.Prediction) *float64 {
-		s := float64(e.Start-live.Now()) / 1000
+	strandedEntry := func(j *job.Job) *liveJob {
+		return entry(pendingName(j), strings.Join(j.Request.Partitions, ","))
+	}
+	seconds := func(start job.Time) *float64 {
+		s := float64(start-live.Now()) / 1000
 		return &s
 	}
-	for _, e := range live.Predictions(before) {
-		entry(&e).Start = seconds(&e)
+	for _, p := range live.Predictions(before) {
+		entry(taskName(p.Job, p.Index), p.Partition).Start = seconds(p.Start)
 	}
-	if after != nil {
-		for _, e := range live.Predictions(after) {
-			entry(&e).Changed = seconds(&e)
-		}
+	for _, s := range before.Stranded {
+		strandedEntry(s.Job).Never = s.Reason.String()
+	}
+	if after == nil {
+		return list
+	}
+	for _, p := range live.Predictions(after) {
+		entry(taskName(p.Job, p.Index), p.Partition).Changed = seconds(p.Start)
+	}
+	for _, s := range after.Stranded {
+		strandedEntry(s.Job).ChangedNever = s.Reason.String()
 	}
 	return list
+}
+
+// taskName formats the ID of a job, or of a task of an array.
+func taskName(id job.ID, index uint32) string {
+	if index == job.NoTask {
+		return fmt.Sprint(id)
+	}
+	return fmt.Sprintf("%d_%d", id, index)
+}
+
+// pendingName formats the ID of a pending record as squeue does.
+func pendingName(j *job.Job) string {
+	if j.IsArrayMeta() {
+		return fmt.Sprintf("%d_[%s]", j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
+	}
+	return taskName(cmp.Or(j.Array.JobID, j.ID), j.Array.Task)
 }
 
 func writeLive(w io.Writer, format string, a *liveReport) error {
@@ -254,8 +291,10 @@ func writeLive(w io.Writer, format string, a *liveReport) error {
 	if a.Changed != nil {
 		lines[0] = append(lines[0], "changed", "sooner")
 	}
-	cell := func(s *float64) string {
+	cell := func(s *float64, neverReason string) string {
 		switch {
+		case s == nil && neverReason != "":
+			return "never (" + neverReason + ")"
 		case s == nil:
 			return "-"
 		case format == "csv":
@@ -265,14 +304,14 @@ func writeLive(w io.Writer, format string, a *liveReport) error {
 	}
 	for i := range a.Jobs {
 		j := &a.Jobs[i]
-		line := []string{j.Job, j.Partition, cell(j.Start)}
+		line := []string{j.Job, j.Partition, cell(j.Start, j.Never)}
 		if a.Changed != nil {
 			var sooner *float64
 			if j.Start != nil && j.Changed != nil {
 				d := *j.Start - *j.Changed
 				sooner = &d
 			}
-			line = append(line, cell(j.Changed), cell(sooner))
+			line = append(line, cell(j.Changed, j.ChangedNever), cell(sooner, ""))
 		}
 		lines = append(lines, line)
 	}
@@ -296,13 +335,4 @@ func writeSummaries(w io.Writer, a *liveReport) error {
 		return err
 	}
 	return writeColumns(w, lines, false)
-}
-
-// formatSeconds formats a duration in whole seconds, such as "45s" or "1h1m".
-func formatSeconds(seconds float64) string {
-	text := (time.Duration(seconds) * time.Second).String()
-	if strings.HasSuffix(text, "m0s") {
-		return strings.TrimSuffix(text, "0s")
-	}
-	return text
 }

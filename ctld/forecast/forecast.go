@@ -5,7 +5,6 @@ package forecast
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"muster/ctld/service"
@@ -24,14 +23,12 @@ const (
 	queueTimeout     = 250 * time.Millisecond // maximum wait for a running forecast
 )
 
-// maxExplainSteps bounds the scheduling work for one explanation. A job far back in
-// a long queue is then explained against only some of the jobs ahead of it.
-const maxExplainSteps = 20_000_000
-
-// State provides the controller's latest snapshot and state time.
+// State provides the controller's latest snapshot, state time and job history.
 type State struct {
 	Snapshot func() *state.Snapshot
 	Now      func() job.Time
+	// RecentJobs calls f for a user's finished jobs, the last to end first, until f returns false.
+	RecentJobs func(ctx context.Context, uid uint32, f func(*job.Job) bool) error
 }
 
 // Forecaster computes forecasts and explanations, at most one of each at a time. It
@@ -43,7 +40,7 @@ type Forecaster struct {
 	slot      chan struct{} // semaphore held during a forecast; guards paidUntil
 	paidUntil time.Time     // when the work done so far is back within the duty cycle
 
-	explainMu sync.Mutex
+	workspace workspace // of Explain
 }
 
 // New returns a forecaster that reads s and measures its own work with c.
@@ -81,16 +78,4 @@ func (f *Forecaster) runThrottled(ctx context.Context, work func()) error {
 	work()
 	f.paidUntil = start.Add(debt + dutyCycleDivisor*f.clock.Now().Sub(start))
 	return nil
-}
-
-// Explain returns why a job is pending in the latest snapshot, or false if it is
-// not pending.
-func (f *Forecaster) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
-	f.explainMu.Lock()
-	defer f.explainMu.Unlock()
-	if err := ctx.Err(); err != nil { // the caller gave up while waiting for the lock
-		return nil, false, err
-	}
-	explanation, ok := feed.New().Update(f.state.Snapshot()).Explain(f.state.Now(), sched.Budget{Steps: maxExplainSteps}, id)
-	return explanation, ok, nil
 }

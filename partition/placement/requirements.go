@@ -90,6 +90,9 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	}
 	req.MixTypes = pol.GRES.MixTypes
 	req.setGRES(&r.GRES, s)
+	if pol.GRES.UntypedSlices {
+		req.GRES = req.GRES.WithGPUType(gres.AnyType)
+	}
 	for word := range strings.SplitSeq(strings.ToLower(r.GRES.Flags), ",") {
 		req.EnforceBinding = req.EnforceBinding || word == "enforce-binding"
 		req.DisableBinding = req.DisableBinding || word == "disable-binding"
@@ -275,6 +278,17 @@ func (req *Requirements) usableNodes(low, high int) int {
 		atMost(int(min(it.Count, math.MaxInt32)))
 	}
 	return high
+}
+
+// MinTasksPerNode returns the fewest tasks with which a node can be part of a placement.
+func (req *Requirements) MinTasksPerNode() int {
+	switch {
+	case req.Tasks == 0:
+		return max(1, req.TasksPerNode)
+	case req.MaxNodes == 1:
+		return req.Tasks
+	}
+	return 1
 }
 
 // TotalTasks returns the job's task count when it runs on the given number of nodes.

@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -25,18 +26,42 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 			continue
 		}
 		attempt := v.Attempt
-		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace}
+		end := &state.Terminate{Targets: []state.Target{recordTarget(snap, v.Victim)}, FinalState: job.Preempted, Attempt: &attempt, Grace: v.Grace, Preemptor: v.For, Reclaim: v.Reclaim}
 		if v.Requeue {
 			end.Flags = job.Requeued
 		}
 		list = append(list, end)
 	}
+	list = appendVictimPriorities(list, plan, snap)
 	list = appendExpired(list, plan, snap)
 	list = appendStarts(list, plan, snap)
 	for _, id := range plan.Resume {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
+}
+
+// appendVictimPriorities appends a command that updates the priorities of the jobs to be requeued.
+// They were last computed before the jobs started, while the jobs behind them have aged since.
+func appendVictimPriorities(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {
+	if len(plan.Preempt) == 0 {
+		return list
+	}
+	ranker := NewRanker(snap)
+	var priorities []state.JobPriority
+	for _, v := range plan.Preempt {
+		j := snap.Job(v.Victim)
+		if ranker == nil || !v.Requeue || j == nil || j.FixedPriority || j.Hold.IsHeld() {
+			continue
+		}
+		if rank := ranker.Rank(j, snap.Now()); rank.Differs(j) {
+			priorities = append(priorities, state.JobPriority{Job: j.ID, Priority: rank.Priority, Offsets: rank.Offsets, FairSharePoints: rank.FairSharePoints})
+		}
+	}
+	if priorities == nil {
+		return list
+	}
+	return append(list, &state.Reprioritize{List: priorities})
 }
 
 // appendExpired appends the commands that end the jobs which can no longer meet their deadline.
@@ -148,7 +173,7 @@ func droppedPromises(plan *sched.Plan, all []*state.PromisedStart) []job.ID {
 }
 
 // sharesNodeList reports whether p still uses the node slice that the view holds for old.
-func (f *Feed) sharesNodeList(old *state.PromisedStart, p *sched.Promise) bool {
+func (f *Feed) sharesNodeList(old *state.PromisedStart, p *view.Promise) bool {
 	if len(p.Nodes) < 2 {
 		return false // comparing is just as fast
 	}
@@ -158,21 +183,21 @@ func (f *Feed) sharesNodeList(old *state.PromisedStart, p *sched.Promise) bool {
 
 // promiseUnchanged reports whether toState(p) would equal old. If sameNodes is set, the nodes are
 // already known to be equal.
-func promiseUnchanged(old *state.PromisedStart, p *sched.Promise, sameNodes bool) bool {
+func promiseUnchanged(old *state.PromisedStart, p *view.Promise, sameNodes bool) bool {
 	sameStart := old.Task == p.Task && old.Start == p.Start && old.Partition == p.Partition
-	sameRequest := old.Fingerprint == p.Shape && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
-	if !sameStart || !sameRequest || old.Rank != p.Rank || old.HasPreempted != p.Cleared {
+	sameRequest := old.Fingerprint == p.Fingerprint && old.Limit == p.Limit && slices.Equal(old.Licenses, p.Licenses)
+	if !sameStart || !sameRequest || old.HasPreempted != p.HasPreempted {
 		return false
 	}
-	sameTask := func(a state.PromisedTask, b sched.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
-	if !slices.EqualFunc(old.NextTasks, p.Further, sameTask) {
+	sameTask := func(a state.PromisedTask, b view.Promise) bool { return promiseUnchanged(taskPromise(&a), &b, false) }
+	if !slices.EqualFunc(old.NextTasks, p.NextTasks, sameTask) {
 		return false
 	}
 	return sameNodes || slices.EqualFunc(old.Nodes, p.Nodes, shareUnchanged)
 }
 
 // shareUnchanged reports whether a stored share equals the scheduler's share of a node.
-func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
+func shareUnchanged(a state.PromisedShare, b view.PromisedNode) bool {
 	sameCPUs := a.Tasks == uint32(b.Tasks) && a.CPUs == uint32(b.CPUs) && a.Cores == uint32(b.Cores)
 	if a.Node != b.Node || !sameCPUs || a.MemoryMB != uint64(max(0, b.MemoryMB)) {
 		return false
@@ -182,11 +207,11 @@ func shareUnchanged(a state.PromisedShare, b sched.PromisedNode) bool {
 }
 
 // toState converts a scheduler promise to its stored form.
-func toState(p *sched.Promise) state.PromisedStart {
-	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Shape, Limit: p.Limit, Rank: p.Rank,
-		HasPreempted: p.Cleared, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
-	for i := range p.Further {
-		x := toState(&p.Further[i])
+func toState(p *view.Promise) state.PromisedStart {
+	out := state.PromisedStart{Job: p.Job, Task: p.Task, Start: p.Start, Partition: p.Partition, Licenses: p.Licenses, Fingerprint: p.Fingerprint, Limit: p.Limit,
+		HasPreempted: p.HasPreempted, Nodes: slices.Grow([]state.PromisedShare(nil), len(p.Nodes))}
+	for i := range p.NextTasks {
+		x := toState(&p.NextTasks[i])
 		out.NextTasks = append(out.NextTasks, state.PromisedTask{Task: x.Task, Start: x.Start, Nodes: x.Nodes, Licenses: x.Licenses, Limit: x.Limit})
 	}
 	for i := range p.Nodes {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/accounting"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -38,6 +39,9 @@ func (l *Live) Cluster() partition.Cluster {
 	c.Partitions = slices.Clone(c.Partitions)
 	return c
 }
+
+// Registry returns the snapshot's accounts, users and QOS.
+func (l *Live) Registry() *accounting.Registry { return l.snap.Registry() }
 
 // Grow adds count copies of the node named like to c. They have the same size, GRES and
 // partitions, and are placed in new blocks or leaf switches next to the original's.
@@ -151,6 +155,28 @@ func (s *simulation) runTimeFromLimit(j *job.Job) (job.Time, bool) {
 		return 0, false
 	}
 	return max(1000, (j.Times.LimitEnd-j.Times.Start)*job.Time(s.RuntimePercent)/100), true
+}
+
+// StrandedJob is a job, or the rest of an array, that never starts.
+type StrandedJob struct {
+	Job    *job.Job
+	Reason job.Reason // why it is still pending when no events remain
+}
+
+// strandedJobs returns the jobs that are pending at the end of a run, by ascending ID.
+func (s *simulation) strandedJobs() []StrandedJob {
+	budget := s.Budget
+	budget.SkipReasons = false
+	reasons := map[job.ID]job.Reason{}
+	for _, d := range s.cache.Schedule(s.updateView(), s.now, budget).Diagnoses {
+		reasons[d.Job] = d.Reasons[0].Reason
+	}
+	var stranded []StrandedJob
+	for j := range s.machine.Current().PendingJobs() {
+		stranded = append(stranded, StrandedJob{Job: j, Reason: reasons[cmp.Or(j.Het.Leader, j.ID)]})
+	}
+	slices.SortFunc(stranded, func(a, b StrandedJob) int { return cmp.Compare(a.Job.ID, b.Job.ID) })
+	return stranded
 }
 
 // Prediction is the simulated start of a job.

@@ -1,13 +1,9 @@
 package sim
 
 import (
-	"bytes"
-	"encoding/xml"
 	"fmt"
-	"io"
 	"math/rand"
 	"slices"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -60,7 +56,9 @@ func TestRun(t *testing.T) {
 		{"limit too long to backfill", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{}, []int64{0, 600, 660}},
 		{"backfilled when clairvoyant", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 900, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
 		{"time limit ends a job", []trace.Job{traceJob(0, 500, 60, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 60}},
-		{"run time is the default limit", []trace.Job{traceJob(0, 90, -1, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
+		{"no limit", []trace.Job{traceJob(0, 90, -1, 4), traceJob(1, 60, 60, 4)}, Options{}, []int64{0, 90}},
+		{"not backfilled without a limit", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, -1, 1)}, Options{}, []int64{0, 600, 660}},
+		{"no limit but clairvoyant", []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, -1, 1)}, Options{Clairvoyant: true}, []int64{0, 600, 2}},
 	} {
 		r := run(t, Machine(4), c.jobs, c.o)
 		if got := starts(r); !slices.Equal(got, c.want) {
@@ -79,16 +77,23 @@ func TestRun_Invariants(t *testing.T) {
 		cpus := rapid.IntRange(1, 6).Draw(t, "cpus")
 		c := Machine(cpus)
 		c.Policy.Order = rapid.SampledFrom([]string{"", partition.OrderBalanced}).Draw(t, "order")
+		endEarly := rapid.Bool().Draw(t, "jobs end early")
 		var jobs []trace.Job
 		at := int64(0)
 		for range rapid.IntRange(1, 25).Draw(t, "jobs") {
 			at += rapid.Int64Range(0, 200).Draw(t, "gap")
 			run := rapid.Int64Range(1, 900).Draw(t, "run")
-			jobs = append(jobs, traceJob(at, run, run+rapid.Int64Range(0, 900).Draw(t, "over"), rapid.IntRange(1, cpus).Draw(t, "procs")))
+			limit := run + rapid.Int64Range(0, 900).Draw(t, "over")
+			if !endEarly {
+				limit = (run + 59) / 60 * 60
+				run = limit
+			}
+			jobs = append(jobs, traceJob(at, run, limit, rapid.IntRange(1, cpus).Draw(t, "procs")))
 		}
 		r := run(t, c, jobs, Options{})
-		// The balanced order lets a later, shorter job postpone a promise.
-		if len(r.Spans) != len(jobs) || r.Unstarted+r.Refused != 0 || c.Policy.Order == "" && r.Delays != 0 {
+		// A promise yields only to a job that overtakes it, or to a job ahead that can start early.
+		mayPostpone := c.Policy.Order == partition.OrderBalanced || endEarly
+		if len(r.Spans) != len(jobs) || r.Unstarted+r.Refused != 0 || !mayPostpone && r.Delays != 0 {
 			t.Fatalf("%d of %d jobs ran, %d never started, %d refused, %d promises broken", len(r.Spans), len(jobs), r.Unstarted, r.Refused, r.Delays)
 		}
 		for i := range r.Spans {
@@ -185,32 +190,6 @@ func TestMachine(t *testing.T) {
 	}
 }
 
-// The SVG must be valid XML with a bar for each job.
-func TestWriteSVG(t *testing.T) {
-	for _, c := range []partition.Cluster{Machine(4), gpuCluster()} {
-		r := run(t, c, []trace.Job{traceJob(0, 600, 600, 3), traceJob(1, 60, 60, 4), traceJob(2, 300, 300, 1)}, Options{})
-		var b bytes.Buffer
-		if err := WriteSVG(&b, r); err != nil {
-			t.Fatal(err)
-		}
-		text := b.String()
-		for d := xml.NewDecoder(strings.NewReader(text)); ; {
-			if _, err := d.Token(); err == io.EOF {
-				break
-			} else if err != nil {
-				t.Fatal(err)
-			}
-		}
-		if n := strings.Count(text, "<title>job"); n < 3 {
-			t.Errorf("%d bars", n)
-		}
-	}
-	var b bytes.Buffer
-	if err := WriteSVG(&b, &Result{}); err != nil {
-		t.Error(err)
-	}
-}
-
 // Replaying the recorded cycles of a run must produce the same plans.
 func TestRecordedCyclesReplay(t *testing.T) {
 	log, err := cyclelog.Open(t.TempDir(), 100)
@@ -300,6 +279,33 @@ func TestRun_KeepsDependencyTargets(t *testing.T) {
 	}
 	if r := run(t, Machine(1), jobs, Options{From: 5}); r.Unstarted != 0 {
 		t.Error("a dependency on a job outside the simulated range blocks a job")
+	}
+}
+
+func TestRun_RequeuesAfterGraceTime(t *testing.T) {
+	for checkpoints, want := range map[bool][]int64{false: {40, 90, 190}, true: {40, 90, 150}} {
+		c := Machine(4)
+		high := c.Partitions[0]
+		high.Name = "high"
+		high.Default = false
+		high.PriorityTier = 5
+		c.Partitions[0].GraceTime = 30
+		c.Partitions = append(c.Partitions, high)
+		c.Policy.Preempt = partition.Preemption{Type: partition.PreemptByTier, Mode: partition.PreemptRequeue}
+		s := Setup{Cluster: c, Budget: Budget(), Checkpoints: checkpoints}
+		s.Tasks, _ = Tasks(&trace.Workload{Jobs: []trace.Job{traceJob(0, 100, 120, 4), traceJob(10, 50, 60, 3)}}, &c, Options{})
+		s.Tasks[1].New[0].Request.Partitions = []string{"high"}
+		r, err := Run(&s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ends []int64
+		for _, span := range r.Spans {
+			ends = append(ends, int64(span.End-r.FirstSubmit())/1000)
+		}
+		if !slices.Equal(ends, want) {
+			t.Errorf("checkpoints %t: attempts end after %v s, want %v", checkpoints, ends, want)
+		}
 	}
 }
 

@@ -50,10 +50,12 @@ func columnNames(table string) []string {
 	switch table {
 	case "fgd":
 		return []string{"workload", "policy", "seeds", "95%", "100%", "110%", "120%", "130%", "spread"}
+	case "quotas":
+		return []string{"workload", "policy", "GPUs", "jobs", "utilization", "lost", "reclaimed", "mean wait", "p95 wait", "max wait"}
 	case "rlscheduler":
 		return []string{"workload", "policy", "backfill", "bsld", "utilization", "max wait"}
 	case "orders":
-		return []string{"workload", "policy", "jobs", "bsld", "utilization", "max wait", "max turnaround"}
+		return []string{"workload", "variant", "policy", "jobs", "bsld", "utilization", "mean wait", "max wait"}
 	default:
 		return []string{"workload", "policy", "jobs", "bsld", "rms", "max bsld", "turnaround", "max turnaround", "utilization"}
 	}
@@ -74,6 +76,12 @@ func formatRow(table string, r *Row) []string {
 			out = append(out, cell)
 		}
 		return append(out, fixed(r.Spread, 2))
+	case "quotas":
+		q := r.Quotas
+		return []string{
+			r.Workload, r.Policy, strconv.FormatUint(q.GPUs, 10), strconv.Itoa(r.Jobs), fixed(r.Utilization, 3), fixed(q.Lost, 3),
+			strconv.Itoa(q.Reclaimed), fixed(r.MeanWait, 0), fixed(q.P95Wait, 0), fixed(r.MaxWait, 0),
+		}
 	case "rlscheduler":
 		backfill := "no"
 		if *r.Backfill {
@@ -82,8 +90,8 @@ func formatRow(table string, r *Row) []string {
 		return []string{r.Workload, r.Policy, backfill, fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MaxWait, 0)}
 	case "orders":
 		return []string{
-			r.Workload, r.Policy, strconv.Itoa(r.Jobs),
-			fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MaxWait, 0), maxTurnaround,
+			r.Workload, r.Variant, r.Policy, strconv.Itoa(r.Jobs),
+			fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MeanWait, 0), fixed(r.MaxWait, 0),
 		}
 	default:
 		return []string{

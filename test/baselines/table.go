@@ -14,7 +14,7 @@ import (
 )
 
 // Tables returns the names of the available tables.
-func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders"} }
+func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders", "quotas"} }
 
 // Describe returns a one-line description of a table, or "" for an unknown name.
 func Describe(name string) string {
@@ -26,23 +26,26 @@ func Describe(name string) string {
 	case "fgd":
 		return "fragmentation of shared GPUs on the openb traces (FGD, USENIX ATC 2023); --policy planner runs Muster's scheduler"
 	case "orders":
-		return "Muster's scheduler with each of its queue orders; --policy express lets short jobs suspend others"
+		return "Muster's scheduler with each of its queue orders"
+	case "quotas":
+		return "hard quotas against borrowing, on the Philly trace with its virtual clusters as teams"
 	}
 	return ""
 }
 
 // Options selects which part of a table to compute.
 type Options struct {
-	Data     string   // directory of the traces, which may be compressed
-	Workload string   // "" means all
-	Policy   string   // "" means all
-	Classes  []uint32 // class bounds of the balanced order, in seconds; nil for default
-	Seeds    int      // number of fgd seeds; 0 means ten, as in the paper
+	Data     string // directory of the traces, which may be compressed
+	Workload string // "" means all
+	Policy   string // "" means all
+	Variant  string // of the orders table's workloads; "" means all
+	Seeds    int    // number of fgd seeds; 0 means ten, as in the paper
 }
 
 // Row is one row of a table. Metrics that the table does not report are zero.
 type Row struct {
 	Workload       string             `json:"workload"`
+	Variant        string             `json:"variant,omitempty"`
 	Policy         string             `json:"policy"`
 	Backfill       *bool              `json:"backfill,omitempty"`
 	Jobs           int                `json:"jobs,omitempty"`
@@ -55,15 +58,18 @@ type Row struct {
 	MaxTurnaround  int64              `json:"max_turnaround_s,omitempty"`
 	Utilization    float64            `json:"utilization,omitempty"`
 	Seeds          int                `json:"seeds,omitempty"`
-	Allocated      map[string]float64 `json:"allocated_pct,omitempty"`  // keyed by percent of demand
-	OneByOne       map[string]float64 `json:"one_by_one_pct,omitempty"` // Muster's allocator without a queue
-	Spread         float64            `json:"spread_pct,omitempty"`     // range at 100% demand, across seeds or (Muster) node orders
+	Allocated      map[string]float64 `json:"allocated_pct,omitempty"` // keyed by percent of demand
+	Spread         float64            `json:"spread_pct,omitempty"`    // range at 100% demand, across seeds or (Muster) node orders
+	Quotas         *QuotaMetrics      `json:"quotas,omitempty"`
 }
 
 // Table computes the named table. It fails on invalid options and on missing or malformed trace
 // files.
 func Table(name string, o Options) ([]Row, error) {
 	o.Workload = workloadName(o.Workload)
+	if o.Variant != "" && name != "orders" {
+		return nil, fmt.Errorf("table %s has no variants; only orders has", name)
+	}
 	switch name {
 	case "rlscheduler":
 		return rlTable(o)
@@ -73,6 +79,8 @@ func Table(name string, o Options) ([]Row, error) {
 		return fgdTable(o)
 	case "orders":
 		return ordersTable(o)
+	case "quotas":
+		return quotasTable(o)
 	}
 	return nil, fmt.Errorf("unknown table %q; want one of %s", name, strings.Join(Tables(), ", "))
 }
@@ -93,22 +101,17 @@ func selectNames(kind, want string, list []string) ([]string, error) {
 func workloadName(workload string) string {
 	workload = strings.TrimSuffix(strings.TrimSuffix(workload, ".csv"), ".swf")
 	workload = strings.TrimPrefix(workload, podListPrefix)
-	switch workload {
-	case "lublin_256":
-		return "Lublin-1"
-	case "lublin_256_new2":
-		return "Lublin-2"
-	case "KTH-SP2-1996":
-		return "KTH-SP2"
-	case "CEA-Curie-sample":
-		return "CEA-Curie"
+	for name, file := range swfFiles {
+		if file == workload+".swf" {
+			return name
+		}
 	}
 	return workload
 }
 
-// loadTrace reads a trace from dir or its swf or csv subdirectory. The file may be compressed.
+// loadTrace reads a trace from dir or its swf, csv or misc subdirectory. The file may be compressed.
 func loadTrace(dir, name string) ([]byte, error) {
-	for _, sub := range []string{"", "swf", "csv"} {
+	for _, sub := range []string{"", "swf", "csv", "misc"} {
 		for _, packed := range []string{"", ".zst", ".gz"} {
 			path := filepath.Join(dir, sub, name+packed)
 			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -117,7 +120,7 @@ func loadTrace(dir, name string) ([]byte, error) {
 			return trace.Load(path)
 		}
 	}
-	return nil, fmt.Errorf("no %s (plain, .zst or .gz) in %s or its swf and csv subdirectories", name, dir)
+	return nil, fmt.Errorf("no %s (plain, .zst or .gz) in %s or its swf, csv and misc subdirectories", name, dir)
 }
 
 func loadSWF(dir, name string) (*trace.Workload, error) {
@@ -142,10 +145,9 @@ func rlTable(o Options) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := map[string]string{"Lublin-1": "lublin_256.swf", "Lublin-2": "lublin_256_new2.swf"}
 	var rows []Row
 	for _, name := range workloads {
-		w, err := loadSWF(o.Data, file[name])
+		w, err := loadSWF(o.Data, swfFiles[name])
 		if err != nil {
 			return nil, err
 		}
@@ -274,17 +276,11 @@ func (o *Openb) fillFGD(policy string, r *Row) error {
 	return nil
 }
 
-// fill stores the results in r. Allocated uses the results without a queue up to 100% demand, and
-// the queued result at 130%.
+// fill stores the results in r.
 func (m *MusterResult) fill(r *Row) {
 	r.Allocated = map[string]float64{}
-	r.OneByOne = map[string]float64{}
 	r.Spread = m.Spread
 	for _, x := range reportedDemands() {
-		r.OneByOne[strconv.Itoa(x)] = m.OneByOne[x]
-		if x <= 100 {
-			r.Allocated[strconv.Itoa(x)] = m.OneByOne[x]
-		}
+		r.Allocated[strconv.Itoa(x)] = m.OneByOne[x]
 	}
-	r.Allocated[strconv.Itoa(fgdMaxDemand)] = m.Queue
 }

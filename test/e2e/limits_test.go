@@ -136,15 +136,50 @@ func TestPreempt_RequeuedJobYields(t *testing.T) {
 	for _, line := range []string{"add qos low", "add qos high preempt=low", "modify account lab set qos+=low,high"} {
 		s.MustRun(s.dir, "sacctmgr", append([]string{"-i"}, strings.Fields(line)...)...)
 	}
-	low := s.submit("-Alab", "-qlow", "--requeue", "--exclusive", "--wrap", "sleep 300")
+	low := s.submit("-Alab", "-qlow", "--requeue", "--exclusive", "-olow.out", "--open-mode=append", "--wrap", "echo started; sleep 300")
 	state := func(id string) string { return strings.TrimSpace(s.MustRun(s.dir, "squeue", "-ho%T", "-j", id)) }
-	s.await("the first job runs", func() bool { return state(low) == "RUNNING" })
+	s.await("the first job runs", func() bool { return s.fileSize("low.out") > 0 })
 	high := s.submit("-Alab", "-qhigh", "--exclusive", "--wrap", "true")
 	s.awaitRecord(high, "COMPLETED|0:0")
-	if got := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-ho%T|%r", "-j", low)); got != "PENDING|BeginTime" {
-		t.Errorf("preempted job is %s, want PENDING|BeginTime", got)
+	s.await("the preempted job runs again", func() bool { return state(low) == "RUNNING" })
+	want := "preempted for job " + high
+	if got := s.MustRun(s.dir, "sacct", "-nXPD", "-j", low, "-o", "state,systemcomment"); got != "PREEMPTED|"+want+"\nRUNNING|\n" {
+		t.Errorf("sacct prints %q, want only the first attempt %s", got, want)
+	}
+	if got := s.MustRun(s.dir, "scontrol", "show", "job", low); !strings.Contains(got, "PreemptedBy="+high+" ") {
+		t.Errorf("scontrol does not name job %s:\n%s", high, got)
+	}
+	if got := s.read("low.out"); !strings.Contains(got, want) {
+		t.Errorf("the job's output is %q, want it to contain %q", got, want)
 	}
 	if n := strings.TrimSpace(s.MustRun(s.dir, "sacct", "-nXPD", "-j", low, "-o", "restarts")); strings.Count(n, "\n") != 1 {
 		t.Errorf("job was not preempted exactly once: attempts %q", n)
+	}
+}
+
+// A borrower is warned, uses its grace time, gives way to the owner of a guarantee, and runs again.
+func TestGuarantee_ReclaimsFromBorrower(t *testing.T) {
+	s := newLimitsSession(t, func(string) {}, "reclaim_min_run_time = 0\nreclaim_grace_time = \"2s\"\nsend_user_signal = true\n")
+	me, err := osuser.Current()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "account", "owner", "GuaranteedTRES=cpu=4")
+	s.MustRun(s.dir, "sacctmgr", "-i", "add", "user", me.Username, "account=owner")
+	const script = "trap 'echo warned' USR1; echo started; while :; do sleep 300 & wait; done"
+	s.submit("-Alab", "-n4", "--signal=B:USR1", "-oborrower.out", "--open-mode=append", "--wrap", script)
+	s.await("the borrower runs", func() bool { return s.fileSize("borrower.out") > 0 })
+
+	owner := s.submit("-Aowner", "--wrap", "true")
+	s.awaitRecord(owner, "COMPLETED|0:0")
+	var output string
+	s.await("the borrower runs again", func() bool {
+		output = s.read("borrower.out")
+		return strings.Count(output, "started") == 2
+	})
+	for _, want := range []string{"preempted for job " + owner + ", which reclaimed borrowed resources", "warned", "DUE TO PREEMPTION"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("the borrower's output is %q, want it to contain %q", output, want)
+		}
 	}
 }

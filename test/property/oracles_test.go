@@ -3,13 +3,15 @@ package property
 import (
 	"cmp"
 	"fmt"
-	"math"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/view"
+	"muster/state"
 )
 
 // This file holds the oracles that TestSearch applies to every plan. They do their own resource
@@ -46,16 +48,13 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 		}
 	}
 	for _, x := range p.Starts {
-		b.add(s.Snapshot().Job(x.Job), &x.Alloc, s.Time, s.Time+job.Time(x.Limit)*60_000)
+		b.add(s.Snapshot().Job(x.Job), &x.Alloc, s.Time, s.endInReservation(x.Alloc.Reservation, s.Time+job.Time(x.Limit)*60_000))
 	}
-	promises := p.Promises
-	if p.Quick {
-		promises = slices.DeleteFunc(slices.Clone(s.feed.Update(s.Snapshot()).Promises), func(x sched.Promise) bool { return startsJob(p, x.Job) })
-	}
-	for _, x := range s.withArrayTasks(promises) {
+	for _, x := range withArrayTasks(p.Promises) {
 		j := s.Snapshot().Job(x.Job)
+		end := s.endInReservation(j.Request.Reservation, x.Start+job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000)
 		for _, n := range x.Nodes {
-			y := booking{job: j, from: x.Start, to: x.Start + job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000, cpus: n.Cores}
+			y := booking{job: j, from: x.Start, to: end, cpus: n.Cores}
 			for _, count := range n.Devices {
 				y.gpus += int(count)
 			}
@@ -65,40 +64,63 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 	return b
 }
 
+// endInReservation returns when a job whose time limit expires at limitEnd ends, if it runs in the
+// named reservation.
+func (s *simulation) endInReservation(name string, limitEnd job.Time) job.Time {
+	if r := s.Snapshot().Reservation(name); r != nil && r.ConfinesJobs() {
+		return min(limitEnd, r.End)
+	}
+	return limitEnd
+}
+
 // withArrayTasks returns promises plus one promise for each additional array task that they cover.
-func (s *simulation) withArrayTasks(promises []sched.Promise) []sched.Promise {
+func withArrayTasks(promises []view.Promise) []view.Promise {
 	all := slices.Clone(promises)
 	for _, x := range promises {
-		for _, task := range x.Further {
+		for _, task := range x.NextTasks {
 			task.Job = x.Job
+			task.Partition = x.Partition
 			all = append(all, task)
 		}
 	}
 	return all
 }
 
-// availableNodes returns the nodes of partition on which j fits from now until it would end if it
-// began at start. Only the bookings of jobs for which counts returns true are considered.
-func (s *simulation) availableNodes(start job.Time, j *job.Job, partition string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
-	r := j.Request
-	end := start + job.Time(r.Timing.Limit)*60_000
-	if r.Timing.MinLimit != 0 {
-		end = start + job.Time(r.Timing.MinLimit)*60_000
+// window is the time for which a job needs its nodes: from from until it would end if it began at
+// start.
+type window struct{ from, start job.Time }
+
+// startingNow returns the window of a job that starts now.
+func (s *simulation) startingNow() window { return window{s.Time, s.Time} }
+
+// hasRoom reports whether node has the given CPUs and GPUs left at a time, next to list.
+func (s *simulation) hasRoom(node job.NodeID, list []booking, at job.Time, cpus, gpus int) bool {
+	for _, x := range list {
+		if x.from <= at && at < x.to {
+			cpus += x.cpus
+			gpus += x.gpus
+		}
 	}
+	n := s.Snapshot().Node(node)
+	for _, d := range n.GRES.Devices {
+		if d.Name == "gpu" {
+			gpus--
+		}
+	}
+	return cpus <= int(n.Size().CPUs) && gpus <= 0
+}
+
+// availableNodes returns the nodes of partition on which j fits throughout w. Only the bookings of
+// jobs for which counts returns true are considered.
+func (s *simulation) availableNodes(w window, j *job.Job, partition string, b bookings, counts func(*job.Job) bool) (found []job.NodeID) {
+	r := j.Request
+	end := w.start + job.Time(cmp.Or(r.Timing.MinLimit, r.Timing.Limit))*60_000
+	cpus := int(r.Size.CPUsPerTask)
+	gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
 	for _, node := range s.Snapshot().Partition(partition).Nodes {
-		full := slices.ContainsFunc(b[node], func(at booking) bool {
-			if at.from >= end {
-				return false
-			}
-			cpus := int(r.Size.CPUsPerTask)
-			gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
-			for _, x := range b[node] {
-				if x.from <= at.from && at.from < x.to && x.job != j && counts(x.job) {
-					cpus += x.cpus
-					gpus += x.gpus
-				}
-			}
-			return cpus > 8 || gpus > 4
+		others := slices.DeleteFunc(slices.Clone(b[node]), func(x booking) bool { return x.job == j || !counts(x.job) })
+		full := slices.ContainsFunc(others, func(x booking) bool {
+			return x.from < end && !s.hasRoom(node, others, max(x.from, w.from), cpus, gpus)
 		})
 		if !full && s.reservationsAllow(j, node, end) {
 			found = append(found, node)
@@ -147,20 +169,46 @@ func (s *simulation) runOracles(p *sched.Plan) {
 		s.tracePlan(p)
 	}
 	if s.Time%240_000 == 0 {
-		if fresh := s.feed.Update(s.Snapshot()).Plan(s.Time, s.budget); !reflect.DeepEqual(fresh.Starts, p.Starts) || !reflect.DeepEqual(fresh.Promises, p.Promises) {
-			s.t.Fatalf("cache: at %ds the plan differs from one computed without the cache", s.seconds(s.Time))
-		}
+		s.checkColdPlan(p)
 	}
 	queue := s.queue()
-	b := s.bookingsAfter(p)
 	s.checkStarts(p)
+	s.checkNoDoubleAllocation(p)
+	s.checkDelays(p, queue)
+	s.releaseOvertakenPreemptors(p, queue)
+	if p.Quick {
+		s.checkQuickCycle(p, queue)
+		return
+	}
+	b := s.bookingsAfter(p)
 	s.checkTiers(p, queue, b)
-	if !p.Quick {
-		s.checkPromises(p, queue)
-		s.checkQueueHead(p, queue)
-		s.checkIdleResources(p, queue, b)
-		s.checkMissedPreemption(p, queue, b)
-		s.checkVictims(p, queue)
+	s.checkPromises(p)
+	s.checkPromisesFit(b)
+	s.checkEarliestStarts(p, queue, b)
+	s.checkQueueHead(p, queue)
+	s.checkIdleResources(p, queue, b)
+	s.checkMissedPreemption(p, queue, b)
+	s.checkVictims(p)
+}
+
+// checkQuickCycle checks that the starts of a quick cycle are the first ones of a full cycle, and
+// that this full cycle respects the queue order.
+func (s *simulation) checkQuickCycle(p *sched.Plan, queue []*job.Job) {
+	if len(p.Starts) == 0 {
+		return
+	}
+	budget := s.budget
+	budget.Quick = false
+	full := sched.Schedule(s.feed.Update(s.Snapshot()), s.Time, budget)
+	if len(full.Starts) < len(p.Starts) || !reflect.DeepEqual(full.Starts[:len(p.Starts)], p.Starts) {
+		s.t.Fatalf("quick: at %ds a quick cycle starts %+v, but a full one %+v", s.seconds(s.Time), p.Starts, full.Starts)
+	}
+	b := s.bookingsAfter(full)
+	s.checkTiers(full, queue, b)
+	s.checkEarliestStarts(full, queue, b)
+	s.exposeBehindMovedJobs(full, queue) // the quick cycle has backfilled around the same reservations
+	if queue[0].ID != s.head {
+		s.head = 0
 	}
 }
 
@@ -201,20 +249,17 @@ func (s *simulation) checkSuspendedCores(j *job.Job, a *job.Allocation) {
 func (s *simulation) checkTiers(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
 		if s.hasQOSTiers() && len(p.Preempt) == 0 && qosRank(j) > 0 && s.isReady(j, p) &&
-			s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) }) &&
-			!s.fitsFrom(s.Time, j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) || startsJob(p, x.ID) }) {
+			s.fits(s.startingNow(), j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) }) &&
+			!s.fits(s.startingNow(), j, b, func(x *job.Job) bool { return x.State != job.Pending || qosRank(x) >= qosRank(j) || startsJob(p, x.ID) }) {
 			s.failf("tier", j, "a job of a lower QOS took the resources it needs")
 		}
 	}
 }
 
-// checkPromises checks that jobs start when promised, and that a promise is delayed only by a job
-// ahead that had no promise or has a higher rank.
-func (s *simulation) checkPromises(p *sched.Plan, queue []*job.Job) {
-	promised := map[job.ID]bool{}
+// checkPromises checks that jobs start when promised.
+func (s *simulation) checkPromises(p *sched.Plan) {
 	for _, x := range p.Promises {
 		j := s.Snapshot().Job(x.Job)
-		promised[x.Job] = true
 		if x.Start <= s.Time && j.Account != "phys" {
 			s.failf("overdue", j, "does not start at its promised time")
 		}
@@ -224,54 +269,119 @@ func (s *simulation) checkPromises(p *sched.Plan, queue []*job.Job) {
 			s.failf("miscounted", s.Snapshot().Job(v.Job), "%s", v.Reasons[0].Detail)
 		}
 	}
-	if len(p.Delays) == 0 || s.hasPreemption() {
+}
+
+// hasRequeueInProgress reports whether a job is being preempted. Bookings show neither the resources
+// that it frees nor the reservation with which it keeps its place in the queue.
+func (s *simulation) hasRequeueInProgress(p *sched.Plan) bool {
+	for j := range s.Snapshot().AllocatedJobs() {
+		if j.WasPreempted() && j.Cancel.Flags&job.Requeued != 0 {
+			return true
+		}
+	}
+	return len(p.Preempt) > 0
+}
+
+// checkEarliestStarts checks that each job starts, or is promised a start, as early as the running
+// jobs and the jobs ahead of it allow. No job behind it can therefore have delayed it, and resources
+// that become free early go to the first job that can use them.
+func (s *simulation) checkEarliestStarts(p *sched.Plan, queue []*job.Job, b bookings) {
+	if s.hasRequeueInProgress(p) {
 		return
 	}
-	for _, x := range p.Starts {
-		if x.Alloc.Reservation != "" && s.Snapshot().Job(x.Job).Request.Reservation == "" && s.Snapshot().PromiseFor(x.Job) == nil {
-			return // a magnetic reservation pulled a new job ahead
-		}
-	}
+	ahead := map[*job.Job]bool{}
+	hasMagnet := strings.Contains(fmt.Sprint(s.scenario.reservations), "MAGNETIC")
+	// A job without a promise keeps the jobs behind it in its reservation from outlasting the
+	// running ones.
+	blockedReservations := map[string]bool{}
 	for _, j := range queue {
-		if s.Snapshot().PromiseFor(j.ID) == nil && (promised[j.ID] || startsJob(p, j.ID) || j.Request.Reservation != "") || qosRank(j) < qosRank(queue[0]) {
-			return
+		ahead[j] = true
+		if !s.isReady(j, p) || blockedReservations[j.Request.Reservation] {
+			continue
 		}
-		if j != queue[0] && j.Request.GRES.Flags != "" || j.Account == "phys" {
-			return // jobs ahead may take its sockets or exhaust its limit
+		counts := func(x *job.Job) bool {
+			isAttracted := hasMagnet && j.Request.Reservation != "" // x is also queued among the reservation's jobs
+			return x.State != job.Pending || ahead[x] || isAttracted && x.ID < j.ID
 		}
-		if s.hasOvertaken(j, queue, math.MaxInt64) {
-			return
+		if s.fits(window{s.Time, s.Time + s.rounding()}, j, s.withoutClearedNodes(b, j), counts) {
+			s.failf("priority", j, "is pending although only jobs behind it are in its way")
 		}
-		for _, d := range p.Delays {
-			if j.Request.Reservation != "" && s.lastReplacement == s.Time {
-				break // a node of its reservation was just replaced
-			}
-			if d.Job == j.ID && !strings.Contains(d.Cause, "same socket") && s.canEverRun(j) && !slices.Contains(p.Expired, j.ID) {
-				s.failf("delay", j, "promise moved from %ds to %ds: %s", s.seconds(d.From), s.seconds(d.To), d.Cause)
-			}
+		at := slices.IndexFunc(p.Promises, func(x view.Promise) bool { return x.Job == j.ID })
+		if at >= 0 {
+			s.checkEarliestPromise(&p.Promises[at], b, counts)
+		} else if j.Request.Reservation != "" {
+			blockedReservations[j.Request.Reservation] = true
+		} else if len(s.scenario.reservations) == 0 && j.Request.Timing.Deadline == 0 {
+			s.failf("unprotected", j, "has no promise, so the jobs behind it can starve it")
 		}
 	}
 }
 
-// hasOvertaken reports whether j is now ahead of a job that it was behind when their promises were
-// made. Only jobs promised a start earlier than before are considered.
-func (s *simulation) hasOvertaken(j *job.Job, queue []*job.Job, before job.Time) bool {
-	own := s.Snapshot().PromiseFor(j.ID)
-	return own != nil && slices.ContainsFunc(queue[slices.Index(queue, j)+1:], func(x *job.Job) bool {
-		other := s.Snapshot().PromiseFor(x.ID)
-		if other != nil && s.isBalanced() && other.Rank == own.Rank { // the balanced order does not order equal ranks
-			return other.Start < before && j.Priority > x.Priority && s.Snapshot().Cluster().Policy.Priority.Multifactor
+// checkEarliestPromise checks that a job fits no earlier than promised among the bookings that count.
+func (s *simulation) checkEarliestPromise(promise *view.Promise, b bookings, counts func(*job.Job) bool) {
+	j := s.Snapshot().Job(promise.Job)
+	if promise.HasPreempted || strings.Contains(j.Request.Reservation, ",") {
+		return // it waits for its victims, or the promise does not say which reservation it is for
+	}
+	before := promise.Start - s.rounding()
+	if s.rounding() != 0 {
+		before = min(before, s.Time+119*60_000) // the grid is coarser after two hours
+	}
+	for _, free := range b.endsBetween(s.Time, before) {
+		if s.fitsIn(promise.Partition, window{free, free + 2*s.rounding()}, j, b, counts) {
+			s.failf("priority", j, "is promised %ds although the jobs ahead allow %ds", s.seconds(promise.Start), s.seconds(free))
 		}
-		return other != nil && other.Start < before &&
-			cmp.Or(cmp.Compare(other.Rank, own.Rank), cmp.Compare(j.ID, x.ID)) > 0
-	})
+	}
+}
+
+// rounding returns by how much the search may round a planned start up.
+func (s *simulation) rounding() job.Time {
+	if s.budget.GridNodes == 0 {
+		return 0
+	}
+	return 60_000
+}
+
+// withoutClearedNodes returns b, but if j has preempted, with the nodes that other jobs have cleared
+// for themselves fully booked. Taking those would make the others preempt again.
+func (s *simulation) withoutClearedNodes(b bookings, j *job.Job) bookings {
+	own := s.Snapshot().PromiseFor(cmp.Or(j.Het.Leader, j.ID))
+	if own == nil || !own.HasPreempted {
+		return b
+	}
+	b = maps.Clone(b)
+	occupant := &job.Job{State: job.Running}
+	for _, other := range s.Snapshot().Promises() {
+		for _, n := range other.Nodes {
+			if other.HasPreempted && other != own {
+				full := booking{job: occupant, from: s.Time, to: 2 * s.Time, cpus: int(s.Snapshot().Node(n.Node).Size().CPUs)}
+				b[n.Node] = append(slices.Clip(b[n.Node]), full)
+			}
+		}
+	}
+	return b
+}
+
+// endsBetween returns the distinct times strictly between from and to at which a booking ends, in
+// ascending order.
+func (b bookings) endsBetween(from, to job.Time) []job.Time {
+	var ends []job.Time
+	for _, list := range b {
+		for _, x := range list {
+			if from < x.to && x.to < to {
+				ends = append(ends, x.to)
+			}
+		}
+	}
+	slices.Sort(ends)
+	return slices.Compact(ends)
 }
 
 // checkIdleResources checks that no job stays pending for three cycles although it fits in
 // resources that are neither allocated nor promised.
 func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b bookings) {
 	for _, j := range queue {
-		if !s.isReady(j, p) || !s.fitsFrom(s.Time, j, b, func(*job.Job) bool { return true }) {
+		if !s.isReady(j, p) || s.hasRequeueInProgress(p) || !s.fits(s.startingNow(), j, b, func(*job.Job) bool { return true }) {
 			delete(s.idleCycles, j.ID)
 			continue
 		}
@@ -282,9 +392,10 @@ func (s *simulation) checkIdleResources(p *sched.Plan, queue []*job.Job, b booki
 	}
 }
 
-// checkVictims checks that every victim may be preempted, and that the preemptor starts once its
-// victims have ended.
-func (s *simulation) checkVictims(p *sched.Plan, queue []*job.Job) {
+// releaseOvertakenPreemptors lifts the deadline of each preemptor behind a job that has arrived or
+// moved, because that job may take the resources of its victims.
+func (s *simulation) releaseOvertakenPreemptors(p *sched.Plan, queue []*job.Job) {
+	sameNode := func(a view.PromisedNode, b state.PromisedShare) bool { return a.Node == b.Node }
 	moved := false // a job ahead is new or its promise has changed
 	for _, j := range queue {
 		if moved {
@@ -292,9 +403,16 @@ func (s *simulation) checkVictims(p *sched.Plan, queue []*job.Job) {
 		} else if s.preemptorDeadline[j.ID] == 0 && j.Request.Timing.Begin <= s.Time {
 			old := s.Snapshot().PromiseFor(j.ID)
 			moved = old == nil || startsJob(p, j.ID) && old.Start > s.Time ||
-				slices.ContainsFunc(p.Promises, func(x sched.Promise) bool { return x.Job == j.ID && x.Start != old.Start })
+				slices.ContainsFunc(p.Promises, func(x view.Promise) bool {
+					return x.Job == j.ID && (x.Start != old.Start || !slices.EqualFunc(x.Nodes, old.Nodes, sameNode))
+				})
 		}
 	}
+}
+
+// checkVictims checks that every victim may be preempted, and that the preemptor starts once its
+// victims have ended.
+func (s *simulation) checkVictims(p *sched.Plan) {
 	for id, deadline := range s.preemptorDeadline {
 		if s.Time >= deadline {
 			s.failf("wasted preemption", s.Snapshot().Job(id), "preempted jobs but did not start")
@@ -338,13 +456,10 @@ func (s *simulation) checkQueueHead(p *sched.Plan, queue []*job.Job) {
 	case s.head != j.ID:
 		s.head = j.ID
 		s.headDeadline = s.Time
-		if old := s.Snapshot().PromiseFor(j.ID); old != nil && !s.hasOvertaken(j, queue, old.Start) {
+		if old := s.Snapshot().PromiseFor(j.ID); old != nil {
 			s.headDeadline = old.Start
 		}
 		s.headDeadline = max(s.headDeadline, j.Times.Eligible+job.Time(j.Request.Placement.SwitchWait)*1000)
-		if s.isBalanced() { // allow for the maximum slack
-			s.headDeadline = max(s.headDeadline, j.Times.Eligible+job.Time(8*j.Request.Timing.Limit)*60_000)
-		}
 		for x := range s.Snapshot().AllocatedJobs() {
 			s.headDeadline = max(s.headDeadline, x.Times.LimitEnd)
 			if x.State == job.Suspended {
@@ -356,6 +471,20 @@ func (s *simulation) checkQueueHead(p *sched.Plan, queue []*job.Job) {
 	}
 }
 
+// isEarmarked reports whether one of the jobs ahead may be counting on preempting the running job x
+// later. The scheduler does not offer such a victim to the jobs behind.
+func (s *simulation) isEarmarked(x *job.Job, ahead []*job.Job, b bookings) bool {
+	for _, n := range x.Alloc.Nodes {
+		for _, y := range b[n.Node] {
+			mayPreempt := slices.Contains(ahead, y.job) && qosRank(y.job) > qosRank(x)
+			if mayPreempt && y.from < x.Times.LimitEnd && !s.hasRoom(n.Node, b[n.Node], y.from, 0, 0) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // checkMissedPreemption checks that no job stays pending for three cycles although it would fit by
 // preempting jobs.
 func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bookings) {
@@ -363,12 +492,13 @@ func (s *simulation) checkMissedPreemption(p *sched.Plan, queue []*job.Job, b bo
 		return
 	}
 	suspends := strings.Contains(strings.ToLower(fmt.Sprint(s.conf, s.sacctmgr)), "suspend")
-	for _, j := range queue {
+	for i, j := range queue {
 		stays := func(x *job.Job) bool {
 			awaited := suspends && j != queue[0] // a job ahead may be waiting for x to end
-			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || x.Times.Start+s.exemptTime() > s.Time)
+			isExempt := x.Times.Start+s.exemptTime() > s.Time
+			return qosRank(x) >= qosRank(j) || x.State != job.Pending && (awaited || isExempt || s.isEarmarked(x, queue[:i], b))
 		}
-		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fitsFrom(s.Time+1000, j, b, stays) {
+		if qosRank(j) == 0 || !s.isReady(j, p) || suspends && len(j.Request.GRES.PerNode) > 0 || !s.fits(window{s.Time, s.Time + 1000}, j, b, stays) {
 			delete(s.missedPreemptCycles, j.ID)
 			continue
 		}

@@ -34,6 +34,7 @@ import (
 	"muster/internal/setof"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 	"muster/test/handlertest"
 )
@@ -80,7 +81,8 @@ func newController(t *testing.T, clusterTOML string, m *meter) *controller {
 	}
 
 	c := &controller{Core: core, meter: m, checker: newChecker(core.Snapshot()), ledger: &memoryLedger{Ledger: core.Ledger()}}
-	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now}, clock.System{})
+	noHistory := func(context.Context, uint32, func(*job.Job) bool) error { return nil }
+	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: noHistory}, clock.System{})
 	c.startLoops(t.Context())
 	return c
 }
@@ -179,7 +181,7 @@ func (c callCore) Changed(snap *state.Snapshot) <-chan struct{} {
 	return changed
 }
 
-func (c *controller) Explain(ctx context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

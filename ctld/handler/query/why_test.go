@@ -9,13 +9,21 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/state"
 )
 
 // Explain implements service.Core from the test's diagnoses.
-func (c *fakeCore) Explain(_ context.Context, id job.ID) (*sched.Explanation, bool, error) {
+func (c *fakeCore) Explain(_ context.Context, id job.ID) (*explain.Explanation, bool, error) {
 	v, ok := c.diagnoses[id]
-	return &sched.Explanation{Diagnosis: v, Ahead: 1, Before: []sched.Before{{Job: 1, Start: 5, Nodes: 2}}, Sooner: []sched.Change{{What: "fewer", Start: 4}}}, ok, nil
+	return &explain.Explanation{
+		Ahead:       1,
+		Reasons:     v.Reasons,
+		Planned:     v.Planned + 1, // the published start must win
+		Unplanned:   "job 1 has no time limit",
+		Blockers:    []explain.Blocker{{Job: 1, Running: true, Nodes: "n1"}},
+		Suggestions: []explain.Suggestion{{Change: "fewer", Start: 4}},
+	}, ok, nil
 }
 
 func TestWhy(t *testing.T) {
@@ -25,14 +33,14 @@ func TestWhy(t *testing.T) {
 	array := c.submit(t, func(n *state.NewJob) {
 		n.Tasks = taskset.Range(0, 3)
 	})
-	c.diagnoses[array] = sched.Diagnosis{Reasons: []sched.PendingReason{{Reason: job.ReasonPriority, Detail: "behind"}, {Reason: job.ReasonResources, Detail: "full"}},
+	c.diagnoses[array] = sched.Diagnosis{Reasons: []job.PendingReason{{Reason: job.ReasonPriority, Detail: "behind"}, {Reason: job.ReasonResources, Detail: "full"}},
 		Planned: 9, Nodes: []job.NodeID{2, 1}}
 	var reply api.WhyReply
 	if err := c.call(t, 1001, api.MethodWhy, &api.WhyRequest{Job: api.JobRef{ID: array}}, &reply); err != nil {
 		t.Fatal(err)
 	}
-	if reply.Job != "2_[0-2]" || len(reply.Reasons) != 2 || reply.Reasons[1].Detail != "full" || reply.Nodes != "n[1-2]" || reply.Ahead != 1 ||
-		reply.Blockers[0].Nodes != 2 || reply.Suggestions[0].Change != "fewer" {
+	if reply.Job != "2_[0-2]" || len(reply.Reasons) != 2 || reply.Reasons[1].Detail != "full" || reply.Nodes != "n[1-2]" || reply.Ahead != 1 || reply.Planned != 9 ||
+		reply.Blockers[0].Job != "1" || reply.Suggestions[0].Change != "fewer" {
 		t.Errorf("reply %+v", reply)
 	}
 	reply = api.WhyReply{}
@@ -51,7 +59,7 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 	conf.Policy.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: conf})
 	id := c.submit(t, nil)
-	c.diagnoses[id] = sched.Diagnosis{Reasons: []sched.PendingReason{{Reason: job.ReasonPriority}}}
+	c.diagnoses[id] = sched.Diagnosis{Reasons: []job.PendingReason{{Reason: job.ReasonPriority}}}
 	q := &api.WhyRequest{Job: api.JobRef{ID: id}}
 	if err := c.call(t, 1002, api.MethodWhy, q, &api.WhyReply{}); err == nil {
 		t.Error("another user's private job was explained")
@@ -61,9 +69,30 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 	}
 }
 
+// With PrivateData=jobs, an explanation names no job of another user.
+func TestWhy_HidesPrivateBlockers(t *testing.T) {
+	c := newCore(t)
+	conf := *c.m.Snapshot().Cluster()
+	conf.Policy.PrivateData = []string{"jobs"}
+	c.mustApply(t, &state.Configure{Cluster: conf})
+	c.submit(t, func(n *state.NewJob) { n.Owner = job.Owner{UID: 1002, User: "bob"} }) // job 1, the blocker
+	id := c.submit(t, nil)
+	c.diagnoses[id] = sched.Diagnosis{Reasons: []job.PendingReason{job.ReasonResources.With("n1 is kept for job 1")}}
+	var reply api.WhyReply
+	if err := c.call(t, 1001, api.MethodWhy, &api.WhyRequest{Job: api.JobRef{ID: id}}, &reply); err != nil {
+		t.Fatal(err)
+	}
+	if len(reply.Blockers) > 0 || reply.MoreBlockers != 1 {
+		t.Errorf("got blockers %+v and %d more, want only a count of 1", reply.Blockers, reply.MoreBlockers)
+	}
+	if text := reply.Reasons[0].Detail + "; " + reply.Unplanned; text != "n1 is kept for another job; another job has no time limit" {
+		t.Errorf("got %q, want job 1 to be redacted", text)
+	}
+}
+
 func TestReason_HetComponent(t *testing.T) {
 	c := newCore(t)
-	c.diagnoses[5] = sched.Diagnosis{Job: 5, Planned: 9, Reasons: []sched.PendingReason{{Reason: job.ReasonResources}}}
+	c.diagnoses[5] = sched.Diagnosis{Job: 5, Planned: 9, Reasons: []job.PendingReason{{Reason: job.ReasonResources}}}
 	var r api.JobRecord
 	newJobView(c, c.m.Snapshot(), 0).fillReason(&r, &job.Job{ID: 6, State: job.Pending, Het: job.Het{Leader: 5, Offset: 1}, Request: &job.Request{}})
 	if r.Reason != job.ReasonResources || r.Times.Planned != 9 {

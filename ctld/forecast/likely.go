@@ -1,0 +1,55 @@
+package forecast
+
+import (
+	"context"
+
+	"muster/job"
+	"muster/sched/explain"
+	"muster/sched/predict"
+	"muster/sched/view"
+)
+
+// maxRecordsPerUser bounds the search for a user's last run times, which skips jobs that never
+// started or were interrupted.
+const maxRecordsPerUser = 16
+
+// likelyStart predicts the start of an explained job from past run times. It returns 0 if there is
+// no prediction or the job history is unavailable.
+func (f *Forecaster) likelyStart(ctx context.Context, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.Time {
+	if x.Never || x.Ahead > predict.MaxAhead {
+		return 0
+	}
+	history, err := f.readHistory(ctx, v)
+	if err != nil {
+		return 0 // the ledger reports its own damage, and the explanation is useful without a prediction
+	}
+	return predict.LikelyStart(v, history, now, id, x.Planned)
+}
+
+// readHistory reads the last run times of the users who have running or pending jobs in v.
+func (f *Forecaster) readHistory(ctx context.Context, v *view.View) (predict.History, error) {
+	users := map[uint32]bool{}
+	for i := range v.Nodes {
+		for k := range v.Nodes[i].Allocs {
+			users[v.Nodes[i].Allocs[k].Record.Owner.UID] = true
+		}
+	}
+	for i := range v.Pending {
+		users[v.Pending[i].Job.Owner.UID] = true
+	}
+	history := predict.History{}
+	for uid := range users {
+		records := 0
+		err := f.state.RecentJobs(ctx, uid, func(j *job.Job) bool {
+			if runTime, ok := predict.RunTime(j); ok {
+				history.Add(uid, runTime)
+			}
+			records++
+			return len(history[uid]) < predict.Depth && records < maxRecordsPerUser
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return history, nil
+}
