@@ -59,7 +59,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		promises:   newPromiseSet(v, cache.finder),
 		limits:     newLimitGuard(v, now),
 		guarantees: newGuarantees(v),
-		holes:      newHoleSearch(),
+		holes:      newHoleSearch(v),
 		groups:     newContentionGroups(len(v.Partitions), cache.cycles),
 		alarm:      alarm{now: now},
 		progress:   map[int32]*jobProgress{},

@@ -23,18 +23,46 @@ const (
 	minHole job.Minutes = 1
 	// maxHoleFailures is the number of kinds of jobs for which a cycle searches the holes in vain.
 	maxHoleFailures = 64
+	// maxFillerKinds is the number of kinds of jobs that a cycle compares with all reservations in vain.
+	maxFillerKinds = 256
 )
 
 // holeSearch remembers the failed searches of a cycle.
 type holeSearch struct {
 	tooLarge fit.Failures // for the resources that are free now, even briefly
 	failed   map[refusalKey]bool
-	// unpreemptible holds the number of bookings among which a subject's jobs had no preemptor.
-	unpreemptible map[subjectPartition]int
+
+	comparesPriorities bool // some preemption rule does
+	// unpreemptible holds the number of leading bookings among which such jobs have no preemptor.
+	unpreemptible map[fillerKind]int
 }
 
-func newHoleSearch() holeSearch {
-	return holeSearch{failed: map[refusalKey]bool{}, unpreemptible: map[subjectPartition]int{}}
+// fillerKind holds what decides which jobs may preempt a job in a hole.
+type fillerKind struct {
+	qos       string
+	partition int16
+	account   string // only if the cluster has guarantees
+	priority  uint32 // only if preemption compares priorities
+}
+
+func (c *cycle) fillerKindOf(j *candidate) fillerKind {
+	subject := j.pending.Info.Subject
+	kind := fillerKind{qos: subject.QOS, partition: j.entry.Partition}
+	if c.guarantees.ledger != nil {
+		kind.account = subject.Account
+	}
+	if c.holes.comparesPriorities {
+		kind.priority = j.pending.Summary.Priority
+	}
+	return kind
+}
+
+func newHoleSearch(v *view.View) holeSearch {
+	compares := v.Policy.Preempt.ByPriority || v.Policy.Preempt.Within
+	if v.Registry != nil && !compares {
+		compares = slices.ContainsFunc(v.Registry.QOS, func(q *accounting.QOS) bool { return q.ByPriority || q.Within })
+	}
+	return holeSearch{failed: map[refusalKey]bool{}, unpreemptible: map[fillerKind]int{}, comparesPriorities: compares}
 }
 
 // fillHoles starts a job, or tasks of an array, in holes. It reports whether the entry is done.
@@ -61,9 +89,13 @@ func (c *cycle) fillHole(j *candidate) bool {
 	if len(h.failed) >= maxHoleFailures || h.tooLarge.Has(q) {
 		return false
 	}
-	jobs := subjectPartition{subject: *j.pending.Info.Subject, partition: j.entry.Partition}
-	key := refusalKey{subject: jobs.subject, query: q}
-	if h.unpreemptible[jobs] == len(c.timetable.all) || h.failed[key] {
+	kind := c.fillerKindOf(j)
+	checked, known := h.unpreemptible[kind]
+	if checked == len(c.timetable.all) || !known && len(h.unpreemptible) >= maxFillerKinds {
+		return false
+	}
+	key := refusalKey{subject: *j.pending.Info.Subject, query: q}
+	if h.failed[key] {
 		return false
 	}
 	if _, ok := c.finder.AtWithLimit(q, c.now, minHole); !ok {
@@ -74,9 +106,9 @@ func (c *cycle) fillHole(j *candidate) bool {
 	if !c.acceptsPreemption(j, filler) {
 		return false
 	}
-	holders := c.preemptingHolders(j, filler)
+	holders := c.preemptingHolders(j, filler, c.timetable.all[checked:])
 	if holders == nil {
-		h.unpreemptible[jobs] = len(c.timetable.all)
+		h.unpreemptible[kind] = len(c.timetable.all)
 		return false
 	}
 
@@ -103,9 +135,9 @@ func (c *cycle) acceptsPreemption(j *candidate, filler *victim) bool {
 	return !filler.noRequeue && (filler.wantsRequeue || filler.twin != nil) || qos != nil && qos.Flags.Has(accounting.NoReserve)
 }
 
-// preemptingHolders returns the reservations whose jobs could preempt filler, which stands for j,
-// without starting late.
-func (c *cycle) preemptingHolders(j *candidate, filler *victim) []*booking {
+// preemptingHolders returns the reservations among bookings whose jobs could preempt filler, which
+// stands for j, without starting late.
+func (c *cycle) preemptingHolders(j *candidate, filler *victim, bookings []*booking) []*booking {
 	// A job that its guarantee comes to cover could no longer be preempted by other accounts.
 	mayBeProtected := false
 	borrows := false
@@ -115,7 +147,7 @@ func (c *cycle) preemptingHolders(j *candidate, filler *victim) []*booking {
 		borrows = !mayBeProtected && filler.twin != nil && c.guarantees.ledger.Share(&wanted.Use) > 0
 	}
 	var holders []*booking
-	for _, b := range c.timetable.all {
+	for _, b := range bookings {
 		isReservation := b.kind == bookedPlanned || b.kind == bookedOpenEnded
 		if !isReservation || !b.mayPreemptLater() || mayBeProtected && b.job.Job.Account != j.pending.Job.Account {
 			continue
