@@ -67,6 +67,13 @@ func TestPreemptingCycles(t *testing.T) {
 	runCycles(t, s)
 }
 
+// TestReclaimingCycles is TestCycles with a guarantee for every account, so that some jobs reclaim.
+func TestReclaimingCycles(t *testing.T) {
+	s := sizeFromEnv()
+	s.Guarantee = uint64(s.Nodes) / 25
+	runCycles(t, s)
+}
+
 // TestEnforcedBlocks is TestCycles with each job confined to one block or group of blocks.
 func TestEnforcedBlocks(t *testing.T) {
 	s := sizeFromEnv()

@@ -28,6 +28,8 @@ type Size struct {
 	BlockSizes   []uint32 // enforced block sizes; if empty, blocks are only a preference
 	// QOS high (a quarter of the queue) preempts QOS spare (a fifth of the running jobs).
 	Preempt bool
+	// Guarantee is the number of GPUs guaranteed to each account; 0 sets no guarantees.
+	Guarantee uint64
 }
 
 // FullSize returns the size used for the published benchmark results.
@@ -142,7 +144,7 @@ func (m *nodeModel) newNode(number int) partition.Node {
 
 // registryChanges returns the changes that create the QOS, accounts and users. Half of the
 // accounts have limits, as do two of the four QOS that pending jobs use.
-func registryChanges() []accounting.Change {
+func registryChanges(s Size) []accounting.Change {
 	var out []accounting.Change
 	all := []string{"low", "plain", "capped", "high", "spare"}
 	for i, name := range all {
@@ -159,6 +161,9 @@ func registryChanges() []accounting.Change {
 	for i := range numAccounts {
 		name := fmt.Sprintf("acct%02d", i)
 		assoc := &accounting.Association{Account: name, Parent: accounting.RootAccount, Shares: 1, QOS: all}
+		if s.Guarantee > 0 {
+			assoc.GuaranteedTRES = accounting.TRESList{{Name: "gres/gpu", Count: s.Guarantee}}
+		}
 		if i%2 == 0 {
 			assoc.Limits.GrpTRES = accounting.TRESList{{Name: "cpu", Count: 40_000}, {Name: "gres/gpu", Count: 600}}
 			assoc.Limits.MaxJobs = accounting.AtMost(500)

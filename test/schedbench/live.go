@@ -85,7 +85,7 @@ func NodeTable(nodes []partition.Node) string {
 // users.
 func (w *Workload) AccountCommands() [][]string {
 	var commands [][]string
-	for _, c := range registryChanges() {
+	for _, c := range registryChanges(Size{}) {
 		switch a := c.Assoc; {
 		case c.QOS != nil:
 			args := []string{"add", "qos", c.QOS.Name, fmt.Sprint("Priority=", c.QOS.Priority)}

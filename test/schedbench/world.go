@@ -44,7 +44,7 @@ func New(s Size) (w *World, err error) {
 	w = &World{size: s, machine: state.New(), now: startTime, rng: rand.New(rand.NewPCG(1, 2))}
 	conf := newCluster(s)
 	w.mustApply(&state.Configure{Cluster: conf})
-	w.mustApply(&state.UpdateRegistry{BaseSerial: w.machine.Snapshot().Registry().Serial, Changes: registryChanges()})
+	w.mustApply(&state.UpdateRegistry{BaseSerial: w.machine.Snapshot().Registry().Serial, Changes: registryChanges(s)})
 	for i := range conf.Nodes {
 		n := &conf.Nodes[i]
 		w.mustApply(&state.NodeRegister{Name: n.Name, BootID: "boot", Journal: n.Name, Found: n.Declared, GRES: partition.Node{GRES: n.GRES}})
