@@ -70,11 +70,7 @@ func (s *scenario) format() string {
 // runScenario runs s and returns a copy that holds this cluster's answers.
 func (c *Cluster) runScenario(s scenario) (scenario, error) {
 	c.jobIDs = nil
-	defer func() {
-		if len(c.jobIDs) > 0 {
-			c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
-		}
-	}()
+	defer c.cancelScenarioJobs()
 	s.lines = slices.Clone(s.lines)
 	for i := range s.lines {
 		l := &s.lines[i]
@@ -97,6 +93,20 @@ func (c *Cluster) runScenario(s scenario) (scenario, error) {
 		l.answer = c.formatAnswer(&a)
 	}
 	return s, nil
+}
+
+// cancelScenarioJobs cancels the jobs of a scenario and waits up to jobTimeout for their nodes.
+// Placement prefers nodes that are in use, so a leftover job would move those of the next scenario.
+func (c *Cluster) cancelScenarioJobs() {
+	if len(c.jobIDs) == 0 {
+		return
+	}
+	c.AsRoot("scancel", append([]string{"-Q"}, c.jobIDs...)...)
+	for end := time.Now().Add(jobTimeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if c.AsRoot("squeue", "-h", "-t", "COMPLETING", "-o", "%i").Stdout == "" {
+			return
+		}
+	}
 }
 
 // runScenarioCommand runs line directly or, if it begins with "% ", in a shell that has the
