@@ -15,10 +15,10 @@ import (
 // UIDs of the test's users.
 const ann, bob, newcomer = 1, 2, 3
 
-const (
-	origin job.Time = 1_800_000_000_000
-	none            = -1 // no start time
-)
+const origin job.Time = 1_800_000_000_000
+
+// none stands for a job that has no start time.
+const none = -1
 
 // testJob is a job that needs the cluster's only CPU.
 type testJob struct {
