@@ -38,7 +38,7 @@ type cycle struct {
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
-	queries    map[fit.Target]*fit.Query // those that are valid only in this cycle
+	queries    map[fit.Target]*fit.Query // queries that cannot be cached across cycles
 	spare      candidate                 // see newCandidate
 }
 
@@ -78,7 +78,7 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 	return c
 }
 
-// run evaluates entries in order, and returns those that the budget did not allow for.
+// run evaluates entries in order until the budget is exhausted, and returns the remaining entries.
 func (c *cycle) run(entries []queue.Entry) (unreached []queue.Entry) {
 	for i := range entries {
 		if c.mustStop() {

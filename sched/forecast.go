@@ -21,7 +21,7 @@ type Forecast struct {
 
 // ForecastStart plans all jobs ahead of a pending job that is not heterogeneous, and then the job
 // itself with a fresh budget of steps. If anything but resources holds the job, the forecast says
-// when it would fit. It returns nil if no start is in sight.
+// when it would fit. It returns nil if no start time can be planned.
 func ForecastStart(v *view.View, now job.Time, b Budget, id job.ID) *Forecast {
 	b.Planned = len(v.Pending) + DefaultPlanned
 	c := newCycle(&Cache{}, v, now, b)

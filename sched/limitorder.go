@@ -34,7 +34,7 @@ type placeKey struct {
 	cause waitCause
 }
 
-// limitPlace is what a pending job will need of its limits.
+// limitPlace records a pending job's future demand on its association and QOS limits.
 type limitPlace struct {
 	index       int32 // in View.Pending
 	progress    *jobProgress

@@ -298,7 +298,7 @@ func firstHeldNode(a *job.Allocation) job.NodeID {
 	return a.Nodes[max(0, i)].Node
 }
 
-// waitCause is what a job noted by limitGuard is waiting for.
+// waitCause tells limitGuard why a pending job cannot start.
 type waitCause bool
 
 const (

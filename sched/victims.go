@@ -98,7 +98,7 @@ type victim struct {
 	sets      []*victimSet // that list it
 }
 
-// victimShare is what a victim holds of one node.
+// victimShare describes a preemption victim's allocation on one node.
 type victimShare struct {
 	node  int
 	until job.Time

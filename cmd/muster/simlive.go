@@ -222,8 +222,8 @@ func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
 	return s
 }
 
-// liveJobs lists the jobs in order of their start without the changes, then those that never start,
-// then those that exist only with the changes.
+// liveJobs lists the jobs by their start time in the baseline simulation. Jobs that never start
+// follow, and jobs added by the simulated changes come last.
 func liveJobs(live *sim.Live, before, after *sim.Result) []liveJob {
 	list := []liveJob{}
 	indexByName := map[string]int{}

@@ -54,8 +54,8 @@ func indexBookings(slots []Slot) map[int][]occupant {
 	return byNode
 }
 
-// findBlockers returns the jobs that must end before the job can start: those on which it depends,
-// or else those that have its nodes and licenses.
+// findBlockers returns the jobs that must end before the job can start: its running
+// dependencies, or otherwise the jobs that hold the nodes and licenses it needs.
 func findBlockers(c *Cycle, demands []*demand) []Blocker {
 	if hasReason(c.Reasons, job.ReasonDependency) {
 		return runningDependencies(c)
@@ -108,7 +108,7 @@ func runningDependencies(c *Cycle) []Blocker {
 }
 
 // tentativeSlot returns nodes that a job without a backfill reservation could get after all jobs on
-// them have ended. It prefers nodes that have room now, then those that are idle soonest.
+// them have ended. It prefers nodes that have room now, then nodes that become idle soonest.
 func tentativeSlot(c *Cycle, d *demand) *Slot {
 	roomAt := make([]job.Time, len(c.View.Nodes))
 	for _, i := range d.nodes {

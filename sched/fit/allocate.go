@@ -326,8 +326,8 @@ func (al *allocator) openCores(h *placement.Host, busy *bitset.Set, need *placem
 	return &al.open
 }
 
-// usableCores returns the number of cores of a node without those that --core-spec sets aside,
-// which are the highest.
+// usableCores returns a node's core count, excluding the highest-numbered cores that --core-spec
+// reserves for the system.
 func usableCores(h *placement.Host, need *placement.Requirements) int {
 	cores := h.Cores
 	if need.WholeNodes && need.CoreSpec > int(h.Size.CoreSpec) {

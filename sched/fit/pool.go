@@ -203,7 +203,7 @@ func (f *Finder) setAsideOnNode(node int, r *partition.Reservation, total placem
 }
 
 // allocsIn returns the allocations of a reservation's jobs on a node, the longest first. If they
-// exceed the pool, those that end first count as being outside of it.
+// exceed the pool, the allocations that end first count as outside the pool.
 func allocsIn(n *view.Node, r *partition.Reservation) []*view.NodeAlloc {
 	var list []*view.NodeAlloc
 	for i := range n.Allocs {

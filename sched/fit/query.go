@@ -14,7 +14,7 @@ import (
 	"muster/sched/view"
 )
 
-// Target says what to place, and where.
+// Target identifies a placement request: a job class and the nodes it may use.
 type Target struct {
 	Class       *view.Class
 	Partition   int                    // index in the view

@@ -37,7 +37,8 @@ func (f *Finder) nowOnSharedCores(q *Query) (Slot, bool) {
 	return s, ok
 }
 
-// nowWithExtraCores places a job now on free cores and those that extra lists for each node.
+// nowWithExtraCores places a job now, using each node's free cores and the shared cores that extra
+// returns for the node.
 func (f *Finder) nowWithExtraCores(q *Query, extra func(node int) []sharedCore) (Slot, bool) {
 	joining := q.OnNodes(func(node int) bool { return f.profile.Node(node).CoresAt(f.now)+len(extra(node)) > 0 })
 	joining.extraCores = extra

@@ -64,7 +64,7 @@ func (f *Finder) IsPadded(q *Query, s *Slot) bool {
 	return slices.ContainsFunc(s.Nodes, func(a placement.Assignment) bool { return f.bindsGPUs(q, &a) })
 }
 
-// socketClaim is what a backfill reservation needs of one node's sockets.
+// socketClaim records a backfill reservation's socket requirements on one node.
 type socketClaim struct {
 	job   job.ID
 	query *Query

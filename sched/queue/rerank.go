@@ -18,7 +18,7 @@ type Reranker struct {
 	view    *view.View
 	fair    *accounting.FairTree
 	entries []Entry
-	bands   [][]assocQueue // those that have not begun
+	bands   [][]assocQueue // bands that have not been started
 	heads   minheap.Heap[assocQueue]
 	stale   bool // a start has changed the priorities in heads
 }

@@ -41,9 +41,9 @@ const (
 type Ledger struct {
 	tree      *Tree // running jobs, and pending jobs that were booked
 	capacity  accounting.TRESList
-	running   map[job.ID]*runningJob // those that use a guaranteed TRES
+	running   map[job.ID]*runningJob // running jobs that use a guaranteed TRES
 	byAccount map[*account][]*runningJob
-	// openUsed is what jobs that cannot be reclaimed hold beyond their pools, indexed like tree.tres.
+	// openUsed is the usage of non-reclaimable jobs beyond their pools, indexed like tree.tres.
 	openUsed []uint64
 }
 

@@ -157,7 +157,7 @@ type draw struct {
 	tres  string
 	count uint64
 	pool  *pool // nil if the TRES is guaranteed only to others
-	// offset is what the job's earlier draws, of other types of a GRES, take from the same pool.
+	// offset is the amount that the job already draws from this pool for other types of the GRES.
 	offset uint64
 }
 

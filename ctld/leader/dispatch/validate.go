@@ -52,7 +52,7 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	return "has fewer resources than configured: " + strings.Join(list, ", ")
 }
 
-// gpuCount compares the declared GPUs of one type with those that a node detected.
+// gpuCount holds a node's declared and detected number of GPUs of one type.
 type gpuCount struct {
 	tres               string // such as gres/gpu:h100
 	detected, declared uint64

@@ -43,8 +43,8 @@ type Runner struct {
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
 }
 
-// Run runs the programs that are due until ctx is canceled. It then kills those that are running
-// and waits for them.
+// Run starts each program when it is due, until ctx is canceled. It then kills the running programs
+// and waits for them to exit.
 func (r *Runner) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
