@@ -79,6 +79,7 @@ func (b *builder) build() *File {
 	b.checkPrograms()
 	b.buildHealthCheck()
 	b.buildScratch()
+	b.buildRecovery()
 	b.buildNotify()
 	b.buildLimits()
 	b.buildPolicy()

@@ -28,6 +28,7 @@ type schema struct {
 
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`
 	Programs programsTable `toml:"programs" doc:"Site programs that run before and after jobs, steps and tasks, and defaults for MPI."`
+	Recovery recoveryTable `toml:"recovery" doc:"Defaults for jobs that recover from failures in place, such as with sbatch --on-node-fail=restart-job. See [Fault-tolerant training](../user/fault-tolerant-training.md)."`
 	Scratch  scratchTable  `toml:"scratch" doc:"Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."`
 	Limits   limitsTable   `toml:"limits" doc:"Size limits and retention periods for the data that controllers store."`
 	Policy   policyTable   `toml:"policy" doc:"Scheduling policy, access control and job defaults."`

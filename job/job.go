@@ -23,7 +23,7 @@ type Job struct {
 	Request  *Request     `wire:"5"`
 	State    State        `wire:"6"`
 	Flags    Flag         `wire:"7"`
-	Attempt  uint32       `wire:"8"` // number of times the job was requeued (Slurm's Restarts)
+	Attempt  uint32       `wire:"8"` // number of requeues and restarts in place (Slurm's Restarts)
 	Priority uint32       `wire:"9"` // 0 while the job is held
 	Hold     Hold         `wire:"10"`
 	Reason   Reason       `wire:"11"`
@@ -78,6 +78,8 @@ type Job struct {
 	Faults []Fault `wire:"42"`
 	// Expedited is set while a pending job leads the queue after a node failure; see WillBeExpedited.
 	Expedited bool `wire:"80"`
+	// Restarts counts the job's recoveries.
+	Restarts RestartHistory `wire:"110"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -147,7 +149,7 @@ type Times struct {
 	Planned    Time    `wire:"8"`  // promised start of a pending job
 	Accrue     Time    `wire:"9"`  // when the job began to accrue age priority
 	Requeued   Time    `wire:"10"` // most recent requeue
-	Resized    Time    `wire:"12"` // when the job last shrank; 0 if it has its original size
+	Resized    Time    `wire:"12"` // when the job last changed its nodes or restarted in place, or 0
 	Limit      Minutes `wire:"11"`
 	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
 }
@@ -264,6 +266,12 @@ type Allocation struct {
 	// GPUUsage summarizes the use of the attempt's GPUs. Each node's part is added when the node is
 	// released. It is nil if nothing has been measured.
 	GPUUsage *GPUUsage `wire:"61"`
+	// Recovery is the recovery in place that is in progress, or nil.
+	Recovery *Recovery `wire:"110"`
+	// Generation is the number of recoveries in place that have completed in this allocation.
+	Generation uint32 `wire:"111"`
+	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
+	Departed []NodeID `wire:"112"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.
@@ -331,6 +339,14 @@ type Share struct {
 	// it has cleaned up.
 	Leaving bool `wire:"10"`
 	Staging bool `wire:"12"` // the node is still staging in the job's data
+	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
+	// shares.
+	Spare bool `wire:"14"`
+	// Failed is set if the node has failed and the share keeps its position for the replacement.
+	Failed bool `wire:"15"`
+	// Stopping is set from when a recovery stops the attempt on this node until the node has cleaned
+	// up or its lease has expired.
+	Stopping bool `wire:"16"`
 }
 
 // GRESShare is the amount of one GRES that a job holds on one node.

@@ -66,6 +66,8 @@ type Request struct {
 	Options          []Option    `wire:"27"`
 	Staging          Staging     `wire:"29"`
 	HealthTest       *HealthTest `wire:"51"` // nil unless the job runs a site-defined test
+
+	Recovery RecoveryOptions `wire:"110"`
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)

@@ -16,11 +16,12 @@ type AttemptSettings struct {
 func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueFlags != 0 }
 
 // WillBeExpedited reports whether a requeuing job will lead the queue once it is cleaned up. That
-// takes --requeue=expedite and a failed node, so that users cannot bring it about. An update
-// forfeits it, or a job could grow at the head of the queue.
+// takes --requeue=expedite or a recovery in place, and a failed node, so that users cannot bring it
+// about. An update forfeits it, or a job could grow at the head of the queue.
 func (j *Job) WillBeExpedited() bool {
 	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
-	return lostNode && j.Request.Expedite && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
+	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()
+	return lostNode && isRequested && j.Flags&RequeueFlags == Requeued && !j.Hold.IsHeld() && j.EndedAttempt == nil
 }
 
 // AsPending returns a copy of a requeuing job that is pending, and held if the requeue will hold

@@ -41,6 +41,7 @@ func (s State) CanTransitionTo(next State) bool {
 // go directly to any state that can follow PENDING.
 func CheckTransition(old, next *Job) error {
 	isSplitOff := next.Array.JobID != 0 && next.Array.JobID != next.ID
+	isRestart := old != nil && next.Attempt == old.Attempt+1 && restartsInPlace(old, next)
 	switch {
 	case old == nil && next.State != Pending && !(isSplitOff && Pending.CanTransitionTo(next.State)):
 		return fmt.Errorf("job %d cannot be created in state %s", next.ID, next.State)
@@ -50,7 +51,7 @@ func CheckTransition(old, next *Job) error {
 		return fmt.Errorf("job %d cannot transition from %s to %s", next.ID, old.State, next.State)
 	case old.State.HasEnded() && next.State == Pending && next.Attempt != old.Attempt+1:
 		return fmt.Errorf("job %d cannot be requeued as attempt %d after attempt %d", next.ID, next.Attempt, old.Attempt)
-	case old.Attempt != next.Attempt && (!old.State.HasEnded() || next.State != Pending):
+	case old.Attempt != next.Attempt && !isRestart && (!old.State.HasEnded() || next.State != Pending):
 		return fmt.Errorf("job %d cannot change from attempt %d to %d while %s", next.ID, old.Attempt, next.Attempt, old.State)
 	case old.IsTerminal() && next.State.HasEnded() && !next.IsTerminal():
 		return fmt.Errorf("job %d has ended and cannot be completing again", next.ID)
@@ -60,6 +61,15 @@ func CheckTransition(old, next *Job) error {
 		return fmt.Errorf("job %d cannot run without an allocation", next.ID)
 	}
 	return nil
+}
+
+// restartsInPlace reports whether next may begin a new attempt in the allocation of old. That requires
+// the old attempt to have stopped on all nodes.
+func restartsInPlace(old, next *Job) bool {
+	if old.State != Running || next.State != Running {
+		return false
+	}
+	return old.Alloc.Recovery.StopsAllNodes() && old.Alloc.Recovery.Fenced
 }
 
 // mayReviseOutcome reports whether the end state of an attempt may change to next: if the job is

@@ -30,6 +30,9 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
+	wire.Pointer(coder, 110, &a.Recovery)
+	wire.Uint(coder, 111, &a.Generation)
+	wire.Ints(coder, 112, &a.Departed)
 }
 
 // Code implements wire.Message.
@@ -186,6 +189,14 @@ func (h *Het) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *Interruption) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Cause)
+	coder.String(2, &i.Node)
+	coder.String(3, &i.Evidence)
+	wire.Int(coder, 4, &i.FaultAt)
+}
+
+// Code implements wire.Message.
 func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.ID)
 	wire.Struct(coder, 2, &j.Array)
@@ -225,6 +236,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Bool(80, &j.Expedited)
 	coder.Uint64(100, &j.ResizedSLUID)
+	wire.Struct(coder, 110, &j.Restarts)
 }
 
 // Code implements wire.Message.
@@ -318,6 +330,25 @@ func (p *Preemption) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Recovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Phase)
+	wire.Uint(coder, 2, &r.Cause)
+	wire.Int(coder, 3, &r.Since)
+	coder.Bool(4, &r.Fenced)
+	wire.Int(coder, 5, &r.NotBefore)
+	wire.Int(coder, 6, &r.Deadline)
+	wire.Pointer(coder, 7, &r.Exit)
+}
+
+// Code implements wire.Message.
+func (r *RecoveryOptions) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.OnNodeFail)
+	wire.Uint(coder, 2, &r.SpareNodes)
+	wire.OptUint(coder, 3, &r.SpareWait)
+	wire.OptUint(coder, 4, &r.MaxRestarts)
+}
+
+// Code implements wire.Message.
 func (r *Request) Code(coder *wire.Coder) {
 	coder.String(1, &r.Name)
 	coder.String(2, &r.Account)
@@ -354,6 +385,14 @@ func (r *Request) Code(coder *wire.Coder) {
 	coder.Bool(80, &r.Expedite)
 	wire.Uint(coder, 85, &r.OOMKillStep)
 	wire.Uint(coder, 90, &r.X11)
+	wire.Struct(coder, 110, &r.Recovery)
+}
+
+// Code implements wire.Message.
+func (r *RestartHistory) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Count)
+	wire.Uint(coder, 2, &r.Streak)
+	wire.Int(coder, 3, &r.Last)
 }
 
 // Code implements wire.Message.
@@ -390,6 +429,9 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(11, &s.Shared)
 	coder.Bool(12, &s.Staging)
 	coder.Bool(13, &s.PreemptSuspended)
+	coder.Bool(14, &s.Spare)
+	coder.Bool(15, &s.Failed)
+	coder.Bool(16, &s.Stopping)
 }
 
 // Code implements wire.Message.

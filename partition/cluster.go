@@ -27,6 +27,7 @@ type Cluster struct {
 	Health     health.Config      `wire:"20"`
 	Notify     event.NotifyConfig `wire:"76"`
 	HTTP       HTTP               `wire:"66"`
+	Recovery   Recovery           `wire:"110"`
 }
 
 // MainTopology returns the topology to use outside any partition: the one named "default", or else

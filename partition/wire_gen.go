@@ -27,6 +27,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 20, &c.Health)
 	wire.Struct(coder, 66, &c.HTTP)
 	wire.Struct(coder, 76, &c.Notify)
+	wire.Struct(coder, 110, &c.Recovery)
 }
 
 // Code implements wire.Message.
@@ -294,6 +295,12 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(3, &r.Resume)
 	coder.Bool(4, &r.Down)
 	coder.Bool(43, &r.Repair)
+}
+
+// Code implements wire.Message.
+func (r *Recovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.SpareWait)
+	wire.Uint(coder, 2, &r.MaxRestarts)
 }
 
 // Code implements wire.Message.

@@ -43,7 +43,30 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	if c.Staged {
 		return m.tryBatchStaged(j, n, c)
 	}
+	if j.IsRecovering() {
+		return m.tryBatchStop(j, n, c)
+	}
 	return m.tryBatchRelease(j, n, c)
+}
+
+// tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that
+// other nodes of the job are still stopping.
+func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
+	isPlainRelease := c.Released && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
+	if !isPlainRelease || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
+		return false
+	}
+	b := m.batchFor(j)
+	s := b.shareOn(n.ID)
+	isHealthy := s != nil && s.Stopping && !s.Failed && !s.Leaving
+	overflows := b.alloc.Joules+c.Joules < c.Joules
+	if !isHealthy || overflows || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Stopping }) {
+		return false
+	}
+	markStopped(s)
+	b.alloc.Joules += c.Joules
+	b.alloc.GPUUsage = b.alloc.GPUUsage.Plus(c.GPUUsage)
+	return true
 }
 
 // isCompleting reports whether a job has ended and is waiting for its nodes to clean up.

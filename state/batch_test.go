@@ -135,7 +135,7 @@ func TestBatching_NodeLossesMatchUnbatched(t *testing.T) {
 				gone := rng.Intn(4) > 0
 				batched.m.evictJobs(n, gone)
 				for _, id := range single.m.jobsOn(n.ID) {
-					single.m.loseShare(single.m.edit(id), n, gone)
+					single.m.loseShare(single.m.edit(id), n, job.Interruption{Node: n.Name}, gone)
 				}
 			}
 			batched.apply()

@@ -154,7 +154,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 		n := m.work.NodeByName(l.Node)
 		r := m.edit(l.Job)
 		if keep[n.ID] && r.State.IsActive() { // the node reports later when it has cleaned up
-			m.failOnNode(r, n)
+			m.failOnNode(r, job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: "the new configuration took resources from the job"})
 			m.finish(r)
 		}
 	}
@@ -163,7 +163,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 			continue
 		}
 		for _, on := range m.jobsOn(id) {
-			m.loseShare(m.edit(on), m.work.Node(id), true)
+			m.loseShare(m.edit(on), m.work.Node(id), removalOf(m.work.Node(id)), true)
 		}
 		row := m.work.nodes.Get(uint64(id)) // the end of a health test changes it
 		m.forgetHealth(&row.Node)

@@ -145,35 +145,33 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostSta
 			continue
 		}
 		if lostState || r.State.HasEnded() {
-			m.loseShare(r, n, true)
+			why := job.Interruption{Cause: job.CauseReboot, Node: n.Name, Evidence: "the node restarted without the job"}
+			m.loseShare(r, n, why, true)
 		}
 	}
 }
 
-// loseShare removes a failed node from a job, which ends the job unless it can continue without
-// that node. cleanedUp means that nothing of the job can still be running there, so the share is
-// released at once. That is always the case while the job's nodes are booting.
-func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
+// loseShare removes a failed node from a job, which ends the job unless it recovers in place or can
+// continue without that node. cleanedUp means that nothing of the job can still be running there, so
+// the share is released at once. That is always the case while the job's nodes are booting.
+func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, cleanedUp bool) {
 	at := r.Alloc.ShareIndex(n.ID)
 	cleanedUp = cleanedUp || r.Alloc.Booting
-	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	if r.State.IsActive() {
-		r.markFailedNode(n.ID)
-		isLeaving := r.Alloc.Nodes[at].Leaving
-		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
-		if isLeaving || survives && r.Alloc.UnreleasedCount() > 1 {
-			if !isLeaving { // the node kills whatever is left of the job there
-				m.removeNodes(r, true, func(id job.NodeID) bool { return id == n.ID })
-			}
-			at = r.Alloc.ShareIndex(n.ID)
-			if cleanedUp && at >= 0 {
-				r.Alloc = releaseShare(r.Alloc, at)
-				m.finishConfiguring(r)
-			}
-			m.put(r)
+		share := &r.Alloc.Nodes[at]
+		switch {
+		case share.Leaving || share.Spare:
+			m.dropShare(r, at, cleanedUp)
+			return
+		case m.work.mayRecoverInPlace(&r.Job):
+			m.failShare(r, at, why, cleanedUp)
+			return
+		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
+			m.dropShare(r, at, cleanedUp)
 			return
 		}
-		m.failOnNode(r, n)
+		r.markFailedNode(n.ID)
+		m.failOnNode(r, why)
 	}
 	if cleanedUp {
 		r.Alloc = releaseShare(r.Alloc, at)
@@ -181,12 +179,48 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 	m.finish(r)
 }
 
-// failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
-// if it allows that.
-func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
+// outlivesNodes reports whether a job has chosen to keep running when it loses a node.
+func outlivesNodes(j *job.Job) bool {
+	return j.Request.NoKill || j.NodeFailAction() == job.NodeFailContinue
+}
+
+// dropShare lets an active job continue without the share at the given index. The node kills whatever
+// is left of the job there. It stores r.
+func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
+	node := r.Alloc.Nodes[at].Node
+	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
+	r.markFailedNode(node)
+	if !r.Alloc.Nodes[at].Leaving {
+		m.removeNodes(r, true, func(id job.NodeID) bool { return id == node })
+	}
+	at = r.Alloc.ShareIndex(node)
+	if cleanedUp && at >= 0 {
+		r.Alloc = releaseShare(r.Alloc, at)
+		m.finishConfiguring(r)
+	}
+	m.putActive(r)
+}
+
+// failOnNode ends a running attempt as NODE_FAIL, and marks the job for requeue if it allows that.
+func (m *Machine) failOnNode(r *jobRow, why job.Interruption) {
+	isAtLimit := r.NodeFailAction().IsInPlace() && m.work.isAtRestartLimit(&r.Job) && r.Flags&job.Configuring == 0
+	m.openIncident(r, why)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
-	r.Result.FailedNode = n.Name
-	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
+	r.Result.FailedNode = why.Node
+	switch {
+	case r.State != job.NodeFail:
+	case isAtLimit:
+		r.Result.SystemComment = fmt.Sprintf("not restarted: the limit of %d restarts is reached", r.Restarts.Count)
+		r.Flags &^= requeueFlags
+	default:
+		r.requeueAfterNodeFailure()
+	}
+}
+
+// requeueAfterNodeFailure marks an attempt that has ended as NODE_FAIL for requeue, if the job allows
+// that.
+func (r *jobRow) requeueAfterNodeFailure() {
+	if r.Flags&requeueFlags == 0 && isRequeueable(r) && r.NodeFailAction() != job.NodeFailFail {
 		r.Flags |= job.Requeued
 	}
 }
@@ -250,13 +284,17 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 // released at once, except those of fenced jobs, which stay allocated until the node is known to
 // have ended them. Some changes are batched and become visible only after flushBatched.
 func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
+	why := job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: n.Reason}
+	if unresponsive {
+		why = m.work.silenceOf(m.work.Node(n.ID))
+	}
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
 		p := m.work.Partition(j.Alloc.Partition)
 		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
 		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
 			m.flushBatched()
-			m.loseShare(m.edit(id), n, cleanedUp)
+			m.loseShare(m.edit(id), n, why, cleanedUp)
 		}
 	}
 }
@@ -267,7 +305,7 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
 		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
-			m.loseShare(m.edit(id), n, true)
+			m.loseShare(m.edit(id), n, m.work.silenceOf(n), true)
 		}
 	}
 }
@@ -275,6 +313,9 @@ func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 // leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
 // for no lease.
 func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
+	if r.NodeFailAction().IsInPlace() {
+		return m.work.cluster.Timers.Lease
+	}
 	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !isRequeueable(r) {
 		return 0
 	}

@@ -81,10 +81,13 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	if m.applyRecoveryReport(r, c, n, at) {
+		return Result{Jobs: []job.ID{c.Job}}
+	}
+	batch := isBatchShare(r.Alloc, at)
 	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
 	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
-		m.loseShare(r, n, c.Released)
+		m.loseShare(r, n, c.interruption(), c.Released)
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	switch {
@@ -113,7 +116,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	m.finishConfiguring(r)
 	if r.State.IsActive() {
-		m.put(r)
+		m.putActive(r)
 	} else {
 		m.finish(r)
 	}
@@ -135,10 +138,7 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
 func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
-	at := r.ConfirmedUntil(m.work.now)
-	if c.At != 0 {
-		at = min(max(c.At+r.Alloc.ClockLag, r.Times.Start), m.work.now)
-	}
+	at := m.reportedEnd(r, c)
 	switch {
 	case c.NodeFault:
 		m.endNodeFault(r, c, at)
@@ -152,6 +152,14 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	}
+}
+
+// reportedEnd returns the state time of the end that a report describes.
+func (m *Machine) reportedEnd(r *jobRow, c *AttemptReport) job.Time {
+	if c.At == 0 {
+		return r.ConfirmedUntil(m.work.now)
+	}
+	return min(max(c.At+r.Alloc.ClockLag, r.Times.Start, r.Times.Resized), m.work.now)
 }
 
 // endTimedOut ends an attempt that its node has started to kill for exceeding the time limit or
@@ -226,8 +234,8 @@ func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
 	r.Detail = c.Detail
 	r.markFailedNode(m.work.NodeByName(c.Node).ID)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
-	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
-		r.Flags |= job.Requeued
+	if r.State == job.NodeFail {
+		r.requeueAfterNodeFailure()
 	}
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail

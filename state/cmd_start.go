@@ -86,6 +86,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	alloc := &c.Alloc
 	for i := range alloc.Nodes {
 		alloc.Nodes[i].Released = false
+		alloc.Nodes[i].Spare = i > 0 && len(alloc.Nodes)-i <= int(r.Request.Recovery.SpareNodes)
 	}
 	alloc.Lease = m.leaseFor(r, alloc.Partition)
 	r.State = job.Running
@@ -230,7 +231,6 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		return reason
 	}
 	var seen bitset.Set
-	maxSharers := p.JobsPerCoreFor(r.Request)
 	for i := range c.Alloc.Nodes {
 		s := &c.Alloc.Nodes[i]
 		if len(c.Alloc.Nodes) > 1 {
@@ -239,16 +239,24 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 			}
 			seen.Add(int(s.Node))
 		}
-		if !p.members.Has(int(s.Node)) {
-			return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
-		}
-		userExclusive := (!s.WholeNode || p.IsUserExclusive(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
-		if reason := m.checkShare(s, r.Request, p.Name, maxSharers, userExclusive); reason != "" {
-			return "node " + s.Name + ": " + reason
+		if reason := m.checkPartitionShare(r, p, s); reason != "" {
+			return reason
 		}
 		if r.Request.Reboot && m.work.NodeUse(s.Node) != nil {
 			return "node " + s.Name + " must be rebooted but has other jobs"
 		}
+	}
+	return ""
+}
+
+// checkPartitionShare returns why a job in partition p cannot have share s, or "" if it can.
+func (m *Machine) checkPartitionShare(r *jobRow, p *partitionRow, s *job.Share) string {
+	if !p.members.Has(int(s.Node)) {
+		return fmt.Sprintf("node %s is not in partition %s", s.Name, p.Name)
+	}
+	userExclusive := (!s.WholeNode || p.IsUserExclusive(r.Request)) && m.isExclusiveToUser(s.Node, r.Owner)
+	if reason := m.checkShare(s, r.Request, p.Name, p.JobsPerCoreFor(r.Request), userExclusive); reason != "" {
+		return "node " + s.Name + ": " + reason
 	}
 	return ""
 }

@@ -63,7 +63,10 @@ func (c *StepCreate) apply(m *Machine) Result {
 	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
-		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
+		if capacity != nil && capacity.Share.Failed {
+			return Result{Code: StepMustWait, Text: "node " + capacity.Share.Name + " has failed and is being replaced"}
+		}
+		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving || capacity.Share.Spare {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not allocated to the job", n)}
 		}
 		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
@@ -125,9 +128,11 @@ func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
 	return true
 }
 
-// isClosedToSteps reports whether a termination request keeps the job from creating steps.
+// isClosedToSteps reports whether a termination request or a restart keeps the job from creating
+// steps.
 func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
-	return r.Cancel != nil && !(allowInGrace && r.InGraceTime())
+	isTerminating := r.Cancel != nil && !(allowInGrace && r.InGraceTime())
+	return isTerminating || r.Alloc.Recovery.StopsAllNodes()
 }
 
 // checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.

@@ -101,10 +101,10 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 }
 
 // putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless
-// it has a grace time, during which it keeps running. If its nodes are still booting, nothing runs
-// on them, so they are released without waiting for reports.
+// it has a grace time, during which it keeps running, and is not recovering. If its nodes are still
+// booting, nothing runs on them, so they are released without waiting for reports.
 func (m *Machine) putCancelled(r *jobRow) {
-	if r.Cancel.Grace > 0 && !r.Alloc.Booting {
+	if r.Cancel.Grace > 0 && !r.Alloc.Booting && !r.IsRecovering() {
 		m.put(r)
 		return
 	}

@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 50 {
-		t.Errorf("%d kinds are known, want 50", found)
+	if found != 51 {
+		t.Errorf("%d kinds are known, want 51", found)
 	}
 }
 

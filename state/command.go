@@ -77,6 +77,11 @@ const (
 	KindAdvanceRepair   Kind = 52
 )
 
+// Command kinds of job recovery.
+const (
+	KindReplaceNodes Kind = 61
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -118,6 +123,7 @@ var commandConstructors = [...]func() Command{
 	KindHealthCheckExit:     func() Command { return new(HealthCheckExit) },
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
+	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },

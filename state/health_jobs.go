@@ -36,7 +36,7 @@ func (s *Snapshot) affectedJobs(n *partition.Node, c *health.Condition) []*job.J
 // affectsShare reports whether a job's share of node n includes the device of a finding, or a shard
 // of it. A finding without a device affects every share.
 func affectsShare(n *partition.Node, f *health.Finding, share *job.Share) bool {
-	if share.Released || share.Leaving {
+	if share.Released || share.Leaving || share.Failed {
 		return false
 	}
 	if len(f.Indexes) == 0 {
@@ -113,10 +113,10 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 			continue
 		}
 		r := m.edit(id)
-		if !r.Request.NoKill {
+		if !r.Request.NoKill && !j.Alloc.Nodes[at].Spare && !m.work.mayRecoverInPlace(j) {
 			r.countNodeFault()
 		}
-		m.loseShare(r, n, false)
+		m.loseShare(r, n, interruptionBy(n, &effect.condition), false)
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *Snapshot) explainFailure(j *job.Job) (*partition.Node, *health.Conditio
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		n := s.Node(share.Node)
-		if n == nil || n.Health == nil {
+		if n == nil || n.Health == nil || share.Spare {
 			continue
 		}
 		for k := range n.Health.Conditions {

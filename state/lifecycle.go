@@ -18,6 +18,7 @@ func (m *Machine) endAttempt(r *jobRow, state job.State, reason job.Reason, at j
 	if r.IsUnconfirmed() {
 		r.setUnconfirmedSince(0)
 	}
+	r.abandonRecovery()
 	r.Result = job.Result{}
 	r.Flags &^= job.Configuring | job.Stopped
 	if c := r.Cancel; c != nil {

@@ -14,6 +14,9 @@ func (m *Machine) shrinkJob(r *jobRow, keep []job.NodeID, split bool) *Skip {
 	if r.State != job.Running || r.Cancel != nil {
 		return newSkip(r, WrongState, "is not running or is being terminated")
 	}
+	if r.IsRecovering() {
+		return newSkip(r, WrongState, "is recovering from a failure; try again when it has restarted")
+	}
 	if !m.removeNodes(r, split, func(id job.NodeID) bool { return !slices.Contains(keep, id) }) {
 		return newSkip(r, Invalid, "cannot give up its batch node")
 	}
@@ -26,27 +29,26 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 	old := r.Alloc
 	next := *r.Alloc
 	next.Nodes = slices.Clone(old.Nodes)
-	next.CPUs = 0
-	next.MemoryMB = 0
 	staying := 0
 	for i := range next.Nodes {
 		s := &next.Nodes[i]
 		if s.Released {
 			continue // lost earlier
 		}
-		s.Leaving = s.Leaving || leaves(s.Node)
+		if !s.Leaving && leaves(s.Node) {
+			s.Leaving = true
+			if r.NodeFailAction().IsInPlace() {
+				next.Departed = append(slices.Clip(next.Departed), s.Node)
+			}
+		}
 		if !s.Leaving {
-			next.CPUs += s.CPUs
-			next.MemoryMB += s.MemoryMB
 			staying++
 		}
 	}
-	if staying == 0 || next.Nodes[max(0, old.ShareIndex(old.BatchNode))].Leaving {
+	if staying == 0 && !r.IsRecovering() || next.Nodes[max(0, old.ShareIndex(old.BatchNode))].Leaving {
 		return false
 	}
-	if p := m.work.Partition(old.Partition); p != nil {
-		accounting.SetBilling(&next, p.Billing, m.work.cluster.Policy.Priority.Billing)
-	}
+	m.updateTotals(&next)
 	if r.Flags&job.Configuring == 0 { // a configuring job has no usage yet
 		m.chargeResize(r, &next, split)
 	}
@@ -81,6 +83,11 @@ func (m *Machine) recordResize(r *jobRow) {
 	part.State = job.Completed
 	part.Flags = job.Resizing
 	part.Times.End = r.ConfirmedUntil(m.work.now)
+	m.recordPart(r, part)
+}
+
+// recordPart writes part as an accounting record of the running job r, whose next record begins now.
+func (m *Machine) recordPart(r, part *jobRow) {
 	part.owner, part.request = m.ownerRowFor(part.Owner), m.requestRowFor(part.Request)
 	part.Owner = &part.owner.Owner
 	part.Request = &part.request.Request

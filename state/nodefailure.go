@@ -35,13 +35,20 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 		m.blameCondition(r, n, c)
 		return
 	}
-	for i := range r.Alloc.Nodes {
-		n := m.work.Node(r.Alloc.Nodes[i].Node)
-		if n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			r.blameNode(n)
-			return
+	if n := m.work.findSilentNode(&r.Job); n != nil {
+		r.blameNode(n)
+	}
+}
+
+// findSilentNode returns an unresponsive node that j depends on, or nil if there is none.
+func (s *Snapshot) findSilentNode(j *job.Job) *partition.Node {
+	for i := range j.Alloc.Nodes {
+		n := s.Node(j.Alloc.Nodes[i].Node)
+		if n != nil && n.UnresponsiveSince != 0 && dependsOn(j, n) {
+			return n
 		}
 	}
+	return nil
 }
 
 // hasFailed reports whether the script of an ended attempt or any of its steps has failed.
@@ -58,12 +65,12 @@ func isFailedStep(s *job.Step) bool {
 // the script has reported that end, and a job with --no-kill has chosen to outlive its nodes.
 func dependsOn(j *job.Job, n *partition.Node) bool {
 	at := j.Alloc.ShareIndex(n.ID)
-	if at < 0 || j.Request.NoKill {
+	if at < 0 || outlivesNodes(j) {
 		return false
 	}
 	share := &j.Alloc.Nodes[at]
-	runsScript := !j.Request.Interactive && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0 && at == 0)
-	return !share.Released && !share.Leaving && !runsScript
+	isWorking := !share.Released && !share.Leaving && !share.Spare && !share.Failed
+	return isWorking && !runsScriptOn(j, at)
 }
 
 // reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was
@@ -77,6 +84,11 @@ func (m *Machine) reviseOutcomes(n *partition.Node, lost bool) {
 	lastHeard := markedAt - job.Time(m.work.cluster.Timers.NotRespondingTimeout)*1000 - silenceSlack
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
+		if j.Alloc.Recovery.IsChecking() && j.Alloc.Recovery.Since >= lastHeard && dependsOn(j, n) {
+			m.flushBatched()
+			m.loseShare(m.edit(id), n, m.work.silenceOf(n), false)
+			continue
+		}
 		isSuspect := hasOwnOutcome(j) && j.Times.End >= lastHeard && dependsOn(j, n)
 		if isSuspect && (lost || hasFailed(j)) {
 			m.flushBatched()
@@ -115,8 +127,10 @@ func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
 	}
 	for _, id := range s.Nodes {
 		if n := m.work.Node(id); n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			r.countNodeFault()
-			m.loseShare(r, n, false)
+			if !m.work.mayRecoverInPlace(&r.Job) {
+				r.countNodeFault()
+			}
+			m.loseShare(r, n, m.work.silenceOf(n), false)
 			return true
 		}
 	}
@@ -138,7 +152,5 @@ func (r *jobRow) blameNode(n *partition.Node) {
 	r.State = job.NodeFail
 	r.Reason = job.ReasonNodeDown
 	r.Result.FailedNode = n.Name
-	if r.Flags&requeueFlags == 0 && isRequeueable(r) {
-		r.Flags |= job.Requeued
-	}
+	r.requeueAfterNodeFailure()
 }

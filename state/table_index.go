@@ -35,11 +35,12 @@ const (
 	byArray                      // a: array ID; b: task index, job ID
 	byQueue                      // pending jobs; a: inverted priority; b: job ID
 	byNode                       // unreleased shares; a: node ID; b: job ID
-	byAllocated                  // jobs with unreleased shares; a: job ID
+	byAllocated                  // active jobs and jobs with unreleased shares; a: job ID
 	byLimit                      // running jobs; a: end of the time limit; b: job ID
 	byFinish                     // purgeable jobs; a: end time; b: job ID
 	byDepend                     // a: slotKey or singletonKey; b: ID of the dependent job
 	byDue                        // pending jobs; a: nextDueTime; b: job ID
+	byRecovery                   // recovering jobs; a: start of the recovery; b: job ID
 	indexCount
 )
 
@@ -160,7 +161,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 			}
 		}
 	}
-	if len(dst) > at {
+	if len(dst) > at || j.State.IsActive() {
 		sortEntries(dst[at:])
 		add(byAllocated, id, 0)
 	}
@@ -172,6 +173,9 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 		if due := nextDueTime(j); due != 0 {
 			add(byDue, uint64(due), id)
 		}
+	}
+	if j.IsRecovering() {
+		add(byRecovery, uint64(j.Restarts.Last), id)
 	}
 	return dst
 }

@@ -107,8 +107,8 @@ func (t *tables) updateAllocated(old, updated *job.Job) {
 	}
 }
 
-// sharesOnlyIn yields the unreleased shares of a that b does not hold in the same way. A job never
-// reorders its nodes, so shares are compared by position.
+// sharesOnlyIn yields the unreleased shares of a that b does not hold in the same way. Shares are
+// compared by position, so a share that has moved is yielded for both allocations.
 func sharesOnlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 	return func(yield func(*job.Share) bool) {
 		if a == nil {

@@ -365,6 +365,19 @@ func (r *Recover) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ReplaceNodes) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Slice(coder, 3, &r.Replacements)
+}
+
+// Code implements wire.Message.
+func (r *Replacement) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Failed)
+	wire.Struct(coder, 2, &r.Share)
+}
+
+// Code implements wire.Message.
 func (r *Reprioritize) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.List)
 }

@@ -167,7 +167,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
-		if s.Released || s.Leaving || excluded[s.Name] || beforeRelative {
+		if s.Released || s.Leaving || s.Spare || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)

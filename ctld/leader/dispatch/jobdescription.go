@@ -65,7 +65,7 @@ func (d *jobDescription) addBrief(l *pb.Launch) {
 // programEnv returns the job's environment for the site's programs on its nodes.
 func (d *jobDescription) programEnv() [][]byte {
 	if d.env == nil {
-		for _, variable := range prolog.NodeEnv(d.snap, d.job) {
+		for _, variable := range prolog.NodeEnv(d.snap, d.job.AsStopped()) {
 			d.env = append(d.env, []byte(variable))
 		}
 	}

@@ -54,7 +54,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j),
 	}
-	if j.IsSingleNodeBatch() && snap.NeedsPreflight(j, n.ID) {
+	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
+	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0
+	if isUnchecked && snap.NeedsPreflight(j, n.ID) {
 		l.Preflight = newPreflight(snap, n)
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
@@ -151,8 +153,8 @@ func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetComponent {
 }
 
 func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.AllocatedNode {
-	nodes := make([]*pb.AllocatedNode, len(a.Nodes))
-	for i := range a.Nodes {
+	nodes := make([]*pb.AllocatedNode, len(a.Workers()))
+	for i := range nodes {
 		share := &a.Nodes[i]
 		nodes[i] = &pb.AllocatedNode{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
 		if n := snap.Node(share.Node); n != nil && len(n.Address) > 0 {

@@ -18,13 +18,14 @@ func heldShareOn(j *job.Job, n job.NodeID) int {
 	return heldShare(j, j.Alloc.ShareIndex(n))
 }
 
-// heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise.
+// heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise. A
+// share that only waits for the job's next attempt is of no concern to its node.
 func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
 	holdsResources := j.State.IsActive() || j.Flags&job.Completing != 0
-	if !holdsResources || j.Alloc.Nodes[i].Released {
+	if !holdsResources || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) {
 		return -1
 	}
 	return i
@@ -34,7 +35,13 @@ func heldShare(j *job.Job, i int) int {
 func shouldRun(j *job.Job) bool { return j.State.IsActive() && j.Cancel == nil }
 
 // shouldRunOn is like shouldRun for the node at index i of the allocation.
-func shouldRunOn(j *job.Job, i int) bool { return shouldRun(j) && !j.Alloc.Nodes[i].Leaving }
+func shouldRunOn(j *job.Job, i int) bool {
+	share := &j.Alloc.Nodes[i]
+	return shouldRun(j) && !share.Leaving && !share.Stopping
+}
+
+// mayEscalate reports whether a job's termination may be followed by one that allows less time.
+func mayEscalate(j *job.Job) bool { return j.InGraceTime() || j.Alloc.Recovery.IsChecking() }
 
 // reconcile compares a job with what the node was last sent about it, and adds the difference to
 // the session's pending message. j is nil if the job was purged. i is the index of the share that
@@ -74,15 +81,15 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.reconcileRunning(snap, j, t)
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
-		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGraceTime()}
+		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, mayEscalate: mayEscalate(j)}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
-	case !t.terminating, t.inGrace && !j.InGraceTime():
+	case !t.terminating, t.mayEscalate && !mayEscalate(j):
 		if !t.terminating && j.WasPreempted() {
 			notice := &pb.Notice{Attempt: toAttempt(j), Text: fmt.Sprintf("job %d is being %s", j.ID, j.Preemption)}
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, notice)
 		}
 		t.terminating = true
-		t.inGrace = j.InGraceTime()
+		t.mayEscalate = mayEscalate(j)
 		if t.ended {
 			return // the node cleans up on its own
 		}
@@ -93,7 +100,8 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 // newEpilogEnv returns the environment for the epilog of an attempt that has ended, once. It
 // returns nil otherwise. t is nil if the attempt was never sent to the node.
 func (s *Session) newEpilogEnv(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.EpilogEnv {
-	if t == nil || t.sentEpilogEnv || !j.State.HasEnded() || len(snap.Cluster().Programs.Epilog) == 0 {
+	hasEnded := j.State.HasEnded() || j.Alloc.Recovery.StopsAllNodes()
+	if t == nil || t.sentEpilogEnv || !hasEnded || len(snap.Cluster().Programs.Epilog) == 0 {
 		return nil
 	}
 	t.sentEpilogEnv = true
@@ -244,6 +252,19 @@ func toAttempt(j *job.Job) *pb.Attempt {
 // the job's output.
 func newTermination(j *job.Job) *pb.Termination {
 	e := &pb.Termination{Attempt: toAttempt(j)}
+	if recovery := j.Alloc.Recovery; recovery != nil {
+		e.AtMs = int64(recovery.Since)
+		e.Immediate = !recovery.IsChecking()
+		switch {
+		case recovery.IsChecking():
+			e.Reason = job.Failed.String()
+		case recovery.Cause.IsNodeFailure():
+			e.Reason = job.NodeFail.String()
+		default:
+			e.Reason = "REQUEUED"
+		}
+		return e
+	}
 	c := j.Cancel
 	if c == nil {
 		e.AtMs = int64(j.Times.End)      // the job ended on another node, or on its own

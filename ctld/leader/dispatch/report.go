@@ -111,7 +111,7 @@ func (s *Session) concernsFailure(r *pb.Report) bool {
 		return r.ExitCode != 0 || r.ExitSignal != 0
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.GetJob()))
-	return r.Released && j != nil && j.State == job.Failed
+	return r.Released && j != nil && (j.State == job.Failed || j.IsRecovering())
 }
 
 // reportDone handles the outcome of proposing r: it acknowledges the report, or schedules a retry

@@ -51,9 +51,9 @@ type jobVersion struct {
 type sentAttempt struct {
 	attempt     uint32
 	terminating bool
-	// inGrace means that the termination was sent during the job's grace time. The node
-	// then holds its share until it gets a second termination.
-	inGrace       bool
+	// mayEscalate means that the termination allows the job time, such as a grace time, that a second
+	// termination can cut short.
+	mayEscalate   bool
 	suspended     bool
 	ended         bool // the node reported that the script has exited
 	sentEpilogEnv bool
@@ -291,7 +291,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		switch {
 		case !shouldRunOn(j, i):
 			t.terminating = true
-			t.inGrace = j.InGraceTime()
+			t.mayEscalate = mayEscalate(j)
 			full.Terminate = append(full.Terminate, newTermination(j))
 			if e := s.newEpilogEnv(snap, j, t); e != nil {
 				full.EpilogEnvs = append(full.EpilogEnvs, e)

@@ -86,7 +86,8 @@ func (d *Dispatcher) signalTargets(j *job.Job, batchOnly bool) []string {
 	var names []string
 	for i := range j.Alloc.Nodes {
 		n := &j.Alloc.Nodes[i]
-		if !n.Released && (!batchOnly || n.Node == j.Alloc.BatchNode) {
+		isRunning := !n.Released && !n.Failed && !j.Alloc.IsParked(i)
+		if isRunning && (!batchOnly || n.Node == j.Alloc.BatchNode) {
 			names = append(names, n.Name)
 		}
 	}

@@ -1,0 +1,17 @@
+package conf
+
+import "muster/partition"
+
+type recoveryTable struct {
+	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
+	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How often a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
+}
+
+// buildRecovery validates and converts the [recovery] table.
+func (b *builder) buildRecovery() {
+	t := b.schema.Recovery
+	b.file.Cluster.Recovery = partition.Recovery{
+		SpareWait:   uint32(t.SpareWait),
+		MaxRestarts: uint32(t.MaxRestarts),
+	}
+}

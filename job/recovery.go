@@ -1,0 +1,191 @@
+package job
+
+import "slices"
+
+// NodeFailAction is the response to the failure of one of a job's nodes (--on-node-fail).
+type NodeFailAction uint8
+
+// Node failure actions. The values are persisted; never reorder them.
+const (
+	// NodeFailDefault is Slurm's behavior: the job is requeued if it may be.
+	NodeFailDefault NodeFailAction = iota
+	// NodeFailRequeue returns the job to the queue.
+	NodeFailRequeue
+	// NodeFailRestartJob replaces the node and runs the batch script again.
+	NodeFailRestartJob
+	// NodeFailRestartStep replaces the node, and srun launches its step again.
+	NodeFailRestartStep
+	// NodeFailContinue replaces the node and signals the job, whose steps keep running.
+	NodeFailContinue
+	// NodeFailFail ends the job as NODE_FAIL.
+	NodeFailFail
+)
+
+// nodeFailActionNames maps each action to its value of --on-node-fail.
+var nodeFailActionNames = [...]string{
+	NodeFailRequeue:     "requeue",
+	NodeFailRestartJob:  "restart-job",
+	NodeFailRestartStep: "restart-step",
+	NodeFailContinue:    "continue",
+	NodeFailFail:        "fail",
+}
+
+// String returns the action's value of --on-node-fail, or "" for the default or an unknown action.
+func (a NodeFailAction) String() string {
+	if int(a) >= len(nodeFailActionNames) {
+		return ""
+	}
+	return nodeFailActionNames[a]
+}
+
+// ParseNodeFailAction returns the action for a value of --on-node-fail, and whether there is one.
+func ParseNodeFailAction(name string) (NodeFailAction, bool) {
+	i := slices.Index(nodeFailActionNames[:], name)
+	return NodeFailAction(max(i, 0)), i > 0
+}
+
+// IsInPlace reports whether the job keeps its healthy nodes, and stays RUNNING, while a failed node
+// is replaced.
+func (a NodeFailAction) IsInPlace() bool {
+	return a == NodeFailRestartJob || a == NodeFailRestartStep || a == NodeFailContinue
+}
+
+// RecoveryOptions are the options that control how a job survives a node failure.
+type RecoveryOptions struct {
+	OnNodeFail NodeFailAction `wire:"1"`
+	// SpareNodes is the number of nodes that the job holds in addition to Size (--spare-nodes).
+	SpareNodes uint32 `wire:"2"`
+	// SpareWait is the number of seconds to wait for a replacement node (--spare-wait). nil selects
+	// the cluster's default.
+	SpareWait *uint32 `wire:"3"`
+	// MaxRestarts limits the recoveries over the job's life (--max-restarts). nil selects the
+	// cluster's default.
+	MaxRestarts *uint32 `wire:"4"`
+}
+
+// NodeFailAction returns the action that applies to the job's current attempt.
+func (j *Job) NodeFailAction() NodeFailAction { return j.Request.Recovery.OnNodeFail }
+
+// RestartHistory counts a job's recoveries, across all its attempts.
+type RestartHistory struct {
+	Count uint32 `wire:"1"`
+	// Streak is the number of consecutive recoveries that each followed soon after the previous one.
+	// It determines the backoff.
+	Streak uint8 `wire:"2"`
+	Last   Time  `wire:"3"` // when the latest recovery began
+}
+
+// RecoveryPhase is the stage of a recovery in place.
+type RecoveryPhase uint8
+
+// Recovery phases. The values are persisted; never reorder them.
+const (
+	// RecoveryChecking follows a failure of the batch script. The nodes clean up, which shows whether
+	// all of them are healthy. If they are, the job ends with the script's exit status.
+	RecoveryChecking RecoveryPhase = iota + 1
+	// RecoveryRestarting stops the attempt on all nodes. The next attempt starts in the same
+	// allocation once the failed nodes are replaced.
+	RecoveryRestarting
+	// RecoveryReplacing stops the attempt only on the failed nodes. It continues on the others.
+	RecoveryReplacing
+)
+
+// Recovery is the state of a recovery in place. The job stays RUNNING throughout, so it keeps its
+// start time, time limit and healthy nodes.
+type Recovery struct {
+	Phase RecoveryPhase `wire:"1"`
+	Cause Cause         `wire:"2"` // of the first interruption; 0 in RecoveryChecking
+	Since Time          `wire:"3"` // when the phase began
+	// Fenced is set once nothing of the attempt can still run where it must stop.
+	Fenced bool `wire:"4"`
+	// NotBefore is the end of the backoff.
+	NotBefore Time `wire:"5"`
+	// Deadline is when the job stops waiting: for its nodes to stop or, once Fenced is set, for
+	// replacement nodes.
+	Deadline Time `wire:"6"`
+	// Exit is the result of the batch script, or nil if it has not exited.
+	Exit *Result `wire:"7"`
+}
+
+// StopsAllNodes reports whether the attempt is being stopped on all nodes. r may be nil.
+func (r *Recovery) StopsAllNodes() bool { return r != nil && r.Phase != RecoveryReplacing }
+
+// IsChecking reports whether the cause of a script's failure is being determined. r may be nil.
+func (r *Recovery) IsChecking() bool { return r != nil && r.Phase == RecoveryChecking }
+
+// IsRecovering reports whether a recovery in place is in progress.
+func (j *Job) IsRecovering() bool { return j.Alloc != nil && j.Alloc.Recovery != nil }
+
+// IsParked reports whether the share at index i is held for the job's next attempt, after its node
+// has cleaned up the current one.
+func (a *Allocation) IsParked(i int) bool {
+	s := &a.Nodes[i]
+	return a.Recovery.StopsAllNodes() && !s.Stopping && !s.Leaving && !s.Released
+}
+
+// Workers returns the shares that have a rank, which are all but the spares.
+func (a *Allocation) Workers() []Share {
+	end := len(a.Nodes)
+	for end > 0 && a.Nodes[end-1].Spare {
+		end--
+	}
+	return a.Nodes[:end]
+}
+
+// Spares returns the shares that are held as replacements for failed nodes.
+func (a *Allocation) Spares() []Share { return a.Nodes[len(a.Workers()):] }
+
+// Vacancies returns the indexes of the shares whose nodes have failed and are not yet replaced.
+func (a *Allocation) Vacancies() []int {
+	var indexes []int
+	for i := range a.Nodes {
+		if a.Nodes[i].Failed && !a.Nodes[i].Leaving {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// AcceptsNode reports whether a node can join the allocation as a replacement. A node runs an
+// attempt only once, so a node that has left can return only with the next attempt.
+func (a *Allocation) AcceptsNode(id NodeID) bool {
+	at := a.ShareIndex(id)
+	if a.Recovery.StopsAllNodes() {
+		return at < 0 || a.Nodes[at].Failed && a.Nodes[at].Released
+	}
+	return at < 0 && !slices.Contains(a.Departed, id)
+}
+
+// AsStopped returns a copy of a job whose attempt is being stopped for a recovery, with the state and
+// result that the attempt is recorded with. Any other job is returned unchanged.
+func (j *Job) AsStopped() *Job {
+	if j.Alloc == nil || !j.Alloc.Recovery.StopsAllNodes() {
+		return j
+	}
+	recovery := j.Alloc.Recovery
+	stopped := *j
+	stopped.Flags = Requeued
+	if recovery.Exit != nil {
+		stopped.Result = *recovery.Exit
+	}
+	switch {
+	case recovery.IsChecking():
+		stopped.State = Failed
+		stopped.Flags = 0
+	case recovery.Cause.IsNodeFailure():
+		stopped.State = NodeFail
+		stopped.Reason = ReasonNodeDown
+		stopped.Result.FailedNode = j.Alloc.FirstFailedNode()
+	default:
+		stopped.State = Cancelled // with the Requeued flag, as after scontrol requeue
+	}
+	return &stopped
+}
+
+// FirstFailedNode returns the name of the failed node with the lowest rank, or "" if there is none.
+func (a *Allocation) FirstFailedNode() string {
+	if vacancies := a.Vacancies(); len(vacancies) > 0 {
+		return a.Nodes[vacancies[0]].Name
+	}
+	return ""
+}

@@ -1,0 +1,25 @@
+package partition
+
+import "muster/job"
+
+// Recovery holds the cluster's defaults for jobs that recover in place ([recovery] in cluster.toml).
+type Recovery struct {
+	SpareWait   uint32 `wire:"1"` // seconds that a job waits for a replacement node
+	MaxRestarts uint32 `wire:"2"` // recoveries over the life of a job
+}
+
+// SpareWaitFor returns the number of seconds that a job with request q waits for a replacement node.
+func (r *Recovery) SpareWaitFor(q *job.Request) uint32 {
+	if q.Recovery.SpareWait != nil {
+		return *q.Recovery.SpareWait
+	}
+	return r.SpareWait
+}
+
+// MaxRestartsFor returns how often a job with request q may recover.
+func (r *Recovery) MaxRestartsFor(q *job.Request) uint32 {
+	if q.Recovery.MaxRestarts != nil {
+		return *q.Recovery.MaxRestarts
+	}
+	return r.MaxRestarts
+}

@@ -1,0 +1,207 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+)
+
+// ReplaceNodes completes a recovery in place. It puts each replacement in the position of a failed
+// node, so that all other nodes keep their ranks, and starts the next attempt if the script restarts.
+//
+// Before the recovery's deadline, the command must replace every failed node. After the deadline, the
+// job shrinks by the nodes that are not replaced if its request allows that, and otherwise ends as
+// NODE_FAIL and is requeued.
+type ReplaceNodes struct {
+	Job          job.ID        `wire:"1"`
+	Attempt      uint32        `wire:"2"`
+	Replacements []Replacement `wire:"3"`
+}
+
+// Replacement names the node that takes over from a failed node.
+type Replacement struct {
+	Failed job.NodeID `wire:"1"`
+	// Share is the job's share of the new node. For a spare of the job, only Share.Node is used.
+	Share job.Share `wire:"2"`
+}
+
+// Kind implements Command.
+func (*ReplaceNodes) Kind() Kind { return KindReplaceNodes }
+
+func (c *ReplaceNodes) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	if r == nil || r.Attempt != c.Attempt || r.State != job.Running || !r.IsRecovering() {
+		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not recovering", c.Attempt, c.Job)}
+	}
+	recovery := r.Alloc.Recovery
+	isOverdue := m.work.now >= recovery.Deadline
+	isReady := recovery.Fenced && m.work.now >= recovery.NotBefore
+	switch {
+	case !isReady && isOverdue:
+		m.giveUpRecovery(r)
+		return Result{Jobs: []job.ID{c.Job}}
+	case !isReady:
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d is still stopping or backing off", c.Job)}
+	}
+	next, reason := m.repairAllocation(r, c.Replacements)
+	if reason != "" {
+		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %s", c.Job, reason)}
+	}
+	vacancies := len(next.Vacancies())
+	switch {
+	case vacancies > 0 && !isOverdue:
+		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %d failed nodes have no replacement", c.Job, vacancies)}
+	case vacancies > 0 && !mayShrinkTo(&r.Job, next):
+		m.giveUpRecovery(r)
+	default:
+		m.resumeIn(r, next)
+	}
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// repairAllocation returns a copy of the job's allocation with the replacements applied, or why one of
+// them is not possible.
+func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.Allocation, reason string) {
+	next = new(*r.Alloc)
+	next.Nodes = slices.Clone(next.Nodes)
+	used := map[job.NodeID]bool{}
+	for i := range list {
+		failed := list[i].Failed
+		at := r.Alloc.ShareIndex(failed)
+		if at < 0 || !next.Nodes[at].Failed || next.Nodes[at].Leaving {
+			return nil, fmt.Sprintf("node %d has not failed, or is replaced twice", failed)
+		}
+		share, reason := m.checkReplacement(r, &list[i].Share)
+		if reason != "" {
+			return nil, reason
+		}
+		if used[share.Node] {
+			return nil, "node " + share.Name + " is listed twice"
+		}
+		used[share.Node] = true
+		share.Tasks = next.Nodes[at].Tasks
+		next.Nodes[at] = share
+		next.Departed = append(slices.Clip(next.Departed), failed)
+		if isBatchShare(r.Alloc, at) {
+			next.BatchNode = share.Node
+		}
+	}
+	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Spare && used[s.Node] })
+	return next, ""
+}
+
+// checkReplacement returns the share that the job gets on a replacement node, or why the node cannot
+// serve as a replacement.
+func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, reason string) {
+	n := m.work.Node(s.Node)
+	if n == nil {
+		return share, fmt.Sprintf("node %d is not known", s.Node)
+	}
+	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].Spare {
+		share = r.Alloc.Nodes[at]
+		share.Spare = false
+		if share.Leaving || !n.Available() {
+			return share, "spare node " + n.Name + " is out of service"
+		}
+		return share, ""
+	}
+	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
+	if !r.Alloc.AcceptsNode(n.ID) {
+		return share, "node " + n.Name + " has already run this attempt"
+	}
+	p := m.work.partition(r.Alloc.Partition)
+	if p == nil {
+		return share, fmt.Sprintf("partition %q does not exist", r.Alloc.Partition)
+	}
+	start := &Start{Alloc: job.Allocation{Reservation: r.Alloc.Reservation, Nodes: []job.Share{share}}}
+	if reason := m.checkReservations(r.Request, start); reason != "" {
+		return share, reason
+	}
+	return share, m.checkPartitionShare(r, p, &share)
+}
+
+// mayShrinkTo reports whether a job can run on the nodes of next that have not failed.
+func mayShrinkTo(j *job.Job, next *job.Allocation) bool {
+	var nodes, tasks uint32
+	for _, s := range next.Workers() {
+		if !s.Failed && !s.Leaving {
+			nodes++
+			tasks += s.Tasks
+		}
+	}
+	if nodes == 0 {
+		return false
+	}
+	if next.Recovery.Phase == job.RecoveryReplacing && j.NodeFailAction() == job.NodeFailContinue {
+		return true
+	}
+	q := j.Request
+	isInRange := q.Size.MinNodes != 0 && nodes >= q.Size.MinNodes
+	isAllowedCount := len(q.Size.NodeCounts) == 0 || slices.Contains(q.Size.NodeCounts, nodes)
+	fillsSegments := q.Placement.Segment == 0 || nodes%q.Placement.Segment == 0
+	keepsTotals := tasks >= q.Size.Tasks && len(q.GRES.PerJob) == 0
+	return isInRange && isAllowedCount && fillsSegments && keepsTotals
+}
+
+// resumeIn ends the recovery of a job, which continues in the repaired allocation next without the
+// nodes that have no replacement. It stores r.
+func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
+	restarts := next.Recovery.StopsAllNodes()
+	m.markIncidentsRecovered(r, next)
+	for _, at := range next.Vacancies() {
+		next.Departed = append(slices.Clip(next.Departed), next.Nodes[at].Node)
+	}
+	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Failed && !s.Leaving })
+	if next.ShareIndex(next.BatchNode) < 0 {
+		next.BatchNode = next.Nodes[0].Node
+	}
+	next.Recovery = nil
+	next.Generation++
+	m.updateTotals(next)
+	m.chargeResize(r, next, !restarts)
+	if restarts {
+		m.recordStoppedAttempt(r)
+		next.Departed = nil
+		next.Joules = 0
+		next.GPUUsage = nil
+		r.Attempt++
+	}
+	r.Alloc = next
+	if r.IsUnconfirmed() && restarts {
+		r.setUnconfirmedSince(0)
+	}
+	m.put(r)
+}
+
+// updateTotals computes the CPUs, memory and billing of an allocation from the shares that the job
+// keeps.
+func (m *Machine) updateTotals(a *job.Allocation) {
+	a.CPUs = 0
+	a.MemoryMB = 0
+	for i := range a.Nodes {
+		if s := &a.Nodes[i]; !s.Leaving && (!s.Released || s.Failed) {
+			a.CPUs += s.CPUs
+			a.MemoryMB += s.MemoryMB
+		}
+	}
+	if p := m.work.Partition(a.Partition); p != nil {
+		accounting.SetBilling(a, p.Billing, m.work.cluster.Policy.Priority.Billing)
+	}
+}
+
+// recordStoppedAttempt writes the accounting record of an attempt that is followed by a restart in
+// place, and moves the attempt's steps from the row into that record. The next record begins now.
+func (m *Machine) recordStoppedAttempt(r *jobRow) {
+	stopped := &jobRow{Job: *r.AsStopped(), endedSteps: r.endedSteps}
+	stopped.Times.End = r.ConfirmedUntil(m.work.now)
+	stopped.abandonRecovery()
+	closeSteps(stopped, stopped.Times.End)
+	deriveExitCode(stopped)
+	m.recordPart(r, stopped)
+	r.Steps = nil
+	r.endedSteps = nil
+	r.StepBytes = 0
+	r.StepSeq = 0
+}

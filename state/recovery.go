@@ -1,0 +1,320 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// A job that recovers in place stays RUNNING and keeps its healthy nodes. A recovery has three
+// parts, and job.Allocation.Recovery holds its progress, so that any leader can complete it:
+//
+//  1. Interrupt. The share of the failed node is marked Failed. The shares on which the attempt must
+//     end are marked Stopping, and the dispatcher terminates it there.
+//  2. Fence. Each of these nodes reports that it has cleaned up, or its lease expires.
+//  3. Replace. The leader chooses nodes and commits ReplaceNodes, which also starts the next attempt
+//     if the script restarts.
+//
+// docs/internals/recovery.md describes the protocol.
+
+const (
+	// stopTimeout bounds the wait for nodes to clean up, in addition to the lease. The job then ends
+	// like any other, which frees its healthy nodes.
+	stopTimeout = 10 * time.Minute
+	// stableTime is how long after a recovery the next recovery starts without a backoff.
+	stableTime = 10 * time.Minute
+	// minBackoff and maxBackoff bound the delay of a recovery, which doubles with each in a streak.
+	minBackoff = time.Second
+	maxBackoff = time.Minute
+)
+
+// RecoveringJobs yields the jobs with a recovery in progress, the longest waiting first.
+func (s *Snapshot) RecoveringJobs() iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysBelow(byRecovery, ^uint64(0)))
+}
+
+// mayRecoverInPlace reports whether an interruption would leave the job in its allocation.
+func (s *Snapshot) mayRecoverInPlace(j *job.Job) bool {
+	isRunning := j.State.IsActive() && j.Cancel == nil && j.Flags&job.Configuring == 0
+	if !isRunning || !j.NodeFailAction().IsInPlace() {
+		return false
+	}
+	isCounted := j.IsRecovering() && !j.Alloc.Recovery.IsChecking()
+	return isCounted || !s.isAtRestartLimit(j)
+}
+
+// isAtRestartLimit reports whether a job has used all the recoveries that it is allowed.
+func (s *Snapshot) isAtRestartLimit(j *job.Job) bool {
+	return j.Restarts.Count >= s.cluster.Recovery.MaxRestartsFor(j.Request)
+}
+
+// editAlloc gives the row a private copy of its allocation and recovery, and returns the allocation.
+func (r *jobRow) editAlloc() *job.Allocation {
+	next := *r.Alloc
+	next.Nodes = slices.Clone(next.Nodes)
+	if next.Recovery != nil {
+		next.Recovery = new(*next.Recovery)
+	}
+	r.Alloc = &next
+	return r.Alloc
+}
+
+// failShare starts or extends a recovery in place because the node of the share at the given index
+// has failed. cleanedUp means that nothing of the job can still run there. It stores r.
+func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
+	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
+	share := &r.editAlloc().Nodes[at]
+	if !share.Failed {
+		share.Failed = true
+		share.Stopping = true
+		r.markFailedNode(share.Node)
+		m.openIncident(r, why)
+		phase := job.RecoveryReplacing
+		if r.NodeFailAction() == job.NodeFailRestartJob || runsScriptOn(&r.Job, at) {
+			phase = job.RecoveryRestarting
+		}
+		m.beginRecovery(r, phase, why.Cause)
+	}
+	if cleanedUp {
+		markStopped(&r.Alloc.Nodes[at])
+	}
+	m.putActive(r)
+}
+
+// restartInPlace runs the script of a job again on the same nodes, after an interruption for which
+// no node is to blame. The job must satisfy mayRecoverInPlace. It stores r.
+func (m *Machine) restartInPlace(r *jobRow, why job.Interruption) {
+	m.openIncident(r, why)
+	m.beginRecovery(r, job.RecoveryRestarting, why.Cause)
+	m.putActive(r)
+}
+
+// runsScriptOn reports whether the batch script of j runs on the share at the given index.
+func runsScriptOn(j *job.Job, at int) bool {
+	return !j.Request.Interactive && isBatchShare(j.Alloc, at)
+}
+
+// isBatchShare reports whether the share at the given index is on the job's batch node.
+func isBatchShare(a *job.Allocation, at int) bool {
+	return a.BatchNode == a.Nodes[at].Node || a.BatchNode == 0 && at == 0
+}
+
+// beginRecovery moves a job into the given phase. A job that already stops on all nodes can only go
+// on to a restart. The caller stores the row.
+func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Cause) {
+	alloc := r.editAlloc()
+	wasStopping := alloc.Recovery.StopsAllNodes()
+	if wasStopping {
+		phase = job.RecoveryRestarting
+	}
+	if alloc.Recovery == nil {
+		alloc.Recovery = &job.Recovery{}
+	}
+	recovery := alloc.Recovery
+	if recovery.Cause == 0 && phase != job.RecoveryChecking {
+		recovery.Cause = cause
+		recovery.NotBefore = m.work.now.Add(r.countRestart(m.work.now))
+	}
+	if recovery.Phase != phase {
+		recovery.Phase = phase
+		recovery.Since = m.work.now
+	}
+	if recovery.StopsAllNodes() && !wasStopping {
+		for i := range alloc.Nodes {
+			alloc.Nodes[i].Stopping = !alloc.Nodes[i].Released
+		}
+	}
+	recovery.Fenced = false
+	recovery.Deadline = m.work.now.Add(stopTimeout + time.Duration(alloc.Lease)*time.Second)
+}
+
+// countRestart counts a recovery that begins now, and returns its backoff.
+func (r *jobRow) countRestart(now job.Time) time.Duration {
+	history := &r.Restarts
+	if history.Count == 0 || now.Sub(history.Last) >= stableTime {
+		history.Streak = 0
+	}
+	backoff := time.Duration(0)
+	if history.Streak > 0 {
+		backoff = min(minBackoff<<(history.Streak-1), maxBackoff)
+		// The job ID stands in for a random number, so that jobs that fail together restart apart.
+		backoff += backoff * time.Duration(r.ID%16) / 64
+	}
+	if backoff < maxBackoff {
+		history.Streak++
+	}
+	history.Count++
+	history.Last = now
+	return backoff
+}
+
+// markStopped records that nothing of the attempt runs on a share any more. A healthy node stays
+// allocated.
+func markStopped(s *job.Share) {
+	s.Stopping = false
+	s.Released = s.Failed
+}
+
+// isFenced reports whether the attempt has ended on every node on which the recovery stops it.
+func isFenced(a *job.Allocation) bool {
+	return !slices.ContainsFunc(a.Nodes, func(s job.Share) bool {
+		// The release of a leaving node could not be matched to its attempt after a restart.
+		return s.Stopping || s.Leaving && a.Recovery.StopsAllNodes()
+	})
+}
+
+// putActive stores the row of an active job, and advances its recovery if the last node that had to
+// stop has done so.
+func (m *Machine) putActive(r *jobRow) {
+	recovery := r.Alloc.Recovery
+	switch {
+	case recovery == nil || recovery.Fenced || !isFenced(r.Alloc):
+		m.put(r)
+	case recovery.IsChecking():
+		m.concludeCheck(r)
+	default:
+		wait := time.Duration(m.work.cluster.Recovery.SpareWaitFor(r.Request)) * time.Second
+		recovery = r.editAlloc().Recovery
+		recovery.Fenced = true
+		recovery.Deadline = max(m.work.now.Add(wait), recovery.NotBefore)
+		m.markIncidentsFenced(r)
+		m.put(r)
+	}
+}
+
+// applyRecoveryReport applies a node's report if it starts or advances a recovery, and reports
+// whether it did. at is the index of the node's share.
+func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.Node, at int) bool {
+	share := &r.Alloc.Nodes[at]
+	if !r.State.IsActive() || share.Leaving || c.Confirms != 0 || c.Staged {
+		return false
+	}
+	hasVanished := c.Released && !c.Ended && !c.Failed && !c.TimedOut
+	switch {
+	case r.Alloc.IsParked(at): // a repeated report
+	case share.Stopping:
+		m.applyStopReport(r, c, n, at)
+	case share.Spare && (c.NodeFault || c.Failed || c.Released):
+		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
+	case !r.NodeFailAction().IsInPlace() || r.Cancel != nil || r.Flags&job.Configuring != 0:
+		return false
+	case c.NodeFault || hasVanished:
+		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
+	case c.Ended && runsScriptOn(&r.Job, at) && needsCheck(r, c) && m.work.mayRecoverInPlace(&r.Job):
+		m.beginCheck(r, c)
+		m.applyStopReport(r, c, n, at)
+	default:
+		return false
+	}
+	return true
+}
+
+// interruption describes the fault that a report attributes to its node.
+func (c *AttemptReport) interruption() job.Interruption {
+	return job.Interruption{Cause: job.CauseNodeFault, Node: c.Node, Evidence: c.Detail}
+}
+
+// needsCheck reports whether the exit of a batch script may have been caused by a node.
+func needsCheck(r *jobRow, c *AttemptReport) bool {
+	if c.TimedOut || c.OOM {
+		return false
+	}
+	if c.Result.ExitCode != 0 || c.Result.Signal != 0 {
+		return true
+	}
+	// A launcher that continues has accounted for the steps that it lost.
+	return r.NodeFailAction() != job.NodeFailContinue && slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return isFailedStep(&s) })
+}
+
+// beginCheck keeps the allocation of a job whose script has failed until the cause is known. If a
+// node has already failed, the job restarts. The caller stores the row.
+func (m *Machine) beginCheck(r *jobRow, c *AttemptReport) {
+	if r.IsRecovering() {
+		m.beginRecovery(r, job.RecoveryRestarting, r.Alloc.Recovery.Cause)
+		return
+	}
+	m.beginRecovery(r, job.RecoveryChecking, 0)
+	r.Alloc.Recovery.Since = m.reportedEnd(r, c)
+}
+
+// applyStopReport applies a report from a node that is stopping the attempt for a recovery. It stores
+// r.
+func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node, at int) {
+	alloc := r.editAlloc()
+	isCleanedUp := c.Released || c.Failed
+	if isCleanedUp {
+		alloc.Joules += c.Joules
+		alloc.GPUUsage = alloc.GPUUsage.Plus(c.GPUUsage)
+	}
+	if c.NodeFault {
+		m.loseShare(r, n, c.interruption(), isCleanedUp)
+		return
+	}
+	if c.Ended && runsScriptOn(&r.Job, at) {
+		alloc.Recovery.Exit = new(c.Result)
+	}
+	if isCleanedUp {
+		markStopped(&alloc.Nodes[at])
+	}
+	if alloc.Recovery.IsChecking() && c.Ended {
+		if silent := m.work.findSilentNode(&r.Job); silent != nil {
+			m.loseShare(r, silent, m.work.silenceOf(silent), false)
+			return
+		}
+	}
+	m.putActive(r)
+}
+
+// concludeCheck restarts a job whose script has failed if a fault of one of its nodes explains that,
+// and otherwise ends it with the script's exit status. It stores r.
+func (m *Machine) concludeCheck(r *jobRow) {
+	if n, c := m.work.explainFailure(&r.Job); c != nil && m.work.mayRecoverInPlace(&r.Job) {
+		m.failShare(r, r.Alloc.ShareIndex(n.ID), interruptionBy(n, c), false)
+		return
+	}
+	recovery := r.Alloc.Recovery
+	m.endExited(r, &AttemptReport{Result: *recovery.Exit}, recovery.Since)
+	m.requeueOnExit(r)
+	m.finish(r)
+}
+
+// abandonRecovery ends the recovery of an attempt that is ending, if there is one. The nodes that have
+// already cleaned up will send no further report, so they are released.
+func (r *jobRow) abandonRecovery() {
+	if !r.IsRecovering() {
+		return
+	}
+	alloc := r.editAlloc()
+	for i := range alloc.Nodes {
+		if alloc.IsParked(i) {
+			alloc.Nodes[i].Released = true
+		}
+		alloc.Nodes[i].Stopping = false
+	}
+	alloc.Recovery = nil
+}
+
+// giveUpRecovery ends an attempt whose recovery has passed its deadline. The job is requeued at the
+// head of the queue if it may be requeued. It stores r.
+func (m *Machine) giveUpRecovery(r *jobRow) {
+	if r.Alloc.Recovery.IsChecking() {
+		m.concludeCheck(r)
+		return
+	}
+	failedNode := r.Alloc.FirstFailedNode()
+	comment := "its nodes did not stop in time for a restart in place"
+	if r.Alloc.Recovery.Fenced {
+		comment = fmt.Sprintf("no replacement for node %s was available", failedNode)
+	}
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
+	r.Result.FailedNode = failedNode
+	r.Result.SystemComment = comment
+	if isRequeueable(r) {
+		r.Flags |= job.Requeued
+	}
+	m.finish(r)
+}
