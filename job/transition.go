@@ -81,8 +81,8 @@ func mayReviseOutcome(j *Job, next State) bool {
 	return next == Cancelled && j.IsRequeuing()
 }
 
-// HoldsNodes reports whether any share has not been released. It returns false for a nil
-// allocation.
+// HoldsNodes reports whether any share has not been released or is about to be replaced. It returns
+// false for a nil allocation.
 func (a *Allocation) HoldsNodes() bool {
 	if a == nil {
 		return false
@@ -92,7 +92,7 @@ func (a *Allocation) HoldsNodes() bool {
 			return true
 		}
 	}
-	return false
+	return a.Recovery != nil
 }
 
 // UnreleasedCount returns the number of shares that have not been released.

@@ -85,7 +85,9 @@ func (s *Snapshot) isIdleForRepair(n *partition.Node, r *health.Repair) bool {
 	target := &health.Finding{GRES: r.GRES, Indexes: r.Indexes}
 	for j := range s.JobsOnNode(n.ID) {
 		share := j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]
-		share.Leaving = false // its processes may still be running
+		// The job's processes may still be running.
+		share.Leaving = false
+		share.Failed = false
 		if r.Device == "" || affectsShare(n, target, &share) {
 			return false
 		}

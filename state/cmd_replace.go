@@ -126,7 +126,7 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 func mayShrinkTo(j *job.Job, next *job.Allocation) bool {
 	var nodes, tasks uint32
 	for _, s := range next.Workers() {
-		if !s.Failed && !s.Leaving {
+		if !s.Released && !s.Leaving {
 			nodes++
 			tasks += s.Tasks
 		}
@@ -155,7 +155,8 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	}
 	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Failed && !s.Leaving })
 	if next.ShareIndex(next.BatchNode) < 0 {
-		next.BatchNode = next.Nodes[0].Node
+		first := slices.IndexFunc(next.Nodes, func(s job.Share) bool { return !s.Released && !s.Leaving })
+		next.BatchNode = next.Nodes[first].Node
 	}
 	next.Recovery = nil
 	next.Generation++

@@ -89,6 +89,7 @@ func checkInvariants(t tester, r *Snapshot) {
 			continue
 		}
 		checkConfiguring(t, r, j)
+		checkRecovery(t, j)
 		for i := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[i]
 			if s.Released {

@@ -120,6 +120,9 @@ func (r *jobRow) postpone(until, lag job.Time) {
 		return
 	}
 	t.Start += lag
+	if t.Resized != 0 && t.Resized <= until {
+		t.Resized += lag
+	}
 	switch {
 	case t.Suspend > until && r.State == job.Suspended:
 		t.PreSuspend = max(0, t.PreSuspend-lag)

@@ -193,7 +193,8 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	if !r.State.IsActive() || share.Leaving || c.Confirms != 0 || c.Staged {
 		return false
 	}
-	hasVanished := c.Released && !c.Ended && !c.Failed && !c.TimedOut
+	scriptExited := c.Ended && isBatchShare(r.Alloc, at)
+	hasVanished := c.Released && !scriptExited && !c.Failed && !c.TimedOut
 	switch {
 	case r.Alloc.IsParked(at): // a repeated report
 	case share.Stopping:

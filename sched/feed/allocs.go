@@ -11,12 +11,12 @@ import (
 	"muster/sched/view"
 )
 
-// holdsResources reports whether a job has unreleased resources on any node.
+// holdsResources reports whether a job holds nodes or licenses.
 func holdsResources(j *job.Job) bool {
 	if j.Alloc == nil || !j.State.IsActive() && j.Flags&job.Completing == 0 {
 		return false
 	}
-	return slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return !s.Released })
+	return j.Alloc.HoldsNodes()
 }
 
 // replaceNode installs a changed node record and recomputes its allocations, since its GRES may
