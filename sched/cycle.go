@@ -8,6 +8,7 @@ import (
 	"muster/sched/fit"
 	"muster/sched/profile"
 	"muster/sched/queue"
+	"muster/sched/replace"
 	"muster/sched/view"
 )
 
@@ -35,6 +36,8 @@ type cycle struct {
 	progress   map[int32]*jobProgress // of jobs with several entries, by index in View.Pending
 	idleCores  int                    // on available nodes; maintained only in quick cycles
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
+
+	replacements map[int]job.ID // see replace.Plan.Holders
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -66,6 +69,9 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 		cache:      cache,
 		unnumbered: map[*view.Class]*classState{},
 		queries:    map[fit.Target]*fit.Query{},
+	}
+	if len(v.Recovering) > 0 {
+		c.replacements = replace.Choose(c.finder, v, now).Holders
 	}
 	c.preemptor = newPreemptor(v, now, c.finder, c.guarantees.ledger, &c.alarm)
 	c.queue = c.orderByGuarantees(c.queue)

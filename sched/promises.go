@@ -349,6 +349,11 @@ func (c *cycle) blame(blocked *blockedSlot) string {
 	}
 	var nodes bitset.Set
 	s.AllNodes(nodes.Add)
+	for node := range nodes.All {
+		if id, held := c.replacements[node]; held {
+			return fmt.Sprintf("job %d needs node %s to replace a failed node", id, c.view.Nodes[node].Host.Node.Name)
+		}
+	}
 	ahead := c.timetable.all[:blocked.bookings]
 	if cause := c.blameBookings(ahead, false, s, &nodes); cause != "" {
 		return cause

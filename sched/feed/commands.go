@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/replace"
 	"muster/sched/view"
 	"muster/state"
 )
@@ -39,6 +40,15 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
+}
+
+// ReplaceNodes converts the outcome of a recovery into its state command.
+func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
+	cmd := &state.ReplaceNodes{Job: r.Job, Attempt: r.Attempt}
+	for _, x := range r.Replacements {
+		cmd.Replacements = append(cmd.Replacements, state.Replacement(x))
+	}
+	return cmd
 }
 
 // appendVictimPriorities appends a command that updates the priorities of the jobs to be requeued.

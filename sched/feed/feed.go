@@ -100,6 +100,12 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	for r := range snap.Reservations() {
 		f.view.Reservations = append(f.view.Reservations, r)
 	}
+	f.view.Recovering = nil
+	for j := range snap.RecoveringJobs() {
+		if j.State == job.Running {
+			f.view.Recovering = append(f.view.Recovering, j)
+		}
+	}
 	f.view.Limits = nil
 	f.view.Registry = snap.Registry()
 	f.view.Usage = nil

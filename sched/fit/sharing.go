@@ -46,6 +46,12 @@ func (f *Finder) nowWithExtraCores(q *Query, extra func(node int) []sharedCore) 
 	if !ok {
 		return Slot{}, false
 	}
+	f.assignSharedCores(&s, extra)
+	return s, true
+}
+
+// assignSharedCores gives a slot shared cores on the nodes that have too few free cores.
+func (f *Finder) assignSharedCores(s *Slot, extra func(node int) []sharedCore) {
 	for i := range s.Nodes {
 		a := &s.Nodes[i]
 		own := min(a.Cores, f.profile.Node(a.Candidate).MinCores(s.Start, s.End))
@@ -63,7 +69,6 @@ func (f *Finder) nowWithExtraCores(q *Query, extra func(node int) []sharedCore) 
 			}
 		}
 	}
-	return s, true
 }
 
 // coresIncludingShared returns how many cores of a node a job can use from now until end. shared

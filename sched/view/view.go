@@ -27,6 +27,7 @@ type View struct {
 	Licenses      []partition.License
 	LicenseAllocs []LicenseAlloc
 	Pending       []PendingJob         // by descending priority, then ascending ID
+	Recovering    []*job.Job           // running jobs with a recovery in place, the longest waiting first
 	Promises      []Promise            // at most one per job
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil

@@ -6,6 +6,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -51,6 +52,8 @@ func (p *incrementalPlanner) plan(snap *state.Snapshot, now job.Time, quick bool
 	p.peakPending = max(p.peakPending, pending)
 	return p.cache.Schedule(p.feed.Update(snap), now, cycleBudget(quick))
 }
+
+func (p *incrementalPlanner) view(snap *state.Snapshot) *view.View { return p.feed.Update(snap) }
 
 // cycleBudget returns the limits for one scheduling cycle.
 func cycleBudget(quick bool) sched.Budget {

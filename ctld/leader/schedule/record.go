@@ -6,6 +6,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/cyclelog"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -42,3 +43,5 @@ func (r *recordingPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) 
 	}
 	return plan
 }
+
+func (r *recordingPlanner) view(snap *state.Snapshot) *view.View { return r.inner.view(snap) }

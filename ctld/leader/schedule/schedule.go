@@ -15,6 +15,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -40,6 +41,8 @@ const (
 // planner computes one scheduling cycle.
 type planner interface {
 	plan(snap *state.Snapshot, now job.Time, quick bool) *sched.Plan
+	// view returns the scheduler's view of snap, which is valid until the next call of either method.
+	view(snap *state.Snapshot) *view.View
 }
 
 // Core is the part of the controller that a Scheduler uses.
@@ -76,6 +79,7 @@ type Scheduler struct {
 	promises     promiseThrottle
 	fullCycles   fullCyclePacer
 	waits        waitTracker
+	recoveries   recoveries
 }
 
 // Run runs a scheduling cycle after each state change until ctx is canceled. After a panic it
@@ -91,6 +95,7 @@ func (s *Scheduler) Run(ctx context.Context) {
 		s.promises = promiseThrottle{}
 		s.fullCycles = fullCyclePacer{}
 		s.waits = waitTracker{}
+		s.recoveries = recoveries{}
 		s.resetPlanner()
 		s.loop(ctx)
 	})
@@ -104,6 +109,8 @@ func (s *Scheduler) resetPlanner() {
 // loop runs scheduling cycles until ctx is canceled.
 func (s *Scheduler) loop(ctx context.Context) {
 	for {
+		before := s.Core.Snapshot()
+		recoveryDue := s.Clock.Now().Add(s.recoverJobs(ctx, before))
 		snap := s.Core.Snapshot()
 		if s.updateSkipped(snap) {
 			s.resetPlanner()
@@ -114,17 +121,15 @@ func (s *Scheduler) loop(ctx context.Context) {
 		}
 		end := s.Clock.Now()
 		pause = s.fullCycles.limitPause(pause, end)
+		timeout = min(timeout, recoveryDue.Sub(end))
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.Core.Changed(snap):
+		case <-s.Core.Changed(before):
 		case <-s.Clock.After(timeout):
 		}
-		pause = max(pause-s.Clock.Now().Sub(end), debounceDelay)
-		select {
-		case <-ctx.Done():
+		if !s.pause(ctx, max(pause-s.Clock.Now().Sub(end), debounceDelay)) {
 			return
-		case <-s.Clock.After(pause):
 		}
 	}
 }

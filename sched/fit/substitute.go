@@ -1,0 +1,234 @@
+package fit
+
+import (
+	"slices"
+
+	"muster/gres"
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+	"muster/sched/view"
+)
+
+// Substitution places single shares of a running job on other nodes, from now until the job's time
+// limit. It is valid for one cycle.
+type Substitution struct {
+	finder *Finder
+	job    *job.Job
+	query  *Query
+	end    job.Time
+	// alternative is the part of a constraint such as [a|b] that the job's nodes meet; nil if the
+	// constraint applies to each node separately.
+	alternative *partition.Expr
+	leaves      bitset.Set // that contain a worker of the job
+}
+
+// Vacancy is a share of a running job that needs another node.
+type Vacancy struct {
+	*Substitution
+	share   *job.Share
+	need    *Query           // for the share alone
+	leaf    int              // of the failed node; -1 if it is in no topology
+	counted []partition.Expr // features with a count, such as a*2, that the failed node provided
+}
+
+// NewSubstitution prepares the replacement of a running job's nodes. It returns nil if the job's
+// partition or advance reservation no longer exists.
+func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
+	request := *j.Request
+	request.Placement.Nodes = nil // --nodelist does not forbid a replacement
+	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition)}
+	for _, r := range f.view.Reservations {
+		if r.Name == j.Alloc.Reservation {
+			target.Reservation = r
+		}
+	}
+	if target.Partition < 0 || target.Class.Invalid != "" || target.Reservation == nil && j.Alloc.Reservation != "" {
+		return nil
+	}
+	s := &Substitution{finder: f, job: j, query: f.NewQuery(target), end: view.AllocEnd(j.Times.LimitEnd, f.now)}
+	var hosts []*placement.Host
+	for _, share := range j.Alloc.Workers() {
+		node, ok := f.NodeIndex(share.Node)
+		if !ok {
+			continue
+		}
+		hosts = append(hosts, f.host(node))
+		if leaf := s.leafOf(node); leaf >= 0 {
+			s.leaves.Add(leaf)
+		}
+	}
+	if features := target.Class.Features; !features.IsPerNode() {
+		s.alternative = commonAlternative(features, hosts)
+	}
+	return s
+}
+
+// commonAlternative returns the first alternative of a constraint that all hosts meet, or nil.
+func commonAlternative(c *partition.Constraint, hosts []*placement.Host) *partition.Expr {
+	for i := range c.Any {
+		lacksFeatures := func(h *placement.Host) bool { return !c.Any[i].Matches(h.Node.ActiveFeatures()) }
+		if !slices.ContainsFunc(hosts, lacksFeatures) {
+			return &c.Any[i]
+		}
+	}
+	return nil
+}
+
+// Nodes returns the available nodes that meet the job's constraints, whether or not they have room.
+func (s *Substitution) Nodes() []int { return s.query.Nodes.List }
+
+// IsPreferred reports whether a node has the features of the job's --prefer and lies in its advance
+// reservation, as far as the job has either.
+func (s *Substitution) IsPreferred(node int) bool {
+	h := s.finder.host(node)
+	if s.query.prefersReservedNodes() && !slices.Contains(s.finder.profile.ReservationsOn(node), s.query.Target.Reservation) {
+		return false
+	}
+	return !s.query.isFallback(h)
+}
+
+func (s *Substitution) leafOf(node int) int {
+	if s.query.network == nil {
+		return -1
+	}
+	return s.query.network.leafOf[node]
+}
+
+// Vacancy prepares the replacement of one of the job's shares.
+func (s *Substitution) Vacancy(share *job.Share) *Vacancy {
+	v := &Vacancy{Substitution: s, share: share, need: s.query.WithoutGrid(), leaf: -1}
+	v.need.Need = requirementsOfShare(s.query.Need, share)
+	if v.need.Need.MaxCoreSharers > 0 && !v.need.Need.EnforceBinding {
+		v.need.extraCores = func(node int) []sharedCore { return s.finder.allocator.shareableCores(node, s.query) }
+	}
+	failed, ok := s.finder.NodeIndex(share.Node)
+	if !ok {
+		return v
+	}
+	v.leaf = s.leafOf(failed)
+	for _, c := range s.query.Target.Class.Features.Counts {
+		if c.Expr.Matches(s.finder.host(failed).Node.ActiveFeatures()) {
+			v.counted = append(v.counted, c.Expr)
+		}
+	}
+	return v
+}
+
+// requirementsOfShare narrows a job's requirements to one node with the tasks and GRES of a share.
+// CPUs and memory follow from these as they did when the job started.
+func requirementsOfShare(whole *placement.Requirements, share *job.Share) *placement.Requirements {
+	need := *whole
+	need.MinNodes = 1
+	need.MaxNodes = 1
+	need.NodeCounts = nil
+	need.Tasks = int(max(1, share.Tasks))
+	need.AllocateMinCPUs = whole.AllocateMinCPUs || whole.Tasks == 0
+	var devices gres.Spec
+	for _, d := range share.GRES {
+		if d.Count > 0 {
+			devices = append(devices, gres.Item{Name: d.Name, Type: d.Type, Count: d.Count})
+		}
+	}
+	for _, item := range whole.GRES.Node {
+		if devices.Count(item.Name) == 0 { // not consumable
+			devices = append(devices, item)
+		}
+	}
+	need.GRES = placement.GRESRequirements{Node: devices}
+	return &need
+}
+
+// Distance returns how far a node is from the failed node in the network: 0 in the same leaf or
+// without a topology, 1 in another leaf of the job, and more with each level of switches or block
+// groups between the two. ok is false if the job's blocks or segments rule the node out.
+func (v *Vacancy) Distance(node int) (distance int, ok bool) {
+	q := v.query
+	leaf := v.leafOf(node)
+	if q.network == nil || leaf == v.leaf {
+		return 0, true
+	}
+	workers := len(v.job.Alloc.Workers())
+	segment := q.segmentSize(workers)
+	switch {
+	case segment > 1 && v.leaf >= 0:
+		return 0, false
+	case leaf >= 0 && v.leaves.Has(leaf):
+		return 1, true
+	case q.exclusiveTopo() || segment == 0 && workers > 1 && q.usesBlocks():
+		return 0, false
+	}
+	if v.leaf >= 0 {
+		for level, unit := range q.network.leafUnits[v.leaf] {
+			if slices.Contains(q.network.unitsOf(node), unit) {
+				return 1 + level, true
+			}
+		}
+	}
+	return 2 + len(q.network.unitSizes), true
+}
+
+// HasRoom reports whether one of Nodes can take the share now.
+func (v *Vacancy) HasRoom(node int) bool { return v.fit(node, false) }
+
+// HasRoomIfIdle reports whether one of Nodes could take the share without its current jobs.
+func (v *Vacancy) HasRoomIfIdle(node int) bool { return v.fit(node, true) }
+
+// fit is HasRoom or HasRoomIfIdle. It leaves the resulting share in the Finder's buffer.
+func (v *Vacancy) fit(node int, assumeIdle bool) bool {
+	f := v.finder
+	q := v.need
+	h := f.host(node)
+	features := h.Node.ActiveFeatures()
+	lacksCounted := slices.ContainsFunc(v.counted, func(e partition.Expr) bool { return !e.Matches(features) })
+	if lacksCounted || v.alternative != nil && !v.alternative.Matches(features) || f.isBlocked(q, node, f.now, v.end) {
+		return false
+	}
+	// The profile counts the idle nodes behind the job's own fence as taken.
+	if assumeIdle || q.exclusiveTopo() && f.states.isIdle(node) {
+		total := h.Total()
+		return q.Need.Capacity(h, &total, q.Need.Tasks, &f.share) == q.Need.Tasks
+	}
+	return f.capacity(q, node, f.now, v.end, q.Need.Tasks) == q.Need.Tasks
+}
+
+// Take allocates the share on a node, with the GPU indexes of the failed node where possible, and
+// removes its resources from the profile. It returns false if the node has no room.
+func (v *Vacancy) Take(node int) (job.Share, bool) {
+	f := v.finder
+	if !v.HasRoom(node) {
+		return job.Share{}, false
+	}
+	a := placement.Assignment{Candidate: node, NodeShare: f.share}
+	a.Devices = slices.Clone(a.Devices)
+	s := Slot{Start: f.now, End: v.end, Nodes: []placement.Assignment{a}, pool: f.poolOf(v.need)}
+	if v.need.extraCores != nil {
+		f.assignSharedCores(&s, v.need.extraCores)
+	}
+	f.offerShards(v.need, &s)
+	share, ok := f.allocator.allocateShare(v.need.Need, &s.Nodes[0], v.rails(f.host(node)))
+	if !ok {
+		return job.Share{}, false
+	}
+	f.allocator.blockSharedGPU(&s, node, &share)
+	f.Commit(v.need, &s, &job.Allocation{Partition: v.job.Alloc.Partition, Nodes: []job.Share{share}})
+	return share, true
+}
+
+// rails returns one vote for each accelerator index of the failed share, or nil if it has none.
+func (v *Vacancy) rails(h *placement.Host) railVotes {
+	var votes railVotes
+	for _, d := range v.share.GRES {
+		if len(h.Accelerators) == 0 || d.Name != h.Kinds[h.Accelerators[0]].Name {
+			continue
+		}
+		for index := range d.Index.All {
+			for len(votes) <= index {
+				votes = append(votes, 0)
+			}
+			votes[index] = 1
+		}
+	}
+	return votes
+}

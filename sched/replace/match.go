@@ -1,0 +1,189 @@
+package replace
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+	"muster/partition"
+	"muster/sched/fit"
+	"muster/sched/view"
+)
+
+// chooser holds the state of one call of Choose.
+type chooser struct {
+	finder   *fit.Finder
+	view     *view.View
+	now      job.Time
+	plan     *Plan
+	promised *bitset.Set // IDs of the nodes promised to pending jobs; nil until needed
+}
+
+// source says where a replacement comes from, in order of preference.
+type source uint8
+
+const (
+	ownSpare source = iota
+	freeNode
+	failedNode // one of the job's failed nodes, which is in service again or has other GPUs
+)
+
+// option is a possible replacement for one failed node.
+type option struct {
+	node     int
+	source   source
+	distance int // see fit.Vacancy.Distance
+	risk     int32
+	fallback bool // see fit.Substitution.IsPreferred
+	promised bool
+}
+
+// isBetter reports whether o is a better replacement than other.
+func (o *option) isBetter(other *option) bool {
+	return cmp.Or(
+		cmp.Compare(max(o.source, freeNode), max(other.source, freeNode)), // distance outranks only the sources up to freeNode
+		cmp.Compare(o.distance, other.distance),
+		cmp.Compare(o.source, other.source),
+		compareBools(o.fallback, other.fallback),
+		cmp.Compare(o.risk, other.risk),
+		compareBools(o.promised, other.promised),
+	) < 0
+}
+
+// compareBools orders false before true.
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// match is a failed share and its best replacement, if found is set.
+type match struct {
+	option
+	found   bool
+	failed  *job.Share
+	vacancy *fit.Vacancy // nil if the job can use only its own spares
+}
+
+// match chooses a different node for each failed share of a job. It takes no resources.
+func (c *chooser) match(j *job.Job) []match {
+	vacancies := j.Alloc.Vacancies()
+	if len(vacancies) == 0 {
+		return nil
+	}
+	substitution := c.finder.NewSubstitution(j)
+	options := c.optionsFor(j, substitution)
+	matches := make([]match, len(vacancies))
+	for i, at := range vacancies {
+		matches[i].failed = &j.Alloc.Nodes[at]
+		if substitution != nil {
+			matches[i].vacancy = substitution.Vacancy(matches[i].failed)
+		}
+	}
+	// The first round keeps a node for a vacancy in its own leaf from going to another leaf.
+	var used bitset.Set
+	for _, onlyNearest := range [...]bool{true, false} {
+		for i := range matches {
+			m := &matches[i]
+			if !m.found {
+				m.option, m.found = c.best(m.vacancy, options, &used, onlyNearest)
+			}
+			if m.found {
+				used.Add(m.node)
+			}
+		}
+	}
+	return matches
+}
+
+// best returns the best option for a vacancy that is not used yet. With onlyNearest, it considers
+// only free nodes and spares in the leaf of the failed node. v may be nil.
+func (c *chooser) best(v *fit.Vacancy, options []option, used *bitset.Set, onlyNearest bool) (best option, found bool) {
+	for _, o := range options {
+		if used.Has(o.node) {
+			continue
+		}
+		allowed := true
+		if v != nil {
+			o.distance, allowed = v.Distance(o.node)
+		}
+		isNearest := o.distance == 0 && o.source <= freeNode
+		if !allowed || onlyNearest && !isNearest || found && !o.isBetter(&best) {
+			continue
+		}
+		if o.source == ownSpare || v.HasRoom(o.node) {
+			best = o
+			found = true
+		}
+	}
+	return best, found
+}
+
+// optionsFor returns the nodes that may join a job, without regard to room and distance. s may be nil.
+func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
+	var options []option
+	for _, spare := range j.Alloc.Spares() {
+		if node, ok := c.finder.NodeIndex(spare.Node); ok && isUsableSpare(c.node(node), &spare) {
+			options = append(options, option{node: node, source: ownSpare, risk: c.node(node).Health.Risk(c.now)})
+		}
+	}
+	if s == nil {
+		return options
+	}
+	var known bitset.Set // IDs of the job's current and former nodes
+	for i := range j.Alloc.Nodes {
+		known.Add(int(j.Alloc.Nodes[i].Node))
+	}
+	for _, id := range j.Alloc.Departed {
+		known.Add(int(id))
+	}
+	var failed bitset.Set
+	for _, at := range j.Alloc.Vacancies() {
+		failed.Add(int(j.Alloc.Nodes[at].Node))
+	}
+	for _, node := range s.Nodes() {
+		n := c.node(node)
+		o := option{node: node, source: freeNode, risk: n.Health.Risk(c.now), fallback: !s.IsPreferred(node), promised: c.isPromised(n.ID)}
+		if known.Has(int(n.ID)) {
+			mayReturn := failed.Has(int(n.ID)) || slices.Contains(j.Alloc.Departed, n.ID)
+			if !mayReturn || !j.Alloc.AcceptsNode(n.ID) || j.Alloc.Recovery.Cause == job.CauseStraggler {
+				continue
+			}
+			o.source = failedNode
+		}
+		options = append(options, o)
+	}
+	return options
+}
+
+// isUsableSpare reports whether a job's spare, on node n, can run tasks.
+func isUsableSpare(n *partition.Node, spare *job.Share) bool {
+	for _, d := range spare.GRES {
+		for index := range d.Index.All {
+			if n.Health.BlocksDevice(d.Name, index) {
+				return false
+			}
+		}
+	}
+	return n.Available() && !spare.Leaving && !spare.Failed && !spare.Released
+}
+
+func (c *chooser) node(index int) *partition.Node { return c.view.Nodes[index].Host.Node }
+
+// isPromised reports whether a node is part of a pending job's planned start.
+func (c *chooser) isPromised(id job.NodeID) bool {
+	if c.promised == nil {
+		c.promised = &bitset.Set{}
+		for i := range c.view.Promises {
+			for k := range c.view.Promises[i].Nodes {
+				c.promised.Add(int(c.view.Promises[i].Nodes[k].Node))
+			}
+		}
+	}
+	return c.promised.Has(int(id))
+}

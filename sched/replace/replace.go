@@ -1,0 +1,124 @@
+// Package replace chooses the nodes that take over from the failed nodes of jobs that recover in
+// place.
+//
+// The choice is a pure function of a [view.View] and the time. The leader runs it before each
+// scheduling cycle and commits the recoveries that can complete. Each cycle runs it again, which
+// keeps pending jobs off the nodes that the remaining recoveries will need.
+package replace
+
+import (
+	"slices"
+
+	"muster/job"
+	"muster/sched/fit"
+	"muster/sched/view"
+)
+
+// Plan is the result of Choose.
+type Plan struct {
+	// Complete lists the recoveries that end now: every failed node has a replacement, or the
+	// deadline has passed.
+	Complete []Recovery
+	// Holders maps each node that is set aside as a replacement, by its index in the view, to the job
+	// that needs it.
+	Holders map[int]job.ID
+}
+
+// Recovery is the outcome of one job's recovery.
+type Recovery struct {
+	Job          job.ID
+	Attempt      uint32
+	Replacements []Replacement
+}
+
+// Replacement is a job's share of the node that takes over from a failed node.
+type Replacement struct {
+	Failed job.NodeID
+	Share  job.Share
+}
+
+// Planner runs Choose outside of scheduling cycles. The zero value is ready to use. It is not safe
+// for concurrent use.
+type Planner struct{ finder *fit.Finder }
+
+// Plan is like Choose, and caches what follows from the nodes and partitions alone.
+func (p *Planner) Plan(v *view.View, now job.Time) *Plan {
+	if p.finder == nil || !p.finder.Matches(v, false) {
+		p.finder = fit.NewFinder(v, false)
+	}
+	p.finder.Begin(v, now)
+	return Choose(p.finder, v, now)
+}
+
+// Choose finds replacements for the failed nodes of v.Recovering, and takes their resources from f,
+// which must have begun a cycle for v. Jobs are served in order, except that a job which cannot
+// replace all its nodes does not hold up a job which can.
+func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
+	c := &chooser{finder: f, view: v, now: now, plan: &Plan{Holders: map[int]job.ID{}}}
+	var short []*job.Job
+	for _, j := range v.Recovering {
+		if isOverdue(j, now) && !isReady(j, now) { // the job's nodes did not stop in time
+			c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt})
+			continue
+		}
+		matches := c.match(j)
+		if !isOverdue(j, now) && slices.ContainsFunc(matches, func(m match) bool { return !m.found }) {
+			short = append(short, j)
+			continue
+		}
+		c.take(j, matches)
+	}
+	for _, j := range short {
+		c.take(j, c.match(j))
+	}
+	return c.plan
+}
+
+// take allocates the matched nodes, and completes the job's recovery if it is due.
+func (c *chooser) take(j *job.Job, matches []match) {
+	recovery := Recovery{Job: j.ID, Attempt: j.Attempt}
+	for _, m := range matches {
+		if share, ok := c.shareOf(j, &m); ok {
+			recovery.Replacements = append(recovery.Replacements, Replacement{Failed: m.failed.Node, Share: share})
+		}
+	}
+	isRepaired := len(recovery.Replacements) == len(matches)
+	if isOverdue(j, c.now) || isRepaired && isReady(j, c.now) {
+		c.plan.Complete = append(c.plan.Complete, recovery)
+	}
+}
+
+// shareOf allocates the node of a match, and returns the job's share of it.
+func (c *chooser) shareOf(j *job.Job, m *match) (job.Share, bool) {
+	if !m.found {
+		return job.Share{}, false
+	}
+	if m.source == ownSpare {
+		return job.Share{Node: c.node(m.node).ID}, true
+	}
+	share, ok := m.vacancy.Take(m.node)
+	if ok {
+		c.plan.Holders[m.node] = j.ID
+	}
+	return share, ok
+}
+
+// isReady reports whether a job may continue as soon as it has its nodes.
+func isReady(j *job.Job, now job.Time) bool {
+	return j.Alloc.Recovery.Fenced && now >= j.Alloc.Recovery.NotBefore
+}
+
+func isOverdue(j *job.Job, now job.Time) bool { return now >= j.Alloc.Recovery.Deadline }
+
+// NextChange returns the next time at which the clock alone can complete a job's recovery, or 0 if
+// its deadline has passed.
+func NextChange(j *job.Job, now job.Time) job.Time {
+	r := j.Alloc.Recovery
+	switch {
+	case r.Fenced && r.NotBefore > now:
+		return r.NotBefore
+	case r.Deadline > now:
+		return r.Deadline
+	}
+	return 0
+}
