@@ -5,6 +5,7 @@ import "muster/partition"
 type recoveryTable struct {
 	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
 	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How often a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
+	MaxBackoff  seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
 }
 
 // buildRecovery validates and converts the [recovery] table.
@@ -13,5 +14,6 @@ func (b *builder) buildRecovery() {
 	b.file.Cluster.Recovery = partition.Recovery{
 		SpareWait:   uint32(t.SpareWait),
 		MaxRestarts: uint32(t.MaxRestarts),
+		MaxBackoff:  uint32(t.MaxBackoff),
 	}
 }

@@ -6,6 +6,7 @@ import "muster/job"
 type Recovery struct {
 	SpareWait   uint32 `wire:"1"` // seconds that a job waits for a replacement node
 	MaxRestarts uint32 `wire:"2"` // recoveries over the life of a job
+	MaxBackoff  uint32 `wire:"3"` // seconds; the longest delay of a recovery that soon follows another
 }
 
 // SpareWaitFor returns the number of seconds that a job with request q waits for a replacement node.

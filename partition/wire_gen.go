@@ -301,6 +301,7 @@ func (r *Reboot) Code(coder *wire.Coder) {
 func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.SpareWait)
 	wire.Uint(coder, 2, &r.MaxRestarts)
+	wire.Uint(coder, 3, &r.MaxBackoff)
 }
 
 // Code implements wire.Message.

@@ -2,10 +2,12 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"muster/gres"
 	"muster/health"
+	"muster/internal/faults"
 	"muster/job"
 	"muster/partition"
 )
@@ -275,6 +277,10 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		m.reviseOutcomes(m.work.Node(id), c.Down || wasDown)
 		if c.Down || wasDown {
 			m.evictJobs(&n, true)
+		}
+		if faults.Enabled(faults.SkipFence) {
+			m.flushBatched()
+			m.expireLeases(&n, math.MaxUint32)
 		}
 	}
 	return Result{}

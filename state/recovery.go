@@ -27,9 +27,8 @@ const (
 	stopTimeout = 10 * time.Minute
 	// stableTime is how long after a recovery the next recovery starts without a backoff.
 	stableTime = 10 * time.Minute
-	// minBackoff and maxBackoff bound the delay of a recovery, which doubles with each in a streak.
+	// minBackoff is the delay of the second recovery in a streak. It doubles with each further recovery.
 	minBackoff = time.Second
-	maxBackoff = time.Minute
 )
 
 // RecoveringJobs yields the jobs with a recovery in progress, the longest waiting first.
@@ -117,7 +116,7 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 	recovery := alloc.Recovery
 	if recovery.Cause == 0 && phase != job.RecoveryChecking {
 		recovery.Cause = cause
-		recovery.NotBefore = m.work.now.Add(r.countRestart(m.work.now))
+		recovery.NotBefore = m.work.now.Add(m.countRestart(r))
 	}
 	if recovery.Phase != phase {
 		recovery.Phase = phase
@@ -133,7 +132,9 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 }
 
 // countRestart counts a recovery that begins now, and returns its backoff.
-func (r *jobRow) countRestart(now job.Time) time.Duration {
+func (m *Machine) countRestart(r *jobRow) time.Duration {
+	now := m.work.now
+	maxBackoff := time.Duration(m.work.cluster.Recovery.MaxBackoff) * time.Second
 	history := &r.Restarts
 	if history.Count == 0 || now.Sub(history.Last) >= stableTime {
 		history.Streak = 0

@@ -19,7 +19,7 @@ func newRecoveryHarness(t tester) *harness {
 	h := newHarness(t)
 	cluster := testCluster("n1", "n2", "n3", "n4", "n5", "n6")
 	cluster.Timers.Lease = 20
-	cluster.Recovery = partition.Recovery{SpareWait: 60, MaxRestarts: 3}
+	cluster.Recovery = partition.Recovery{SpareWait: 60, MaxRestarts: 3, MaxBackoff: 60}
 	h.must(&Configure{Cluster: cluster})
 	h.register("n5", "boot1")
 	h.register("n6", "boot1")
@@ -279,12 +279,13 @@ func TestRecovery_CheckKeepsExitStatus(t *testing.T) {
 
 func TestCountRestart_BackoffIsBounded(t *testing.T) {
 	r := &jobRow{}
-	now := testStart
+	m := newRecoveryHarness(t).m
 	var got []int
 	for range 10 {
-		got = append(got, int(r.countRestart(now).Seconds()))
+		got = append(got, int(m.countRestart(r).Seconds()))
 	}
-	got = append(got, int(r.countRestart(now.Add(stableTime)).Seconds()))
+	m.work.now = m.work.now.Add(stableTime)
+	got = append(got, int(m.countRestart(r).Seconds()))
 	if want := []int{0, 1, 2, 4, 8, 16, 32, 60, 60, 60, 0}; !slices.Equal(got, want) {
 		t.Errorf("backoffs = %v s, want %v", got, want)
 	}

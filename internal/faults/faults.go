@@ -15,6 +15,7 @@ const (
 	DropReport = "drop-report"  // a node drops one in ten completion reports
 	StartTwice = "start-twice"  // a node launches a duplicate of a job
 	NoFreeze   = "no-freeze"    // a node does not freeze jobs whose lease has expired
+	SkipFence  = "skip-fence"   // the leases of a node expire as soon as it is unresponsive
 	Unsorted   = "unsorted"     // Apply terminates jobs in map iteration order
 
 	// PoisonEntry makes Apply panic on a command that contains "poison-panic", and allocate 1 GiB
