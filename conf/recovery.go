@@ -6,6 +6,10 @@ type recoveryTable struct {
 	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
 	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How often a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
 	MaxBackoff  seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
+
+	StackDumpProgram    string  `toml:"stack_dump_program" doc:"Program that prints the stacks of a hung job (sbatch --hang-timeout). It runs once on each node of the job, with the IDs of the job's processes as arguments. Its output is added to the job's hang report."`
+	StackDumpTimeout    seconds `toml:"stack_dump_timeout" default:"30s" doc:"Time after which stack_dump_program is killed."`
+	StackDumpPrivileged bool    `toml:"stack_dump_privileged" doc:"Run stack_dump_program as noded's user instead of the job's, for example because kernel.yama.ptrace_scope is not 0."`
 }
 
 // buildRecovery validates and converts the [recovery] table.
@@ -15,5 +19,12 @@ func (b *builder) buildRecovery() {
 		SpareWait:   uint32(t.SpareWait),
 		MaxRestarts: uint32(t.MaxRestarts),
 		MaxBackoff:  uint32(t.MaxBackoff),
+
+		StackDumpProgram:    b.absolutePath("recovery", "stack_dump_program", t.StackDumpProgram),
+		StackDumpTimeout:    uint32(t.StackDumpTimeout),
+		StackDumpPrivileged: t.StackDumpPrivileged,
+	}
+	if t.StackDumpTimeout == 0 {
+		b.fail("recovery.stack_dump_timeout", "stack_dump_timeout: want at least 1s")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"muster/api/pb"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
+	"muster/ctld/leader/hang"
 	"muster/ctld/leader/healthcheck"
 	"muster/ctld/leader/healthtest"
 	"muster/ctld/leader/liveness"
@@ -81,6 +82,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	tests := &healthtest.Runner{Core: c, Log: c.log, Envelope: c.internalEnvelope}
 	healthChecks := &healthcheck.Runner{Core: c, Nodes: l.dispatcher, Propose: c.proposeInternal}
 	preflights := &preflight.Runner{Core: c, Log: c.log, Guard: c.guard, Check: l.dispatcher.Preflight, Propose: c.proposeInternal}
+	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
 	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
 
 	var loops sync.WaitGroup
@@ -101,6 +103,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		"health tests":          tests.Run,
 		"health check program":  healthChecks.Run,
 		"preflight checks":      preflights.Run,
+		"hang detection":        hangs.Run,
 		"repairs":               repairs.Run,
 	} {
 		loops.Go(func() { c.guard.Restart(ctx, name, loop) })

@@ -272,6 +272,9 @@ type Allocation struct {
 	Generation uint32 `wire:"111"`
 	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
 	Departed []NodeID `wire:"112"`
+	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
+	// latest recovery.
+	HasProgressed bool `wire:"125"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.

@@ -61,6 +61,14 @@ type RecoveryOptions struct {
 	// MaxRestarts limits the recoveries over the job's life (--max-restarts). nil selects the
 	// cluster's default.
 	MaxRestarts *uint32 `wire:"4"`
+
+	// HangTimeout is the number of seconds without progress after which the job counts as hung
+	// (--hang-timeout). 0 disables hang detection.
+	HangTimeout uint32 `wire:"15"`
+	// StartupTimeout is --startup-timeout in seconds, or 0 for the default; see StartupSeconds.
+	StartupTimeout uint32       `wire:"16"`
+	Progress       ProgressSign `wire:"17"`
+	ProgressFile   string       `wire:"18"` // a filename pattern, with ProgressFile
 }
 
 // NodeFailAction returns the action that applies to the job's current attempt.

@@ -33,6 +33,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
 	wire.Ints(coder, 112, &a.Departed)
+	coder.Bool(125, &a.HasProgressed)
 }
 
 // Code implements wire.Message.
@@ -346,6 +347,10 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.SpareNodes)
 	wire.OptUint(coder, 3, &r.SpareWait)
 	wire.OptUint(coder, 4, &r.MaxRestarts)
+	wire.Uint(coder, 15, &r.HangTimeout)
+	wire.Uint(coder, 16, &r.StartupTimeout)
+	wire.Uint(coder, 17, &r.Progress)
+	coder.String(18, &r.ProgressFile)
 }
 
 // Code implements wire.Message.

@@ -92,6 +92,11 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 			continue
 		}
 		n.adoptAttempt(ctx, r, w, held)
+		if a := n.attempts[k]; a != nil {
+			if err := n.watchProgress(ctx, a); err != nil {
+				n.log.Error("failed to resume hang detection", "job", k.Job, "err", err)
+			}
+		}
 	}
 	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.AttemptKey()] }
 	for _, e := range w.Exits {
@@ -338,6 +343,9 @@ func (n *Node) reconnectShepherd(ctx context.Context) *shepherd.Client {
 
 // resyncWithShepherd brings the attempts up to date after a reconnect.
 func (n *Node) resyncWithShepherd(ctx context.Context, w *shepherd.Welcome) {
+	for _, a := range n.attempts {
+		n.openNotifySocket(a)
+	}
 	for _, r := range w.Running {
 		n.handleShepherdEvent(ctx, &shepherd.Event{Started: &r})
 	}

@@ -11,6 +11,7 @@ import (
 	"muster/api/pb"
 	"muster/job"
 	"muster/noded/journal"
+	"muster/noded/progress"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
@@ -62,6 +63,7 @@ type attempt struct {
 	scriptPeak    job.Usage    // peak memory samples of the batch script
 	stepUsage     pb.Usage     // CPU time and I/O of step tasks that have exited on this node
 	kills         killLog
+	progress      *progress.Watch // nil unless the job has signs of progress
 
 	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
 	taskEpilog        *shepherd.Spec

@@ -48,6 +48,10 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 				resp.ResetError = truncateMiddle(err.Error())
 			}
 		})
+	case cmd.Diagnose != nil:
+		inBackground(n.prepareDiagnosis(ctx, cmd.Diagnose))
+	case cmd.HangReport != nil:
+		inBackground(n.prepareHangReport(ctx, cmd.HangReport))
 	default:
 		n.link.send(&pb.FromNode{CommandResult: n.handleCommand(cmd)})
 	}
@@ -70,6 +74,9 @@ func (n *Node) handleCommand(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 	}
 	if cmd.ListGpus {
 		resp.Gpus = n.encodeGPUReadings()
+	}
+	if cmd.Progress != nil {
+		resp.Progress = n.progressStatus(cmd.Progress)
 	}
 	if cmd.ListSteps {
 		resp.Steps = n.listSteps()

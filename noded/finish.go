@@ -399,8 +399,11 @@ func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report
 	if a.launch.Batch {
 		n.shepherd.Ack(a.key)
 	}
-	if a.hasLease() || a.launch.GetScratch() != nil {
+	if a.hasLease() || a.launch.GetScratch() != nil || a.launch.Progress != nil {
 		n.shepherd.Release(a.key)
+	}
+	if a.progress != nil {
+		a.progress.Close()
 	}
 	n.steps.Forget(a.key)
 	n.usage.Forget(a.key)

@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,10 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
 		return
 	}
+	if err := errors.Join(n.resolveProgressPaths(l), n.watchProgress(ctx, a)); err != nil {
+		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
+		return
+	}
 	prepare, cancel := context.WithCancel(ctx)
 	a.cancel = cancel
 	n.runWorker(prepare, func() {
@@ -62,6 +67,9 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 			}
 			if err == nil {
 				r, err = n.prepare(prepare, a)
+			}
+			if err == nil && a.progress != nil {
+				a.progress.AwaitBaseline(prepare)
 			}
 			n.postFor(ctx, a, func() { n.handlePrepared(ctx, a, r, err) })
 		})
@@ -191,28 +199,11 @@ func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 // environment.
 func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {
 	batch := &req.Batch
-	names := p.patternNames(l)
-	path := func(pattern, fallback string) string {
-		if pattern == "" {
-			pattern = fallback
-		}
-		if pattern == "" {
-			return ""
-		}
-		file := env.ExpandPattern(pattern, names)
-		if !filepath.IsAbs(file) {
-			file = filepath.Join(batch.WorkDir, file)
-		}
-		return file
-	}
-	out := "slurm-%j.out"
-	if names.ArrayJob != 0 {
-		out = "slurm-%A_%a.out"
-	}
+	stdout, stderr := p.outputPaths(l, batch)
 	s := &shepherd.Spec{
 		Key: toKey(l.Attempt), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
-		Stdin: path(batch.Stdin, ""), Stdout: path(batch.Stdout, out), Stderr: path(batch.Stderr, ""),
+		Stdin: p.expandPath(l, batch, batch.Stdin), Stdout: stdout, Stderr: stderr,
 		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: p.mountNamespace(l),
 	}
 	if req.HealthTest != nil {
@@ -227,6 +218,28 @@ func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, var
 		}
 	}
 	return s
+}
+
+// outputPaths returns the files of a batch script's standard output and error. stderr is "" if the
+// script has no separate file for it.
+func (p *preparer) outputPaths(l *pb.Launch, batch *job.Batch) (stdout, stderr string) {
+	fallback := "slurm-%j.out"
+	if l.GetInfo().GetArrayJob() != 0 {
+		fallback = "slurm-%A_%a.out"
+	}
+	return p.expandPath(l, batch, cmp.Or(batch.Stdout, fallback)), p.expandPath(l, batch, batch.Stderr)
+}
+
+// expandPath expands a filename pattern and makes it absolute. An empty pattern stays empty.
+func (p *preparer) expandPath(l *pb.Launch, batch *job.Batch, pattern string) string {
+	if pattern == "" {
+		return ""
+	}
+	file := env.ExpandPattern(pattern, p.patternNames(l))
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(batch.WorkDir, file)
+	}
+	return file
 }
 
 func (p *preparer) patternNames(l *pb.Launch) *env.PatternValues {
@@ -294,7 +307,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	deviceVars := p.inventory().DeviceVariables()
 	env := env.ForBatchScript(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
-		return slices.Contains(deviceVars, name)
+		return slices.Contains(deviceVars, name) || name == "NOTIFY_SOCKET" && l.Progress.GetHasSocket()
 	}))
 	size := 1 << 10 // room for the variables appended below
 	for _, e := range env {
@@ -309,7 +322,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
 	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
-	for _, v := range p.scratchEnv(l) {
+	for _, v := range append(p.scratchEnv(l), p.notifyEnv(l)...) {
 		b = append(append(b, v...), 0)
 	}
 	return b

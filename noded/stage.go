@@ -209,11 +209,7 @@ func (p *preparer) runCopyProgram(ctx context.Context, l *pb.Launch, direction, 
 		}
 	}
 	args := append(slices.Clone(g.Program), from, to)
-	command := args
-	if os.Geteuid() == 0 {
-		command = shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
-	}
-	err := siteprogram.Run(ctx, time.Duration(g.TimeoutS)*time.Second, command, func(cmd *exec.Cmd) {
+	err := siteprogram.Run(ctx, time.Duration(g.TimeoutS)*time.Second, p.asUser(l, args...), func(cmd *exec.Cmd) {
 		cmd.Dir = filepath.Join(p.scratchDir(l), scratchName)
 		cmd.Env = append(append(p.siteProgramEnv(l), p.scratchEnv(l)...), "MUSTER_STAGE="+direction, "HOME="+home, "USER="+l.User)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

@@ -7,6 +7,10 @@ type Recovery struct {
 	SpareWait   uint32 `wire:"1"` // seconds that a job waits for a replacement node
 	MaxRestarts uint32 `wire:"2"` // recoveries over the life of a job
 	MaxBackoff  uint32 `wire:"3"` // seconds; the longest delay of a recovery that soon follows another
+
+	StackDumpProgram    string `wire:"15"` // run on each node of a hung job; "" for none
+	StackDumpTimeout    uint32 `wire:"16"` // seconds
+	StackDumpPrivileged bool   `wire:"17"` // run it as noded's user instead of the job's
 }
 
 // SpareWaitFor returns the number of seconds that a job with request q waits for a replacement node.

@@ -302,6 +302,9 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.SpareWait)
 	wire.Uint(coder, 2, &r.MaxRestarts)
 	wire.Uint(coder, 3, &r.MaxBackoff)
+	coder.String(15, &r.StackDumpProgram)
+	wire.Uint(coder, 16, &r.StackDumpTimeout)
+	coder.Bool(17, &r.StackDumpPrivileged)
 }
 
 // Code implements wire.Message.

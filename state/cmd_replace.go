@@ -160,6 +160,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	}
 	next.Recovery = nil
 	next.Generation++
+	next.HasProgressed = false
 	m.updateTotals(next)
 	m.chargeResize(r, next, !restarts)
 	if restarts {

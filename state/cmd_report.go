@@ -205,6 +205,7 @@ func (r *jobRow) setScriptResult(res job.Result) {
 	res.CancelledBy = r.Result.CancelledBy
 	res.UserCancelled = r.Result.UserCancelled
 	res.FailedNode = r.Result.FailedNode
+	res.SystemComment = r.Result.SystemComment
 	res.DerivedExitCode = r.Result.DerivedExitCode
 	res.DerivedSignal = r.Result.DerivedSignal
 	r.Result = res

@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 51 {
-		t.Errorf("%d kinds are known, want 51", found)
+	if found != 53 {
+		t.Errorf("%d kinds are known, want 53", found)
 	}
 }
 

@@ -79,7 +79,9 @@ const (
 
 // Command kinds of job recovery.
 const (
-	KindReplaceNodes Kind = 61
+	KindReplaceNodes  Kind = 61
+	KindReportHang    Kind = 64
+	KindFirstProgress Kind = 69
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -124,6 +126,8 @@ var commandConstructors = [...]func() Command{
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
 	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
+	KindReportHang:          func() Command { return new(ReportHang) },
+	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },

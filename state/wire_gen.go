@@ -172,6 +172,12 @@ func (e *ExpireHealth) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FirstProgress) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &f.Run)
+	wire.Int(coder, 2, &f.At)
+}
+
+// Code implements wire.Message.
 func (h *HealthCheckExit) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &h.Node)
 	wire.Int(coder, 2, &h.Started)
@@ -378,6 +384,13 @@ func (r *Replacement) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ReportHang) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Run)
+	coder.String(2, &r.Evidence)
+	wire.Int(coder, 3, &r.LastProgress)
+}
+
+// Code implements wire.Message.
 func (r *Reprioritize) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.List)
 }
@@ -403,6 +416,13 @@ func (r *Revocation) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
+}
+
+// Code implements wire.Message.
+func (r *Run) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Uint(coder, 3, &r.Generation)
 }
 
 // Code implements wire.Message.

@@ -2453,6 +2453,9 @@ type NodeCommand struct {
 	Preflight      *Launch                `protobuf:"bytes,44,opt,name=preflight" json:"preflight,omitempty"`                         // run only the preflight check of this launch, which omits most fields
 	ResetGpu       string                 `protobuf:"bytes,45,opt,name=reset_gpu,json=resetGpu" json:"reset_gpu,omitempty"`           // reset this GPU, such as "gpu3", which no job may be using
 	ResetTimeoutMs int64                  `protobuf:"varint,46,opt,name=reset_timeout_ms,json=resetTimeoutMs" json:"reset_timeout_ms,omitempty"`
+	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
+	Diagnose       *DiagnosisRequest      `protobuf:"bytes,126,opt,name=diagnose" json:"diagnose,omitempty"`
+	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2550,6 +2553,27 @@ func (x *NodeCommand) GetResetTimeoutMs() int64 {
 	return 0
 }
 
+func (x *NodeCommand) GetProgress() *ProgressQuery {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *NodeCommand) GetDiagnose() *DiagnosisRequest {
+	if x != nil {
+		return x.Diagnose
+	}
+	return nil
+}
+
+func (x *NodeCommand) GetHangReport() *HangReport {
+	if x != nil {
+		return x.HangReport
+	}
+	return nil
+}
+
 // NodeCommandResult is a node's response to a NodeCommand.
 type NodeCommandResult struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -2560,6 +2584,8 @@ type NodeCommandResult struct {
 	Gpus             []byte                 `protobuf:"bytes,61,opt,name=gpus" json:"gpus,omitempty"`                                                 // wire-encoded api.GPUReadings
 	PreflightFailure string                 `protobuf:"bytes,43,opt,name=preflight_failure,json=preflightFailure" json:"preflight_failure,omitempty"` // why the node rejects the job; empty if the check passed
 	ResetError       string                 `protobuf:"bytes,44,opt,name=reset_error,json=resetError" json:"reset_error,omitempty"`                   // why the GPU could not be reset; empty on success
+	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
+	Diagnosis        *Diagnosis             `protobuf:"bytes,126,opt,name=diagnosis" json:"diagnosis,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2643,6 +2669,386 @@ func (x *NodeCommandResult) GetResetError() string {
 	return ""
 }
 
+func (x *NodeCommandResult) GetProgress() *ProgressStatus {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *NodeCommandResult) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
+}
+
+// ProgressQuery asks for an attempt's progress since its latest recovery.
+type ProgressQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Generation    uint32                 `protobuf:"varint,2,opt,name=generation" json:"generation,omitempty"` // job.Allocation.Generation
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgressQuery) Reset() {
+	*x = ProgressQuery{}
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgressQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgressQuery) ProtoMessage() {}
+
+func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
+func (*ProgressQuery) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *ProgressQuery) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *ProgressQuery) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+// ProgressStatus is a node's view of an attempt's progress.
+type ProgressStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IdleMs        int64                  `protobuf:"varint,1,opt,name=idle_ms,json=idleMs" json:"idle_ms,omitempty"`                // for how long the attempt has run on the node without a sign of progress
+	ExtensionMs   int64                  `protobuf:"varint,2,opt,name=extension_ms,json=extensionMs" json:"extension_ms,omitempty"` // the remainder of the time requested with EXTEND_TIMEOUT_USEC
+	FirstAgeMs    int64                  `protobuf:"varint,3,opt,name=first_age_ms,json=firstAgeMs" json:"first_age_ms,omitempty"`  // time since the first sign of progress; 0 if there was none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgressStatus) Reset() {
+	*x = ProgressStatus{}
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgressStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgressStatus) ProtoMessage() {}
+
+func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
+func (*ProgressStatus) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *ProgressStatus) GetIdleMs() int64 {
+	if x != nil {
+		return x.IdleMs
+	}
+	return 0
+}
+
+func (x *ProgressStatus) GetExtensionMs() int64 {
+	if x != nil {
+		return x.ExtensionMs
+	}
+	return 0
+}
+
+func (x *ProgressStatus) GetFirstAgeMs() int64 {
+	if x != nil {
+		return x.FirstAgeMs
+	}
+	return 0
+}
+
+// DiagnosisRequest asks for the state of a hung attempt's processes.
+type DiagnosisRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Program       string                 `protobuf:"bytes,2,opt,name=program" json:"program,omitempty"` // the stack dump program; empty if there is none
+	TimeoutS      uint32                 `protobuf:"varint,3,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`
+	Privileged    bool                   `protobuf:"varint,4,opt,name=privileged" json:"privileged,omitempty"` // run the program as noded's user instead of the job's
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiagnosisRequest) Reset() {
+	*x = DiagnosisRequest{}
+	mi := &file_api_pb_muster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiagnosisRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiagnosisRequest) ProtoMessage() {}
+
+func (x *DiagnosisRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiagnosisRequest.ProtoReflect.Descriptor instead.
+func (*DiagnosisRequest) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DiagnosisRequest) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *DiagnosisRequest) GetProgram() string {
+	if x != nil {
+		return x.Program
+	}
+	return ""
+}
+
+func (x *DiagnosisRequest) GetTimeoutS() uint32 {
+	if x != nil {
+		return x.TimeoutS
+	}
+	return 0
+}
+
+func (x *DiagnosisRequest) GetPrivileged() bool {
+	if x != nil {
+		return x.Privileged
+	}
+	return false
+}
+
+// Diagnosis describes the processes of a hung attempt on one node.
+type Diagnosis struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          []byte                 `protobuf:"bytes,1,opt,name=text" json:"text,omitempty"` // the node's section of the report
+	Suspects      []*SuspectProcess      `protobuf:"bytes,2,rep,name=suspects" json:"suspects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Diagnosis) Reset() {
+	*x = Diagnosis{}
+	mi := &file_api_pb_muster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Diagnosis) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Diagnosis) ProtoMessage() {}
+
+func (x *Diagnosis) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Diagnosis.ProtoReflect.Descriptor instead.
+func (*Diagnosis) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Diagnosis) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *Diagnosis) GetSuspects() []*SuspectProcess {
+	if x != nil {
+		return x.Suspects
+	}
+	return nil
+}
+
+// SuspectProcess is a process that is stopped or in uninterruptible sleep.
+type SuspectProcess struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pid           uint32                 `protobuf:"varint,1,opt,name=pid" json:"pid,omitempty"`
+	Stopped       bool                   `protobuf:"varint,2,opt,name=stopped" json:"stopped,omitempty"`
+	HasRank       bool                   `protobuf:"varint,3,opt,name=has_rank,json=hasRank" json:"has_rank,omitempty"` // it belongs to a task
+	Rank          uint32                 `protobuf:"varint,4,opt,name=rank" json:"rank,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuspectProcess) Reset() {
+	*x = SuspectProcess{}
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuspectProcess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuspectProcess) ProtoMessage() {}
+
+func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
+func (*SuspectProcess) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *SuspectProcess) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *SuspectProcess) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *SuspectProcess) GetHasRank() bool {
+	if x != nil {
+		return x.HasRank
+	}
+	return false
+}
+
+func (x *SuspectProcess) GetRank() uint32 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+// HangReport asks the node that runs a hung attempt's script to save the diagnoses of all nodes.
+type HangReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Summary       string                 `protobuf:"bytes,2,opt,name=summary" json:"summary,omitempty"` // one line for the job's output
+	Text          []byte                 `protobuf:"bytes,3,opt,name=text" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HangReport) Reset() {
+	*x = HangReport{}
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HangReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HangReport) ProtoMessage() {}
+
+func (x *HangReport) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
+func (*HangReport) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *HangReport) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *HangReport) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *HangReport) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
 // LogLine is one line of a daemon's log.
 type LogLine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2654,7 +3060,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2666,7 +3072,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2679,7 +3085,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -2709,7 +3115,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +3127,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +3140,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -2778,7 +3184,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +3196,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +3209,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -2872,7 +3278,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +3290,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +3303,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -3093,7 +3499,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3511,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3524,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -3216,7 +3622,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3634,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3647,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -3269,7 +3675,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3687,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3700,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -3323,7 +3729,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3741,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3754,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -3385,7 +3791,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3397,7 +3803,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3410,7 +3816,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -3448,7 +3854,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3866,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3879,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -3542,15 +3948,16 @@ type Launch struct {
 	// The NAME=value pairs that describe the job to the prolog, the epilog and the copy program; set
 	// only if there is one. A node that does not run the batch script gets a brief launch, which omits
 	// nodes, info.het, and the node lists and command line in info.request.
-	ProgramEnv    [][]byte   `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
-	Preflight     *Preflight `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"` // if set, the node checks itself before it prepares anything
+	ProgramEnv    [][]byte       `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
+	Preflight     *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"` // if set, the node checks itself before it prepares anything
+	Progress      *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`  // absent if the node need not watch the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3969,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3982,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -3739,6 +4146,107 @@ func (x *Launch) GetPreflight() *Preflight {
 	return nil
 }
 
+func (x *Launch) GetProgress() *ProgressWatch {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// ProgressWatch asks a node to observe a job's signs of progress.
+type ProgressWatch struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	TimeoutS   uint32                 `protobuf:"varint,1,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`    // --hang-timeout; 0 if the job only has a socket
+	Sign       uint32                 `protobuf:"varint,2,opt,name=sign" json:"sign,omitempty"`                            // job.ProgressSign
+	HasSocket  bool                   `protobuf:"varint,3,opt,name=has_socket,json=hasSocket" json:"has_socket,omitempty"` // the job gets $NOTIFY_SOCKET
+	Generation uint32                 `protobuf:"varint,4,opt,name=generation" json:"generation,omitempty"`                // job.Allocation.Generation
+	// The node derives the remaining fields from the job's request.
+	Files         []string `protobuf:"bytes,5,rep,name=files" json:"files,omitempty"`                             // the files to watch
+	Truncates     bool     `protobuf:"varint,6,opt,name=truncates" json:"truncates,omitempty"`                    // the launch truncates them
+	ReportFile    string   `protobuf:"bytes,7,opt,name=report_file,json=reportFile" json:"report_file,omitempty"` // where a HangReport is saved
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgressWatch) Reset() {
+	*x = ProgressWatch{}
+	mi := &file_api_pb_muster_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgressWatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgressWatch) ProtoMessage() {}
+
+func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
+func (*ProgressWatch) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *ProgressWatch) GetTimeoutS() uint32 {
+	if x != nil {
+		return x.TimeoutS
+	}
+	return 0
+}
+
+func (x *ProgressWatch) GetSign() uint32 {
+	if x != nil {
+		return x.Sign
+	}
+	return 0
+}
+
+func (x *ProgressWatch) GetHasSocket() bool {
+	if x != nil {
+		return x.HasSocket
+	}
+	return false
+}
+
+func (x *ProgressWatch) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *ProgressWatch) GetFiles() []string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ProgressWatch) GetTruncates() bool {
+	if x != nil {
+		return x.Truncates
+	}
+	return false
+}
+
+func (x *ProgressWatch) GetReportFile() string {
+	if x != nil {
+		return x.ReportFile
+	}
+	return ""
+}
+
 // Preflight asks a node to check itself before a job starts.
 type Preflight struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3749,7 +4257,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3761,7 +4269,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3774,7 +4282,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -3796,7 +4304,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +4316,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +4329,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Scratch) GetBase() string {
@@ -3859,7 +4367,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +4379,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +4392,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -3933,7 +4441,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4453,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4466,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Copy) GetFrom() string {
@@ -3989,7 +4497,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4509,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4522,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -4084,7 +4592,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4604,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4617,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -4282,7 +4790,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4802,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4815,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -4373,7 +4881,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4893,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4906,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -4442,7 +4950,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4962,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4975,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -4512,7 +5020,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +5032,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +5045,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -4588,7 +5096,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +5108,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4613,7 +5121,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -4656,7 +5164,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4668,7 +5176,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4681,7 +5189,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -4722,7 +5230,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +5242,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +5255,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -4822,7 +5330,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4834,7 +5342,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4847,7 +5355,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -4896,7 +5404,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4908,7 +5416,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4921,7 +5429,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -4949,7 +5457,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4961,7 +5469,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4974,7 +5482,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -5197,7 +5705,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xa7\x02\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xc5\x03\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -5208,7 +5716,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\fhealth_check\x18+ \x01(\bR\vhealthCheck\x12,\n" +
 	"\tpreflight\x18, \x01(\v2\x0e.muster.LaunchR\tpreflight\x12\x1b\n" +
 	"\treset_gpu\x18- \x01(\tR\bresetGpu\x12(\n" +
-	"\x10reset_timeout_ms\x18. \x01(\x03R\x0eresetTimeoutMs\"\xea\x01\n" +
+	"\x10reset_timeout_ms\x18. \x01(\x03R\x0eresetTimeoutMs\x121\n" +
+	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x124\n" +
+	"\bdiagnose\x18~ \x01(\v2\x18.muster.DiagnosisRequestR\bdiagnose\x123\n" +
+	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
+	"hangReport\"\xcf\x02\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -5217,7 +5729,39 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04gpus\x18= \x01(\fR\x04gpus\x12+\n" +
 	"\x11preflight_failure\x18+ \x01(\tR\x10preflightFailure\x12\x1f\n" +
 	"\vreset_error\x18, \x01(\tR\n" +
-	"resetError\"2\n" +
+	"resetError\x122\n" +
+	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x12/\n" +
+	"\tdiagnosis\x18~ \x01(\v2\x11.muster.DiagnosisR\tdiagnosis\"Z\n" +
+	"\rProgressQuery\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\rR\n" +
+	"generation\"n\n" +
+	"\x0eProgressStatus\x12\x17\n" +
+	"\aidle_ms\x18\x01 \x01(\x03R\x06idleMs\x12!\n" +
+	"\fextension_ms\x18\x02 \x01(\x03R\vextensionMs\x12 \n" +
+	"\ffirst_age_ms\x18\x03 \x01(\x03R\n" +
+	"firstAgeMs\"\x94\x01\n" +
+	"\x10DiagnosisRequest\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
+	"\aprogram\x18\x02 \x01(\tR\aprogram\x12\x1b\n" +
+	"\ttimeout_s\x18\x03 \x01(\rR\btimeoutS\x12\x1e\n" +
+	"\n" +
+	"privileged\x18\x04 \x01(\bR\n" +
+	"privileged\"S\n" +
+	"\tDiagnosis\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\x122\n" +
+	"\bsuspects\x18\x02 \x03(\v2\x16.muster.SuspectProcessR\bsuspects\"k\n" +
+	"\x0eSuspectProcess\x12\x10\n" +
+	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x18\n" +
+	"\astopped\x18\x02 \x01(\bR\astopped\x12\x19\n" +
+	"\bhas_rank\x18\x03 \x01(\bR\ahasRank\x12\x12\n" +
+	"\x04rank\x18\x04 \x01(\rR\x04rank\"e\n" +
+	"\n" +
+	"HangReport\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\fR\x04text\"2\n" +
 	"\aLogLine\x12\x13\n" +
 	"\x05at_ms\x18\x01 \x01(\x03R\x04atMs\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\x8a\x01\n" +
@@ -5298,7 +5842,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\x81\x06\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xb4\x06\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -5327,7 +5871,20 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1f\n" +
 	"\vprogram_env\x18K \x03(\fR\n" +
 	"programEnv\x12/\n" +
-	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\"%\n" +
+	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
+	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\"\xd4\x01\n" +
+	"\rProgressWatch\x12\x1b\n" +
+	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
+	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
+	"\n" +
+	"has_socket\x18\x03 \x01(\bR\thasSocket\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\rR\n" +
+	"generation\x12\x14\n" +
+	"\x05files\x18\x05 \x03(\tR\x05files\x12\x1c\n" +
+	"\ttruncates\x18\x06 \x01(\bR\ttruncates\x12\x1f\n" +
+	"\vreport_file\x18\a \x01(\tR\n" +
+	"reportFile\"%\n" +
 	"\tPreflight\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\fR\arequest\"b\n" +
 	"\aScratch\x12\x12\n" +
@@ -5470,7 +6027,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -5508,33 +6065,40 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Revocation)(nil),         // 33: muster.Revocation
 	(*NodeCommand)(nil),        // 34: muster.NodeCommand
 	(*NodeCommandResult)(nil),  // 35: muster.NodeCommandResult
-	(*LogLine)(nil),            // 36: muster.LogLine
-	(*NodeStep)(nil),           // 37: muster.NodeStep
-	(*Process)(nil),            // 38: muster.Process
-	(*NodeConfig)(nil),         // 39: muster.NodeConfig
-	(*DesiredState)(nil),       // 40: muster.DesiredState
-	(*EpilogEnv)(nil),          // 41: muster.EpilogEnv
-	(*Reboot)(nil),             // 42: muster.Reboot
-	(*Notice)(nil),             // 43: muster.Notice
-	(*TimeLimit)(nil),          // 44: muster.TimeLimit
-	(*Termination)(nil),        // 45: muster.Termination
-	(*Launch)(nil),             // 46: muster.Launch
-	(*Preflight)(nil),          // 47: muster.Preflight
-	(*Scratch)(nil),            // 48: muster.Scratch
-	(*Staging)(nil),            // 49: muster.Staging
-	(*Copy)(nil),               // 50: muster.Copy
-	(*Programs)(nil),           // 51: muster.Programs
-	(*JobInfo)(nil),            // 52: muster.JobInfo
-	(*HetComponent)(nil),       // 53: muster.HetComponent
-	(*BatchScript)(nil),        // 54: muster.BatchScript
-	(*AllocatedNode)(nil),      // 55: muster.AllocatedNode
-	(*NodeResources)(nil),      // 56: muster.NodeResources
-	(*AllocatedGres)(nil),      // 57: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 58: muster.WarningSignal
-	(*Signal)(nil),             // 59: muster.Signal
-	(*RelayRequest)(nil),       // 60: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 61: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 62: muster.RelayReply
+	(*ProgressQuery)(nil),      // 36: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 37: muster.ProgressStatus
+	(*DiagnosisRequest)(nil),   // 38: muster.DiagnosisRequest
+	(*Diagnosis)(nil),          // 39: muster.Diagnosis
+	(*SuspectProcess)(nil),     // 40: muster.SuspectProcess
+	(*HangReport)(nil),         // 41: muster.HangReport
+	(*LogLine)(nil),            // 42: muster.LogLine
+	(*NodeStep)(nil),           // 43: muster.NodeStep
+	(*Process)(nil),            // 44: muster.Process
+	(*NodeConfig)(nil),         // 45: muster.NodeConfig
+	(*DesiredState)(nil),       // 46: muster.DesiredState
+	(*EpilogEnv)(nil),          // 47: muster.EpilogEnv
+	(*Reboot)(nil),             // 48: muster.Reboot
+	(*Notice)(nil),             // 49: muster.Notice
+	(*TimeLimit)(nil),          // 50: muster.TimeLimit
+	(*Termination)(nil),        // 51: muster.Termination
+	(*Launch)(nil),             // 52: muster.Launch
+	(*ProgressWatch)(nil),      // 53: muster.ProgressWatch
+	(*Preflight)(nil),          // 54: muster.Preflight
+	(*Scratch)(nil),            // 55: muster.Scratch
+	(*Staging)(nil),            // 56: muster.Staging
+	(*Copy)(nil),               // 57: muster.Copy
+	(*Programs)(nil),           // 58: muster.Programs
+	(*JobInfo)(nil),            // 59: muster.JobInfo
+	(*HetComponent)(nil),       // 60: muster.HetComponent
+	(*BatchScript)(nil),        // 61: muster.BatchScript
+	(*AllocatedNode)(nil),      // 62: muster.AllocatedNode
+	(*NodeResources)(nil),      // 63: muster.NodeResources
+	(*AllocatedGres)(nil),      // 64: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 65: muster.WarningSignal
+	(*Signal)(nil),             // 66: muster.Signal
+	(*RelayRequest)(nil),       // 67: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 68: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 69: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -5558,78 +6122,88 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	29, // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	26, // 19: muster.Report.attempt:type_name -> muster.Attempt
 	29, // 20: muster.Report.usage:type_name -> muster.Usage
-	39, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	40, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	59, // 23: muster.ToNode.signal:type_name -> muster.Signal
+	45, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	46, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	66, // 23: muster.ToNode.signal:type_name -> muster.Signal
 	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	46, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
-	37, // 27: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	36, // 28: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	26, // 29: muster.NodeStep.attempt:type_name -> muster.Attempt
-	38, // 30: muster.NodeStep.processes:type_name -> muster.Process
-	25, // 31: muster.NodeConfig.devices:type_name -> muster.Device
-	24, // 32: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	46, // 33: muster.DesiredState.launch:type_name -> muster.Launch
-	45, // 34: muster.DesiredState.terminate:type_name -> muster.Termination
-	26, // 35: muster.DesiredState.keep:type_name -> muster.Attempt
-	44, // 36: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26, // 37: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26, // 38: muster.DesiredState.resume:type_name -> muster.Attempt
-	43, // 39: muster.DesiredState.notices:type_name -> muster.Notice
-	26, // 40: muster.DesiredState.begin:type_name -> muster.Attempt
-	42, // 41: muster.DesiredState.reboot:type_name -> muster.Reboot
-	41, // 42: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	26, // 43: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26, // 44: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 45: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 46: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 47: muster.Launch.attempt:type_name -> muster.Attempt
-	52, // 48: muster.Launch.info:type_name -> muster.JobInfo
-	54, // 49: muster.Launch.script:type_name -> muster.BatchScript
-	55, // 50: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	56, // 51: muster.Launch.resources:type_name -> muster.NodeResources
-	58, // 52: muster.Launch.signal:type_name -> muster.WarningSignal
-	51, // 53: muster.Launch.programs:type_name -> muster.Programs
-	48, // 54: muster.Launch.scratch:type_name -> muster.Scratch
-	47, // 55: muster.Launch.preflight:type_name -> muster.Preflight
-	49, // 56: muster.Scratch.staging:type_name -> muster.Staging
-	50, // 57: muster.Staging.out:type_name -> muster.Copy
-	53, // 58: muster.JobInfo.het:type_name -> muster.HetComponent
-	55, // 59: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	57, // 60: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 61: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 62: muster.RelayRequest.message:type_name -> muster.FromNode
-	61, // 63: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 64: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 65: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 66: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 67: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 68: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 69: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 70: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 71: muster.Controller.Plans:input_type -> muster.PlansRequest
-	60, // 72: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 73: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 74: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 75: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 76: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 77: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 78: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 79: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 80: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 81: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 82: muster.Controller.Plans:output_type -> muster.PlansReply
-	62, // 83: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 84: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 85: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 86: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 87: muster.Node.Step:output_type -> muster.StepStreamReply
-	77, // [77:88] is the sub-list for method output_type
-	66, // [66:77] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	52, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
+	36, // 27: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	38, // 28: muster.NodeCommand.diagnose:type_name -> muster.DiagnosisRequest
+	41, // 29: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	43, // 30: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	42, // 31: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	37, // 32: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	39, // 33: muster.NodeCommandResult.diagnosis:type_name -> muster.Diagnosis
+	26, // 34: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	26, // 35: muster.DiagnosisRequest.attempt:type_name -> muster.Attempt
+	40, // 36: muster.Diagnosis.suspects:type_name -> muster.SuspectProcess
+	26, // 37: muster.HangReport.attempt:type_name -> muster.Attempt
+	26, // 38: muster.NodeStep.attempt:type_name -> muster.Attempt
+	44, // 39: muster.NodeStep.processes:type_name -> muster.Process
+	25, // 40: muster.NodeConfig.devices:type_name -> muster.Device
+	24, // 41: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	52, // 42: muster.DesiredState.launch:type_name -> muster.Launch
+	51, // 43: muster.DesiredState.terminate:type_name -> muster.Termination
+	26, // 44: muster.DesiredState.keep:type_name -> muster.Attempt
+	50, // 45: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	26, // 46: muster.DesiredState.suspend:type_name -> muster.Attempt
+	26, // 47: muster.DesiredState.resume:type_name -> muster.Attempt
+	49, // 48: muster.DesiredState.notices:type_name -> muster.Notice
+	26, // 49: muster.DesiredState.begin:type_name -> muster.Attempt
+	48, // 50: muster.DesiredState.reboot:type_name -> muster.Reboot
+	47, // 51: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	26, // 52: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26, // 53: muster.Notice.attempt:type_name -> muster.Attempt
+	26, // 54: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26, // 55: muster.Termination.attempt:type_name -> muster.Attempt
+	26, // 56: muster.Launch.attempt:type_name -> muster.Attempt
+	59, // 57: muster.Launch.info:type_name -> muster.JobInfo
+	61, // 58: muster.Launch.script:type_name -> muster.BatchScript
+	62, // 59: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	63, // 60: muster.Launch.resources:type_name -> muster.NodeResources
+	65, // 61: muster.Launch.signal:type_name -> muster.WarningSignal
+	58, // 62: muster.Launch.programs:type_name -> muster.Programs
+	55, // 63: muster.Launch.scratch:type_name -> muster.Scratch
+	54, // 64: muster.Launch.preflight:type_name -> muster.Preflight
+	53, // 65: muster.Launch.progress:type_name -> muster.ProgressWatch
+	56, // 66: muster.Scratch.staging:type_name -> muster.Staging
+	57, // 67: muster.Staging.out:type_name -> muster.Copy
+	60, // 68: muster.JobInfo.het:type_name -> muster.HetComponent
+	62, // 69: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	64, // 70: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26, // 71: muster.Signal.attempt:type_name -> muster.Attempt
+	21, // 72: muster.RelayRequest.message:type_name -> muster.FromNode
+	68, // 73: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27, // 74: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32, // 75: muster.RelayReply.message:type_name -> muster.ToNode
+	4,  // 76: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 77: muster.Controller.Calls:input_type -> muster.CallBatch
+	21, // 78: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 79: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 80: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 81: muster.Controller.Plans:input_type -> muster.PlansRequest
+	67, // 82: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16, // 83: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 84: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 85: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 86: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,  // 87: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 88: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32, // 89: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 90: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 91: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 92: muster.Controller.Plans:output_type -> muster.PlansReply
+	69, // 93: muster.Controller.Relay:output_type -> muster.RelayReply
+	17, // 94: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 95: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 96: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 97: muster.Node.Step:output_type -> muster.StepStreamReply
+	87, // [87:98] is the sub-list for method output_type
+	76, // [76:87] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -5643,7 +6217,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

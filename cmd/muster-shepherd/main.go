@@ -6,12 +6,14 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 
 	"muster/internal/gctune"
 	"muster/internal/timerslack"
 	"muster/noded/pmi"
+	"muster/noded/progress/filewatch"
 	"muster/noded/shepherd"
 	"muster/noded/x11proxy"
 )
@@ -32,6 +34,12 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
 		os.Exit(shepherd.AsUserMain(os.Args[2:]))
+	}
+	if len(os.Args) > 1 && os.Args[1] == filewatch.Command {
+		runHelper(filewatch.Serve)
+	}
+	if len(os.Args) > 1 && os.Args[1] == shepherd.WriteFileCommand {
+		runHelper(shepherd.WriteFile)
 	}
 	if len(os.Args) > 1 && os.Args[1] == pmi.HostCommand {
 		if err := pmi.Host(); err != nil {
@@ -59,4 +67,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "muster-shepherd:", err)
 		os.Exit(1)
 	}
+}
+
+// runHelper runs a subcommand as the user named in its arguments, and exits.
+func runHelper(serve func(io.Reader, io.Writer) error) {
+	if err := shepherd.RunHelper(os.Args[2:], serve); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(0)
 }

@@ -34,7 +34,8 @@ const maxOutput = 1 << 10
 
 // Run runs a site program and kills its process group after limit. configure adjusts
 // the command before it starts. started, if not nil, is called with the PID once it runs. A
-// returned error includes the tail of the program's output.
+// returned error includes the tail of the program's output, unless configure has set Stdout,
+// which then also receives the standard error.
 func Run(ctx context.Context, limit time.Duration, args []string, configure func(*exec.Cmd), started func(pid int) error) error {
 	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -44,8 +45,10 @@ func Run(ctx context.Context, limit time.Duration, args []string, configure func
 	cmd.WaitDelay = time.Second // leftover children may hold the output pipe open
 	configure(cmd)
 	output := capture.Tail{Max: maxOutput}
-	cmd.Stdout = &output
-	cmd.Stderr = &output
+	if cmd.Stdout == nil {
+		cmd.Stdout = &output
+	}
+	cmd.Stderr = cmd.Stdout
 	err := cmd.Start()
 	if err == nil && started != nil {
 		if err = started(cmd.Process.Pid); err != nil {

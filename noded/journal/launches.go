@@ -172,6 +172,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		Programs:   l.Programs,
 		Scratch:    l.Scratch,
 		ProgramEnv: l.ProgramEnv,
+		Progress:   l.Progress,
 	}
 	return out
 }

@@ -21,11 +21,33 @@ const AsUserCommand = "as-user"
 // AsUserArgs returns the command line that runs args as the given user and kills it when its
 // parent exits. program is the path of muster-shepherd.
 func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string) []string {
-	out := []string{program, AsUserCommand}
+	return slices.Concat([]string{program, AsUserCommand}, formatIDs(uid, gid, groups), []string{"--"}, args)
+}
+
+func formatIDs(uid, gid uint32, groups []uint32) []string {
+	var out []string
 	for _, id := range append([]uint32{uid, gid}, groups...) {
 		out = append(out, strconv.FormatUint(uint64(id), 10))
 	}
-	return append(append(out, "--"), args...)
+	return out
+}
+
+// switchUser takes on the identity that formatIDs has encoded.
+func switchUser(args []string) error {
+	if len(args) < 2 {
+		return errors.New("missing UID and GID")
+	}
+	ids := make([]int, len(args))
+	for i := range ids {
+		var err error
+		if ids[i], err = strconv.Atoi(args[i]); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(syscall.Setgroups(ids[2:]), syscall.Setgid(ids[1]), syscall.Setuid(ids[0])); err != nil {
+		return fmt.Errorf("switch to uid %d: %w", ids[0], err)
+	}
+	return nil
 }
 
 // AsUserMain implements AsUserCommand; args are the arguments that follow it. It returns only on
@@ -40,17 +62,10 @@ func execAs(args []string) error {
 	if end < 2 || end == len(args)-1 {
 		return errors.New("usage: as-user UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
 	}
-	ids := make([]int, end)
 	command := args[end+1:]
-	for i := range ids {
-		var err error
-		if ids[i], err = strconv.Atoi(args[i]); err != nil {
-			return err
-		}
-	}
 	parent := os.Getppid()
-	if err := errors.Join(syscall.Setgroups(ids[2:]), syscall.Setgid(ids[1]), syscall.Setuid(ids[0])); err != nil {
-		return fmt.Errorf("switch to uid %d: %w", ids[0], err)
+	if err := switchUser(args[:end]); err != nil {
+		return err
 	}
 	runtime.LockOSThread() // the death signal is per thread, and changing the user cleared it
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {

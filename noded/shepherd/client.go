@@ -82,7 +82,10 @@ func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
 // Renew renews all leases.
 func (c *Client) Renew(r *Renewal) { c.peer.send(&Request{Renew: r}) }
 
-// Release drops the leases and mount namespaces of attempts that have been fully cleaned up.
+// OpenRelay asks for a relay socket. It exists before any later launch starts.
+func (c *Client) OpenRelay(r *Relay) { c.peer.send(&Request{Relay: r}) }
+
+// Release drops the leases, mount namespaces and sockets of attempts that have been fully cleaned up.
 func (c *Client) Release(keys ...Key) { c.peer.send(&Request{Release: keys}) }
 
 // JoinNamespace asks the shepherd to move a process into a job's mount namespace. A Joined event

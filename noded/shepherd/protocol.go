@@ -175,6 +175,8 @@ type Request struct {
 	// Step accompanies the first Launch of a step on a connection. It applies to all launches of
 	// that step until one of its tasks is acknowledged.
 	Step *StepData `wire:"10"`
+	// Relay opens a socket, which is closed when the attempt is released.
+	Relay *Relay `wire:"125"`
 }
 
 // Signal requests that a process, or its process group, be signaled.

@@ -25,6 +25,7 @@ type Server struct {
 	reaper   *reaper
 	threads  *threadPool
 	leases   *leaseEnforcer
+	relays   relayTable
 
 	mu           sync.Mutex
 	procs        map[Key]*proc
@@ -189,7 +190,13 @@ func (s *Server) handleRequest(req *Request) {
 	case req.Renew != nil:
 		s.leases.renew(req.Renew)
 	}
+	if req.Relay != nil {
+		if err := s.relays.open(req.Relay); err != nil {
+			s.log.Error("failed to create notification socket", "job", req.Relay.Key.Job, "err", err)
+		}
+	}
 	for _, k := range req.Release {
+		s.relays.close(k)
 		s.leases.forget(k)
 		s.threads.namespaces.forget(k)
 	}

@@ -106,6 +106,14 @@ func (p *Process) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Relay) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Key)
+	coder.String(2, &r.Path)
+	wire.Uint(coder, 3, &r.UID)
+	coder.String(4, &r.To)
+}
+
+// Code implements wire.Message.
 func (r *Renewal) Code(coder *wire.Coder) {
 	coder.Int64(1, &r.From)
 	wire.Slice(coder, 2, &r.KeepFrozen)
@@ -123,6 +131,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 8, &r.Join)
 	wire.Pointer(coder, 9, &r.Resize)
 	wire.Pointer(coder, 10, &r.Step)
+	wire.Pointer(coder, 125, &r.Relay)
 }
 
 // Code implements wire.Message.

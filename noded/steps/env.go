@@ -114,6 +114,11 @@ func (t *task) buildSpec() error {
 		MountNamespace: st.job.MountNamespace,
 	}
 	s.Env, s.Unset = t.environment(nil)
+	for _, file := range []string{s.Stdout, s.Stderr} {
+		if file != "" {
+			st.job.Progress.AddOutputFile(file, !s.Append && !st.resumed)
+		}
+	}
 	if t.terminal {
 		s.Stdin = ""
 		s.Stderr = ""

@@ -26,6 +26,8 @@ func appendLifecycleOptions(table []Option) []Option {
 			stringSetter(func(o *Options) *string { return &o.Job.Extra })),
 		withValue("gid", 0, "GROUP", "submit the job with this group (root only)",
 			stringSetter(func(o *Options) *string { return &o.Client.Group })).only(Sbatch).rootOnly(),
+		withValue("hang-timeout", 0, "TIME", "recover the job if it shows no progress for this long, such as 90s or 10m",
+			timeoutSetter("hang-timeout", func(o *Options) *uint32 { return &o.Job.Recovery.HangTimeout })).only(Sbatch).extension(),
 		flag("hold", 'H', "submit the job in a held state; start it with scontrol release",
 			func(o *Options) { o.Hold = true }),
 		withValue("job-name", 'J', "NAME", "name of the job",
@@ -52,6 +54,8 @@ func appendLifecycleOptions(table []Option) []Option {
 		withValue("profile", 0, "TYPE", "profiling data to collect; only none is implemented",
 			setProfile, "SBATCH_PROFILE").
 			differs("no profiling data is collected; values other than none are ignored with a warning"),
+		withValue("progress", 0, "SIGN", "sign of progress for --hang-timeout: output (default), file:PATH or notify",
+			setProgress).only(Sbatch).extension(),
 		withValue("qos", 'q', "NAME", "run the job with this quality of service (QOS)",
 			stringSetter(func(o *Options) *string { return &o.Job.QOS }), "SBATCH_QOS"),
 		withOptionalValue("requeue", 0, "expedite", "allow requeueing; with expedite, go to the head of the queue after a node failure",
@@ -66,6 +70,8 @@ func appendLifecycleOptions(table []Option) []Option {
 		withValue("stage-out", 0, "LIST", "copy NAME[:DEST],... out of the job's scratch directory after the job ends",
 			setStageOut).only(Sbatch).extension().
 			differs(noteStaging),
+		withValue("startup-timeout", 0, "TIME", "time allowed until the first progress (default 5 times --hang-timeout, at least 1m)",
+			timeoutSetter("startup-timeout", func(o *Options) *uint32 { return &o.Job.Recovery.StartupTimeout })).only(Sbatch).extension(),
 		flag("stepmgr", 0, "let the job's nodes manage its steps (always enabled)",
 			func(*Options) {}),
 		withValue("time", 't', "TIME", "time limit: MINUTES, HH:MM:SS, DAYS-HH[:MM[:SS]] or UNLIMITED",

@@ -37,6 +37,7 @@ func (o *Options) Finish() error {
 		o.checkPropagate,
 		o.checkGRES,
 		o.checkBatchFeatures,
+		o.checkHangDetection,
 	} {
 		if err := step(); err != nil {
 			return err

@@ -67,6 +67,9 @@ func (s *submission) checkStrings(req *job.Request) error {
 	if err := s.checkStaging(&req.Staging); err != nil {
 		return err
 	}
+	if err := req.ValidateHangDetection(); err != nil {
+		return api.Invalid(err.Error())
+	}
 	if !path.IsAbs(b.WorkDir) {
 		return api.Invalid(fmt.Sprintf("The working directory %q is not an absolute path", b.WorkDir))
 	}

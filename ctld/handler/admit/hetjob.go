@@ -17,6 +17,9 @@ func checkComponents(jobs []api.SubmitJob) error {
 		if i > 0 && req.Licenses != "" {
 			return api.Invalid(fmt.Sprintf("%d: license request allowed only on leader job\n%s", i, slurm.TextLicense))
 		}
+		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
+			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
+		}
 		for _, node := range req.Placement.Nodes {
 			if k, ok := named[node]; ok && k != i {
 				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName,

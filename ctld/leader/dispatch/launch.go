@@ -52,7 +52,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
 		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
-		ClockLagMs: s.clockLagMS(snap, j),
+		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
 	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0

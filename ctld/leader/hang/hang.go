@@ -1,0 +1,241 @@
+// Package hang detects jobs that have stopped making progress (sbatch --hang-timeout).
+//
+// Each node measures for how long it has seen no sign of progress (package noded/progress). Progress
+// on any node counts, so the leader queries all nodes of a job whenever its timeout could have passed.
+// The measurements stay on the nodes, and a new leader continues with them.
+package hang
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"muster/api/pb"
+	"muster/internal/panics"
+	"muster/job"
+	"muster/state"
+)
+
+const (
+	// responseTimeout is how long a node may take to respond, in addition to the work requested.
+	responseTimeout = 2 * time.Second
+	// retryDelay is the time between queries while a node does not respond, and the minimum time
+	// between queries during a job's startup.
+	retryDelay = time.Second
+	// delayPerNode spaces the queries during the startup of a large job.
+	delayPerNode = 5 * time.Millisecond
+	// minDelay is the minimum time between any two queries of a job.
+	minDelay = 50 * time.Millisecond
+)
+
+// Core is the part of the controller that a Detector uses.
+type Core interface {
+	Snapshot() *state.Snapshot
+	Changed(*state.Snapshot) <-chan struct{}
+	Now() job.Time
+}
+
+// Nodes is the part of the dispatcher that a Detector uses.
+type Nodes interface {
+	SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error)
+	LastHeard(node string) time.Time
+}
+
+// Detector watches the jobs with a hang timeout during one term of leadership.
+type Detector struct {
+	Core  Core
+	Nodes Nodes
+	Log   *slog.Logger
+	Guard *panics.Guard
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+}
+
+// Run watches each job while it must make progress, until ctx is canceled.
+func (d *Detector) Run(ctx context.Context) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // also after a panic
+	type watcher struct {
+		run  state.Run
+		stop context.CancelFunc
+	}
+	watchers := map[job.ID]watcher{}
+	snap := d.Core.Snapshot()
+	update := func(id job.ID) {
+		if w, ok := watchers[id]; ok {
+			if snap.WatchedJob(w.run) != nil {
+				return
+			}
+			w.stop()
+			delete(watchers, id)
+		}
+		j := snap.Job(id)
+		if j == nil || !j.ExpectsProgress() {
+			return
+		}
+		run := state.RunOf(j)
+		watchCtx, stop := context.WithCancel(ctx)
+		watchers[id] = watcher{run, stop}
+		workers.Go(func() { d.Guard.Restart(watchCtx, "hang detection", func(ctx context.Context) { d.watch(ctx, run) }) })
+	}
+	for j := range snap.AllocatedJobs() {
+		update(j.ID)
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.Core.Changed(snap):
+		}
+		previous := snap
+		snap = d.Core.Snapshot()
+		for id := range snap.DiffJobs(previous) {
+			update(id)
+		}
+	}
+}
+
+// watch checks a run repeatedly until ctx is canceled.
+func (d *Detector) watch(ctx context.Context, run state.Run) {
+	for {
+		delay := retryDelay
+		if j := d.Core.Snapshot().WatchedJob(run); j != nil {
+			delay = d.check(ctx, j)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay + minDelay + rand.N(minDelay)):
+		}
+	}
+}
+
+// check queries the nodes of a job, commits its first progress or its hang, and returns the time until
+// the next check.
+func (d *Detector) check(ctx context.Context, j *job.Job) time.Duration {
+	run := state.RunOf(j)
+	nodes := workerNames(j)
+	query := func() *pb.NodeCommand {
+		return &pb.NodeCommand{Progress: &pb.ProgressQuery{Attempt: toAttempt(j), Generation: run.Generation}}
+	}
+	now := d.Core.Now()
+	replies := d.askAll(ctx, nodes, responseTimeout, query)
+	snap := d.Core.Snapshot()
+	views := make([]view, len(nodes))
+	for i, name := range nodes {
+		n := snap.NodeByName(name)
+		views[i] = view{
+			status:       replies[i].result.GetProgress(),
+			silence:      time.Since(d.Nodes.LastHeard(name)),
+			unresponsive: n != nil && n.UnresponsiveSince != 0,
+		}
+	}
+	v := judge(&j.Request.Recovery, j.Alloc.HasProgressed, views)
+	if ctx.Err() != nil {
+		return 0
+	}
+	if v.firstAge > 0 && !j.Alloc.HasProgressed {
+		d.Propose(ctx, "first progress", &state.FirstProgress{Run: run, At: now.Add(-v.firstAge)})
+	}
+	switch {
+	case v.remaining <= 0:
+		d.reportHang(ctx, j, v, now.Add(-v.idle))
+		return retryDelay
+	case v.isStarting:
+		return min(v.remaining, retryDelay+time.Duration(len(nodes))*delayPerNode)
+	}
+	return v.remaining
+}
+
+// view is the leader's knowledge of a job's progress on one node.
+type view struct {
+	status       *pb.ProgressStatus // nil if the node did not respond
+	silence      time.Duration      // since its last message of any kind
+	unresponsive bool               // it is marked as not responding
+}
+
+// verdict combines the views of all nodes of a job.
+type verdict struct {
+	isStarting bool          // the startup timeout applies
+	timeout    time.Duration // the timeout that applies
+	remaining  time.Duration // the job is hung unless this is positive
+	idle       time.Duration // since the last progress on any node
+	firstAge   time.Duration // since the first progress on any node; 0 if there was none
+}
+
+// judge decides whether a job is hung. hasProgressed means that its first progress is already known.
+func judge(o *job.RecoveryOptions, hasProgressed bool, views []view) verdict {
+	v := verdict{idle: maxDuration}
+	for _, w := range views {
+		v.firstAge = max(v.firstAge, toDuration(w.status.GetFirstAgeMs()))
+	}
+	v.isStarting = !hasProgressed && v.firstAge == 0
+	v.timeout = time.Duration(o.HangTimeout) * time.Second
+	if v.isStarting {
+		v.timeout = time.Duration(o.StartupSeconds()) * time.Second
+	}
+	isUncertain := len(views) == 0
+	for _, w := range views {
+		if w.status != nil {
+			idle := toDuration(w.status.IdleMs)
+			v.idle = min(v.idle, idle)
+			// An extension can be withdrawn, so it delays the next check by one timeout at most.
+			v.remaining = max(v.remaining, v.timeout-idle, min(toDuration(w.status.ExtensionMs), v.timeout))
+			continue
+		}
+		// The job's progress may be visible only on the silent node. Its silence counts only if
+		// another node has seen progress, and the end of it.
+		hasFailed := w.unresponsive && w.silence >= v.timeout && v.firstAge > 0
+		isUncertain = isUncertain || !hasFailed
+	}
+	if isUncertain && v.remaining <= 0 {
+		v.remaining = retryDelay
+	}
+	return v
+}
+
+// maxDuration bounds the durations that a node reports.
+const maxDuration = 10 * job.MaxHangTimeout * time.Second
+
+func toDuration(ms int64) time.Duration {
+	return time.Duration(min(max(ms, 0), maxDuration.Milliseconds())) * time.Millisecond
+}
+
+// reply is a node's response to a command.
+type reply struct {
+	result *pb.NodeCommandResult // nil if err is set
+	err    error
+}
+
+// askAll sends a command to all nodes at once, and returns their replies in the same order.
+func (d *Detector) askAll(ctx context.Context, nodes []string, timeout time.Duration, command func() *pb.NodeCommand) []reply {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	replies := make([]reply, len(nodes))
+	var requests sync.WaitGroup
+	for i, node := range nodes {
+		requests.Go(func() {
+			result, err := d.Nodes.SendCommand(ctx, node, command())
+			replies[i] = reply{result, err}
+		})
+	}
+	requests.Wait()
+	return replies
+}
+
+// workerNames returns the nodes on which a job may have processes, in rank order.
+func workerNames(j *job.Job) []string {
+	var names []string
+	for _, share := range j.Alloc.Workers() {
+		if !share.Released && !share.Leaving {
+			names = append(names, share.Name)
+		}
+	}
+	return names
+}
+
+func toAttempt(j *job.Job) *pb.Attempt { return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt} }

@@ -1,0 +1,165 @@
+// Package diagnostics collects the state of a hung job's processes on one node.
+package diagnostics
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"muster/api/pb"
+)
+
+const (
+	// maxProcesses bounds the processes that are described. Suspects and tasks come first.
+	maxProcesses = 256
+	// maxCommandBytes bounds the command line of a process.
+	maxCommandBytes = 200
+	// detailTimeout bounds the reading of command lines and kernel stacks, which can block on a lock
+	// that a stuck process holds.
+	detailTimeout = time.Second
+)
+
+// Task identifies the task whose main process has a given PID.
+type Task struct {
+	Step string
+	Rank uint32
+}
+
+// Process is the state of one process.
+type Process struct {
+	PID    int
+	parent int
+	state  string // as in proc_pid_stat(5), such as "S"
+	task   *Task  // the task that it belongs to; nil for the script's own processes
+	name   string
+}
+
+// isSuspect reports whether the process is stopped or in uninterruptible sleep.
+func (p *Process) isSuspect() bool { return p.state == "T" || p.state == "t" || p.state == "D" }
+
+// List returns the state of the given processes, with suspects first and then by rank. tasks holds
+// the tasks by the PID of their main process.
+func List(pids []int, tasks map[int]Task) []Process {
+	byPID := map[int]Process{}
+	for _, pid := range pids {
+		if p, ok := readProcess(pid); ok {
+			byPID[pid] = p
+		}
+	}
+	var list []Process
+	for _, p := range byPID {
+		// The bound guards against a cycle, which reused PIDs can produce.
+		for pid, depth := p.PID, 0; pid != 0 && p.task == nil && depth < 64; depth++ {
+			if task, ok := tasks[pid]; ok {
+				p.task = &task
+			}
+			pid = byPID[pid].parent
+		}
+		list = append(list, p)
+	}
+	slices.SortFunc(list, func(a, b Process) int { return cmp.Or(cmp.Compare(a.order(), b.order()), cmp.Compare(a.PID, b.PID)) })
+	return list[:min(len(list), maxProcesses)]
+}
+
+// order returns the key by which List sorts.
+func (p *Process) order() int64 {
+	key := int64(1 << 32)
+	if p.task != nil {
+		key = int64(p.task.Rank)
+	}
+	if !p.isSuspect() {
+		key += 1 << 33
+	}
+	return key
+}
+
+// readProcess parses /proc/PID/stat. It returns false if the process has exited.
+func readProcess(pid int) (Process, bool) {
+	stat := readProcFile(pid, "stat")
+	start := strings.IndexByte(stat, '(')
+	end := strings.LastIndexByte(stat, ')')
+	fields := strings.Fields(stat[end+1:])
+	if start < 0 || end < start || len(fields) < 2 {
+		return Process{}, false
+	}
+	parent, _ := strconv.Atoi(fields[1]) // 0 ends the search for a task
+	return Process{PID: pid, parent: parent, state: fields[0], name: stat[start+1 : end]}, true
+}
+
+// readProcFile returns the beginning of a file in /proc/PID, or "" if it cannot be read.
+func readProcFile(pid int, name string) string {
+	f, err := os.Open(fmt.Sprintf("/proc/%d/%s", pid, name))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	buf := make([]byte, 4096)
+	n, _ := f.Read(buf)
+	return string(buf[:n])
+}
+
+// Suspects returns the processes of list that are stopped or in uninterruptible sleep.
+func Suspects(list []Process) []*pb.SuspectProcess {
+	var suspects []*pb.SuspectProcess
+	for _, p := range list {
+		if !p.isSuspect() {
+			continue
+		}
+		s := &pb.SuspectProcess{Pid: uint32(p.PID), Stopped: p.state != "D"}
+		if p.task != nil {
+			s.HasRank = true
+			s.Rank = p.task.Rank
+		}
+		suspects = append(suspects, s)
+	}
+	return suspects
+}
+
+// Describe returns a table of the processes, followed by the kernel stacks that are readable.
+func Describe(ctx context.Context, list []Process) []byte {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	const row = "%8v %-5v %-5v %-5v %-24v %v\n"
+	var table, stacks bytes.Buffer
+	fmt.Fprintf(&table, row, "PID", "STEP", "RANK", "STATE", "WCHAN", "COMMAND")
+	for _, p := range list {
+		step := "-"
+		rank := "-"
+		if p.task != nil {
+			step = p.task.Step
+			rank = strconv.FormatUint(uint64(p.task.Rank), 10)
+		}
+		d := readDetails(ctx, p.PID)
+		command := strings.Join(strings.Fields(strings.ReplaceAll(cmp.Or(d.command, p.name), "\x00", " ")), " ")
+		fmt.Fprintf(&table, row, p.PID, step, rank, p.state, cmp.Or(d.wchan, "-"), command[:min(len(command), maxCommandBytes)])
+		if d.stack != "" {
+			fmt.Fprintf(&stacks, "\nKernel stack of process %d:\n%s", p.PID, d.stack)
+		}
+	}
+	return append(table.Bytes(), stacks.Bytes()...)
+}
+
+type details struct{ wchan, stack, command string }
+
+// readDetails returns the details of a process, or none if ctx is canceled first.
+func readDetails(ctx context.Context, pid int) details {
+	if ctx.Err() != nil {
+		return details{}
+	}
+	done := make(chan details, 1)
+	go func() { // ends when the process releases its locks or exits
+		done <- details{wchan: readProcFile(pid, "wchan"), stack: readProcFile(pid, "stack"), command: readProcFile(pid, "cmdline")}
+	}()
+	select {
+	case d := <-done:
+		return d
+	case <-ctx.Done():
+		return details{}
+	}
+}

@@ -1,0 +1,126 @@
+package noded
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"syscall"
+	"time"
+
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"muster/api/pb"
+	"muster/internal/capture"
+	"muster/internal/siteprogram"
+	"muster/noded/cgroup"
+	"muster/noded/diagnostics"
+	"muster/noded/shepherd"
+)
+
+// maxDiagnosisPartBytes bounds both the process states and the stack dump of one node.
+const maxDiagnosisPartBytes = 96 << 10
+
+// prepareDiagnosis returns a function that collects the diagnosis of a hung attempt outside the event
+// loop.
+func (n *Node) prepareDiagnosis(ctx context.Context, req *pb.DiagnosisRequest) func(*pb.NodeCommandResult) {
+	a := n.attempts[toKey(req.Attempt)]
+	if a == nil || !a.isActive() || a.tracker == nil {
+		return func(resp *pb.NodeCommandResult) { resp.Error = "the job is not running on this node" }
+	}
+	tracker := a.tracker
+	tasks := map[int]diagnostics.Task{}
+	for _, t := range n.steps.TaskProcesses(a.key) {
+		tasks[t.PID] = diagnostics.Task{Step: strconv.FormatUint(uint64(t.Step), 10), Rank: t.Rank}
+	}
+	return func(resp *pb.NodeCommandResult) {
+		pids, err := tracker.PIDs()
+		if err != nil {
+			resp.Error = fmt.Sprintf("list processes: %v", err)
+			return
+		}
+		list := diagnostics.List(pids, tasks)
+		text := diagnostics.Describe(ctx, list)
+		text = text[:min(len(text), maxDiagnosisPartBytes)]
+		if req.Program != "" && len(list) > 0 {
+			text = append(text, n.dumpStacks(ctx, a.launch, tracker, req, list)...)
+		}
+		resp.Diagnosis = &pb.Diagnosis{Text: text, Suspects: diagnostics.Suspects(list)}
+	}
+}
+
+// dumpStacks runs the site's stack dump program and returns its section of the report.
+func (p *preparer) dumpStacks(ctx context.Context, l *pb.Launch, tracker procTracker, req *pb.DiagnosisRequest, list []diagnostics.Process) []byte {
+	args := []string{req.Program}
+	for _, process := range list {
+		args = append(args, strconv.Itoa(process.PID))
+	}
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+	defer runtime.UnlockOSThread()
+	var enter func(pid int) error
+	if !req.Privileged {
+		args = p.asUser(l, args...)
+		if group, ok := tracker.(*cgroup.Job); ok { // the user can take over the process, so the job's limits apply
+			enter = func(pid int) error {
+				return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+			}
+		}
+	}
+	output := capture.Head{Max: maxDiagnosisPartBytes}
+	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
+		cmd.Dir = "/"
+		cmd.Env = []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + p.cfg.Name, "SLURM_JOB_USER=" + l.User,
+			fmt.Sprintf("SLURM_JOB_ID=%d", l.Attempt.Job), fmt.Sprintf("SLURM_JOB_UID=%d", l.Uid)}
+		cmd.Stdout = &output
+		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+		cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
+	}, enter)
+	text := fmt.Appendf(nil, "\nOutput of %s:\n%s", req.Program, output.Bytes)
+	if output.Truncated {
+		text = append(text, "\n[truncated]\n"...)
+	}
+	if err != nil {
+		p.log.Warn("stack dump program failed", "job", l.Attempt.Job, "err", err)
+		text = fmt.Appendf(text, "\n[the program failed: %v]\n", err)
+	}
+	return text
+}
+
+// reportWriteTimeout bounds the writing of a hang report.
+const reportWriteTimeout = 3 * time.Second
+
+// prepareHangReport returns a function that, outside the event loop, saves a hang report as the job's
+// user and refers to it in the job's output.
+func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) func(*pb.NodeCommandResult) {
+	a := n.attempts[toKey(report.Attempt)]
+	if a == nil || a.progress == nil {
+		return func(resp *pb.NodeCommandResult) { resp.Error = "the job is not running on this node" }
+	}
+	return func(*pb.NodeCommandResult) {
+		l := a.launch
+		path := l.Progress.ReportFile
+		args := shepherd.HelperArgs(n.cfg.Shepherd, shepherd.WriteFileCommand, l.Uid, l.Gid, l.Groups)
+		err := siteprogram.Run(ctx, reportWriteTimeout, args, func(cmd *exec.Cmd) {
+			cmd.Dir = "/"
+			cmd.Env = []string{}
+			cmd.Stdin = bytes.NewReader(append([]byte(path+"\x00"), report.Text...))
+		}, nil)
+		line := fmt.Sprintf("%s; see %s", report.Summary, path)
+		if err != nil {
+			line = fmt.Sprintf("%s; failed to save the process states: %v", report.Summary, err)
+		}
+		posted := make(chan struct{})
+		n.post(ctx, func() {
+			defer close(posted)
+			n.notify(&pb.Notice{Attempt: l.Attempt, Text: line})
+		})
+		select {
+		case <-posted: // the line precedes the termination that follows the response
+		case <-ctx.Done():
+		}
+	}
+}

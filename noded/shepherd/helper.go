@@ -1,0 +1,50 @@
+package shepherd
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// WriteFileCommand is the muster-shepherd subcommand that runs WriteFile.
+const WriteFileCommand = "write-file"
+
+// HelperArgs returns the command line of a muster-shepherd subcommand that calls RunHelper. program is
+// the path of muster-shepherd.
+func HelperArgs(program, command string, uid, gid uint32, groups []uint32) []string {
+	return append([]string{program, command}, formatIDs(uid, gid, groups)...)
+}
+
+// RunHelper takes on the identity in args, which HelperArgs has built, and runs serve on the standard
+// streams. Unlike with AsUserCommand there is no exec, so the user cannot trace the process, which
+// runs outside the job's cgroup.
+func RunHelper(args []string, serve func(io.Reader, io.Writer) error) error {
+	if os.Geteuid() == 0 {
+		if err := switchUser(args); err != nil {
+			return err
+		}
+	}
+	return serve(os.Stdin, os.Stdout)
+}
+
+// WriteFile reads a path, a NUL byte and the content of a file, and writes the file. Only its owner
+// can read it, and an existing file or link is replaced rather than followed.
+func WriteFile(in io.Reader, _ io.Writer) error {
+	r := bufio.NewReader(in)
+	path, err := r.ReadString(0)
+	if err != nil {
+		return err
+	}
+	path = strings.TrimSuffix(path, "\x00")
+	unix.Unlink(path) // if that fails, so does the creation
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, r)
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,151 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// Run identifies the time that a job runs between its start or a recovery and the next interruption.
+type Run struct {
+	Job        job.ID `wire:"1"`
+	Attempt    uint32 `wire:"2"`
+	Generation uint32 `wire:"3"`
+}
+
+// RunOf returns the current run of a job that has an allocation.
+func RunOf(j *job.Job) Run {
+	return Run{Job: j.ID, Attempt: j.Attempt, Generation: j.Alloc.Generation}
+}
+
+// WatchedJob returns the job if run is its current run and it must make progress, and nil otherwise.
+func (s *Snapshot) WatchedJob(run Run) *job.Job {
+	j := s.Job(run.Job)
+	if j == nil || !j.ExpectsProgress() || RunOf(j) != run {
+		return nil
+	}
+	return j
+}
+
+func staleRun(run Run) Result {
+	return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d has been interrupted or has ended", run.Attempt, run.Job)}
+}
+
+// FirstProgress reports the first sign of progress of a run, which ends its startup allowance.
+type FirstProgress struct {
+	Run Run      `wire:"1"`
+	At  job.Time `wire:"2"`
+}
+
+// Kind implements Command.
+func (*FirstProgress) Kind() Kind { return KindFirstProgress }
+
+func (c *FirstProgress) apply(m *Machine) Result {
+	if j := m.work.WatchedJob(c.Run); j == nil || j.Alloc.HasProgressed {
+		return staleRun(c.Run)
+	}
+	r := m.edit(c.Run.Job)
+	r.editAlloc().HasProgressed = true
+	m.markIncidentsProgress(r, min(max(c.At, r.Times.Start), m.work.now))
+	m.put(r)
+	return Result{Jobs: []job.ID{r.ID}}
+}
+
+// markIncidentsProgress records that a job has shown progress again.
+func (m *Machine) markIncidentsProgress(r *jobRow, at job.Time) {}
+
+// ReportHang interrupts a run that has shown no progress within its timeout. If one of the job's nodes
+// is unresponsive or faulty, it is a failure of that node. Otherwise the job restarts, is requeued or
+// fails; see HangResponse. The nodes stay in service either way.
+type ReportHang struct {
+	Run          Run      `wire:"1"`
+	Evidence     string   `wire:"2"`
+	LastProgress job.Time `wire:"3"`
+}
+
+// Kind implements Command.
+func (*ReportHang) Kind() Kind { return KindReportHang }
+
+func (c *ReportHang) apply(m *Machine) Result {
+	if m.work.WatchedJob(c.Run) == nil {
+		return staleRun(c.Run)
+	}
+	r := m.edit(c.Run.Job)
+	done := Result{Jobs: []job.ID{r.ID}}
+	if n, why := m.work.explainHang(&r.Job); n != nil {
+		if !m.work.mayRecoverInPlace(&r.Job) {
+			r.countNodeFault()
+		}
+		m.loseShare(r, n, why, false)
+		return done
+	}
+	why := job.Interruption{Cause: job.CauseHang, Evidence: c.Evidence, FaultAt: min(max(c.LastProgress, r.Times.Start), m.work.now)}
+	if m.work.mayRecoverInPlace(&r.Job) {
+		m.restartInPlace(r, why)
+		return done
+	}
+	m.openIncident(r, why)
+	r.Cancel = &job.Cancel{At: m.work.now, FinalState: job.Failed}
+	comment := "hung: " + c.Evidence
+	if refusal := m.work.restartRefusal(&r.Job); refusal != "" {
+		comment += "; not restarted: " + refusal
+	} else {
+		r.Cancel.FinalState = job.Cancelled
+		r.Cancel.Flags = job.Requeued
+		if backoff := m.countRestart(r); backoff > 0 {
+			deferBegin(r, m.work.now.Add(backoff))
+		}
+	}
+	m.endAttempt(r, r.Cancel.FinalState, job.ReasonNone, m.work.now)
+	r.Result.UserCancelled = false
+	r.Result.SystemComment = comment
+	m.finish(r)
+	return done
+}
+
+// explainHang returns a node whose silence or fault can have made j hang, or nil if there is none.
+func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
+	for _, share := range j.Alloc.Workers() {
+		n := s.Node(share.Node)
+		if n != nil && n.UnresponsiveSince != 0 && !share.Released && !share.Leaving {
+			return n, s.silenceOf(n)
+		}
+	}
+	n, c := s.explainFailure(j)
+	if c == nil {
+		return nil, job.Interruption{}
+	}
+	if share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]; share.Released || share.Leaving {
+		return nil, job.Interruption{}
+	}
+	return n, interruptionBy(n, c)
+}
+
+// restartRefusal returns why a hung job gets no further attempt, or "" if it gets one.
+func (s *Snapshot) restartRefusal(j *job.Job) string {
+	switch action := j.NodeFailAction(); {
+	case action == job.NodeFailFail:
+		return "it has --on-node-fail=fail"
+	case !action.IsInPlace() && !j.Request.Requeue:
+		return "it may not be requeued"
+	case s.isAtRestartLimit(j):
+		return fmt.Sprintf("the limit of %d restarts is reached", j.Restarts.Count)
+	}
+	return ""
+}
+
+// HangResponse describes to the user what ReportHang would do with j.
+func (s *Snapshot) HangResponse(j *job.Job) string {
+	n, _ := s.explainHang(j)
+	refusal := s.restartRefusal(j)
+	switch {
+	case n != nil:
+		return "node " + n.Name + " has failed"
+	case refusal != "":
+		return "not restarting it: " + refusal
+	case j.NodeFailAction().IsInPlace():
+		return "restarting it"
+	}
+	return "requeueing it"
+}
