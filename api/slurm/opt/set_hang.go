@@ -14,8 +14,8 @@ import (
 // with units.
 func timeoutSetter(name string, field func(*Options) *uint32) func(*Options, string) error {
 	return func(o *Options, v string) error {
-		seconds, ok := parseTimeout(v)
-		if !ok {
+		seconds, ok := parseDuration(v)
+		if !ok || seconds < 1 || seconds > job.MaxHangTimeout {
 			return &Error{Code: 1, Text: fmt.Sprintf("invalid --%s %q: use a time between 1s and 365d, such as 30s, 5m, MINUTES or HH:MM:SS", name, v)}
 		}
 		*field(o) = uint32(seconds)
@@ -23,8 +23,9 @@ func timeoutSetter(name string, field func(*Options) *uint32) func(*Options, str
 	}
 }
 
-// parseTimeout returns a number of seconds between 1 and job.MaxHangTimeout, and whether text is one.
-func parseTimeout(text string) (int64, bool) {
+// parseDuration returns the seconds of a time as for --time or a duration with units, and whether
+// text is valid.
+func parseDuration(text string) (int64, bool) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		if _, err := strconv.ParseUint(days, 10, 16); err == nil {
 			text = days + "-0"
@@ -38,7 +39,7 @@ func parseTimeout(text string) (int64, bool) {
 		}
 		seconds = int64(d / time.Second)
 	}
-	return seconds, seconds >= 1 && seconds <= job.MaxHangTimeout
+	return seconds, seconds >= 0
 }
 
 func setProgress(o *Options, v string) error {

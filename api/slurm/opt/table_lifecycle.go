@@ -41,12 +41,16 @@ func appendLifecycleOptions(table []Option) []Option {
 			stringSetter(func(o *Options) *string { return &o.Job.Mail.User })).perComponent().
 			differs("an entry that is not an address, such as `$USER@example.org`, is skipped with a warning; "+
 				"if none is left, mail goes to the job's user"),
+		withValue("max-restarts", 0, "N", "end the job at the next interruption after this many recoveries",
+			setMaxRestarts, "SBATCH_MAX_RESTARTS").extension(),
 		withOptionalValue("nice", 0, "ADJUSTMENT", "lower the job's priority by this amount (default 100)",
 			setNice),
 		withOptionalValue("no-kill", 'k', "off", "keep the job running if one of its nodes fails",
 			setNoKill, "SBATCH_NO_KILL"),
 		flag("no-requeue", 0, "never requeue the job",
 			func(o *Options) { o.setRequeue(false) }, "SBATCH_NO_REQUEUE").only(Sbatch),
+		withValue("on-node-fail", 0, "ACTION", "response to a node failure: requeue, restart-job, restart-step, continue or fail",
+			setOnNodeFail, "SBATCH_ON_NODE_FAIL").extension(),
 		withOptionalValue("oom-kill-step", 0, "0|1", "kill the whole step (1) or only the task (0) when a task runs out of memory",
 			setOOMKillStep),
 		withValue("priority", 0, "VALUE", "set a fixed priority for the job (operators only)",
@@ -64,6 +68,10 @@ func appendLifecycleOptions(table []Option) []Option {
 				"and an expedited job is PENDING, not EXPEDITING, and leads only its partition tier"),
 		withValue("signal", 0, "SPEC", "send a signal before the time limit: [{R|B}:]SIGNAL[@SECONDS] (default 60 seconds)",
 			setSignal, "SBATCH_SIGNAL"),
+		withValue("spare-nodes", 0, "N", "also allocate N idle nodes that replace failed nodes; implies a restart in place",
+			setSpareNodes, "SBATCH_SPARE_NODES").extension(),
+		withValue("spare-wait", 0, "TIME", "how long to wait for a replacement node before shrinking or requeueing, such as 90s or 10m",
+			setSpareWait, "SBATCH_SPARE_WAIT").extension(),
 		withValue("stage-in", 0, "LIST", "copy SOURCE,... into the job's scratch directory before the job starts",
 			setStageIn).only(Sbatch).extension().
 			differs(noteStaging),

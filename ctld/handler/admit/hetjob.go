@@ -20,6 +20,9 @@ func checkComponents(jobs []api.SubmitJob) error {
 		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
 			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
 		}
+		if len(jobs) > 1 && (req.Recovery.OnNodeFail.IsInPlace() || req.Recovery.SpareNodes > 0) {
+			return api.Invalid("--spare-nodes and recovery in place are not supported for heterogeneous jobs: use --on-node-fail=requeue")
+		}
 		for _, node := range req.Placement.Nodes {
 			if k, ok := named[node]; ok && k != i {
 				return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeName,

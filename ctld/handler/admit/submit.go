@@ -241,6 +241,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
 		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes,
+		checkRecovery,
 	} {
 		if err := check(req); err != nil {
 			return err
@@ -260,13 +261,15 @@ func (s *submission) checkEligibility(req *job.Request, account, qos string) err
 // applyDefaults fills in unspecified options and overwrites the fields that a client may not set.
 func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req := &j.Request
+	req.Interactive = s.r.Method == api.MethodAllocate
+	req.SetImpliedAction()
 	switch j.Requeue {
 	case job.Yes:
 		req.Requeue = true
 	case job.No:
 		req.Requeue = false
 	default:
-		req.Requeue = s.cluster.Policy.Requeue
+		req.Requeue = s.cluster.Policy.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue()
 	}
 	if j.Hold {
 		out.Hold = job.HeldByUser
@@ -292,7 +295,6 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req.Batch.Umask &= 0o777
 	req.AdminComment = ""
 	req.SitePriority = 0
-	req.Interactive = s.r.Method == api.MethodAllocate
 	req.Batch.Rlimits = s.propagatedLimits(req.Batch.Rlimits)
 	req.Size.MinCPUs = MinCPUs(&req.Size)
 	req.Memory = req.Memory.Normalized()

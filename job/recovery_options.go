@@ -1,0 +1,58 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+)
+
+const (
+	// MaxSpareNodes is the largest --spare-nodes.
+	MaxSpareNodes = 1 << 20
+	// MaxSpareWait is the largest --spare-wait, in seconds.
+	MaxSpareWait = 365 * 24 * 3600
+)
+
+// SetImpliedAction selects the action of a job that has spare nodes but no --on-node-fail.
+func (q *Request) SetImpliedAction() {
+	o := &q.Recovery
+	if o.OnNodeFail != NodeFailDefault || o.SpareNodes == 0 {
+		return
+	}
+	o.OnNodeFail = NodeFailRestartJob
+	if q.Interactive {
+		o.OnNodeFail = NodeFailRestartStep
+	}
+}
+
+// ImpliesRequeue reports whether the action makes a job requeueable whatever the cluster's default.
+func (a NodeFailAction) ImpliesRequeue() bool { return a == NodeFailRequeue || a.IsInPlace() }
+
+// ValidateRecovery returns an error if --on-node-fail, --spare-nodes or --spare-wait is out of range
+// or contradicts another option. Requeue and the implied action must already be set.
+func (q *Request) ValidateRecovery() error {
+	o := &q.Recovery
+	action := o.OnNodeFail
+	needsScript := action == NodeFailRequeue || action == NodeFailRestartJob
+	const inPlace = "--on-node-fail=restart-job, restart-step or continue"
+	switch {
+	case action > NodeFailFail:
+		return errors.New("invalid --on-node-fail: use requeue, restart-job, restart-step, continue or fail")
+	case o.SpareNodes > MaxSpareNodes:
+		return fmt.Errorf("--spare-nodes must be at most %d", MaxSpareNodes)
+	case o.SpareWait != nil && *o.SpareWait > MaxSpareWait:
+		return fmt.Errorf("--spare-wait must be at most %d days", MaxSpareWait/(24*3600))
+	case needsScript && q.Interactive:
+		return fmt.Errorf("--on-node-fail=%s requires a batch script: submit the job with sbatch, or use restart-step", action)
+	case action == NodeFailRequeue && !q.Requeue:
+		return errors.New("--on-node-fail=requeue and --no-requeue are mutually exclusive")
+	case action == NodeFailFail && q.Expedite:
+		return errors.New("--on-node-fail=fail and --requeue=expedite are mutually exclusive")
+	case o.SpareNodes > 0 && !action.IsInPlace():
+		return fmt.Errorf("--on-node-fail=%s replaces no node, so --spare-nodes would stay unused: use %s", action, inPlace)
+	case o.SpareWait != nil && !action.IsInPlace():
+		return fmt.Errorf("--spare-wait requires %s", inPlace)
+	case q.NoKill && action != NodeFailDefault && action != NodeFailContinue:
+		return fmt.Errorf("--no-kill keeps the job running after a node failure, which contradicts --on-node-fail=%s: use --on-node-fail=continue", action)
+	}
+	return nil
+}
