@@ -48,8 +48,8 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 				resp.ResetError = truncateMiddle(err.Error())
 			}
 		})
-	case cmd.Diagnose != nil:
-		inBackground(n.prepareDiagnosis(ctx, cmd.Diagnose))
+	case cmd.Inspect != nil:
+		inBackground(n.prepareInspection(ctx, cmd.Inspect))
 	case cmd.HangReport != nil:
 		inBackground(n.prepareHangReport(ctx, cmd.HangReport))
 	default:

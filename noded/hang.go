@@ -3,14 +3,13 @@ package noded
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"runtime"
 	"strconv"
 	"syscall"
 	"time"
-
-	"errors"
 
 	"golang.org/x/sys/unix"
 
@@ -22,12 +21,12 @@ import (
 	"muster/noded/shepherd"
 )
 
-// maxDiagnosisPartBytes bounds both the process states and the stack dump of one node.
-const maxDiagnosisPartBytes = 96 << 10
+// maxInspectionPartBytes bounds both the process states and the stack dump of one node.
+const maxInspectionPartBytes = 96 << 10
 
-// prepareDiagnosis returns a function that collects the diagnosis of a hung attempt outside the event
+// prepareInspection returns a function that collects the inspection of a hung attempt outside the event
 // loop.
-func (n *Node) prepareDiagnosis(ctx context.Context, req *pb.DiagnosisRequest) func(*pb.NodeCommandResult) {
+func (n *Node) prepareInspection(ctx context.Context, req *pb.InspectionRequest) func(*pb.NodeCommandResult) {
 	a := n.attempts[toKey(req.Attempt)]
 	if a == nil || !a.isActive() || a.tracker == nil {
 		return func(resp *pb.NodeCommandResult) { resp.Error = "the job is not running on this node" }
@@ -45,16 +44,39 @@ func (n *Node) prepareDiagnosis(ctx context.Context, req *pb.DiagnosisRequest) f
 		}
 		list := diagnostics.List(pids, tasks)
 		text := diagnostics.Describe(ctx, list)
-		text = text[:min(len(text), maxDiagnosisPartBytes)]
+		text = text[:min(len(text), maxInspectionPartBytes)]
 		if req.Program != "" && len(list) > 0 {
-			text = append(text, n.dumpStacks(ctx, a.launch, tracker, req, list)...)
+			limit := time.Duration(req.TimeoutS)*time.Second + killTimeout
+			stacks, ok := abandonAfter(ctx, limit, func() []byte { return n.dumpStacks(ctx, a.launch, tracker, req, list) })
+			if !ok {
+				stacks = fmt.Appendf(nil, "\n[%s has timed out and cannot be killed]\n", req.Program)
+			}
+			text = append(text, stacks...)
 		}
-		resp.Diagnosis = &pb.Diagnosis{Text: text, Suspects: diagnostics.Suspects(list)}
+		resp.Inspection = &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}
 	}
 }
 
+// killTimeout is how long a program may take to exit after it has been killed.
+const killTimeout = 2 * time.Second
+
+// abandonAfter returns the result of f, or false if f has not returned within limit or ctx is canceled.
+// f waits for a process, which cannot be killed while it is stuck on a file server. Such a call must
+// delay neither the job's recovery nor the shutdown of noded.
+func abandonAfter[T any](ctx context.Context, limit time.Duration, f func() T) (result T, ok bool) {
+	done := make(chan T, 1)
+	go func() { done <- f() }()
+	select {
+	case result = <-done:
+		return result, true
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	return result, false
+}
+
 // dumpStacks runs the site's stack dump program and returns its section of the report.
-func (p *preparer) dumpStacks(ctx context.Context, l *pb.Launch, tracker procTracker, req *pb.DiagnosisRequest, list []diagnostics.Process) []byte {
+func (p *preparer) dumpStacks(ctx context.Context, l *pb.Launch, tracker procTracker, req *pb.InspectionRequest, list []diagnostics.Process) []byte {
 	args := []string{req.Program}
 	for _, process := range list {
 		args = append(args, strconv.Itoa(process.PID))
@@ -70,7 +92,7 @@ func (p *preparer) dumpStacks(ctx context.Context, l *pb.Launch, tracker procTra
 			}
 		}
 	}
-	output := capture.Head{Max: maxDiagnosisPartBytes}
+	output := capture.Head{Max: maxInspectionPartBytes}
 	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = []string{siteprogram.PathEnv, "SLURMD_NODENAME=" + p.cfg.Name, "SLURM_JOB_USER=" + l.User,
@@ -103,12 +125,10 @@ func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) fun
 	return func(*pb.NodeCommandResult) {
 		l := a.launch
 		path := l.Progress.ReportFile
-		args := shepherd.HelperArgs(n.cfg.Shepherd, shepherd.WriteFileCommand, l.Uid, l.Gid, l.Groups)
-		err := siteprogram.Run(ctx, reportWriteTimeout, args, func(cmd *exec.Cmd) {
-			cmd.Dir = "/"
-			cmd.Env = []string{}
-			cmd.Stdin = bytes.NewReader(append([]byte(path+"\x00"), report.Text...))
-		}, nil)
+		err, ok := abandonAfter(ctx, reportWriteTimeout+killTimeout, func() error { return n.writeAsUser(ctx, l, path, report.Text) })
+		if !ok {
+			err = errors.New("the file system does not respond")
+		}
 		line := fmt.Sprintf("%s; see %s", report.Summary, path)
 		if err != nil {
 			line = fmt.Sprintf("%s; failed to save the process states: %v", report.Summary, err)
@@ -123,4 +143,14 @@ func (n *Node) prepareHangReport(ctx context.Context, report *pb.HangReport) fun
 		case <-ctx.Done():
 		}
 	}
+}
+
+// writeAsUser writes a file with the identity of the user of l.
+func (p *preparer) writeAsUser(ctx context.Context, l *pb.Launch, path string, content []byte) error {
+	args := shepherd.HelperArgs(p.cfg.Shepherd, shepherd.WriteFileCommand, l.Uid, l.Gid, l.Groups)
+	return siteprogram.Run(ctx, reportWriteTimeout, args, func(cmd *exec.Cmd) {
+		cmd.Dir = "/"
+		cmd.Env = []string{}
+		cmd.Stdin = bytes.NewReader(append([]byte(path+"\x00"), content...))
+	}, nil)
 }

@@ -47,7 +47,7 @@ func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
 	stdout, stderr := p.outputPaths(l, &req.Batch)
 	switch sign := req.Recovery.Progress; {
 	case sign == job.ProgressFile:
-		watch.Files = []string{p.hostPath(l, p.expandPath(l, &req.Batch, req.Recovery.ProgressFile))}
+		watch.Files = p.hostPaths(l, p.expandPath(l, &req.Batch, req.Recovery.ProgressFile))
 	case sign == job.ProgressOutput && l.Batch:
 		watch.Files = []string{stdout}
 		if stderr != "" && stderr != stdout {
@@ -63,15 +63,15 @@ func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
 	return nil
 }
 
-// hostPath returns the path outside the job's mount namespace of a file that may be in one of its
-// private directories.
-func (p *preparer) hostPath(l *pb.Launch, path string) string {
+// hostPaths returns path and, if it is in one of the job's private directories, the location of that
+// file outside the job's mount namespace.
+func (p *preparer) hostPaths(l *pb.Launch, path string) []string {
 	for _, m := range p.mountNamespace(l).Mounts {
 		if rest, ok := strings.CutPrefix(filepath.Clean(path), m.Target+"/"); ok && m.Source != "" {
-			return filepath.Join(m.Source, rest)
+			return []string{path, filepath.Join(m.Source, rest)}
 		}
 	}
-	return path
+	return []string{path}
 }
 
 // asUser returns the command line that runs args as the user of l.

@@ -2454,7 +2454,7 @@ type NodeCommand struct {
 	ResetGpu       string                 `protobuf:"bytes,45,opt,name=reset_gpu,json=resetGpu" json:"reset_gpu,omitempty"`           // reset this GPU, such as "gpu3", which no job may be using
 	ResetTimeoutMs int64                  `protobuf:"varint,46,opt,name=reset_timeout_ms,json=resetTimeoutMs" json:"reset_timeout_ms,omitempty"`
 	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
-	Diagnose       *DiagnosisRequest      `protobuf:"bytes,126,opt,name=diagnose" json:"diagnose,omitempty"`
+	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
 	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2560,9 +2560,9 @@ func (x *NodeCommand) GetProgress() *ProgressQuery {
 	return nil
 }
 
-func (x *NodeCommand) GetDiagnose() *DiagnosisRequest {
+func (x *NodeCommand) GetInspect() *InspectionRequest {
 	if x != nil {
-		return x.Diagnose
+		return x.Inspect
 	}
 	return nil
 }
@@ -2585,7 +2585,7 @@ type NodeCommandResult struct {
 	PreflightFailure string                 `protobuf:"bytes,43,opt,name=preflight_failure,json=preflightFailure" json:"preflight_failure,omitempty"` // why the node rejects the job; empty if the check passed
 	ResetError       string                 `protobuf:"bytes,44,opt,name=reset_error,json=resetError" json:"reset_error,omitempty"`                   // why the GPU could not be reset; empty on success
 	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
-	Diagnosis        *Diagnosis             `protobuf:"bytes,126,opt,name=diagnosis" json:"diagnosis,omitempty"`
+	Inspection       *Inspection            `protobuf:"bytes,126,opt,name=inspection" json:"inspection,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2676,9 +2676,9 @@ func (x *NodeCommandResult) GetProgress() *ProgressStatus {
 	return nil
 }
 
-func (x *NodeCommandResult) GetDiagnosis() *Diagnosis {
+func (x *NodeCommandResult) GetInspection() *Inspection {
 	if x != nil {
-		return x.Diagnosis
+		return x.Inspection
 	}
 	return nil
 }
@@ -2797,8 +2797,8 @@ func (x *ProgressStatus) GetFirstAgeMs() int64 {
 	return 0
 }
 
-// DiagnosisRequest asks for the state of a hung attempt's processes.
-type DiagnosisRequest struct {
+// InspectionRequest asks for the state of a hung attempt's processes.
+type InspectionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
 	Program       string                 `protobuf:"bytes,2,opt,name=program" json:"program,omitempty"` // the stack dump program; empty if there is none
@@ -2808,20 +2808,20 @@ type DiagnosisRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DiagnosisRequest) Reset() {
-	*x = DiagnosisRequest{}
+func (x *InspectionRequest) Reset() {
+	*x = InspectionRequest{}
 	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DiagnosisRequest) String() string {
+func (x *InspectionRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DiagnosisRequest) ProtoMessage() {}
+func (*InspectionRequest) ProtoMessage() {}
 
-func (x *DiagnosisRequest) ProtoReflect() protoreflect.Message {
+func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2833,41 +2833,41 @@ func (x *DiagnosisRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DiagnosisRequest.ProtoReflect.Descriptor instead.
-func (*DiagnosisRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
+func (*InspectionRequest) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *DiagnosisRequest) GetAttempt() *Attempt {
+func (x *InspectionRequest) GetAttempt() *Attempt {
 	if x != nil {
 		return x.Attempt
 	}
 	return nil
 }
 
-func (x *DiagnosisRequest) GetProgram() string {
+func (x *InspectionRequest) GetProgram() string {
 	if x != nil {
 		return x.Program
 	}
 	return ""
 }
 
-func (x *DiagnosisRequest) GetTimeoutS() uint32 {
+func (x *InspectionRequest) GetTimeoutS() uint32 {
 	if x != nil {
 		return x.TimeoutS
 	}
 	return 0
 }
 
-func (x *DiagnosisRequest) GetPrivileged() bool {
+func (x *InspectionRequest) GetPrivileged() bool {
 	if x != nil {
 		return x.Privileged
 	}
 	return false
 }
 
-// Diagnosis describes the processes of a hung attempt on one node.
-type Diagnosis struct {
+// Inspection describes the processes of a hung attempt on one node.
+type Inspection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Text          []byte                 `protobuf:"bytes,1,opt,name=text" json:"text,omitempty"` // the node's section of the report
 	Suspects      []*SuspectProcess      `protobuf:"bytes,2,rep,name=suspects" json:"suspects,omitempty"`
@@ -2875,20 +2875,20 @@ type Diagnosis struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Diagnosis) Reset() {
-	*x = Diagnosis{}
+func (x *Inspection) Reset() {
+	*x = Inspection{}
 	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Diagnosis) String() string {
+func (x *Inspection) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Diagnosis) ProtoMessage() {}
+func (*Inspection) ProtoMessage() {}
 
-func (x *Diagnosis) ProtoReflect() protoreflect.Message {
+func (x *Inspection) ProtoReflect() protoreflect.Message {
 	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -2900,19 +2900,19 @@ func (x *Diagnosis) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Diagnosis.ProtoReflect.Descriptor instead.
-func (*Diagnosis) Descriptor() ([]byte, []int) {
+// Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
+func (*Inspection) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
-func (x *Diagnosis) GetText() []byte {
+func (x *Inspection) GetText() []byte {
 	if x != nil {
 		return x.Text
 	}
 	return nil
 }
 
-func (x *Diagnosis) GetSuspects() []*SuspectProcess {
+func (x *Inspection) GetSuspects() []*SuspectProcess {
 	if x != nil {
 		return x.Suspects
 	}
@@ -2988,7 +2988,7 @@ func (x *SuspectProcess) GetRank() uint32 {
 	return 0
 }
 
-// HangReport asks the node that runs a hung attempt's script to save the diagnoses of all nodes.
+// HangReport asks the node that runs a hung attempt's script to save the inspections of all nodes.
 type HangReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
@@ -5705,7 +5705,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xc5\x03\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xc4\x03\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -5717,10 +5717,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tpreflight\x18, \x01(\v2\x0e.muster.LaunchR\tpreflight\x12\x1b\n" +
 	"\treset_gpu\x18- \x01(\tR\bresetGpu\x12(\n" +
 	"\x10reset_timeout_ms\x18. \x01(\x03R\x0eresetTimeoutMs\x121\n" +
-	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x124\n" +
-	"\bdiagnose\x18~ \x01(\v2\x18.muster.DiagnosisRequestR\bdiagnose\x123\n" +
+	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x123\n" +
+	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
 	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
-	"hangReport\"\xcf\x02\n" +
+	"hangReport\"\xd2\x02\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -5730,8 +5730,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x11preflight_failure\x18+ \x01(\tR\x10preflightFailure\x12\x1f\n" +
 	"\vreset_error\x18, \x01(\tR\n" +
 	"resetError\x122\n" +
-	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x12/\n" +
-	"\tdiagnosis\x18~ \x01(\v2\x11.muster.DiagnosisR\tdiagnosis\"Z\n" +
+	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x122\n" +
+	"\n" +
+	"inspection\x18~ \x01(\v2\x12.muster.InspectionR\n" +
+	"inspection\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -5741,15 +5743,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aidle_ms\x18\x01 \x01(\x03R\x06idleMs\x12!\n" +
 	"\fextension_ms\x18\x02 \x01(\x03R\vextensionMs\x12 \n" +
 	"\ffirst_age_ms\x18\x03 \x01(\x03R\n" +
-	"firstAgeMs\"\x94\x01\n" +
-	"\x10DiagnosisRequest\x12)\n" +
+	"firstAgeMs\"\x95\x01\n" +
+	"\x11InspectionRequest\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
 	"\aprogram\x18\x02 \x01(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x03 \x01(\rR\btimeoutS\x12\x1e\n" +
 	"\n" +
 	"privileged\x18\x04 \x01(\bR\n" +
-	"privileged\"S\n" +
-	"\tDiagnosis\x12\x12\n" +
+	"privileged\"T\n" +
+	"\n" +
+	"Inspection\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x122\n" +
 	"\bsuspects\x18\x02 \x03(\v2\x16.muster.SuspectProcessR\bsuspects\"k\n" +
 	"\x0eSuspectProcess\x12\x10\n" +
@@ -6067,8 +6070,8 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*NodeCommandResult)(nil),  // 35: muster.NodeCommandResult
 	(*ProgressQuery)(nil),      // 36: muster.ProgressQuery
 	(*ProgressStatus)(nil),     // 37: muster.ProgressStatus
-	(*DiagnosisRequest)(nil),   // 38: muster.DiagnosisRequest
-	(*Diagnosis)(nil),          // 39: muster.Diagnosis
+	(*InspectionRequest)(nil),  // 38: muster.InspectionRequest
+	(*Inspection)(nil),         // 39: muster.Inspection
 	(*SuspectProcess)(nil),     // 40: muster.SuspectProcess
 	(*HangReport)(nil),         // 41: muster.HangReport
 	(*LogLine)(nil),            // 42: muster.LogLine
@@ -6129,15 +6132,15 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
 	52, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
 	36, // 27: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	38, // 28: muster.NodeCommand.diagnose:type_name -> muster.DiagnosisRequest
+	38, // 28: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
 	41, // 29: muster.NodeCommand.hang_report:type_name -> muster.HangReport
 	43, // 30: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
 	42, // 31: muster.NodeCommandResult.lines:type_name -> muster.LogLine
 	37, // 32: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	39, // 33: muster.NodeCommandResult.diagnosis:type_name -> muster.Diagnosis
+	39, // 33: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
 	26, // 34: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26, // 35: muster.DiagnosisRequest.attempt:type_name -> muster.Attempt
-	40, // 36: muster.Diagnosis.suspects:type_name -> muster.SuspectProcess
+	26, // 35: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	40, // 36: muster.Inspection.suspects:type_name -> muster.SuspectProcess
 	26, // 37: muster.HangReport.attempt:type_name -> muster.Attempt
 	26, // 38: muster.NodeStep.attempt:type_name -> muster.Attempt
 	44, // 39: muster.NodeStep.processes:type_name -> muster.Process

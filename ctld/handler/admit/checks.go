@@ -70,6 +70,9 @@ func (s *submission) checkStrings(req *job.Request) error {
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}
+	if strings.HasPrefix(path.Clean(req.Recovery.ProgressFile), "/dev/shm/") && slices.Contains(s.cluster.Scratch.Private, "/dev/shm") {
+		return api.Invalid("--progress cannot watch a file in /dev/shm, which is private to each job: choose another directory")
+	}
 	if !path.IsAbs(b.WorkDir) {
 		return api.Invalid(fmt.Sprintf("The working directory %q is not an absolute path", b.WorkDir))
 	}

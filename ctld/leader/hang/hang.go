@@ -28,6 +28,9 @@ const (
 	delayPerNode = 5 * time.Millisecond
 	// minDelay is the minimum time between any two queries of a job.
 	minDelay = 50 * time.Millisecond
+	// maxInitialGrace bounds the time that a job gets to continue after an election. Its srun may have
+	// been waiting for a leader.
+	maxInitialGrace = 30 * time.Second
 )
 
 // Core is the part of the controller that a Detector uses.
@@ -101,10 +104,12 @@ func (d *Detector) Run(ctx context.Context) {
 
 // watch checks a run repeatedly until ctx is canceled.
 func (d *Detector) watch(ctx context.Context, run state.Run) {
+	started := time.Now()
 	for {
 		delay := retryDelay
 		if j := d.Core.Snapshot().WatchedJob(run); j != nil {
-			delay = d.check(ctx, j)
+			grace := min(time.Duration(j.Request.Recovery.HangTimeout)*time.Second, maxInitialGrace)
+			delay = d.check(ctx, j, grace-time.Since(started))
 		}
 		select {
 		case <-ctx.Done():
@@ -115,8 +120,8 @@ func (d *Detector) watch(ctx context.Context, run state.Run) {
 }
 
 // check queries the nodes of a job, commits its first progress or its hang, and returns the time until
-// the next check.
-func (d *Detector) check(ctx context.Context, j *job.Job) time.Duration {
+// the next check. The job is not hung while grace is positive.
+func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) time.Duration {
 	run := state.RunOf(j)
 	nodes := workerNames(j)
 	query := func() *pb.NodeCommand {
@@ -135,6 +140,7 @@ func (d *Detector) check(ctx context.Context, j *job.Job) time.Duration {
 		}
 	}
 	v := judge(&j.Request.Recovery, j.Alloc.HasProgressed, views)
+	v.remaining = max(v.remaining, grace)
 	if ctx.Err() != nil {
 		return 0
 	}

@@ -43,7 +43,7 @@ func TestJudge(t *testing.T) {
 }
 
 func newReply(text string, suspects ...*pb.SuspectProcess) reply {
-	return reply{result: &pb.NodeCommandResult{Diagnosis: &pb.Diagnosis{Text: []byte(text), Suspects: suspects}}}
+	return reply{result: &pb.NodeCommandResult{Inspection: &pb.Inspection{Text: []byte(text), Suspects: suspects}}}
 }
 
 func TestDescribeSuspects(t *testing.T) {

@@ -19,10 +19,10 @@ const (
 	// maxNamedSuspects bounds the processes that the evidence names.
 	maxNamedSuspects = 3
 	// nodeWorkTimeout allows for a node's own timeouts while it reads process states or saves a report.
-	nodeWorkTimeout = 4 * time.Second
+	nodeWorkTimeout = 5 * time.Second
 )
 
-// reportHang collects the diagnoses of a hung job, has them saved for its user, and interrupts the job.
+// reportHang collects the inspections of a hung job, has them saved for its user, and interrupts the job.
 func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastProgress job.Time) {
 	snap := d.Core.Snapshot()
 	settings := &snap.Cluster().Recovery
@@ -35,7 +35,7 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 		return n == nil || n.UnresponsiveSince != 0
 	})
 	replies := d.askAll(ctx, nodes, timeout, func() *pb.NodeCommand {
-		return &pb.NodeCommand{Diagnose: &pb.DiagnosisRequest{
+		return &pb.NodeCommand{Inspect: &pb.InspectionRequest{
 			Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
 		}}
 	})
@@ -82,7 +82,7 @@ func describeTimeout(o *job.RecoveryOptions, v verdict) string {
 func describeSuspects(nodes []string, replies []reply) string {
 	var stopped, sleeping []string
 	for i, node := range nodes {
-		suspects := replies[i].result.GetDiagnosis().GetSuspects()
+		suspects := replies[i].result.GetInspection().GetSuspects()
 		const maxPerNode = 256
 		for _, s := range suspects[:min(len(suspects), maxPerNode)] {
 			subject := fmt.Sprintf("process %d", s.Pid)
@@ -103,18 +103,18 @@ func describeSuspects(nodes []string, replies []reply) string {
 	return strings.Join(all, "")
 }
 
-// formatReport joins the nodes' diagnoses. Nodes with suspects come first, so that the size limit does
+// formatReport joins the nodes' inspections. Nodes with suspects come first, so that the size limit does
 // not cut them off.
 func formatReport(summary string, nodes []string, replies []reply) []byte {
 	text := []byte(summary + "\n")
 	for _, wantsSuspects := range []bool{true, false} {
 		for i, node := range nodes {
-			diagnosis := replies[i].result.GetDiagnosis()
-			hasSuspects := len(diagnosis.GetSuspects()) > 0
+			inspection := replies[i].result.GetInspection()
+			hasSuspects := len(inspection.GetSuspects()) > 0
 			if hasSuspects != wantsSuspects {
 				continue
 			}
-			section := diagnosis.GetText()
+			section := inspection.GetText()
 			section = section[:min(len(section), maxSectionBytes)]
 			text = fmt.Appendf(text, "\n=== Node %s ===\n", node)
 			switch {
