@@ -8,6 +8,7 @@ import (
 // MinRequested returns a lower bound on a job's resources and billing in partition p, derived from
 // its request and the defaults before placement. p is nil if the partition does not exist.
 func MinRequested(q *job.Request, p *partition.Partition, pol *partition.Policy) InUse {
+	q = q.WithSpares()
 	u := InUse{Submitted: 1, CPUs: uint64(q.Size.MinCPUs), Nodes: uint64(max(1, q.Size.MinNodes))}
 	u.Others = MinRequestedGRES(q, u.Nodes)
 	if licenses, err := partition.ParseLicenses(q.Licenses); err == nil && !licenses.Any {

@@ -44,11 +44,12 @@ type JobRecord struct {
 	Used              Resources       `wire:"28"`
 	SchedNodes        string          `wire:"29"`
 	End               *job.Result     `wire:"30"`
-	Preemptable       job.Time        `wire:"32"` // when a started job becomes preemptable; 0 for never; needs JobRequest
-	Preempted         job.Time        `wire:"33"` // when the job was selected for preemption; 0 if it was not
-	Ranks             []JobRank       `wire:"34"` // one for each partition in Partition
-	Preemption        *job.Preemption `wire:"75"` // the most recent one, in this or an earlier attempt; may be nil
-	Faults            string          `wire:"42"` // see job.Job.FaultSummary
+	Preemptable       job.Time        `wire:"32"`  // when a started job becomes preemptable; 0 for never; needs JobRequest
+	Preempted         job.Time        `wire:"33"`  // when the job was selected for preemption; 0 if it was not
+	Ranks             []JobRank       `wire:"34"`  // one for each partition in Partition
+	Preemption        *job.Preemption `wire:"75"`  // the most recent one, in this or an earlier attempt; may be nil
+	Faults            string          `wire:"42"`  // see job.Job.FaultSummary
+	Recovery          *JobRecovery    `wire:"113"` // nil unless the job has chosen a response to node failures
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

@@ -32,6 +32,8 @@ type WhyReply struct {
 	Postponed  string          `wire:"16"` // cause of the last postponement of the planned start
 	// Likely is the start predicted from past run times. It is never after Planned.
 	Likely job.Time `wire:"90"`
+	// Recovery is set for a running job with a recovery in progress.
+	Recovery *JobRecovery `wire:"113"`
 }
 
 // WhyReason is one constraint that keeps a job pending.

@@ -646,6 +646,19 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 105, &j.GPUDefaults)
+	wire.Pointer(coder, 113, &j.Recovery)
+}
+
+// Code implements wire.Message.
+func (j *JobRecovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &j.Action)
+	wire.Uint(coder, 2, &j.ReqSpares)
+	coder.String(3, &j.Spares)
+	wire.Uint(coder, 4, &j.SpareWait)
+	wire.Uint(coder, 5, &j.Restarts)
+	wire.OptUint(coder, 6, &j.MaxRestarts)
+	wire.Pointer(coder, 7, &j.Current)
+	coder.String(8, &j.FailedNodes)
 }
 
 // Code implements wire.Message.
@@ -1718,6 +1731,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 15, &w.Preemption)
 	coder.String(16, &w.Postponed)
 	wire.Int(coder, 90, &w.Likely)
+	wire.Pointer(coder, 113, &w.Recovery)
 }
 
 // Code implements wire.Message.

@@ -27,12 +27,14 @@ func (q *Request) SetImpliedAction() {
 // ImpliesRequeue reports whether the action makes a job requeueable whatever the cluster's default.
 func (a NodeFailAction) ImpliesRequeue() bool { return a == NodeFailRequeue || a.IsInPlace() }
 
-// ValidateRecovery returns an error if --on-node-fail, --spare-nodes or --spare-wait is out of range
-// or contradicts another option. Requeue and the implied action must already be set.
+// ValidateRecovery returns an error if --on-node-fail, --spare-nodes, --spare-wait or --max-restarts is
+// out of range or contradicts another option. Requeue and the implied action must
+// already be set.
 func (q *Request) ValidateRecovery() error {
 	o := &q.Recovery
 	action := o.OnNodeFail
 	needsScript := action == NodeFailRequeue || action == NodeFailRestartJob
+	mayRestart := action.IsInPlace() || action != NodeFailFail && q.Requeue && !q.Interactive
 	const inPlace = "--on-node-fail=restart-job, restart-step or continue"
 	switch {
 	case action > NodeFailFail:
@@ -51,8 +53,10 @@ func (q *Request) ValidateRecovery() error {
 		return fmt.Errorf("--on-node-fail=%s replaces no node, so --spare-nodes would stay unused: use %s", action, inPlace)
 	case o.SpareWait != nil && !action.IsInPlace():
 		return fmt.Errorf("--spare-wait requires %s", inPlace)
+	case o.MaxRestarts != nil && !mayRestart:
+		return fmt.Errorf("--max-restarts has no effect on a job that never restarts: use --requeue or %s", inPlace)
 	case q.NoKill && action != NodeFailDefault && action != NodeFailContinue:
 		return fmt.Errorf("--no-kill keeps the job running after a node failure, which contradicts --on-node-fail=%s: use --on-node-fail=continue", action)
 	}
-	return nil
+	return q.validateSpareShape()
 }

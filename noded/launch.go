@@ -287,7 +287,8 @@ func hetJobEnv(info *pb.JobInfo) env.HetJob {
 func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte {
 	info := l.GetInfo()
 	j := &env.Job{
-		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
+		SpareNodes: info.GetSpareNodes(),
+		ID:         job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
 		Bounds:   job.ArrayBounds{Count: info.ArrayCount, Min: info.ArrayMin, Max: info.ArrayMax, Step: info.ArrayStep},
 		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,

@@ -52,6 +52,7 @@ func (p *Partition) CheckLimits(r *job.Request, waived WaivedLimits) (job.Reason
 	if p.ReqResv && r.Reservation == "" {
 		return job.ReasonReservation, fmt.Sprintf("partition %s is only for jobs of a reservation (--reservation)", p.Name)
 	}
+	r = r.WithSpares()
 	minNodes := int(max(1, r.Size.MinNodes))
 	if len(r.Size.NodeCounts) > 0 {
 		minNodes = int(r.Size.NodeCounts[0])

@@ -92,10 +92,11 @@ func RequestedGRESNames(g *job.GRESRequest) []string {
 	return kinds
 }
 
-// RequestedNodes returns the largest node count that a request implies through --nodes, --nodelist
-// or --ntasks-per-node. A task count alone yields 1, because its node count is not known until the
-// job starts.
+// RequestedNodes returns the largest node count that a request implies through --nodes, --nodelist,
+// --ntasks-per-node and --spare-nodes. A task count alone yields 1, because its node count is not
+// known until the job starts.
 func RequestedNodes(q *job.Request) uint32 {
+	q = q.WithSpares()
 	s := &q.Size
 	nodes := max(1, s.MinNodes, s.MaxNodes, uint32(len(q.Placement.Nodes)))
 	if per := uint32(s.TasksPerNode); per > 0 && s.Tasks > 0 {

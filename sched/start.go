@@ -127,7 +127,8 @@ func (c *cycle) start(j *candidate, queries []*fit.Query, slots []fit.Slot) fit.
 		}
 		c.finder.Commit(queries[i], s, run.Alloc)
 		c.timetable.add(&booking{kind: bookedStart, entry: j.entry, job: &j.components[i], task: j.task, query: queries[i], slot: *s, kept: j.isPromised(i, c.view, s)})
-		c.plan.Starts = append(c.plan.Starts, Start{Job: run.Job.ID, Task: j.task, Alloc: *run.Alloc, Limit: run.Limit})
+		alloc := c.finder.ChooseSpares(queries[i], s, *run.Alloc, int(run.Job.Request.Recovery.SpareNodes))
+		c.plan.Starts = append(c.plan.Starts, Start{Job: run.Job.ID, Task: j.task, Alloc: alloc, Limit: run.Limit})
 		for k := range s.Nodes {
 			c.idleCores -= s.Nodes[k].Cores
 		}

@@ -222,9 +222,18 @@ func (m *Machine) failOnNode(r *jobRow, why job.Interruption) {
 // requeueAfterNodeFailure marks an attempt that has ended as NODE_FAIL for requeue, if the job allows
 // that.
 func (r *jobRow) requeueAfterNodeFailure() {
-	if r.Flags&requeueFlags == 0 && isRequeueable(r) && r.NodeFailAction() != job.NodeFailFail {
-		r.Flags |= job.Requeued
+	if r.Flags&requeueFlags != 0 || !isRequeueable(r) || r.NodeFailAction() == job.NodeFailFail {
+		return
 	}
+	// The cluster's default limit does not apply to requeues, which Slurm does not limit.
+	if limit := r.Request.Recovery.MaxRestarts; limit != nil && !r.NodeFailAction().IsInPlace() {
+		if r.Restarts.Count >= *limit {
+			r.Result.SystemComment = fmt.Sprintf("not requeued: the limit of %d restarts is reached", *limit)
+			return
+		}
+		r.Restarts.Count++
+	}
+	r.Flags |= job.Requeued
 }
 
 // NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs

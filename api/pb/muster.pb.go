@@ -4586,6 +4586,7 @@ type JobInfo struct {
 	// The per-GPU defaults that apply to the job; 0 if none does.
 	DefCpusPerGpu     uint32 `protobuf:"varint,105,opt,name=def_cpus_per_gpu,json=defCpusPerGpu" json:"def_cpus_per_gpu,omitempty"`
 	DefMemoryPerGpuMb uint64 `protobuf:"varint,106,opt,name=def_memory_per_gpu_mb,json=defMemoryPerGpuMb" json:"def_memory_per_gpu_mb,omitempty"`
+	SpareNodes        string `protobuf:"bytes,113,opt,name=spare_nodes,json=spareNodes" json:"spare_nodes,omitempty"` // hostlist; only for the node that runs the script
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4772,6 +4773,13 @@ func (x *JobInfo) GetDefMemoryPerGpuMb() uint64 {
 		return x.DefMemoryPerGpuMb
 	}
 	return 0
+}
+
+func (x *JobInfo) GetSpareNodes() string {
+	if x != nil {
+		return x.SpareNodes
+	}
+	return ""
 }
 
 // HetComponent is one component of a heterogeneous job.
@@ -5911,7 +5919,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vtask_prolog\x18\x04 \x01(\tR\n" +
 	"taskProlog\x12\x1f\n" +
 	"\vtask_epilog\x18\x05 \x01(\tR\n" +
-	"taskEpilog\"\x9f\x05\n" +
+	"taskEpilog\"\xc0\x05\n" +
 	"\aJobInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -5940,7 +5948,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ttime_zone\x18\x13 \x01(\tR\btimeZone\x12&\n" +
 	"\x03het\x18\x14 \x03(\v2\x14.muster.HetComponentR\x03het\x12'\n" +
 	"\x10def_cpus_per_gpu\x18i \x01(\rR\rdefCpusPerGpu\x120\n" +
-	"\x15def_memory_per_gpu_mb\x18j \x01(\x04R\x11defMemoryPerGpuMb\"\xd1\x01\n" +
+	"\x15def_memory_per_gpu_mb\x18j \x01(\x04R\x11defMemoryPerGpuMb\x12\x1f\n" +
+	"\vspare_nodes\x18q \x01(\tR\n" +
+	"spareNodes\"\xd1\x01\n" +
 	"\fHetComponent\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

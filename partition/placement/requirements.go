@@ -70,8 +70,10 @@ func (req *Requirements) WantsGRES(kind *gres.Kind) bool {
 // GRESRequirements lists the GRES that a job needs per node, per task and per job.
 type GRESRequirements struct{ Node, Task, Job gres.Spec }
 
-// NewRequirements resolves a request against the settings of a partition and the cluster.
+// NewRequirements resolves a request, including its spare nodes, against the settings of a partition
+// and the cluster.
 func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Policy) *Requirements {
+	r = r.WithSpares()
 	s := &r.Size
 	req := &Requirements{
 		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
@@ -142,7 +144,7 @@ func maxOccurrences(nodes []string) int {
 // ChoosesFromNodelist reports whether --nodelist names more nodes than the job's minimum. If so,
 // the job runs on a subset of them, as in Slurm; otherwise it needs them all.
 func ChoosesFromNodelist(r *job.Request) bool {
-	return r.Size.MinNodes > 0 && len(r.Placement.Nodes) > int(r.Size.MinNodes)
+	return r.Size.MinNodes > 0 && len(r.Placement.Nodes) > int(r.Size.MinNodes+r.Recovery.SpareNodes)
 }
 
 // setNodeCounts reconciles the node and task counts. named is the length of --nodelist, which is

@@ -50,6 +50,7 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 	}
 	s.trySegments()
 	s.tryShorterLimit()
+	s.tryFewerSpares()
 	s.tryFewerNodes()
 	s.tryFewerGPUs()
 	s.tryFewerCPUs()
@@ -63,6 +64,9 @@ func suggest(c *Cycle, d *demand) []Suggestion {
 func (s *suggester) startWith(change func(*job.Request)) job.Time {
 	r := *s.demand.job.Request
 	change(&r)
+	if r.Recovery.SpareNodes > 0 && r.ValidateRecovery() != nil {
+		return s.before // the request would be refused
+	}
 	return s.cycle.Prober.Earliest(&r, s.before)
 }
 
@@ -141,8 +145,22 @@ func formatTimeOption(minutes int) string {
 	return fmt.Sprintf("%d-%s", minutes/day, clock)
 }
 
+func (s *suggester) tryFewerSpares() {
+	spares := int(s.demand.job.Request.Recovery.SpareNodes)
+	// tryLargest counts from 1, and a job may have no spares at all.
+	set := func(r *job.Request, n int) { r.Recovery.SpareNodes = uint32(n - 1) }
+	s.tryLargest(spares, set, func(n int) string {
+		return fmt.Sprintf("%s instead of %d (--spare-nodes)", english.Count(n-1, "spare node"), spares)
+	})
+}
+
+// workers returns the fewest nodes that the job needs without its spares.
+func (s *suggester) workers() int {
+	return s.demand.need.MinNodes - int(s.demand.job.Request.Recovery.SpareNodes)
+}
+
 func (s *suggester) tryFewerNodes() {
-	nodes := s.demand.need.MinNodes
+	nodes := s.workers()
 	set := func(r *job.Request, n int) {
 		size := &r.Size
 		size.Tasks = uint32(uint64(size.Tasks) * uint64(n) / uint64(nodes))
@@ -208,7 +226,7 @@ func (s *suggester) tryWithoutOptions() {
 	if len(p.Nodes) > 0 {
 		s.try("any nodes (no --nodelist)", func(r *job.Request) {
 			r.Placement.Nodes = nil
-			r.Size.MinNodes = uint32(s.demand.need.MinNodes)
+			r.Size.MinNodes = uint32(s.workers())
 		})
 	}
 	if p.Sharing == job.Exclusive {

@@ -119,8 +119,9 @@ func Association(registry *accounting.Registry, j *job.Job) *accounting.Associat
 // inputs returns the partition-independent inputs of a job. A job without an association has a
 // fair-share factor of 0.
 func (r *Ranker) inputs(j *job.Job, now job.Time) Inputs {
-	m := Inputs{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(j.Request.Size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
-	m.Nodes = uint64(max(1, j.Request.Size.MinNodes))
+	size := &j.Request.WithSpares().Size
+	m := Inputs{Accrue: j.Times.Accrue, Now: now, CPUs: uint64(size.MinCPUs), TotalCPUs: r.totalCPUs, MaxQOS: r.maxQOS, MaxAssoc: r.maxAssoc}
+	m.Nodes = uint64(max(1, size.MinNodes))
 	m.TotalNodes = uint64(r.Nodes)
 	if q := r.Registry.LookupQOS(j.QOS); q != nil {
 		m.QOSPriority = uint64(q.Priority)

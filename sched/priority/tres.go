@@ -87,6 +87,7 @@ func toAmounts(sum map[string]uint64) accounting.TRESList {
 
 // requestedTRES returns the minimum TRES that a request needs in a partition.
 func requestedTRES(q *job.Request, p *partition.Partition, def job.Memory) accounting.TRESList {
+	q = q.WithSpares()
 	nodes := uint64(max(1, q.Size.MinNodes))
 	cpus := uint64(max(1, q.Size.MinCPUs))
 	tasks := max(uint64(q.Size.Tasks), nodes)

@@ -12,7 +12,7 @@ import (
 // Class is a set of requests that placement cannot tell apart. If one job of a class does not fit,
 // no other job of the class fits in the same cycle.
 type Class struct {
-	Request  *job.Request          // any one of the requests
+	Request  *job.Request          // any one of the requests, enlarged by its spare nodes
 	Features *partition.Constraint // --constraint
 	Prefer   *partition.Constraint // --prefer
 	Licenses partition.LicenseRequest
@@ -25,7 +25,7 @@ type Class struct {
 
 // NewClass returns the class of all requests that have the same ClassKey as r.
 func NewClass(r *job.Request) *Class {
-	c := &Class{Request: r}
+	c := &Class{Request: r.WithSpares()}
 	var err error
 	c.Features, err = partition.ParseConstraint(r.Placement.Constraint)
 	if err != nil {
@@ -47,6 +47,7 @@ func NewClass(r *job.Request) *Class {
 
 // ClassKey returns a string that is equal for two requests if placement cannot tell them apart.
 func ClassKey(r *job.Request) string {
+	r = r.WithSpares()
 	s := &r.Size
 	p := &r.Placement
 	flags := packFlags(s.Overcommit, p.Contiguous, p.Spread, p.UseMinNodes, r.Staging.HasFiles(), r.Reboot)

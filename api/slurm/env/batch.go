@@ -41,6 +41,7 @@ type Job struct {
 	Request     *job.Request
 	GPUDefaults job.GPUDefaults // the defaults that apply to the job
 	Nodes       []NodeTasks
+	SpareNodes  string // hostlist of the spare nodes, which are not in Nodes
 	Node        string // name of the local node
 	// Address is the local node's position in the network topology, and AddressPattern names the
 	// kinds of its elements.
@@ -194,6 +195,9 @@ func (j *Job) setLayout(e *environ) {
 	e.set("SLURM_NODELIST", list)
 	e.set("SLURM_JOB_NUM_NODES", nodes)
 	e.set("SLURM_NNODES", nodes)
+	if j.Request.Recovery.SpareNodes > 0 {
+		e.set("MUSTER_SPARE_NODES", j.SpareNodes)
+	}
 	e.set("SLURM_JOB_CPUS_PER_NODE", CompressCounts(cpus))
 	e.set("SLURM_TASKS_PER_NODE", CompressCounts(tasks))
 	e.setUint("SLURM_CPUS_ON_NODE", uint64(j.CPUs))

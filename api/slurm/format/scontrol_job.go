@@ -39,6 +39,7 @@ func AppendJob(dst []byte, x *Context, r *api.JobRecord, oneLine, details bool) 
 	writeJobTimes(w, x, r, q)
 	writeJobNodes(w, r, q)
 	writeJobResources(w, x, r, q, details)
+	writeJobRecovery(w, x, r.Recovery)
 	writeJobScript(w, r, q)
 	return w.end()
 }

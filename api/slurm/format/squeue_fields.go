@@ -73,6 +73,7 @@ func JobFields() []Field[api.JobRecord] {
 	var all []jobField
 	for _, part := range [][]jobField{
 		jobIdentityFields(), jobRequestFields(), jobSizeFields(), jobTimeFields(), jobStateFields(), jobNodeFields(), jobConstantFields(),
+		jobRecoveryFields(),
 	} {
 		all = append(all, part...)
 	}

@@ -36,7 +36,7 @@ type Field[R any] struct {
 	Overflow       bool   // a right-aligned value may exceed the column width
 	HeaderOverflow bool   // a right-aligned header may exceed the column width
 	KeepStar       bool   // a trailing * survives truncation
-	Hidden         bool   // a legacy name that --helpformat omits
+	Hidden         bool   // a legacy name or an extension, which --helpformat omits
 	Needs          uint32 // optional record parts that the field reads
 	Note           string // how the field differs from Slurm's; "" if it does not
 

@@ -13,7 +13,7 @@ import (
 
 // Format returns the explanation for a job, with times in the cluster's time zone.
 func Format(r *api.WhyReply) string {
-	if r.State != job.Pending {
+	if r.State != job.Pending && r.Recovery == nil {
 		return fmt.Sprintf("Job %s is not pending; its state is %s.\n", r.Job, r.State)
 	}
 	zone, err := time.LoadLocation(r.Zone)
@@ -21,6 +21,10 @@ func Format(r *api.WhyReply) string {
 		zone = time.UTC
 	}
 	p := &printer{zone: zone, now: r.Now}
+	if r.Recovery != nil {
+		p.printRecovery(r.Job, r.Recovery)
+		return p.text.String()
+	}
 	p.line("Job %s is pending. Jobs ahead of it in the queue: %d.", r.Job, r.Ahead)
 	for _, w := range r.Reasons {
 		p.line("  %s: %s", w.Reason, w.Detail)

@@ -16,6 +16,7 @@ import (
 	"muster/api/slurm/env"
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/submit"
+	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -387,7 +388,8 @@ func (a *Allocation) Environment(base []string) []string {
 	if len(a.Components) > 1 {
 		j.Het = hetEnvironment(a.Components)
 	}
-	for i := range r.Alloc.Nodes {
+	j.SpareNodes = hostlist.Compress(r.Alloc.SpareNames())
+	for i := range r.Alloc.Workers() {
 		n := &r.Alloc.Nodes[i]
 		j.Nodes = append(j.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
 	}

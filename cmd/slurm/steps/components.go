@@ -136,7 +136,7 @@ func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
 		o.Job.Size.MaxNodes = 1
 	}
 	want := int(o.Job.Size.MinNodes)
-	all := len(r.Alloc.Nodes)
+	all := len(r.Alloc.Workers())
 	if len(used)+want > all {
 		return fmt.Errorf("Allocation failure of %d nodes: job size of %d, already allocated %d nodes to previous components.", want, all, len(used))
 	}

@@ -121,6 +121,9 @@ func (s *submission) checkLimitsIn(others accounting.InUseSource, req *job.Reque
 		if p != nil && !req.Timing.ByAdmin {
 			limitReq.Wall = p.TimeLimitFor(req)
 		}
+		if err := s.checkSpareLimits(req, limitReq); err != nil {
+			return err
+		}
 		var violation accounting.Refusal
 		if others != nil {
 			violation = rules.CheckSubmit(others, &limitReq)

@@ -58,11 +58,14 @@ func (s *submission) checkPartitions(req *job.Request, account, qos string) erro
 		if err != nil {
 			return err
 		}
+		if spareErr := s.checkSpares(req, p, requester.Waived); spareErr != nil {
+			rejection = spareErr
+		}
 		if rejection == nil && !s.held {
 			var nodes int
 			nodes, rejection = s.checkFeasible(req, p)
 			if req.Size.LikelyNodes == 0 {
-				req.Size.LikelyNodes = uint32(nodes)
+				req.Size.LikelyNodes = uint32(max(0, nodes-int(req.Recovery.SpareNodes)))
 			}
 		}
 		if rejection != nil {

@@ -1,8 +1,14 @@
 package admit
 
 import (
+	"fmt"
+
+	"muster/accounting"
 	"muster/api"
+	"muster/api/slurm"
 	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
 )
 
 // checkRecovery validates the job's response to a node failure.
@@ -11,4 +17,48 @@ func checkRecovery(req *job.Request) error {
 		return api.Invalid(err.Error())
 	}
 	return nil
+}
+
+// checkSpares returns an error if the job and its spare nodes together could never run in partition
+// p. Unlike an oversized job without spares, such a job is not left pending.
+func (s *submission) checkSpares(req *job.Request, p *partition.Partition, waived partition.WaivedLimits) error {
+	if req.Recovery.SpareNodes == 0 {
+		return nil
+	}
+	if reason, detail := p.CheckLimits(req, waived); reason == job.ReasonPartitionNodeLimit {
+		return tooManySpares(req, detail)
+	}
+	need := placement.NewRequirements(req, p, &s.cluster.Policy)
+	hosts, missing := s.sampleCandidates(req, p, need)
+	var placer placement.Placer
+	if _, _, fits := placer.Place(need, hosts); fits || missing != "" {
+		return nil
+	}
+	workers := *need
+	workers.MinNodes -= int(req.Recovery.SpareNodes)
+	workers.MaxNodes = workers.MinNodes
+	workers.NodeCounts = nil
+	workers.Tasks = min(need.Tasks, workers.MinNodes*need.TasksPerNode)
+	if _, _, fits := placer.Place(&workers, hosts); !fits {
+		return nil // checkFeasible names the resource that is lacking
+	}
+	return tooManySpares(req, fmt.Sprintf("needs %d nodes; fewer in partition %s can run it", need.MinNodes, p.Name))
+}
+
+// checkSpareLimits returns an error if the spare nodes make a job exceed an accounting limit even when
+// no other job runs, whether or not its QOS has DenyOnLimit.
+func (s *submission) checkSpareLimits(req *job.Request, limitReq accounting.LimitRequest) error {
+	if req.Recovery.SpareNodes == 0 {
+		return nil
+	}
+	if violation := s.snap.Rules().CheckAlone(&limitReq); violation.Refused() {
+		return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy,
+			Hint: fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes)}
+	}
+	return nil
+}
+
+func tooManySpares(req *job.Request, detail string) error {
+	return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig,
+		Hint: fmt.Sprintf("with --spare-nodes=%d the job %s", req.Recovery.SpareNodes, detail)}
 }

@@ -10,10 +10,10 @@ import (
 	"muster/partition"
 )
 
-// shrink reduces a running job to its first nodes. A running job cannot grow.
+// shrink reduces a running job to its first nodes and its spares. A running job cannot grow.
 func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	var have []job.NodeID
-	for _, s := range u.job.Alloc.Nodes {
+	for _, s := range u.job.Alloc.Workers() {
 		if !s.Leaving {
 			have = append(have, s.Node)
 		}
@@ -22,10 +22,18 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	case want > len(have) || len(c.Sizes) > 0:
 		return &api.Error{Kind: api.ErrState, Text: slurm.TextNotSupported}
 	case want < len(have):
-		u.cmd.KeepNodes = have[:want]
-		u.cmd.Split = true
+		u.keepWorkers(have[:want])
 	}
 	return nil
+}
+
+// keepWorkers shrinks a running job to the given workers. It keeps its spare nodes.
+func (u *jobUpdate) keepWorkers(workers []job.NodeID) {
+	u.cmd.KeepNodes = workers
+	for _, spare := range u.job.Alloc.Spares() {
+		u.cmd.KeepNodes = append(u.cmd.KeepNodes, spare.Node)
+	}
+	u.cmd.Split = true
 }
 
 // setNodes sets the required nodes of a pending job, or the nodes that a running job keeps.
@@ -38,7 +46,7 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 		return api.InvalidWithHint(slurm.TextNodeName, err)
 	}
 	var keep []job.NodeID
-	for _, s := range u.job.Alloc.Nodes {
+	for _, s := range u.job.Alloc.Workers() {
 		if !s.Leaving && slices.Contains(names, s.Name) {
 			keep = append(keep, s.Node)
 		}
@@ -46,9 +54,8 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.job.Alloc.Nodes[max(0, u.job.Alloc.ShareIndex(u.job.Alloc.BatchNode))].Node) {
 		return api.Invalid(slurm.TextNodeName)
 	}
-	if len(keep) < len(u.job.Alloc.Nodes) {
-		u.cmd.KeepNodes = keep
-		u.cmd.Split = true
+	if len(keep) < len(u.job.Alloc.Workers()) {
+		u.keepWorkers(keep)
 	}
 	return nil
 }

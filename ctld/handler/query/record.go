@@ -70,6 +70,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	v.fillEarliestStart(r, j)
 	fillPreemption(r, j)
 	r.Faults = j.FaultSummary()
+	r.Recovery = v.recovery(j)
 	p := v.snap.Partition(firstItem(r.Partition))
 	r.Memory = v.memoryLimit(q, p)
 	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)
@@ -163,7 +164,7 @@ func (v *jobView) fillPlacement(r *api.JobRecord, j *job.Job) {
 	}
 	r.Partition = j.Alloc.Partition
 	a := withoutLeavingNodes(j.Alloc)
-	r.Nodes = allocatedNodeList(a)
+	r.Nodes = allocatedNodeList(j)
 	for i := range a.Nodes {
 		if s := &a.Nodes[i]; s.Node == j.Alloc.BatchNode || i == 0 {
 			r.BatchHost = s.Name
@@ -183,19 +184,23 @@ func withoutLeavingNodes(a *job.Allocation) *job.Allocation {
 	return &out
 }
 
-// allocatedNodeList formats the nodes of an allocation as a hostlist.
-func allocatedNodeList(a *job.Allocation) string {
-	switch len(a.Nodes) {
+// allocatedNodeList formats a job's NodeList. It is sorted, as in Slurm, unless the job recovers in
+// place: a replacement takes the rank of the failed node, and scripts derive ranks from the list.
+func allocatedNodeList(j *job.Job) string {
+	shares := listedShares(j)
+	switch len(shares) {
 	case 0:
 		return ""
 	case 1:
-		return a.Nodes[0].Name
+		return shares[0].Name
 	}
-	names := make([]string, len(a.Nodes))
-	for i := range a.Nodes {
-		names[i] = a.Nodes[i].Name
+	names := make([]string, len(shares))
+	for i := range shares {
+		names[i] = shares[i].Name
 	}
-	hostlist.Sort(names)
+	if !j.NodeFailAction().IsInPlace() {
+		hostlist.Sort(names)
+	}
 	return hostlist.Compress(names)
 }
 

@@ -44,7 +44,7 @@ func (v *jobView) lacksNodes(j *job.Job, missing string) bool {
 	}
 	p := v.snap.Partition(q.Partitions[0])
 	names, err := hostlist.Expand(missing)
-	return p != nil && err == nil && int(max(1, q.Size.MinNodes)) > len(p.Nodes)-len(names)
+	return p != nil && err == nil && int(max(1, q.WithSpares().Size.MinNodes)) > len(p.Nodes)-len(names)
 }
 
 // firstRealTimeSignal is SIGRTMIN, the first real-time signal that the C library leaves to
@@ -106,8 +106,16 @@ func (v *jobView) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	c := api.JobCount{Tasks: s.Tasks}
 	if a := j.Alloc; a != nil && j.State != job.Pending {
 		c.Nodes = uint32(len(a.Nodes))
-		c.MaxNodes = uint32(len(a.Nodes))
 		c.CPUs = a.CPUs
+		if j.NodeFailAction().IsInPlace() {
+			shares := listedShares(j)
+			c.Nodes = uint32(len(shares))
+			c.CPUs = 0
+			for i := range shares {
+				c.CPUs += shares[i].CPUs
+			}
+		}
+		c.MaxNodes = c.Nodes
 		if c.Tasks == 0 {
 			c.Tasks = max(1, uint32(s.TasksPerNode)) * c.Nodes
 		}
@@ -202,10 +210,14 @@ func requestedGRES(q *job.Request, c *api.JobCount) (all []gres.Item) {
 	return all
 }
 
-// requestedTRES returns the TRES that a job requests.
+// requestedTRES returns the TRES that a job requests, including its spare nodes.
 func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p *partition.Partition) api.Resources {
-	q := j.Request
+	q := j.Request.WithSpares()
 	requested := *c
+	if q != j.Request {
+		enlarged := &job.Job{State: job.Pending, Hold: job.HeldByUser, Request: q} // held: derived from the counts alone
+		requested = v.counts(enlarged, p)
+	}
 	requested.Nodes = minNodes(&q.Size) // as requested, not as the tasks will be spread
 	if q.Size.MinCPUs > 0 && (q.Placement.Sharing == job.Exclusive || j.Imported) {
 		requested.CPUs = q.Size.MinCPUs // not all CPUs of the nodes

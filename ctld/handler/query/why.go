@@ -12,7 +12,7 @@ import (
 	"muster/sched/explain"
 )
 
-// explainJob serves muster why, which explains why a job is pending.
+// explainJob serves muster why, which explains why a job is pending or recovering.
 func explainJob(ctx context.Context, core service.Core, r *service.Request) error {
 	var q api.WhyRequest
 	if err := r.Decode(&q); err != nil {
@@ -34,6 +34,10 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request) erro
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone}
 	if j.State != job.Pending {
+		if j.IsRecovering() {
+			reply.Now = core.Now()
+			reply.Recovery = v.recovery(j)
+		}
 		return r.Reply(&reply)
 	}
 	x, ok, err := core.Explain(ctx, j.ID)

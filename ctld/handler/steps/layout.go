@@ -167,7 +167,9 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
-		if s.Released || s.Leaving || s.Spare || excluded[s.Name] || beforeRelative {
+		// A hidden step broadcasts a file, which the spares need if a step restarts there.
+		isIdleSpare := s.Spare && !req.Hidden
+		if s.Released || s.Leaving || isIdleSpare || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)
@@ -262,8 +264,8 @@ func (l *stepLayout) rotateAfterLastStep(snap *state.Snapshot, j *job.Job, all [
 		return all
 	}
 	nodes := setof.List(last.Nodes)
-	usedByLast := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Nodes)].Node] }
-	next := len(j.Alloc.Nodes)
+	usedByLast := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Workers())].Node] }
+	next := len(j.Alloc.Workers())
 	for next > 0 && (!usedByLast(next-1) || usedByLast(next)) {
 		next--
 	}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"muster/api/pb"
 	"muster/ctld/leader/prolog"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/state"
 )
@@ -37,6 +38,7 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 			request.OOMKillStep = job.Yes
 		}
 		d.full = newJobInfo(d.snap, d.job, &request)
+		d.full.SpareNodes = hostlist.Compress(d.job.Alloc.SpareNames())
 		d.nodes = allocatedNodes(d.snap, d.job.Alloc)
 		if lead := d.snap.Job(d.job.Het.Leader); lead != nil {
 			for _, id := range lead.Het.IDs {

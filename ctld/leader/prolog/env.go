@@ -41,7 +41,7 @@ func NodeEnv(snap *state.Snapshot, j *job.Job) []string {
 	e.set("SLURM_JOB_CORE_SPEC_TYPE", "cores")
 	tasks := j.Request.Size.Tasks
 	if tasks == 0 {
-		tasks = uint32(j.Request.Size.TasksPerNode) * uint32(len(j.Alloc.Nodes))
+		tasks = uint32(j.Request.Size.TasksPerNode) * uint32(len(j.Alloc.Workers()))
 	}
 	if tasks != 0 {
 		e.set("SLURM_JOB_NTASKS", tasks)
@@ -121,7 +121,7 @@ func commonEnv(snap *state.Snapshot, j *job.Job) environment {
 // addAllocation adds the variables that describe j's nodes.
 func (e *environment) addAllocation(j *job.Job) {
 	var cpus []uint32
-	for i := range j.Alloc.Nodes {
+	for i := range j.Alloc.Workers() {
 		if s := &j.Alloc.Nodes[i]; !s.Leaving {
 			cpus = append(cpus, s.CPUs)
 		}
@@ -129,6 +129,7 @@ func (e *environment) addAllocation(j *job.Job) {
 	e.set("SLURM_JOB_PARTITION", j.Alloc.Partition)
 	e.set("SLURM_JOB_RESERVATION", j.Alloc.Reservation)
 	e.set("SLURM_JOB_NODELIST", hostlist.Compress(nodeNames(j)))
+	e.set("MUSTER_SPARE_NODES", hostlist.Compress(j.Alloc.SpareNames()))
 	e.set("SLURM_JOB_NUM_NODES", len(cpus))
 	e.set("SLURM_JOB_CPUS_PER_NODE", env.CompressCounts(cpus))
 	oversubscribe := format.OverSubscribe(j.Request)
@@ -169,10 +170,10 @@ func (e *environment) addProgress(j *job.Job) {
 	e.set("SLURM_JOB_DERIVED_EC", r.DerivedExitCode<<8|uint32(r.DerivedSignal))
 }
 
-// nodeNames returns the nodes that j has not given up.
+// nodeNames returns the names of j's workers, without the nodes released by shrinking.
 func nodeNames(j *job.Job) []string {
 	var names []string
-	for i := range j.Alloc.Nodes {
+	for i := range j.Alloc.Workers() {
 		if s := &j.Alloc.Nodes[i]; !s.Leaving {
 			names = append(names, s.Name)
 		}

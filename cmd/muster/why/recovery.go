@@ -1,0 +1,28 @@
+package why
+
+import "muster/api"
+
+// printRecovery explains the recovery in progress of a running job.
+func (p *printer) printRecovery(id string, r *api.JobRecovery) {
+	p.line("Job %s is recovering in place (--on-node-fail=%s) and keeps its healthy nodes.", id, r.Action)
+	if r.FailedNodes != "" {
+		p.line("  Failed nodes: %s", r.FailedNodes)
+	}
+	if r.Spares != "" {
+		p.line("  Spare nodes: %s", r.Spares)
+	}
+	if r.MaxRestarts != nil {
+		p.line("  Restarts used: %d of %d", r.Restarts, *r.MaxRestarts)
+	}
+	switch phase, until := r.Phase(p.now); phase {
+	case api.PhaseChecking:
+		p.line("Its script has failed. It restarts if a node is at fault, and ends otherwise.")
+	case api.PhaseStopping:
+		p.line("It is waiting for its processes to stop. On an unreachable node, that takes until the job's lease expires.")
+	case api.PhaseBackoff:
+		p.line("Its restart is delayed until %s, because it has restarted recently.", p.date(until))
+	case api.PhaseWaiting:
+		p.line("It is waiting for replacement nodes until %s (%s).", p.date(until), p.fromNow(until))
+		p.line("It then continues on fewer nodes if its request allows that, and is otherwise requeued if it may be.")
+	}
+}

@@ -1,0 +1,49 @@
+package query
+
+import (
+	"slices"
+
+	"muster/api"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// recovery describes a job's response to node failures, or returns nil if the job has not chosen a
+// response or a limit on restarts.
+func (v *jobView) recovery(j *job.Job) *api.JobRecovery {
+	options := &j.Request.Recovery
+	action := j.NodeFailAction()
+	if action == job.NodeFailDefault && options.MaxRestarts == nil {
+		return nil
+	}
+	r := &api.JobRecovery{Action: action, ReqSpares: options.SpareNodes, Restarts: j.Restarts.Count, MaxRestarts: options.MaxRestarts}
+	if !action.IsInPlace() {
+		return r
+	}
+	r.SpareWait = v.cluster.Recovery.SpareWaitFor(j.Request)
+	r.MaxRestarts = new(v.cluster.Recovery.MaxRestartsFor(j.Request))
+	if j.State == job.Pending || j.Alloc == nil {
+		return r
+	}
+	r.Spares = hostlist.Compress(j.Alloc.SpareNames())
+	if j.IsRecovering() {
+		var failed []string
+		for _, at := range j.Alloc.Vacancies() {
+			failed = append(failed, j.Alloc.Nodes[at].Name)
+		}
+		r.Current = j.Alloc.Recovery
+		r.FailedNodes = hostlist.Compress(failed)
+	}
+	return r
+}
+
+// listedShares returns the shares in a job's NodeList: its workers, without the nodes that it has
+// released by shrinking and, while it runs, without the nodes that have failed.
+func listedShares(j *job.Job) []job.Share {
+	isUnlisted := func(s job.Share) bool { return s.Leaving || s.Failed && j.State.IsActive() }
+	workers := j.Alloc.Workers()
+	if !slices.ContainsFunc(workers, isUnlisted) {
+		return workers
+	}
+	return slices.DeleteFunc(slices.Clone(workers), isUnlisted)
+}
