@@ -10,15 +10,18 @@ type recoveryTable struct {
 	StackDumpProgram    string  `toml:"stack_dump_program" doc:"Program that prints the stacks of a hung job (sbatch --hang-timeout). It runs once on each node of the job, with the IDs of the job's processes as arguments. Its output is added to the job's hang report."`
 	StackDumpTimeout    seconds `toml:"stack_dump_timeout" default:"30s" doc:"Time after which stack_dump_program is killed."`
 	StackDumpPrivileged bool    `toml:"stack_dump_privileged" doc:"Run stack_dump_program as noded's user instead of the job's, for example because kernel.yama.ptrace_scope is not 0."`
+
+	ResumeAfterTimeLimit bool `toml:"resume_after_time_limit" default:"true" doc:"Requeue a job with --checkpoint-signal that has saved a checkpoint at its time limit. If false, the job is still warned, and ends as TIMEOUT."`
 }
 
 // buildRecovery validates and converts the [recovery] table.
 func (b *builder) buildRecovery() {
 	t := b.schema.Recovery
 	b.file.Cluster.Recovery = partition.Recovery{
-		SpareWait:   uint32(t.SpareWait),
-		MaxRestarts: uint32(t.MaxRestarts),
-		MaxBackoff:  uint32(t.MaxBackoff),
+		SpareWait:            uint32(t.SpareWait),
+		MaxRestarts:          uint32(t.MaxRestarts),
+		ResumeAfterTimeLimit: t.ResumeAfterTimeLimit,
+		MaxBackoff:           uint32(t.MaxBackoff),
 
 		StackDumpProgram:    b.absolutePath("recovery", "stack_dump_program", t.StackDumpProgram),
 		StackDumpTimeout:    uint32(t.StackDumpTimeout),

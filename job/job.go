@@ -219,6 +219,8 @@ type Cancel struct {
 	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
 	Reason     Reason `wire:"5"` // reason to record for the attempt
 	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
+	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
+	SkipKillWait bool `wire:"135"`
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
@@ -275,6 +277,10 @@ type Allocation struct {
 	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
 	// latest recovery.
 	HasProgressed bool `wire:"125"`
+	// DrainWarnings lists the draining nodes of which the current attempt has been warned.
+	DrainWarnings []NodeID `wire:"135"`
+	// SavedFor is set if the attempt is requeued because it has saved a checkpoint for that reason.
+	SavedFor CheckpointReason `wire:"136"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.

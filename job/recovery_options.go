@@ -34,7 +34,7 @@ func (q *Request) ValidateRecovery() error {
 	o := &q.Recovery
 	action := o.OnNodeFail
 	needsScript := action == NodeFailRequeue || action == NodeFailRestartJob
-	mayRestart := action.IsInPlace() || action != NodeFailFail && q.Requeue && !q.Interactive
+	mayRestart := action.IsInPlace() || q.WantsCheckpointWarnings() || action != NodeFailFail && q.Requeue && !q.Interactive
 	const inPlace = "--on-node-fail=restart-job, restart-step or continue"
 	switch {
 	case action > NodeFailFail:

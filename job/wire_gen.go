@@ -34,6 +34,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 111, &a.Generation)
 	wire.Ints(coder, 112, &a.Departed)
 	coder.Bool(125, &a.HasProgressed)
+	wire.Ints(coder, 135, &a.DrainWarnings)
+	wire.Uint(coder, 136, &a.SavedFor)
 }
 
 // Code implements wire.Message.
@@ -92,6 +94,7 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &c.Flags)
 	wire.Uint(coder, 5, &c.Reason)
 	wire.Uint(coder, 6, &c.Grace)
+	coder.Bool(135, &c.SkipKillWait)
 }
 
 // Code implements wire.Message.
@@ -351,6 +354,7 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	wire.Uint(coder, 16, &r.StartupTimeout)
 	wire.Uint(coder, 17, &r.Progress)
 	coder.String(18, &r.ProgressFile)
+	wire.Struct(coder, 27, &r.CheckpointSignal)
 }
 
 // Code implements wire.Message.

@@ -253,6 +253,7 @@ func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal
 	}
 	n.shepherd.Ack(k)
 	n.shepherd.Release(k)
+	n.removeCheckpointFile(r.Launch)
 	if r.Launch.Scratch == nil {
 		n.removeFiles(k, r.Launch.Batch)
 		return

@@ -81,6 +81,7 @@ type attempt struct {
 	// signalState is the latest state to write to the launch record. It is read outside the event
 	// loop.
 	signalState atomic.Pointer[journal.SignalState]
+	checkpoint  checkpointWarnings
 
 	onMessageWritten func()       // runs once the pending message has been written to the job's output
 	onFaultAcked     func()       // runs once the leader has acknowledged a report of a node fault
@@ -99,7 +100,9 @@ func (a *attempt) isLaunching() bool {
 	return a.state == preparing || a.state == staging || a.state == starting
 }
 
-func (a *attempt) stopTimers() { stopTimers(a.limitTimer, a.warnTimer, a.killTimer, a.freezeTimer) }
+func (a *attempt) stopTimers() {
+	stopTimers(a.limitTimer, a.warnTimer, a.killTimer, a.checkpoint.timer, a.freezeTimer)
+}
 
 // stopTimers stops the timers that are not nil.
 func stopTimers(timers ...*time.Timer) {
@@ -121,11 +124,14 @@ func (n *Node) afterFunc(ctx context.Context, a *attempt, d time.Duration, f fun
 	})
 }
 
+// handlerSetupTime is how long a job that has just started may take to install its signal handlers.
+const handlerSetupTime = 5 * time.Second
+
 // warnSignalDelay returns how long to wait before sending the --signal signal, which is due
 // `before` ahead of a time limit that is `left` away. If the limit is too short for that, a script
 // that has run for `age` still gets a moment to install its trap.
 func warnSignalDelay(left, before, age time.Duration) time.Duration {
-	return max(left-before, min(5*time.Second-age, left/2), 0)
+	return max(left-before, min(handlerSetupTime-age, left/2), 0)
 }
 
 // armTimeLimit (re)starts the timers for the time limit and for --signal or, once the attempt has
@@ -139,6 +145,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	if a.state == preparing || a.state == staging || isEnding {
 		return
 	}
+	n.scheduleCheckpointWarnings(ctx, a, 0)
 	if a.graceEndMS != 0 {
 		a.limitTimer = n.afterFunc(ctx, a, a.clock.until(a.graceEndMS), func() {
 			n.report(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), TimedOut: true})
@@ -166,7 +173,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 	hasGraceTime := e.GraceS > 0 && !e.Immediate && !n.isLeaseExpired(a)
 	if hasGraceTime && a.isActive() && a.ending == nil {
-		n.beginGraceTime(ctx, a, time.Duration(e.GraceS)*time.Second)
+		n.beginGraceTime(ctx, a, e)
 		return
 	}
 	if a.ending != nil && !(e.Immediate && !a.ending.Immediate) {
@@ -222,11 +229,11 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 
 // beginGraceTime notifies the steps of a preempted attempt, and has it terminated when the grace
 // time ends, or at its time limit if that comes first. Until then it can still start steps.
-func (n *Node) beginGraceTime(ctx context.Context, a *attempt, grace time.Duration) {
+func (n *Node) beginGraceTime(ctx context.Context, a *attempt, e *pb.Termination) {
 	if a.graceEndMS != 0 {
 		return // the leader repeats the request after each reconnect
 	}
-	a.graceEndMS = a.clock.now() + grace.Milliseconds()
+	a.graceEndMS = a.clock.now() + int64(e.GraceS)*1000
 	if a.launch.EndMs != 0 {
 		a.graceEndMS = min(a.graceEndMS, a.launch.EndMs)
 	}
@@ -234,7 +241,12 @@ func (n *Node) beginGraceTime(ctx context.Context, a *attempt, grace time.Durati
 		n.thaw(ctx, a)
 	}
 	warned := n.settings.sendUserSignal && n.sendWarning(ctx, a)
-	if !warned {
+	switch {
+	case a.launch.CheckpointSignal != nil && e.Reclaim:
+		n.warnToCheckpoint(a, job.CheckpointQuotaReclaim, a.graceEndMS)
+	case a.launch.CheckpointSignal != nil:
+		n.warnToCheckpoint(a, job.CheckpointPreemption, a.graceEndMS)
+	case !warned:
 		n.steps.AnnounceSIGTERM(a.key, nil, steps.ReasonPreempted)
 		n.signal(a, routeGraceTime, unix.SIGTERM, nil)
 	}

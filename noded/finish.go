@@ -99,6 +99,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 func (n *Node) tearDown(ctx context.Context, a *attempt, o *outcome, endedOnItsOwn bool) {
 	o.steps.UserUs = a.stepUsage.UserUs
 	o.steps.SystemUs = a.stepUsage.SystemUs
+	warnedOfTimeLimit := a.checkpoint.saved.WarnedOfLimit
 	n.runAfterGrace(ctx, a, func() {
 		r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: o.endMS, TimedOut: a.timedOut}
 		if !o.releaseOnly {
@@ -109,6 +110,7 @@ func (n *Node) tearDown(ctx context.Context, a *attempt, o *outcome, endedOnItsO
 			r.ExitCode = o.code
 			r.ExitSignal = o.signal
 			r.Detail = o.detail
+			r.WarnedOfTimeLimit = warnedOfTimeLimit
 		}
 		if r.Ended && r.Detail == "" {
 			r.Detail = n.collectTestOutput(a)
@@ -305,6 +307,7 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	if stagedOut {
 		n.removeScratch(a.launch)
 	}
+	n.removeCheckpointFile(a.launch)
 	r.Released = true
 	r.Joules = n.meter.Joules() - a.startJoules
 	r.GpuUsage = n.encodeGPUSummary(a)

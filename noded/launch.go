@@ -308,7 +308,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	deviceVars := p.inventory().DeviceVariables()
 	env := env.ForBatchScript(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
-		return slices.Contains(deviceVars, name) || name == "NOTIFY_SOCKET" && l.Progress.GetHasSocket()
+		return slices.Contains(deviceVars, name) || name == job.CheckpointFileVariable || name == "NOTIFY_SOCKET" && l.Progress.GetHasSocket()
 	}))
 	size := 1 << 10 // room for the variables appended below
 	for _, e := range env {
@@ -323,7 +323,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
 	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
-	for _, v := range append(p.scratchEnv(l), p.notifyEnv(l)...) {
+	for _, v := range append(p.nodeEnv(l), p.notifyEnv(l)...) {
 		b = append(append(b, v...), 0)
 	}
 	return b

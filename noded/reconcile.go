@@ -217,6 +217,12 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 			n.applyTimeLimit(ctx, a, l)
 		}
 	}
+	for _, w := range d.DrainWarnings {
+		if a := n.attempts[toKey(w.Attempt)]; a != nil {
+			a.checkpoint.drain = w
+			n.scheduleCheckpointWarnings(ctx, a, 0)
+		}
+	}
 	for _, b := range d.Begin {
 		if a := n.attempts[toKey(b)]; a != nil {
 			n.handleAllStaged(ctx, a)

@@ -23,8 +23,8 @@ const (
 	routeScancelBatch              // scancel --batch
 	routeScancelFull               // scancel --full
 	routeSrun                      // forwarded by srun
-	routeWarning                   // --signal
-	routeWarningBatch              // --signal=B:
+	routeWarning                   // --signal and --checkpoint-signal
+	routeWarningBatch              // the same with B:
 	routeGraceTime                 // start of the grace time of a preempted job
 	routeStepEnd                   // step time limit, failed task, or end of the batch script
 	routeJobEnd                    // scancel, time limit, requeue or preemption
@@ -118,20 +118,24 @@ func (n *Node) sendWarning(ctx context.Context, a *attempt) bool {
 	if s.GetNumber() == 0 || a.warningSent || a.suspended || !a.isActive() {
 		return false
 	}
-	r := routeWarning
-	if s.Shell {
-		r = routeWarningBatch
-	}
-	n.signal(a, r, unix.Signal(s.Number), nil)
+	n.signal(a, warningRoute(s), unix.Signal(s.Number), nil)
 	a.warningSent = true
 	n.saveSignalState(ctx, a)
 	return true
+}
+
+func warningRoute(s *pb.WarningSignal) route {
+	if s.Shell {
+		return routeWarningBatch
+	}
+	return routeWarning
 }
 
 // saveSignalState updates the attempt's launch record, so that a restarted noded neither repeats a
 // signal nor restarts a timer.
 func (n *Node) saveSignalState(ctx context.Context, a *attempt) {
 	s := &journal.SignalState{EndMS: a.launch.EndMs, GraceEndMS: a.graceEndMS, WarningSent: a.warningSent, Suspended: a.suspended}
+	s.Checkpoint = a.checkpoint.saved
 	if a.killDeadline.Load() != nil {
 		s.KillMS = a.clock.now() + a.timeUntilKill().Milliseconds()
 	}
@@ -149,6 +153,7 @@ func (a *attempt) restoreSignalState(s journal.SignalState) {
 	a.graceEndMS = s.GraceEndMS
 	a.warningSent = s.WarningSent
 	a.suspended = s.Suspended
+	a.checkpoint.saved = s.Checkpoint
 	if s.KillMS != 0 {
 		a.setKillDeadline(a.clock.until(s.KillMS))
 	}

@@ -11,6 +11,8 @@ type Recovery struct {
 	StackDumpProgram    string `wire:"15"` // run on each node of a hung job; "" for none
 	StackDumpTimeout    uint32 `wire:"16"` // seconds
 	StackDumpPrivileged bool   `wire:"17"` // run it as noded's user instead of the job's
+	// ResumeAfterTimeLimit allows requeueing a job that has saved a checkpoint at its time limit.
+	ResumeAfterTimeLimit bool `wire:"27"`
 }
 
 // SpareWaitFor returns the number of seconds that a job with request q waits for a replacement node.

@@ -305,6 +305,7 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	coder.String(15, &r.StackDumpProgram)
 	wire.Uint(coder, 16, &r.StackDumpTimeout)
 	coder.Bool(17, &r.StackDumpPrivileged)
+	coder.Bool(27, &r.ResumeAfterTimeLimit)
 }
 
 // Code implements wire.Message.

@@ -166,6 +166,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	if restarts {
 		m.recordStoppedAttempt(r)
 		next.Departed = nil
+		next.DrainWarnings = nil
 		next.Joules = 0
 		next.GPUUsage = nil
 		r.Attempt++

@@ -54,6 +54,8 @@ type AttemptReport struct {
 	NodeFault bool `wire:"20"`
 	// PreflightFailed qualifies NodeFault: the node rejected the attempt before anything ran.
 	PreflightFailed bool `wire:"43"`
+	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
+	WarnedOfTimeLimit bool `wire:"135"`
 }
 
 // Kind implements Command.
@@ -81,7 +83,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	if m.applyRecoveryReport(r, c, n, at) {
+	if m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at) {
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	batch := isBatchShare(r.Alloc, at)
@@ -104,6 +106,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if scriptExited && r.Request.HealthTest != nil {
 		r.Result.SystemComment = c.Detail // the last line of the test's output
 	} else if scriptExited {
+		m.requeueSavedLate(r, c)
 		m.requeueOnExit(r)
 	}
 	switch {

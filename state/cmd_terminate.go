@@ -91,6 +91,7 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 		}
 	}
 	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	m.grantTimeToSave(r)
 	if c.Preemptor != 0 {
 		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Reclaim: c.Reclaim}
 	}

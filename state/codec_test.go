@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 53 {
-		t.Errorf("%d kinds are known, want 53", found)
+	if found != 54 {
+		t.Errorf("%d kinds are known, want 54", found)
 	}
 }
 

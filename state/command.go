@@ -80,6 +80,7 @@ const (
 // Command kinds of job recovery.
 const (
 	KindReplaceNodes  Kind = 61
+	KindWarnOfDrains  Kind = 66
 	KindReportHang    Kind = 64
 	KindFirstProgress Kind = 69
 )
@@ -126,6 +127,7 @@ var commandConstructors = [...]func() Command{
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
 	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
+	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindStepCancel:          func() Command { return new(StepCancel) },

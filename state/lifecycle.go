@@ -214,11 +214,13 @@ func (m *Machine) endComponents(leader *jobRow) {
 }
 
 // returnToQueue resets an ended row for its next attempt and stores it as pending. A job that was
-// preempted or failed a preflight check keeps its place in the queue and its age priority.
+// preempted, failed a preflight check or left a draining node keeps its place in the queue and its
+// age priority.
 func (m *Machine) returnToQueue(r *jobRow) {
 	times := job.Times{Submit: r.Times.Submit, Requeued: m.work.now, Limit: r.Times.Limit}
 	wasRejected := r.Alloc != nil && r.Alloc.PreflightFailed
-	if r.State == job.Preempted || wasRejected {
+	leftDrain := r.Alloc != nil && r.Alloc.SavedFor == job.CheckpointDrain
+	if r.State == job.Preempted || wasRejected || leftDrain {
 		times.Queued = r.Times.QueuedSince()
 		times.Accrue = r.Times.Accrue
 	}

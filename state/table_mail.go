@@ -36,8 +36,9 @@ func (t *tables) queueTransitionMail(before *job.Job, r *jobRow) {
 	}
 	requeued := r.Flags&requeueFlags != 0
 	if !before.State.HasEnded() && r.State.HasEnded() {
+		isPlanned := r.State == job.Preempted || r.Alloc != nil && r.Alloc.SavedFor != 0
 		switch {
-		case types&job.MailFail != 0 && r.State.IsFailure() && !(requeued && r.State == job.Preempted):
+		case types&job.MailFail != 0 && r.State.IsFailure() && !(requeued && isPlanned):
 			t.queueJobMail(r, job.MailFail)
 		case !requeued:
 			t.queueJobMail(r, job.MailEnd)

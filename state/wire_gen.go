@@ -65,6 +65,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(20, &a.NodeFault)
 	coder.Bool(43, &a.PreflightFailed)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	coder.Bool(135, &a.WarnedOfTimeLimit)
 }
 
 // Code implements wire.Message.
@@ -632,6 +633,11 @@ func (u *UpdatePromises) Code(coder *wire.Coder) {
 func (u *UpdateRegistry) Code(coder *wire.Coder) {
 	coder.Uint64(1, &u.BaseSerial)
 	wire.Slice(coder, 2, &u.Changes)
+}
+
+// Code implements wire.Message.
+func (w *WarnOfDrains) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &w.Jobs)
 }
 
 // Code implements wire.Message.

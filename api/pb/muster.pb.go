@@ -2011,28 +2011,29 @@ func (x *Usage) GetGpu() []byte {
 // Report announces a change in an attempt's state on a node. The node keeps the report
 // until the leader acknowledges its number.
 type Report struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	Number          uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"` // sequence number in the node's journal
-	Attempt         *Attempt               `protobuf:"bytes,2,opt,name=attempt" json:"attempt,omitempty"`
-	Ended           bool                   `protobuf:"varint,3,opt,name=ended" json:"ended,omitempty"` // the batch script has exited
-	ExitCode        uint32                 `protobuf:"varint,4,opt,name=exit_code,json=exitCode" json:"exit_code,omitempty"`
-	ExitSignal      uint32                 `protobuf:"varint,5,opt,name=exit_signal,json=exitSignal" json:"exit_signal,omitempty"`
-	Oom             bool                   `protobuf:"varint,6,opt,name=oom" json:"oom,omitempty"`
-	Usage           *Usage                 `protobuf:"bytes,7,opt,name=usage" json:"usage,omitempty"`
-	Released        bool                   `protobuf:"varint,8,opt,name=released" json:"released,omitempty"` // the attempt is fully cleaned up on this node
-	Failed          bool                   `protobuf:"varint,9,opt,name=failed" json:"failed,omitempty"`     // the attempt could not be launched
-	Detail          string                 `protobuf:"bytes,10,opt,name=detail" json:"detail,omitempty"`
-	AtMs            int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                                  // on the attempt clock (see Launch.clock_lag_ms); 0 if not known
-	TimedOut        bool                   `protobuf:"varint,12,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"`                      // the node terminated the attempt at its time limit
-	DrainReason     string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"`              // asks to drain the node because its prolog or epilog failed
-	Staged          bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                                          // stage-in has finished on this node
-	Joules          uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                                          // with released: node energy used during the attempt; 0 if not measured
-	NodeFault       bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                   // the node, not the job, caused the attempt to end; see detail
-	ConfirmsMs      int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                // the attempt is still running; echoes TimeLimit.confirm_ms
-	GpuUsage        []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                       // with released: wire-encoded job.GPUUsage; empty if not measured
-	PreflightFailed bool                   `protobuf:"varint,43,opt,name=preflight_failed,json=preflightFailed" json:"preflight_failed,omitempty"` // with node_fault: the preflight check failed, and nothing has run
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Number            uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"` // sequence number in the node's journal
+	Attempt           *Attempt               `protobuf:"bytes,2,opt,name=attempt" json:"attempt,omitempty"`
+	Ended             bool                   `protobuf:"varint,3,opt,name=ended" json:"ended,omitempty"` // the batch script has exited
+	ExitCode          uint32                 `protobuf:"varint,4,opt,name=exit_code,json=exitCode" json:"exit_code,omitempty"`
+	ExitSignal        uint32                 `protobuf:"varint,5,opt,name=exit_signal,json=exitSignal" json:"exit_signal,omitempty"`
+	Oom               bool                   `protobuf:"varint,6,opt,name=oom" json:"oom,omitempty"`
+	Usage             *Usage                 `protobuf:"bytes,7,opt,name=usage" json:"usage,omitempty"`
+	Released          bool                   `protobuf:"varint,8,opt,name=released" json:"released,omitempty"` // the attempt is fully cleaned up on this node
+	Failed            bool                   `protobuf:"varint,9,opt,name=failed" json:"failed,omitempty"`     // the attempt could not be launched
+	Detail            string                 `protobuf:"bytes,10,opt,name=detail" json:"detail,omitempty"`
+	AtMs              int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                                             // on the attempt clock (see Launch.clock_lag_ms); 0 if not known
+	TimedOut          bool                   `protobuf:"varint,12,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"`                                 // the node terminated the attempt at its time limit
+	DrainReason       string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"`                         // asks to drain the node because its prolog or epilog failed
+	Staged            bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                                                     // stage-in has finished on this node
+	Joules            uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                                                     // with released: node energy used during the attempt; 0 if not measured
+	NodeFault         bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
+	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
+	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
+	PreflightFailed   bool                   `protobuf:"varint,43,opt,name=preflight_failed,json=preflightFailed" json:"preflight_failed,omitempty"`            // with node_fault: the preflight check failed, and nothing has run
+	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -2194,6 +2195,13 @@ func (x *Report) GetGpuUsage() []byte {
 func (x *Report) GetPreflightFailed() bool {
 	if x != nil {
 		return x.PreflightFailed
+	}
+	return false
+}
+
+func (x *Report) GetWarnedOfTimeLimit() bool {
+	if x != nil {
+		return x.WarnedOfTimeLimit
 	}
 	return false
 }
@@ -3491,8 +3499,9 @@ type DesiredState struct {
 	Reboot     *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
 	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
 	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
-	RestoreId     uint64       `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
-	EpilogEnvs    []*EpilogEnv `protobuf:"bytes,75,rep,name=epilog_envs,json=epilogEnvs" json:"epilog_envs,omitempty"`
+	RestoreId     uint64          `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	EpilogEnvs    []*EpilogEnv    `protobuf:"bytes,75,rep,name=epilog_envs,json=epilogEnvs" json:"epilog_envs,omitempty"`
+	DrainWarnings []*DrainWarning `protobuf:"bytes,135,rep,name=drain_warnings,json=drainWarnings" json:"drain_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3611,6 +3620,74 @@ func (x *DesiredState) GetEpilogEnvs() []*EpilogEnv {
 	return nil
 }
 
+func (x *DesiredState) GetDrainWarnings() []*DrainWarning {
+	if x != nil {
+		return x.DrainWarnings
+	}
+	return nil
+}
+
+// DrainWarning asks an attempt to save a checkpoint, once for each value of count.
+type DrainWarning struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Count         uint32                 `protobuf:"varint,2,opt,name=count" json:"count,omitempty"` // number of the attempt's nodes that have begun to drain
+	Node          string                 `protobuf:"bytes,3,opt,name=node" json:"node,omitempty"`    // the latest of them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainWarning) Reset() {
+	*x = DrainWarning{}
+	mi := &file_api_pb_muster_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainWarning) ProtoMessage() {}
+
+func (x *DrainWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
+func (*DrainWarning) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *DrainWarning) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *DrainWarning) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *DrainWarning) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 // EpilogEnv replaces Launch.program_env once an attempt that has an epilog has ended.
 type EpilogEnv struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3622,7 +3699,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +3711,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +3724,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -3675,7 +3752,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3764,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3777,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -3729,7 +3806,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3818,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3831,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -3791,7 +3868,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +3880,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,7 +3893,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -3848,13 +3925,14 @@ type Termination struct {
 	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`
 	Immediate     bool                   `protobuf:"varint,4,opt,name=immediate" json:"immediate,omitempty"`         // send SIGKILL without waiting
 	GraceS        uint32                 `protobuf:"varint,5,opt,name=grace_s,json=graceS" json:"grace_s,omitempty"` // seconds that a preempted attempt keeps running before it is terminated
+	Reclaim       bool                   `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"`           // with grace_s: the preemptor takes back guaranteed resources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3866,7 +3944,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3879,7 +3957,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -3917,6 +3995,13 @@ func (x *Termination) GetGraceS() uint32 {
 	return 0
 }
 
+func (x *Termination) GetReclaim() bool {
+	if x != nil {
+		return x.Reclaim
+	}
+	return false
+}
+
 // Launch holds everything that a node needs to run its part of an attempt.
 type Launch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -3948,16 +4033,17 @@ type Launch struct {
 	// The NAME=value pairs that describe the job to the prolog, the epilog and the copy program; set
 	// only if there is one. A node that does not run the batch script gets a brief launch, which omits
 	// nodes, info.het, and the node lists and command line in info.request.
-	ProgramEnv    [][]byte       `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
-	Preflight     *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"` // if set, the node checks itself before it prepares anything
-	Progress      *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`  // absent if the node need not watch the job
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ProgramEnv       [][]byte       `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
+	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
+	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
+	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4055,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4068,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -4153,6 +4239,13 @@ func (x *Launch) GetProgress() *ProgressWatch {
 	return nil
 }
 
+func (x *Launch) GetCheckpointSignal() *WarningSignal {
+	if x != nil {
+		return x.CheckpointSignal
+	}
+	return nil
+}
+
 // ProgressWatch asks a node to observe a job's signs of progress.
 type ProgressWatch struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4170,7 +4263,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4275,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4288,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4257,7 +4350,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4362,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4375,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4304,7 +4397,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4409,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4422,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Scratch) GetBase() string {
@@ -4367,7 +4460,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4472,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4485,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -4441,7 +4534,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4546,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4559,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Copy) GetFrom() string {
@@ -4497,7 +4590,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4602,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4615,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -4593,7 +4686,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4698,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4711,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -4798,7 +4891,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4903,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +4916,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -4889,7 +4982,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +4994,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +5007,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -4958,7 +5051,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4970,7 +5063,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4983,7 +5076,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5028,7 +5121,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5040,7 +5133,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5053,7 +5146,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5104,7 +5197,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5209,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5129,7 +5222,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5172,7 +5265,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5184,7 +5277,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5197,7 +5290,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5238,7 +5331,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5250,7 +5343,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5263,7 +5356,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -5338,7 +5431,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5350,7 +5443,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5363,7 +5456,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -5412,7 +5505,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5424,7 +5517,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5437,7 +5530,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -5465,7 +5558,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5477,7 +5570,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5490,7 +5583,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -5665,7 +5758,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xaf\x04\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xe1\x04\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -5689,7 +5782,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12)\n" +
-	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\"4\n" +
+	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\x120\n" +
+	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\"\x94\x03\n" +
@@ -5815,7 +5909,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"gpuMonitor\x12#\n" +
 	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
 	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xf6\x03\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xb4\x04\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -5832,7 +5926,12 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"restore_id\x18\v \x01(\x04R\trestoreId\x122\n" +
 	"\vepilog_envs\x18K \x03(\v2\x11.muster.EpilogEnvR\n" +
-	"epilogEnvs\"H\n" +
+	"epilogEnvs\x12<\n" +
+	"\x0edrain_warnings\x18\x87\x01 \x03(\v2\x14.muster.DrainWarningR\rdrainWarnings\"c\n" +
+	"\fDrainWarning\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\"H\n" +
 	"\tEpilogEnv\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\fR\x03env\"E\n" +
@@ -5847,13 +5946,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
 	"\x06end_ms\x18\x02 \x01(\x03R\x05endMs\x12\x1d\n" +
 	"\n" +
-	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\x9c\x01\n" +
+	"confirm_ms\x18\x03 \x01(\x03R\tconfirmMs\"\xb7\x01\n" +
 	"\vTermination\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
-	"\agrace_s\x18\x05 \x01(\rR\x06graceS\"\xb4\x06\n" +
+	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\xf9\x06\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -5883,7 +5983,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vprogram_env\x18K \x03(\fR\n" +
 	"programEnv\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
-	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\"\xd4\x01\n" +
+	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
 	"\rProgressWatch\x12\x1b\n" +
 	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
 	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
@@ -6040,7 +6141,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -6089,29 +6190,30 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Process)(nil),            // 44: muster.Process
 	(*NodeConfig)(nil),         // 45: muster.NodeConfig
 	(*DesiredState)(nil),       // 46: muster.DesiredState
-	(*EpilogEnv)(nil),          // 47: muster.EpilogEnv
-	(*Reboot)(nil),             // 48: muster.Reboot
-	(*Notice)(nil),             // 49: muster.Notice
-	(*TimeLimit)(nil),          // 50: muster.TimeLimit
-	(*Termination)(nil),        // 51: muster.Termination
-	(*Launch)(nil),             // 52: muster.Launch
-	(*ProgressWatch)(nil),      // 53: muster.ProgressWatch
-	(*Preflight)(nil),          // 54: muster.Preflight
-	(*Scratch)(nil),            // 55: muster.Scratch
-	(*Staging)(nil),            // 56: muster.Staging
-	(*Copy)(nil),               // 57: muster.Copy
-	(*Programs)(nil),           // 58: muster.Programs
-	(*JobInfo)(nil),            // 59: muster.JobInfo
-	(*HetComponent)(nil),       // 60: muster.HetComponent
-	(*BatchScript)(nil),        // 61: muster.BatchScript
-	(*AllocatedNode)(nil),      // 62: muster.AllocatedNode
-	(*NodeResources)(nil),      // 63: muster.NodeResources
-	(*AllocatedGres)(nil),      // 64: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 65: muster.WarningSignal
-	(*Signal)(nil),             // 66: muster.Signal
-	(*RelayRequest)(nil),       // 67: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 68: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 69: muster.RelayReply
+	(*DrainWarning)(nil),       // 47: muster.DrainWarning
+	(*EpilogEnv)(nil),          // 48: muster.EpilogEnv
+	(*Reboot)(nil),             // 49: muster.Reboot
+	(*Notice)(nil),             // 50: muster.Notice
+	(*TimeLimit)(nil),          // 51: muster.TimeLimit
+	(*Termination)(nil),        // 52: muster.Termination
+	(*Launch)(nil),             // 53: muster.Launch
+	(*ProgressWatch)(nil),      // 54: muster.ProgressWatch
+	(*Preflight)(nil),          // 55: muster.Preflight
+	(*Scratch)(nil),            // 56: muster.Scratch
+	(*Staging)(nil),            // 57: muster.Staging
+	(*Copy)(nil),               // 58: muster.Copy
+	(*Programs)(nil),           // 59: muster.Programs
+	(*JobInfo)(nil),            // 60: muster.JobInfo
+	(*HetComponent)(nil),       // 61: muster.HetComponent
+	(*BatchScript)(nil),        // 62: muster.BatchScript
+	(*AllocatedNode)(nil),      // 63: muster.AllocatedNode
+	(*NodeResources)(nil),      // 64: muster.NodeResources
+	(*AllocatedGres)(nil),      // 65: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 66: muster.WarningSignal
+	(*Signal)(nil),             // 67: muster.Signal
+	(*RelayRequest)(nil),       // 68: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 69: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 70: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -6137,10 +6239,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	29, // 20: muster.Report.usage:type_name -> muster.Usage
 	45, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
 	46, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	66, // 23: muster.ToNode.signal:type_name -> muster.Signal
+	67, // 23: muster.ToNode.signal:type_name -> muster.Signal
 	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	52, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
+	53, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
 	36, // 27: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
 	38, // 28: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
 	41, // 29: muster.NodeCommand.hang_report:type_name -> muster.HangReport
@@ -6156,67 +6258,70 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	44, // 39: muster.NodeStep.processes:type_name -> muster.Process
 	25, // 40: muster.NodeConfig.devices:type_name -> muster.Device
 	24, // 41: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	52, // 42: muster.DesiredState.launch:type_name -> muster.Launch
-	51, // 43: muster.DesiredState.terminate:type_name -> muster.Termination
+	53, // 42: muster.DesiredState.launch:type_name -> muster.Launch
+	52, // 43: muster.DesiredState.terminate:type_name -> muster.Termination
 	26, // 44: muster.DesiredState.keep:type_name -> muster.Attempt
-	50, // 45: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	51, // 45: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
 	26, // 46: muster.DesiredState.suspend:type_name -> muster.Attempt
 	26, // 47: muster.DesiredState.resume:type_name -> muster.Attempt
-	49, // 48: muster.DesiredState.notices:type_name -> muster.Notice
+	50, // 48: muster.DesiredState.notices:type_name -> muster.Notice
 	26, // 49: muster.DesiredState.begin:type_name -> muster.Attempt
-	48, // 50: muster.DesiredState.reboot:type_name -> muster.Reboot
-	47, // 51: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	26, // 52: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26, // 53: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 54: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 55: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 56: muster.Launch.attempt:type_name -> muster.Attempt
-	59, // 57: muster.Launch.info:type_name -> muster.JobInfo
-	61, // 58: muster.Launch.script:type_name -> muster.BatchScript
-	62, // 59: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	63, // 60: muster.Launch.resources:type_name -> muster.NodeResources
-	65, // 61: muster.Launch.signal:type_name -> muster.WarningSignal
-	58, // 62: muster.Launch.programs:type_name -> muster.Programs
-	55, // 63: muster.Launch.scratch:type_name -> muster.Scratch
-	54, // 64: muster.Launch.preflight:type_name -> muster.Preflight
-	53, // 65: muster.Launch.progress:type_name -> muster.ProgressWatch
-	56, // 66: muster.Scratch.staging:type_name -> muster.Staging
-	57, // 67: muster.Staging.out:type_name -> muster.Copy
-	60, // 68: muster.JobInfo.het:type_name -> muster.HetComponent
-	62, // 69: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	64, // 70: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 71: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 72: muster.RelayRequest.message:type_name -> muster.FromNode
-	68, // 73: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 74: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 75: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 76: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 77: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 78: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 79: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 80: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 81: muster.Controller.Plans:input_type -> muster.PlansRequest
-	67, // 82: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 83: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 84: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 85: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 86: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 87: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 88: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 89: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 90: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 91: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 92: muster.Controller.Plans:output_type -> muster.PlansReply
-	69, // 93: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 94: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 95: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 96: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 97: muster.Node.Step:output_type -> muster.StepStreamReply
-	87, // [87:98] is the sub-list for method output_type
-	76, // [76:87] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	49, // 50: muster.DesiredState.reboot:type_name -> muster.Reboot
+	48, // 51: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	47, // 52: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	26, // 53: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	26, // 54: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26, // 55: muster.Notice.attempt:type_name -> muster.Attempt
+	26, // 56: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26, // 57: muster.Termination.attempt:type_name -> muster.Attempt
+	26, // 58: muster.Launch.attempt:type_name -> muster.Attempt
+	60, // 59: muster.Launch.info:type_name -> muster.JobInfo
+	62, // 60: muster.Launch.script:type_name -> muster.BatchScript
+	63, // 61: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	64, // 62: muster.Launch.resources:type_name -> muster.NodeResources
+	66, // 63: muster.Launch.signal:type_name -> muster.WarningSignal
+	59, // 64: muster.Launch.programs:type_name -> muster.Programs
+	56, // 65: muster.Launch.scratch:type_name -> muster.Scratch
+	55, // 66: muster.Launch.preflight:type_name -> muster.Preflight
+	54, // 67: muster.Launch.progress:type_name -> muster.ProgressWatch
+	66, // 68: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	57, // 69: muster.Scratch.staging:type_name -> muster.Staging
+	58, // 70: muster.Staging.out:type_name -> muster.Copy
+	61, // 71: muster.JobInfo.het:type_name -> muster.HetComponent
+	63, // 72: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	65, // 73: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26, // 74: muster.Signal.attempt:type_name -> muster.Attempt
+	21, // 75: muster.RelayRequest.message:type_name -> muster.FromNode
+	69, // 76: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27, // 77: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32, // 78: muster.RelayReply.message:type_name -> muster.ToNode
+	4,  // 79: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 80: muster.Controller.Calls:input_type -> muster.CallBatch
+	21, // 81: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 82: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 83: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 84: muster.Controller.Plans:input_type -> muster.PlansRequest
+	68, // 85: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16, // 86: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 87: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 88: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 89: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,  // 90: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 91: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32, // 92: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 93: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 94: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 95: muster.Controller.Plans:output_type -> muster.PlansReply
+	70, // 96: muster.Controller.Relay:output_type -> muster.RelayReply
+	17, // 97: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 98: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 99: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 100: muster.Node.Step:output_type -> muster.StepStreamReply
+	90, // [90:101] is the sub-list for method output_type
+	79, // [79:90] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -6230,7 +6335,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -110,3 +110,32 @@ func FormatSignal(s job.Signal) string {
 	}
 	return b + SignalName(s.Number) + "@" + strconv.Itoa(int(s.Before))
 }
+
+// noSignal is the value of --checkpoint-signal for a job that only polls its checkpoint file.
+const noSignal = "none"
+
+// ParseCheckpointSignal parses the value of --checkpoint-signal, which is that of --signal without R:,
+// or none[@SECONDS]. The result has at least one second.
+func ParseCheckpointSignal(text string) (job.Signal, error) {
+	name, _, _ := strings.Cut(text, "@")
+	isNone := strings.EqualFold(name, noSignal)
+	if isNone {
+		text = "USR1" + text[len(name):] // any signal, to parse the seconds
+	}
+	s, err := ParseSignal(text)
+	if err != nil || s.Resv || s.Before == 0 || s.Number == 0 {
+		return job.Signal{}, errors.New("use [B:]SIGNAL[@SECONDS] or none[@SECONDS], with 1 to 65535 seconds")
+	}
+	if isNone {
+		s.Number = 0
+	}
+	return s, nil
+}
+
+// FormatCheckpointSignal formats s in the syntax of --checkpoint-signal.
+func FormatCheckpointSignal(s job.Signal) string {
+	if s.Number == 0 {
+		return noSignal + "@" + strconv.Itoa(int(s.Before))
+	}
+	return FormatSignal(s)
+}

@@ -49,6 +49,16 @@ type SignalState struct {
 	KillMS      int64 // when SIGKILL follows the SIGTERM that was sent
 	WarningSent bool  // the --signal signal was sent
 	Suspended   bool
+	Checkpoint  CheckpointState
+}
+
+// CheckpointState records the warnings that an attempt with --checkpoint-signal has received.
+type CheckpointState struct {
+	DeadlineMS    int64  // of the latest warning; 0 if it has none
+	Drains        uint32 // count of the latest drain warning
+	NearLimit     bool   // the warning for the current time limit was given
+	WarnedOfLimit bool   // a warning for this or an earlier time limit was given
+	SignalPending bool   // the signal of the latest warning has not been sent
 }
 
 // attemptKey is a comparable form of pb.Attempt.

@@ -326,6 +326,9 @@ func writeJobFlags(w *recordWriter, q *job.Request) {
 	if q.Expedite {
 		words = append(words, "ExpeditedRequeue=Yes")
 	}
+	if q.WantsCheckpointWarnings() {
+		words = append(words, "CheckpointSignal="+slurm.FormatCheckpointSignal(q.Recovery.CheckpointSignal))
+	}
 	for i, word := range words {
 		key, value, _ := strings.Cut(word, "=")
 		if i == 0 {

@@ -177,6 +177,15 @@ func setSignal(o *Options, v string) error {
 	return nil
 }
 
+func setCheckpointSignal(o *Options, v string) error {
+	s, err := slurm.ParseCheckpointSignal(v)
+	if err != nil {
+		return &Error{Text: "--checkpoint-signal: " + err.Error(), Code: 1}
+	}
+	o.Job.Recovery.CheckpointSignal = s
+	return nil
+}
+
 func setTime(o *Options, v string) error { return setTimeLimit(&o.Job.Timing.Limit, "time", v) }
 func setTimeMin(o *Options, v string) error {
 	return setTimeLimit(&o.Job.Timing.MinLimit, "time-min", v)

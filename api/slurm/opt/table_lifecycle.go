@@ -15,6 +15,9 @@ func appendLifecycleOptions(table []Option) []Option {
 			stringSetter(func(o *Options) *string { return &o.Array }), "SBATCH_ARRAY_INX").only(Sbatch),
 		withValue("begin", 'b', "TIME", "defer the job until this time, e.g. now+1hour, 16:00, 2030-01-20T12:34",
 			setBegin),
+		withValue("checkpoint-signal", 0, "SPEC", "warn before a time limit, preemption or drain, and resume the job if it exits with 75: {[B:]SIGNAL|none}[@SECONDS] (default 60 seconds)",
+			setCheckpointSignal).only(Sbatch).extension().
+			differs("a Muster extension; see [Checkpoints](../user/checkpoints.md)"),
 		withValue("comment", 0, "TEXT", "attach a comment to the job",
 			stringSetter(func(o *Options) *string { return &o.Job.Comment })),
 		withValue("deadline", 0, "TIME", "cancel the job if it cannot finish by this time",

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,7 +99,7 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	switch {
 	case s.start.OOMKillStep && x.Signal == job.OOMSignal:
 		app.terminate((*stepRunner).abort)
-	case kill && (x.Status != 0 || x.Signal != 0):
+	case kill && (x.Status != 0 || x.Signal != 0) && !s.hasSavedCheckpoint(x):
 		app.terminate((*stepRunner).terminateAfterFailure)
 	case stepOpts.Wait > 0:
 		app.waitTimer.Do(func() {
@@ -109,6 +110,17 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 			})
 		})
 	}
+}
+
+// hasSavedCheckpoint reports whether a task has answered a checkpoint warning. That is no failure, and
+// the other tasks may still be saving.
+func (s *stepRunner) hasSavedCheckpoint(x *api.TaskExit) bool {
+	if x.Status != job.ExitSaved {
+		return false
+	}
+	file, _ := s.cmd.In.Getenv(job.CheckpointFileVariable)
+	_, err := os.Stat(file)
+	return err == nil
 }
 
 // terminate calls end for every active step and marks the application as aborted, so that steps

@@ -14,6 +14,9 @@ func checkComponents(jobs []api.SubmitJob) error {
 	named := map[string]int{}
 	for i := range jobs {
 		req := &jobs[i].Request
+		if len(jobs) > 1 && req.WantsCheckpointWarnings() {
+			return api.Invalid("--checkpoint-signal is not supported for heterogeneous jobs; use --signal")
+		}
 		if i > 0 && req.Licenses != "" {
 			return api.Invalid(fmt.Sprintf("%d: license request allowed only on leader job\n%s", i, slurm.TextLicense))
 		}

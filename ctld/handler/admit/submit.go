@@ -222,6 +222,9 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	if err := s.checkTimeMin(req); err != nil {
 		return err
 	}
+	if err := s.checkCheckpointSignal(req); err != nil {
+		return err
+	}
 	if err := s.setArray(j, out); err != nil {
 		return err
 	}
@@ -269,7 +272,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	case job.No:
 		req.Requeue = false
 	default:
-		req.Requeue = s.cluster.Policy.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue()
+		req.Requeue = s.cluster.Policy.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue() || req.WantsCheckpointWarnings()
 	}
 	if j.Hold {
 		out.Hold = job.HeldByUser

@@ -60,7 +60,10 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		l.Preflight = newPreflight(snap, n)
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
-		l.Signal = &pb.WarningSignal{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
+		l.Signal = toWarningSignal(sig)
+	}
+	if j.Request.WantsCheckpointWarnings() {
+		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 	}
 	if p := snap.Cluster().Programs; len(p.Prolog)+len(p.Epilog) > 0 || p.TaskProlog+p.TaskEpilog != "" {
 		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeoutS: p.Timeout, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}

@@ -76,9 +76,11 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 		}
 		s.requestConfirmation(snap, j, i, s.attempts[id])
+		s.sendDrainWarning(snap, j, s.attempts[id])
 		s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
 	case shouldRunOn(j, i):
 		s.reconcileRunning(snap, j, t)
+		s.sendDrainWarning(snap, j, t)
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
 		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, mayEscalate: mayEscalate(j)}
@@ -278,6 +280,9 @@ func newTermination(j *job.Job) *pb.Termination {
 	e.Reason = c.FinalState.String()
 	if j.InGraceTime() {
 		e.GraceS = c.Grace
+		e.Reclaim = j.WasPreempted() && j.Preemption.Reclaim
+	} else {
+		e.Immediate = c.SkipKillWait
 	}
 	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.FinalState != job.Preempted && c.FinalState != job.NodeFail {
 		e.Reason = "REQUEUED"

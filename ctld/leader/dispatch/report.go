@@ -191,6 +191,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
 	out.PreflightFailed = r.PreflightFailed
+	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

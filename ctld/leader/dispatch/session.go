@@ -63,6 +63,7 @@ type sentAttempt struct {
 	notice        uint32   // number of the last notice
 	fault         uint32   // number of the last fault
 	staging       bool     // the job was still staging in
+	drainWarnings int      // number of draining nodes in the last warning
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -307,6 +308,9 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		}
 		if l := s.newConfirmationRequest(snap, j, i, t); l != nil && !t.terminating {
 			full.TimeLimits = append(full.TimeLimits, l)
+		}
+		if w := newDrainWarning(snap, j, t); w != nil {
+			full.DrainWarnings = append(full.DrainWarnings, w)
 		}
 		switch {
 		case t.terminating:

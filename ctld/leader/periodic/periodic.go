@@ -1,8 +1,8 @@
 // Package periodic runs the leader's timer-driven tasks.
 //
 // Runner.Run handles everything that is due by the clock: begin times, deadlines, job and step
-// time limits, purging of finished jobs, cron jobs, reservations, node reboots and the expiry
-// of health conditions.
+// time limits, purging of finished jobs, cron jobs, reservations, node reboots, drain warnings and
+// the expiry of health conditions.
 // Runner.RunPriorities decays fair-share usage, enforces usage limits and recomputes the
 // priorities of pending jobs.
 package periodic
@@ -96,6 +96,7 @@ func (r *Runner) Run(ctx context.Context) {
 		collect("reservation update", reservations.commands)
 		collect("reboot check", rebootCommands)
 		collect("health expiry", healthCommands)
+		collect("drain warnings", drainWarningCommands)
 		if len(list) > 0 {
 			r.Propose(ctx, "periodic tasks", list...)
 		}

@@ -1,0 +1,29 @@
+package periodic
+
+import (
+	"muster/job"
+	"muster/state"
+)
+
+// maxDrainWarningShares is the number of allocated nodes at which a command that warns jobs is full.
+const maxDrainWarningShares = 5000
+
+// drainWarningCommands warns the jobs with --checkpoint-signal whose nodes have begun to drain.
+func drainWarningCommands(snap *state.Snapshot, now job.Time) []state.Command {
+	cmd := &state.WarnOfDrains{}
+	shares := 0
+	for j := range snap.AllocatedJobs() {
+		if len(snap.NewDrains(j, now)) == 0 {
+			continue
+		}
+		cmd.Jobs = append(cmd.Jobs, j.ID)
+		shares += len(j.Alloc.Nodes)
+		if shares >= maxDrainWarningShares {
+			break
+		}
+	}
+	if len(cmd.Jobs) == 0 {
+		return nil
+	}
+	return []state.Command{cmd}
+}

@@ -1,0 +1,44 @@
+package job
+
+// ExitSaved is the exit status with which a job that has been warned reports that it has saved a
+// checkpoint and has work left. It is EX_TEMPFAIL of sysexits.h.
+const ExitSaved = 75
+
+// CheckpointFileVariable is the environment variable that names the file in which a node describes
+// the latest checkpoint warning. The file does not exist before the first warning.
+const CheckpointFileVariable = "MUSTER_CHECKPOINT_FILE"
+
+// CheckpointReason is the event for which a job is asked to save a checkpoint.
+type CheckpointReason uint8
+
+// Checkpoint reasons. The values are persisted; never reorder them.
+const (
+	CheckpointTimeLimit CheckpointReason = iota + 1
+	CheckpointPreemption
+	CheckpointQuotaReclaim
+	CheckpointDrain
+)
+
+// checkpointReasonNames maps each reason to its name in the checkpoint file.
+var checkpointReasonNames = [...]string{
+	CheckpointTimeLimit:    "time_limit",
+	CheckpointPreemption:   "preemption",
+	CheckpointQuotaReclaim: "quota_reclaim",
+	CheckpointDrain:        "drain",
+}
+
+// String returns the name of the reason, such as "time_limit", or "" for an unknown reason.
+func (r CheckpointReason) String() string {
+	if int(r) >= len(checkpointReasonNames) {
+		return ""
+	}
+	return checkpointReasonNames[r]
+}
+
+// WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
+func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }
+
+// RestartsAutomatically reports whether the job has asked for attempts that continue its earlier ones.
+func (q *Request) RestartsAutomatically() bool {
+	return q.WantsCheckpointWarnings() || q.Recovery.OnNodeFail.IsInPlace() || q.Recovery.HangTimeout != 0
+}

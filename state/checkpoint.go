@@ -1,0 +1,262 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"muster/health"
+	"muster/job"
+	"muster/partition"
+)
+
+// A job with --checkpoint-signal is warned before a planned end, and resumed if it then exits with
+// job.ExitSaved. Each kind of warning has its own source:
+//
+//   - Time limit: a timer on each node, which needs no controller. The report of the script's exit says
+//     whether it has fired.
+//   - Preemption and quota reclaim: the grace time in job.Cancel.
+//   - Drain: job.Allocation.DrainWarnings, to which the leader adds with WarnOfDrains.
+
+// WarnOfDrains asks jobs to save a checkpoint because nodes of theirs are being taken out of service.
+// It ignores the jobs for which Snapshot.NewDrains is empty.
+type WarnOfDrains struct {
+	Jobs []job.ID `wire:"1"`
+}
+
+// Kind implements Command.
+func (*WarnOfDrains) Kind() Kind { return KindWarnOfDrains }
+
+func (c *WarnOfDrains) apply(m *Machine) Result {
+	var res Result
+	for _, id := range c.Jobs {
+		j := m.work.Job(id)
+		if j == nil {
+			continue
+		}
+		nodes := m.work.NewDrains(j, m.work.now)
+		if len(nodes) == 0 {
+			continue
+		}
+		r := m.edit(id)
+		alloc := r.editAlloc()
+		alloc.DrainWarnings = slices.Concat(alloc.DrainWarnings, nodes)
+		m.put(r)
+		res.Jobs = append(res.Jobs, id)
+	}
+	return res
+}
+
+// NewDrains returns the draining nodes of which a job must still be warned. A job that could not be
+// resumed is not warned, because saving would end it.
+func (s *Snapshot) NewDrains(j *job.Job, now job.Time) []job.NodeID {
+	if !j.Request.WantsCheckpointWarnings() {
+		return nil
+	}
+	isRunning := j.State == job.Running && j.Cancel == nil && j.Flags&job.Configuring == 0 && !j.IsRecovering()
+	if !isRunning || !j.Request.Requeue && !s.mayRecoverInPlace(j) {
+		return nil
+	}
+	var nodes []job.NodeID
+	for i := range j.Alloc.Nodes {
+		share := &j.Alloc.Nodes[i]
+		if s.drainCause(j, share, now) != "" && !slices.Contains(j.Alloc.DrainWarnings, share.Node) {
+			nodes = append(nodes, share.Node)
+		}
+	}
+	return nodes
+}
+
+// drainCause describes why a job should leave the node of a share, or returns "" if it need not.
+func (s *Snapshot) drainCause(j *job.Job, share *job.Share, now job.Time) string {
+	n := s.Node(share.Node)
+	if n == nil || share.Spare || share.Failed || share.Leaving || share.Released {
+		return ""
+	}
+	if n.Flags&(partition.NodeDrain|partition.NodeFail) != 0 {
+		return cmp.Or(n.Reason, "drained")
+	}
+	if repair := n.Health.NodeRepair(); repair != nil {
+		return repair.String()
+	}
+	if c := findBlockingCondition(n, share); c != nil {
+		return c.Finding.String()
+	}
+	for _, r := range s.reservations {
+		if isMaintenanceDue(&r.Reservation, j, now) && r.members.Has(int(n.ID)) {
+			return "maintenance reservation " + r.Name
+		}
+	}
+	return ""
+}
+
+// findBlockingCondition returns a condition that would keep new jobs off a share of node n, or nil.
+func findBlockingCondition(n *partition.Node, share *job.Share) *health.Condition {
+	if n.Health == nil {
+		return nil
+	}
+	for i := range n.Health.Conditions {
+		if c := &n.Health.Conditions[i]; c.Blocks() && affectsShare(n, &c.Finding, share) {
+			return c
+		}
+	}
+	return nil
+}
+
+// isMaintenanceDue reports whether r reserves whole nodes for maintenance before the time limit of j,
+// and starts within the time that j needs to save. A job that could start on those nodes again, through
+// a reservation or by borrowing them, is exempt.
+func isMaintenanceDue(r *partition.Reservation, j *job.Job, now job.Time) bool {
+	isMaintenance := r.HasFlag(partition.FlagMaint) && len(r.Cores) == 0 && r.FloatOffset == 0
+	if !isMaintenance || j.Alloc.Reservation != "" || r.LendsTo(j.Request) {
+		return false
+	}
+	overlaps := now < r.End && (j.Times.LimitEnd == 0 || j.Times.LimitEnd > r.Start)
+	saveTime := time.Duration(j.Request.Recovery.CheckpointSignal.Before) * time.Second
+	return overlaps && now.Add(saveTime) >= r.Start
+}
+
+// finalStatus returns the exit status of a batch script, or that of the last step to end if the script
+// succeeded, so that a closing line such as "echo done" cannot hide unfinished work. As in a shell, a
+// signal counts as 128 plus its number.
+func finalStatus(r *jobRow, c *AttemptReport) uint32 {
+	code := c.Result.ExitCode
+	signal := c.Result.Signal
+	if c.OOM {
+		signal = job.OOMSignal
+	}
+	if code == 0 && signal == 0 {
+		var latest job.Time
+		for _, s := range r.allSteps() {
+			if s.State.HasEnded() && !s.UserCancelled && s.End >= latest {
+				latest = s.End
+				code = s.ExitCode
+				signal = s.Signal
+			}
+		}
+	}
+	if signal != 0 {
+		return 128 + uint32(signal)
+	}
+	return code
+}
+
+// savedFor returns the warning that a job has answered with job.ExitSaved, or 0 if it has not. c
+// reports the exit of its script. A preempted job needs no answer to be requeued.
+func savedFor(r *jobRow, c *AttemptReport) job.CheckpointReason {
+	isWarned := c.WarnedOfTimeLimit || len(r.Alloc.DrainWarnings) > 0
+	switch {
+	case !r.Request.WantsCheckpointWarnings() || !isWarned || finalStatus(r, c) != job.ExitSaved:
+		return 0
+	case c.WarnedOfTimeLimit:
+		return job.CheckpointTimeLimit
+	}
+	return job.CheckpointDrain
+}
+
+// applyCheckpointExit applies the report of a script's exit if the job has saved a checkpoint and
+// restarts in place, and reports whether it did. Otherwise it ends an active attempt that has saved, or
+// that has finished in its grace time, and leaves storing r to the caller.
+func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.Node, at int) bool {
+	isExit := c.Ended && !c.NodeFault && runsScriptOn(&r.Job, at)
+	if !isExit || !r.Request.WantsCheckpointWarnings() || !r.State.IsActive() || r.Alloc.Recovery.StopsAllNodes() {
+		return false
+	}
+	if r.InGraceTime() && !c.TimedOut && finalStatus(r, c) == 0 {
+		r.Cancel = nil
+		r.Preemption = nil
+		m.endExited(r, c, m.reportedEnd(r, c))
+		return false
+	}
+	reason := savedFor(r, c)
+	if reason == 0 || r.Cancel != nil {
+		return false
+	}
+	if reason == job.CheckpointDrain && m.work.mayRecoverInPlace(&r.Job) {
+		m.applyStopReport(m.leaveDrainingNodes(r), c, n, at)
+		return true
+	}
+	if reason == job.CheckpointDrain {
+		m.openIncident(r, m.work.drainOf(&r.Job, r.Alloc.DrainWarnings[0]))
+		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.reportedEnd(r, c))
+	} else {
+		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, m.reportedEnd(r, c))
+	}
+	r.setScriptResult(c.Result)
+	m.requeueSaved(r, reason)
+	return false
+}
+
+// drainOf describes the interruption that the drain of a node causes for j.
+func (s *Snapshot) drainOf(j *job.Job, id job.NodeID) job.Interruption {
+	why := job.Interruption{Cause: job.CauseDrain}
+	if at := j.Alloc.ShareIndex(id); at >= 0 {
+		why.Node = j.Alloc.Nodes[at].Name
+		why.Evidence = cmp.Or(s.drainCause(j, &j.Alloc.Nodes[at], s.now), "the drain has been canceled")
+	}
+	return why
+}
+
+// leaveDrainingNodes begins a restart in place that replaces the job's draining nodes. It stores r and
+// returns a new copy of the row.
+func (m *Machine) leaveDrainingNodes(r *jobRow) *jobRow {
+	id := r.ID
+	var draining []job.NodeID
+	for i := range r.Alloc.Nodes {
+		if share := &r.Alloc.Nodes[i]; m.work.drainCause(&r.Job, share, m.work.now) != "" {
+			draining = append(draining, share.Node)
+		}
+	}
+	if len(draining) == 0 {
+		m.restartInPlace(r, m.work.drainOf(&r.Job, r.Alloc.DrainWarnings[0]))
+		return m.edit(id)
+	}
+	m.beginRecovery(r, job.RecoveryRestarting, job.CauseDrain) // the script has exited, whatever the job's action
+	for _, node := range draining {
+		m.failShare(r, r.Alloc.ShareIndex(node), m.work.drainOf(&r.Job, node), false)
+		r = m.edit(id)
+	}
+	return r
+}
+
+// requeueSavedLate requeues a job that has saved a checkpoint between its time limit and SIGKILL. c
+// reports the exit of its script.
+func (m *Machine) requeueSavedLate(r *jobRow, c *AttemptReport) {
+	if c.TimedOut && r.State == job.Timeout && !r.IsRequeuing() && savedFor(r, c) == job.CheckpointTimeLimit {
+		m.requeueSaved(r, job.CheckpointTimeLimit)
+	}
+}
+
+// requeueSaved marks an ended attempt that has saved a checkpoint for requeue, or records why it cannot
+// be resumed. Only the time limit counts as a restart, because a job cannot bring about a drain.
+func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
+	isTimeLimit := reason == job.CheckpointTimeLimit
+	comment := fmt.Sprintf("saved a checkpoint (%s)", reason)
+	switch {
+	case !isRequeueable(r):
+		comment += "; not resumed: the job may not be requeued"
+	case isTimeLimit && !m.work.cluster.Recovery.ResumeAfterTimeLimit:
+		comment += "; not resumed: the cluster does not resume jobs after their time limit"
+	case isTimeLimit && m.work.isAtRestartLimit(&r.Job):
+		comment += fmt.Sprintf("; not resumed: the limit of %d restarts is reached", r.Restarts.Count)
+	default:
+		r.Flags |= job.Requeued
+		r.editAlloc().SavedFor = reason
+		if isTimeLimit {
+			r.Restarts.Count++
+		}
+	}
+	r.Result.SystemComment = comment
+}
+
+// grantTimeToSave turns the wait between SIGTERM and SIGKILL into a grace time for a job that wants a
+// warning and has just been preempted without one. The preemptor waits no longer than it otherwise may.
+func (m *Machine) grantTimeToSave(r *jobRow) {
+	isRunning := r.State == job.Running && r.Flags&job.Configuring == 0 && !r.IsRecovering()
+	lacksGraceTime := r.Cancel.FinalState == job.Preempted && r.Cancel.Grace == 0
+	if r.Request.WantsCheckpointWarnings() && isRunning && lacksGraceTime {
+		r.Cancel.Grace = m.work.cluster.Timers.KillWait
+		r.Cancel.SkipKillWait = true
+	}
+}

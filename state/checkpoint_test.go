@@ -1,0 +1,159 @@
+package state
+
+import (
+	"strings"
+	"testing"
+
+	"muster/job"
+	"muster/partition"
+)
+
+// newCheckpointHarness starts a job with --checkpoint-signal on n1 and n2, with a limit of one restart.
+func newCheckpointHarness(t *testing.T, action job.NodeFailAction) (*harness, job.ID) {
+	h := newHarness(t)
+	h.configureResume(true)
+	id := h.submit(func(j *NewJob) {
+		j.Request.Recovery.OnNodeFail = action
+		j.Request.Recovery.CheckpointSignal = job.Signal{Number: 10, Before: 60}
+	})
+	h.start(id, "n1", "n2")
+	return h, id
+}
+
+func (h *harness) configureResume(isAllowed bool) {
+	c := testCluster("n1", "n2", "n3", "n4")
+	c.Timers.KillWait = 30
+	c.Recovery = partition.Recovery{MaxRestarts: 1, SpareWait: 60, ResumeAfterTimeLimit: isAllowed}
+	h.must(&Configure{Cluster: c})
+}
+
+func (h *harness) applyCheckpointEvents(id job.ID, events string) {
+	h.t.Helper()
+	exit := AttemptReport{Job: id, Node: "n1", Ended: true, Released: true}
+	maintain := func(in job.Time) {
+		r := partition.Reservation{Name: "m", Start: h.now + in, End: h.now + in + 3600_000, Nodes: []job.NodeID{h.node("n2").ID}, Flags: []string{partition.FlagMaint}}
+		h.must(&SetReservation{Create: true, Value: r})
+	}
+	for event := range strings.FieldsSeq(events) {
+		exit.Attempt = h.job(id).Attempt
+		switch event {
+		case "near-limit":
+			exit.WarnedOfTimeLimit = true
+		case "limit":
+			exit.TimedOut = true
+			h.must(&AttemptReport{Job: id, Attempt: exit.Attempt, Node: "n1", TimedOut: true})
+		case "forbid":
+			h.configureResume(false)
+		case "drain":
+			h.must(&Reboot{Names: []string{"n2"}, ASAP: true})
+		case "drain-other":
+			h.must(&Reboot{Names: []string{"n3"}, ASAP: true})
+		case "maintenance-soon":
+			maintain(30_000)
+		case "maintenance-later":
+			maintain(300_000)
+		case "warn":
+			h.must(&WarnOfDrains{Jobs: []job.ID{id}})
+		case "preempt":
+			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 99})
+		case "cancel":
+			h.cancel(Target{Job: id})
+		case "step-75", "step-1":
+			step := h.must(&StepCreate{Job: id, Attempt: exit.Attempt, Step: stepOn(h, "n2", 0), EvenInGrace: true}).Step
+			code := map[string]uint32{"step-75": job.ExitSaved, "step-1": 1}[event]
+			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, ExitCode: code})
+		case "exit-0", "exit-1", "exit-75":
+			exit.Result.ExitCode = map[string]uint32{"exit-1": 1, "exit-75": job.ExitSaved}[event]
+			second := h.job(id).Alloc.Nodes[1].Name
+			h.must(new(exit))
+			h.must(&AttemptReport{Job: id, Attempt: exit.Attempt, Node: second, Released: true})
+		case "start":
+			h.start(id, "n1", "n2")
+		default:
+			h.t.Fatalf("unknown event %q", event)
+		}
+	}
+}
+
+func TestCheckpoint_DecidesOutcome(t *testing.T) {
+	tests := []struct {
+		name   string
+		events string
+		want   string // recorded attempts, and PENDING if the job is requeued
+	}{
+		{"no warning", "exit-75", "FAILED"},
+		{"saved at the time limit", "near-limit exit-75", "TIMEOUT PENDING"},
+		{"saved before SIGKILL", "near-limit limit exit-75", "TIMEOUT PENDING"},
+		{"finished after the warning", "near-limit exit-0", "COMPLETED"},
+		{"failed after the warning", "near-limit exit-1", "FAILED"},
+		{"last line hides the status", "near-limit step-75 exit-0", "TIMEOUT PENDING"},
+		{"restart limit", "near-limit exit-75 start exit-75", "TIMEOUT TIMEOUT"},
+		{"forbidden by the site", "forbid near-limit exit-75", "TIMEOUT"},
+		{"canceled while saving", "near-limit cancel exit-75", "CANCELLED"},
+		{"saved for a preemptor", "preempt exit-75", "PREEMPTED PENDING"},
+		{"finished in the grace time", "preempt exit-0", "COMPLETED"},
+		{"step failed in the grace time", "preempt step-1 exit-0", "PREEMPTED PENDING"},
+		{"exit after the grace time", "preempt limit exit-0", "PREEMPTED PENDING"},
+		{"saved for a drain", "drain warn exit-75", "CANCELLED PENDING"},
+		{"drain without a warning", "drain exit-75", "FAILED"},
+		{"drain of another node", "drain-other warn exit-75", "FAILED"},
+		{"maintenance", "maintenance-soon warn exit-75", "CANCELLED PENDING"},
+		{"distant maintenance", "maintenance-later warn exit-75", "FAILED"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			h, id := newCheckpointHarness(t, job.NodeFailDefault)
+			h.applyCheckpointEvents(id, tt.events)
+			got := h.ends(id)
+			if j := h.job(id); j.State == job.Pending {
+				got = append(got, "PENDING")
+				h.wantState(id, job.Pending, job.ReasonNone) // no BeginTime
+			}
+			if strings.Join(got, " ") != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestCheckpoint_DrainKeepsPlaceAndIgnoresRestartLimit(t *testing.T) {
+	h, id := newCheckpointHarness(t, job.NodeFailRestartJob)
+	h.applyCheckpointEvents(id, "near-limit exit-75 start")
+	eligible := h.job(id).Times.Eligible
+	h.applyCheckpointEvents(id, "drain warn warn")
+	if got := h.job(id).Alloc.DrainWarnings; len(got) != 1 {
+		t.Errorf("warned of nodes %v, want one warning", got)
+	}
+	h.applyCheckpointEvents(id, "exit-75")
+	h.wantState(id, job.Pending, job.ReasonNone)
+	if got := h.job(id).Times.QueuedSince(); got != eligible {
+		t.Errorf("queued since %d, want %d", got, eligible)
+	}
+}
+
+func TestCheckpoint_DrainRestartsInPlace(t *testing.T) {
+	for _, action := range []job.NodeFailAction{job.NodeFailRestartJob, job.NodeFailRestartStep, job.NodeFailContinue} {
+		t.Run(action.String(), func(t *testing.T) {
+			h, id := newCheckpointHarness(t, action)
+			h.applyCheckpointEvents(id, "drain warn step-75 exit-75")
+			share := h.startCmd(id, job.NoTask, 0, "n3").Alloc.Nodes[0]
+			h.must(&ReplaceNodes{Job: id, Replacements: []Replacement{{Failed: h.node("n2").ID, Share: share}}})
+			j := h.job(id)
+			if j.State != job.Running || j.Attempt != 1 || j.Alloc.Nodes[1].Name != "n3" || j.NodeFaults != 0 {
+				t.Fatalf("attempt %d is %s on %+v", j.Attempt, j.State, j.Alloc.Nodes)
+			}
+			h.applyCheckpointEvents(id, "exit-75") // the warning was for the previous attempt
+			if got := strings.Join(h.ends(id), " "); got != "CANCELLED FAILED" {
+				t.Errorf("recorded %q, want CANCELLED FAILED", got)
+			}
+		})
+	}
+}
+
+func TestCheckpoint_KillWaitServesAsGraceTime(t *testing.T) {
+	h, id := newCheckpointHarness(t, job.NodeFailDefault)
+	h.applyCheckpointEvents(id, "preempt")
+	if j := h.job(id); !j.InGraceTime() || j.Cancel.Grace != 30 || !j.Cancel.SkipKillWait {
+		t.Errorf("job is %s with %+v, want 30 s of grace time and no KillWait", j.State, j.Cancel)
+	}
+}
