@@ -54,7 +54,7 @@ func (o *RecoveryOptions) HasNotifySocket() bool { return o.Progress == Progress
 func (q *Request) ValidateHangDetection() error {
 	o := &q.Recovery
 	discardsOutput := q.Batch.Stdout == nullDevice && (q.Batch.Stderr == "" || q.Batch.Stderr == nullDevice)
-	hasValidFile := o.ProgressFile != "" && len(o.ProgressFile) < maxProgressFileBytes && !strings.Contains(o.ProgressFile, "\x00")
+	hasValidFile := o.ProgressFile != "" && len(o.ProgressFile) < maxProgressFileBytes && !strings.ContainsAny(o.ProgressFile, "\x00\n")
 	switch {
 	case o.Progress > ProgressNotify, o.Progress != ProgressFile && o.ProgressFile != "", o.Progress == ProgressFile && !hasValidFile:
 		return errors.New("invalid --progress: use output, file:PATH or notify")

@@ -28,6 +28,7 @@ func (s *session) awaitAttempts(id, want string) {
 	}
 }
 
+// Verifies: sbatch option hang-timeout progress startup-timeout
 func TestHang(t *testing.T) {
 	t.Parallel()
 	s := newHangSession(t, "1")
@@ -35,7 +36,9 @@ func TestHang(t *testing.T) {
 		return s.submit(append(args, "--mem=100", "--hang-timeout=2s", "--wrap", script)...)
 	}
 	const steady = `for i in $(seq 20); do %s; sleep 0.2; done`
-	stopped := submit(`srun sh -c 'echo step; [ "$SLURM_PROCID$SLURM_RESTART_COUNT" != 1 ] || kill -STOP $$'`, "-N2", "--requeue")
+	const stopsOnce = `srun sh -c 'echo step; [ "$SLURM_PROCID$SLURM_RESTART_COUNT" != 1 ] || kill -STOP $$'`
+	stopped := submit(stopsOnce, "-N2", "--requeue")
+	restarted := submit(stopsOnce, "-N2", "--on-node-fail=restart-job")
 	stale := submit("touch beat; "+fmt.Sprintf(steady, "echo output")+"; sleep 300", "--no-requeue", "--progress=file:beat")
 	silent := submit("while scontrol notify $SLURM_JOB_ID hello; do sleep 0.5; done", "--no-requeue", "--startup-timeout=2s")
 	healthy := []string{
@@ -46,6 +49,9 @@ func TestHang(t *testing.T) {
 		submit(fmt.Sprintf(steady, "touch beat-$SLURM_JOB_ID"), "-N2", "--progress=file:beat-%j"),
 	}
 
+	s.checkContains("job", s.MustRun(s.dir, "scontrol", "show", "job", stale), "HangTimeout=00:00:02 StartupTimeout=00:01:00 Progress=file:beat")
+	s.awaitAttempts(restarted, "REQUEUED COMPLETED")
+	s.checkContains("report", s.read("slurm-"+restarted+".hang-0.txt"), "rank 1 on n2 is stopped (T); restarting it")
 	s.awaitAttempts(stopped, "REQUEUED COMPLETED")
 	s.checkContains("report", s.read("slurm-"+stopped+".hang-0.txt"),
 		"no output for 2s; rank 1 on n2 is stopped (T); requeueing it", "stacks of job "+stopped+" on n1", "stacks of job "+stopped+" on n2")

@@ -254,6 +254,10 @@ func SystemComment(r *api.JobRecord) string {
 
 // writeJobScript writes a job's command, its I/O files and its remaining options.
 func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
+	if o := &q.Recovery; o.HangTimeout != 0 {
+		w.newLine("HangTimeout", string(slurm.AppendDuration(nil, int64(o.HangTimeout)))).
+			add("StartupTimeout", string(slurm.AppendDuration(nil, int64(o.StartupSeconds())))).add("Progress", o.ProgressString())
+	}
 	w.newLine("Command", orNull(q.Batch.Command))
 	w.newLine("SubmitLine", orNull(q.SubmitLine))
 	w.newLine("WorkDir", q.Batch.WorkDir)
