@@ -51,11 +51,18 @@ func (s *submission) checkSpareLimits(req *job.Request, limitReq accounting.Limi
 	if req.Recovery.SpareNodes == 0 {
 		return nil
 	}
-	if violation := s.snap.Rules().CheckAlone(&limitReq); violation.Refused() {
-		return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy,
-			Hint: fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes)}
+	violation := s.snap.Rules().CheckAlone(&limitReq)
+	if !violation.Refused() {
+		return nil
 	}
-	return nil
+	workers := *req
+	workers.Recovery.SpareNodes = 0
+	limitReq.Want = accounting.EnforcedUse(&workers, accounting.MinRequested(&workers, s.snap.Partition(limitReq.Partition), &s.cluster.Policy))
+	if s.snap.Rules().CheckAlone(&limitReq).Refused() {
+		return nil // the spares are not the cause
+	}
+	return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy,
+		Hint: fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes)}
 }
 
 func tooManySpares(req *job.Request, detail string) error {

@@ -246,6 +246,9 @@ func setRequeue(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.changed = true
+	if u.job.State == job.Pending {
+		return checkRecovery(&u.request)
+	}
 	return nil
 }
 

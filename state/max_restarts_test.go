@@ -1,0 +1,26 @@
+package state
+
+import (
+	"testing"
+
+	"muster/job"
+)
+
+func TestMaxRestartsLimitsRequeues(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(n *NewJob) {
+		n.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRequeue, MaxRestarts: new(uint32(1))}
+	})
+	for _, attempt := range []struct {
+		failed string
+		want   job.State
+	}{{"n2", job.Pending}, {"n3", job.NodeFail}} {
+		h.now += 600_000
+		h.start(id, "n1", attempt.failed)
+		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node(attempt.failed).ID}, Down: true})
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt, Node: "n1", Released: true, At: h.now})
+		if got := h.job(id).State; got != attempt.want {
+			t.Fatalf("after the failure of %s: state %v, want %v", attempt.failed, got, attempt.want)
+		}
+	}
+}
