@@ -18,6 +18,8 @@ type Event struct {
 	TRES   TRESList  `wire:"7"`
 	Nodes  []string  `wire:"8"` // reserved nodes
 	Maint  bool      `wire:"9"` // the reservation has the MAINT flag
+	// IdleSpare is set if the node was in service, in a spare pool and without jobs.
+	IdleSpare bool `wire:"116"`
 }
 
 // EventKind is the node state or reservation that an event records. The numeric values are

@@ -103,6 +103,8 @@ type NodeRecord struct {
 	CPUBind      string   `wire:"106"`
 	InstanceID   string   `wire:"107"`
 	InstanceType string   `wire:"108"`
+	SparePool    string   `wire:"116"` // the partition whose spare pool contains the node
+	SpareState   string   `wire:"117"` // IDLE, LENT or DRAINING; empty outside the pools
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
@@ -200,4 +202,6 @@ type PartitionRecord struct {
 
 	GPUDefaults job.GPUDefaults `wire:"105"`
 	CPUBind     string          `wire:"106"`
+	SpareNodes  uint32          `wire:"116"` // configured size of the spare pool
+	SparePool   string          `wire:"117"` // host list of the pool's nodes that are ready
 }

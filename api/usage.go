@@ -144,6 +144,7 @@ type Utilization struct {
 	Planned       uint64 `wire:"6"`
 	Reported      uint64 `wire:"7"`
 	Overcommitted uint64 `wire:"8"`
+	Spare         uint64 `wire:"116"` // the part of Idle and Planned that spare pools held
 }
 
 // UsageEvent is an interval during which a node was in one state or a reservation was active.

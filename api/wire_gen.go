@@ -840,6 +840,8 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)
 	coder.String(108, &n.InstanceType)
+	coder.String(116, &n.SparePool)
+	coder.String(117, &n.SpareState)
 }
 
 // Code implements wire.Message.
@@ -964,6 +966,8 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(32, &p.Billing)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
+	wire.Uint(coder, 116, &p.SpareNodes)
+	coder.String(117, &p.SparePool)
 }
 
 // Code implements wire.Message.
@@ -1675,6 +1679,7 @@ func (u *Utilization) Code(coder *wire.Coder) {
 	coder.Uint64(6, &u.Planned)
 	coder.Uint64(7, &u.Reported)
 	coder.Uint64(8, &u.Overcommitted)
+	coder.Uint64(116, &u.Spare)
 }
 
 // Code implements wire.Message.

@@ -208,6 +208,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[[partition]]\nname = \"p\"\n[[partition]]\nname = \"p\"\n", "cluster.toml:7: duplicate partition p"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nstate = \"OFF\"\n", `cluster.toml:7: state: unknown value "OFF"`},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nmax_time = \"1:x\"\n", "cluster.toml:7: max_time: want minutes"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nspare_nodes = 100\n", "spare_nodes 100 leaves none of its"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nmax_time = 5\ndefault_time = 6\n", "default_time is more than max_time"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nalternate = \"q\"\n", "alternate partition q does not exist"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\ndefault = true\n[[partition]]\nname = \"q\"\ndefault = true\n", "cluster.toml:10: partition q: another partition is already the default"},

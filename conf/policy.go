@@ -299,6 +299,7 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 		MaxMemory:      b.memoryLimit(path, "max_mem", p.MaxMemPerCPU, p.MaxMemPerNode),
 		GPUDefaults:    job.GPUDefaults{CPUs: p.DefCPUPerGPU, MemoryMB: uint64(p.DefMemPerGPU)},
 		MaxCPUsPerNode: p.MaxCPUsNode,
+		SpareNodes:     b.sparePoolSize(path, p),
 		OverSubscribe:  b.overSubscribe(path, p.OverSubscribe),
 		AllowAccounts:  p.AllowAccounts,
 		DenyAccounts:   p.DenyAccounts,

@@ -1,6 +1,12 @@
 package conf
 
-import "muster/partition"
+import (
+	"slices"
+	"strings"
+
+	"muster/internal/hostlist"
+	"muster/partition"
+)
 
 type recoveryTable struct {
 	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
@@ -30,4 +36,17 @@ func (b *builder) buildRecovery() {
 	if t.StackDumpTimeout == 0 {
 		b.fail("recovery.stack_dump_timeout", "stack_dump_timeout: want at least 1s")
 	}
+}
+
+// sparePoolSize validates and returns a partition's spare_nodes.
+func (b *builder) sparePoolSize(path string, p *partitionTable) uint32 {
+	nodes := len(b.file.Cluster.Nodes)
+	if !strings.EqualFold(p.Nodes, "ALL") {
+		names, _ := hostlist.Expand(p.Nodes) // partitionNodes reports the error
+		nodes = len(slices.Compact(slices.Sorted(slices.Values(names))))
+	}
+	if p.SpareNodes > 0 && int(p.SpareNodes) >= nodes {
+		b.fail(path+".spare_nodes", "partition %s: spare_nodes %d leaves none of its %d nodes for jobs; make the pool smaller", p.Name, p.SpareNodes, nodes)
+	}
+	return p.SpareNodes
 }

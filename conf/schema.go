@@ -91,6 +91,7 @@ type partitionTable struct {
 	DefMemPerGPU  megabytes  `toml:"def_mem_per_gpu" default:"0" doc:"If not 0, overrides the [policy] key of the same name for this partition (DefMemPerGPU)."`
 	MaxMemPerCPU  megabytes  `toml:"max_mem_per_cpu" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
 	MaxMemPerNode megabytes  `toml:"max_mem_per_node" default:"0" doc:"Overrides the [policy] key of the same name for this partition."`
+	SpareNodes    uint32     `toml:"spare_nodes" default:"0" doc:"Size of the spare pool: healthy nodes on which only preemptible jobs start, so that they can replace the failed nodes of jobs that recover in place. It must be less than the number of nodes."`
 	MaxCPUsNode   uint32     `toml:"max_cpus_per_node" default:"0" doc:"Maximum CPUs per node that this partition's jobs may use; 0 means no limit."`
 	OverSubscribe string     `toml:"oversubscribe" default:"NO" doc:"Whether jobs share cores (OverSubscribe): NO; YES:4 (up to four jobs per core, if they use --oversubscribe); FORCE:4 (up to four jobs per core, regardless of their options); EXCLUSIVE (jobs get whole nodes); USER (no other job runs on a job's nodes, but it gets only the resources it requests). Memory and GRES are never shared."`
 	AllowAccounts []string   `toml:"allow_accounts" doc:"Only these accounts and their subaccounts may use the partition."`

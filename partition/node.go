@@ -63,6 +63,10 @@ type Node struct {
 	CPUBind      string `wire:"106"`
 	InstanceID   string `wire:"107"`
 	InstanceType string `wire:"108"`
+	// SparePool is the partition whose spare pool contains the node, and SpareState its state there.
+	// Both are zero for a node outside the pools.
+	SparePool  string     `wire:"116"`
+	SpareState SpareState `wire:"117"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }

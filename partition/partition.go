@@ -43,6 +43,9 @@ type Partition struct {
 
 	GPUDefaults job.GPUDefaults `wire:"105"` // overrides Policy.GPUDefaults field by field
 	CPUBind     string          `wire:"106"` // set with scontrol update; only displayed
+	// SpareNodes is the size of the spare pool: the nodes that the partition keeps free of all but
+	// preemptible jobs, as replacements for failed nodes.
+	SpareNodes uint32 `wire:"116"`
 }
 
 // PartitionState determines whether a partition accepts and starts jobs (scontrol(1), State=).

@@ -154,6 +154,8 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)
 	coder.String(108, &n.InstanceType)
+	coder.String(116, &n.SparePool)
+	wire.Uint(coder, 117, &n.SpareState)
 }
 
 // Code implements wire.Message.
@@ -192,6 +194,7 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.String(32, &p.Topology)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
+	wire.Uint(coder, 116, &p.SpareNodes)
 }
 
 // Code implements wire.Message.

@@ -39,6 +39,11 @@ type classPartition struct {
 	special bool
 	// coveredIn is the last cycle in which the class belonged to a known contention group.
 	coveredIn uint32
+
+	// usesSparePools is set for the jobs that may use spare pools. That depends on more than the
+	// request, so they have a variant of their own in onSparePools; see cycle.classIn.
+	usesSparePools bool
+	onSparePools   *classPartition
 }
 
 // begin prepares the cache for a cycle, and clears it if the cluster has changed.
@@ -130,9 +135,26 @@ func (s *classState) in(index int16) *classPartition {
 	return &s.first
 }
 
+// classIn returns the state of a job's class in the partition with the given index, which it must
+// name.
+func (c *cycle) classIn(p *view.PendingJob, index int16) *classPartition {
+	cp := c.classOf(p).in(index)
+	if !c.lendsSpares || !c.view.MayUseSparePools(p.Job, int(cp.index)) {
+		return cp
+	}
+	if cp.onSparePools == nil {
+		variant := *cp
+		variant.query = nil
+		variant.coveredIn = 0
+		variant.usesSparePools = true
+		cp.onSparePools = &variant
+	}
+	return cp.onSparePools
+}
+
 // queryFor returns the query of a class in a partition that exists.
 func (c *cycle) queryFor(cp *classPartition, r *partition.Reservation, waitsForSwitches bool) *fit.Query {
-	target := fit.Target{Class: cp.class, Partition: int(cp.index), Reservation: r, WaitsForSwitches: waitsForSwitches}
+	target := fit.Target{Class: cp.class, Partition: int(cp.index), Reservation: r, WaitsForSwitches: waitsForSwitches, UsesSparePools: cp.usesSparePools}
 	if r == nil && !waitsForSwitches {
 		if cp.query == nil {
 			cp.query = c.finder.NewQuery(target)

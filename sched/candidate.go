@@ -57,7 +57,7 @@ func (c *cycle) initCandidate(j *candidate, e *queue.Entry) {
 	*j = candidate{entry: e, pending: p, components: p.Components, classes: j.classes[:0], queries: j.queries[:0], task: job.NoTask, tasks: 1}
 	if p.Components == nil {
 		j.components = c.view.Pending[e.Index : e.Index+1]
-		j.classes = append(j.classes, c.classOf(p).in(e.Partition))
+		j.classes = append(j.classes, c.classIn(p, e.Partition))
 		return
 	}
 	for i := range p.Components {

@@ -37,7 +37,8 @@ type cycle struct {
 	idleCores  int                    // on available nodes; maintained only in quick cycles
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
-	replacements map[int]job.ID // see replace.Plan.Holders
+	replacements map[job.NodeID]job.ID // see replace.Plan.Holders
+	lendsSpares  bool                  // preemptible jobs may exist, and spare pools for them to use
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState
@@ -52,23 +53,24 @@ func newCycle(cache *Cache, v *view.View, now job.Time, b Budget) *cycle {
 	cache.begin(v, now, len(v.Nodes) >= cmp.Or(b.GridNodes, DefaultGridNodes))
 
 	c := &cycle{
-		view:       v,
-		now:        now,
-		budget:     b,
-		plan:       &Plan{Quick: b.Quick},
-		queue:      cache.queue.Build(v, now),
-		finder:     cache.finder,
-		profile:    cache.finder.Profile(),
-		promises:   newPromiseSet(v, cache.finder),
-		limits:     newLimitGuard(v, now),
-		guarantees: newGuarantees(v),
-		holes:      newHoleSearch(v),
-		groups:     newContentionGroups(len(v.Partitions), cache.cycles),
-		alarm:      alarm{now: now},
-		progress:   map[int32]*jobProgress{},
-		cache:      cache,
-		unnumbered: map[*view.Class]*classState{},
-		queries:    map[fit.Target]*fit.Query{},
+		view:        v,
+		now:         now,
+		budget:      b,
+		plan:        &Plan{Quick: b.Quick},
+		queue:       cache.queue.Build(v, now),
+		finder:      cache.finder,
+		profile:     cache.finder.Profile(),
+		promises:    newPromiseSet(v, cache.finder),
+		limits:      newLimitGuard(v, now),
+		guarantees:  newGuarantees(v),
+		holes:       newHoleSearch(v),
+		groups:      newContentionGroups(len(v.Partitions), cache.cycles),
+		alarm:       alarm{now: now},
+		progress:    map[int32]*jobProgress{},
+		cache:       cache,
+		lendsSpares: v.Preempts() && v.HasSparePools(),
+		unnumbered:  map[*view.Class]*classState{},
+		queries:     map[fit.Target]*fit.Query{},
 	}
 	if len(v.Recovering) > 0 {
 		c.replacements = replace.Choose(c.finder, v, now).Holders

@@ -34,7 +34,7 @@ func (cache *Cache) Explain(v *view.View, now job.Time, b Budget, id job.ID) (*e
 	beyondPlan := c.timetable.planned >= c.budget.Planned || c.isOutOfSteps()
 	c.run(c.queue[first : last+1])
 
-	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p)}
+	stopped := &explain.Cycle{View: c.view, Now: now, Job: p, Ahead: countJobs(c.queue[:first]), Victims: c.victimsOf(p), Replacements: c.replacements}
 	if d := c.plan.diagnosisOf(p.Summary.ID); d != nil {
 		stopped.Reasons = d.Reasons
 	}
@@ -110,8 +110,8 @@ type prober struct {
 func (p *prober) Resolve(component *view.PendingJob, partition int) explain.Resolved {
 	c := p.cycle
 	r, _ := c.findReservation(component.Job, partition)
-	q := c.finder.NewQuery(fit.Target{Class: component.Class, Partition: partition, Reservation: r})
-	resolved := explain.Resolved{Need: q.Need, MinNodes: q.MinNodes, Nodes: q.Nodes.List}
+	q := c.finder.NewQuery(fit.Target{Class: component.Class, Partition: partition, Reservation: r, UsesSparePools: c.view.MayUseSparePools(component.Job, partition)})
+	resolved := explain.Resolved{Need: q.Need, MinNodes: q.MinNodes, Nodes: q.Nodes.List, Pooled: q.PooledNodes()}
 	if s, ok := c.finder.OnIdleNodes(q); ok {
 		resolved.Usage = accounting.AllocationInUse(new(c.finder.Amounts(q, &s)))
 	} else {
@@ -127,9 +127,8 @@ func (p *prober) Earliest(r *job.Request, before job.Time) job.Time {
 	changed.Request = r
 	variant := view.NewPendingJob(&changed, view.NewClass(r), new(view.NewJobInfo(&changed, p.pending.Info.Subject)))
 	start := view.Never
-	class := c.classOf(&variant)
 	for _, name := range r.Partitions {
-		cp := class.in(int16(c.view.PartitionIndex(name)))
+		cp := c.classIn(&variant, int16(c.view.PartitionIndex(name)))
 		start = min(start, p.earliestIn(&variant, cp, min(before, c.profile.Horizon())))
 	}
 	return start

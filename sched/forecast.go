@@ -90,7 +90,7 @@ func (c *cycle) forecastIgnoringHolds(p *view.PendingJob) *Forecast {
 			continue
 		}
 		r, _ := c.findReservation(p.Job, part)
-		q := c.finder.NewQuery(fit.Target{Class: p.Class, Partition: part, Reservation: r})
+		q := c.finder.NewQuery(fit.Target{Class: p.Class, Partition: part, Reservation: r, UsesSparePools: c.view.MayUseSparePools(p.Job, part)})
 		if q.LacksRequiredNodes() {
 			continue
 		}

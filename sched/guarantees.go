@@ -254,5 +254,5 @@ func reclaimTerms(v *view.View, j *job.Job, p *partition.Partition) (minRunTime,
 	if qos != nil {
 		grace = cmp.Or(qos.GraceTime, grace)
 	}
-	return exemptTime(qos, partitionQOS, max(rule.ReclaimMinRunTime, rule.ExemptTime)), grace
+	return view.ExemptTime(qos, partitionQOS, max(rule.ReclaimMinRunTime, rule.ExemptTime)), grace
 }

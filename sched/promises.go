@@ -350,8 +350,9 @@ func (c *cycle) blame(blocked *blockedSlot) string {
 	var nodes bitset.Set
 	s.AllNodes(nodes.Add)
 	for node := range nodes.All {
-		if id, held := c.replacements[node]; held {
-			return fmt.Sprintf("job %d needs node %s to replace a failed node", id, c.view.Nodes[node].Host.Node.Name)
+		n := c.view.Nodes[node].Host.Node
+		if id, held := c.replacements[n.ID]; held {
+			return fmt.Sprintf("job %d needs node %s to replace a failed node", id, n.Name)
 		}
 	}
 	ahead := c.timetable.all[:blocked.bookings]

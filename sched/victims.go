@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"muster/accounting"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
@@ -299,7 +298,7 @@ func (pr *preemptor) addComponent(v *victim, a *view.NodeAlloc) {
 	if a.Leader() == a.Job {
 		v.job = j
 	}
-	mode, exempt, grace := PreemptionOf(pr.view.Policy, pr.view.Registry, j, pr.partitionNamed(a.Partition))
+	mode, exempt, grace := view.PreemptionOf(pr.view.Policy, pr.view.Registry, j, pr.partitionNamed(a.Partition))
 
 	v.components = append(v.components, j)
 	v.qos = append(v.qos, j.QOS)
@@ -383,50 +382,6 @@ func classify(victims []*victim) {
 		}
 		v.class = class
 	}
-}
-
-// PreemptionOf returns how a running job is preempted: the mode, its exempt time and its grace time,
-// both in seconds. registry and the job's partition p may be nil.
-func PreemptionOf(policy *partition.Policy, registry *accounting.Registry, j *job.Job, p *partition.Partition) (mode partition.PreemptMode, exempt, grace uint32) {
-	var jobQOS, partitionQOS *accounting.QOS
-	if registry != nil {
-		jobQOS = registry.LookupQOS(j.QOS)
-		if p != nil {
-			partitionQOS = registry.LookupQOS(p.QOS)
-		}
-	}
-	mode = policy.Preempt.Mode
-	if jobQOS != nil && policy.Preempt.Type == partition.PreemptByQOS {
-		mode = cmp.Or(jobQOS.PreemptMode, mode)
-		grace = jobQOS.GraceTime
-	}
-	if p != nil && policy.Preempt.Type == partition.PreemptByTier {
-		partitionMode, _ := partition.ParsePreemptMode(p.PreemptMode)
-		mode = cmp.Or(partitionMode, mode)
-		grace = p.GraceTime
-	}
-	if mode == partition.PreemptSuspend {
-		grace = 0 // the job loses no work
-	}
-	return mode, exemptTime(jobQOS, partitionQOS, policy.Preempt.ExemptTime), grace
-}
-
-// exemptTime returns the first PreemptExemptTime that is set: that of the partition's QOS, the job's
-// QOS, or the cluster. OverPartQOS swaps the first two (sacctmgr(1)).
-func exemptTime(jobQOS, partitionQOS *accounting.QOS, clusterDefault uint32) uint32 {
-	order := [...]*accounting.QOS{partitionQOS, jobQOS}
-	if jobQOS != nil && jobQOS.Flags.Has(accounting.OverPartQOS) {
-		slices.Reverse(order[:])
-	}
-	for _, qos := range order {
-		if qos == nil {
-			continue
-		}
-		if seconds, ok := qos.PreemptExemptTime.Get(); ok {
-			return uint32(min(seconds, 1<<31))
-		}
-	}
-	return clusterDefault
 }
 
 // victimKey holds everything about a pending job that decides whom it may preempt.

@@ -83,6 +83,7 @@ const (
 	KindWarnOfDrains  Kind = 66
 	KindReportHang    Kind = 64
 	KindFirstProgress Kind = 69
+	KindSetSparePools Kind = 62
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -130,6 +131,7 @@ var commandConstructors = [...]func() Command{
 	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
+	KindSetSparePools:       func() Command { return new(SetSparePools) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },

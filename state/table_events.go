@@ -82,6 +82,7 @@ func NodeEvent(n *partition.Node, to job.Time) *accounting.Event {
 		return nil
 	}
 	e := &accounting.Event{Kind: kind, Name: n.Name, From: n.Since, To: to, TRES: NodeTRES(n)}
+	e.IdleSpare = kind == accounting.NodeInService && n.SpareState == partition.SpareIdle
 	if kind != accounting.NodeInService {
 		e.Reason = n.Reason
 		e.User = n.ReasonBy
@@ -107,7 +108,13 @@ func nodeEventKind(n *partition.Node) accounting.EventKind {
 func sameInterval(a, b *partition.Node) bool {
 	kind := nodeEventKind(a)
 	sameReason := a.Reason == b.Reason && a.ReasonBy == b.ReasonBy
-	return kind == nodeEventKind(b) && (kind == accounting.NodeInService || sameReason) && sameSize(a, b)
+	if kind != nodeEventKind(b) || !sameSize(a, b) {
+		return false
+	}
+	if kind == accounting.NodeInService {
+		return (a.SpareState == partition.SpareIdle) == (b.SpareState == partition.SpareIdle)
+	}
+	return sameReason
 }
 
 // sameDevices reports whether two inventories have the same GRES counts and devices.

@@ -286,6 +286,13 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PoolChange) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Node)
+	coder.String(2, &p.Partition)
+	wire.Uint(coder, 3, &p.State)
+}
+
+// Code implements wire.Message.
 func (p *PreflightExit) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Job)
 	wire.Uint(coder, 2, &p.Attempt)
@@ -462,6 +469,11 @@ func (s *SetReservation) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *SetRetention) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &s.From)
+}
+
+// Code implements wire.Message.
+func (s *SetSparePools) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &s.Changes)
 }
 
 // Code implements wire.Message.

@@ -61,7 +61,7 @@ func importRules() []importRule {
 		{"ctld/handler/events", "ctld/service state api job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/jobs", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/nodes", "ctld/service ctld/handler/config state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
-		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/demand sched/explain sched/priority sched/quota api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
+		{"ctld/handler/query", "ctld/service ctld/handler/dumpfile state sched sched/view sched/demand sched/explain sched/priority sched/quota api api/slurm/... accounting accounting/rollup partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reliability", "ctld/service state api api/slurm/... accounting job", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/reservations", "ctld/service ctld/reservation state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},
 		{"ctld/handler/steps", "ctld/service state api api/slurm/... partition/... job gres", "handlers use the controller only through ctld/service"},

@@ -12,13 +12,14 @@ import (
 type ClusterTotals struct {
 	Reported  accounting.TRESList `wire:"1"` // capacity of all registered nodes
 	Allocated accounting.TRESList `wire:"2"`
-	Down      accounting.TRESList `wire:"3"` // nodes down or drained
-	Maint     accounting.TRESList `wire:"4"` // reservations with the MAINT flag
-	Pending   accounting.TRESList `wire:"5"` // CPUs requested by eligible pending jobs
+	Down      accounting.TRESList `wire:"3"`   // nodes down or drained
+	Maint     accounting.TRESList `wire:"4"`   // reservations with the MAINT flag
+	Pending   accounting.TRESList `wire:"5"`   // CPUs requested by eligible pending jobs
+	Spare     accounting.TRESList `wire:"116"` // nodes in spare pools while they have no jobs
 }
 
 func (c *ClusterTotals) lists() []*accounting.TRESList {
-	return []*accounting.TRESList{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Pending}
+	return []*accounting.TRESList{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Pending, &c.Spare}
 }
 
 // Add adds o to the totals.
@@ -45,6 +46,7 @@ func (c *ClusterTotals) negated() *ClusterTotals {
 type Utilization struct {
 	Allocated, Down, PlannedDown, Idle, Planned, Reported uint64
 	Overcommitted                                         uint64 // pending demand in excess of the idle capacity
+	Spare                                                 uint64 // the part of Idle and Planned that spare pools held
 }
 
 // Utilization breaks down one hour (sreport(1), cluster Utilization). The parts add up to
@@ -61,6 +63,7 @@ func (c *ClusterTotals) Utilization(resource string) Utilization {
 	left -= p.Down
 	p.PlannedDown = min(left, get(c.Maint))
 	left -= p.PlannedDown
+	p.Spare = min(left, get(c.Spare))
 	p.Planned = min(left, get(c.Pending))
 	p.Overcommitted = get(c.Pending) - p.Planned
 	p.Idle = left - p.Planned
@@ -78,6 +81,7 @@ func (p Utilization) Add(o Utilization) Utilization {
 		Planned:       p.Planned + o.Planned,
 		Reported:      p.Reported + o.Reported,
 		Overcommitted: p.Overcommitted + o.Overcommitted,
+		Spare:         p.Spare + o.Spare,
 	}
 }
 
@@ -91,6 +95,9 @@ func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 		addAll(&c.Reported, e.TRES, seconds)
 		if e.Kind != accounting.NodeInService {
 			addAll(&c.Down, e.TRES, seconds)
+		}
+		if e.IdleSpare {
+			addAll(&c.Spare, e.TRES, seconds)
 		}
 	}
 }

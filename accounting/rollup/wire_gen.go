@@ -14,6 +14,7 @@ func (c *ClusterTotals) Code(coder *wire.Coder) {
 	wire.Slice(coder, 3, (*[]accounting.TRESCount)(&c.Down))
 	wire.Slice(coder, 4, (*[]accounting.TRESCount)(&c.Maint))
 	wire.Slice(coder, 5, (*[]accounting.TRESCount)(&c.Pending))
+	wire.Slice(coder, 116, (*[]accounting.TRESCount)(&c.Spare))
 }
 
 // Code implements wire.Message.

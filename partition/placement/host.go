@@ -72,16 +72,18 @@ func (h *Host) complete() {
 }
 
 // EquivalenceKey returns a string that is equal for hosts that no request can distinguish except
-// by name. It covers hardware, GRES and their links, features and availability.
+// by name. It covers hardware, GRES and their links, features, availability and spare pools.
 func (h *Host) EquivalenceKey() string { return h.key }
 
-// HardwareKey is like EquivalenceKey but ignores whether the node is available.
+// HardwareKey is like EquivalenceKey but ignores whether the node is available or in a spare pool.
 func (h *Host) HardwareKey() string { return h.key[1:] }
 
 func (h *Host) buildKey() string {
 	s := &h.Size
 	b := append(make([]byte, 0, 96), '-')
 	switch {
+	case h.Node.Available() && h.Node.SparePool != "":
+		b[0] = 's'
 	case h.Node.Available():
 		b[0] = '+'
 	case h.Node.AvailableForTest(job.TriggerRepair):

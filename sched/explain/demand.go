@@ -18,6 +18,7 @@ type demand struct {
 	limit     job.Minutes
 	minNodes  int
 	nodes     []int // usable nodes
+	pooled    []int // see Resolved.Pooled
 	usage     accounting.InUse
 	slot      *Slot // its backfill reservation; nil if it has none
 }
@@ -64,6 +65,7 @@ func newDemand(c *Cycle, component *view.PendingJob, partition int) *demand {
 		limit:     p.TimeLimitFor(component.Job.Request),
 		minNodes:  resolved.MinNodes,
 		nodes:     resolved.Nodes,
+		pooled:    resolved.Pooled,
 		usage:     accounting.EnforcedUse(component.Job.Request, resolved.Usage),
 	}
 }

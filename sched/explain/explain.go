@@ -28,6 +28,8 @@ type Cycle struct {
 	Own     []Slot              // its backfill reservation, one slot per component; empty if none
 	Booked  []Slot              // starts and backfill reservations of the jobs ahead
 	Victims []Victim            // running jobs that the scheduler will preempt for it
+	// Replacements maps each node that is set aside to replace a failed node to the job that needs it.
+	Replacements map[job.NodeID]job.ID
 
 	// BeyondPlan reports that the job has no backfill reservation because the jobs ahead have used
 	// up the cycle's budget.
@@ -50,6 +52,7 @@ type Resolved struct {
 	Need     *placement.Requirements
 	MinNodes int              // Need.MinNodes, or more if so few nodes cannot hold the job
 	Nodes    []int            // the available nodes that suit the request
+	Pooled   []int            // the nodes that would be in Nodes if they were not in a spare pool
 	Usage    accounting.InUse // what the job would count against limits on idle nodes
 }
 

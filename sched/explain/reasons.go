@@ -58,6 +58,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 	add(describeVictims(c)...)
 	for _, d := range demands {
 		add(describeReservations(c, d)...)
+		add(describeSpares(c, d)...)
 	}
 	return reasons
 }
@@ -218,6 +219,29 @@ func describeVictims(c *Cycle) []job.PendingReason {
 	add("preempted and still terminating", terminating)
 	add("about to be preempted", next)
 	add("to be preempted once their minimum run time or exempt time has passed", exempt)
+	return reasons
+}
+
+// describeSpares names the nodes that the job could use if they were not kept for recoveries.
+func describeSpares(c *Cycle, d *demand) []job.PendingReason {
+	if !hasReason(c.Reasons, job.ReasonResources) {
+		return nil
+	}
+	var reasons []job.PendingReason
+	if len(d.pooled) > 0 {
+		reasons = append(reasons, job.ReasonResources.With("a spare pool, which runs only preemptible jobs, holds "+formatNodes(c.View, d.pooled)))
+	}
+	var held []int
+	var jobs []job.ID
+	for _, i := range d.nodes {
+		if id, ok := c.Replacements[c.View.Nodes[i].Host.Node.ID]; ok {
+			held = append(held, i)
+			jobs = append(jobs, id)
+		}
+	}
+	if len(held) > 0 {
+		reasons = append(reasons, job.ReasonResources.Withf("the recovery of %s from a node failure needs %s", formatJobs(jobs), formatNodes(c.View, held)))
+	}
 	return reasons
 }
 

@@ -51,6 +51,24 @@ func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
 	return cmd
 }
 
+// PoolPreemptions converts the preemptions on pool nodes into state commands.
+func PoolPreemptions(plan *replace.Plan, snap *state.Snapshot) []state.Command {
+	var converted sched.Plan
+	for _, p := range plan.Preempt {
+		converted.Preempt = append(converted.Preempt, sched.Preemption{Victim: p.Victim, For: p.For, Attempt: p.Attempt, Requeue: p.Requeue, Grace: p.Grace})
+	}
+	return Commands(&converted, snap)
+}
+
+// SetSparePools converts the result of replace.Refill into its state command.
+func SetSparePools(changes []replace.PoolChange) *state.SetSparePools {
+	cmd := &state.SetSparePools{}
+	for _, c := range changes {
+		cmd.Changes = append(cmd.Changes, state.PoolChange(c))
+	}
+	return cmd
+}
+
 // appendVictimPriorities appends a command that updates the priorities of the jobs to be requeued.
 // They were last computed before the jobs started, while the jobs behind them have aged since.
 func appendVictimPriorities(list []state.Command, plan *sched.Plan, snap *state.Snapshot) []state.Command {

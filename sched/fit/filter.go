@@ -18,6 +18,7 @@ type candidateSet struct {
 	nodes       *profile.NodeSet
 	kinds       []nodeKind               // by first appearance
 	unavailable []int                    // nodes that match but are down, drained or too degraded
+	pooled      []int                    // nodes that match but are in a spare pool
 	missing     []string                 // required nodes that cannot be used
 	subsets     map[string]*candidateSet // see capableOf
 	memo        setMemo
@@ -52,16 +53,19 @@ type candidateKey struct {
 	choosesFromList         bool // the job needs only some of the listed nodes
 	onlyListed              bool // the job can have no other nodes than the listed ones
 	stagesData              bool
+	usesSparePools          bool
 	testTrigger             job.TestTrigger // 0 unless the job is a health test
 }
 
-// candidatesFor returns the nodes that a class may use. maxNodes is the most nodes that a job can
+// candidatesFor returns the nodes that a target may use. maxNodes is the most nodes that a job can
 // have, or 0 if there is no bound.
-func (c *cluster) candidatesFor(class *view.Class, part int, r *partition.Reservation, maxNodes int) *candidateSet {
+func (c *cluster) candidatesFor(t Target, maxNodes int) *candidateSet {
+	class := t.Class
+	r := t.Reservation
 	req := class.Request
 	p := &req.Placement
 	key := candidateKey{
-		partition:       part,
+		partition:       t.Partition,
 		reservation:     r,
 		constraint:      p.Constraint,
 		prefer:          p.Prefer,
@@ -74,6 +78,8 @@ func (c *cluster) candidatesFor(class *view.Class, part int, r *partition.Reserv
 		sharing:         p.Sharing,
 		choosesFromList: placement.ChoosesFromNodelist(req),
 		stagesData:      req.Staging.HasFiles(),
+		// A pool releases the nodes of an advance reservation when that begins.
+		usesSparePools: t.UsesSparePools || req.HealthTest != nil || r.ConfinesToNodes(),
 	}
 	if req.HealthTest != nil {
 		key.testTrigger = req.HealthTest.Trigger
@@ -99,7 +105,7 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 		reserved = c.nodesOf(key.reservation)
 	}
 
-	var usable, unavailable []int
+	var usable, unavailable, pooled []int
 	checked := make([]bool, c.groupCount)
 	matches := make([]bool, c.groupCount)
 	for _, node := range c.view.Partitions[key.partition].Nodes {
@@ -114,10 +120,12 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 		}
 		switch {
 		case !matches[group]:
-		case h.Node.AvailableFor(class.Request):
-			usable = append(usable, node)
-		default:
+		case !h.Node.AvailableFor(class.Request):
 			unavailable = append(unavailable, node)
+		case h.Node.SparePool != "" && !key.usesSparePools:
+			pooled = append(pooled, node)
+		default:
+			usable = append(usable, node)
 		}
 	}
 	if p.Prefer != "" && class.Prefer != nil {
@@ -130,6 +138,7 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 	}
 	set := c.newCandidateSet(profile.NewNodeSet(len(c.hosts), usable, required))
 	set.unavailable = unavailable
+	set.pooled = pooled
 	if !key.choosesFromList {
 		set.missing = c.namesOutside(p.Nodes, set.nodes)
 	}
@@ -218,6 +227,7 @@ func (c *cluster) capableOf(set *candidateSet, need *placement.Requirements) *ca
 		}
 	}
 	subset.missing = set.missing
+	subset.pooled = set.pooled
 	if set.subsets == nil {
 		set.subsets = map[string]*candidateSet{}
 	}

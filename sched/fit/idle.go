@@ -36,6 +36,10 @@ func (f *Finder) Infeasible(q *Query) []job.PendingReason {
 
 func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 	if q.LacksRequiredNodes() {
+		isMissing := func(node int) bool { return slices.Contains(q.set.missing, f.host(node).Node.Name) }
+		if at := slices.IndexFunc(q.set.pooled, isMissing); at >= 0 {
+			return job.ReasonReqNodeNotAvail.Withf("node %s is in a spare pool, which runs only preemptible jobs", f.host(q.set.pooled[at]).Node.Name)
+		}
 		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + strings.Join(q.set.missing, ","))
 	}
 	if !f.fitsPool(q) {
@@ -53,6 +57,13 @@ func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 	}
 	if down := q.set.unavailable; len(down) > 0 && f.fitsIdle(q, slices.Concat(q.Nodes.List, down)) {
 		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + f.listNodes(down))
+	}
+	if pooled := q.set.pooled; len(pooled) > 0 && f.fitsIdle(q, slices.Concat(q.Nodes.List, q.set.unavailable, pooled)) {
+		p := q.Partition
+		if outside := len(p.Nodes) - int(p.SpareNodes); q.MinNodes > outside {
+			return job.ReasonPartitionNodeLimit.Withf("it needs %d nodes, but partition %s has only %d outside its spare pool", q.MinNodes, p.Name, outside)
+		}
+		return job.ReasonReqNodeNotAvail.With("it needs nodes of a spare pool, which runs only preemptible jobs: " + f.listNodes(pooled))
 	}
 	if degraded := f.nodesAwaitingRepair(q); len(degraded) > 0 {
 		return job.ReasonReqNodeNotAvail.With("UnavailableNodes:" + f.listNodes(degraded))

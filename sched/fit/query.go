@@ -21,6 +21,8 @@ type Target struct {
 	Reservation *partition.Reservation // the advance reservation to run in, or nil
 	// WaitsForSwitches is set while the job insists on its --switches limit.
 	WaitsForSwitches bool
+	// UsesSparePools is set if the job may use the nodes of spare pools.
+	UsesSparePools bool
 }
 
 // Query is a Target prepared for searching. It also remembers the failed searches of the current
@@ -87,7 +89,7 @@ func (f *Finder) NewQuery(t Target) *Query {
 	}
 	need.MaxNodes = capMaxNodes(need, p)
 
-	q.set = f.cluster.capableOf(f.cluster.candidatesFor(t.Class, t.Partition, t.Reservation, need.MaxNodes), need)
+	q.set = f.cluster.capableOf(f.cluster.candidatesFor(t, need.MaxNodes), need)
 	q.Nodes = q.set.nodes
 	if need.TasksPerSocket > 0 {
 		need.BindTasks(q.set.hosts)
@@ -244,8 +246,11 @@ func (q *Query) WantsGRES() bool {
 
 // UsesWholePartition reports whether every node of the partition suits the job.
 func (q *Query) UsesWholePartition() bool {
-	return !q.namesNodes() && len(q.Nodes.List)+len(q.set.unavailable) == len(q.Partition.Nodes)
+	return !q.namesNodes() && len(q.Nodes.List)+len(q.set.unavailable)+len(q.set.pooled) == len(q.Partition.Nodes)
 }
+
+// PooledNodes returns the nodes that the job could use if they were not in a spare pool.
+func (q *Query) PooledNodes() []int { return q.set.pooled }
 
 // EndOf returns the latest end of a job, by its time limit or by its advance reservation.
 func (q *Query) EndOf(start job.Time, limit job.Minutes) job.Time {

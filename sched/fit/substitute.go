@@ -21,7 +21,7 @@ type Substitution struct {
 	// alternative is the part of a constraint such as [a|b] that the job's nodes meet; nil if the
 	// constraint applies to each node separately.
 	alternative *partition.Expr
-	leaves      bitset.Set // that contain a worker of the job
+	leaves      bitset.Set // that contain a node of the job
 }
 
 // Vacancy is a share of a running job that needs another node.
@@ -38,7 +38,7 @@ type Vacancy struct {
 func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
 	request := *j.Request.WithSpares()
 	request.Placement.Nodes = nil // --nodelist does not forbid a replacement
-	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition)}
+	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition), UsesSparePools: true}
 	for _, r := range f.view.Reservations {
 		if r.Name == j.Alloc.Reservation {
 			target.Reservation = r
@@ -49,7 +49,7 @@ func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
 	}
 	s := &Substitution{finder: f, job: j, query: f.NewQuery(target), end: view.AllocEnd(j.Times.LimitEnd, f.now)}
 	var hosts []*placement.Host
-	for _, share := range j.Alloc.Workers() {
+	for _, share := range j.Alloc.Nodes {
 		node, ok := f.NodeIndex(share.Node)
 		if !ok {
 			continue
@@ -214,6 +214,13 @@ func (v *Vacancy) Take(node int) (job.Share, bool) {
 	f.allocator.blockSharedGPU(&s, node, &share)
 	f.Commit(v.need, &s, &job.Allocation{Partition: v.job.Alloc.Partition, Nodes: []job.Share{share}})
 	return share, true
+}
+
+// Hold keeps other jobs off a node whose current jobs are terminating to make room for the share.
+func (v *Vacancy) Hold(node int) {
+	s := Slot{Start: v.finder.now, End: v.end}
+	s.block(node, s.Start, v.finder.host(node).Total())
+	v.finder.profile.Reserve(s.extra[0])
 }
 
 // rails returns one vote for each accelerator index of the failed share, or nil if it has none.

@@ -1,6 +1,8 @@
 package fit
 
 import (
+	"slices"
+
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition/placement"
@@ -31,6 +33,8 @@ func (f *Finder) Restore(q *Query, p *view.Promise, start job.Time) (s Slot, cau
 		switch {
 		case !q.Nodes.Mask.Has(node) && !h.Node.Available():
 			return s, "node " + h.Node.Name + " is not available"
+		case slices.Contains(q.set.pooled, node):
+			return s, "node " + h.Node.Name + " has joined a spare pool"
 		case !q.Nodes.Mask.Has(node):
 			return s, "it may no longer use node " + h.Node.Name
 		case len(p.Nodes[i].Devices) != len(h.Kinds):

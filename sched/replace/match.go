@@ -2,7 +2,6 @@ package replace
 
 import (
 	"cmp"
-	"slices"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -25,9 +24,14 @@ type source uint8
 
 const (
 	ownSpare source = iota
+	freePoolNode
 	freeNode
-	failedNode // one of the job's failed nodes, which is in service again or has other GPUs
+	clearingPoolNode // a pool node whose jobs are all terminating
+	lentPoolNode     // a pool node whose jobs must be preempted
+	failedNode       // one of the job's failed nodes, which is in service again or has other GPUs
 )
+
+func (s source) needsClearing() bool { return s == clearingPoolNode || s == lentPoolNode }
 
 // option is a possible replacement for one failed node.
 type option struct {
@@ -35,7 +39,8 @@ type option struct {
 	source   source
 	distance int // see fit.Vacancy.Distance
 	risk     int32
-	fallback bool // see fit.Substitution.IsPreferred
+	lostCPUs uint32 // of the jobs to preempt
+	fallback bool   // see fit.Substitution.IsPreferred
 	promised bool
 }
 
@@ -45,10 +50,22 @@ func (o *option) isBetter(other *option) bool {
 		cmp.Compare(max(o.source, freeNode), max(other.source, freeNode)), // distance outranks only the sources up to freeNode
 		cmp.Compare(o.distance, other.distance),
 		cmp.Compare(o.source, other.source),
+		cmp.Compare(o.lostCPUs, other.lostCPUs),
 		compareBools(o.fallback, other.fallback),
 		cmp.Compare(o.risk, other.risk),
 		compareBools(o.promised, other.promised),
 	) < 0
+}
+
+// canFill reports whether the option's node has room for a vacancy, or will have once it is cleared.
+func (o *option) canFill(v *fit.Vacancy) bool {
+	switch {
+	case o.source == ownSpare:
+		return true
+	case o.source.needsClearing():
+		return v.HasRoomIfIdle(o.node)
+	}
+	return v.HasRoom(o.node)
 }
 
 // compareBools orders false before true.
@@ -116,7 +133,7 @@ func (c *chooser) best(v *fit.Vacancy, options []option, used *bitset.Set, onlyN
 		if !allowed || onlyNearest && !isNearest || found && !o.isBetter(&best) {
 			continue
 		}
-		if o.source == ownSpare || v.HasRoom(o.node) {
+		if o.canFill(v) {
 			best = o
 			found = true
 		}
@@ -135,26 +152,35 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 	if s == nil {
 		return options
 	}
-	var known bitset.Set // IDs of the job's current and former nodes
+	var current, former bitset.Set // node IDs
 	for i := range j.Alloc.Nodes {
-		known.Add(int(j.Alloc.Nodes[i].Node))
+		if share := &j.Alloc.Nodes[i]; share.Failed {
+			former.Add(int(share.Node))
+		} else {
+			current.Add(int(share.Node))
+		}
 	}
 	for _, id := range j.Alloc.Departed {
-		known.Add(int(id))
-	}
-	var failed bitset.Set
-	for _, at := range j.Alloc.Vacancies() {
-		failed.Add(int(j.Alloc.Nodes[at].Node))
+		former.Add(int(id))
 	}
 	for _, node := range s.Nodes() {
 		n := c.node(node)
+		isInOtherPool := n.SparePool != "" && n.SparePool != j.Alloc.Partition
+		if isInOtherPool || current.Has(int(n.ID)) {
+			continue
+		}
 		o := option{node: node, source: freeNode, risk: n.Health.Risk(c.now), fallback: !s.IsPreferred(node), promised: c.isPromised(n.ID)}
-		if known.Has(int(n.ID)) {
-			mayReturn := failed.Has(int(n.ID)) || slices.Contains(j.Alloc.Departed, n.ID)
-			if !mayReturn || !j.Alloc.AcceptsNode(n.ID) || j.Alloc.Recovery.Cause == job.CauseStraggler {
+		switch {
+		case former.Has(int(n.ID)):
+			if !j.Alloc.AcceptsNode(n.ID) || j.Alloc.Recovery.Cause == job.CauseStraggler {
 				continue
 			}
 			o.source = failedNode
+		case n.SparePool != "":
+			o.source = freePoolNode
+			if cleared, ok := c.clearOption(j, o); ok {
+				options = append(options, cleared)
+			}
 		}
 		options = append(options, o)
 	}

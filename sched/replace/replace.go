@@ -1,5 +1,5 @@
 // Package replace chooses the nodes that take over from the failed nodes of jobs that recover in
-// place.
+// place, and the nodes that partitions keep in spare pools for that purpose.
 //
 // The choice is a pure function of a [view.View] and the time. The leader runs it before each
 // scheduling cycle and commits the recoveries that can complete. Each cycle runs it again, which
@@ -19,9 +19,10 @@ type Plan struct {
 	// Complete lists the recoveries that end now: every failed node has a replacement, or the
 	// deadline has passed.
 	Complete []Recovery
-	// Holders maps each node that is set aside as a replacement, by its index in the view, to the job
-	// that needs it.
-	Holders map[int]job.ID
+	// Preempt lists the jobs that must leave pool nodes.
+	Preempt []Preemption
+	// Holders maps each node that is set aside as a replacement to the job that needs it.
+	Holders map[job.NodeID]job.ID
 }
 
 // Recovery is the outcome of one job's recovery.
@@ -54,7 +55,7 @@ func (p *Planner) Plan(v *view.View, now job.Time) *Plan {
 // which must have begun a cycle for v. Jobs are served in order, except that a job which cannot
 // replace all its nodes does not hold up a job which can.
 func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
-	c := &chooser{finder: f, view: v, now: now, plan: &Plan{Holders: map[int]job.ID{}}}
+	c := &chooser{finder: f, view: v, now: now, plan: &Plan{Holders: map[job.NodeID]job.ID{}}}
 	var short []*job.Job
 	for _, j := range v.Recovering {
 		if isOverdue(j, now) && !isReady(j, now) { // the job's nodes did not stop in time
@@ -74,16 +75,21 @@ func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
 	return c.plan
 }
 
-// take allocates the matched nodes, and completes the job's recovery if it is due.
+// take allocates the matched nodes, and completes the job's recovery if it is due. The wait
+// for preempted jobs extends the deadline.
 func (c *chooser) take(j *job.Job, matches []match) {
 	recovery := Recovery{Job: j.ID, Attempt: j.Attempt}
+	awaitsVictims := false
 	for _, m := range matches {
-		if share, ok := c.shareOf(j, &m); ok {
+		if m.found && m.source.needsClearing() {
+			c.clear(j, &m)
+			awaitsVictims = true
+		} else if share, ok := c.shareOf(j, &m); ok {
 			recovery.Replacements = append(recovery.Replacements, Replacement{Failed: m.failed.Node, Share: share})
 		}
 	}
 	isRepaired := len(recovery.Replacements) == len(matches)
-	if isOverdue(j, c.now) || isRepaired && isReady(j, c.now) {
+	if isOverdue(j, c.now) && !awaitsVictims || isRepaired && isReady(j, c.now) {
 		c.plan.Complete = append(c.plan.Complete, recovery)
 	}
 }
@@ -98,7 +104,7 @@ func (c *chooser) shareOf(j *job.Job, m *match) (job.Share, bool) {
 	}
 	share, ok := m.vacancy.Take(m.node)
 	if ok {
-		c.plan.Holders[m.node] = j.ID
+		c.plan.Holders[c.node(m.node).ID] = j.ID
 	}
 	return share, ok
 }

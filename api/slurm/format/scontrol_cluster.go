@@ -78,7 +78,7 @@ func AppendNode(dst []byte, x *Context, n *api.NodeRecord, oneLine, details bool
 	return w.end()
 }
 
-// writeNodeNotes writes a node's comment, extra text, reason, instance and reservation, if set.
+// writeNodeNotes writes a node's comment, extra text, reason, instance, reservation and spare pool, if set.
 func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	if n.Comment != "" {
 		w.newLine("Comment", n.Comment)
@@ -99,6 +99,9 @@ func writeNodeNotes(w *recordWriter, x *Context, n *api.NodeRecord) {
 	}
 	if n.Reservation != "" {
 		w.newLine("ReservationName", n.Reservation)
+	}
+	if n.SparePool != "" {
+		w.newLine("SparePool", n.SparePool).add("SpareState", n.SpareState)
 	}
 }
 
@@ -163,6 +166,9 @@ func AppendPartition(dst []byte, x *Context, p *api.PartitionRecord, oneLine boo
 	w.newLine("TRES", orNull(string(slurm.AppendTRES(nil, &p.Total, x.Unit))))
 	if p.Billing != "" {
 		w.newLine("TRESBillingWeights", p.Billing)
+	}
+	if p.SpareNodes > 0 {
+		w.newLine("SpareNodes", decimal(p.SpareNodes)).add("SpareNodeList", orNull(p.SparePool))
 	}
 	return w.end()
 }

@@ -143,20 +143,28 @@ func (r *Report) utilization(use *api.UsageReply) {
 	r.Labels = 1
 	r.Bars = 6
 	r.Parts = []int{1, 5, 4, 3, 2}
+	hasSpares := slices.ContainsFunc(use.Utilization, func(p api.Utilization) bool { return p.Spare > 0 })
+	if hasSpares {
+		r.Columns = append(r.Columns, "spare_hours")
+	}
 	for i := range use.Utilization {
 		p := &use.Utilization[i]
 		if p.Reported == 0 || p.Resource == "billing" || strings.HasPrefix(p.Resource, "license/") {
 			continue // their capacity is not recorded
 		}
+		format := hours
+		if p.Resource == "mem" {
+			format = gibHours
+		}
 		line := []string{p.Resource}
 		for _, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported} {
-			if p.Resource == "mem" {
-				line = append(line, gibHours(n))
-			} else {
-				line = append(line, hours(n))
-			}
+			line = append(line, format(n))
 		}
-		r.Rows = append(r.Rows, append(line, percent(p.Allocated, p.Reported), percent(p.Reported-min(p.Reported, p.Down+p.PlannedDown), p.Reported)))
+		line = append(line, percent(p.Allocated, p.Reported), percent(p.Reported-min(p.Reported, p.Down+p.PlannedDown), p.Reported))
+		if hasSpares {
+			line = append(line, format(p.Spare))
+		}
+		r.Rows = append(r.Rows, line)
 	}
 }
 

@@ -116,11 +116,12 @@ func newReportSpec(name string) *reportSpec {
 
 func utilizationColumns() []column {
 	return []column{{"Cluster", 9, "cluster", ""}, {"Allocated", 8, "allocated", ""}, {"Down", 8, "down", ""}, {"PLND Down", 8, "planneddown", "plnddown"},
-		{"Idle", 8, "idle", ""}, {"Planned", 8, "planned", "reserved"}, {"Reported", 8, "reported", ""}, {"Over Comm", 9, "overcommitted", ""}}
+		{"Idle", 8, "idle", ""}, {"Planned", 8, "planned", "reserved"}, {"Reported", 8, "reported", ""}, {"Over Comm", 9, "overcommitted", ""},
+		{"Spare", 8, "spare", ""}}
 }
 
 // optionalReportFields lists the columns that are shown only if format= names them.
-const optionalReportFields = "overcommitted nodes totaltime trescount trestime"
+const optionalReportFields = "overcommitted spare nodes totaltime trescount trestime"
 
 func reservationColumns() []column {
 	return []column{{"Cluster", 9, "cluster", ""}, {"Name", 9, "name", ""}, {"Start", 19, "start", ""}, {"End", 19, "end", ""}, {"TRES Name", 14, "tresname", ""},

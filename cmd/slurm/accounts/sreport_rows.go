@@ -289,14 +289,14 @@ func (r *usageReport) listUserAccounts(list []*usageRow) {
 }
 
 func (r *usageReport) utilization() *api.Table {
-	t := &api.Table{Fields: []string{"cluster", "tresname", "allocated", "down", "planneddown", "idle", "planned", "reported", "overcommitted"}}
+	t := &api.Table{Fields: []string{"cluster", "tresname", "allocated", "down", "planneddown", "idle", "planned", "reported", "overcommitted", "spare"}}
 	for _, resource := range r.tres {
 		p := r.breakdown(resource)
 		if p.Reported == 0 || strings.HasPrefix(resource, "license/") {
 			continue // past license counts are not recorded
 		}
 		values := []string{r.usage.Cluster, resource}
-		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Overcommitted} {
+		for i, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported, p.Overcommitted, p.Spare} {
 			values = append(values, r.formatAmount(t.Fields[i+2], n, p.Reported))
 		}
 		t.Rows = append(t.Rows, api.TableRow{Values: values})

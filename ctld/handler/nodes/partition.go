@@ -68,6 +68,9 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request)
 			return replacePrefix(err, prefix)
 		}
 	}
+	if !cmd.Delete && value.SpareNodes > 0 && int(value.SpareNodes) >= len(value.Nodes) {
+		return api.Errorf(api.ErrInvalid, "%spartition %s must have more nodes than its spare pool of %d; lower spare_nodes in cluster.toml first", prefix, value.Name, value.SpareNodes)
+	}
 	cmd.Value = value
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(&req)))
 	if err != nil {

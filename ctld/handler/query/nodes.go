@@ -221,6 +221,11 @@ func (n *nodeView) fillState(r *api.NodeRecord, node *partition.Node) {
 	if n.planned[node.ID] && (r.Base == api.NodeIdle || r.Base == api.NodeMixed) {
 		r.Flags |= api.NodePlanned
 	}
+	r.SparePool = node.SparePool
+	r.SpareState = node.SpareState.String()
+	if node.SpareState.IsReady() {
+		r.Flags |= api.NodeReserved
+	}
 	if res := n.resv[node.ID]; res != nil {
 		if !n.hiddenReservations[res.Name] {
 			r.Reservation = res.Name
@@ -265,8 +270,9 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 		AllowGroups: p.AllowGroups, AllowQOS: p.AllowQOS, DenyQOS: p.DenyQOS, QOS: p.QOS,
 		Hidden: p.Hidden, RootOnly: p.RootOnly, ReqResv: p.ReqResv, DisableRoot: p.DisableRoot, LLN: p.LLN,
 		PreemptMode: n.preemptMode(p), GraceTime: p.GraceTime, Alternate: p.Alternate, Billing: partition.FormatBillingWeights(p.Billing),
-		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind,
+		GPUDefaults: p.GPUDefaults, CPUBind: p.CPUBind, SpareNodes: p.SpareNodes,
 	}
+	var spares []string
 	list := make([]string, 0, len(p.Nodes))
 	for _, id := range p.Nodes {
 		node := n.snap.Node(id)
@@ -274,6 +280,9 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 			continue
 		}
 		list = append(list, node.Name)
+		if node.SparePool == p.Name && node.SpareState.IsReady() {
+			spares = append(spares, node.Name)
+		}
 		r.Total.Nodes++
 		r.Total.CPUs += node.Declared.CPUs
 		r.Total.MemoryMB += node.Declared.MemoryMB
@@ -287,6 +296,8 @@ func (n *nodeView) partitionRecord(p *partition.Partition, withNodeNames bool) a
 	}
 	hostlist.Sort(list)
 	r.Nodes = hostlist.Compress(list)
+	hostlist.Sort(spares)
+	r.SparePool = hostlist.Compress(spares)
 	return r
 }
 

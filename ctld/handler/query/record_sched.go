@@ -3,10 +3,11 @@ package query
 import (
 	"strings"
 
+	"muster/sched/view"
+
 	"muster/api"
 	"muster/job"
 	"muster/partition"
-	"muster/sched"
 	"muster/sched/priority"
 )
 
@@ -32,7 +33,7 @@ func (v *jobView) preemptableAt(j *job.Job, p *partition.Partition) job.Time {
 	if !hasStarted || v.cluster == nil || v.cluster.Policy.Preempt.Type == "" {
 		return 0
 	}
-	mode, exempt, _ := sched.PreemptionOf(&v.cluster.Policy, v.snap.Registry(), j, p)
+	mode, exempt, _ := view.PreemptionOf(&v.cluster.Policy, v.snap.Registry(), j, p)
 	if mode == partition.PreemptOff {
 		return 0
 	}

@@ -60,7 +60,7 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request) err
 	for _, name := range u.Resources() {
 		p := u.Utilization(name)
 		reply.Utilization = append(reply.Utilization, api.Utilization{Resource: name, Allocated: p.Allocated, Down: p.Down, PlannedDown: p.PlannedDown,
-			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Overcommitted: p.Overcommitted})
+			Idle: p.Idle, Planned: p.Planned, Reported: p.Reported, Overcommitted: p.Overcommitted, Spare: p.Spare})
 	}
 	reserved := &reservationUsage{core: core, snap: snap, now: reply.Now.Unix(), wholeHours: u.WholeHours, visibility: vis}
 	for i := range u.Events {

@@ -14,8 +14,8 @@ const (
 	// recoveryRetryDelay is the time before a job's ReplaceNodes is proposed again. A rejected command
 	// also changes the snapshot, so without the delay it would trigger its own repetition.
 	recoveryRetryDelay = 500 * time.Millisecond
-	// recoveryRetryLimit is how long past its deadline a job's replacements may be rejected. The
-	// command then names none, which the state machine always accepts.
+	// recoveryRetryLimit is how long a job's replacements may be rejected. After that and the job's
+	// deadline, the command names none, which the state machine always accepts.
 	recoveryRetryLimit = 5 * time.Second
 	// recoveryPollInterval is the time between looks at recovering jobs during the pause after a cycle.
 	recoveryPollInterval = 25 * time.Millisecond
@@ -24,6 +24,7 @@ const (
 // recoveries is the leader's working state while jobs recover in place.
 type recoveries struct {
 	planner replace.Planner
+	holders map[job.NodeID]job.ID // see replace.Plan.Holders
 	// proposed holds the latest proposal for each job.
 	proposed map[job.ID]recoveryProposal
 }
@@ -31,6 +32,7 @@ type recoveries struct {
 // recoveryProposal records that ReplaceNodes was proposed for one state of a job's recovery.
 type recoveryProposal struct {
 	recovery *job.Recovery
+	first    job.Time
 	retryAt  job.Time
 }
 
@@ -52,19 +54,22 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	}
 
 	plan := s.recoveries.planner.Plan(s.planner.view(snap), now)
-	var list []state.Command
+	s.recoveries.holders = plan.Holders
+	list := feed.PoolPreemptions(plan, snap)
 	proposed := map[job.ID]recoveryProposal{}
 	for i := range plan.Complete {
 		cmd := feed.ReplaceNodes(&plan.Complete[i])
 		recovery := snap.Job(cmd.Job).Alloc.Recovery
 		last := s.recoveries.proposed[cmd.Job]
-		isRetry := last.recovery == recovery
-		if isRetry && now >= recovery.Deadline.Add(recoveryRetryLimit) {
+		if last.recovery != recovery {
+			last = recoveryProposal{recovery: recovery, first: now}
+		}
+		if now >= max(recovery.Deadline, last.first.Add(recoveryRetryLimit)) {
 			cmd.Replacements = nil
 		}
-		if !isRetry || now >= last.retryAt {
+		if now >= last.retryAt {
 			list = append(list, cmd)
-			last = recoveryProposal{recovery: recovery, retryAt: now.Add(recoveryRetryDelay)}
+			last.retryAt = now.Add(recoveryRetryDelay)
 		}
 		proposed[cmd.Job] = last
 		wake = min(wake, last.retryAt)
@@ -74,6 +79,31 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 		s.Propose(ctx, "node replacements", list...)
 	}
 	return wake.Sub(now)
+}
+
+// refillPools commits the changes to the spare pools that the current state calls for.
+func (s *Scheduler) refillPools(ctx context.Context) {
+	snap := s.Core.Snapshot()
+	// Only a new configuration can leave members behind in a cluster without pools.
+	if !hasSparePools(snap) && s.withoutPools == snap.Cluster() {
+		return
+	}
+	changes := replace.Refill(s.planner.view(snap), s.Core.Now(), s.recoveries.holders)
+	s.withoutPools = nil
+	if len(changes) > 0 {
+		s.Propose(ctx, "spare pools", feed.SetSparePools(changes))
+	} else if !hasSparePools(snap) {
+		s.withoutPools = snap.Cluster()
+	}
+}
+
+func hasSparePools(snap *state.Snapshot) bool {
+	for p := range snap.Partitions() {
+		if p.SpareNodes > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // pause waits between two cycles, during which recoveries still complete. It returns false if ctx is

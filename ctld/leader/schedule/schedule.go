@@ -13,6 +13,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/job"
+	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
 	"muster/sched/view"
@@ -80,6 +81,8 @@ type Scheduler struct {
 	fullCycles   fullCyclePacer
 	waits        waitTracker
 	recoveries   recoveries
+	// withoutPools is the configuration under which no node was last found in a spare pool.
+	withoutPools *partition.Cluster
 }
 
 // Run runs a scheduling cycle after each state change until ctx is canceled. After a panic it
@@ -111,6 +114,7 @@ func (s *Scheduler) loop(ctx context.Context) {
 	for {
 		before := s.Core.Snapshot()
 		recoveryDue := s.Clock.Now().Add(s.recoverJobs(ctx, before))
+		s.refillPools(ctx)
 		snap := s.Core.Snapshot()
 		if s.updateSkipped(snap) {
 			s.resetPlanner()
