@@ -63,7 +63,7 @@ func (k EventKind) String() string {
 }
 
 // Record is one numbered entry of the outbox and the ledger: a finished job attempt, an event, an
-// audit record, a correction or a health transition. Exactly one field is set.
+// audit record, a correction, a health transition or an incident. Exactly one field is set.
 type Record struct {
 	Job   *job.Job `wire:"1"`
 	Event *Event   `wire:"2"`
@@ -71,6 +71,7 @@ type Record struct {
 
 	Correction *Correction        `wire:"6"`
 	Health     *health.Transition `wire:"7"`
+	Incident   *job.Incident      `wire:"140"`
 
 	// A purged record (see Retention.Reduce) keeps one of the following.
 	UsageOnly *job.Job `wire:"4"` // the job fields that usage rollups need
@@ -80,7 +81,7 @@ type Record struct {
 // IsValid reports whether exactly one field is set.
 func (r *Record) IsValid() bool {
 	n := 0
-	for _, set := range []bool{r.Job != nil, r.Event != nil, r.Audit != nil, r.Correction != nil, r.Health != nil, r.UsageOnly != nil, r.PurgedEnd != 0} {
+	for _, set := range []bool{r.Job != nil, r.Event != nil, r.Audit != nil, r.Correction != nil, r.Health != nil, r.Incident != nil, r.UsageOnly != nil, r.PurgedEnd != 0} {
 		if set {
 			n++
 		}
@@ -99,6 +100,8 @@ func (r *Record) End() job.Time {
 		return r.Correction.At
 	case r.Health != nil:
 		return r.Health.At
+	case r.Incident != nil:
+		return r.Incident.At
 	case r.PurgedEnd != 0:
 		return r.PurgedEnd
 	}

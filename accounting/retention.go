@@ -10,7 +10,7 @@ import (
 // purged. Each cutoff is the start of a month in UTC, or 0 to keep everything. Cutoffs only
 // advance, because purged data cannot come back.
 type Retention struct {
-	Jobs   job.Time `wire:"1"` // job records
+	Jobs   job.Time `wire:"1"` // job records and incidents
 	Steps  job.Time `wire:"2"` // steps of retained jobs
 	Events job.Time `wire:"3"` // node events, reservation events, audit records and health transitions
 	Usage  job.Time `wire:"4"` // usage data for reports
@@ -69,7 +69,7 @@ func (r Retention) Reduce(rec *Record) Record {
 	switch {
 	case (rec.Audit != nil || rec.Health != nil) && end < r.Events:
 		return Record{PurgedEnd: end}
-	case rec.Correction != nil && end < r.Jobs && !keepUsage:
+	case rec.Incident != nil && end < r.Jobs, rec.Correction != nil && end < r.Jobs && !keepUsage:
 		return Record{PurgedEnd: end}
 	case rec.Event != nil && end < r.Events:
 		if !keepUsage {

@@ -166,6 +166,7 @@ func (r *Record) Code(coder *wire.Coder) {
 	wire.Int(coder, 5, &r.PurgedEnd)
 	wire.Pointer(coder, 6, &r.Correction)
 	wire.Pointer(coder, 7, &r.Health)
+	wire.Pointer(coder, 140, &r.Incident)
 }
 
 // Code implements wire.Message.

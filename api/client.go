@@ -334,7 +334,7 @@ func (c *Client) timeoutFor(method string) time.Duration {
 // IsReadOnly reports whether method leaves the cluster's state unchanged.
 func IsReadOnly(method string) bool {
 	switch method {
-	case MethodEvents, MethodReliability:
+	case MethodEvents, MethodReliability, MethodIncidents:
 		return true
 	case MethodPing, MethodWaitJob, MethodJobs, MethodScript, MethodNodes, MethodPartitions, MethodReservations,
 		MethodLicenses, MethodConfig, MethodAccounting, MethodStats, MethodWhy, MethodReady, MethodNodeSteps, MethodLogs,

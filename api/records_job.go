@@ -50,6 +50,7 @@ type JobRecord struct {
 	Preemption        *job.Preemption `wire:"75"`  // the most recent one, in this or an earlier attempt; may be nil
 	Faults            string          `wire:"42"`  // see job.Job.FaultSummary
 	Recovery          *JobRecovery    `wire:"113"` // nil unless the job has chosen a response to node failures
+	HasETTR           bool            `wire:"140"` // the job has incidents or recovery options
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

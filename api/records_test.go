@@ -16,7 +16,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings),
-		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply),
+		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),
 		new(LicenseList), new(LicenseRecord), new(StatsReply), new(StatsJobs), new(StatsCycles), new(StatsCall),
 	} {
 		wiretest.RoundTrip(t, m)

@@ -20,6 +20,20 @@ type ReliabilityReply struct {
 	Controllers Reliability   `wire:"4"`
 	Checks      []Reliability `wire:"5"` // checks with a fault, most faults first
 	Nodes       []Reliability `wire:"6"` // nodes with a fault, downtime or interrupted job, most faults first
+
+	Incidents IncidentTotals   `wire:"7"` // of all causes
+	Causes    []IncidentTotals `wire:"8"` // causes with an incident
+	// Uptime is the sum over the jobs with an incident in the period, each since its first start.
+	Uptime Uptime `wire:"9"`
+}
+
+// IncidentTotals sums up the incidents that were detected in a period.
+type IncidentTotals struct {
+	Cause    job.Cause `wire:"1"`
+	Count    uint64    `wire:"2"`
+	Open     uint64    `wire:"3"` // incidents that are still open
+	Resumed  uint64    `wire:"4"` // incidents after which the job has resumed
+	Downtime job.Time  `wire:"5"` // their total milliseconds from the fault to the resumption
 }
 
 // Reliability holds the figures of the controllers, a node, all nodes or one check on all nodes.

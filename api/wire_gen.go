@@ -529,6 +529,31 @@ func (i *ImportRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *IncidentList) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &i.Now)
+	coder.String(2, &i.Zone)
+	wire.Slice(coder, 3, &i.Incidents)
+	wire.Slice(coder, 4, &i.Jobs)
+}
+
+// Code implements wire.Message.
+func (i *IncidentQuery) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &i.Job)
+	wire.Int(coder, 2, &i.Since)
+	coder.String(3, &i.Nodes)
+	coder.String(4, &i.User)
+}
+
+// Code implements wire.Message.
+func (i *IncidentTotals) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Cause)
+	coder.Uint64(2, &i.Count)
+	coder.Uint64(3, &i.Open)
+	coder.Uint64(4, &i.Resumed)
+	wire.Int(coder, 5, &i.Downtime)
+}
+
+// Code implements wire.Message.
 func (j *JobArray) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.JobID)
 	wire.Uint(coder, 2, &j.Task)
@@ -647,6 +672,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 105, &j.GPUDefaults)
 	wire.Pointer(coder, 113, &j.Recovery)
+	coder.Bool(140, &j.HasETTR)
 }
 
 // Code implements wire.Message.
@@ -1031,6 +1057,9 @@ func (r *ReliabilityReply) Code(coder *wire.Coder) {
 	wire.Struct(coder, 4, &r.Controllers)
 	wire.Slice(coder, 5, &r.Checks)
 	wire.Slice(coder, 6, &r.Nodes)
+	wire.Struct(coder, 7, &r.Incidents)
+	wire.Slice(coder, 8, &r.Causes)
+	wire.Struct(coder, 9, &r.Uptime)
 }
 
 // Code implements wire.Message.
@@ -1542,6 +1571,16 @@ func (u *UntestedNode) Code(coder *wire.Coder) {
 func (u *UpdateRequest) Code(coder *wire.Coder) {
 	coder.String(1, &u.Action)
 	wire.Slice(coder, 2, &u.Pairs)
+}
+
+// Code implements wire.Message.
+func (u *Uptime) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &u.Job)
+	wire.Uint(coder, 2, &u.ArrayID)
+	wire.Uint(coder, 3, &u.Task)
+	wire.Uint(coder, 4, &u.Incidents)
+	wire.Int(coder, 5, &u.Elapsed)
+	wire.Int(coder, 6, &u.Productive)
 }
 
 // Code implements wire.Message.

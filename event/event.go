@@ -52,6 +52,11 @@ type Job struct {
 	Signal     uint8  `wire:"15"`
 	FailedNode string `wire:"16"`
 	Requeuing  bool   `wire:"17"` // the job will return to the queue
+
+	// These are set only for JobInterrupted and JobRecovered, with FailedNode.
+	Cause       job.Cause   `wire:"140"`
+	Outcome     job.Outcome `wire:"141"`
+	Replacement string      `wire:"142"`
 }
 
 // Node describes a node just after an event.
@@ -95,6 +100,9 @@ const (
 	JobEnded     Type = "job.ended"
 	JobRequeued  Type = "job.requeued"
 
+	JobInterrupted Type = "job.interrupted"
+	JobRecovered   Type = "job.recovered"
+
 	NodeUp            Type = "node.up"
 	NodeDown          Type = "node.down"
 	NodeNotResponding Type = "node.not-responding"
@@ -123,7 +131,7 @@ func Types() []Type {
 		healthTypes = append(healthTypes, HealthType(kind))
 	}
 	return slices.Concat(
-		[]Type{JobSubmitted, JobHeld, JobReleased, JobStarted, JobSuspended, JobResumed, JobEnded, JobRequeued},
+		[]Type{JobSubmitted, JobHeld, JobReleased, JobStarted, JobSuspended, JobResumed, JobEnded, JobRequeued, JobInterrupted, JobRecovered},
 		[]Type{NodeUp, NodeDown, NodeNotResponding, NodeResponding, NodeDrained, NodeResumed, NodeInvalid, NodeRebooted, NodeRemoved},
 		healthTypes,
 		[]Type{ControllerElected, ControllerOutage},

@@ -138,5 +138,5 @@ func (m *Matcher) matchesNodes(e *Event) bool {
 		return m.nodes[e.Health.Node]
 	}
 	names, _ := hostlist.Expand(e.Job.Nodes) // a job without nodes matches none
-	return slices.ContainsFunc(names, func(name string) bool { return m.nodes[name] })
+	return m.nodes[e.Job.FailedNode] || slices.ContainsFunc(names, func(name string) bool { return m.nodes[name] })
 }

@@ -61,6 +61,9 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 15, &j.Signal)
 	coder.String(16, &j.FailedNode)
 	coder.Bool(17, &j.Requeuing)
+	wire.Uint(coder, 140, &j.Cause)
+	wire.Uint(coder, 141, &j.Outcome)
+	coder.String(142, &j.Replacement)
 }
 
 // Code implements wire.Message.

@@ -80,6 +80,8 @@ type Job struct {
 	Expedited bool `wire:"80"`
 	// Restarts counts the job's recoveries.
 	Restarts RestartHistory `wire:"110"`
+	// Incidents is nil if the job has never been interrupted.
+	Incidents *IncidentLog `wire:"140"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -144,12 +146,13 @@ type Times struct {
 	// LimitEnd is when the job times out: Start plus Limit plus the time spent suspended, or
 	// Allocation.ReservationEnd if that is earlier. 0 means never.
 	LimitEnd   Time    `wire:"5"`
-	Suspend    Time    `wire:"6"`  // most recent suspend or resume
-	PreSuspend Time    `wire:"7"`  // milliseconds of run time before Suspend
-	Planned    Time    `wire:"8"`  // promised start of a pending job
-	Accrue     Time    `wire:"9"`  // when the job began to accrue age priority
-	Requeued   Time    `wire:"10"` // most recent requeue
-	Resized    Time    `wire:"12"` // when the job last changed its nodes or restarted in place, or 0
+	Suspend    Time    `wire:"6"`   // most recent suspend or resume
+	PreSuspend Time    `wire:"7"`   // milliseconds of run time before Suspend
+	Planned    Time    `wire:"8"`   // promised start of a pending job
+	Accrue     Time    `wire:"9"`   // when the job began to accrue age priority
+	Requeued   Time    `wire:"10"`  // most recent requeue
+	Resized    Time    `wire:"12"`  // when the job last changed its nodes or restarted in place, or 0
+	Restarted  Time    `wire:"140"` // when the job last restarted in place, or 0
 	Limit      Minutes `wire:"11"`
 	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
 }

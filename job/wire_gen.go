@@ -193,11 +193,48 @@ func (h *Het) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *Incident) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Job)
+	wire.Uint(coder, 2, &i.Number)
+	wire.Uint(coder, 3, &i.Revision)
+	wire.Int(coder, 4, &i.At)
+	wire.Uint(coder, 5, &i.ArrayID)
+	wire.Uint(coder, 6, &i.Task)
+	wire.Uint(coder, 7, &i.Attempt)
+	wire.Uint(coder, 8, &i.UID)
+	coder.String(9, &i.User)
+	coder.String(10, &i.Account)
+	wire.Uint(coder, 11, &i.Cause)
+	coder.String(12, &i.Node)
+	coder.String(13, &i.Evidence)
+	wire.Texts(coder, 14, &i.OtherNodes)
+	wire.Uint(coder, 15, &i.Outcome)
+	coder.String(16, &i.Replacement)
+	coder.Bool(17, &i.FromSpare)
+	wire.Int(coder, 18, &i.FaultAt)
+	wire.Int(coder, 19, &i.DetectedAt)
+	wire.Int(coder, 20, &i.FencedAt)
+	wire.Int(coder, 21, &i.ResumedAt)
+	wire.Int(coder, 22, &i.StepAt)
+	wire.Int(coder, 23, &i.ProgressAt)
+}
+
+// Code implements wire.Message.
+func (i *IncidentLog) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Count)
+	wire.Slice(coder, 2, &i.Current)
+	wire.Ints(coder, 3, &i.Previous)
+	wire.Struct(coder, 4, &i.Notice)
+	wire.Uint(coder, 5, &i.NoticeAttempt)
+}
+
+// Code implements wire.Message.
 func (i *Interruption) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &i.Cause)
 	coder.String(2, &i.Node)
 	coder.String(3, &i.Evidence)
 	wire.Int(coder, 4, &i.FaultAt)
+	wire.Int(coder, 5, &i.DetectedAt)
 }
 
 // Code implements wire.Message.
@@ -241,6 +278,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.Bool(80, &j.Expedited)
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 110, &j.Restarts)
+	wire.Pointer(coder, 140, &j.Incidents)
 }
 
 // Code implements wire.Message.
@@ -559,6 +597,7 @@ func (t *Times) Code(coder *wire.Coder) {
 	wire.Uint(coder, 11, &t.Limit)
 	wire.Int(coder, 12, &t.Resized)
 	wire.Int(coder, 75, &t.Queued)
+	wire.Int(coder, 140, &t.Restarted)
 }
 
 // Code implements wire.Message.

@@ -167,7 +167,7 @@ func (n *Node) notify(m *pb.Notice) {
 		return
 	case m.Fault != 0 && m.Fault <= a.lastFault:
 		return // repeated after a reconnect
-	case m.Fault != 0 && a.launch.Batch && a.isLaunching():
+	case a.launch.Batch && a.isLaunching():
 		a.queuedOutput += line // the output file is not open yet
 	case !a.isActive():
 		return

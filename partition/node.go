@@ -57,6 +57,8 @@ type Node struct {
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,
 	// or if it was out of service or rebooting when it stopped.
 	UnresponsiveSince job.Time `wire:"76"`
+	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
+	LastHeartbeat job.Time `wire:"140"`
 	// GRESOverride is set while GRES differs from the configuration because of scontrol update.
 	GRESOverride *GRESOverride `wire:"105"`
 	// CPUBind, InstanceID and InstanceType are set with scontrol update and only displayed.

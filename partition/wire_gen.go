@@ -156,6 +156,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(108, &n.InstanceType)
 	coder.String(116, &n.SparePool)
 	wire.Uint(coder, 117, &n.SpareState)
+	wire.Int(coder, 140, &n.LastHeartbeat)
 }
 
 // Code implements wire.Message.

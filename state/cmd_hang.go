@@ -52,9 +52,6 @@ func (c *FirstProgress) apply(m *Machine) Result {
 	return Result{Jobs: []job.ID{r.ID}}
 }
 
-// markIncidentsProgress records that a job has shown progress again.
-func (m *Machine) markIncidentsProgress(r *jobRow, at job.Time) {}
-
 // ReportHang interrupts a run that has shown no progress within its timeout. If one of the job's nodes
 // is unresponsive or faulty, it is a failure of that node. Otherwise the job restarts, is requeued or
 // fails; see HangResponse. The nodes stay in service either way.

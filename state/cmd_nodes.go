@@ -64,8 +64,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted) {
 		n.HealthCheckPending = true
 	}
+	reboot := m.work.rebootOf(old, c.BootTime)
 	if lostState {
-		m.reviseOutcomes(old, true)
+		m.reviseOutcomes(old, reboot, true)
 	}
 	n.BootID = c.BootID
 	n.Journal = c.Journal
@@ -91,7 +92,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	m.markResponding(&n)
 	m.setNodeProblem(&n, c.Problem)
 	m.putNode(n)
-	m.releaseUnlisted(&n, c.Running, lostState)
+	m.releaseUnlisted(&n, c.Running, reboot, lostState)
 	m.registerHealth(n.ID, booted, c.Health)
 	return Result{}
 }
@@ -118,6 +119,7 @@ func (m *Machine) markResponding(n *partition.Node) {
 		return
 	}
 	n.Flags &^= partition.NodeNotResponding
+	n.LastHeartbeat = 0
 	switch {
 	case n.State == partition.NodeUnknown:
 		n.State = partition.NodeUp
@@ -135,7 +137,7 @@ func (m *Machine) markResponding(n *partition.Node) {
 
 // releaseUnlisted removes node n from the attempts that it did not list when registering. Running
 // attempts are affected only if lostState is set.
-func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostState bool) {
+func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job.Interruption, lostState bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
 		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
@@ -147,7 +149,9 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostSta
 			continue
 		}
 		if lostState || r.State.HasEnded() {
-			why := job.Interruption{Cause: job.CauseReboot, Node: n.Name, Evidence: "the node restarted without the job"}
+			if lostState && isFurtherFailure(&r.Job, n) {
+				m.openIncident(r, why)
+			}
 			m.loseShare(r, n, why, true)
 		}
 	}
@@ -169,6 +173,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 			m.failShare(r, at, why, cleanedUp)
 			return
 		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
+			m.recordShrink(r, why)
 			m.dropShare(r, at, cleanedUp)
 			return
 		}
@@ -246,20 +251,25 @@ type NodeUnresponsive struct {
 	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
 	// lease is at most this many seconds. The nodes have frozen those attempts by now.
 	ExpiredLease uint32 `wire:"5"`
+	// SilentMS holds, for each of Nodes, the milliseconds since its last heartbeat. It may be empty.
+	SilentMS []uint64 `wire:"140"`
 }
 
 // Kind implements Command.
 func (*NodeUnresponsive) Kind() Kind { return KindNodeUnresponsive }
 
 func (c *NodeUnresponsive) apply(m *Machine) Result {
-	for _, id := range c.Nodes {
+	for i, id := range c.Nodes {
 		old := m.work.Node(id)
 		if old == nil {
 			continue
 		}
 		n := *old
+		if n.LastHeartbeat == 0 && i < len(c.SilentMS) {
+			n.LastHeartbeat = m.work.now - job.Time(c.SilentMS[i])
+		}
 		if c.ExpiredLease != 0 {
-			m.reviseOutcomes(old, true)
+			m.reviseOutcomes(old, m.work.silenceOf(&n), true)
 			m.expireLeases(&n, c.ExpiredLease)
 			continue
 		}
@@ -283,7 +293,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
-		m.reviseOutcomes(m.work.Node(id), c.Down || wasDown)
+		m.reviseOutcomes(m.work.Node(id), m.work.silenceOf(m.work.Node(id)), c.Down || wasDown)
 		if c.Down || wasDown {
 			m.evictJobs(&n, true)
 		}
@@ -304,6 +314,7 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 		why = m.work.silenceOf(m.work.Node(n.ID))
 	}
 	for _, id := range m.jobsOn(n.ID) {
+		m.recordFurtherFailure(id, n, why)
 		j := m.work.Job(id)
 		p := m.work.Partition(j.Alloc.Partition)
 		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
@@ -320,6 +331,7 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
 		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
+			m.recordFurtherFailure(id, n, m.work.silenceOf(n))
 			m.loseShare(m.edit(id), n, m.work.silenceOf(n), true)
 		}
 	}

@@ -203,6 +203,7 @@ func (m *Machine) recordStoppedAttempt(r *jobRow) {
 	closeSteps(stopped, stopped.Times.End)
 	deriveExitCode(stopped)
 	m.recordPart(r, stopped)
+	r.Times.Restarted = m.work.now
 	r.Steps = nil
 	r.endedSteps = nil
 	r.StepBytes = 0

@@ -153,6 +153,9 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
+		if r.Cancel == nil {
+			m.openIncident(r, c.interruption())
+		}
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	}
 }
@@ -234,6 +237,9 @@ func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 // endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
 // requeueable job is requeued, and held only after maxNodeFaults such attempts.
 func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
+	if !c.PreflightFailed {
+		m.openIncident(r, c.interruption())
+	}
 	r.countNodeFault()
 	r.Detail = c.Detail
 	r.markFailedNode(m.work.NodeByName(c.Node).ID)

@@ -72,6 +72,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 		}
 		m.beginAttempt(started, list[i])
 		m.put(started)
+		m.markIncidentsRestarted(started.ID)
 		if started.Request.Reboot {
 			m.rebootForJob(started)
 		}

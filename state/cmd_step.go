@@ -84,6 +84,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.Start = m.work.now
 	s.End = 0
 	s.Suspended = -r.Times.TotalSuspended()
+	m.markIncidentsStepStarted(r)
 	return m.addStep(r, &s)
 }
 

@@ -40,6 +40,7 @@ const (
 	tableAudits      = 65 // audit records in the outbox
 	tableCorrections = 66 // history corrections in the outbox
 	tableTransitions = 67 // health transitions in the outbox
+	tableIncidents   = 68 // incidents in the outbox
 
 	// These are stored but not hashed; see ring.
 	tableEventLog = 76

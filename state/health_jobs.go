@@ -102,6 +102,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 	for _, id := range effect.jobs {
 		j := m.work.Job(id)
 		if !j.State.IsActive() {
+			m.recordFurtherFailure(id, n, interruptionBy(n, &effect.condition))
 			continue
 		}
 		at := j.Alloc.ShareIndex(n.ID)

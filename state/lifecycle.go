@@ -170,6 +170,7 @@ func (m *Machine) finish(r *jobRow) {
 		deriveExitCode(r)
 	}
 	r.Cancel = nil
+	m.concludeIncidents(r)
 	updated := r.Job
 	r.Job = *r.AsRun()
 	if !m.put(r) {

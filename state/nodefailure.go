@@ -36,7 +36,7 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 		return
 	}
 	if n := m.work.findSilentNode(&r.Job); n != nil {
-		r.blameNode(n)
+		m.blameNode(r, m.work.silenceOf(n))
 	}
 }
 
@@ -76,7 +76,7 @@ func dependsOn(j *job.Job, n *partition.Node) bool {
 // reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was
 // already silent when they ended. A job that succeeded entirely keeps its outcome while the node may
 // still return, because only its daemon may be restarting; lost means that it will not.
-func (m *Machine) reviseOutcomes(n *partition.Node, lost bool) {
+func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, lost bool) {
 	markedAt := n.UnresponsiveSince
 	if markedAt == 0 { // it rebooted before it was marked
 		markedAt = m.work.now
@@ -86,14 +86,14 @@ func (m *Machine) reviseOutcomes(n *partition.Node, lost bool) {
 		j := m.work.Job(id)
 		if j.Alloc.Recovery.IsChecking() && j.Alloc.Recovery.Since >= lastHeard && dependsOn(j, n) {
 			m.flushBatched()
-			m.loseShare(m.edit(id), n, m.work.silenceOf(n), false)
+			m.loseShare(m.edit(id), n, why, false)
 			continue
 		}
 		isSuspect := hasOwnOutcome(j) && j.Times.End >= lastHeard && dependsOn(j, n)
 		if isSuspect && (lost || hasFailed(j)) {
 			m.flushBatched()
 			r := m.edit(id)
-			r.blameNode(n)
+			m.blameNode(r, why)
 			m.put(r)
 		}
 	}
@@ -142,15 +142,16 @@ func (m *Machine) blameCondition(r *jobRow, n *partition.Node, c *health.Conditi
 	if faults := m.work.withFault(&r.Job, n, c); faults != nil {
 		r.Faults = faults
 	}
-	r.blameNode(n)
+	m.blameNode(r, interruptionBy(n, c))
 }
 
-// blameNode changes the outcome of an ended attempt to a failure of node n, and marks the job for
+// blameNode changes the outcome of an ended attempt to a node failure, and marks the job for
 // requeue if it allows that.
-func (r *jobRow) blameNode(n *partition.Node) {
+func (m *Machine) blameNode(r *jobRow, why job.Interruption) {
+	m.openIncident(r, why)
 	r.countNodeFault()
 	r.State = job.NodeFail
 	r.Reason = job.ReasonNodeDown
-	r.Result.FailedNode = n.Name
+	r.Result.FailedNode = why.Node
 	r.requeueAfterNodeFailure()
 }

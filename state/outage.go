@@ -120,6 +120,9 @@ func (r *jobRow) postpone(until, lag job.Time) {
 		return
 	}
 	t.Start += lag
+	if t.Restarted != 0 && t.Restarted <= until {
+		t.Restarted += lag
+	}
 	if t.Resized != 0 && t.Resized <= until {
 		t.Resized += lag
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -171,6 +172,7 @@ func isFenced(a *job.Allocation) bool {
 // putActive stores the row of an active job, and advances its recovery if the last node that had to
 // stop has done so.
 func (m *Machine) putActive(r *jobRow) {
+	m.markShrinksFenced(r)
 	recovery := r.Alloc.Recovery
 	switch {
 	case recovery == nil || recovery.Fenced || !isFenced(r.Alloc):
@@ -217,7 +219,7 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 
 // interruption describes the fault that a report attributes to its node.
 func (c *AttemptReport) interruption() job.Interruption {
-	return job.Interruption{Cause: job.CauseNodeFault, Node: c.Node, Evidence: c.Detail}
+	return job.Interruption{Cause: job.CauseNodeFault, Node: c.Node, Evidence: cmp.Or(c.Detail, "the job vanished from the node without an exit status")}
 }
 
 // needsCheck reports whether the exit of a batch script may have been caused by a node.

@@ -395,7 +395,7 @@ func (s *Snapshot) BlobRefs(h job.Hash) int { return s.blobs.get(h) }
 func (s *Snapshot) Outbox(from uint64) iter.Seq2[uint64, accounting.Record] {
 	return func(yield func(uint64, accounting.Record) bool) {
 		for n, row := range s.outbox.From(from) {
-			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.correction, Health: row.transition}
+			rec := accounting.Record{Event: row.event, Audit: row.audit, Correction: row.correction, Health: row.transition, Incident: row.incident}
 			if row.job != nil {
 				rec.Job = &row.job.Job
 			}

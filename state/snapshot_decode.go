@@ -235,6 +235,9 @@ func (d *jobDecoder) decodeOutbox(s *section, table byte, b []byte) error {
 	case tableTransitions:
 		row.transition = &health.Transition{}
 		err = wire.Decode(b, row.transition)
+	case tableIncidents:
+		row.incident = &job.Incident{}
+		err = wire.Decode(b, row.incident)
 	default:
 		return errUnknownTable(table)
 	}

@@ -75,7 +75,7 @@ func (s *section) readBlock(r io.Reader) (continues bool, err error) {
 func isJobTable(table byte) bool {
 	switch table {
 	case tableOwners, tableOwnerHashes, tableRequests, tableRequestHashes, tableSteps, tableJobs,
-		tableOutbox, tableEvents, tableAudits, tableCorrections, tableTransitions:
+		tableOutbox, tableEvents, tableAudits, tableCorrections, tableTransitions, tableIncidents:
 		return true
 	}
 	return false

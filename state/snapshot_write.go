@@ -176,6 +176,8 @@ func (s *snapshotWriter) putOutbox(r *Snapshot) {
 			s.putNumbered(tableCorrections, n, row.correction)
 		case row.transition != nil:
 			s.putNumbered(tableTransitions, n, row.transition)
+		case row.incident != nil:
+			s.putNumbered(tableIncidents, n, row.incident)
 		default:
 			s.putJob(tableOutbox, n, row.job)
 		}

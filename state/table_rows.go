@@ -38,13 +38,14 @@ type requestRow struct {
 }
 
 // outboxRow is one outbox record: an ended attempt, an accounting event, an audit record, a
-// history correction or a health transition. Exactly one of the pointers is set.
+// history correction, a health transition or an incident. Exactly one of the pointers is set.
 type outboxRow struct {
 	job        *jobRow
 	event      *accounting.Event
 	audit      *accounting.Audit
 	correction *accounting.Correction
 	transition *health.Transition
+	incident   *job.Incident
 	hash       Hash
 }
 

@@ -283,6 +283,7 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	coder.Bool(3, &n.Responding)
 	coder.String(4, &n.Reason)
 	wire.Uint(coder, 5, &n.ExpiredLease)
+	wire.Ints(coder, 140, &n.SilentMS)
 }
 
 // Code implements wire.Message.

@@ -56,7 +56,7 @@ func Append(dst []byte, cluster string, record uint64, j *job.Job) ([]byte, erro
 		Record: record, Cluster: cluster, JobID: j.ID, HetJobID: j.Het.Leader, HetOffset: j.Het.Offset, Restarts: j.Attempt,
 		User: j.Owner.User, UID: j.Owner.UID, Account: j.Account, QOS: j.QOS,
 		State: job.StateName(j.State, 0, false), ExitCode: j.Result.ExitCode, Signal: j.Result.Signal, FailedNode: j.Result.FailedNode,
-		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.Start.Unix(), End: j.Times.End.Unix(),
+		Submit: j.Times.Submit.Unix(), Eligible: j.Times.Eligible.Unix(), Start: j.Times.AttemptStart().Unix(), End: j.Times.End.Unix(),
 	}
 	if a := &j.Array; a.JobID != 0 {
 		c.ArrayJobID = a.JobID

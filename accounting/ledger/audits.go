@@ -13,17 +13,22 @@ import (
 // Audits calls f for each audit record in [from, to), oldest first, with its record number, until
 // f returns false. A bound of 0 is open.
 func (l *Ledger) Audits(ctx context.Context, from, to job.Time, f func(number uint64, a *accounting.Audit) bool) error {
+	from = max(from, l.retention.Load().Events)
 	return l.scanIndex(ctx, bucketAudit, from, to, func(number uint64, r *accounting.Record) bool { return f(number, r.Audit) })
 }
 
 // Transitions is like Audits for the records that hold health transitions.
 func (l *Ledger) Transitions(ctx context.Context, from, to job.Time, f func(number uint64, r *accounting.Record) bool) error {
-	return l.scanIndex(ctx, bucketHealth, from, to, f)
+	return l.scanIndex(ctx, bucketHealth, max(from, l.retention.Load().Events), to, f)
 }
 
-// scanIndex calls f for each retained record in [from, to) that an index bucket lists.
+// Incidents is like Audits for the records that hold incidents, which are retained as long as jobs.
+func (l *Ledger) Incidents(ctx context.Context, from, to job.Time, f func(number uint64, r *accounting.Record) bool) error {
+	return l.scanIndex(ctx, bucketIncident, max(from, l.retention.Load().Jobs), to, f)
+}
+
+// scanIndex calls f for each record in [from, to) that an index bucket lists.
 func (l *Ledger) scanIndex(ctx context.Context, bucket string, from, to job.Time, f func(number uint64, r *accounting.Record) bool) error {
-	from = max(from, l.retention.Load().Events)
 	segments, err := l.completeSegments()
 	if err != nil {
 		return err

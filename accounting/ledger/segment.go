@@ -27,20 +27,21 @@ const (
 
 // Segment buckets. Numbers in keys are big-endian so that keys sort numerically.
 const (
-	bucketMeta   = "meta"   // "meta" -> segmentMeta
-	bucketRecord = "record" // record number -> encoded record
-	bucketEnd    = "end"    // job index: end time, record number
-	bucketJob    = "job"    // job index: job ID, record number
-	bucketArray  = "array"  // job index: array job ID, record number
-	bucketSLUID  = "sluid"  // SLUID of a job record -> job ID
-	bucketUser   = "user"   // job index: UID, end time, record number
-	bucketName   = "name"   // user name, zero byte, UID for each user in bucketUser
-	bucketAudit  = "audit"  // numbers of audit records
-	bucketHealth = "health" // numbers of health transitions
+	bucketMeta     = "meta"     // "meta" -> segmentMeta
+	bucketRecord   = "record"   // record number -> encoded record
+	bucketEnd      = "end"      // job index: end time, record number
+	bucketJob      = "job"      // job index: job ID, record number
+	bucketArray    = "array"    // job index: array job ID, record number
+	bucketSLUID    = "sluid"    // SLUID of a job record -> job ID
+	bucketUser     = "user"     // job index: UID, end time, record number
+	bucketName     = "name"     // user name, zero byte, UID for each user in bucketUser
+	bucketAudit    = "audit"    // numbers of audit records
+	bucketHealth   = "health"   // numbers of health transitions
+	bucketIncident = "incident" // numbers of incidents
 )
 
 func segmentTables() []string {
-	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketSLUID, bucketUser, bucketName, bucketAudit, bucketHealth, bucketCorrection}
+	return []string{bucketMeta, bucketRecord, bucketEnd, bucketJob, bucketArray, bucketSLUID, bucketUser, bucketName, bucketAudit, bucketHealth, bucketIncident, bucketCorrection}
 }
 
 // segmentMeta is updated in the same transaction as the records.
@@ -180,6 +181,8 @@ func putRecord(tx *transaction, r *accounting.Record, key, value []byte) {
 		tx.table(bucketAudit).put(key, nil)
 	case r.Health != nil:
 		tx.table(bucketHealth).put(key, nil)
+	case r.Incident != nil:
+		tx.table(bucketIncident).put(key, nil)
 	case r.Correction != nil:
 		tx.table(bucketCorrection).put(key, nil)
 	case r.Job != nil:

@@ -37,21 +37,24 @@ type Record struct {
 
 // Job is the JSON form of event.Job.
 type Job struct {
-	Name       string  `json:"name"`
-	User       string  `json:"user"`
-	UID        uint32  `json:"uid"`
-	Account    string  `json:"account,omitempty"`
-	Partition  string  `json:"partition"`
-	State      string  `json:"state"`
-	Attempt    uint32  `json:"restarts"`
-	ArrayID    job.ID  `json:"array_job_id,omitempty"`
-	Tasks      string  `json:"array_tasks,omitempty"`
-	HetID      job.ID  `json:"het_job_id,omitempty"`
-	Nodes      string  `json:"nodes,omitempty"`
-	ExitCode   *uint32 `json:"exit_code,omitempty"`
-	Signal     uint8   `json:"signal,omitempty"`
-	FailedNode string  `json:"failed_node,omitempty"`
-	Requeuing  bool    `json:"requeuing,omitempty"`
+	Name        string  `json:"name"`
+	User        string  `json:"user"`
+	UID         uint32  `json:"uid"`
+	Account     string  `json:"account,omitempty"`
+	Partition   string  `json:"partition"`
+	State       string  `json:"state"`
+	Attempt     uint32  `json:"restarts"`
+	ArrayID     job.ID  `json:"array_job_id,omitempty"`
+	Tasks       string  `json:"array_tasks,omitempty"`
+	HetID       job.ID  `json:"het_job_id,omitempty"`
+	Nodes       string  `json:"nodes,omitempty"`
+	ExitCode    *uint32 `json:"exit_code,omitempty"`
+	Signal      uint8   `json:"signal,omitempty"`
+	FailedNode  string  `json:"failed_node,omitempty"`
+	Requeuing   bool    `json:"requeuing,omitempty"`
+	Cause       string  `json:"cause,omitempty"`
+	Outcome     string  `json:"outcome,omitempty"`
+	Replacement string  `json:"replacement,omitempty"`
 }
 
 // Condition is the JSON form of health.Condition.
@@ -99,6 +102,11 @@ func newJob(j *event.Job, eventType event.Type) *Job {
 	}
 	if eventType == event.JobEnded {
 		out.ExitCode = &j.ExitCode
+	}
+	if j.Cause != 0 {
+		out.Cause = j.Cause.String()
+		out.Outcome = j.Outcome.String()
+		out.Replacement = j.Replacement
 	}
 	return out
 }
@@ -155,6 +163,9 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	if j.Nodes != "" {
 		text += " on " + j.Nodes
 	}
+	if j.Cause != 0 {
+		return text + ": " + describeIncident(j)
+	}
 	if eventType != event.JobEnded {
 		return text
 	}
@@ -164,6 +175,20 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	}
 	if j.Requeuing {
 		text += ", will be requeued"
+	}
+	return text
+}
+
+func describeIncident(j *event.Job) string {
+	text := j.Cause.String()
+	if j.FailedNode != "" {
+		text += " on " + j.FailedNode
+	}
+	if j.Outcome != job.OutcomeRecovering {
+		text += ", " + j.Outcome.String()
+	}
+	if j.Replacement != "" {
+		text += ", replaced by " + j.Replacement
 	}
 	return text
 }

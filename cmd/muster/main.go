@@ -64,6 +64,7 @@ func newApp() *cli.App {
 			gresCommand(),
 			healthCommand(),
 			importCommand(),
+			incidentsCommand(),
 			joinCommand(),
 			logsCommand(),
 			policyCommand(),

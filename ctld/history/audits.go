@@ -30,6 +30,13 @@ func (l *Ledger) HealthHistory(ctx context.Context, from, to job.Time, f func(nu
 	})
 }
 
+// Incidents implements service.Ledger.
+func (l *Ledger) Incidents(ctx context.Context, from job.Time, f func(*job.Incident) bool) error {
+	return l.scan(ctx, from, 0, l.file.Incidents, func(_ uint64, r *accounting.Record) bool {
+		return r.Incident == nil || f(r.Incident)
+	})
+}
+
 // scan visits the records in [from, to) that readFile yields, and then the records of all kinds that
 // are only in the outbox.
 func (l *Ledger) scan(ctx context.Context, from, to job.Time, readFile func(context.Context, job.Time, job.Time, recordVisitor) error, visit recordVisitor) error {

@@ -96,7 +96,8 @@ func (c *jobCounters) observeChange(old, j *job.Job) {
 		}
 	}
 	hasStarted := j.State != job.Pending && j.Alloc != nil && j.Times.Start >= c.since
-	if hasStarted && (old == nil || old.State == job.Pending || old.Attempt != j.Attempt) {
+	wasRequeued := old != nil && old.Attempt != j.Attempt && j.Times.Restarted == 0 // not restarted in place
+	if hasStarted && (old == nil || old.State == job.Pending || wasRequeued) {
 		c.started.Inc()
 		wait := j.Times.Start.Sub(max(j.Times.Eligible, j.Times.Submit))
 		c.wait.WithLabelValues(j.Alloc.Partition).Observe(max(wait, 0).Seconds())

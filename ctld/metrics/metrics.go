@@ -34,6 +34,7 @@ type Recorder struct {
 	damagedFiles   *prometheus.CounterVec
 	jobs           *jobCounters
 	health         *healthCounters
+	incidents      *incidentCounters
 	callsInFlight  atomic.Int32
 
 	mu       sync.Mutex
@@ -48,9 +49,10 @@ func New(guard *panics.Guard, since job.Time) *Recorder {
 	factory := promauto.With(registry)
 	buckets := prometheus.ExponentialBuckets(0.0001, 4, 9)
 	r := &Recorder{
-		registry: registry,
-		jobs:     newJobCounters(factory, since),
-		health:   newHealthCounters(factory, since),
+		registry:  registry,
+		jobs:      newJobCounters(factory, since),
+		health:    newHealthCounters(factory, since),
+		incidents: newIncidentCounters(factory, since),
 		cycleDuration: factory.NewHistogram(prometheus.HistogramOpts{
 			Name:    "muster_scheduler_cycle_seconds",
 			Help:    "Duration of scheduling cycles.",
@@ -184,10 +186,13 @@ func (r *Recorder) ObserveSubmit(jobs int) {
 // ObserveCommit records how long the leader took to commit and apply a Raft entry.
 func (r *Recorder) ObserveCommit(elapsed time.Duration) { r.commitDuration.Observe(elapsed.Seconds()) }
 
-// ObserveRecord counts the job or health transition in a record that was written to the ledger.
+// ObserveRecord counts the job, health transition or incident in a record that was written to the ledger.
 func (r *Recorder) ObserveRecord(record *accounting.Record) {
 	if record.Health != nil {
 		r.health.observe(record.Health)
+	}
+	if record.Incident != nil {
+		r.incidents.observe(record.Incident)
 	}
 	if j := record.Job; j != nil && !j.Imported && j.Flags&job.Resizing == 0 {
 		r.jobs.observeEnd(j)

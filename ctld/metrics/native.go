@@ -38,6 +38,7 @@ func (e *Exporter) gatherCluster(ctx context.Context, f *families) ([]*dto.Metri
 	collectGPUs(f, snap)
 	collectHealth(f, snap)
 	collectRepairs(f, snap)
+	collectRecoveries(f, snap)
 	collectLive(f, live)
 	recorded, err := e.Recorder.registry.Gather()
 	return append(f.list, recorded...), err

@@ -141,6 +141,8 @@ type Ledger interface {
 	// HealthHistory calls f for each health transition in [from, to), oldest first, with its record
 	// number; a bound of 0 is open.
 	HealthHistory(ctx context.Context, from, to job.Time, f func(number uint64, t *health.Transition) bool) error
+	// Incidents calls f for each revision of an incident that was written at or after from, oldest first.
+	Incidents(ctx context.Context, from job.Time, f func(*job.Incident) bool) error
 	// UsageRollup returns job usage and cluster utilization between two times, which are rounded
 	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
 	// now.

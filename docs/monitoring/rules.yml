@@ -34,6 +34,15 @@ groups:
           summary: 'Automatic repair of node {{ $labels.node }} has failed.'
           description: 'The hardware stays out of service until an administrator acts. Run `muster health {{ $labels.node }}`.'
 
+      - alert: MusterJobsNotRecovered
+        expr: |
+          max by (cluster, cause) (increase(muster_job_incidents_total{outcome="failed"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A job has failed after an interruption ({{ $labels.cause }}).'
+          description: 'Run `muster incidents --since now-1hours` for the job and the evidence.'
+
       - alert: MusterBreakerOpen
         expr: |
           max by (cluster) (muster_health_breaker_open and on (cluster, instance) muster_state_age_seconds < 30) == 1

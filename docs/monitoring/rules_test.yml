@@ -68,6 +68,25 @@ tests:
               summary: 'Automatic repair of node n1 has failed.'
               description: 'The hardware stays out of service until an administrator acts. Run `muster health n1`.'
 
+  - name: MusterJobsNotRecovered
+    interval: 1m
+    input_series:
+      - series: muster_job_incidents_total{cluster="a",instance="c1",cause="hang",outcome="restarted_job"}
+        values: 0 1x10
+      - series: muster_job_incidents_total{cluster="a",instance="c1",cause="hang",outcome="failed"}
+        values: 0 0 0 1x10
+    alert_rule_test:
+      - alertname: MusterJobsNotRecovered
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: MusterJobsNotRecovered
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {cluster: a, cause: hang, severity: warning}
+            exp_annotations:
+              summary: 'A job has failed after an interruption (hang).'
+              description: 'Run `muster incidents --since now-1hours` for the job and the evidence.'
+
   - name: MusterBreakerOpen
     interval: 1m
     input_series:

@@ -93,6 +93,10 @@ func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Rep
 	return nil, nil
 }
 
+func (emptyLedger) Incidents(context.Context, job.Time, func(*job.Incident) bool) error {
+	return nil
+}
+
 func (emptyLedger) HealthHistory(context.Context, job.Time, job.Time, func(uint64, *health.Transition) bool) error {
 	return nil
 }

@@ -78,6 +78,7 @@ var grammar = []production{
 	{api.MethodLicenses, 1, empty[api.NameQuery]},
 	{api.MethodConfigHistory, 1, empty[api.ConfigHistoryRequest]},
 	{api.MethodEvents, 1, empty[api.EventQuery]},
+	{api.MethodIncidents, 1, func(*generator) wire.Message { return &api.IncidentQuery{} }},
 	{api.MethodReliability, 1, func(*generator) wire.Message { return &api.ReliabilityQuery{To: math.MaxInt64} }},
 	{api.MethodAudit, 1, empty[api.AuditQuery]},
 	{api.MethodUserToken, 1, empty[api.UserTokenRequest]},

@@ -33,7 +33,20 @@ func AppendEfficiency(dst []byte, r *api.JobRecord, cluster string, now job.Time
 	if r.State == job.Pending {
 		return append(dst, "Efficiency not available for jobs in the PENDING state.\n"...)
 	}
-	return appendUtilization(dst, r, cpus, nodes, uint64(RunSeconds(r, now)))
+	wall := RunSeconds(r, now)
+	if r.HasETTR && r.Times.Restarted != 0 { // the steps cover the attempt's earlier records too
+		wall += r.Times.Start.Unix() - r.Times.Restarted.Unix()
+	}
+	return appendUtilization(dst, r, cpus, nodes, uint64(wall))
+}
+
+// AppendETTR appends the lines about a job's interruptions, which Slurm's seff lacks.
+func AppendETTR(dst []byte, u *api.Uptime) []byte {
+	dst = fmt.Appendf(dst, "Incidents: %d\n", u.Incidents)
+	if ratio, ok := u.ETTR(); ok {
+		dst = fmt.Appendf(dst, "ETTR: %.2f%% of %s since the first start (upper bound)\n", 100*ratio, formatDuration(uint64(u.Elapsed+500)/1000))
+	}
+	return dst
 }
 
 // appendUtilization appends the CPU and memory lines for a job that has run for wall seconds.

@@ -15,7 +15,7 @@ const Reliability = "reliability"
 // the mean time between no faults, is an empty cell.
 func NewReliability(p Period, figures *api.ReliabilityReply) *Report {
 	r := newReport(Reliability, figures.Cluster, p, figures.Now < job.NewTime(p.To))
-	r.Columns = []string{"scope", "name", "faults", "open", "jobs_interrupted", "mtbf_hours", "mttr_seconds", "fault_hours", "down_hours", "available_percent"}
+	r.Columns = []string{"scope", "name", "faults", "open", "jobs_interrupted", "mtbf_hours", "mttr_seconds", "fault_hours", "down_hours", "available_percent", "ettr_percent"}
 	r.Labels = 2
 	r.Bars = 2
 	r.Rows = [][]string{
@@ -28,14 +28,21 @@ func NewReliability(p Period, figures *api.ReliabilityReply) *Report {
 	for i := range figures.Nodes {
 		r.Rows = append(r.Rows, reliabilityRow(scopeNode, figures.Nodes[i].Name, &figures.Nodes[i]))
 	}
+	if figures.Incidents.Count > 0 {
+		r.Rows = append(r.Rows, incidentRow("all", &figures.Incidents, &figures.Uptime))
+	}
+	for _, totals := range figures.Causes {
+		r.Rows = append(r.Rows, incidentRow(totals.Cause.String(), &totals, &api.Uptime{}))
+	}
 	return r
 }
 
 // Values of the scope column.
 const (
-	scopeCluster = "cluster"
-	scopeCheck   = "check"
-	scopeNode    = "node"
+	scopeCluster  = "cluster"
+	scopeCheck    = "check"
+	scopeNode     = "node"
+	scopeIncident = "incident"
 )
 
 // Milliseconds in the units of the report.
@@ -63,6 +70,24 @@ func reliabilityRow(scope, name string, f *api.Reliability) []string {
 		quotient("%.3f", float64(f.Faulty), msPerHour),
 		down,
 		available,
+		"",
+	}
+}
+
+// incidentRow shows incidents as faults of jobs, which are repaired when the job resumes.
+func incidentRow(name string, totals *api.IncidentTotals, uptime *api.Uptime) []string {
+	return []string{
+		scopeIncident,
+		name,
+		strconv.FormatUint(totals.Count, 10),
+		strconv.FormatUint(totals.Open, 10),
+		"",
+		"",
+		quotient("%.1f", float64(totals.Downtime)/msPerSecond, float64(totals.Resumed)),
+		"",
+		"",
+		"",
+		quotient("%.2f", 100*float64(uptime.Productive), float64(uptime.Elapsed)),
 	}
 }
 

@@ -55,9 +55,28 @@ func Seff(in *cli.Invocation) int {
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
 		if r := &list.Jobs[i]; matchesJob(&refs[0], r) {
 			in.Stdout.Write(format.AppendEfficiency(nil, r, list.Cluster, list.Now))
-			return 0
+			return printETTR(in, c, r)
 		}
 	}
 	fmt.Fprintln(in.Stderr, "Job not found.")
 	return 2
+}
+
+// printETTR prints the lines about interruptions for a job that has them, and returns the exit code.
+func printETTR(in *cli.Invocation, c *api.Client, r *api.JobRecord) int {
+	if !r.HasETTR {
+		return 0
+	}
+	query := &api.IncidentQuery{Job: api.JobRef{ID: r.ID}}
+	if r.Array.JobID != 0 {
+		query.Job = api.JobRef{ID: r.Array.JobID, Task: r.Array.Task, HasTask: true}
+	}
+	var list api.IncidentList
+	if err := cli.Read(c, api.MethodIncidents, query, &list); err != nil {
+		return in.ReportRPCError("slurmdb_jobs_get", err)
+	}
+	for i := range list.Jobs {
+		in.Stdout.Write(format.AppendETTR(nil, &list.Jobs[i]))
+	}
+	return 0
 }

@@ -26,6 +26,10 @@ func (c *historyCore) Ledger() service.Ledger { return c.past }
 
 type fakeLedger []*job.Job
 
+func (p fakeLedger) Incidents(context.Context, job.Time, func(*job.Incident) bool) error {
+	return nil
+}
+
 func (p fakeLedger) HealthHistory(context.Context, job.Time, job.Time, func(uint64, *health.Transition) bool) error {
 	return nil
 }

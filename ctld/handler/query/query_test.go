@@ -62,6 +62,10 @@ func (c *fakeCore) Blob(_ context.Context, h job.Hash) ([]byte, error) {
 }
 
 // Audits implements service.Ledger from the snapshot's outbox.
+func (c *fakeCore) Incidents(context.Context, job.Time, func(*job.Incident) bool) error {
+	return nil
+}
+
 func (c *fakeCore) HealthHistory(context.Context, job.Time, job.Time, func(uint64, *health.Transition) bool) error {
 	return nil
 }

@@ -71,6 +71,7 @@ func (v *jobView) fill(r *api.JobRecord, j *job.Job) {
 	fillPreemption(r, j)
 	r.Faults = j.FaultSummary()
 	r.Recovery = v.recovery(j)
+	r.HasETTR = j.Incidents != nil || j.HasRecoveryOptions()
 	p := v.snap.Partition(firstItem(r.Partition))
 	r.Memory = v.memoryLimit(q, p)
 	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)

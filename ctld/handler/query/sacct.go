@@ -202,14 +202,20 @@ func (a *sacctQuery) add(number uint64, j *job.Job) {
 	a.found = append(a.found, h)
 }
 
-// afterResize returns a job as accounting shows it after it has shrunk: submitted and started at
-// the time of the resize, as in Slurm. The period before has its own record.
+// afterResize returns a job as accounting shows it after a resize or a restart in place: submitted
+// and started at that time, as in Slurm. The period before has its own record.
 func afterResize(j *job.Job) *job.Job {
 	if j.Times.Resized == 0 {
 		return j
 	}
 	out := *j
 	t := &out.Times
+	// The run time before a suspension must not include that of the earlier records.
+	if t.Suspend <= t.Resized && j.State != job.Suspended {
+		t.Suspend = 0
+	}
+	t.PreSuspend = max(0, t.PreSuspend-(t.Resized-t.Start))
+	t.Restarted = t.AttemptStart()
 	t.Submit = t.Resized
 	t.Eligible = t.Resized
 	t.Start = t.Resized

@@ -1,5 +1,5 @@
-// Package reliability computes the figures of muster report reliability from the job history.
-// docs/admin/reports.md defines them.
+// Package reliability serves muster incidents, and computes the figures of muster report reliability
+// from the job history. docs/admin/reports.md defines them.
 package reliability
 
 import (
@@ -16,7 +16,7 @@ import (
 
 // Methods returns the RPCs of this package. Any controller serves them.
 func Methods() []service.Method {
-	return []service.Method{{Name: api.MethodReliability, Handle: report}}
+	return []service.Method{{Name: api.MethodReliability, Handle: report}, {Name: api.MethodIncidents, Handle: listIncidents}}
 }
 
 func report(ctx context.Context, core service.Core, r *service.Request) error {
@@ -41,6 +41,9 @@ func report(ctx context.Context, core service.Core, r *service.Request) error {
 	reply := h.summarize()
 	reply.Cluster = snap.Cluster().Name
 	reply.Now = now
+	if err := addIncidents(ctx, core.Ledger(), snap, interval{q.From, q.To}, reply); err != nil {
+		return err
+	}
 	return r.Reply(reply)
 }
 
@@ -78,13 +81,17 @@ func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.S
 	}
 
 	// Attempts that still hold nodes are not in the ledger. They may enter it during the scan.
-	holding := map[uint64]bool{}
+	type attempt struct {
+		sluid  uint64
+		number uint32
+	}
+	holding := map[attempt]bool{}
 	for j := range snap.AllocatedJobs() {
-		holding[j.SLUID] = j.State.HasEnded()
+		holding[attempt{j.SLUID, j.Attempt}] = j.State.HasEnded()
 		h.addJob(j)
 	}
 	return ledger.JobsDuring(ctx, h.period.from, h.period.to, nil, func(_ uint64, j *job.Job) bool {
-		if !holding[j.SLUID] {
+		if !holding[attempt{j.SLUID, j.Attempt}] {
 			h.addJob(j)
 		}
 		return true

@@ -29,9 +29,10 @@ func at(minutes job.Time) job.Time { return start + minutes*minute }
 // fakeLedger returns all its records for any period.
 type fakeLedger struct {
 	service.Ledger
-	events  []accounting.Event
-	cleared []health.Transition
-	jobs    []job.Job
+	events    []accounting.Event
+	cleared   []health.Transition
+	jobs      []job.Job
+	incidents []job.Incident
 }
 
 func (l *fakeLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
@@ -50,6 +51,17 @@ func (l *fakeLedger) JobsDuring(_ context.Context, _, _ job.Time, _ []string, f 
 		f(0, &l.jobs[i])
 	}
 	return nil
+}
+
+func (l *fakeLedger) Incidents(_ context.Context, _ job.Time, f func(*job.Incident) bool) error {
+	for i := range l.incidents {
+		f(&l.incidents[i])
+	}
+	return nil
+}
+
+func (l *fakeLedger) Jobs(ctx context.Context, _ []job.ID, f func(*job.Job) bool) error {
+	return l.JobsDuring(ctx, 0, 0, nil, func(_ uint64, j *job.Job) bool { return f(j) })
 }
 
 type coreWithLedger struct {

@@ -71,6 +71,7 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.addLaunch(s.pendingUpdate(), snap, n, j, i)
 		if runsScript(j, n.ID) {
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, earlierFaultNotices(j)...)
+			s.sendRecoveryNotice(j)
 		}
 		if j.State == job.Suspended {
 			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
@@ -154,6 +155,10 @@ func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAtte
 		t.notice = number
 		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, &pb.Notice{Attempt: toAttempt(j), Text: j.Notice.Text})
 	}
+	if number := j.RecoveryNotice().Number; number != t.recoveryNotice && j.Alloc.BatchNode == s.node {
+		t.recoveryNotice = number
+		s.sendRecoveryNotice(j)
+	}
 	suspended := j.State == job.Suspended
 	if suspended == t.suspended {
 		return
@@ -163,6 +168,14 @@ func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAtte
 		s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 	} else {
 		s.pendingUpdate().Resume = append(s.pendingUpdate().Resume, toAttempt(j))
+	}
+}
+
+// sendRecoveryNotice adds the message about the latest recovery of j's attempt, if any, to the pending
+// message.
+func (s *Session) sendRecoveryNotice(j *job.Job) {
+	if notice := j.RecoveryNotice(); notice.Number != 0 {
+		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, &pb.Notice{Attempt: toAttempt(j), Text: notice.Text})
 	}
 }
 
@@ -237,12 +250,13 @@ func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 // newSentAttempt returns the record of having sent j's current attempt to the node.
 func (s *Session) newSentAttempt(snap *state.Snapshot, j *job.Job) *sentAttempt {
 	return &sentAttempt{
-		attempt:   j.Attempt,
-		endMS:     s.endMS(snap, j),
-		suspended: j.State == job.Suspended,
-		notice:    lastNotice(j),
-		fault:     j.LastFault(),
-		staging:   j.Flags&job.Configuring != 0,
+		attempt:        j.Attempt,
+		endMS:          s.endMS(snap, j),
+		suspended:      j.State == job.Suspended,
+		notice:         lastNotice(j),
+		fault:          j.LastFault(),
+		recoveryNotice: j.RecoveryNotice().Number,
+		staging:        j.Flags&job.Configuring != 0,
 	}
 }
 

@@ -64,6 +64,8 @@ type sentAttempt struct {
 	fault         uint32   // number of the last fault
 	staging       bool     // the job was still staging in
 	drainWarnings int      // number of draining nodes in the last warning
+
+	recoveryNotice uint32 // number of the last notice about a recovery
 }
 
 // errSuperseded closes a stream that its node has abandoned.

@@ -87,7 +87,8 @@ func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 			continue
 		}
 		m.Log.Warn("node lease expired; requeuing its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
-		if m.Propose(ctx, "lease expiry", &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, ExpiredLease: lease.seconds}) {
+		expiry := &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, SilentMS: []uint64{uint64(lease.silence.Milliseconds())}, ExpiredLease: lease.seconds}
+		if m.Propose(ctx, "lease expiry", expiry) {
 			m.Nodes.RestoreLease(lease.node.Name, m.Core.Snapshot().Index())
 		}
 	}

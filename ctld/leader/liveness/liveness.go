@@ -103,6 +103,7 @@ type survey struct {
 	numUp         int          // nodes that are up
 	unresponsive  []silentNode // nodes silent for longer than unresponsiveAfter
 	toMark        []job.NodeID // nodes to mark as not responding
+	silentMS      []uint64     // silence of each of toMark
 	toClear       []job.NodeID // nodes whose mark is to be cleared
 	leases        []expiredLease
 	leaseSilences []time.Duration // silence of each up node that has reached minLeaseSilence
@@ -125,6 +126,7 @@ func (sv *survey) add(n *partition.Node, silence time.Duration) {
 		sv.unresponsive = append(sv.unresponsive, silentNode{n.ID, silence})
 		if !marked {
 			sv.toMark = append(sv.toMark, n.ID)
+			sv.silentMS = append(sv.silentMS, uint64(silence.Milliseconds()))
 		}
 	case marked:
 		sv.toClear = append(sv.toClear, n.ID)
@@ -178,7 +180,7 @@ func (sv *survey) isMassOutage(silences []time.Duration, silence time.Duration) 
 func (sv *survey) commands() []state.Command {
 	var list []state.Command
 	if len(sv.toMark) > 0 {
-		list = append(list, &state.NodeUnresponsive{Nodes: sv.toMark, Reason: "Not responding"})
+		list = append(list, &state.NodeUnresponsive{Nodes: sv.toMark, SilentMS: sv.silentMS, Reason: "Not responding"})
 	}
 	if len(sv.toClear) > 0 {
 		list = append(list, &state.NodeUnresponsive{Nodes: sv.toClear, Responding: true})

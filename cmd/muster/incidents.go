@@ -1,0 +1,82 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/cmd/muster/incidentview"
+	"muster/job"
+)
+
+func incidentsCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "incidents",
+		Usage:     "show how node failures and hangs have interrupted jobs, and how long recovery took",
+		UsageText: "muster incidents [JOB] [--since TIME] [--node NODES] [--user NAME] [--json]",
+		Description: "Lists one incident per failed node or hang, oldest first. The four durations follow each other:\n" +
+			"from the fault to its detection, until the attempt had stopped, until the job resumed, and until\n" +
+			"its first sign of progress, which needs --hang-timeout. With JOB, shows each incident in detail\n" +
+			"and the job's effective training time ratio (ETTR).",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "since", Usage: "show incidents from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours"},
+			&cli.StringFlag{Name: "node", Usage: "show failures of these `NODES`, such as n[1-4]"},
+			&cli.StringFlag{Name: "user", Usage: "show the jobs of this user `NAME` or uid"},
+			&cli.BoolFlag{Name: "json", Usage: "print a JSON object"},
+		},
+		Action: listIncidents,
+	}
+}
+
+func listIncidents(c *cli.Context) error {
+	q, err := parseIncidentQuery(c)
+	if err != nil {
+		return err
+	}
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	var list api.IncidentList
+	if err := readLinearizable(client, api.MethodIncidents, q, &list); err != nil {
+		return err
+	}
+	switch {
+	case c.Bool("json"):
+		return incidentview.WriteJSON(c.App.Writer, &list)
+	case len(list.Incidents) == 0 && len(list.Jobs) == 0:
+		_, err = fmt.Fprintln(c.App.ErrWriter, "muster incidents: no matching incidents")
+	case q.Job.ID != 0:
+		_, err = io.WriteString(c.App.Writer, incidentview.Details(&list))
+	default:
+		_, err = io.WriteString(c.App.Writer, incidentview.Table(&list))
+	}
+	return err
+}
+
+func parseIncidentQuery(c *cli.Context) (*api.IncidentQuery, error) {
+	if err := checkArgs(c, 0, 1, "at most one job ID"); err != nil {
+		return nil, err
+	}
+	q := &api.IncidentQuery{Nodes: c.String("node"), User: c.String("user")}
+	if c.IsSet("since") {
+		since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
+		if err != nil {
+			return nil, fmt.Errorf("--since: %w", err)
+		}
+		q.Since = job.NewTime(since)
+	}
+	if c.Args().Present() {
+		refs, err := slurm.ParseJobRefs(c.Args().First())
+		if err != nil || len(refs) != 1 || refs[0].ID == 0 || refs[0].HasStep || refs[0].HasHet {
+			return nil, fmt.Errorf("job %q: want a job ID such as 12, or an array task such as 12_3", c.Args().First())
+		}
+		q.Job = refs[0]
+	}
+	return q, nil
+}

@@ -1,0 +1,136 @@
+// Package incidentview formats the output of muster incidents.
+package incidentview
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+const timeLayout = "2006-01-02T15:04:05"
+
+// Table returns one line per incident, under a header.
+func Table(list *api.IncidentList) string {
+	zone := zoneOf(list)
+	var out strings.Builder
+	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "DETECTED\tJOB\tUSER\tCAUSE\tNODE\tOUTCOME\tREPLACEMENT\tDETECT\tFENCE\tREPLACE\tPROGRESS\tEVIDENCE")
+	for _, i := range list.Incidents {
+		cells := []string{
+			i.DetectedAt.Std().In(zone).Format(timeLayout), jobName(i.Job, i.ArrayID, i.Task), printable(i.User), i.Cause.String(),
+			cmp.Or(nodeList(&i), "-"), i.Outcome.String(), cmp.Or(i.Replacement, "-"),
+			seconds(i.TimeToDetect()), seconds(i.TimeToFence()), seconds(i.TimeToReplace()), seconds(i.TimeToProgress()),
+			printable(i.Evidence),
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
+	}
+	w.Flush()
+	return out.String()
+}
+
+// Details returns the course of each incident, followed by the ETTR of the jobs.
+func Details(list *api.IncidentList) string {
+	var out strings.Builder
+	for _, i := range list.Incidents {
+		writeIncident(&out, &i, zoneOf(list))
+		out.WriteString("\n")
+	}
+	for _, u := range list.Jobs {
+		fmt.Fprintf(&out, "Job %s: incidents: %d", jobName(u.Job, u.ArrayID, u.Task), u.Incidents)
+		if ratio, ok := u.ETTR(); ok {
+			fmt.Fprintf(&out, ", ETTR: %.2f%% (%s productive of %s elapsed)", 100*ratio, duration(u.Productive), duration(u.Elapsed))
+		}
+		out.WriteString("\n")
+	}
+	if len(list.Incidents) > 0 && len(list.Jobs) > 0 {
+		out.WriteString("ETTR is an upper bound: it counts the work lost since the last checkpoint as productive.\n")
+	}
+	return out.String()
+}
+
+func writeIncident(out *strings.Builder, i *job.Incident, zone *time.Location) {
+	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), printable(i.User), i.Attempt, i.Cause)
+	if i.Node != "" {
+		fmt.Fprintf(out, " on %s", nodeList(i))
+	}
+	fmt.Fprintf(out, "\n  %-16s%s\n  %-16s%s\n", "Evidence:", cmp.Or(printable(i.Evidence), "none"), "Outcome:", describeOutcome(i))
+	writeTime := func(label string, at job.Time, phase string) {
+		if at != 0 {
+			line := fmt.Sprintf("  %-16s%s  %s", label+":", at.Std().In(zone).Format(timeLayout+".000"), phase)
+			out.WriteString(strings.TrimRight(line, " ") + "\n")
+		}
+	}
+	writeTime("Fault", i.FaultAt, "")
+	writeTime("Detected", i.DetectedAt, seconds(i.TimeToDetect())+" to detect")
+	writeTime("Fenced", i.FencedAt, seconds(i.TimeToFence())+" to fence")
+	writeTime("Resumed", i.ResumedAt, seconds(i.TimeToReplace())+" to replace")
+	writeTime("First step", i.StepAt, seconds(i.TimeToFirstStep())+" after resuming")
+	writeTime("First progress", i.ProgressAt, seconds(i.TimeToProgress())+" after resuming")
+	if i.ResumedAt != 0 && i.ProgressAt == 0 {
+		out.WriteString("  First progress: unknown; it is measured only for jobs with --hang-timeout\n")
+	}
+}
+
+func describeOutcome(i *job.Incident) string {
+	text := i.Outcome.String()
+	switch {
+	case i.IsOpen() && i.FencedAt == 0:
+		return text + ", waiting for the attempt to stop"
+	case i.IsOpen():
+		return text + ", waiting to resume"
+	case i.FromSpare:
+		return text + ", replaced by the job's spare " + i.Replacement
+	case i.Replacement != "":
+		return text + ", replaced by " + i.Replacement
+	}
+	return text
+}
+
+func zoneOf(list *api.IncidentList) *time.Location {
+	zone, err := time.LoadLocation(list.Zone)
+	if err != nil {
+		return time.UTC
+	}
+	return zone
+}
+
+func jobName(id, array job.ID, task uint32) string {
+	if array != 0 {
+		return fmt.Sprintf("%d_%d", array, task)
+	}
+	return strconv.FormatUint(uint64(id), 10)
+}
+
+func nodeList(i *job.Incident) string {
+	if len(i.OtherNodes) == 0 {
+		return i.Node
+	}
+	return hostlist.Compress(append([]string{i.Node}, i.OtherNodes...))
+}
+
+func seconds(d time.Duration, isKnown bool) string {
+	if !isKnown {
+		return "-"
+	}
+	return fmt.Sprintf("%.2fs", d.Seconds())
+}
+
+func duration(ms job.Time) string { return string(slurm.AppendDuration(nil, int64(ms+500)/1000)) }
+
+// printable replaces control characters, because evidence comes from nodes and jobs.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if strconv.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, s)
+}

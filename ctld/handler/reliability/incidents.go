@@ -1,0 +1,138 @@
+package reliability
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/internal/hostlist"
+	"muster/internal/setof"
+	"muster/job"
+	"muster/state"
+)
+
+// incidentChunk is the number of incidents or jobs per response chunk.
+const incidentChunk = 256
+
+// listIncidents serves muster incidents. If private_data hides jobs or the history of nodes, callers
+// see only the incidents of their own jobs and of the accounts that they coordinate.
+func listIncidents(ctx context.Context, core service.Core, r *service.Request) error {
+	var q api.IncidentQuery
+	if err := r.Decode(&q); err != nil {
+		return err
+	}
+	nodes, err := hostlist.Expand(q.Nodes)
+	if err != nil {
+		return api.Invalid(fmt.Sprintf("invalid node list %q: %v", q.Nodes, err))
+	}
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	visibility := incidentVisibility(r, snap)
+	list := api.IncidentList{Now: max(core.Now(), snap.Now()), Zone: snap.Cluster().TimeZone}
+	var incidents []job.Incident
+	var uptimes []api.Uptime
+	if q.Job.ID == 0 {
+		incidents, err = loadIncidents(ctx, core.Ledger(), snap, q.Since, func(i *job.Incident) bool {
+			return visibility.CanSeeJobOf(i.UID, i.Account)
+		})
+	} else {
+		incidents, uptimes, err = describeJob(ctx, core.Ledger(), snap, &q.Job, visibility, list.Now)
+	}
+	if err != nil {
+		return err
+	}
+	selected := setof.List(nodes)
+	incidents = slices.DeleteFunc(incidents, func(i job.Incident) bool { return !matchesFilters(&i, &q, selected) })
+	chunks := []api.IncidentList{list}
+	for part := range slices.Chunk(incidents, incidentChunk) {
+		chunks = append(chunks, api.IncidentList{Incidents: part})
+	}
+	for part := range slices.Chunk(uptimes, incidentChunk) {
+		chunks = append(chunks, api.IncidentList{Jobs: part})
+	}
+	for i := range chunks {
+		if err := r.Reply(&chunks[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func incidentVisibility(r *service.Request, snap *state.Snapshot) service.Visibility {
+	for _, category := range []string{"jobs", "nodes", "events"} {
+		if r.IsPrivate(snap, category) {
+			return r.Visibility(snap, category)
+		}
+	}
+	return service.Visibility{}
+}
+
+func matchesFilters(i *job.Incident, q *api.IncidentQuery, nodes map[string]bool) bool {
+	isByUser := q.User == "" || q.User == i.User || q.User == strconv.FormatUint(uint64(i.UID), 10)
+	isOnNode := q.Nodes == "" || nodes[i.Node] || slices.ContainsFunc(i.OtherNodes, func(name string) bool { return nodes[name] })
+	return isByUser && isOnNode && i.DetectedAt >= q.Since
+}
+
+// loadIncidents returns the latest revision of each incident that is open or has changed since the
+// given time, if keep returns true for it. The result is in the order of detection.
+func loadIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, since job.Time, keep func(*job.Incident) bool) ([]job.Incident, error) {
+	// A job ID can recur after a restore, so the time is part of the key.
+	type key struct {
+		job      job.ID
+		number   uint32
+		detected job.Time
+	}
+	latest := map[key]job.Incident{}
+	add := func(i *job.Incident) bool {
+		k := key{i.Job, i.Number, i.DetectedAt}
+		if keep(i) && i.Revision >= latest[k].Revision {
+			latest[k] = *i
+		}
+		return true
+	}
+	if err := ledger.Incidents(ctx, since, add); err != nil {
+		return nil, err
+	}
+	for j := range snap.Jobs() {
+		current := j.CurrentIncidents()
+		for i := range current {
+			add(&current[i])
+		}
+	}
+	return slices.SortedFunc(maps.Values(latest), func(a, b job.Incident) int {
+		return cmp.Or(cmp.Compare(a.DetectedAt, b.DetectedAt), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Number, b.Number))
+	}), nil
+}
+
+// describeJob returns the incidents and uptimes of the job or array tasks that ref names.
+func describeJob(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, ref *api.JobRef, visibility service.Visibility, now job.Time) ([]job.Incident, []api.Uptime, error) {
+	matches := func(id, array job.ID, task uint32) bool {
+		if ref.HasTask {
+			return array == ref.ID && task == ref.Task
+		}
+		return id == ref.ID || array == ref.ID
+	}
+	timelines, err := loadTimelines(ctx, ledger, snap, []job.ID{ref.ID}, now, func(j *job.Job) bool {
+		return matches(j.ID, j.Array.JobID, j.Array.Task) && visibility.CanSeeJob(j)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	incidents, err := loadIncidents(ctx, ledger, snap, 0, func(i *job.Incident) bool {
+		return matches(i.Job, i.ArrayID, i.Task) && visibility.CanSeeJobOf(i.UID, i.Account)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(timelines) == 0 && len(incidents) == 0 {
+		return nil, nil, api.Invalid(fmt.Sprintf("job %d was not found, or has no such task", ref.ID))
+	}
+	uptimes := timelines.measure(incidents, now)
+	uptimes = slices.DeleteFunc(uptimes, func(u api.Uptime) bool { return u.ArrayID != 0 && !ref.HasTask && u.Incidents == 0 })
+	return incidents, uptimes, nil
+}

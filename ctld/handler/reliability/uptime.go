@@ -1,0 +1,142 @@
+package reliability
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"muster/api"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// run is the time for which a job held one allocation, including its restarts in place.
+type run struct {
+	interval
+	suspended job.Time
+}
+
+// timeline holds the runs of one job.
+type timeline struct {
+	array job.ID
+	task  uint32
+	runs  map[uint64]run // by SLUID, which changes with each requeue
+	end   job.Time       // of the latest record, or now if the job has not ended
+}
+
+// timelines maps job IDs to their timelines.
+type timelines map[job.ID]*timeline
+
+// loadTimelines returns the timelines of the given jobs and arrays, from the records for which keep
+// returns true.
+func loadTimelines(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, ids []job.ID, now job.Time, keep func(*job.Job) bool) (timelines, error) {
+	all := timelines{}
+	add := func(j *job.Job) bool {
+		if keep(j) {
+			all.add(j, now)
+		}
+		return true
+	}
+	if err := ledger.Jobs(ctx, ids, add); err != nil {
+		return nil, err
+	}
+	for j := range snap.Jobs() {
+		add(j)
+	}
+	return all, nil
+}
+
+// add adds a record of a job. The records of one allocation all have its start, so the last covers
+// the others.
+func (all timelines) add(j *job.Job, now job.Time) {
+	t := all[j.ID]
+	if t == nil {
+		t = &timeline{array: j.Array.JobID, task: j.Array.Task, runs: map[uint64]run{}}
+		all[j.ID] = t
+	}
+	end := now
+	if j.State.HasEnded() {
+		end = j.Times.End
+	}
+	t.end = max(t.end, end)
+	if j.State == job.Pending || j.Alloc == nil || j.Alloc.PreflightFailed {
+		return
+	}
+	if j.State == job.Suspended {
+		end = j.Times.Suspend
+	}
+	if end >= t.runs[j.SLUID].to {
+		t.runs[j.SLUID] = run{interval{j.Times.Start, end}, j.Times.TotalSuspended()}
+	}
+}
+
+// measure returns the uptime of each job that has started, by ascending ID.
+func (all timelines) measure(incidents []job.Incident, now job.Time) []api.Uptime {
+	lost := map[job.ID][]interval{}
+	for _, i := range incidents {
+		lost[i.Job] = append(lost[i.Job], interval{i.FaultAt, i.LostUntil(now)})
+	}
+	var uptimes []api.Uptime
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		t := all[id]
+		if len(t.runs) == 0 {
+			continue
+		}
+		u := api.Uptime{Job: id, ArrayID: t.array, Task: t.task, Incidents: uint32(len(lost[id]))}
+		for _, r := range t.runs {
+			u.Elapsed = max(u.Elapsed, t.end-r.from)
+			u.Productive += max(0, r.to-r.from-r.suspended-r.covered(lost[id]))
+		}
+		uptimes = append(uptimes, u)
+	}
+	return uptimes
+}
+
+// addIncidents adds the incidents that were detected in the period to the report, and the uptime of
+// the jobs that they interrupted.
+func addIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, period interval, reply *api.ReliabilityReply) error {
+	incidents, err := loadIncidents(ctx, ledger, snap, 0, func(*job.Incident) bool { return true })
+	if err != nil {
+		return err
+	}
+	causes := map[job.Cause]*api.IncidentTotals{}
+	interrupted := map[job.ID]bool{}
+	for _, i := range incidents {
+		if !period.contains(i.DetectedAt) {
+			continue
+		}
+		if causes[i.Cause] == nil {
+			causes[i.Cause] = &api.IncidentTotals{Cause: i.Cause}
+		}
+		countIncident(causes[i.Cause], &i)
+		countIncident(&reply.Incidents, &i)
+		interrupted[i.Job] = true
+	}
+	if len(interrupted) == 0 {
+		return nil
+	}
+	for _, cause := range slices.Sorted(maps.Keys(causes)) {
+		reply.Causes = append(reply.Causes, *causes[cause])
+	}
+	all, err := loadTimelines(ctx, ledger, snap, slices.Sorted(maps.Keys(interrupted)), reply.Now, func(j *job.Job) bool { return interrupted[j.ID] })
+	if err != nil {
+		return err
+	}
+	for _, u := range all.measure(incidents, reply.Now) {
+		reply.Uptime.Elapsed += u.Elapsed
+		reply.Uptime.Productive += u.Productive
+	}
+	return nil
+}
+
+func countIncident(totals *api.IncidentTotals, i *job.Incident) {
+	totals.Count++
+	if i.IsOpen() {
+		totals.Open++
+	}
+	if i.ResumedAt != 0 {
+		totals.Resumed++
+		totals.Downtime += i.ResumedAt - i.FaultAt
+	}
+}
