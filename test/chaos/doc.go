@@ -6,7 +6,8 @@
 //     root and /dev/fuse.
 //   - networkRig routes controller traffic through TCP proxies, partitions it, and checks the
 //     clients' history for linearizability with porcupine.
-//   - fencedCluster checks that leases keep two attempts of a job from running at the same time.
+//   - fencedCluster checks that leases keep two attempts of a job from running at the same time,
+//     with requeues (TestLeases) and with recoveries in place (TestRecovery).
 //   - multiHostCluster runs each daemon in its own network namespace and drops packets. It needs
 //     root.
 //

@@ -4,11 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,8 +27,7 @@ while :; do
 done
 `
 
-// fencedCluster is a cluster whose partition is fenced by two-second leases and whose jobs never
-// finish.
+// fencedCluster is a cluster whose jobs have short leases and never finish.
 type fencedCluster struct {
 	t           *testing.T
 	c           *cluster.Cluster
@@ -35,26 +35,47 @@ type fencedCluster struct {
 	nodes       []string
 	rng         *rand.Rand
 	proofFile   string
+	proof       *proof         // nil until the file is first read
 	faultCounts map[string]int // injected faults, by name
+
+	script     string     // batch script of all jobs
+	jobOptions [][]string // sbatch options of each job
+	round      func()     // injects faults and heals them
 }
 
 var controllers = []string{"c1", "c2", "c3"}
 
-// newFencedCluster starts a cluster whose nodes first connect to the controllers through proxies.
+// newFencedCluster starts a cluster whose partition is fenced by two-second leases. All its jobs fit
+// on any one node.
 func newFencedCluster(t *testing.T, seed uint64) *fencedCluster {
 	t.Helper()
-	f := &fencedCluster{t: t, nodes: []string{"n1", "n2", "n3"}, rng: rand.New(rand.NewPCG(seed, 3)), proxies: newProxyNetwork(), faultCounts: map[string]int{}}
+	f := startFencedCluster(t, seed, 3, func(config string) string {
+		return strings.Replace(config, "default = true", "default = true\nfence = \"lease\"", 1) +
+			"\n[timers]\nlease = \"2s\"\nheartbeat = \"250ms\"\nunresponsive_timeout = \"1s\"\n"
+	})
+	f.script = heartbeatScript
+	f.jobOptions = slices.Repeat([][]string{{"--requeue"}}, 4)
+	f.round = f.runRound
+	return f
+}
+
+// startFencedCluster starts a cluster whose nodes first connect to the controllers through proxies.
+// editConfig returns its cluster file, given the default one, and args are passed to `muster dev up`.
+func startFencedCluster(t *testing.T, seed uint64, nodes int, editConfig func(string) string, args ...string) *fencedCluster {
+	t.Helper()
+	f := &fencedCluster{t: t, rng: rand.New(rand.NewPCG(seed, 3)), proxies: newProxyNetwork(), faultCounts: map[string]int{}}
+	for i := range nodes {
+		f.nodes = append(f.nodes, fmt.Sprint("n", i+1))
+	}
 	dir := t.TempDir() // removed after the cluster stops, since jobs keep writing to it
 	must(t, os.Chmod(dir, 0o777))
-	f.c = cluster.Up(t, "--controllers", "3", "--nodes", "3", "--cpus", "4")
+	f.c = cluster.Up(t, append([]string{"--controllers", "3", "--nodes", fmt.Sprint(nodes), "--cpus", "4"}, args...)...)
 	t.Cleanup(f.proxies.stop)
 	f.proofFile = filepath.Join(dir, "proof")
 	text, err := os.ReadFile(filepath.Join(f.c.Dir, "cluster.toml"))
 	must(t, err)
-	changed := strings.Replace(string(text), "default = true", "default = true\nfence = \"lease\"", 1) +
-		"\n[timers]\nlease = \"2s\"\nheartbeat = \"250ms\"\nunresponsive_timeout = \"1s\"\n"
 	file := filepath.Join(dir, "leases.toml")
-	must(t, os.WriteFile(file, []byte(changed), 0o644))
+	must(t, os.WriteFile(file, []byte(editConfig(string(text))), 0o644))
 	f.c.MustRun(dir, "muster", "conf", "apply", file)
 	f.routeNodesThroughProxies(string(text))
 	for _, node := range f.nodes {
@@ -165,11 +186,11 @@ func (f *fencedCluster) runRound() {
 func (f *fencedCluster) waitForHeartbeats(jobs []string) error {
 	since := time.Now().UnixNano()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		_, last, err := f.readSpans()
+		p, err := f.readProof()
 		if err != nil {
 			return err
 		}
-		left := slices.DeleteFunc(slices.Clone(jobs), func(id string) bool { return last[id] > since })
+		left := slices.DeleteFunc(slices.Clone(jobs), func(id string) bool { return p.last[id] > since })
 		if len(left) == 0 {
 			return nil
 		}
@@ -181,50 +202,73 @@ func (f *fencedCluster) waitForHeartbeats(jobs []string) error {
 
 // span is the interval, in Unix nanoseconds, during which an attempt was seen running.
 type span struct {
+	job         string
 	attempt     int
 	first, last int64
 }
 
-// readSpans parses the proof file. It returns the spans of each job's attempts and the time of
-// each job's latest line, both by job ID.
-func (f *fencedCluster) readSpans() (map[string][]span, map[string]int64, error) {
-	text, err := os.ReadFile(f.proofFile)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, nil, err
+// proof is the parsed content of the proof file.
+type proof struct {
+	byJob    map[string][]span
+	byDevice map[string][]span
+	last     map[string]int64 // time of each job's latest line
+	parsed   int64            // bytes of the file
+}
+
+// readProof parses the lines that were added to the proof file since the last call.
+func (f *fencedCluster) readProof() (*proof, error) {
+	if f.proof == nil {
+		f.proof = &proof{byJob: map[string][]span{}, byDevice: map[string][]span{}, last: map[string]int64{}}
 	}
-	byJob := map[string][]span{}
-	last := map[string]int64{}
+	p := f.proof
+	file, err := os.OpenFile(f.proofFile, os.O_RDONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.NewSectionReader(file, p.parsed, math.MaxInt32))
+	if err != nil {
+		return nil, err
+	}
 	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line)
-		if len(fields) != 3 || !strings.HasSuffix(line, "\n") {
-			continue // the line is still being written
+		if !strings.HasSuffix(line, "\n") {
+			break // the line is still being written
 		}
-		attempt, _ := strconv.Atoi(fields[1])
-		at, err := strconv.ParseInt(fields[2], 10, 64)
-		if err != nil {
-			return nil, nil, fmt.Errorf("malformed line in proof file: %q", line)
+		p.parsed += int64(len(line))
+		var seen span
+		if _, err := fmt.Sscan(line, &seen.job, &seen.attempt, &seen.first); err != nil {
+			return nil, fmt.Errorf("malformed line in proof file: %q", line)
 		}
-		last[fields[0]] = max(last[fields[0]], at)
-		list := byJob[fields[0]]
-		i := slices.IndexFunc(list, func(s span) bool { return s.attempt == attempt })
-		if i < 0 {
-			byJob[fields[0]] = append(list, span{attempt, at, at})
-			continue
+		seen.last = seen.first
+		p.last[seen.job] = max(p.last[seen.job], seen.last)
+		p.byJob[seen.job] = mergeSpan(p.byJob[seen.job], seen)
+		for _, device := range strings.Fields(line)[3:] {
+			p.byDevice[device] = mergeSpan(p.byDevice[device], seen)
 		}
-		list[i].first, list[i].last = min(list[i].first, at), max(list[i].last, at)
 	}
-	return byJob, last, nil
+	return p, nil
+}
+
+// mergeSpan adds s to list, which has one span for each attempt of a job.
+func mergeSpan(list []span, s span) []span {
+	i := slices.IndexFunc(list, func(other span) bool { return other.job == s.job && other.attempt == s.attempt })
+	if i < 0 {
+		return append(list, s)
+	}
+	list[i].first = min(list[i].first, s.first)
+	list[i].last = max(list[i].last, s.last)
+	return list
 }
 
 // checkNoOverlap returns an error if two attempts of a job ran at the same time. moved is the
 // total number of attempts after the first of each job.
 func (f *fencedCluster) checkNoOverlap() (moved int, err error) {
-	byJob, _, err := f.readSpans()
+	p, err := f.readProof()
 	if err != nil {
 		return 0, err
 	}
 	var errs []error
-	for id, list := range byJob {
+	for id, list := range p.byJob {
 		slices.SortFunc(list, func(a, b span) int { return a.attempt - b.attempt })
 		moved += len(list) - 1
 		for i := 1; i < len(list); i++ {
@@ -237,16 +281,14 @@ func (f *fencedCluster) checkNoOverlap() (moved int, err error) {
 	return moved, errors.Join(errs...)
 }
 
-// leaseJobs is the number of jobs to run. All of them fit on any one node.
-const leaseJobs = 4
-
 // runRounds submits the jobs and injects faults for the given number of rounds, or until a check
 // fails. It returns the number of rounds run and of attempts moved.
 func (f *fencedCluster) runRounds(rounds int) (done, moved int, err error) {
 	f.t.Helper()
 	var jobs []string
-	for range leaseJobs {
-		o := f.c.Run(f.t.Context(), f.c.Dir, heartbeatScript, "sbatch", "--parsable", "--requeue", "-o", "/dev/null", "--mem=10", "--export=ALL,PROOF="+f.proofFile)
+	for _, options := range f.jobOptions {
+		args := append([]string{"--parsable", "--open-mode=append", "--mem=100", "--export=ALL,PROOF=" + f.proofFile}, options...)
+		o := f.c.Run(f.t.Context(), f.c.Dir, f.script, "sbatch", args...)
 		if o.Code != 0 {
 			return 0, 0, errors.New(o.Stderr)
 		}
@@ -256,11 +298,13 @@ func (f *fencedCluster) runRounds(rounds int) (done, moved int, err error) {
 		return 0, 0, err
 	}
 	for done < rounds {
-		f.runRound()
+		f.round()
 		done++
 		waitErr := f.waitForHeartbeats(jobs)
-		if moved, err = f.checkNoOverlap(); err != nil || waitErr != nil {
-			return done, moved, errors.Join(err, waitErr)
+		moved, err = f.checkNoOverlap()
+		err = errors.Join(err, f.checkDevices(), waitErr)
+		if err != nil {
+			return done, moved, err
 		}
 	}
 	return done, moved, nil

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -34,6 +35,23 @@ func TestLeases_DetectsPlantedFault(t *testing.T) {
 		t.Fatal("planted fault not detected in 100 rounds")
 	}
 	t.Logf("detected in round %d: %v", rounds, err)
+}
+
+// TestRecovery_DetectsPlantedFaults checks that the recovery test catches a leader that does not wait
+// for a lease, and a node that does not enforce it.
+func TestRecovery_DetectsPlantedFaults(t *testing.T) {
+	bin := buildFaultyBinaries(t)
+	for _, fault := range []string{"skip-fence", "no-freeze"} {
+		t.Run(fault, func(t *testing.T) {
+			t.Setenv("MUSTER_BIN", bin)
+			t.Setenv("FAULTS", fault)
+			rounds, _, err := newRecoveryCluster(t, uint64(envInt(t, "CHAOS_SEED", 1))).runRounds(100)
+			if err == nil || !strings.Contains(err.Error(), "kept running") {
+				t.Fatalf("no overlap detected in %d rounds: %v", rounds, err)
+			}
+			t.Logf("detected in round %d: %v", rounds, err)
+		})
+	}
 }
 
 // TestNetworkFaults_DetectsPlantedFaults checks that the network test catches each bug planted in
