@@ -70,11 +70,11 @@ func (n *Node) watchKilledStep(ctx context.Context, a *attempt, step string) {
 }
 
 // reportUnkillable drains the node and runs the UnkillableStepProgram (slurm.conf(5)). The attempt
-// keeps its resources until the processes exit.
+// keeps its resources until the processes exit, unless its job recovers in place.
 func (n *Node) reportUnkillable(ctx context.Context, a *attempt, step string) {
 	n.log.Error("processes survived SIGKILL; draining node", "job", a.key.Job, "step", step, "timeout", n.settings.unkillableTimeout)
 	reason := fmt.Sprintf("Kill task failed (JobId=%d StepId=%s)", a.key.Job, step)
-	n.queueReport(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), DrainReason: reason})
+	n.queueReport(ctx, a, &pb.Report{Attempt: toPBAttempt(a.key), AtMs: a.clock.now(), DrainReason: reason, Unkillable: a.kills.wholeJob.Load()})
 	path := n.settings.unkillableProgram
 	if path == "" {
 		return

@@ -54,6 +54,9 @@ type AttemptReport struct {
 	NodeFault bool `wire:"20"`
 	// PreflightFailed qualifies NodeFault: the node rejected the attempt before anything ran.
 	PreflightFailed bool `wire:"43"`
+	// Unkillable qualifies DrainReason: all processes of the attempt were sent SIGKILL, and some are
+	// stuck in the kernel.
+	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
 }

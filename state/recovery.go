@@ -258,6 +258,10 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 		m.loseShare(r, n, c.interruption(), isCleanedUp)
 		return
 	}
+	if c.Unkillable { // common after a GPU has fallen off the bus; the processes can never run again
+		m.loseShare(r, n, job.Interruption{Cause: job.CauseNodeFault, Node: n.Name, Evidence: c.DrainReason}, true)
+		return
+	}
 	if c.Ended && runsScriptOn(&r.Job, at) {
 		alloc.Recovery.Exit = new(c.Result)
 	}

@@ -66,6 +66,8 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 	case "faults":
 		report.NodeFault = true
 		h.must(report)
+	case "unkillable":
+		h.must(&AttemptReport{Job: id, Attempt: report.Attempt, Node: arg, DrainReason: "Kill task failed", Unkillable: true})
 	case "script-fails":
 		report.Ended = true
 		report.Result.ExitCode = 7
@@ -153,6 +155,8 @@ func TestRecovery_InPlace(t *testing.T) {
 			"broken:n2 stops:n1,n2 down:n3 too-early:n2>n4,n3>n5 expires:n3 replace:n2>n4,n3>n5", "RUNNING 1 [n1 n4 n5] [NODE_FAIL/n2]"},
 		{"repeated reports and a restart of noded", job.NodeFailRestartJob, nil,
 			"broken:n2 stops:n1,n1 reconnects:n1 reconnects:n3 stops:n2 too-early:n2>n4 stops:n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
+		{"processes that survive SIGKILL", job.NodeFailRestartJob, nil,
+			"broken:n2 stops:n1 unkillable:n2 unkillable:n3 unfit:n2>n4,n3>n3 replace:n2>n4,n3>n5", "RUNNING 1 [n1 n4 n5] [NODE_FAIL/n2]"},
 		{"broken replacement", job.NodeFailRestartJob, nil,
 			"broken:n4 broken:n2 stops:n1,n2,n3 unfit:n2>n4 unfit:n2>n3", "RUNNING 0 [n1 !n2 n3] []"},
 

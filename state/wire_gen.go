@@ -65,6 +65,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(20, &a.NodeFault)
 	coder.Bool(43, &a.PreflightFailed)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	coder.Bool(110, &a.Unkillable)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 }
 

@@ -2031,6 +2031,7 @@ type Report struct {
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	PreflightFailed   bool                   `protobuf:"varint,43,opt,name=preflight_failed,json=preflightFailed" json:"preflight_failed,omitempty"`            // with node_fault: the preflight check failed, and nothing has run
+	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2195,6 +2196,13 @@ func (x *Report) GetGpuUsage() []byte {
 func (x *Report) GetPreflightFailed() bool {
 	if x != nil {
 		return x.PreflightFailed
+	}
+	return false
+}
+
+func (x *Report) GetUnkillable() bool {
+	if x != nil {
+		return x.Unkillable
 	}
 	return false
 }
@@ -5758,7 +5766,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xe1\x04\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\x81\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -5782,7 +5790,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12)\n" +
-	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\x120\n" +
+	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\x12\x1e\n" +
+	"\n" +
+	"unkillable\x18n \x01(\bR\n" +
+	"unkillable\x120\n" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +

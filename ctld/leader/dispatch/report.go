@@ -190,6 +190,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
+	out.Unkillable = r.Unkillable && out.DrainReason != ""
 	out.PreflightFailed = r.PreflightFailed
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	if r.Usage != nil {
