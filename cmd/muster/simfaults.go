@@ -22,26 +22,36 @@ const maxSimulatedNodes = 1_000_000
 func simFaultsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "faults",
-		Usage:     "replay a trace of node faults and count a wide job's interruptions, with and without the fault score",
-		UsageText: "muster sim faults --trace FILE [--nodes 400] [--job-nodes 256] [--format table|csv|json]",
-		Flags: []cli.Flag{
+		Usage:     "replay a trace of node faults against a wide job: its interruptions, or its ETTR for each number of spares",
+		UsageText: "muster sim faults --trace FILE [--nodes 400] [--job-nodes 256] [--spares 0,4,8,16] [--format table|csv|json]",
+		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "trace", Usage: "CSV `FILE` with the columns start_day, end_day and node", Required: true},
 			&cli.IntFlag{Name: "nodes", Value: 400, Usage: "the cluster has `N` nodes, including nodes without a fault in the trace"},
 			&cli.IntFlag{Name: "job-nodes", Value: 256, Usage: "the job has `N` nodes"},
 			&cli.IntFlag{Name: "job-days", Value: 7, Usage: "the job is rescheduled every `N` days"},
 			&cli.IntFlag{Name: "runs", Value: 20, Usage: "average over `N` random placements"},
 			formatFlag("table", "csv", "json"),
-		},
+			&cli.IntSliceFlag{Name: "spares", Usage: "show the effective training time ratio (ETTR) for each number of spare nodes in `LIST`"},
+		}, trainingFlags()...),
 		Action: simFaults,
 	}
 }
 
-// faultReport is the result of muster sim faults.
+// faultSummary describes the input of muster sim faults. The reports embed it to keep their JSON flat.
+type faultSummary struct {
+	Faults   int `json:"faults"`
+	Days     int `json:"days"`
+	Nodes    int `json:"nodes"`
+	JobNodes int `json:"job_nodes"`
+}
+
+func (s *faultSummary) heading() string {
+	return fmt.Sprintf("%d faults on %d nodes in %d days; one job on %d nodes", s.Faults, s.Nodes, s.Days, s.JobNodes)
+}
+
+// faultReport is the result of muster sim faults without --spares.
 type faultReport struct {
-	Faults     int              `json:"faults"`
-	Days       int              `json:"days"`
-	Nodes      int              `json:"nodes"`
-	JobNodes   int              `json:"job_nodes"`
+	faultSummary
 	Placements []placementStats `json:"placements"`
 	Forecast   faults.Forecast  `json:"forecast"`
 }
@@ -63,6 +73,9 @@ func simFaults(c *cli.Context) error {
 			return fmt.Errorf("--%s %d: want 1 to %d", name, n, maxSimulatedNodes)
 		}
 	}
+	if err := checkTrainingFlags(c); err != nil {
+		return err
+	}
 	data, err := trace.Load(c.String("trace"))
 	if err != nil {
 		return err
@@ -80,13 +93,20 @@ func simFaults(c *cli.Context) error {
 	if needed := max(history.Nodes, setup.JobNodes); setup.Nodes < needed {
 		return fmt.Errorf("--nodes %d: the trace has %d nodes and the job %d; want at least %d", setup.Nodes, history.Nodes, setup.JobNodes, needed)
 	}
-	report := &faultReport{
+	summary := faultSummary{
 		Faults:   len(history.Faults),
 		Days:     int(history.End()/faults.Day) + 1,
 		Nodes:    setup.Nodes,
 		JobNodes: setup.JobNodes,
-		Forecast: history.Forecast(setup.Nodes),
 	}
+	if c.IsSet("spares") {
+		report, err := simulateSpares(c, history, summary)
+		if err != nil {
+			return err
+		}
+		return report.write(os.Stdout, c.String("format"))
+	}
+	report := &faultReport{faultSummary: summary, Forecast: history.Forecast(setup.Nodes)}
 	for _, placement := range []string{"random", "score"} {
 		var counts []int
 		sum := 0
@@ -112,7 +132,7 @@ func (r *faultReport) write(w io.Writer, format string) error {
 	case "csv":
 		return writeColumns(w, rows, true)
 	case "table":
-		fmt.Fprintf(w, "%d faults on %d nodes in %d days; one job on %d nodes\n\n", r.Faults, r.Nodes, r.Days, r.JobNodes)
+		fmt.Fprintf(w, "%s\n\n", r.heading())
 		if err := writeColumns(w, rows, false); err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package faults replays a trace of node faults against one wide job, to estimate how often the job
-// is interrupted and how much the fault score helps.
+// is interrupted, how much the fault score helps, and how many spare nodes the job needs.
 //
 // The model assumes that faults do not depend on whether a node has work.
 package faults
