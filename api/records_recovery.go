@@ -12,6 +12,8 @@ type JobRecovery struct {
 	MaxRestarts *uint32            `wire:"6"` // nil if there is no limit
 	Current     *job.Recovery      `wire:"7"` // the recovery in progress, or nil
 	FailedNodes string             `wire:"8"` // hostlist of the nodes that await a replacement
+
+	OnStraggler job.StragglerAction `wire:"130"`
 }
 
 // Phases of a recovery in progress, as commands show them.

@@ -1,6 +1,10 @@
 package api
 
-import "muster/job"
+import (
+	"cmp"
+	"muster/job"
+	"slices"
+)
 
 // MethodTop reports the current use of nodes, jobs and GPUs.
 const MethodTop = "usage.live" // TopQuery, TopReply: muster top
@@ -44,6 +48,20 @@ type JobLoad struct {
 	CPUMicroseconds uint64 `wire:"6"`
 	ReadKB          uint64 `wire:"7"`
 	WrittenKB       uint64 `wire:"8"`
+
+	Pace Pace `wire:"130"` // only for a single node
+}
+
+// Pace holds the measurements by which the nodes of a job are compared to find stragglers.
+type Pace struct {
+	GPUModel string `wire:"1"` // of the GPUs that the job has to itself; "" if it has none
+	// ClockMHz is the lowest SM clock among these GPUs that are busy. It is 0 if none is busy or their
+	// models differ.
+	ClockMHz uint32 `wire:"2"`
+	// Steps and StepMicroseconds are the number and the sum of the STEP_SECONDS values that the job has
+	// reported on the node since noded started.
+	Steps            uint64 `wire:"3"`
+	StepMicroseconds uint64 `wire:"4"`
 }
 
 // Add adds the usage of other to l.
@@ -60,6 +78,15 @@ func (l *JobLoad) Add(other *JobLoad) {
 type NodeLoad struct {
 	GPUs GPULoad   `wire:"1"` // all physical GPUs of the node
 	Jobs []JobLoad `wire:"2"` // sorted by job ID; at most MaxLoadJobs
+}
+
+// Find returns the load of an attempt, or nil if the node has not reported it.
+func (l *NodeLoad) Find(id job.ID, attempt uint32) *JobLoad {
+	at, found := slices.BinarySearchFunc(l.Jobs, id, func(load JobLoad, id job.ID) int { return cmp.Compare(load.Job, id) })
+	if !found || l.Jobs[at].Attempt != attempt {
+		return nil
+	}
+	return &l.Jobs[at]
 }
 
 // MaxLoadJobs bounds the jobs in a NodeLoad.

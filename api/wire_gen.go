@@ -589,6 +589,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	coder.Uint64(6, &j.CPUMicroseconds)
 	coder.Uint64(7, &j.ReadKB)
 	coder.Uint64(8, &j.WrittenKB)
+	wire.Struct(coder, 130, &j.Pace)
 }
 
 // Code implements wire.Message.
@@ -685,6 +686,7 @@ func (j *JobRecovery) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &j.MaxRestarts)
 	wire.Pointer(coder, 7, &j.Current)
 	coder.String(8, &j.FailedNodes)
+	wire.Uint(coder, 130, &j.OnStraggler)
 }
 
 // Code implements wire.Message.
@@ -934,6 +936,14 @@ func (p *PMIxStart) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (p *PMIxTask) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &p.Env)
+}
+
+// Code implements wire.Message.
+func (p *Pace) Code(coder *wire.Coder) {
+	coder.String(1, &p.GPUModel)
+	wire.Uint(coder, 2, &p.ClockMHz)
+	coder.Uint64(3, &p.Steps)
+	coder.Uint64(4, &p.StepMicroseconds)
 }
 
 // Code implements wire.Message.

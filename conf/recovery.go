@@ -17,6 +17,10 @@ type recoveryTable struct {
 	StackDumpTimeout    seconds `toml:"stack_dump_timeout" default:"30s" doc:"Time after which stack_dump_program is killed."`
 	StackDumpPrivileged bool    `toml:"stack_dump_privileged" doc:"Run stack_dump_program as noded's user instead of the job's, for example because kernel.yama.ptrace_scope is not 0."`
 
+	StragglerWindow  seconds `toml:"straggler_window" default:"1m" doc:"Time over which the GPU clocks and step times of a job's nodes are averaged before they are compared. 0 disables straggler detection."`
+	StragglerWindows uint32  `toml:"straggler_windows" default:"3" doc:"Number of consecutive windows in which a node must be slow to count as a straggler."`
+	StragglerPercent uint32  `toml:"straggler_percent" default:"15" doc:"How much longer than the median of the job's nodes a node must take to be slow in a window."`
+
 	ResumeAfterTimeLimit bool `toml:"resume_after_time_limit" default:"true" doc:"Requeue a job with --checkpoint-signal that has saved a checkpoint at its time limit. If false, the job is still warned, and ends as TIMEOUT."`
 }
 
@@ -32,6 +36,16 @@ func (b *builder) buildRecovery() {
 		StackDumpProgram:    b.absolutePath("recovery", "stack_dump_program", t.StackDumpProgram),
 		StackDumpTimeout:    uint32(t.StackDumpTimeout),
 		StackDumpPrivileged: t.StackDumpPrivileged,
+
+		StragglerWindow:  uint32(t.StragglerWindow),
+		StragglerWindows: t.StragglerWindows,
+		StragglerPercent: t.StragglerPercent,
+	}
+	if t.StragglerWindows == 0 {
+		b.fail("recovery.straggler_windows", "straggler_windows: want at least 1")
+	}
+	if t.StragglerPercent == 0 {
+		b.fail("recovery.straggler_percent", "straggler_percent: want at least 1")
 	}
 	if t.StackDumpTimeout == 0 {
 		b.fail("recovery.stack_dump_timeout", "stack_dump_timeout: want at least 1s")

@@ -19,6 +19,7 @@ import (
 	"muster/ctld/leader/prolog"
 	"muster/ctld/leader/repair"
 	"muster/ctld/leader/schedule"
+	"muster/ctld/leader/straggler"
 	"muster/ctld/nodeconn"
 	"muster/ctld/store"
 	"muster/event"
@@ -83,6 +84,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	healthChecks := &healthcheck.Runner{Core: c, Nodes: l.dispatcher, Propose: c.proposeInternal}
 	preflights := &preflight.Runner{Core: c, Log: c.log, Guard: c.guard, Check: l.dispatcher.Preflight, Propose: c.proposeInternal}
 	hangs := &hang.Detector{Core: c, Nodes: l.dispatcher, Log: c.log, Guard: c.guard, Propose: c.proposeInternal}
+	stragglers := &straggler.Detector{Core: c, Clock: c.clock, Propose: c.proposeInternal}
 	repairs := &repair.Runner{Core: c, Log: c.log, Guard: c.guard, SendCommand: l.dispatcher.SendCommand, Propose: c.proposeInternal}
 
 	var loops sync.WaitGroup
@@ -104,6 +106,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		"health check program":  healthChecks.Run,
 		"preflight checks":      preflights.Run,
 		"hang detection":        hangs.Run,
+		"straggler detection":   stragglers.Run,
 		"repairs":               repairs.Run,
 	} {
 		loops.Go(func() { c.guard.Restart(ctx, name, loop) })

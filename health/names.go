@@ -18,7 +18,7 @@ func (w Withheld) String() string { return enumName(w, "dry-run", "breaker") }
 func (k TransitionKind) String() string {
 	return enumName(k, "raised", "cleared", "breaker-opened", "breaker-closed",
 		"repair-started", "repair-failed", "test-passed", "test-failed", "updated",
-		"test-inconclusive", "test-skipped", "repair-completed", "repair-exhausted")
+		"test-inconclusive", "test-skipped", "repair-completed", "repair-exhausted", "straggler")
 }
 
 // enumName returns the name of a value that counts from 1, or "" if it is out of range.

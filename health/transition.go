@@ -33,4 +33,5 @@ const (
 	TestSkipped
 	RepairCompleted // the conditions have cleared after a repair step
 	RepairExhausted // no repair step is left, so an administrator is needed
+	Straggler       // the node was persistently slower than the other nodes of a job
 )

@@ -48,7 +48,9 @@ func (o *RecoveryOptions) ProgressString() string {
 }
 
 // HasNotifySocket reports whether the job's processes get $NOTIFY_SOCKET.
-func (o *RecoveryOptions) HasNotifySocket() bool { return o.Progress == ProgressNotify }
+func (o *RecoveryOptions) HasNotifySocket() bool {
+	return o.Progress == ProgressNotify || o.OnStraggler.IsRequested()
+}
 
 // ValidateHangDetection returns an error if the options of hang detection cannot work together.
 func (q *Request) ValidateHangDetection() error {

@@ -280,6 +280,9 @@ type Allocation struct {
 	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
 	// latest recovery.
 	HasProgressed bool `wire:"125"`
+	// Stragglers lists the nodes that have been reported as slow and have not caught up, including
+	// the replaced nodes.
+	Stragglers []NodeID `wire:"130"`
 	// DrainWarnings lists the draining nodes of which the current attempt has been warned.
 	DrainWarnings []NodeID `wire:"135"`
 	// SavedFor is set if the attempt is requeued because it has saved a checkpoint for that reason.

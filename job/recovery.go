@@ -69,6 +69,9 @@ type RecoveryOptions struct {
 	StartupTimeout uint32       `wire:"16"`
 	Progress       ProgressSign `wire:"17"`
 	ProgressFile   string       `wire:"18"` // a filename pattern, with ProgressFile
+
+	OnStraggler StragglerAction `wire:"23"`
+
 	// CheckpointSignal is --checkpoint-signal, or the zero value without that option. Its Number is 0
 	// if the job is warned only through its checkpoint file.
 	CheckpointSignal Signal `wire:"27"`

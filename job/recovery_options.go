@@ -12,10 +12,12 @@ const (
 	MaxSpareWait = 365 * 24 * 3600
 )
 
-// SetImpliedAction selects the action of a job that has spare nodes but no --on-node-fail.
+// SetImpliedAction selects the action of a job that has spare nodes or --on-straggler=replace, but no
+// --on-node-fail.
 func (q *Request) SetImpliedAction() {
 	o := &q.Recovery
-	if o.OnNodeFail != NodeFailDefault || o.SpareNodes == 0 {
+	replacesNodes := o.SpareNodes > 0 || o.OnStraggler == StragglerReplace
+	if o.OnNodeFail != NodeFailDefault || !replacesNodes {
 		return
 	}
 	o.OnNodeFail = NodeFailRestartJob
@@ -57,6 +59,9 @@ func (q *Request) ValidateRecovery() error {
 		return fmt.Errorf("--max-restarts has no effect on a job that never restarts: use --requeue or %s", inPlace)
 	case q.NoKill && action != NodeFailDefault && action != NodeFailContinue:
 		return fmt.Errorf("--no-kill keeps the job running after a node failure, which contradicts --on-node-fail=%s: use --on-node-fail=continue", action)
+	}
+	if err := q.validateStragglerAction(); err != nil {
+		return err
 	}
 	return q.validateSpareShape()
 }

@@ -34,6 +34,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 111, &a.Generation)
 	wire.Ints(coder, 112, &a.Departed)
 	coder.Bool(125, &a.HasProgressed)
+	wire.Ints(coder, 130, &a.Stragglers)
 	wire.Ints(coder, 135, &a.DrainWarnings)
 	wire.Uint(coder, 136, &a.SavedFor)
 }
@@ -392,6 +393,7 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	wire.Uint(coder, 16, &r.StartupTimeout)
 	wire.Uint(coder, 17, &r.Progress)
 	coder.String(18, &r.ProgressFile)
+	wire.Uint(coder, 23, &r.OnStraggler)
 	wire.Struct(coder, 27, &r.CheckpointSignal)
 }
 

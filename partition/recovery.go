@@ -11,6 +11,11 @@ type Recovery struct {
 	StackDumpProgram    string `wire:"15"` // run on each node of a hung job; "" for none
 	StackDumpTimeout    uint32 `wire:"16"` // seconds
 	StackDumpPrivileged bool   `wire:"17"` // run it as noded's user instead of the job's
+
+	StragglerWindow  uint32 `wire:"23"` // seconds; 0 disables straggler detection
+	StragglerWindows uint32 `wire:"24"` // consecutive slow windows that make a straggler
+	StragglerPercent uint32 `wire:"25"` // minimum slowdown relative to the median
+
 	// ResumeAfterTimeLimit allows requeueing a job that has saved a checkpoint at its time limit.
 	ResumeAfterTimeLimit bool `wire:"27"`
 }

@@ -309,6 +309,9 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	coder.String(15, &r.StackDumpProgram)
 	wire.Uint(coder, 16, &r.StackDumpTimeout)
 	coder.Bool(17, &r.StackDumpPrivileged)
+	wire.Uint(coder, 23, &r.StragglerWindow)
+	wire.Uint(coder, 24, &r.StragglerWindows)
+	wire.Uint(coder, 25, &r.StragglerPercent)
 	coder.Bool(27, &r.ResumeAfterTimeLimit)
 }
 

@@ -79,11 +79,12 @@ const (
 
 // Command kinds of job recovery.
 const (
-	KindReplaceNodes  Kind = 61
-	KindWarnOfDrains  Kind = 66
-	KindReportHang    Kind = 64
-	KindFirstProgress Kind = 69
-	KindSetSparePools Kind = 62
+	KindReplaceNodes     Kind = 61
+	KindWarnOfDrains     Kind = 66
+	KindReportHang       Kind = 64
+	KindFirstProgress    Kind = 69
+	KindSetSparePools    Kind = 62
+	KindReportStragglers Kind = 65
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -130,6 +131,7 @@ var commandConstructors = [...]func() Command{
 	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
 	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
+	KindReportStragglers:    func() Command { return new(ReportStragglers) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindSetSparePools:       func() Command { return new(SetSparePools) },
 	KindStepCancel:          func() Command { return new(StepCancel) },

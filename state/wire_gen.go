@@ -401,6 +401,13 @@ func (r *ReportHang) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ReportStragglers) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Run)
+	wire.Slice(coder, 2, &r.Slow)
+	wire.Ints(coder, 3, &r.CaughtUp)
+}
+
+// Code implements wire.Message.
 func (r *Reprioritize) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.List)
 }
@@ -547,6 +554,14 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
 	wire.Int(coder, 20, &s.FirstSent)
+}
+
+// Code implements wire.Message.
+func (s *Straggler) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Node)
+	coder.String(2, &s.Evidence)
+	wire.Int(coder, 3, &s.Since)
+	coder.Bool(4, &s.HasReplacement)
 }
 
 // Code implements wire.Message.

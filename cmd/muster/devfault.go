@@ -32,6 +32,7 @@ func devFaultCommand(dir cli.Flag) *cli.Command {
   pcie-degraded  a GPU's PCIe link drops from 16 to 4 lanes
   nvlink-down    one NVLink of a GPU goes down
   idle           a GPU stays unused while a job holds it
+  slow           a GPU runs at two thirds of its clock, which no health check reports
   ib-down        the InfiniBand port goes down
   mount-hang     the file server of /shared stops responding
   silent         the node's packets are dropped, and no connection is reset

@@ -30,7 +30,10 @@ func (r *Recorder) Load(s *telemetry.Snapshot, jobs []Job) *api.NodeLoad {
 		if at < 0 {
 			continue
 		}
-		for _, g := range exclusiveGPUs(s, j.Devices) {
+		gpus := exclusiveGPUs(s, j.Devices)
+		pace := &load.Jobs[at].Pace
+		pace.GPUModel, pace.ClockMHz = slowestClock(gpus)
+		for _, g := range gpus {
 			l := gpuLoad(g)
 			if l.Measured > l.Busy && r.unusedTime(j.Key, g.Name) >= idleTime {
 				l.Idle = 1
@@ -39,6 +42,25 @@ func (r *Recorder) Load(s *telemetry.Snapshot, jobs []Job) *api.NodeLoad {
 		}
 	}
 	return load
+}
+
+// busyUtilization is the utilization in percent from which a GPU's clock says something about its
+// speed. A GPU with less work may lower its clock to save power.
+const busyUtilization = 50
+
+// slowestClock returns the values of api.Pace.GPUModel and ClockMHz for a job's GPUs.
+func slowestClock(gpus []*telemetry.GPU) (model string, mhz uint32) {
+	for i, g := range gpus {
+		if i > 0 && g.Sample.Model != model {
+			return "mixed", 0
+		}
+		model = g.Sample.Model
+		clock := divide(g.Sample.SMClock, 1)
+		if clock != nil && utilization(g) >= busyUtilization && (mhz == 0 || *clock < mhz) {
+			mhz = *clock
+		}
+	}
+	return shorten(model), mhz
 }
 
 // unusedTime returns how long an attempt has not used one of its GPUs.

@@ -156,6 +156,17 @@ func (r *Recorder) RecordIO(attempt shepherd.Key, readKB, writtenKB uint64) {
 	}
 }
 
+// RecordStep records the duration of a training step that a job has reported, after a call of
+// RecordProcesses.
+func (r *Recorder) RecordStep(attempt shepherd.Key, d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.processes[attempt]; p != nil {
+		p.load.Pace.Steps++
+		p.load.Pace.StepMicroseconds += uint64(d.Microseconds())
+	}
+}
+
 // Jobs returns the CPU, memory and I/O usage of the attempts, sorted by job ID.
 func (r *Recorder) Jobs() []api.JobLoad {
 	r.mu.Lock()

@@ -263,3 +263,25 @@ func BenchmarkRecordGPUs(b *testing.B) {
 		f.run(1, 90, 90, 90, 90, 90, 90, 90, 90)
 	}
 }
+
+func TestSlowestClock(t *testing.T) {
+	gpu := func(model string, utilization, mhz uint64) *telemetry.GPU {
+		return &telemetry.GPU{Sample: gpumon.Sample{Model: model, Utilization: &utilization, SMClock: &mhz}}
+	}
+	tests := []struct {
+		name string
+		gpus []*telemetry.GPU
+		want uint32
+	}{
+		{"one slow GPU", []*telemetry.GPU{gpu("a", 90, 1980), gpu("a", 90, 1200), gpu("a", 90, 1900)}, 1200},
+		{"one idle GPU", []*telemetry.GPU{gpu("a", 5, 345), gpu("a", 90, 1980)}, 1980},
+		{"all idle", []*telemetry.GPU{gpu("a", 0, 345)}, 0},
+		{"no readings", []*telemetry.GPU{{}}, 0},
+		{"two models", []*telemetry.GPU{gpu("a", 90, 1980), gpu("b", 90, 1410)}, 0},
+	}
+	for _, tt := range tests {
+		if _, got := slowestClock(tt.gpus); got != tt.want {
+			t.Errorf("%s: got %d MHz, want %d", tt.name, got, tt.want)
+		}
+	}
+}

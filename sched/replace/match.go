@@ -172,7 +172,12 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 		o := option{node: node, source: freeNode, risk: n.Health.Risk(c.now), fallback: !s.IsPreferred(node), promised: c.isPromised(n.ID)}
 		switch {
 		case former.Has(int(n.ID)):
-			if !j.Alloc.AcceptsNode(n.ID) || j.Alloc.Recovery.Cause == job.CauseStraggler {
+			if !j.Alloc.AcceptsNode(n.ID) || avoidsSlowNodes(j, c.now) {
+				continue
+			}
+			o.source = failedNode
+		case j.Alloc.IsStraggler(n.ID):
+			if avoidsSlowNodes(j, c.now) {
 				continue
 			}
 			o.source = failedNode

@@ -14,6 +14,9 @@ func writeJobRecovery(w *recordWriter, x *Context, r *api.JobRecovery) {
 		return
 	}
 	w.newLine("OnNodeFail", cmp.Or(r.Action.String(), "default")).add("Recoveries", decimal(r.Restarts)).add("MaxRestarts", maxRestarts(r))
+	if action := r.OnStraggler.String(); action != "" {
+		w.add("OnStraggler", action)
+	}
 	if r.Action.IsInPlace() {
 		w.newLine("SpareNodes", orNull(r.Spares)).add("NumSpares", decimal(r.ReqSpares)).
 			add("SpareWait", string(slurm.AppendDuration(nil, int64(r.SpareWait))))

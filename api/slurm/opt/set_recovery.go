@@ -16,6 +16,15 @@ func setOnNodeFail(o *Options, v string) error {
 	return nil
 }
 
+func setStragglerAction(o *Options, v string) error {
+	action, ok := job.ParseStragglerAction(v)
+	if !ok {
+		return &Error{Code: 1, Text: fmt.Sprintf("invalid --on-straggler %q: use report, replace or ignore", v)}
+	}
+	o.Job.Recovery.OnStraggler = action
+	return nil
+}
+
 func setSpareNodes(o *Options, v string) error {
 	n, err := strconv.ParseUint(v, 10, 32)
 	if err != nil || n > job.MaxSpareNodes {

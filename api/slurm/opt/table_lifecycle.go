@@ -58,6 +58,8 @@ func appendLifecycleOptions(table []Option) []Option {
 			setOOMKillStep),
 		withValue("priority", 0, "VALUE", "set a fixed priority for the job (operators only)",
 			setPriority),
+		withValue("on-straggler", 0, "ACTION", "response to a persistently slow node: report (default), replace or ignore",
+			setStragglerAction).only(Sbatch).extension(),
 		withValue("profile", 0, "TYPE", "profiling data to collect; only none is implemented",
 			setProfile, "SBATCH_PROFILE").
 			differs("no profiling data is collected; values other than none are ignored with a warning"),

@@ -9,14 +9,15 @@ import (
 )
 
 // recovery describes a job's response to node failures, or returns nil if the job has not chosen a
-// response or a limit on restarts.
+// response to them or to stragglers, or a limit on restarts.
 func (v *jobView) recovery(j *job.Job) *api.JobRecovery {
 	options := &j.Request.Recovery
 	action := j.NodeFailAction()
-	if action == job.NodeFailDefault && options.MaxRestarts == nil {
+	if action == job.NodeFailDefault && options.MaxRestarts == nil && options.OnStraggler == job.StragglerDefault {
 		return nil
 	}
 	r := &api.JobRecovery{Action: action, ReqSpares: options.SpareNodes, Restarts: j.Restarts.Count, MaxRestarts: options.MaxRestarts}
+	r.OnStraggler = options.OnStraggler
 	if !action.IsInPlace() {
 		return r
 	}

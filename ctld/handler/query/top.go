@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -118,10 +117,9 @@ func (v *loadView) jobRow(j *job.Job) api.TopJob {
 		if load == nil {
 			continue
 		}
-		at, found := slices.BinarySearchFunc(load.Jobs, j.ID, func(l api.JobLoad, id job.ID) int { return cmp.Compare(l.Job, id) })
-		if found && load.Jobs[at].Attempt == j.Attempt {
+		if jobLoad := load.Find(j.ID, j.Attempt); jobLoad != nil {
 			row.ReportingNodes++
-			row.Load.Add(&load.Jobs[at])
+			row.Load.Add(jobLoad)
 		}
 	}
 	return row

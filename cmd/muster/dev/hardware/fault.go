@@ -17,13 +17,14 @@ const (
 	PCIeDegraded Kind = "pcie-degraded"
 	NVLinkDown   Kind = "nvlink-down"
 	Idle         Kind = "idle" // the GPU stays unused while a job holds it
+	Slow         Kind = "slow" // the GPU runs at a lower clock without reporting a problem
 	IBDown       Kind = "ib-down"
 	MountHang    Kind = "mount-hang"
 )
 
 // Kinds returns all kinds of faults.
 func Kinds() []Kind {
-	return []Kind{Xid, GPULost, ECC, Thermal, PCIeDegraded, NVLinkDown, Idle, IBDown, MountHang}
+	return []Kind{Xid, GPULost, ECC, Thermal, PCIeDegraded, NVLinkDown, Idle, Slow, IBDown, MountHang}
 }
 
 // AffectsGPU reports whether a fault of this kind belongs to one GPU rather than to the node.
@@ -101,7 +102,7 @@ func (m Machine) ResetGPU(index int) error {
 		}
 		for _, f := range s.Faults {
 			isRepairable := f.Transient && f.Kind != GPULost && f.Xid != XidFallenOffBus
-			if f.isOn(index) && f.Kind != Idle && !isRepairable {
+			if f.isOn(index) && f.Kind != Idle && f.Kind != Slow && !isRepairable {
 				return fmt.Errorf("GPU %d still has the simulated fault %s; remove it with muster dev fault clear", index, f.Kind)
 			}
 		}

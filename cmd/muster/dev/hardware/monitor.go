@@ -116,6 +116,9 @@ func (s *state) sample(index int, allocated bool) gpumon.Sample {
 		*sample.SMClock /= 2
 		sample.Throttle = []gpumon.ThrottleReason{gpumon.ThrottleThermal}
 	}
+	if s.has(Slow, index) {
+		*sample.SMClock = *sample.SMClock * 2 / 3
+	}
 	if s.has(PCIeDegraded, index) {
 		*sample.PCIeWidth = pcieLanes / 4
 	}

@@ -1,0 +1,155 @@
+// Package straggler finds nodes that are persistently slower than the other nodes of a job
+// (sbatch --on-straggler).
+//
+// The samples arrive with heartbeats and stay in the leader's memory, so a new leader starts its
+// windows from the beginning. Only findings are committed.
+package straggler
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"muster/api"
+	"muster/ctld/leader/straggler/pace"
+	"muster/internal/clock"
+	"muster/job"
+	"muster/partition"
+	"muster/sched/feed"
+	"muster/sched/replace"
+	"muster/state"
+)
+
+const (
+	// samplesPerWindow is how often the nodes' latest heartbeats are read in each window, unless
+	// maxSampleInterval requires more.
+	samplesPerWindow = 10
+	// maxSampleInterval also bounds the time until a new window length takes effect.
+	maxSampleInterval = 5 * time.Second
+)
+
+// Core is the part of the controller that a Detector uses.
+type Core interface {
+	Snapshot() *state.Snapshot
+	Now() job.Time
+	Live(node string) (api.NodeLive, bool)
+}
+
+// Detector compares the nodes of each running job during one term of leadership.
+type Detector struct {
+	Core  Core
+	Clock clock.Clock
+	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
+	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+}
+
+// watch is the comparison of the nodes of one run.
+type watch struct {
+	nodes       pace.Comparison
+	windowStart job.Time
+	sampledAt   job.Time
+}
+
+// Run samples and compares nodes until ctx is canceled.
+func (d *Detector) Run(ctx context.Context) {
+	var watches map[state.Run]*watch
+	for {
+		interval := maxSampleInterval
+		if window := windowOf(&d.Core.Snapshot().Cluster().Recovery); window > 0 {
+			watches = d.update(ctx, watches)
+			interval = min(interval, window/samplesPerWindow)
+		} else {
+			watches = nil
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.Clock.After(interval):
+		}
+	}
+}
+
+func windowOf(settings *partition.Recovery) time.Duration {
+	return time.Duration(settings.StragglerWindow) * time.Second
+}
+
+// update samples every watched job, acts on the windows that have ended, and returns the watches of the
+// current runs.
+func (d *Detector) update(ctx context.Context, previous map[state.Run]*watch) map[state.Run]*watch {
+	snap := d.Core.Snapshot()
+	settings := &snap.Cluster().Recovery
+	now := d.Core.Now()
+	watches := map[state.Run]*watch{}
+	for j := range snap.AllocatedJobs() {
+		if !j.IsWatchedForStragglers() {
+			continue
+		}
+		run := state.RunOf(j)
+		w := previous[run]
+		if w == nil {
+			w = &watch{windowStart: now}
+		}
+		watches[run] = w
+		d.sample(w, j)
+		w.sampledAt = now
+		if now.Sub(w.windowStart) < windowOf(settings) {
+			continue
+		}
+		w.windowStart = now
+		report := w.closeWindow(j, settings, now)
+		if snap.MayReplaceStragglers(j) && len(report.Slow) > 0 {
+			findReplacements(d.Core.Snapshot(), j, report.Slow, now)
+		}
+		report.Slow = slices.DeleteFunc(report.Slow, func(s state.Straggler) bool { return j.Alloc.IsStraggler(s.Node) && !s.HasReplacement })
+		if len(report.Slow)+len(report.CaughtUp) > 0 {
+			d.Propose(ctx, "stragglers", report)
+		}
+	}
+	return watches
+}
+
+// sample adds the latest heartbeat of each node of j that has sent one since the previous sample.
+func (d *Detector) sample(w *watch, j *job.Job) {
+	for _, share := range j.Alloc.Workers() {
+		live, _ := d.Core.Live(share.Name)
+		if !share.IsInUse() || live.Usage == nil || live.UsageAt < w.sampledAt {
+			continue
+		}
+		if load := live.Usage.Find(j.ID, j.Attempt); load != nil {
+			w.nodes.Add(share.Node, load.Pace)
+		}
+	}
+}
+
+// closeWindow returns all stragglers of j, and the former stragglers that have caught up.
+func (w *watch) closeWindow(j *job.Job, settings *partition.Recovery, now job.Time) *state.ReportStragglers {
+	thresholds := pace.Thresholds{Percent: int(settings.StragglerPercent), Windows: int(settings.StragglerWindows)}
+	w.nodes.CloseWindow(thresholds)
+	report := &state.ReportStragglers{Run: state.RunOf(j)}
+	for _, share := range j.Alloc.Workers() {
+		verdict := w.nodes.Verdict(share.Node, thresholds)
+		switch {
+		case !share.IsInUse():
+		case verdict.IsSlow:
+			since := now.Add(-time.Duration(verdict.Windows) * windowOf(settings))
+			report.Slow = append(report.Slow, state.Straggler{Node: share.Node, Evidence: verdict.Evidence, Since: since})
+		case verdict.IsNormal && j.Alloc.IsStraggler(share.Node):
+			report.CaughtUp = append(report.CaughtUp, share.Node)
+		}
+	}
+	return report
+}
+
+// findReplacements sets HasReplacement for the stragglers of j that can be replaced at once.
+func findReplacements(snap *state.Snapshot, j *job.Job, stragglers []state.Straggler, now job.Time) {
+	var slow []job.NodeID
+	for _, s := range stragglers {
+		slow = append(slow, s.Node)
+	}
+	withoutQueue := feed.NewExcluding(func(*job.Job) bool { return true })
+	var planner replace.Planner
+	replaceable := planner.Replaceable(withoutQueue.Update(snap), j, slow, now)
+	for i := range stragglers {
+		stragglers[i].HasReplacement = slices.Contains(replaceable, stragglers[i].Node)
+	}
+}

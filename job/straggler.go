@@ -1,0 +1,78 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// StragglerAction is the response to a node that is persistently slower than the job's others
+// (--on-straggler).
+type StragglerAction uint8
+
+// Straggler actions. The values are persisted; never reorder them.
+const (
+	// StragglerDefault is like StragglerReport, but does not give the job a notification socket.
+	StragglerDefault StragglerAction = iota
+	// StragglerReport names the node in the job's output.
+	StragglerReport
+	// StragglerReplace also replaces the node as soon as another node is free.
+	StragglerReplace
+	// StragglerIgnore turns the comparison off.
+	StragglerIgnore
+)
+
+// MinComparedNodes is the smallest number of nodes among which a straggler can be identified.
+const MinComparedNodes = 3
+
+// stragglerActionNames maps each action to its value of --on-straggler.
+var stragglerActionNames = [...]string{
+	StragglerReport:  "report",
+	StragglerReplace: "replace",
+	StragglerIgnore:  "ignore",
+}
+
+// String returns the action's value of --on-straggler, or "" for the default or an unknown action.
+func (a StragglerAction) String() string {
+	if int(a) >= len(stragglerActionNames) {
+		return ""
+	}
+	return stragglerActionNames[a]
+}
+
+// ParseStragglerAction returns the action for a value of --on-straggler, and whether there is one.
+func ParseStragglerAction(name string) (StragglerAction, bool) {
+	i := slices.Index(stragglerActionNames[:], name)
+	return StragglerAction(max(i, 0)), i > 0
+}
+
+// IsRequested reports whether the job has explicitly asked for its nodes to be compared.
+func (a StragglerAction) IsRequested() bool { return a == StragglerReport || a == StragglerReplace }
+
+// validateStragglerAction returns an error if --on-straggler contradicts the job's other options.
+func (q *Request) validateStragglerAction() error {
+	action := q.Recovery.OnStraggler
+	isTooSmall := q.Size.MaxNodes != 0 && q.Size.MaxNodes < MinComparedNodes
+	switch {
+	case action > StragglerIgnore:
+		return errors.New("invalid --on-straggler: use report, replace or ignore")
+	case action.IsRequested() && isTooSmall:
+		return fmt.Errorf("--on-straggler=%s needs at least %d nodes to compare", action, MinComparedNodes)
+	case action == StragglerReplace && !q.Recovery.OnNodeFail.IsInPlace():
+		return errors.New("--on-straggler=replace requires --on-node-fail=restart-job, restart-step or continue")
+	}
+	return nil
+}
+
+// IsWatchedForStragglers reports whether the job's nodes are to be compared with each other now.
+func (j *Job) IsWatchedForStragglers() bool {
+	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Cancel == nil && !j.IsRecovering()
+	return isRunning && j.Request.Recovery.OnStraggler != StragglerIgnore && len(j.Alloc.Workers()) >= MinComparedNodes
+}
+
+// IsStraggler reports whether a node has been found to be slow in this allocation and has not caught
+// up since.
+func (a *Allocation) IsStraggler(id NodeID) bool { return slices.Contains(a.Stragglers, id) }
+
+// IsInUse reports whether the job still runs on the share and is not about to release it.
+func (s *Share) IsInUse() bool { return !s.Failed && !s.Leaving && !s.Released }
