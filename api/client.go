@@ -360,7 +360,7 @@ func DefaultReadLevel(method string) ReadLevel {
 // end of a job, which may take weeks.
 func IsLongPoll(method string) bool {
 	switch method {
-	case MethodWaitJob, MethodReady, MethodStep, MethodRun, MethodEvents:
+	case MethodWaitJob, MethodReady, MethodStep, MethodDiagnoseStep, MethodRun, MethodEvents:
 		return true
 	}
 	return false
@@ -370,7 +370,7 @@ func IsLongPoll(method string) bool {
 // from a cluster host. The agent on that host tracks such jobs.
 func IsInteractive(method string) bool {
 	switch method {
-	case MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodRun:
+	case MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodDiagnoseStep, MethodRun:
 		return true
 	}
 	return false

@@ -13,14 +13,15 @@ import (
 // RPC methods of srun and salloc. MethodAllocate submits a job without a script; the agent ends
 // that job when the requesting connection closes.
 const (
-	MethodAllocate  = "job.allocate" // SubmitRequest, SubmitReply
-	MethodReady     = "job.ready"    // ReadyRequest, ReadyReply: blocks while the job is pending
-	MethodComplete  = "job.complete" // CompleteRequest, ChangeReply
-	MethodStep      = "step.create"  // StepRequest, StepReply: blocks until the step has resources
-	MethodStepEnd   = "step.end"     // StepEndRequest, StepEndReply
-	MethodStepLimit = "step.limit"   // StepLimitRequest, ChangeReply
-	MethodAdopt     = "login.adopt"  // AdoptRequest, AdoptReply: served by the agent
-	MethodRun       = "step.run"     // StepStart, then StepInput frames; StepEvents: served by the agent
+	MethodAllocate     = "job.allocate"  // SubmitRequest, SubmitReply
+	MethodReady        = "job.ready"     // ReadyRequest, ReadyReply: blocks while the job is pending
+	MethodComplete     = "job.complete"  // CompleteRequest, ChangeReply
+	MethodStep         = "step.create"   // StepRequest, StepReply: blocks until the step has resources
+	MethodStepEnd      = "step.end"      // StepEndRequest, StepEndReply
+	MethodStepLimit    = "step.limit"    // StepLimitRequest, ChangeReply
+	MethodDiagnoseStep = "step.diagnose" // DiagnoseStepRequest, DiagnoseStepReply: blocks until the nodes are checked
+	MethodAdopt        = "login.adopt"   // AdoptRequest, AdoptReply: served by the agent
+	MethodRun          = "step.run"      // StepStart, then StepInput frames; StepEvents: served by the agent
 )
 
 // ReadyRequest blocks until a job has started or ended.
@@ -92,6 +93,37 @@ type StepRequest struct {
 	OwnJob bool `wire:"80"`
 	// AllGRES gives the step all of the job's GRES on its nodes (--external-launcher).
 	AllGRES bool `wire:"81"`
+	// AutoResume says whether srun launches the step again after a node failure. By default it does in a
+	// job that was submitted with --on-node-fail=restart-step.
+	AutoResume job.TriState `wire:"120"`
+	// Previous is the layout of the interrupted step that this step resumes, in rank order, or empty. The
+	// step waits until the job has recovered, and keeps that layout as far as possible.
+	Previous []NodeTaskCount `wire:"121"`
+	// TasksFromEnv is set if Tasks came from the environment, which may predate a node failure.
+	TasksFromEnv bool `wire:"122"`
+}
+
+// NodeTaskCount is the number of tasks that a step has on a node.
+type NodeTaskCount struct {
+	Node  string `wire:"1"`
+	Tasks uint32 `wire:"2"`
+}
+
+// DiagnoseStepRequest asks whether a node is the reason that tasks of a step with auto-resume have
+// failed. If so, the job begins to recover. The step may be running or have ended.
+type DiagnoseStepRequest struct {
+	Job     job.ID     `wire:"1"`
+	Attempt uint32     `wire:"2"`
+	Step    job.StepID `wire:"3"`
+	// Generation is GrantJob.Generation of the step's grant.
+	Generation uint32 `wire:"4"`
+	AgeMS      uint32 `wire:"5"` // time since the tasks failed
+}
+
+// DiagnoseStepReply names the nodes that interrupted a step. It is empty if the step must not be
+// launched again: its nodes are healthy, it was canceled, or its attempt is ending.
+type DiagnoseStepReply struct {
+	FailedNodes []string `wire:"1"`
 }
 
 // CopyProgram is the only program that a hidden step can run. It is built into the nodes, and writes
@@ -164,6 +196,10 @@ type Grant struct {
 	KillOnBadExit bool   `wire:"85"`
 	WaitTime      uint32 `wire:"86"`
 	OOMKillStep   bool   `wire:"87"`
+
+	// OnNodeFail is job.NodeFailRestartStep if srun launches the step again after a node failure,
+	// job.NodeFailContinue if the step keeps running, and otherwise job.NodeFailDefault.
+	OnNodeFail job.NodeFailAction `wire:"120"`
 }
 
 // GrantJob describes a job at the time when one of its steps is created, for the environment of the
@@ -179,6 +215,11 @@ type GrantJob struct {
 	Licenses  string   `wire:"8"`
 	Start     job.Time `wire:"9"`
 	End       job.Time `wire:"10"` // 0 if the job has no time limit
+
+	Generation uint32 `wire:"120"` // see job.Allocation
+	// NodeVariables holds the NAME=value entries that list and count the job's nodes. It is empty unless
+	// a recovery has made the inherited values obsolete.
+	NodeVariables []string `wire:"121"`
 }
 
 // GrantNode is one node's share of a step.

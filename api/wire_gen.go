@@ -335,6 +335,20 @@ func (c *CrontabResult) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DiagnoseStepReply) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &d.FailedNodes)
+}
+
+// Code implements wire.Message.
+func (d *DiagnoseStepRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &d.Job)
+	wire.Uint(coder, 2, &d.Attempt)
+	wire.Uint(coder, 3, &d.Step)
+	wire.Uint(coder, 4, &d.Generation)
+	wire.Uint(coder, 5, &d.AgeMS)
+}
+
+// Code implements wire.Message.
 func (e *End) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &e.Err)
 	coder.Uint64(2, &e.Index)
@@ -460,6 +474,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.Bool(85, &g.KillOnBadExit)
 	wire.Uint(coder, 86, &g.WaitTime)
 	coder.Bool(87, &g.OOMKillStep)
+	wire.Uint(coder, 120, &g.OnNodeFail)
 }
 
 // Code implements wire.Message.
@@ -474,6 +489,8 @@ func (g *GrantJob) Code(coder *wire.Coder) {
 	coder.String(8, &g.Licenses)
 	wire.Int(coder, 9, &g.Start)
 	wire.Int(coder, 10, &g.End)
+	wire.Uint(coder, 120, &g.Generation)
+	wire.Texts(coder, 121, &g.NodeVariables)
 }
 
 // Code implements wire.Message.
@@ -912,6 +929,12 @@ func (n *NodeStepsRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeTaskCount) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Uint(coder, 2, &n.Tasks)
+}
+
+// Code implements wire.Message.
 func (o *Output) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &o.Task)
 	coder.Bool(2, &o.Stderr)
@@ -1299,6 +1322,9 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	coder.Bool(85, &s.Queue)
 	coder.Bool(86, &s.Dequeue)
 	coder.Bool(90, &s.Interactive)
+	wire.Uint(coder, 120, &s.AutoResume)
+	wire.Slice(coder, 121, &s.Previous)
+	coder.Bool(122, &s.TasksFromEnv)
 }
 
 // Code implements wire.Message.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -72,6 +73,40 @@ func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep
 		out = append(out, step)
 	}
 	return out, nil
+}
+
+const (
+	// checkTimeout bounds one try of CheckNode. The command is lost if the node's stream breaks.
+	checkTimeout = 5 * time.Second
+	// checkRetryDelay is the mean time between two tries.
+	checkRetryDelay = 200 * time.Millisecond
+)
+
+// CheckNode implements service.Core.
+func (c *Controller) CheckNode(ctx context.Context, node string, failure service.TaskFailure) (time.Duration, error) {
+	start := time.Now()
+	send := func(cmd *pb.NodeCommand) error {
+		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
+		_, err := c.sendNodeCommand(ctx, node, cmd)
+		return err
+	}
+	for {
+		// The check itself takes time, so an empty command measures the silence.
+		if send(&pb.NodeCommand{}) == nil {
+			silence := time.Since(start)
+			attempt := &pb.Attempt{Job: uint32(failure.Job), Attempt: failure.Attempt}
+			check := &pb.FailureCheck{Attempt: attempt, AgeMs: (failure.Age + silence).Milliseconds()}
+			if send(&pb.NodeCommand{FailureCheck: check}) == nil {
+				return silence, nil
+			}
+		}
+		select {
+		case <-time.After(checkRetryDelay/2 + rand.N(checkRetryDelay)):
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
 }
 
 // readingsTimeout bounds the wait for GPU readings. It is short, because a silent node must not

@@ -276,7 +276,14 @@ type Allocation struct {
 	// Generation is the number of recoveries in place that have completed in this allocation.
 	Generation uint32 `wire:"111"`
 	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
-	Departed []NodeID `wire:"112"`
+	Departed []DepartedNode `wire:"112"`
+	// AutoResume is set once a step has enabled NodeFailRestartStep in a job that was submitted without
+	// an action. It lasts as long as the allocation.
+	AutoResume bool `wire:"120"`
+	// DroppedNodes and DroppedTasks count the failed nodes that the current attempt continues without,
+	// and their tasks.
+	DroppedNodes uint32 `wire:"121"`
+	DroppedTasks uint32 `wire:"122"`
 	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
 	// latest recovery.
 	HasProgressed bool `wire:"125"`
@@ -362,6 +369,10 @@ type Share struct {
 	// Stopping is set from when a recovery stops the attempt on this node until the node has cleaned
 	// up or its lease has expired.
 	Stopping bool `wire:"16"`
+	// LeasePending is set until the node has confirmed a lease that began while the attempt was running.
+	LeasePending bool `wire:"120"`
+	// Replaces names the failed nodes that held this position earlier in the attempt.
+	Replaces []string `wire:"121"`
 }
 
 // GRESShare is the amount of one GRES that a job holds on one node.
@@ -420,6 +431,8 @@ type Step struct {
 	FailedNodes []NodeID `wire:"85"`
 	// QueueKey is equal for pending steps (srun --async) that request the same resources.
 	QueueKey uint64 `wire:"86"`
+	// AutoResume is set if srun launches the step again after a node failure.
+	AutoResume bool `wire:"120"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have

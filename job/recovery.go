@@ -61,6 +61,9 @@ type RecoveryOptions struct {
 	// MaxRestarts limits the recoveries over the job's life (--max-restarts). nil selects the
 	// cluster's default.
 	MaxRestarts *uint32 `wire:"4"`
+	// NodeChangeSignal is --node-change-signal, of which only Number and Shell are used. Number 0 selects
+	// SIGWINCH for both the script and the tasks.
+	NodeChangeSignal Signal `wire:"11"`
 
 	// HangTimeout is the number of seconds without progress after which the job counts as hung
 	// (--hang-timeout). 0 disables hang detection.
@@ -78,7 +81,12 @@ type RecoveryOptions struct {
 }
 
 // NodeFailAction returns the action that applies to the job's current attempt.
-func (j *Job) NodeFailAction() NodeFailAction { return j.Request.Recovery.OnNodeFail }
+func (j *Job) NodeFailAction() NodeFailAction {
+	if j.Alloc != nil && j.Alloc.AutoResume {
+		return NodeFailRestartStep
+	}
+	return j.Request.Recovery.OnNodeFail
+}
 
 // RestartHistory counts a job's recoveries, across all its attempts.
 type RestartHistory struct {
@@ -167,7 +175,30 @@ func (a *Allocation) AcceptsNode(id NodeID) bool {
 	if a.Recovery.StopsAllNodes() {
 		return at < 0 || a.Nodes[at].Failed && a.Nodes[at].Released
 	}
-	return at < 0 && !slices.Contains(a.Departed, id)
+	return at < 0 && a.NodeName(id) == ""
+}
+
+// DepartedNode is a node that has left an attempt. Its name remains for the records of its steps.
+type DepartedNode struct {
+	Node NodeID `wire:"1"`
+	Name string `wire:"2"`
+}
+
+// AddDeparted records that the node of a share has left the attempt.
+func (a *Allocation) AddDeparted(s *Share) {
+	a.Departed = append(slices.Clip(a.Departed), DepartedNode{s.Node, s.Name})
+}
+
+// NodeName returns the name of a node that is in the allocation or has departed from it, or "" for any
+// other node.
+func (a *Allocation) NodeName(id NodeID) string {
+	if at := a.ShareIndex(id); at >= 0 {
+		return a.Nodes[at].Name
+	}
+	if at := slices.IndexFunc(a.Departed, func(d DepartedNode) bool { return d.Node == id }); at >= 0 {
+		return a.Departed[at].Name
+	}
+	return ""
 }
 
 // AsStopped returns a copy of a job whose attempt is being stopped for a recovery, with the state and

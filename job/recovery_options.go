@@ -10,6 +10,8 @@ const (
 	MaxSpareNodes = 1 << 20
 	// MaxSpareWait is the largest --spare-wait, in seconds.
 	MaxSpareWait = 365 * 24 * 3600
+	// maxSignal is the highest signal number on Linux.
+	maxSignal = 64
 )
 
 // SetImpliedAction selects the action of a job that has spare nodes or --on-straggler=replace, but no
@@ -57,6 +59,12 @@ func (q *Request) ValidateRecovery() error {
 		return fmt.Errorf("--spare-wait requires %s", inPlace)
 	case o.MaxRestarts != nil && !mayRestart:
 		return fmt.Errorf("--max-restarts has no effect on a job that never restarts: use --requeue or %s", inPlace)
+	case o.NodeChangeSignal != Signal{} && action != NodeFailContinue:
+		return errors.New("--node-change-signal requires --on-node-fail=continue")
+	case o.NodeChangeSignal.Number > maxSignal:
+		return fmt.Errorf("--node-change-signal must be a signal between 1 and %d", maxSignal)
+	case o.NodeChangeSignal.Shell && q.Interactive:
+		return errors.New("--node-change-signal=B: requires a batch script: remove B: to signal the tasks")
 	case q.NoKill && action != NodeFailDefault && action != NodeFailContinue:
 		return fmt.Errorf("--no-kill keeps the job running after a node failure, which contradicts --on-node-fail=%s: use --on-node-fail=continue", action)
 	}

@@ -32,7 +32,10 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(76, &a.EpilogPending)
 	wire.Pointer(coder, 110, &a.Recovery)
 	wire.Uint(coder, 111, &a.Generation)
-	wire.Ints(coder, 112, &a.Departed)
+	wire.Slice(coder, 112, &a.Departed)
+	coder.Bool(120, &a.AutoResume)
+	wire.Uint(coder, 121, &a.DroppedNodes)
+	wire.Uint(coder, 122, &a.DroppedTasks)
 	coder.Bool(125, &a.HasProgressed)
 	wire.Ints(coder, 130, &a.Stragglers)
 	wire.Ints(coder, 135, &a.DrainWarnings)
@@ -111,6 +114,12 @@ func (d *Delay) Code(coder *wire.Coder) {
 	wire.Int(coder, 2, &d.From)
 	wire.Int(coder, 3, &d.To)
 	coder.String(4, &d.Cause)
+}
+
+// Code implements wire.Message.
+func (d *DepartedNode) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &d.Node)
+	coder.String(2, &d.Name)
 }
 
 // Code implements wire.Message.
@@ -389,6 +398,7 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &r.SpareNodes)
 	wire.OptUint(coder, 3, &r.SpareWait)
 	wire.OptUint(coder, 4, &r.MaxRestarts)
+	wire.Struct(coder, 11, &r.NodeChangeSignal)
 	wire.Uint(coder, 15, &r.HangTimeout)
 	wire.Uint(coder, 16, &r.StartupTimeout)
 	wire.Uint(coder, 17, &r.Progress)
@@ -481,6 +491,8 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Spare)
 	coder.Bool(15, &s.Failed)
 	coder.Bool(16, &s.Stopping)
+	coder.Bool(120, &s.LeasePending)
+	wire.Texts(coder, 121, &s.Replaces)
 }
 
 // Code implements wire.Message.
@@ -554,6 +566,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 80, &s.TRES)
 	wire.Ints(coder, 85, &s.FailedNodes)
 	coder.Uint64(86, &s.QueueKey)
+	coder.Bool(120, &s.AutoResume)
 }
 
 // Code implements wire.Message.

@@ -303,6 +303,8 @@ func (n *Node) handleShepherdEvent(ctx context.Context, e *shepherd.Event) {
 			delete(n.scratch.pendingLogins, e.Joined.PID)
 			next(e.Joined)
 		}
+	case e.LeaseAdded != nil:
+		n.confirmLease(ctx, *e.LeaseAdded)
 	case e.MessageWritten != nil:
 		if a := n.attempts[*e.MessageWritten]; a != nil && a.onMessageWritten != nil {
 			a.onMessageWritten()

@@ -63,7 +63,12 @@ type attempt struct {
 	scriptPeak    job.Usage    // peak memory samples of the batch script
 	stepUsage     pb.Usage     // CPU time and I/O of step tasks that have exited on this node
 	kills         killLog
-	progress      *progress.Watch // nil unless the job has signs of progress
+
+	// pendingLease is the lease, in seconds, that the leader has added to the running attempt, until the
+	// shepherd enforces it.
+	pendingLease uint32
+	nodeList     nodeListState
+	progress     *progress.Watch // nil unless the job has signs of progress
 
 	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
 	taskEpilog        *shepherd.Spec

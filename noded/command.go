@@ -38,6 +38,11 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 				resp.PreflightFailure = truncateMiddle(err.Error())
 			}
 		})
+	case cmd.FailureCheck != nil:
+		a := n.attempts[toKey(cmd.FailureCheck.Attempt)]
+		holdsGPUs := a != nil && n.holdsGPUs(a)
+		failedAt := time.Now().Add(-time.Duration(cmd.FailureCheck.AgeMs) * time.Millisecond)
+		inBackground(func(*pb.NodeCommandResult) { n.reportFindings(ctx, failedAt, holdsGPUs) })
 	case cmd.ResetGpu != "":
 		err := n.checkGPUUnused(cmd.ResetGpu)
 		inBackground(func(resp *pb.NodeCommandResult) {

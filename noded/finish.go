@@ -344,6 +344,9 @@ func (n *Node) queueReport(ctx context.Context, a *attempt, r *pb.Report) {
 	n.journal.AssignNumber(r)
 	n.journal.Put(r, func() {
 		hasTree := r.Released && a.launch.Batch && !n.removePlainJobDir(n.findJobDir(a.key))
+		if r.Released && a.launch.NodeList != nil {
+			n.removeNodeList(a.key)
+		}
 		if r.Released {
 			n.removeRecord(a.key)
 		}

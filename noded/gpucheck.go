@@ -17,6 +17,8 @@ const (
 	// gpuSampleLatency is the time allowed for a monitor to read the GPUs and deliver the sample. A
 	// sample that arrives sooner after a failure may have been taken before it.
 	gpuSampleLatency = 250 * time.Millisecond
+	// findingsTimeout bounds the wait for the leader to acknowledge the findings after a step has failed.
+	findingsTimeout = 2 * time.Second
 )
 
 // runAfterGPUCheck runs f on the event loop. If the attempt has failed while holding GPUs, the health
@@ -36,6 +38,24 @@ func (n *Node) runAfterGPUCheck(ctx context.Context, a *attempt, o *outcome, f f
 			n.postFor(ctx, a, f)
 		}
 	})
+}
+
+// reportFindings blocks until the leader has committed the node's findings. With holdsGPUs, they cover
+// a GPU sample taken after failedAt.
+func (n *Node) reportFindings(ctx context.Context, failedAt time.Time, holdsGPUs bool) {
+	if holdsGPUs {
+		sampleCtx, cancel := context.WithTimeout(ctx, gpuCheckTimeout)
+		defer cancel()
+		n.sampler.AwaitGPUSample(sampleCtx, failedAt.Add(gpuSampleLatency))
+	}
+	if unsent := n.reporter.TakeUnsent(); unsent != nil {
+		n.sendHealth(unsent)
+	}
+	flushCtx, cancel := context.WithTimeout(ctx, findingsTimeout)
+	defer cancel()
+	if err := n.reporter.Flush(flushCtx); err != nil {
+		n.log.Warn("health findings were not acknowledged in time to diagnose a failed step", "err", err)
+	}
 }
 
 // failureTime returns the local time at which a finishing attempt's program failed, on this node or

@@ -14,11 +14,13 @@ import (
 	"muster/noded/shepherd"
 )
 
-// removeFiles removes an attempt's launch record and, for a batch launch, its job directory.
+// removeFiles removes an attempt's launch record, its node list and, for a batch launch, its job
+// directory.
 func (p *preparer) removeFiles(k shepherd.Key, batch bool) {
 	if batch {
 		p.removeJobDirOf(k)
 	}
+	p.removeNodeList(k)
 	p.removeRecord(k)
 }
 

@@ -37,6 +37,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
+	a.nodeList.published = l.NodeList.GetVersion()
 	n.attempts[k] = a
 	n.attemptsChanged = true
 	if a.holdsDevices() {
@@ -155,6 +156,11 @@ func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
 // allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
 // it, and creates the scratch directories.
 func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
+	if list := a.launch.NodeList; list != nil {
+		if err := errors.Join(ensureOwnedDir(p.cfg.SpoolDir), p.writeNodeList(a.launch, list)); err != nil {
+			return nil, err
+		}
+	}
 	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch), a.launch.Batch)
 	if err != nil {
 		return nil, err
@@ -316,14 +322,14 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	}
 	b := make([]byte, 0, size)
 	for _, e := range env {
-		if strings.HasPrefix(e, "MUSTER_SOCKET=") || strings.HasPrefix(e, "MUSTER_BOOT_ID=") || strings.HasPrefix(e, shepherd.PIDVariable+"=") {
+		if strings.HasPrefix(e, "MUSTER_SOCKET=") || strings.HasPrefix(e, "MUSTER_NODELIST_FILE=") || strings.HasPrefix(e, "MUSTER_BOOT_ID=") || strings.HasPrefix(e, shepherd.PIDVariable+"=") {
 			continue
 		}
 		b = append(append(b, e...), 0)
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
 	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
-	for _, v := range append(p.nodeEnv(l), p.notifyEnv(l)...) {
+	for _, v := range slices.Concat(p.nodeEnv(l), p.notifyEnv(l), p.nodeListEnv(l)) {
 		b = append(append(b, v...), 0)
 	}
 	return b
@@ -400,8 +406,12 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	if a.hasLease() {
 		n.startLease(a)
 	}
+	if a.pendingLease != 0 {
+		n.requestLease(a, a.pendingLease)
+	}
 	n.armTimeLimit(ctx, a, a.launch.EndMs)
 	if r.spec == nil {
+		n.publishNodeList(ctx, a)
 		n.steps.WakeWaiting(a.key)
 	}
 }
@@ -443,6 +453,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 		a.suspended = false
 		n.suspend(ctx, a)
 	}
+	n.publishNodeList(ctx, a)
 	n.steps.WakeWaiting(a.key)
 }
 

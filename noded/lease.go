@@ -30,7 +30,7 @@ func (n *Node) isLeaseExpired(a *attempt) bool {
 // no attempt needs a lease renewal.
 func (n *Node) leaseTimestamp() int64 {
 	for _, a := range n.attempts {
-		if a.hasLease() {
+		if a.hasLease() || a.pendingLease != 0 {
 			return shepherd.SinceBoot()
 		}
 	}
@@ -70,4 +70,45 @@ func (n *Node) renewLease(ctx context.Context, m *pb.ToNode) {
 	for _, a := range resume {
 		n.resume(ctx, a)
 	}
+	for _, a := range n.attempts {
+		if a.pendingLease != 0 && a.isActive() {
+			n.installLease(ctx, a)
+		}
+	}
+}
+
+// requestLease begins to put a running attempt under a lease. The next renewal continues, because the
+// shepherd would freeze the attempt without a renewal.
+func (n *Node) requestLease(a *attempt, seconds uint32) {
+	a.pendingLease = seconds
+	n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})
+}
+
+// installLease stores an attempt's pending lease in its launch record, so that a restarted noded keeps
+// renewing it, and then passes it to the shepherd. Each renewal repeats this until it has succeeded.
+func (n *Node) installLease(ctx context.Context, a *attempt) {
+	seconds := a.pendingLease
+	n.runBackground(ctx, a, func() { // the disk may be slow
+		if err := n.records.SetLease(a.launch.Attempt, seconds); err != nil {
+			n.log.Error("failed to add lease to launch record; retrying", "job", a.key.Job, "err", err)
+			return
+		}
+		n.postFor(ctx, a, func() {
+			if a.isActive() && a.tracker != nil {
+				a.launch.LeaseS = seconds
+				n.shepherd.AddLease(&shepherd.AttemptLease{Key: a.key, Lease: shepherdLease(a.launch, a.tracker)})
+			}
+		})
+	})
+}
+
+// confirmLease reports to the leader that the shepherd enforces an attempt's pending lease.
+func (n *Node) confirmLease(ctx context.Context, k shepherd.Key) {
+	a := n.attempts[k]
+	if a == nil || a.pendingLease == 0 || !a.isActive() {
+		return
+	}
+	a.pendingLease = 0
+	n.queueReport(ctx, a, &pb.Report{Attempt: toPBAttempt(k), LeaseHeld: true})
+	n.journal.FlushSoon() // a step is waiting
 }

@@ -223,6 +223,17 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 			n.scheduleCheckpointWarnings(ctx, a, 0)
 		}
 	}
+	for _, l := range d.Leases {
+		if a := n.attempts[toKey(l.Attempt)]; a != nil {
+			n.requestLease(a, l.Seconds)
+		}
+	}
+	for _, l := range d.NodeLists {
+		if a := n.attempts[toKey(l.Attempt)]; a != nil {
+			a.nodeList.latest = l
+			n.publishNodeList(ctx, a)
+		}
+	}
 	for _, b := range d.Begin {
 		if a := n.attempts[toKey(b)]; a != nil {
 			n.handleAllStaged(ctx, a)

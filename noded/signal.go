@@ -29,6 +29,7 @@ const (
 	routeStepEnd                   // step time limit, failed task, or end of the batch script
 	routeJobEnd                    // scancel, time limit, requeue or preemption
 	routeSuspend                   // suspend and resume
+	routeNodeChange                // the default of --node-change-signal
 )
 
 // recipients is a set of kinds of processes.
@@ -57,6 +58,7 @@ var routes = [...]struct {
 	routeStepEnd:      {to: toSteps, continues: true},
 	routeJobEnd:       {to: toBatchStep | toSteps, continues: true},
 	routeSuspend:      {to: toBatchStep | toSteps},
+	routeNodeChange:   {to: toShell | toSteps},
 }
 
 // signal sends sig once to each recipient of a route. If step is not nil, other steps are left out.
@@ -136,6 +138,7 @@ func warningRoute(s *pb.WarningSignal) route {
 func (n *Node) saveSignalState(ctx context.Context, a *attempt) {
 	s := &journal.SignalState{EndMS: a.launch.EndMs, GraceEndMS: a.graceEndMS, WarningSent: a.warningSent, Suspended: a.suspended}
 	s.Checkpoint = a.checkpoint.saved
+	s.NodeListVersion = a.nodeList.published
 	if a.killDeadline.Load() != nil {
 		s.KillMS = a.clock.now() + a.timeUntilKill().Milliseconds()
 	}
@@ -154,6 +157,7 @@ func (a *attempt) restoreSignalState(s journal.SignalState) {
 	a.warningSent = s.WarningSent
 	a.suspended = s.Suspended
 	a.checkpoint.saved = s.Checkpoint
+	a.nodeList.published = s.NodeListVersion
 	if s.KillMS != 0 {
 		a.setKillDeadline(a.clock.until(s.KillMS))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -72,7 +73,7 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: append(n.nodeEnv(a.launch), n.notifyEnv(a.launch)...), Progress: a.progress,
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: slices.Concat(n.nodeEnv(a.launch), n.notifyEnv(a.launch), n.nodeListEnv(a.launch)), Progress: a.progress,
 		MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker)}, nil
 }
 

@@ -40,6 +40,9 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	if n == nil || c.BootID != "" && c.BootID != n.BootID {
 		return false
 	}
+	if c.LeaseHeld {
+		return m.tryBatchLease(j, n)
+	}
 	if c.Staged {
 		return m.tryBatchStaged(j, n, c)
 	}
@@ -47,6 +50,16 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 		return m.tryBatchStop(j, n, c)
 	}
 	return m.tryBatchRelease(j, n, c)
+}
+
+// tryBatchLease batches a node's confirmation of a lease.
+func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
+	s := m.batchFor(j).shareOn(n.ID)
+	if s == nil || s.Released {
+		return false
+	}
+	s.LeasePending = false
+	return true
 }
 
 // tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that

@@ -169,7 +169,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		case share.Leaving || share.Spare:
 			m.dropShare(r, at, cleanedUp)
 			return
-		case m.work.mayRecoverInPlace(&r.Job):
+		case m.work.mayRecoverInPlace(&r.Job) && !(runsScriptOn(&r.Job, at) && forbidsScriptRestart(&r.Job)):
 			m.failShare(r, at, why, cleanedUp)
 			return
 		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
@@ -317,7 +317,7 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 		m.recordFurtherFailure(id, n, why)
 		j := m.work.Job(id)
 		p := m.work.Partition(j.Alloc.Partition)
-		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
+		fenced := j.Alloc.LeaseOn(n.ID) != 0 || p != nil && p.Fence != partition.FenceTimeout
 		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
 			m.flushBatched()
 			m.loseShare(m.edit(id), n, why, cleanedUp)
@@ -330,7 +330,7 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 // leader does once this command is committed.
 func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
-		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
+		if lease := m.work.Job(id).Alloc.LeaseOn(n.ID); lease != 0 && lease <= seconds {
 			m.recordFurtherFailure(id, n, m.work.silenceOf(n))
 			m.loseShare(m.edit(id), n, m.work.silenceOf(n), true)
 		}

@@ -82,8 +82,9 @@ func (m *Machine) repairAllocation(r *jobRow, list []Replacement) (next *job.All
 		}
 		used[share.Node] = true
 		share.Tasks = next.Nodes[at].Tasks
+		share.Replaces = append(slices.Clip(next.Nodes[at].Replaces), next.Nodes[at].Name)
 		next.Nodes[at] = share
-		next.Departed = append(slices.Clip(next.Departed), failed)
+		next.AddDeparted(&r.Alloc.Nodes[at])
 		if isBatchShare(r.Alloc, at) {
 			next.BatchNode = share.Node
 		}
@@ -151,7 +152,9 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	restarts := next.Recovery.StopsAllNodes()
 	m.markIncidentsRecovered(r, next)
 	for _, at := range next.Vacancies() {
-		next.Departed = append(slices.Clip(next.Departed), next.Nodes[at].Node)
+		next.AddDeparted(&next.Nodes[at])
+		next.DroppedNodes++
+		next.DroppedTasks += next.Nodes[at].Tasks
 	}
 	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Failed && !s.Leaving })
 	if next.ShareIndex(next.BatchNode) < 0 {
@@ -167,6 +170,12 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		m.recordStoppedAttempt(r)
 		next.Departed = nil
 		next.DrainWarnings = nil
+		next.DroppedNodes = 0
+		next.DroppedTasks = 0
+		for i := range next.Nodes {
+			next.Nodes[i].Replaces = nil
+			next.Nodes[i].LeasePending = false // the next launch carries the lease
+		}
 		next.Joules = 0
 		next.GPUUsage = nil
 		r.Attempt++

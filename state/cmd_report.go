@@ -59,6 +59,8 @@ type AttemptReport struct {
 	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
+	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
+	LeaseHeld bool `wire:"120"`
 }
 
 // Kind implements Command.
@@ -82,6 +84,11 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	at := r.Alloc.ShareIndex(n.ID)
 	if at < 0 || r.Alloc.Nodes[at].Released {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
+	}
+	if c.LeaseHeld {
+		r.editAlloc().Nodes[at].LeasePending = false
+		m.put(r)
+		return Result{Jobs: []job.ID{c.Job}}
 	}
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)

@@ -252,6 +252,8 @@ func (c *StepEnd) apply(m *Machine) Result {
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
+	case s.AutoResume && len(s.FailedNodes) > 0 && !s.UserCancelled && r.State.IsActive():
+		s.State = job.NodeFail
 	case c.Signal == job.OOMSignal:
 		s.State = job.OutOfMemory
 		s.ExitCode = 0 // whatever the other tasks exited with

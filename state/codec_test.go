@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 56 {
-		t.Errorf("%d kinds are known, want 56", found)
+	if found != 58 {
+		t.Errorf("%d kinds are known, want 58", found)
 	}
 }
 

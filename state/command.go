@@ -79,12 +79,14 @@ const (
 
 // Command kinds of job recovery.
 const (
-	KindReplaceNodes     Kind = 61
-	KindWarnOfDrains     Kind = 66
-	KindReportHang       Kind = 64
-	KindFirstProgress    Kind = 69
-	KindSetSparePools    Kind = 62
-	KindReportStragglers Kind = 65
+	KindReplaceNodes Kind = 61 + iota
+	KindWarnOfDrains
+	KindReportHang
+	KindFirstProgress
+	KindSetSparePools
+	KindReportStragglers
+	KindEnableAutoResume
+	KindRecoverStep
 )
 
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
@@ -134,6 +136,8 @@ var commandConstructors = [...]func() Command{
 	KindReportStragglers:    func() Command { return new(ReportStragglers) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindSetSparePools:       func() Command { return new(SetSparePools) },
+	KindEnableAutoResume:    func() Command { return new(EnableAutoResume) },
+	KindRecoverStep:         func() Command { return new(RecoverStep) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },

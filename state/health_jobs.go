@@ -127,15 +127,24 @@ func (s *Snapshot) explainFailure(j *job.Job) (*partition.Node, *health.Conditio
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		n := s.Node(share.Node)
-		if n == nil || n.Health == nil || share.Spare {
-			continue
-		}
-		for k := range n.Health.Conditions {
-			c := &n.Health.Conditions[k]
-			if c.ExplainsFailure() && affectsShare(n, &c.Finding, share) {
-				return n, c
-			}
+		if c := findFault(n, share); c != nil {
+			return n, c
 		}
 	}
 	return nil, nil
+}
+
+// findFault returns a condition of node n that can make tasks on a share fail, or nil if there is none.
+// n may be nil.
+func findFault(n *partition.Node, share *job.Share) *health.Condition {
+	if n == nil || n.Health == nil || share.Spare {
+		return nil
+	}
+	for k := range n.Health.Conditions {
+		c := &n.Health.Conditions[k]
+		if c.ExplainsFailure() && affectsShare(n, &c.Finding, share) {
+			return c
+		}
+	}
+	return nil
 }

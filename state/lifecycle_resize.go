@@ -38,7 +38,7 @@ func (m *Machine) removeNodes(r *jobRow, split bool, leaves func(job.NodeID) boo
 		if !s.Leaving && leaves(s.Node) {
 			s.Leaving = true
 			if r.NodeFailAction().IsInPlace() {
-				next.Departed = append(slices.Clip(next.Departed), s.Node)
+				next.AddDeparted(s)
 			}
 		}
 		if !s.Leaving {

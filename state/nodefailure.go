@@ -68,9 +68,7 @@ func dependsOn(j *job.Job, n *partition.Node) bool {
 	if at < 0 || outlivesNodes(j) {
 		return false
 	}
-	share := &j.Alloc.Nodes[at]
-	isWorking := !share.Released && !share.Leaving && !share.Spare && !share.Failed
-	return isWorking && !runsScriptOn(j, at)
+	return j.Alloc.Nodes[at].IsWorking() && !runsScriptOn(j, at)
 }
 
 // reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was

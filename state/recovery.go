@@ -224,7 +224,7 @@ func (c *AttemptReport) interruption() job.Interruption {
 
 // needsCheck reports whether the exit of a batch script may have been caused by a node.
 func needsCheck(r *jobRow, c *AttemptReport) bool {
-	if c.TimedOut || c.OOM {
+	if c.TimedOut || c.OOM || forbidsScriptRestart(&r.Job) {
 		return false
 	}
 	if c.Result.ExitCode != 0 || c.Result.Signal != 0 {

@@ -325,6 +325,14 @@ func (g *generator) recoveryCmd() Command {
 	}
 	j := jobs[g.pick("job", len(jobs))]
 	share := j.Alloc.Nodes[g.pick("rank", len(j.Alloc.Nodes))]
+	switch g.pick("auto-resume", 12) {
+	case 0:
+		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt}
+	case 1:
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, LeaseHeld: true}
+	case 2:
+		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
+	}
 	if !j.IsRecovering() || g.pick("another failure", 5) == 0 {
 		return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
 	}

@@ -139,6 +139,19 @@ func (r *jobRow) markFailedNode(id job.NodeID) {
 	}
 }
 
+// FindStep returns a running or ended step of an active job, or nil if there is none.
+func (s *Snapshot) FindStep(j *job.Job, id job.StepID) *job.Step {
+	if step := j.FindStep(id); step != nil {
+		return step
+	}
+	for e := s.jobs.Get(uint64(j.ID)).endedSteps; e != nil; e = e.prev {
+		if e.step.ID == id {
+			return e.step
+		}
+	}
+	return nil
+}
+
 // FailedStepNodes returns the names of the nodes that have failed under a running step. j may be
 // nil.
 func (s *Snapshot) FailedStepNodes(j *job.Job, attempt uint32, id job.StepID) []string {

@@ -66,6 +66,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(43, &a.PreflightFailed)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(110, &a.Unkillable)
+	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
 }
 
@@ -143,6 +144,12 @@ func (d *Dependencies) Code(coder *wire.Coder) {
 func (e *Election) Code(coder *wire.Coder) {
 	coder.String(1, &e.Leader)
 	wire.Int(coder, 2, &e.LastContact)
+}
+
+// Code implements wire.Message.
+func (e *EnableAutoResume) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &e.Job)
+	wire.Uint(coder, 2, &e.Attempt)
 }
 
 // Code implements wire.Message.
@@ -378,6 +385,14 @@ func (r *Reboot) Code(coder *wire.Coder) {
 func (r *Recover) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.NextJob)
 	coder.Uint64(2, &r.RestoreID)
+}
+
+// Code implements wire.Message.
+func (r *RecoverStep) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Uint(coder, 3, &r.Node)
+	coder.Bool(4, &r.WasSilent)
 }
 
 // Code implements wire.Message.

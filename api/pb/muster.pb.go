@@ -2030,6 +2030,7 @@ type Report struct {
 	NodeFault         bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
 	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
 	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
+	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredState.leases
 	PreflightFailed   bool                   `protobuf:"varint,43,opt,name=preflight_failed,json=preflightFailed" json:"preflight_failed,omitempty"`            // with node_fault: the preflight check failed, and nothing has run
 	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
 	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
@@ -2191,6 +2192,13 @@ func (x *Report) GetGpuUsage() []byte {
 		return x.GpuUsage
 	}
 	return nil
+}
+
+func (x *Report) GetLeaseHeld() bool {
+	if x != nil {
+		return x.LeaseHeld
+	}
+	return false
 }
 
 func (x *Report) GetPreflightFailed() bool {
@@ -2466,8 +2474,9 @@ type NodeCommand struct {
 	LogJob         uint32                 `protobuf:"varint,4,opt,name=log_job,json=logJob" json:"log_job,omitempty"`                 // return the daemon's log lines that mention this job
 	ListGpus       bool                   `protobuf:"varint,61,opt,name=list_gpus,json=listGpus" json:"list_gpus,omitempty"`          // return the latest sample of each GPU
 	HealthCheck    bool                   `protobuf:"varint,43,opt,name=health_check,json=healthCheck" json:"health_check,omitempty"` // run the HealthCheckProgram, and respond when it has exited or timed out
-	Preflight      *Launch                `protobuf:"bytes,44,opt,name=preflight" json:"preflight,omitempty"`                         // run only the preflight check of this launch, which omits most fields
-	ResetGpu       string                 `protobuf:"bytes,45,opt,name=reset_gpu,json=resetGpu" json:"reset_gpu,omitempty"`           // reset this GPU, such as "gpu3", which no job may be using
+	FailureCheck   *FailureCheck          `protobuf:"bytes,120,opt,name=failure_check,json=failureCheck" json:"failure_check,omitempty"`
+	Preflight      *Launch                `protobuf:"bytes,44,opt,name=preflight" json:"preflight,omitempty"`               // run only the preflight check of this launch, which omits most fields
+	ResetGpu       string                 `protobuf:"bytes,45,opt,name=reset_gpu,json=resetGpu" json:"reset_gpu,omitempty"` // reset this GPU, such as "gpu3", which no job may be using
 	ResetTimeoutMs int64                  `protobuf:"varint,46,opt,name=reset_timeout_ms,json=resetTimeoutMs" json:"reset_timeout_ms,omitempty"`
 	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
@@ -2548,6 +2557,13 @@ func (x *NodeCommand) GetHealthCheck() bool {
 	return false
 }
 
+func (x *NodeCommand) GetFailureCheck() *FailureCheck {
+	if x != nil {
+		return x.FailureCheck
+	}
+	return nil
+}
+
 func (x *NodeCommand) GetPreflight() *Launch {
 	if x != nil {
 		return x.Preflight
@@ -2590,6 +2606,60 @@ func (x *NodeCommand) GetHangReport() *HangReport {
 	return nil
 }
 
+// FailureCheck asks a node to respond once the leader has committed the findings that can explain
+// why tasks of an attempt have failed.
+type FailureCheck struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	AgeMs         int64                  `protobuf:"varint,2,opt,name=age_ms,json=ageMs" json:"age_ms,omitempty"` // time since the tasks failed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureCheck) Reset() {
+	*x = FailureCheck{}
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureCheck) ProtoMessage() {}
+
+func (x *FailureCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
+func (*FailureCheck) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *FailureCheck) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *FailureCheck) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 // NodeCommandResult is a node's response to a NodeCommand.
 type NodeCommandResult struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -2608,7 +2678,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2690,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2703,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -2710,7 +2780,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2792,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2805,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -2764,7 +2834,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2776,7 +2846,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2789,7 +2859,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -2826,7 +2896,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2908,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2921,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -2893,7 +2963,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +2975,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +2988,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -2948,7 +3018,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3030,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3043,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3016,7 +3086,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3098,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3111,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3076,7 +3146,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3158,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3171,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3131,7 +3201,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3213,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3226,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3200,7 +3270,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3212,7 +3282,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3225,7 +3295,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3294,7 +3364,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3376,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3389,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -3508,6 +3578,8 @@ type DesiredState struct {
 	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
 	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
 	RestoreId     uint64          `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	Leases        []*Lease        `protobuf:"bytes,120,rep,name=leases" json:"leases,omitempty"`
+	NodeLists     []*NodeList     `protobuf:"bytes,121,rep,name=node_lists,json=nodeLists" json:"node_lists,omitempty"`
 	EpilogEnvs    []*EpilogEnv    `protobuf:"bytes,75,rep,name=epilog_envs,json=epilogEnvs" json:"epilog_envs,omitempty"`
 	DrainWarnings []*DrainWarning `protobuf:"bytes,135,rep,name=drain_warnings,json=drainWarnings" json:"drain_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3516,7 +3588,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3600,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3613,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -3621,6 +3693,20 @@ func (x *DesiredState) GetRestoreId() uint64 {
 	return 0
 }
 
+func (x *DesiredState) GetLeases() []*Lease {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+func (x *DesiredState) GetNodeLists() []*NodeList {
+	if x != nil {
+		return x.NodeLists
+	}
+	return nil
+}
+
 func (x *DesiredState) GetEpilogEnvs() []*EpilogEnv {
 	if x != nil {
 		return x.EpilogEnvs
@@ -3647,7 +3733,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3659,7 +3745,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3672,7 +3758,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -3696,6 +3782,138 @@ func (x *DrainWarning) GetNode() string {
 	return ""
 }
 
+// Lease gives a lease to an attempt that was launched without; see Launch.lease_s. The node confirms
+// it with Report.lease_held.
+type Lease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Seconds       uint32                 `protobuf:"varint,2,opt,name=seconds" json:"seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lease) Reset() {
+	*x = Lease{}
+	mi := &file_api_pb_muster_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lease) ProtoMessage() {}
+
+func (x *Lease) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lease.ProtoReflect.Descriptor instead.
+func (*Lease) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *Lease) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *Lease) GetSeconds() uint32 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+// NodeList lists the working nodes of a job with --on-node-fail=continue. A node that receives a
+// higher version than it has updates the job's node list file, and then signals the job.
+type NodeList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Version       uint32                 `protobuf:"varint,2,opt,name=version" json:"version,omitempty"`
+	Hostlist      string                 `protobuf:"bytes,3,opt,name=hostlist" json:"hostlist,omitempty"` // in rank order
+	Signal        uint32                 `protobuf:"varint,4,opt,name=signal" json:"signal,omitempty"`    // 0 sends SIGWINCH to the batch shell and the tasks
+	Shell         bool                   `protobuf:"varint,5,opt,name=shell" json:"shell,omitempty"`      // signal the batch shell instead of the tasks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeList) Reset() {
+	*x = NodeList{}
+	mi := &file_api_pb_muster_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeList) ProtoMessage() {}
+
+func (x *NodeList) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
+func (*NodeList) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *NodeList) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *NodeList) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *NodeList) GetHostlist() string {
+	if x != nil {
+		return x.Hostlist
+	}
+	return ""
+}
+
+func (x *NodeList) GetSignal() uint32 {
+	if x != nil {
+		return x.Signal
+	}
+	return 0
+}
+
+func (x *NodeList) GetShell() bool {
+	if x != nil {
+		return x.Shell
+	}
+	return false
+}
+
 // EpilogEnv replaces Launch.program_env once an attempt that has an epilog has ended.
 type EpilogEnv struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3707,7 +3925,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3937,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3950,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -3760,7 +3978,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3990,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +4003,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -3814,7 +4032,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +4044,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +4057,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -3876,7 +4094,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +4106,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +4119,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -3940,7 +4158,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4170,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4183,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4042,6 +4260,7 @@ type Launch struct {
 	// only if there is one. A node that does not run the batch script gets a brief launch, which omits
 	// nodes, info.het, and the node lists and command line in info.request.
 	ProgramEnv       [][]byte       `protobuf:"bytes,75,rep,name=program_env,json=programEnv" json:"program_env,omitempty"`
+	NodeList         *NodeList      `protobuf:"bytes,120,opt,name=node_list,json=nodeList" json:"node_list,omitempty"`                         // absent unless the job has --on-node-fail=continue
 	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
@@ -4051,7 +4270,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4063,7 +4282,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4076,7 +4295,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -4233,6 +4452,13 @@ func (x *Launch) GetProgramEnv() [][]byte {
 	return nil
 }
 
+func (x *Launch) GetNodeList() *NodeList {
+	if x != nil {
+		return x.NodeList
+	}
+	return nil
+}
+
 func (x *Launch) GetPreflight() *Preflight {
 	if x != nil {
 		return x.Preflight
@@ -4271,7 +4497,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4509,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4522,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4358,7 +4584,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4596,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4609,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4405,7 +4631,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4417,7 +4643,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4430,7 +4656,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Scratch) GetBase() string {
@@ -4468,7 +4694,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4480,7 +4706,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4493,7 +4719,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -4542,7 +4768,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4554,7 +4780,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4567,7 +4793,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Copy) GetFrom() string {
@@ -4598,7 +4824,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4836,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4849,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -4694,7 +4920,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4706,7 +4932,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4719,7 +4945,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -4899,7 +5125,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +5137,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4924,7 +5150,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -4990,7 +5216,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5002,7 +5228,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5015,7 +5241,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -5059,7 +5285,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5071,7 +5297,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5084,7 +5310,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5129,7 +5355,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5141,7 +5367,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5154,7 +5380,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5205,7 +5431,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5217,7 +5443,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5230,7 +5456,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5273,7 +5499,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5285,7 +5511,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5298,7 +5524,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5339,7 +5565,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5577,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5590,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -5439,7 +5665,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5451,7 +5677,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5690,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -5513,7 +5739,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5525,7 +5751,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5538,7 +5764,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -5566,7 +5792,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5804,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5817,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -5766,7 +5992,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\x81\x05\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xa0\x05\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -5789,7 +6015,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"node_fault\x18\x10 \x01(\bR\tnodeFault\x12\x1f\n" +
 	"\vconfirms_ms\x18\x11 \x01(\x03R\n" +
 	"confirmsMs\x12\x1b\n" +
-	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12)\n" +
+	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x1d\n" +
+	"\n" +
+	"lease_held\x18x \x01(\bR\tleaseHeld\x12)\n" +
 	"\x10preflight_failed\x18+ \x01(\bR\x0fpreflightFailed\x12\x1e\n" +
 	"\n" +
 	"unkillable\x18n \x01(\bR\n" +
@@ -5818,7 +6046,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xc4\x03\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xff\x03\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -5826,14 +6054,18 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tlog_level\x18\x03 \x01(\tR\blogLevel\x12\x17\n" +
 	"\alog_job\x18\x04 \x01(\rR\x06logJob\x12\x1b\n" +
 	"\tlist_gpus\x18= \x01(\bR\blistGpus\x12!\n" +
-	"\fhealth_check\x18+ \x01(\bR\vhealthCheck\x12,\n" +
+	"\fhealth_check\x18+ \x01(\bR\vhealthCheck\x129\n" +
+	"\rfailure_check\x18x \x01(\v2\x14.muster.FailureCheckR\ffailureCheck\x12,\n" +
 	"\tpreflight\x18, \x01(\v2\x0e.muster.LaunchR\tpreflight\x12\x1b\n" +
 	"\treset_gpu\x18- \x01(\tR\bresetGpu\x12(\n" +
 	"\x10reset_timeout_ms\x18. \x01(\x03R\x0eresetTimeoutMs\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x123\n" +
 	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
 	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
-	"hangReport\"\xd2\x02\n" +
+	"hangReport\"P\n" +
+	"\fFailureCheck\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xd2\x02\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -5920,7 +6152,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"gpuMonitor\x12#\n" +
 	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
 	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\xb4\x04\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -5935,14 +6167,26 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06reboot\x18\n" +
 	" \x01(\v2\x0e.muster.RebootR\x06reboot\x12\x1d\n" +
 	"\n" +
-	"restore_id\x18\v \x01(\x04R\trestoreId\x122\n" +
+	"restore_id\x18\v \x01(\x04R\trestoreId\x12%\n" +
+	"\x06leases\x18x \x03(\v2\r.muster.LeaseR\x06leases\x12/\n" +
+	"\n" +
+	"node_lists\x18y \x03(\v2\x10.muster.NodeListR\tnodeLists\x122\n" +
 	"\vepilog_envs\x18K \x03(\v2\x11.muster.EpilogEnvR\n" +
 	"epilogEnvs\x12<\n" +
 	"\x0edrain_warnings\x18\x87\x01 \x03(\v2\x14.muster.DrainWarningR\rdrainWarnings\"c\n" +
 	"\fDrainWarning\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node\"H\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\"L\n" +
+	"\x05Lease\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
+	"\aseconds\x18\x02 \x01(\rR\aseconds\"\x99\x01\n" +
+	"\bNodeList\x12)\n" +
+	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\x12\x1a\n" +
+	"\bhostlist\x18\x03 \x01(\tR\bhostlist\x12\x16\n" +
+	"\x06signal\x18\x04 \x01(\rR\x06signal\x12\x14\n" +
+	"\x05shell\x18\x05 \x01(\bR\x05shell\"H\n" +
 	"\tEpilogEnv\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x10\n" +
 	"\x03env\x18\x02 \x03(\fR\x03env\"E\n" +
@@ -5964,7 +6208,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\xf9\x06\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\xa8\a\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -5992,7 +6236,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
 	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1f\n" +
 	"\vprogram_env\x18K \x03(\fR\n" +
-	"programEnv\x12/\n" +
+	"programEnv\x12-\n" +
+	"\tnode_list\x18x \x01(\v2\x10.muster.NodeListR\bnodeList\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
 	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
@@ -6152,7 +6397,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -6189,42 +6434,45 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ToNode)(nil),             // 32: muster.ToNode
 	(*Revocation)(nil),         // 33: muster.Revocation
 	(*NodeCommand)(nil),        // 34: muster.NodeCommand
-	(*NodeCommandResult)(nil),  // 35: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 36: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 37: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 38: muster.InspectionRequest
-	(*Inspection)(nil),         // 39: muster.Inspection
-	(*SuspectProcess)(nil),     // 40: muster.SuspectProcess
-	(*HangReport)(nil),         // 41: muster.HangReport
-	(*LogLine)(nil),            // 42: muster.LogLine
-	(*NodeStep)(nil),           // 43: muster.NodeStep
-	(*Process)(nil),            // 44: muster.Process
-	(*NodeConfig)(nil),         // 45: muster.NodeConfig
-	(*DesiredState)(nil),       // 46: muster.DesiredState
-	(*DrainWarning)(nil),       // 47: muster.DrainWarning
-	(*EpilogEnv)(nil),          // 48: muster.EpilogEnv
-	(*Reboot)(nil),             // 49: muster.Reboot
-	(*Notice)(nil),             // 50: muster.Notice
-	(*TimeLimit)(nil),          // 51: muster.TimeLimit
-	(*Termination)(nil),        // 52: muster.Termination
-	(*Launch)(nil),             // 53: muster.Launch
-	(*ProgressWatch)(nil),      // 54: muster.ProgressWatch
-	(*Preflight)(nil),          // 55: muster.Preflight
-	(*Scratch)(nil),            // 56: muster.Scratch
-	(*Staging)(nil),            // 57: muster.Staging
-	(*Copy)(nil),               // 58: muster.Copy
-	(*Programs)(nil),           // 59: muster.Programs
-	(*JobInfo)(nil),            // 60: muster.JobInfo
-	(*HetComponent)(nil),       // 61: muster.HetComponent
-	(*BatchScript)(nil),        // 62: muster.BatchScript
-	(*AllocatedNode)(nil),      // 63: muster.AllocatedNode
-	(*NodeResources)(nil),      // 64: muster.NodeResources
-	(*AllocatedGres)(nil),      // 65: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 66: muster.WarningSignal
-	(*Signal)(nil),             // 67: muster.Signal
-	(*RelayRequest)(nil),       // 68: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 69: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 70: muster.RelayReply
+	(*FailureCheck)(nil),       // 35: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 36: muster.NodeCommandResult
+	(*ProgressQuery)(nil),      // 37: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 38: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 39: muster.InspectionRequest
+	(*Inspection)(nil),         // 40: muster.Inspection
+	(*SuspectProcess)(nil),     // 41: muster.SuspectProcess
+	(*HangReport)(nil),         // 42: muster.HangReport
+	(*LogLine)(nil),            // 43: muster.LogLine
+	(*NodeStep)(nil),           // 44: muster.NodeStep
+	(*Process)(nil),            // 45: muster.Process
+	(*NodeConfig)(nil),         // 46: muster.NodeConfig
+	(*DesiredState)(nil),       // 47: muster.DesiredState
+	(*DrainWarning)(nil),       // 48: muster.DrainWarning
+	(*Lease)(nil),              // 49: muster.Lease
+	(*NodeList)(nil),           // 50: muster.NodeList
+	(*EpilogEnv)(nil),          // 51: muster.EpilogEnv
+	(*Reboot)(nil),             // 52: muster.Reboot
+	(*Notice)(nil),             // 53: muster.Notice
+	(*TimeLimit)(nil),          // 54: muster.TimeLimit
+	(*Termination)(nil),        // 55: muster.Termination
+	(*Launch)(nil),             // 56: muster.Launch
+	(*ProgressWatch)(nil),      // 57: muster.ProgressWatch
+	(*Preflight)(nil),          // 58: muster.Preflight
+	(*Scratch)(nil),            // 59: muster.Scratch
+	(*Staging)(nil),            // 60: muster.Staging
+	(*Copy)(nil),               // 61: muster.Copy
+	(*Programs)(nil),           // 62: muster.Programs
+	(*JobInfo)(nil),            // 63: muster.JobInfo
+	(*HetComponent)(nil),       // 64: muster.HetComponent
+	(*BatchScript)(nil),        // 65: muster.BatchScript
+	(*AllocatedNode)(nil),      // 66: muster.AllocatedNode
+	(*NodeResources)(nil),      // 67: muster.NodeResources
+	(*AllocatedGres)(nil),      // 68: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 69: muster.WarningSignal
+	(*Signal)(nil),             // 70: muster.Signal
+	(*RelayRequest)(nil),       // 71: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 72: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 73: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -6237,7 +6485,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	27, // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	30, // 8: muster.FromNode.report:type_name -> muster.Report
 	31, // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	35, // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	36, // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	23, // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	26, // 12: muster.Hello.running:type_name -> muster.Attempt
 	25, // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -6248,91 +6496,98 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	29, // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	26, // 19: muster.Report.attempt:type_name -> muster.Attempt
 	29, // 20: muster.Report.usage:type_name -> muster.Usage
-	45, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	46, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	67, // 23: muster.ToNode.signal:type_name -> muster.Signal
+	46, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	47, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	70, // 23: muster.ToNode.signal:type_name -> muster.Signal
 	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	53, // 26: muster.NodeCommand.preflight:type_name -> muster.Launch
-	36, // 27: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	38, // 28: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	41, // 29: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	43, // 30: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	42, // 31: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	37, // 32: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	39, // 33: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	26, // 34: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26, // 35: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	40, // 36: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	26, // 37: muster.HangReport.attempt:type_name -> muster.Attempt
-	26, // 38: muster.NodeStep.attempt:type_name -> muster.Attempt
-	44, // 39: muster.NodeStep.processes:type_name -> muster.Process
-	25, // 40: muster.NodeConfig.devices:type_name -> muster.Device
-	24, // 41: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	53, // 42: muster.DesiredState.launch:type_name -> muster.Launch
-	52, // 43: muster.DesiredState.terminate:type_name -> muster.Termination
-	26, // 44: muster.DesiredState.keep:type_name -> muster.Attempt
-	51, // 45: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26, // 46: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26, // 47: muster.DesiredState.resume:type_name -> muster.Attempt
-	50, // 48: muster.DesiredState.notices:type_name -> muster.Notice
-	26, // 49: muster.DesiredState.begin:type_name -> muster.Attempt
-	49, // 50: muster.DesiredState.reboot:type_name -> muster.Reboot
-	48, // 51: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	47, // 52: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	26, // 53: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	26, // 54: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26, // 55: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 56: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 57: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 58: muster.Launch.attempt:type_name -> muster.Attempt
-	60, // 59: muster.Launch.info:type_name -> muster.JobInfo
-	62, // 60: muster.Launch.script:type_name -> muster.BatchScript
-	63, // 61: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	64, // 62: muster.Launch.resources:type_name -> muster.NodeResources
-	66, // 63: muster.Launch.signal:type_name -> muster.WarningSignal
-	59, // 64: muster.Launch.programs:type_name -> muster.Programs
-	56, // 65: muster.Launch.scratch:type_name -> muster.Scratch
-	55, // 66: muster.Launch.preflight:type_name -> muster.Preflight
-	54, // 67: muster.Launch.progress:type_name -> muster.ProgressWatch
-	66, // 68: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	57, // 69: muster.Scratch.staging:type_name -> muster.Staging
-	58, // 70: muster.Staging.out:type_name -> muster.Copy
-	61, // 71: muster.JobInfo.het:type_name -> muster.HetComponent
-	63, // 72: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	65, // 73: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 74: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 75: muster.RelayRequest.message:type_name -> muster.FromNode
-	69, // 76: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 77: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 78: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 79: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 80: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 81: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 82: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 83: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 84: muster.Controller.Plans:input_type -> muster.PlansRequest
-	68, // 85: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 86: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 87: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 88: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 89: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 90: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 91: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 92: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 93: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 94: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 95: muster.Controller.Plans:output_type -> muster.PlansReply
-	70, // 96: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 97: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 98: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 99: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 100: muster.Node.Step:output_type -> muster.StepStreamReply
-	90, // [90:101] is the sub-list for method output_type
-	79, // [79:90] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	35, // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	56, // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	37, // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	39, // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	42, // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	26, // 31: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	44, // 32: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	43, // 33: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	38, // 34: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	40, // 35: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	26, // 36: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	26, // 37: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	41, // 38: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	26, // 39: muster.HangReport.attempt:type_name -> muster.Attempt
+	26, // 40: muster.NodeStep.attempt:type_name -> muster.Attempt
+	45, // 41: muster.NodeStep.processes:type_name -> muster.Process
+	25, // 42: muster.NodeConfig.devices:type_name -> muster.Device
+	24, // 43: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	56, // 44: muster.DesiredState.launch:type_name -> muster.Launch
+	55, // 45: muster.DesiredState.terminate:type_name -> muster.Termination
+	26, // 46: muster.DesiredState.keep:type_name -> muster.Attempt
+	54, // 47: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	26, // 48: muster.DesiredState.suspend:type_name -> muster.Attempt
+	26, // 49: muster.DesiredState.resume:type_name -> muster.Attempt
+	53, // 50: muster.DesiredState.notices:type_name -> muster.Notice
+	26, // 51: muster.DesiredState.begin:type_name -> muster.Attempt
+	52, // 52: muster.DesiredState.reboot:type_name -> muster.Reboot
+	49, // 53: muster.DesiredState.leases:type_name -> muster.Lease
+	50, // 54: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	51, // 55: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	48, // 56: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	26, // 57: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	26, // 58: muster.Lease.attempt:type_name -> muster.Attempt
+	26, // 59: muster.NodeList.attempt:type_name -> muster.Attempt
+	26, // 60: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26, // 61: muster.Notice.attempt:type_name -> muster.Attempt
+	26, // 62: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26, // 63: muster.Termination.attempt:type_name -> muster.Attempt
+	26, // 64: muster.Launch.attempt:type_name -> muster.Attempt
+	63, // 65: muster.Launch.info:type_name -> muster.JobInfo
+	65, // 66: muster.Launch.script:type_name -> muster.BatchScript
+	66, // 67: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	67, // 68: muster.Launch.resources:type_name -> muster.NodeResources
+	69, // 69: muster.Launch.signal:type_name -> muster.WarningSignal
+	62, // 70: muster.Launch.programs:type_name -> muster.Programs
+	59, // 71: muster.Launch.scratch:type_name -> muster.Scratch
+	50, // 72: muster.Launch.node_list:type_name -> muster.NodeList
+	58, // 73: muster.Launch.preflight:type_name -> muster.Preflight
+	57, // 74: muster.Launch.progress:type_name -> muster.ProgressWatch
+	69, // 75: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	60, // 76: muster.Scratch.staging:type_name -> muster.Staging
+	61, // 77: muster.Staging.out:type_name -> muster.Copy
+	64, // 78: muster.JobInfo.het:type_name -> muster.HetComponent
+	66, // 79: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	68, // 80: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26, // 81: muster.Signal.attempt:type_name -> muster.Attempt
+	21, // 82: muster.RelayRequest.message:type_name -> muster.FromNode
+	72, // 83: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27, // 84: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32, // 85: muster.RelayReply.message:type_name -> muster.ToNode
+	4,  // 86: muster.Controller.Call:input_type -> muster.CallRequest
+	6,  // 87: muster.Controller.Calls:input_type -> muster.CallBatch
+	21, // 88: muster.Controller.Sync:input_type -> muster.FromNode
+	10, // 89: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12, // 90: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14, // 91: muster.Controller.Plans:input_type -> muster.PlansRequest
+	71, // 92: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16, // 93: muster.Controller.Index:input_type -> muster.IndexRequest
+	18, // 94: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,  // 95: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,  // 96: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,  // 97: muster.Controller.Call:output_type -> muster.CallReply
+	8,  // 98: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32, // 99: muster.Controller.Sync:output_type -> muster.ToNode
+	11, // 100: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13, // 101: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15, // 102: muster.Controller.Plans:output_type -> muster.PlansReply
+	73, // 103: muster.Controller.Relay:output_type -> muster.RelayReply
+	17, // 104: muster.Controller.Index:output_type -> muster.IndexReply
+	19, // 105: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,  // 106: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,  // 107: muster.Node.Step:output_type -> muster.StepStreamReply
+	97, // [97:108] is the sub-list for method output_type
+	86, // [86:97] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -6346,7 +6601,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   71,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

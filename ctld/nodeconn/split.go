@@ -15,7 +15,7 @@ const maxLaunchBytes = 4 << 20
 // because there may be thousands of launches with thousands of nodes each.
 func launchBytes(list ...*pb.Launch) (bytes int) {
 	for _, l := range list {
-		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + 4*len(l.Groups) + 64*len(l.Nodes) + envBytes(l.ProgramEnv)
+		bytes += proto.Size(l.Info) + proto.Size(l.Script) + proto.Size(l.Scratch) + len(l.NodeList.GetHostlist()) + 4*len(l.Groups) + 64*len(l.Nodes) + envBytes(l.ProgramEnv)
 	}
 	return bytes
 }

@@ -61,6 +61,10 @@ type Core interface {
 	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
 	// not respond. Leader only.
 	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
+	// CheckNode blocks until a node has responded and the state holds its findings about the time of a
+	// failure. It returns for how long the node was unreachable, or an error if ctx is done first.
+	// Leader only.
+	CheckNode(ctx context.Context, node string, failure TaskFailure) (silence time.Duration, err error)
 	// LogLevel returns this controller's log level.
 	LogLevel() slog.Level
 	// SetLogLevel sets this controller's log level until it restarts.
@@ -157,6 +161,13 @@ type Signal struct {
 	Full     bool        // signal the batch shell and all steps
 	Step     *job.StepID // if set, signal only this step
 	TimedOut bool        // the time limit expired; a notice goes to the output
+}
+
+// TaskFailure describes when tasks of an attempt failed.
+type TaskFailure struct {
+	Job     job.ID
+	Attempt uint32
+	Age     time.Duration
 }
 
 // Counters holds one controller's statistics since it started or was last reset.

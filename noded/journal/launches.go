@@ -50,6 +50,8 @@ type SignalState struct {
 	WarningSent bool  // the --signal signal was sent
 	Suspended   bool
 	Checkpoint  CheckpointState
+	// NodeListVersion identifies the last pb.NodeList that the attempt was launched with or signaled for.
+	NodeListVersion uint32
 }
 
 // CheckpointState records the warnings that an attempt with --checkpoint-signal has received.
@@ -184,6 +186,9 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		ProgramEnv: l.ProgramEnv,
 		Progress:   l.Progress,
 	}
+	if l.NodeList != nil {
+		out.NodeList = &pb.NodeList{} // only its presence matters
+	}
 	return out
 }
 
@@ -191,7 +196,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 func (l *Launches) Add(rec Record) error {
 	launch := rec.Launch
 	rec.Launch = StripLaunch(launch)
-	rec.Signals = SignalState{EndMS: rec.Launch.EndMs}
+	rec.Signals = SignalState{EndMS: rec.Launch.EndMs, NodeListVersion: launch.NodeList.GetVersion()}
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
@@ -209,6 +214,16 @@ func (l *Launches) Add(rec Record) error {
 // UpdateSignals replaces the signal state in an attempt's record, if there is one. It calls latest
 // while it holds the lock, so that concurrent calls cannot store an outdated state.
 func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) error {
+	return l.update(a, func(rec *Record) { rec.Signals = *latest() })
+}
+
+// SetLease sets the lease in an attempt's record, if there is one.
+func (l *Launches) SetLease(a *pb.Attempt, seconds uint32) error {
+	return l.update(a, func(rec *Record) { rec.Launch.LeaseS = seconds })
+}
+
+// update stores an attempt's record again after calling change with the lock held.
+func (l *Launches) update(a *pb.Attempt, change func(*Record)) error {
 	k := launchKey(a)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,7 +234,7 @@ func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) erro
 	if err != nil {
 		return fmt.Errorf("decode launch record of job %d: %w", a.Job, err)
 	}
-	rec.Signals = *latest()
+	change(&rec)
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)

@@ -82,6 +82,9 @@ func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
 // Renew renews all leases.
 func (c *Client) Renew(r *Renewal) { c.peer.send(&Request{Renew: r}) }
 
+// AddLease puts a running attempt under a lease. A LeaseAdded event follows.
+func (c *Client) AddLease(l *AttemptLease) { c.peer.send(&Request{AddLease: l}) }
+
 // OpenRelay asks for a relay socket. It exists before any later launch starts.
 func (c *Client) OpenRelay(r *Relay) { c.peer.send(&Request{Relay: r}) }
 

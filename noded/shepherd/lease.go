@@ -21,6 +21,12 @@ type Lease struct {
 	FreezerFile string        `wire:"2"` // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
 }
 
+// AttemptLease is a lease for all processes of an attempt that was launched without a lease.
+type AttemptLease struct {
+	Key   Key   `wire:"1"`
+	Lease Lease `wire:"2"`
+}
+
 // Renewal restarts all leases.
 type Renewal struct {
 	From       int64 `wire:"1"` // start of the new lease period, as returned by SinceBoot
@@ -46,6 +52,7 @@ type leaseEnforcer struct {
 	wakeups   int   // incremented by wakeWaiters
 	renewedAt int64 // time of the last renewal
 	fences    map[Key]*fence
+	attempts  map[Key]Lease // by AttemptKey: the lease of launches that have none of their own
 	wake      chan struct{} // signals run to check the leases again
 }
 
@@ -58,7 +65,7 @@ type fence struct {
 }
 
 func newLeaseEnforcer(log *slog.Logger) *leaseEnforcer {
-	l := &leaseEnforcer{log: log, fences: map[Key]*fence{}, wake: make(chan struct{}, 1)}
+	l := &leaseEnforcer{log: log, fences: map[Key]*fence{}, attempts: map[Key]Lease{}, wake: make(chan struct{}, 1)}
 	l.renewed = sync.NewCond(&l.mu)
 	return l
 }
@@ -129,15 +136,40 @@ func (l *leaseEnforcer) triggerCheck() {
 
 // add registers the lease of a process that is about to be launched.
 func (l *leaseEnforcer) add(k Key, lease Lease) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if lease.Duration == 0 {
+		lease = l.attempts[k.AttemptKey()]
+	}
 	if lease.Duration == 0 {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.fences[k] == nil {
 		l.fences[k] = &fence{lease: lease}
 	}
 	l.triggerCheck()
+}
+
+// addAttempt registers the lease of an attempt's future processes.
+func (l *leaseEnforcer) addAttempt(a *AttemptLease) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts[a.Key] = a.Lease
+}
+
+// addLease puts the processes of an attempt under a lease, and confirms that.
+func (s *Server) addLease(a *AttemptLease) {
+	s.leases.addAttempt(a)
+	// Holding s.mu orders this with recordStart, which sets the session of a process that has no PID yet.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, p := range s.procs {
+		if k.AttemptKey() == a.Key {
+			s.leases.add(k, a.Lease)
+			s.leases.setSession(k, p.pid)
+		}
+	}
+	s.sendLocked(&Event{LeaseAdded: &a.Key})
 }
 
 // waitValid blocks until the lease of k is valid or keepWaiting returns false. keepWaiting is
@@ -197,6 +229,7 @@ func (l *leaseEnforcer) forgetTask(k Key) {
 func (l *leaseEnforcer) forget(k Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	delete(l.attempts, k)
 	for o := range l.fences {
 		if o == k || k.Step == 0 && o.AttemptKey() == k {
 			delete(l.fences, o)

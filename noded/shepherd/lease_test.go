@@ -150,3 +150,16 @@ func TestFence_WritesFreezerFile(t *testing.T) {
 		t.Errorf("freeze of a missing cgroup: %v", err)
 	}
 }
+
+// A lease that is added to a running attempt freezes a process that was launched without a lease.
+func TestLease_AddedToRunningAttempt(t *testing.T) {
+	c, dir := serve(t)
+	s, out := writerSpec(dir, 1, 0)
+	c.Launch(s)
+	eventually(t, "the job writes", func() bool { return fileSize(out) > 0 })
+	c.Renew(&Renewal{From: SinceBoot()})
+	c.AddLease(&AttemptLease{Key: s.Key, Lease: Lease{Duration: 100 * time.Millisecond}})
+	eventually(t, "the job is frozen", func() bool { return isStalled(out) })
+	c.Signal(&Signal{Key: s.Key, Number: 9, Group: true})
+	waitExit(t, c, 1)
+}

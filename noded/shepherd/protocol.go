@@ -177,6 +177,8 @@ type Request struct {
 	Step *StepData `wire:"10"`
 	// Relay opens a socket, which is closed when the attempt is released.
 	Relay *Relay `wire:"125"`
+	// AddLease puts all current and future processes of an attempt under a lease.
+	AddLease *AttemptLease `wire:"120"`
 }
 
 // Signal requests that a process, or its process group, be signaled.
@@ -205,7 +207,8 @@ type Event struct {
 	Started        *Process    `wire:"2"`
 	Failed         *Failure    `wire:"3"`
 	Exited         *Exit       `wire:"4"`
-	MessageWritten *Key        `wire:"5"` // a Message was written, or could not be
+	MessageWritten *Key        `wire:"5"`   // a Message was written, or could not be
+	LeaseAdded     *Key        `wire:"120"` // the lease of Request.AddLease is being enforced
 	Joined         *JoinResult `wire:"6"`
 }
 

@@ -187,6 +187,8 @@ func (s *Server) handleRequest(req *Request) {
 		s.queueMessage(req.Message)
 	case req.Join != nil:
 		s.joinNamespace(req.Join)
+	case req.AddLease != nil:
+		s.addLease(req.AddLease)
 	case req.Renew != nil:
 		s.leases.renew(req.Renew)
 	}

@@ -7,6 +7,12 @@ import (
 )
 
 // Code implements wire.Message.
+func (a *AttemptLease) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &a.Key)
+	wire.Struct(coder, 2, &a.Lease)
+}
+
+// Code implements wire.Message.
 func (e *Event) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &e.Welcome)
 	wire.Pointer(coder, 2, &e.Started)
@@ -14,6 +20,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 4, &e.Exited)
 	wire.Pointer(coder, 5, &e.MessageWritten)
 	wire.Pointer(coder, 6, &e.Joined)
+	wire.Pointer(coder, 120, &e.LeaseAdded)
 }
 
 // Code implements wire.Message.
@@ -131,6 +138,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 8, &r.Join)
 	wire.Pointer(coder, 9, &r.Resize)
 	wire.Pointer(coder, 10, &r.Step)
+	wire.Pointer(coder, 120, &r.AddLease)
 	wire.Pointer(coder, 125, &r.Relay)
 }
 

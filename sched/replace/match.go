@@ -160,8 +160,8 @@ func (c *chooser) optionsFor(j *job.Job, s *fit.Substitution) []option {
 			current.Add(int(share.Node))
 		}
 	}
-	for _, id := range j.Alloc.Departed {
-		former.Add(int(id))
+	for _, departed := range j.Alloc.Departed {
+		former.Add(int(departed.Node))
 	}
 	for _, node := range s.Nodes() {
 		n := c.node(node)

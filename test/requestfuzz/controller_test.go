@@ -202,6 +202,10 @@ func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
 func (*controller) GPUReadings(_ context.Context, nodes []string) ([]api.GPUReading, []string) {
 	return nil, nodes
 }
+func (*controller) CheckNode(context.Context, string, service.TaskFailure) (time.Duration, error) {
+	return 0, nil
+}
+
 func (*controller) NodeSteps(context.Context, string) ([]api.NodeStep, error) { return nil, nil }
 func (*controller) Live(string) (api.NodeLive, bool)                          { return api.NodeLive{}, false }
 func (*controller) Usage(job.ID) (job.Usage, bool)                            { return job.Usage{}, false }

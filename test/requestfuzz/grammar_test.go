@@ -34,6 +34,10 @@ var grammar = []production{
 		j := g.runningJob()
 		return &api.StepEndRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j), ExitCode: g.Uint32N(2)}
 	}},
+	{api.MethodDiagnoseStep, 3, func(g *generator) wire.Message {
+		j := g.runningJob()
+		return &api.DiagnoseStepRequest{Job: j.ID, Attempt: j.Attempt, Step: g.stepID(j)}
+	}},
 	{api.MethodStepLimit, 5, func(g *generator) wire.Message {
 		j := g.runningJob()
 		return &api.StepLimitRequest{Job: j.ID, Step: g.stepID(j), All: g.IntN(2) == 0, Limit: 1, Change: oneOf(g, "", "+", "-")}

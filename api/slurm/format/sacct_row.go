@@ -129,8 +129,8 @@ func StepNodes(r *api.JobRecord, s *job.Step) []string {
 	}
 	var names []string
 	for _, id := range s.Nodes {
-		if at := r.Alloc.ShareIndex(id); at >= 0 {
-			names = append(names, r.Alloc.Nodes[at].Name)
+		if name := r.Alloc.NodeName(id); name != "" {
+			names = append(names, name)
 		}
 	}
 	return names

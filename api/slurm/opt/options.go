@@ -191,6 +191,7 @@ type StepOptions struct {
 	Terminal         bool // --pty
 	Interactive      bool // --interactive
 	Async            bool
+	AutoResume       job.TriState // --auto-resume, or --on-node-fail of srun
 	HetGroup         string
 	MPI              string
 	JobID            string // --jobid

@@ -70,7 +70,7 @@ func (o *Options) checkRecovery() error {
 // checkStepRecovery refuses the options that only a new allocation can honor. Input variables
 // describe the job, so a step ignores them.
 func (o *Options) checkStepRecovery() error {
-	for _, name := range []string{"spare-nodes", "spare-wait", "max-restarts"} {
+	for _, name := range []string{"spare-nodes", "spare-wait", "max-restarts", "node-change-signal"} {
 		if o.isExplicit(name) {
 			return &Error{Code: 1, Text: fmt.Sprintf("--%s applies to the whole job, not to a step: give it to sbatch or salloc", name)}
 		}

@@ -52,6 +52,8 @@ func appendLifecycleOptions(table []Option) []Option {
 			setNoKill, "SBATCH_NO_KILL"),
 		flag("no-requeue", 0, "never requeue the job",
 			func(o *Options) { o.setRequeue(false) }, "SBATCH_NO_REQUEUE").only(Sbatch),
+		withValue("node-change-signal", 0, "[B:]SIGNAL", "with --on-node-fail=continue, signal the tasks, or with B: the script, when a node fails or is replaced (default WINCH to both)",
+			setNodeChangeSignal, "SBATCH_NODE_CHANGE_SIGNAL").extension(),
 		withValue("on-node-fail", 0, "ACTION", "response to a node failure: requeue, restart-job, restart-step, continue or fail",
 			setOnNodeFail, "SBATCH_ON_NODE_FAIL").extension(),
 		withOptionalValue("oom-kill-step", 0, "0|1", "kill the whole step (1) or only the task (0) when a task runs out of memory",

@@ -16,6 +16,8 @@ var stepTable = sync.OnceValue(func() []Option {
 		srunFlag("async", 0, "queue the step and return at once; the nodes write its output (see swait)",
 			func(s *StepOptions) { s.Async = true }).
 			differs("srun leaves a process on the host, and the step ends if that process exits; a queued step is listed by sacct but not by squeue"),
+		withValue("auto-resume", 0, "0|1", "launch the step again after a node failure; 1 is --on-node-fail=restart-step",
+			setAutoResume).only(Srun).extension(),
 		withOptionalValue("bcast", 0, "PATH", "copy the executable to the nodes before running it",
 			setBcast, "SLURM_BCAST").only(Srun),
 		withValue("bcast-exclude", 0, "DIRS", "directories whose libraries --send-libs does not copy, or NONE",

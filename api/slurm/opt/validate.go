@@ -38,6 +38,7 @@ func (o *Options) Finish() error {
 		o.checkGRES,
 		o.checkBatchFeatures,
 		o.checkHangDetection,
+		o.checkAutoResume,
 		o.checkRecovery,
 	} {
 		if err := step(); err != nil {

@@ -79,7 +79,7 @@ func (s *stepRunner) spawnCommand(pairs []string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, fmt.Errorf("locate srun executable: %w", err)
 	}
-	options := []string{"srun", fmt.Sprintf("--jobid=%d", s.grant.Job), "--overlap", "--overcommit", "--mpi=pmi2", "--input=none", "--quiet"}
+	options := []string{"srun", fmt.Sprintf("--jobid=%d", s.grant.Job), "--overlap", "--overcommit", "--mpi=pmi2", "--input=none", "--quiet", "--auto-resume=0"}
 	var args, preset []string
 	for i := 0; i+1 < len(pairs); i += 2 {
 		key := pairs[i]

@@ -76,6 +76,9 @@ func Srun(in *cli.Invocation) int {
 	case id == 0 && c.opts.Step.HetGroup != "":
 		in.Errorf("--het-group expected to be used within an HetJob allocation")
 		return in.ErrorExitCode()
+	case several && slices.ContainsFunc(c.components(), func(c *StepCommand) bool { return c.opts.Step.AutoResume == job.Yes }):
+		in.Errorf("a step with several components, or in a heterogeneous job, cannot be restarted: remove --auto-resume and --on-node-fail")
+		return in.ErrorExitCode()
 	case id == 0:
 		return c.allocateAndRun()
 	case several:
@@ -118,6 +121,7 @@ type StepCommand struct {
 	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
 	app       *application // nil until a step exists
+	restarts  restartState
 
 	terminalTaken  bool     // an earlier component has srun's terminal (--pty)
 	multiProgLines []string // lines of the --multi-prog file
@@ -250,6 +254,8 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
 	r.Interactive = stepOpts.Interactive
+	r.AutoResume = stepOpts.AutoResume
+	r.TasksFromEnv = c.opts.SetFrom("ntasks") == opt.FromEnvironment
 	if host, err := os.Hostname(); err == nil {
 		r.Host, _, _ = strings.Cut(host, ".")
 	}
@@ -415,23 +421,37 @@ func isAlreadyEnded(err error) bool {
 	return errors.As(err, &e) && (e.Kind == api.ErrState || e.Kind == api.ErrNotFound)
 }
 
-// runStep creates a step, runs its tasks and returns their highest exit code.
+// runStep creates a step, runs its tasks and returns their highest exit code. With auto-resume, it
+// repeats that after each node failure.
 func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	if !c.checkNodeCount(environ) {
 		return c.In.ErrorExitCode()
 	}
-	s := c.createStep(id)
-	if s == nil {
-		return 1
+	for {
+		s := c.createStep(id)
+		if s == nil {
+			return 1
+		}
+		code := c.launchStep(s, environ)
+		if !s.shouldRestart(code) {
+			return code
+		}
 	}
-	defer c.Client.Close()
+}
+
+// launchStep runs the tasks of a new step and returns their highest exit code.
+func (c *StepCommand) launchStep(s *stepRunner, environ []string) int {
+	defer func() { c.Client.Close() }()
 	c.app = newApplication(s)
+	environ = s.refreshEnvironment(environ)
 	var err error
 	if c.opts.Step.Bcast {
 		err = s.broadcastProgram()
 	}
 	if err == nil && c.isAsyncChild() {
-		err = s.detach(s.grant)
+		if c.restarts.count == 0 {
+			err = s.detach(s.grant)
+		}
 		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { // the tasks may run srun themselves
 			return strings.HasPrefix(entry, asyncVariable+"=")
 		})
@@ -442,6 +462,9 @@ func (c *StepCommand) runStep(id job.ID, environ []string) int {
 	if err != nil {
 		c.In.Errorf("%v", err)
 		return 1
+	}
+	if s.grant.OnNodeFail == job.NodeFailRestartStep {
+		defer s.enableRestart()()
 	}
 	return s.app.finalExitCode(s.runWithHooks(environ, s.run))
 }
@@ -508,7 +531,10 @@ func (s *stepRunner) obtainGrant(id job.ID) error {
 		return multiProgError{err}
 	}
 	requestStep := s.requestStep
-	if s.cmd.isAsyncChild() {
+	switch {
+	case s.cmd.restarts.count > 0:
+		requestStep = s.requestRestart
+	case s.cmd.isAsyncChild():
 		requestStep = s.queueStep
 	}
 	if err := requestStep(request); err != nil {

@@ -138,6 +138,7 @@ func (c *StepCommand) createGroupSteps(leader job.ID) (steps []*stepRunner, err 
 	for _, g := range groups {
 		component := *g.command
 		component.Client = nil
+		component.opts.Step.AutoResume = job.No
 		r, err := component.resolveComponent(leader, g.offset, used, len(c.others) > 0)
 		if err != nil {
 			return steps, err

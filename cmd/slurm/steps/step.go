@@ -46,6 +46,8 @@ type stepRunner struct {
 	environ          []string     // srun's environment, with the job's variables
 	reportedExits    []string     // exit messages that are not to be repeated
 	resume           resumeState
+	diagnoser        *diagnoser             // nil unless the step is launched again after a node failure
+	nodeExitCodes    []int                  // highest exit code by node
 	tunnels          map[uint32]*x11.Tunnel // by index of the nodes that get a display
 
 	libraryDir string          // directory of copied libraries on the nodes, or ""
@@ -83,6 +85,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.exited = map[uint32]bool{}
 	s.failedNodes = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
+	s.nodeExitCodes = make([]int, len(s.grant.Nodes))
 	s.labelWidth = len(strconv.FormatUint(uint64(max(1, s.grant.Tasks, s.start.TotalTasks)-1), 10))
 	st := s.start
 	st.Dir = in.Dir
@@ -90,7 +93,7 @@ func (s *stepRunner) prepare(environ []string) error {
 		st.Dir = b.WorkDir
 	}
 	st.Umask = submit.Umask(in)
-	st.Append = b.Append == job.Yes
+	st.Append = b.Append == job.Yes || s.cmd.restarts.count > 0
 	st.JobName = getenv(environ, "SLURM_JOB_NAME")
 	st.Terminal = o.Step.Terminal && !s.cmd.terminalTaken && checkTerminal(in)
 	st.Unbuffered = o.Step.Unbuffered
@@ -102,7 +105,8 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
 	st.MPI = s.mpiType()
-	st.NoKill = o.Job.NoKill && st.MPI == "" // MPI ranks would wait for the lost ones
+	outlivesNodes := o.Job.NoKill && s.grant.OnNodeFail != job.NodeFailRestartStep || s.grant.OnNodeFail == job.NodeFailContinue
+	st.NoKill = outlivesNodes && st.MPI == "" // MPI ranks would wait for the lost ones
 	st.Fanout = o.Step.TreeWidth
 	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
 	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
@@ -178,6 +182,9 @@ func (s *stepRunner) run() int {
 	for k := range s.partial {
 		s.flushPartialLine(k)
 	}
+	if code, ok := s.survivorsExitCode(); ok {
+		return code
+	}
 	unfinished := s.numExited < s.grant.Tasks && s.exitCode == 0
 	if unfinished || len(s.failedNodes) > 0 || s.ranOutOfMemory() { // Slurm's srun exits with 1 for these
 		return 1
@@ -201,6 +208,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.Lost != "":
 		s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
 		s.failedNodes[e.Node] = true
+		s.diagnoser.recordFailure()
 		s.signalInputProgress()
 		if !s.start.NoKill {
 			s.abort()
@@ -210,6 +218,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 			s.cmd.In.Errorf("Node failure on %s", name)
 		}
 		s.failedNodes[e.Node] = true
+		s.diagnoser.recordFailure()
 	case e.Started != nil:
 		s.taskStarted(e.Node)
 	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks
@@ -221,6 +230,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.Fence != nil:
 		s.app.handleFence(s.start.NodeOffset+e.Node, e.Fence)
 	case e.Terminating:
+		s.diagnoser.cancel()
 		s.reportAbort()
 	case e.Done:
 		s.app.nodeDone(s.start.NodeOffset + e.Node)
@@ -258,6 +268,10 @@ func (s *stepRunner) handleExit(node string, nodeIndex uint32, x *api.TaskExit) 
 		}
 	}
 	s.exitCode = max(s.exitCode, code)
+	if int(nodeIndex) < len(s.nodeExitCodes) {
+		s.nodeExitCodes[nodeIndex] = max(s.nodeExitCodes[nodeIndex], code)
+	}
+	s.diagnoser.recordExit(x)
 	if s.app != nil {
 		s.app.taskExited(s, x)
 	}

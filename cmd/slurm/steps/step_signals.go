@@ -111,6 +111,7 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 		s.printTaskStates()
 	default:
 		s.infof("sending Ctrl-C to %s", s.label())
+		s.diagnoser.cancel()
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
 		if inARow == 2 || stepOpts.QuitOnInterrupt {
 			s.forceTerminate()
@@ -121,6 +122,7 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 // forceTerminate aborts the step after signalGracePeriod. Tasks that have been signaled, by srun or
 // because the whole job is ending, keep their own exit status if they exit in that time.
 func (s *stepRunner) forceTerminate() {
+	s.diagnoser.cancel()
 	time.AfterFunc(s.abortTimeout(), s.exitAfterTimeout)
 	s.infof("forcing job termination")
 	s.reportAbort()

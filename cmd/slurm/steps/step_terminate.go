@@ -152,7 +152,7 @@ func (app *application) jobResult(code int) (exitCode uint32, signal uint8) {
 	switch {
 	case slices.ContainsFunc(steps, (*stepRunner).ranOutOfMemory):
 		return 0, job.OOMSignal
-	case maxStatus == 0 && slices.ContainsFunc(steps, func(s *stepRunner) bool { return s.start.NoKill && len(s.failedNodes) > 0 }):
+	case maxStatus == 0 && code != 0 && slices.ContainsFunc(steps, func(s *stepRunner) bool { return s.start.NoKill && len(s.failedNodes) > 0 }):
 		return 0, uint8(syscall.SIGKILL) // the lost tasks count as killed
 	case code > 128 && code != maxStatus:
 		return 0, uint8(code - 128)

@@ -61,7 +61,8 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 	fewer := *req
 	fewer.MaxNodes = 0
 	for _, unused := range j.FreeStepCapacity(nil) {
-		if free := unused.CPUs; free == unused.Share.CPUs || req.Exact && free >= max(1, req.CPUsPerTask) {
+		hasRoom := unused.CPUs == unused.Share.CPUs || req.Exact && unused.CPUs >= max(1, req.CPUsPerTask)
+		if hasRoom && unused.Share.IsWorking() {
 			fewer.MaxNodes++
 		}
 	}
@@ -89,6 +90,9 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	}
 	if err := l.selectNodes(l.rotateAfterLastStep(snap, j, nodes)); err != nil {
 		return nil, "", err
+	}
+	if at := slices.IndexFunc(l.nodes, func(n stepNode) bool { return n.share.Failed }); at >= 0 {
+		return nil, "node " + l.nodes[at].share.Name + " has failed and is being replaced", nil
 	}
 	gpuTasks, err := l.tasksForGPUs()
 	if err != nil {
@@ -169,7 +173,8 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
 		// A hidden step broadcasts a file, which the spares need if a step restarts there.
 		isIdleSpare := s.Spare && !req.Hidden
-		if s.Released || s.Leaving || isIdleSpare || excluded[s.Name] || beforeRelative {
+		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
+		if isGone || isIdleSpare || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)
@@ -292,13 +297,14 @@ func (l *stepLayout) minPackedNodes(all []stepNode) int {
 }
 
 // compareNodes orders two nodes by preference for a step that needs cpus CPUs per node. It
-// prefers, in turn, nodes that are named, have enough CPUs, have the GRES and memory, run no other
-// step (ignored with --relative), and have those resources free. Concurrent steps therefore land
-// on separate nodes, as in Slurm.
+// prefers, in turn, nodes that are named, have not failed, have enough CPUs, have the GRES and
+// memory, run no other step, and have those resources free. Concurrent steps therefore land on
+// separate nodes, as in Slurm. --relative ignores failures and other steps.
 func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
 	sharesFromRelative := l.req.Relative >= 0 && l.req.Overlap
 	for _, prefer := range []func(*stepNode) bool{
 		func(n *stepNode) bool { return n.named },
+		func(n *stepNode) bool { return !n.share.Failed || l.req.Relative >= 0 },
 		func(n *stepNode) bool { return l.req.Overcommit || n.share.CPUs >= cpus },
 		func(n *stepNode) bool { return n.equipped },
 		func(n *stepNode) bool { return !n.busy || l.req.Relative >= 0 },

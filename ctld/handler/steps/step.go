@@ -50,6 +50,11 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 	if result, ok := r.PriorResult(core, r.CommandID(0)); ok {
 		return resendGrant(core, r, &req, result)
 	}
+	if req.AutoResume == job.Yes && !req.Attach {
+		if err := enableAutoResume(ctx, core, r, req.Job); err != nil {
+			return err
+		}
+	}
 	key := queueKey(&req)
 	for {
 		snap := core.Snapshot()
@@ -66,8 +71,11 @@ func createStep(ctx context.Context, core service.Core, r *service.Request) erro
 		}
 		var layout *stepLayout
 		busy := earlierInQueue(j, &req, key)
+		if len(req.Previous) > 0 && j.IsRecovering() {
+			busy = "the job is recovering from a node failure"
+		}
 		if busy == "" {
-			layout, busy, err = layoutStep(snap, j, &req)
+			layout, busy, err = layoutStep(snap, j, adaptToRecoveries(j.Alloc, &req))
 		}
 		if j.Alloc.Booting {
 			busy = "the job's nodes are booting, or its PrologSlurmctld is running"
@@ -127,6 +135,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
 	cmd.Step.TRES = l.describeTRES(j)
+	cmd.Step.AutoResume = stepAction(j, l.req) == job.NodeFailRestartStep
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
 	}
@@ -147,6 +156,12 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.WaitTime = snap.Cluster().Timers.WaitTime
 		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
 			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
+		g.JobInfo.Generation = j.Alloc.Generation
+		g.JobInfo.NodeVariables = nodeVariables(j.Alloc)
+		g.OnNodeFail = stepAction(j, l.req)
+		if g.OnNodeFail == job.NodeFailContinue {
+			g.KillOnBadExit = false // the tasks of a failed node must not take the others with them
+		}
 	}
 	if l.req.Ports != 0 {
 		g.Ports = stepPorts(core.Snapshot().Job(j.ID), id)

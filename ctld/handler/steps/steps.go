@@ -11,11 +11,12 @@ import (
 	"muster/ctld/service"
 )
 
-// Methods returns the RPCs that create, update and end steps.
+// Methods returns the RPCs that create, update, diagnose and end steps.
 func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodStep, LeaderOnly: true, Handle: createStep},
 		{Name: api.MethodStepEnd, LeaderOnly: true, Handle: endStep},
+		{Name: api.MethodDiagnoseStep, LeaderOnly: true, Handle: diagnoseStep},
 		{Name: api.MethodStepLimit, LeaderOnly: true, Handle: updateTimeLimit},
 	}
 }

@@ -20,6 +20,7 @@ type jobDescription struct {
 	full, brief *pb.JobInfo
 	nodes       []*pb.AllocatedNode
 	env         [][]byte
+	working     *pb.NodeList
 }
 
 // describeJob returns the description of j in snap. Only the most recent one is cached.

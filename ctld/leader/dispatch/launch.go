@@ -78,6 +78,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 			}
 		}
 	}
+	l.NodeList = s.d.describeJob(snap, j).nodeList()
 	if desc := s.d.describeJob(snap, j); l.Batch {
 		desc.addFull(l)
 	} else {

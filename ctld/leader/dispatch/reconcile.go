@@ -78,10 +78,12 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		}
 		s.requestConfirmation(snap, j, i, s.attempts[id])
 		s.sendDrainWarning(snap, j, s.attempts[id])
+		s.reconcileRecovery(snap, j, i, s.pendingUpdate)
 		s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
 	case shouldRunOn(j, i):
 		s.reconcileRunning(snap, j, t)
 		s.sendDrainWarning(snap, j, t)
+		s.reconcileRecovery(snap, j, i, s.pendingUpdate)
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
 		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, mayEscalate: mayEscalate(j)}

@@ -193,6 +193,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
 	out.PreflightFailed = r.PreflightFailed
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
+	out.LeaseHeld = r.LeaseHeld
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

@@ -65,7 +65,9 @@ type sentAttempt struct {
 	staging       bool     // the job was still staging in
 	drainWarnings int      // number of draining nodes in the last warning
 
-	recoveryNotice uint32 // number of the last notice about a recovery
+	recoveryNotice  uint32 // number of the last notice about a recovery
+	sentLease       bool
+	nodeListVersion uint32 // of the last node list
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -307,6 +309,9 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 			}
 		default:
 			s.addLaunch(full, snap, n, j, i)
+		}
+		if !t.terminating {
+			s.reconcileRecovery(snap, j, i, func() *pb.DesiredState { return full })
 		}
 		if l := s.newConfirmationRequest(snap, j, i, t); l != nil && !t.terminating {
 			full.TimeLimits = append(full.TimeLimits, l)

@@ -48,7 +48,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 		return
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if s := j.Alloc.Lease; silence > leaseTimeout(s) && holdsNode(j, n.ID) {
+		if s := j.Alloc.LeaseOn(n.ID); silence > leaseTimeout(s) && holdsNode(j, n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
 	}

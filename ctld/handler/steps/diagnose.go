@@ -1,0 +1,148 @@
+package steps
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm"
+	"muster/ctld/service"
+	"muster/job"
+	"muster/state"
+)
+
+// minSilence is how long a node must fail to respond for its silence to explain a failed step. It
+// exceeds the time that nodes need to reconnect after a failover.
+const minSilence = 2 * time.Second
+
+// nodeCheck is the result of service.Core.CheckNode for one node.
+type nodeCheck struct {
+	node    job.NodeID
+	silence time.Duration
+}
+
+// diagnoseStep handles step.diagnose. Tasks usually notice a node failure before the controller does,
+// so it blocks until each node of the step has either responded to a check or been taken from the job.
+func diagnoseStep(ctx context.Context, core service.Core, r *service.Request) error {
+	var req api.DiagnoseStepRequest
+	if err := r.Decode(&req); err != nil {
+		return err
+	}
+	j := r.VisibleJob(core.Snapshot(), req.Job)
+	switch {
+	case j == nil:
+		return &api.Error{Kind: api.ErrNotFound, Text: slurm.TextNoSuchJob}
+	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
+		return api.Denied(slurm.TextDenied)
+	}
+	var checks sync.WaitGroup
+	defer checks.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	d := &diagnosis{req: &req, silences: map[job.NodeID]time.Duration{}}
+	var results chan nodeCheck
+	for {
+		snap := core.Snapshot()
+		found := d.evaluate(snap)
+		if found.isFinal {
+			return r.Reply(&api.DiagnoseStepReply{FailedNodes: found.failed})
+		}
+		if found.suspect != nil {
+			result, err := proposeRecovery(ctx, core, r, found.suspect)
+			if err != nil {
+				return err
+			}
+			if found.suspect.WasSilent && result.Code == state.OK {
+				return r.Reply(&api.DiagnoseStepReply{FailedNodes: []string{snap.Node(found.suspect.Node).Name}})
+			}
+			// The job has ended or lost the node, unless the command was refused.
+			return r.Reply(&api.DiagnoseStepReply{FailedNodes: d.evaluate(core.Snapshot()).failed})
+		}
+		if results == nil {
+			results = make(chan nodeCheck, len(found.unchecked))
+			failure := service.TaskFailure{Job: req.Job, Attempt: req.Attempt, Age: time.Duration(req.AgeMS) * time.Millisecond}
+			for _, share := range found.unchecked {
+				checks.Go(func() {
+					if silence, err := core.CheckNode(ctx, share.Name, failure); err == nil {
+						results <- nodeCheck{share.Node, silence}
+					}
+				})
+			}
+		}
+		select {
+		case check := <-results:
+			d.silences[check.node] = check.silence
+		case <-core.Changed(snap):
+		case <-ctx.Done():
+			return api.Errorf(api.ErrUnavailable, "checking the nodes of step %d.%d: %v", req.Job, req.Step, ctx.Err())
+		}
+		for range len(results) {
+			check := <-results
+			d.silences[check.node] = check.silence
+		}
+	}
+}
+
+// diagnosis is the progress of one step.diagnose request.
+type diagnosis struct {
+	req      *api.DiagnoseStepRequest
+	silences map[job.NodeID]time.Duration // of the nodes that have responded
+
+	lastJob *job.Job // record from which shares was built
+	shares  map[job.NodeID]*job.Share
+}
+
+// finding is the state of a diagnosis at one snapshot.
+type finding struct {
+	isFinal   bool
+	failed    []string           // with isFinal: the nodes that interrupted the step
+	suspect   *state.RecoverStep // a node that explains the failure and still belongs to the job
+	unchecked []*job.Share
+}
+
+// evaluate looks for the cause of the failure in a snapshot and in the checks so far.
+func (d *diagnosis) evaluate(snap *state.Snapshot) finding {
+	j := snap.Job(d.req.Job)
+	isRunning := j != nil && j.Attempt == d.req.Attempt && j.State.IsActive() && j.Cancel == nil
+	if !isRunning || j.Alloc.Recovery.StopsAllNodes() {
+		return finding{isFinal: true}
+	}
+	step := snap.FindStep(j, d.req.Step)
+	if step == nil || !step.AutoResume || step.UserCancelled || step.TimedOut {
+		return finding{isFinal: true}
+	}
+	d.indexShares(j)
+	var found finding
+	for _, id := range step.Nodes {
+		share := d.shares[id]
+		silence, isChecked := d.silences[id]
+		isReplaced := share == nil && j.Alloc.Generation > d.req.Generation
+		switch {
+		case isReplaced || share != nil && share.Failed:
+			found.failed = append(found.failed, j.Alloc.NodeName(id))
+		case share == nil || !share.IsWorking(): // the job has released it
+		case snap.HasFault(share):
+			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id}
+		case !isChecked:
+			found.unchecked = append(found.unchecked, share)
+		case silence >= minSilence && found.suspect == nil:
+			found.suspect = &state.RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: id, WasSilent: true}
+		}
+	}
+	isHealthy := found.suspect == nil && len(found.unchecked) == 0
+	found.isFinal = len(found.failed) > 0 || isHealthy
+	return found
+}
+
+// indexShares updates d.shares if the job's record has changed.
+func (d *diagnosis) indexShares(j *job.Job) {
+	if d.lastJob == j {
+		return
+	}
+	d.lastJob = j
+	d.shares = make(map[job.NodeID]*job.Share, len(j.Alloc.Nodes))
+	for i := range j.Alloc.Nodes {
+		d.shares[j.Alloc.Nodes[i].Node] = &j.Alloc.Nodes[i]
+	}
+}

@@ -1,0 +1,64 @@
+package dispatch
+
+import (
+	"muster/api/pb"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/state"
+)
+
+// newLease returns the request for a lease that the node at index i has yet to confirm. It is sent once
+// per session; otherwise the result is nil.
+func newLease(j *job.Job, i int, t *sentAttempt) *pb.Lease {
+	if !j.Alloc.Nodes[i].LeasePending || t.sentLease {
+		return nil
+	}
+	t.sentLease = true
+	return &pb.Lease{Attempt: toAttempt(j), Seconds: j.Alloc.Lease}
+}
+
+// newNodeList returns the job's node list if the node needs it and was not yet sent this version.
+// Otherwise the result is nil.
+func (s *Session) newNodeList(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.NodeList {
+	if j.NodeFailAction() != job.NodeFailContinue {
+		return nil
+	}
+	list := s.d.describeJob(snap, j).nodeList()
+	if list.Version <= t.nodeListVersion {
+		return nil
+	}
+	t.nodeListVersion = list.Version
+	return list
+}
+
+// reconcileRecovery adds to the message that desired returns the lease and the node list that the
+// node at index i lacks. desired is not called if there is nothing to add.
+func (s *Session) reconcileRecovery(snap *state.Snapshot, j *job.Job, i int, desired func() *pb.DesiredState) {
+	t := s.attempts[j.ID]
+	if lease := newLease(j, i, t); lease != nil {
+		desired().Leases = append(desired().Leases, lease)
+	}
+	if list := s.newNodeList(snap, j, t); list != nil {
+		desired().NodeLists = append(desired().NodeLists, list)
+	}
+}
+
+// nodeList returns the working nodes of the job. Only --on-node-fail=continue needs them on every node,
+// which takes traffic quadratic in the size of a job whose node names do not compress.
+func (d *jobDescription) nodeList() *pb.NodeList {
+	if d.working != nil || d.job.NodeFailAction() != job.NodeFailContinue {
+		return d.working
+	}
+	var names []string
+	for i := range d.job.Alloc.Nodes {
+		if share := &d.job.Alloc.Nodes[i]; share.IsWorking() {
+			names = append(names, share.Name)
+		}
+	}
+	signal := d.job.Request.Recovery.NodeChangeSignal
+	d.working = &pb.NodeList{
+		Attempt: toAttempt(d.job), Version: d.job.Alloc.NodeListVersion(), Hostlist: hostlist.Compress(names),
+		Signal: uint32(signal.Number), Shell: signal.Shell,
+	}
+	return d.working
+}

@@ -1,0 +1,48 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// CheckAutoResume returns an error if the job cannot restart a step after a node failure.
+func (j *Job) CheckAutoResume() error {
+	switch action := j.NodeFailAction(); {
+	case action.IsInPlace():
+		return nil
+	case j.Het.Leader != 0:
+		return errors.New("the steps of a heterogeneous job cannot be restarted: remove --auto-resume and --on-node-fail from srun")
+	case action != NodeFailDefault:
+		return fmt.Errorf("the job has --on-node-fail=%s, so its steps cannot be restarted: submit it with --on-node-fail=restart-step", action)
+	case j.Request.NoKill:
+		return errors.New("the job has --no-kill, so its steps cannot be restarted: submit it with --on-node-fail=restart-step instead")
+	}
+	return nil
+}
+
+// LeaseOn returns the lease, in seconds, that the node with the given ID is known to enforce for the
+// attempt. It is 0 if there is none, or if the node has yet to confirm it.
+func (a *Allocation) LeaseOn(id NodeID) uint32 {
+	if !a.AutoResume {
+		return a.Lease
+	}
+	if at := a.ShareIndex(id); at >= 0 && a.Nodes[at].LeasePending {
+		return 0
+	}
+	return a.Lease
+}
+
+// IsWorking reports whether the share can run tasks.
+func (s *Share) IsWorking() bool { return !s.Released && !s.Leaving && !s.Spare && !s.Failed }
+
+// AwaitsLease reports whether a working node has yet to confirm the attempt's lease.
+func (a *Allocation) AwaitsLease() bool {
+	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.LeasePending && s.IsWorking() })
+}
+
+// NodeListVersion returns a number that grows within an attempt whenever a node fails or leaves, and
+// whenever a recovery completes.
+func (a *Allocation) NodeListVersion() uint32 {
+	return a.Generation + uint32(len(a.Departed)+len(a.Vacancies()))
+}

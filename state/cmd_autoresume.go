@@ -1,0 +1,88 @@
+package state
+
+import (
+	"fmt"
+
+	"muster/job"
+)
+
+// EnableAutoResume makes a running job that was submitted without --on-node-fail recover in place, as
+// with restart-step (srun --auto-resume=1). An attempt without a lease gets a lease, which counts for
+// a node only once the node has confirmed it with AttemptReport.LeaseHeld.
+type EnableAutoResume struct {
+	Job     job.ID `wire:"1"`
+	Attempt uint32 `wire:"2"`
+}
+
+// Kind implements Command.
+func (*EnableAutoResume) Kind() Kind { return KindEnableAutoResume }
+
+func (c *EnableAutoResume) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	if r == nil || r.Attempt != c.Attempt || !r.State.IsActive() || r.Alloc.Booting {
+		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not running", c.Attempt, c.Job)}
+	}
+	if err := r.CheckAutoResume(); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
+	if r.NodeFailAction().IsInPlace() {
+		return Result{}
+	}
+	alloc := r.editAlloc()
+	alloc.AutoResume = true
+	if alloc.Lease == 0 {
+		alloc.Lease = m.work.cluster.Timers.Lease
+		for i := range alloc.Nodes {
+			alloc.Nodes[i].LeasePending = true
+		}
+	}
+	m.put(r)
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// forbidsScriptRestart reports whether a job must end instead of running its script again. A step
+// that enables auto-resume cannot override --no-requeue.
+func forbidsScriptRestart(j *job.Job) bool { return j.Alloc.AutoResume && !j.Request.Requeue }
+
+// RecoverStep starts a recovery in place because a node explains why tasks of a step have failed.
+type RecoverStep struct {
+	Job     job.ID     `wire:"1"`
+	Attempt uint32     `wire:"2"`
+	Node    job.NodeID `wire:"3"`
+	// WasSilent means that the node did not respond when the tasks failed, but has returned. The job
+	// keeps the node. Otherwise the node must have a fault, and is replaced.
+	WasSilent bool `wire:"4"`
+}
+
+// Kind implements Command.
+func (*RecoverStep) Kind() Kind { return KindRecoverStep }
+
+func (c *RecoverStep) apply(m *Machine) Result {
+	r := m.edit(c.Job)
+	n := m.work.Node(c.Node)
+	if r == nil || n == nil || r.Attempt != c.Attempt || !r.State.IsActive() || r.Cancel != nil {
+		return Result{Code: Stale, Text: fmt.Sprintf("attempt %d of job %d is not running", c.Attempt, c.Job)}
+	}
+	at := r.Alloc.ShareIndex(n.ID)
+	if at < 0 || !r.Alloc.Nodes[at].IsWorking() || !r.NodeFailAction().IsInPlace() || r.Alloc.Recovery.StopsAllNodes() {
+		return Result{Code: Stale, Text: fmt.Sprintf("job %d cannot restart a step on node %s", c.Job, n.Name)}
+	}
+	fault := findFault(n, &r.Alloc.Nodes[at])
+	switch {
+	case fault != nil:
+		m.loseShare(r, n, interruptionBy(n, fault), false)
+	case c.WasSilent && m.work.mayRecoverInPlace(&r.Job):
+		why := m.work.silenceOf(n)
+		m.openIncident(r, why)
+		m.beginRecovery(r, job.RecoveryReplacing, why.Cause)
+		m.putActive(r)
+	default:
+		return Result{Code: WrongState, Text: fmt.Sprintf("node %s has no fault, or job %d has used all its restarts", n.Name, c.Job)}
+	}
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// HasFault reports whether the node of a share has a condition that can make tasks on the share fail.
+func (s *Snapshot) HasFault(share *job.Share) bool {
+	return findFault(s.Node(share.Node), share) != nil
+}
