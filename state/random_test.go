@@ -71,7 +71,7 @@ func (g *generator) tasks() *taskset.Set {
 }
 
 func (g *generator) command() Command {
-	switch g.pick("command", 26) {
+	switch g.pick("command", 27) {
 	case 0, 1, 2, 3:
 		return g.submitCmd()
 	case 4, 5, 6, 7, 8:
@@ -93,6 +93,8 @@ func (g *generator) command() Command {
 		return g.stepCmd()
 	case 23, 24, 25:
 		return g.healthCmd()
+	case 26:
+		return &WarnOfDrains{Jobs: []job.ID{g.anyJob(), g.anyJob()}}
 	}
 	return g.housekeepingCmd()
 }
@@ -102,6 +104,7 @@ func (g *generator) submitCmd() Command {
 	n.Owner.UID = uint32(1000 + g.pick("uid", 2))
 	n.Request.Requeue = g.pick("may requeue", 3) > 0
 	n.Request.NoKill = g.pick("no kill", 4) == 0
+	n.Request.Recovery.CheckpointSignal.Before = uint16(g.pick("checkpoint", 2))
 	n.Request.KillOnInvalidDep = job.TriState(g.pick("kill", 3))
 	n.Request.Batch.Script[0] = byte(1 + g.pick("script", 3))
 	n.Hold = job.Hold(g.pick("held", 4) / 3)
@@ -198,7 +201,8 @@ func (g *generator) reportCmd() Command {
 			c.Node = j.Alloc.Nodes[g.pick("rank", len(j.Alloc.Nodes))].Name
 		}
 	}
-	c.Result.ExitCode = uint32(g.pick("code", 3))
+	c.Result.ExitCode = []uint32{0, 1, 2, job.ExitSaved}[g.pick("code", 4)]
+	c.WarnedOfTimeLimit = g.pick("warned", 3) == 0
 	return c
 }
 
