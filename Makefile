@@ -1,6 +1,6 @@
 # make build           build the programs and the Slurm command links in bin/
 # make install         copy them, the systemd units and the monitoring files to $(DESTDIR)$(PREFIX)
-# make demo            start a local cluster, run the examples on it, and stop it
+# make demo            start a local cluster, run the examples and a GPU failure on it, and stop it
 # make test            run go vet and every test that needs only Go and a C compiler
 # make test-full       add the slow tests and the race detector; installs the packages that they need
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, on one core

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Starts a cluster of three controllers and four nodes on this machine, runs every
-# example on it, shows the output of common commands, checks the results and stops
-# the cluster. Works as root or as an ordinary user. Run it with `make demo`, which
-# builds the binaries and sets BIN.
+# example on it, shows the output of common commands, checks the results, breaks a GPU
+# under a running job and stops the cluster. Works as root or as an ordinary user.
+# Run it with `make demo`, which builds the binaries and sets BIN.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 : "${BIN:?BIN is not set; run make demo}"
@@ -23,9 +23,9 @@ finish() {
 }
 trap finish EXIT INT TERM
 
-# until_true COMMAND... retries the command until it succeeds, for up to ten seconds.
+# until_true COMMAND... retries the command until it succeeds, for up to 30 seconds.
 until_true() {
-	tries=100
+	tries=300
 	until "$@" || [ "$tries" = 0 ]; do
 		sleep 0.1
 		tries=$((tries - 1))
@@ -33,6 +33,8 @@ until_true() {
 }
 queue_filled() { [ "$(squeue -h | wc -l)" -ge 3 ]; }
 hello_written() { [ -s hello.txt ]; }
+step_reached() { grep -qs "^step $1 " recovery.txt; }
+queue_empty() { [ -z "$(squeue -h)" ]; }
 
 heading() { printf '\n== %s\n' "$*"; }
 show() {
@@ -72,3 +74,14 @@ cat ./*.log
 show squeue
 show sacct -X
 [ "$bad" = 0 ]
+
+heading "breaking a GPU under a job that has a spare node"
+job=$(sbatch --parsable "$here/recovery/steps.sh")
+until_true step_reached 3
+show squeue
+show muster dev fault --dir "$dir/c" --node n2 xid --code 79
+until_true queue_empty
+show cat recovery.txt
+show sacct -X -D -j "$job" -o JobID,State,NodeList,FailedNode
+show muster incidents "$job"
+[ "$(sacct -X -D -n -P -j "$job" -o State | xargs)" = "NODE_FAIL COMPLETED" ]
