@@ -3,7 +3,7 @@
 # before building. If it cannot install them, it lists them, and the tests that need them
 # are skipped.
 
-# PyTorch comes from conda-forge. test/clients looks for it in the same directory.
+# PyTorch comes from conda-forge. test/cluster looks for it in the same directory.
 pytorch=${MUSTER_PYTORCH:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/pytorch}
 if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
 	if [ -n "${MUSTER_PYTORCH:-}" ] || ! command -v micromamba >/dev/null; then

@@ -4,7 +4,6 @@ package clients
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,25 +11,6 @@ import (
 
 	"muster/test/cluster"
 )
-
-// findPyTorch returns the Python of the environment that test/packages.sh installs, or skips the
-// test.
-func findPyTorch(t *testing.T) string {
-	t.Helper()
-	prefix := os.Getenv("MUSTER_PYTORCH")
-	if prefix == "" {
-		cache, err := os.UserCacheDir()
-		if err != nil {
-			t.Skipf("requires PyTorch in the cache directory: %v", err)
-		}
-		prefix = filepath.Join(cache, "muster", "pytorch")
-	}
-	python := filepath.Join(prefix, "bin", "python")
-	if err := exec.Command(python, "-c", "import torch").Run(); err != nil {
-		t.Skipf("requires PyTorch in %s; install micromamba and run make test-packages: %v", prefix, err)
-	}
-	return python
-}
 
 const preemptionLayout = `
 [policy]
@@ -56,7 +36,7 @@ priority_tier = 2
 //
 // Verifies: sbatch option signal
 func TestPyTorch_SavesCheckpoint(t *testing.T) {
-	python := findPyTorch(t)
+	python := cluster.FindPyTorch(t)
 	trainer, err := filepath.Abs("testdata/train.py")
 	if err != nil {
 		t.Fatal(err)
