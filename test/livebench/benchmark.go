@@ -73,17 +73,27 @@ func newBenchmark(ctx context.Context, c *cluster, s settings) (*benchmark, erro
 		return nil, err
 	}
 	b.nodes = nodes
-	go nodes.Run(ctx, maxJoining)
-	for nodes.Stats().Connected < int64(len(specs)) {
-		if stats := nodes.Stats(); time.Since(begin) > registerTimeout {
-			return nil, fmt.Errorf("only %d of %d nodes registered; last error: %s", stats.Connected, len(specs), stats.LastError)
-		}
-		if err := sleep(ctx, 100*time.Millisecond); err != nil {
-			return nil, err
-		}
+	if err := connectNodes(ctx, nodes, len(specs)); err != nil {
+		return nil, err
 	}
 	fmt.Printf("%d nodes and %d probe nodes registered after %.0f s; controllers: %d\n", s.nodes, probeNodes, time.Since(begin).Seconds(), s.controllers)
 	return b, nil
+}
+
+// connectNodes runs the simulated nodes until ctx is canceled, and returns once count of them have
+// registered.
+func connectNodes(ctx context.Context, nodes *swarm.Swarm, count int) error {
+	begin := time.Now()
+	go nodes.Run(ctx, maxJoining)
+	for nodes.Stats().Connected < int64(count) {
+		if stats := nodes.Stats(); time.Since(begin) > registerTimeout {
+			return fmt.Errorf("only %d of %d nodes registered; last error: %s", stats.Connected, count, stats.LastError)
+		}
+		if err := sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newProbeNodes() []partition.Node {

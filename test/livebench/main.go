@@ -3,6 +3,7 @@
 // nodes, submits that package's job mix, and then ends random jobs while it replaces them in the
 // queue. It reports the time from a job's end to the next start, and the run time of muster why.
 // With -faults, it measures the cost of health monitoring and the response to a storm of faults.
+// With -recovery, it measures how quickly a job on all nodes restarts after a GPU fault.
 //
 // docs/internals/benchmarks.md defines the measurements. Run it with make bench-live.
 package main
@@ -32,6 +33,7 @@ type settings struct {
 	heartbeat   time.Duration
 	scrape      bool
 	faults      int
+	recovery    bool
 }
 
 func main() {
@@ -46,6 +48,7 @@ func main() {
 	flag.DurationVar(&s.heartbeat, "heartbeat", time.Second, "heartbeat interval of the nodes; a longer one saves CPU time on a small host")
 	flag.BoolVar(&s.scrape, "scrape", false, "measure scrapes of the metrics endpoints instead of starts")
 	flag.IntVar(&s.faults, "faults", 0, "instead of starts, measure the health monitoring, with a fault on this many nodes at once")
+	flag.BoolVar(&s.recovery, "recovery", false, "instead of starts, measure the restart of a job on all nodes after a GPU fault")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -74,6 +77,9 @@ func run(ctx context.Context, s settings) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
+	if s.recovery {
+		return measureRecovery(ctx, c, s)
+	}
 	b, err := newBenchmark(ctx, c, s)
 	if err != nil {
 		return err
