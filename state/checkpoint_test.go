@@ -150,6 +150,16 @@ func TestCheckpoint_DrainRestartsInPlace(t *testing.T) {
 	}
 }
 
+func TestCheckpoint_DrainWithoutReplacementIsNoNodeFailure(t *testing.T) {
+	h, id := newCheckpointHarness(t, job.NodeFailRestartJob)
+	h.applyCheckpointEvents(id, "drain warn step-75 exit-75")
+	h.now += 60_000
+	h.must(&ReplaceNodes{Job: id})
+	if got, want := h.describeRecovery(id), "PENDING 1 [] [CANCELLED]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestCheckpoint_KillWaitServesAsGraceTime(t *testing.T) {
 	h, id := newCheckpointHarness(t, job.NodeFailDefault)
 	h.applyCheckpointEvents(id, "preempt")

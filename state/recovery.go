@@ -313,6 +313,12 @@ func (m *Machine) giveUpRecovery(r *jobRow) {
 		m.concludeCheck(r)
 		return
 	}
+	if r.Alloc.Recovery.Cause == job.CauseDrain { // no node has failed
+		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
+		m.requeueSaved(r, job.CheckpointDrain)
+		m.finish(r)
+		return
+	}
 	failedNode := r.Alloc.FirstFailedNode()
 	comment := "its nodes did not stop in time for a restart in place"
 	if r.Alloc.Recovery.Fenced {

@@ -334,7 +334,7 @@ func (g *generator) recoveryCmd() Command {
 		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
 	}
 	if !j.IsRecovering() || g.pick("another failure", 5) == 0 {
-		return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
+		return g.interruptionCmd(j, &share)
 	}
 	if at := slices.IndexFunc(j.Alloc.Nodes, func(s job.Share) bool { return s.Stopping }); at >= 0 {
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: j.Alloc.Nodes[at].Name, Released: true, Joules: uint64(g.pick("joules", 2))}
@@ -350,6 +350,30 @@ func (g *generator) recoveryCmd() Command {
 	return c
 }
 
+// interruptionCmd returns a command that interrupts job j on the given share, or prepares for that.
+func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
+	switch g.pick("interruption", 12) {
+	case 0:
+		return &ReportHang{Run: RunOf(j), Evidence: "no output", LastProgress: g.h.now}
+	case 1:
+		return &FirstProgress{Run: RunOf(j), At: g.h.now}
+	case 2:
+		slow := Straggler{Node: share.Node, Evidence: "slow", Since: g.h.now, HasReplacement: g.pick("replaceable", 2) == 0}
+		return &ReportStragglers{Run: RunOf(j), Slow: []Straggler{slow}}
+	case 3:
+		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt}
+	case 4:
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, LeaseHeld: true}
+	case 5:
+		return &RecoverStep{Job: j.ID, Attempt: j.Attempt, Node: share.Node, WasSilent: g.pick("was silent", 2) == 0}
+	case 6:
+		return &SetSparePools{Changes: []PoolChange{{Node: share.Node, Partition: "main", State: partition.SpareIdle}}}
+	case 7:
+		return &AttemptReport{Job: j.ID, Attempt: j.Attempt, Node: share.Name, DrainReason: "Kill task failed", Unkillable: true}
+	}
+	return &NodeUnresponsive{Nodes: []job.NodeID{share.Node}, ExpiredLease: 20}
+}
+
 // TestRandomRecoveries is like TestRandomCommands for a state in which jobs recover in place.
 func TestRandomRecoveries(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
@@ -357,8 +381,15 @@ func TestRandomRecoveries(t *testing.T) {
 		for core := range 2 {
 			nodes := []string{"n1", "n2", "n5", "n3", "n6"}[:1+g.pick("nodes", 5)]
 			id := g.h.submit(func(j *NewJob) {
-				j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob + job.NodeFailAction(g.pick("action", 3))
-				j.Request.Recovery.SpareNodes = uint32(g.pick("spares", min(len(nodes), 3)))
+				options := &j.Request.Recovery
+				options.HangTimeout = 60
+				options.CheckpointSignal.Before = uint16(60 * g.pick("checkpoints", 2))
+				if g.pick("in place", 4) == 0 {
+					return
+				}
+				options.OnNodeFail = job.NodeFailRestartJob + job.NodeFailAction(g.pick("action", 3))
+				options.SpareNodes = uint32(g.pick("spares", min(len(nodes), 3)))
+				options.OnStraggler = job.StragglerReplace
 				j.Request.Size.MinNodes = uint32(g.pick("minimum", 3))
 			})
 			g.h.must(g.h.startCmd(id, job.NoTask, core, nodes...))
