@@ -105,6 +105,14 @@ func faultScenarios(tr trainer) []scenario {
 func variantScenarios() []scenario {
 	return []scenario{
 		{
+			name:          "restart-step",
+			options:       []string{"--on-node-fail=restart-step"},
+			inject:        func(j *trainingJob) { j.Fault("n2", "xid") },
+			wantRun:       "1.1: n1 n5 n3 n4", // the second step of the same script
+			wantAttempts:  []string{"RESIZING", "COMPLETED"},
+			wantIncidents: []string{"health_check n2"},
+		},
+		{
 			name: "noded restart during recovery",
 			inject: func(j *trainingJob) {
 				j.duringRecovery(func() {
