@@ -5,7 +5,7 @@ import "muster/job"
 // MethodIncidents lists the interruptions of jobs, for muster incidents and seff.
 const MethodIncidents = "acct.incidents" // IncidentQuery, IncidentList in chunks
 
-// IncidentQuery selects incidents. Fields with their zero value select all.
+// IncidentQuery selects incidents. A field with its zero value does not filter.
 type IncidentQuery struct {
 	// Job names a job, an array or an array task. Only ID, Task and HasTask are used.
 	Job   JobRef   `wire:"1"`
@@ -19,13 +19,13 @@ type IncidentList struct {
 	Now       job.Time       `wire:"1"`
 	Zone      string         `wire:"2"` // the cluster's time zone
 	Incidents []job.Incident `wire:"3"`
-	// Jobs is set if the query names a job. Of an array, it has only the tasks that were interrupted.
+	// Jobs is set if the query names a job. For an array, it has only the tasks that were interrupted.
 	// The query's other filters do not affect it.
 	Jobs []Uptime `wire:"4"`
 }
 
-// Uptime divides the time since a job's first start by its use. Durations are in milliseconds.
-// docs/user/fault-tolerant-training.md defines them.
+// Uptime holds the elapsed and productive time of a job, from which its ETTR is computed. Durations are
+// in milliseconds. docs/user/fault-tolerant-training.md defines them.
 type Uptime struct {
 	Job       job.ID `wire:"1"`
 	ArrayID   job.ID `wire:"2"`

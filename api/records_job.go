@@ -49,7 +49,7 @@ type JobRecord struct {
 	Ranks             []JobRank       `wire:"34"`  // one for each partition in Partition
 	Preemption        *job.Preemption `wire:"75"`  // the most recent one, in this or an earlier attempt; may be nil
 	Faults            string          `wire:"42"`  // see job.Job.FaultSummary
-	Recovery          *JobRecovery    `wire:"113"` // nil unless the job has chosen a response to node failures
+	Recovery          *JobRecovery    `wire:"113"` // nil without --on-node-fail, --on-straggler or --max-restarts
 	HasETTR           bool            `wire:"140"` // the job has incidents or recovery options
 }
 

@@ -20,7 +20,7 @@ type JobRecovery struct {
 const (
 	PhaseChecking = "CHECKING" // the script has failed, and the nodes are being checked
 	PhaseStopping = "STOPPING" // the job's processes are being stopped or fenced
-	PhaseBackoff  = "BACKOFF"  // the restart is delayed because the previous one was recent
+	PhaseBackoff  = "BACKOFF"  // the restart is delayed because the job restarted recently
 	PhaseWaiting  = "WAITING"  // the job needs replacement nodes
 )
 

@@ -33,7 +33,7 @@ type IncidentTotals struct {
 	Count    uint64    `wire:"2"`
 	Open     uint64    `wire:"3"` // incidents that are still open
 	Resumed  uint64    `wire:"4"` // incidents after which the job has resumed
-	Downtime job.Time  `wire:"5"` // their total milliseconds from the fault to the resumption
+	Downtime job.Time  `wire:"5"` // total milliseconds from fault to resumption, over the Resumed incidents
 }
 
 // Reliability holds the figures of the controllers, a node, all nodes or one check on all nodes.

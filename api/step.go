@@ -93,8 +93,8 @@ type StepRequest struct {
 	OwnJob bool `wire:"80"`
 	// AllGRES gives the step all of the job's GRES on its nodes (--external-launcher).
 	AllGRES bool `wire:"81"`
-	// AutoResume says whether srun launches the step again after a node failure. By default it does in a
-	// job that was submitted with --on-node-fail=restart-step.
+	// AutoResume selects whether srun launches the step again after a node failure. The default is yes
+	// only in a job that was submitted with --on-node-fail=restart-step.
 	AutoResume job.TriState `wire:"120"`
 	// Previous is the layout of the interrupted step that this step resumes, in rank order, or empty. The
 	// step waits until the job has recovered, and keeps that layout as far as possible.

@@ -49,12 +49,12 @@ type JobLoad struct {
 	ReadKB          uint64 `wire:"7"`
 	WrittenKB       uint64 `wire:"8"`
 
-	Pace Pace `wire:"130"` // only for a single node
+	Pace Pace `wire:"130"` // set only in the load of a single node
 }
 
 // Pace holds the measurements by which the nodes of a job are compared to find stragglers.
 type Pace struct {
-	GPUModel string `wire:"1"` // of the GPUs that the job has to itself; "" if it has none
+	GPUModel string `wire:"1"` // of the job's unshared GPUs; "" if it has none, "mixed" if they differ
 	// ClockMHz is the lowest SM clock among these GPUs that are busy. It is 0 if none is busy or their
 	// models differ.
 	ClockMHz uint32 `wire:"2"`

@@ -10,7 +10,7 @@ import (
 
 type recoveryTable struct {
 	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
-	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How often a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
+	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How many times a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
 	MaxBackoff  seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
 
 	StackDumpProgram    string  `toml:"stack_dump_program" doc:"Program that prints the stacks of a hung job (sbatch --hang-timeout). It runs once on each node of the job, with the IDs of the job's processes as arguments. Its output is added to the job's hang report."`
@@ -19,7 +19,7 @@ type recoveryTable struct {
 
 	StragglerWindow  seconds `toml:"straggler_window" default:"1m" doc:"Time over which the GPU clocks and step times of a job's nodes are averaged before they are compared. 0 disables straggler detection."`
 	StragglerWindows uint32  `toml:"straggler_windows" default:"3" doc:"Number of consecutive windows in which a node must be slow to count as a straggler."`
-	StragglerPercent uint32  `toml:"straggler_percent" default:"15" doc:"How much longer than the median of the job's nodes a node must take to be slow in a window."`
+	StragglerPercent uint32  `toml:"straggler_percent" default:"15" doc:"Percentage by which a node must be slower than the median of the job's nodes to count as slow in a window."`
 
 	ResumeAfterTimeLimit bool `toml:"resume_after_time_limit" default:"true" doc:"Requeue a job with --checkpoint-signal that has saved a checkpoint at its time limit. If false, the job is still warned, and ends as TIMEOUT."`
 }

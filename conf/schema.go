@@ -28,7 +28,7 @@ type schema struct {
 
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`
 	Programs programsTable `toml:"programs" doc:"Site programs that run before and after jobs, steps and tasks, and defaults for MPI."`
-	Recovery recoveryTable `toml:"recovery" doc:"Defaults for jobs that recover from failures in place, such as with sbatch --on-node-fail=restart-job. See [Fault-tolerant training](../user/fault-tolerant-training.md)."`
+	Recovery recoveryTable `toml:"recovery" doc:"Settings for recovery in place (sbatch --on-node-fail), hang detection, straggler detection and checkpoint warnings. See [Fault-tolerant training](../user/fault-tolerant-training.md)."`
 	Scratch  scratchTable  `toml:"scratch" doc:"Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."`
 	Limits   limitsTable   `toml:"limits" doc:"Size limits and retention periods for the data that controllers store."`
 	Policy   policyTable   `toml:"policy" doc:"Scheduling policy, access control and job defaults."`
@@ -99,7 +99,7 @@ type partitionTable struct {
 	AllowGroups   []string   `toml:"allow_groups" doc:"Only members of these groups may use the partition."`
 	AllowQOS      []string   `toml:"allow_qos" doc:"Only jobs with these QOS may use the partition."`
 	DenyQOS       []string   `toml:"deny_qos" doc:"Jobs with these QOS may not use the partition."`
-	Fence         string     `toml:"fence" default:"node_timeout" doc:"When a job on an unresponsive node may be restarted elsewhere. node_timeout: after [timers] node_timeout, even though it may still be running there. lease: after [timers] lease plus 10%, by which time the node has frozen the job; jobs that cannot be requeued are treated as with proof. proof: only after the node reports that the job has ended, or comes back with a new boot ID."`
+	Fence         string     `toml:"fence" default:"node_timeout" doc:"When a job on an unresponsive node may be restarted elsewhere. node_timeout: after [timers] node_timeout, even though it may still be running there. lease: after [timers] lease plus 10%, by which time the node has frozen the job; jobs that cannot be requeued are treated as with proof. proof: only after the node reports that the job has ended, or comes back with a new boot ID. Jobs that recover in place always use a lease."`
 	Hidden        bool       `toml:"hidden" default:"false" doc:"List the partition only with --all."`
 	RootOnly      bool       `toml:"root_only" default:"false" doc:"Only root may submit jobs to the partition."`
 	DisableRoot   bool       `toml:"disable_root_jobs" default:"false" doc:"Root may not run jobs in the partition."`
@@ -172,7 +172,7 @@ type timersTable struct {
 	NodeTimeout           seconds `toml:"node_timeout" default:"5m" doc:"Time without a heartbeat after which a node is set DOWN and its jobs are terminated or requeued (SlurmdTimeout)."`
 	UnresponsiveTimeout   seconds `toml:"unresponsive_timeout" default:"4s" doc:"Time without a heartbeat after which a node is shown as not responding and gets no new jobs."`
 	Heartbeat             millis  `toml:"heartbeat" default:"1s" doc:"Interval between a node's heartbeats."`
-	Lease                 seconds `toml:"lease" default:"20s" doc:"How long jobs in partitions with fence = \"lease\" keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
+	Lease                 seconds `toml:"lease" default:"20s" doc:"How long jobs that recover in place, and jobs in partitions with fence = \"lease\", keep running while their node cannot reach the leader. After that, the node freezes them. At least 2s."`
 	OverTimeLimit         uint32  `toml:"over_time_limit" default:"0" doc:"Minutes that a job may run past its time limit (OverTimeLimit)."`
 	SampleInterval        seconds `toml:"job_acct_gather_frequency" default:"30s" doc:"Interval between samples of a job's memory usage; 0 disables sampling (JobAcctGatherFrequency)."`
 	RebootTimeout         seconds `toml:"reboot_timeout" default:"15m" doc:"Time allowed for a node to come back after scontrol reboot or --reboot before it is set DOWN (ResumeTimeout)."`

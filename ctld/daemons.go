@@ -76,9 +76,10 @@ func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep
 }
 
 const (
-	// checkTimeout bounds one try of CheckNode. The command is lost if the node's stream breaks.
+	// checkTimeout bounds each command that CheckNode sends, because a command is lost if the node's
+	// stream breaks.
 	checkTimeout = 5 * time.Second
-	// checkRetryDelay is the mean time between two tries.
+	// checkRetryDelay is the mean delay before a retry.
 	checkRetryDelay = 200 * time.Millisecond
 )
 
@@ -92,7 +93,7 @@ func (c *Controller) CheckNode(ctx context.Context, node string, failure service
 		return err
 	}
 	for {
-		// The check itself takes time, so an empty command measures the silence.
+		// The check itself takes time, so an empty command measures how long the node was unreachable.
 		if send(&pb.NodeCommand{}) == nil {
 			silence := time.Since(start)
 			attempt := &pb.Attempt{Job: uint32(failure.Job), Attempt: failure.Attempt}

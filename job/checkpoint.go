@@ -38,7 +38,8 @@ func (r CheckpointReason) String() string {
 // WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
 func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }
 
-// RestartsAutomatically reports whether the job has asked for attempts that continue its earlier ones.
+// RestartsAutomatically reports whether the job has an option under which a new attempt continues the
+// work of the previous attempt.
 func (q *Request) RestartsAutomatically() bool {
 	return q.WantsCheckpointWarnings() || q.Recovery.OnNodeFail.IsInPlace() || q.Recovery.HangTimeout != 0
 }

@@ -17,7 +17,7 @@ const (
 	CauseNodeDown                       // an administrator set the node down or removed it
 	CauseNodeFault                      // the node reported that it cannot run the job
 	CauseHang                           // the job showed no progress within --hang-timeout
-	CauseStraggler                      // the node was persistently slower than the job's others
+	CauseStraggler                      // the node was persistently slower than the job's other nodes
 	CauseDrain                          // the job saved a checkpoint to leave a draining node
 )
 
@@ -49,10 +49,11 @@ type Interruption struct {
 	Cause    Cause  `wire:"1"`
 	Node     string `wire:"2"` // empty if no node is to blame
 	Evidence string `wire:"3"`
-	// FaultAt is the best estimate of when the fault occurred, such as the node's last heartbeat. 0
-	// means when it was detected.
+	// FaultAt is the best estimate of when the fault occurred, such as the node's last heartbeat. If it
+	// is 0, DetectedAt is used.
 	FaultAt Time `wire:"4"`
-	// DetectedAt is when the controllers first knew of the fault. 0 means when it interrupts the job.
+	// DetectedAt is when the controllers first knew of the fault. If it is 0, the time of the
+	// interruption is used.
 	DetectedAt Time `wire:"5"`
 }
 
@@ -65,7 +66,7 @@ func Causes() []Cause {
 	return causes
 }
 
-// Outcome is what became of a job after an interruption.
+// Outcome is the result of an interruption for the job.
 type Outcome uint8
 
 // Outcomes of interruptions. The values are persisted; never reorder them.
@@ -129,7 +130,7 @@ type Incident struct {
 
 	FaultAt    Time `wire:"18"`
 	DetectedAt Time `wire:"19"`
-	FencedAt   Time `wire:"20"` // when the attempt had stopped wherever it had to
+	FencedAt   Time `wire:"20"` // when the attempt had stopped on all affected nodes
 	ResumedAt  Time `wire:"21"` // when the node was replaced, or the job started again
 	StepAt     Time `wire:"22"` // start of the first step after ResumedAt
 	ProgressAt Time `wire:"23"` // first sign of progress after ResumedAt; needs --hang-timeout
@@ -171,8 +172,7 @@ func between(from, to Time) (time.Duration, bool) {
 	return max(to.Sub(from), 0), true
 }
 
-// LostUntil returns the end of the time that the interruption has cost the job, which begins at
-// FaultAt.
+// LostUntil returns the end of the job's unproductive interval, which begins at FaultAt.
 func (i *Incident) LostUntil(now Time) Time {
 	if i.IsOpen() {
 		return now
@@ -183,7 +183,8 @@ func (i *Incident) LostUntil(now Time) Time {
 // MaxOpenIncidents bounds IncidentLog.Current. It exceeds the number of nodes in a rack.
 const MaxOpenIncidents = 128
 
-// IncidentLog is the part of a job's incidents that is kept in the job's record. It is immutable.
+// IncidentLog is the incident state that is kept in a job's record; the ledger has the full history. It
+// is immutable.
 type IncidentLog struct {
 	Count uint32 `wire:"1"` // incidents over the job's life
 	// Current holds the incidents that are open, or to which a time may still be added.

@@ -78,7 +78,7 @@ type Job struct {
 	Faults []Fault `wire:"42"`
 	// Expedited is set while a pending job leads the queue after a node failure; see WillBeExpedited.
 	Expedited bool `wire:"80"`
-	// Restarts counts the job's recoveries.
+	// Restarts counts the restarts that --max-restarts limits. Slurm's Restarts is Attempt.
 	Restarts RestartHistory `wire:"110"`
 	// Incidents is nil if the job has never been interrupted.
 	Incidents *IncidentLog `wire:"140"`
@@ -290,9 +290,11 @@ type Allocation struct {
 	// Stragglers lists the nodes that have been reported as slow and have not caught up, including
 	// the replaced nodes.
 	Stragglers []NodeID `wire:"130"`
-	// DrainWarnings lists the draining nodes of which the current attempt has been warned.
+	// DrainWarnings lists the draining nodes for which the current attempt has received a checkpoint
+	// warning.
 	DrainWarnings []NodeID `wire:"135"`
-	// SavedFor is set if the attempt is requeued because it has saved a checkpoint for that reason.
+	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has saved a
+	// checkpoint, and 0 otherwise.
 	SavedFor CheckpointReason `wire:"136"`
 }
 

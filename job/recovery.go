@@ -71,7 +71,7 @@ type RecoveryOptions struct {
 	// StartupTimeout is --startup-timeout in seconds, or 0 for the default; see StartupSeconds.
 	StartupTimeout uint32       `wire:"16"`
 	Progress       ProgressSign `wire:"17"`
-	ProgressFile   string       `wire:"18"` // a filename pattern, with ProgressFile
+	ProgressFile   string       `wire:"18"` // a filename pattern; set only if Progress is ProgressFile
 
 	OnStraggler StragglerAction `wire:"23"`
 
@@ -91,8 +91,8 @@ func (j *Job) NodeFailAction() NodeFailAction {
 // RestartHistory counts a job's recoveries, across all its attempts.
 type RestartHistory struct {
 	Count uint32 `wire:"1"`
-	// Streak is the number of consecutive recoveries that each followed soon after the previous one.
-	// It determines the backoff.
+	// Streak is the number of consecutive recoveries that each began soon after the previous recovery. It
+	// determines the backoff.
 	Streak uint8 `wire:"2"`
 	Last   Time  `wire:"3"` // when the latest recovery began
 }
@@ -102,8 +102,8 @@ type RecoveryPhase uint8
 
 // Recovery phases. The values are persisted; never reorder them.
 const (
-	// RecoveryChecking follows a failure of the batch script. The nodes clean up, which shows whether
-	// all of them are healthy. If they are, the job ends with the script's exit status.
+	// RecoveryChecking follows a failure of the batch script. The nodes clean up and report their health.
+	// If all are healthy, the job ends with the script's exit status.
 	RecoveryChecking RecoveryPhase = iota + 1
 	// RecoveryRestarting stops the attempt on all nodes. The next attempt starts in the same
 	// allocation once the failed nodes are replaced.
@@ -118,7 +118,7 @@ type Recovery struct {
 	Phase RecoveryPhase `wire:"1"`
 	Cause Cause         `wire:"2"` // of the first interruption; 0 in RecoveryChecking
 	Since Time          `wire:"3"` // when the phase began
-	// Fenced is set once nothing of the attempt can still run where it must stop.
+	// Fenced is set once no process of the attempt can still run on a node that had to stop it.
 	Fenced bool `wire:"4"`
 	// NotBefore is the end of the backoff.
 	NotBefore Time `wire:"5"`

@@ -31,9 +31,9 @@ func (q *Request) SetImpliedAction() {
 // ImpliesRequeue reports whether the action makes a job requeueable whatever the cluster's default.
 func (a NodeFailAction) ImpliesRequeue() bool { return a == NodeFailRequeue || a.IsInPlace() }
 
-// ValidateRecovery returns an error if --on-node-fail, --spare-nodes, --spare-wait or --max-restarts is
-// out of range or contradicts another option. Requeue and the implied action must
-// already be set.
+// ValidateRecovery returns an error if --on-node-fail, --spare-nodes, --spare-wait, --max-restarts,
+// --node-change-signal or --on-straggler is out of range or contradicts another option. Requeue and the
+// implied action must already be set.
 func (q *Request) ValidateRecovery() error {
 	o := &q.Recovery
 	action := o.OnNodeFail

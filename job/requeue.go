@@ -16,8 +16,8 @@ type AttemptSettings struct {
 func (j *Job) IsRequeuing() bool { return j.State.HasEnded() && j.Flags&RequeueFlags != 0 }
 
 // WillBeExpedited reports whether a requeuing job will lead the queue once it is cleaned up. That
-// takes --requeue=expedite or a recovery in place, and a failed node, so that users cannot bring it
-// about. An update forfeits it, or a job could grow at the head of the queue.
+// requires --requeue=expedite or a recovery in place, and also a failed node, so that users cannot
+// trigger it. An update forfeits it, or a job could grow at the head of the queue.
 func (j *Job) WillBeExpedited() bool {
 	lostNode := j.State == NodeFail && j.Result.FailedNode != ""
 	isRequested := j.Request.Expedite || j.NodeFailAction().IsInPlace()

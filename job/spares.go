@@ -41,7 +41,7 @@ func (q *Request) WithSpares() *Request {
 			all.GRES.PerNode = append(all.GRES.PerNode, item)
 		}
 	}
-	if all.Placement.Segment > 1 { // the job is a single segment, and its spares must be part of that
+	if all.Placement.Segment > 1 { // the job is a single segment, and its spares must be in that segment
 		all.Placement.Segment = size.MaxNodes
 	}
 	return &all

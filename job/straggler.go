@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// StragglerAction is the response to a node that is persistently slower than the job's others
+// StragglerAction is the response to a node that is persistently slower than the job's other nodes
 // (--on-straggler).
 type StragglerAction uint8
 
@@ -64,7 +64,7 @@ func (q *Request) validateStragglerAction() error {
 	return nil
 }
 
-// IsWatchedForStragglers reports whether the job's nodes are to be compared with each other now.
+// IsWatchedForStragglers reports whether the job's nodes should be compared with each other now.
 func (j *Job) IsWatchedForStragglers() bool {
 	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Cancel == nil && !j.IsRecovering()
 	return isRunning && j.Request.Recovery.OnStraggler != StragglerIgnore && len(j.Alloc.Workers()) >= MinComparedNodes

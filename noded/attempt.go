@@ -68,7 +68,7 @@ type attempt struct {
 	// shepherd enforces it.
 	pendingLease uint32
 	nodeList     nodeListState
-	progress     *progress.Watch // nil unless the job has signs of progress
+	progress     *progress.Watch // nil without --hang-timeout or a notification socket
 
 	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
 	taskEpilog        *shepherd.Spec

@@ -107,7 +107,7 @@ func (n *Node) warnToCheckpoint(a *attempt, reason job.CheckpointReason, deadlin
 }
 
 // scheduleCheckpointWarnings runs deliverCheckpointWarnings after d, in place of any earlier schedule.
-// Even without a delay it runs later, when a restarted noded has adopted the attempt's tasks.
+// The call is asynchronous even if d is 0, so that a restarted noded first adopts the attempt's tasks.
 func (n *Node) scheduleCheckpointWarnings(ctx context.Context, a *attempt, d time.Duration) {
 	if a.launch.CheckpointSignal == nil {
 		return
@@ -116,7 +116,7 @@ func (n *Node) scheduleCheckpointWarnings(ctx context.Context, a *attempt, d tim
 	a.checkpoint.timer = n.afterFunc(ctx, a, d, func() { n.deliverCheckpointWarnings(ctx, a) })
 }
 
-// deliverCheckpointWarnings gives the warnings that are due, and schedules its next run.
+// deliverCheckpointWarnings sends the warnings that are due, and schedules its next run.
 func (n *Node) deliverCheckpointWarnings(ctx context.Context, a *attempt) {
 	if !a.isActive() || a.ending != nil {
 		return
@@ -143,7 +143,7 @@ func (n *Node) deliverCheckpointWarnings(ctx context.Context, a *attempt) {
 }
 
 // warnOfTimeLimit warns an attempt once for each time limit. It returns the time until the warning is
-// due, or 0 if none is ahead.
+// due, or 0 if no warning is outstanding.
 func (n *Node) warnOfTimeLimit(a *attempt) time.Duration {
 	saved := &a.checkpoint.saved
 	if a.launch.EndMs == 0 {

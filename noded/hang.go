@@ -21,7 +21,7 @@ import (
 	"muster/noded/shepherd"
 )
 
-// maxInspectionPartBytes bounds both the process states and the stack dump of one node.
+// maxInspectionPartBytes bounds the process states of one node and, separately, its stack dump.
 const maxInspectionPartBytes = 96 << 10
 
 // prepareInspection returns a function that collects the inspection of a hung attempt outside the event
@@ -86,7 +86,7 @@ func (p *preparer) dumpStacks(ctx context.Context, l *pb.Launch, tracker procTra
 	var enter func(pid int) error
 	if !req.Privileged {
 		args = p.asUser(l, args...)
-		if group, ok := tracker.(*cgroup.Job); ok { // the user can take over the process, so the job's limits apply
+		if group, ok := tracker.(*cgroup.Job); ok { // the user can trace the process, so the job's limits must apply
 			enter = func(pid int) error {
 				return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
 			}

@@ -77,8 +77,9 @@ func (n *Node) renewLease(ctx context.Context, m *pb.ToNode) {
 	}
 }
 
-// requestLease begins to put a running attempt under a lease. The next renewal continues, because the
-// shepherd would freeze the attempt without a renewal.
+// requestLease begins to put a running attempt under a lease. It only requests a renewal, and
+// installLease runs when the renewal arrives, because the shepherd would otherwise freeze the attempt
+// at once.
 func (n *Node) requestLease(a *attempt, seconds uint32) {
 	a.pendingLease = seconds
 	n.link.send(&pb.FromNode{Heartbeat: n.heartbeatMessage(extraHeartbeatSeq)})

@@ -16,7 +16,7 @@ import (
 	"muster/noded/shepherd"
 )
 
-// nodeListRetryDelay is the time between two tries to write a node list file.
+// nodeListRetryDelay is the delay before a failed write of a node list file is retried.
 const nodeListRetryDelay = time.Second
 
 // nodeListState tracks the node list of an attempt with --on-node-fail=continue.
@@ -84,7 +84,7 @@ func (n *Node) publishNodeList(ctx context.Context, a *attempt) {
 			state.isWriting = false
 			switch {
 			case !a.isActive():
-				n.removeNodeList(a.key) // the cleanup may have come first
+				n.removeNodeList(a.key) // the attempt's cleanup may have run before the write
 			case err != nil:
 				n.log.Error("failed to update node list; retrying", "job", a.key.Job, "err", err)
 				n.afterFunc(ctx, a, nodeListRetryDelay, func() { n.publishNodeList(ctx, a) })

@@ -33,8 +33,8 @@ func (p *preparer) notifyEnv(l *pb.Launch) []string {
 	return nil
 }
 
-// resolveProgressPaths adds to l the paths that depend on this node, which the launch record then
-// preserves.
+// resolveProgressPaths sets the paths of the watched files and of the hang report in l.Progress, so
+// that the launch record preserves them.
 func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
 	if l.Progress.GetTimeoutS() == 0 {
 		return nil
@@ -82,7 +82,7 @@ func (p *preparer) asUser(l *pb.Launch, args ...string) []string {
 	return shepherd.AsUserArgs(p.cfg.Shepherd, l.Uid, l.Gid, l.Groups, args)
 }
 
-// watchProgress starts observing an attempt's signs of progress, if it has any.
+// watchProgress starts observing an attempt's signs of progress, if its launch requests that.
 func (n *Node) watchProgress(ctx context.Context, a *attempt) error {
 	l := a.launch
 	if l.Progress == nil {

@@ -135,8 +135,8 @@ func (s *classState) in(index int16) *classPartition {
 	return &s.first
 }
 
-// classIn returns the state of a job's class in the partition with the given index, which it must
-// name.
+// classIn returns the state of a job's class in the partition with the given index. The job must
+// request that partition.
 func (c *cycle) classIn(p *view.PendingJob, index int16) *classPartition {
 	cp := c.classOf(p).in(index)
 	if !c.lendsSpares || !c.view.MayUseSparePools(p.Job, int(cp.index)) {

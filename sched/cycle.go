@@ -38,7 +38,7 @@ type cycle struct {
 	needsFull  bool                   // a quick cycle has reached a decision that it cannot make
 
 	replacements map[job.NodeID]job.ID // see replace.Plan.Holders
-	lendsSpares  bool                  // preemptible jobs may exist, and spare pools for them to use
+	lendsSpares  bool                  // the cluster has both preemption and spare pools
 
 	cache      *Cache
 	unnumbered map[*view.Class]*classState

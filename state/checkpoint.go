@@ -19,8 +19,8 @@ import (
 //   - Preemption and quota reclaim: the grace time in job.Cancel.
 //   - Drain: job.Allocation.DrainWarnings, to which the leader adds with WarnOfDrains.
 
-// WarnOfDrains asks jobs to save a checkpoint because nodes of theirs are being taken out of service.
-// It ignores the jobs for which Snapshot.NewDrains is empty.
+// WarnOfDrains asks jobs to save a checkpoint because some of their nodes are being taken out of
+// service. It ignores the jobs for which Snapshot.NewDrains is empty.
 type WarnOfDrains struct {
 	Jobs []job.ID `wire:"1"`
 }
@@ -48,8 +48,8 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 	return res
 }
 
-// NewDrains returns the draining nodes of which a job must still be warned. A job that could not be
-// resumed is not warned, because saving would end it.
+// NewDrains returns the draining nodes of a job for which it has not been warned yet. A job that could
+// not be resumed is not warned, because saving would end it.
 func (s *Snapshot) NewDrains(j *job.Job, now job.Time) []job.NodeID {
 	if !j.Request.WantsCheckpointWarnings() {
 		return nil
@@ -142,8 +142,9 @@ func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 	return code
 }
 
-// savedFor returns the warning that a job has answered with job.ExitSaved, or 0 if it has not. c
-// reports the exit of its script. A preempted job needs no answer to be requeued.
+// savedFor returns the reason for the warning after which a job has exited with job.ExitSaved, or 0 if
+// it has not. c reports the exit of its script. Preemptions are not covered, because they requeue the
+// job regardless of that status.
 func savedFor(r *jobRow, c *AttemptReport) job.CheckpointReason {
 	isWarned := c.WarnedOfTimeLimit || len(r.Alloc.DrainWarnings) > 0
 	switch {
@@ -229,7 +230,8 @@ func (m *Machine) requeueSavedLate(r *jobRow, c *AttemptReport) {
 }
 
 // requeueSaved marks an ended attempt that has saved a checkpoint for requeue, or records why it cannot
-// be resumed. Only the time limit counts as a restart, because a job cannot bring about a drain.
+// be resumed. Only a requeue at the time limit counts toward --max-restarts, because a job cannot cause
+// a drain.
 func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
 	isTimeLimit := reason == job.CheckpointTimeLimit
 	comment := fmt.Sprintf("saved a checkpoint (%s)", reason)
@@ -250,8 +252,9 @@ func (m *Machine) requeueSaved(r *jobRow, reason job.CheckpointReason) {
 	r.Result.SystemComment = comment
 }
 
-// grantTimeToSave turns the wait between SIGTERM and SIGKILL into a grace time for a job that wants a
-// warning and has just been preempted without one. The preemptor waits no longer than it otherwise may.
+// grantTimeToSave turns the wait between SIGTERM and SIGKILL into a grace time for a job with
+// --checkpoint-signal that has just been preempted without a grace time. The preemptor's longest wait
+// stays the same.
 func (m *Machine) grantTimeToSave(r *jobRow) {
 	isRunning := r.State == job.Running && r.Flags&job.Configuring == 0 && !r.IsRecovering()
 	lacksGraceTime := r.Cancel.FinalState == job.Preempted && r.Cancel.Grace == 0

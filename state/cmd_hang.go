@@ -53,8 +53,8 @@ func (c *FirstProgress) apply(m *Machine) Result {
 }
 
 // ReportHang interrupts a run that has shown no progress within its timeout. If one of the job's nodes
-// is unresponsive or faulty, it is a failure of that node. Otherwise the job restarts, is requeued or
-// fails; see HangResponse. The nodes stay in service either way.
+// is unresponsive or faulty, the hang counts as a failure of that node. Otherwise the job restarts, is
+// requeued or fails; see HangResponse. The nodes stay in service either way.
 type ReportHang struct {
 	Run          Run      `wire:"1"`
 	Evidence     string   `wire:"2"`
@@ -119,7 +119,7 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	return n, interruptionBy(n, c)
 }
 
-// restartRefusal returns why a hung job gets no further attempt, or "" if it gets one.
+// restartRefusal returns why a hung job gets no further attempt, or "" if it may restart.
 func (s *Snapshot) restartRefusal(j *job.Job) string {
 	switch action := j.NodeFailAction(); {
 	case action == job.NodeFailFail:
@@ -132,7 +132,8 @@ func (s *Snapshot) restartRefusal(j *job.Job) string {
 	return ""
 }
 
-// HangResponse describes to the user what ReportHang would do with j.
+// HangResponse returns a phrase for the user, such as "restarting it", that describes the effect of
+// ReportHang on j.
 func (s *Snapshot) HangResponse(j *job.Job) string {
 	n, _ := s.explainHang(j)
 	refusal := s.restartRefusal(j)

@@ -191,8 +191,8 @@ func outlivesNodes(j *job.Job) bool {
 	return j.Request.NoKill || j.NodeFailAction() == job.NodeFailContinue
 }
 
-// dropShare lets an active job continue without the share at the given index. The node kills whatever
-// is left of the job there. It stores r.
+// dropShare lets an active job continue without the share at the given index. The node kills the job's
+// remaining processes. It stores r.
 func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
 	node := r.Alloc.Nodes[at].Node
 	cleanedUp = cleanedUp || r.Alloc.IsParked(at)

@@ -7,8 +7,8 @@ import (
 	"muster/job"
 )
 
-// ReportStragglers records which nodes of a run have become persistently slower than its others, and
-// which have caught up. A job can influence the evidence, so the command never gives a node a
+// ReportStragglers records which nodes of a run have become persistently slower than its other nodes,
+// and which have caught up. A job can influence the evidence, so the command never gives a node a
 // condition or raises its fault score.
 type ReportStragglers struct {
 	Run      Run          `wire:"1"`

@@ -102,7 +102,7 @@ func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 		UID: r.Owner.UID, User: r.Owner.User, Account: r.Account,
 		Cause: why.Cause, Node: why.Node, Evidence: accounting.Truncate(why.Evidence, maxEvidence),
 	}
-	// A fault that is older than the attempt has cost the job nothing before its start.
+	// A fault that predates the attempt counts only from the attempt's start.
 	i.DetectedAt = min(max(cmp.Or(why.DetectedAt, now), start), now)
 	i.FaultAt = min(max(cmp.Or(why.FaultAt, now), start), i.DetectedAt)
 	if r.State.HasEnded() {
@@ -160,7 +160,7 @@ func shareIndexByName(a *job.Allocation, node string) int {
 	return slices.IndexFunc(a.Nodes, func(s job.Share) bool { return s.Name == node })
 }
 
-// markIncidentsFenced records that the interrupted attempt has stopped wherever it had to.
+// markIncidentsFenced records that the interrupted attempt has stopped on all affected nodes.
 func (m *Machine) markIncidentsFenced(r *jobRow) {
 	isUnfenced := func(i job.Incident) bool { return i.FencedAt == 0 }
 	m.updateIncidents(r, isUnfenced, func(i *job.Incident) { i.FencedAt = m.work.now })
@@ -199,8 +199,8 @@ func (m *Machine) markIncidentsRecovered(r *jobRow, next *job.Allocation) {
 	m.announceRecovery(r, &recovered, verb, resumed)
 }
 
-// concludeIncidents decides the open incidents of a job whose attempt has ended and left all its
-// nodes, or that has ended while pending.
+// concludeIncidents sets the outcome of the open incidents of a job whose attempt has ended and left
+// all its nodes, or that has ended while pending.
 func (m *Machine) concludeIncidents(r *jobRow) {
 	if len(r.CurrentIncidents()) == 0 {
 		return
@@ -282,8 +282,9 @@ func (m *Machine) markIncidentsProgress(r *jobRow, at job.Time) {
 	r.dropIncidents(hasResumed)
 }
 
-// announceRecovery emits the events for the incidents after which the job has resumed as recovered,
-// and sets the message for its output. Jobs without recovery options get none, as in Slurm.
+// announceRecovery emits a job.recovered event for each incident in resumed, and sets the message for
+// the job's output. recovered is the job's record after the recovery. Jobs without recovery options get
+// no message, as in Slurm.
 func (m *Machine) announceRecovery(r *jobRow, recovered *job.Job, verb string, resumed []job.Incident) {
 	for k := range resumed {
 		m.emitIncidentEvent(event.JobRecovered, recovered, &resumed[k])

@@ -23,10 +23,10 @@ import (
 // docs/internals/recovery.md describes the protocol.
 
 const (
-	// stopTimeout bounds the wait for nodes to clean up, in addition to the lease. The job then ends
-	// like any other, which frees its healthy nodes.
+	// stopTimeout bounds the wait for nodes to clean up, in addition to the lease. The attempt then ends,
+	// which frees its healthy nodes.
 	stopTimeout = 10 * time.Minute
-	// stableTime is how long after a recovery the next recovery starts without a backoff.
+	// stableTime is how long a job must go without a recovery for its backoff to be reset.
 	stableTime = 10 * time.Minute
 	// minBackoff is the delay of the second recovery in a streak. It doubles with each further recovery.
 	minBackoff = time.Second
@@ -64,7 +64,7 @@ func (r *jobRow) editAlloc() *job.Allocation {
 }
 
 // failShare starts or extends a recovery in place because the node of the share at the given index
-// has failed. cleanedUp means that nothing of the job can still run there. It stores r.
+// has failed. cleanedUp means that no process of the job can still run there. It stores r.
 func (m *Machine) failShare(r *jobRow, at int, why job.Interruption, cleanedUp bool) {
 	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
 	share := &r.editAlloc().Nodes[at]
@@ -103,8 +103,8 @@ func isBatchShare(a *job.Allocation, at int) bool {
 	return a.BatchNode == a.Nodes[at].Node || a.BatchNode == 0 && at == 0
 }
 
-// beginRecovery moves a job into the given phase. A job that already stops on all nodes can only go
-// on to a restart. The caller stores the row.
+// beginRecovery moves a job into the given phase. A job that is already stopping on all nodes always
+// moves to RecoveryRestarting. The caller stores the row.
 func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Cause) {
 	alloc := r.editAlloc()
 	wasStopping := alloc.Recovery.StopsAllNodes()
@@ -143,7 +143,8 @@ func (m *Machine) countRestart(r *jobRow) time.Duration {
 	backoff := time.Duration(0)
 	if history.Streak > 0 {
 		backoff = min(minBackoff<<(history.Streak-1), maxBackoff)
-		// The job ID stands in for a random number, so that jobs that fail together restart apart.
+		// The job ID stands in for a random number, so that jobs that fail together restart at different
+		// times.
 		backoff += backoff * time.Duration(r.ID%16) / 64
 	}
 	if backoff < maxBackoff {
@@ -154,7 +155,7 @@ func (m *Machine) countRestart(r *jobRow) time.Duration {
 	return backoff
 }
 
-// markStopped records that nothing of the attempt runs on a share any more. A healthy node stays
+// markStopped records that no process of the attempt remains on a share. A healthy node stays
 // allocated.
 func markStopped(s *job.Share) {
 	s.Stopping = false
@@ -230,7 +231,7 @@ func needsCheck(r *jobRow, c *AttemptReport) bool {
 	if c.Result.ExitCode != 0 || c.Result.Signal != 0 {
 		return true
 	}
-	// A launcher that continues has accounted for the steps that it lost.
+	// With --on-node-fail=continue, failed steps are expected, so a successful script needs no check.
 	return r.NodeFailAction() != job.NodeFailContinue && slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return isFailedStep(&s) })
 }
 

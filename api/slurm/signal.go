@@ -114,8 +114,8 @@ func FormatSignal(s job.Signal) string {
 // noSignal is the value of --checkpoint-signal for a job that only polls its checkpoint file.
 const noSignal = "none"
 
-// ParseCheckpointSignal parses the value of --checkpoint-signal, which is that of --signal without R:,
-// or none[@SECONDS]. The result has at least one second.
+// ParseCheckpointSignal parses the value of --checkpoint-signal, which is [B:]SIGNAL[@SECONDS] or
+// none[@SECONDS]. In the result, Before is at least 1, and Number is 0 for "none".
 func ParseCheckpointSignal(text string) (job.Signal, error) {
 	name, _, _ := strings.Cut(text, "@")
 	isNone := strings.EqualFold(name, noSignal)

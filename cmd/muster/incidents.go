@@ -18,10 +18,10 @@ func incidentsCommand() *cli.Command {
 		Name:      "incidents",
 		Usage:     "show how node failures and hangs have interrupted jobs, and how long recovery took",
 		UsageText: "muster incidents [JOB] [--since TIME] [--node NODES] [--user NAME] [--json]",
-		Description: "Lists one incident per failed node or hang, oldest first. The four durations follow each other:\n" +
-			"from the fault to its detection, until the attempt had stopped, until the job resumed, and until\n" +
-			"its first sign of progress, which needs --hang-timeout. With JOB, shows each incident in detail\n" +
-			"and the job's effective training time ratio (ETTR).",
+		Description: "Lists one incident per failed node or hang, oldest first. The four durations are consecutive:\n" +
+			"DETECT ends when the fault is detected, FENCE when the attempt has stopped, REPLACE when the job\n" +
+			"resumes, and PROGRESS at its first sign of progress, which needs --hang-timeout. With JOB, shows\n" +
+			"each incident in detail and the job's effective training time ratio (ETTR).",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "since", Usage: "show incidents from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours"},
 			&cli.StringFlag{Name: "node", Usage: "show failures of these `NODES`, such as n[1-4]"},

@@ -20,7 +20,8 @@ var incidentPhases = map[string]func(*job.Incident) (time.Duration, bool){
 	"replace": (*job.Incident).TimeToReplace,
 }
 
-// progressPhase is known only in the last revision of an incident, unlike incidentPhases.
+// progressPhase is the label of the time to first progress. Unlike the incidentPhases, that duration is
+// known only in the last revision of an incident.
 const progressPhase = "first_progress"
 
 // incidentCounters counts the incidents that are written to the ledger.

@@ -61,9 +61,9 @@ type Core interface {
 	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
 	// not respond. Leader only.
 	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
-	// CheckNode blocks until a node has responded and the state holds its findings about the time of a
-	// failure. It returns for how long the node was unreachable, or an error if ctx is done first.
-	// Leader only.
+	// CheckNode blocks until a node has responded and its health findings since the failure are
+	// committed. It returns how long the node was unreachable, or an error if ctx is done first. Leader
+	// only.
 	CheckNode(ctx context.Context, node string, failure TaskFailure) (silence time.Duration, err error)
 	// LogLevel returns this controller's log level.
 	LogLevel() slog.Level

@@ -57,7 +57,7 @@ type SignalState struct {
 // CheckpointState records the warnings that an attempt with --checkpoint-signal has received.
 type CheckpointState struct {
 	DeadlineMS    int64  // of the latest warning; 0 if it has none
-	Drains        uint32 // count of the latest drain warning
+	Drains        uint32 // pb.DrainWarning.Count of the latest drain warning
 	NearLimit     bool   // the warning for the current time limit was given
 	WarnedOfLimit bool   // a warning for this or an earlier time limit was given
 	SignalPending bool   // the signal of the latest warning has not been sent

@@ -8,13 +8,13 @@ import (
 // TickInterval is how often the owner of a Clock must call Tick.
 const TickInterval = 500 * time.Millisecond
 
-// maxTickGap is the longest time between ticks for which the daemon counts as having observed the
-// job. After a longer one, such as a pause of the machine, it may have missed a sign of progress.
+// maxTickGap is the longest time between ticks that does not restart the clock. During a longer gap,
+// such as a pause of the machine, the daemon may have missed a sign of progress.
 const maxTickGap = 4 * TickInterval
 
 // Status is a node's view of an attempt's progress.
 type Status struct {
-	// Idle is for how long the attempt has run here without a sign of progress.
+	// Idle is how long the attempt has run here without a sign of progress.
 	Idle time.Duration
 	// Extension is the remainder of the time that the job asked for with EXTEND_TIMEOUT_USEC.
 	Extension time.Duration

@@ -17,7 +17,8 @@ import (
 const (
 	minSampleInterval = 200 * time.Millisecond
 	maxSampleInterval = 5 * time.Second
-	// startupSampleInterval applies until the first progress, whose time enters the job's incidents.
+	// startupSampleInterval applies until the first progress, whose time is recorded in the job's
+	// incidents.
 	startupSampleInterval = time.Second
 )
 
@@ -27,7 +28,7 @@ func (w *Watch) sampleInterval() time.Duration {
 }
 
 // AddOutputFile watches a file to which a task is about to write its output, if output is the job's
-// sign of progress. At the limit of files, it replaces the oldest such file.
+// sign of progress. At filewatch.MaxFiles, the oldest task output file is dropped.
 func (w *Watch) AddOutputFile(path string, truncated bool) {
 	if w == nil || !w.cfg.CountsOutput {
 		return
@@ -51,7 +52,8 @@ func (w *Watch) requestSample() {
 	}
 }
 
-// watchFiles samples the job's files until ctx is canceled. It starts the helper once there are any.
+// watchFiles samples the job's files until ctx is canceled. It starts the helper only once there is a
+// file to watch.
 func (w *Watch) watchFiles(ctx context.Context) {
 	select {
 	case <-w.wake:

@@ -20,8 +20,8 @@ type message struct {
 	step       time.Duration  // STEP_SECONDS; 0 if absent
 }
 
-// parseMessage parses newline-separated assignments. Like systemd, it ignores those that are unknown
-// or invalid.
+// parseMessage parses newline-separated assignments. Like systemd, it ignores unknown and invalid
+// assignments.
 func parseMessage(text string) message {
 	var m message
 	for line := range strings.Lines(text) {

@@ -32,7 +32,7 @@ func formatIDs(uid, gid uint32, groups []uint32) []string {
 	return out
 }
 
-// switchUser takes on the identity that formatIDs has encoded.
+// switchUser switches to the identity that formatIDs has encoded.
 func switchUser(args []string) error {
 	if len(args) < 2 {
 		return errors.New("missing UID and GID")

@@ -157,7 +157,7 @@ func (l *leaseEnforcer) addAttempt(a *AttemptLease) {
 	l.attempts[a.Key] = a.Lease
 }
 
-// addLease puts the processes of an attempt under a lease, and confirms that.
+// addLease puts the processes of an attempt under a lease, and sends the LeaseAdded event.
 func (s *Server) addLease(a *AttemptLease) {
 	s.leases.addAttempt(a)
 	// Holding s.mu orders this with recordStart, which sets the session of a process that has no PID yet.

@@ -21,7 +21,7 @@ type Relay struct {
 }
 
 const (
-	// maxDatagramBytes is the length to which a relayed message is cut.
+	// maxDatagramBytes is the length to which a relayed message is truncated.
 	maxDatagramBytes = 4096
 	// relayTimeout is how long a message waits for noded, and delays the job, before it is dropped.
 	relayTimeout = 100 * time.Millisecond

@@ -19,9 +19,9 @@ func HelperArgs(program, command string, uid, gid uint32, groups []uint32) []str
 	return append([]string{program, command}, formatIDs(uid, gid, groups)...)
 }
 
-// RunHelper takes on the identity in args, which HelperArgs has built, and runs serve on the standard
-// streams. Unlike with AsUserCommand there is no exec, so the user cannot trace the process, which
-// runs outside the job's cgroup.
+// RunHelper switches to the identity in args, which HelperArgs has built, and runs serve on the
+// standard streams. Unlike with AsUserCommand there is no exec, so the user cannot trace the process,
+// which runs outside the job's cgroup.
 func RunHelper(args []string, serve func(io.Reader, io.Writer) error) error {
 	if os.Geteuid() == 0 {
 		if err := switchUser(args); err != nil {

@@ -90,7 +90,7 @@ type Job struct {
 	Env            []string                // environment entries for all of the job's processes on this node
 	MountNamespace shepherd.MountNamespace // the job's private mounts
 	Lease          shepherd.Lease
-	Progress       *progress.Watch // nil unless the job has signs of progress
+	Progress       *progress.Watch // nil without --hang-timeout or a notification socket
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.

@@ -78,7 +78,7 @@ func (c *cluster) candidatesFor(t Target, maxNodes int) *candidateSet {
 		sharing:         p.Sharing,
 		choosesFromList: placement.ChoosesFromNodelist(req),
 		stagesData:      req.Staging.HasFiles(),
-		// A pool releases the nodes of an advance reservation when that begins.
+		// A pool releases the nodes of an advance reservation when the reservation begins.
 		usesSparePools: t.UsesSparePools || req.HealthTest != nil || r.ConfinesToNodes(),
 	}
 	if req.HealthTest != nil {

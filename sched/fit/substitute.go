@@ -21,7 +21,7 @@ type Substitution struct {
 	// alternative is the part of a constraint such as [a|b] that the job's nodes meet; nil if the
 	// constraint applies to each node separately.
 	alternative *partition.Expr
-	leaves      bitset.Set // that contain a node of the job
+	leaves      bitset.Set // topology leaves that contain a node of the job
 }
 
 // Vacancy is a share of a running job that needs another node.
@@ -80,7 +80,7 @@ func commonAlternative(c *partition.Constraint, hosts []*placement.Host) *partit
 func (s *Substitution) Nodes() []int { return s.query.Nodes.List }
 
 // IsPreferred reports whether a node has the features of the job's --prefer and lies in its advance
-// reservation, as far as the job has either.
+// reservation, where the job has either.
 func (s *Substitution) IsPreferred(node int) bool {
 	h := s.finder.host(node)
 	if s.query.prefersReservedNodes() && !slices.Contains(s.finder.profile.ReservationsOn(node), s.query.Target.Reservation) {
@@ -169,10 +169,11 @@ func (v *Vacancy) Distance(node int) (distance int, ok bool) {
 	return 2 + len(q.network.unitSizes), true
 }
 
-// HasRoom reports whether one of Nodes can take the share now.
+// HasRoom reports whether a node from Nodes has room for the share now.
 func (v *Vacancy) HasRoom(node int) bool { return v.fit(node, false) }
 
-// HasRoomIfIdle reports whether one of Nodes could take the share without its current jobs.
+// HasRoomIfIdle reports whether a node from Nodes would have room for the share without its current
+// jobs.
 func (v *Vacancy) HasRoomIfIdle(node int) bool { return v.fit(node, true) }
 
 // fit is HasRoom or HasRoomIfIdle. It leaves the resulting share in the Finder's buffer.
@@ -185,7 +186,7 @@ func (v *Vacancy) fit(node int, assumeIdle bool) bool {
 	if lacksCounted || v.alternative != nil && !v.alternative.Matches(features) || f.isBlocked(q, node, f.now, v.end) {
 		return false
 	}
-	// The profile counts the idle nodes behind the job's own fence as taken.
+	// With --exclusive=topo, the profile counts the idle nodes in the job's own leaves as allocated.
 	if assumeIdle || q.exclusiveTopo() && f.states.isIdle(node) {
 		total := h.Total()
 		return q.Need.Capacity(h, &total, q.Need.Tasks, &f.share) == q.Need.Tasks

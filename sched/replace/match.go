@@ -19,7 +19,7 @@ type chooser struct {
 	promised *bitset.Set // IDs of the nodes promised to pending jobs; nil until needed
 }
 
-// source says where a replacement comes from, in order of preference.
+// source is the origin of a replacement. The constants are in order of preference.
 type source uint8
 
 const (
@@ -47,7 +47,7 @@ type option struct {
 // isBetter reports whether o is a better replacement than other.
 func (o *option) isBetter(other *option) bool {
 	return cmp.Or(
-		cmp.Compare(max(o.source, freeNode), max(other.source, freeNode)), // distance outranks only the sources up to freeNode
+		cmp.Compare(max(o.source, freeNode), max(other.source, freeNode)), // sources up to freeNode tie, so distance decides among them
 		cmp.Compare(o.distance, other.distance),
 		cmp.Compare(o.source, other.source),
 		cmp.Compare(o.lostCPUs, other.lostCPUs),
@@ -102,7 +102,8 @@ func (c *chooser) match(j *job.Job) []match {
 			matches[i].vacancy = substitution.Vacancy(matches[i].failed)
 		}
 	}
-	// The first round keeps a node for a vacancy in its own leaf from going to another leaf.
+	// The first round matches only within a leaf, so that a vacancy elsewhere cannot take a node that is
+	// needed in its own leaf.
 	var used bitset.Set
 	for _, onlyNearest := range [...]bool{true, false} {
 		for i := range matches {
@@ -118,8 +119,8 @@ func (c *chooser) match(j *job.Job) []match {
 	return matches
 }
 
-// best returns the best option for a vacancy that is not used yet. With onlyNearest, it considers
-// only free nodes and spares in the leaf of the failed node. v may be nil.
+// best returns the best unused option for a vacancy. With onlyNearest, it considers only free nodes and
+// spares in the leaf of the failed node. v may be nil.
 func (c *chooser) best(v *fit.Vacancy, options []option, used *bitset.Set, onlyNearest bool) (best option, found bool) {
 	for _, o := range options {
 		if used.Has(o.node) {

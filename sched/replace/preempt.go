@@ -20,7 +20,8 @@ type Preemption struct {
 	Grace       uint32 // seconds
 }
 
-// clearOption returns the option of clearing a node of the job's pool, and whether that is possible.
+// clearOption returns the option of preempting the jobs on a pool node for j, and whether that is
+// possible.
 func (c *chooser) clearOption(j *job.Job, o option) (option, bool) {
 	o.source = clearingPoolNode
 	var longestGrace uint32
@@ -46,7 +47,8 @@ func (c *chooser) clearOption(j *job.Job, o option) (option, bool) {
 	return o, len(allocs) > 0 && !isHeld && c.now < waitEnd
 }
 
-// preemptionOf returns how a job on a pool node is preempted for j, and whether it may be now.
+// preemptionOf returns how a job on a pool node is preempted for j, and whether it may be preempted
+// now.
 func (c *chooser) preemptionOf(a *view.NodeAlloc, j *job.Job) (Preemption, bool) {
 	victim := a.Record
 	part := c.view.PartitionIndex(a.Partition)

@@ -19,9 +19,9 @@ type PoolChange struct {
 }
 
 // Refill returns the changes that give each partition's spare pool its configured size, as far as
-// there are healthy nodes. It never preempts: if no node is free of jobs that must not be preempted,
-// the node on which these end first joins as SpareDraining. The keys of held are nodes that recoveries
-// have set aside; they do not join a pool.
+// there are healthy nodes. It never preempts: if every node runs non-preemptible jobs, the node on
+// which they end first joins as SpareDraining. The keys of held are nodes that recoveries have set
+// aside; they do not join a pool.
 func Refill(v *view.View, now job.Time, held map[job.NodeID]job.ID) []PoolChange {
 	r := &refiller{view: v, now: now, held: held, wanted: map[int]PoolChange{}}
 	for _, resv := range v.Reservations {
@@ -79,7 +79,7 @@ type poolCandidate struct {
 
 // fill chooses the members of one partition's pool.
 func (r *refiller) fill(p *view.Partition) {
-	// Settled members stay, so a full pool needs no look at the jobs of the other nodes.
+	// Ready members stay, so the jobs on other nodes need not be examined if the pool is full.
 	var members []poolCandidate
 	for _, node := range p.Nodes {
 		if r.view.Nodes[node].Host.Node.SparePool != p.Name || len(members) == int(p.SpareNodes) {

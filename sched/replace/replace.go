@@ -42,7 +42,7 @@ type Replacement struct {
 // for concurrent use.
 type Planner struct{ finder *fit.Finder }
 
-// Plan is like Choose, and caches what follows from the nodes and partitions alone.
+// Plan is like Choose, but reuses its fit.Finder while the nodes and partitions are unchanged.
 func (p *Planner) Plan(v *view.View, now job.Time) *Plan {
 	if p.finder == nil || !p.finder.Matches(v, false) {
 		p.finder = fit.NewFinder(v, false)
@@ -53,7 +53,7 @@ func (p *Planner) Plan(v *view.View, now job.Time) *Plan {
 
 // Choose finds replacements for the failed nodes of v.Recovering, and takes their resources from f,
 // which must have begun a cycle for v. Jobs are served in order, except that a job which cannot
-// replace all its nodes does not hold up a job which can.
+// replace all its nodes does not block a job which can.
 func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
 	c := &chooser{finder: f, view: v, now: now, plan: &Plan{Holders: map[job.NodeID]job.ID{}}}
 	var short []*job.Job
@@ -116,8 +116,8 @@ func isReady(j *job.Job, now job.Time) bool {
 
 func isOverdue(j *job.Job, now job.Time) bool { return now >= j.Alloc.Recovery.Deadline }
 
-// NextChange returns the next time at which the clock alone can complete a job's recovery, or 0 if
-// its deadline has passed.
+// NextChange returns the end of a recovering job's backoff or else its deadline, or 0 if both have
+// passed.
 func NextChange(j *job.Job, now job.Time) job.Time {
 	r := j.Alloc.Recovery
 	switch {

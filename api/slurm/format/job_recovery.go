@@ -7,7 +7,7 @@ import (
 	"muster/api/slurm"
 )
 
-// writeJobRecovery writes a job's response to node failures, if it has chosen one. No key may end in
+// writeJobRecovery writes a job's response to node failures, unless r is nil. No key may end in
 // NodeList, because scripts find the job's nodes by searching for "NodeList=".
 func writeJobRecovery(w *recordWriter, x *Context, r *api.JobRecovery) {
 	if r == nil {

@@ -10,8 +10,7 @@ import (
 	"muster/job"
 )
 
-// timeoutSetter returns the setter of an option whose value is a time as for --time, or a duration
-// with units.
+// timeoutSetter returns the setter of an option whose value has a format that parseDuration accepts.
 func timeoutSetter(name string, field func(*Options) *uint32) func(*Options, string) error {
 	return func(o *Options, v string) error {
 		seconds, ok := parseDuration(v)
@@ -23,8 +22,8 @@ func timeoutSetter(name string, field func(*Options) *uint32) func(*Options, str
 	}
 }
 
-// parseDuration returns the seconds of a time as for --time or a duration with units, and whether
-// text is valid.
+// parseDuration converts text in the format of --time, or a duration with units such as "90s", to
+// seconds. It also reports whether text is valid.
 func parseDuration(text string) (int64, bool) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		if _, err := strconv.ParseUint(days, 10, 16); err == nil {

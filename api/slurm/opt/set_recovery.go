@@ -67,8 +67,8 @@ func (o *Options) checkRecovery() error {
 	return nil
 }
 
-// checkStepRecovery refuses the options that only a new allocation can honor. Input variables
-// describe the job, so a step ignores them.
+// checkStepRecovery refuses the options that only a new allocation can honor. Their environment
+// variables describe the job, so a step ignores them.
 func (o *Options) checkStepRecovery() error {
 	for _, name := range []string{"spare-nodes", "spare-wait", "max-restarts", "node-change-signal"} {
 		if o.isExplicit(name) {

@@ -36,7 +36,7 @@ func Table(list *api.IncidentList) string {
 	return out.String()
 }
 
-// Details returns the course of each incident, followed by the ETTR of the jobs.
+// Details returns the timeline of each incident, followed by the ETTR of the jobs.
 func Details(list *api.IncidentList) string {
 	var out strings.Builder
 	for _, i := range list.Incidents {

@@ -62,7 +62,8 @@ func Seff(in *cli.Invocation) int {
 	return 2
 }
 
-// printETTR prints the lines about interruptions for a job that has them, and returns the exit code.
+// printETTR prints the incident count and ETTR of a job with incidents or recovery options, and returns
+// the exit code.
 func printETTR(in *cli.Invocation, c *api.Client, r *api.JobRecord) int {
 	if !r.HasETTR {
 		return 0

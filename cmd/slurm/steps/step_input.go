@@ -15,8 +15,8 @@ type sharedInput struct {
 	chunks chan []byte // closed at the end of the input
 }
 
-// newSharedInput takes over r. Unless r is a regular file, a goroutine reads it until its end or until
-// srun exits.
+// newSharedInput takes ownership of r. Unless r is a regular file, a goroutine reads it until EOF or
+// until srun exits.
 func newSharedInput(r io.Reader) *sharedInput {
 	if f, ok := r.(*os.File); ok {
 		info, statErr := f.Stat()

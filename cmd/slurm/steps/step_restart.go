@@ -24,8 +24,8 @@ type restartState struct {
 	stdin    *sharedInput        // nil until a step reads srun's standard input
 }
 
-// enableRestart prepares a step that may be followed by another. The caller must call finish once the
-// step has ended.
+// enableRestart prepares a step that may be launched again after a node failure. The caller must call
+// finish once the step has ended.
 func (s *stepRunner) enableRestart() (finish func()) {
 	restarts := &s.cmd.restarts
 	s.mayHaveSuccessor = true
@@ -141,7 +141,7 @@ type diagnoser struct {
 	stop     context.CancelFunc
 
 	first       chan diagnosisResult // receives the answer about the first failure; nil before it
-	lastFailure time.Time            // of the failures that followed the first; zero if there is none
+	lastFailure time.Time            // time of the latest failure after the first; zero if there is none
 }
 
 // diagnosisResult is the outcome of one step.diagnose call.
@@ -156,7 +156,7 @@ func newDiagnoser(s *stepRunner) *diagnoser {
 	return d
 }
 
-// cancel rules out a restart.
+// cancel prevents the step from being restarted.
 func (d *diagnoser) cancel() {
 	if d != nil {
 		d.stop()
@@ -171,8 +171,8 @@ func (d *diagnoser) recordExit(x *api.TaskExit) {
 	}
 }
 
-// recordFailure records that a task has failed or a node was lost. If the first failure turns out to be
-// that of a node, the remaining tasks are killed.
+// recordFailure records that a task has failed or a node was lost. If a node turns out to have caused
+// the first failure, the remaining tasks are killed.
 func (d *diagnoser) recordFailure() {
 	switch {
 	case d == nil || d.canceled.Err() != nil:
@@ -205,7 +205,7 @@ func (d *diagnoser) conclude() ([]string, error) {
 	return result.failedNodes, result.err
 }
 
-// diagnose asks about a failure of the given age, on a connection of its own.
+// diagnose calls step.diagnose, on a separate connection, for a failure that occurred age ago.
 func (d *diagnoser) diagnose(age time.Duration) diagnosisResult {
 	client, err := d.step.cmd.In.Connect()
 	if err != nil {

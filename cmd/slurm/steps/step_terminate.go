@@ -112,8 +112,8 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	}
 }
 
-// hasSavedCheckpoint reports whether a task has answered a checkpoint warning. That is no failure, and
-// the other tasks may still be saving.
+// hasSavedCheckpoint reports whether a task has exited with job.ExitSaved after a checkpoint warning.
+// Such an exit is not a failure, and the other tasks may still be saving.
 func (s *stepRunner) hasSavedCheckpoint(x *api.TaskExit) bool {
 	if x.Status != job.ExitSaved {
 		return false

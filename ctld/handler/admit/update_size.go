@@ -27,7 +27,7 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	return nil
 }
 
-// keepWorkers shrinks a running job to the given workers. It keeps its spare nodes.
+// keepWorkers shrinks a running job to the given workers. The job keeps its spare nodes.
 func (u *jobUpdate) keepWorkers(workers []job.NodeID) {
 	u.cmd.KeepNodes = workers
 	for _, spare := range u.job.Alloc.Spares() {

@@ -8,8 +8,8 @@ import (
 	"muster/job"
 )
 
-// recovery describes a job's response to node failures, or returns nil if the job has not chosen a
-// response to them or to stragglers, or a limit on restarts.
+// recovery describes a job's response to node failures, or returns nil if the job has no
+// NodeFailAction, --on-straggler or --max-restarts.
 func (v *jobView) recovery(j *job.Job) *api.JobRecovery {
 	options := &j.Request.Recovery
 	action := j.NodeFailAction()

@@ -215,7 +215,7 @@ func (v *jobView) requestedTRES(j *job.Job, c *api.JobCount, m api.JobMemory, p 
 	q := j.Request.WithSpares()
 	requested := *c
 	if q != j.Request {
-		enlarged := &job.Job{State: job.Pending, Hold: job.HeldByUser, Request: q} // held: derived from the counts alone
+		enlarged := &job.Job{State: job.Pending, Hold: job.HeldByUser, Request: q} // for a held job, counts uses only the request
 		requested = v.counts(enlarged, p)
 	}
 	requested.Nodes = minNodes(&q.Size) // as requested, not as the tasks will be spread

@@ -47,8 +47,8 @@ func loadTimelines(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 	return all, nil
 }
 
-// add adds a record of a job. The records of one allocation all have its start, so the last covers
-// the others.
+// add adds a record of a job. The records of one allocation share its start time, so the latest record
+// covers the earlier ones.
 func (all timelines) add(j *job.Job, now job.Time) {
 	t := all[j.ID]
 	if t == nil {

@@ -23,7 +23,8 @@ type nodeCheck struct {
 }
 
 // diagnoseStep handles step.diagnose. Tasks usually notice a node failure before the controller does,
-// so it blocks until each node of the step has either responded to a check or been taken from the job.
+// so it blocks until each node of the step has either responded to a check or been marked as failed in
+// the job.
 func diagnoseStep(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.DiagnoseStepRequest
 	if err := r.Decode(&req); err != nil {

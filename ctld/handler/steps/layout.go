@@ -171,7 +171,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
-		// A hidden step broadcasts a file, which the spares need if a step restarts there.
+		// A hidden step (sbcast) also runs on the spares, which need the file once they run tasks.
 		isIdleSpare := s.Spare && !req.Hidden
 		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
 		if isGone || isIdleSpare || excluded[s.Name] || beforeRelative {

@@ -100,7 +100,8 @@ func adaptToRecoveries(a *job.Allocation, original *api.StepRequest) *api.StepRe
 	return &req
 }
 
-// renameNodes returns a copy of names in which each failed node has the name of its replacement.
+// renameNodes returns a copy of names with each failed node replaced by the node that now holds its
+// rank.
 func renameNodes(names []string, current map[string]string) []string {
 	renamed := slices.Clone(names)
 	for i, name := range names {
@@ -112,8 +113,8 @@ func renameNodes(names []string, current map[string]string) []string {
 }
 
 // keepLayout places a resumed step on its previous nodes or their replacements, which preserves its
-// ranks. For a node without a replacement, the step takes another of the job's jobNodes nodes if it may,
-// and otherwise does without that node's tasks.
+// ranks. If a node has no replacement, the step uses another node of the job where its options allow
+// that, and otherwise drops that node's tasks. jobNodes is the number of workers in the job.
 func keepLayout(req *api.StepRequest, current map[string]string, jobNodes uint32) {
 	var kept []string
 	var keptTasks, allTasks uint32

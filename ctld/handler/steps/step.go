@@ -160,7 +160,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.JobInfo.NodeVariables = nodeVariables(j.Alloc)
 		g.OnNodeFail = stepAction(j, l.req)
 		if g.OnNodeFail == job.NodeFailContinue {
-			g.KillOnBadExit = false // the tasks of a failed node must not take the others with them
+			g.KillOnBadExit = false // the loss of a node's tasks must not terminate the remaining tasks
 		}
 	}
 	if l.req.Ports != 0 {

@@ -6,8 +6,8 @@ import (
 	"muster/state"
 )
 
-// newDrainWarning returns the latest drain warning of j, once. It returns nil if there is none or it
-// has already been sent.
+// newDrainWarning returns the latest drain warning of j and marks it as sent in t. It returns nil if
+// there is none or it has already been sent.
 func newDrainWarning(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.DrainWarning {
 	nodes := j.Alloc.DrainWarnings
 	if len(nodes) <= t.drainWarnings {

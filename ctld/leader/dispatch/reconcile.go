@@ -19,7 +19,8 @@ func heldShareOn(j *job.Job, n job.NodeID) int {
 }
 
 // heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise. A
-// share that only waits for the job's next attempt is of no concern to its node.
+// parked share (see job.Allocation.IsParked) counts as not held, because its node has already cleaned
+// up.
 func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
@@ -40,7 +41,8 @@ func shouldRunOn(j *job.Job, i int) bool {
 	return shouldRun(j) && !share.Leaving && !share.Stopping
 }
 
-// mayEscalate reports whether a job's termination may be followed by one that allows less time.
+// mayEscalate reports whether a job's termination may be followed by a second termination with an
+// earlier deadline.
 func mayEscalate(j *job.Job) bool { return j.InGraceTime() || j.Alloc.Recovery.IsChecking() }
 
 // reconcile compares a job with what the node was last sent about it, and adds the difference to

@@ -7,8 +7,8 @@ import (
 	"muster/state"
 )
 
-// newLease returns the request for a lease that the node at index i has yet to confirm. It is sent once
-// per session; otherwise the result is nil.
+// newLease returns the request for a lease that the node at index i has yet to confirm. It returns nil
+// if no lease is pending or this session has already sent the request.
 func newLease(j *job.Job, i int, t *sentAttempt) *pb.Lease {
 	if !j.Alloc.Nodes[i].LeasePending || t.sentLease {
 		return nil
@@ -31,8 +31,8 @@ func (s *Session) newNodeList(snap *state.Snapshot, j *job.Job, t *sentAttempt) 
 	return list
 }
 
-// reconcileRecovery adds to the message that desired returns the lease and the node list that the
-// node at index i lacks. desired is not called if there is nothing to add.
+// reconcileRecovery sends the node at index i the lease and the node list that it lacks. desired
+// returns the message to add them to, and is not called if there is nothing to add.
 func (s *Session) reconcileRecovery(snap *state.Snapshot, j *job.Job, i int, desired func() *pb.DesiredState) {
 	t := s.attempts[j.ID]
 	if lease := newLease(j, i, t); lease != nil {
@@ -43,8 +43,9 @@ func (s *Session) reconcileRecovery(snap *state.Snapshot, j *job.Job, i int, des
 	}
 }
 
-// nodeList returns the working nodes of the job. Only --on-node-fail=continue needs them on every node,
-// which takes traffic quadratic in the size of a job whose node names do not compress.
+// nodeList returns the working nodes of a job with --on-node-fail=continue, and nil for any other job.
+// Every node receives the list, so the traffic is quadratic in the size of the job if its node names do
+// not compress.
 func (d *jobDescription) nodeList() *pb.NodeList {
 	if d.working != nil || d.job.NodeFailAction() != job.NodeFailContinue {
 		return d.working

@@ -51,8 +51,8 @@ type jobVersion struct {
 type sentAttempt struct {
 	attempt     uint32
 	terminating bool
-	// mayEscalate means that the termination allows the job time, such as a grace time, that a second
-	// termination can cut short.
+	// mayEscalate means that the termination has a delay, such as a grace time, which a second
+	// termination can shorten.
 	mayEscalate   bool
 	suspended     bool
 	ended         bool // the node reported that the script has exited

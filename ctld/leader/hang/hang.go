@@ -1,8 +1,8 @@
 // Package hang detects jobs that have stopped making progress (sbatch --hang-timeout).
 //
-// Each node measures for how long it has seen no sign of progress (package noded/progress). Progress
-// on any node counts, so the leader queries all nodes of a job whenever its timeout could have passed.
-// The measurements stay on the nodes, and a new leader continues with them.
+// Each node measures the time since its last sign of progress (package noded/progress). Progress on any
+// node counts, so the leader queries all nodes of a job whenever its timeout could have passed. The
+// measurements stay on the nodes, and a new leader continues with them.
 package hang
 
 import (
@@ -28,8 +28,8 @@ const (
 	delayPerNode = 5 * time.Millisecond
 	// minDelay is the minimum time between any two queries of a job.
 	minDelay = 50 * time.Millisecond
-	// maxInitialGrace bounds the time that a job gets to continue after an election. Its srun may have
-	// been waiting for a leader.
+	// maxInitialGrace bounds the time after a watch starts in which a job is not declared hung. After an
+	// election, its srun may have been waiting for a leader.
 	maxInitialGrace = 30 * time.Second
 )
 
@@ -193,8 +193,8 @@ func judge(o *job.RecoveryOptions, hasProgressed bool, views []view) verdict {
 			v.remaining = max(v.remaining, v.timeout-idle, min(toDuration(w.status.ExtensionMs), v.timeout))
 			continue
 		}
-		// The job's progress may be visible only on the silent node. Its silence counts only if
-		// another node has seen progress, and the end of it.
+		// The job's progress may be visible only on the silent node. That node is ignored only if another
+		// node has seen progress and can therefore tell that it has stopped.
 		hasFailed := w.unresponsive && w.silence >= v.timeout && v.firstAge > 0
 		isUncertain = isUncertain || !hasFailed
 	}

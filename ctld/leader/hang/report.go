@@ -22,7 +22,8 @@ const (
 	nodeWorkTimeout = 5 * time.Second
 )
 
-// reportHang collects the inspections of a hung job, has them saved for its user, and interrupts the job.
+// reportHang collects the inspections of a hung job, asks a node to save them for the job's user, and
+// interrupts the job.
 func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastProgress job.Time) {
 	snap := d.Core.Snapshot()
 	settings := &snap.Cluster().Recovery
@@ -62,7 +63,7 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	d.Propose(ctx, "hang", &state.ReportHang{Run: run, Evidence: evidence, LastProgress: lastProgress})
 }
 
-// describeTimeout says which sign of progress was missing for how long.
+// describeTimeout returns a phrase such as "no output for 30s".
 func describeTimeout(o *job.RecoveryOptions, v verdict) string {
 	sign := "no output"
 	switch o.Progress {

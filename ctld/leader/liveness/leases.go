@@ -77,9 +77,9 @@ func (sv *survey) shouldRevoke(lease expiredLease) bool {
 	return lease.silence > timeout
 }
 
-// revokeLeases requeues the attempts that their nodes must have frozen by now. If the commit
-// fails, it is retried on the next pass even if the node has returned. Until then the node gets no
-// renewal and its attempts stay frozen.
+// revokeLeases requeues or recovers the attempts that their nodes must have frozen by now. If the
+// commit fails, it is retried on the next pass even if the node has returned. Until then the node gets
+// no renewal and its attempts stay frozen.
 func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 	for _, lease := range sv.leases {
 		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.RevokeLease(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))

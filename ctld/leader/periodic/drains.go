@@ -5,7 +5,8 @@ import (
 	"muster/state"
 )
 
-// maxDrainWarningShares is the number of allocated nodes at which a command that warns jobs is full.
+// maxDrainWarningShares bounds one WarnOfDrains command: no job is added once its jobs have this many
+// nodes in total.
 const maxDrainWarningShares = 5000
 
 // drainWarningCommands warns the jobs with --checkpoint-signal whose nodes have begun to drain.

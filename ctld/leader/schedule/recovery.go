@@ -14,10 +14,11 @@ const (
 	// recoveryRetryDelay is the time before a job's ReplaceNodes is proposed again. A rejected command
 	// also changes the snapshot, so without the delay it would trigger its own repetition.
 	recoveryRetryDelay = 500 * time.Millisecond
-	// recoveryRetryLimit is how long a job's replacements may be rejected. After that and the job's
-	// deadline, the command names none, which the state machine always accepts.
+	// recoveryRetryLimit is how long a job's replacements may be rejected. Once both this time and the
+	// job's deadline have passed, ReplaceNodes is proposed without replacements, which the state machine
+	// always accepts.
 	recoveryRetryLimit = 5 * time.Second
-	// recoveryPollInterval is the time between looks at recovering jobs during the pause after a cycle.
+	// recoveryPollInterval is how often recovering jobs are checked during the pause after a cycle.
 	recoveryPollInterval = 25 * time.Millisecond
 )
 
@@ -81,10 +82,10 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	return wake.Sub(now)
 }
 
-// refillPools commits the changes to the spare pools that the current state calls for.
+// refillPools commits the changes that bring each spare pool to its configured size.
 func (s *Scheduler) refillPools(ctx context.Context) {
 	snap := s.Core.Snapshot()
-	// Only a new configuration can leave members behind in a cluster without pools.
+	// In a cluster without pools, only a configuration change can leave nodes marked as pool members.
 	if !hasSparePools(snap) && s.withoutPools == snap.Cluster() {
 		return
 	}

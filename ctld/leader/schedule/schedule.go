@@ -81,7 +81,8 @@ type Scheduler struct {
 	fullCycles   fullCyclePacer
 	waits        waitTracker
 	recoveries   recoveries
-	// withoutPools is the configuration under which no node was last found in a spare pool.
+	// withoutPools is the last configuration that had neither spare pools nor pool members. refillPools
+	// has nothing to do while it is current.
 	withoutPools *partition.Cluster
 }
 

@@ -38,8 +38,8 @@ type File struct {
 	Truncated bool
 }
 
-// Request asks whether any of the files has changed since the previous request. A file that was not
-// in the previous request has not.
+// Request asks whether any of the files has changed since the previous request. A file that was not in
+// the previous request counts as unchanged.
 type Request struct{ Files []File }
 
 // version identifies the content of a file. The zero value stands for a missing file.
@@ -99,7 +99,8 @@ func stat(path string) version {
 	return version{size: info.Size(), modified: info.ModTime().UnixNano()}
 }
 
-// maxMessageBytes is the most new output that may consist of Muster's messages alone.
+// maxMessageBytes bounds the new output that is scanned for Muster's own messages. More output than
+// this always counts as progress.
 const maxMessageBytes = 64 << 10
 
 // hasNewOutput reports whether the job has written to an output file between two offsets.

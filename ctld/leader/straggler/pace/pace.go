@@ -33,7 +33,7 @@ const (
 	signalCount
 )
 
-// describe words a node's cost next to the median cost.
+// describe formats a node's cost and the median cost as evidence.
 func (s signal) describe(cost, median float64) string {
 	if s == gpuClock {
 		return fmt.Sprintf("GPU clock %.0f MHz against a median of %.0f MHz", 1/cost, 1/median)
@@ -77,8 +77,8 @@ type node struct {
 	streaks [signalCount]streak
 }
 
-// Comparison follows the nodes of one job. The zero value is ready to use. It is not safe for
-// concurrent use.
+// Comparison tracks the speed of the nodes of one job. The zero value is ready to use. It is not safe
+// for concurrent use.
 type Comparison struct {
 	nodes map[job.NodeID]*node
 }
