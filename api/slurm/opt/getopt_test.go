@@ -71,8 +71,8 @@ func TestOptionTable(t *testing.T) {
 	}
 	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --context, --tasks-per-node
 	// and --ntasks-per-tres, and Muster adds --stage-in, --stage-out and the options of fault tolerance.
-	if documented != 130 {
-		t.Errorf("got %d sbatch options, want 130", documented)
+	if documented != 131 {
+		t.Errorf("got %d sbatch options, want 131", documented)
 	}
 }
 

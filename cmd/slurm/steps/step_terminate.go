@@ -265,7 +265,8 @@ func (s *stepRunner) taskStarted(node uint32) {
 // the step.
 func (s *stepRunner) reportFinish() {
 	s.exits.flush(s.cmd.In)
-	if (s.exitCode == 128+15 || s.exitCode == 128+9) && !s.abortReported.Load() {
+	isRecovering := len(s.failedNodes) > 0 && s.grant.OnNodeFail != job.NodeFailDefault
+	if (s.exitCode == 128+15 || s.exitCode == 128+9) && !s.abortReported.Load() && !isRecovering {
 		s.infof("Force Terminated %s", s.label())
 	}
 }
