@@ -250,6 +250,8 @@ type StepEndRequest struct {
 	Signal   uint8            `wire:"5"`
 	Usage    job.Usage        `wire:"6"`
 	Ranges   []job.UsageRange `wire:"7"` // ranges of task usage; Node is an index into Grant.Nodes
+	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
+	SucceededNodes uint32 `wire:"8"`
 }
 
 // StepEndReply names the nodes of the step that failed while it ran.

@@ -1226,6 +1226,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &s.Signal)
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Slice(coder, 7, &s.Ranges)
+	wire.Uint(coder, 8, &s.SucceededNodes)
 }
 
 // Code implements wire.Message.

@@ -9,9 +9,10 @@ import (
 )
 
 type recoveryTable struct {
-	SpareWait   seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
-	MaxRestarts count   `toml:"max_restarts" default:"20" doc:"How many times a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
-	MaxBackoff  seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
+	SpareWait        seconds `toml:"spare_wait" default:"1m" doc:"How long a job keeps its healthy nodes while no node can replace a failed one. It then shrinks if its node range allows that, or is requeued at the head of the queue. sbatch --spare-wait overrides it."`
+	MaxRestarts      count   `toml:"max_restarts" default:"20" doc:"How many times a job may recover before the next interruption ends it. sbatch --max-restarts overrides it."`
+	MaxRestartsLimit count   `toml:"max_restarts_limit" default:"200" doc:"Highest --max-restarts that a job may request, unless max_restarts is higher. It bounds how many nodes a job that causes faults can get as replacements, and how many times a job can resume after its time limit."`
+	MaxBackoff       seconds `toml:"max_backoff" default:"1m" doc:"Longest delay before a restart. A job that has run for ten minutes since its last recovery restarts at once. Otherwise the delay starts at 1s and doubles each time."`
 
 	StackDumpProgram    string  `toml:"stack_dump_program" doc:"Program that prints the stacks of a hung job (sbatch --hang-timeout). It runs once on each node of the job, with the IDs of the job's processes as arguments. Its output is added to the job's hang report."`
 	StackDumpTimeout    seconds `toml:"stack_dump_timeout" default:"30s" doc:"Time after which stack_dump_program is killed."`
@@ -30,6 +31,7 @@ func (b *builder) buildRecovery() {
 	b.file.Cluster.Recovery = partition.Recovery{
 		SpareWait:            uint32(t.SpareWait),
 		MaxRestarts:          uint32(t.MaxRestarts),
+		MaxRestartsLimit:     uint32(max(t.MaxRestartsLimit, t.MaxRestarts)),
 		ResumeAfterTimeLimit: t.ResumeAfterTimeLimit,
 		MaxBackoff:           uint32(t.MaxBackoff),
 

@@ -38,6 +38,15 @@ func (r CheckpointReason) String() string {
 // WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
 func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }
 
+// KeepsOutput reports whether the job's attempt appends to the output of its earlier attempts. Without
+// --open-mode, that is the case if the attempt continues their work.
+func (j *Job) KeepsOutput() bool {
+	if mode := j.Request.Batch.Append; mode != Default {
+		return mode == Yes
+	}
+	return j.Attempt > 0 && (j.Request.RestartsAutomatically() || j.Restarts.Count > 0)
+}
+
 // RestartsAutomatically reports whether the job has an option under which a new attempt continues the
 // work of the previous attempt.
 func (q *Request) RestartsAutomatically() bool {

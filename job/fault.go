@@ -62,7 +62,7 @@ func (j *Job) FaultSummary() string {
 		if f.Attempt == j.Attempt {
 			parts = append(parts, f.Text)
 		} else {
-			parts = append(parts, "before requeue: "+f.Text)
+			parts = append(parts, "earlier attempt: "+f.Text)
 		}
 	}
 	return strings.Join(parts, "; ")

@@ -70,6 +70,8 @@ func (q *Request) ValidateHangDetection() error {
 		return fmt.Errorf("--hang-timeout and --startup-timeout must be at most %d days", MaxHangTimeout/(24*3600))
 	case o.StartupTimeout != 0 && o.StartupTimeout < o.HangTimeout:
 		return errors.New("--startup-timeout must not be shorter than --hang-timeout")
+	case q.Timing.Limit != 0 && uint64(o.HangTimeout) >= 60*uint64(q.Timing.Limit):
+		return errors.New("--hang-timeout must be shorter than --time; a number without a unit means minutes")
 	case q.Interactive:
 		return errors.New("--hang-timeout requires a batch script: submit the job with sbatch")
 	case o.Progress == ProgressOutput && discardsOutput:

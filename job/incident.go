@@ -218,8 +218,11 @@ func (j *Job) RecoveryNotice() Notice {
 	return j.Incidents.Notice
 }
 
-// HasRecoveryOptions reports whether the job was submitted with any of the RecoveryOptions.
-func (j *Job) HasRecoveryOptions() bool { return j.Request.Recovery != RecoveryOptions{} }
+// HasRecoveryOptions reports whether the job was submitted with any of the RecoveryOptions, or has
+// recovered because of srun --auto-resume=1.
+func (j *Job) HasRecoveryOptions() bool {
+	return j.Request.Recovery != RecoveryOptions{} || j.Restarts.Count > 0
+}
 
 // AttemptStart returns when the attempt started: at the latest restart in place, or else at Start.
 func (t *Times) AttemptStart() Time { return cmp.Or(t.Restarted, t.Start) }

@@ -88,6 +88,17 @@ func (j *Job) NodeFailAction() NodeFailAction {
 	return j.Request.Recovery.OnNodeFail
 }
 
+// ForbidsScriptRestart reports whether a running job must end instead of running its script again. A
+// step that enables auto-resume cannot override --no-requeue.
+func (j *Job) ForbidsScriptRestart() bool { return j.Alloc.AutoResume && !j.Request.Requeue }
+
+// MayEscalateRecovery reports whether a job that waits to restart a step may restart its script instead.
+// The new attempt can use nodes that have left the current attempt.
+func (j *Job) MayEscalateRecovery() bool {
+	isRestartingStep := j.IsRecovering() && j.Alloc.Recovery.Phase == RecoveryReplacing && j.NodeFailAction() == NodeFailRestartStep
+	return isRestartingStep && !j.Request.Interactive && j.Request.Requeue
+}
+
 // RestartHistory counts a job's recoveries, across all its attempts.
 type RestartHistory struct {
 	Count uint32 `wire:"1"`
@@ -116,7 +127,7 @@ const (
 // start time, time limit and healthy nodes.
 type Recovery struct {
 	Phase RecoveryPhase `wire:"1"`
-	Cause Cause         `wire:"2"` // of the first interruption; 0 in RecoveryChecking
+	Cause Cause         `wire:"2"` // the first node failure, or else the first interruption; 0 in RecoveryChecking
 	Since Time          `wire:"3"` // when the phase began
 	// Fenced is set once no process of the attempt can still run on a node that had to stop it.
 	Fenced bool `wire:"4"`

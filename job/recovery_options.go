@@ -12,6 +12,9 @@ const (
 	MaxSpareWait = 365 * 24 * 3600
 	// maxSignal is the highest signal number on Linux.
 	maxSignal = 64
+	// Signals that a process cannot handle.
+	signalKill = 9
+	signalStop = 19
 )
 
 // SetImpliedAction selects the action of a job that has spare nodes or --on-straggler=replace, but no
@@ -63,6 +66,8 @@ func (q *Request) ValidateRecovery() error {
 		return errors.New("--node-change-signal requires --on-node-fail=continue")
 	case o.NodeChangeSignal.Number > maxSignal:
 		return fmt.Errorf("--node-change-signal must be a signal between 1 and %d", maxSignal)
+	case o.NodeChangeSignal.Number == signalKill || o.NodeChangeSignal.Number == signalStop:
+		return errors.New("--node-change-signal must be a signal that the job can handle, not KILL or STOP")
 	case o.NodeChangeSignal.Shell && q.Interactive:
 		return errors.New("--node-change-signal=B: requires a batch script: remove B: to signal the tasks")
 	case q.NoKill && action != NodeFailDefault && action != NodeFailContinue:

@@ -96,7 +96,7 @@ func (n *Node) watchProgress(ctx context.Context, a *attempt) error {
 		CountsOutput:   sign == job.ProgressOutput && l.Progress.TimeoutS != 0,
 		Socket:         n.notifySocket(l),
 		CountsMessages: sign == job.ProgressNotify,
-		OnStep:         func(d time.Duration) { n.usage.RecordStep(a.key, d) },
+		OnStepTime:     func(d time.Duration) { n.usage.RecordStep(a.key, d) },
 		Log:            n.log.With("job", a.key.Job),
 	}
 	for _, path := range l.Progress.Files {

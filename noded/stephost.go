@@ -68,8 +68,10 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 			reason = fmt.Sprintf("job %d is ending on node %s", k.Job, n.cfg.Name)
 		}
 		return nil, errors.New(reason)
-	case a == nil || !a.isActive():
+	case a == nil:
 		return nil, steps.ErrJobNotStarted
+	case !a.isActive():
+		return nil, steps.ErrJobStarting
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}

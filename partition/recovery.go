@@ -6,7 +6,9 @@ import "muster/job"
 type Recovery struct {
 	SpareWait   uint32 `wire:"1"` // seconds that a job waits for a replacement node
 	MaxRestarts uint32 `wire:"2"` // recoveries over the life of a job
-	MaxBackoff  uint32 `wire:"3"` // seconds; the longest delay of a recovery that soon follows another
+	// MaxRestartsLimit is the highest --max-restarts that a job may request. It is at least MaxRestarts.
+	MaxRestartsLimit uint32 `wire:"4"`
+	MaxBackoff       uint32 `wire:"3"` // seconds; the longest delay of a recovery that soon follows another
 
 	StackDumpProgram    string `wire:"15"` // run on each node of a hung job; "" for none
 	StackDumpTimeout    uint32 `wire:"16"` // seconds

@@ -306,6 +306,7 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.SpareWait)
 	wire.Uint(coder, 2, &r.MaxRestarts)
 	wire.Uint(coder, 3, &r.MaxBackoff)
+	wire.Uint(coder, 4, &r.MaxRestartsLimit)
 	coder.String(15, &r.StackDumpProgram)
 	wire.Uint(coder, 16, &r.StackDumpTimeout)
 	coder.Bool(17, &r.StackDumpPrivileged)

@@ -134,8 +134,10 @@ func TestBatching_NodeLossesMatchUnbatched(t *testing.T) {
 				n := single.m.work.NodeByName(names[rng.Intn(len(names))])
 				gone := rng.Intn(4) > 0
 				batched.m.evictJobs(n, gone)
+				why := single.m.work.downInterruption(n, gone)
 				for _, id := range single.m.jobsOn(n.ID) {
-					single.m.loseShare(single.m.edit(id), n, job.Interruption{Node: n.Name}, gone)
+					single.m.recordFurtherFailure(id, n, why)
+					single.m.loseShare(single.m.edit(id), n, why, gone)
 				}
 			}
 			batched.apply()

@@ -117,9 +117,9 @@ func isMaintenanceDue(r *partition.Reservation, j *job.Job, now job.Time) bool {
 	return overlaps && now.Add(saveTime) >= r.Start
 }
 
-// finalStatus returns the exit status of a batch script, or that of the last step to end if the script
-// succeeded, so that a closing line such as "echo done" cannot hide unfinished work. As in a shell, a
-// signal counts as 128 plus its number.
+// finalStatus returns the exit status of a batch script. Later commands must not hide unfinished work,
+// so a script that succeeded has job.ExitSaved if any step has, and otherwise the status of the last
+// step to end. As in a shell, a signal counts as 128 plus its number.
 func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 	code := c.Result.ExitCode
 	signal := c.Result.Signal
@@ -127,13 +127,12 @@ func finalStatus(r *jobRow, c *AttemptReport) uint32 {
 		signal = job.OOMSignal
 	}
 	if code == 0 && signal == 0 {
-		var latest job.Time
-		for _, s := range r.allSteps() {
-			if s.State.HasEnded() && !s.UserCancelled && s.End >= latest {
-				latest = s.End
-				code = s.ExitCode
-				signal = s.Signal
-			}
+		if slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return s.ExitCode == job.ExitSaved }) {
+			return job.ExitSaved
+		}
+		if last := r.lastEndedStep(); last != nil {
+			code = last.ExitCode
+			signal = last.Signal
 		}
 	}
 	if signal != 0 {
@@ -179,7 +178,7 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		return true
 	}
 	if reason == job.CheckpointDrain {
-		m.openIncident(r, m.work.drainOf(&r.Job, r.Alloc.DrainWarnings[0]))
+		m.openIncident(r, m.work.drainInterruption(&r.Job, r.Alloc.DrainWarnings[0]))
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.reportedEnd(r, c))
 	} else {
 		m.endAttempt(r, job.Timeout, job.ReasonTimeLimit, m.reportedEnd(r, c))
@@ -189,8 +188,8 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 	return false
 }
 
-// drainOf describes the interruption that the drain of a node causes for j.
-func (s *Snapshot) drainOf(j *job.Job, id job.NodeID) job.Interruption {
+// drainInterruption describes the interruption that the drain of a node causes for j.
+func (s *Snapshot) drainInterruption(j *job.Job, id job.NodeID) job.Interruption {
 	why := job.Interruption{Cause: job.CauseDrain}
 	if at := j.Alloc.ShareIndex(id); at >= 0 {
 		why.Node = j.Alloc.Nodes[at].Name
@@ -210,12 +209,12 @@ func (m *Machine) leaveDrainingNodes(r *jobRow) *jobRow {
 		}
 	}
 	if len(draining) == 0 {
-		m.restartInPlace(r, m.work.drainOf(&r.Job, r.Alloc.DrainWarnings[0]))
+		m.restartInPlace(r, m.work.drainInterruption(&r.Job, r.Alloc.DrainWarnings[0]))
 		return m.edit(id)
 	}
 	m.beginRecovery(r, job.RecoveryRestarting, job.CauseDrain) // the script has exited, whatever the job's action
 	for _, node := range draining {
-		m.failShare(r, r.Alloc.ShareIndex(node), m.work.drainOf(&r.Job, node), false)
+		m.failShare(r, r.Alloc.ShareIndex(node), m.work.drainInterruption(&r.Job, node), false)
 		r = m.edit(id)
 	}
 	return r

@@ -58,7 +58,7 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Flags: job.Requeued, Preemptor: 99})
 		case "cancel":
 			h.cancel(Target{Job: id})
-		case "step-75", "step-1":
+		case "step-75", "step-1", "step-0":
 			step := h.must(&StepCreate{Job: id, Attempt: exit.Attempt, Step: stepOn(h, "n2", 0), EvenInGrace: true}).Step
 			code := map[string]uint32{"step-75": job.ExitSaved, "step-1": 1}[event]
 			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, ExitCode: code})
@@ -87,6 +87,7 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		{"finished after the warning", "near-limit exit-0", "COMPLETED"},
 		{"failed after the warning", "near-limit exit-1", "FAILED"},
 		{"last line hides the status", "near-limit step-75 exit-0", "TIMEOUT PENDING"},
+		{"a later step hides the status", "near-limit step-75 step-0 exit-0", "TIMEOUT PENDING"},
 		{"restart limit", "near-limit exit-75 start exit-75", "TIMEOUT TIMEOUT"},
 		{"forbidden by the site", "forbid near-limit exit-75", "TIMEOUT"},
 		{"canceled while saving", "near-limit cancel exit-75", "CANCELLED"},

@@ -40,10 +40,6 @@ func (c *EnableAutoResume) apply(m *Machine) Result {
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
-// forbidsScriptRestart reports whether a job must end instead of running its script again. A step
-// that enables auto-resume cannot override --no-requeue.
-func forbidsScriptRestart(j *job.Job) bool { return j.Alloc.AutoResume && !j.Request.Requeue }
-
 // RecoverStep starts a recovery in place because a node explains why tasks of a step have failed.
 type RecoverStep struct {
 	Job     job.ID     `wire:"1"`
@@ -70,9 +66,9 @@ func (c *RecoverStep) apply(m *Machine) Result {
 	fault := findFault(n, &r.Alloc.Nodes[at])
 	switch {
 	case fault != nil:
-		m.loseShare(r, n, interruptionBy(n, fault), false)
+		m.loseShare(r, n, conditionInterruption(n, fault), false)
 	case c.WasSilent && m.work.mayRecoverInPlace(&r.Job):
-		why := m.work.silenceOf(n)
+		why := m.work.silenceInterruption(n)
 		m.openIncident(r, why)
 		m.beginRecovery(r, job.RecoveryReplacing, why.Cause)
 		m.putActive(r)

@@ -163,7 +163,7 @@ func (m *Machine) configureNodes(before, c *partition.Cluster, conflicts []Confi
 			continue
 		}
 		for _, on := range m.jobsOn(id) {
-			m.loseShare(m.edit(on), m.work.Node(id), removalOf(m.work.Node(id)), true)
+			m.loseShare(m.edit(on), m.work.Node(id), removalInterruption(m.work.Node(id)), true)
 		}
 		row := m.work.nodes.Get(uint64(id)) // the end of a health test changes it
 		m.forgetHealth(&row.Node)

@@ -78,7 +78,7 @@ func (c *ReportHang) apply(m *Machine) Result {
 		return done
 	}
 	why := job.Interruption{Cause: job.CauseHang, Evidence: c.Evidence, FaultAt: min(max(c.LastProgress, r.Times.Start), m.work.now)}
-	if m.work.mayRecoverInPlace(&r.Job) {
+	if m.work.mayRecoverInPlace(&r.Job) && !r.ForbidsScriptRestart() {
 		m.restartInPlace(r, why)
 		return done
 	}
@@ -106,7 +106,7 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	for _, share := range j.Alloc.Workers() {
 		n := s.Node(share.Node)
 		if n != nil && n.UnresponsiveSince != 0 && !share.Released && !share.Leaving {
-			return n, s.silenceOf(n)
+			return n, s.silenceInterruption(n)
 		}
 	}
 	n, c := s.explainFailure(j)
@@ -116,7 +116,7 @@ func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	if share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]; share.Released || share.Leaving {
 		return nil, job.Interruption{}
 	}
-	return n, interruptionBy(n, c)
+	return n, conditionInterruption(n, c)
 }
 
 // restartRefusal returns why a hung job gets no further attempt, or "" if it may restart.
@@ -124,7 +124,7 @@ func (s *Snapshot) restartRefusal(j *job.Job) string {
 	switch action := j.NodeFailAction(); {
 	case action == job.NodeFailFail:
 		return "it has --on-node-fail=fail"
-	case !action.IsInPlace() && !j.Request.Requeue:
+	case !j.Request.Recovery.OnNodeFail.IsInPlace() && !j.Request.Requeue:
 		return "it may not be requeued"
 	case s.isAtRestartLimit(j):
 		return fmt.Sprintf("the limit of %d restarts is reached", j.Restarts.Count)

@@ -64,7 +64,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted) {
 		n.HealthCheckPending = true
 	}
-	reboot := m.work.rebootOf(old, c.BootTime)
+	reboot := m.work.rebootInterruption(old, c.BootTime)
 	if lostState {
 		m.reviseOutcomes(old, reboot, true)
 	}
@@ -169,7 +169,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 		case share.Leaving || share.Spare:
 			m.dropShare(r, at, cleanedUp)
 			return
-		case m.work.mayRecoverInPlace(&r.Job) && !(runsScriptOn(&r.Job, at) && forbidsScriptRestart(&r.Job)):
+		case m.work.mayRecoverInPlace(&r.Job) && !(runsScriptOn(&r.Job, at) && r.ForbidsScriptRestart()):
 			m.failShare(r, at, why, cleanedUp)
 			return
 		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
@@ -269,7 +269,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 			n.LastHeartbeat = m.work.now - job.Time(c.SilentMS[i])
 		}
 		if c.ExpiredLease != 0 {
-			m.reviseOutcomes(old, m.work.silenceOf(&n), true)
+			m.reviseOutcomes(old, m.work.silenceInterruption(&n), true)
 			m.expireLeases(&n, c.ExpiredLease)
 			continue
 		}
@@ -293,7 +293,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
-		m.reviseOutcomes(m.work.Node(id), m.work.silenceOf(m.work.Node(id)), c.Down || wasDown)
+		m.reviseOutcomes(m.work.Node(id), m.work.silenceInterruption(m.work.Node(id)), c.Down || wasDown)
 		if c.Down || wasDown {
 			m.evictJobs(&n, true)
 		}
@@ -309,10 +309,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 // released at once, except those of fenced jobs, which stay allocated until the node is known to
 // have ended them. Some changes are batched and become visible only after flushBatched.
 func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
-	why := job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: n.Reason}
-	if unresponsive {
-		why = m.work.silenceOf(m.work.Node(n.ID))
-	}
+	why := m.work.downInterruption(n, unresponsive)
 	for _, id := range m.jobsOn(n.ID) {
 		m.recordFurtherFailure(id, n, why)
 		j := m.work.Job(id)
@@ -331,8 +328,8 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
 		if lease := m.work.Job(id).Alloc.LeaseOn(n.ID); lease != 0 && lease <= seconds {
-			m.recordFurtherFailure(id, n, m.work.silenceOf(n))
-			m.loseShare(m.edit(id), n, m.work.silenceOf(n), true)
+			m.recordFurtherFailure(id, n, m.work.silenceInterruption(n))
+			m.loseShare(m.edit(id), n, m.work.silenceInterruption(n), true)
 		}
 	}
 }

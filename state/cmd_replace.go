@@ -18,6 +18,9 @@ type ReplaceNodes struct {
 	Job          job.ID        `wire:"1"`
 	Attempt      uint32        `wire:"2"`
 	Replacements []Replacement `wire:"3"`
+	// RestartScript replaces no node yet, but turns the restart of a step into a restart of the script;
+	// see job.Job.MayEscalateRecovery.
+	RestartScript bool `wire:"4"`
 }
 
 // Replacement names the node that takes over from a failed node.
@@ -39,8 +42,14 @@ func (c *ReplaceNodes) apply(m *Machine) Result {
 	isOverdue := m.work.now >= recovery.Deadline
 	isReady := recovery.Fenced && m.work.now >= recovery.NotBefore
 	switch {
+	case c.RestartScript && !r.MayEscalateRecovery():
+		return Result{Code: WrongState, Text: fmt.Sprintf("job %d cannot restart its script instead of a step", c.Job)}
+	case c.RestartScript:
+		m.beginRecovery(r, job.RecoveryRestarting, recovery.Cause)
+		m.putActive(r)
+		return Result{Jobs: []job.ID{c.Job}}
 	case !isReady && isOverdue:
-		m.giveUpRecovery(r)
+		m.expireRecovery(r)
 		return Result{Jobs: []job.ID{c.Job}}
 	case !isReady:
 		return Result{Code: WrongState, Text: fmt.Sprintf("job %d is still stopping or backing off", c.Job)}
@@ -54,7 +63,7 @@ func (c *ReplaceNodes) apply(m *Machine) Result {
 	case vacancies > 0 && !isOverdue:
 		return Result{Code: NoLongerFits, Text: fmt.Sprintf("job %d: %d failed nodes have no replacement", c.Job, vacancies)}
 	case vacancies > 0 && !mayShrinkTo(&r.Job, next):
-		m.giveUpRecovery(r)
+		m.expireRecovery(r)
 	default:
 		m.resumeIn(r, next)
 	}
@@ -192,14 +201,20 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 func (m *Machine) updateTotals(a *job.Allocation) {
 	a.CPUs = 0
 	a.MemoryMB = 0
-	for i := range a.Nodes {
-		if s := &a.Nodes[i]; !s.Leaving && (!s.Released || s.Failed) {
+	var kept []job.Share
+	for _, s := range a.Nodes {
+		if !s.Leaving && (!s.Released || s.Failed) {
+			kept = append(kept, s)
 			a.CPUs += s.CPUs
 			a.MemoryMB += s.MemoryMB
 		}
 	}
 	if p := m.work.Partition(a.Partition); p != nil {
-		accounting.SetBilling(a, p.Billing, m.work.cluster.Policy.Priority.Billing)
+		billed := *a
+		billed.Nodes = kept
+		accounting.SetBilling(&billed, p.Billing, m.work.cluster.Policy.Priority.Billing)
+		a.Billing = billed.Billing
+		a.BillingFraction = billed.BillingFraction
 	}
 }
 

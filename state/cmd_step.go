@@ -219,6 +219,8 @@ type StepEnd struct {
 	// FirstSent is when the client first tried to report the end. It replaces At if an outage
 	// delayed the report.
 	FirstSent job.Time `wire:"20"`
+	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
+	SucceededNodes uint32 `wire:"9"`
 }
 
 // Kind implements Command.
@@ -252,6 +254,10 @@ func (c *StepEnd) apply(m *Machine) Result {
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
+	case r.NodeFailAction() == job.NodeFailContinue && hasOutlivedNodes(s, c.SucceededNodes):
+		s.State = job.Completed
+		s.ExitCode = 0
+		s.Signal = 0
 	case s.AutoResume && len(s.FailedNodes) > 0 && !s.UserCancelled && r.State.IsActive():
 		s.State = job.NodeFail
 	case c.Signal == job.OOMSignal:
@@ -277,6 +283,12 @@ func (c *StepEnd) apply(m *Machine) Result {
 		m.put(r)
 	}
 	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// hasOutlivedNodes reports whether a step has lost nodes and succeeded on all its other nodes.
+func hasOutlivedNodes(s *job.Step, succeededNodes uint32) bool {
+	remaining := len(s.Nodes) - len(s.FailedNodes)
+	return len(s.FailedNodes) > 0 && remaining > 0 && int(succeededNodes) >= remaining
 }
 
 // setStepEnd sets the end time of a step and the total time it was suspended.

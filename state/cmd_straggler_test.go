@@ -61,7 +61,8 @@ func TestReportStragglers(t *testing.T) {
 			if got := h.describeRecovery(id); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
-			if got, _, _ := strings.Cut(h.job(id).FaultSummary(), "; before requeue"); !strings.Contains(got, tt.notice) {
+			got, _, _ := strings.Cut(h.job(id).FaultSummary(), "; earlier attempt")
+			if !strings.Contains(got, tt.notice) || tt.notice == "" && got != "" {
 				t.Errorf("got the notices %q, want %q", got, tt.notice)
 			}
 			episodes := 0

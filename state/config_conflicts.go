@@ -40,7 +40,8 @@ func (s *Snapshot) ConfigConflicts(c *partition.Cluster) (jobs []ConfigConflict,
 		}
 		for j := range s.JobsOnNode(n.ID) {
 			p := s.Partition(j.Alloc.Partition)
-			fenced := def == nil && p != nil && p.Fence != partition.FenceTimeout
+			hasFence := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
+			fenced := def == nil && hasFence
 			if j.State.IsActive() || fenced {
 				jobs = append(jobs, ConfigConflict{Job: j.ID, Node: n.Name, Reason: reason, Fenced: fenced})
 			}

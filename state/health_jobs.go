@@ -102,7 +102,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 	for _, id := range effect.jobs {
 		j := m.work.Job(id)
 		if !j.State.IsActive() {
-			m.recordFurtherFailure(id, n, interruptionBy(n, &effect.condition))
+			m.recordFurtherFailure(id, n, conditionInterruption(n, &effect.condition))
 			continue
 		}
 		at := j.Alloc.ShareIndex(n.ID)
@@ -117,7 +117,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 		if !r.Request.NoKill && !j.Alloc.Nodes[at].Spare && !m.work.mayRecoverInPlace(j) {
 			r.countNodeFault()
 		}
-		m.loseShare(r, n, interruptionBy(n, &effect.condition), false)
+		m.loseShare(r, n, conditionInterruption(n, &effect.condition), false)
 	}
 }
 

@@ -334,18 +334,26 @@ func (m *Machine) emitIncidentEvent(eventType event.Type, j *job.Job, i *job.Inc
 	m.emit(&event.Event{Type: eventType, Job: described})
 }
 
-// interruptionBy describes the interruption that condition c of node n causes.
-func interruptionBy(n *partition.Node, c *health.Condition) job.Interruption {
+// conditionInterruption describes the interruption that condition c of node n causes.
+func conditionInterruption(n *partition.Node, c *health.Condition) job.Interruption {
 	return job.Interruption{Cause: job.CauseHealthCheck, Node: n.Name, Evidence: c.Finding.String(), FaultAt: c.First}
 }
 
-// removalOf describes the interruption that the removal of node n from the cluster causes.
-func removalOf(n *partition.Node) job.Interruption {
+// downInterruption describes the interruption that setting node n down causes.
+func (s *Snapshot) downInterruption(n *partition.Node, unresponsive bool) job.Interruption {
+	if unresponsive {
+		return s.silenceInterruption(s.Node(n.ID))
+	}
+	return job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: n.Reason}
+}
+
+// removalInterruption describes the interruption that the removal of node n from the cluster causes.
+func removalInterruption(n *partition.Node) job.Interruption {
 	return job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: "the node was removed from the cluster"}
 }
 
-// silenceOf describes the interruption that the silence of node n causes.
-func (s *Snapshot) silenceOf(n *partition.Node) job.Interruption {
+// silenceInterruption describes the interruption that the silence of node n causes.
+func (s *Snapshot) silenceInterruption(n *partition.Node) job.Interruption {
 	why := job.Interruption{Cause: job.CauseNotResponding, Node: n.Name, Evidence: "no heartbeat", FaultAt: n.LastHeartbeat, DetectedAt: n.UnresponsiveSince}
 	if why.FaultAt == 0 && n.UnresponsiveSince != 0 {
 		why.FaultAt = n.UnresponsiveSince - job.Time(s.cluster.Timers.NotRespondingTimeout)*1000
@@ -353,10 +361,10 @@ func (s *Snapshot) silenceOf(n *partition.Node) job.Interruption {
 	return why
 }
 
-// rebootOf describes the interruption by node n, which registers without its jobs. n is its record
+// rebootInterruption describes the interruption by node n, which registers without its jobs. n is its record
 // before the registration.
-func (s *Snapshot) rebootOf(n *partition.Node, bootTime job.Time) job.Interruption {
-	why := s.silenceOf(n)
+func (s *Snapshot) rebootInterruption(n *partition.Node, bootTime job.Time) job.Interruption {
+	why := s.silenceInterruption(n)
 	why.Cause = job.CauseReboot
 	why.Evidence = "the node restarted without the job"
 	if why.FaultAt == 0 && bootTime > n.BootTime {

@@ -28,7 +28,18 @@ func hasOwnOutcome(j *job.Job) bool {
 // nodes is known to have failed.
 func (m *Machine) attributeOutcome(r *jobRow) {
 	hasExited := r.State == job.Completed || r.State == job.Failed
-	if !hasExited || r.Cancel != nil || !hasFailed(&r.Job) {
+	if !hasExited || r.Cancel != nil {
+		return
+	}
+	if r.NodeFailAction().IsInPlace() {
+		if last := r.lastEndedStep(); isLostStep(last) { // the job could not restart its script
+			r.State = job.NodeFail
+			r.Reason = job.ReasonNodeDown
+			r.Result.FailedNode = r.Alloc.NodeName(last.FailedNodes[0])
+			return
+		}
+	}
+	if !hasFailed(&r.Job) {
 		return
 	}
 	if n, c := m.work.explainFailure(&r.Job); c != nil {
@@ -36,7 +47,7 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 		return
 	}
 	if n := m.work.findSilentNode(&r.Job); n != nil {
-		m.blameNode(r, m.work.silenceOf(n))
+		m.blameNode(r, m.work.silenceInterruption(n))
 	}
 }
 
@@ -128,7 +139,7 @@ func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
 			if !m.work.mayRecoverInPlace(&r.Job) {
 				r.countNodeFault()
 			}
-			m.loseShare(r, n, m.work.silenceOf(n), false)
+			m.loseShare(r, n, m.work.silenceInterruption(n), false)
 			return true
 		}
 	}
@@ -140,7 +151,7 @@ func (m *Machine) blameCondition(r *jobRow, n *partition.Node, c *health.Conditi
 	if faults := m.work.withFault(&r.Job, n, c); faults != nil {
 		r.Faults = faults
 	}
-	m.blameNode(r, interruptionBy(n, c))
+	m.blameNode(r, conditionInterruption(n, c))
 }
 
 // blameNode changes the outcome of an ended attempt to a node failure, and marks the job for

@@ -119,6 +119,9 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase, cause job.Ca
 		recovery.Cause = cause
 		recovery.NotBefore = m.work.now.Add(m.countRestart(r))
 	}
+	if cause.IsNodeFailure() && !recovery.Cause.IsNodeFailure() {
+		recovery.Cause = cause
+	}
 	if recovery.Phase != phase {
 		recovery.Phase = phase
 		recovery.Since = m.work.now
@@ -179,13 +182,17 @@ func (m *Machine) putActive(r *jobRow) {
 	case recovery == nil || recovery.Fenced || !isFenced(r.Alloc):
 		m.put(r)
 	case recovery.IsChecking():
-		m.concludeCheck(r)
+		m.concludeNodeCheck(r)
 	default:
 		wait := time.Duration(m.work.cluster.Recovery.SpareWaitFor(r.Request)) * time.Second
 		recovery = r.editAlloc().Recovery
 		recovery.Fenced = true
 		recovery.Deadline = max(m.work.now.Add(wait), recovery.NotBefore)
 		m.markIncidentsFenced(r)
+		if r.State == job.Suspended && r.Alloc.UnreleasedCount() == 0 {
+			m.expireRecovery(r) // a preempted job resumes when its nodes are free, and none is left
+			return
+		}
 		m.put(r)
 	}
 }
@@ -209,8 +216,8 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 		return false
 	case c.NodeFault || hasVanished:
 		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
-	case c.Ended && runsScriptOn(&r.Job, at) && needsCheck(r, c) && m.work.mayRecoverInPlace(&r.Job):
-		m.beginCheck(r, c)
+	case c.Ended && runsScriptOn(&r.Job, at) && needsNodeCheck(r, c) && m.work.mayRecoverInPlace(&r.Job):
+		m.beginNodeCheck(r, c)
 		m.applyStopReport(r, c, n, at)
 	default:
 		return false
@@ -223,27 +230,51 @@ func (c *AttemptReport) interruption() job.Interruption {
 	return job.Interruption{Cause: job.CauseNodeFault, Node: c.Node, Evidence: cmp.Or(c.Detail, "the job vanished from the node without an exit status")}
 }
 
-// needsCheck reports whether the exit of a batch script may have been caused by a node.
-func needsCheck(r *jobRow, c *AttemptReport) bool {
-	if c.TimedOut || c.OOM || forbidsScriptRestart(&r.Job) {
+// needsNodeCheck reports whether the exit of a batch script may have been caused by a node.
+func needsNodeCheck(r *jobRow, c *AttemptReport) bool {
+	if c.TimedOut || c.OOM || r.ForbidsScriptRestart() {
 		return false
 	}
-	if c.Result.ExitCode != 0 || c.Result.Signal != 0 {
+	last := r.lastEndedStep()
+	if c.Result.ExitCode != 0 || c.Result.Signal != 0 || isLostStep(last) {
 		return true
 	}
-	// With --on-node-fail=continue, failed steps are expected, so a successful script needs no check.
-	return r.NodeFailAction() != job.NodeFailContinue && slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return isFailedStep(&s) })
+	if r.NodeFailAction() == job.NodeFailContinue { // the launcher has dealt with earlier failures
+		return last != nil && isFailedStep(last)
+	}
+	return slices.ContainsFunc(r.allSteps(), func(s job.Step) bool { return isFailedStep(&s) })
 }
 
-// beginCheck keeps the allocation of a job whose script has failed until the cause is known. If a
-// node has already failed, the job restarts. The caller stores the row.
-func (m *Machine) beginCheck(r *jobRow, c *AttemptReport) {
-	if r.IsRecovering() {
-		m.beginRecovery(r, job.RecoveryRestarting, r.Alloc.Recovery.Cause)
-		return
+// lastEndedStep returns the step of the current attempt that ended last, apart from steps that a user
+// canceled, or nil if there is none.
+func (r *jobRow) lastEndedStep() *job.Step {
+	var last *job.Step
+	steps := r.allSteps()
+	for i := range steps {
+		if s := &steps[i]; s.State.HasEnded() && !s.UserCancelled && (last == nil || s.End >= last.End) {
+			last = s
+		}
 	}
-	m.beginRecovery(r, job.RecoveryChecking, 0)
-	r.Alloc.Recovery.Since = m.reportedEnd(r, c)
+	return last
+}
+
+// isLostStep reports whether a step has lost a node and did not succeed without it. s may be nil.
+func isLostStep(s *job.Step) bool {
+	return s != nil && len(s.FailedNodes) > 0 && s.State != job.Completed
+}
+
+// beginNodeCheck keeps the allocation of a job whose script has failed until the cause is known. If a
+// node has already failed, the job restarts. The caller stores the row.
+func (m *Machine) beginNodeCheck(r *jobRow, c *AttemptReport) {
+	switch {
+	case r.IsRecovering():
+		m.beginRecovery(r, job.RecoveryRestarting, r.Alloc.Recovery.Cause)
+	case isLostStep(r.lastEndedStep()): // its node has been replaced, but the work is unfinished
+		m.beginRecovery(r, job.RecoveryRestarting, job.CauseNodeFault)
+	default:
+		m.beginRecovery(r, job.RecoveryChecking, 0)
+		r.Alloc.Recovery.Since = m.reportedEnd(r, c)
+	}
 }
 
 // applyStopReport applies a report from a node that is stopping the attempt for a recovery. It stores
@@ -271,18 +302,18 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 	}
 	if alloc.Recovery.IsChecking() && c.Ended {
 		if silent := m.work.findSilentNode(&r.Job); silent != nil {
-			m.loseShare(r, silent, m.work.silenceOf(silent), false)
+			m.loseShare(r, silent, m.work.silenceInterruption(silent), false)
 			return
 		}
 	}
 	m.putActive(r)
 }
 
-// concludeCheck restarts a job whose script has failed if a fault of one of its nodes explains that,
+// concludeNodeCheck restarts a job whose script has failed if a fault of one of its nodes explains that,
 // and otherwise ends it with the script's exit status. It stores r.
-func (m *Machine) concludeCheck(r *jobRow) {
+func (m *Machine) concludeNodeCheck(r *jobRow) {
 	if n, c := m.work.explainFailure(&r.Job); c != nil && m.work.mayRecoverInPlace(&r.Job) {
-		m.failShare(r, r.Alloc.ShareIndex(n.ID), interruptionBy(n, c), false)
+		m.failShare(r, r.Alloc.ShareIndex(n.ID), conditionInterruption(n, c), false)
 		return
 	}
 	recovery := r.Alloc.Recovery
@@ -307,27 +338,30 @@ func (r *jobRow) abandonRecovery() {
 	alloc.Recovery = nil
 }
 
-// giveUpRecovery ends an attempt whose recovery has passed its deadline. The job is requeued at the
-// head of the queue if it may be requeued. It stores r.
-func (m *Machine) giveUpRecovery(r *jobRow) {
-	if r.Alloc.Recovery.IsChecking() {
-		m.concludeCheck(r)
+// expireRecovery ends an attempt whose recovery cannot complete, and requeues the job if it allows that.
+// Only a failed node, which the user cannot bring about, puts it at the head of the queue. It stores r.
+func (m *Machine) expireRecovery(r *jobRow) {
+	recovery := r.Alloc.Recovery
+	failedNode := r.Alloc.FirstFailedNode()
+	switch {
+	case recovery.IsChecking():
+		m.concludeNodeCheck(r)
 		return
-	}
-	if r.Alloc.Recovery.Cause == job.CauseDrain { // no node has failed
+	case recovery.Cause == job.CauseDrain:
 		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 		m.requeueSaved(r, job.CheckpointDrain)
 		m.finish(r)
 		return
+	case recovery.Cause.IsNodeFailure():
+		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
+		r.Result.FailedNode = failedNode
+	default:
+		m.endAttempt(r, job.Cancelled, job.ReasonNone, m.work.now)
 	}
-	failedNode := r.Alloc.FirstFailedNode()
-	comment := "its nodes did not stop in time for a restart in place"
-	if r.Alloc.Recovery.Fenced {
-		comment = fmt.Sprintf("no replacement for node %s was available", failedNode)
+	r.Result.SystemComment = "its nodes did not stop in time for a restart in place"
+	if recovery.Fenced {
+		r.Result.SystemComment = fmt.Sprintf("no replacement for node %s was available", failedNode)
 	}
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, m.work.now)
-	r.Result.FailedNode = failedNode
-	r.Result.SystemComment = comment
 	if isRequeueable(r) {
 		r.Flags |= job.Requeued
 	}

@@ -81,6 +81,24 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 		h.mustFail(WrongState, h.replaceCmd(id, arg))
 	case "unfit":
 		h.mustFail(NoLongerFits, h.replaceCmd(id, arg))
+	case "step":
+		step := stepOn(h, "n1", 0)
+		second := stepOn(h, arg, 0)
+		step.Nodes = append(step.Nodes, second.Nodes...)
+		step.Parts = append(step.Parts, second.Parts...)
+		h.must(&StepCreate{Job: id, Attempt: report.Attempt, Step: step})
+	case "step-fails":
+		h.must(&StepEnd{Job: id, Attempt: report.Attempt, ExitCode: 1, At: h.now})
+	case "step-survives":
+		h.must(&StepEnd{Job: id, Attempt: report.Attempt, Signal: signalKill, SucceededNodes: 1, At: h.now})
+	case "hangs":
+		h.must(&ReportHang{Run: RunOf(h.job(id))})
+	case "slow":
+		h.must(&ReportStragglers{Run: RunOf(h.job(id)), Slow: []Straggler{{Node: h.node(arg).ID, HasReplacement: true}}})
+	case "auto-resume":
+		h.must(&EnableAutoResume{Job: id, Attempt: report.Attempt})
+	case "suspend":
+		h.must(&Suspend{Targets: []Target{{Job: id}}, Preempt: true})
 	case "cancel":
 		h.cancel(Target{Job: id})
 	case "preempt":
@@ -179,6 +197,14 @@ func TestRecovery_InPlace(t *testing.T) {
 			"broken:n2 stops:n2 script-fails:n1 too-early:n2>n4 stops:n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
 		{"launcher finishes without the node", job.NodeFailContinue, nil,
 			"broken:n2 script-succeeds:n1 stops:n2,n3", "COMPLETED 0 [] [COMPLETED]"},
+		{"step outlives a node", job.NodeFailContinue, nil,
+			"step:n2 expires:n2 replace:n2>n4 step-survives script-succeeds:n1 stops:n4,n3", "COMPLETED 0 [] [COMPLETED]"},
+		{"last line hides a step that died with a node", job.NodeFailContinue, nil,
+			"step:n2 expires:n2 replace:n2>n4 step-fails script-succeeds:n1 stops:n4,n3 minute replace", "RUNNING 1 [n1 n4 n3] [NODE_FAIL]"},
+		{"last line hides a step that died before the fault was found", job.NodeFailContinue, nil,
+			"step:n2 step-fails script-succeeds:n1 broken:n2 stops:n2,n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
+		{"lost step without a restart left", job.NodeFailContinue, func(q *job.Request) { q.Recovery.MaxRestarts = new(uint32(1)) },
+			"step:n2 expires:n2 replace:n2>n4 step-fails script-succeeds:n1 stops:n4,n3", "NODE_FAIL 0 [] [NODE_FAIL/n2]"},
 		{"launcher continues without a replacement", job.NodeFailContinue, nil,
 			"expires:n2 unfit minute replace", "RUNNING 0 [n1 n3] []"},
 
@@ -202,6 +228,17 @@ func TestRecovery_InPlace(t *testing.T) {
 			"broken:n1 stops:n1,n2,n3 minute replace", "PENDING/expedited 1 [] [NODE_FAIL/n1]"},
 		{"a node does not stop", job.NodeFailRestartJob, nil,
 			"broken:n2 stops:n1,n3 quarter-hour replace stops:n2", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
+
+		{"only a failed node puts the job first", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.OnStraggler = job.StragglerReplace },
+			"slow:n2 stops:n1,n3 quarter-hour replace stops:n2", "PENDING 1 [] [CANCELLED]"},
+		{"a node fails after a hang", job.NodeFailRestartJob, func(q *job.Request) { q.Recovery.HangTimeout = 60 },
+			"hangs stops:n1,n3 expires:n2 minute replace", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
+		{"a hang does not override --no-requeue", job.NodeFailDefault, func(q *job.Request) {
+			q.Requeue = false
+			q.Recovery.HangTimeout = 60
+		}, "auto-resume hangs stops:n1,n2,n3", "FAILED 0 [] [FAILED]"},
+		{"a suspended job loses all nodes", job.NodeFailRestartJob, nil,
+			"suspend expires:n1 expires:n2 expires:n3", "PENDING/expedited 1 [] [NODE_FAIL/n1]"},
 
 		{"backoff", job.NodeFailRestartStep, nil,
 			"expires:n2 replace:n2>n4 expires:n3 minute replace:n3>n5 expires:n4 too-early:n4>n6 minute replace:n4>n6", "RUNNING 0 [n1 n6 n5] []"},
@@ -274,10 +311,38 @@ func TestRecovery_CheckKeepsExitStatus(t *testing.T) {
 	exitedAt := h.now
 	h.applyRecoveryEvent(id, "stops:n2")
 	h.wantState(id, job.Pending, job.ReasonBeginTime)
+	if got := h.ends(id); !slices.Equal(got, []string{"FAILED"}) {
+		t.Fatalf("recorded %v, want FAILED", got)
+	}
 	for _, record := range h.m.Snapshot().OutboxJobs(0) {
 		if record.Result.ExitCode != 7 || record.Times.End != exitedAt {
 			t.Errorf("recorded exit code %d at %d, want 7 at %d", record.Result.ExitCode, record.Times.End, exitedAt)
 		}
+	}
+}
+
+func TestRecovery_LostSpareIsNotBilled(t *testing.T) {
+	h := newRecoveryHarness(t)
+	cluster := testCluster("n1", "n2", "n3", "n4", "n5", "n6")
+	cluster.Partitions[0].Billing = []partition.TRESWeight{{TRES: "node", Weight: partition.BillingUnit}}
+	h.must(&Configure{Cluster: cluster})
+	id := h.submit(func(j *NewJob) {
+		j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareNodes: 1}
+	})
+	h.start(id, "n1", "n2", "n3")
+	h.applyRecoveryEvent(id, "broken:n3")
+	if got := h.job(id).Alloc.Billing; got != 2 {
+		t.Errorf("billing = %d, want 2", got)
+	}
+}
+
+// The removal of a node would release it while the job's lease is still valid.
+func TestRecovery_ForceKeepsLeasedNode(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob })
+	h.start(id, "n1", "n6")
+	if res := h.do(&Configure{Cluster: testCluster("n1", "n2"), Force: true}); res.Code == OK {
+		t.Error("a forced change removed the node")
 	}
 }
 

@@ -101,7 +101,7 @@ func TestEvents(t *testing.T) {
 				h.must(&NodeUnresponsive{Nodes: h.nodeIDs("n1"), Down: true})
 				h.register("n1", "boot2")
 			},
-			[]string{"job.submitted 1", "job.started 1 n1", "node.not-responding n1", "node.down n1 Not responding",
+			[]string{"job.submitted 1", "job.started 1 n1", "node.not-responding n1", "node.down n1 Not responding", "job.interrupted 1 n1",
 				"job.ended 1 NODE_FAIL exit=0 requeuing=true", "job.requeued 1", "node.rebooted n1", "node.responding n1", "node.up n1"},
 		},
 		{

@@ -400,6 +400,7 @@ func (r *ReplaceNodes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Uint(coder, 2, &r.Attempt)
 	wire.Slice(coder, 3, &r.Replacements)
+	coder.Bool(4, &r.RestartScript)
 }
 
 // Code implements wire.Message.
@@ -568,6 +569,7 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
+	wire.Uint(coder, 9, &s.SucceededNodes)
 	wire.Int(coder, 20, &s.FirstSent)
 }
 

@@ -63,6 +63,7 @@ type stepRun struct {
 	mu         sync.Mutex // guards the fields below and writes to the client
 	nodes      []api.NodeResume
 	exited     map[uint32]bool // ranks of the tasks that have exited
+	succeeded  map[int]int     // number of tasks that exited with status 0, by node
 	end        api.StepEndRequest
 	flushTimer *time.Timer // flushes buffered events; nil if there are none
 
@@ -405,6 +406,17 @@ func (r *stepRun) dismissNodes() {
 	}
 }
 
+// countSuccess records that a task on node i has exited with status 0.
+func (r *stepRun) countSuccess(i int) {
+	if r.succeeded == nil {
+		r.succeeded = map[int]int{}
+	}
+	r.succeeded[i]++
+	if r.succeeded[i] == len(r.grant.Nodes[i].Tasks) {
+		r.end.SucceededNodes++
+	}
+}
+
 // recordEvent updates the step's state with an event. It returns true for a duplicate task exit; a
 // restarted noded resends them all.
 func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
@@ -420,6 +432,9 @@ func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 			return true
 		}
 		r.exited[e.Exit.Task] = true
+		if e.Exit.Status == 0 && e.Exit.Signal == 0 {
+			r.countSuccess(i)
+		}
 		r.end.Add(uint32(i), e.Exit)
 	}
 	return false

@@ -227,6 +227,14 @@ func TestJournal_RetriesFailedWrites(t *testing.T) {
 	}
 }
 
+// A restarted noded knows of a job's warnings only from its launch record.
+func TestStripLaunch_KeepsWarningSignals(t *testing.T) {
+	got := StripLaunch(&pb.Launch{Signal: &pb.WarningSignal{Number: 10}, CheckpointSignal: &pb.WarningSignal{Number: 12}})
+	if got.Signal.GetNumber() != 10 || got.CheckpointSignal.GetNumber() != 12 {
+		t.Errorf("kept the signals %v and %v, want 10 and 12", got.Signal, got.CheckpointSignal)
+	}
+}
+
 // A failed write may leave part of a record, which must not hide later records.
 func TestLaunches_RecoversFromFailedWrite(t *testing.T) {
 	dir := t.TempDir()

@@ -185,6 +185,8 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		Scratch:    l.Scratch,
 		ProgramEnv: l.ProgramEnv,
 		Progress:   l.Progress,
+
+		CheckpointSignal: l.CheckpointSignal,
 	}
 	if l.NodeList != nil {
 		out.NodeList = &pb.NodeList{} // only its presence matters

@@ -74,8 +74,8 @@ func (w *Watch) receive(conn *net.UnixConn) {
 		if m.extension != nil {
 			w.extend(time.Now().Add(*m.extension))
 		}
-		if m.step > 0 && w.cfg.OnStep != nil {
-			w.cfg.OnStep(m.step)
+		if m.step > 0 && w.cfg.OnStepTime != nil {
+			w.cfg.OnStepTime(m.step)
 		}
 	}
 }

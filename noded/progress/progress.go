@@ -29,10 +29,10 @@ type Config struct {
 	// that its messages are progress.
 	Socket         string
 	CountsMessages bool
-	// OnStep, if set, receives the value of each STEP_SECONDS message. It is called from one goroutine
+	// OnStepTime, if set, receives the value of each STEP_SECONDS message. It is called from one goroutine
 	// of the Watch and must not block.
-	OnStep func(time.Duration)
-	Log    *slog.Logger
+	OnStepTime func(time.Duration)
+	Log        *slog.Logger
 }
 
 // Watch observes one attempt. It is safe for concurrent use. A nil Watch ignores the output of tasks.

@@ -69,7 +69,7 @@ func TestClock(t *testing.T) {
 
 func TestWatch_ExtensionSurvivesRestart(t *testing.T) {
 	steps := make(chan time.Duration, 1)
-	cfg := Config{Socket: filepath.Join(t.TempDir(), "s"), CountsMessages: true, OnStep: func(d time.Duration) { steps <- d }, Log: slog.New(slog.DiscardHandler)}
+	cfg := Config{Socket: filepath.Join(t.TempDir(), "s"), CountsMessages: true, OnStepTime: func(d time.Duration) { steps <- d }, Log: slog.New(slog.DiscardHandler)}
 	w, err := Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ package steps
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -82,6 +83,10 @@ type Host interface {
 
 // ErrJobNotStarted means that a job has not reached this node yet or is still starting.
 var ErrJobNotStarted = errors.New("the job has not started yet")
+
+// ErrJobStarting is the ErrJobNotStarted of a job that this node is preparing, for example by running its
+// prolog or staging in its data.
+var ErrJobStarting = fmt.Errorf("%w: the node is preparing it", ErrJobNotStarted)
 
 // Job describes a running attempt to the steps in it.
 type Job struct {

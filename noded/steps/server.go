@@ -150,22 +150,32 @@ func validateOptionLengths(s *api.StepStart) error {
 	return nil
 }
 
-// jobWaitTimeout is how long a step waits for its job to start on this node.
+// jobWaitTimeout is how long a step waits for its job to reach this node. The preparation that follows
+// has timeouts of its own, and can take much longer on a node that joins a running job.
 const jobWaitTimeout = 20 * time.Second
 
 // waitForJob waits until the step's attempt is running on this node and sets st.job.
 func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 	result := make(chan error, 1)
+	errTimeout := fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
 	r.host.Post(daemonCtx, func() { r.resolveJob(st, result) })
-	wait, cancel := context.WithTimeout(ctx, jobWaitTimeout)
-	defer cancel()
+	timer := time.AfterFunc(jobWaitTimeout, func() {
+		r.host.Post(daemonCtx, func() {
+			_, err := r.host.Job(st.attemptKey(), st.grant.UID)
+			if r.waiting[st] != nil && !errors.Is(err, ErrJobStarting) {
+				delete(r.waiting, st)
+				result <- errTimeout
+			}
+		})
+	})
+	defer timer.Stop()
 	select {
 	case err := <-result:
 		return err
-	case <-wait.Done():
+	case <-ctx.Done():
+		r.host.Post(daemonCtx, func() { delete(r.waiting, st) })
+		return errTimeout
 	}
-	r.host.Post(daemonCtx, func() { delete(r.waiting, st) })
-	return fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
 }
 
 // resolveJob sends to result once the step's attempt is running here or never will be. It runs on

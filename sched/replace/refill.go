@@ -70,7 +70,7 @@ type poolCandidate struct {
 	node      int
 	state     partition.SpareState
 	readyAt   job.Time // when the last job that must not be preempted ends; 0 if there is none
-	doubtful  bool     // it is on probation or has a future advance reservation
+	isRisky   bool     // it is on probation or has a future advance reservation
 	isMember  bool
 	gpus      int64
 	risk      int32
@@ -85,7 +85,7 @@ func (r *refiller) fill(p *view.Partition) {
 		if r.view.Nodes[node].Host.Node.SparePool != p.Name || len(members) == int(p.SpareNodes) {
 			continue
 		}
-		if c, ok := r.candidate(p, node); ok && c.readyAt == 0 && !c.doubtful {
+		if c, ok := r.candidate(p, node); ok && c.readyAt == 0 && !c.isRisky {
 			members = append(members, c)
 			r.add(p, &c)
 		}
@@ -129,7 +129,7 @@ func (c *poolCandidate) isBetter(other *poolCandidate, inLeaf []int) bool {
 		return c.readyAt < other.readyAt
 	}
 	return cmp.Or(
-		compareBools(c.doubtful, other.doubtful),
+		compareBools(c.isRisky, other.isRisky),
 		compareBools(!c.isMember, !other.isMember),
 		cmp.Compare(other.gpus, c.gpus),
 		cmp.Compare(inLeaf[c.leafIndex], inLeaf[other.leafIndex]),
@@ -153,7 +153,7 @@ func (r *refiller) candidate(p *view.Partition, node int) (c poolCandidate, ok b
 	c = poolCandidate{
 		node:     node,
 		state:    partition.SpareIdle,
-		doubtful: n.Health.OnProbation(r.now) || r.reservedLater.Has(int(n.ID)),
+		isRisky:  n.Health.OnProbation(r.now) || r.reservedLater.Has(int(n.ID)),
 		isMember: isMember,
 		gpus:     h.CountGPUs(&total),
 		risk:     n.Health.Risk(r.now),

@@ -30,6 +30,8 @@ type Recovery struct {
 	Job          job.ID
 	Attempt      uint32
 	Replacements []Replacement
+	// RestartScript is set, without replacements, if only a restart of the script can complete the recovery.
+	RestartScript bool
 }
 
 // Replacement is a job's share of the node that takes over from a failed node.
@@ -63,7 +65,11 @@ func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
 			continue
 		}
 		matches := c.match(j)
-		if !isOverdue(j, now) && slices.ContainsFunc(matches, func(m match) bool { return !m.found }) {
+		isShort := slices.ContainsFunc(matches, isUnmatched)
+		if isShort && c.escalate(j) {
+			continue
+		}
+		if isShort && !isOverdue(j, now) {
 			short = append(short, j)
 			continue
 		}
@@ -73,6 +79,25 @@ func Choose(f *fit.Finder, v *view.View, now job.Time) *Plan {
 		c.take(j, c.match(j))
 	}
 	return c.plan
+}
+
+func isUnmatched(m match) bool { return !m.found }
+
+// escalate plans a restart of the script for a job that finds too few nodes to restart a step, but enough
+// if it may use nodes that have left its attempt. It reports whether it did.
+func (c *chooser) escalate(j *job.Job) bool {
+	if !j.MayEscalateRecovery() || !isReady(j, c.now) {
+		return false
+	}
+	restarting := *j
+	restarting.Alloc = new(*j.Alloc)
+	restarting.Alloc.Recovery = new(*j.Alloc.Recovery)
+	restarting.Alloc.Recovery.Phase = job.RecoveryRestarting
+	if slices.ContainsFunc(c.match(&restarting), isUnmatched) {
+		return false
+	}
+	c.plan.Complete = append(c.plan.Complete, Recovery{Job: j.ID, Attempt: j.Attempt, RestartScript: true})
+	return true
 }
 
 // take allocates the matched nodes, and completes the job's recovery if it is due. The wait
@@ -116,9 +141,9 @@ func isReady(j *job.Job, now job.Time) bool {
 
 func isOverdue(j *job.Job, now job.Time) bool { return now >= j.Alloc.Recovery.Deadline }
 
-// NextChange returns the end of a recovering job's backoff or else its deadline, or 0 if both have
+// NextWakeup returns the end of a recovering job's backoff or else its deadline, or 0 if both have
 // passed.
-func NextChange(j *job.Job, now job.Time) job.Time {
+func NextWakeup(j *job.Job, now job.Time) job.Time {
 	r := j.Alloc.Recovery
 	switch {
 	case r.Fenced && r.NotBefore > now:

@@ -134,6 +134,29 @@ func TestChoose_FailedNodeIsLastChoice(t *testing.T) {
 	}
 }
 
+// A node runs an attempt only once, so the script must restart if only such a node is available.
+func TestChoose_RestartsScriptToReuseNode(t *testing.T) {
+	for _, mayRequeue := range []bool{true, false} {
+		c := newCluster(t, newConfig(2))
+		id := c.submit("train", "n[1-2]", withGPUs(1), func(r *job.Request) {
+			r.Recovery.OnNodeFail = job.NodeFailRestartStep
+			r.Requeue = mayRequeue
+		})
+		c.breakGPU("n2", uint32(c.job(id).Alloc.Nodes[1].GRES[0].Index.Next(0)))
+		c.apply(&state.AttemptReport{Job: id, Node: "n2", Released: true})
+		c.schedule()
+		c.expectJob(id, "n1 !n2")
+		if got := c.job(id).Alloc.Recovery.StopsAllNodes(); got != mayRequeue {
+			t.Fatalf("may requeue %t: the script restarts: %t", mayRequeue, got)
+		}
+		if mayRequeue {
+			c.cleanUp(id)
+			c.schedule()
+			c.expectJob(id, "n1 n2")
+		}
+	}
+}
+
 // A recovery keeps a freed node while its other nodes stop, and a delayed promise names it.
 func TestChoose_PrecedesPendingJobs(t *testing.T) {
 	c := newCluster(t, newConfig(3))
@@ -186,7 +209,7 @@ func TestChoose_Deadline(t *testing.T) {
 			if tc.stops {
 				c.cleanUp(id)
 			}
-			c.now = replace.NextChange(c.job(id), c.now) - 1
+			c.now = replace.NextWakeup(c.job(id), c.now) - 1
 			c.schedule()
 			c.expectJob(id, "!n1 !n2 n3")
 			c.now++

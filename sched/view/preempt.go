@@ -65,7 +65,7 @@ func (v *View) MayUseSparePools(j *job.Job, part int) bool {
 	if j.Request.HealthTest != nil {
 		return true
 	}
-	if part < 0 || !v.Preempts() || j.Het.Leader != 0 || j.NodeFailAction().IsInPlace() {
+	if part < 0 || !v.Preempts() || j.Het.Leader != 0 || j.Request.Recovery.OnNodeFail.IsInPlace() {
 		return false
 	}
 	p := v.Partitions[part].Partition

@@ -122,7 +122,16 @@ func (f *fencedCluster) checkDevices() error {
 // rounds and CHAOS_SEED the random seed.
 func TestRecovery(t *testing.T) {
 	f := newRecoveryCluster(t, uint64(envInt(t, "CHAOS_SEED", 1)))
+	f.round = func() { // the first round interrupts a job for certain
+		f.round = f.runRecoveryRound
+		node := strings.TrimSpace(f.c.MustRun(f.c.Dir, "squeue", "--noheader", "--jobs=3", "--format=%N"))
+		f.c.Kill("node/" + node)
+		f.c.Start("")
+	}
 	rounds, restarts, err := f.runRounds(envInt(t, "CHAOS_ROUNDS", 3))
+	if restarts == 0 {
+		t.Error("no job was restarted")
+	}
 	if err != nil {
 		t.Errorf("round %d: %v", rounds, err)
 	}

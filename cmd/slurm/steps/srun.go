@@ -623,7 +623,12 @@ func (c *StepCommand) reportStepError(id job.ID, err error) int {
 		c.In.Errorf("Unable to create step for job %d: %v", id, err)
 		return 1
 	}
-	if e.Kind == api.ErrNotFound || e.Text == slurm.TextFinished || e.Text == slurm.TextPending {
+	isJobGone := e.Kind == api.ErrNotFound || e.Text == slurm.TextFinished || e.Text == slurm.TextPending
+	if isJobGone && c.restarts.count > 0 {
+		c.In.Errorf("Unable to restart the step: job %d lost its allocation, for example because no replacement node was available; see muster incidents %d", id, id)
+		return 1
+	}
+	if isJobGone {
 		if e.Text == slurm.TextFinished {
 			c.In.Errorf("Slurm job %d has expired", id)
 		} else {

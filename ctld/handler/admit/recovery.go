@@ -19,6 +19,15 @@ func checkRecovery(req *job.Request) error {
 	return nil
 }
 
+// checkRestartLimit returns an error if the job asks for more restarts than the cluster allows.
+func (s *submission) checkRestartLimit(req *job.Request) error {
+	limit := s.cluster.Recovery.MaxRestartsLimit
+	if n := req.Recovery.MaxRestarts; n != nil && *n > limit {
+		return api.Invalid(fmt.Sprintf("--max-restarts=%d exceeds the cluster's limit of %d; request fewer restarts", *n, limit))
+	}
+	return nil
+}
+
 // checkSpares returns an error if the job and its spare nodes together could never run in partition
 // p. Unlike an oversized job without spares, such a job is not left pending.
 func (s *submission) checkSpares(req *job.Request, p *partition.Partition, waived partition.WaivedLimits) error {

@@ -15,6 +15,7 @@ func TestRecoveryOptions(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.Requeue = false
+	cluster.Recovery.MaxRestartsLimit = 5
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, tc := range []struct {
 		options job.RecoveryOptions
@@ -29,6 +30,8 @@ func TestRecoveryOptions(t *testing.T) {
 		{job.RecoveryOptions{OnNodeFail: 99}, job.Default, "invalid --on-node-fail"},
 		{job.RecoveryOptions{SpareNodes: 1<<32 - 1}, job.Default, "--spare-nodes must be at most"},
 		{job.RecoveryOptions{MaxRestarts: new(uint32(1))}, job.Default, "never restarts"},
+		{job.RecoveryOptions{SpareNodes: 1, MaxRestarts: new(uint32(5))}, job.Default, "action=restart-job"},
+		{job.RecoveryOptions{SpareNodes: 1, MaxRestarts: new(uint32(6))}, job.Default, "exceeds the cluster's limit of 5"},
 	} {
 		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
 			j.Request.Recovery = tc.options

@@ -244,7 +244,7 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 func (s *submission) checkOptions(req *job.Request) error {
 	for _, check := range []func(*job.Request) error{
 		checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes,
-		checkRecovery,
+		checkRecovery, s.checkRestartLimit,
 	} {
 		if err := check(req); err != nil {
 			return err

@@ -22,10 +22,22 @@ type nodeCheck struct {
 	silence time.Duration
 }
 
+// diagnoser allows one diagnosis of a step at a time, because each sends a request to all its nodes.
+type diagnoser struct {
+	running sync.Map // keys are stepKey values
+}
+
+// stepKey identifies a step across attempts.
+type stepKey struct {
+	job     job.ID
+	attempt uint32
+	step    job.StepID
+}
+
 // diagnoseStep handles step.diagnose. Tasks usually notice a node failure before the controller does,
 // so it blocks until each node of the step has either responded to a check or been marked as failed in
 // the job.
-func diagnoseStep(ctx context.Context, core service.Core, r *service.Request) error {
+func (g *diagnoser) diagnoseStep(ctx context.Context, core service.Core, r *service.Request) error {
 	var req api.DiagnoseStepRequest
 	if err := r.Decode(&req); err != nil {
 		return err
@@ -37,6 +49,11 @@ func diagnoseStep(ctx context.Context, core service.Core, r *service.Request) er
 	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
 		return api.Denied(slurm.TextDenied)
 	}
+	key := stepKey{req.Job, req.Attempt, req.Step}
+	if _, isRunning := g.running.LoadOrStore(key, nil); isRunning {
+		return api.Errorf(api.ErrUnavailable, "the nodes of step %d.%d are already being checked; try again", req.Job, req.Step)
+	}
+	defer g.running.Delete(key)
 	var checks sync.WaitGroup
 	defer checks.Wait()
 	ctx, cancel := context.WithCancel(ctx)

@@ -275,7 +275,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request) error {
 		return api.Denied(slurm.TextDenied)
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
-		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, &req)}
+		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, &req), SucceededNodes: req.SucceededNodes}
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ func Methods() []service.Method {
 	return []service.Method{
 		{Name: api.MethodStep, LeaderOnly: true, Handle: createStep},
 		{Name: api.MethodStepEnd, LeaderOnly: true, Handle: endStep},
-		{Name: api.MethodDiagnoseStep, LeaderOnly: true, Handle: diagnoseStep},
+		{Name: api.MethodDiagnoseStep, LeaderOnly: true, Handle: new(diagnoser).diagnoseStep},
 		{Name: api.MethodStepLimit, LeaderOnly: true, Handle: updateTimeLimit},
 	}
 }

@@ -230,13 +230,16 @@ func recentFaultNotices(j *job.Job, now job.Time) []*pb.Notice {
 }
 
 // earlierFaultNotices returns the faults of a batch job's earlier attempts as notices to its current
-// attempt, which overwrites the output that reported them.
+// attempt, unless that attempt keeps the output that reported them.
 func earlierFaultNotices(j *job.Job) []*pb.Notice {
+	if j.KeepsOutput() {
+		return nil
+	}
 	var notices []*pb.Notice
 	for _, f := range j.Faults {
 		if f.Attempt != j.Attempt {
 			notice := faultNotice(j, &f)
-			notice.Text = "before requeue: " + notice.Text
+			notice.Text = "earlier attempt: " + notice.Text
 			notices = append(notices, notice)
 		}
 	}

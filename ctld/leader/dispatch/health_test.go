@@ -135,7 +135,7 @@ func TestHealth_RequeuedJobIsToldAgain(t *testing.T) {
 	broken.report(&pb.Report{Attempt: attempt(id, 0), Released: true})
 	c.allocate(id, "n2")
 	m := healthy.waitFor(func(m *pb.ToNode) bool { return len(m.GetDesired().GetLaunch()) > 0 })
-	const want = "before requeue: health check on node n1: SXid 12020"
+	const want = "earlier attempt: health check on node n1: SXid 12020"
 	notices := m.Desired.Notices
 	if len(notices) != 1 || notices[0].Text != want || notices[0].Attempt.Attempt != 1 {
 		t.Errorf("got notices %v, want %q for attempt 1", notices, want)

@@ -38,7 +38,7 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 		if d.snap.Cluster().Policy.KillsStepOnOOM(&request) { // the node does not know the cluster's default
 			request.OOMKillStep = job.Yes
 		}
-		if d.job.Attempt > 0 && request.Batch.Append == job.Default && request.RestartsAutomatically() {
+		if d.job.KeepsOutput() {
 			request.Batch.Append = job.Yes // keep the output of the earlier attempts
 		}
 		d.full = newJobInfo(d.snap, d.job, &request)

@@ -130,16 +130,16 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 	now := d.Core.Now()
 	replies := d.askAll(ctx, nodes, responseTimeout, query)
 	snap := d.Core.Snapshot()
-	views := make([]view, len(nodes))
+	views := make([]nodeProgress, len(nodes))
 	for i, name := range nodes {
 		n := snap.NodeByName(name)
-		views[i] = view{
+		views[i] = nodeProgress{
 			status:       replies[i].result.GetProgress(),
 			silence:      time.Since(d.Nodes.LastHeard(name)),
 			unresponsive: n != nil && n.UnresponsiveSince != 0,
 		}
 	}
-	v := judge(&j.Request.Recovery, j.Alloc.HasProgressed, views)
+	v := evaluateProgress(&j.Request.Recovery, j.Alloc.HasProgressed, views)
 	v.remaining = max(v.remaining, grace)
 	if ctx.Err() != nil {
 		return 0
@@ -157,14 +157,14 @@ func (d *Detector) check(ctx context.Context, j *job.Job, grace time.Duration) t
 	return v.remaining
 }
 
-// view is the leader's knowledge of a job's progress on one node.
-type view struct {
+// nodeProgress is the leader's knowledge of a job's progress on one node.
+type nodeProgress struct {
 	status       *pb.ProgressStatus // nil if the node did not respond
 	silence      time.Duration      // since its last message of any kind
 	unresponsive bool               // it is marked as not responding
 }
 
-// verdict combines the views of all nodes of a job.
+// verdict combines the progress of all nodes of a job.
 type verdict struct {
 	isStarting bool          // the startup timeout applies
 	timeout    time.Duration // the timeout that applies
@@ -173,8 +173,8 @@ type verdict struct {
 	firstAge   time.Duration // since the first progress on any node; 0 if there was none
 }
 
-// judge decides whether a job is hung. hasProgressed means that its first progress is already known.
-func judge(o *job.RecoveryOptions, hasProgressed bool, views []view) verdict {
+// evaluateProgress decides whether a job is hung. hasProgressed means that its first progress is already known.
+func evaluateProgress(o *job.RecoveryOptions, hasProgressed bool, views []nodeProgress) verdict {
 	v := verdict{idle: maxDuration}
 	for _, w := range views {
 		v.firstAge = max(v.firstAge, toDuration(w.status.GetFirstAgeMs()))

@@ -45,7 +45,7 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	isAnyRecovering := false
 	for j := range snap.RecoveringJobs() {
 		isAnyRecovering = true
-		if next := replace.NextChange(j, now); next != 0 {
+		if next := replace.NextWakeup(j, now); next != 0 {
 			wake = min(wake, next)
 		}
 	}

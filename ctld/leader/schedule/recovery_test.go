@@ -35,8 +35,11 @@ func (tickingCore) Changed(*state.Snapshot) <-chan struct{} {
 func TestScheduler_PacesRejectedReplacements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := handlertest.New(t, admit.Methods())
+		cluster := *c.Snapshot().Cluster()
+		cluster.Recovery.MaxRestarts = 1
+		c.MustApply(t, &state.Configure{Cluster: cluster})
 		id, err := c.Submit(t, 1000, func(j *api.SubmitJob) {
-			j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareWait: new(uint32(1)), MaxRestarts: new(uint32(1))}
+			j.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareWait: new(uint32(1))}
 		})
 		if err != nil {
 			t.Fatal(err)
