@@ -6,6 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/job"
+	"muster/partition/placement"
 	"muster/sched/fit"
 	"muster/sched/profile"
 	"muster/sched/view"
@@ -327,6 +328,7 @@ type jobProgress struct {
 	eligible  []*candidate        // partitions in which only resources are lacking
 	best      *candidate          // the partition with the earliest reservation; may be nil
 	withdrawn []fit.Slot          // the reservation of best, while another partition is evaluated
+	bestSince int                 // number of bookings in the timetable when best got its reservation
 }
 
 func (c *cycle) progressOf(j *candidate) *jobProgress {
@@ -354,8 +356,12 @@ func (c *cycle) mergePartition(j *candidate, reasons []job.PendingReason) {
 	previous := p.withdrawn
 	p.withdrawn = nil
 	improves := j.reserved != nil && (previous == nil || j.reserved[0].slot.Start < previous[0].Start)
+	if improves && previous != nil && c.hasDisplacedInto(p, &previous[0], j.reserved[0]) {
+		improves = false
+	}
 	if improves {
 		p.best = j
+		p.bestSince = len(c.timetable.all)
 		p.reasons = concat(reasons, p.reasons)
 		return
 	}
@@ -371,6 +377,25 @@ func (c *cycle) mergePartition(j *candidate, reasons []job.PendingReason) {
 	} else {
 		p.best = nil
 	}
+}
+
+// hasDisplacedInto reports whether the earlier reservation of a job in another partition may be possible
+// only because its current reservation has pushed back a job that is queued between the two partitions.
+// If the job moved, the next cycle would move that job forward again and postpone the new promise.
+func (c *cycle) hasDisplacedInto(p *jobProgress, current *fit.Slot, earlier *booking) bool {
+	gap := current.Start - earlier.slot.End
+	return slices.ContainsFunc(c.timetable.all[p.bestSince:], func(b *booking) bool {
+		if b.kind != bookedPlanned || b.job == earlier.job || b.slot.End <= current.Start {
+			return false
+		}
+		spansBoth := b.slot.End-b.slot.Start > gap
+		return spansBoth && mayUseNodesOf(b.query, current) && mayUseNodesOf(b.query, &earlier.slot)
+	})
+}
+
+// mayUseNodesOf reports whether a query allows any node of a slot.
+func mayUseNodesOf(q *fit.Query, s *fit.Slot) bool {
+	return slices.ContainsFunc(s.Nodes, func(a placement.Assignment) bool { return q.Nodes.Mask.Has(a.Candidate) })
 }
 
 // finishPartitions runs after a job's last partition. The job preempts in the first partition where

@@ -257,21 +257,41 @@ func TestPromise_EveryDelayIsRecorded(t *testing.T) {
 					t.Fatalf("delay %+v is reported, but promise %+v became %+v", d, old, current)
 				}
 			}
-			c.commitPromises(plan)
-			c.apply(plan)
-			checkNotOverallocated(t, c)
-			again := c.runCycle()
 			// A job in several partitions that has just lost its promise or started a task is planned in
-			// its higher tiers only by the next cycle, where it may displace other jobs.
+			// its higher tiers only by the next cycle, where it may displace other jobs. If it has started,
+			// its reservation in a higher tier has become free, and goes to the first job that can use it.
 			replansPartitions := slices.ContainsFunc(c.Pending, func(p view.PendingJob) bool {
 				changed := delayOf(plan, p.Job.ID) != nil || slices.Contains(started(plan), p.Job.ID)
 				return changed && len(p.Job.Request.Partitions) > 1
 			})
+			c.commitPromises(plan)
+			c.apply(plan)
+			checkNotOverallocated(t, c)
+			again := c.runCycle()
 			if len(again.Delays) > 0 && !replansPartitions {
 				t.Fatalf("the promises of a plan cannot all be kept: %+v", again.Delays)
 			}
 		}
 	})
+}
+
+// A job in two tiers must not move into the hole that its own reservation in the higher tier has made.
+// The job that it pushed back would reclaim that hole, and the plan would alternate between cycles.
+func TestPromise_IsStableForJobInTwoTiers(t *testing.T) {
+	c := newTestCluster(2, 4)
+	c.addPartition(partition.Partition{Name: "short", MaxTime: 20, PriorityTier: 10}, 0)
+	c.submit(cpuJob(4, 20), withNodeList("n1"))
+	c.submit(cpuJob(4, 6), withNodeList("n2"))
+	c.settle()
+	c.submit(cpuJob(8, 1))
+	c.submit(cpuJob(1, 15), withPartitions("debug", "short"))
+	for cycle := range 4 {
+		plan := c.runCycle()
+		if len(plan.Delays) > 0 {
+			t.Fatalf("cycle %d postpones promises although nothing has changed: %+v", cycle, plan.Delays)
+		}
+		c.commitPromises(plan)
+	}
 }
 
 // A truncated cycle does not change the promises of the jobs that it did not reach.
