@@ -43,15 +43,15 @@ func (g *GRESRequest) BindText() string {
 
 // PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
 // gres/gpu=N from --gpus-per-task, then --tres-per-task as typed.
-func (r *Request) PerTaskText() string {
-	typed := r.GRES.TaskText
+func (q *Request) PerTaskText() string {
+	typed := q.GRES.TaskText
 	names := strings.ToLower(typed)
 	var parts []string
-	if r.Size.CPUsPerTask > 0 && !strings.Contains(names, "cpu") {
-		parts = append(parts, "cpu="+strconv.Itoa(int(r.Size.CPUsPerTask)))
+	if q.Size.CPUsPerTask > 0 && !strings.Contains(names, "cpu") {
+		parts = append(parts, "cpu="+strconv.Itoa(int(q.Size.CPUsPerTask)))
 	}
-	if len(r.GRES.PerTask) > 0 && !strings.Contains(names, "gres/") {
-		parts = append(parts, FormatTRES(r.GRES.PerTask, "="))
+	if len(q.GRES.PerTask) > 0 && !strings.Contains(names, "gres/") {
+		parts = append(parts, FormatTRES(q.GRES.PerTask, "="))
 	}
 	if typed != "" {
 		parts = append(parts, typed)
