@@ -105,6 +105,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, (*[]TRESCount)(&e.TRES))
 	wire.Texts(coder, 8, &e.Nodes)
 	coder.Bool(9, &e.Maint)
+	coder.Bool(116, &e.IdleSpare)
 }
 
 // Code implements wire.Message.
@@ -165,6 +166,7 @@ func (r *Record) Code(coder *wire.Coder) {
 	wire.Int(coder, 5, &r.PurgedEnd)
 	wire.Pointer(coder, 6, &r.Correction)
 	wire.Pointer(coder, 7, &r.Health)
+	wire.Pointer(coder, 140, &r.Incident)
 }
 
 // Code implements wire.Message.

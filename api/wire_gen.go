@@ -335,6 +335,20 @@ func (c *CrontabResult) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DiagnoseStepReply) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &d.FailedNodes)
+}
+
+// Code implements wire.Message.
+func (d *DiagnoseStepRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &d.Job)
+	wire.Uint(coder, 2, &d.Attempt)
+	wire.Uint(coder, 3, &d.Step)
+	wire.Uint(coder, 4, &d.Generation)
+	wire.Uint(coder, 5, &d.AgeMS)
+}
+
+// Code implements wire.Message.
 func (e *End) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &e.Err)
 	coder.Uint64(2, &e.Index)
@@ -460,6 +474,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.Bool(85, &g.KillOnBadExit)
 	wire.Uint(coder, 86, &g.WaitTime)
 	coder.Bool(87, &g.OOMKillStep)
+	wire.Uint(coder, 120, &g.OnNodeFail)
 }
 
 // Code implements wire.Message.
@@ -474,6 +489,8 @@ func (g *GrantJob) Code(coder *wire.Coder) {
 	coder.String(8, &g.Licenses)
 	wire.Int(coder, 9, &g.Start)
 	wire.Int(coder, 10, &g.End)
+	wire.Uint(coder, 120, &g.Generation)
+	wire.Texts(coder, 121, &g.NodeVariables)
 }
 
 // Code implements wire.Message.
@@ -529,6 +546,31 @@ func (i *ImportRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *IncidentList) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &i.Now)
+	coder.String(2, &i.Zone)
+	wire.Slice(coder, 3, &i.Incidents)
+	wire.Slice(coder, 4, &i.Jobs)
+}
+
+// Code implements wire.Message.
+func (i *IncidentQuery) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &i.Job)
+	wire.Int(coder, 2, &i.Since)
+	coder.String(3, &i.Nodes)
+	coder.String(4, &i.User)
+}
+
+// Code implements wire.Message.
+func (i *IncidentTotals) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Cause)
+	coder.Uint64(2, &i.Count)
+	coder.Uint64(3, &i.Open)
+	coder.Uint64(4, &i.Resumed)
+	wire.Int(coder, 5, &i.Downtime)
+}
+
+// Code implements wire.Message.
 func (j *JobArray) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.JobID)
 	wire.Uint(coder, 2, &j.Task)
@@ -564,6 +606,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	coder.Uint64(6, &j.CPUMicroseconds)
 	coder.Uint64(7, &j.ReadKB)
 	coder.Uint64(8, &j.WrittenKB)
+	wire.Struct(coder, 130, &j.Pace)
 }
 
 // Code implements wire.Message.
@@ -646,6 +689,21 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 105, &j.GPUDefaults)
+	wire.Pointer(coder, 113, &j.Recovery)
+	coder.Bool(140, &j.HasETTR)
+}
+
+// Code implements wire.Message.
+func (j *JobRecovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &j.Action)
+	wire.Uint(coder, 2, &j.ReqSpares)
+	coder.String(3, &j.Spares)
+	wire.Uint(coder, 4, &j.SpareWait)
+	wire.Uint(coder, 5, &j.Restarts)
+	wire.OptUint(coder, 6, &j.MaxRestarts)
+	wire.Pointer(coder, 7, &j.Current)
+	coder.String(8, &j.FailedNodes)
+	wire.Uint(coder, 130, &j.OnStraggler)
 }
 
 // Code implements wire.Message.
@@ -827,6 +885,8 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)
 	coder.String(108, &n.InstanceType)
+	coder.String(116, &n.SparePool)
+	coder.String(117, &n.SpareState)
 }
 
 // Code implements wire.Message.
@@ -869,6 +929,12 @@ func (n *NodeStepsRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeTaskCount) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Uint(coder, 2, &n.Tasks)
+}
+
+// Code implements wire.Message.
 func (o *Output) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &o.Task)
 	coder.Bool(2, &o.Stderr)
@@ -893,6 +959,14 @@ func (p *PMIxStart) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (p *PMIxTask) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &p.Env)
+}
+
+// Code implements wire.Message.
+func (p *Pace) Code(coder *wire.Coder) {
+	coder.String(1, &p.GPUModel)
+	wire.Uint(coder, 2, &p.ClockMHz)
+	coder.Uint64(3, &p.Steps)
+	coder.Uint64(4, &p.StepMicroseconds)
 }
 
 // Code implements wire.Message.
@@ -951,6 +1025,8 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(32, &p.Billing)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
+	wire.Uint(coder, 116, &p.SpareNodes)
+	coder.String(117, &p.SparePool)
 }
 
 // Code implements wire.Message.
@@ -1014,6 +1090,9 @@ func (r *ReliabilityReply) Code(coder *wire.Coder) {
 	wire.Struct(coder, 4, &r.Controllers)
 	wire.Slice(coder, 5, &r.Checks)
 	wire.Slice(coder, 6, &r.Nodes)
+	wire.Struct(coder, 7, &r.Incidents)
+	wire.Slice(coder, 8, &r.Causes)
+	wire.Struct(coder, 9, &r.Uptime)
 }
 
 // Code implements wire.Message.
@@ -1147,6 +1226,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &s.Signal)
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Slice(coder, 7, &s.Ranges)
+	wire.Uint(coder, 8, &s.SucceededNodes)
 }
 
 // Code implements wire.Message.
@@ -1243,6 +1323,9 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	coder.Bool(85, &s.Queue)
 	coder.Bool(86, &s.Dequeue)
 	coder.Bool(90, &s.Interactive)
+	wire.Uint(coder, 120, &s.AutoResume)
+	wire.Slice(coder, 121, &s.Previous)
+	coder.Bool(122, &s.TasksFromEnv)
 }
 
 // Code implements wire.Message.
@@ -1528,6 +1611,16 @@ func (u *UpdateRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (u *Uptime) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &u.Job)
+	wire.Uint(coder, 2, &u.ArrayID)
+	wire.Uint(coder, 3, &u.Task)
+	wire.Uint(coder, 4, &u.Incidents)
+	wire.Int(coder, 5, &u.Elapsed)
+	wire.Int(coder, 6, &u.Productive)
+}
+
+// Code implements wire.Message.
 func (u *UsageAccount) Code(coder *wire.Coder) {
 	coder.String(1, &u.Name)
 	coder.String(2, &u.Parent)
@@ -1662,6 +1755,7 @@ func (u *Utilization) Code(coder *wire.Coder) {
 	coder.Uint64(6, &u.Planned)
 	coder.Uint64(7, &u.Reported)
 	coder.Uint64(8, &u.Overcommitted)
+	coder.Uint64(116, &u.Spare)
 }
 
 // Code implements wire.Message.
@@ -1718,6 +1812,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 15, &w.Preemption)
 	coder.String(16, &w.Postponed)
 	wire.Int(coder, 90, &w.Likely)
+	wire.Pointer(coder, 113, &w.Recovery)
 }
 
 // Code implements wire.Message.

@@ -23,7 +23,7 @@ type Job struct {
 	Request  *Request     `wire:"5"`
 	State    State        `wire:"6"`
 	Flags    Flag         `wire:"7"`
-	Attempt  uint32       `wire:"8"` // number of times the job was requeued (Slurm's Restarts)
+	Attempt  uint32       `wire:"8"` // number of requeues and restarts in place (Slurm's Restarts)
 	Priority uint32       `wire:"9"` // 0 while the job is held
 	Hold     Hold         `wire:"10"`
 	Reason   Reason       `wire:"11"`
@@ -78,6 +78,10 @@ type Job struct {
 	Faults []Fault `wire:"42"`
 	// Expedited is set while a pending job leads the queue after a node failure; see WillBeExpedited.
 	Expedited bool `wire:"80"`
+	// Restarts counts the restarts that --max-restarts limits. Slurm's Restarts is Attempt.
+	Restarts RestartHistory `wire:"110"`
+	// Incidents is nil if the job has never been interrupted.
+	Incidents *IncidentLog `wire:"140"`
 }
 
 // Notice is a message sent to a running job with scontrol notify.
@@ -142,12 +146,13 @@ type Times struct {
 	// LimitEnd is when the job times out: Start plus Limit plus the time spent suspended, or
 	// Allocation.ReservationEnd if that is earlier. 0 means never.
 	LimitEnd   Time    `wire:"5"`
-	Suspend    Time    `wire:"6"`  // most recent suspend or resume
-	PreSuspend Time    `wire:"7"`  // milliseconds of run time before Suspend
-	Planned    Time    `wire:"8"`  // promised start of a pending job
-	Accrue     Time    `wire:"9"`  // when the job began to accrue age priority
-	Requeued   Time    `wire:"10"` // most recent requeue
-	Resized    Time    `wire:"12"` // when the job last shrank; 0 if it has its original size
+	Suspend    Time    `wire:"6"`   // most recent suspend or resume
+	PreSuspend Time    `wire:"7"`   // milliseconds of run time before Suspend
+	Planned    Time    `wire:"8"`   // promised start of a pending job
+	Accrue     Time    `wire:"9"`   // when the job began to accrue age priority
+	Requeued   Time    `wire:"10"`  // most recent requeue
+	Resized    Time    `wire:"12"`  // when the job last changed its nodes or restarted in place, or 0
+	Restarted  Time    `wire:"140"` // when the job last restarted in place, or 0
 	Limit      Minutes `wire:"11"`
 	Queued     Time    `wire:"75"` // Eligible of an earlier, preempted attempt; see QueuedSince
 }
@@ -217,6 +222,8 @@ type Cancel struct {
 	Flags      Flag   `wire:"4"` // may contain Requeued or RequeueHold
 	Reason     Reason `wire:"5"` // reason to record for the attempt
 	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
+	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
+	SkipKillWait bool `wire:"135"`
 }
 
 // Allocation lists the resources that an attempt holds on each node, in rank order.
@@ -264,6 +271,31 @@ type Allocation struct {
 	// GPUUsage summarizes the use of the attempt's GPUs. Each node's part is added when the node is
 	// released. It is nil if nothing has been measured.
 	GPUUsage *GPUUsage `wire:"61"`
+	// Recovery is the recovery in place that is in progress, or nil.
+	Recovery *Recovery `wire:"110"`
+	// Generation is the number of recoveries in place that have completed in this allocation.
+	Generation uint32 `wire:"111"`
+	// Departed lists the nodes that have left the current attempt of a job that recovers in place.
+	Departed []DepartedNode `wire:"112"`
+	// AutoResume is set once a step has enabled NodeFailRestartStep in a job that was submitted without
+	// an action. It lasts as long as the allocation.
+	AutoResume bool `wire:"120"`
+	// DroppedNodes and DroppedTasks count the failed nodes that the current attempt continues without,
+	// and their tasks.
+	DroppedNodes uint32 `wire:"121"`
+	DroppedTasks uint32 `wire:"122"`
+	// HasProgressed is set once a job with --hang-timeout has shown progress since its start or its
+	// latest recovery.
+	HasProgressed bool `wire:"125"`
+	// Stragglers lists the nodes that have been reported as slow and have not caught up, including
+	// the replaced nodes.
+	Stragglers []NodeID `wire:"130"`
+	// DrainWarnings lists the draining nodes for which the current attempt has received a checkpoint
+	// warning.
+	DrainWarnings []NodeID `wire:"135"`
+	// SavedFor is the reason for the checkpoint warning if the attempt is requeued because it has saved a
+	// checkpoint, and 0 otherwise.
+	SavedFor CheckpointReason `wire:"136"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.
@@ -331,6 +363,18 @@ type Share struct {
 	// it has cleaned up.
 	Leaving bool `wire:"10"`
 	Staging bool `wire:"12"` // the node is still staging in the job's data
+	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
+	// shares.
+	Spare bool `wire:"14"`
+	// Failed is set if the node has failed and the share keeps its position for the replacement.
+	Failed bool `wire:"15"`
+	// Stopping is set from when a recovery stops the attempt on this node until the node has cleaned
+	// up or its lease has expired.
+	Stopping bool `wire:"16"`
+	// LeasePending is set until the node has confirmed a lease that began while the attempt was running.
+	LeasePending bool `wire:"120"`
+	// Replaces names the failed nodes that held this position earlier in the attempt.
+	Replaces []string `wire:"121"`
 }
 
 // GRESShare is the amount of one GRES that a job holds on one node.
@@ -389,6 +433,8 @@ type Step struct {
 	FailedNodes []NodeID `wire:"85"`
 	// QueueKey is equal for pending steps (srun --async) that request the same resources.
 	QueueKey uint64 `wire:"86"`
+	// AutoResume is set if srun launches the step again after a node failure.
+	AutoResume bool `wire:"120"`
 }
 
 // IsTerminal reports whether the job is completely finished: it has ended, all its nodes have

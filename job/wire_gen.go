@@ -30,6 +30,16 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	coder.Bool(75, &a.PrologPending)
 	coder.Bool(76, &a.EpilogPending)
+	wire.Pointer(coder, 110, &a.Recovery)
+	wire.Uint(coder, 111, &a.Generation)
+	wire.Slice(coder, 112, &a.Departed)
+	coder.Bool(120, &a.AutoResume)
+	wire.Uint(coder, 121, &a.DroppedNodes)
+	wire.Uint(coder, 122, &a.DroppedTasks)
+	coder.Bool(125, &a.HasProgressed)
+	wire.Ints(coder, 130, &a.Stragglers)
+	wire.Ints(coder, 135, &a.DrainWarnings)
+	wire.Uint(coder, 136, &a.SavedFor)
 }
 
 // Code implements wire.Message.
@@ -88,6 +98,7 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &c.Flags)
 	wire.Uint(coder, 5, &c.Reason)
 	wire.Uint(coder, 6, &c.Grace)
+	coder.Bool(135, &c.SkipKillWait)
 }
 
 // Code implements wire.Message.
@@ -103,6 +114,12 @@ func (d *Delay) Code(coder *wire.Coder) {
 	wire.Int(coder, 2, &d.From)
 	wire.Int(coder, 3, &d.To)
 	coder.String(4, &d.Cause)
+}
+
+// Code implements wire.Message.
+func (d *DepartedNode) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &d.Node)
+	coder.String(2, &d.Name)
 }
 
 // Code implements wire.Message.
@@ -186,6 +203,51 @@ func (h *Het) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *Incident) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Job)
+	wire.Uint(coder, 2, &i.Number)
+	wire.Uint(coder, 3, &i.Revision)
+	wire.Int(coder, 4, &i.At)
+	wire.Uint(coder, 5, &i.ArrayID)
+	wire.Uint(coder, 6, &i.Task)
+	wire.Uint(coder, 7, &i.Attempt)
+	wire.Uint(coder, 8, &i.UID)
+	coder.String(9, &i.User)
+	coder.String(10, &i.Account)
+	wire.Uint(coder, 11, &i.Cause)
+	coder.String(12, &i.Node)
+	coder.String(13, &i.Evidence)
+	wire.Texts(coder, 14, &i.OtherNodes)
+	wire.Uint(coder, 15, &i.Outcome)
+	coder.String(16, &i.Replacement)
+	coder.Bool(17, &i.FromSpare)
+	wire.Int(coder, 18, &i.FaultAt)
+	wire.Int(coder, 19, &i.DetectedAt)
+	wire.Int(coder, 20, &i.FencedAt)
+	wire.Int(coder, 21, &i.ResumedAt)
+	wire.Int(coder, 22, &i.StepAt)
+	wire.Int(coder, 23, &i.ProgressAt)
+}
+
+// Code implements wire.Message.
+func (i *IncidentLog) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Count)
+	wire.Slice(coder, 2, &i.Current)
+	wire.Ints(coder, 3, &i.Previous)
+	wire.Struct(coder, 4, &i.Notice)
+	wire.Uint(coder, 5, &i.NoticeAttempt)
+}
+
+// Code implements wire.Message.
+func (i *Interruption) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &i.Cause)
+	coder.String(2, &i.Node)
+	coder.String(3, &i.Evidence)
+	wire.Int(coder, 4, &i.FaultAt)
+	wire.Int(coder, 5, &i.DetectedAt)
+}
+
+// Code implements wire.Message.
 func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.ID)
 	wire.Struct(coder, 2, &j.Array)
@@ -225,6 +287,8 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 76, &j.Preemption)
 	coder.Bool(80, &j.Expedited)
 	coder.Uint64(100, &j.ResizedSLUID)
+	wire.Struct(coder, 110, &j.Restarts)
+	wire.Pointer(coder, 140, &j.Incidents)
 }
 
 // Code implements wire.Message.
@@ -318,6 +382,32 @@ func (p *Preemption) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Recovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Phase)
+	wire.Uint(coder, 2, &r.Cause)
+	wire.Int(coder, 3, &r.Since)
+	coder.Bool(4, &r.Fenced)
+	wire.Int(coder, 5, &r.NotBefore)
+	wire.Int(coder, 6, &r.Deadline)
+	wire.Pointer(coder, 7, &r.Exit)
+}
+
+// Code implements wire.Message.
+func (r *RecoveryOptions) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.OnNodeFail)
+	wire.Uint(coder, 2, &r.SpareNodes)
+	wire.OptUint(coder, 3, &r.SpareWait)
+	wire.OptUint(coder, 4, &r.MaxRestarts)
+	wire.Struct(coder, 11, &r.NodeChangeSignal)
+	wire.Uint(coder, 15, &r.HangTimeout)
+	wire.Uint(coder, 16, &r.StartupTimeout)
+	wire.Uint(coder, 17, &r.Progress)
+	coder.String(18, &r.ProgressFile)
+	wire.Uint(coder, 23, &r.OnStraggler)
+	wire.Struct(coder, 27, &r.CheckpointSignal)
+}
+
+// Code implements wire.Message.
 func (r *Request) Code(coder *wire.Coder) {
 	coder.String(1, &r.Name)
 	coder.String(2, &r.Account)
@@ -354,6 +444,14 @@ func (r *Request) Code(coder *wire.Coder) {
 	coder.Bool(80, &r.Expedite)
 	wire.Uint(coder, 85, &r.OOMKillStep)
 	wire.Uint(coder, 90, &r.X11)
+	wire.Struct(coder, 110, &r.Recovery)
+}
+
+// Code implements wire.Message.
+func (r *RestartHistory) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Count)
+	wire.Uint(coder, 2, &r.Streak)
+	wire.Int(coder, 3, &r.Last)
 }
 
 // Code implements wire.Message.
@@ -390,6 +488,11 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(11, &s.Shared)
 	coder.Bool(12, &s.Staging)
 	coder.Bool(13, &s.PreemptSuspended)
+	coder.Bool(14, &s.Spare)
+	coder.Bool(15, &s.Failed)
+	coder.Bool(16, &s.Stopping)
+	coder.Bool(120, &s.LeasePending)
+	wire.Texts(coder, 121, &s.Replaces)
 }
 
 // Code implements wire.Message.
@@ -463,6 +566,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 80, &s.TRES)
 	wire.Ints(coder, 85, &s.FailedNodes)
 	coder.Uint64(86, &s.QueueKey)
+	coder.Bool(120, &s.AutoResume)
 }
 
 // Code implements wire.Message.
@@ -508,6 +612,7 @@ func (t *Times) Code(coder *wire.Coder) {
 	wire.Uint(coder, 11, &t.Limit)
 	wire.Int(coder, 12, &t.Resized)
 	wire.Int(coder, 75, &t.Queued)
+	wire.Int(coder, 140, &t.Restarted)
 }
 
 // Code implements wire.Message.

@@ -92,6 +92,11 @@ func (n *Node) adopt(ctx context.Context, w *shepherd.Welcome) {
 			continue
 		}
 		n.adoptAttempt(ctx, r, w, held)
+		if a := n.attempts[k]; a != nil {
+			if err := n.watchProgress(ctx, a); err != nil {
+				n.log.Error("failed to resume hang detection", "job", k.Job, "err", err)
+			}
+		}
 	}
 	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.AttemptKey()] }
 	for _, e := range w.Exits {
@@ -248,6 +253,7 @@ func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal
 	}
 	n.shepherd.Ack(k)
 	n.shepherd.Release(k)
+	n.removeCheckpointFile(r.Launch)
 	if r.Launch.Scratch == nil {
 		n.removeFiles(k, r.Launch.Batch)
 		return
@@ -297,6 +303,8 @@ func (n *Node) handleShepherdEvent(ctx context.Context, e *shepherd.Event) {
 			delete(n.scratch.pendingLogins, e.Joined.PID)
 			next(e.Joined)
 		}
+	case e.LeaseAdded != nil:
+		n.confirmLease(ctx, *e.LeaseAdded)
 	case e.MessageWritten != nil:
 		if a := n.attempts[*e.MessageWritten]; a != nil && a.onMessageWritten != nil {
 			a.onMessageWritten()
@@ -338,6 +346,9 @@ func (n *Node) reconnectShepherd(ctx context.Context) *shepherd.Client {
 
 // resyncWithShepherd brings the attempts up to date after a reconnect.
 func (n *Node) resyncWithShepherd(ctx context.Context, w *shepherd.Welcome) {
+	for _, a := range n.attempts {
+		n.openNotifySocket(a)
+	}
 	for _, r := range w.Running {
 		n.handleShepherdEvent(ctx, &shepherd.Event{Started: &r})
 	}

@@ -38,6 +38,11 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 				resp.PreflightFailure = truncateMiddle(err.Error())
 			}
 		})
+	case cmd.FailureCheck != nil:
+		a := n.attempts[toKey(cmd.FailureCheck.Attempt)]
+		holdsGPUs := a != nil && n.holdsGPUs(a)
+		failedAt := time.Now().Add(-time.Duration(cmd.FailureCheck.AgeMs) * time.Millisecond)
+		inBackground(func(*pb.NodeCommandResult) { n.reportFindings(ctx, failedAt, holdsGPUs) })
 	case cmd.ResetGpu != "":
 		err := n.checkGPUUnused(cmd.ResetGpu)
 		inBackground(func(resp *pb.NodeCommandResult) {
@@ -48,6 +53,10 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 				resp.ResetError = truncateMiddle(err.Error())
 			}
 		})
+	case cmd.Inspect != nil:
+		inBackground(n.prepareInspection(ctx, cmd.Inspect))
+	case cmd.HangReport != nil:
+		inBackground(n.prepareHangReport(ctx, cmd.HangReport))
 	default:
 		n.link.send(&pb.FromNode{CommandResult: n.handleCommand(cmd)})
 	}
@@ -70,6 +79,9 @@ func (n *Node) handleCommand(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 	}
 	if cmd.ListGpus {
 		resp.Gpus = n.encodeGPUReadings()
+	}
+	if cmd.Progress != nil {
+		resp.Progress = n.progressStatus(cmd.Progress)
 	}
 	if cmd.ListSteps {
 		resp.Steps = n.listSteps()
@@ -160,7 +172,7 @@ func (n *Node) notify(m *pb.Notice) {
 		return
 	case m.Fault != 0 && m.Fault <= a.lastFault:
 		return // repeated after a reconnect
-	case m.Fault != 0 && a.launch.Batch && a.isLaunching():
+	case a.launch.Batch && a.isLaunching():
 		a.queuedOutput += line // the output file is not open yet
 	case !a.isActive():
 		return

@@ -99,6 +99,7 @@ func (n *Node) finish(ctx context.Context, a *attempt, o *outcome) {
 func (n *Node) tearDown(ctx context.Context, a *attempt, o *outcome, endedOnItsOwn bool) {
 	o.steps.UserUs = a.stepUsage.UserUs
 	o.steps.SystemUs = a.stepUsage.SystemUs
+	warnedOfTimeLimit := a.checkpoint.saved.WarnedOfLimit
 	n.runAfterGrace(ctx, a, func() {
 		r := &pb.Report{Attempt: toPBAttempt(a.key), AtMs: o.endMS, TimedOut: a.timedOut}
 		if !o.releaseOnly {
@@ -109,6 +110,7 @@ func (n *Node) tearDown(ctx context.Context, a *attempt, o *outcome, endedOnItsO
 			r.ExitCode = o.code
 			r.ExitSignal = o.signal
 			r.Detail = o.detail
+			r.WarnedOfTimeLimit = warnedOfTimeLimit
 		}
 		if r.Ended && r.Detail == "" {
 			r.Detail = n.collectTestOutput(a)
@@ -305,6 +307,7 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 	if stagedOut {
 		n.removeScratch(a.launch)
 	}
+	n.removeCheckpointFile(a.launch)
 	r.Released = true
 	r.Joules = n.meter.Joules() - a.startJoules
 	r.GpuUsage = n.encodeGPUSummary(a)
@@ -341,6 +344,9 @@ func (n *Node) queueReport(ctx context.Context, a *attempt, r *pb.Report) {
 	n.journal.AssignNumber(r)
 	n.journal.Put(r, func() {
 		hasTree := r.Released && a.launch.Batch && !n.removePlainJobDir(n.findJobDir(a.key))
+		if r.Released && a.launch.NodeList != nil {
+			n.removeNodeList(a.key)
+		}
 		if r.Released {
 			n.removeRecord(a.key)
 		}
@@ -399,8 +405,11 @@ func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report
 	if a.launch.Batch {
 		n.shepherd.Ack(a.key)
 	}
-	if a.hasLease() || a.launch.GetScratch() != nil {
+	if a.hasLease() || a.launch.GetScratch() != nil || a.launch.Progress != nil {
 		n.shepherd.Release(a.key)
+	}
+	if a.progress != nil {
+		a.progress.Close()
 	}
 	n.steps.Forget(a.key)
 	n.usage.Forget(a.key)

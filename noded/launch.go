@@ -1,6 +1,7 @@
 package noded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
+	a.nodeList.published = l.NodeList.GetVersion()
 	n.attempts[k] = a
 	n.attemptsChanged = true
 	if a.holdsDevices() {
@@ -44,6 +46,10 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	n.log.Debug("received job launch", "job", k.Job, "attempt", k.Attempt, "script", l.Batch)
 	if l.BootId != n.bootID || l.JournalId != n.journal.ID {
 		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
+		return
+	}
+	if err := errors.Join(n.resolveProgressPaths(l), n.watchProgress(ctx, a)); err != nil {
+		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
 		return
 	}
 	prepare, cancel := context.WithCancel(ctx)
@@ -62,6 +68,9 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 			}
 			if err == nil {
 				r, err = n.prepare(prepare, a)
+			}
+			if err == nil && a.progress != nil {
+				a.progress.AwaitBaseline(prepare)
 			}
 			n.postFor(ctx, a, func() { n.handlePrepared(ctx, a, r, err) })
 		})
@@ -147,6 +156,11 @@ func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
 // allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
 // it, and creates the scratch directories.
 func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
+	if list := a.launch.NodeList; list != nil {
+		if err := errors.Join(ensureOwnedDir(p.cfg.SpoolDir), p.writeNodeList(a.launch, list)); err != nil {
+			return nil, err
+		}
+	}
 	tracker, err := p.newTracker(a.key, p.cgroupLimits(a.launch), a.launch.Batch)
 	if err != nil {
 		return nil, err
@@ -191,28 +205,11 @@ func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 // environment.
 func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {
 	batch := &req.Batch
-	names := p.patternNames(l)
-	path := func(pattern, fallback string) string {
-		if pattern == "" {
-			pattern = fallback
-		}
-		if pattern == "" {
-			return ""
-		}
-		file := env.ExpandPattern(pattern, names)
-		if !filepath.IsAbs(file) {
-			file = filepath.Join(batch.WorkDir, file)
-		}
-		return file
-	}
-	out := "slurm-%j.out"
-	if names.ArrayJob != 0 {
-		out = "slurm-%A_%a.out"
-	}
+	stdout, stderr := p.outputPaths(l, batch)
 	s := &shepherd.Spec{
 		Key: toKey(l.Attempt), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
-		Stdin: path(batch.Stdin, ""), Stdout: path(batch.Stdout, out), Stderr: path(batch.Stderr, ""),
+		Stdin: p.expandPath(l, batch, batch.Stdin), Stdout: stdout, Stderr: stderr,
 		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: p.mountNamespace(l),
 	}
 	if req.HealthTest != nil {
@@ -227,6 +224,28 @@ func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, var
 		}
 	}
 	return s
+}
+
+// outputPaths returns the files of a batch script's standard output and error. stderr is "" if the
+// script has no separate file for it.
+func (p *preparer) outputPaths(l *pb.Launch, batch *job.Batch) (stdout, stderr string) {
+	fallback := "slurm-%j.out"
+	if l.GetInfo().GetArrayJob() != 0 {
+		fallback = "slurm-%A_%a.out"
+	}
+	return p.expandPath(l, batch, cmp.Or(batch.Stdout, fallback)), p.expandPath(l, batch, batch.Stderr)
+}
+
+// expandPath expands a filename pattern and makes it absolute. An empty pattern stays empty.
+func (p *preparer) expandPath(l *pb.Launch, batch *job.Batch, pattern string) string {
+	if pattern == "" {
+		return ""
+	}
+	file := env.ExpandPattern(pattern, p.patternNames(l))
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(batch.WorkDir, file)
+	}
+	return file
 }
 
 func (p *preparer) patternNames(l *pb.Launch) *env.PatternValues {
@@ -274,7 +293,8 @@ func hetJobEnv(info *pb.JobInfo) env.HetJob {
 func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte {
 	info := l.GetInfo()
 	j := &env.Job{
-		ID: job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
+		SpareNodes: info.GetSpareNodes(),
+		ID:         job.ID(l.Attempt.Job), ArrayJob: job.ID(info.ArrayJob), ArrayTask: info.ArrayTask,
 		Bounds:   job.ArrayBounds{Count: info.ArrayCount, Min: info.ArrayMin, Max: info.ArrayMax, Step: info.ArrayStep},
 		Restarts: info.Restarts, SLUID: sluid(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
@@ -294,7 +314,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	deviceVars := p.inventory().DeviceVariables()
 	env := env.ForBatchScript(j, slices.DeleteFunc(slurm.SplitEnvironment(base), func(e string) bool {
 		name, _, _ := strings.Cut(e, "=")
-		return slices.Contains(deviceVars, name)
+		return slices.Contains(deviceVars, name) || name == job.CheckpointFileVariable || name == "NOTIFY_SOCKET" && l.Progress.GetHasSocket()
 	}))
 	size := 1 << 10 // room for the variables appended below
 	for _, e := range env {
@@ -302,14 +322,14 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	}
 	b := make([]byte, 0, size)
 	for _, e := range env {
-		if strings.HasPrefix(e, "MUSTER_SOCKET=") || strings.HasPrefix(e, "MUSTER_BOOT_ID=") || strings.HasPrefix(e, shepherd.PIDVariable+"=") {
+		if strings.HasPrefix(e, "MUSTER_SOCKET=") || strings.HasPrefix(e, "MUSTER_NODELIST_FILE=") || strings.HasPrefix(e, "MUSTER_BOOT_ID=") || strings.HasPrefix(e, shepherd.PIDVariable+"=") {
 			continue
 		}
 		b = append(append(b, e...), 0)
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
 	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
-	for _, v := range p.scratchEnv(l) {
+	for _, v := range slices.Concat(p.nodeEnv(l), p.notifyEnv(l), p.nodeListEnv(l)) {
 		b = append(append(b, v...), 0)
 	}
 	return b
@@ -386,8 +406,12 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 	if a.hasLease() {
 		n.startLease(a)
 	}
+	if a.pendingLease != 0 {
+		n.requestLease(a, a.pendingLease)
+	}
 	n.armTimeLimit(ctx, a, a.launch.EndMs)
 	if r.spec == nil {
+		n.publishNodeList(ctx, a)
 		n.steps.WakeWaiting(a.key)
 	}
 }
@@ -429,6 +453,7 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 		a.suspended = false
 		n.suspend(ctx, a)
 	}
+	n.publishNodeList(ctx, a)
 	n.steps.WakeWaiting(a.key)
 }
 

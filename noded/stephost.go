@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -67,12 +68,15 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 			reason = fmt.Sprintf("job %d is ending on node %s", k.Job, n.cfg.Name)
 		}
 		return nil, errors.New(reason)
-	case a == nil || !a.isActive():
+	case a == nil:
 		return nil, steps.ErrJobNotStarted
+	case !a.isActive():
+		return nil, steps.ErrJobStarting
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: n.scratchEnv(a.launch), MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker)}, nil
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: slices.Concat(n.nodeEnv(a.launch), n.notifyEnv(a.launch), n.nodeListEnv(a.launch)), Progress: a.progress,
+		MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker)}, nil
 }
 
 // Script implements steps.Host.

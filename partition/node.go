@@ -57,12 +57,18 @@ type Node struct {
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,
 	// or if it was out of service or rebooting when it stopped.
 	UnresponsiveSince job.Time `wire:"76"`
+	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
+	LastHeartbeat job.Time `wire:"140"`
 	// GRESOverride is set while GRES differs from the configuration because of scontrol update.
 	GRESOverride *GRESOverride `wire:"105"`
 	// CPUBind, InstanceID and InstanceType are set with scontrol update and only displayed.
 	CPUBind      string `wire:"106"`
 	InstanceID   string `wire:"107"`
 	InstanceType string `wire:"108"`
+	// SparePool is the partition whose spare pool contains the node, and SpareState its state there.
+	// Both are zero for a node outside the pools.
+	SparePool  string     `wire:"116"`
+	SpareState SpareState `wire:"117"`
 	// Health is nil if the node has never had a health condition.
 	Health *health.Status `wire:"60"`
 }

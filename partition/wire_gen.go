@@ -27,6 +27,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 20, &c.Health)
 	wire.Struct(coder, 66, &c.HTTP)
 	wire.Struct(coder, 76, &c.Notify)
+	wire.Struct(coder, 110, &c.Recovery)
 }
 
 // Code implements wire.Message.
@@ -153,6 +154,9 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)
 	coder.String(108, &n.InstanceType)
+	coder.String(116, &n.SparePool)
+	wire.Uint(coder, 117, &n.SpareState)
+	wire.Int(coder, 140, &n.LastHeartbeat)
 }
 
 // Code implements wire.Message.
@@ -191,6 +195,7 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.String(32, &p.Topology)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	coder.String(106, &p.CPUBind)
+	wire.Uint(coder, 116, &p.SpareNodes)
 }
 
 // Code implements wire.Message.
@@ -294,6 +299,21 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(3, &r.Resume)
 	coder.Bool(4, &r.Down)
 	coder.Bool(43, &r.Repair)
+}
+
+// Code implements wire.Message.
+func (r *Recovery) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.SpareWait)
+	wire.Uint(coder, 2, &r.MaxRestarts)
+	wire.Uint(coder, 3, &r.MaxBackoff)
+	wire.Uint(coder, 4, &r.MaxRestartsLimit)
+	coder.String(15, &r.StackDumpProgram)
+	wire.Uint(coder, 16, &r.StackDumpTimeout)
+	coder.Bool(17, &r.StackDumpPrivileged)
+	wire.Uint(coder, 23, &r.StragglerWindow)
+	wire.Uint(coder, 24, &r.StragglerWindows)
+	wire.Uint(coder, 25, &r.StragglerPercent)
+	coder.Bool(27, &r.ResumeAfterTimeLimit)
 }
 
 // Code implements wire.Message.

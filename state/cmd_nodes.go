@@ -2,10 +2,12 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"muster/gres"
 	"muster/health"
+	"muster/internal/faults"
 	"muster/job"
 	"muster/partition"
 )
@@ -62,8 +64,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted) {
 		n.HealthCheckPending = true
 	}
+	reboot := m.work.rebootInterruption(old, c.BootTime)
 	if lostState {
-		m.reviseOutcomes(old, true)
+		m.reviseOutcomes(old, reboot, true)
 	}
 	n.BootID = c.BootID
 	n.Journal = c.Journal
@@ -89,7 +92,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	m.markResponding(&n)
 	m.setNodeProblem(&n, c.Problem)
 	m.putNode(n)
-	m.releaseUnlisted(&n, c.Running, lostState)
+	m.releaseUnlisted(&n, c.Running, reboot, lostState)
 	m.registerHealth(n.ID, booted, c.Health)
 	return Result{}
 }
@@ -116,6 +119,7 @@ func (m *Machine) markResponding(n *partition.Node) {
 		return
 	}
 	n.Flags &^= partition.NodeNotResponding
+	n.LastHeartbeat = 0
 	switch {
 	case n.State == partition.NodeUnknown:
 		n.State = partition.NodeUp
@@ -133,7 +137,7 @@ func (m *Machine) markResponding(n *partition.Node) {
 
 // releaseUnlisted removes node n from the attempts that it did not list when registering. Running
 // attempts are affected only if lostState is set.
-func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostState bool) {
+func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job.Interruption, lostState bool) {
 	for _, id := range m.jobsOn(n.ID) {
 		r := m.edit(id)
 		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt}) {
@@ -145,35 +149,36 @@ func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, lostSta
 			continue
 		}
 		if lostState || r.State.HasEnded() {
-			m.loseShare(r, n, true)
+			if lostState && isFurtherFailure(&r.Job, n) {
+				m.openIncident(r, why)
+			}
+			m.loseShare(r, n, why, true)
 		}
 	}
 }
 
-// loseShare removes a failed node from a job, which ends the job unless it can continue without
-// that node. cleanedUp means that nothing of the job can still be running there, so the share is
-// released at once. That is always the case while the job's nodes are booting.
-func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
+// loseShare removes a failed node from a job, which ends the job unless it recovers in place or can
+// continue without that node. cleanedUp means that nothing of the job can still be running there, so
+// the share is released at once. That is always the case while the job's nodes are booting.
+func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, cleanedUp bool) {
 	at := r.Alloc.ShareIndex(n.ID)
 	cleanedUp = cleanedUp || r.Alloc.Booting
-	isBatchNode := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
 	if r.State.IsActive() {
-		r.markFailedNode(n.ID)
-		isLeaving := r.Alloc.Nodes[at].Leaving
-		survives := r.Request.NoKill && !isBatchNode && r.Cancel == nil
-		if isLeaving || survives && r.Alloc.UnreleasedCount() > 1 {
-			if !isLeaving { // the node kills whatever is left of the job there
-				m.removeNodes(r, true, func(id job.NodeID) bool { return id == n.ID })
-			}
-			at = r.Alloc.ShareIndex(n.ID)
-			if cleanedUp && at >= 0 {
-				r.Alloc = releaseShare(r.Alloc, at)
-				m.finishConfiguring(r)
-			}
-			m.put(r)
+		share := &r.Alloc.Nodes[at]
+		switch {
+		case share.Leaving || share.Spare:
+			m.dropShare(r, at, cleanedUp)
+			return
+		case m.work.mayRecoverInPlace(&r.Job) && !(runsScriptOn(&r.Job, at) && r.ForbidsScriptRestart()):
+			m.failShare(r, at, why, cleanedUp)
+			return
+		case outlivesNodes(&r.Job) && r.Cancel == nil && !isBatchShare(r.Alloc, at) && r.Alloc.UnreleasedCount() > 1:
+			m.recordShrink(r, why)
+			m.dropShare(r, at, cleanedUp)
 			return
 		}
-		m.failOnNode(r, n)
+		r.markFailedNode(n.ID)
+		m.failOnNode(r, why)
 	}
 	if cleanedUp {
 		r.Alloc = releaseShare(r.Alloc, at)
@@ -181,14 +186,59 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, cleanedUp bool) {
 	m.finish(r)
 }
 
-// failOnNode ends a running attempt as NODE_FAIL because of node n, and marks the job for requeue
-// if it allows that.
-func (m *Machine) failOnNode(r *jobRow, n *partition.Node) {
-	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
-	r.Result.FailedNode = n.Name
-	if r.State == job.NodeFail && r.Flags&requeueFlags == 0 && isRequeueable(r) {
-		r.Flags |= job.Requeued
+// outlivesNodes reports whether a job has chosen to keep running when it loses a node.
+func outlivesNodes(j *job.Job) bool {
+	return j.Request.NoKill || j.NodeFailAction() == job.NodeFailContinue
+}
+
+// dropShare lets an active job continue without the share at the given index. The node kills the job's
+// remaining processes. It stores r.
+func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
+	node := r.Alloc.Nodes[at].Node
+	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
+	r.markFailedNode(node)
+	if !r.Alloc.Nodes[at].Leaving {
+		m.removeNodes(r, true, func(id job.NodeID) bool { return id == node })
 	}
+	at = r.Alloc.ShareIndex(node)
+	if cleanedUp && at >= 0 {
+		r.Alloc = releaseShare(r.Alloc, at)
+		m.finishConfiguring(r)
+	}
+	m.putActive(r)
+}
+
+// failOnNode ends a running attempt as NODE_FAIL, and marks the job for requeue if it allows that.
+func (m *Machine) failOnNode(r *jobRow, why job.Interruption) {
+	isAtLimit := r.NodeFailAction().IsInPlace() && m.work.isAtRestartLimit(&r.Job) && r.Flags&job.Configuring == 0
+	m.openIncident(r, why)
+	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, r.ConfirmedUntil(m.work.now))
+	r.Result.FailedNode = why.Node
+	switch {
+	case r.State != job.NodeFail:
+	case isAtLimit:
+		r.Result.SystemComment = fmt.Sprintf("not restarted: the limit of %d restarts is reached", r.Restarts.Count)
+		r.Flags &^= requeueFlags
+	default:
+		r.requeueAfterNodeFailure()
+	}
+}
+
+// requeueAfterNodeFailure marks an attempt that has ended as NODE_FAIL for requeue, if the job allows
+// that.
+func (r *jobRow) requeueAfterNodeFailure() {
+	if r.Flags&requeueFlags != 0 || !isRequeueable(r) || r.NodeFailAction() == job.NodeFailFail {
+		return
+	}
+	// The cluster's default limit does not apply to requeues, which Slurm does not limit.
+	if limit := r.Request.Recovery.MaxRestarts; limit != nil && !r.NodeFailAction().IsInPlace() {
+		if r.Restarts.Count >= *limit {
+			r.Result.SystemComment = fmt.Sprintf("not requeued: the limit of %d restarts is reached", *limit)
+			return
+		}
+		r.Restarts.Count++
+	}
+	r.Flags |= job.Requeued
 }
 
 // NodeUnresponsive marks nodes as not responding. With Down it also sets them DOWN, and their jobs
@@ -201,20 +251,25 @@ type NodeUnresponsive struct {
 	// ExpiredLease, if not 0, leaves the nodes unchanged and instead gives up their attempts whose
 	// lease is at most this many seconds. The nodes have frozen those attempts by now.
 	ExpiredLease uint32 `wire:"5"`
+	// SilentMS holds, for each of Nodes, the milliseconds since its last heartbeat. It may be empty.
+	SilentMS []uint64 `wire:"140"`
 }
 
 // Kind implements Command.
 func (*NodeUnresponsive) Kind() Kind { return KindNodeUnresponsive }
 
 func (c *NodeUnresponsive) apply(m *Machine) Result {
-	for _, id := range c.Nodes {
+	for i, id := range c.Nodes {
 		old := m.work.Node(id)
 		if old == nil {
 			continue
 		}
 		n := *old
+		if n.LastHeartbeat == 0 && i < len(c.SilentMS) {
+			n.LastHeartbeat = m.work.now - job.Time(c.SilentMS[i])
+		}
 		if c.ExpiredLease != 0 {
-			m.reviseOutcomes(old, true)
+			m.reviseOutcomes(old, m.work.silenceInterruption(&n), true)
 			m.expireLeases(&n, c.ExpiredLease)
 			continue
 		}
@@ -238,9 +293,13 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
-		m.reviseOutcomes(m.work.Node(id), c.Down || wasDown)
+		m.reviseOutcomes(m.work.Node(id), m.work.silenceInterruption(m.work.Node(id)), c.Down || wasDown)
 		if c.Down || wasDown {
 			m.evictJobs(&n, true)
+		}
+		if faults.Enabled(faults.SkipFence) {
+			m.flushBatched()
+			m.expireLeases(&n, math.MaxUint32)
 		}
 	}
 	return Result{}
@@ -250,13 +309,15 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 // released at once, except those of fenced jobs, which stay allocated until the node is known to
 // have ended them. Some changes are batched and become visible only after flushBatched.
 func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
+	why := m.work.downInterruption(n, unresponsive)
 	for _, id := range m.jobsOn(n.ID) {
+		m.recordFurtherFailure(id, n, why)
 		j := m.work.Job(id)
 		p := m.work.Partition(j.Alloc.Partition)
-		fenced := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
+		fenced := j.Alloc.LeaseOn(n.ID) != 0 || p != nil && p.Fence != partition.FenceTimeout
 		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
 			m.flushBatched()
-			m.loseShare(m.edit(id), n, cleanedUp)
+			m.loseShare(m.edit(id), n, why, cleanedUp)
 		}
 	}
 }
@@ -266,8 +327,9 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 // leader does once this command is committed.
 func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 	for _, id := range m.jobsOn(n.ID) {
-		if lease := m.work.Job(id).Alloc.Lease; lease != 0 && lease <= seconds {
-			m.loseShare(m.edit(id), n, true)
+		if lease := m.work.Job(id).Alloc.LeaseOn(n.ID); lease != 0 && lease <= seconds {
+			m.recordFurtherFailure(id, n, m.work.silenceInterruption(n))
+			m.loseShare(m.edit(id), n, m.work.silenceInterruption(n), true)
 		}
 	}
 }
@@ -275,6 +337,9 @@ func (m *Machine) expireLeases(n *partition.Node, seconds uint32) {
 // leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
 // for no lease.
 func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
+	if r.NodeFailAction().IsInPlace() {
+		return m.work.cluster.Timers.Lease
+	}
 	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !isRequeueable(r) {
 		return 0
 	}

@@ -54,6 +54,13 @@ type AttemptReport struct {
 	NodeFault bool `wire:"20"`
 	// PreflightFailed qualifies NodeFault: the node rejected the attempt before anything ran.
 	PreflightFailed bool `wire:"43"`
+	// Unkillable qualifies DrainReason: all processes of the attempt were sent SIGKILL, and some are
+	// stuck in the kernel.
+	Unkillable bool `wire:"110"`
+	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
+	WarnedOfTimeLimit bool `wire:"135"`
+	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
+	LeaseHeld bool `wire:"120"`
 }
 
 // Kind implements Command.
@@ -78,13 +85,21 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if at < 0 || r.Alloc.Nodes[at].Released {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
 	}
+	if c.LeaseHeld {
+		r.editAlloc().Nodes[at].LeasePending = false
+		m.put(r)
+		return Result{Jobs: []job.ID{c.Job}}
+	}
 	if c.DrainReason != "" {
 		m.drainAfterFailure(n, c.DrainReason)
 	}
-	batch := r.Alloc.BatchNode == n.ID || r.Alloc.BatchNode == 0 && at == 0
+	if m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at) {
+		return Result{Jobs: []job.ID{c.Job}}
+	}
+	batch := isBatchShare(r.Alloc, at)
 	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
 	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
-		m.loseShare(r, n, c.Released)
+		m.loseShare(r, n, c.interruption(), c.Released)
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	switch {
@@ -101,6 +116,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if scriptExited && r.Request.HealthTest != nil {
 		r.Result.SystemComment = c.Detail // the last line of the test's output
 	} else if scriptExited {
+		m.requeueSavedLate(r, c)
 		m.requeueOnExit(r)
 	}
 	switch {
@@ -113,7 +129,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	m.finishConfiguring(r)
 	if r.State.IsActive() {
-		m.put(r)
+		m.putActive(r)
 	} else {
 		m.finish(r)
 	}
@@ -135,10 +151,7 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 // endFromReport ends an active attempt if the report says that it has ended. batch is set if the
 // report comes from the node that runs the batch script.
 func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
-	at := r.ConfirmedUntil(m.work.now)
-	if c.At != 0 {
-		at = min(max(c.At+r.Alloc.ClockLag, r.Times.Start), m.work.now)
-	}
+	at := m.reportedEnd(r, c)
 	switch {
 	case c.NodeFault:
 		m.endNodeFault(r, c, at)
@@ -150,8 +163,19 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.
+		if r.Cancel == nil {
+			m.openIncident(r, c.interruption())
+		}
 		m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
 	}
+}
+
+// reportedEnd returns the state time of the end that a report describes.
+func (m *Machine) reportedEnd(r *jobRow, c *AttemptReport) job.Time {
+	if c.At == 0 {
+		return r.ConfirmedUntil(m.work.now)
+	}
+	return min(max(c.At+r.Alloc.ClockLag, r.Times.Start, r.Times.Resized), m.work.now)
 }
 
 // endTimedOut ends an attempt that its node has started to kill for exceeding the time limit or
@@ -197,6 +221,7 @@ func (r *jobRow) setScriptResult(res job.Result) {
 	res.CancelledBy = r.Result.CancelledBy
 	res.UserCancelled = r.Result.UserCancelled
 	res.FailedNode = r.Result.FailedNode
+	res.SystemComment = r.Result.SystemComment
 	res.DerivedExitCode = r.Result.DerivedExitCode
 	res.DerivedSignal = r.Result.DerivedSignal
 	r.Result = res
@@ -222,12 +247,15 @@ func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 // endNodeFault ends an attempt as NODE_FAIL because its node reported a fault of its own. A
 // requeueable job is requeued, and held only after maxNodeFaults such attempts.
 func (m *Machine) endNodeFault(r *jobRow, c *AttemptReport, at job.Time) {
+	if !c.PreflightFailed {
+		m.openIncident(r, c.interruption())
+	}
 	r.countNodeFault()
 	r.Detail = c.Detail
 	r.markFailedNode(m.work.NodeByName(c.Node).ID)
 	m.endAttempt(r, job.NodeFail, job.ReasonNodeDown, at)
-	if r.Flags&requeueFlags == 0 && r.State == job.NodeFail && isRequeueable(r) {
-		r.Flags |= job.Requeued
+	if r.State == job.NodeFail {
+		r.requeueAfterNodeFailure()
 	}
 	r.Result.FailedNode = c.Node
 	r.Result.SystemComment = c.Detail

@@ -63,7 +63,10 @@ func (c *StepCreate) apply(m *Machine) Result {
 	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
-		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving {
+		if capacity != nil && capacity.Share.Failed {
+			return Result{Code: StepMustWait, Text: "node " + capacity.Share.Name + " has failed and is being replaced"}
+		}
+		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving || capacity.Share.Spare {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not allocated to the job", n)}
 		}
 		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {
@@ -81,6 +84,7 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.Start = m.work.now
 	s.End = 0
 	s.Suspended = -r.Times.TotalSuspended()
+	m.markIncidentsStepStarted(r)
 	return m.addStep(r, &s)
 }
 
@@ -125,9 +129,11 @@ func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
 	return true
 }
 
-// isClosedToSteps reports whether a termination request keeps the job from creating steps.
+// isClosedToSteps reports whether a termination request or a restart keeps the job from creating
+// steps.
 func (r *jobRow) isClosedToSteps(allowInGrace bool) bool {
-	return r.Cancel != nil && !(allowInGrace && r.InGraceTime())
+	isTerminating := r.Cancel != nil && !(allowInGrace && r.InGraceTime())
+	return isTerminating || r.Alloc.Recovery.StopsAllNodes()
 }
 
 // checkNewStep returns a failed Result if the job cannot accept the step, and an OK one otherwise.
@@ -213,6 +219,8 @@ type StepEnd struct {
 	// FirstSent is when the client first tried to report the end. It replaces At if an outage
 	// delayed the report.
 	FirstSent job.Time `wire:"20"`
+	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
+	SucceededNodes uint32 `wire:"9"`
 }
 
 // Kind implements Command.
@@ -246,6 +254,12 @@ func (c *StepEnd) apply(m *Machine) Result {
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
+	case r.NodeFailAction() == job.NodeFailContinue && hasOutlivedNodes(s, c.SucceededNodes):
+		s.State = job.Completed
+		s.ExitCode = 0
+		s.Signal = 0
+	case s.AutoResume && len(s.FailedNodes) > 0 && !s.UserCancelled && r.State.IsActive():
+		s.State = job.NodeFail
 	case c.Signal == job.OOMSignal:
 		s.State = job.OutOfMemory
 		s.ExitCode = 0 // whatever the other tasks exited with
@@ -269,6 +283,12 @@ func (c *StepEnd) apply(m *Machine) Result {
 		m.put(r)
 	}
 	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// hasOutlivedNodes reports whether a step has lost nodes and succeeded on all its other nodes.
+func hasOutlivedNodes(s *job.Step, succeededNodes uint32) bool {
+	remaining := len(s.Nodes) - len(s.FailedNodes)
+	return len(s.FailedNodes) > 0 && remaining > 0 && int(succeededNodes) >= remaining
 }
 
 // setStepEnd sets the end time of a step and the total time it was suspended.

@@ -91,6 +91,7 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 		}
 	}
 	r.Cancel = &job.Cancel{By: m.actor.UID, At: m.work.now, FinalState: c.FinalState, Flags: c.Flags & requeueFlags, Reason: c.Reason, Grace: c.Grace}
+	m.grantTimeToSave(r)
 	if c.Preemptor != 0 {
 		r.Preemption = &job.Preemption{By: c.Preemptor, At: m.work.now, Attempt: r.Attempt, Reclaim: c.Reclaim}
 	}
@@ -101,10 +102,10 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 }
 
 // putCancelled stores a row whose Cancel field was just set. The attempt ends immediately unless
-// it has a grace time, during which it keeps running. If its nodes are still booting, nothing runs
-// on them, so they are released without waiting for reports.
+// it has a grace time, during which it keeps running, and is not recovering. If its nodes are still
+// booting, nothing runs on them, so they are released without waiting for reports.
 func (m *Machine) putCancelled(r *jobRow) {
-	if r.Cancel.Grace > 0 && !r.Alloc.Booting {
+	if r.Cancel.Grace > 0 && !r.Alloc.Booting && !r.IsRecovering() {
 		m.put(r)
 		return
 	}

@@ -77,6 +77,18 @@ const (
 	KindAdvanceRepair   Kind = 52
 )
 
+// Command kinds of job recovery.
+const (
+	KindReplaceNodes Kind = 61 + iota
+	KindWarnOfDrains
+	KindReportHang
+	KindFirstProgress
+	KindSetSparePools
+	KindReportStragglers
+	KindEnableAutoResume
+	KindRecoverStep
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -118,6 +130,14 @@ var commandConstructors = [...]func() Command{
 	KindHealthCheckExit:     func() Command { return new(HealthCheckExit) },
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
+	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
+	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
+	KindReportHang:          func() Command { return new(ReportHang) },
+	KindReportStragglers:    func() Command { return new(ReportStragglers) },
+	KindFirstProgress:       func() Command { return new(FirstProgress) },
+	KindSetSparePools:       func() Command { return new(SetSparePools) },
+	KindEnableAutoResume:    func() Command { return new(EnableAutoResume) },
+	KindRecoverStep:         func() Command { return new(RecoverStep) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },

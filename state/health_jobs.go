@@ -36,7 +36,7 @@ func (s *Snapshot) affectedJobs(n *partition.Node, c *health.Condition) []*job.J
 // affectsShare reports whether a job's share of node n includes the device of a finding, or a shard
 // of it. A finding without a device affects every share.
 func affectsShare(n *partition.Node, f *health.Finding, share *job.Share) bool {
-	if share.Released || share.Leaving {
+	if share.Released || share.Leaving || share.Failed {
 		return false
 	}
 	if len(f.Indexes) == 0 {
@@ -102,6 +102,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 	for _, id := range effect.jobs {
 		j := m.work.Job(id)
 		if !j.State.IsActive() {
+			m.recordFurtherFailure(id, n, conditionInterruption(n, &effect.condition))
 			continue
 		}
 		at := j.Alloc.ShareIndex(n.ID)
@@ -113,10 +114,10 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 			continue
 		}
 		r := m.edit(id)
-		if !r.Request.NoKill {
+		if !r.Request.NoKill && !j.Alloc.Nodes[at].Spare && !m.work.mayRecoverInPlace(j) {
 			r.countNodeFault()
 		}
-		m.loseShare(r, n, false)
+		m.loseShare(r, n, conditionInterruption(n, &effect.condition), false)
 	}
 }
 
@@ -126,15 +127,24 @@ func (s *Snapshot) explainFailure(j *job.Job) (*partition.Node, *health.Conditio
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		n := s.Node(share.Node)
-		if n == nil || n.Health == nil {
-			continue
-		}
-		for k := range n.Health.Conditions {
-			c := &n.Health.Conditions[k]
-			if c.ExplainsFailure() && affectsShare(n, &c.Finding, share) {
-				return n, c
-			}
+		if c := findFault(n, share); c != nil {
+			return n, c
 		}
 	}
 	return nil, nil
+}
+
+// findFault returns a condition of node n that can make tasks on a share fail, or nil if there is none.
+// n may be nil.
+func findFault(n *partition.Node, share *job.Share) *health.Condition {
+	if n == nil || n.Health == nil || share.Spare {
+		return nil
+	}
+	for k := range n.Health.Conditions {
+		c := &n.Health.Conditions[k]
+		if c.ExplainsFailure() && affectsShare(n, &c.Finding, share) {
+			return c
+		}
+	}
+	return nil
 }

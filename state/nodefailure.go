@@ -28,20 +28,38 @@ func hasOwnOutcome(j *job.Job) bool {
 // nodes is known to have failed.
 func (m *Machine) attributeOutcome(r *jobRow) {
 	hasExited := r.State == job.Completed || r.State == job.Failed
-	if !hasExited || r.Cancel != nil || !hasFailed(&r.Job) {
+	if !hasExited || r.Cancel != nil {
+		return
+	}
+	if r.NodeFailAction().IsInPlace() {
+		if last := r.lastEndedStep(); isLostStep(last) { // the job could not restart its script
+			r.State = job.NodeFail
+			r.Reason = job.ReasonNodeDown
+			r.Result.FailedNode = r.Alloc.NodeName(last.FailedNodes[0])
+			return
+		}
+	}
+	if !hasFailed(&r.Job) {
 		return
 	}
 	if n, c := m.work.explainFailure(&r.Job); c != nil {
 		m.blameCondition(r, n, c)
 		return
 	}
-	for i := range r.Alloc.Nodes {
-		n := m.work.Node(r.Alloc.Nodes[i].Node)
-		if n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			r.blameNode(n)
-			return
+	if n := m.work.findSilentNode(&r.Job); n != nil {
+		m.blameNode(r, m.work.silenceInterruption(n))
+	}
+}
+
+// findSilentNode returns an unresponsive node that j depends on, or nil if there is none.
+func (s *Snapshot) findSilentNode(j *job.Job) *partition.Node {
+	for i := range j.Alloc.Nodes {
+		n := s.Node(j.Alloc.Nodes[i].Node)
+		if n != nil && n.UnresponsiveSince != 0 && dependsOn(j, n) {
+			return n
 		}
 	}
+	return nil
 }
 
 // hasFailed reports whether the script of an ended attempt or any of its steps has failed.
@@ -58,18 +76,16 @@ func isFailedStep(s *job.Step) bool {
 // the script has reported that end, and a job with --no-kill has chosen to outlive its nodes.
 func dependsOn(j *job.Job, n *partition.Node) bool {
 	at := j.Alloc.ShareIndex(n.ID)
-	if at < 0 || j.Request.NoKill {
+	if at < 0 || outlivesNodes(j) {
 		return false
 	}
-	share := &j.Alloc.Nodes[at]
-	runsScript := !j.Request.Interactive && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0 && at == 0)
-	return !share.Released && !share.Leaving && !runsScript
+	return j.Alloc.Nodes[at].IsWorking() && !runsScriptOn(j, at)
 }
 
 // reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was
 // already silent when they ended. A job that succeeded entirely keeps its outcome while the node may
 // still return, because only its daemon may be restarting; lost means that it will not.
-func (m *Machine) reviseOutcomes(n *partition.Node, lost bool) {
+func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, lost bool) {
 	markedAt := n.UnresponsiveSince
 	if markedAt == 0 { // it rebooted before it was marked
 		markedAt = m.work.now
@@ -77,11 +93,16 @@ func (m *Machine) reviseOutcomes(n *partition.Node, lost bool) {
 	lastHeard := markedAt - job.Time(m.work.cluster.Timers.NotRespondingTimeout)*1000 - silenceSlack
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
+		if j.Alloc.Recovery.IsChecking() && j.Alloc.Recovery.Since >= lastHeard && dependsOn(j, n) {
+			m.flushBatched()
+			m.loseShare(m.edit(id), n, why, false)
+			continue
+		}
 		isSuspect := hasOwnOutcome(j) && j.Times.End >= lastHeard && dependsOn(j, n)
 		if isSuspect && (lost || hasFailed(j)) {
 			m.flushBatched()
 			r := m.edit(id)
-			r.blameNode(n)
+			m.blameNode(r, why)
 			m.put(r)
 		}
 	}
@@ -115,8 +136,10 @@ func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
 	}
 	for _, id := range s.Nodes {
 		if n := m.work.Node(id); n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			r.countNodeFault()
-			m.loseShare(r, n, false)
+			if !m.work.mayRecoverInPlace(&r.Job) {
+				r.countNodeFault()
+			}
+			m.loseShare(r, n, m.work.silenceInterruption(n), false)
 			return true
 		}
 	}
@@ -128,17 +151,16 @@ func (m *Machine) blameCondition(r *jobRow, n *partition.Node, c *health.Conditi
 	if faults := m.work.withFault(&r.Job, n, c); faults != nil {
 		r.Faults = faults
 	}
-	r.blameNode(n)
+	m.blameNode(r, conditionInterruption(n, c))
 }
 
-// blameNode changes the outcome of an ended attempt to a failure of node n, and marks the job for
+// blameNode changes the outcome of an ended attempt to a node failure, and marks the job for
 // requeue if it allows that.
-func (r *jobRow) blameNode(n *partition.Node) {
+func (m *Machine) blameNode(r *jobRow, why job.Interruption) {
+	m.openIncident(r, why)
 	r.countNodeFault()
 	r.State = job.NodeFail
 	r.Reason = job.ReasonNodeDown
-	r.Result.FailedNode = n.Name
-	if r.Flags&requeueFlags == 0 && isRequeueable(r) {
-		r.Flags |= job.Requeued
-	}
+	r.Result.FailedNode = why.Node
+	r.requeueAfterNodeFailure()
 }

@@ -65,6 +65,9 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(20, &a.NodeFault)
 	coder.Bool(43, &a.PreflightFailed)
 	wire.Pointer(coder, 61, &a.GPUUsage)
+	coder.Bool(110, &a.Unkillable)
+	coder.Bool(120, &a.LeaseHeld)
+	coder.Bool(135, &a.WarnedOfTimeLimit)
 }
 
 // Code implements wire.Message.
@@ -144,6 +147,12 @@ func (e *Election) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (e *EnableAutoResume) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &e.Job)
+	wire.Uint(coder, 2, &e.Attempt)
+}
+
+// Code implements wire.Message.
 func (e *Entry) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &e.Now)
 	wire.Slice(coder, 2, &e.Commands)
@@ -169,6 +178,12 @@ func (e *Envelope) Code(coder *wire.Coder) {
 func (e *ExpireHealth) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &e.Nodes)
 	coder.Bool(2, &e.Recovered)
+}
+
+// Code implements wire.Message.
+func (f *FirstProgress) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &f.Run)
+	wire.Int(coder, 2, &f.At)
 }
 
 // Code implements wire.Message.
@@ -276,6 +291,14 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 	coder.Bool(3, &n.Responding)
 	coder.String(4, &n.Reason)
 	wire.Uint(coder, 5, &n.ExpiredLease)
+	wire.Ints(coder, 140, &n.SilentMS)
+}
+
+// Code implements wire.Message.
+func (p *PoolChange) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Node)
+	coder.String(2, &p.Partition)
+	wire.Uint(coder, 3, &p.State)
 }
 
 // Code implements wire.Message.
@@ -365,6 +388,42 @@ func (r *Recover) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RecoverStep) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Uint(coder, 3, &r.Node)
+	coder.Bool(4, &r.WasSilent)
+}
+
+// Code implements wire.Message.
+func (r *ReplaceNodes) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Slice(coder, 3, &r.Replacements)
+	coder.Bool(4, &r.RestartScript)
+}
+
+// Code implements wire.Message.
+func (r *Replacement) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Failed)
+	wire.Struct(coder, 2, &r.Share)
+}
+
+// Code implements wire.Message.
+func (r *ReportHang) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Run)
+	coder.String(2, &r.Evidence)
+	wire.Int(coder, 3, &r.LastProgress)
+}
+
+// Code implements wire.Message.
+func (r *ReportStragglers) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Run)
+	wire.Slice(coder, 2, &r.Slow)
+	wire.Ints(coder, 3, &r.CaughtUp)
+}
+
+// Code implements wire.Message.
 func (r *Reprioritize) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.List)
 }
@@ -390,6 +449,13 @@ func (r *Revocation) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
+}
+
+// Code implements wire.Message.
+func (r *Run) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Uint(coder, 3, &r.Generation)
 }
 
 // Code implements wire.Message.
@@ -428,6 +494,11 @@ func (s *SetReservation) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *SetRetention) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &s.From)
+}
+
+// Code implements wire.Message.
+func (s *SetSparePools) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &s.Changes)
 }
 
 // Code implements wire.Message.
@@ -498,7 +569,16 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
+	wire.Uint(coder, 9, &s.SucceededNodes)
 	wire.Int(coder, 20, &s.FirstSent)
+}
+
+// Code implements wire.Message.
+func (s *Straggler) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Node)
+	coder.String(2, &s.Evidence)
+	wire.Int(coder, 3, &s.Since)
+	coder.Bool(4, &s.HasReplacement)
 }
 
 // Code implements wire.Message.
@@ -599,6 +679,11 @@ func (u *UpdatePromises) Code(coder *wire.Coder) {
 func (u *UpdateRegistry) Code(coder *wire.Coder) {
 	coder.Uint64(1, &u.BaseSerial)
 	wire.Slice(coder, 2, &u.Changes)
+}
+
+// Code implements wire.Message.
+func (w *WarnOfDrains) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &w.Jobs)
 }
 
 // Code implements wire.Message.

@@ -49,6 +49,18 @@ type SignalState struct {
 	KillMS      int64 // when SIGKILL follows the SIGTERM that was sent
 	WarningSent bool  // the --signal signal was sent
 	Suspended   bool
+	Checkpoint  CheckpointState
+	// NodeListVersion identifies the last pb.NodeList that the attempt was launched with or signaled for.
+	NodeListVersion uint32
+}
+
+// CheckpointState records the warnings that an attempt with --checkpoint-signal has received.
+type CheckpointState struct {
+	DeadlineMS    int64  // of the latest warning; 0 if it has none
+	Drains        uint32 // pb.DrainWarning.Count of the latest drain warning
+	NearLimit     bool   // the warning for the current time limit was given
+	WarnedOfLimit bool   // a warning for this or an earlier time limit was given
+	SignalPending bool   // the signal of the latest warning has not been sent
 }
 
 // attemptKey is a comparable form of pb.Attempt.
@@ -172,6 +184,12 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		Programs:   l.Programs,
 		Scratch:    l.Scratch,
 		ProgramEnv: l.ProgramEnv,
+		Progress:   l.Progress,
+
+		CheckpointSignal: l.CheckpointSignal,
+	}
+	if l.NodeList != nil {
+		out.NodeList = &pb.NodeList{} // only its presence matters
 	}
 	return out
 }
@@ -180,7 +198,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 func (l *Launches) Add(rec Record) error {
 	launch := rec.Launch
 	rec.Launch = StripLaunch(launch)
-	rec.Signals = SignalState{EndMS: rec.Launch.EndMs}
+	rec.Signals = SignalState{EndMS: rec.Launch.EndMs, NodeListVersion: launch.NodeList.GetVersion()}
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", launch.Attempt.Job, err)
@@ -198,6 +216,16 @@ func (l *Launches) Add(rec Record) error {
 // UpdateSignals replaces the signal state in an attempt's record, if there is one. It calls latest
 // while it holds the lock, so that concurrent calls cannot store an outdated state.
 func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) error {
+	return l.update(a, func(rec *Record) { rec.Signals = *latest() })
+}
+
+// SetLease sets the lease in an attempt's record, if there is one.
+func (l *Launches) SetLease(a *pb.Attempt, seconds uint32) error {
+	return l.update(a, func(rec *Record) { rec.Launch.LeaseS = seconds })
+}
+
+// update stores an attempt's record again after calling change with the lock held.
+func (l *Launches) update(a *pb.Attempt, change func(*Record)) error {
 	k := launchKey(a)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +236,7 @@ func (l *Launches) UpdateSignals(a *pb.Attempt, latest func() *SignalState) erro
 	if err != nil {
 		return fmt.Errorf("decode launch record of job %d: %w", a.Job, err)
 	}
-	rec.Signals = *latest()
+	change(&rec)
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {
 		return fmt.Errorf("encode launch record of job %d: %w", a.Job, err)

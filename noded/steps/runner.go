@@ -9,6 +9,7 @@ package steps
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"muster/internal/panics"
 	"muster/job"
 	"muster/noded/inventory"
+	"muster/noded/progress"
 	"muster/noded/shepherd"
 )
 
@@ -82,6 +84,10 @@ type Host interface {
 // ErrJobNotStarted means that a job has not reached this node yet or is still starting.
 var ErrJobNotStarted = errors.New("the job has not started yet")
 
+// ErrJobStarting is the ErrJobNotStarted of a job that this node is preparing, for example by running its
+// prolog or staging in its data.
+var ErrJobStarting = fmt.Errorf("%w: the node is preparing it", ErrJobNotStarted)
+
 // Job describes a running attempt to the steps in it.
 type Job struct {
 	Launch         *pb.Launch
@@ -89,6 +95,7 @@ type Job struct {
 	Env            []string                // environment entries for all of the job's processes on this node
 	MountNamespace shepherd.MountNamespace // the job's private mounts
 	Lease          shepherd.Lease
+	Progress       *progress.Watch // nil without --hang-timeout or a notification socket
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.

@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/replace"
 	"muster/sched/view"
 	"muster/state"
 )
@@ -39,6 +40,33 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
+}
+
+// ReplaceNodes converts the outcome of a recovery into its state command.
+func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
+	cmd := &state.ReplaceNodes{Job: r.Job, Attempt: r.Attempt, RestartScript: r.RestartScript}
+	for _, x := range r.Replacements {
+		cmd.Replacements = append(cmd.Replacements, state.Replacement(x))
+	}
+	return cmd
+}
+
+// PoolPreemptions converts the preemptions on pool nodes into state commands.
+func PoolPreemptions(plan *replace.Plan, snap *state.Snapshot) []state.Command {
+	var converted sched.Plan
+	for _, p := range plan.Preempt {
+		converted.Preempt = append(converted.Preempt, sched.Preemption{Victim: p.Victim, For: p.For, Attempt: p.Attempt, Requeue: p.Requeue, Grace: p.Grace})
+	}
+	return Commands(&converted, snap)
+}
+
+// SetSparePools converts the result of replace.Refill into its state command.
+func SetSparePools(changes []replace.PoolChange) *state.SetSparePools {
+	cmd := &state.SetSparePools{}
+	for _, c := range changes {
+		cmd.Changes = append(cmd.Changes, state.PoolChange(c))
+	}
+	return cmd
 }
 
 // appendVictimPriorities appends a command that updates the priorities of the jobs to be requeued.

@@ -39,6 +39,7 @@ func AppendJob(dst []byte, x *Context, r *api.JobRecord, oneLine, details bool) 
 	writeJobTimes(w, x, r, q)
 	writeJobNodes(w, r, q)
 	writeJobResources(w, x, r, q, details)
+	writeJobRecovery(w, x, r.Recovery)
 	writeJobScript(w, r, q)
 	return w.end()
 }
@@ -253,6 +254,10 @@ func SystemComment(r *api.JobRecord) string {
 
 // writeJobScript writes a job's command, its I/O files and its remaining options.
 func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
+	if o := &q.Recovery; o.HangTimeout != 0 {
+		w.newLine("HangTimeout", string(slurm.AppendDuration(nil, int64(o.HangTimeout)))).
+			add("StartupTimeout", string(slurm.AppendDuration(nil, int64(o.StartupSeconds())))).add("Progress", o.ProgressString())
+	}
 	w.newLine("Command", orNull(q.Batch.Command))
 	w.newLine("SubmitLine", orNull(q.SubmitLine))
 	w.newLine("WorkDir", q.Batch.WorkDir)
@@ -324,6 +329,9 @@ func writeJobFlags(w *recordWriter, q *job.Request) {
 	}
 	if q.Expedite {
 		words = append(words, "ExpeditedRequeue=Yes")
+	}
+	if q.WantsCheckpointWarnings() {
+		words = append(words, "CheckpointSignal="+slurm.FormatCheckpointSignal(q.Recovery.CheckpointSignal))
 	}
 	for i, word := range words {
 		key, value, _ := strings.Cut(word, "=")

@@ -37,6 +37,9 @@ func (o *Options) Finish() error {
 		o.checkPropagate,
 		o.checkGRES,
 		o.checkBatchFeatures,
+		o.checkHangDetection,
+		o.checkAutoResume,
+		o.checkRecovery,
 	} {
 		if err := step(); err != nil {
 			return err

@@ -2,6 +2,7 @@ package steps
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,7 +99,7 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 	switch {
 	case s.start.OOMKillStep && x.Signal == job.OOMSignal:
 		app.terminate((*stepRunner).abort)
-	case kill && (x.Status != 0 || x.Signal != 0):
+	case kill && (x.Status != 0 || x.Signal != 0) && !s.hasSavedCheckpoint(x):
 		app.terminate((*stepRunner).terminateAfterFailure)
 	case stepOpts.Wait > 0:
 		app.waitTimer.Do(func() {
@@ -109,6 +110,17 @@ func (app *application) taskExited(s *stepRunner, x *api.TaskExit) {
 			})
 		})
 	}
+}
+
+// hasSavedCheckpoint reports whether a task has exited with job.ExitSaved after a checkpoint warning.
+// Such an exit is not a failure, and the other tasks may still be saving.
+func (s *stepRunner) hasSavedCheckpoint(x *api.TaskExit) bool {
+	if x.Status != job.ExitSaved {
+		return false
+	}
+	file, _ := s.cmd.In.Getenv(job.CheckpointFileVariable)
+	_, err := os.Stat(file)
+	return err == nil
 }
 
 // terminate calls end for every active step and marks the application as aborted, so that steps
@@ -140,7 +152,7 @@ func (app *application) jobResult(code int) (exitCode uint32, signal uint8) {
 	switch {
 	case slices.ContainsFunc(steps, (*stepRunner).ranOutOfMemory):
 		return 0, job.OOMSignal
-	case maxStatus == 0 && slices.ContainsFunc(steps, func(s *stepRunner) bool { return s.start.NoKill && len(s.failedNodes) > 0 }):
+	case maxStatus == 0 && code != 0 && slices.ContainsFunc(steps, func(s *stepRunner) bool { return s.start.NoKill && len(s.failedNodes) > 0 }):
 		return 0, uint8(syscall.SIGKILL) // the lost tasks count as killed
 	case code > 128 && code != maxStatus:
 		return 0, uint8(code - 128)
@@ -253,7 +265,8 @@ func (s *stepRunner) taskStarted(node uint32) {
 // the step.
 func (s *stepRunner) reportFinish() {
 	s.exits.flush(s.cmd.In)
-	if (s.exitCode == 128+15 || s.exitCode == 128+9) && !s.abortReported.Load() {
+	isRecovering := len(s.failedNodes) > 0 && s.grant.OnNodeFail != job.NodeFailDefault
+	if (s.exitCode == 128+15 || s.exitCode == 128+9) && !s.abortReported.Load() && !isRecovering {
 		s.infof("Force Terminated %s", s.label())
 	}
 }

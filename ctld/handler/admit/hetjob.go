@@ -14,8 +14,17 @@ func checkComponents(jobs []api.SubmitJob) error {
 	named := map[string]int{}
 	for i := range jobs {
 		req := &jobs[i].Request
+		if len(jobs) > 1 && req.WantsCheckpointWarnings() {
+			return api.Invalid("--checkpoint-signal is not supported for heterogeneous jobs; use --signal")
+		}
 		if i > 0 && req.Licenses != "" {
 			return api.Invalid(fmt.Sprintf("%d: license request allowed only on leader job\n%s", i, slurm.TextLicense))
+		}
+		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
+			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
+		}
+		if len(jobs) > 1 && (req.Recovery.OnNodeFail.IsInPlace() || req.Recovery.SpareNodes > 0) {
+			return api.Invalid("--spare-nodes and recovery in place are not supported for heterogeneous jobs: use --on-node-fail=requeue")
 		}
 		for _, node := range req.Placement.Nodes {
 			if k, ok := named[node]; ok && k != i {

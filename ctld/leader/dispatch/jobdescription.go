@@ -3,6 +3,7 @@ package dispatch
 import (
 	"muster/api/pb"
 	"muster/ctld/leader/prolog"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/state"
 )
@@ -19,6 +20,7 @@ type jobDescription struct {
 	full, brief *pb.JobInfo
 	nodes       []*pb.AllocatedNode
 	env         [][]byte
+	working     *pb.NodeList
 }
 
 // describeJob returns the description of j in snap. Only the most recent one is cached.
@@ -36,7 +38,11 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 		if d.snap.Cluster().Policy.KillsStepOnOOM(&request) { // the node does not know the cluster's default
 			request.OOMKillStep = job.Yes
 		}
+		if d.job.KeepsOutput() {
+			request.Batch.Append = job.Yes // keep the output of the earlier attempts
+		}
 		d.full = newJobInfo(d.snap, d.job, &request)
+		d.full.SpareNodes = hostlist.Compress(d.job.Alloc.SpareNames())
 		d.nodes = allocatedNodes(d.snap, d.job.Alloc)
 		if lead := d.snap.Job(d.job.Het.Leader); lead != nil {
 			for _, id := range lead.Het.IDs {
@@ -65,7 +71,7 @@ func (d *jobDescription) addBrief(l *pb.Launch) {
 // programEnv returns the job's environment for the site's programs on its nodes.
 func (d *jobDescription) programEnv() [][]byte {
 	if d.env == nil {
-		for _, variable := range prolog.NodeEnv(d.snap, d.job) {
+		for _, variable := range prolog.NodeEnv(d.snap, d.job.AsStopped()) {
 			d.env = append(d.env, []byte(variable))
 		}
 	}

@@ -52,13 +52,18 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
 		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
-		ClockLagMs: s.clockLagMS(snap, j),
+		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 	}
-	if j.IsSingleNodeBatch() && snap.NeedsPreflight(j, n.ID) {
+	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
+	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0
+	if isUnchecked && snap.NeedsPreflight(j, n.ID) {
 		l.Preflight = newPreflight(snap, n)
 	}
 	if sig := j.Request.Signal; sig.Number != 0 {
-		l.Signal = &pb.WarningSignal{Number: uint32(sig.Number), BeforeS: uint32(sig.Before), Shell: sig.Shell}
+		l.Signal = toWarningSignal(sig)
+	}
+	if j.Request.WantsCheckpointWarnings() {
+		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 	}
 	if p := snap.Cluster().Programs; len(p.Prolog)+len(p.Epilog) > 0 || p.TaskProlog+p.TaskEpilog != "" {
 		l.Programs = &pb.Programs{Prolog: p.Prolog, Epilog: p.Epilog, TimeoutS: p.Timeout, TaskProlog: p.TaskProlog, TaskEpilog: p.TaskEpilog}
@@ -73,6 +78,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 			}
 		}
 	}
+	l.NodeList = s.d.describeJob(snap, j).nodeList()
 	if desc := s.d.describeJob(snap, j); l.Batch {
 		desc.addFull(l)
 	} else {
@@ -151,8 +157,8 @@ func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetComponent {
 }
 
 func allocatedNodes(snap *state.Snapshot, a *job.Allocation) []*pb.AllocatedNode {
-	nodes := make([]*pb.AllocatedNode, len(a.Nodes))
-	for i := range a.Nodes {
+	nodes := make([]*pb.AllocatedNode, len(a.Workers()))
+	for i := range nodes {
 		share := &a.Nodes[i]
 		nodes[i] = &pb.AllocatedNode{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
 		if n := snap.Node(share.Node); n != nil && len(n.Address) > 0 {

@@ -18,13 +18,15 @@ func heldShareOn(j *job.Job, n job.NodeID) int {
 	return heldShare(j, j.Alloc.ShareIndex(n))
 }
 
-// heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise.
+// heldShare returns i if j still holds the share at index i of its allocation, and -1 otherwise. A
+// parked share (see job.Allocation.IsParked) counts as not held, because its node has already cleaned
+// up.
 func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
 	holdsResources := j.State.IsActive() || j.Flags&job.Completing != 0
-	if !holdsResources || j.Alloc.Nodes[i].Released {
+	if !holdsResources || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) {
 		return -1
 	}
 	return i
@@ -34,7 +36,14 @@ func heldShare(j *job.Job, i int) int {
 func shouldRun(j *job.Job) bool { return j.State.IsActive() && j.Cancel == nil }
 
 // shouldRunOn is like shouldRun for the node at index i of the allocation.
-func shouldRunOn(j *job.Job, i int) bool { return shouldRun(j) && !j.Alloc.Nodes[i].Leaving }
+func shouldRunOn(j *job.Job, i int) bool {
+	share := &j.Alloc.Nodes[i]
+	return shouldRun(j) && !share.Leaving && !share.Stopping
+}
+
+// mayEscalate reports whether a job's termination may be followed by a second termination with an
+// earlier deadline.
+func mayEscalate(j *job.Job) bool { return j.InGraceTime() || j.Alloc.Recovery.IsChecking() }
 
 // reconcile compares a job with what the node was last sent about it, and adds the difference to
 // the session's pending message. j is nil if the job was purged. i is the index of the share that
@@ -64,25 +73,30 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 		s.addLaunch(s.pendingUpdate(), snap, n, j, i)
 		if runsScript(j, n.ID) {
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, earlierFaultNotices(j)...)
+			s.sendRecoveryNotice(j)
 		}
 		if j.State == job.Suspended {
 			s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 		}
 		s.requestConfirmation(snap, j, i, s.attempts[id])
+		s.sendDrainWarning(snap, j, s.attempts[id])
+		s.reconcileRecovery(snap, j, i, s.pendingUpdate)
 		s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt, "node", s.name, "index", snap.Index())
 	case shouldRunOn(j, i):
 		s.reconcileRunning(snap, j, t)
+		s.sendDrainWarning(snap, j, t)
+		s.reconcileRecovery(snap, j, i, s.pendingUpdate)
 		s.requestConfirmation(snap, j, i, t)
 	case t == nil:
-		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, inGrace: j.InGraceTime()}
+		s.attempts[id] = &sentAttempt{attempt: j.Attempt, terminating: true, mayEscalate: mayEscalate(j)}
 		s.pendingUpdate().Terminate = append(s.pendingUpdate().Terminate, newTermination(j))
-	case !t.terminating, t.inGrace && !j.InGraceTime():
+	case !t.terminating, t.mayEscalate && !mayEscalate(j):
 		if !t.terminating && j.WasPreempted() {
 			notice := &pb.Notice{Attempt: toAttempt(j), Text: fmt.Sprintf("job %d is being %s", j.ID, j.Preemption)}
 			s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, notice)
 		}
 		t.terminating = true
-		t.inGrace = j.InGraceTime()
+		t.mayEscalate = mayEscalate(j)
 		if t.ended {
 			return // the node cleans up on its own
 		}
@@ -93,7 +107,8 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 // newEpilogEnv returns the environment for the epilog of an attempt that has ended, once. It
 // returns nil otherwise. t is nil if the attempt was never sent to the node.
 func (s *Session) newEpilogEnv(snap *state.Snapshot, j *job.Job, t *sentAttempt) *pb.EpilogEnv {
-	if t == nil || t.sentEpilogEnv || !j.State.HasEnded() || len(snap.Cluster().Programs.Epilog) == 0 {
+	hasEnded := j.State.HasEnded() || j.Alloc.Recovery.StopsAllNodes()
+	if t == nil || t.sentEpilogEnv || !hasEnded || len(snap.Cluster().Programs.Epilog) == 0 {
 		return nil
 	}
 	t.sentEpilogEnv = true
@@ -144,6 +159,10 @@ func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAtte
 		t.notice = number
 		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, &pb.Notice{Attempt: toAttempt(j), Text: j.Notice.Text})
 	}
+	if number := j.RecoveryNotice().Number; number != t.recoveryNotice && j.Alloc.BatchNode == s.node {
+		t.recoveryNotice = number
+		s.sendRecoveryNotice(j)
+	}
 	suspended := j.State == job.Suspended
 	if suspended == t.suspended {
 		return
@@ -153,6 +172,14 @@ func (s *Session) reconcileRunning(snap *state.Snapshot, j *job.Job, t *sentAtte
 		s.pendingUpdate().Suspend = append(s.pendingUpdate().Suspend, toAttempt(j))
 	} else {
 		s.pendingUpdate().Resume = append(s.pendingUpdate().Resume, toAttempt(j))
+	}
+}
+
+// sendRecoveryNotice adds the message about the latest recovery of j's attempt, if any, to the pending
+// message.
+func (s *Session) sendRecoveryNotice(j *job.Job) {
+	if notice := j.RecoveryNotice(); notice.Number != 0 {
+		s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, &pb.Notice{Attempt: toAttempt(j), Text: notice.Text})
 	}
 }
 
@@ -227,12 +254,13 @@ func (s *Session) endMS(snap *state.Snapshot, j *job.Job) int64 {
 // newSentAttempt returns the record of having sent j's current attempt to the node.
 func (s *Session) newSentAttempt(snap *state.Snapshot, j *job.Job) *sentAttempt {
 	return &sentAttempt{
-		attempt:   j.Attempt,
-		endMS:     s.endMS(snap, j),
-		suspended: j.State == job.Suspended,
-		notice:    lastNotice(j),
-		fault:     j.LastFault(),
-		staging:   j.Flags&job.Configuring != 0,
+		attempt:        j.Attempt,
+		endMS:          s.endMS(snap, j),
+		suspended:      j.State == job.Suspended,
+		notice:         lastNotice(j),
+		fault:          j.LastFault(),
+		recoveryNotice: j.RecoveryNotice().Number,
+		staging:        j.Flags&job.Configuring != 0,
 	}
 }
 
@@ -244,6 +272,19 @@ func toAttempt(j *job.Job) *pb.Attempt {
 // the job's output.
 func newTermination(j *job.Job) *pb.Termination {
 	e := &pb.Termination{Attempt: toAttempt(j)}
+	if recovery := j.Alloc.Recovery; recovery != nil {
+		e.AtMs = int64(recovery.Since)
+		e.Immediate = !recovery.IsChecking()
+		switch {
+		case recovery.IsChecking():
+			e.Reason = job.Failed.String()
+		case recovery.Cause.IsNodeFailure():
+			e.Reason = job.NodeFail.String()
+		default:
+			e.Reason = "REQUEUED"
+		}
+		return e
+	}
 	c := j.Cancel
 	if c == nil {
 		e.AtMs = int64(j.Times.End)      // the job ended on another node, or on its own
@@ -257,6 +298,9 @@ func newTermination(j *job.Job) *pb.Termination {
 	e.Reason = c.FinalState.String()
 	if j.InGraceTime() {
 		e.GraceS = c.Grace
+		e.Reclaim = j.WasPreempted() && j.Preemption.Reclaim
+	} else {
+		e.Immediate = c.SkipKillWait
 	}
 	if c.Flags&(job.Requeued|job.RequeueHold|job.SpecialExit) != 0 && c.FinalState != job.Preempted && c.FinalState != job.NodeFail {
 		e.Reason = "REQUEUED"

@@ -111,7 +111,7 @@ func (s *Session) concernsFailure(r *pb.Report) bool {
 		return r.ExitCode != 0 || r.ExitSignal != 0
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.GetJob()))
-	return r.Released && j != nil && j.State == job.Failed
+	return r.Released && j != nil && (j.State == job.Failed || j.IsRecovering())
 }
 
 // reportDone handles the outcome of proposing r: it acknowledges the report, or schedules a retry
@@ -190,7 +190,10 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
+	out.Unkillable = r.Unkillable && out.DrainReason != ""
 	out.PreflightFailed = r.PreflightFailed
+	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
+	out.LeaseHeld = r.LeaseHeld
 	if r.Usage != nil {
 		out.Result.Usage = toUsage(r.Usage)
 	}

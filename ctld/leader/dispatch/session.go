@@ -51,9 +51,9 @@ type jobVersion struct {
 type sentAttempt struct {
 	attempt     uint32
 	terminating bool
-	// inGrace means that the termination was sent during the job's grace time. The node
-	// then holds its share until it gets a second termination.
-	inGrace       bool
+	// mayEscalate means that the termination has a delay, such as a grace time, which a second
+	// termination can shorten.
+	mayEscalate   bool
 	suspended     bool
 	ended         bool // the node reported that the script has exited
 	sentEpilogEnv bool
@@ -63,6 +63,11 @@ type sentAttempt struct {
 	notice        uint32   // number of the last notice
 	fault         uint32   // number of the last fault
 	staging       bool     // the job was still staging in
+	drainWarnings int      // number of draining nodes in the last warning
+
+	recoveryNotice  uint32 // number of the last notice about a recovery
+	sentLease       bool
+	nodeListVersion uint32 // of the last node list
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -291,7 +296,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		switch {
 		case !shouldRunOn(j, i):
 			t.terminating = true
-			t.inGrace = j.InGraceTime()
+			t.mayEscalate = mayEscalate(j)
 			full.Terminate = append(full.Terminate, newTermination(j))
 			if e := s.newEpilogEnv(snap, j, t); e != nil {
 				full.EpilogEnvs = append(full.EpilogEnvs, e)
@@ -305,8 +310,14 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		default:
 			s.addLaunch(full, snap, n, j, i)
 		}
+		if !t.terminating {
+			s.reconcileRecovery(snap, j, i, func() *pb.DesiredState { return full })
+		}
 		if l := s.newConfirmationRequest(snap, j, i, t); l != nil && !t.terminating {
 			full.TimeLimits = append(full.TimeLimits, l)
+		}
+		if w := newDrainWarning(snap, j, t); w != nil {
+			full.DrainWarnings = append(full.DrainWarnings, w)
 		}
 		switch {
 		case t.terminating:

@@ -48,7 +48,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 		return
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if s := j.Alloc.Lease; silence > leaseTimeout(s) && holdsNode(j, n.ID) {
+		if s := j.Alloc.LeaseOn(n.ID); silence > leaseTimeout(s) && holdsNode(j, n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
 	}
@@ -77,17 +77,18 @@ func (sv *survey) shouldRevoke(lease expiredLease) bool {
 	return lease.silence > timeout
 }
 
-// revokeLeases requeues the attempts that their nodes must have frozen by now. If the commit
-// fails, it is retried on the next pass even if the node has returned. Until then the node gets no
-// renewal and its attempts stay frozen.
+// revokeLeases requeues or recovers the attempts that their nodes must have frozen by now. If the
+// commit fails, it is retried on the next pass even if the node has returned. Until then the node gets
+// no renewal and its attempts stay frozen.
 func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 	for _, lease := range sv.leases {
 		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.RevokeLease(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))
 		if !revoked {
 			continue
 		}
-		m.Log.Warn("node lease expired; requeuing its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
-		if m.Propose(ctx, "lease expiry", &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, ExpiredLease: lease.seconds}) {
+		m.Log.Warn("node lease expired; removing the node from its leased jobs", "node", lease.node.Name, "silent", lease.silence, "lease_s", lease.seconds)
+		expiry := &state.NodeUnresponsive{Nodes: []job.NodeID{lease.node.ID}, SilentMS: []uint64{uint64(lease.silence.Milliseconds())}, ExpiredLease: lease.seconds}
+		if m.Propose(ctx, "lease expiry", expiry) {
 			m.Nodes.RestoreLease(lease.node.Name, m.Core.Snapshot().Index())
 		}
 	}

@@ -1,0 +1,80 @@
+package admit
+
+import (
+	"fmt"
+
+	"muster/accounting"
+	"muster/api"
+	"muster/api/slurm"
+	"muster/job"
+	"muster/partition"
+	"muster/partition/placement"
+)
+
+// checkRecovery validates the job's response to a node failure.
+func checkRecovery(req *job.Request) error {
+	if err := req.ValidateRecovery(); err != nil {
+		return api.Invalid(err.Error())
+	}
+	return nil
+}
+
+// checkRestartLimit returns an error if the job asks for more restarts than the cluster allows.
+func (s *submission) checkRestartLimit(req *job.Request) error {
+	limit := s.cluster.Recovery.MaxRestartsLimit
+	if n := req.Recovery.MaxRestarts; n != nil && *n > limit {
+		return api.Invalid(fmt.Sprintf("--max-restarts=%d exceeds the cluster's limit of %d; request fewer restarts", *n, limit))
+	}
+	return nil
+}
+
+// checkSpares returns an error if the job and its spare nodes together could never run in partition
+// p. Unlike an oversized job without spares, such a job is not left pending.
+func (s *submission) checkSpares(req *job.Request, p *partition.Partition, waived partition.WaivedLimits) error {
+	if req.Recovery.SpareNodes == 0 {
+		return nil
+	}
+	if reason, detail := p.CheckLimits(req, waived); reason == job.ReasonPartitionNodeLimit {
+		return tooManySpares(req, detail)
+	}
+	need := placement.NewRequirements(req, p, &s.cluster.Policy)
+	hosts, missing := s.sampleCandidates(req, p, need)
+	var placer placement.Placer
+	if _, _, fits := placer.Place(need, hosts); fits || missing != "" {
+		return nil
+	}
+	workers := *need
+	workers.MinNodes -= int(req.Recovery.SpareNodes)
+	workers.MaxNodes = workers.MinNodes
+	workers.NodeCounts = nil
+	workers.Tasks = min(need.Tasks, workers.MinNodes*need.TasksPerNode)
+	if _, _, fits := placer.Place(&workers, hosts); !fits {
+		return nil // checkFeasible names the resource that is lacking
+	}
+	return tooManySpares(req, fmt.Sprintf("needs %d nodes; fewer in partition %s can run it", need.MinNodes, p.Name))
+}
+
+// checkSpareLimits returns an error if the spare nodes make a job exceed an accounting limit even when
+// no other job runs, whether or not its QOS has DenyOnLimit.
+func (s *submission) checkSpareLimits(req *job.Request, limitReq accounting.LimitRequest) error {
+	if req.Recovery.SpareNodes == 0 {
+		return nil
+	}
+	violation := s.snap.Rules().CheckAlone(&limitReq)
+	if !violation.Refused() {
+		return nil
+	}
+	workers := *req
+	workers.Recovery.SpareNodes = 0
+	limitReq.Want = accounting.EnforcedUse(&workers, accounting.MinRequested(&workers, s.snap.Partition(limitReq.Partition), &s.cluster.Policy))
+	if s.snap.Rules().CheckAlone(&limitReq).Refused() {
+		return nil // the spares are not the cause
+	}
+	return &api.Error{Kind: api.ErrDenied, Text: violation.Reason.String() + "\n" + slurm.TextPolicy,
+		Hint: fmt.Sprintf("%s; --spare-nodes=%d counts toward the job's limits", violation.Detail, req.Recovery.SpareNodes)}
+}
+
+func tooManySpares(req *job.Request, detail string) error {
+	return &api.Error{Kind: api.ErrInvalid, Text: slurm.TextNodeConfig,
+		Hint: fmt.Sprintf("with --spare-nodes=%d the job %s", req.Recovery.SpareNodes, detail)}
+}

@@ -1,0 +1,126 @@
+package schedule
+
+import (
+	"context"
+	"time"
+
+	"muster/job"
+	"muster/sched/feed"
+	"muster/sched/replace"
+	"muster/state"
+)
+
+const (
+	// recoveryRetryDelay is the time before a job's ReplaceNodes is proposed again. A rejected command
+	// also changes the snapshot, so without the delay it would trigger its own repetition.
+	recoveryRetryDelay = 500 * time.Millisecond
+	// recoveryRetryLimit is how long a job's replacements may be rejected. Once both this time and the
+	// job's deadline have passed, ReplaceNodes is proposed without replacements, which the state machine
+	// always accepts.
+	recoveryRetryLimit = 5 * time.Second
+	// recoveryPollInterval is how often recovering jobs are checked during the pause after a cycle.
+	recoveryPollInterval = 25 * time.Millisecond
+)
+
+// recoveries is the leader's working state while jobs recover in place.
+type recoveries struct {
+	planner replace.Planner
+	holders map[job.NodeID]job.ID // see replace.Plan.Holders
+	// proposed holds the latest proposal for each job.
+	proposed map[job.ID]recoveryProposal
+}
+
+// recoveryProposal records that ReplaceNodes was proposed for one state of a job's recovery.
+type recoveryProposal struct {
+	recovery *job.Recovery
+	first    job.Time
+	retryAt  job.Time
+}
+
+// recoverJobs commits the recoveries that can complete now. It returns the time after which it must
+// run again even if nothing changes.
+func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.Duration {
+	now := s.Core.Now()
+	wake := now.Add(maxCycleInterval)
+	isAnyRecovering := false
+	for j := range snap.RecoveringJobs() {
+		isAnyRecovering = true
+		if next := replace.NextWakeup(j, now); next != 0 {
+			wake = min(wake, next)
+		}
+	}
+	if !isAnyRecovering {
+		s.recoveries = recoveries{}
+		return maxCycleInterval
+	}
+
+	plan := s.recoveries.planner.Plan(s.planner.view(snap), now)
+	s.recoveries.holders = plan.Holders
+	list := feed.PoolPreemptions(plan, snap)
+	proposed := map[job.ID]recoveryProposal{}
+	for i := range plan.Complete {
+		cmd := feed.ReplaceNodes(&plan.Complete[i])
+		recovery := snap.Job(cmd.Job).Alloc.Recovery
+		last := s.recoveries.proposed[cmd.Job]
+		if last.recovery != recovery {
+			last = recoveryProposal{recovery: recovery, first: now}
+		}
+		if now >= max(recovery.Deadline, last.first.Add(recoveryRetryLimit)) {
+			cmd.Replacements = nil
+		}
+		if now >= last.retryAt {
+			list = append(list, cmd)
+			last.retryAt = now.Add(recoveryRetryDelay)
+		}
+		proposed[cmd.Job] = last
+		wake = min(wake, last.retryAt)
+	}
+	s.recoveries.proposed = proposed
+	if len(list) > 0 {
+		s.Propose(ctx, "node replacements", list...)
+	}
+	return wake.Sub(now)
+}
+
+// refillPools commits the changes that bring each spare pool to its configured size.
+func (s *Scheduler) refillPools(ctx context.Context) {
+	snap := s.Core.Snapshot()
+	// In a cluster without pools, only a configuration change can leave nodes marked as pool members.
+	if !hasSparePools(snap) && s.withoutPools == snap.Cluster() {
+		return
+	}
+	changes := replace.Refill(s.planner.view(snap), s.Core.Now(), s.recoveries.holders)
+	s.withoutPools = nil
+	if len(changes) > 0 {
+		s.Propose(ctx, "spare pools", feed.SetSparePools(changes))
+	} else if !hasSparePools(snap) {
+		s.withoutPools = snap.Cluster()
+	}
+}
+
+func hasSparePools(snap *state.Snapshot) bool {
+	for p := range snap.Partitions() {
+		if p.SpareNodes > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// pause waits between two cycles, during which recoveries still complete. It returns false if ctx is
+// canceled.
+func (s *Scheduler) pause(ctx context.Context, d time.Duration) bool {
+	end := s.Clock.Now().Add(d)
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-s.Clock.After(min(d, recoveryPollInterval)):
+		}
+		if d <= recoveryPollInterval {
+			return true
+		}
+		s.recoverJobs(ctx, s.Core.Snapshot())
+		d = end.Sub(s.Clock.Now())
+	}
+}

@@ -1,0 +1,247 @@
+package job
+
+import "slices"
+
+// NodeFailAction is the response to the failure of one of a job's nodes (--on-node-fail).
+type NodeFailAction uint8
+
+// Node failure actions. The values are persisted; never reorder them.
+const (
+	// NodeFailDefault is Slurm's behavior: the job is requeued if it may be.
+	NodeFailDefault NodeFailAction = iota
+	// NodeFailRequeue returns the job to the queue.
+	NodeFailRequeue
+	// NodeFailRestartJob replaces the node and runs the batch script again.
+	NodeFailRestartJob
+	// NodeFailRestartStep replaces the node, and srun launches its step again.
+	NodeFailRestartStep
+	// NodeFailContinue replaces the node and signals the job, whose steps keep running.
+	NodeFailContinue
+	// NodeFailFail ends the job as NODE_FAIL.
+	NodeFailFail
+)
+
+// nodeFailActionNames maps each action to its value of --on-node-fail.
+var nodeFailActionNames = [...]string{
+	NodeFailRequeue:     "requeue",
+	NodeFailRestartJob:  "restart-job",
+	NodeFailRestartStep: "restart-step",
+	NodeFailContinue:    "continue",
+	NodeFailFail:        "fail",
+}
+
+// String returns the action's value of --on-node-fail, or "" for the default or an unknown action.
+func (a NodeFailAction) String() string {
+	if int(a) >= len(nodeFailActionNames) {
+		return ""
+	}
+	return nodeFailActionNames[a]
+}
+
+// ParseNodeFailAction returns the action for a value of --on-node-fail, and whether there is one.
+func ParseNodeFailAction(name string) (NodeFailAction, bool) {
+	i := slices.Index(nodeFailActionNames[:], name)
+	return NodeFailAction(max(i, 0)), i > 0
+}
+
+// IsInPlace reports whether the job keeps its healthy nodes, and stays RUNNING, while a failed node
+// is replaced.
+func (a NodeFailAction) IsInPlace() bool {
+	return a == NodeFailRestartJob || a == NodeFailRestartStep || a == NodeFailContinue
+}
+
+// RecoveryOptions are the options that control how a job survives a node failure.
+type RecoveryOptions struct {
+	OnNodeFail NodeFailAction `wire:"1"`
+	// SpareNodes is the number of nodes that the job holds in addition to Size (--spare-nodes).
+	SpareNodes uint32 `wire:"2"`
+	// SpareWait is the number of seconds to wait for a replacement node (--spare-wait). nil selects
+	// the cluster's default.
+	SpareWait *uint32 `wire:"3"`
+	// MaxRestarts limits the recoveries over the job's life (--max-restarts). nil selects the
+	// cluster's default.
+	MaxRestarts *uint32 `wire:"4"`
+	// NodeChangeSignal is --node-change-signal, of which only Number and Shell are used. Number 0 selects
+	// SIGWINCH for both the script and the tasks.
+	NodeChangeSignal Signal `wire:"11"`
+
+	// HangTimeout is the number of seconds without progress after which the job counts as hung
+	// (--hang-timeout). 0 disables hang detection.
+	HangTimeout uint32 `wire:"15"`
+	// StartupTimeout is --startup-timeout in seconds, or 0 for the default; see StartupSeconds.
+	StartupTimeout uint32       `wire:"16"`
+	Progress       ProgressSign `wire:"17"`
+	ProgressFile   string       `wire:"18"` // a filename pattern; set only if Progress is ProgressFile
+
+	OnStraggler StragglerAction `wire:"23"`
+
+	// CheckpointSignal is --checkpoint-signal, or the zero value without that option. Its Number is 0
+	// if the job is warned only through its checkpoint file.
+	CheckpointSignal Signal `wire:"27"`
+}
+
+// NodeFailAction returns the action that applies to the job's current attempt.
+func (j *Job) NodeFailAction() NodeFailAction {
+	if j.Alloc != nil && j.Alloc.AutoResume {
+		return NodeFailRestartStep
+	}
+	return j.Request.Recovery.OnNodeFail
+}
+
+// ForbidsScriptRestart reports whether a running job must end instead of running its script again. A
+// step that enables auto-resume cannot override --no-requeue.
+func (j *Job) ForbidsScriptRestart() bool { return j.Alloc.AutoResume && !j.Request.Requeue }
+
+// MayEscalateRecovery reports whether a job that waits to restart a step may restart its script instead.
+// The new attempt can use nodes that have left the current attempt.
+func (j *Job) MayEscalateRecovery() bool {
+	isRestartingStep := j.IsRecovering() && j.Alloc.Recovery.Phase == RecoveryReplacing && j.NodeFailAction() == NodeFailRestartStep
+	return isRestartingStep && !j.Request.Interactive && j.Request.Requeue
+}
+
+// RestartHistory counts a job's recoveries, across all its attempts.
+type RestartHistory struct {
+	Count uint32 `wire:"1"`
+	// Streak is the number of consecutive recoveries that each began soon after the previous recovery. It
+	// determines the backoff.
+	Streak uint8 `wire:"2"`
+	Last   Time  `wire:"3"` // when the latest recovery began
+}
+
+// RecoveryPhase is the stage of a recovery in place.
+type RecoveryPhase uint8
+
+// Recovery phases. The values are persisted; never reorder them.
+const (
+	// RecoveryChecking follows a failure of the batch script. The nodes clean up and report their health.
+	// If all are healthy, the job ends with the script's exit status.
+	RecoveryChecking RecoveryPhase = iota + 1
+	// RecoveryRestarting stops the attempt on all nodes. The next attempt starts in the same
+	// allocation once the failed nodes are replaced.
+	RecoveryRestarting
+	// RecoveryReplacing stops the attempt only on the failed nodes. It continues on the others.
+	RecoveryReplacing
+)
+
+// Recovery is the state of a recovery in place. The job stays RUNNING throughout, so it keeps its
+// start time, time limit and healthy nodes.
+type Recovery struct {
+	Phase RecoveryPhase `wire:"1"`
+	Cause Cause         `wire:"2"` // the first node failure, or else the first interruption; 0 in RecoveryChecking
+	Since Time          `wire:"3"` // when the phase began
+	// Fenced is set once no process of the attempt can still run on a node that had to stop it.
+	Fenced bool `wire:"4"`
+	// NotBefore is the end of the backoff.
+	NotBefore Time `wire:"5"`
+	// Deadline is when the job stops waiting: for its nodes to stop or, once Fenced is set, for
+	// replacement nodes.
+	Deadline Time `wire:"6"`
+	// Exit is the result of the batch script, or nil if it has not exited.
+	Exit *Result `wire:"7"`
+}
+
+// StopsAllNodes reports whether the attempt is being stopped on all nodes. r may be nil.
+func (r *Recovery) StopsAllNodes() bool { return r != nil && r.Phase != RecoveryReplacing }
+
+// IsChecking reports whether the cause of a script's failure is being determined. r may be nil.
+func (r *Recovery) IsChecking() bool { return r != nil && r.Phase == RecoveryChecking }
+
+// IsRecovering reports whether a recovery in place is in progress.
+func (j *Job) IsRecovering() bool { return j.Alloc != nil && j.Alloc.Recovery != nil }
+
+// IsParked reports whether the share at index i is held for the job's next attempt, after its node
+// has cleaned up the current one.
+func (a *Allocation) IsParked(i int) bool {
+	s := &a.Nodes[i]
+	return a.Recovery.StopsAllNodes() && !s.Stopping && !s.Leaving && !s.Released
+}
+
+// Workers returns the shares that have a rank, which are all but the spares.
+func (a *Allocation) Workers() []Share {
+	end := len(a.Nodes)
+	for end > 0 && a.Nodes[end-1].Spare {
+		end--
+	}
+	return a.Nodes[:end]
+}
+
+// Spares returns the shares that are held as replacements for failed nodes.
+func (a *Allocation) Spares() []Share { return a.Nodes[len(a.Workers()):] }
+
+// Vacancies returns the indexes of the shares whose nodes have failed and are not yet replaced.
+func (a *Allocation) Vacancies() []int {
+	var indexes []int
+	for i := range a.Nodes {
+		if a.Nodes[i].Failed && !a.Nodes[i].Leaving {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// AcceptsNode reports whether a node can join the allocation as a replacement. A node runs an
+// attempt only once, so a node that has left can return only with the next attempt.
+func (a *Allocation) AcceptsNode(id NodeID) bool {
+	at := a.ShareIndex(id)
+	if a.Recovery.StopsAllNodes() {
+		return at < 0 || a.Nodes[at].Failed && a.Nodes[at].Released
+	}
+	return at < 0 && a.NodeName(id) == ""
+}
+
+// DepartedNode is a node that has left an attempt. Its name remains for the records of its steps.
+type DepartedNode struct {
+	Node NodeID `wire:"1"`
+	Name string `wire:"2"`
+}
+
+// AddDeparted records that the node of a share has left the attempt.
+func (a *Allocation) AddDeparted(s *Share) {
+	a.Departed = append(slices.Clip(a.Departed), DepartedNode{s.Node, s.Name})
+}
+
+// NodeName returns the name of a node that is in the allocation or has departed from it, or "" for any
+// other node.
+func (a *Allocation) NodeName(id NodeID) string {
+	if at := a.ShareIndex(id); at >= 0 {
+		return a.Nodes[at].Name
+	}
+	if at := slices.IndexFunc(a.Departed, func(d DepartedNode) bool { return d.Node == id }); at >= 0 {
+		return a.Departed[at].Name
+	}
+	return ""
+}
+
+// AsStopped returns a copy of a job whose attempt is being stopped for a recovery, with the state and
+// result that the attempt is recorded with. Any other job is returned unchanged.
+func (j *Job) AsStopped() *Job {
+	if j.Alloc == nil || !j.Alloc.Recovery.StopsAllNodes() {
+		return j
+	}
+	recovery := j.Alloc.Recovery
+	stopped := *j
+	stopped.Flags = Requeued
+	if recovery.Exit != nil {
+		stopped.Result = *recovery.Exit
+	}
+	switch {
+	case recovery.IsChecking():
+		stopped.State = Failed
+		stopped.Flags = 0
+	case recovery.Cause.IsNodeFailure():
+		stopped.State = NodeFail
+		stopped.Reason = ReasonNodeDown
+		stopped.Result.FailedNode = j.Alloc.FirstFailedNode()
+	default:
+		stopped.State = Cancelled // with the Requeued flag, as after scontrol requeue
+	}
+	return &stopped
+}
+
+// FirstFailedNode returns the name of the failed node with the lowest rank, or "" if there is none.
+func (a *Allocation) FirstFailedNode() string {
+	if vacancies := a.Vacancies(); len(vacancies) > 0 {
+		return a.Nodes[vacancies[0]].Name
+	}
+	return ""
+}
