@@ -109,10 +109,15 @@ func (s *session) wantSignals(task, want string) {
 	}
 }
 
+// withAdmin makes the current user an administrator in a cluster file that has a [policy] table.
+func withAdmin(t *testing.T, config string) string {
+	return strings.Replace(config, "\n[policy]\n", adminPolicy(t), 1)
+}
+
 func TestCheckpoint(t *testing.T) {
 	t.Parallel()
 	config := filepath.Join(t.TempDir(), "cluster.toml")
-	if err := os.WriteFile(config, []byte(checkpointConfig), 0o644); err != nil {
+	if err := os.WriteFile(config, []byte(withAdmin(t, checkpointConfig)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c := cluster.Up(t, "--controllers", "1", "--conf", config)
@@ -159,10 +164,13 @@ func testCheckpointWithoutGrace(s *session) {
 	s.wantSignals("1", "")
 }
 
-// Each task gets one signal although its noded restarts, and a task that has saved does not end the other.
+// Each task gets one signal although its noded restarts before or after the warning, and a task that has
+// saved does not end the other.
 func testCheckpointOnDrain(s *session) {
 	id := s.startSavingJob("75", "-p", "drain", "-N2", "--checkpoint-signal=USR1", "--on-node-fail=restart-job")
 	s.await("the second task runs", func() bool { return s.exists("signals.1") })
+	s.Kill("noded/n1")
+	s.Start("noded/n1")
 	s.MustRun(s.dir, "scontrol", "update", "nodename=n2", "state=drain", "reason=test")
 	for _, task := range []string{"0", "1"} {
 		if got, want := s.awaitNotice(task), (checkpointNotice{Reason: "drain", Node: "n2"}); got != want {
@@ -188,7 +196,7 @@ func testCheckpointOnDrain(s *session) {
 func TestCheckpoint_QuotaReclaim(t *testing.T) {
 	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
-	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", `
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", withAdmin(t, `
 [timers]
 kill_wait = "2s"
 [policy]
@@ -198,7 +206,7 @@ reclaim_grace_time = "0s"
 names = "n1"
 cpus = 1
 memory = 1000
-`))
+`)))
 	me, err := user.Current()
 	if err != nil {
 		t.Fatal(err)
