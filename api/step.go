@@ -347,6 +347,9 @@ type StepStart struct {
 	// InitialPairs holds alternating keys and values that are published to the processes of an MPI
 	// program started by MPI_Comm_spawn.
 	InitialPairs []string `wire:"37"`
+
+	// Container is nil if the tasks run on the host.
+	Container *job.Container `wire:"150"`
 }
 
 // Special values of StepStart.StdinRank.

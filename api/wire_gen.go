@@ -1030,6 +1030,17 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PinImageReply) Code(coder *wire.Coder) {
+	coder.String(1, &p.Digest)
+}
+
+// Code implements wire.Message.
+func (p *PinImageRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Job)
+	wire.Struct(coder, 2, &p.Pin)
+}
+
+// Code implements wire.Message.
 func (p *PingReply) Code(coder *wire.Coder) {
 	coder.String(1, &p.Cluster)
 	wire.Slice(coder, 2, &p.Controllers)
@@ -1384,6 +1395,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(85, &s.NoKill)
 	coder.Bool(86, &s.OOMKillStep)
 	wire.Ints(coder, 90, &s.X11Nodes)
+	wire.Pointer(coder, 150, &s.Container)
 }
 
 // Code implements wire.Message.

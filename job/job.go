@@ -82,6 +82,8 @@ type Job struct {
 	Restarts RestartHistory `wire:"110"`
 	// Incidents is nil if the job has never been interrupted.
 	Incidents *IncidentLog `wire:"140"`
+
+	ImagePins []ImagePin `wire:"150"` // in the order of first use
 }
 
 // Notice is a message sent to a running job with scontrol notify.

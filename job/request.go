@@ -68,6 +68,8 @@ type Request struct {
 	HealthTest       *HealthTest `wire:"51"` // nil unless the job runs a site-defined test
 
 	Recovery RecoveryOptions `wire:"110"`
+
+	Container *Container `wire:"150"` // nil unless a container option was given
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)
@@ -75,6 +77,16 @@ type Request struct {
 type Staging struct {
 	In  []string   `wire:"1"` // --stage-in: copied to scratch before the job starts
 	Out []FileCopy `wire:"2"` // --stage-out: copied from scratch after the job ends
+	// Datasets are stage-in sources of which each node keeps a read-only copy for later jobs.
+	Datasets []Dataset `wire:"3"`
+}
+
+// Dataset is a stage-in source that nodes keep in their cache.
+type Dataset struct {
+	Source string `wire:"1"`
+	// Version identifies the content of Source. If it is "", the node derives it from the names, sizes
+	// and modification times of the source's files.
+	Version string `wire:"2"`
 }
 
 // HasFiles reports whether there is anything to stage in or out.

@@ -102,10 +102,43 @@ func (c *Cancel) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *Container) Code(coder *wire.Coder) {
+	coder.String(1, &c.Image)
+	wire.Slice(coder, 2, &c.Mounts)
+	coder.String(3, &c.WorkDir)
+	coder.String(4, &c.Name)
+	wire.Uint(coder, 5, &c.NameMode)
+	coder.String(6, &c.Save)
+	wire.Uint(coder, 7, &c.MountHome)
+	wire.Uint(coder, 8, &c.RemapRoot)
+	wire.Uint(coder, 9, &c.Entrypoint)
+	coder.Bool(10, &c.EntrypointLog)
+	wire.Uint(coder, 11, &c.Writable)
+	wire.Texts(coder, 12, &c.Env)
+	coder.Bool(13, &c.UnshareNet)
+	coder.Bool(14, &c.UnshareIPC)
+	coder.Bool(15, &c.UnshareUTS)
+	coder.String(16, &c.Bundle)
+}
+
+// Code implements wire.Message.
+func (c *ContainerMount) Code(coder *wire.Coder) {
+	coder.String(1, &c.Source)
+	coder.String(2, &c.Target)
+	wire.Texts(coder, 3, &c.Flags)
+}
+
+// Code implements wire.Message.
 func (c *Cron) Code(coder *wire.Coder) {
 	coder.String(1, &c.Spec)
 	wire.Uint(coder, 2, &c.FirstLine)
 	wire.Uint(coder, 3, &c.LastLine)
+}
+
+// Code implements wire.Message.
+func (d *Dataset) Code(coder *wire.Coder) {
+	coder.String(1, &d.Source)
+	coder.String(2, &d.Version)
 }
 
 // Code implements wire.Message.
@@ -203,6 +236,12 @@ func (h *Het) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *ImagePin) Code(coder *wire.Coder) {
+	coder.String(1, &i.Reference)
+	coder.String(2, &i.Digest)
+}
+
+// Code implements wire.Message.
 func (i *Incident) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &i.Job)
 	wire.Uint(coder, 2, &i.Number)
@@ -289,6 +328,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.Uint64(100, &j.ResizedSLUID)
 	wire.Struct(coder, 110, &j.Restarts)
 	wire.Pointer(coder, 140, &j.Incidents)
+	wire.Slice(coder, 150, &j.ImagePins)
 }
 
 // Code implements wire.Message.
@@ -445,6 +485,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Uint(coder, 85, &r.OOMKillStep)
 	wire.Uint(coder, 90, &r.X11)
 	wire.Struct(coder, 110, &r.Recovery)
+	wire.Pointer(coder, 150, &r.Container)
 }
 
 // Code implements wire.Message.
@@ -530,6 +571,7 @@ func (s *Size) Code(coder *wire.Coder) {
 func (s *Staging) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.In)
 	wire.Slice(coder, 2, &s.Out)
+	wire.Slice(coder, 3, &s.Datasets)
 }
 
 // Code implements wire.Message.

@@ -28,6 +28,9 @@ type Cluster struct {
 	Notify     event.NotifyConfig `wire:"76"`
 	HTTP       HTTP               `wire:"66"`
 	Recovery   Recovery           `wire:"110"`
+
+	Containers Containers `wire:"150"`
+	Cache      Cache      `wire:"151"`
 }
 
 // MainTopology returns the topology to use outside any partition: the one named "default", or else

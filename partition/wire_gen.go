@@ -8,6 +8,14 @@ import (
 )
 
 // Code implements wire.Message.
+func (c *Cache) Code(coder *wire.Coder) {
+	coder.String(1, &c.Dir)
+	coder.Uint64(2, &c.SizeMB)
+	coder.String(3, &c.SharedDir)
+	coder.Uint64(4, &c.SharedSizeMB)
+}
+
+// Code implements wire.Message.
 func (c *Cluster) Code(coder *wire.Coder) {
 	coder.String(1, &c.Name)
 	coder.String(2, &c.TimeZone)
@@ -28,6 +36,18 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 66, &c.HTTP)
 	wire.Struct(coder, 76, &c.Notify)
 	wire.Struct(coder, 110, &c.Recovery)
+	wire.Struct(coder, 150, &c.Containers)
+	wire.Struct(coder, 151, &c.Cache)
+}
+
+// Code implements wire.Message.
+func (c *Containers) Code(coder *wire.Coder) {
+	coder.Bool(1, &c.NoMountHome)
+	coder.Bool(2, &c.RemapRoot)
+	coder.Bool(3, &c.ReadOnly)
+	wire.Slice(coder, 4, &c.Mounts)
+	wire.Texts(coder, 5, &c.CDIDirs)
+	wire.Texts(coder, 6, &c.InsecureRegistries)
 }
 
 // Code implements wire.Message.

@@ -3358,6 +3358,7 @@ type NodeConfig struct {
 	DeclaresGres        bool     `protobuf:"varint,32,opt,name=declares_gres,json=declaresGres" json:"declares_gres,omitempty"`         // cluster.toml declares GRES for the node
 	PrivateJobs         bool     `protobuf:"varint,31,opt,name=private_jobs,json=privateJobs" json:"private_jobs,omitempty"`            // private_data includes jobs
 	SendUserSignal      bool     `protobuf:"varint,71,opt,name=send_user_signal,json=sendUserSignal" json:"send_user_signal,omitempty"` // PreemptParameters=send_user_signal
+	Cache               *Cache   `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                           // absent if the site uses the defaults
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -3558,6 +3559,13 @@ func (x *NodeConfig) GetSendUserSignal() bool {
 		return x.SendUserSignal
 	}
 	return false
+}
+
+func (x *NodeConfig) GetCache() *Cache {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
 }
 
 // DesiredState describes the attempts that should run on a node. If full is set it is
@@ -4264,6 +4272,8 @@ type Launch struct {
 	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
+	Containers       *Containers    `protobuf:"bytes,150,opt,name=containers" json:"containers,omitempty"`                                     // absent if the site uses the defaults
+	Cache            *Cache         `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                               // absent if the site uses the defaults
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4480,6 +4490,235 @@ func (x *Launch) GetCheckpointSignal() *WarningSignal {
 	return nil
 }
 
+func (x *Launch) GetContainers() *Containers {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *Launch) GetCache() *Cache {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+// Containers holds the site's settings for containers; see partition.Containers.
+type Containers struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	NoMountHome        bool                   `protobuf:"varint,1,opt,name=no_mount_home,json=noMountHome" json:"no_mount_home,omitempty"`
+	RemapRoot          bool                   `protobuf:"varint,2,opt,name=remap_root,json=remapRoot" json:"remap_root,omitempty"`
+	ReadOnly           bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly" json:"read_only,omitempty"`
+	Mounts             []*ContainerMount      `protobuf:"bytes,4,rep,name=mounts" json:"mounts,omitempty"`
+	CdiDirs            []string               `protobuf:"bytes,5,rep,name=cdi_dirs,json=cdiDirs" json:"cdi_dirs,omitempty"`
+	InsecureRegistries []string               `protobuf:"bytes,6,rep,name=insecure_registries,json=insecureRegistries" json:"insecure_registries,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *Containers) Reset() {
+	*x = Containers{}
+	mi := &file_api_pb_muster_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Containers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Containers) ProtoMessage() {}
+
+func (x *Containers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Containers.ProtoReflect.Descriptor instead.
+func (*Containers) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *Containers) GetNoMountHome() bool {
+	if x != nil {
+		return x.NoMountHome
+	}
+	return false
+}
+
+func (x *Containers) GetRemapRoot() bool {
+	if x != nil {
+		return x.RemapRoot
+	}
+	return false
+}
+
+func (x *Containers) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *Containers) GetMounts() []*ContainerMount {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+func (x *Containers) GetCdiDirs() []string {
+	if x != nil {
+		return x.CdiDirs
+	}
+	return nil
+}
+
+func (x *Containers) GetInsecureRegistries() []string {
+	if x != nil {
+		return x.InsecureRegistries
+	}
+	return nil
+}
+
+// ContainerMount is a mount in every container; see job.ContainerMount.
+type ContainerMount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source" json:"source,omitempty"`
+	Target        string                 `protobuf:"bytes,2,opt,name=target" json:"target,omitempty"`
+	Flags         []string               `protobuf:"bytes,3,rep,name=flags" json:"flags,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainerMount) Reset() {
+	*x = ContainerMount{}
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainerMount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainerMount) ProtoMessage() {}
+
+func (x *ContainerMount) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
+func (*ContainerMount) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *ContainerMount) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *ContainerMount) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ContainerMount) GetFlags() []string {
+	if x != nil {
+		return x.Flags
+	}
+	return nil
+}
+
+// Cache configures the node's cache of images and datasets; see partition.Cache.
+type Cache struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir" json:"dir,omitempty"`
+	SizeMb        uint64                 `protobuf:"varint,2,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`
+	SharedDir     string                 `protobuf:"bytes,3,opt,name=shared_dir,json=sharedDir" json:"shared_dir,omitempty"`
+	SharedSizeMb  uint64                 `protobuf:"varint,4,opt,name=shared_size_mb,json=sharedSizeMb" json:"shared_size_mb,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cache) Reset() {
+	*x = Cache{}
+	mi := &file_api_pb_muster_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cache) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cache) ProtoMessage() {}
+
+func (x *Cache) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cache.ProtoReflect.Descriptor instead.
+func (*Cache) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Cache) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *Cache) GetSizeMb() uint64 {
+	if x != nil {
+		return x.SizeMb
+	}
+	return 0
+}
+
+func (x *Cache) GetSharedDir() string {
+	if x != nil {
+		return x.SharedDir
+	}
+	return ""
+}
+
+func (x *Cache) GetSharedSizeMb() uint64 {
+	if x != nil {
+		return x.SharedSizeMb
+	}
+	return 0
+}
+
 // ProgressWatch asks a node to observe a job's signs of progress.
 type ProgressWatch struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4497,7 +4736,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4748,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4761,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4584,7 +4823,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4835,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4848,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4631,7 +4870,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4882,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4656,7 +4895,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Scratch) GetBase() string {
@@ -4688,13 +4927,14 @@ type Staging struct {
 	In            []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
 	Out           []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
 	OthersDone    bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
+	Datasets      []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4706,7 +4946,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4719,7 +4959,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -4757,6 +4997,66 @@ func (x *Staging) GetOthersDone() bool {
 	return false
 }
 
+func (x *Staging) GetDatasets() []*Dataset {
+	if x != nil {
+		return x.Datasets
+	}
+	return nil
+}
+
+// Dataset is a stage-in source that the node keeps in its cache; see job.Dataset.
+type Dataset struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source" json:"source,omitempty"`
+	Version       string                 `protobuf:"bytes,2,opt,name=version" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Dataset) Reset() {
+	*x = Dataset{}
+	mi := &file_api_pb_muster_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Dataset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Dataset) ProtoMessage() {}
+
+func (x *Dataset) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
+func (*Dataset) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *Dataset) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Dataset) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 // Copy is the source and destination of one stage-out.
 type Copy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4768,7 +5068,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +5080,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +5093,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Copy) GetFrom() string {
@@ -4824,7 +5124,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +5136,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +5149,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -4920,7 +5220,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5232,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5245,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5125,7 +5425,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5437,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5450,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -5216,7 +5516,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5528,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5541,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -5285,7 +5585,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5297,7 +5597,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5310,7 +5610,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5355,7 +5655,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5667,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5680,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5431,7 +5731,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5743,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5756,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5499,7 +5799,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5811,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5824,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5565,7 +5865,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5877,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5890,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -5665,7 +5965,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5677,7 +5977,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5690,7 +5990,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -5739,7 +6039,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5751,7 +6051,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5764,7 +6064,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -5792,7 +6092,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5804,7 +6104,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5817,7 +6117,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6122,7 +6422,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xc2\a\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xe8\a\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
@@ -6152,7 +6452,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"gpuMonitor\x12#\n" +
 	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
 	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignal\x12$\n" +
+	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cacheJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -6208,7 +6509,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\xa8\a\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x83\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6240,7 +6541,30 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tnode_list\x18x \x01(\v2\x10.muster.NodeListR\bnodeList\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
-	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x123\n" +
+	"\n" +
+	"containers\x18\x96\x01 \x01(\v2\x12.muster.ContainersR\n" +
+	"containers\x12$\n" +
+	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cache\"\xe8\x01\n" +
+	"\n" +
+	"Containers\x12\"\n" +
+	"\rno_mount_home\x18\x01 \x01(\bR\vnoMountHome\x12\x1d\n" +
+	"\n" +
+	"remap_root\x18\x02 \x01(\bR\tremapRoot\x12\x1b\n" +
+	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12.\n" +
+	"\x06mounts\x18\x04 \x03(\v2\x16.muster.ContainerMountR\x06mounts\x12\x19\n" +
+	"\bcdi_dirs\x18\x05 \x03(\tR\acdiDirs\x12/\n" +
+	"\x13insecure_registries\x18\x06 \x03(\tR\x12insecureRegistries\"V\n" +
+	"\x0eContainerMount\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
+	"\x05flags\x18\x03 \x03(\tR\x05flags\"w\n" +
+	"\x05Cache\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x17\n" +
+	"\asize_mb\x18\x02 \x01(\x04R\x06sizeMb\x12\x1d\n" +
+	"\n" +
+	"shared_dir\x18\x03 \x01(\tR\tsharedDir\x12$\n" +
+	"\x0eshared_size_mb\x18\x04 \x01(\x04R\fsharedSizeMb\"\xd4\x01\n" +
 	"\rProgressWatch\x12\x1b\n" +
 	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
 	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
@@ -6258,14 +6582,18 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
-	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\x91\x01\n" +
+	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\xbe\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
 	"\x02in\x18\x03 \x03(\tR\x02in\x12\x1e\n" +
 	"\x03out\x18\x04 \x03(\v2\f.muster.CopyR\x03out\x12\x1f\n" +
 	"\vothers_done\x18\x05 \x01(\bR\n" +
-	"othersDone\"*\n" +
+	"othersDone\x12+\n" +
+	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\";\n" +
+	"\aDataset\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
 	"\x04Copy\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"\x99\x01\n" +
@@ -6397,7 +6725,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -6456,138 +6784,147 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*TimeLimit)(nil),          // 54: muster.TimeLimit
 	(*Termination)(nil),        // 55: muster.Termination
 	(*Launch)(nil),             // 56: muster.Launch
-	(*ProgressWatch)(nil),      // 57: muster.ProgressWatch
-	(*Preflight)(nil),          // 58: muster.Preflight
-	(*Scratch)(nil),            // 59: muster.Scratch
-	(*Staging)(nil),            // 60: muster.Staging
-	(*Copy)(nil),               // 61: muster.Copy
-	(*Programs)(nil),           // 62: muster.Programs
-	(*JobInfo)(nil),            // 63: muster.JobInfo
-	(*HetComponent)(nil),       // 64: muster.HetComponent
-	(*BatchScript)(nil),        // 65: muster.BatchScript
-	(*AllocatedNode)(nil),      // 66: muster.AllocatedNode
-	(*NodeResources)(nil),      // 67: muster.NodeResources
-	(*AllocatedGres)(nil),      // 68: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 69: muster.WarningSignal
-	(*Signal)(nil),             // 70: muster.Signal
-	(*RelayRequest)(nil),       // 71: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 72: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 73: muster.RelayReply
+	(*Containers)(nil),         // 57: muster.Containers
+	(*ContainerMount)(nil),     // 58: muster.ContainerMount
+	(*Cache)(nil),              // 59: muster.Cache
+	(*ProgressWatch)(nil),      // 60: muster.ProgressWatch
+	(*Preflight)(nil),          // 61: muster.Preflight
+	(*Scratch)(nil),            // 62: muster.Scratch
+	(*Staging)(nil),            // 63: muster.Staging
+	(*Dataset)(nil),            // 64: muster.Dataset
+	(*Copy)(nil),               // 65: muster.Copy
+	(*Programs)(nil),           // 66: muster.Programs
+	(*JobInfo)(nil),            // 67: muster.JobInfo
+	(*HetComponent)(nil),       // 68: muster.HetComponent
+	(*BatchScript)(nil),        // 69: muster.BatchScript
+	(*AllocatedNode)(nil),      // 70: muster.AllocatedNode
+	(*NodeResources)(nil),      // 71: muster.NodeResources
+	(*AllocatedGres)(nil),      // 72: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 73: muster.WarningSignal
+	(*Signal)(nil),             // 74: muster.Signal
+	(*RelayRequest)(nil),       // 75: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 76: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 77: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
-	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	7,  // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
-	4,  // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
-	9,  // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
-	5,  // 4: muster.CallResult.replies:type_name -> muster.CallReply
-	20, // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
-	22, // 6: muster.FromNode.hello:type_name -> muster.Hello
-	27, // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	30, // 8: muster.FromNode.report:type_name -> muster.Report
-	31, // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	36, // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
-	23, // 11: muster.Hello.inventory:type_name -> muster.Inventory
-	26, // 12: muster.Hello.running:type_name -> muster.Attempt
-	25, // 13: muster.Inventory.devices:type_name -> muster.Device
-	24, // 14: muster.Inventory.nics:type_name -> muster.NIC
-	26, // 15: muster.Heartbeat.running:type_name -> muster.Attempt
-	28, // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	26, // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	29, // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
-	26, // 19: muster.Report.attempt:type_name -> muster.Attempt
-	29, // 20: muster.Report.usage:type_name -> muster.Usage
-	46, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	47, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	70, // 23: muster.ToNode.signal:type_name -> muster.Signal
-	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
-	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	35, // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	56, // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	37, // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	39, // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	42, // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	26, // 31: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	44, // 32: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	43, // 33: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	38, // 34: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	40, // 35: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	26, // 36: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26, // 37: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	41, // 38: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	26, // 39: muster.HangReport.attempt:type_name -> muster.Attempt
-	26, // 40: muster.NodeStep.attempt:type_name -> muster.Attempt
-	45, // 41: muster.NodeStep.processes:type_name -> muster.Process
-	25, // 42: muster.NodeConfig.devices:type_name -> muster.Device
-	24, // 43: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	56, // 44: muster.DesiredState.launch:type_name -> muster.Launch
-	55, // 45: muster.DesiredState.terminate:type_name -> muster.Termination
-	26, // 46: muster.DesiredState.keep:type_name -> muster.Attempt
-	54, // 47: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26, // 48: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26, // 49: muster.DesiredState.resume:type_name -> muster.Attempt
-	53, // 50: muster.DesiredState.notices:type_name -> muster.Notice
-	26, // 51: muster.DesiredState.begin:type_name -> muster.Attempt
-	52, // 52: muster.DesiredState.reboot:type_name -> muster.Reboot
-	49, // 53: muster.DesiredState.leases:type_name -> muster.Lease
-	50, // 54: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	51, // 55: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	48, // 56: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	26, // 57: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	26, // 58: muster.Lease.attempt:type_name -> muster.Attempt
-	26, // 59: muster.NodeList.attempt:type_name -> muster.Attempt
-	26, // 60: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26, // 61: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 62: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 63: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 64: muster.Launch.attempt:type_name -> muster.Attempt
-	63, // 65: muster.Launch.info:type_name -> muster.JobInfo
-	65, // 66: muster.Launch.script:type_name -> muster.BatchScript
-	66, // 67: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	67, // 68: muster.Launch.resources:type_name -> muster.NodeResources
-	69, // 69: muster.Launch.signal:type_name -> muster.WarningSignal
-	62, // 70: muster.Launch.programs:type_name -> muster.Programs
-	59, // 71: muster.Launch.scratch:type_name -> muster.Scratch
-	50, // 72: muster.Launch.node_list:type_name -> muster.NodeList
-	58, // 73: muster.Launch.preflight:type_name -> muster.Preflight
-	57, // 74: muster.Launch.progress:type_name -> muster.ProgressWatch
-	69, // 75: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	60, // 76: muster.Scratch.staging:type_name -> muster.Staging
-	61, // 77: muster.Staging.out:type_name -> muster.Copy
-	64, // 78: muster.JobInfo.het:type_name -> muster.HetComponent
-	66, // 79: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	68, // 80: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 81: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 82: muster.RelayRequest.message:type_name -> muster.FromNode
-	72, // 83: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 84: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 85: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 86: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 87: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 88: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 89: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 90: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 91: muster.Controller.Plans:input_type -> muster.PlansRequest
-	71, // 92: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 93: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 94: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 95: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 96: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 97: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 98: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 99: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 100: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 101: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 102: muster.Controller.Plans:output_type -> muster.PlansReply
-	73, // 103: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 104: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 105: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 106: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 107: muster.Node.Step:output_type -> muster.StepStreamReply
-	97, // [97:108] is the sub-list for method output_type
-	86, // [86:97] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	33,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	7,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
+	4,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
+	9,   // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
+	5,   // 4: muster.CallResult.replies:type_name -> muster.CallReply
+	20,  // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
+	22,  // 6: muster.FromNode.hello:type_name -> muster.Hello
+	27,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	30,  // 8: muster.FromNode.report:type_name -> muster.Report
+	31,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	36,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	23,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
+	26,  // 12: muster.Hello.running:type_name -> muster.Attempt
+	25,  // 13: muster.Inventory.devices:type_name -> muster.Device
+	24,  // 14: muster.Inventory.nics:type_name -> muster.NIC
+	26,  // 15: muster.Heartbeat.running:type_name -> muster.Attempt
+	28,  // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	26,  // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	29,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
+	26,  // 19: muster.Report.attempt:type_name -> muster.Attempt
+	29,  // 20: muster.Report.usage:type_name -> muster.Usage
+	46,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	47,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	74,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	34,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
+	33,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
+	35,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	56,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	37,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	39,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	42,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	26,  // 31: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	44,  // 32: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	43,  // 33: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	38,  // 34: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	40,  // 35: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	26,  // 36: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	26,  // 37: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	41,  // 38: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	26,  // 39: muster.HangReport.attempt:type_name -> muster.Attempt
+	26,  // 40: muster.NodeStep.attempt:type_name -> muster.Attempt
+	45,  // 41: muster.NodeStep.processes:type_name -> muster.Process
+	25,  // 42: muster.NodeConfig.devices:type_name -> muster.Device
+	24,  // 43: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	59,  // 44: muster.NodeConfig.cache:type_name -> muster.Cache
+	56,  // 45: muster.DesiredState.launch:type_name -> muster.Launch
+	55,  // 46: muster.DesiredState.terminate:type_name -> muster.Termination
+	26,  // 47: muster.DesiredState.keep:type_name -> muster.Attempt
+	54,  // 48: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	26,  // 49: muster.DesiredState.suspend:type_name -> muster.Attempt
+	26,  // 50: muster.DesiredState.resume:type_name -> muster.Attempt
+	53,  // 51: muster.DesiredState.notices:type_name -> muster.Notice
+	26,  // 52: muster.DesiredState.begin:type_name -> muster.Attempt
+	52,  // 53: muster.DesiredState.reboot:type_name -> muster.Reboot
+	49,  // 54: muster.DesiredState.leases:type_name -> muster.Lease
+	50,  // 55: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	51,  // 56: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	48,  // 57: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	26,  // 58: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	26,  // 59: muster.Lease.attempt:type_name -> muster.Attempt
+	26,  // 60: muster.NodeList.attempt:type_name -> muster.Attempt
+	26,  // 61: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26,  // 62: muster.Notice.attempt:type_name -> muster.Attempt
+	26,  // 63: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26,  // 64: muster.Termination.attempt:type_name -> muster.Attempt
+	26,  // 65: muster.Launch.attempt:type_name -> muster.Attempt
+	67,  // 66: muster.Launch.info:type_name -> muster.JobInfo
+	69,  // 67: muster.Launch.script:type_name -> muster.BatchScript
+	70,  // 68: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	71,  // 69: muster.Launch.resources:type_name -> muster.NodeResources
+	73,  // 70: muster.Launch.signal:type_name -> muster.WarningSignal
+	66,  // 71: muster.Launch.programs:type_name -> muster.Programs
+	62,  // 72: muster.Launch.scratch:type_name -> muster.Scratch
+	50,  // 73: muster.Launch.node_list:type_name -> muster.NodeList
+	61,  // 74: muster.Launch.preflight:type_name -> muster.Preflight
+	60,  // 75: muster.Launch.progress:type_name -> muster.ProgressWatch
+	73,  // 76: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	57,  // 77: muster.Launch.containers:type_name -> muster.Containers
+	59,  // 78: muster.Launch.cache:type_name -> muster.Cache
+	58,  // 79: muster.Containers.mounts:type_name -> muster.ContainerMount
+	63,  // 80: muster.Scratch.staging:type_name -> muster.Staging
+	65,  // 81: muster.Staging.out:type_name -> muster.Copy
+	64,  // 82: muster.Staging.datasets:type_name -> muster.Dataset
+	68,  // 83: muster.JobInfo.het:type_name -> muster.HetComponent
+	70,  // 84: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	72,  // 85: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26,  // 86: muster.Signal.attempt:type_name -> muster.Attempt
+	21,  // 87: muster.RelayRequest.message:type_name -> muster.FromNode
+	76,  // 88: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27,  // 89: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32,  // 90: muster.RelayReply.message:type_name -> muster.ToNode
+	4,   // 91: muster.Controller.Call:input_type -> muster.CallRequest
+	6,   // 92: muster.Controller.Calls:input_type -> muster.CallBatch
+	21,  // 93: muster.Controller.Sync:input_type -> muster.FromNode
+	10,  // 94: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12,  // 95: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14,  // 96: muster.Controller.Plans:input_type -> muster.PlansRequest
+	75,  // 97: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16,  // 98: muster.Controller.Index:input_type -> muster.IndexRequest
+	18,  // 99: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,   // 100: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,   // 101: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,   // 102: muster.Controller.Call:output_type -> muster.CallReply
+	8,   // 103: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32,  // 104: muster.Controller.Sync:output_type -> muster.ToNode
+	11,  // 105: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13,  // 106: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15,  // 107: muster.Controller.Plans:output_type -> muster.PlansReply
+	77,  // 108: muster.Controller.Relay:output_type -> muster.RelayReply
+	17,  // 109: muster.Controller.Index:output_type -> muster.IndexReply
+	19,  // 110: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,   // 111: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,   // 112: muster.Node.Step:output_type -> muster.StepStreamReply
+	102, // [102:113] is the sub-list for method output_type
+	91,  // [91:102] is the sub-list for method input_type
+	91,  // [91:91] is the sub-list for extension type_name
+	91,  // [91:91] is the sub-list for extension extendee
+	0,   // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -6601,7 +6938,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   74,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

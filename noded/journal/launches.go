@@ -187,6 +187,8 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 		Progress:   l.Progress,
 
 		CheckpointSignal: l.CheckpointSignal,
+		Containers:       l.Containers,
+		Cache:            l.Cache,
 	}
 	if l.NodeList != nil {
 		out.NodeList = &pb.NodeList{} // only its presence matters

@@ -1,0 +1,118 @@
+// Package container defines how noded runs the processes of a step, or a batch script, in a container.
+//
+// All work is done by the muster-container program, which runs as the job's user inside the job's
+// cgroup. noded writes a Spec to a directory and then runs three commands:
+//
+//	muster-container start DIR              once, before the tasks
+//	muster-container enter DIR PROGRAM ...  as each task
+//	muster-container stop DIR               once, after the last task
+//
+// The subpackages implement that program; noded imports none of them.
+package container
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"muster/job"
+)
+
+// Program is the name of the executable, which is installed next to musterd.
+const Program = "muster-container"
+
+// Subcommands of Program.
+const (
+	// StartCommand begins to build the container in a background process and exits at once. Each task
+	// waits for the result, and the first task of the node prints any error.
+	StartCommand = "start"
+	// EnterCommand waits for the container and replaces itself with a program inside it.
+	EnterCommand = "enter"
+	// StopCommand performs --container-save and ends the background process. If it fails, it writes the
+	// reason to descriptor 3.
+	StopCommand = "stop"
+)
+
+// BinDir is the directory at which Spec.BinDir appears inside a container.
+const BinDir = "/run/muster-container/bin"
+
+// SpecFile is the name of the JSON-encoded Spec in the container's directory.
+const SpecFile = "spec.json"
+
+// Spec describes the container of one step, or of the batch script, on one node.
+type Spec struct {
+	// Options are the job's options. A job.Default leaves the choice to Site.
+	Options job.Container
+	Site    Site
+
+	Job       job.ID // the job that stores image pins; the leader of a heterogeneous job
+	Attempt   string // identifies the attempt on this node, such as "41.0"
+	FirstNode bool   // this is the first node of the step, which performs --container-save
+	// AttemptDir belongs to the user and lasts as long as the attempt. The containers of the attempt
+	// share it.
+	AttemptDir string
+
+	User   User
+	Socket string // the agent's socket
+	BinDir string // host directory of Muster's programs
+	// SharedPaths are files and directories that the job's variables refer to, such as the spool and
+	// scratch directories. They appear at the same paths inside the container. Missing paths are skipped.
+	SharedPaths []string
+	Devices     Devices
+	Cache       Cache
+}
+
+// Site holds the site's settings; see partition.Containers.
+type Site struct {
+	MountHome          bool
+	RemapRoot          bool
+	Writable           bool
+	Mounts             []job.ContainerMount
+	CDIDirs            []string
+	InsecureRegistries []string
+}
+
+// User is the job's user as the host knows it.
+type User struct {
+	UID   uint32
+	GID   uint32
+	Name  string
+	Group string
+	Home  string // "" if the name service did not answer
+}
+
+// Devices describes the node's devices from the job's point of view.
+type Devices struct {
+	Granted []Device // allocated to the job on this node
+	Denied  []string // device files that the job may not open
+}
+
+// Device is a generic resource that has device files.
+type Device struct {
+	Name  string   // GRES name, such as "gpu"
+	Index int      // among the node's devices of that name
+	UUID  string   // "" if unknown
+	Files []string // such as /dev/nvidia0
+}
+
+// Cache locates the user's part of the caches.
+type Cache struct {
+	Dir            string // the user's directory in the node's cache; see cache.Open
+	MaxBytes       int64  // size of the node's cache
+	SharedDir      string // the cluster's shared cache directory, or ""
+	SharedMaxBytes int64  // for each user
+}
+
+// ReadSpec reads the Spec in a container's directory.
+func ReadSpec(dir string) (*Spec, error) {
+	data, err := os.ReadFile(filepath.Join(dir, SpecFile))
+	if err != nil {
+		return nil, fmt.Errorf("read container specification: %w", err)
+	}
+	spec := new(Spec)
+	if err := json.Unmarshal(data, spec); err != nil {
+		return nil, fmt.Errorf("decode container specification in %s: %w", dir, err)
+	}
+	return spec, nil
+}
