@@ -174,7 +174,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/moby/sys/mountinfo":           "noded/checks",
 		"github.com/moby/sys/userns":              "noded/cgroup",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
-		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store",
+		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store noded/container/image/... test/images",
 		"golang.org/x/time":                       "ctld/leader/dispatch",
 		"golang.org/x/tools":                      "test internal/wire/wiregen",
 		"github.com/hanwen/go-fuse":               "test/faultfs",
