@@ -22,6 +22,7 @@ import (
 	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/internal/panics"
+	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/checks"
 	"muster/noded/checks/report"
@@ -228,6 +229,7 @@ func open(cfg Config) (*Node, error) {
 			log:    cfg.Log,
 			bootID: cfg.BootID,
 			blobs:  newBlobCache(),
+			cache:  cache.NewManager(cfg.Name, cfg.DataDir, cfg.Log),
 			names:  nss.New(),
 			procs:  &procs.Scanner{Socket: cfg.Socket},
 		},
@@ -347,6 +349,7 @@ func (n *Node) serve(ctx context.Context) error {
 	loops.Go(func() { n.watchInventory(ctx) })
 	loops.Go(func() { n.monitorHealth(ctx) })
 	loops.Go(func() { n.preflight.Run(ctx) })
+	loops.Go(func() { n.cache.Run(ctx) })
 	loops.Go(func() { n.reporter.Run(ctx, n.sendHealth) })
 	if n.exporter != nil {
 		loops.Go(func() { n.exporter.Run(ctx) })

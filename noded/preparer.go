@@ -7,6 +7,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/nss"
+	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/inventory"
 	"muster/noded/journal"
@@ -25,6 +26,7 @@ type preparer struct {
 	procs   *procs.Scanner // fallback without cgroups
 	names   *nss.Resolver
 	blobs   *blobCache
+	cache   *cache.Manager
 	inv     atomic.Pointer[inventory.Inventory]
 	link    *link
 	// diskMu serializes changes to the spool directory. Threads that contend for one directory

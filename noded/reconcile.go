@@ -171,6 +171,7 @@ func (n *Node) applyWelcome(ctx context.Context, w *pb.NodeConfig) {
 	n.checkDevices()
 	n.configureChecks(w)
 	n.setScratchBase(ctx, w.ScratchDir)
+	n.cache.Configure(w.Cache)
 	n.link.setAddrs(w.ControllerAddresses)
 	if w.Serial != n.settings.serial {
 		n.settings.serial = w.Serial

@@ -1,0 +1,350 @@
+package cache
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/rmtree"
+)
+
+// measureBackoff limits the time spent on measuring a directory that is still changing: the next
+// measurement waits for this multiple of the duration of the last.
+const measureBackoff = 20
+
+// Info describes an entry.
+type Info struct {
+	UID     uint32
+	Kind    Kind
+	Label   string // chosen by the user; printable and of bounded length
+	Bytes   int64
+	LastUse time.Time
+	InUse   bool
+}
+
+// record is the sweeper's knowledge of a directory in a user's part of the cache. Kind is "" unless the
+// directory is a complete entry.
+type record struct {
+	Info
+	path        string
+	inode       uint64
+	stale       bool // Bytes may be out of date
+	nextMeasure time.Time
+}
+
+// sweeper measures and evicts entries. It is not safe for concurrent use.
+type sweeper struct {
+	log      *slog.Logger
+	stats    *counters
+	location location
+	records  map[string]*record // by path, as of the last scan
+}
+
+// List returns all entries, in no particular order.
+func (m *Manager) List(ctx context.Context) ([]Info, error) {
+	var entries []Info
+	err := m.withSweeper(ctx, func(s *sweeper) error {
+		err := s.scan(ctx)
+		for _, r := range s.entries() {
+			entries = append(entries, r.Info)
+		}
+		return err
+	})
+	return entries, err
+}
+
+// Prune removes the unused entries for which match returns true. It returns all matching entries; InUse
+// is set in each entry that was kept. The disk space is freed in the background.
+func (m *Manager) Prune(ctx context.Context, match func(Info) bool) ([]Info, error) {
+	defer m.RequestSweep()
+	var matched []Info
+	err := m.withSweeper(ctx, func(s *sweeper) error {
+		if err := s.scan(ctx); err != nil {
+			return err
+		}
+		for _, r := range s.entries() {
+			if !match(r.Info) {
+				continue
+			}
+			evicted, err := s.evict(ctx, r)
+			if err != nil {
+				return err
+			}
+			r.InUse = !evicted
+			matched = append(matched, r.Info)
+		}
+		return nil
+	})
+	return matched, err
+}
+
+// sweep removes garbage, and evicts entries until the cache fits its bound and its file system.
+func (s *sweeper) sweep(ctx context.Context) error {
+	if err := s.scan(ctx); err != nil {
+		return err
+	}
+	trashErr := s.emptyTrash()
+	space, err := s.location.space()
+	if err != nil {
+		return err
+	}
+	var total int64
+	for _, r := range s.records {
+		total += r.Bytes
+	}
+	target := min(space.maxBytes, total-space.shortfall)
+	for _, r := range s.entries() {
+		if total <= target {
+			break
+		}
+		evicted, err := s.evict(ctx, r)
+		if err != nil {
+			s.log.Warn("failed to evict cache entry", "path", r.path, "err", err)
+		}
+		if evicted {
+			s.log.Info("evicted cache entry", "uid", r.UID, "kind", r.Kind, "label", r.Label, "bytes", r.Bytes)
+			s.stats.evictions.Add(1)
+			total -= r.Bytes
+		}
+	}
+	s.stats.bytes.Store(total)
+	s.stats.maxBytes.Store(space.maxBytes)
+	return cmp.Or(trashErr, s.emptyTrash())
+}
+
+// entries returns the complete entries in the order of eviction.
+func (s *sweeper) entries() []*record {
+	entries := slices.Collect(maps.Values(s.records))
+	entries = slices.DeleteFunc(entries, func(r *record) bool { return r.Kind == "" })
+	rank := func(r *record) int {
+		if r.Kind == Container { // its contents cannot be fetched again
+			return 1
+		}
+		return 0
+	}
+	slices.SortFunc(entries, func(a, b *record) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.LastUse.Compare(b.LastUse))
+	})
+	return entries
+}
+
+// isFilling reports whether the last scan found a fill in progress.
+func (s *sweeper) isFilling() bool {
+	for path := range s.records {
+		if strings.HasPrefix(filepath.Base(path), fillPrefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// scan updates the records and moves garbage to the trash.
+func (s *sweeper) scan(ctx context.Context) error {
+	s.removeExpiredPins()
+	users, err := os.ReadDir(s.location.root)
+	if err != nil {
+		return err
+	}
+	records := make(map[string]*record, len(s.records))
+	for _, user := range users {
+		uid, err := strconv.ParseUint(user.Name(), 10, 32)
+		if err != nil {
+			continue
+		}
+		userDir, err := s.openUserDir(uint32(uid))
+		if err != nil {
+			s.log.Debug("skipping cache directory", "uid", uid, "err", err)
+			continue
+		}
+		forEachName(ctx, userDir, func(name string) {
+			if r := s.inspect(ctx, userDir, uint32(uid), name); r != nil {
+				records[r.path] = r
+			}
+		})
+		userDir.Close()
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	s.records = records
+	return nil
+}
+
+func (s *sweeper) openUserDir(uid uint32) (*os.File, error) {
+	root, err := os.Open(s.location.root)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	return openSubdir(root, strconv.FormatUint(uint64(uid), 10))
+}
+
+// inspect returns the record of a name in a user's directory, or nil if the name is garbage or has
+// vanished.
+func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, name string) *record {
+	path := filepath.Join(s.location.root, userDir.Name(), name)
+	dir, err := openSubdir(userDir, name)
+	if err == unix.ENOTDIR {
+		unix.Unlinkat(int(userDir.Fd()), name, 0)
+	}
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	kind := kindOf(name)
+	unused, err := s.claim(ctx, dir, path)
+	if err != nil {
+		return nil
+	}
+	if unused && kind == "" && s.moveToTrash(path) == nil {
+		return nil
+	}
+	unix.Flock(int(dir.Fd()), unix.LOCK_UN) // measuring must not delay Store.Lookup
+	if !unused {
+		touch(dir) // a killed process cannot record the end of its use
+	}
+	stat, err := statAt(int(dir.Fd()), "")
+	if err != nil {
+		return nil
+	}
+	lastUse := time.Unix(stat.Mtime.Sec, int64(stat.Mtime.Nsec))
+
+	r := s.records[path]
+	if r == nil || r.inode != stat.Ino {
+		r = &record{Info: Info{UID: uid, Kind: kind}, path: path, inode: stat.Ino, stale: true}
+	}
+	mutable := kind == "" || kind == Container
+	if mutable && (r.InUse || !lastUse.Equal(r.LastUse)) {
+		r.stale = true
+	}
+	r.Label = readLabel(dir)
+	r.InUse = !unused
+	r.LastUse = lastUse
+	start := time.Now()
+	if r.stale && (unused || !start.Before(r.nextMeasure)) {
+		r.Bytes = diskUsage(ctx, dir, maxDepth)
+		r.stale = ctx.Err() != nil
+		r.nextMeasure = start.Add(measureBackoff * time.Since(start))
+	}
+	return r
+}
+
+// kindOf returns the kind of the entry with the given directory name, or "" if it is not an entry.
+func kindOf(name string) Kind {
+	prefix, hash, _ := strings.Cut(name, "-")
+	kind := Kind(prefix)
+	if len(hash) != 2*hashBytes || !slices.Contains([]Kind{Image, Layer, Container, Dataset}, kind) {
+		return ""
+	}
+	return kind
+}
+
+// readLabel returns the label of an entry, without characters that could control a terminal.
+func readLabel(dir *os.File) string {
+	var buf [maxLabelBytes]byte
+	n, err := unix.Readlinkat(int(dir.Fd()), labelName, buf[:])
+	if err != nil {
+		return ""
+	}
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return -1
+	}, string(buf[:n]))
+}
+
+// claim reports whether the directory at path is neither locked nor pinned. If so, it stays unused until
+// dir is closed or unlocked.
+func (s *sweeper) claim(ctx context.Context, dir *os.File, path string) (unused bool, err error) {
+	err = lockAt(dir, path, unix.LOCK_EX|unix.LOCK_NB)
+	if err == unix.EWOULDBLOCK {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if kindOf(filepath.Base(path)) != Dataset {
+		return true, nil
+	}
+	pinned := false
+	forEachName(ctx, dir, func(name string) {
+		pin, isPin := strings.CutPrefix(name, pinPrefix)
+		if !isPin {
+			return
+		}
+		if _, err := os.Readlink(filepath.Join(s.location.root, pinsName, pin)); err == nil {
+			pinned = true
+			return
+		}
+		unix.Unlinkat(int(dir.Fd()), name, 0)
+	})
+	return !pinned, ctx.Err()
+}
+
+func (s *sweeper) removeExpiredPins() {
+	dir := filepath.Join(s.location.root, pinsName)
+	pins, _ := os.ReadDir(dir) // missing until the first pin is added
+	for _, pin := range pins {
+		path := filepath.Join(dir, pin.Name())
+		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+			os.Remove(path)
+		}
+	}
+}
+
+// evict moves an entry to the trash, unless it is in use.
+func (s *sweeper) evict(ctx context.Context, r *record) (evicted bool, err error) {
+	if r.InUse {
+		return false, nil
+	}
+	userDir, err := s.openUserDir(r.UID)
+	if err != nil {
+		return false, err
+	}
+	defer userDir.Close()
+	dir, err := openSubdir(userDir, filepath.Base(r.path))
+	if err != nil {
+		return false, err
+	}
+	defer dir.Close()
+	unused, err := s.claim(ctx, dir, r.path)
+	if !unused || err != nil {
+		return false, err
+	}
+	if err := s.moveToTrash(r.path); err != nil {
+		return false, err
+	}
+	delete(s.records, r.path)
+	// A power loss must not bring back an entry whose files are partly removed.
+	return true, userDir.Sync()
+}
+
+// moveToTrash takes a locked directory out of its user's reach.
+func (s *sweeper) moveToTrash(path string) error {
+	trash := filepath.Join(s.location.root, trashName)
+	err := os.MkdirAll(trash, 0o700)
+	if err == nil {
+		err = unix.Rename(path, filepath.Join(trash, rand.Text()))
+	}
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		return rmtree.Remove(path) // the disk has no room even for a name
+	}
+	return err
+}
+
+func (s *sweeper) emptyTrash() error {
+	return rmtree.Remove(filepath.Join(s.location.root, trashName))
+}
