@@ -12,6 +12,7 @@ import (
 
 type gresTable struct {
 	Constrain     bool              `toml:"constrain" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
+	ConstrainNICs bool              `toml:"constrain_nics" default:"true" doc:"With constrain, restrict a fabric NIC that shares a PCIe switch with GPUs to the jobs that hold those GPUs or the whole node. If false, all jobs can open every RDMA NIC that is not a GRES."`
 	OneType       bool              `toml:"one_type" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
 	UntypedSlices bool              `toml:"untyped_slices" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
 	NICVariables  []string          `toml:"nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`
@@ -30,7 +31,7 @@ func (b *builder) gresPolicy() partition.GRESPolicy {
 			b.checkVariable("gres.visible", name)
 		}
 	}
-	return partition.GRESPolicy{Unconstrained: !g.Constrain, MixTypes: !g.OneType, UntypedSlices: g.UntypedSlices, NICVariables: g.NICVariables}
+	return partition.GRESPolicy{Unconstrained: !g.Constrain, SharedNICs: !g.ConstrainNICs, MixTypes: !g.OneType, UntypedSlices: g.UntypedSlices, NICVariables: g.NICVariables}
 }
 
 // checkVariable rejects invalid environment variable names, and variables that affect how programs

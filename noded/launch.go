@@ -195,7 +195,7 @@ func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 		lim.CPUs = p.inventory().CPUList(l.GetResources().GetCores())
 	}
 	held := l.GetResources().GetDevices()
-	lim.DeniedDevices = p.inventory().DeniedToJob(held)
+	lim.DeniedDevices = p.inventory().DeniedToJob(l.GetResources())
 	lim.HasDevices = len(p.inventory().DeniedToStep(held, nil)) > 0
 	lim.HugePages = p.inventory().HugePages(held)
 	return lim

@@ -205,10 +205,11 @@ type Price struct {
 
 // GRESPolicy controls how generic resources are allocated and isolated.
 type GRESPolicy struct {
-	Unconstrained bool     `wire:"1"`  // jobs may open devices not allocated to them (ConstrainDevices=no)
-	MixTypes      bool     `wire:"2"`  // a job that names no GPU type may get several types
-	NICVariables  []string `wire:"3"`  // environment variables that list the NICs near a job's GPUs
-	UntypedSlices bool     `wire:"85"` // a job that names no GPU type may get MIG slices
+	Unconstrained bool     `wire:"1"`   // jobs may open devices not allocated to them (ConstrainDevices=no)
+	MixTypes      bool     `wire:"2"`   // a job that names no GPU type may get several types
+	NICVariables  []string `wire:"3"`   // environment variables that list the NICs near a job's GPUs
+	UntypedSlices bool     `wire:"85"`  // a job that names no GPU type may get MIG slices
+	SharedNICs    bool     `wire:"165"` // jobs may open the fabric NICs of GPUs that they do not hold
 }
 
 // Priority holds the weights of the multifactor priority

@@ -3339,6 +3339,7 @@ type NodeConfig struct {
 	HealthCheckProgram     string                 `protobuf:"bytes,43,opt,name=health_check_program,json=healthCheckProgram" json:"health_check_program,omitempty"`
 	HealthCheckTimeoutS    uint32                 `protobuf:"varint,44,opt,name=health_check_timeout_s,json=healthCheckTimeoutS" json:"health_check_timeout_s,omitempty"`
 	OpenDevices            bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that are not allocated to them
+	SharedNics             bool                   `protobuf:"varint,165,opt,name=shared_nics,json=sharedNics" json:"shared_nics,omitempty"`    // jobs may open the fabric NICs of GPUs that they do not hold
 	Devices                []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // devices that cluster.toml declares for the node
 	NicVariables           []string               `protobuf:"bytes,8,rep,name=nic_variables,json=nicVariables" json:"nic_variables,omitempty"` // environment variables that list the NICs near a job's GPUs
 	Serial                 uint64                 `protobuf:"varint,9,opt,name=serial" json:"serial,omitempty"`                                // serial number of the configuration
@@ -3452,6 +3453,13 @@ func (x *NodeConfig) GetHealthCheckTimeoutS() uint32 {
 func (x *NodeConfig) GetOpenDevices() bool {
 	if x != nil {
 		return x.OpenDevices
+	}
+	return false
+}
+
+func (x *NodeConfig) GetSharedNics() bool {
+	if x != nil {
+		return x.SharedNics
 	}
 	return false
 }
@@ -6422,7 +6430,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xe8\a\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\x8a\b\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
@@ -6434,7 +6442,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x17unkillable_step_program\x18V \x01(\tR\x15unkillableStepProgram\x120\n" +
 	"\x14health_check_program\x18+ \x01(\tR\x12healthCheckProgram\x123\n" +
 	"\x16health_check_timeout_s\x18, \x01(\rR\x13healthCheckTimeoutS\x12!\n" +
-	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12(\n" +
+	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12 \n" +
+	"\vshared_nics\x18\xa5\x01 \x01(\bR\n" +
+	"sharedNics\x12(\n" +
 	"\adevices\x18\a \x03(\v2\x0e.muster.DeviceR\adevices\x12#\n" +
 	"\rnic_variables\x18\b \x03(\tR\fnicVariables\x12\x16\n" +
 	"\x06serial\x18\t \x01(\x04R\x06serial\x12\x1f\n" +

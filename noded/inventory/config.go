@@ -14,6 +14,7 @@ import (
 func (inv *Inventory) WithConfig(w *pb.NodeConfig) *Inventory {
 	out := *inv
 	out.Unrestricted = w.OpenDevices
+	out.SharedNICs = w.SharedNics
 	out.NICVariables = w.NicVariables
 	out.Address = w.TopologyAddress
 	out.AddressPattern = w.TopologyPattern
@@ -60,7 +61,7 @@ func (inv *Inventory) renumber(list []*pb.Device) {
 		x.Index = d.Index
 		x.Type = cmp.Or(d.Type, x.Type)
 		x.Visible = cmp.Or(d.Visible, x.Visible)
-		x.File = cmp.Or(x.File, d.File)
+		x.File = cmp.Or(x.File, inv.resolveNIC(d.File))
 		x.UUID = cmp.Or(x.UUID, d.Uuid)
 		inv.Devices = append(inv.Devices, x)
 	}

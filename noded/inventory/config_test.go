@@ -46,7 +46,7 @@ func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {
 		earlier := c.found.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{{Name: "tpu", File: "/dev/gone"}}})
 		inv := earlier.WithConfig(&pb.NodeConfig{Devices: []*pb.Device{c.declared}})
 		held := []*pb.AllocatedGres{{Name: c.declared.Name, Count: 1, Index: []uint32{0}}}
-		denied := strings.Join(inv.DeniedToJob(held), " ")
+		denied := strings.Join(inv.DeniedToJob(&pb.NodeResources{Devices: held}), " ")
 		variable := strings.Join(inv.VisibleEnv(held, nil, false), " ")
 		if denied != c.denied || variable != c.variable {
 			t.Errorf("%v: got %s with %s denied, want %s with %s denied", c.declared, variable, denied, c.variable, c.denied)

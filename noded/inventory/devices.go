@@ -30,7 +30,7 @@ type Device struct {
 	Cores      *bitset.Set // nearby cores; nil means all
 }
 
-// nicsVariable is always set to the NICs near a job's GPUs.
+// nicsVariable is always set to the NICs near a job's GPUs and the NICs allocated to it.
 const nicsVariable = "MUSTER_JOB_NICS"
 
 // VisibleEnv returns the environment entries that select the devices in held, which are those the
@@ -41,6 +41,7 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 	hasSlices := slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.Parent != "" })
 	var accessible []env.Device
 	gpus := &bitset.Set{}
+	var allocatedNICs []string
 	for i := range inv.Devices {
 		d := &inv.Devices[i]
 		if !isHeld(held, d) {
@@ -51,6 +52,9 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 		host := inv.hostDevice(i)
 		if assigned && host.Name == "gpu" {
 			gpus.Add(int(host.Index))
+		}
+		if nic := inv.nicOf(d); assigned && nic != "" {
+			allocatedNICs = append(allocatedNICs, nic)
 		}
 		accessible = append(accessible, env.Device{
 			Name:      d.Name,
@@ -64,7 +68,8 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 		})
 	}
 	out := env.VisibleDevices(accessible, constrained)
-	nics := strings.Join(inv.nicsNear(gpus), ",")
+	nearNICs := slices.DeleteFunc(inv.nicsNear(gpus), inv.isGRES)
+	nics := strings.Join(append(nearNICs, allocatedNICs...), ",")
 	if nics == "" {
 		return out
 	}
@@ -227,12 +232,18 @@ func (inv *Inventory) HugePages(held []*pb.AllocatedGres) map[uint64]uint64 {
 	return pages
 }
 
-// DeniedToJob returns the device files that a job with the GRES in held may not open.
-func (inv *Inventory) DeniedToJob(held []*pb.AllocatedGres) []string {
+// DeniedToJob returns the device files that a job with the given allocation may not open: the files of
+// other GRES devices, and of the fabric NICs of other GPUs.
+func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
 	if inv.Unrestricted {
 		return nil
 	}
-	return inv.unneededFiles(held, func(*Device) bool { return true })
+	held := allocation.GetDevices()
+	files := inv.unneededFiles(held, func(*Device) bool { return true })
+	if inv.SharedNICs || allocation.GetWholeNode() {
+		return files
+	}
+	return append(files, inv.deniedFabricFiles(held)...)
 }
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may
@@ -250,14 +261,15 @@ func (inv *Inventory) unneededFiles(held []*pb.AllocatedGres, include func(*Devi
 	skip := map[string]bool{"": true}
 	for i := range inv.Devices {
 		if d := &inv.Devices[i]; isHeld(held, d) {
-			skip[d.File] = true
-			skip[d.Parent] = true
+			for _, file := range inv.filesOf(d) {
+				skip[file] = true
+			}
 		}
 	}
 	var out []string
 	for i := range inv.Devices {
 		d := &inv.Devices[i]
-		for _, file := range []string{d.File, d.Parent} {
+		for _, file := range inv.filesOf(d) {
 			if !skip[file] && include(d) {
 				out = append(out, file)
 				skip[file] = true

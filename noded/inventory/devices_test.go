@@ -105,7 +105,7 @@ func TestWithConfig_MergesDevices(t *testing.T) {
 	if len(found.Devices) != 1 || found.Devices[0].Type != "" {
 		t.Errorf("WithConfig modified its receiver: %+v", found)
 	}
-	deny := got.DeniedToJob([]*pb.AllocatedGres{{Name: "gpu", Count: 1, Index: []uint32{0}}})
+	deny := got.DeniedToJob(&pb.NodeResources{Devices: []*pb.AllocatedGres{{Name: "gpu", Count: 1, Index: []uint32{0}}}})
 	if !slices.Equal(deny, []string{"/dev/accel0"}) {
 		t.Errorf("files denied to a job with the GPU = %v, want /dev/accel0", deny)
 	}

@@ -28,6 +28,7 @@ type Inventory struct {
 	HugePageSizes                           []uint64   // page sizes in bytes for which job usage is enforced
 	Links                                   gres.Links // interconnects between GPUs and NICs
 	Unrestricted                            bool       // jobs may open all devices
+	SharedNICs                              bool       // jobs may open the fabric NICs of GPUs that they do not hold
 	NICVariables                            []string   // extra variables set to the NICs near a job's GPUs
 	Address, AddressPattern                 string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
 	HostName                                string     // declared host name; "" if none
@@ -35,9 +36,10 @@ type Inventory struct {
 	BootTime                                time.Time
 	EnergyDir                               string // sysfs root with the energy counters; "" if there is none
 
-	detected      *Inventory // the inventory before WithConfig; nil if this is it
-	configured    int        // number of leading Devices that cluster.toml declares
-	detectedIndex []int      // index of each device in detected.Devices; -1 if only configured
+	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
+	detected      *Inventory          // the inventory before WithConfig; nil if this is it
+	configured    int                 // number of leading Devices that cluster.toml declares
+	detectedIndex []int               // index of each device in detected.Devices; -1 if only configured
 }
 
 // Detect returns the inventory declared in the file declare or, if that is "", the machine's real
@@ -50,6 +52,7 @@ func Detect(declare string, gpus []gpumon.Device) (*Inventory, error) {
 	machine.BootTime = bootTime()
 	if declare == "" {
 		machine.EnergyDir = "/sys"
+		machine.rdmaFiles = detectRDMAFiles(os.DirFS("/sys"), rdmaDeviceDir)
 		err := machine.detectGPUs(os.DirFS("/sys"), gpus)
 		return machine, err
 	}

@@ -343,7 +343,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	cfg := &pb.NodeConfig{HeartbeatMs: c.Timers.HeartbeatInterval, KillWaitS: c.Timers.KillWait, Cluster: c.Name,
 		ControllerAddresses: s.d.cfg.Controllers, SamplingS: c.Timers.SampleInterval,
 		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
-		OpenDevices: c.Policy.GRES.Unconstrained, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
+		OpenDevices: c.Policy.GRES.Unconstrained, SharedNics: c.Policy.GRES.SharedNICs, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
 	cfg.PrivateJobs = slices.Contains(c.Policy.PrivateData, "jobs")
 	cfg.Health = wire.Encode(nil, &c.Health.Node)
 	cfg.UnkillableStepTimeoutS = c.Timers.UnkillableStepTimeout
