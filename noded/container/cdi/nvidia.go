@@ -51,7 +51,7 @@ func (e *Edits) addNVIDIADriver(hostRoot string) error {
 			continue
 		}
 		e.addMount(job.ContainerMount{Source: library, Target: filepath.Join(driverLibDir, soname), Flags: flags})
-		if soname == "libcuda.so.1" { // compilers such as Triton link with -lcuda at run time
+		if filepath.Base(library) == "libcuda.so."+version { // compilers such as Triton link with -lcuda at run time
 			e.addMount(job.ContainerMount{Source: library, Target: filepath.Join(driverLibDir, "libcuda.so"), Flags: flags})
 		}
 	}
