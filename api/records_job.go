@@ -51,6 +51,7 @@ type JobRecord struct {
 	Faults            string          `wire:"42"`  // see job.Job.FaultSummary
 	Recovery          *JobRecovery    `wire:"113"` // nil without --on-node-fail, --on-straggler or --max-restarts
 	HasETTR           bool            `wire:"140"` // the job has incidents or recovery options
+	ImagePins         []job.ImagePin  `wire:"152"` // with JobRequest
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

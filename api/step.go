@@ -74,8 +74,9 @@ type StepRequest struct {
 	Limit        job.Minutes     `wire:"24"`
 	Host         string          `wire:"25"` // host on which srun runs
 	PID          uint32          `wire:"26"`
-	CommandLine  string          `wire:"27"` // the command line as typed
-	Constraint   string          `wire:"28"` // required node features
+	CommandLine  string          `wire:"27"`  // the command line as typed
+	Container    string          `wire:"152"` // image or bundle, for display
+	Constraint   string          `wire:"28"`  // required node features
 	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.
 	TasksPerGPU uint16 `wire:"32"`
 	Stdin       string `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's

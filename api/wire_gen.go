@@ -691,6 +691,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 105, &j.GPUDefaults)
 	wire.Pointer(coder, 113, &j.Recovery)
 	coder.Bool(140, &j.HasETTR)
+	wire.Slice(coder, 152, &j.ImagePins)
 }
 
 // Code implements wire.Message.
@@ -1337,6 +1338,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 120, &s.AutoResume)
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
+	coder.String(152, &s.Container)
 }
 
 // Code implements wire.Message.

@@ -79,6 +79,8 @@ func (b *builder) build() *File {
 	b.checkPrograms()
 	b.buildHealthCheck()
 	b.buildScratch()
+	b.buildContainers()
+	b.buildCache()
 	b.buildRecovery()
 	b.buildNotify()
 	b.buildLimits()

@@ -36,6 +36,9 @@ type schema struct {
 	Notify   notifyTable   `toml:"notify" doc:"Where to send alerts about node conditions, unresponsive nodes, failed repairs and the circuit breaker. See docs/admin/events.md."`
 	Priority priorityTable `toml:"priority" doc:"Weights and settings of the multifactor job priority."`
 	Health   healthTable   `toml:"health" doc:"Health checks of nodes and the response to their findings; see docs/admin/health.md."`
+
+	Containers containersTable `toml:"containers" doc:"Defaults for the containers of --container-image, which need no configuration to work. Changes apply to jobs that start afterwards. See [Containers](../admin/containers.md)."`
+	Cache      cacheTable      `toml:"cache" doc:"The cache of container images, named containers and datasets on each node. See [Containers](../admin/containers.md#the-cache)."`
 }
 
 type controllerTable struct {
@@ -208,6 +211,22 @@ type scratchTable struct {
 
 	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
 	CopyTimeout seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`
+}
+
+type containersTable struct {
+	MountHome          bool     `toml:"mount_home" default:"true" doc:"Whether containers have the user's home directory, unless the job says otherwise with --container-mount-home or --no-container-mount-home (ENROOT_MOUNT_HOME)."`
+	RemapRoot          bool     `toml:"remap_root" doc:"Whether the user appears as root inside containers, unless the job says otherwise with --container-remap-root or --no-container-remap-root (ENROOT_REMAP_ROOT)."`
+	Writable           bool     `toml:"writable" default:"true" doc:"Whether a container's root file system is writable, unless the job says otherwise with --container-writable or --container-readonly (ENROOT_ROOTFS_WRITABLE)."`
+	Mounts             []string `toml:"mounts" doc:"Mounts for every container, each in the syntax of one entry of --container-mounts, such as \"/data:/data:ro\". They precede the job's own mounts."`
+	CDIDirs            []string `toml:"cdi_dirs" doc:"Directories on the nodes with Container Device Interface specifications, which list the driver files of GPUs. Defaults to /etc/cdi and /var/run/cdi."`
+	InsecureRegistries []string `toml:"insecure_registries" doc:"Registries, as HOST or HOST:PORT, that may be reached over plain HTTP."`
+}
+
+type cacheTable struct {
+	Dir        string    `toml:"dir" doc:"Directory on a local disk of the nodes. Each node creates a subdirectory with its own name. Defaults to a directory below the node's data_dir."`
+	Size       megabytes `toml:"size" doc:"Maximum size of each node's cache. The least recently used entries are evicted first. 0 derives the size from that of the file system."`
+	SharedDir  string    `toml:"shared_dir" doc:"Directory on a file system that all nodes share. It holds downloaded image layers, so that the cluster fetches each layer once for each user. If empty, each node fetches its own copy."`
+	SharedSize megabytes `toml:"shared_size" doc:"Maximum size of each user's part of shared_dir. 0 selects the size of the node's cache."`
 }
 
 type limitsTable struct {

@@ -421,11 +421,12 @@ type Step struct {
 	// Suspended is the number of milliseconds that the step was suspended. While the step runs, it
 	// holds the negated suspended time of the job at the step's start.
 	Suspended   Time         `wire:"23"`
-	Host        string       `wire:"20"` // host on which srun runs
-	PID         uint32       `wire:"21"` // process ID of srun
-	Dist        string       `wire:"22"` // --distribution, if tasks are not numbered node by node
-	CommandLine string       `wire:"24"` // srun command line
-	Stdin       string       `wire:"25"` // file name patterns for the tasks; "" means srun's own stream
+	Host        string       `wire:"20"`  // host on which srun runs
+	PID         uint32       `wire:"21"`  // process ID of srun
+	Dist        string       `wire:"22"`  // --distribution, if tasks are not numbered node by node
+	CommandLine string       `wire:"24"`  // srun command line
+	Container   string       `wire:"152"` // image or bundle, for display
+	Stdin       string       `wire:"25"`  // file name patterns for the tasks; "" means srun's own stream
 	Stdout      string       `wire:"26"`
 	Stderr      string       `wire:"27"`
 	Ranges      []UsageRange `wire:"28"` // per-task usage by metric; empty for a single-task step

@@ -90,7 +90,10 @@ type Dataset struct {
 }
 
 // HasFiles reports whether there is anything to stage in or out.
-func (s *Staging) HasFiles() bool { return len(s.In)+len(s.Out) > 0 }
+func (s *Staging) HasFiles() bool { return s.HasInput() || len(s.Out) > 0 }
+
+// HasInput reports whether there is anything to stage in.
+func (s *Staging) HasInput() bool { return len(s.In)+len(s.Datasets) > 0 }
 
 // FileCopy is a path in a job's scratch directory and the destination to copy it to.
 type FileCopy struct {

@@ -7,6 +7,9 @@ import "muster/internal/wire"
 func (j *Job) ApproxSize(sizer *wire.Sizer) int {
 	const shareBytes = 64
 	size := int(j.StepBytes)
+	for i := range j.ImagePins {
+		size += sizer.Size(&j.ImagePins[i])
+	}
 	if j.Owner != nil {
 		size += sizer.Size(j.Owner)
 	}

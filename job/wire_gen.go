@@ -609,6 +609,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Ints(coder, 85, &s.FailedNodes)
 	coder.Uint64(86, &s.QueueKey)
 	coder.Bool(120, &s.AutoResume)
+	coder.String(152, &s.Container)
 }
 
 // Code implements wire.Message.

@@ -72,6 +72,9 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		deferBegin(r, c.Begin)
 		m.put(r)
 	default:
+		if r.Request.Cron.Spec != "" { // each run of a cron job resolves image tags again
+			r.ImagePins = nil
+		}
 		r.Flags |= flags
 		deferBegin(r, c.Begin)
 		m.returnToQueue(r)

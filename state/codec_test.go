@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 58 {
-		t.Errorf("%d kinds are known, want 58", found)
+	if found != 59 {
+		t.Errorf("%d kinds are known, want 59", found)
 	}
 }
 

@@ -68,6 +68,7 @@ const (
 	KindResetBreaker
 
 	KindAckAlerts Kind = 60
+	KindPinImage  Kind = 69
 )
 
 // Command kinds of health checks and repairs.
@@ -148,6 +149,7 @@ var commandConstructors = [...]func() Command{
 	KindHealthReport:        func() Command { return new(HealthReport) },
 	KindClearHealth:         func() Command { return new(ClearHealth) },
 	KindExpireHealth:        func() Command { return new(ExpireHealth) },
+	KindPinImage:            func() Command { return new(PinImage) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },
 }
 
@@ -163,7 +165,7 @@ func newCommand(k Kind) Command {
 // Result is the outcome of one command.
 type Result struct {
 	Code Code
-	Text string   // human-readable explanation if Code is not OK
+	Text string   // human-readable explanation if Code is not OK; see also PinImage
 	Jobs []job.ID // IDs of the jobs that were created or changed
 	// Skipped lists the targets that could not be changed, each with the reason.
 	Skipped []Skip

@@ -81,7 +81,7 @@ func (r *jobRow) restartClock(now job.Time) {
 // have copied the data. The time limit counts from the end of staging, so until then LimitEnd is
 // an estimate.
 func (m *Machine) beginStageIn(r *jobRow, alloc *job.Allocation) {
-	if len(r.Request.Staging.In) == 0 {
+	if !r.Request.Staging.HasInput() {
 		return
 	}
 	r.Flags |= job.Configuring

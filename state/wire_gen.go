@@ -295,6 +295,12 @@ func (n *NodeUnresponsive) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *PinImage) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Job)
+	wire.Struct(coder, 2, &p.Pin)
+}
+
+// Code implements wire.Message.
 func (p *PoolChange) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Node)
 	coder.String(2, &p.Partition)

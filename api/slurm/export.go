@@ -145,18 +145,21 @@ var (
 		"SLURM_NODEID", "SLURM_GTIDS", "SLURM_RESTART_COUNT", "SLURM_UMASK", "SLURM_PRIO_PROCESS", "SLURM_CLUSTER_NAME",
 		"SLURM_DIST_PLANESIZE", "SLURM_LAUNCH_NODE_IPADDR",
 		"SLURM_SRUN_COMM_HOST", "SLURM_SRUN_COMM_PORT", "SLURM_STEPMGR", "SLURM_EXPORT_ENV", "SLURM_GET_USER_ENV",
-		"SLURM_OOM_KILL_STEP",
+		"SLURM_OOM_KILL_STEP", "SLURM_CONTAINER",
 	}
 )
 
 // SiteOptionPrefix starts the name of the environment variable of each site-defined option.
 const SiteOptionPrefix = "MUSTER_OPTION_"
 
+// ContainerVariable names the environment variable that passes a job's container options to srun.
+const ContainerVariable = "MUSTER_JOB_CONTAINER"
+
 // IsJobVariable reports whether the named variable describes one particular job and must not be
 // inherited by another.
 func IsJobVariable(name string) bool {
 	if !strings.HasPrefix(name, "SLURM") {
-		return strings.HasPrefix(name, SiteOptionPrefix)
+		return strings.HasPrefix(name, SiteOptionPrefix) || name == ContainerVariable
 	}
 	for _, n := range jobVariableNames {
 		if n == name {

@@ -130,6 +130,7 @@ func recordedJob(r *api.JobRecord) *jobsubmit.Job {
 		j.CPUs = uint32(max(1, q.Size.CPUsPerTask))
 		j.Memory = q.Memory.MB
 		j.Devices = partition.RequestedGRESNames(&q.GRES)
+		j.Container = q.Container.Source()
 		j.Comment = q.Comment
 		j.Constraint = q.Placement.Constraint
 		if q.Timing.Limit != 0 {

@@ -253,11 +253,12 @@ func (s *surface) addVariables(t *testing.T, sources string) {
 // unsetReason returns why jobs lack a documented output variable, or "" if they have it.
 func unsetReason(name string) string {
 	for prefix, reason := range map[string]string{
-		"SLURM_CONTAINER":   "not set: --container is not supported",
-		"SBATCH_MEM_BIND":   "set as SLURM_MEM_BIND, as in Slurm 26.05",
-		"SLURM_GPU_BIND":    "set as SLURM_TRES_BIND, as in Slurm 26.05",
-		"SLURM_JOB_NODES":   "set as SLURM_JOB_NUM_NODES, as in Slurm 26.05",
-		"SLURM_OOMKILLSTEP": "set as SLURM_OOM_KILL_STEP, as in Slurm 26.05",
+		"SLURM_CONTAINER_ID":   "not set: --container-id is not supported",
+		"SLURM_CONTAINER_TYPE": "not set: --container-type is not supported",
+		"SBATCH_MEM_BIND":      "set as SLURM_MEM_BIND, as in Slurm 26.05",
+		"SLURM_GPU_BIND":       "set as SLURM_TRES_BIND, as in Slurm 26.05",
+		"SLURM_JOB_NODES":      "set as SLURM_JOB_NUM_NODES, as in Slurm 26.05",
+		"SLURM_OOMKILLSTEP":    "set as SLURM_OOM_KILL_STEP, as in Slurm 26.05",
 	} {
 		if strings.HasPrefix(name, prefix) {
 			return reason

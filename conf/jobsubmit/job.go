@@ -18,17 +18,18 @@ type Job struct {
 	Constraint  string
 	Reservation string
 
-	Update  bool // true for an update of a pending job, false for a submission
-	User    string
-	UID     uint32
-	Groups  []string
-	Name    string
-	Nodes   uint32 // maximum node count requested
-	Tasks   uint32
-	CPUs    uint32   // per task
-	Memory  uint64   // MB per node, CPU or GPU, as requested; 0 if not requested
-	Devices []string // names of the requested GRES
-	Script  string   // batch script; "" for salloc, srun and updates
+	Update    bool // true for an update of a pending job, false for a submission
+	User      string
+	UID       uint32
+	Groups    []string
+	Name      string
+	Nodes     uint32 // maximum node count requested
+	Tasks     uint32
+	CPUs      uint32   // per task
+	Memory    uint64   // MB per node, CPU or GPU, as requested; 0 if not requested
+	Devices   []string // names of the requested GRES
+	Container string   // image or bundle; "" for none
+	Script    string   // batch script; "" for salloc, srun and updates
 }
 
 // jobValue exposes a Job to Starlark, with its fields as attributes.
@@ -58,7 +59,7 @@ func (j *Job) stringFields() map[string]*string {
 
 // AttrNames implements starlark.HasAttrs.
 func (v *jobValue) AttrNames() []string {
-	return []string{"account", "comment", "constraint", "cpus_per_task", "devices", "groups", "memory_mb", "name", "nodes", "partitions", "qos",
+	return []string{"account", "comment", "constraint", "container", "cpus_per_task", "devices", "groups", "memory_mb", "name", "nodes", "partitions", "qos",
 		"reservation", "script", "tasks", "time_limit", "uid", "update", "user"}
 }
 
@@ -93,6 +94,8 @@ func (v *jobValue) Attr(name string) (starlark.Value, error) {
 		return starlark.MakeUint64(j.Memory), nil
 	case "devices":
 		return frozenList(j.Devices), nil
+	case "container":
+		return starlark.String(j.Container), nil
 	case "script":
 		return starlark.String(j.Script), nil
 	}

@@ -68,7 +68,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.String("cluster_features", "")
 	w.String("command", q.Batch.Command)
 	w.String("comment", q.Comment)
-	w.String("container", "")
+	w.String("container", q.Container.Source())
 	w.String("container_id", "")
 	w.String("container_type", "")
 	w.Bool("contiguous", q.Placement.Contiguous)

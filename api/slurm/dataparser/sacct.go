@@ -134,7 +134,7 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 	w.String("block", "")
 	w.String("cluster", list.Cluster)
 	w.String("constraints", q.Placement.Constraint)
-	w.String("container", "")
+	w.String("container", q.Container.Source())
 	w.String("sluid", string(format.AppendSLUID(nil, r.RecordSLUID())))
 }
 

@@ -38,9 +38,9 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 		w.Int("task_id", task)
 	})
 	w.String("cluster", list.Cluster)
-	for _, k := range []string{"container", "container_id", "container_type"} {
-		w.String(k, "")
-	}
+	w.String("container", (&format.AcctRow{Job: r, Step: s}).Container())
+	w.String("container_id", "")
+	w.String("container_type", "")
 	w.Map("cpu", func() {
 		w.Map("frequency", func() {
 			for _, k := range []string{"min", "max", "governor"} {

@@ -1,10 +1,12 @@
 package env
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"muster/api/slurm"
+	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -94,18 +96,43 @@ func LauncherVars(getenv func(string) (string, bool)) []string {
 // ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
 // plus the job's variables, without the node-specific ones.
 func ForAllocation(j *Job, base []string) []string {
-	e := newEnviron(base)
+	e := newEnviron(WithContainer(base, j.Request.Container))
 	if j.Het.Size > 0 {
 		j.setHetAllocation(e)
-		return e.entries
+	} else {
+		j.setAllocation(e)
 	}
+	// No process runs in the allocation's container yet, so its steps inherit every option.
+	if c := j.Request.Container; c.ForSteps() != nil {
+		e.set(slurm.ContainerVariable, opt.EncodeContainer(c))
+	}
+	return e.entries
+}
+
+// setAllocation sets the variables for an allocation that is not heterogeneous.
+func (j *Job) setAllocation(e *environ) {
 	for _, entry := range ForBatchScript(j, nil) {
 		name, value, _ := strings.Cut(entry, "=")
 		if !isBatchOnly(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
 			e.set(name, value)
 		}
 	}
-	return e.entries
+}
+
+// WithContainer returns a copy of environ for processes that run in c, or on the host if c is nil.
+// The variables of any other container are removed.
+func WithContainer(environ []string, c *job.Container) []string {
+	out := slices.DeleteFunc(slices.Clone(environ), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return name == slurm.ContainerVariable || name == "SLURM_CONTAINER"
+	})
+	switch {
+	case c == nil:
+		return out
+	case c.Bundle != "":
+		return append(out, "SLURM_CONTAINER="+c.Bundle)
+	}
+	return append(out, slurm.ContainerVariable+"="+opt.EncodeContainer(c.ForSteps()))
 }
 
 // setHetAllocation sets the variables for a heterogeneous allocation. Nearly all of them are per

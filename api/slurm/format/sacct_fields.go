@@ -51,6 +51,14 @@ func requestOnly(get func(*job.Request) string) acctFormatter {
 	return jobOnly(func(r *api.JobRecord) string { return get(request(r)) })
 }
 
+// Container returns the image or bundle of the row's job or step, or "".
+func (a *AcctRow) Container() string {
+	if a.Step == nil || a.Step.ID == job.BatchStep {
+		return request(a.Job).Container.Source()
+	}
+	return a.Step.Container
+}
+
 // stepOnly returns a formatter for a step's value that is blank in job rows.
 func stepOnly(put func(dst []byte, x *Context, s *job.Step) []byte) acctFormatter {
 	return func(dst []byte, x *Context, a *AcctRow) []byte {
@@ -84,6 +92,7 @@ func acctIdentityFields() []AcctField {
 		{"Cluster", 10, true, func(dst []byte, x *Context, _ *AcctRow) []byte { return append(dst, x.Cluster...) }},
 		{"Comment", 14, true, requestOnly(func(q *job.Request) string { return q.Comment })},
 		{"Constraints", 19, true, requestOnly(func(q *job.Request) string { return q.Placement.Constraint })},
+		{"Container", 19, true, func(dst []byte, _ *Context, a *AcctRow) []byte { return append(dst, a.Container()...) }},
 		{"DBIndex", -21, false, jobAndSteps(func(r *api.JobRecord) string { return decimal(r.RecordSLUID()) })},
 		{"DerivedExitCode", 15, true, jobOnly(func(r *api.JobRecord) string {
 			if r.End == nil {
@@ -398,7 +407,6 @@ func acctEmptyFields() []AcctField {
 	empty := func(dst []byte, _ *Context, _ *AcctRow) []byte { return dst }
 	return []AcctField{
 		{"BlockID", 16, true, empty},
-		{"Container", 19, true, empty},
 		{"McsLabel", 12, true, empty},
 		{"ReservationId", 8, true, empty},
 	}

@@ -297,6 +297,17 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 	if q.Size.TasksPerGPU != 0 {
 		w.newLine("NtasksPerTRES", decimal(q.Size.TasksPerGPU))
 	}
+	writeContainer(w, q.Container.Source())
+	for _, pin := range r.ImagePins {
+		w.newLine("ContainerImage", pin.Reference+"@"+pin.Digest)
+	}
+}
+
+// writeContainer writes the image or bundle of a job or step, unless source is "".
+func writeContainer(w *recordWriter, source string) {
+	if source != "" {
+		w.newLine("ContainerType", null).add("Container", source).add("ContainerID", null)
+	}
 }
 
 // defaultSwitchWait is how long a job waits for its --switches by default in Slurm, in seconds

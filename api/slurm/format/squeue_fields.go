@@ -167,6 +167,7 @@ func jobRequestFields() []jobField {
 		{Name: "AllocNodes", Header: "ALLOC_NODES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.SubmitHost })},
 		{Name: "Command", Letter: 'o', Header: "COMMAND", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.Command })},
 		{Name: "Comment", Letter: 'k', Header: "COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Comment })},
+		{Name: "Container", Header: "CONTAINER", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Container.Source() })},
 		{Name: "Dependency", Letter: 'E', Header: "DEPENDENCY", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return r.Deps })},
 		{Name: "Feature", Letter: 'f', Header: "FEATURES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Placement.Constraint })},
 		{Name: "Licenses", Letter: 'W', Header: "LICENSES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Licenses })},

@@ -117,7 +117,7 @@ func jobConstantFields() []jobField {
 	texts := []struct{ name, head, text string }{
 		{"AllocSID", "ALLOC_SID", "0"}, {"BoardsPerNode", "BOARDS_PER_NODE", "0"},
 		{"BurstBuffer", "BURST_BUFFER", null}, {"BurstBufferState", "BURST_BUFFER_STATE", null},
-		{"ClusterFeature", "CLUSTER_FEATURES", null}, {"Container", "CONTAINER", null},
+		{"ClusterFeature", "CLUSTER_FEATURES", null},
 		{"ContainerId", "CONTAINERID", null}, {"ContainerType", "CONTAINERTYPE", null},
 		{"DelayBoot", "DELAY_BOOT", "0:00"}, {"MCSLabel", "MCSLABEL", null},
 		{"Network", "NETWORK", null}, {"NTPerBoard", "NTASKS_PER_BOARD", "0"}, {"Origin", "ORIGIN", "NA"},

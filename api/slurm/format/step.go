@@ -33,8 +33,13 @@ func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 	for _, f := range [][2]string{
 		{"CpusPerTres", t.CPUsPerTRES}, {"MemPerTres", t.MemoryPerTRES}, {"TresBind", t.Bind}, {"TresPerStep", t.PerStep},
 		{"TresPerNode", t.PerNode}, {"TresPerSocket", t.PerSocket}, {"TresPerTask", t.PerTask},
-		{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)},
 	} {
+		if f[1] != "" {
+			w.newLine(f[0], f[1])
+		}
+	}
+	writeContainer(w, a.Container())
+	for _, f := range [][2]string{{"StdIn", a.stdin(true)}, {"StdErr", a.stderr(true)}, {"StdOut", a.stdout(true)}} {
 		if f[1] != "" {
 			w.newLine(f[0], f[1])
 		}
@@ -99,6 +104,7 @@ func StepFields() []Field[AcctRow] {
 			}
 			return decimal(a.Job.Array.JobID)
 		})},
+		{Name: "Container", Header: "CONTAINER", Text: text(func(a *AcctRow) string { return orNull(a.Container()) })},
 		{Name: "CPUFreq", Header: "CPU_FREQ", Note: "always n/a: Muster does not change CPU frequencies", Text: text(func(*AcctRow) string { return "n/a-n/a:n/a" })},
 		{Name: "JobId", Header: "JOBID", Text: text(func(a *AcctRow) string { return decimal(a.Job.ID) })},
 		{Name: "Nodes", Letter: 'N', Header: "NODELIST", Overflow: true, HeaderOverflow: true, Text: text((*AcctRow).nodes)},

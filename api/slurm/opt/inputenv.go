@@ -12,6 +12,8 @@ import (
 // ENVIRONMENT VARIABLES).
 func (o *Options) ApplyEnvironment(lookup func(string) (string, bool)) error {
 	o.arbitraryNodes, _ = lookup("SLURM_ARBITRARY_NODELIST")
+	o.container.beginList()
+	o.container.lookup = lookup
 	for opt := range optionsFor(o.in.Program) {
 		for _, name := range opt.Variables(o.in.Program) {
 			value, ok := lookup(name)
@@ -106,7 +108,7 @@ func (o *Option) Variables(p Program) []string {
 		rest, ok := strings.CutPrefix(name, "SBATCH_")
 		switch {
 		case p == Salloc && o.Name == "job-name": // salloc(1) has no variable for the job name
-		case ok && p == Srun && slices.Contains([]string{"export", "input", "output", "error"}, o.Name):
+		case ok && p == Srun && slices.Contains([]string{"export", "input", "output", "error", "container", "container-id", "container-type"}, o.Name):
 			// These have differently named variables in srunVariables.
 		case ok:
 			out = append(out, prefix+rest)

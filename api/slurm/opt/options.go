@@ -68,6 +68,7 @@ type Options struct {
 	memPerGPU          uint64                // MB per GPU, if --mem-per-gpu is in effect
 	arbitraryNodes     string                // each task's node, in a job with --distribution=arbitrary
 	taskCPUs, taskGPUs bool                  // --tres-per-task includes cpu and gres/gpu, respectively
+	container          containerOptions
 }
 
 // ClientOptions holds the options that affect only the submitting command.
@@ -106,6 +107,7 @@ func (o *Options) SetFrom(name string) Source { return o.set[name] }
 // Apply sets the given options in order. Options that Slurm reads before the script (Option.Early)
 // are skipped if they come from a directive.
 func (o *Options) Apply(given []ParsedFlag, from Source) error {
+	o.container.beginList()
 	for _, g := range given {
 		opt := lookupOption(g.Flag.Name, o.in.Program)
 		if opt == nil && slices.ContainsFunc(o.in.Site, func(f Flag) bool { return f.Name == g.Flag.Name }) {

@@ -152,12 +152,13 @@ func (o Option) rejectValues(hint string, values ...string) Option {
 var optionTable = sync.OnceValue(func() []*Option {
 	// One preallocated slice is shared by all topics: copying the entries would cost more than
 	// creating them.
-	table := make([]Option, 0, 128)
+	table := make([]Option, 0, 160)
 	table = appendSizeOptions(table)
 	table = appendGRESOptions(table)
 	table = appendPlacementOptions(table)
 	table = appendLifecycleOptions(table)
 	table = appendIOOptions(table)
+	table = appendContainerOptions(table)
 
 	byName := make([]*Option, len(table))
 	for i := range table {

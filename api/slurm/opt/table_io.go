@@ -1,17 +1,11 @@
 package opt
 
-// reasonNoContainers explains why the container options are rejected.
-const reasonNoContainers = "start the container from the job script instead"
-
 // appendIOOptions appends the options for a job's files and environment, and those that control
 // the submitting command itself.
 func appendIOOptions(table []Option) []Option {
 	return append(table,
 		withValue("chdir", 'D', "DIR", "run the job in this working directory",
 			setChdir),
-		unsupported("container", 0, RequiredArg, reasonNoContainers, "SBATCH_CONTAINER"),
-		unsupported("container-id", 0, RequiredArg, reasonNoContainers, "SBATCH_CONTAINER_ID"),
-		unsupported("container-type", 0, RequiredArg, reasonNoContainers, "SBATCH_CONTAINER_TYPE"),
 		ignored("context", RequiredArg, "Muster does not set SELinux contexts", noVariables),
 		withValue("error", 'e', "FILE", "write standard error to this file; accepts the same patterns as --output",
 			setStderr, "SBATCH_ERROR").only(Sbatch|Srun),

@@ -40,6 +40,7 @@ func (o *Options) Finish() error {
 		o.checkHangDetection,
 		o.checkAutoResume,
 		o.checkRecovery,
+		o.checkContainer,
 	} {
 		if err := step(); err != nil {
 			return err

@@ -57,6 +57,11 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		}
 	}
 	id := reply.Jobs[0]
+	if in.Name == "salloc" && c.hasBundle() && reply.InteractiveStepOptions == "" {
+		c.revoke(id)
+		in.Errorf("--container requires use_interactive_step in the [programs] section of cluster.toml: pass --container to srun instead")
+		return nil, 1
+	}
 	if code, ok := c.waitForStart(id); !ok {
 		return nil, code
 	}

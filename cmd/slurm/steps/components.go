@@ -30,7 +30,7 @@ func parseStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
 func parseComponents(in *cli.Invocation, input *opt.Input) (*StepCommand, error) {
 	p := input.Program
 	var first *StepCommand
-	var sticky []opt.ParsedFlag
+	var sticky [][]opt.ParsedFlag // by component
 	for words := in.Args; ; {
 		given, rest, err := opt.Getopt(words, input.Flags(), true)
 		if err != nil {
@@ -42,11 +42,13 @@ func parseComponents(in *cli.Invocation, input *opt.Input) (*StepCommand, error)
 		if err := c.opts.ApplyEnvironment(in.Getenv); err != nil {
 			return nil, err
 		}
-		if err := c.opts.Apply(slices.Concat(sticky, given), opt.FromCommandLine); err != nil {
-			c.opts.Client.TestOnly = slices.ContainsFunc(given, func(g opt.ParsedFlag) bool { return g.Flag.Name == "test-only" })
-			return c, err
+		for _, list := range append(sticky, given) {
+			if err := c.opts.Apply(list, opt.FromCommandLine); err != nil {
+				c.opts.Client.TestOnly = slices.ContainsFunc(given, func(g opt.ParsedFlag) bool { return g.Flag.Name == "test-only" })
+				return c, err
+			}
 		}
-		sticky = append(sticky, opt.Inherited(given)...)
+		sticky = append(sticky, opt.Inherited(given))
 		if first == nil {
 			first = c
 		} else {

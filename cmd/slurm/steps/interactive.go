@@ -6,12 +6,13 @@ import (
 	"strconv"
 
 	"muster/api/slurm/env"
+	"muster/job"
 )
 
 // interactiveCommand returns the command with which salloc starts its shell in the job's
 // interactive step. options are srun's arguments in shell syntax (InteractiveStepOptions in
-// slurm.conf(5)).
-func interactiveCommand(options string) []string {
+// slurm.conf(5)). container is nil unless the job has container options.
+func interactiveCommand(options string, container *job.Container) []string {
 	srun := "srun"
 	if self, err := os.Executable(); err == nil { // salloc may have been started without PATH
 		sibling := filepath.Join(filepath.Dir(self), srun)
@@ -19,7 +20,11 @@ func interactiveCommand(options string) []string {
 			srun = sibling
 		}
 	}
-	return []string{"/bin/sh", "-c", `: "${SHELL:=/bin/sh}"; exec "$0" ` + options, srun}
+	command := []string{"/bin/sh", "-c", `: "${SHELL:=/bin/sh}"; exec "$0" "$@" ` + options, srun}
+	if container != nil && container.Bundle != "" { // srun inherits the other container options
+		command = append(command, "--container="+container.Bundle)
+	}
+	return command
 }
 
 // interactiveEnvironment returns the environment of the interactive step: vars, with the variables

@@ -28,6 +28,10 @@ func Salloc(in *cli.Invocation) int {
 		return code
 	}
 	hasCommand := len(c.args) > 0
+	if c.hasBundle() && (hasCommand || c.opts.Step.NoShell) {
+		in.Errorf("--container applies only to the interactive shell: omit the command and --no-shell, or pass --container to srun")
+		return 1
+	}
 	if !hasCommand {
 		c.args = []string{in.Env("SHELL")}
 		if c.args[0] == "" {
@@ -62,9 +66,16 @@ func Salloc(in *cli.Invocation) int {
 		return 0
 	}
 	if !hasCommand && a.interactiveStepOptions != "" {
-		c.args = interactiveCommand(a.interactiveStepOptions)
+		c.args = interactiveCommand(a.interactiveStepOptions, c.opts.Job.Container)
+	} else if c.opts.Job.Container != nil {
+		c.infof("%s runs on this host; the steps that it starts with srun run in the container", c.args[0])
 	}
 	return c.runLocalCommand(a)
+}
+
+// hasBundle reports whether --container is in effect.
+func (c *StepCommand) hasBundle() bool {
+	return c.opts.Job.Container != nil && c.opts.Job.Container.Bundle != ""
 }
 
 // ringBell rings the terminal bell if --bell was given or the allocation took more than ten

@@ -253,6 +253,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		CommandLine: submit.SubmitLine(c.In.Name, c.In.Args),
 		Stdin:       c.recordedPath(q.Batch.Stdin), Stdout: c.recordedPath(q.Batch.Stdout), Stderr: c.recordedPath(q.Batch.Stderr),
 	}
+	r.Container = q.Container.Source()
 	r.Interactive = stepOpts.Interactive
 	r.AutoResume = stepOpts.AutoResume
 	r.TasksFromEnv = c.opts.SetFrom("ntasks") == opt.FromEnvironment

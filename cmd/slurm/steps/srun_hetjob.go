@@ -207,6 +207,9 @@ func (c *StepCommand) resolveComponent(leader job.ID, group uint32, used []strin
 		}
 	}
 	c.sizeToComponent(r)
+	if r.Het.Offset > 0 && !c.allocated { // the environment describes the first component's container
+		return r, c.opts.InheritContainer(r.Request.Container.ForSteps())
+	}
 	return r, nil
 }
 

@@ -104,6 +104,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
+	st.Container = o.Job.Container
 	st.MPI = s.mpiType()
 	outlivesNodes := o.Job.NoKill && s.grant.OnNodeFail != job.NodeFailRestartStep || s.grant.OnNodeFail == job.NodeFailContinue
 	st.NoKill = outlivesNodes && st.MPI == "" // MPI ranks would wait for the lost ones

@@ -26,7 +26,7 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 		return nil, err
 	}
 	own := slices.Concat(environ, env.LauncherVars(c.In.Getenv), []string{"SRUN_DEBUG=" + strconv.Itoa(c.debugLevel())})
-	vars := env.FilterForStep(export, own)
+	vars := env.WithContainer(env.FilterForStep(export, own), c.opts.Job.Container)
 	if c.opts.Step.Interactive {
 		return s.interactiveEnvironment(append(vars, s.jobVariables()...)), nil
 	}

@@ -67,6 +67,9 @@ func (s *submission) checkStrings(req *job.Request) error {
 	if err := s.checkStaging(&req.Staging); err != nil {
 		return err
 	}
+	if err := req.Container.Validate(); err != nil {
+		return api.Invalid(err.Error())
+	}
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}

@@ -22,6 +22,7 @@ func (s *submission) runSubmitScript(req *job.Request, account, qos string, upda
 		Account: a.Account, QOS: a.QOS, Partitions: a.Partitions, TimeLimit: int64(a.Limit), Comment: req.Comment, Constraint: req.Placement.Constraint,
 		Reservation: req.Reservation, Update: update, User: a.User, UID: s.owner.UID, Groups: a.Groups, Name: req.Name, Nodes: a.Nodes,
 		Tasks: req.Size.Tasks, CPUs: uint32(max(1, req.Size.CPUsPerTask)), Memory: req.Memory.MB, Devices: a.Devices, Script: s.script,
+		Container: req.Container.Source(),
 	}
 	modified := *before
 	var v jobsubmit.Result

@@ -56,7 +56,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request) error
 	}
 	for _, o := range after.Cluster.Options {
 		if opt.IsJobOption(o.Name) {
-			return api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a Slurm option; choose another name", req.Name, o.Name))
+			return api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a built-in option; choose another name", req.Name, o.Name))
 		}
 	}
 	reply.Warnings = after.WarningLines(req.Name)

@@ -13,6 +13,7 @@ func Methods() []service.Method {
 		{Name: api.MethodCancel, LeaderOnly: true, Handle: cancel},
 		{Name: api.MethodControlJob, LeaderOnly: true, Handle: controlJob},
 		{Name: api.MethodComplete, LeaderOnly: true, Handle: complete},
+		{Name: api.MethodPinImage, LeaderOnly: true, Handle: new(imagePinner).handle},
 		{Name: api.MethodWaitJob, LeaderOnly: false, Handle: waitJob},
 		{Name: api.MethodReady, LeaderOnly: false, Handle: waitReady},
 	}

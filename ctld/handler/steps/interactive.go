@@ -9,7 +9,8 @@ import (
 // srun fills in the others from the allocation's environment.
 func interactiveRequest(req *api.StepRequest) api.StepRequest {
 	return api.StepRequest{Job: req.Job, Name: "interactive", Interactive: true, Step: job.InteractiveStep, HasStepID: true,
-		Tasks: 1, Relative: -1, Overlap: true, Immediate: req.Immediate, Host: req.Host, PID: req.PID, CommandLine: req.CommandLine}
+		Tasks: 1, Relative: -1, Overlap: true, Immediate: req.Immediate, Host: req.Host, PID: req.PID, CommandLine: req.CommandLine,
+		Container: req.Container}
 }
 
 // layoutInteractiveStep places the interactive step where a batch script would run. Like a script,

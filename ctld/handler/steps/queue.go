@@ -36,6 +36,7 @@ func queueKey(req *api.StepRequest) uint64 {
 	resources := *req
 	resources.Name = ""
 	resources.CommandLine = ""
+	resources.Container = ""
 	resources.Host = ""
 	resources.PID = 0
 	resources.Stdin = ""

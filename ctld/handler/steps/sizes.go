@@ -29,6 +29,7 @@ func checkTexts(req *api.StepRequest) error {
 		{"input file", req.Stdin, maxStepTextLen},
 		{"output file", req.Stdout, maxStepTextLen},
 		{"error file", req.Stderr, maxStepTextLen},
+		{"container image", req.Container, maxStepTextLen},
 		{"host name", req.Host, maxHostLen},
 	} {
 		if len(t.text) > t.limit {

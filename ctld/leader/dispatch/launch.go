@@ -53,6 +53,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Groups: j.Owner.Groups,
 		Resources: newNodeResources(n, share), EndMs: s.endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
+		Containers: toContainers(&snap.Cluster().Containers), Cache: toCache(snap.Cluster().Cache),
 	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery.
 	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0
@@ -73,6 +74,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private}
 		if stage.HasFiles() {
 			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, OthersDone: j.Flags&job.Configuring == 0}
+			for _, d := range stage.Datasets {
+				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})
+			}
 			for _, o := range stage.Out {
 				l.Scratch.Staging.Out = append(l.Scratch.Staging.Out, &pb.Copy{From: o.From, To: o.To})
 			}

@@ -304,7 +304,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		case running[key]:
 			full.Keep = append(full.Keep, &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt})
 			full.TimeLimits = append(full.TimeLimits, &pb.TimeLimit{Attempt: toAttempt(j), EndMs: t.endMS})
-			if len(j.Request.Staging.In) > 0 && !t.staging {
+			if j.Request.Staging.HasInput() && !t.staging {
 				full.Begin = append(full.Begin, toAttempt(j))
 			}
 		default:
@@ -345,6 +345,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 		SignalChildren: c.Policy.SignalChildren, SendUserSignal: c.Policy.Preempt.SendUserSignal,
 		OpenDevices: c.Policy.GRES.Unconstrained, SharedNics: c.Policy.GRES.SharedNICs, NicVariables: c.Policy.GRES.NICVariables, Serial: snap.Configuration().Serial}
 	cfg.PrivateJobs = slices.Contains(c.Policy.PrivateData, "jobs")
+	cfg.Cache = toCache(c.Cache)
 	cfg.Health = wire.Encode(nil, &c.Health.Node)
 	cfg.UnkillableStepTimeoutS = c.Timers.UnkillableStepTimeout
 	cfg.UnkillableStepProgram = c.Programs.UnkillableStep
