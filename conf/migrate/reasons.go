@@ -35,7 +35,7 @@ func skipReasons() map[string]skipReason {
 		{"JobSubmitPlugins CliFilterPlugins CliFilterParameters",
 			"rewrite the plugin as [[rule]] tables or a job submit script in [submit] (docs/admin/job-submit-policy.md)", true},
 		{"PlugStackConfig",
-			"SPANK plugins are not supported", true},
+			"SPANK plugins are not supported; the options of pyxis are built in (docs/admin/containers.md)", true},
 		{"SuspendProgram SuspendTime SuspendRate SuspendTimeout SuspendExcNodes SuspendExcParts SuspendExcStates ResumeProgram ResumeRate ResumeFailProgram PowerParameters PowerPlugin PowerAction",
 			"power saving is not supported", true},
 		{"PrEpPlugins PrEpParameters SlurmctldPrimaryOnProg SlurmctldPrimaryOffProg ResvProlog ResvEpilog",

@@ -117,10 +117,10 @@ func (o *Options) checkContainer() error {
 			o.ExtraEnv = append(o.ExtraEnv, item)
 		}
 	}
-	text, _ := o.container.getenv(slurm.ContainerVariable)
+	text, isSet := o.container.getenv(slurm.ContainerVariable)
 	currentJob, _ := o.container.getenv("SLURM_JOB_ID")
 	isOtherJob := o.Step.JobID != "" && o.Step.JobID != currentJob
-	if text == "" || o.in.Program != Srun || !o.in.InJob || isOtherJob {
+	if !isSet || text == "" || o.in.Program != Srun || !o.in.InJob || isOtherJob {
 		return o.InheritContainer(nil)
 	}
 	inherited := new(job.Container)
