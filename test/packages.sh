@@ -15,10 +15,18 @@ if ! "$pytorch/bin/python" -c 'import torch' 2>/dev/null; then
 	fi
 fi
 
+# So does Apptainer, unless the host has it. test/containers looks for it in the same places.
+apptainer=${XDG_CACHE_HOME:-$HOME/.cache}/muster/apptainer
+if [ -z "${MUSTER_APPTAINER:-}" ] && ! command -v apptainer >/dev/null && [ ! -x "$apptainer/bin/apptainer" ]; then
+	echo "installing Apptainer in $apptainer"
+	micromamba create --yes --quiet --prefix "$apptainer" --override-channels --channel conda-forge apptainer ||
+		echo "could not install Apptainer (installing needs micromamba); tests that need it are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config \
 	chromium libnss-extrausers qemu-system-x86 cpio iproute2 nftables python3 tzdata xvfb xauth x11-utils \
-	fio iperf3 jq prometheus prometheus-alertmanager; do
+	fio iperf3 jq runc prometheus prometheus-alertmanager; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done
 [ -n "$missing" ] || exit 0

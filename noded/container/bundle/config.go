@@ -128,11 +128,7 @@ func bindMount(source, destination string, options ...string) oci.Mount {
 
 // addJobMounts mounts the job's files and Muster's programs. self is the path of this program.
 func addJobMounts(config *oci.Spec, spec *container.Spec, self string) {
-	paths := slices.Clone(spec.SharedPaths)
-	if spec.Socket != "" {
-		paths = append(paths, spec.Socket)
-	}
-	slices.Sort(paths) // directories precede their contents
+	paths := slices.Sorted(slices.Values(spec.SharedPaths)) // directories precede their contents
 	var last string
 	for _, path := range paths {
 		isCovered := last != "" && strings.HasPrefix(path+"/", last+"/")

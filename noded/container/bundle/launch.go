@@ -87,7 +87,7 @@ func mountRoot() error {
 	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s", lowerLink, upper, work)
 	if userns.RunningInUserNS() {
 		options += ",userxattr"
-		dirs := []string{"/tmp", config.Process.Cwd}
+		dirs := []string{"/tmp", config.Process.Cwd, "/etc/ld.so.conf.d"} // NVIDIA's hooks configure the loader
 		for _, mount := range config.Mounts {
 			dirs = append(dirs, filepath.Dir(mount.Destination))
 		}
