@@ -170,6 +170,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/opencontainers/cgroups":       "noded/cgroup",
 		"github.com/google/go-containerregistry":  "noded/container/image/... test/...",
 		"tags.cncf.io/container-device-interface": "noded/container/cdi",
+		"github.com/cyphar/filepath-securejoin":   "noded/container/...",
 		"github.com/opencontainers/runtime-spec":  "noded/container/...",
 		"github.com/moby/sys/mountinfo":           "noded/checks noded/container/...",
 		"github.com/moby/sys/userns":              "noded/cgroup noded/container/...",

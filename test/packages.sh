@@ -17,6 +17,7 @@ fi
 
 # So does Apptainer, unless the host has it. test/containers looks for it in the same places.
 apptainer=${XDG_CACHE_HOME:-$HOME/.cache}/muster/apptainer
+[ "$(id -u)" != 0 ] || apptainer=/var/cache/muster-tests/apptainer # root's tests run it as an ordinary user
 if [ -z "${MUSTER_APPTAINER:-}" ] && ! command -v apptainer >/dev/null && [ ! -x "$apptainer/bin/apptainer" ]; then
 	echo "installing Apptainer in $apptainer"
 	micromamba create --yes --quiet --prefix "$apptainer" --override-channels --channel conda-forge apptainer ||
