@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/hook"
 	"muster/noded/journal"
 	"muster/noded/shepherd"
 )
@@ -41,7 +42,7 @@ func (n *Node) connectShepherd(ctx context.Context) (*shepherd.Welcome, error) {
 	n.instance = w.Instance
 	n.lease.renewed = w.LastRenewal
 	n.lease.supported = w.SupportsLeases
-	n.scratch.canMount = w.SupportsMountNamespaces
+	n.namespaces.supported.Store(w.SupportsMountNamespaces)
 	n.steps.ShepherdConnected(w)
 	return w, nil
 }
@@ -148,6 +149,8 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 	k := toKey(r.Launch.Attempt)
 	a := &attempt{key: k, launch: r.Launch, index: r.Index, tracker: n.findTracker(r), startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
 	a.clock = attemptClock(r.ClockOffsetMS)
+	a.hooks = hook.Bind(n.hookProviders, r.Launch)
+	a.script = n.restoreScriptState(a)
 	a.restoreSignalState(r.Signals)
 	a.prologStarted.Store(true)
 	for _, e := range w.Exits {
@@ -165,9 +168,9 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 		}
 	}
 	pid, isHeld := held[k]
-	wasStaging := len(r.Launch.GetScratch().GetStaging().GetIn()) > 0 && !n.hasMarker(r.Launch, startedMarker)
+	wasTransferring := a.hooks.InputPending()
 	switch {
-	case !r.Launch.Batch && !wasStaging:
+	case !r.Launch.Batch && !wasTransferring:
 		a.state = holding
 		n.attempts[k] = a
 		n.armTimeLimit(ctx, a, a.launch.EndMs)
@@ -180,13 +183,11 @@ func (n *Node) adoptAttempt(ctx context.Context, r journal.Record, w *shepherd.W
 			n.handleStarted(ctx, shepherd.Process{Key: k, PID: pid})
 			a.suspended = r.Signals.Suspended
 		}
-	case wasStaging, r.Instance == w.Instance:
+	case wasTransferring, r.Instance == w.Instance:
 		// The shepherd survived but never received the launch, so nothing has run. The leader will
 		// send the launch again.
-		if a.tracker != nil {
-			a.tracker.Remove()
-		}
-		n.removeScratch(r.Launch)
+		n.discardTracker(ctx, k, a.tracker) // the script's hooks may have started processes
+		n.tearDownHooks(ctx, a.hooks)
 		n.removeFiles(k, r.Launch.Batch)
 	default:
 		n.attempts[k] = a
@@ -244,26 +245,28 @@ func (n *Node) finishOrphanedSteps(ctx context.Context, a *attempt) {
 // remain.
 func (n *Node) removeStaleAttempt(ctx context.Context, k shepherd.Key, r journal.Record) {
 	n.log.Info("removing job from an earlier boot", "job", k.Job, "attempt", k.Attempt, "boot", r.Launch.BootId)
-	if tracker := n.findTracker(r); tracker != nil {
-		timeoutCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
-		if err := errors.Join(tracker.Kill(timeoutCtx), tracker.Remove()); err != nil {
-			n.log.Error("failed to remove job from an earlier boot", "job", k.Job, "err", err)
-		}
-	}
+	n.discardTracker(ctx, k, n.findTracker(r))
 	n.shepherd.Ack(k)
 	n.shepherd.Release(k)
 	n.removeCheckpointFile(r.Launch)
-	if r.Launch.Scratch == nil {
-		n.removeFiles(k, r.Launch.Batch)
-		return
-	}
+	hooks := hook.Bind(n.hookProviders, r.Launch)
 	n.runWorker(ctx, func() { // removal may be slow
-		if !n.hasMarker(r.Launch, stageOutMarker) { // a pending stage-out resumes once a controller is connected
-			n.removeScratch(r.Launch)
-		}
+		n.tearDownHooks(ctx, hooks)
 		n.removeFiles(k, r.Launch.Batch)
 	})
+}
+
+// discardTracker kills the processes of an attempt that is not adopted and removes its tracker, which
+// may be nil.
+func (n *Node) discardTracker(ctx context.Context, k shepherd.Key, tracker procTracker) {
+	if tracker == nil {
+		return
+	}
+	timeoutCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	if err := errors.Join(tracker.Kill(timeoutCtx), tracker.Remove()); err != nil {
+		n.log.Error("failed to remove the processes of an abandoned launch", "job", k.Job, "err", err)
+	}
 }
 
 // readShepherdEvents forwards the shepherd's events to the event loop until ctx is canceled. If
@@ -299,8 +302,8 @@ func (n *Node) handleShepherdEvent(ctx context.Context, e *shepherd.Event) {
 	case e.Exited != nil:
 		n.handleExit(ctx, *e.Exited)
 	case e.Joined != nil:
-		if next := n.scratch.pendingLogins[e.Joined.PID]; next != nil {
-			delete(n.scratch.pendingLogins, e.Joined.PID)
+		if next := n.namespaces.pendingLogins[e.Joined.PID]; next != nil {
+			delete(n.namespaces.pendingLogins, e.Joined.PID)
 			next(e.Joined)
 		}
 	case e.LeaseAdded != nil:

@@ -10,6 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/hook"
 	"muster/noded/journal"
 	"muster/noded/progress"
 	"muster/noded/shepherd"
@@ -20,12 +21,12 @@ import (
 type phase uint8
 
 const (
-	preparing phase = iota // files and cgroups are being created
-	starting               // sent to the shepherd, not yet running
-	running                // the batch script is running
-	finishing              // the script has exited; cleanup is in progress
-	holding                // no batch script on this node; resources are held for steps
-	staging                // waiting for stage-in, on this node or another
+	preparing    phase = iota // files and cgroups are being created
+	starting                  // sent to the shepherd, not yet running
+	running                   // the batch script is running
+	finishing                 // the script has exited; cleanup is in progress
+	holding                   // no batch script on this node; resources are held for steps
+	transferring              // waiting for input transfers, on this node or another
 )
 
 // attempt is this node's state for one run of a job. It is owned by the event loop.
@@ -38,8 +39,8 @@ type attempt struct {
 	startJoules   uint64 // energy meter reading at launch or adoption
 	state         phase
 	tracker       procTracker
-	pid           int                // PID of the batch script
-	cancel        context.CancelFunc // cancels preparation or stage-in
+	pid           int                // PID of the batch script; 0 if it is not running
+	cancel        context.CancelFunc // cancels preparation or input transfers
 	// preparationClaimed is set by the worker that prepares the attempt, or by a termination that
 	// comes first.
 	preparationClaimed atomic.Bool
@@ -70,12 +71,11 @@ type attempt struct {
 	nodeList     nodeListState
 	progress     *progress.Watch // nil without --hang-timeout or a notification socket
 
-	// taskEpilog launches the TaskEpilog after the batch script exits; nil if there is none.
-	taskEpilog        *shepherd.Spec
-	taskEpilogStarted bool
+	hooks  *hook.Attempt
+	script *scriptState // nil unless a batch script with hooks or a TaskEpilog runs here
 
-	staged    *preparedLaunch // set once stage-in has completed on this node
-	allStaged bool            // stage-in has completed on all of the job's nodes
+	transferred    *preparedLaunch // set once the input has arrived on this node
+	allTransferred bool            // the input has arrived on all of the job's nodes
 
 	// killDeadline is when SIGKILL follows SIGTERM; nil until SIGTERM has been sent. It is also
 	// read outside the event loop.
@@ -102,8 +102,11 @@ func (a *attempt) isActive() bool { return a.state == running || a.state == hold
 
 // isLaunching reports whether the attempt is not yet known to have started on this node.
 func (a *attempt) isLaunching() bool {
-	return a.state == preparing || a.state == staging || a.state == starting
+	return a.state == preparing || a.state == transferring || a.state == starting
 }
+
+// hasMountNamespace reports whether the attempt's processes have private mounts.
+func (a *attempt) hasMountNamespace() bool { return len(a.hooks.MountNamespace.Mounts) > 0 }
 
 func (a *attempt) stopTimers() {
 	stopTimers(a.limitTimer, a.warnTimer, a.killTimer, a.checkpoint.timer, a.freezeTimer)
@@ -147,7 +150,7 @@ func (n *Node) armTimeLimit(ctx context.Context, a *attempt, endMS int64) {
 	left := a.clock.until(endMS)
 	stopTimers(a.limitTimer, a.warnTimer)
 	isEnding := a.state == finishing || a.ending != nil
-	if a.state == preparing || a.state == staging || isEnding {
+	if a.state == preparing || a.state == transferring || isEnding {
 		return
 	}
 	n.scheduleCheckpointWarnings(ctx, a, 0)
@@ -197,10 +200,10 @@ func (n *Node) terminate(ctx context.Context, a *attempt, e *pb.Termination) {
 			n.handlePrepared(ctx, a, nil, context.Canceled)
 		}
 		return
-	case staging:
+	case transferring:
 		a.cancel()
-		if a.staged != nil { // stage-in is done, so no goroutine would see the cancellation
-			n.handleStagedIn(ctx, a, a.staged, nil)
+		if a.transferred != nil { // the transfers are done, so no goroutine would see the cancellation
+			n.handleTransferred(ctx, a, a.transferred, nil)
 		}
 		return
 	case finishing:
@@ -358,6 +361,9 @@ func (n *Node) killAll(ctx context.Context, a *attempt) {
 		return
 	}
 	a.kills.wholeJob.Store(true)
+	if a.script != nil && a.script.abortTeardown != nil {
+		a.script.abortTeardown()
+	}
 	n.runBackground(ctx, a, func() { // a process may be stuck on a stalled file system
 		timeoutCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -45,10 +46,10 @@ func (p *preparer) checkpointFile(k shepherd.Key) string {
 }
 
 // nodeEnv returns the variables that name an attempt's files on this node.
-func (p *preparer) nodeEnv(l *pb.Launch) []string {
-	vars := p.scratchEnv(l)
-	if l.CheckpointSignal != nil {
-		vars = append(vars, job.CheckpointFileVariable+"="+p.checkpointFile(toKey(l.Attempt)))
+func (p *preparer) nodeEnv(a *attempt) []string {
+	vars := slices.Clip(a.hooks.Env)
+	if a.launch.CheckpointSignal != nil {
+		vars = append(vars, job.CheckpointFileVariable+"="+p.checkpointFile(a.key))
 	}
 	return vars
 }

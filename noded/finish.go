@@ -8,12 +8,10 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/faults"
-	"muster/internal/wire"
-	"muster/job"
 	"muster/noded/cgroup"
+	"muster/noded/hook"
 	"muster/noded/procs"
 	"muster/noded/shepherd"
-	"muster/noded/steps"
 )
 
 // outcome describes how an attempt ended on this node.
@@ -30,6 +28,14 @@ type outcome struct {
 	steps           pb.Usage // usage of step tasks, which is accounted separately
 }
 
+// fail records an error that followed the script. It turns a success into exit code 1.
+func (o *outcome) fail(err error) {
+	o.detail = err.Error()
+	if o.code == 0 && o.signal == 0 {
+		o.code = 1
+	}
+}
+
 // handleExit processes the shepherd's report that a batch script has exited.
 func (n *Node) handleExit(ctx context.Context, e shepherd.Exit) {
 	a := n.attempts[e.Key]
@@ -44,35 +50,6 @@ func (n *Node) handleExit(ctx context.Context, e shepherd.Exit) {
 	}
 	n.handleScriptEnd(ctx, a, &outcome{code: e.Status, signal: e.Signal, endMS: a.clock.at(e.EndMS),
 		usage: pb.Usage{UserUs: e.UserUS, SystemUs: e.SystemUS, MaxRssKb: e.MaxRSSKB, ReadKb: e.ReadKB, WrittenKb: e.WrittenKB}})
-}
-
-// handleScriptEnd runs the TaskEpilog, if one is configured, and then finishes the attempt.
-func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
-	switch path := a.launch.GetPrograms().GetTaskEpilog(); {
-	case path == "" || a.tracker == nil:
-		n.finish(ctx, a, o)
-		return
-	case a.taskEpilogStarted:
-		return
-	case a.taskEpilog == nil: // launched before a noded restart: the user's environment is gone
-		req := new(job.Request)
-		if err := wire.Decode(a.launch.GetInfo().GetRequest(), req); err != nil {
-			n.log.Error("failed to decode job request", "job", a.key.Job, "err", err)
-		}
-		a.taskEpilog = steps.EpilogSpec(n.scriptSpec(a.launch, req, path, nil, a.tracker), 1, path)
-	}
-	a.taskEpilogStarted = true
-	go n.guardAttempt(ctx, a.key, func() {
-		status := n.steps.RunEpilog(ctx, a.taskEpilog, time.Duration(a.launch.GetPrograms().GetTimeoutS())*time.Second)
-		if status != 0 {
-			n.log.Warn("TaskEpilog failed", "job", a.key.Job, "attempt", a.key.Attempt, "status", status)
-		}
-		n.postFor(ctx, a, func() {
-			if n.attempts[a.key] == a && a.state != finishing {
-				n.finish(ctx, a, o)
-			}
-		})
-	})
 }
 
 // finish cleans up an attempt and reports its end. A job that leaves no processes behind, the
@@ -267,11 +244,11 @@ func batchUsage(a *attempt, o *outcome, used cgroup.Stats) *pb.Usage {
 	return u
 }
 
-// release runs stage-out, if any, and then cleans up. The job's end is reported before stage-out
-// starts.
+// release runs the hooks' output transfers, if any, and then cleans up. The job's end is reported
+// before the transfers start.
 func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report) {
-	if !n.needsStageOut(a.launch) {
-		n.cleanUp(ctx, a, o, r, true)
+	if !a.hooks.OutputPending() {
+		n.cleanUp(ctx, a, o, r)
 		return
 	}
 	if r.Ended {
@@ -279,17 +256,17 @@ func (n *Node) release(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 		r = &pb.Report{Attempt: toPBAttempt(a.key), DrainReason: r.DrainReason}
 	}
 	n.runBackground(ctx, a, func() { // not on a worker: this may take hours
-		stagedOut := n.stageOut(ctx, a.launch)
+		a.hooks.TransferOut(ctx)
 		if ctx.Err() == nil {
 			r.AtMs = a.clock.now()
-			n.cleanUp(ctx, a, o, r, stagedOut)
+			n.cleanUp(ctx, a, o, r)
 		}
 	})
 }
 
-// cleanUp runs the epilog, removes the job's scratch directories unless stage-out failed, and
-// sends the attempt's final report. The job's end is reported before the epilog starts.
-func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report, stagedOut bool) {
+// cleanUp runs the epilog, tears down the attempt's hooks, and sends its
+// final report. The job's end is reported before the epilog starts.
+func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report) {
 	if len(a.launch.GetPrograms().GetEpilog()) > 0 && a.prologStarted.Load() {
 		if r.Ended {
 			n.report(ctx, a, r)
@@ -304,14 +281,19 @@ func (n *Node) cleanUp(ctx context.Context, a *attempt, o *outcome, r *pb.Report
 		}
 		r.AtMs = a.clock.now()
 	}
-	if stagedOut {
-		n.removeScratch(a.launch)
-	}
+	n.tearDownHooks(ctx, a.hooks)
 	n.removeCheckpointFile(a.launch)
 	r.Released = true
 	r.Joules = n.meter.Joules() - a.startJoules
 	r.GpuUsage = n.encodeGPUSummary(a)
 	n.report(ctx, a, r)
+}
+
+// tearDownHooks tears down the hooks of an attempt that has no processes left, and logs any error.
+func (p *preparer) tearDownHooks(ctx context.Context, hooks *hook.Attempt) {
+	if err := hooks.Teardown(ctx); err != nil {
+		p.log.Error("failed to clean up after job", "job", hooks.Key().Job, "err", err)
+	}
 }
 
 // maxReportText bounds each text field of a report, in bytes. Users can influence these texts, and
@@ -405,7 +387,7 @@ func (n *Node) handleReportDurable(ctx context.Context, a *attempt, r *pb.Report
 	if a.launch.Batch {
 		n.shepherd.Ack(a.key)
 	}
-	if a.hasLease() || a.launch.GetScratch() != nil || a.launch.Progress != nil {
+	if a.hasLease() || a.hasMountNamespace() || a.launch.Progress != nil {
 		n.shepherd.Release(a.key)
 	}
 	if a.progress != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/owneddir"
 	"muster/internal/rmtree"
 	"muster/noded/shepherd"
 )
@@ -107,7 +108,7 @@ func (p *preparer) writeScriptIn(spool string, l *pb.Launch, script []byte) (str
 	err := os.Mkdir(dir, 0o700)
 	if errors.Is(err, os.ErrNotExist) {
 		// The spool directory is new or was deleted, for example by a cleanup job.
-		if err = ensureOwnedDir(spool); err == nil {
+		if err = owneddir.Ensure(spool); err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
 	}

@@ -18,13 +18,14 @@ import (
 	"muster/api/slurm/format"
 	"muster/internal/bitset"
 	"muster/internal/nss"
+	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/cgroup"
+	"muster/noded/hook"
 	"muster/noded/journal"
 	"muster/noded/procs"
 	"muster/noded/shepherd"
-	"muster/noded/steps"
 )
 
 // startAttempt starts preparing the attempt described by l, unless it is already present or ended
@@ -36,6 +37,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 	}
 	n.cacheBlobs(l.Script)
 	a := &attempt{key: k, launch: l, index: index, instance: n.instance, startJoules: n.meter.Joules(), epilogEnv: make(chan *pb.EpilogEnv, 1)}
+	a.hooks = hook.Bind(n.hookProviders, l)
 	a.clock = newAttemptClock(n.leaderNow(), l.ClockLagMs)
 	a.nodeList.published = l.NodeList.GetVersion()
 	n.attempts[k] = a
@@ -48,7 +50,7 @@ func (n *Node) startAttempt(ctx context.Context, l *pb.Launch, index uint64) {
 		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: "the launch was meant for a different boot or data directory of this node"})
 		return
 	}
-	if err := errors.Join(n.resolveProgressPaths(l), n.watchProgress(ctx, a)); err != nil {
+	if err := errors.Join(n.resolveProgressPaths(a), n.watchProgress(ctx, a)); err != nil {
 		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
 		return
 	}
@@ -94,8 +96,7 @@ func (p *preparer) cacheBlobs(b *pb.BatchScript) {
 type preparedLaunch struct {
 	spec    *shepherd.Spec // nil if no script runs on this node
 	tracker procTracker
-	// taskEpilog is copied to attempt.taskEpilog.
-	taskEpilog *shepherd.Spec
+	request *job.Request // nil if no script runs on this node
 }
 
 // prepare creates the script, process tracker and directories of an attempt. It runs outside the
@@ -107,7 +108,7 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 		return nil, err
 	}
 	if !l.Batch {
-		return p.prepareForSteps(a)
+		return p.prepareForSteps(ctx, a)
 	}
 	req := new(job.Request)
 	if err := wire.Decode(l.GetInfo().GetRequest(), req); err != nil {
@@ -131,33 +132,27 @@ func (p *preparer) prepare(ctx context.Context, a *attempt) (*preparedLaunch, er
 	if err != nil {
 		return nil, err
 	}
-	tracker, err := p.allocateAndRecord(a, a.instance)
+	tracker, err := p.allocateAndRecord(ctx, a, journal.Record{Instance: a.instance, Request: retainedRequest(req)})
 	if err != nil {
 		return nil, err
 	}
-	r := &preparedLaunch{spec: p.scriptSpec(l, req, name, env, tracker), tracker: tracker}
-	programs := l.GetPrograms()
-	if programs.GetTaskEpilog() != "" {
-		r.taskEpilog = steps.EpilogSpec(r.spec, 1, programs.GetTaskEpilog())
-	}
-	steps.AddTaskPrologs(r.spec, p.cfg.Shepherd, programs.GetTaskProlog(), "")
-	return r, nil
+	return &preparedLaunch{spec: p.scriptSpec(a, req, name, env, tracker), tracker: tracker, request: req}, nil
 }
 
 // prepareForSteps prepares an attempt on a node that runs steps but not the batch script.
-func (p *preparer) prepareForSteps(a *attempt) (*preparedLaunch, error) {
-	if err := ensureOwnedDir(p.cfg.SpoolDir); err != nil {
+func (p *preparer) prepareForSteps(ctx context.Context, a *attempt) (*preparedLaunch, error) {
+	if err := owneddir.Ensure(p.cfg.SpoolDir); err != nil {
 		return nil, err
 	}
-	tracker, err := p.allocateAndRecord(a, "")
+	tracker, err := p.allocateAndRecord(ctx, a, journal.Record{})
 	return &preparedLaunch{tracker: tracker}, err
 }
 
-// allocateAndRecord creates an attempt's process tracker, writes the launch record that refers to
-// it, and creates the scratch directories.
-func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, error) {
+// allocateAndRecord creates an attempt's process tracker, completes and writes the launch record that
+// refers to it, and sets up the attempt's hooks.
+func (p *preparer) allocateAndRecord(ctx context.Context, a *attempt, record journal.Record) (procTracker, error) {
 	if list := a.launch.NodeList; list != nil {
-		if err := errors.Join(ensureOwnedDir(p.cfg.SpoolDir), p.writeNodeList(a.launch, list)); err != nil {
+		if err := errors.Join(owneddir.Ensure(p.cfg.SpoolDir), p.writeNodeList(a.launch, list)); err != nil {
 			return nil, err
 		}
 	}
@@ -165,11 +160,14 @@ func (p *preparer) allocateAndRecord(a *attempt, instance string) (procTracker, 
 	if err != nil {
 		return nil, err
 	}
-	p.expandStageOutPaths(a.launch)
-	if err := p.records.Add(journal.Record{Instance: instance, Index: a.index, ClockOffsetMS: int64(a.clock), Launch: a.launch, TrackerID: trackerID(tracker)}); err != nil {
+	record.Index = a.index
+	record.ClockOffsetMS = int64(a.clock)
+	record.Launch = a.launch
+	record.TrackerID = trackerID(tracker)
+	if err := p.records.Add(record); err != nil {
 		return nil, errors.Join(err, tracker.Remove())
 	}
-	if err := p.createScratch(a.launch); err != nil {
+	if err := a.hooks.Setup(ctx); err != nil {
 		return nil, errors.Join(err, tracker.Remove())
 	}
 	return tracker, nil
@@ -203,14 +201,15 @@ func (p *preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 
 // scriptSpec builds the shepherd's launch specification for a batch script. vars is the submitted
 // environment.
-func (p *preparer) scriptSpec(l *pb.Launch, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {
+func (p *preparer) scriptSpec(a *attempt, req *job.Request, script string, vars []byte, tracker procTracker) *shepherd.Spec {
+	l := a.launch
 	batch := &req.Batch
 	stdout, stderr := p.outputPaths(l, batch)
 	s := &shepherd.Spec{
 		Key: toKey(l.Attempt), Path: script, Args: append([]string{script}, batch.Args...), Dir: batch.WorkDir,
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
 		Stdin: p.expandPath(l, batch, batch.Stdin), Stdout: stdout, Stderr: stderr,
-		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(l, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: p.mountNamespace(l),
+		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: p.batchEnv(a, req, vars), Lease: shepherdLease(l, tracker), MountNamespace: a.hooks.MountNamespace,
 	}
 	if req.HealthTest != nil {
 		s.Stdout = filepath.Join(p.findJobDir(s.Key), testOutputName)
@@ -290,7 +289,8 @@ func hetJobEnv(info *pb.JobInfo) env.HetJob {
 
 // batchEnv returns the submitted environment plus the job's variables and the path of this node's
 // agent socket, as NUL-terminated entries. The shepherd adds the process ID.
-func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte {
+func (p *preparer) batchEnv(a *attempt, req *job.Request, base []byte) []byte {
+	l := a.launch
 	info := l.GetInfo()
 	j := &env.Job{
 		SpareNodes: info.GetSpareNodes(),
@@ -329,7 +329,7 @@ func (p *preparer) batchEnv(l *pb.Launch, req *job.Request, base []byte) []byte 
 	}
 	b = append(append(b, "MUSTER_SOCKET="+p.cfg.Socket...), 0)
 	b = append(append(b, "MUSTER_BOOT_ID="+p.bootID...), 0) // the boot of the node that this attempt belongs to
-	for _, v := range slices.Concat(p.nodeEnv(l), p.notifyEnv(l), p.nodeListEnv(l)) {
+	for _, v := range slices.Concat(p.nodeEnv(a), p.notifyEnv(l), p.nodeListEnv(l)) {
 		b = append(append(b, v...), 0)
 	}
 	return b
@@ -352,17 +352,16 @@ func deviceIDs(parts []*pb.AllocatedGres) []env.DeviceIDs {
 }
 
 // handlePrepared continues an attempt after preparation: it finishes it on failure, and otherwise
-// starts stage-in or launches it.
+// transfers its input or launches it.
 func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch, err error) {
 	if n.attempts[a.key] != a || a.state != preparing {
 		return
 	}
 	if r != nil {
 		a.tracker = r.tracker
-		a.taskEpilog = r.taskEpilog
 	}
 	var prologErr prologError
-	var scratchErr scratchError
+	var nodeErr *hook.NodeError
 	var preflightErr preflightError
 	switch {
 	case errors.As(err, &preflightErr):
@@ -373,16 +372,14 @@ func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch
 		n.finish(ctx, a, &outcome{releaseOnly: !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: drainReason(reasonPrologError, err)})
 	case a.ending != nil:
 		n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
-	case errors.As(err, &scratchErr):
-		n.failLaunch(ctx, a, &outcome{failed: true, nodeFault: true, detail: err.Error(), drain: scratchErr.Error()}, err)
+	case errors.As(err, &nodeErr):
+		n.failLaunch(ctx, a, &outcome{failed: true, nodeFault: true, detail: err.Error(), drain: nodeErr.Error()}, err)
 	case err != nil:
 		n.failLaunch(ctx, a, &outcome{failed: true, detail: err.Error()}, err)
-	case len(a.launch.GetScratch().GetPrivate()) > 0 && !n.scratch.canMount:
-		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoPrivateDirs, drain: reasonNoPrivateDirs})
 	case a.hasLease() && !n.lease.supported:
 		n.finish(ctx, a, &outcome{failed: true, nodeFault: true, detail: reasonNoLeaseSupport, drain: reasonNoLeaseSupport})
-	case len(a.launch.GetScratch().GetStaging().GetIn()) > 0:
-		n.stageIn(ctx, a, r)
+	case a.hooks.InputPending():
+		n.transferIn(ctx, a, r)
 	default:
 		n.launchPrepared(ctx, a, r)
 	}
@@ -391,7 +388,7 @@ func (n *Node) handlePrepared(ctx context.Context, a *attempt, r *preparedLaunch
 // launchPrepared sends a fully prepared attempt to the shepherd or, if it has no script here,
 // opens it for steps.
 func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch) {
-	n.markStarted(a.launch)
+	a.hooks.MarkStarted()
 	if r.spec == nil {
 		a.state = holding
 		a.activeSince = time.Now()
@@ -401,7 +398,7 @@ func (n *Node) launchPrepared(ctx context.Context, a *attempt, r *preparedLaunch
 		}
 	} else {
 		a.state = starting
-		n.shepherd.Launch(r.spec)
+		n.launchScript(ctx, a, r.request, r.spec)
 	}
 	if a.hasLease() {
 		n.startLease(a)
@@ -422,7 +419,6 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	if a == nil || a.state != starting || r.PID == 0 {
 		return
 	}
-	a.state = running
 	a.pid = r.PID
 	a.activeSince = time.Now()
 	n.log.Debug("job started", "job", a.key.Job, "attempt", a.key.Attempt, "pid", r.PID)
@@ -437,14 +433,11 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: a.queuedOutput})
 		a.queuedOutput = ""
 	}
-	if e := a.ending; e != nil {
-		a.stopTimers()
-		a.ending = nil
-		a.killTimer = nil
-		n.terminate(ctx, a, e)
+	isTerminated := a.ending != nil
+	n.markRunning(ctx, a)
+	if isTerminated {
 		return
 	}
-	n.armTimeLimit(ctx, a, a.launch.EndMs)
 	for _, s := range a.queuedSignals {
 		n.sendSignal(a, s)
 	}
@@ -455,6 +448,21 @@ func (n *Node) handleStarted(ctx context.Context, r shepherd.Process) {
 	}
 	n.publishNodeList(ctx, a)
 	n.steps.WakeWaiting(a.key)
+}
+
+// markRunning moves an attempt whose script has started to the running phase, where its time limit and
+// any earlier termination request take effect.
+func (n *Node) markRunning(ctx context.Context, a *attempt) {
+	a.state = running
+	e := a.ending
+	if e == nil {
+		n.armTimeLimit(ctx, a, a.launch.EndMs)
+		return
+	}
+	a.stopTimers()
+	a.ending = nil
+	a.killTimer = nil
+	n.terminate(ctx, a, e)
 }
 
 // handleLaunchFailure finishes an attempt that the shepherd could not start.

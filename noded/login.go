@@ -71,19 +71,19 @@ func (n *Node) handleLogin(ctx context.Context, l *loginRequest) {
 		return
 	}
 	n.log.Info("adopted login into job", "job", a.key.Job, "uid", l.req.UID, "pid", l.req.PID)
-	ns := n.mountNamespace(a.launch)
+	ns := a.hooks.MountNamespace
 	if len(ns.Mounts) == 0 {
 		l.result <- done
 		return
 	}
 	pid := int(l.req.PID)
-	n.scratch.pendingLogins[pid] = func(e *shepherd.JoinResult) {
+	n.namespaces.pendingLogins[pid] = func(e *shepherd.JoinResult) {
 		if e.Err != "" {
 			done = loginResult{err: fmt.Errorf("enter private directories of job %d: %s", a.key.Job, e.Err)}
 		}
 		l.result <- done
 	}
-	time.AfterFunc(adoptTimeout, func() { n.post(ctx, func() { delete(n.scratch.pendingLogins, pid) }) })
+	time.AfterFunc(adoptTimeout, func() { n.post(ctx, func() { delete(n.namespaces.pendingLogins, pid) }) })
 	n.shepherd.JoinNamespace(&shepherd.JoinRequest{PID: pid, Key: a.key, UID: a.launch.Uid, GID: a.launch.Gid, MountNamespace: ns})
 }
 

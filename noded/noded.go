@@ -130,7 +130,7 @@ type Node struct {
 	settings        settings
 	lease           leaseState
 	restore         restoreState
-	scratch         scratchState
+	namespaces      namespaceState
 	health          healthState
 	lastRebootMS    int64              // leader time (Unix ms) of the last reboot request acted on
 	samples         []*pb.AttemptUsage // usage samples for the next heartbeat
@@ -146,10 +146,9 @@ type leaseState struct {
 	supported bool  // the shepherd supports leases
 }
 
-// scratchState is the event loop's state for per-job scratch and private directories.
-type scratchState struct {
-	canMount bool   // the shepherd can give jobs private mount namespaces
-	base     string // base directory for new jobs; "" if there is none
+// namespaceState tracks the jobs' private mount namespaces.
+type namespaceState struct {
+	supported atomic.Bool // the shepherd can create them; also read outside the event loop
 	// pendingLogins holds, by PID, the callbacks of logins that are being moved into a job's mount
 	// namespace.
 	pendingLogins map[int]func(*shepherd.JoinResult)
@@ -160,8 +159,9 @@ type settings struct {
 	serial           uint64 // configuration serial; 0 until one is received
 	killWait         time.Duration
 	samplingInterval time.Duration
-	signalChildren   bool // SignalChildrenProcesses
-	sendUserSignal   bool // PreemptParameters=send_user_signal
+	signalChildren   bool   // SignalChildrenProcesses
+	sendUserSignal   bool   // PreemptParameters=send_user_signal
+	scratchBase      string // parent of the scratch directories of new jobs; "" if there is none
 
 	unkillableTimeout time.Duration // UnkillableStepTimeout; 0 until it is received
 	unkillableProgram string        // UnkillableStepProgram; "" for none
@@ -212,7 +212,7 @@ func open(cfg Config) (*Node, error) {
 	if cfg.Panics == nil {
 		cfg.Panics = panics.NewGuard(cfg.Log)
 	}
-	cfg.SharedMemoryDir = cmp.Or(cfg.SharedMemoryDir, shmMount)
+	cfg.SharedMemoryDir = cmp.Or(cfg.SharedMemoryDir, "/dev/shm")
 	if cfg.Shepherd == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -233,15 +233,15 @@ func open(cfg Config) (*Node, error) {
 			names:  nss.New(),
 			procs:  &procs.Scanner{Socket: cfg.Socket},
 		},
-		started:  time.Now(),
-		events:   make(chan func(), 256),
-		workers:  make(chan struct{}, maxWorkers),
-		attempts: map[shepherd.Key]*attempt{},
-		scratch:  scratchState{pendingLogins: map[int]func(*shepherd.JoinResult){}},
-		reports:  map[uint64]*pb.Report{},
-		done:     newRecentAttempts(),
-		problems: map[string]string{},
-		settings: settings{killWait: 30 * time.Second, samplingInterval: 30 * time.Second},
+		started:    time.Now(),
+		events:     make(chan func(), 256),
+		workers:    make(chan struct{}, maxWorkers),
+		attempts:   map[shepherd.Key]*attempt{},
+		namespaces: namespaceState{pendingLogins: map[int]func(*shepherd.JoinResult){}},
+		reports:    map[uint64]*pb.Report{},
+		done:       newRecentAttempts(),
+		problems:   map[string]string{},
+		settings:   settings{killWait: 30 * time.Second, samplingInterval: 30 * time.Second},
 	}
 	n.setHeartbeatInterval(5 * time.Second)
 	var err error
@@ -283,6 +283,7 @@ func open(cfg Config) (*Node, error) {
 	n.openChecks()
 	n.openSiteChecks()
 	n.openUsageRecorder()
+	n.hookProviders = newHookProviders(n)
 	n.steps = newStepRunner(n)
 	return n, nil
 }

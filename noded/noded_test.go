@@ -42,7 +42,7 @@ func TestScriptRunsAndReports(t *testing.T) {
 			t.Errorf("field %d is %q, want %q", i, f[i], want[i])
 		}
 	}
-	spool, err := createSpoolDir(shmMount, s.cfg.DataDir, s.hello.JournalId)
+	spool, err := createSpoolDir("/dev/shm", s.cfg.DataDir, s.hello.JournalId)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -440,7 +440,7 @@ func TestTerminate_UnknownAttempt(t *testing.T) {
 
 func TestSpool_RecreatedAfterRemoval(t *testing.T) {
 	s := newTestNode(t)
-	spool, err := createSpoolDir(shmMount, s.cfg.DataDir, s.hello.JournalId)
+	spool, err := createSpoolDir("/dev/shm", s.cfg.DataDir, s.hello.JournalId)
 	if err != nil {
 		t.Fatal(err)
 	}

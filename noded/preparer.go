@@ -9,13 +9,14 @@ import (
 	"muster/internal/nss"
 	"muster/noded/cache"
 	"muster/noded/cgroup"
+	"muster/noded/hook"
 	"muster/noded/inventory"
 	"muster/noded/journal"
 	"muster/noded/procs"
 )
 
-// preparer creates and removes the node resources of an attempt: script, environment, cgroup,
-// directories and staged data. It also runs the prolog and epilog. Its methods run outside the
+// preparer creates and removes the node resources of an attempt: script, environment, cgroup and
+// launch hooks. It also runs the prolog and epilog. Its methods run outside the
 // event loop and never touch state that the loop owns.
 type preparer struct {
 	cfg     Config
@@ -29,6 +30,8 @@ type preparer struct {
 	cache   *cache.Manager
 	inv     atomic.Pointer[inventory.Inventory]
 	link    *link
+	// hookProviders lists the launch hooks in setup order.
+	hookProviders []hook.Provider
 	// diskMu serializes changes to the spool directory. Threads that contend for one directory
 	// spin in the kernel, which cost twice as much as the work itself.
 	diskMu        sync.Mutex

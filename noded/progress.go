@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/progress"
@@ -35,7 +36,8 @@ func (p *preparer) notifyEnv(l *pb.Launch) []string {
 
 // resolveProgressPaths sets the paths of the watched files and of the hang report in l.Progress, so
 // that the launch record preserves them.
-func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
+func (p *preparer) resolveProgressPaths(a *attempt) error {
+	l := a.launch
 	if l.Progress.GetTimeoutS() == 0 {
 		return nil
 	}
@@ -47,7 +49,7 @@ func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
 	stdout, stderr := p.outputPaths(l, &req.Batch)
 	switch sign := req.Recovery.Progress; {
 	case sign == job.ProgressFile:
-		watch.Files = p.hostPaths(l, p.expandPath(l, &req.Batch, req.Recovery.ProgressFile))
+		watch.Files = hostPaths(a.hooks.MountNamespace, p.expandPath(l, &req.Batch, req.Recovery.ProgressFile))
 	case sign == job.ProgressOutput && l.Batch:
 		watch.Files = []string{stdout}
 		if stderr != "" && stderr != stdout {
@@ -65,8 +67,8 @@ func (p *preparer) resolveProgressPaths(l *pb.Launch) error {
 
 // hostPaths returns path and, if it is in one of the job's private directories, the location of that
 // file outside the job's mount namespace.
-func (p *preparer) hostPaths(l *pb.Launch, path string) []string {
-	for _, m := range p.mountNamespace(l).Mounts {
+func hostPaths(ns shepherd.MountNamespace, path string) []string {
+	for _, m := range ns.Mounts {
 		if rest, ok := strings.CutPrefix(filepath.Clean(path), m.Target+"/"); ok && m.Source != "" {
 			return []string{path, filepath.Join(m.Source, rest)}
 		}
@@ -103,7 +105,7 @@ func (n *Node) watchProgress(ctx context.Context, a *attempt) error {
 		isFresh := l.Progress.Truncates && a.state == preparing
 		cfg.Files = append(cfg.Files, filewatch.File{Path: []byte(path), IsOutput: cfg.CountsOutput, Truncated: isFresh})
 	}
-	if err := ensureOwnedDir(n.cfg.SpoolDir); err != nil {
+	if err := owneddir.Ensure(n.cfg.SpoolDir); err != nil {
 		return err
 	}
 	watch, err := progress.Start(ctx, cfg)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -83,7 +84,7 @@ func (a *attempt) setEpilogEnv(e *pb.EpilogEnv) {
 // runEpilog runs the Epilog after the job's last process has exited. It returns the reason to
 // drain the node, or "" on success. The epilog may run twice if noded stops during the first run.
 func (p *preparer) runEpilog(ctx context.Context, a *attempt, o *outcome) (drain string) {
-	env := append(p.scratchEnv(a.launch), "SLURM_SCRIPT_CONTEXT=epilog_slurmd")
+	env := append(slices.Clip(a.hooks.Env), "SLURM_SCRIPT_CONTEXT=epilog_slurmd")
 	select {
 	case e := <-a.epilogEnv:
 		env = append(env, p.siteProgramEnv(&pb.Launch{ProgramEnv: e.Env, Resources: a.launch.Resources})...)

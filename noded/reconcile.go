@@ -13,6 +13,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/wire"
 	"muster/noded/cgroup"
+	"muster/noded/hook"
 	"muster/noded/inventory"
 	"muster/noded/shepherd"
 )
@@ -237,7 +238,7 @@ func (n *Node) reconcile(ctx context.Context, d *pb.DesiredState, index uint64) 
 	}
 	for _, b := range d.Begin {
 		if a := n.attempts[toKey(b)]; a != nil {
-			n.handleAllStaged(ctx, a)
+			n.handleAllTransferred(ctx, a)
 		}
 	}
 	for _, s := range d.Suspend {
@@ -291,7 +292,7 @@ func (n *Node) terminateUnlisted(ctx context.Context, d *pb.DesiredState, index 
 // reportUnknownAttempt answers a termination request for an attempt that this node never received:
 // it reports the attempt as released and unsuccessful.
 func (n *Node) reportUnknownAttempt(ctx context.Context, k shepherd.Key, e *pb.Termination) {
-	a := &attempt{key: k, launch: &pb.Launch{Attempt: e.Attempt}, ending: e}
+	a := &attempt{key: k, launch: &pb.Launch{Attempt: e.Attempt}, hooks: new(hook.Attempt), ending: e}
 	n.attempts[k] = a
 	n.finish(ctx, a, &outcome{signal: 15, releaseOnly: e.Reason == "", detail: "terminated before it reached this node"})
 }

@@ -83,7 +83,7 @@ func TestPrivateDirectories(t *testing.T) {
 // An orphaned scratch directory is removed, and the node reports the size of the scratch disk.
 func TestScratch_SweepsOrphans(t *testing.T) {
 	s := newTestNode(t)
-	base := scratchBase(t, shmMount)
+	base := scratchBase(t, "/dev/shm")
 	old := filepath.Join(base, "n1", "7.0", "scratch")
 	if err := os.MkdirAll(old, 0o755); err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ func TestScratch_SweepsOrphans(t *testing.T) {
 // removed.
 func TestScratch_IgnoresSymlink(t *testing.T) {
 	s := newTestNode(t)
-	base := scratchBase(t, shmMount)
+	base := scratchBase(t, "/dev/shm")
 	others := t.TempDir()
 	for _, name := range []string{"alice", "1.0"} {
 		if err := os.Mkdir(filepath.Join(others, name), 0o755); err != nil {

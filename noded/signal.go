@@ -107,6 +107,9 @@ func (n *Node) reachesChildren(sig unix.Signal, parents []int) bool {
 func (n *Node) signalPIDs(a *attempt, pids []int, sig unix.Signal) {
 	slices.Sort(pids)
 	for _, pid := range slices.Compact(pids) {
+		if pid == 0 { // a batch script that has exited; kill(2) would signal noded itself
+			continue
+		}
 		if err := unix.Kill(pid, sig); err != nil && err != unix.ESRCH {
 			n.log.Error("failed to signal job process", "job", a.key.Job, "pid", pid, "signal", int(sig), "err", err)
 		}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/owneddir"
 )
 
 // spoolLink is the name of the symlink in the data directory that points to an in-memory spool
@@ -22,8 +24,8 @@ const diskSpoolName = "spool"
 // filled up, because running steps have their pipes there.
 func createSpoolDir(shmDir, dataDir, id string) (string, error) {
 	dir := filepath.Join(shmDir, "muster-"+id)
-	isInUse := checkOwnedDir(dir) == nil
-	if (isInUse || isUsableTmpfs(shmDir)) && ensureOwnedDir(dir) == nil {
+	isInUse := owneddir.Check(dir) == nil
+	if (isInUse || isUsableTmpfs(shmDir)) && owneddir.Ensure(dir) == nil {
 		// The link lets whoever removes the data directory find the spool directory too.
 		if err := os.Symlink(dir, filepath.Join(dataDir, spoolLink)); err != nil && !errors.Is(err, os.ErrExist) {
 			return "", fmt.Errorf("link spool directory: %w", err)
@@ -31,7 +33,7 @@ func createSpoolDir(shmDir, dataDir, id string) (string, error) {
 		return dir, nil
 	}
 	dir = filepath.Join(dataDir, diskSpoolName)
-	if err := ensureOwnedDir(dir); err != nil {
+	if err := owneddir.Ensure(dir); err != nil {
 		return "", err
 	}
 	return dir, nil
@@ -45,32 +47,4 @@ func isUsableTmpfs(dir string) bool {
 	}
 	const minSpoolBytes = 256 << 20
 	return st.Type == unix.TMPFS_MAGIC && st.Flags&unix.ST_NOEXEC == 0 && st.Bavail*uint64(st.Bsize) > minSpoolBytes
-}
-
-// ensureOwnedDir creates a directory that users can traverse but not list. It rejects an existing
-// directory owned by another user.
-func ensureOwnedDir(dir string) error {
-	if err := os.Mkdir(dir, 0o711); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("create directory: %w", err)
-	}
-	if err := checkOwnedDir(dir); err != nil {
-		return err
-	}
-	if err := os.Chmod(dir, 0o711); err != nil {
-		return fmt.Errorf("set directory permissions: %w", err)
-	}
-	return nil
-}
-
-// checkOwnedDir returns an error unless dir is a directory, not a symlink, owned by the daemon's
-// user.
-func checkOwnedDir(dir string) error {
-	var st unix.Stat_t
-	if err := unix.Lstat(dir, &st); err != nil {
-		return fmt.Errorf("directory %s: %w", dir, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s is not a directory owned by the node daemon; remove it", dir)
-	}
-	return nil
 }

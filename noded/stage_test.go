@@ -7,8 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/journal"
 )
 
 // withStaging makes a job stage in one file and stage out another to the working directory.
@@ -92,15 +95,18 @@ func TestStaging_Failure(t *testing.T) {
 		t.Error("job started although stage-in failed")
 	}
 	l := s.newLaunch(2, "", s.withStaging(base, "/bin/cp"))
-	s.node.expandStageOutPaths(l)
-	dir := s.node.scratchDir(l)
-	if err := os.MkdirAll(filepath.Join(dir, scratchName), 0o755); err != nil {
+	dir := filepath.Join(base, "n1", "2.0")
+	if err := os.MkdirAll(filepath.Join(dir, "scratch"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, scratchName, "result"), []byte("kept\n"), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "scratch", "result"), []byte("kept\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.node.saveLaunch(l); err != nil {
+	record, err := proto.Marshal(journal.StripLaunch(l))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "stage-out"), record, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.send(&pb.ToNode{Config: &pb.NodeConfig{ScratchDir: base}})

@@ -75,8 +75,8 @@ func (h stepHost) Job(k shepherd.Key, uid uint32) (*steps.Job, error) {
 	case a.tracker == nil || a.launch.User == "" || a.launch.Uid != uid:
 		return nil, fmt.Errorf("job %d on node %s does not accept steps", k.Job, n.cfg.Name)
 	}
-	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: slices.Concat(n.nodeEnv(a.launch), n.notifyEnv(a.launch), n.nodeListEnv(a.launch)), Progress: a.progress,
-		MountNamespace: n.mountNamespace(a.launch), Lease: shepherdLease(a.launch, a.tracker)}, nil
+	return &steps.Job{Launch: a.launch, Tracker: a.tracker, Env: slices.Concat(n.nodeEnv(a), n.notifyEnv(a.launch), n.nodeListEnv(a.launch)), Progress: a.progress,
+		Hooks: a.hooks, Lease: shepherdLease(a.launch, a.tracker)}, nil
 }
 
 // Script implements steps.Host.

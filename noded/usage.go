@@ -15,7 +15,6 @@ import (
 	"muster/noded/energy"
 	"muster/noded/inventory"
 	"muster/noded/procs"
-	"muster/noded/shepherd"
 	"muster/noded/steps"
 )
 
@@ -181,11 +180,5 @@ func (n *Node) writeOOMMessage(ctx context.Context, a *attempt, kills uint64) {
 		events = "event"
 	}
 	text := fmt.Sprintf("slurmstepd: error: Detected %d oom_kill %s in StepId=%d.batch. Some of the step tasks have been OOM Killed.\n", kills, events, a.key.Job)
-	timeoutCtx, written := context.WithTimeout(ctx, messageTimeout)
-	defer written()
-	n.post(ctx, func() {
-		a.onMessageWritten = written
-		n.shepherd.WriteMessage(&shepherd.Message{Key: a.key, Text: text})
-	})
-	<-timeoutCtx.Done()
+	n.writeJobOutput(ctx, a, text)
 }

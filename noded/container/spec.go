@@ -48,6 +48,7 @@ type Spec struct {
 
 	Job       job.ID // the job that stores image pins; the leader of a heterogeneous job
 	Attempt   string // identifies the attempt on this node, such as "41.0"
+	Batch     bool   // the container runs the batch script
 	FirstNode bool   // this is the first node of the step, which performs --container-save
 	// AttemptDir belongs to the user and lasts as long as the attempt. The containers of the attempt
 	// share it.

@@ -232,6 +232,18 @@ func (inv *Inventory) HugePages(held []*pb.AllocatedGres) map[uint64]uint64 {
 	return pages
 }
 
+// HeldDevices returns the devices that the GRES in held select, each with its index on the host.
+func (inv *Inventory) HeldDevices(held []*pb.AllocatedGres) []Device {
+	var out []Device
+	for i, d := range inv.Devices {
+		if isHeld(held, &d) {
+			d.Index = inv.hostDevice(i).Index
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
 // DeniedToJob returns the device files that a job with the given allocation may not open: the files of
 // other GRES devices, and of the fabric NICs of other GPUs.
 func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {

@@ -36,6 +36,10 @@ type Record struct {
 	Launch    *pb.Launch
 	TrackerID string // identifies the attempt's cgroups (see cgroup.Job.Name)
 
+	// Request is the part of the encoded job.Request that must survive a restart; usually nil. A stored
+	// record has it in Launch.Info.Request instead.
+	Request []byte
+
 	ClockOffsetMS int64 // the attempt clock minus the machine's monotonic clock
 
 	Signals SignalState // initialized by Add and changed by UpdateSignals
@@ -161,25 +165,35 @@ func encodeRecord(kind byte, r Record) ([]byte, error) {
 	return b, err
 }
 
-// StripLaunch returns a copy of l without the script, environment and request. Later steps and the
-// epilog need the resources and programs.
+// StripLaunch returns a copy of l without the script, environment and request. Later steps, the
+// launch hooks and the epilog need the rest.
 func StripLaunch(l *pb.Launch) *pb.Launch {
+	info := l.GetInfo()
 	out := &pb.Launch{
-		Attempt:    l.Attempt,
-		BootId:     l.BootId,
-		JournalId:  l.JournalId,
-		Batch:      l.Batch,
-		Uid:        l.Uid,
-		Gid:        l.Gid,
-		User:       l.User,
-		Group:      l.Group,
-		Groups:     l.Groups,
-		NodeIndex:  l.NodeIndex,
-		StartMs:    l.StartMs,
-		EndMs:      l.EndMs,
-		Signal:     l.Signal,
-		LeaseS:     l.LeaseS,
-		Info:       &pb.JobInfo{TimeZone: l.GetInfo().GetTimeZone(), Sluid: l.GetInfo().GetSluid()},
+		Attempt:   l.Attempt,
+		BootId:    l.BootId,
+		JournalId: l.JournalId,
+		Batch:     l.Batch,
+		Uid:       l.Uid,
+		Gid:       l.Gid,
+		User:      l.User,
+		Group:     l.Group,
+		Groups:    l.Groups,
+		NodeIndex: l.NodeIndex,
+		StartMs:   l.StartMs,
+		EndMs:     l.EndMs,
+		Signal:    l.Signal,
+		LeaseS:    l.LeaseS,
+		Info: &pb.JobInfo{
+			TimeZone:  info.GetTimeZone(),
+			Sluid:     info.GetSluid(),
+			HetLeader: info.GetHetLeader(),
+			// The values of filename patterns.
+			Name:      info.GetName(),
+			ArrayJob:  info.GetArrayJob(),
+			ArrayTask: info.GetArrayTask(),
+			Restarts:  info.GetRestarts(),
+		},
 		Resources:  l.Resources,
 		Programs:   l.Programs,
 		Scratch:    l.Scratch,
@@ -200,6 +214,7 @@ func StripLaunch(l *pb.Launch) *pb.Launch {
 func (l *Launches) Add(rec Record) error {
 	launch := rec.Launch
 	rec.Launch = StripLaunch(launch)
+	rec.Launch.Info.Request = rec.Request
 	rec.Signals = SignalState{EndMS: rec.Launch.EndMs, NodeListVersion: launch.NodeList.GetVersion()}
 	b, err := encodeRecord(recordLaunch, rec)
 	if err != nil {

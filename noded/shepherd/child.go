@@ -108,7 +108,9 @@ func (t *thread) prepare(s *Spec, nsFD int) (*streams, *Failure) {
 		files.close()
 		return nil, &Failure{s.Key, FaultOutput, 0, err.Error()}
 	}
-	writeStderr(files.err, text)
+	if !s.OptionalDir {
+		writeStderr(files.err, text)
+	}
 	s.Env, text = ensureTempDir(s.Env)
 	writeStderr(files.err, text)
 	if s.SearchPath {

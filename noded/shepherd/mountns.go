@@ -153,7 +153,7 @@ func (ns *MountNamespace) create(uid, gid int) (int, error) {
 		}
 	}
 	for i, name := range ns.Keep {
-		if !ns.covers(name) {
+		if !ns.Covers(name) {
 			continue
 		}
 		// The user cannot write there yet, so the path cannot have been redirected.
@@ -213,8 +213,8 @@ func (d openDirs) close() {
 	}
 }
 
-// covers reports whether a directory is at or below one of the mount points.
-func (ns *MountNamespace) covers(name string) bool {
+// Covers reports whether a directory is at or below one of the mount points.
+func (ns *MountNamespace) Covers(name string) bool {
 	for _, m := range ns.Mounts {
 		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.Target)+"/") {
 			return true

@@ -83,6 +83,8 @@ type Spec struct {
 	Unset []string  `wire:"31"`
 	// StepArgs appends Step.Args to Args.
 	StepArgs bool `wire:"32"`
+	// OptionalDir suppresses the message about a working directory that cannot be entered.
+	OptionalDir bool `wire:"156"`
 
 	files *stepFiles `wire:"-"` // set by the shepherd
 }

@@ -190,6 +190,7 @@ func (s *Spec) Code(coder *wire.Coder) {
 	coder.Bool(30, &s.RelayInput)
 	wire.Texts(coder, 31, &s.Unset)
 	coder.Bool(32, &s.StepArgs)
+	coder.Bool(156, &s.OptionalDir)
 }
 
 // Code implements wire.Message.

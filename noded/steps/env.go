@@ -111,7 +111,7 @@ func (t *task) buildSpec() error {
 		Memory:         bound.memory,
 		Banner:         bound.report + t.gpuBindReport(),
 		Lease:          st.job.Lease,
-		MountNamespace: st.job.MountNamespace,
+		MountNamespace: st.job.Hooks.MountNamespace,
 	}
 	s.Env, s.Unset = t.environment(nil)
 	for _, file := range []string{s.Stdout, s.Stderr} {
@@ -156,14 +156,21 @@ func (t *task) buildSpec() error {
 		s.Env, s.Unset = t.environment(extra)
 	}
 	t.spec = s
-	if st.grant.Hidden {
-		return nil
-	}
-	AddTaskPrologs(s, st.runner.cfg.Shepherd, l.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
-	if st.start.WaitForChildren {
-		s.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
-	}
 	return nil
+}
+
+// wrapCommand surrounds the task's command with, from the inside out, the wrappers of the step's hooks,
+// the task prologs and the supervisor of --wait-for-children. Hidden steps have none.
+func (t *task) wrapCommand() {
+	st := t.step
+	if st.grant.Hidden {
+		return
+	}
+	st.hooks.Wrap(t.spec)
+	AddTaskPrologs(t.spec, st.runner.cfg.Shepherd, st.job.Launch.GetPrograms().GetTaskProlog(), st.start.TaskProlog)
+	if st.start.WaitForChildren {
+		t.spec.Supervise(st.runner.cfg.Shepherd, st.start.KillOnBadExit)
+	}
 }
 
 // commandLine returns the program and arguments for the task's rank, expanding %t and %o in

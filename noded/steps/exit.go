@@ -19,16 +19,26 @@ type exitTally struct {
 	userUS, systemUS uint64
 }
 
+// reportExit sends a task's exit to srun.
+func (st *step) reportExit(ctx context.Context, exit *api.TaskExit) {
+	if isLast := st.completeExit(exit); isLast {
+		st.tearDownHooks(ctx, exit)
+	}
+	if ctx.Err() == nil { // otherwise the next noded process finishes the teardown and sends the exit
+		st.sendLazily(&api.StepEvent{Exit: exit})
+	}
+}
+
 // completeExit adds to a task's exit what only the step's cgroup knows. srun learns about the step
 // through its tasks, so whatever belongs to no particular task is reported with the last one.
-func (st *step) completeExit(exit *api.TaskExit) {
+func (st *step) completeExit(exit *api.TaskExit) (isLast bool) {
 	tally := &st.exits
 	tally.mu.Lock()
 	defer tally.mu.Unlock()
 	tally.count++
 	tally.userUS += exit.Usage.UserUS
 	tally.systemUS += exit.Usage.SystemUS
-	isLast := tally.count == len(st.tasks)
+	isLast = tally.count == len(st.tasks)
 	if isLast && st.cgroup != nil { // add the CPU time of processes that no task waited for
 		all := st.cgroup.FinalStats()
 		extra := all.UserUS + all.SystemUS - min(all.UserUS+all.SystemUS, tally.userUS+tally.systemUS)
@@ -46,6 +56,7 @@ func (st *step) completeExit(exit *api.TaskExit) {
 		exit.Signal = job.OOMSignal
 		st.oomKilled.Store(true)
 	}
+	return isLast
 }
 
 // oomKills returns how many of the step's processes have been killed for exceeding its memory

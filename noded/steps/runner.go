@@ -20,6 +20,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
+	"muster/noded/hook"
 	"muster/noded/inventory"
 	"muster/noded/progress"
 	"muster/noded/shepherd"
@@ -90,12 +91,12 @@ var ErrJobStarting = fmt.Errorf("%w: the node is preparing it", ErrJobNotStarted
 
 // Job describes a running attempt to the steps in it.
 type Job struct {
-	Launch         *pb.Launch
-	Tracker        ProcTracker
-	Env            []string                // environment entries for all of the job's processes on this node
-	MountNamespace shepherd.MountNamespace // the job's private mounts
-	Lease          shepherd.Lease
-	Progress       *progress.Watch // nil without --hang-timeout or a notification socket
+	Launch   *pb.Launch
+	Tracker  ProcTracker
+	Env      []string // environment entries for all of the job's processes on this node
+	Hooks    *hook.Attempt
+	Lease    shepherd.Lease
+	Progress *progress.Watch // nil without --hang-timeout or a notification socket
 }
 
 // ProcTracker tracks a job's processes. It is a *cgroup.Job or, without cgroups, a *procs.Tracker.

@@ -46,11 +46,13 @@ func (r *Runner) RunningSteps(attempt shepherd.Key, only *uint32) map[uint64]Run
 // Kill kills the tasks of one step or, if only is nil, of all steps of the attempt, and aborts
 // their launches. A step kills its remaining processes when its last task has exited.
 func (r *Runner) Kill(attempt shepherd.Key, only *uint32) {
+	for _, st := range r.steps.byAttempt(attempt) {
+		if matchesStep(st.taskKey(0), attempt, only) {
+			st.markKilled()
+		}
+	}
 	for _, s := range r.RunningSteps(attempt, only) {
 		for _, k := range s.Tasks {
-			if t := r.tasks[k]; t != nil {
-				t.step.killed = true
-			}
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
 		}
 	}
@@ -66,7 +68,9 @@ func (st *step) signal(ctx context.Context, sig unix.Signal) {
 			return
 		}
 		sparesRunning := r.host.InKillWait(st.attemptKey())
-		st.killed = st.killed || !sparesRunning
+		if !sparesRunning {
+			st.markKilled()
+		}
 		if !st.prepared.Load() {
 			return
 		}

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/owneddir"
 	"muster/internal/rmtree"
 	"muster/noded/cgroup"
+	"muster/noded/hook"
 	"muster/noded/shepherd"
 )
 
@@ -36,13 +38,15 @@ type step struct {
 	killsLeftovers    atomic.Bool // processes that the tasks left behind have been sent SIGKILL
 	dir               string
 	tasks             []*task
-	bindings          []binding   // by local task index
-	mpi               mpiServer   // nil unless this is an MPI step
-	x11               *x11Relay   // nil unless the tasks get a display
-	peer              string      // address of srun's host
-	killed            bool        // also kill tasks that are still starting; owned by the event loop
-	notices           chan string // messages for srun to print
-	cancelLineWritten atomic.Bool // the cancellation message has been written
+	bindings          []binding          // by local task index
+	mpi               mpiServer          // nil unless this is an MPI step
+	x11               *x11Relay          // nil unless the tasks get a display
+	peer              string             // address of srun's host
+	killed            bool               // also kill tasks that are still starting; owned by the event loop
+	hooks             *hook.Group        // nil until the first task has been prepared
+	abortTeardown     context.CancelFunc // set while the hooks are torn down; owned by the event loop
+	notices           chan string        // messages for srun to print
+	cancelLineWritten atomic.Bool        // the cancellation message has been written
 	viewers           viewers
 	events            *eventQueue   // events for srun
 	prepared          atomic.Bool   // tasks and cgroup are complete, so other goroutines may read them
@@ -83,16 +87,18 @@ func (st *step) run(daemonCtx context.Context) {
 	defer cancel()
 	defer st.input.close()
 	notices.Go(func() { st.guard(daemonCtx, func() { st.forwardNotices(ctx) }) })
-	if err := st.prepare(); err != nil {
+	if err := st.prepare(daemonCtx); err != nil {
 		if st.mpi != nil {
 			st.mpi.stop()
 		}
 		st.x11.stop()
 		st.close()
-		st.removeFiles()
-		if st.cgroup != nil {
+		if st.hooks.HasHooks() { // they may have started processes
+			st.killLeftovers(daemonCtx)
+		} else if st.cgroup != nil {
 			st.cgroup.Remove()
 		}
+		st.removeFiles()
 		st.send(&api.StepEvent{Lost: err.Error()})
 		r.host.Post(daemonCtx, func() { r.host.LaunchFailed(st.job.Launch) })
 		return
@@ -174,11 +180,7 @@ func (st *step) removeFiles() {
 
 // createUserDir creates a directory owned by the step's user.
 func (st *step) createUserDir(name string) error {
-	err := os.Mkdir(name, 0o700)
-	if err == nil && os.Geteuid() == 0 {
-		err = os.Chown(name, int(st.job.Launch.Uid), int(st.job.Launch.Gid))
-	}
-	if err != nil {
+	if err := owneddir.CreateFor(name, st.job.Launch.Uid, st.job.Launch.Gid); err != nil {
 		return fmt.Errorf("create directory for step %d.%d: %w", st.grant.Job, st.grant.Step, err)
 	}
 	return nil
@@ -211,9 +213,9 @@ func (st *step) forwardNotices(ctx context.Context) {
 	}
 }
 
-// prepare creates the step's directory, cgroup and pipes, and builds each task's launch
-// specification.
-func (st *step) prepare() error {
+// prepare creates the step's directory, cgroup and pipes, builds each task's launch
+// specification, and sets up the launch hooks.
+func (st *step) prepare(ctx context.Context) error {
 	k := st.taskKey(0)
 	st.dir = st.runner.stepDir(k)
 	if err := os.Mkdir(st.dir, 0o711); err != nil && !(st.resumed && errors.Is(err, os.ErrExist)) {
@@ -233,6 +235,12 @@ func (st *step) prepare() error {
 		if err := t.buildSpec(); err != nil {
 			return err
 		}
+		if local == 0 {
+			if err := st.setUpHooks(ctx, t.spec); err != nil {
+				return err
+			}
+		}
+		t.wrapCommand()
 		if err := t.reserveSpec(); err != nil {
 			return err
 		}

@@ -198,8 +198,7 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 		exit.Status = 1
 		exit.Failure = f.Text
 	}
-	t.step.completeExit(exit)
-	t.step.sendLazily(&api.StepEvent{Exit: exit})
+	t.step.reportExit(ctx, exit)
 }
 
 func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
@@ -218,8 +217,7 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
-	t.step.completeExit(exit)
-	t.step.sendLazily(&api.StepEvent{Exit: exit})
+	t.step.reportExit(ctx, exit)
 }
 
 // expire limits the wait for output pipes that leftover processes hold open.

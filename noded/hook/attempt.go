@@ -1,0 +1,114 @@
+package hook
+
+import (
+	"context"
+	"slices"
+
+	"muster/api/pb"
+	"muster/noded/shepherd"
+)
+
+// Provider makes a feature available on a node.
+type Provider interface {
+	// Bind returns the feature's hook for an attempt, or nil if the attempt does not use the feature. It
+	// adds the hook's contributions to a and can read those of earlier providers. Bind runs on the event
+	// loop, so it must not do I/O, and it must give the same result for the attempt's launch record.
+	Bind(a *Attempt) Hook
+}
+
+// Transferer is implemented by an attempt's Hook that moves data, which may take hours.
+type Transferer interface {
+	// InputPending reports whether the attempt needs TransferIn and has not started. If that is the case
+	// after a restart of noded, the attempt is torn down and launched again.
+	InputPending() bool
+	// TransferIn fetches the attempt's input. An error fails the job.
+	TransferIn(ctx context.Context) error
+	// MarkStarted records that the attempt starts. It runs on the event loop.
+	MarkStarted()
+	// OutputPending reports whether an attempt that has ended needs TransferOut.
+	OutputPending() bool
+	// TransferOut saves the attempt's results. The job has already ended, so the hook handles errors.
+	TransferOut(ctx context.Context)
+}
+
+// Attempt is one run of a job on this node, with its hooks. Its fields do not change after Bind.
+type Attempt struct {
+	Launch *pb.Launch
+
+	// The remaining fields are the contributions of the hooks.
+
+	// Dir is a root-owned directory on the scratch disk for the files of hooks, and ScratchDir is the
+	// user's directory in it. Both are "" if the node has no scratch disk.
+	Dir        string
+	ScratchDir string
+	// Env holds NAME=value entries for the job's processes and the site's epilog.
+	Env []string
+	// MountNamespace holds the private mounts of the job's processes.
+	MountNamespace shepherd.MountNamespace
+	// SharedPaths are host paths that the job's processes need even if they get a different root
+	// directory.
+	SharedPaths []string
+
+	hooks chain
+}
+
+// Bind returns the attempt that l launches, with the hooks of the providers that apply to it.
+func Bind(providers []Provider, l *pb.Launch) *Attempt {
+	a := &Attempt{Launch: l}
+	for _, p := range providers {
+		if h := p.Bind(a); h != nil {
+			a.hooks = append(a.hooks, h)
+		}
+	}
+	return a
+}
+
+// Key returns the shepherd's key for the attempt.
+func (a *Attempt) Key() shepherd.Key {
+	return shepherd.Key{Job: a.Launch.GetAttempt().GetJob(), Attempt: a.Launch.GetAttempt().GetAttempt()}
+}
+
+// Setup sets up the hooks in order and stops at the first error. Teardown must follow in any case.
+func (a *Attempt) Setup(ctx context.Context) error { return a.hooks.Setup(ctx) }
+
+// Teardown tears down the hooks in reverse order. The attempt must have no processes left.
+func (a *Attempt) Teardown(ctx context.Context) error { return a.hooks.Teardown(ctx) }
+
+// InputPending reports whether TransferIn must run before the attempt starts.
+func (a *Attempt) InputPending() bool {
+	return slices.ContainsFunc(implementing[Transferer](a.hooks), Transferer.InputPending)
+}
+
+// TransferIn runs the pending input transfers in order and stops at the first error.
+func (a *Attempt) TransferIn(ctx context.Context) error {
+	for _, t := range implementing[Transferer](a.hooks) {
+		if !t.InputPending() {
+			continue
+		}
+		if err := t.TransferIn(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MarkStarted records that the attempt starts.
+func (a *Attempt) MarkStarted() {
+	for _, t := range implementing[Transferer](a.hooks) {
+		t.MarkStarted()
+	}
+}
+
+// OutputPending reports whether TransferOut must run before Teardown.
+func (a *Attempt) OutputPending() bool {
+	return slices.ContainsFunc(implementing[Transferer](a.hooks), Transferer.OutputPending)
+}
+
+// TransferOut runs the pending output transfers in reverse order.
+func (a *Attempt) TransferOut(ctx context.Context) {
+	for _, t := range slices.Backward(implementing[Transferer](a.hooks)) {
+		if t.OutputPending() {
+			t.TransferOut(ctx)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package containerize
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"muster/internal/owneddir"
+	"muster/noded/container"
+	"muster/noded/hook"
+	"muster/noded/shepherd"
+)
+
+const (
+	// startTimeout bounds container.StartCommand, which does not wait for the image.
+	startTimeout = 30 * time.Second
+	// noTimeout leaves container.StopCommand the rest of the job's time, to save a large container.
+	noTimeout = math.MaxInt64
+
+	// Limits on reading why a command failed. The text is already buffered when the command has exited,
+	// but a process that inherited the socket may keep it open.
+	maxReasonBytes = 4 << 10
+	reasonTimeout  = 100 * time.Millisecond
+)
+
+// groupHook manages the container of one step on this node, or of the batch script.
+type groupHook struct {
+	provider *Provider
+	parent   *attemptHook
+	group    *hook.Group
+	dir      string // the container's directory, which belongs to the user
+}
+
+var _ hook.Wrapper = (*groupHook)(nil)
+
+func (h *groupHook) program() string { return filepath.Join(h.provider.BinDir, container.Program) }
+
+// Setup implements hook.Hook. No error is a *hook.NodeError, because users can provoke most of them
+// and the node can still run jobs without containers.
+func (h *groupHook) Setup(ctx context.Context) error {
+	if err := h.start(ctx); err != nil {
+		return fmt.Errorf("start container on node %s: %w", h.provider.Node, err)
+	}
+	return nil
+}
+
+func (h *groupHook) start(ctx context.Context) error {
+	if err := h.group.Options.Container.Validate(); err != nil {
+		return err
+	}
+	if _, err := os.Stat(h.program()); err != nil {
+		return fmt.Errorf("%w; ask an administrator to install %s next to muster-shepherd", err, container.Program)
+	}
+	spec, err := h.newSpec(ctx)
+	if err != nil {
+		return err
+	}
+	if err := h.createDirs(spec); err != nil {
+		return fmt.Errorf("%w; ask an administrator to check the node's spool directory", err)
+	}
+	return h.run(ctx, hook.ContainerStart, container.StartCommand, startTimeout)
+}
+
+// createDirs creates the container's directory and gives it to the user once spec is in place.
+func (h *groupHook) createDirs(spec *container.Spec) error {
+	data, err := json.Marshal(spec)
+	if err != nil {
+		return err
+	}
+	if err := h.parent.createDirs(); err != nil {
+		return err
+	}
+	if err := os.Mkdir(h.dir, 0o700); err != nil {
+		return err
+	}
+	file := filepath.Join(h.dir, container.SpecFile)
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		return err
+	}
+	if err := owneddir.Chown(file, spec.User.UID, spec.User.GID); err != nil {
+		return err
+	}
+	return owneddir.Chown(h.dir, spec.User.UID, spec.User.GID)
+}
+
+// Wrap implements hook.Wrapper.
+func (h *groupHook) Wrap(s *shepherd.Spec) {
+	s.Args = slices.Concat([]string{h.program(), container.EnterCommand, h.dir, s.Path}, s.Args[1:])
+	s.Path = h.program()
+	s.SearchPath = false
+	s.OptionalDir = true // it may exist only inside the container
+}
+
+// Teardown implements hook.Hook.
+func (h *groupHook) Teardown(ctx context.Context) error {
+	defer h.provider.Cache.RequestSweep()
+	options := h.group.Options.Container
+	saves := options.Save != "" && h.group.FirstNode
+	// Killing a step's leftover processes ends its container sooner than a command could. The leftovers
+	// of a script, however, are logged and cost the job a second report.
+	needsStop := saves || options.Bundle != "" || h.group.IsScript()
+	if !needsStop {
+		return nil
+	}
+	err := h.run(ctx, hook.ContainerStop, container.StopCommand, noTimeout)
+	if errors.Is(err, errNoReason) {
+		// A previous noded process may have started the command and received its reason. Another run
+		// repeats the result.
+		err = h.run(ctx, hook.ContainerStop, container.StopCommand, noTimeout)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil && saves:
+		return fmt.Errorf("--container-save: killed before %s was written", options.Save)
+	case ctx.Err() != nil:
+		return nil
+	}
+	return fmt.Errorf("stop container on node %s: %w", h.provider.Node, err)
+}
+
+var errNoReason = errors.New("no reason given")
+
+// run runs a subcommand of muster-container and returns the reason for its failure.
+func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, limit time.Duration) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	s := h.group.HelperSpec(id, h.program(), command, h.dir)
+	s.ControlSocket = h.dir + "." + command // in the root-owned parent directory
+	os.Remove(s.ControlSocket)              // left by an earlier run; ListenControl reports any problem
+	listener, err := shepherd.ListenControl(s.ControlSocket)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	status, err := h.group.Runner.RunProcess(ctx, s, limit)
+	if err != nil || status == 0 {
+		return err
+	}
+	if reason := readReason(listener); reason != "" {
+		return errors.New(reason)
+	}
+	return fmt.Errorf("%s %s failed with status %d: %w", container.Program, command, status, errNoReason)
+}
+
+// readReason returns the text that an exited command wrote to its control socket, or "".
+func readReason(listener *net.UnixListener) string {
+	deadline := time.Now().Add(reasonTimeout)
+	listener.SetDeadline(deadline)
+	conn, err := listener.Accept()
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	conn.SetDeadline(deadline)
+	text, _ := io.ReadAll(io.LimitReader(conn, maxReasonBytes)) // a timeout ends the text like EOF
+	return strings.TrimSpace(strings.ToValidUTF8(string(text), "?"))
+}

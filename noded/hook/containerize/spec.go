@@ -1,0 +1,75 @@
+package containerize
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"muster/api/pb"
+	"muster/job"
+	"muster/noded/container"
+	"muster/noded/inventory"
+)
+
+// newSpec returns the specification of the group's container.
+func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
+	p := h.provider
+	a := h.parent.attempt
+	l := a.Launch
+	cacheDir, maxBytes, err := p.Cache.UserDir(l.Cache, l.Uid, l.Gid)
+	if err != nil {
+		return nil, err
+	}
+	user := container.User{UID: l.Uid, GID: l.Gid, Name: l.User, Group: l.Group}
+	if entry, err := p.Names.User(ctx, l.Uid); err == nil {
+		user.Home = entry.Home
+	}
+	return &container.Spec{
+		Options:     *h.group.Options.Container,
+		Site:        siteSettings(l.Containers),
+		Job:         job.ID(cmp.Or(l.GetInfo().GetHetLeader(), a.Key().Job)),
+		Attempt:     a.Key().String(),
+		Batch:       h.group.IsScript(),
+		FirstNode:   h.group.FirstNode,
+		AttemptDir:  h.parent.userDir(),
+		User:        user,
+		Socket:      p.Socket,
+		BinDir:      p.BinDir,
+		SharedPaths: slices.Concat(p.SharedPaths, a.SharedPaths),
+		Devices:     jobDevices(p.Inventory(), l.Resources),
+		Cache: container.Cache{
+			Dir:            cacheDir,
+			MaxBytes:       maxBytes,
+			SharedDir:      l.Cache.GetSharedDir(),
+			SharedMaxBytes: cmp.Or(int64(l.Cache.GetSharedSizeMb())<<20, maxBytes),
+		},
+	}, nil
+}
+
+// siteSettings converts the site's settings, which are nil if it uses the defaults.
+func siteSettings(c *pb.Containers) container.Site {
+	site := container.Site{
+		MountHome:          !c.GetNoMountHome(),
+		RemapRoot:          c.GetRemapRoot(),
+		Writable:           !c.GetReadOnly(),
+		CDIDirs:            c.GetCdiDirs(),
+		InsecureRegistries: c.GetInsecureRegistries(),
+	}
+	for _, m := range c.GetMounts() {
+		site.Mounts = append(site.Mounts, job.ContainerMount{Source: m.Source, Target: m.Target, Flags: m.Flags})
+	}
+	return site
+}
+
+// jobDevices describes the node's devices to a job that has the given allocation. A container gets all of
+// the job's devices, because other steps may join it; cgroups narrow them for each step and task.
+func jobDevices(inv *inventory.Inventory, allocation *pb.NodeResources) container.Devices {
+	devices := container.Devices{Denied: inv.DeniedToJob(allocation)}
+	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
+		files := slices.DeleteFunc([]string{d.File, d.Parent}, func(file string) bool { return file == "" })
+		if len(files) > 0 {
+			devices.Granted = append(devices.Granted, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
+		}
+	}
+	return devices
+}

@@ -1,0 +1,123 @@
+package hook
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/job"
+	"muster/noded/shepherd"
+)
+
+// GroupProvider is implemented by an attempt's Hook whose feature also applies to groups.
+type GroupProvider interface {
+	// BindGroup returns the feature's hook for a group, or nil if the group does not use the feature. It
+	// must not do I/O, and it may be called for several groups at once.
+	BindGroup(g *Group) Hook
+}
+
+// Wrapper is implemented by a group's Hook that changes how the group's processes start.
+type Wrapper interface {
+	// Wrap rewrites the specification of a process, typically to prefix its command line. The wrapper
+	// must execute the command with the same PID. Task prologs and epilogs run outside it.
+	Wrap(s *shepherd.Spec)
+}
+
+// Options are the user's options that hooks of a group act on. They have not been validated on this node.
+type Options struct {
+	Container *job.Container // nil runs the group on the host
+}
+
+// ProcessRunner runs processes through the shepherd; see steps.Runner.RunProcess.
+type ProcessRunner interface {
+	RunProcess(ctx context.Context, s *shepherd.Spec, limit time.Duration) (status uint32, err error)
+}
+
+// Group is the batch script, or the tasks of one step on this node, with its hooks. The Teardown of a
+// group may be slow: it delays the end of the group, and its context is canceled if the group is killed.
+type Group struct {
+	Options Options
+	// Dir is a root-owned directory that is removed after a step. It is "" for the batch script.
+	Dir       string
+	FirstNode bool // this is the group's first node
+	// Template is the group's first process, before any wrapper and in the cgroup of the whole group.
+	Template shepherd.Spec
+	Runner   ProcessRunner
+
+	hooks chain
+}
+
+// BindGroup adds the hooks that apply to g, and returns g.
+func (a *Attempt) BindGroup(g *Group) *Group {
+	for _, p := range implementing[GroupProvider](a.hooks) {
+		if h := p.BindGroup(g); h != nil {
+			g.hooks = append(g.hooks, h)
+		}
+	}
+	return g
+}
+
+// IsScript reports whether the group is the batch script.
+func (g *Group) IsScript() bool { return g.Template.Key.Step == 0 }
+
+// HasHooks reports whether any hook applies to the group, which may be nil.
+func (g *Group) HasHooks() bool { return g != nil && len(g.hooks) > 0 }
+
+// Setup sets up the hooks in order and stops at the first error. If the group then fails to start, its
+// processes are killed and its directory is removed without a call to Teardown.
+func (g *Group) Setup(ctx context.Context) error { return g.hooks.Setup(ctx) }
+
+// Teardown tears down the hooks in reverse order. The group's leftover processes are killed afterwards.
+func (g *Group) Teardown(ctx context.Context) error { return g.hooks.Teardown(ctx) }
+
+// Wrap applies the wrappers to one of the group's processes. The wrapper of the first hook is outermost.
+func (g *Group) Wrap(s *shepherd.Spec) {
+	for _, w := range slices.Backward(implementing[Wrapper](g.hooks)) {
+		w.Wrap(s)
+	}
+}
+
+// HelperID identifies a helper process within its group. It becomes shepherd.Key.Epilog, whose lower
+// values belong to the task epilogs and the MPI and X11 helpers.
+type HelperID uint32
+
+// The helper processes of all hooks.
+const (
+	ContainerStart HelperID = iota + 5
+	ContainerStop
+)
+
+// HelperSpec returns the specification of a process that runs args with the group's user, cgroup, mount
+// namespace and environment, but without its streams, working directory, bindings and resource limits.
+func (g *Group) HelperSpec(id HelperID, args ...string) *shepherd.Spec {
+	t := &g.Template
+	s := &shepherd.Spec{
+		Key:            t.Key,
+		Path:           args[0],
+		Args:           args,
+		Env:            t.Env,
+		Step:           t.Step,
+		Unset:          t.Unset,
+		Dir:            "/",
+		UID:            t.UID,
+		GID:            t.GID,
+		Groups:         t.Groups,
+		Umask:          t.Umask,
+		Stdout:         os.DevNull,
+		Append:         true,
+		CgroupsV1:      t.CgroupsV1,
+		CgroupV2:       t.CgroupV2,
+		Lease:          t.Lease,
+		MountNamespace: t.MountNamespace,
+	}
+	s.Key.Epilog = uint32(id)
+	for _, limit := range t.Limits {
+		if limit.Resource == unix.RLIMIT_LOCKS { // marks the job's processes; see procs.Tracker.MarkerLimit
+			s.Limits = append(s.Limits, limit)
+		}
+	}
+	return s
+}

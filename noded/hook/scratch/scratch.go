@@ -1,0 +1,123 @@
+// Package scratch is the launch hook that gives each attempt a directory on the node's scratch disk.
+//
+// BASE/NODE/JOB.ATTEMPT, below the base set in cluster.toml, is owned by root. It contains the user's
+// scratch directory and the files of later hooks.
+package scratch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/owneddir"
+	"muster/internal/rmtree"
+	"muster/noded/hook"
+)
+
+// Variable is the environment variable that holds the job's scratch directory on the node.
+const Variable = "MUSTER_SCRATCH"
+
+// Provider provides scratch directories.
+type Provider struct {
+	Node string // node name
+}
+
+// Bind implements hook.Provider.
+func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
+	base := a.Launch.GetScratch().GetBase()
+	if base == "" {
+		return nil
+	}
+	a.Dir = filepath.Join(base, p.Node, a.Key().String())
+	a.ScratchDir = filepath.Join(a.Dir, "scratch")
+	a.Env = append(a.Env, Variable+"="+a.ScratchDir)
+	a.SharedPaths = append(a.SharedPaths, a.ScratchDir)
+	return &directory{node: p.Node, attempt: a}
+}
+
+// List returns the directories of a node's attempts below base, including any that lost their launch record
+// in a crash. If the base is world-writable, a user could have created the node's directory or a symlink
+// with its name; that is an error.
+func List(base, node string) ([]string, error) {
+	parent := filepath.Join(base, node)
+	err := errors.Join(validateBase(base), owneddir.Check(parent))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil // no job has run yet
+	}
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(parent)
+	var dirs []string
+	for _, e := range entries {
+		dirs = append(dirs, filepath.Join(parent, e.Name()))
+	}
+	return dirs, err
+}
+
+// directory is the hook for one attempt.
+type directory struct {
+	node    string
+	attempt *hook.Attempt
+}
+
+// Setup implements hook.Hook.
+func (d *directory) Setup(context.Context) error {
+	if err := d.create(); err != nil {
+		return &hook.NodeError{Err: fmt.Errorf("create job scratch directory on node %s: %w", d.node, err)}
+	}
+	return nil
+}
+
+func (d *directory) create() error {
+	a := d.attempt
+	if err := validateBase(a.Launch.Scratch.Base); err != nil {
+		return err
+	}
+	// Verify ownership before removing anything below the node's directory.
+	if err := owneddir.Ensure(filepath.Dir(a.Dir)); err != nil {
+		return err
+	}
+	if err := rmtree.Remove(a.Dir); err != nil {
+		return err
+	}
+	if err := owneddir.Ensure(a.Dir); err != nil {
+		return err
+	}
+	return owneddir.CreateFor(a.ScratchDir, a.Launch.Uid, a.Launch.Gid)
+}
+
+// Teardown implements hook.Hook.
+func (d *directory) Teardown(context.Context) error {
+	dir := d.attempt.Dir
+	err := owneddir.Check(filepath.Dir(dir))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = rmtree.Remove(dir)
+	}
+	if err != nil {
+		return fmt.Errorf("remove scratch directory %s: %w", dir, err)
+	}
+	return nil
+}
+
+// validateBase rejects a base directory in which users could replace the directories that root creates.
+func validateBase(base string) error {
+	var st unix.Stat_t
+	if err := unix.Stat(base, &st); err != nil {
+		return fmt.Errorf("%s: %w", base, err)
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		return fmt.Errorf("%s is not a directory", base)
+	}
+	if st.Mode&0o022 != 0 && st.Mode&unix.S_ISVTX == 0 {
+		return fmt.Errorf("%s is writable by other users; remove that permission or set the sticky bit", base)
+	}
+	return nil
+}

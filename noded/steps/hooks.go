@@ -1,0 +1,64 @@
+package steps
+
+import (
+	"context"
+
+	"muster/api"
+	"muster/noded/hook"
+	"muster/noded/procs"
+	"muster/noded/shepherd"
+)
+
+// setUpHooks binds the step's launch hooks and, unless a previous noded process did so, sets them up.
+// first is the specification of the step's first task on this node.
+func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) error {
+	g := &hook.Group{
+		Options:   hook.Options{Container: st.start.Container},
+		Dir:       st.dir,
+		FirstNode: st.nodeIndex == 0,
+		Template:  *first,
+		Runner:    st.runner,
+	}
+	g.Template.CgroupsV1, g.Template.CgroupV2 = st.cgroups()
+	if tracker, ok := st.job.Tracker.(*procs.Tracker); ok {
+		g.Template.Limits = []shepherd.Limit{tracker.MarkerLimit()}
+	}
+	st.hooks = st.job.Hooks.BindGroup(g)
+	if st.resumed {
+		return nil
+	}
+	return st.hooks.Setup(ctx)
+}
+
+// tearDownHooks tears down the step's launch hooks before the exit of its last task on this node is
+// reported. srun judges a step by its tasks, so a failure changes that exit.
+func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
+	if !st.hooks.HasHooks() {
+		return
+	}
+	teardownCtx, abort := context.WithCancel(ctx)
+	defer abort()
+	st.runner.host.Post(ctx, func() {
+		st.abortTeardown = abort
+		if st.killed {
+			abort()
+		}
+	})
+	err := st.hooks.Teardown(teardownCtx)
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	st.writeStderr("slurmstepd: error: " + err.Error() + "\n")
+	if last.Status == 0 && last.Signal == 0 {
+		last.Status = 1
+	}
+}
+
+// markKilled records that the step is being killed, which also aborts the teardown of its hooks. It
+// runs on the event loop.
+func (st *step) markKilled() {
+	st.killed = true
+	if st.abortTeardown != nil {
+		st.abortTeardown()
+	}
+}
