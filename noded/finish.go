@@ -28,7 +28,7 @@ type outcome struct {
 	steps           pb.Usage // usage of step tasks, which is accounted separately
 }
 
-// fail records an error that followed the script. It turns a success into exit code 1.
+// fail records an error of the script's hooks. It turns a success into exit code 1.
 func (o *outcome) fail(err error) {
 	o.detail = err.Error()
 	if o.code == 0 && o.signal == 0 {

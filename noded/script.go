@@ -17,6 +17,7 @@ import (
 type scriptState struct {
 	hooks      *hook.Group
 	taskEpilog *shepherd.Spec // nil if there is none
+	setupErr   error          // if set, the script was replaced by failureSpec
 	// abortTeardown is set once the script has exited and its TaskEpilog or hooks are running.
 	abortTeardown context.CancelFunc
 }
@@ -82,8 +83,9 @@ func (n *Node) launchScript(ctx context.Context, a *attempt, req *job.Request, s
 			case a.ending != nil:
 				n.finish(ctx, a, &outcome{signal: uint32(unix.SIGTERM)})
 			case err != nil:
-				n.log.Warn("failed to launch job", "job", a.key.Job, "attempt", a.key.Attempt, "err", err)
-				n.finish(ctx, a, &outcome{failed: true, detail: err.Error()})
+				n.log.Warn("failed to set up batch script", "job", a.key.Job, "attempt", a.key.Attempt, "err", err)
+				a.script.setupErr = err
+				n.shepherd.Launch(failureSpec(spec, err))
 			default:
 				hooks.Wrap(spec)
 				launch()
@@ -92,11 +94,26 @@ func (n *Node) launchScript(ctx context.Context, a *attempt, req *job.Request, s
 	})
 }
 
+// failureSpec returns a replacement for a batch script that writes err to the job's output and exits
+// with 1. A failed launch would instead requeue the job, and leave the user without an output file.
+func failureSpec(script *shepherd.Spec, err error) *shepherd.Spec {
+	s := *script
+	s.Path = "/bin/false"
+	s.Args = []string{s.Path}
+	s.Banner = steps.ErrorLine(err)
+	return &s
+}
+
 // handleScriptEnd runs the TaskEpilog, tears down the script's hooks, and then finishes the attempt.
 // Until then the attempt counts as running, so that its time limit and termination requests apply.
 func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
 	s := a.script
 	if s == nil {
+		n.finish(ctx, a, o)
+		return
+	}
+	if s.setupErr != nil {
+		o.fail(s.setupErr)
 		n.finish(ctx, a, o)
 		return
 	}
@@ -123,7 +140,7 @@ func (n *Node) handleScriptEnd(ctx context.Context, a *attempt, o *outcome) {
 			o.endMS = a.clock.now()
 		}
 		if err != nil {
-			n.writeJobOutput(ctx, a, "slurmstepd: error: "+err.Error()+"\n")
+			n.writeJobOutput(ctx, a, steps.ErrorLine(err))
 			o.fail(err)
 		}
 		n.postFor(ctx, a, func() {

@@ -48,7 +48,7 @@ func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 	if err == nil || ctx.Err() != nil {
 		return
 	}
-	st.writeStderr("slurmstepd: error: " + err.Error() + "\n")
+	st.writeStderr(ErrorLine(err))
 	if last.Status == 0 && last.Signal == 0 {
 		last.Status = 1
 	}

@@ -15,6 +15,9 @@ const (
 	ReasonPreempted  = " DUE TO PREEMPTION"
 )
 
+// ErrorLine returns the line that reports an error of the node in the output of a job or step.
+func ErrorLine(err error) string { return "slurmstepd: error: " + err.Error() + "\n" }
+
 // TerminationLine returns the line that Slurm writes to the output of a terminated job or step.
 // subject is, for example, "JOB 7".
 func TerminationLine(l *pb.Launch, subject, node string, e *pb.Termination, now time.Time) string {

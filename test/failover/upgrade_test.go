@@ -13,7 +13,7 @@ import (
 )
 
 // daemonBinaries lists the binaries that an upgrade replaces.
-var daemonBinaries = []string{"musterd", "muster-shepherd", "muster", "muster-cmds"}
+var daemonBinaries = []string{"musterd", "muster-shepherd", "muster-container", "muster", "muster-cmds"}
 
 // upgradeSource returns the commit to upgrade from: $UPGRADE_FROM, or else the latest release tag.
 // Unreleased commits need not be compatible with each other, so without a release it returns HEAD,
