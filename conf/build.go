@@ -267,6 +267,9 @@ func (b *builder) buildOptions() {
 		if !hasOnly(o.Name, "abcdefghijklmnopqrstuvwxyz0123456789-") {
 			b.fail(path, "option %s: the name may contain only lowercase letters, digits and -", o.Name)
 		}
+		if strings.HasPrefix(strings.TrimPrefix(o.Name, "no-")+"-", "container-") {
+			b.fail(path, "option %s: the name is reserved for the built-in container options; remove the table or choose another name", o.Name)
+		}
 		if o.Help == "" || strings.ContainsAny(o.Help, "\n\x00") {
 			b.fail(path, "option %s: help must be a one-line description", o.Name)
 		}

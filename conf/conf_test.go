@@ -130,6 +130,38 @@ func TestTooManyPartitions(t *testing.T) {
 	}
 }
 
+func TestContainersAndCache(t *testing.T) {
+	c := parse(t, minimalConfig).Cluster
+	if !reflect.DeepEqual(c.Containers, partition.Containers{}) || c.Cache != (partition.Cache{}) {
+		t.Errorf("defaults are %+v and %+v, want zero values", c.Containers, c.Cache)
+	}
+	c = parse(t, minimalConfig+`
+[containers]
+mount_home = false
+remap_root = true
+writable = false
+mounts = ["/data:/mnt:ro+nofail"]
+cdi_dirs = ["/opt/cdi"]
+insecure_registries = ["registry.example.com:5000"]
+[cache]
+dir = "/nvme/cache"
+size = "2G"
+shared_dir = "/shared/cache"
+shared_size = "1G"
+`).Cluster
+	want := partition.Containers{
+		NoMountHome: true, RemapRoot: true, ReadOnly: true,
+		Mounts:  []job.ContainerMount{{Source: "/data", Target: "/mnt", Flags: []string{"ro", "nofail"}}},
+		CDIDirs: []string{"/opt/cdi"}, InsecureRegistries: []string{"registry.example.com:5000"},
+	}
+	if !reflect.DeepEqual(c.Containers, want) {
+		t.Errorf("got %+v, want %+v", c.Containers, want)
+	}
+	if want := (partition.Cache{Dir: "/nvme/cache", SizeMB: 2048, SharedDir: "/shared/cache", SharedSizeMB: 1024}); c.Cache != want {
+		t.Errorf("got %+v, want %+v", c.Cache, want)
+	}
+}
+
 func TestScratch(t *testing.T) {
 	f := parse(t, minimalConfig+"scratch = \"none\"\n[[node]]\nnames = \"m[1-2]\"\ncpus = 1\nmemory = 1\n[[node]]\nnames = \"big\"\ncpus = 1\nmemory = 1\nscratch = \"/nvme\"\n"+
 		"[scratch]\nbase = \"/local\"\nprivate = [\"/tmp\", \"/dev/shm\"]\n")
@@ -212,6 +244,14 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[[partition]]\nname = \"p\"\nmax_time = 5\ndefault_time = 6\n", "default_time is more than max_time"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nalternate = \"q\"\n", "alternate partition q does not exist"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\ndefault = true\n[[partition]]\nname = \"q\"\ndefault = true\n", "cluster.toml:10: partition q: another partition is already the default"},
+		{minimalConfig + "[containers]\nmounts = [\"./data:/data\"]\n", `cluster.toml:6: mounts: invalid source "./data"`},
+		{minimalConfig + "[containers]\ncdi_dirs = [\"cdi\"]\n", `cluster.toml:6: cdi_dirs: "cdi": want an absolute directory`},
+		{minimalConfig + "[containers]\ninsecure_registries = [\"http://registry.example.com\"]\n", "want HOST or HOST:PORT"},
+		{minimalConfig + "[[option]]\nname = \"container-image\"\nhelp = \"image\"\n", "reserved for the built-in container options"},
+		{minimalConfig + "[cache]\ndir = \"cache\"\n", `cluster.toml:6: dir: "cache": want an absolute directory`},
+		{minimalConfig + "[cache]\ndir = \"/c\"\nshared_dir = \"/c\"\n", "want a directory other than dir"},
+		{minimalConfig + "[cache]\nshared_size = \"1G\"\n", "shared_size needs shared_dir"},
+		{minimalConfig + "[cache]\nshared_dir = \"/tmp/c\"\n[scratch]\nprivate = [\"/tmp\"]\n", "makes /tmp private"},
 		{minimalConfig + "[scratch]\nprivate = [\"tmp\"]\n", `cluster.toml:6: private: "tmp": want an absolute directory on the nodes`},
 		{minimalConfig + "[scratch]\nprivate = [\"/tmp\", \"/tmp/x\"]\n", "private: /tmp and /tmp/x are nested"},
 		{minimalConfig + "[scratch]\nbase = \"/tmp\"\nprivate = [\"/tmp\"]\n", "base: /tmp is also a private directory"},

@@ -42,16 +42,13 @@ func (b *builder) buildContainers() {
 func (b *builder) buildCache() {
 	s := b.schema.Cache
 	for _, key := range []struct{ name, dir string }{{"dir", s.Dir}, {"shared_dir", s.SharedDir}} {
-		if key.dir == "" {
-			continue
-		}
-		if !isCleanSubdir(key.dir) {
+		if key.dir != "" && !isCleanSubdir(key.dir) {
 			b.fail("cache."+key.name, "%s: %s: want an absolute directory on the nodes", key.name, describe(key.dir))
 		}
-		for _, private := range b.schema.Scratch.Private {
-			if isWithin(key.dir, private) {
-				b.fail("cache."+key.name, "%s: jobs cannot reach %s, because [scratch] makes %s private; choose another directory", key.name, key.dir, private)
-			}
+	}
+	for _, private := range b.schema.Scratch.Private {
+		if isWithin(s.SharedDir, private) {
+			b.fail("cache.shared_dir", "shared_dir: [scratch] makes %s private to each job; choose a directory outside it", private)
 		}
 	}
 	if s.Dir != "" && s.Dir == s.SharedDir {

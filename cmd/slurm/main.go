@@ -110,7 +110,7 @@ func run(name string, args []string) int {
 	}
 	in := &cli.Invocation{
 		Name: name, Args: args, Stdin: os.Stdin, Stdout: bufio.NewWriterSize(cli.SanitizeIfTerminal(os.Stdout), 64<<10), Stderr: os.Stderr,
-		Environ: os.Environ(), Getenv: os.LookupEnv, Dir: dir, UID: uint32(os.Getuid()), Now: time.Now, Connect: api.Connect,
+		Environ: os.Environ(), Getenv: os.LookupEnv, Dir: dir, UID: cli.HostUID(), Now: time.Now, Connect: api.Connect,
 	}
 	code := command(in)
 	if err := in.Stdout.Flush(); err != nil && code == 0 {

@@ -78,6 +78,7 @@ func TestPrivateData_HiddenObjectsLookMissing(t *testing.T) {
 		{api.MethodUpdateJob, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobId", Value: ids[0]}, {Name: "Comment", Value: "x"}}}},
 		{api.MethodUpdateJob, &api.UpdateRequest{Pairs: []api.Pair{{Name: "JobName", Value: "j"}, {Name: "Comment", Value: "x"}}}},
 		{api.MethodComplete, &api.CompleteRequest{Job: id}},
+		{api.MethodPinImage, &api.PinImageRequest{Job: id}},
 		{api.MethodReady, &api.ReadyRequest{Job: id}},
 		{api.MethodWaitJob, &api.WaitRequest{Job: id, Start: true}},
 		{api.MethodStep, &api.StepRequest{Job: id}},

@@ -45,6 +45,10 @@ var grammar = []production{
 	{api.MethodComplete, 5, func(g *generator) wire.Message {
 		return &api.CompleteRequest{Job: g.runningJob().ID, ExitCode: g.Uint32N(2)}
 	}},
+	{api.MethodPinImage, 2, func(g *generator) wire.Message {
+		digest := oneOf(g, "", "sha256:"+strings.Repeat("a", 64), "sha256:"+strings.Repeat("b", 64))
+		return &api.PinImageRequest{Job: g.runningJob().ID, Pin: job.ImagePin{Reference: g.privateText(), Digest: digest}}
+	}},
 	{api.MethodWaitJob, 3, func(g *generator) wire.Message {
 		return &api.WaitRequest{Job: g.visibleJob().ID, Notices: g.IntN(2) == 0}
 	}},

@@ -41,6 +41,28 @@ func LookupName(database, number string) string {
 	return number
 }
 
+// HostUID returns the ID by which the cluster knows the user of this process. That differs from the
+// process's ID in a job's container with --container-remap-root.
+func HostUID() uint32 {
+	uid := uint32(os.Getuid())
+	jobUID := os.Getenv("SLURM_JOB_UID")
+	if uid != 0 || jobUID == "" {
+		return uid
+	}
+	uidMap, _ := os.ReadFile("/proc/self/uid_map") // without it, the process counts as root
+	return remappedUID(string(uidMap), jobUID)
+}
+
+// remappedUID returns jobUID if uidMap, in the format of user_namespaces(7), maps root to that user, and
+// otherwise 0. Other mappings are ignored, because the whole cluster may run in a user namespace.
+func remappedUID(uidMap, jobUID string) uint32 {
+	uid, err := strconv.ParseUint(jobUID, 10, 32)
+	if err != nil || !slices.Equal(strings.Fields(uidMap), []string{"0", jobUID, "1"}) {
+		return 0
+	}
+	return uint32(uid)
+}
+
 // User is a user's passwd entry on this host.
 type User struct {
 	Name, Home string
