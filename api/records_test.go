@@ -17,6 +17,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings),
 		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),
+		new(PinImageRequest), new(PinImageReply),
 		new(LicenseList), new(LicenseRecord), new(StatsReply), new(StatsJobs), new(StatsCycles), new(StatsCall),
 	} {
 		wiretest.RoundTrip(t, m)

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -71,7 +72,7 @@ func (g *generator) tasks() *taskset.Set {
 }
 
 func (g *generator) command() Command {
-	switch g.pick("command", 27) {
+	switch g.pick("command", 28) {
 	case 0, 1, 2, 3:
 		return g.submitCmd()
 	case 4, 5, 6, 7, 8:
@@ -95,6 +96,8 @@ func (g *generator) command() Command {
 		return g.healthCmd()
 	case 26:
 		return &WarnOfDrains{Jobs: []job.ID{g.anyJob(), g.anyJob()}}
+	case 27:
+		return &PinImage{Job: g.anyJob(), Pin: testPin(fmt.Sprint("image:", g.pick("tag", 2)), fmt.Sprint(g.pick("digest", 2)))}
 	}
 	return g.housekeepingCmd()
 }

@@ -206,6 +206,9 @@ func (g *generator) job() api.SubmitJob {
 		r.Options = []job.Option{{Name: "image", Value: g.privateText()}}
 		r.Staging = job.Staging{In: []string{"/" + g.privateText()}, Out: []job.FileCopy{{From: "out", To: "/tmp"}}}
 	}
+	if g.chance("container", 5) {
+		r.Container = &job.Container{Image: g.privateText(), Name: oneOf(g, "", "name", "../name")}
+	}
 	return j
 }
 

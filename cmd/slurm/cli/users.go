@@ -13,8 +13,12 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// UserExists reports whether the host knows a user by that name or numeric ID.
-func UserExists(name string) bool { return entryExists("passwd", name) }
+// UserExists reports whether the host knows a user by that name or numeric ID. Inside a job, the job's
+// user counts as known, because a container may lack the passwd entry.
+func UserExists(name string) bool {
+	isJobUser := name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")
+	return name != "" && isJobUser || entryExists("passwd", name)
+}
 
 // GroupExists reports whether the host knows a group by that name or numeric ID.
 func GroupExists(name string) bool { return entryExists("group", name) }

@@ -28,6 +28,7 @@ func TestSubmit_RejectsInvalid(t *testing.T) {
 		{"CPUs", func(j *api.SubmitJob) { j.Request.Size.CPUsPerTask = 9 }, "CPU count per node can not be satisfied\nRequested node configuration is not available"},
 		{"GPUs", func(j *api.SubmitJob) { j.Request.GRES.PerNode = gres.Spec{{Name: "gpu", Count: 5}} }, "Requested node configuration is not available"},
 		{"device", func(j *api.SubmitJob) { j.Request.GRES.PerNode = gres.Spec{{Name: "tpu", Count: 1}} }, "Invalid generic resource (gres) specification"},
+		{"container", func(j *api.SubmitJob) { j.Request.Container = &job.Container{WorkDir: "/"} }, "container options need --container-image or --container-name"},
 		{"feature", func(j *api.SubmitJob) { j.Request.Placement.Constraint = "nosuch" }, "Invalid feature specification"},
 		{"node", func(j *api.SubmitJob) { j.Request.Placement.Nodes = []string{"nosuch"} }, "Invalid node name specified"},
 		{"node of another partition", func(j *api.SubmitJob) {
