@@ -4,6 +4,16 @@ package image
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
 
 	"muster/noded/cache"
 )
@@ -26,7 +36,20 @@ type Options struct {
 	// Verified reports that the user is already known to have access to the image, so that a cached copy
 	// needs no request to the registry.
 	Verified bool
+	// Version is an earlier Image.Version, or "". If an unpacked copy of that version is cached, Open uses
+	// it even if the file has changed or is gone.
+	Version string
+
+	// Tests shorten these intervals. Zero selects the defaults.
+	retryDelay   time.Duration
+	stallTimeout time.Duration
 }
+
+// Defaults for network operations.
+const (
+	defaultRetryDelay   = 500 * time.Millisecond // before the first retry
+	defaultStallTimeout = time.Minute            // without receiving a byte
+)
 
 // Image is an open image. Its directories remain valid until Close.
 type Image struct {
@@ -38,6 +61,8 @@ type Image struct {
 	// cannot be detected.
 	Version string
 	Config  Config
+
+	releases []func() // Close calls them in reverse order
 }
 
 // Config is the part of an image's configuration that containers use.
@@ -47,12 +72,127 @@ type Config struct {
 	Entrypoint []string // empty if the image has none
 }
 
-// Open fetches, unpacks or mounts the image that source names; see job.Container.Image.
-func Open(ctx context.Context, source string, opts Options) (*Image, error) { panic("TODO image") }
+// Open fetches, unpacks or mounts the image that source names; see job.Container.Image. An OCI layout
+// may be a directory or a tar archive, and its path may be followed by :TAG or @DIGEST. Credentials,
+// proxies and certificate authorities come from the environment of the process.
+func Open(ctx context.Context, source string, opts Options) (*Image, error) {
+	if opts.Notify == nil {
+		opts.Notify = func(string) {}
+	}
+	if opts.retryDelay == 0 {
+		opts.retryDelay = defaultRetryDelay
+	}
+	if opts.stallTimeout == 0 {
+		opts.stallTimeout = defaultStallTimeout
+	}
+	open := openRegistry
+	if filepath.IsAbs(source) || strings.HasPrefix(source, ".") {
+		open = openPath
+	}
+	img, err := open(ctx, source, opts)
+	if err != nil {
+		return nil, fmt.Errorf("image %s: %w", redactPassword(source), err)
+	}
+	return img, nil
+}
 
 // Close releases the image's cache entries and mounts.
-func (img *Image) Close() { panic("TODO image") }
+func (img *Image) Close() {
+	for _, release := range slices.Backward(img.releases) {
+		release()
+	}
+	img.releases = nil
+}
 
-// Save atomically writes the directory root, with config, to a squashfs file that Open and enroot can
-// run. It does not modify root.
-func Save(ctx context.Context, root string, config Config, path string) error { panic("TODO image") }
+var errUnknownFormat = errors.New("not a squashfs file, an OCI layout or a root directory; " +
+	"create a squashfs file with --container-save or mksquashfs")
+
+// openPath opens an image in the file system.
+func openPath(ctx context.Context, source string, opts Options) (*Image, error) {
+	source, err := filepath.Abs(source)
+	if err != nil {
+		return nil, err
+	}
+	if opts.Version != "" {
+		if entry, err := opts.Store.Lookup(squashfsID(source, opts.Version)); err == nil {
+			return newSquashfsImage(source, opts.Version, filepath.Join(entry.Dir, rootName), entry.Release)
+		}
+	}
+	path, selector := splitSelector(source)
+	// O_NONBLOCK keeps a FIFO from blocking the open.
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; check the path, which must exist on every node of the step", syscall.ENOENT)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; the job's user must be able to read the image", err)
+	}
+	defer file.Close()
+	format, err := detectFormat(file)
+	switch {
+	case err != nil:
+		return nil, err
+	case format == layoutDirectory || format == layoutArchive:
+		return openLayout(ctx, layout{path: path, archive: format == layoutArchive}, selector, opts)
+	case selector != "":
+		return nil, fmt.Errorf("%s is not an OCI layout; remove %q from the path", path, selector)
+	case format == squashfsFile:
+		return openSquashfs(ctx, file, opts)
+	}
+	config, err := readEnrootConfig(path)
+	if err != nil {
+		return nil, err
+	}
+	return &Image{Layers: []string{path}, Source: path, Config: config}, nil
+}
+
+// splitSelector separates a trailing ":TAG" or "@DIGEST" from the path of an existing file.
+func splitSelector(source string) (path, selector string) {
+	for end := len(source); end > 0; end = strings.LastIndexAny(source[:end], ":@") {
+		if _, err := os.Stat(source[:end]); !errors.Is(err, fs.ErrNotExist) {
+			return source[:end], source[end:]
+		}
+	}
+	return source, ""
+}
+
+// format is the way in which an image is stored in the file system.
+type format int
+
+const (
+	rootDirectory format = iota
+	layoutDirectory
+	layoutArchive
+	squashfsFile
+)
+
+func detectFormat(file *os.File) (format, error) {
+	info, err := file.Stat()
+	switch {
+	case err != nil:
+		return 0, err
+	case info.IsDir():
+		if _, err := os.Stat(filepath.Join(file.Name(), "oci-layout")); err == nil {
+			return layoutDirectory, nil
+		}
+		_, err := file.ReadDir(1)
+		if err == io.EOF {
+			return 0, errors.New("the directory is empty; name an OCI layout or a root file system")
+		}
+		return rootDirectory, err
+	case !info.Mode().IsRegular():
+		return 0, errUnknownFormat
+	}
+	const tarMagicOffset = 257
+	var header [512]byte
+	if _, err := file.ReadAt(header[:], 0); err != nil && err != io.EOF {
+		return 0, err
+	}
+	switch {
+	case string(header[:4]) == "hsqs":
+		return squashfsFile, nil
+	case string(header[tarMagicOffset:][:5]) == "ustar":
+		return layoutArchive, nil
+	}
+	return 0, errUnknownFormat
+}

@@ -1,0 +1,258 @@
+package image
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"path"
+	"sync"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
+)
+
+// maxAttempts bounds the attempts of a request or download.
+const maxAttempts = 4
+
+// transientError is a failure that a retry may cure.
+type transientError struct{ error }
+
+func (e transientError) Unwrap() error { return e.error }
+
+func isTransient(err error) bool {
+	_, ok := errors.AsType[transientError](err)
+	return ok
+}
+
+// retry calls attempt until it returns nil or a permanent error, with exponential backoff.
+func retry(ctx context.Context, delay time.Duration, attempt func() error) error {
+	for n := 1; ; n++ {
+		err := attempt()
+		if !isTransient(err) || n == maxAttempts {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(delay/2 + rand.N(delay)):
+		}
+		delay *= 2
+	}
+}
+
+// client reads from one repository of a registry. It does not retry.
+type client struct {
+	ref       reference
+	transport *http.Transport
+	// credentials and puller are evaluated on first use, which a cached image may not need.
+	credentials func() (authn.Authenticator, error)
+	puller      func() (*remote.Puller, error)
+}
+
+func newClient(ctx context.Context, ref reference, opts Options) *client {
+	c := &client{ref: ref, transport: http.DefaultTransport.(*http.Transport).Clone()}
+	c.transport.ResponseHeaderTimeout = opts.stallTimeout
+	c.credentials = sync.OnceValues(func() (authn.Authenticator, error) {
+		return findCredentials(ctx, ref, opts.Notify)
+	})
+	c.puller = sync.OnceValues(func() (*remote.Puller, error) {
+		auth, err := c.credentials()
+		if err != nil {
+			return nil, err
+		}
+		return remote.NewPuller(
+			remote.WithAuth(auth),
+			remote.WithTransport(guardedTransport{next: c.transport, plainHTTP: ref.plainHTTP, stallTimeout: opts.stallTimeout}),
+			remote.WithUserAgent("muster"),
+			remote.WithJobs(parallelLayers),
+			remote.WithRetryPredicate(func(error) bool { return false }),
+			remote.WithRetryStatusCodes(),
+		)
+	})
+	return c
+}
+
+// resolve returns the digest of a manifest, which also proves that the user may pull it.
+func (c *client) resolve(ctx context.Context, ref name.Reference) (string, error) {
+	puller, err := c.puller()
+	if err != nil {
+		return "", err
+	}
+	desc, err := puller.Head(ctx, ref)
+	if err == nil {
+		return desc.Digest.String(), nil
+	}
+	if explained := c.explain(err); isTransient(explained) || isDenial(err) {
+		return "", explained
+	}
+	// Some registries reject HEAD or omit the digest from the response.
+	manifest, err := puller.Get(ctx, ref)
+	if err != nil {
+		return "", c.explain(err)
+	}
+	return manifest.Digest.String(), nil
+}
+
+// openManifest implements blobSource.
+func (c *client) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {
+	puller, err := c.puller()
+	if err != nil {
+		return nil, err
+	}
+	manifest, err := puller.Get(ctx, c.ref.repository.Digest(digest.String()))
+	if err != nil {
+		return nil, c.explain(err)
+	}
+	return io.NopCloser(bytes.NewReader(manifest.Manifest)), nil
+}
+
+// openBlob implements blobSource. It never follows the URLs of a foreign layer, with which an image
+// could make the node send requests to any address.
+func (c *client) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
+	puller, err := c.puller()
+	if err != nil {
+		return nil, err
+	}
+	layer, err := puller.Layer(ctx, c.ref.repository.Digest(desc.Digest.String()))
+	if err != nil {
+		return nil, c.explain(err)
+	}
+	body, err := layer.Compressed()
+	if statusCode(err) == http.StatusNotFound {
+		return nil, errors.New("the registry lacks this part of the image, and external URLs are not followed; " +
+			"push the image again with all its layers")
+	}
+	if err != nil {
+		return nil, c.explain(err)
+	}
+	// The library verifies the digest.
+	return &checkedReader{source: body, limit: desc.Size, explain: func(err error) error {
+		return transientError{fmt.Errorf("the download from %s failed: %w; check the node's network and the registry, "+
+			"and try again", c.ref.repository.RegistryStr(), err)}
+	}}, nil
+}
+
+// statusCode returns the HTTP status of a registry's error response, or 0 for other errors.
+func statusCode(err error) int {
+	if response, ok := errors.AsType[*transport.Error](err); ok {
+		return response.StatusCode
+	}
+	return 0
+}
+
+func isDenial(err error) bool {
+	status := statusCode(err)
+	return status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusNotFound
+}
+
+// explain converts an error of the library to a cause and a remedy. It omits URLs and response bodies,
+// which may contain tokens.
+func (c *client) explain(err error) error {
+	registry := c.ref.repository.RegistryStr()
+	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("cannot verify the certificate of registry %s: %w; install its certificate authority on "+
+			"the node, or name it in SSL_CERT_FILE", registry, invalid.Err)
+	}
+	if status := statusCode(err); status != 0 {
+		return c.explainStatus(status)
+	}
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return errMetadataTooLarge
+	}
+	request, isRequest := errors.AsType[*url.Error](err)
+	switch {
+	case isRequest && !c.ref.plainHTTP && (request.Err == http.ErrSchemeMismatch || request.Err == errPlainHTTP):
+		return fmt.Errorf("registry %s uses plain HTTP; enable TLS, or ask the administrator to add it to "+
+			"insecure_registries", registry)
+	case isRequest:
+		err = request.Err
+	case !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errStalled) && !errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("invalid response from registry %s: %w", registry, err)
+	}
+	return transientError{fmt.Errorf("registry %s is unreachable: %w; check its name, the node's network and "+
+		"HTTPS_PROXY", registry, err)}
+}
+
+func (c *client) explainStatus(status int) error {
+	registry := c.ref.repository.RegistryStr()
+	response := fmt.Sprintf("%d %s", status, http.StatusText(status))
+	switch {
+	case status == http.StatusNotFound:
+		return fmt.Errorf("not found in registry %s (%s); check the image's name and tag", registry, response)
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		// Many registries respond in this way to a repository that does not exist.
+		if auth, _ := c.credentials(); auth == authn.Anonymous {
+			return fmt.Errorf("registry %s requires authentication, or the image does not exist (%s); check the name, "+
+				"or add credentials to %s or with \"docker login\"", registry, response, credentialsPath())
+		}
+		return fmt.Errorf("authentication to registry %s failed, or the image does not exist (%s); check the name "+
+			"and your credentials in %s or ~/.docker/config.json", registry, response, credentialsPath())
+	case status == http.StatusTooManyRequests:
+		return transientError{fmt.Errorf("registry %s limits the rate of pulls (%s); add credentials to %s, or try "+
+			"again later", registry, response, credentialsPath())}
+	case status == http.StatusRequestTimeout || status >= http.StatusInternalServerError:
+		return transientError{fmt.Errorf("registry %s is unavailable (%s); try again later", registry, response)}
+	}
+	return fmt.Errorf("registry %s refused the request (%s); check the image's name", registry, response)
+}
+
+var (
+	errPlainHTTP = errors.New("plain HTTP is not allowed")
+	errStalled   = errors.New("the registry stopped sending data")
+)
+
+// guardedTransport enforces TLS, the size limit of manifests and the stall timeout. The library alone
+// would fall back to plain HTTP for every private address.
+type guardedTransport struct {
+	next         http.RoundTripper
+	plainHTTP    bool
+	stallTimeout time.Duration
+}
+
+func (t guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.URL.Scheme != "https" && !t.plainHTTP {
+		return nil, errPlainHTTP
+	}
+	ctx, cancel := context.WithCancelCause(req.Context())
+	resp, err := t.next.RoundTrip(req.WithContext(ctx))
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	resp.Body = &watchedBody{body: resp.Body, timeout: t.stallTimeout, cancel: cancel}
+	if path.Base(path.Dir(req.URL.Path)) == "manifests" {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxMetadataBytes)
+	}
+	return resp, nil
+}
+
+// watchedBody cancels its request if a read blocks for too long.
+type watchedBody struct {
+	body    io.ReadCloser
+	timeout time.Duration
+	cancel  context.CancelCauseFunc
+}
+
+func (b *watchedBody) Read(p []byte) (int, error) {
+	timer := time.AfterFunc(b.timeout, func() { b.cancel(errStalled) })
+	n, err := b.body.Read(p)
+	if !timer.Stop() {
+		return n, errStalled
+	}
+	return n, err
+}
+
+func (b *watchedBody) Close() error {
+	defer b.cancel(nil)
+	return b.body.Close()
+}

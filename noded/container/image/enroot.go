@@ -1,0 +1,172 @@
+package image
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// enroot stores the configuration of an image in these files of the root file system.
+const (
+	environmentFile = "etc/environment"
+	rcFile          = "etc/rc"
+)
+
+// exactPrefix begins a comment in environmentFile with a quoted NAME=value that enroot's format cannot
+// represent, such as a value with a newline.
+const exactPrefix = "# muster: "
+
+var (
+	assignmentPattern = regexp.MustCompile(`^([A-Za-z_]\w*)=(?:["'](.*)["']\s*|(.*))$`)
+	variablePattern   = regexp.MustCompile(`\$\{[A-Za-z_]\w*\}`)
+	// workDirPattern matches the lines by which enroot's rcFile is recognized.
+	workDirPattern = regexp.MustCompile(`(?m)^(?:mkdir -p .*\n)?cd "(.*)" && unset OLDPWD \|\| exit 1$`)
+	escapePattern  = regexp.MustCompile("\\\\([\"$`\\\\])")
+	specialPattern = regexp.MustCompile("[\"$`\\\\]")
+)
+
+// rcEntrypoint runs the entrypoint of an image that enroot imported.
+var rcEntrypoint = []string{"/bin/sh", "/" + rcFile}
+
+// readEnrootConfig returns the configuration of a root directory.
+func readEnrootConfig(dir string) (Config, error) {
+	environment, rc, err := readEnrootFiles(dir)
+	if err != nil {
+		return Config{}, err
+	}
+	config := Config{Env: parseEnvironment(environment)}
+	if match := workDirPattern.FindStringSubmatch(rc); match != nil {
+		config.WorkDir = escapePattern.ReplaceAllString(match[1], "$1")
+		config.Entrypoint = slices.Clone(rcEntrypoint)
+	}
+	return config, nil
+}
+
+func readEnrootFiles(dir string) (environment, rc string, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return "", "", err
+	}
+	defer root.Close()
+	environment, err = readConfigFile(root, environmentFile)
+	if err != nil {
+		return "", "", err
+	}
+	rc, err = readConfigFile(root, rcFile)
+	return environment, rc, err
+}
+
+// readConfigFile returns "" for a file that is missing, is not a regular file or is outside the image.
+func readConfigFile(root *os.Root, name string) (string, error) {
+	file, err := requireRegular(root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0))
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EIO) {
+		return "", fmt.Errorf("read the image's configuration: %w", err)
+	}
+	if err != nil {
+		return "", nil
+	}
+	defer file.Close()
+	data, err := io.ReadAll(io.LimitReader(file, maxMetadataBytes+1))
+	if len(data) > maxMetadataBytes {
+		return "", errMetadataTooLarge
+	}
+	return string(data), err
+}
+
+// parseEnvironment follows enroot: it replaces ${NAME} with the job's variable, removes quotes around a
+// value and skips other lines. The last assignment to a name wins.
+func parseEnvironment(text string) []string {
+	var env []string
+	positions := make(map[string]int)
+	for line := range strings.Lines(text) {
+		variable, ok := parseAssignment(line)
+		if !ok {
+			continue
+		}
+		name := variableName(variable)
+		if i, ok := positions[name]; ok {
+			env[i] = variable
+			continue
+		}
+		positions[name] = len(env)
+		env = append(env, variable)
+	}
+	return env
+}
+
+func parseAssignment(line string) (variable string, ok bool) {
+	line = strings.TrimLeft(strings.TrimSuffix(line, "\n"), " \t")
+	if quoted, ok := strings.CutPrefix(line, exactPrefix); ok {
+		variable, err := strconv.Unquote(quoted)
+		return variable, err == nil && strings.Contains(variable, "=")
+	}
+	match := assignmentPattern.FindStringSubmatch(line)
+	if match == nil {
+		return "", false
+	}
+	value := variablePattern.ReplaceAllStringFunc(match[2]+match[3], func(reference string) string {
+		return os.Getenv(strings.Trim(reference, "${}"))
+	})
+	return match[1] + "=" + value, true
+}
+
+func variableName(variable string) string {
+	name, _, _ := strings.Cut(variable, "=")
+	return name
+}
+
+// formatEnvironment returns an environmentFile that sets env and keeps the other variables of the
+// previous file.
+func formatEnvironment(env []string, previous string) string {
+	var b strings.Builder
+	for line := range strings.Lines(previous) {
+		variable, ok := parseAssignment(line)
+		replaced := ok && slices.ContainsFunc(env, func(v string) bool { return variableName(v) == variableName(variable) })
+		if !replaced {
+			fmt.Fprintln(&b, strings.TrimSuffix(line, "\n"))
+		}
+	}
+	for _, variable := range env {
+		if !strings.Contains(variable, "\n") {
+			fmt.Fprintln(&b, variable)
+		}
+		parsed, _ := parseAssignment(variable)
+		if parsed != variable || variablePattern.MatchString(variable) {
+			fmt.Fprintln(&b, exactPrefix+strconv.Quote(variable))
+		}
+	}
+	return b.String()
+}
+
+// formatRC returns an rcFile for config. If the entrypoint is the previous script, only its working
+// directory changes.
+func formatRC(config Config, previous string) string {
+	dir := specialPattern.ReplaceAllString(cmp.Or(config.WorkDir, "/"), `\$0`)
+	changeDir := fmt.Sprintf("mkdir -p \"%s\" 2> /dev/null\ncd \"%[1]s\" && unset OLDPWD || exit 1", dir)
+	entrypoint := config.Entrypoint
+	if slices.Equal(entrypoint, rcEntrypoint) {
+		if workDirPattern.MatchString(previous) {
+			return workDirPattern.ReplaceAllLiteralString(previous, changeDir)
+		}
+		entrypoint = nil // the script must not call itself
+	}
+	var b strings.Builder
+	b.WriteString(changeDir + "\n\n")
+	if len(entrypoint) == 0 {
+		b.WriteString("[ $# -gt 0 ] || set -- /bin/sh\n")
+	}
+	b.WriteString("exec")
+	for _, arg := range entrypoint {
+		b.WriteString(" '" + strings.ReplaceAll(arg, "'", `'\''`) + "'")
+	}
+	b.WriteString(" \"$@\"\n")
+	return b.String()
+}

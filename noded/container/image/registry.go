@@ -1,0 +1,189 @@
+package image
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"muster/noded/cache"
+)
+
+// offlineTimeout bounds the wait for a registry if a cached image can be used instead.
+const offlineTimeout = 5 * time.Second
+
+// registryPull opens one image from a registry.
+type registryPull struct {
+	ref    reference
+	opts   Options
+	client *client
+	// checked is the digest that the registry has confirmed for the user, or that is used offline.
+	checked string
+}
+
+func openRegistry(ctx context.Context, source string, opts Options) (*Image, error) {
+	ref, err := parseReference(source, opts.InsecureRegistries)
+	if err != nil {
+		return nil, err
+	}
+	p := &registryPull{ref: ref, opts: opts, client: newClient(ctx, ref, opts)}
+	defer p.client.transport.CloseIdleConnections()
+	digest, err := p.selectDigest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	hash, err := v1.NewHash(digest)
+	if err != nil {
+		return nil, fmt.Errorf("invalid digest: %w", err)
+	}
+	if !opts.Verified && p.checked != digest {
+		if err := p.check(ctx, ref.repository.Digest(digest), digest); err != nil {
+			return nil, err
+		}
+	}
+
+	downloads := &progress{source: p.client, image: ref.String(), notify: opts.Notify}
+	loader := &loader{source: downloads, store: opts.Store, retryDelay: opts.retryDelay}
+	if opts.SharedDir != "" {
+		shared := newSharedCache(downloads, opts)
+		defer shared.close()
+		loader.source = shared
+	}
+	img, err := loader.load(ctx, p.imageID(digest), hash)
+	if err != nil {
+		return nil, err
+	}
+	downloads.finish()
+	img.Source = ref.source(digest)
+	if ref.digest == "" {
+		p.recordDigest(ctx, digest)
+	}
+	return img, nil
+}
+
+// selectDigest returns the digest in the reference, the job's digest for the tag, or the tag's current
+// digest.
+func (p *registryPull) selectDigest(ctx context.Context) (string, error) {
+	if p.ref.digest != "" {
+		return p.ref.digest, nil
+	}
+	resolve := func() (string, error) {
+		err := p.check(ctx, p.ref.repository.Tag(p.ref.tag), p.lastDigest())
+		return p.checked, err
+	}
+	if p.opts.Pin == nil {
+		return resolve()
+	}
+	return p.opts.Pin(p.ref.String(), resolve)
+}
+
+// check asks the registry for the digest of target and stores it in p.checked. If the registry is
+// unreachable and the user's cache holds the whole image with the digest fallback, it selects that
+// image with a warning.
+func (p *registryPull) check(ctx context.Context, target name.Reference, fallback string) error {
+	attempt := func(ctx context.Context) (err error) {
+		p.checked, err = p.client.resolve(ctx, target)
+		return err
+	}
+	if fallback == "" || !isCached(p.opts.Store, p.imageID(fallback)) {
+		return retry(ctx, p.opts.retryDelay, func() error { return attempt(ctx) })
+	}
+	// A slow credential helper must not count as an unreachable registry.
+	if _, err := p.client.credentials(); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, offlineTimeout)
+	defer cancel()
+	err := attempt(limited)
+	if !isTransient(err) || ctx.Err() != nil {
+		return err
+	}
+	p.opts.Notify(fmt.Sprintf("warning: using the cached copy of %s (%s) because %v", p.ref, fallback, err))
+	p.checked = fallback
+	return nil
+}
+
+func (p *registryPull) imageID(digest string) cache.ID {
+	return cache.ID{Kind: cache.Image, Key: p.ref.repository.Name() + "@" + digest, Label: p.ref.String()}
+}
+
+// tagID identifies the entry that records the digest with which the user last ran the tag.
+func (p *registryPull) tagID() cache.ID {
+	return cache.ID{Kind: cache.Image, Key: "tag " + p.ref.String(), Label: p.ref.String()}
+}
+
+// lastDigest returns the digest that recordDigest stored, or "".
+func (p *registryPull) lastDigest() string {
+	entry, err := p.opts.Store.Lookup(p.tagID())
+	if err != nil {
+		return ""
+	}
+	defer entry.Release()
+	digest, _ := os.ReadFile(filepath.Join(entry.Dir, "digest"))
+	return string(digest)
+}
+
+// recordDigest stores the tag's digest. A failed or torn write only disables the offline fallback.
+func (p *registryPull) recordDigest(ctx context.Context, digest string) {
+	if p.lastDigest() == digest {
+		return
+	}
+	entry, err := p.opts.Store.Get(ctx, p.tagID(), func(string) error { return nil })
+	if err != nil {
+		return
+	}
+	defer entry.Release()
+	_ = os.WriteFile(filepath.Join(entry.Dir, "digest"), []byte(digest), 0o600)
+}
+
+// progress is a blobSource that reports the beginning and the end of the layer downloads, if any.
+type progress struct {
+	source blobSource
+	image  string
+	notify func(string)
+
+	once  sync.Once
+	start time.Time
+	seen  sync.Map // digests, so that retries do not count
+	bytes atomic.Int64
+}
+
+func (p *progress) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {
+	return p.source.openManifest(ctx, digest)
+}
+
+func (p *progress) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
+	if !desc.MediaType.IsConfig() {
+		p.once.Do(func() {
+			p.start = time.Now()
+			p.notify("pulling image " + p.image)
+		})
+		if _, retried := p.seen.LoadOrStore(desc.Digest, true); !retried {
+			p.bytes.Add(desc.Size)
+		}
+	}
+	return p.source.openBlob(ctx, desc)
+}
+
+func (p *progress) finish() {
+	if !p.start.IsZero() {
+		p.notify(fmt.Sprintf("pulled image %s: %s in %.1f s", p.image, formatBytes(p.bytes.Load()), time.Since(p.start).Seconds()))
+	}
+}
+
+func formatBytes(n int64) string {
+	if n >= 1<<30 {
+		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
+	}
+	if n >= 1<<20 {
+		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+	}
+	return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+}
