@@ -68,7 +68,7 @@ func Salloc(in *cli.Invocation) int {
 	if !hasCommand && a.interactiveStepOptions != "" {
 		c.args = interactiveCommand(a.interactiveStepOptions, c.opts.Job.Container)
 	} else if c.opts.Job.Container != nil {
-		c.infof("%s runs on this host; the steps that it starts with srun run in the container", c.args[0])
+		c.infof("Steps started with srun run in the container; other commands run on this host")
 	}
 	return c.runLocalCommand(a)
 }
