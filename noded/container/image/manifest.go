@@ -101,8 +101,8 @@ func (l *loader) fetchMetadata(ctx context.Context, value any, open func() (io.R
 	})
 }
 
-// selectPlatform returns the manifest for this node. Of several variants of the architecture it selects
-// the lowest, which runs on every processor.
+// selectPlatform returns the first manifest for this node. It prefers an explicit platform and then the
+// lowest variant of the architecture, which runs on every processor.
 func selectPlatform(manifests []v1.Descriptor) (v1.Hash, error) {
 	var best *v1.Descriptor
 	var others []string
@@ -114,9 +114,10 @@ func selectPlatform(manifests []v1.Descriptor) (v1.Hash, error) {
 		case desc.Platform.OS == "unknown": // an attestation
 		case !runsHere(*desc.Platform):
 			others = append(others, desc.Platform.String())
-		case best == nil || best.Platform.Architecture == "":
+		case best == nil:
 			best = &desc
-		case desc.Platform.Architecture != "" && desc.Platform.Variant < best.Platform.Variant:
+		case desc.Platform.Architecture == "":
+		case best.Platform.Architecture == "" || desc.Platform.Variant < best.Platform.Variant:
 			best = &desc
 		}
 	}

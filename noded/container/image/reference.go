@@ -24,7 +24,7 @@ type reference struct {
 var (
 	digestSuffix    = regexp.MustCompile(`@(sha\d+:[^@/#]*)$`)
 	repositoryTag   = regexp.MustCompile(`^([a-z0-9][a-z0-9._-]*(?:/[a-z0-9][a-z0-9._-]*)*)(?::(\w[\w.-]{0,127}))?$`)
-	passwordPattern = regexp.MustCompile(`^([^:/#@]+):.*@([^@]*[/#])`)
+	passwordPattern = regexp.MustCompile(`^([^:/#@]+):.*@`)
 )
 
 // dockerHubHosts are the names under which references and credentials refer to Docker Hub.
@@ -126,5 +126,6 @@ func redactPassword(source string) string {
 		scheme = before + "://"
 		source = after
 	}
-	return scheme + passwordPattern.ReplaceAllString(source, "$1:xxxxx@$2")
+	digest := digestSuffix.FindString(source)
+	return scheme + passwordPattern.ReplaceAllString(strings.TrimSuffix(source, digest), "$1:xxxxx@") + digest
 }

@@ -1,0 +1,162 @@
+package image
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"muster/test/images"
+)
+
+func requireTools(t *testing.T, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := findTool(name); err != nil {
+			t.Skip(err)
+		}
+	}
+}
+
+// save writes a squashfs file with a file /name.
+func save(t *testing.T, path, name string) {
+	t.Helper()
+	root := t.TempDir()
+	images.WriteFiles(t, root, images.Files{"name": {Data: name}})
+	must(t, Save(t.Context(), root, Config{}, path))
+}
+
+// hostileSquashfs returns an image with devices, a setuid file, foreign owners and files without
+// permissions.
+func hostileSquashfs(t *testing.T, extra ...string) string {
+	path := filepath.Join(t.TempDir(), "image.sqsh")
+	args := []string{t.TempDir(), path, "-mem", "64M"}
+	for _, file := range append(extra, "disk b 666 0 0 8 0", "null c 666 0 0 1 3", "closed d 0 7 7", "closed/file f 0 7 7 echo",
+		"su f 6755 0 0 echo") {
+		args = append(args, "-p", file)
+	}
+	mksquashfs, err := findTool("mksquashfs")
+	must(t, err)
+	if out, err := exec.Command(mksquashfs, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return path
+}
+
+func TestSave(t *testing.T) {
+	requireTools(t, "mksquashfs", "unsquashfs")
+	root := t.TempDir()
+	images.WriteFiles(t, root, images.Files{
+		environmentFile: {Data: "A=old\n"},
+		rcFile:          {Link: "/missing"},
+		"etc/other":     {Data: "other"},
+		"opt/" + rcFile: {Data: "nested"},
+	})
+	before := listTree(t, root)
+	path := filepath.Join(t.TempDir(), "saved.sqsh")
+	config := Config{Env: []string{"A=new", "B=two\nlines"}, WorkDir: "/work $dir", Entrypoint: []string{"/init"}}
+	must(t, CheckSave(path))
+	wantEmptyDir(t, filepath.Dir(path))
+	must(t, Save(t.Context(), root, config, path))
+	if after := listTree(t, root); after != before {
+		t.Errorf("Save changed the root from %q to %q", before, after)
+	}
+
+	n := newNode(t)
+	n.opts.Unpack = true
+	first := n.open(t, path)
+	wantFile(t, first.Layers[0], "etc/other", "other")
+	wantFile(t, first.Layers[0], "opt/"+rcFile, "nested")
+	config.Entrypoint = rcEntrypoint
+	if !reflect.DeepEqual(first.Config, config) {
+		t.Errorf("Config = %+v, want %+v", first.Config, config)
+	}
+	if again := n.open(t, path); again.Layers[0] != first.Layers[0] {
+		t.Error("an unchanged file was unpacked again")
+	}
+
+	save(t, path, "second")
+	wantFile(t, n.open(t, path).Layers[0], "name", "second")
+	must(t, os.Remove(path))
+	n.fail(t, path, "no such file")
+	n.opts.Version = first.Version
+	wantFile(t, n.open(t, path).Layers[0], "etc/other", "other")
+}
+
+func TestSave_Errors(t *testing.T) {
+	requireTools(t, "mksquashfs")
+	dir := t.TempDir()
+	for path, want := range map[string]string{dir: "not a regular file", dir + "/missing/a.sqsh": "choose an existing directory"} {
+		wantContains(t, fmt.Sprint(CheckSave(path)), path, want)
+	}
+	root := t.TempDir()
+	images.WriteFiles(t, root, images.Files{"etc": {}})
+	wantContains(t, fmt.Sprint(Save(t.Context(), root, Config{}, dir+"/a.sqsh")), "not a directory")
+	wantEmptyDir(t, dir)
+}
+
+func TestOpen_UnpackedSquashfs(t *testing.T) {
+	requireTools(t, "mksquashfs", "unsquashfs")
+	// unsquashfs restores devices and owners if it appears to be root.
+	for name, uid := range map[string]int{"host": -1, "remapped": 0, "unprivileged": 1000} {
+		t.Run(name, func(t *testing.T) {
+			if uid >= 0 && !inNamespace(t, uid) {
+				return
+			}
+			n := newNode(t)
+			n.opts.Unpack = true
+			root := n.open(t, hostileSquashfs(t)).Layers[0]
+			if got, want := listTree(t, root), "drwx------ closed, -r-------- closed/file, -rwxr-xr-x su"; got != want {
+				t.Errorf("unpacked %q, want %q", got, want)
+			}
+			wantOwned(t, root+"/closed/file")
+		})
+	}
+
+	n := newNode(t)
+	n.opts.Unpack = true
+	path := hostileSquashfs(t, fmt.Sprintf("zeros f 644 0 0 head -c %d /dev/zero", testCacheBytes))
+	n.fail(t, path, "larger than the node's cache")
+	must(t, os.Truncate(path, 2*superblockBytes))
+	n.fail(t, path, "check that the file is complete")
+	wantEmptyDir(t, n.dir)
+}
+
+func wantOwned(t *testing.T, path string) {
+	t.Helper()
+	var stat syscall.Stat_t
+	must(t, syscall.Lstat(path, &stat))
+	if int(stat.Uid) != os.Geteuid() || int(stat.Gid) != os.Getegid() {
+		t.Errorf("%s belongs to %d:%d", path, stat.Uid, stat.Gid)
+	}
+}
+
+func TestOpen_MountedSquashfs(t *testing.T) {
+	requireTools(t, "mksquashfs", "squashfuse")
+	if err := unix.Access("/dev/fuse", unix.R_OK|unix.W_OK); err != nil {
+		t.Skipf("/dev/fuse: %v", err)
+	}
+	if !inNamespace(t, 1000) {
+		return
+	}
+	path := hostileSquashfs(t, "name f 644 7 7 printf first")
+	img := newNode(t).open(t, path)
+	dir := img.Layers[0]
+	var stat unix.Statfs_t
+	must(t, unix.Statfs(dir, &stat))
+	if want := int64(unix.ST_NODEV | unix.ST_NOSUID); stat.Type != unix.FUSE_SUPER_MAGIC || stat.Flags&want != want {
+		t.Errorf("file system type %#x with flags %#x, want FUSE with nodev and nosuid", stat.Type, stat.Flags)
+	}
+	save(t, path, "second")
+	root := mount(t, "overlay", "userxattr,lowerdir="+dir+":"+t.TempDir())
+	wantFile(t, root, "name", "first")
+	wantOwned(t, root+"/name")
+	wantFile(t, newNode(t).open(t, path).Layers[0], "name", "second")
+	img.Close()
+	wantEmptyDir(t, dir)
+}
