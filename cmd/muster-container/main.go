@@ -2,4 +2,112 @@
 // user; see package noded/container.
 package main
 
-func main() {}
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+	"strings"
+
+	"muster/noded/container"
+	"muster/noded/container/bundle"
+	"muster/noded/container/sandbox"
+	"muster/noded/shepherd"
+)
+
+// Keep the main thread out of the container's namespaces: it represents the whole process in /proc/self.
+func init() { runtime.LockOSThread() }
+
+func main() { os.Exit(run(os.Args[1:])) }
+
+// run executes a subcommand and returns the exit code.
+func run(args []string) int {
+	command := ""
+	if len(args) > 0 {
+		command = args[0]
+		args = args[1:]
+	}
+	switch {
+	case command == container.StartCommand && len(args) == 1:
+		return reportToNoded(start(args[0]))
+	case command == container.EnterCommand && len(args) >= 2:
+		return enter(args[0], args[1:])
+	case command == container.StopCommand && len(args) == 1:
+		return reportToNoded(stop(args[0]))
+	case command == sandbox.MonitorCommand && len(args) >= 1:
+		return exitCode(monitor(args[0], strings.Join(args[1:], " ")))
+	case command == sandbox.ExecCommand && len(args) == 1:
+		fd, err := strconv.Atoi(args[0])
+		if err != nil {
+			return exitCode(err)
+		}
+		return sandbox.Exec(fd)
+	case command == bundle.Command:
+		return bundleExitCode(bundle.Main(args))
+	case command == sandbox.ReportEnvCommand:
+		return exitCode(sandbox.ReportEnv())
+	}
+	fmt.Fprintf(os.Stderr, "%s is started by the node daemon, not by hand; to run a container, use srun --container-image\n", container.Program)
+	return 2
+}
+
+// exitCode prints an error, if there is one, and returns the matching exit code.
+func exitCode(err error) int {
+	if err != nil {
+		sandbox.PrintError(err)
+		return 1
+	}
+	return 0
+}
+
+// reportToNoded is like exitCode for the subcommands whose errors noded passes on to the user.
+func reportToNoded(err error) int {
+	if err != nil {
+		fmt.Fprint(os.NewFile(shepherd.ControlFD, "control"), err)
+		return 1
+	}
+	return 0
+}
+
+func start(dir string) error {
+	spec, err := container.ReadSpec(dir)
+	if err != nil || spec.Options.Bundle != "" { // each task of a bundle has its own container
+		return err
+	}
+	return sandbox.Start(dir, spec)
+}
+
+func monitor(dir, failure string) error {
+	spec, err := container.ReadSpec(dir)
+	if err != nil {
+		return err
+	}
+	return sandbox.Monitor(dir, spec, failure)
+}
+
+func enter(dir string, args []string) int {
+	spec, err := container.ReadSpec(dir)
+	if err != nil {
+		return exitCode(err)
+	}
+	if spec.Options.Bundle == "" {
+		return sandbox.Enter(dir, spec, args)
+	}
+	return bundleExitCode(bundle.Run(dir, spec, args))
+}
+
+// bundleExitCode returns the exit code of a task in a bundle, or prints why it could not run.
+func bundleExitCode(code int, err error) int {
+	if err != nil {
+		return exitCode(err)
+	}
+	return code
+}
+
+func stop(dir string) error {
+	spec, err := container.ReadSpec(dir)
+	if err != nil {
+		return err
+	}
+	return sandbox.Stop(dir, spec)
+}

@@ -56,7 +56,12 @@ func TaskPrologMain(args []string) (code int) {
 			return status
 		}
 	}
-	command := args[sep+1:]
+	return Exec(args[sep+1:], env)
+}
+
+// Exec replaces this process with command, which it looks up in the PATH of env. If that fails, it prints
+// Slurm's message and returns Slurm's exit code.
+func Exec(command, env []string) (code int) {
 	var err error = unix.ENOENT
 	path, found := searchPath(command[0], []byte(strings.Join(env, "\x00")))
 	if found {

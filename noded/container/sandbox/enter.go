@@ -1,0 +1,148 @@
+package sandbox
+
+import (
+	"cmp"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"muster/noded/container"
+	"muster/noded/shepherd"
+)
+
+// nsenterPaths are the locations of nsenter(1). The job's PATH may describe another container.
+var nsenterPaths = []string{"/usr/bin/nsenter", "/bin/nsenter", "/usr/local/bin/nsenter"}
+
+// task is the message from Enter to Exec. It travels in a memory file, so that the job's environment,
+// such as LD_PRELOAD, cannot affect nsenter.
+type task struct {
+	Args     []string
+	Env      []string
+	WorkDir  string
+	FakeRoot bool
+	CloseFDs []int // descriptors that only nsenter needed
+}
+
+// Enter waits for the container in dir and replaces this process with args, running inside it. It returns
+// only on failure, with an exit code.
+func Enter(dir string, spec *container.Spec, args []string) int {
+	conn, err := dial(filepath.Join(dir, socketName))
+	if err == nil {
+		defer conn.Close() // only after the error has been printed; see reportTimeout
+		err = enter(conn, spec, args)
+	}
+	if !errors.Is(err, errReported) {
+		PrintError(err)
+	}
+	return 1
+}
+
+// PrintError writes an error to the task's standard error, with the node's name if it is known.
+func PrintError(err error) {
+	where := ""
+	if node := os.Getenv("SLURMD_NODENAME"); node != "" {
+		where = " on " + node
+	}
+	fmt.Fprintf(os.Stderr, "%s: error%s: %v\n", container.Program, where, err)
+}
+
+func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
+	inst, _, err := call(conn, requestEnter, func(line string) { fmt.Fprintf(os.Stderr, "%s: %s\n", container.Program, line) })
+	if err != nil {
+		return err
+	}
+	t := &task{
+		Args:     args,
+		Env:      inst.Edits.ApplyEnv(taskEnv(spec, inst.Env, os.Environ())),
+		WorkDir:  cmp.Or(spec.Options.WorkDir, inst.WorkDir),
+		FakeRoot: needsFakeRoot(spec, &inst.Settings),
+	}
+	nsenter := []string{"nsenter", "--preserve-credentials"}
+	for i, name := range inst.Namespaces {
+		fd, err := unix.Dup(int(inst.namespaceFiles[i].Fd())) // the duplicate survives exec
+		if err != nil {
+			return os.NewSyscallError("dup", err)
+		}
+		t.CloseFDs = append(t.CloseFDs, fd)
+		nsenter = append(nsenter, fmt.Sprintf("--%s=/proc/self/fd/%d", name, fd))
+	}
+	taskFile, err := t.encode()
+	if err != nil {
+		return fmt.Errorf("store the task's environment: %w", err)
+	}
+	defer taskFile.Close()
+	nsenter = append(nsenter, "--", filepath.Join(container.BinDir, container.Program), ExecCommand, strconv.Itoa(int(taskFile.Fd())))
+	for _, path := range nsenterPaths {
+		if err = syscall.Exec(path, nsenter, nil); err != unix.ENOENT {
+			break
+		}
+	}
+	return fmt.Errorf("run nsenter: %w; an administrator should install util-linux", err)
+}
+
+// encode returns a memory file that holds the task and survives exec.
+func (t *task) encode() (*os.File, error) {
+	fd, err := unix.MemfdCreate("task", 0)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), "task")
+	err = gob.NewEncoder(f).Encode(t) // unlike JSON, gob preserves strings that are not UTF-8
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// Exec runs inside a container. It replaces this process with the task that Enter has stored in
+// descriptor fd, and returns only on failure, with an exit code.
+func Exec(fd int) int {
+	runtime.LockOSThread() // a seccomp filter applies to one thread
+	t := new(task)
+	f := os.NewFile(uintptr(fd), "task")
+	err := gob.NewDecoder(f).Decode(t)
+	f.Close()
+	if err == nil {
+		err = t.prepare()
+	}
+	if err != nil {
+		PrintError(err)
+		return 1
+	}
+	return shepherd.Exec(t.Args, t.Env)
+}
+
+// prepare sets up this process for the task, and adapts the task's variables to the container's
+// directories.
+func (t *task) prepare() error {
+	for _, fd := range t.CloseFDs {
+		unix.Close(fd)
+	}
+	if err := unix.Chdir(t.WorkDir); err != nil {
+		return fmt.Errorf("change to working directory %s: %w; mount it with --container-mounts, or correct --container-workdir", t.WorkDir, err)
+	}
+	env := environment(t.Env)
+	env.set("PWD", filepath.Join("/", t.WorkDir))
+	env.set(shepherd.PIDVariable, strconv.Itoa(os.Getpid()))
+	if dir := env.get("TMPDIR"); dir != "" && os.MkdirAll(dir, 0o700) != nil {
+		env.set("TMPDIR", "/tmp")
+	}
+	t.Env = env
+	if t.FakeRoot {
+		return fakeRoot()
+	}
+	return nil
+}

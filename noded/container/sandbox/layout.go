@@ -1,0 +1,159 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"muster/job"
+	"muster/noded/container"
+)
+
+// hostFiles are mounted read-only if the host has them, so that names resolve as on the host.
+var hostFiles = []string{"/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/machine-id"}
+
+// Muster's programs that containers get besides container.Program.
+const (
+	adminProgram    = "muster"
+	shepherdProgram = "muster-shepherd"
+	commandsProgram = "muster-cmds" // the target of the symbolic links that provide Slurm's commands
+)
+
+// mountAll gives a container all of its mounts. Later mounts cover earlier ones, so the order is: system
+// directories, drivers, the home directory, the site's and the user's mounts, and the job's own files.
+func (m mounter) mountAll(spec *container.Spec, s *settings, driverMounts []job.ContainerMount) error {
+	if err := m.mountSystem(); err != nil {
+		return err
+	}
+	if err := m.mountDevices(&spec.Devices, slices.Concat(driverMounts, s.Mounts), s.UnshareIPC); err != nil {
+		return err
+	}
+	for _, entry := range driverMounts {
+		if err := m.mount(entry); err != nil {
+			return fmt.Errorf("add device driver: %w", err)
+		}
+	}
+	if s.MountHome {
+		if err := m.mountHome(spec, s); err != nil {
+			return err
+		}
+	}
+	for _, entry := range s.Mounts {
+		if err := m.mount(entry); err != nil {
+			return fmt.Errorf("--container-mounts: %w", err)
+		}
+	}
+	for _, path := range spec.SharedPaths {
+		if err := m.share(path); err != nil {
+			return err
+		}
+	}
+	return errors.Join(m.mountPrograms(spec.BinDir), m.mountTerminalMultiplexer(spec.Devices.Denied))
+}
+
+// mountSystem mounts the same system directories as enroot, except /dev.
+func (m mounter) mountSystem() error {
+	err := errors.Join(
+		m.bind("/proc", "/proc"),
+		m.bind("/sys", "/sys", "ro"),
+		m.tmpfs("/tmp", "1777"),
+		m.tmpfs("/run", "755"),
+	)
+	for _, path := range hostFiles {
+		err = errors.Join(err, m.bind(path, path, "ro", "nofail"))
+	}
+	return err
+}
+
+// homeDir returns the user's home directory on the host.
+func homeDir(spec *container.Spec) string {
+	home := os.Getenv("HOME")
+	// An srun inside a container with --container-remap-root passes on that container's HOME.
+	isInherited := home == rootHome && spec.User.UID != 0
+	if !filepath.IsAbs(home) || isInherited {
+		return spec.User.Home
+	}
+	return home
+}
+
+// rootHome is the home directory inside a container with --container-remap-root.
+const rootHome = "/root"
+
+// containerHome returns the user's home directory inside the container.
+func containerHome(spec *container.Spec, s *settings) string {
+	if s.RemapRoot {
+		return rootHome
+	}
+	return homeDir(spec)
+}
+
+// mountHome mounts the home directory. A node that lacks it is an error only with an explicit
+// --container-mount-home.
+func (m mounter) mountHome(spec *container.Spec, s *settings) error {
+	home := homeDir(spec)
+	info, err := os.Stat(home)
+	if err == nil && info.IsDir() && filepath.Clean(home) != "/" {
+		return m.bind(home, containerHome(spec, s), "nosuid")
+	}
+	if spec.Options.MountHome == job.Yes {
+		return fmt.Errorf("--container-mount-home: %q is not a usable home directory on this node; set HOME, or use --no-container-mount-home", home)
+	}
+	return nil
+}
+
+// share makes a host path appear at the same path, unless it is missing or already there.
+func (m mounter) share(path string) error {
+	onHost, err := os.Stat(path)
+	if err != nil {
+		return nil
+	}
+	target, err := m.resolve(path)
+	if err != nil {
+		return err
+	}
+	if inside, err := os.Stat(target); err == nil && os.SameFile(onHost, inside) {
+		return nil
+	}
+	return m.bind(path, path)
+}
+
+// mountPrograms provides Muster's programs, which are statically linked, in container.BinDir. It leaves
+// out the other files in hostDir, which may be /usr/bin.
+func (m mounter) mountPrograms(hostDir string) error {
+	if err := m.tmpfs(runtimeDir, "755"); err != nil {
+		return err
+	}
+	err := m.bind(filepath.Join(hostDir, container.Program), filepath.Join(container.BinDir, container.Program), "ro")
+	if err != nil {
+		return err
+	}
+	binDir, err := m.resolve(container.BinDir)
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(hostDir)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		name := entry.Name()
+		path := filepath.Join(hostDir, name)
+		switch {
+		case name == adminProgram, name == shepherdProgram, name == commandsProgram:
+			err = m.bind(path, filepath.Join(container.BinDir, name), "ro")
+		case entry.Type() == os.ModeSymlink && isCommandLink(path):
+			err = os.Symlink(commandsProgram, filepath.Join(binDir, name))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isCommandLink(path string) bool {
+	target, err := os.Readlink(path)
+	return err == nil && filepath.Base(target) == commandsProgram
+}

@@ -1,0 +1,223 @@
+package sandbox
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"muster/job"
+	"muster/noded/cache"
+	"muster/noded/container"
+	"muster/noded/container/image"
+)
+
+// Files in the cache entry of a named container, besides the overlay's directories.
+const (
+	originFile  = "origin.json"
+	monitorsDir = "monitors" // a socket for each monitor that has the container mounted
+)
+
+// shareTimeout is how long a monitor may take to answer another monitor.
+const shareTimeout = 30 * time.Second
+
+// origin records the image from which a named container was created.
+type origin struct {
+	Requested string // the argument of --container-image
+	Source    string // image.Image.Source
+	Version   string // image.Image.Version
+}
+
+// namedContainer is a container of --container-name that this monitor has locked.
+//
+// An overlay's upper directory must not be mounted twice. A monitor therefore first asks the monitors of
+// other steps for their mount, and creates the mount only if there are none. The lock serializes that.
+type namedContainer struct {
+	name  string
+	store *cache.Store
+	entry *cache.Entry
+	image *image.Image
+	lock  *os.File
+}
+
+// openNamed finds or creates the step's named container, opens its image and locks it.
+func openNamed(ctx context.Context, source *imageSource, spec *container.Spec, notify func(string)) (*namedContainer, error) {
+	options := &spec.Options
+	c := &namedContainer{name: options.Name, store: source.options.Store}
+	var err error
+	c.entry, err = c.store.Get(ctx, cache.ID{Kind: cache.Container, Key: c.name, Label: c.name}, func(dir string) error {
+		return c.create(ctx, source, options, dir)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if c.image == nil { // it already existed
+		if options.NameMode == job.NameCreate {
+			return nil, fmt.Errorf("container %q already exists; %s", c.name, c.removalHint())
+		}
+		if err := c.reopenImage(ctx, source, options.Image, notify); err != nil {
+			return nil, err
+		}
+	}
+	c.lock, err = os.Open(filepath.Join(c.entry.Dir, monitorsDir))
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := unix.Flock(int(c.lock.Fd()), unix.LOCK_EX)
+		if err == nil {
+			return c, nil
+		}
+		if err != unix.EINTR {
+			return nil, fmt.Errorf("lock container %q: %w", c.name, err)
+		}
+	}
+}
+
+func (c *namedContainer) unlock() { c.lock.Close() }
+
+func (c *namedContainer) removalHint() string {
+	return "use another name, or remove it with: muster cache prune --kind=container --label=" + c.name
+}
+
+// create fills the cache entry of a new container.
+func (c *namedContainer) create(ctx context.Context, source *imageSource, options *job.Container, dir string) error {
+	if options.NameMode == job.NameExec {
+		return c.notRunningError()
+	}
+	if options.Image == "" {
+		return fmt.Errorf("a container with name %q does not exist on this node, and --container-image is not set", c.name)
+	}
+	img, err := source.open(ctx)
+	if err != nil {
+		return err
+	}
+	c.image = img
+	data, err := json.Marshal(origin{Requested: options.Image, Source: img.Source, Version: img.Version})
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(filepath.Join(dir, originFile), data, 0o600), os.Mkdir(filepath.Join(dir, monitorsDir), 0o700))
+}
+
+func (c *namedContainer) notRunningError() error {
+	return fmt.Errorf("container %q is not running; omit :exec from --container-name to start it", c.name)
+}
+
+// reopenImage opens the image of an existing container. As with pyxis, that image takes precedence over
+// the requested image.
+func (c *namedContainer) reopenImage(ctx context.Context, source *imageSource, requested string, notify func(string)) error {
+	var from origin
+	data, err := os.ReadFile(filepath.Join(c.entry.Dir, originFile))
+	if err == nil {
+		err = json.Unmarshal(data, &from)
+	}
+	if err == nil {
+		c.image, err = source.reopen(ctx, from.Source, from.Version)
+	}
+	if err != nil {
+		return fmt.Errorf("open the image of container %q: %w; %s", c.name, err, c.removalHint())
+	}
+	if c.image.Version != from.Version {
+		return fmt.Errorf("%s has changed since container %q was created from it; %s", from.Requested, c.name, c.removalHint())
+	}
+	if requested != "" && requested != from.Requested {
+		notify(fmt.Sprintf("warning: reusing container %q, which was created from %s and not from %s; %s", c.name, from.Requested, requested, c.removalHint()))
+	}
+	return nil
+}
+
+// attach mounts the container's root file system. It also returns a running instance if the step should
+// join one, and nil if the step needs its own.
+func (c *namedContainer) attach(spec *container.Spec) (*rootFS, *instance, error) {
+	root, err := newRootFS(c.store, c.image)
+	if err != nil {
+		return nil, nil, err
+	}
+	root.changes = c.entry
+	running, mount, err := c.findRunning()
+	if err != nil {
+		return nil, nil, err
+	}
+	joined, err := c.selectInstance(running, spec)
+	if err != nil {
+		return nil, nil, err
+	}
+	if mount == nil {
+		return root, nil, root.mountOverlay(spec)
+	}
+	defer mount.Close()
+	return root, joined, root.attach(mount)
+}
+
+// findRunning returns the instances that other monitors serve, and a detached mount of their common root
+// file system, or nil if there are none. It removes the sockets of monitors that have exited.
+func (c *namedContainer) findRunning() (running []*instance, mount *os.File, err error) {
+	dir := filepath.Join(c.entry.Dir, monitorsDir)
+	sockets, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, socket := range sockets {
+		path := filepath.Join(dir, socket.Name())
+		inst, root, err := requestInstance(path)
+		if errors.Is(err, errMonitorExited) {
+			os.Remove(path)
+			continue
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("container %q is in use by a step that does not respond, possibly because it is suspended: %w; use another name", c.name, err)
+		}
+		running = append(running, inst)
+		mount.Close()
+		mount = root
+	}
+	return running, mount, nil
+}
+
+func requestInstance(socket string) (*instance, *os.File, error) {
+	conn, err := dial(socket)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(shareTimeout))
+	return call(conn, requestShare, func(string) {})
+}
+
+// selectInstance returns the running instance that a step joins, or nil. pyxis always joins, and then
+// ignores the step's mounts. Here a step with other options, or of another job, gets its own namespaces
+// on the same root file system, unless it insists with :exec.
+func (c *namedContainer) selectInstance(running []*instance, spec *container.Spec) (*instance, error) {
+	mode := spec.Options.NameMode
+	if mode == job.NameNoExec {
+		return nil, nil
+	}
+	conflict := ""
+	for _, inst := range running {
+		conflict = inst.Settings.conflict(&spec.Options)
+		if conflict == "" && (inst.Attempt == spec.Attempt || mode == job.NameExec) {
+			return inst, nil
+		}
+	}
+	switch {
+	case mode != job.NameExec:
+		return nil, nil
+	case len(running) == 0:
+		return nil, c.notRunningError()
+	default:
+		return nil, fmt.Errorf("container %q is running with a different %s; omit that option, or omit :exec from --container-name", c.name, conflict)
+	}
+}
+
+// register creates the socket through which later steps find this monitor.
+func (c *namedContainer) register() (*net.UnixListener, error) {
+	return listen(filepath.Join(c.entry.Dir, monitorsDir, rand.Text()))
+}

@@ -1,0 +1,113 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+	"golang.org/x/sys/unix"
+
+	"muster/noded/cache"
+	"muster/noded/container"
+	"muster/noded/container/image"
+)
+
+// rootFS is a container's root file system, mounted in the monitor's own mount namespace without any of
+// the container's other mounts.
+type rootFS struct {
+	path  string
+	image *image.Image
+	// temp holds the mount point and, for an unnamed container, its changes. The monitor never releases
+	// it, or any other cache entry: they are in use until the process exits.
+	temp *cache.Entry
+	// changes is the cache entry with the overlay's upper directory.
+	changes *cache.Entry
+}
+
+// newRootFS creates the mount point of a root file system.
+func newRootFS(store *cache.Store, img *image.Image) (*rootFS, error) {
+	temp, err := store.Temp()
+	if err != nil {
+		return nil, err
+	}
+	root := &rootFS{path: filepath.Join(temp.Dir, "root"), image: img, temp: temp, changes: temp}
+	return root, os.Mkdir(root.path, 0o755)
+}
+
+// mountTemporaryRoot mounts a root file system whose changes are discarded after the step.
+func mountTemporaryRoot(ctx context.Context, source *imageSource, spec *container.Spec) (*rootFS, error) {
+	img, err := source.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	root, err := newRootFS(source.options.Store, img)
+	if err != nil {
+		return nil, err
+	}
+	return root, root.mountOverlay(spec)
+}
+
+// mountOverlay mounts the image's layers below the directory of changes.
+func (r *rootFS) mountOverlay(spec *container.Spec) error {
+	upper := filepath.Join(r.changes.Dir, "upper")
+	work := filepath.Join(r.changes.Dir, "work")
+	// A volatile mount leaves a marker in the work directory that prevents the next mount.
+	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700), os.MkdirAll(upper, 0o755)); err != nil {
+		return fmt.Errorf("create the container's writable layer: %w", err)
+	}
+	r.shadowForeignDirs(upper, spec)
+
+	// Descriptor paths keep the options within the kernel's limit of one page, and need no escaping.
+	var paths []string
+	for _, name := range append([]string{upper, work}, r.image.Layers...) {
+		dir, err := os.Open(name)
+		if err != nil {
+			return fmt.Errorf("open image layer: %w", err)
+		}
+		defer dir.Close()
+		paths = append(paths, fdPath(dir))
+	}
+	// Without volatile, the end of a step would wait for all dirty data on the cache's file system.
+	options := fmt.Sprintf("userxattr,volatile,upperdir=%s,workdir=%s,lowerdir=%s", paths[0], paths[1], strings.Join(paths[2:], ":"))
+	err := unix.Mount("overlay", r.path, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
+		return fmt.Errorf("mount overlay: %w: %s", err, userNamespaceHint)
+	default:
+		return fmt.Errorf("mount overlay: %w: containers need Linux 5.12 or later, and a cache directory on a local file system such as ext4 or XFS (now %s)", err, spec.Cache.Dir)
+	}
+}
+
+// shadowForeignDirs prepares for an image directory that belongs to another user. The overlay cannot
+// copy such a user's directories up, so the parents of all mount points are created in upper beforehand.
+// Errors surface when the mount points are created.
+func (r *rootFS) shadowForeignDirs(upper string, spec *container.Spec) {
+	lower := r.image.Layers[0]
+	info, err := os.Stat(lower)
+	if err != nil || info.Sys().(*syscall.Stat_t).Uid == uint32(os.Getuid()) {
+		return
+	}
+	targets := append([]string{passwdFile, homeDir(spec), r.image.Config.WorkDir}, spec.SharedPaths...)
+	for _, m := range resolveSettings(spec).Mounts {
+		targets = append(targets, m.Target)
+	}
+	for _, target := range targets {
+		resolved, err := securejoin.SecureJoin(lower, filepath.Dir(target))
+		if err == nil {
+			os.MkdirAll(filepath.Join(upper, strings.TrimPrefix(resolved, filepath.Clean(lower))), 0o755)
+		}
+	}
+}
+
+// clone returns a detached copy of the mount, which another monitor can pass to attach.
+func (r *rootFS) clone() (*os.File, error) { return cloneTree(r.path, false) }
+
+// attach mounts the result of another monitor's clone.
+func (r *rootFS) attach(mount *os.File) error { return attachTree(mount, r.path) }
