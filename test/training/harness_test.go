@@ -53,14 +53,17 @@ type trainer struct {
 	install     func(path string) error // creates the python3 command
 	lease       string                  // short, but safe under the load that the trainer causes
 	hangTimeout string
+	// containerOptions, if not nil, returns the sbatch options that run a job from dir in a container.
+	containerOptions func(dir string) []string
 }
 
 // trainingJob is the guide's job on a cluster of its own.
 type trainingJob struct {
 	*cluster.Cluster
-	t   *testing.T
-	dir string
-	id  string
+	t       *testing.T
+	dir     string
+	id      string
+	options []string // for every submission of train.sh
 }
 
 // newTrainingJob starts a cluster and writes the job's files.
@@ -71,6 +74,9 @@ func newTrainingJob(t *testing.T, tr trainer, s scenario) *trainingJob {
 	j.write("epilog", fmt.Sprintf(epilogScript, j.dir))
 	if err := tr.install(j.path("python3")); err != nil {
 		t.Fatal(err)
+	}
+	if tr.containerOptions != nil {
+		j.options = tr.containerOptions(j.dir)
 	}
 	me, err := user.Current()
 	if err != nil {
@@ -134,7 +140,7 @@ func (j *trainingJob) command(name string, args ...string) string {
 // submit submits train.sh. The options override its directives.
 func (j *trainingJob) submit(options ...string) {
 	path := strings.Join([]string{j.dir, j.Bin, os.Getenv("PATH")}, ":")
-	j.id = j.command("sbatch", slices.Concat([]string{"--parsable", "--export=ALL,PATH=" + path}, options, []string{"train.sh"})...)
+	j.id = j.command("sbatch", slices.Concat([]string{"--parsable", "--export=ALL,PATH=" + path}, j.options, options, []string{"train.sh"})...)
 }
 
 func (j *trainingJob) await(event string, hasHappened func() bool) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"muster/noded/container"
@@ -19,7 +20,6 @@ const (
 // addUser adds the job's user and group to the container's account files, because many programs fail for
 // an ID without a name.
 func (m mounter) addUser(spec *container.Spec, s *settings) error {
-	m.createDir("/etc")
 	user := spec.User
 	if s.RemapRoot || user.UID == 0 {
 		user = container.User{Name: "root", Group: "root"}
@@ -47,12 +47,24 @@ func (m mounter) addAccount(file, entry string) error {
 	if updated == string(old) {
 		return nil
 	}
-	// Replacing the file also works if it belongs to another user.
-	temp := path + ".muster"
-	if err := os.WriteFile(temp, []byte(updated), 0o644); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return os.Rename(temp, path)
+	return replaceFile(path, updated)
+}
+
+// replaceFile replaces a file, even if it belongs to another user. It never writes through a symbolic
+// link, with which an image could point at a file of the host.
+func replaceFile(path, text string) error {
+	temp, err := os.CreateTemp(filepath.Dir(path), ".muster")
+	if err != nil {
+		return err
+	}
+	_, err = temp.WriteString(text)
+	if err := errors.Join(err, temp.Chmod(0o644), temp.Close()); err != nil {
+		return err
+	}
+	return os.Rename(temp.Name(), path)
 }
 
 // withAccount returns the text of an account file in which entry takes precedence over other entries with
@@ -87,6 +99,6 @@ func accountKey(line string) (name, id string) {
 // disableAptSandbox keeps apt from switching to its own user, which a container does not have.
 func (m mounter) disableAptSandbox() {
 	if dir, err := m.resolve(aptDir); err == nil {
-		os.WriteFile(dir+"/99muster", []byte("APT::Sandbox::User \"root\";\n"), 0o644) // fails if there is no apt
+		replaceFile(dir+"/99muster", "APT::Sandbox::User \"root\";\n") // fails if there is no apt
 	}
 }
