@@ -49,7 +49,7 @@ var optionCases = []struct{ name, script, want string }{
 	{"entrypoint with container-env", `GIVEN=x in_image --container-entrypoint --container-env=GIVEN sh -c 'echo $FROM_ENTRYPOINT'`, "set-x"},
 	{"entrypoint-log", `in_image -n2 -N1 --container-entrypoint --container-entrypoint-log true 2>&1 | grep -c banner`, "1"},
 
-	{"writable", `in_image --container-writable touch /new; in_image test ! -e /new`, ""},
+	{"writable", `in_image --container-writable touch /new; in_image sh -c 'test ! -e /new'`, ""},
 	{"readonly", `in_image --container-readonly sh -c 'touch /tmp/x; touch /new' 2>&1 | grep -c 'Read-only'`, "1"},
 
 	{"environment", `FROM_IMAGE=job FROM_JOB=job LANG=xx in_image sh -c 'echo $FROM_IMAGE $FROM_JOB $PATH "[$LANG]"'`, "image job /opt/bin:/usr/bin:/bin []"},
@@ -66,7 +66,7 @@ var optionCases = []struct{ name, script, want string }{
 	{"name", `on_n1 --container-image=$IMAGE --container-name=kept sh -c 'echo state > /file'
 		on_n1 --container-name=kept cat /file
 		on_n1 --container-image=$IMAGE --container-name=kept cat /file
-		on_n1 --container-image=$IMAGE --container-name=other test ! -e /file`, "state\nstate"},
+		on_n1 --container-image=$IMAGE --container-name=other sh -c 'test ! -e /file'`, "state\nstate"},
 	{"name with another image", `on_n1 --container-image=$IMAGE --container-name=first true
 		on_n1 --container-image=/missing.sqsh --container-name=first only-in-image 2>err; grep -c 'warning: reusing' err`, "found\n1"},
 	{"running named container", `mkfifo ready end; cat > job <<'END'

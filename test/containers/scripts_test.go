@@ -10,6 +10,7 @@ import (
 
 // standInFiles replace Python and torchrun. Each rank prints its place in the job and a line of its data.
 var standInFiles = images.Files{
+	"/opt/train.py": {},
 	"/usr/local/bin/python": {Data: `#!/bin/sh
 test "$MASTER_PORT" -ge 61000 && test -d "$PMIX_SERVER_TMPDIR" || exit 1
 echo "rank $RANK of $WORLD_SIZE local $LOCAL_RANK master $MASTER_ADDR threads ${OMP_NUM_THREADS:-all} $(cat /data/shard)"

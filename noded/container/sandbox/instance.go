@@ -38,13 +38,9 @@ func namespaceKinds(s *settings) []namespaceKind {
 }
 
 // createInstance creates the namespaces of a container on root, and runs its entrypoint.
-func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, notify func(string)) (*instance, error) {
+func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, edits *cdi.Edits, notify func(string)) (*instance, error) {
 	// Unlike ignored signals, caught signals are not inherited by hooks and the entrypoint.
 	signal.Notify(make(chan os.Signal, 1), jobSignals...)
-	edits, err := cdi.Resolve(spec.Site.CDIDirs, spec.Devices)
-	if err != nil {
-		return nil, err
-	}
 	inst := &instance{Attempt: spec.Attempt, Settings: resolveSettings(spec), Edits: edits, WorkDir: cmp.Or(root.image.Config.WorkDir, "/")}
 	inst.Env = containerEnv(spec, &inst.Settings, root.image.Config.Env)
 

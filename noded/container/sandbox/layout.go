@@ -9,6 +9,7 @@ import (
 
 	"muster/job"
 	"muster/noded/container"
+	"muster/noded/container/cdi"
 )
 
 // hostFiles are mounted read-only if the host has them, so that names resolve as on the host.
@@ -51,6 +52,18 @@ func (m mounter) mountAll(spec *container.Spec, s *settings, driverMounts []job.
 		}
 	}
 	return errors.Join(m.mountPrograms(spec.BinDir), m.mountTerminalMultiplexer(spec.Devices.Denied))
+}
+
+// pathsToCreate returns the files and mount points that a container may need to add to its image.
+func pathsToCreate(spec *container.Spec, edits *cdi.Edits) []string {
+	paths := append([]string{passwdFile, homeDir(spec)}, spec.SharedPaths...)
+	if len(edits.Mounts) > 0 {
+		paths = append(paths, "/etc/ld.so.conf.d/driver.conf") // NVIDIA's hook adds a file there
+	}
+	for _, entry := range slices.Concat(edits.Mounts, spec.Site.Mounts, spec.Options.Mounts) {
+		paths = append(paths, entry.Target)
+	}
+	return paths
 }
 
 // mountSystem mounts the same system directories as enroot, except /dev.

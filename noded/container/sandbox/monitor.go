@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/noded/container"
+	"muster/noded/container/cdi"
 	"muster/noded/container/image"
 )
 
@@ -94,16 +95,21 @@ func (m *monitor) build(ctx context.Context) error {
 			return err
 		}
 	}
+	edits, err := cdi.Resolve(m.spec.Site.CDIDirs, m.spec.Devices)
+	if err != nil {
+		return err
+	}
+	newPaths := pathsToCreate(m.spec, edits)
 	source, err := newImageSource(m.spec, m.notify)
 	if err != nil {
 		return err
 	}
 	if options.Name == "" {
-		m.root, err = mountTemporaryRoot(ctx, source, m.spec)
+		m.root, err = mountTemporaryRoot(ctx, source, newPaths)
 		if err != nil {
 			return err
 		}
-		m.instance, err = createInstance(ctx, m.spec, m.root, m.notify)
+		m.instance, err = createInstance(ctx, m.spec, m.root, edits, m.notify)
 		return err
 	}
 
@@ -112,12 +118,12 @@ func (m *monitor) build(ctx context.Context) error {
 		return err
 	}
 	defer named.unlock()
-	m.root, m.instance, err = named.attach(m.spec)
+	m.root, m.instance, err = named.attach(m.spec, newPaths)
 	if err != nil {
 		return err
 	}
 	if m.instance == nil {
-		m.instance, err = createInstance(ctx, m.spec, m.root, m.notify)
+		m.instance, err = createInstance(ctx, m.spec, m.root, edits, m.notify)
 		if err != nil {
 			return err
 		}

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
-	"syscall"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
 	"muster/noded/cache"
-	"muster/noded/container"
 	"muster/noded/container/image"
 )
 
@@ -40,7 +39,7 @@ func newRootFS(store *cache.Store, img *image.Image) (*rootFS, error) {
 }
 
 // mountTemporaryRoot mounts a root file system whose changes are discarded after the step.
-func mountTemporaryRoot(ctx context.Context, source *imageSource, spec *container.Spec) (*rootFS, error) {
+func mountTemporaryRoot(ctx context.Context, source *imageSource, newPaths []string) (*rootFS, error) {
 	img, err := source.open(ctx)
 	if err != nil {
 		return nil, err
@@ -49,20 +48,28 @@ func mountTemporaryRoot(ctx context.Context, source *imageSource, spec *containe
 	if err != nil {
 		return nil, err
 	}
-	return root, root.mountOverlay(spec)
+	return root, root.mountOverlay(newPaths)
 }
 
-// mountOverlay mounts the image's layers below the directory of changes.
-func (r *rootFS) mountOverlay(spec *container.Spec) error {
+// mountOverlay mounts the image's layers below the directory of changes. newPaths are the files that the
+// monitor may create in it.
+func (r *rootFS) mountOverlay(newPaths []string) error {
 	upper := filepath.Join(r.changes.Dir, "upper")
 	work := filepath.Join(r.changes.Dir, "work")
 	// A volatile mount leaves a marker in the work directory that prevents the next mount.
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700), os.MkdirAll(upper, 0o755)); err != nil {
 		return fmt.Errorf("create the container's writable layer: %w", err)
 	}
-	r.shadowForeignDirs(upper, spec)
+	if len(r.image.Layers) == 1 {
+		shadowDirs(upper, r.image.Layers[0], newPaths)
+	}
 
-	// Descriptor paths keep the options within the kernel's limit of one page, and need no escaping.
+	// Descriptor numbers as paths keep the options within the kernel's limit of one page, and need no
+	// escaping.
+	if err := os.Chdir("/proc/self/fd"); err != nil {
+		return err
+	}
+	defer os.Chdir("/")
 	var paths []string
 	for _, name := range append([]string{upper, work}, r.image.Layers...) {
 		dir, err := os.Open(name)
@@ -70,7 +77,7 @@ func (r *rootFS) mountOverlay(spec *container.Spec) error {
 			return fmt.Errorf("open image layer: %w", err)
 		}
 		defer dir.Close()
-		paths = append(paths, fdPath(dir))
+		paths = append(paths, strconv.Itoa(int(dir.Fd())))
 	}
 	// Without volatile, the end of a step would wait for all dirty data on the cache's file system.
 	options := fmt.Sprintf("userxattr,volatile,upperdir=%s,workdir=%s,lowerdir=%s", paths[0], paths[1], strings.Join(paths[2:], ":"))
@@ -81,27 +88,21 @@ func (r *rootFS) mountOverlay(spec *container.Spec) error {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return fmt.Errorf("mount overlay: %w: %s", err, userNamespaceHint)
 	default:
-		return fmt.Errorf("mount overlay: %w: containers need Linux 5.12 or later, and a cache directory on a local file system such as ext4 or XFS (now %s)", err, spec.Cache.Dir)
+		return fmt.Errorf("mount overlay with changes in %s: %w: containers need Linux 5.12 or later, and a cache on a local file system such as ext4 or XFS", r.changes.Dir, err)
 	}
 }
 
-// shadowForeignDirs prepares for an image directory that belongs to another user. The overlay cannot
-// copy such a user's directories up, so the parents of all mount points are created in upper beforehand.
-// Errors surface when the mount points are created.
-func (r *rootFS) shadowForeignDirs(upper string, spec *container.Spec) {
-	lower := r.image.Layers[0]
-	info, err := os.Stat(lower)
-	if err != nil || info.Sys().(*syscall.Stat_t).Uid == uint32(os.Getuid()) {
+// shadowDirs creates the parents of the given paths in upper. An image directory may belong to another
+// user, whose directories the overlay could not copy up. Errors surface when the paths are created.
+func shadowDirs(upper, lower string, paths []string) {
+	root, err := os.OpenRoot(upper)
+	if err != nil {
 		return
 	}
-	targets := append([]string{passwdFile, homeDir(spec), r.image.Config.WorkDir}, spec.SharedPaths...)
-	for _, m := range resolveSettings(spec).Mounts {
-		targets = append(targets, m.Target)
-	}
-	for _, target := range targets {
-		resolved, err := securejoin.SecureJoin(lower, filepath.Dir(target))
-		if err == nil {
-			os.MkdirAll(filepath.Join(upper, strings.TrimPrefix(resolved, filepath.Clean(lower))), 0o755)
+	defer root.Close()
+	for _, path := range paths {
+		if resolved, err := securejoin.SecureJoin(lower, filepath.Dir(path)); err == nil {
+			root.MkdirAll("."+strings.TrimPrefix(resolved, filepath.Clean(lower)), 0o755)
 		}
 	}
 }
