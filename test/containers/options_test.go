@@ -99,7 +99,7 @@ END
 		sbatch -Q --wait job >/dev/null || cat slurm-*.out; sort result`, "/work\n/work\n0\nfound\nfound\nfound"},
 	{"salloc", `salloc -Q --container-image=$IMAGE --container-workdir=/opt srun -Q sh -c 'only-in-image; pwd'`, "found\n/opt"},
 
-	{"pty", `in_image --pty sh -c 'tty | grep -c /dev/pts/; exec 3<>/dev/ptmx' </dev/null | tr -d '\r'`, "1"},
+	{"pty", `script -qec 'srun -Q --container-image=$IMAGE --pty sh -c "exec 3<>/dev/ptmx; tty"' /dev/null | grep -c /dev/pts/`, "1"},
 	{"signal", `mkfifo ready; salloc -Q -N1 sh -c '
 		srun -Q --container-image=$IMAGE --container-mounts=.:/work sh -c "trap \"echo signaled; exit\" USR1; echo > /work/ready; sleep 600 >/dev/null 2>&1 & wait" &
 		cat ready > /dev/null; scancel --signal=USR1 $SLURM_JOB_ID.0; wait'`, "signaled"},
