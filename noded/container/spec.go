@@ -89,12 +89,12 @@ type Devices struct {
 	Denied  []string // device files that the job may not open
 }
 
-// Device is a generic resource that has device files.
+// Device is a generic resource that is allocated by index.
 type Device struct {
 	Name  string   // GRES name, such as "gpu"
 	Index int      // among the node's devices of that name
 	UUID  string   // "" if unknown
-	Files []string // such as /dev/nvidia0
+	Files []string // such as /dev/nvidia0; empty if unknown
 }
 
 // Cache locates the user's part of the caches.

@@ -23,12 +23,11 @@ const (
 	commandTimeout = 2 * time.Minute
 )
 
-// siteConfig takes the name of the test's user and the site's directory.
+// siteConfig takes the name of the test's user and the site's directory. It ends with [scratch], so that
+// a test can add keys to that table.
 const siteConfig = `
 [policy]
 administrators = [%[1]q]
-[scratch]
-base = "%[2]s/scratch"
 [containers]
 cdi_dirs = ["%[2]s/cdi"]
 [[node]]
@@ -41,6 +40,8 @@ name = "main"
 nodes = "n[1-4]"
 default = true
 def_mem_per_cpu = 500
+[scratch]
+base = "%[2]s/scratch"
 `
 
 // site is a cluster of four nodes and a registry.

@@ -67,9 +67,7 @@ func jobDevices(inv *inventory.Inventory, allocation *pb.NodeResources) containe
 	devices := container.Devices{Denied: inv.DeniedToJob(allocation)}
 	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
 		files := slices.DeleteFunc([]string{d.File, d.Parent}, func(file string) bool { return file == "" })
-		if len(files) > 0 {
-			devices.Granted = append(devices.Granted, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
-		}
+		devices.Granted = append(devices.Granted, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
 	}
 	return devices
 }
