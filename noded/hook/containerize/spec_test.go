@@ -20,8 +20,11 @@ func TestJobDevices(t *testing.T) {
 		{Name: "counted", Index: []uint32{0}},
 	}})
 	want := container.Devices{
-		Granted: []container.Device{{Name: "gpu", Index: 1, UUID: "MIG-1", Files: []string{"/dev/nvidia-caps/nvidia-cap21", "/dev/nvidia1"}}},
-		Denied:  []string{"/dev/nvidia0"},
+		Granted: []container.Device{
+			{Name: "gpu", Index: 1, UUID: "MIG-1", Files: []string{"/dev/nvidia-caps/nvidia-cap21", "/dev/nvidia1"}},
+			{Name: "counted", Files: []string{}}, // a CDI specification can describe it by index
+		},
+		Denied: []string{"/dev/nvidia0"},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
