@@ -27,7 +27,8 @@ func credentialsPath() string {
 }
 
 // findCredentials returns the user's credentials for a repository from enroot's file, or else from the
-// files of Docker and Podman. It returns authn.Anonymous if there are none.
+// files of Docker and Podman. It returns authn.Anonymous if there are none. Unusable credentials only
+// cause a warning, because public images need none.
 func findCredentials(ctx context.Context, ref reference, notify func(string)) (authn.Authenticator, error) {
 	path := credentialsPath()
 	data, err := os.ReadFile(path)
@@ -37,14 +38,13 @@ func findCredentials(ctx context.Context, ref reference, notify func(string)) (a
 	registry := ref.repository.RegistryStr()
 	if entry, ok := selectLogin(parseNetrc(string(data)), registry, ref.user); ok {
 		password, err := expandPassword(ctx, entry.password)
-		if err != nil {
-			return nil, fmt.Errorf("cannot evaluate the password for %s in %s: %w", entry.machine, path, err)
+		if err == nil {
+			return &authn.Basic{Username: entry.login, Password: password}, nil
 		}
-		return &authn.Basic{Username: entry.login, Password: password}, nil
+		notify(fmt.Sprintf("warning: cannot evaluate the password for %s in %s: %v", entry.machine, path, err))
 	}
 	auth, err := authn.Resolve(ctx, authn.DefaultKeychain, ref.repository)
 	if err != nil {
-		// A desktop's credential helper is often missing on compute nodes, and public images need none.
 		notify(fmt.Sprintf("warning: ignoring the Docker credentials for %s: %v", registry, err))
 		auth = authn.Anonymous
 	}

@@ -45,7 +45,7 @@ func TestOpen_Credentials(t *testing.T) {
 	const enroot = ".config/enroot/.credentials"
 	login := "machine 127.0.0.1 login $oauthtoken password "
 	docker := fmt.Sprintf(`{"auths":{%q:{"auth":%q}}}`, registry.Host, base64.StdEncoding.EncodeToString([]byte("$oauthtoken:s3cret")))
-	tests := []struct{ name, file, data, user, wantErr string }{
+	tests := []struct{ name, file, data, user, wantErr, warning string }{
 		{name: "enroot", file: enroot, data: login + "s3cret"},
 		{name: "variable", file: enroot, data: login + "$TOKEN"},
 		{name: "command", file: enroot, data: login + "$(echo S3CRET | tr A-Z a-z) # comment"},
@@ -53,9 +53,9 @@ func TestOpen_Credentials(t *testing.T) {
 		{name: "docker", file: ".docker/config.json", data: docker},
 		{name: "podman", file: ".config/containers/auth.json", data: docker, user: "$oauthtoken@"},
 		{name: "none", file: "unrelated", wantErr: "requires authentication"},
-		{name: "broken helper", file: ".docker/config.json", data: `{"credsStore":"missing"}`, wantErr: "requires authentication"},
+		{name: "invalid JSON", file: ".docker/config.json", data: "{", wantErr: "requires authentication", warning: "ignoring"},
 		{name: "wrong", file: enroot, data: login + "s3cret2", wantErr: "authentication to registry " + registry.Host + " failed"},
-		{name: "unset", file: enroot, data: login + "$UNSET_TOKEN", wantErr: "the result is empty"},
+		{name: "unset", file: enroot, data: login + "$UNSET_TOKEN", wantErr: "requires authentication", warning: "the result is empty"},
 		{name: "other user", file: ".docker/config.json", data: docker, user: "other@", wantErr: "no password for user other"},
 	}
 	// The cases share a cache, so the failures also show that a cached image needs valid credentials.
@@ -69,6 +69,7 @@ func TestOpen_Credentials(t *testing.T) {
 			} else if err := n.fail(t, test.user+source, test.wantErr, enroot); strings.Contains(err.Error(), "s3cret") {
 				t.Errorf("the error reveals the password: %v", err)
 			}
+			wantContains(t, n.output(), test.warning)
 		})
 	}
 }
