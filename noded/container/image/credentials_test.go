@@ -53,7 +53,7 @@ func TestOpen_Credentials(t *testing.T) {
 		{name: "docker", file: ".docker/config.json", data: docker},
 		{name: "podman", file: ".config/containers/auth.json", data: docker, user: "$oauthtoken@"},
 		{name: "none", file: "unrelated", wantErr: "requires authentication"},
-		{name: "invalid JSON", file: ".docker/config.json", data: "{", wantErr: "requires authentication", warning: "ignoring"},
+		{name: "broken helper", file: ".docker/config.json", data: `{"credsStore":"missing"}`, wantErr: "requires authentication", warning: "ignoring"},
 		{name: "wrong", file: enroot, data: login + "s3cret2", wantErr: "authentication to registry " + registry.Host + " failed"},
 		{name: "unset", file: enroot, data: login + "$UNSET_TOKEN", wantErr: "requires authentication", warning: "the result is empty"},
 		{name: "other user", file: ".docker/config.json", data: docker, user: "other@", wantErr: "no password for user other"},

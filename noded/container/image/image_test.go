@@ -104,7 +104,9 @@ func wantFile(t *testing.T, dir, name, want string) {
 func isolateHome(t testing.TB) string {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
-	for _, name := range []string{"ENROOT_CONFIG_PATH", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", "DOCKER_CONFIG", "REGISTRY_AUTH_FILE"} {
+	// The library computes the default of this variable only once.
+	t.Setenv("DOCKER_CONFIG", filepath.Join(home, ".docker"))
+	for _, name := range []string{"ENROOT_CONFIG_PATH", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR", "REGISTRY_AUTH_FILE"} {
 		t.Setenv(name, "")
 	}
 	return home
