@@ -177,7 +177,6 @@ func thirdPartyRules() map[string]string {
 		"github.com/cyphar/filepath-securejoin":   "noded/container/...",
 		"github.com/opencontainers/runtime-spec":  "noded/container/...",
 		"github.com/moby/sys/mountinfo":           "noded/checks noded/container/...",
-		"github.com/moby/sys/user":                "noded/container/sandbox",
 		"github.com/moby/sys/userns":              "noded/cgroup noded/container/...",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
 		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog accounting/ledger ctld/store noded/container/image/... test/images",

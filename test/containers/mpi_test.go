@@ -32,6 +32,8 @@ func TestMPI(t *testing.T) {
 				// There are more ranks than CPUs, and only the loopback interface is sure to exist.
 				"MPIR_CVAR_POLLS_BEFORE_YIELD=1", "OMPI_MCA_mpi_yield_when_idle=1",
 				"OMPI_MCA_pml=ob1", "OMPI_MCA_btl=self,vader,tcp", "OMPI_MCA_btl_tcp_if_include=lo",
+				// UCX takes the two nodes for one host, and would open files of the other node's container.
+				"UCX_POSIX_USE_PROC_LINK=n",
 			}}
 			image := s.registry.Push(t, library+":1", images.New(t, config, images.Layer(t, files)))
 			forEachUser(t, func(t *testing.T, uid int) {

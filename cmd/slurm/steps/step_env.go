@@ -49,6 +49,9 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 		}
 		set = append(set, "LD_LIBRARY_PATH="+path)
 	}
+	if c.opts.Job.Container != nil && s.mpiType() == "pmix" {
+		set = append(set, containerPMIxVariables(vars)...)
+	}
 	if s.request.NoGRES { // hide the batch script's GRES variables from the step
 		vars = slices.DeleteFunc(vars, func(entry string) bool {
 			name, _, _ := strings.Cut(entry, "=")
@@ -56,6 +59,16 @@ func (s *stepRunner) environment(environ []string) ([]byte, error) {
 		})
 	}
 	return env.Merge(vars, set), nil
+}
+
+// containerPMIxVariables returns the settings, unless vars has them, with which the PMIx server accepts
+// the library in a container. That library may have another version, whose shared memory format
+// differs, and its user may appear as root. The step's secret still authenticates the tasks.
+func containerPMIxVariables(vars []string) []string {
+	return []string{
+		"PMIX_MCA_gds=" + cmp.Or(getenv(vars, "PMIX_MCA_gds"), "hash"),
+		"PMIX_MCA_psec=" + cmp.Or(getenv(vars, "PMIX_MCA_psec"), "none"),
+	}
 }
 
 // jobVariables returns the variables that describe the job as it was when the step was created.

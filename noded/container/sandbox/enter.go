@@ -68,6 +68,9 @@ func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
 	}
 	nsenter := []string{"nsenter", "--preserve-credentials"}
 	for i, name := range inst.Namespaces {
+		if name == "user" && isCurrentUserNamespace(inst.namespaceFiles[i]) {
+			continue // the kernel refuses to join it again
+		}
 		fd, err := unix.Dup(int(inst.namespaceFiles[i].Fd())) // the duplicate survives exec
 		if err != nil {
 			return os.NewSyscallError("dup", err)
@@ -87,6 +90,15 @@ func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
 		}
 	}
 	return fmt.Errorf("run nsenter: %w; an administrator should install util-linux", err)
+}
+
+func isCurrentUserNamespace(namespace *os.File) bool {
+	current, err := os.Stat("/proc/self/ns/user")
+	if err != nil {
+		return false
+	}
+	other, err := namespace.Stat()
+	return err == nil && os.SameFile(current, other)
 }
 
 // encode returns a memory file that holds the task and survives exec.

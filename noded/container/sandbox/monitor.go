@@ -89,6 +89,10 @@ func (m *monitor) notify(line string) {
 
 // build sets m.root and m.instance.
 func (m *monitor) build(ctx context.Context) error {
+	// Later mounts on the host, such as automounts, reach the container, but not the other way.
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("set mount propagation: %w: %s", err, userNamespaceHint)
+	}
 	options := &m.spec.Options
 	if shouldSave(m.spec) {
 		if err := image.CheckSave(options.Save); err != nil {

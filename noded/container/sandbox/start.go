@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/moby/sys/user"
 	"golang.org/x/sys/unix"
 
 	"muster/noded/container"
@@ -41,10 +40,18 @@ func Start(dir string, spec *container.Spec) error {
 	}
 	defer socket.Close()
 
-	attr, err := namespaceAttr(resolveSettings(spec).RemapRoot)
-	if err == nil {
-		err = spawnMonitor(socket, attr, dir)
+	// As with pyxis, root's own jobs need no user namespace, in which root would lose its access to other
+	// users' files. Root may lack the capability, though.
+	if os.Getuid() == 0 && spawnMonitor(socket, &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNS}, dir) == nil {
+		return nil
 	}
+	remapRoot := resolveSettings(spec).RemapRoot
+	err = spawnMonitor(socket, &syscall.SysProcAttr{
+		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNS,
+		UidMappings: singleMapping(os.Getuid(), remapRoot),
+		GidMappings: singleMapping(os.Getgid(), remapRoot),
+		AmbientCaps: monitorCapabilities,
+	}, dir)
 	if err == nil {
 		return nil
 	}
@@ -65,44 +72,11 @@ func spawnMonitor(socket *os.File, attr *syscall.SysProcAttr, args ...string) er
 	return cmd.Process.Release()
 }
 
-// namespaceAttr returns the attributes of a process in new user and mount namespaces. An ordinary user
-// can map only their own IDs. Root keeps all IDs, and with them its access to other users' files.
-func namespaceAttr(remapRoot bool) (*syscall.SysProcAttr, error) {
-	attr := &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, AmbientCaps: monitorCapabilities}
-	if os.Getuid() != 0 {
-		attr.UidMappings = singleMapping(os.Getuid(), remapRoot)
-		attr.GidMappings = singleMapping(os.Getgid(), remapRoot)
-		return attr, nil
-	}
-	var err error
-	if attr.UidMappings, err = identityMapping("/proc/self/uid_map"); err != nil {
-		return nil, err
-	}
-	if attr.GidMappings, err = identityMapping("/proc/self/gid_map"); err != nil {
-		return nil, err
-	}
-	setgroups, _ := os.ReadFile("/proc/self/setgroups") // a namespace cannot allow more than its parent
-	attr.GidMappingsEnableSetgroups = string(setgroups) == "allow\n"
-	return attr, nil
-}
-
+// singleMapping maps the only ID that an ordinary user may map: their own.
 func singleMapping(hostID int, remapRoot bool) []syscall.SysProcIDMap {
 	mapping := syscall.SysProcIDMap{ContainerID: hostID, HostID: hostID, Size: 1}
 	if remapRoot {
 		mapping.ContainerID = 0
 	}
 	return []syscall.SysProcIDMap{mapping}
-}
-
-// identityMapping maps every ID in an ID map file of this process to itself.
-func identityMapping(path string) ([]syscall.SysProcIDMap, error) {
-	ranges, err := user.ParseIDMapFile(path)
-	if err != nil {
-		return nil, err
-	}
-	var mappings []syscall.SysProcIDMap
-	for _, r := range ranges {
-		mappings = append(mappings, syscall.SysProcIDMap{ContainerID: int(r.ID), HostID: int(r.ID), Size: int(r.Count)})
-	}
-	return mappings, nil
 }
