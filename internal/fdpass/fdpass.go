@@ -46,7 +46,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 	if size > 0 {
 		err = errors.Join(err, r.queueFiles(rights[:size]))
 	}
-	return n, err
+	return max(n, 0), err // ReadMsgUnix returns -1 with some errors, which io.Reader forbids
 }
 
 // queueFiles queues the files of a control message.

@@ -28,8 +28,10 @@ func TestDevices(t *testing.T) {
 	writeFile(t, filepath.Join(s.dir, "cdi", "gpu.yaml"), strings.ReplaceAll(gpuSpec, "DIR", s.dir))
 	forEachUser(t, func(t *testing.T, uid int) {
 		sh := s.newShell(t, uid)
-		sh.expect(`srun -Q --gres=gpu:1 --container-image=$IMAGE sh -c 'head -c1 /dev/accel0 > /dev/null; ls /dev/accel*; cat /usr/lib/libdriver.so; echo $DRIVER $CUDA_VISIBLE_DEVICES'`,
-			"/dev/accel0\ndriver\nloaded 0")
+		sh.expect(`srun -Q --gres=gpu:1 --container-image=$IMAGE sh -ec '
+			test "$(ls /dev/accel*)" = /dev/accel$SLURM_STEP_GPUS
+			head -c1 /dev/accel$SLURM_STEP_GPUS > /dev/null
+			cat /usr/lib/libdriver.so; echo $DRIVER'`, "driver\nloaded")
 		sh.expect(`srun -Q --container-image=$IMAGE sh -c 'test ! -e /dev/accel0 && test ! -e /usr/lib/libdriver.so && echo "[$DRIVER]"'`, "[]")
 
 		if os.Getuid() != 0 {
@@ -38,7 +40,8 @@ func TestDevices(t *testing.T) {
 		// Mounting another job's device does not help. The fake devices have no driver, so an open that
 		// the cgroup allows fails with ENXIO.
 		sh.export("DEVICES", filepath.Join(s.Dir, "dev", "n1"))
-		sh.expect(`srun -Q -w n1 --gres=gpu:1 --container-image=$IMAGE --container-remap-root --container-mounts=$DEVICES:/gpus sh -c 'cat /gpus/gpu0 /gpus/gpu1 2>&1; true'`,
-			"cat: /gpus/gpu0: No such device or address\ncat: /gpus/gpu1: Operation not permitted")
+		sh.expect(`srun -Q -w n1 --gres=gpu:1 --container-image=$IMAGE --container-remap-root --container-mounts=$DEVICES:/gpus sh -c '
+			cat /gpus/gpu$SLURM_STEP_GPUS /gpus/gpu$((1 - SLURM_STEP_GPUS)) 2>&1' | cut -d: -f3-`,
+			"No such device or address\n Operation not permitted")
 	})
 }
