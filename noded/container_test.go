@@ -155,8 +155,9 @@ func TestContainer_SetupFailure(t *testing.T) {
 				t.Errorf("output is %q, want %q", got, c.want)
 			}
 			step := s.startContainerStep(1, &api.StepStart{Container: &c.options}, "echo > "+ran)
-			if step.wait(); !strings.Contains(step.lost, c.want) {
-				t.Errorf("the step failed with %q, want %q", step.lost, c.want)
+			step.wait()
+			if !strings.Contains(step.output, c.want) || !slices.Equal(step.exits, []uint32{1}) {
+				t.Errorf("the step printed %q and exited with %v, want %q and 1", step.output, step.exits, c.want)
 			}
 			if _, err := os.Stat(ran); err == nil {
 				t.Error("the program ran on the host")

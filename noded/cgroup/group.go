@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -196,7 +197,7 @@ func (g *Group) Freeze(on bool) error {
 func (g *Group) Kill(ctx context.Context) error {
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, 100*time.Millisecond) {
 		pids, err := g.PIDs()
-		if err != nil || len(pids) == 0 {
+		if err != nil || len(pids) == 0 && !g.isPopulated() {
 			return err
 		}
 		if g.v2 == "" || write(filepath.Join(g.v2, "cgroup.kill"), "1") != nil {
@@ -208,6 +209,16 @@ func (g *Group) Kill(ctx context.Context) error {
 		case <-time.After(backoff):
 		}
 	}
+}
+
+// isPopulated reports whether the v2 cgroup has any thread. An exiting process disappears from
+// cgroup.procs before it has released its namespaces, but keeps the cgroup busy until then.
+func (g *Group) isPopulated() bool {
+	if g.v2 == "" || g.isRemoved() {
+		return false
+	}
+	events, err := os.ReadFile(filepath.Join(g.v2, "cgroup.events"))
+	return err == nil && strings.Contains(string(events), "populated 1")
 }
 
 // killEach kills processes one by one, for kernels without cgroup.kill. The group is frozen

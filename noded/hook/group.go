@@ -66,8 +66,8 @@ func (g *Group) IsScript() bool { return g.Template.Key.Step == 0 }
 // HasHooks reports whether any hook applies to the group, which may be nil.
 func (g *Group) HasHooks() bool { return g != nil && len(g.hooks) > 0 }
 
-// Setup sets up the hooks in order and stops at the first error. If the group then fails to start, its
-// processes are killed and its directory is removed without a call to Teardown.
+// Setup sets up the hooks in order and stops at the first error. After an error, the group's processes are
+// killed and its directory is removed without a call to Teardown.
 func (g *Group) Setup(ctx context.Context) error { return g.hooks.Setup(ctx) }
 
 // Teardown tears down the hooks in reverse order. The group's leftover processes are killed afterwards.

@@ -10,8 +10,8 @@ import (
 )
 
 // setUpHooks binds the step's launch hooks and, unless a previous noded process did so, sets them up.
-// first is the specification of the step's first task on this node.
-func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) error {
+// first is the specification of the step's first task on this node. A failure is left in st.hookErr.
+func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 	g := &hook.Group{
 		Options:   hook.Options{Container: st.start.Container},
 		Dir:       st.dir,
@@ -24,16 +24,24 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) error {
 		g.Template.Limits = []shepherd.Limit{tracker.MarkerLimit()}
 	}
 	st.hooks = st.job.Hooks.BindGroup(g)
-	if st.resumed {
-		return nil
+	if !st.resumed {
+		st.hookErr = st.hooks.Setup(ctx)
 	}
-	return st.hooks.Setup(ctx)
+}
+
+// failTasks ends the tasks with exit code 1 instead of launching them, after their hooks could not be set
+// up. Refusing the step would make srun report a node failure.
+func (st *step) failTasks() {
+	st.writeStderr(ErrorLine(st.hookErr))
+	for _, t := range st.tasks {
+		t.events <- &shepherd.Event{Failed: &shepherd.Failure{Key: t.key, Fault: shepherd.FaultExec, Errno: 1}}
+	}
 }
 
 // tearDownHooks tears down the step's launch hooks before the exit of its last task on this node is
 // reported. srun judges a step by its tasks, so a failure changes that exit.
 func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
-	if !st.hooks.HasHooks() {
+	if !st.hooks.HasHooks() || st.hookErr != nil {
 		return
 	}
 	teardownCtx, abort := context.WithCancel(ctx)

@@ -44,6 +44,7 @@ type step struct {
 	peer              string             // address of srun's host
 	killed            bool               // also kill tasks that are still starting; owned by the event loop
 	hooks             *hook.Group        // nil until the first task has been prepared
+	hookErr           error              // why the hooks could not be set up
 	abortTeardown     context.CancelFunc // set while the hooks are torn down; owned by the event loop
 	notices           chan string        // messages for srun to print
 	cancelLineWritten atomic.Bool        // the cancellation message has been written
@@ -105,14 +106,15 @@ func (st *step) run(daemonCtx context.Context) {
 	}
 	st.prepared.Store(true)
 	close(st.tasksReady)
-	if st.resumed {
+	switch {
+	case st.resumed:
 		st.resumeMPI()
+		r.host.Post(daemonCtx, func() { st.guard(daemonCtx, st.adoptOrphans) })
+	case st.hookErr != nil:
+		st.failTasks()
+	default:
+		r.host.Post(daemonCtx, func() { st.guard(daemonCtx, st.launchTasks) })
 	}
-	begin := st.launchTasks
-	if st.resumed {
-		begin = st.adoptOrphans
-	}
-	r.host.Post(daemonCtx, func() { st.guard(daemonCtx, begin) })
 	go st.guard(daemonCtx, func() { st.feedInput(ctx) })
 	if st.start.OOMKillStep && st.cgroup != nil {
 		go st.guard(daemonCtx, func() { st.killOnOOM(ctx) })
@@ -236,9 +238,7 @@ func (st *step) prepare(ctx context.Context) error {
 			return err
 		}
 		if local == 0 {
-			if err := st.setUpHooks(ctx, t.spec); err != nil {
-				return err
-			}
+			st.setUpHooks(ctx, t.spec)
 		}
 		t.wrapCommand()
 		if err := t.reserveSpec(); err != nil {

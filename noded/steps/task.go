@@ -180,7 +180,8 @@ func (t *task) startRelays(ctx context.Context) {
 // handleFailure reports a task that never ran, after relaying any error message that the shepherd
 // wrote to its pipe.
 func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
-	if t.pid == 0 {
+	reachedShepherd := t.step.hookErr == nil // otherwise the pipes have no writer and never reach EOF
+	if t.pid == 0 && reachedShepherd {
 		t.startRelays(ctx)
 	}
 	t.expire() // muster-pmix may hold the task's stderr open
