@@ -93,6 +93,7 @@ func (m *monitor) build(ctx context.Context) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("set mount propagation: %w: %s", err, userNamespaceHint)
 	}
+	os.Setenv("HOME", homeDir(m.spec)) // registry credentials are looked up there
 	options := &m.spec.Options
 	if shouldSave(m.spec) {
 		if err := image.CheckSave(options.Save); err != nil {
