@@ -341,7 +341,7 @@ func IsReadOnly(method string) bool {
 		MethodLocalLogs, MethodConfigHistory, MethodAccountingList, MethodCrontab, MethodUsage, MethodTop, MethodAudit,
 		MethodHealth, MethodLiveMetrics:
 		return true
-	case MethodTestPlan, MethodTestStatus:
+	case MethodTestPlan, MethodTestStatus, MethodCacheList:
 		return true
 	}
 	return false
@@ -350,7 +350,7 @@ func IsReadOnly(method string) bool {
 // DefaultReadLevel returns the level at which the response to a read is current and complete.
 func DefaultReadLevel(method string) ReadLevel {
 	switch method {
-	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs:
+	case MethodNodes, MethodConfig, MethodAccounting, MethodStats, MethodNodeSteps, MethodTop, MethodLogs, MethodCacheList:
 		return ReadLive
 	}
 	return ReadLinearizable

@@ -131,6 +131,36 @@ func (b *BreakerStatus) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *CacheEntry) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.UID)
+	coder.String(2, &c.Kind)
+	coder.String(3, &c.Label)
+	coder.Uint64(4, &c.Bytes)
+	wire.Int(coder, 5, &c.LastUse)
+	coder.Bool(6, &c.InUse)
+}
+
+// Code implements wire.Message.
+func (c *CacheFilter) Code(coder *wire.Coder) {
+	coder.Bool(1, &c.AllUsers)
+	wire.Uint(coder, 2, &c.UID)
+	wire.Texts(coder, 3, &c.Kinds)
+	wire.Texts(coder, 4, &c.Labels)
+	wire.Uint(coder, 5, &c.MinIdleSec)
+}
+
+// Code implements wire.Message.
+func (c *CacheReply) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &c.Nodes)
+}
+
+// Code implements wire.Message.
+func (c *CacheRequest) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &c.Nodes)
+	wire.Struct(coder, 2, &c.Filter)
+}
+
+// Code implements wire.Message.
 func (c *Call) Code(coder *wire.Coder) {
 	coder.String(1, &c.Method)
 	coder.BytesNoCopy(2, &c.Body)
@@ -790,6 +820,14 @@ func (l *LogsRequest) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (n *NameQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &n.Names)
+}
+
+// Code implements wire.Message.
+func (n *NodeCache) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Slice(coder, 2, &n.Entries)
+	wire.Uint(coder, 3, &n.Omitted)
+	coder.String(4, &n.Error)
 }
 
 // Code implements wire.Message.

@@ -27,6 +27,7 @@ import (
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
 	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodecache"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/reliability"
@@ -245,7 +246,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods())
 }
 
 // run starts the background tasks and blocks until ctx is canceled, a task fails or

@@ -57,6 +57,25 @@ func (c *Controller) Signal(ctx context.Context, s service.Signal) error {
 	})
 }
 
+// NodeCaches implements service.Core.
+func (c *Controller) NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache {
+	defer flowcontrol.Yield(ctx)()
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	l := c.leader.Load()
+	caches := make([]api.NodeCache, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		if l == nil {
+			caches[i] = api.NodeCache{Node: node, Error: fmt.Sprintf("node %s: %v", node, c.notLeaderError())}
+			continue
+		}
+		wg.Go(func() { caches[i] = l.dispatcher.NodeCache(ctx, node, filter, prune) })
+	}
+	wg.Wait()
+	return caches
+}
+
 // NodeSteps implements service.Core.
 func (c *Controller) NodeSteps(ctx context.Context, node string) ([]api.NodeStep, error) {
 	defer flowcontrol.Yield(ctx)()

@@ -77,7 +77,7 @@ type Request struct {
 type Staging struct {
 	In  []string   `wire:"1"` // --stage-in: copied to scratch before the job starts
 	Out []FileCopy `wire:"2"` // --stage-out: copied from scratch after the job ends
-	// Datasets are stage-in sources of which each node keeps a read-only copy for later jobs.
+	// Datasets (--stage-in-cached) are sources of which each node keeps a read-only copy for later jobs.
 	Datasets []Dataset `wire:"3"`
 }
 

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
@@ -52,6 +53,10 @@ func (n *Node) startCommand(ctx context.Context, cmd *pb.NodeCommand) {
 			if err != nil {
 				resp.ResetError = truncateMiddle(err.Error())
 			}
+		})
+	case cmd.Cache != nil:
+		inBackground(func(resp *pb.NodeCommandResult) {
+			resp.Cache = wire.Encode(nil, runCacheCommand(ctx, n.cache, n.cfg.Name, cmd.Cache))
 		})
 	case cmd.Inspect != nil:
 		inBackground(n.prepareInspection(ctx, cmd.Inspect))

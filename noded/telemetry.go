@@ -197,7 +197,7 @@ func (n *Node) openExporter() (err error) {
 
 // readMetrics returns the readings for one scrape. It runs outside the event loop.
 func (n *Node) readMetrics() exporter.Readings {
-	readings := exporter.Readings{Snapshot: n.sampler.Latest()}
+	readings := exporter.Readings{Snapshot: n.sampler.Latest(), Cache: n.cache.Stats()}
 	if !n.gpus.privateJobs.Load() {
 		readings.Assignments = n.gpus.jobMap.Assignments()
 		readings.Jobs = n.usage.Jobs()

@@ -2481,6 +2481,7 @@ type NodeCommand struct {
 	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
 	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
+	Cache          *CacheCommand          `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2606,6 +2607,66 @@ func (x *NodeCommand) GetHangReport() *HangReport {
 	return nil
 }
 
+func (x *NodeCommand) GetCache() *CacheCommand {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+// CacheCommand lists or prunes entries of the node's cache.
+type CacheCommand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Filter        []byte                 `protobuf:"bytes,1,opt,name=filter" json:"filter,omitempty"` // wire-encoded api.CacheFilter
+	Prune         bool                   `protobuf:"varint,2,opt,name=prune" json:"prune,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CacheCommand) Reset() {
+	*x = CacheCommand{}
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CacheCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CacheCommand) ProtoMessage() {}
+
+func (x *CacheCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
+func (*CacheCommand) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CacheCommand) GetFilter() []byte {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *CacheCommand) GetPrune() bool {
+	if x != nil {
+		return x.Prune
+	}
+	return false
+}
+
 // FailureCheck asks a node to respond once the leader has committed the findings that can explain
 // why tasks of an attempt have failed.
 type FailureCheck struct {
@@ -2618,7 +2679,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2691,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2704,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -2672,13 +2733,14 @@ type NodeCommandResult struct {
 	ResetError       string                 `protobuf:"bytes,44,opt,name=reset_error,json=resetError" json:"reset_error,omitempty"`                   // why the GPU could not be reset; empty on success
 	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspection       *Inspection            `protobuf:"bytes,126,opt,name=inspection" json:"inspection,omitempty"`
+	Cache            []byte                 `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"` // wire-encoded api.NodeCache
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2752,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2765,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -2769,6 +2831,13 @@ func (x *NodeCommandResult) GetInspection() *Inspection {
 	return nil
 }
 
+func (x *NodeCommandResult) GetCache() []byte {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
 // ProgressQuery asks for an attempt's progress since its latest recovery.
 type ProgressQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2780,7 +2849,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2861,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2874,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -2834,7 +2903,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +2915,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +2928,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -2896,7 +2965,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2977,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +2990,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -2963,7 +3032,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3044,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3057,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -3018,7 +3087,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3099,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3112,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3086,7 +3155,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3167,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3180,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3146,7 +3215,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3227,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3240,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3201,7 +3270,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3282,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3295,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3270,7 +3339,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3351,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3364,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3366,7 +3435,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3378,7 +3447,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3391,7 +3460,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -3604,7 +3673,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3685,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3698,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -3749,7 +3818,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3761,7 +3830,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3774,7 +3843,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -3810,7 +3879,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3891,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3904,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -3867,7 +3936,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3879,7 +3948,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3892,7 +3961,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -3941,7 +4010,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3953,7 +4022,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3966,7 +4035,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -3994,7 +4063,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4075,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4088,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4048,7 +4117,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4060,7 +4129,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4073,7 +4142,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4110,7 +4179,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4191,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4204,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4174,7 +4243,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4255,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4268,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4288,7 +4357,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4369,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4382,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -4527,7 +4596,7 @@ type Containers struct {
 
 func (x *Containers) Reset() {
 	*x = Containers{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4539,7 +4608,7 @@ func (x *Containers) String() string {
 func (*Containers) ProtoMessage() {}
 
 func (x *Containers) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4552,7 +4621,7 @@ func (x *Containers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Containers.ProtoReflect.Descriptor instead.
 func (*Containers) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Containers) GetNoMountHome() bool {
@@ -4609,7 +4678,7 @@ type ContainerMount struct {
 
 func (x *ContainerMount) Reset() {
 	*x = ContainerMount{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4621,7 +4690,7 @@ func (x *ContainerMount) String() string {
 func (*ContainerMount) ProtoMessage() {}
 
 func (x *ContainerMount) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4634,7 +4703,7 @@ func (x *ContainerMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
 func (*ContainerMount) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ContainerMount) GetSource() string {
@@ -4671,7 +4740,7 @@ type Cache struct {
 
 func (x *Cache) Reset() {
 	*x = Cache{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4752,7 @@ func (x *Cache) String() string {
 func (*Cache) ProtoMessage() {}
 
 func (x *Cache) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4765,7 @@ func (x *Cache) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cache.ProtoReflect.Descriptor instead.
 func (*Cache) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Cache) GetDir() string {
@@ -4744,7 +4813,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4756,7 +4825,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4769,7 +4838,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4831,7 +4900,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +4912,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +4925,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4878,7 +4947,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +4959,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +4972,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Scratch) GetBase() string {
@@ -4942,7 +5011,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4954,7 +5023,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4967,7 +5036,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -5023,7 +5092,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5035,7 +5104,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5048,7 +5117,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Dataset) GetSource() string {
@@ -5076,7 +5145,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5157,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5170,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Copy) GetFrom() string {
@@ -5132,7 +5201,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5144,7 +5213,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5157,7 +5226,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -5228,7 +5297,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5240,7 +5309,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5253,7 +5322,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5433,7 +5502,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5445,7 +5514,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5458,7 +5527,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -5524,7 +5593,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5536,7 +5605,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5549,7 +5618,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -5593,7 +5662,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +5674,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +5687,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5663,7 +5732,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5675,7 +5744,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5688,7 +5757,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5739,7 +5808,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5751,7 +5820,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5764,7 +5833,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5807,7 +5876,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5819,7 +5888,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5832,7 +5901,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5873,7 +5942,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +5954,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +5967,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -5973,7 +6042,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6054,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6067,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -6047,7 +6116,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6128,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6141,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -6100,7 +6169,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6112,7 +6181,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6125,7 +6194,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6354,7 +6423,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xff\x03\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xac\x04\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -6370,10 +6439,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x123\n" +
 	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
 	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
-	"hangReport\"P\n" +
+	"hangReport\x12+\n" +
+	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\"<\n" +
+	"\fCacheCommand\x12\x16\n" +
+	"\x06filter\x18\x01 \x01(\fR\x06filter\x12\x14\n" +
+	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xd2\x02\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xe9\x02\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -6386,7 +6459,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x122\n" +
 	"\n" +
 	"inspection\x18~ \x01(\v2\x12.muster.InspectionR\n" +
-	"inspection\"Z\n" +
+	"inspection\x12\x15\n" +
+	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -6735,7 +6809,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -6772,49 +6846,50 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ToNode)(nil),             // 32: muster.ToNode
 	(*Revocation)(nil),         // 33: muster.Revocation
 	(*NodeCommand)(nil),        // 34: muster.NodeCommand
-	(*FailureCheck)(nil),       // 35: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 36: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 37: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 38: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 39: muster.InspectionRequest
-	(*Inspection)(nil),         // 40: muster.Inspection
-	(*SuspectProcess)(nil),     // 41: muster.SuspectProcess
-	(*HangReport)(nil),         // 42: muster.HangReport
-	(*LogLine)(nil),            // 43: muster.LogLine
-	(*NodeStep)(nil),           // 44: muster.NodeStep
-	(*Process)(nil),            // 45: muster.Process
-	(*NodeConfig)(nil),         // 46: muster.NodeConfig
-	(*DesiredState)(nil),       // 47: muster.DesiredState
-	(*DrainWarning)(nil),       // 48: muster.DrainWarning
-	(*Lease)(nil),              // 49: muster.Lease
-	(*NodeList)(nil),           // 50: muster.NodeList
-	(*EpilogEnv)(nil),          // 51: muster.EpilogEnv
-	(*Reboot)(nil),             // 52: muster.Reboot
-	(*Notice)(nil),             // 53: muster.Notice
-	(*TimeLimit)(nil),          // 54: muster.TimeLimit
-	(*Termination)(nil),        // 55: muster.Termination
-	(*Launch)(nil),             // 56: muster.Launch
-	(*Containers)(nil),         // 57: muster.Containers
-	(*ContainerMount)(nil),     // 58: muster.ContainerMount
-	(*Cache)(nil),              // 59: muster.Cache
-	(*ProgressWatch)(nil),      // 60: muster.ProgressWatch
-	(*Preflight)(nil),          // 61: muster.Preflight
-	(*Scratch)(nil),            // 62: muster.Scratch
-	(*Staging)(nil),            // 63: muster.Staging
-	(*Dataset)(nil),            // 64: muster.Dataset
-	(*Copy)(nil),               // 65: muster.Copy
-	(*Programs)(nil),           // 66: muster.Programs
-	(*JobInfo)(nil),            // 67: muster.JobInfo
-	(*HetComponent)(nil),       // 68: muster.HetComponent
-	(*BatchScript)(nil),        // 69: muster.BatchScript
-	(*AllocatedNode)(nil),      // 70: muster.AllocatedNode
-	(*NodeResources)(nil),      // 71: muster.NodeResources
-	(*AllocatedGres)(nil),      // 72: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 73: muster.WarningSignal
-	(*Signal)(nil),             // 74: muster.Signal
-	(*RelayRequest)(nil),       // 75: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 76: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 77: muster.RelayReply
+	(*CacheCommand)(nil),       // 35: muster.CacheCommand
+	(*FailureCheck)(nil),       // 36: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 37: muster.NodeCommandResult
+	(*ProgressQuery)(nil),      // 38: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 39: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 40: muster.InspectionRequest
+	(*Inspection)(nil),         // 41: muster.Inspection
+	(*SuspectProcess)(nil),     // 42: muster.SuspectProcess
+	(*HangReport)(nil),         // 43: muster.HangReport
+	(*LogLine)(nil),            // 44: muster.LogLine
+	(*NodeStep)(nil),           // 45: muster.NodeStep
+	(*Process)(nil),            // 46: muster.Process
+	(*NodeConfig)(nil),         // 47: muster.NodeConfig
+	(*DesiredState)(nil),       // 48: muster.DesiredState
+	(*DrainWarning)(nil),       // 49: muster.DrainWarning
+	(*Lease)(nil),              // 50: muster.Lease
+	(*NodeList)(nil),           // 51: muster.NodeList
+	(*EpilogEnv)(nil),          // 52: muster.EpilogEnv
+	(*Reboot)(nil),             // 53: muster.Reboot
+	(*Notice)(nil),             // 54: muster.Notice
+	(*TimeLimit)(nil),          // 55: muster.TimeLimit
+	(*Termination)(nil),        // 56: muster.Termination
+	(*Launch)(nil),             // 57: muster.Launch
+	(*Containers)(nil),         // 58: muster.Containers
+	(*ContainerMount)(nil),     // 59: muster.ContainerMount
+	(*Cache)(nil),              // 60: muster.Cache
+	(*ProgressWatch)(nil),      // 61: muster.ProgressWatch
+	(*Preflight)(nil),          // 62: muster.Preflight
+	(*Scratch)(nil),            // 63: muster.Scratch
+	(*Staging)(nil),            // 64: muster.Staging
+	(*Dataset)(nil),            // 65: muster.Dataset
+	(*Copy)(nil),               // 66: muster.Copy
+	(*Programs)(nil),           // 67: muster.Programs
+	(*JobInfo)(nil),            // 68: muster.JobInfo
+	(*HetComponent)(nil),       // 69: muster.HetComponent
+	(*BatchScript)(nil),        // 70: muster.BatchScript
+	(*AllocatedNode)(nil),      // 71: muster.AllocatedNode
+	(*NodeResources)(nil),      // 72: muster.NodeResources
+	(*AllocatedGres)(nil),      // 73: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 74: muster.WarningSignal
+	(*Signal)(nil),             // 75: muster.Signal
+	(*RelayRequest)(nil),       // 76: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 77: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 78: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	33,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
@@ -6827,7 +6902,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	27,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	30,  // 8: muster.FromNode.report:type_name -> muster.Report
 	31,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	36,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	37,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	23,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
 	26,  // 12: muster.Hello.running:type_name -> muster.Attempt
 	25,  // 13: muster.Inventory.devices:type_name -> muster.Device
@@ -6838,103 +6913,104 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	29,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
 	26,  // 19: muster.Report.attempt:type_name -> muster.Attempt
 	29,  // 20: muster.Report.usage:type_name -> muster.Usage
-	46,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	47,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	74,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	47,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	48,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	75,  // 23: muster.ToNode.signal:type_name -> muster.Signal
 	34,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
 	33,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	35,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	56,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	37,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	39,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	42,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	26,  // 31: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	44,  // 32: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	43,  // 33: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	38,  // 34: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	40,  // 35: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	26,  // 36: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26,  // 37: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	41,  // 38: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	26,  // 39: muster.HangReport.attempt:type_name -> muster.Attempt
-	26,  // 40: muster.NodeStep.attempt:type_name -> muster.Attempt
-	45,  // 41: muster.NodeStep.processes:type_name -> muster.Process
-	25,  // 42: muster.NodeConfig.devices:type_name -> muster.Device
-	24,  // 43: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	59,  // 44: muster.NodeConfig.cache:type_name -> muster.Cache
-	56,  // 45: muster.DesiredState.launch:type_name -> muster.Launch
-	55,  // 46: muster.DesiredState.terminate:type_name -> muster.Termination
-	26,  // 47: muster.DesiredState.keep:type_name -> muster.Attempt
-	54,  // 48: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26,  // 49: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26,  // 50: muster.DesiredState.resume:type_name -> muster.Attempt
-	53,  // 51: muster.DesiredState.notices:type_name -> muster.Notice
-	26,  // 52: muster.DesiredState.begin:type_name -> muster.Attempt
-	52,  // 53: muster.DesiredState.reboot:type_name -> muster.Reboot
-	49,  // 54: muster.DesiredState.leases:type_name -> muster.Lease
-	50,  // 55: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	51,  // 56: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	48,  // 57: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	26,  // 58: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	26,  // 59: muster.Lease.attempt:type_name -> muster.Attempt
-	26,  // 60: muster.NodeList.attempt:type_name -> muster.Attempt
-	26,  // 61: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26,  // 62: muster.Notice.attempt:type_name -> muster.Attempt
-	26,  // 63: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26,  // 64: muster.Termination.attempt:type_name -> muster.Attempt
-	26,  // 65: muster.Launch.attempt:type_name -> muster.Attempt
-	67,  // 66: muster.Launch.info:type_name -> muster.JobInfo
-	69,  // 67: muster.Launch.script:type_name -> muster.BatchScript
-	70,  // 68: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	71,  // 69: muster.Launch.resources:type_name -> muster.NodeResources
-	73,  // 70: muster.Launch.signal:type_name -> muster.WarningSignal
-	66,  // 71: muster.Launch.programs:type_name -> muster.Programs
-	62,  // 72: muster.Launch.scratch:type_name -> muster.Scratch
-	50,  // 73: muster.Launch.node_list:type_name -> muster.NodeList
-	61,  // 74: muster.Launch.preflight:type_name -> muster.Preflight
-	60,  // 75: muster.Launch.progress:type_name -> muster.ProgressWatch
-	73,  // 76: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	57,  // 77: muster.Launch.containers:type_name -> muster.Containers
-	59,  // 78: muster.Launch.cache:type_name -> muster.Cache
-	58,  // 79: muster.Containers.mounts:type_name -> muster.ContainerMount
-	63,  // 80: muster.Scratch.staging:type_name -> muster.Staging
-	65,  // 81: muster.Staging.out:type_name -> muster.Copy
-	64,  // 82: muster.Staging.datasets:type_name -> muster.Dataset
-	68,  // 83: muster.JobInfo.het:type_name -> muster.HetComponent
-	70,  // 84: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	72,  // 85: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26,  // 86: muster.Signal.attempt:type_name -> muster.Attempt
-	21,  // 87: muster.RelayRequest.message:type_name -> muster.FromNode
-	76,  // 88: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27,  // 89: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32,  // 90: muster.RelayReply.message:type_name -> muster.ToNode
-	4,   // 91: muster.Controller.Call:input_type -> muster.CallRequest
-	6,   // 92: muster.Controller.Calls:input_type -> muster.CallBatch
-	21,  // 93: muster.Controller.Sync:input_type -> muster.FromNode
-	10,  // 94: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12,  // 95: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14,  // 96: muster.Controller.Plans:input_type -> muster.PlansRequest
-	75,  // 97: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16,  // 98: muster.Controller.Index:input_type -> muster.IndexRequest
-	18,  // 99: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,   // 100: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,   // 101: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,   // 102: muster.Controller.Call:output_type -> muster.CallReply
-	8,   // 103: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32,  // 104: muster.Controller.Sync:output_type -> muster.ToNode
-	11,  // 105: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13,  // 106: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15,  // 107: muster.Controller.Plans:output_type -> muster.PlansReply
-	77,  // 108: muster.Controller.Relay:output_type -> muster.RelayReply
-	17,  // 109: muster.Controller.Index:output_type -> muster.IndexReply
-	19,  // 110: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,   // 111: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,   // 112: muster.Node.Step:output_type -> muster.StepStreamReply
-	102, // [102:113] is the sub-list for method output_type
-	91,  // [91:102] is the sub-list for method input_type
-	91,  // [91:91] is the sub-list for extension type_name
-	91,  // [91:91] is the sub-list for extension extendee
-	0,   // [0:91] is the sub-list for field type_name
+	36,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	57,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	38,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	40,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	43,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	35,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	26,  // 32: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	45,  // 33: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	44,  // 34: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	39,  // 35: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	41,  // 36: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	26,  // 37: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	26,  // 38: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	42,  // 39: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	26,  // 40: muster.HangReport.attempt:type_name -> muster.Attempt
+	26,  // 41: muster.NodeStep.attempt:type_name -> muster.Attempt
+	46,  // 42: muster.NodeStep.processes:type_name -> muster.Process
+	25,  // 43: muster.NodeConfig.devices:type_name -> muster.Device
+	24,  // 44: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	60,  // 45: muster.NodeConfig.cache:type_name -> muster.Cache
+	57,  // 46: muster.DesiredState.launch:type_name -> muster.Launch
+	56,  // 47: muster.DesiredState.terminate:type_name -> muster.Termination
+	26,  // 48: muster.DesiredState.keep:type_name -> muster.Attempt
+	55,  // 49: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	26,  // 50: muster.DesiredState.suspend:type_name -> muster.Attempt
+	26,  // 51: muster.DesiredState.resume:type_name -> muster.Attempt
+	54,  // 52: muster.DesiredState.notices:type_name -> muster.Notice
+	26,  // 53: muster.DesiredState.begin:type_name -> muster.Attempt
+	53,  // 54: muster.DesiredState.reboot:type_name -> muster.Reboot
+	50,  // 55: muster.DesiredState.leases:type_name -> muster.Lease
+	51,  // 56: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	52,  // 57: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	49,  // 58: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	26,  // 59: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	26,  // 60: muster.Lease.attempt:type_name -> muster.Attempt
+	26,  // 61: muster.NodeList.attempt:type_name -> muster.Attempt
+	26,  // 62: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26,  // 63: muster.Notice.attempt:type_name -> muster.Attempt
+	26,  // 64: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26,  // 65: muster.Termination.attempt:type_name -> muster.Attempt
+	26,  // 66: muster.Launch.attempt:type_name -> muster.Attempt
+	68,  // 67: muster.Launch.info:type_name -> muster.JobInfo
+	70,  // 68: muster.Launch.script:type_name -> muster.BatchScript
+	71,  // 69: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	72,  // 70: muster.Launch.resources:type_name -> muster.NodeResources
+	74,  // 71: muster.Launch.signal:type_name -> muster.WarningSignal
+	67,  // 72: muster.Launch.programs:type_name -> muster.Programs
+	63,  // 73: muster.Launch.scratch:type_name -> muster.Scratch
+	51,  // 74: muster.Launch.node_list:type_name -> muster.NodeList
+	62,  // 75: muster.Launch.preflight:type_name -> muster.Preflight
+	61,  // 76: muster.Launch.progress:type_name -> muster.ProgressWatch
+	74,  // 77: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	58,  // 78: muster.Launch.containers:type_name -> muster.Containers
+	60,  // 79: muster.Launch.cache:type_name -> muster.Cache
+	59,  // 80: muster.Containers.mounts:type_name -> muster.ContainerMount
+	64,  // 81: muster.Scratch.staging:type_name -> muster.Staging
+	66,  // 82: muster.Staging.out:type_name -> muster.Copy
+	65,  // 83: muster.Staging.datasets:type_name -> muster.Dataset
+	69,  // 84: muster.JobInfo.het:type_name -> muster.HetComponent
+	71,  // 85: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	73,  // 86: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26,  // 87: muster.Signal.attempt:type_name -> muster.Attempt
+	21,  // 88: muster.RelayRequest.message:type_name -> muster.FromNode
+	77,  // 89: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27,  // 90: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32,  // 91: muster.RelayReply.message:type_name -> muster.ToNode
+	4,   // 92: muster.Controller.Call:input_type -> muster.CallRequest
+	6,   // 93: muster.Controller.Calls:input_type -> muster.CallBatch
+	21,  // 94: muster.Controller.Sync:input_type -> muster.FromNode
+	10,  // 95: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12,  // 96: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14,  // 97: muster.Controller.Plans:input_type -> muster.PlansRequest
+	76,  // 98: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16,  // 99: muster.Controller.Index:input_type -> muster.IndexRequest
+	18,  // 100: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,   // 101: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,   // 102: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,   // 103: muster.Controller.Call:output_type -> muster.CallReply
+	8,   // 104: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32,  // 105: muster.Controller.Sync:output_type -> muster.ToNode
+	11,  // 106: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13,  // 107: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15,  // 108: muster.Controller.Plans:output_type -> muster.PlansReply
+	78,  // 109: muster.Controller.Relay:output_type -> muster.RelayReply
+	17,  // 110: muster.Controller.Index:output_type -> muster.IndexReply
+	19,  // 111: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,   // 112: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,   // 113: muster.Node.Step:output_type -> muster.StepStreamReply
+	103, // [103:114] is the sub-list for method output_type
+	92,  // [92:103] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -6948,7 +7024,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   78,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -55,6 +55,7 @@ func newApp() *cli.App {
 			adoptCommand(),
 			auditCommand(),
 			backupCommand(),
+			cacheCommand(),
 			certsCommand(),
 			completionCommand(),
 			confCommand(),

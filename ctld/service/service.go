@@ -61,6 +61,9 @@ type Core interface {
 	// GPUReadings asks nodes for the latest sample of each of their GPUs, and lists the nodes that did
 	// not respond. Leader only.
 	GPUReadings(ctx context.Context, nodes []string) (readings []api.GPUReading, unreachable []string)
+	// NodeCaches lists or prunes the selected entries in the caches of nodes, and returns one result for
+	// each node. Leader only.
+	NodeCaches(ctx context.Context, nodes []string, filter api.CacheFilter, prune bool) []api.NodeCache
 	// CheckNode blocks until a node has responded and its health findings since the failure are
 	// committed. It returns how long the node was unreachable, or an error if ctx is done first. Leader
 	// only.

@@ -52,13 +52,15 @@ type sweeper struct {
 	records  map[string]*record // by path, as of the last scan
 }
 
-// List returns all entries, in no particular order.
-func (m *Manager) List(ctx context.Context) ([]Info, error) {
+// List returns the entries for which match returns true.
+func (m *Manager) List(ctx context.Context, match func(Info) bool) ([]Info, error) {
 	var entries []Info
 	err := m.withSweeper(ctx, func(s *sweeper) error {
 		err := s.scan(ctx)
 		for _, r := range s.entries() {
-			entries = append(entries, r.Info)
+			if match(r.Info) {
+				entries = append(entries, r.Info)
+			}
 		}
 		return err
 	})

@@ -32,6 +32,9 @@ const (
 	// StopCommand performs --container-save and ends the background process. If it fails, it writes the
 	// reason to descriptor 3.
 	StopCommand = "stop"
+	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
+	// CACHE_DIR MAX_BYTES PIN SOURCE VERSION COPY_PROGRAM...; see package noded/cache/dataset.
+	DatasetCommand = "dataset"
 )
 
 // BinDir is the directory at which Spec.BinDir appears inside a container.

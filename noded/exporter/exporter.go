@@ -18,6 +18,7 @@ import (
 
 	"muster/api"
 	"muster/internal/httpserver"
+	"muster/noded/cache"
 	"muster/noded/telemetry"
 )
 
@@ -36,6 +37,7 @@ type Readings struct {
 	Snapshot    *telemetry.Snapshot // may be nil
 	Assignments []telemetry.Assignment
 	Jobs        []api.JobLoad
+	Cache       cache.Stats
 }
 
 // Exporter is the HTTP server for a node's metrics.
@@ -110,6 +112,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	readings := c.cfg.Read()
 	node := emitter{out: out}.with("node", c.cfg.Node)
 	emitJobs(node, readings.Jobs)
+	emitCache(node, readings.Cache)
 	snapshot := readings.Snapshot
 	if snapshot == nil {
 		return

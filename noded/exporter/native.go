@@ -8,6 +8,7 @@ import (
 	"muster/api"
 	"muster/gres/gpumon"
 	"muster/job"
+	"muster/noded/cache"
 	"muster/noded/telemetry"
 )
 
@@ -117,4 +118,13 @@ func emitJobs(node emitter, jobs []api.JobLoad) {
 		e.counter("muster_job_read_bytes_total", "Data that the job has read on this node.", scaled(&j.ReadKB, 1024, 1))
 		e.counter("muster_job_written_bytes_total", "Data that the job has written on this node.", scaled(&j.WrittenKB, 1024, 1))
 	}
+}
+
+func emitCache(e emitter, stats cache.Stats) {
+	if stats.MaxBytes == 0 {
+		return // the cache has never been used
+	}
+	e.gauge("muster_cache_bytes", "Disk space that images, named containers and datasets occupy.", new(float64(stats.Bytes)))
+	e.gauge("muster_cache_max_bytes", "Size bound of the node's cache.", new(float64(stats.MaxBytes)))
+	e.counter("muster_cache_evictions_total", "Cache entries evicted to make room.", new(float64(stats.Evictions)))
 }

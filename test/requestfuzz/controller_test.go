@@ -24,6 +24,7 @@ import (
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
 	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodecache"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/reliability"
@@ -47,7 +48,7 @@ import (
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods())
 }
 
 // controller is a leader without Raft or a network. It must be used inside a synctest bubble.
@@ -201,6 +202,9 @@ func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
 }
 func (*controller) GPUReadings(_ context.Context, nodes []string) ([]api.GPUReading, []string) {
 	return nil, nodes
+}
+func (*controller) NodeCaches(context.Context, []string, api.CacheFilter, bool) []api.NodeCache {
+	return nil
 }
 func (*controller) CheckNode(context.Context, string, service.TaskFailure) (time.Duration, error) {
 	return 0, nil

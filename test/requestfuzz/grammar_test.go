@@ -72,6 +72,8 @@ var grammar = []production{
 		return &api.NodeQuery{Names: g.nodeNames(), WithUsage: true, WithFrag: true}
 	}},
 	{api.MethodNodeSteps, 1, func(g *generator) wire.Message { return &api.NodeStepsRequest{Node: g.nodeNames()[0]} }},
+	{api.MethodCacheList, 1, func(g *generator) wire.Message { return &api.CacheRequest{Nodes: g.nodeNames()} }},
+	{api.MethodCachePrune, 1, empty[api.CacheRequest]},
 	{api.MethodTop, 1, func(g *generator) wire.Message {
 		return &api.TopQuery{Nodes: g.nodeNames(), MaxReadingNodes: uint32(g.IntN(3))}
 	}},

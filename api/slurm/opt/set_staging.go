@@ -19,6 +19,21 @@ func setStageIn(o *Options, v string) error {
 	return err
 }
 
+// setStageInCached parses a list of SOURCE[@VERSION]. A version contains no slash or colon, so that
+// USER@HOST:PATH remains a source.
+func setStageInCached(o *Options, v string) error {
+	list, err := splitStagingList("stage-in-cached", v)
+	o.Job.Staging.Datasets = nil
+	for _, item := range list {
+		dataset := job.Dataset{Source: item}
+		if at := strings.LastIndexByte(item, '@'); at > 0 && !strings.ContainsAny(item[at:], "/:") {
+			dataset = job.Dataset{Source: item[:at], Version: item[at+1:]}
+		}
+		o.Job.Staging.Datasets = append(o.Job.Staging.Datasets, dataset)
+	}
+	return err
+}
+
 // setStageOut parses a list of NAME[:DEST], where NAME is relative to the scratch directory. DEST
 // defaults to the job's working directory.
 func setStageOut(o *Options, v string) error {
@@ -59,6 +74,9 @@ func ResolveStaging(r *job.Request) {
 	}
 	for i, p := range r.Staging.In {
 		r.Staging.In[i] = absolute(p)
+	}
+	for i := range r.Staging.Datasets {
+		r.Staging.Datasets[i].Source = absolute(r.Staging.Datasets[i].Source)
 	}
 	for i := range r.Staging.Out {
 		r.Staging.Out[i].To = absolute(r.Staging.Out[i].To)

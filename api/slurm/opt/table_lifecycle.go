@@ -82,6 +82,9 @@ func appendLifecycleOptions(table []Option) []Option {
 		withValue("stage-in", 0, "LIST", "copy SOURCE,... into the job's scratch directory before the job starts",
 			setStageIn).only(Sbatch).extension().
 			differs(noteStaging),
+		withValue("stage-in-cached", 0, "LIST", "like --stage-in, but keep a read-only copy of SOURCE[@VERSION],... on the nodes for later jobs",
+			setStageInCached).only(Sbatch).extension().
+			differs(noteStaging),
 		withValue("stage-out", 0, "LIST", "copy NAME[:DEST],... out of the job's scratch directory after the job ends",
 			setStageOut).only(Sbatch).extension().
 			differs(noteStaging),

@@ -295,7 +295,10 @@ func (s *submission) defaultTimeMin(req *job.Request) {
 	}
 }
 
-// checkStaging validates --stage-in and --stage-out. A copy program must be configured, local
+// maxDatasetVersion is the maximum length of the version in --stage-in-cached.
+const maxDatasetVersion = 128
+
+// checkStaging validates the staging options. A copy program must be configured, local
 // paths must stay inside the job's scratch directory, and no path may look like an option to that
 // program.
 func (s *submission) checkStaging(stage *job.Staging) error {
@@ -308,6 +311,16 @@ func (s *submission) checkStaging(stage *job.Staging) error {
 	}
 	paths := slices.Clone(stage.In)
 	size := 0
+	for _, d := range stage.Datasets {
+		if d.Version == "" && !filepath.IsAbs(d.Source) {
+			return api.Invalid(fmt.Sprintf("--stage-in-cached: the remote source %.80q needs a version: append @VERSION", d.Source))
+		}
+		if len(d.Version) > maxDatasetVersion || strings.ContainsRune(d.Version, 0) {
+			return api.Invalid(fmt.Sprintf("--stage-in-cached: %.40q is not a valid version: use at most %d characters", d.Version, maxDatasetVersion))
+		}
+		paths = append(paths, d.Source)
+		size += len(d.Version)
+	}
 	for _, c := range stage.Out {
 		if !filepath.IsLocal(c.From) {
 			return api.Invalid(fmt.Sprintf("--stage-out: %q is not a relative path inside the job's scratch directory", c.From))
