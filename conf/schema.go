@@ -209,7 +209,7 @@ type scratchTable struct {
 	Base    string   `toml:"base" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, jobs have no scratch directory."`
 	Private []string `toml:"private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
 
-	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
+	Copy        []string `toml:"copy" doc:"Copy command and leading arguments for sbatch --stage-in, --stage-in-cached and --stage-out, such as [\"/usr/bin/cp\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. If empty, those options are rejected."`
 	CopyTimeout seconds  `toml:"copy_timeout" default:"1h" doc:"Maximum run time of one copy command."`
 }
 
@@ -224,7 +224,7 @@ type containersTable struct {
 
 type cacheTable struct {
 	Dir        string    `toml:"dir" doc:"Directory on a local disk of the nodes. Each node creates a subdirectory with its own name. Defaults to a directory below the node's data_dir."`
-	Size       megabytes `toml:"size" doc:"Maximum size of each node's cache. The least recently used entries are evicted first. 0 derives the size from that of the file system."`
+	Size       megabytes `toml:"size" doc:"Maximum size of each node's cache. The least recently used entries are evicted first. 0 selects half of the file system."`
 	SharedDir  string    `toml:"shared_dir" doc:"Directory on a file system that all nodes share. It holds downloaded image layers, so that the cluster fetches each layer once for each user. If empty, each node fetches its own copy."`
 	SharedSize megabytes `toml:"shared_size" doc:"Maximum size of each user's part of shared_dir. 0 selects the size of the node's cache."`
 }

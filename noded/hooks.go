@@ -37,6 +37,7 @@ func newHookProviders(n *Node) []hook.Provider {
 			Shepherd:      cfg.Shepherd,
 			Cgroups:       n.tree,
 			Names:         n.names,
+			Cache:         n.cache,
 			Log:           n.log,
 			Limits:        n.cgroupLimits,
 			ProgramEnv:    n.siteProgramEnv,

@@ -115,7 +115,7 @@ func importRules() []importRule {
 		{"noded/healthcheck", "job", "site checks do not depend on jobs or probes"},
 		{"noded/hook", "api/pb job noded/hook noded/shepherd", "the interface of launch hooks names no implementation"},
 		{"noded/hook/containerize", "api/pb job noded/cache noded/container noded/hook noded/inventory noded/shepherd", "root never links the code that parses images"},
-		{"noded/hook/staging", "api/pb noded/cache noded/cgroup noded/hook noded/journal noded/shepherd", "launch hooks do not depend on each other"},
+		{"noded/hook/staging", "api/pb noded/cache noded/cgroup noded/container noded/hook noded/journal noded/shepherd", "launch hooks do not depend on each other"},
 		{"noded/inventory", "api/pb api/slurm/... gres gres/... conf", "hardware detection does not depend on jobs"},
 		{"noded/jobusage", "api api/pb job noded/shepherd noded/telemetry", "usage is computed from samples alone"},
 		{"noded/journal", "api/pb", "the journal only stores records"},

@@ -14,7 +14,16 @@ import (
 	"muster/noded/cache/dataset"
 )
 
-// runDataset implements container.DatasetCommand.
+// stageDataset implements container.DatasetCommand and returns the exit code. noded adds the context to
+// the error message.
+func stageDataset(args []string) int {
+	if err := runDataset(args); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	return 0
+}
+
 func runDataset(args []string) error {
 	const fixedArgs = 5
 	if len(args) <= fixedArgs {

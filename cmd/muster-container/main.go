@@ -42,6 +42,8 @@ func run(args []string) int {
 			return exitCode(err)
 		}
 		return sandbox.Exec(fd)
+	case command == container.DatasetCommand:
+		return stageDataset(args)
 	case command == bundle.Command:
 		return bundleExitCode(bundle.Main(args))
 	case command == sandbox.ReportEnvCommand:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -288,18 +289,28 @@ func warmCache(c *cli.Context) error {
 		_, err = runSlurmCommand(c, "srun", slices.Concat(args, c.Args().Slice(), containerProbe))
 	} else {
 		listing.Filter.Kinds = []string{datasetKind}
-		args = append(args, "--stage-in-cached="+c.String("dataset"), "--wait", "--parsable", "--no-requeue", "--output=/dev/null", "--wrap=true")
-		var id string
-		id, err = runSlurmCommand(c, "sbatch", slices.Concat(args, c.Args().Slice()))
-		if err != nil && id != "" {
-			err = fmt.Errorf("%w; see scontrol show job %s", err, id)
-		}
+		err = warmDataset(c, args)
 	}
 	if err != nil {
 		return fmt.Errorf("warm the cache: %w", err)
 	}
 	_, err = showCacheEntries(c, api.MethodCacheList, listing)
 	return err
+}
+
+// warmDataset runs an empty batch job with the dataset and the given options. The job has no output, so
+// the reason for a failure comes from its record.
+func warmDataset(c *cli.Context, args []string) error {
+	args = append(args, "--stage-in-cached="+c.String("dataset"), "--wait", "--parsable", "--no-requeue", "--output=/dev/null", "--wrap=true")
+	id, err := runSlurmCommand(c, "sbatch", append(args, c.Args().Slice()...))
+	if err == nil || id == "" {
+		return err
+	}
+	if c.Context.Err() != nil {
+		return fmt.Errorf("interrupted; job %s continues unless you cancel it", id)
+	}
+	reason, _ := runSlurmCommand(c, "sacct", []string{"-nXP", "--jobs=" + id, "--format=State,SystemComment", "--delimiter=: "})
+	return fmt.Errorf("job %s: %s", id, printable(cmp.Or(reason, err.Error())))
 }
 
 // runSlurmCommand runs a command that is installed next to this program, and returns its output.

@@ -95,6 +95,7 @@ func TestIsolation(t *testing.T) {
 		{"private directories", testPrivateDirs},
 		{"login adoption", testLoginAdoption},
 		{"staging", testStaging},
+		{"dataset permissions", testDatasetPermissions},
 		{"steps", testStepContainment},
 		{"files of another user", testFilePermissions},
 		{"inherited file descriptors", testNoInheritedFiles},

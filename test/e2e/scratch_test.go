@@ -86,3 +86,24 @@ func testStaging(s *session) {
 	}
 	s.await("the result is copied", func() bool { return s.exists("result."+id) && s.read("result."+id) == "data\n" })
 }
+
+// testDatasetPermissions checks that a cached dataset is read-only, and that it is refused once the user
+// can no longer read its source.
+func testDatasetPermissions(s *session) {
+	source := filepath.Join(s.dir, "cached.data")
+	if err := os.WriteFile(source, []byte("data\n"), 0o644); err != nil {
+		s.t.Fatal(err)
+	}
+	const script = "cd $MUSTER_SCRATCH; { echo damage >> cached.data; } 2> /dev/null; cat cached.data"
+	args := []string{"--stage-in-cached=cached.data@v1", "-o", "cached.out", "--wrap", script}
+	if l := s.outputLines(s.submitAsUser("", args...), "cached.out"); len(l) != 1 || l[0] != "data" {
+		s.t.Errorf("job read %q from the dataset, want data", l)
+	}
+	if err := os.Chmod(source, 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	id := s.submitAsUser("", args...)
+	s.await("the job fails for lack of permission", func() bool {
+		return strings.Contains(s.MustRun(s.dir, "scontrol", "show", "job", id), "cached.data: permission denied")
+	})
+}

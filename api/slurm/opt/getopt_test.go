@@ -70,9 +70,9 @@ func TestOptionTable(t *testing.T) {
 		checkOptions(t, p, &documented)
 	}
 	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --context, --tasks-per-node
-	// and --ntasks-per-tres, and Muster adds --stage-in, --stage-out and the options of fault tolerance and pyxis.
-	if documented != 147 {
-		t.Errorf("got %d sbatch options, want 147", documented)
+	// and --ntasks-per-tres, and Muster adds the options of staging, fault tolerance and pyxis.
+	if documented != 148 {
+		t.Errorf("got %d sbatch options, want 148", documented)
 	}
 }
 

@@ -152,7 +152,7 @@ func (s *source) fill(dir string, maxBytes int64, copyTo func(source, dir string
 			return err
 		}
 		if after.digest != before.digest {
-			return fmt.Errorf("%s changed while it was being copied; submit the job again when it is complete", s.path)
+			return fmt.Errorf("%s changed while it was being copied; run the job when the source is complete", s.path)
 		}
 	}
 	if err := makeReadOnly(files); err != nil {

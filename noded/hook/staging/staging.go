@@ -17,6 +17,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/durable"
 	"muster/internal/nss"
+	"muster/noded/cache"
 	"muster/noded/cgroup"
 	"muster/noded/hook"
 	"muster/noded/journal"
@@ -40,6 +41,7 @@ type Provider struct {
 	Shepherd string       // path of muster-shepherd, which switches to the job's user
 	Cgroups  *cgroup.Tree // nil if cgroups are unavailable
 	Names    *nss.Resolver
+	Cache    *cache.Manager
 	Log      *slog.Logger
 	// Limits returns the cgroup limits of a job.
 	Limits func(l *pb.Launch) cgroup.Limits
@@ -54,6 +56,9 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	settings := a.Launch.GetScratch().GetStaging()
 	if settings == nil {
 		return nil
+	}
+	if len(settings.Datasets) > 0 { // the scratch directory holds links into the cache
+		a.SharedPaths = append(a.SharedPaths, p.Cache.UserPath(a.Launch.Cache, a.Launch.Uid))
 	}
 	return &stager{provider: p, attempt: a, settings: settings, log: p.Log.With("job", a.Key().Job)}
 }
@@ -105,13 +110,19 @@ func (s *stager) Teardown(context.Context) error {
 
 // InputPending implements hook.Transferer.
 func (s *stager) InputPending() bool {
-	return len(s.settings.In) > 0 && !s.hasMarker(startedMarker)
+	return len(s.settings.In)+len(s.settings.Datasets) > 0 && !s.hasMarker(startedMarker)
 }
 
 // TransferIn implements hook.Transferer.
 func (s *stager) TransferIn(ctx context.Context) error {
 	for _, from := range s.settings.In {
 		if err := s.runCopyProgram(ctx, "in", from, s.attempt.ScratchDir+"/"); err != nil {
+			return err
+		}
+	}
+	// Datasets come last, so that no copy can write through their links.
+	for _, dataset := range s.settings.Datasets {
+		if err := s.stageDataset(ctx, dataset); err != nil {
 			return err
 		}
 	}
