@@ -84,7 +84,7 @@ func openNamed(ctx context.Context, source *imageSource, spec *container.Spec, n
 func (c *namedContainer) unlock() { c.lock.Close() }
 
 func (c *namedContainer) removalHint() string {
-	return "use another name, or remove it with: muster cache prune --kind=container --label=" + c.name
+	return "use another name, or remove it with: muster cache prune --kind=container " + c.name
 }
 
 // create fills the cache entry of a new container.
