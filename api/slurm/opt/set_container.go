@@ -47,13 +47,13 @@ type containerOptions struct {
 
 // beginList starts a list of options, such as a command line. Within a list, repeated options
 // accumulate or conflict, whereas a later list overrides an earlier list.
-func (c *containerOptions) beginList() { clear(c.inList) }
+func (opts *containerOptions) beginList() { clear(opts.inList) }
 
-func (c *containerOptions) getenv(name string) (string, bool) {
-	if c.lookup == nil {
+func (opts *containerOptions) getenv(name string) (string, bool) {
+	if opts.lookup == nil {
 		return "", false
 	}
-	return c.lookup(name)
+	return opts.lookup(name)
 }
 
 func isContainerList(name string) bool {
