@@ -24,12 +24,12 @@ const Program = "muster-container"
 
 // Subcommands of Program.
 const (
-	// StartCommand begins to build the container in a background process and exits at once. Each task
+	// StartCommand begins to build the container in a background process, the monitor, and exits. Each task
 	// waits for the result, and the first task of the node prints any error.
 	StartCommand = "start"
 	// EnterCommand waits for the container and replaces itself with a program inside it.
 	EnterCommand = "enter"
-	// StopCommand performs --container-save and ends the background process. If it fails, it writes the
+	// StopCommand performs --container-save and ends the monitor. If it fails, it writes the
 	// reason to descriptor 3.
 	StopCommand = "stop"
 	// DatasetCommand links a cached copy of a stage-in source into the working directory. Its arguments are
@@ -39,6 +39,9 @@ const (
 
 // BinDir is the directory at which Spec.BinDir appears inside a container.
 const BinDir = "/run/muster-container/bin"
+
+// DefaultPath is the PATH of an image that sets none, as in Docker, and of hooks.
+const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // SpecFile is the name of the JSON-encoded Spec in the container's directory.
 const SpecFile = "spec.json"

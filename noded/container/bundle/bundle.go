@@ -2,7 +2,7 @@
 //
 // As in Slurm, each task has its own container. Three processes of muster-container take part:
 //
-//   - Run stands in for the task on the host. It forwards signals and ends as the task does.
+//   - Run stands in for the task on the host. It forwards signals and exits with the task's status.
 //   - The launcher enters a private mount namespace, protects the bundle and the cgroups from runc, and
 //     executes runc, which exits once the container is running.
 //   - The container's init starts the task. The task itself cannot be process 1, because the kernel
@@ -127,7 +127,7 @@ func runTask(taskDir string, spec *container.Spec, args []string) (unix.WaitStat
 }
 
 // systemPath is searched for runc after the job's PATH, and is the only variable that runc receives.
-const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+const systemPath = container.DefaultPath
 
 func findRunc() (string, error) {
 	for _, dir := range filepath.SplitList(os.Getenv("PATH") + ":" + systemPath) {

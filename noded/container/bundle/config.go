@@ -74,7 +74,7 @@ func hasNamespace(config *oci.Spec, kind oci.LinuxNamespaceType) bool {
 }
 
 // adaptConfig removes the settings that the job determines, and makes init the container's process.
-// rootless says that runc runs in a user namespace that maps only root.
+// rootless is true if runc runs in a user namespace that maps only root.
 func adaptConfig(config *oci.Spec, rootless bool) {
 	config.Root.Path = rootDir
 

@@ -17,6 +17,7 @@ import (
 	cdispec "tags.cncf.io/container-device-interface/specs-go"
 
 	"muster/job"
+	"muster/noded/container"
 )
 
 // Edits are the changes that a container needs for its devices.
@@ -29,9 +30,6 @@ type Edits struct {
 	Hooks  oci.Hooks
 }
 
-// defaultPath is the search path of hooks, and of containers that set none.
-const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
 // ApplyEnv returns a copy of env, a list of NAME=value entries, with Env and AppendPath applied.
 func (e *Edits) ApplyEnv(env []string) []string {
 	env = slices.Clone(env)
@@ -41,7 +39,7 @@ func (e *Edits) ApplyEnv(env []string) []string {
 	for _, name := range slices.Sorted(maps.Keys(e.AppendPath)) {
 		value := lookupVariable(env, name)
 		if name == "PATH" {
-			value = cmp.Or(value, defaultPath)
+			value = cmp.Or(value, container.DefaultPath)
 		}
 		dirs := filepath.SplitList(value)
 		if !slices.Contains(dirs, e.AppendPath[name]) {

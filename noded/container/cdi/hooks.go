@@ -15,6 +15,8 @@ import (
 
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"muster/noded/container"
 )
 
 const (
@@ -84,7 +86,7 @@ func runHook(ctx context.Context, hook oci.Hook, state []byte, dir string) error
 	if len(hook.Args) > 0 {
 		cmd.Args = hook.Args
 	}
-	cmd.Env = append([]string{"PATH=" + defaultPath}, hook.Env...)
+	cmd.Env = append([]string{"PATH=" + container.DefaultPath}, hook.Env...)
 	cmd.Dir = dir
 	cmd.Stdin = bytes.NewReader(state)
 	cmd.Stdout = &output

@@ -56,7 +56,7 @@ func (e *Edits) addNVIDIADriver(hostRoot string) error {
 		}
 	}
 	e.AppendPath = map[string]string{"LD_LIBRARY_PATH": driverLibDir}
-	for _, dir := range filepath.SplitList(defaultPath + ":" + driverBinDir) {
+	for _, dir := range filepath.SplitList(container.DefaultPath + ":" + driverBinDir) {
 		program := filepath.Join(hostRoot, dir, "nvidia-smi")
 		if _, err := os.Stat(program); err == nil {
 			e.addMount(job.ContainerMount{Source: program, Target: filepath.Join(driverBinDir, "nvidia-smi"), Flags: flags})

@@ -24,7 +24,7 @@ import (
 // maxAttempts bounds the attempts of a request or download.
 const maxAttempts = 4
 
-// transientError is a failure that a retry may cure.
+// transientError is a failure that is worth retrying.
 type transientError struct{ error }
 
 func (e transientError) Unwrap() error { return e.error }

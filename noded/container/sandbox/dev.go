@@ -21,7 +21,7 @@ const hostDevDir = runtimeDir + "/dev"
 // keeps other jobs' devices out of sight: the job's cgroup enforces the restriction. laterMounts may
 // add further files.
 func (m mounter) mountDevices(devices *container.Devices, laterMounts []job.ContainerMount, privateIPC bool) error {
-	// The host's version of a directory will not do if the container's version must differ.
+	// A host directory cannot be mounted as a whole if it contains any of these paths.
 	differing := slices.Clone(devices.Denied)
 	for _, entry := range laterMounts {
 		differing = append(differing, entry.Target)

@@ -9,9 +9,6 @@ import (
 	"muster/noded/container"
 )
 
-// defaultPath is the PATH in an image that sets none, as in Docker.
-const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
 // localeVariables are not passed to a container, which rarely has the host's locales.
 var localeVariables = []string{"LANG", "LANGUAGE", "LC_ALL"}
 
@@ -71,7 +68,7 @@ func (e *environment) setDefault(name, value string) {
 func containerEnv(spec *container.Spec, s *settings, imageEnv []string) []string {
 	var env environment
 	env.setEntries(imageEnv)
-	env.setDefault("PATH", defaultPath)
+	env.setDefault("PATH", container.DefaultPath)
 	if home := containerHome(spec, s); s.MountHome && home != "" {
 		env.set("HOME", home)
 	} else {

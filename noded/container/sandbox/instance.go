@@ -101,7 +101,7 @@ func enableLoopback() error {
 // namespace.
 func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root *rootFS) error {
 	m := mounter{root: root.path}
-	// Before any mount, so that these changes cannot reach the host through a mount of /etc.
+	// This precedes all mounts, so that the changes cannot reach the host through a mount of /etc.
 	if err := m.addUser(spec, &inst.Settings); err != nil {
 		return err
 	}

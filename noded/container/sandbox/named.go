@@ -194,7 +194,7 @@ func requestInstance(socket string) (*instance, *os.File, error) {
 
 // selectInstance returns the running instance that a step joins, or nil. pyxis always joins, and then
 // ignores the step's mounts. Here a step with other options, or of another job, gets its own namespaces
-// on the same root file system, unless it insists with :exec.
+// on the same root file system, unless it specifies :exec.
 func (c *namedContainer) selectInstance(running []*instance, spec *container.Spec) (*instance, error) {
 	mode := spec.Options.NameMode
 	if mode == job.NameNoExec {

@@ -7,7 +7,7 @@ import (
 	"muster/noded/container"
 )
 
-// settings are the options that shape a container's namespaces, with the site's defaults applied.
+// settings are the options that determine a container's namespaces, with the site's defaults applied.
 type settings struct {
 	Mounts     []job.ContainerMount
 	MountHome  bool
