@@ -113,7 +113,8 @@ func (c *client) openManifest(ctx context.Context, digest v1.Hash) (io.ReadClose
 	if err != nil {
 		return nil, c.explain(err)
 	}
-	return io.NopCloser(bytes.NewReader(manifest.Manifest)), nil
+	// The library skips verification if the registry labels the response as a signed schema 1 manifest.
+	return verifyBlob(io.NopCloser(bytes.NewReader(manifest.Manifest)), digest, maxMetadataBytes, c.explain)
 }
 
 // openBlob implements blobSource. It never follows the URLs of a foreign layer, with which an image

@@ -368,3 +368,24 @@ func BenchmarkColdPull(b *testing.B) {
 		img.Close()
 	}
 }
+
+// The registry library trusts the digest header of a response that claims to be a signed manifest.
+func TestOpen_ForgedManifest(t *testing.T) {
+	registry := newRegistry(t)
+	forged := smallImage(t, "forged")
+	registry.Push(t, "app:v1", forged)
+	manifest, err := forged.RawManifest()
+	must(t, err)
+	digest, err := smallImage(t, "genuine").Digest()
+	must(t, err)
+	host := serve(t, func(w http.ResponseWriter, req *http.Request) {
+		if !strings.Contains(req.URL.Path, "/manifests/") {
+			registry.ServeHTTP(w, req)
+			return
+		}
+		w.Header().Set("Content-Type", string(types.DockerManifestSchema1Signed))
+		w.Header().Set("Docker-Content-Digest", digest.String())
+		w.Write(manifest)
+	})
+	newNode(t).fail(t, host+"/app@"+digest.String(), errDigestMismatch.Error())
+}
