@@ -445,3 +445,41 @@ func BenchmarkLookup(b *testing.B) {
 		entry.Release()
 	}
 }
+
+func TestSweep_IgnoresFutureUse(t *testing.T) {
+	f := newFixture(t, memoryDir(t), 3)
+	forged := f.add(f.store, Layer, "forged")
+	forged.Release()
+	f.must(os.Chtimes(filepath.Dir(forged.Dir), time.Time{}, time.Now().Add(time.Hour)))
+	f.sweep()
+	for _, label := range []string{"a", "b", "c"} {
+		f.add(f.store, Layer, label).Release()
+	}
+	f.sweep()
+	if got := f.labels(); strings.Contains(got, "forged") {
+		t.Errorf("cache holds %q, which includes the least recently used entry", got)
+	}
+}
+
+func TestSweep_BoundsEntriesOfUser(t *testing.T) {
+	f := newFixture(t, memoryDir(t), 100)
+	f.must(f.manager.withSweeper(t.Context(), func(s *sweeper) error {
+		s.maxUserEntries = 2
+		return nil
+	}))
+	f.add(f.storeOf(uint32(os.Getuid())+1), Layer, "other").Release()
+	for _, label := range []string{"a", "b", "c"} {
+		f.add(f.store, Layer, label).Release()
+	}
+	f.sweep()
+	f.wantLabels("b c other")
+
+	for i := range 20 {
+		f.must(os.Mkdir(filepath.Join(f.store.dir, ID{Kind: Container, Key: fmt.Sprint(i)}.name()), 0o700))
+	}
+	entries, err := f.manager.List(t.Context(), matchAll)
+	f.must(err)
+	if len(entries) != 5 {
+		t.Errorf("a scan kept %d records, want 4 of the flooding user and 1 of the other", len(entries))
+	}
+}

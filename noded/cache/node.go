@@ -66,7 +66,7 @@ func NewManager(node, dataDir string, log *slog.Logger) *Manager {
 		wake:    make(chan struct{}, 1),
 		sweeper: make(chan *sweeper, 1),
 	}
-	m.sweeper <- &sweeper{log: log, stats: &m.stats}
+	m.sweeper <- &sweeper{log: log, stats: &m.stats, maxUserEntries: maxUserEntries}
 	return m
 }
 

@@ -24,6 +24,10 @@ import (
 // measurement waits for this multiple of the duration of the last.
 const measureBackoff = 20
 
+// maxUserEntries bounds the entries of each user. Empty entries never reach the size bound, but each
+// costs memory in noded and time in every sweep.
+const maxUserEntries = 10000
+
 // Info describes an entry.
 type Info struct {
 	UID     uint32
@@ -50,6 +54,8 @@ type sweeper struct {
 	stats    *counters
 	location location
 	records  map[string]*record // by path, as of the last scan
+
+	maxUserEntries int // tests lower it
 }
 
 // List returns the entries for which match returns true.
@@ -92,7 +98,7 @@ func (m *Manager) Prune(ctx context.Context, match func(Info) bool) ([]Info, err
 	return matched, err
 }
 
-// sweep removes garbage, and evicts entries until the cache fits its bound and its file system.
+// sweep removes garbage, and evicts entries until the cache fits its bounds and its file system.
 func (s *sweeper) sweep(ctx context.Context) error {
 	if err := s.scan(ctx); err != nil {
 		return err
@@ -103,13 +109,15 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		return err
 	}
 	var total int64
+	counts := map[uint32]int{} // by user
 	for _, r := range s.records {
 		total += r.Bytes
+		counts[r.UID]++
 	}
 	target := min(space.maxBytes, total-space.shortfall)
 	for _, r := range s.entries() {
-		if total <= target {
-			break
+		if total <= target && counts[r.UID] <= s.maxUserEntries {
+			continue
 		}
 		evicted, err := s.evict(ctx, r)
 		if err != nil {
@@ -119,6 +127,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 			s.log.Info("evicted cache entry", "uid", r.UID, "kind", r.Kind, "label", r.Label, "bytes", r.Bytes)
 			s.stats.evictions.Add(1)
 			total -= r.Bytes
+			counts[r.UID]--
 		}
 	}
 	s.stats.bytes.Store(total)
@@ -170,9 +179,13 @@ func (s *sweeper) scan(ctx context.Context) error {
 			s.log.Debug("skipping cache directory", "uid", uid, "err", err)
 			continue
 		}
+		count := 0
 		forEachName(ctx, userDir, func(name string) {
-			if r := s.inspect(ctx, userDir, uint32(uid), name); r != nil {
+			// A user who creates entries faster than they are evicted must not exhaust noded's memory.
+			flooded := count >= 2*s.maxUserEntries
+			if r := s.inspect(ctx, userDir, uint32(uid), name, flooded); r != nil {
 				records[r.path] = r
+				count++
 			}
 		})
 		userDir.Close()
@@ -194,8 +207,8 @@ func (s *sweeper) openUserDir(uid uint32) (*os.File, error) {
 }
 
 // inspect returns the record of a name in a user's directory, or nil if the name is garbage or has
-// vanished.
-func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, name string) *record {
+// vanished. With discard, an unused entry is garbage too.
+func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, name string, discard bool) *record {
 	path := filepath.Join(s.location.root, userDir.Name(), name)
 	dir, err := openSubdir(userDir, name)
 	if err == unix.ENOTDIR {
@@ -210,7 +223,8 @@ func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, nam
 	if err != nil {
 		return nil
 	}
-	if unused && kind == "" && s.moveToTrash(path) == nil {
+	isGarbage := unused && (kind == "" || discard)
+	if isGarbage && s.moveToTrash(path) == nil {
 		return nil
 	}
 	unix.Flock(int(dir.Fd()), unix.LOCK_UN) // measuring must not delay Store.Lookup
@@ -222,6 +236,10 @@ func (s *sweeper) inspect(ctx context.Context, userDir *os.File, uid uint32, nam
 		return nil
 	}
 	lastUse := time.Unix(stat.Mtime.Sec, int64(stat.Mtime.Nsec))
+	if now := time.Now(); stat.Mtime.Sec > now.Unix() { // a forged time would postpone eviction forever
+		touch(dir)
+		lastUse = now
+	}
 
 	r := s.records[path]
 	if r == nil || r.inode != stat.Ino {
