@@ -39,6 +39,9 @@ func (m mounter) addAccount(file, entry string) error {
 	if err != nil {
 		return err
 	}
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() { // reading a FIFO would block
+		return fmt.Errorf("%s is not a regular file; rebuild the image", file)
+	}
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

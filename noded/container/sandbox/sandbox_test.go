@@ -1,11 +1,14 @@
 package sandbox
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"muster/job"
 	"muster/noded/container"
@@ -81,5 +84,16 @@ func TestAddUser_StaysInsideRoot(t *testing.T) {
 	}
 	if group, err := os.ReadFile(root + groupFile); string(group) != "root:x:0:\n" {
 		t.Errorf("got group file %q (error: %v), want an entry for root", group, err)
+	}
+}
+
+func TestAddUser_RejectsFIFO(t *testing.T) {
+	root := t.TempDir()
+	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), unix.Mkfifo(root+passwdFile, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	err := (mounter{root: root}).addUser(&container.Spec{}, &settings{})
+	if err == nil || !strings.Contains(err.Error(), passwdFile) {
+		t.Errorf("got error %v, want one that names %s", err, passwdFile)
 	}
 }
