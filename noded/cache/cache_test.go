@@ -140,7 +140,8 @@ func (f *fixture) add(store *Store, kind Kind, label string) *Entry {
 
 func (f *fixture) sweep() {
 	f.t.Helper()
-	f.must(f.manager.withSweeper(f.t.Context(), func(s *sweeper) error { return s.sweep(f.t.Context()) }))
+	_, err := f.manager.sweep(f.t.Context())
+	f.must(err)
 }
 
 func matchAll(Info) bool { return true }
@@ -259,7 +260,7 @@ func TestSweep_EvictionOrder(t *testing.T) {
 	f.add(f.store, Image, "new").Release()
 	f.add(f.store, Layer, "reused").Release()
 
-	// Each entry is slightly larger than a megabyte unless the file system is in memory.
+	// On any file system, N entries must then be slightly larger than N megabytes.
 	f.must(os.WriteFile(filepath.Join(held.Dir, "extra"), make([]byte, 4096), 0o644))
 	for _, step := range []struct {
 		sizeMB uint64

@@ -141,12 +141,7 @@ func (m *Manager) Run(ctx context.Context) {
 			activeUntil = time.Now().Add(activePeriod)
 		case <-time.After(interval):
 		}
-		filling := false
-		err := m.withSweeper(ctx, func(s *sweeper) error {
-			err := s.sweep(ctx)
-			filling = s.isFilling()
-			return err
-		})
+		filling, err := m.sweep(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != lastFailure {
 			lastFailure = err.Error()
 			m.log.Error("failed to sweep the cache", "err", err)

@@ -98,12 +98,28 @@ func (m *Manager) Prune(ctx context.Context, match func(Info) bool) ([]Info, err
 	return matched, err
 }
 
-// sweep removes garbage, and evicts entries until the cache fits its bounds and its file system.
-func (s *sweeper) sweep(ctx context.Context) error {
-	if err := s.scan(ctx); err != nil {
+// sweep removes garbage and enforces the size bound. It reports whether an entry is being filled. Only one
+// goroutine may call it.
+func (m *Manager) sweep(ctx context.Context) (filling bool, err error) {
+	trash := ""
+	err = m.withSweeper(ctx, func(s *sweeper) error {
+		trash = filepath.Join(s.location.root, trashName)
+		err := s.scan(ctx)
+		filling = s.isFilling()
 		return err
+	})
+	if err != nil || trash == "" {
+		return filling, err
 	}
-	trashErr := s.emptyTrash()
+	// Emptying the trash may take minutes, so it must not block List and Prune. It precedes eviction
+	// because it frees space.
+	trashErr := emptyTrash(trash)
+	err = m.withSweeper(ctx, func(s *sweeper) error { return s.shrink(ctx) })
+	return filling, cmp.Or(err, trashErr, emptyTrash(trash))
+}
+
+// shrink evicts entries until the cache fits its bounds and its file system.
+func (s *sweeper) shrink(ctx context.Context) error {
 	space, err := s.location.space()
 	if err != nil {
 		return err
@@ -132,7 +148,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	}
 	s.stats.bytes.Store(total)
 	s.stats.maxBytes.Store(space.maxBytes)
-	return cmp.Or(trashErr, s.emptyTrash())
+	return nil
 }
 
 // entries returns the complete entries in the order of eviction.
@@ -365,6 +381,16 @@ func (s *sweeper) moveToTrash(path string) error {
 	return err
 }
 
-func (s *sweeper) emptyTrash() error {
-	return rmtree.Remove(filepath.Join(s.location.root, trashName))
+func emptyTrash(trash string) error {
+	items, _ := os.ReadDir(trash) // missing until it is first needed
+	var errs []error
+	for _, item := range items {
+		path := filepath.Join(trash, item.Name())
+		if item.IsDir() {
+			errs = append(errs, rmtree.Remove(path))
+		} else { // a user replaced the directory just before it was moved
+			errs = append(errs, os.Remove(path))
+		}
+	}
+	return errors.Join(errs...)
 }

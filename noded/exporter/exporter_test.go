@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/gres/gpumon"
+	"muster/noded/cache"
 	"muster/noded/telemetry"
 )
 
@@ -87,6 +88,11 @@ func TestMetrics(t *testing.T) {
 		}, []string{"DCGM_FI_DEV_FB_USED{GPU_I_ID"}},
 		{"failed monitor", func(r *Readings) { r.Snapshot.MonitorError = "exited" },
 			[]string{`muster_gpu_monitor_up{node="n1"} 0`}, []string{"muster_gpu_utilization_ratio", "DCGM_"}},
+		{"cache", func(r *Readings) { r.Cache = cache.Stats{Bytes: 5, MaxBytes: 9, Evictions: 2} }, []string{
+			`muster_cache_bytes{node="n1"} 5`,
+			`muster_cache_max_bytes{node="n1"} 9`,
+			`muster_cache_evictions_total{node="n1"} 2`,
+		}, nil},
 		{"no snapshot", func(r *Readings) { r.Snapshot = nil }, nil, []string{"muster_gpu_"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

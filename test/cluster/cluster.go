@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"muster/internal/rmtree"
 )
 
 // Cluster is a running temporary cluster. Methods that do not return an error fail the test that
@@ -86,7 +88,7 @@ func UpWithSetup(t testing.TB, prepare func(dir string), args ...string) *Cluste
 			t.Logf("cluster files and logs are kept in %s", dir)
 			return
 		}
-		os.RemoveAll(dir)
+		rmtree.Remove(dir) // node caches hold read-only directories
 	})
 	prepare(c.Dir)
 	if out, err := c.Muster(append([]string{"dev", "up", "--dir", c.Dir}, args...)...); err != nil {
