@@ -101,7 +101,7 @@ const clockDriftSlack = 5000
 // failed to commit it, or the rest of it; a rejection by the state machine is reported in the result.
 func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blobs ...state.Blob) (state.Result, error) {
 	if e.RequestID == (state.RequestID{}) {
-		e.RequestID = api.NewRequestID() // without an ID, the command would escape the limits on users
+		e.RequestID = r.newID() // without an ID, the command would escape the limits on users
 	}
 	var earlier state.Result
 	for {
@@ -122,6 +122,13 @@ func (r *Request) Propose(ctx context.Context, core Core, e state.Envelope, blob
 		earlier.Jobs = append(earlier.Jobs, result.Jobs...)
 		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
 	}
+}
+
+func (r *Request) newID() state.RequestID {
+	if r.NewID != nil {
+		return r.NewID()
+	}
+	return api.NewRequestID()
 }
 
 // RecordAudit writes an audit record for an action that involves no state command, such as a

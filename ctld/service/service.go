@@ -231,6 +231,8 @@ type Request struct {
 	Caller api.Caller
 	// Send streams one chunk of the response. It blocks while the client is not reading.
 	Send func(chunk []byte) error
+	// NewID returns the ID for a command that has none. If it is nil, the ID is random.
+	NewID func() state.RequestID
 	// Index is the log index that the response reflects. The handler may set it.
 	Index uint64
 

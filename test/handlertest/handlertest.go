@@ -4,6 +4,7 @@ package handlertest
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -215,9 +216,16 @@ func (c *Core) Retry(t testing.TB, ageMS uint64, uid uint32, method string, requ
 	return c.handle(t, c, callerFor(uid), api.Call{Method: method, RequestID: [16]byte{9}, AgeMS: ageMS, Body: wire.Encode(nil, request)}, reply)
 }
 
+// NewRequestID returns an ID for the next command. Unlike a random ID, it keeps the state reproducible.
+func (c *Core) NewRequestID() state.RequestID {
+	id := state.RequestID{0xff}
+	binary.BigEndian.PutUint64(id[8:], c.Snapshot().Index())
+	return id
+}
+
 func (c *Core) handle(t testing.TB, outer service.Core, caller api.Caller, call api.Call, reply wire.Message) error {
 	t.Helper()
-	r := &service.Request{Caller: caller, Call: call, Send: func(b []byte) error { return wire.Decode(b, reply) }}
+	r := &service.Request{Caller: caller, Call: call, NewID: c.NewRequestID, Send: func(b []byte) error { return wire.Decode(b, reply) }}
 	for _, m := range c.Methods {
 		if m.Name == call.Method {
 			return m.Handle(context.Background(), outer, r)

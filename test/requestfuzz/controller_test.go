@@ -144,7 +144,7 @@ func (c *controller) commit(purpose string, entry *state.Entry) (results []state
 func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []byte, err error) {
 	at := slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == call.Method })
 	method := c.Methods[at]
-	r := &service.Request{Call: call, Caller: u.caller()}
+	r := &service.Request{Call: call, Caller: u.caller(), NewID: c.NewRequestID}
 	r.Send = func(chunk []byte) error {
 		c.meter.measure(unmetered, func() {
 			c.checker.checkResponse(u, call.Method, chunk)
