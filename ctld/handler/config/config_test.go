@@ -136,7 +136,7 @@ func TestConfigure_Rejects(t *testing.T) {
 		"an operator":          {1001, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"Invalid user id"}},
 		"unknown key":          {0, edited("cpus = 8", "cpus = 8\ncpsu = 9"), api.ErrInvalid, []string{"new.toml:7: unknown key cpsu in [[node]]"}},
 		"no text":              {0, &api.ConfigureRequest{Name: "x"}, api.ErrInvalid, []string{"file is empty"}},
-		"a Slurm option":       {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"--time conflicts with a Slurm option"}},
+		"a Slurm option":       {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"--time conflicts with a built-in option"}},
 		"another name":         {0, edited(`"test"`, `"other"`), api.ErrInvalid, []string{"the cluster name", "cannot be changed"}},
 		"another controller":   {0, edited(`"c1"`, `"c2"`), api.ErrInvalid, []string{"controller c2", "controllers cannot be changed"}},
 		"nothing to undo":      {0, &api.ConfigureRequest{RollbackPrevious: true}, api.ErrState, []string{"no previous configuration"}},
