@@ -264,7 +264,7 @@ func formatBytes(bytes uint64) string {
 
 // containerProbe is a command that succeeds in every container, whatever the image holds. The directory
 // is noded/container.BinDir.
-var containerProbe = []string{"/run/muster-container/bin/muster-shepherd", "probe"}
+var containerProbe = []string{"/.muster/bin/muster-shepherd", "probe"}
 
 // warmCache runs a job that only fills the cache, so that the copy is scheduled, confined and accounted for
 // like any other work of the user.

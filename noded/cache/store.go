@@ -132,7 +132,7 @@ func (s *Store) Get(ctx context.Context, id ID, fill func(dir string) error) (*E
 		}
 		entry, err = s.tryFill(id, fill)
 		if err != errRetry {
-			return entry, s.explain(err)
+			return entry, ExplainFullDisk(s.dir, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -218,7 +218,7 @@ func (s *Store) Temp() (*Entry, error) {
 	for {
 		path := filepath.Join(s.dir, tempPrefix+rand.Text())
 		if err := os.Mkdir(path, 0o700); err != nil {
-			return nil, s.explain(err)
+			return nil, ExplainFullDisk(s.dir, err)
 		}
 		lock, err := lockDir(path, unix.LOCK_SH|unix.LOCK_NB)
 		if isLost(err) {
@@ -230,17 +230,31 @@ func (s *Store) Temp() (*Entry, error) {
 		entry := newEntry(path, lock)
 		if err := os.Mkdir(entry.Dir, 0o755); err != nil {
 			lock.Close()
-			return nil, s.explain(err)
+			return nil, ExplainFullDisk(s.dir, err)
 		}
 		return entry, nil
 	}
 }
 
-// explain adds the remedy to an error that a full disk caused.
-func (s *Store) explain(err error) error {
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		return fmt.Errorf("the disk of the cache directory %s is full: free space with `muster cache prune`, "+
-			"or ask the administrator to move the cache to a larger disk: %w", s.dir, err)
+// fullDiskError is an error that a full disk caused, with the remedy.
+type fullDiskError struct {
+	dir string
+	err error
+}
+
+func (e *fullDiskError) Error() string {
+	return fmt.Sprintf("the disk of the cache directory %s is full: free space with `muster cache prune`, "+
+		"or ask the administrator to move the cache to a larger disk: %v", e.dir, e.err)
+}
+
+func (e *fullDiskError) Unwrap() error { return e.err }
+
+// ExplainFullDisk adds the remedy to an error that a full disk caused in the cache directory dir. It
+// returns other errors, and errors that already have the remedy, unchanged.
+func ExplainFullDisk(dir string, err error) error {
+	_, isExplained := errors.AsType[*fullDiskError](err)
+	if !isExplained && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) {
+		return &fullDiskError{dir: dir, err: err}
 	}
 	return err
 }

@@ -38,7 +38,7 @@ const (
 )
 
 // BinDir is the directory at which Spec.BinDir appears inside a container.
-const BinDir = "/run/muster-container/bin"
+const BinDir = "/.muster/bin"
 
 // DefaultPath is the PATH of an image that sets none, as in Docker, and of hooks.
 const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 
+	"muster/internal/rmtree"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -256,7 +258,7 @@ func (c *Cluster) Down() error {
 		errs = append(errs, c.removeCgroups(d), c.removeSpool(d))
 	}
 	for _, name := range managedNames() {
-		errs = append(errs, os.RemoveAll(c.path(name)))
+		errs = append(errs, removeTree(c.path(name)))
 	}
 	errs = append(errs, os.RemoveAll(c.Sockets))
 	if err := errors.Join(errs...); err != nil {
@@ -295,4 +297,13 @@ func (c *Cluster) stop(list []*Daemon) error {
 		return err
 	}
 	return waitGone(remaining)
+}
+
+// removeTree is like os.RemoveAll, but also removes directories without permissions, such as the work
+// directories of containers.
+func removeTree(path string) error {
+	if err := os.RemoveAll(path); !errors.Is(err, os.ErrPermission) {
+		return err
+	}
+	return rmtree.Remove(path)
 }

@@ -22,8 +22,11 @@ func (e multiProgError) Error() string { return e.err.Error() }
 
 // resolveProgram returns the path by which the tasks start a program. As in Slurm, a name that
 // starts with a dot, or that exists in the working directory but not in PATH, becomes an absolute
-// path.
+// path. In a container, only the node can resolve the name.
 func (c *StepCommand) resolveProgram(name string) string {
+	if c.opts.Job.Container != nil {
+		return name
+	}
 	dir := c.In.Dir
 	if d := c.opts.Job.Batch.WorkDir; d != "" {
 		dir = d

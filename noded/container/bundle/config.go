@@ -20,7 +20,7 @@ import (
 )
 
 // initPath is the path of muster-container inside the container.
-const initPath = "/run/muster-container/init"
+const initPath = "/.muster/init"
 
 // readConfig reads a bundle's configuration and makes its host paths absolute. The Root, Process, Linux
 // and Hooks of the result are not nil.

@@ -87,7 +87,7 @@ func TestAdaptConfig(t *testing.T) {
 
 func TestMergeEnv(t *testing.T) {
 	got := mergeEnv([]string{"A=bundle", "B=bundle", "PATH=/opt/bin:/bin"}, []string{"A=job=1", "PATH=/bin:/home/bin"})
-	want := []string{"A=job=1", "B=bundle", "PATH=/bin:/home/bin:/opt/bin:/run/muster-container/bin"}
+	want := []string{"A=job=1", "B=bundle", "PATH=/bin:/home/bin:/opt/bin:/.muster/bin"}
 	if !slices.Equal(got, want) {
 		t.Errorf("environment %q, want %q", got, want)
 	}

@@ -23,4 +23,4 @@ const (
 )
 
 // runtimeDir holds Muster's own files inside a container. It is the parent of container.BinDir.
-const runtimeDir = "/run/muster-container"
+const runtimeDir = "/.muster"

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -28,6 +29,7 @@ type task struct {
 	Args     []string
 	Env      []string
 	WorkDir  string
+	HostDir  string // the step's working directory on the host
 	FakeRoot bool
 	CloseFDs []int // descriptors that only nsenter needed
 }
@@ -66,6 +68,7 @@ func enter(conn *net.UnixConn, spec *container.Spec, args []string) error {
 		WorkDir:  cmp.Or(spec.Options.WorkDir, inst.WorkDir),
 		FakeRoot: needsFakeRoot(spec, &inst.Settings),
 	}
+	t.HostDir, _ = os.Getwd() // only a fallback
 	nsenter := []string{"nsenter", "--preserve-credentials"}
 	for i, name := range inst.Namespaces {
 		if name == "user" && isCurrentUserNamespace(inst.namespaceFiles[i]) {
@@ -146,6 +149,7 @@ func (t *task) prepare() error {
 	if err := unix.Chdir(t.WorkDir); err != nil {
 		return fmt.Errorf("change to working directory %s: %w; mount it with --container-mounts, or correct --container-workdir", t.WorkDir, err)
 	}
+	t.Args[0] = t.resolveProgram(t.Args[0])
 	env := environment(t.Env)
 	env.set("PWD", filepath.Join("/", t.WorkDir))
 	env.set(shepherd.PIDVariable, strconv.Itoa(os.Getpid()))
@@ -157,4 +161,17 @@ func (t *task) prepare() error {
 		return fakeRoot()
 	}
 	return nil
+}
+
+// resolveProgram returns the path of a program such as ./train.sh. That is relative to the container's
+// working directory or, as Slurm has it, to the step's, if the program exists only there.
+func (t *task) resolveProgram(name string) string {
+	isRelativePath := strings.Contains(name, "/") && !filepath.IsAbs(name)
+	if !isRelativePath || unix.Access(name, unix.F_OK) == nil {
+		return name
+	}
+	if path := filepath.Join(t.HostDir, name); unix.Access(path, unix.F_OK) == nil {
+		return path
+	}
+	return name
 }

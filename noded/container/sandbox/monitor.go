@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
 	"muster/noded/container/image"
@@ -70,7 +71,7 @@ func Monitor(dir string, spec *container.Spec, failure string) error {
 	if failure != "" {
 		m.err = errors.New(failure)
 	} else {
-		m.err = m.build(ctx)
+		m.err = cache.ExplainFullDisk(spec.Cache.Dir, m.build(ctx))
 	}
 	close(m.ready)
 	<-ctx.Done()

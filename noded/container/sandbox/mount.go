@@ -158,6 +158,9 @@ func bindMount(source, target string) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return fmt.Errorf("source path does not exist on this node: %s; create it, or correct --container-mounts", source)
 	}
+	if errors.Is(err, unix.EACCES) {
+		return errors.New("permission denied; you must be able to search the directories that lead to the source")
+	}
 	if err != nil {
 		return err
 	}

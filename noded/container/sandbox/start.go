@@ -29,6 +29,7 @@ var monitorCapabilities = []uintptr{
 // Start spawns the monitor of the container in dir. It returns without waiting for the container, but
 // tasks can already connect.
 func Start(dir string, spec *container.Spec) error {
+	unix.Umask(unix.Umask(0) &^ 0o700) // the monitor must be able to use the files that it creates
 	listener, err := listen(filepath.Join(dir, socketName))
 	if err != nil {
 		return err
