@@ -36,6 +36,11 @@ var optionCases = []struct{ name, script, want string }{
 	{"image's working directory", `in_image pwd`, "/workspace"},
 	{"workdir", `in_image --container-workdir=/opt/bin sh -c 'echo $PWD; ./only-in-image'`, "/opt/bin\nfound"},
 
+	{"program relative to workdir", `in_image --container-workdir=/opt/bin ./only-in-image`, "found"},
+	{"program relative to the step's directory", `printf '#!/bin/sh\necho local\n' > prog; chmod +x prog; in_image --container-mounts=$PWD ./prog`, "local"},
+	{"mount over /run", `in_image --container-mounts=/run only-in-image`, "found"},
+	{"umask", `umask 277; in_image sh -c umask`, "0277"},
+
 	{"home is mounted by default", `echo mine > home/file; in_image sh -c 'cat ~/file'`, "mine"},
 	{"mount-home", `echo mine > home/file; in_image --container-mount-home --container-remap-root sh -c 'cat ~/file; echo $HOME'`, "mine\n/root"},
 	{"no-mount-home", `touch home/file; in_image --no-container-mount-home sh -c 'ls ~'`, ""},
