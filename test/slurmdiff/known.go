@@ -42,8 +42,9 @@ func generalDifferences() []knownDifference {
 			reason: "The value depends on the host, on when the command runs, or on the process that submitted the job."},
 		{where: "env:(.*_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SLURM_([CG]PUS_ON_NODE|JOB_GPUS|JOB_CPUS_PER_NODE|TASKS_PER_NODE))", key: "run: sbatch -n4 -N2 -c2 --gpus-per-task=1.*",
 			reason: "Muster divides a job's GPUs and their tasks equally among its nodes; Slurm fills one node after another."},
-		{where: "code|stdout|stderr", key: `.*(requeue|REQUEUE)=expedite.*`, want: "1||.*not supported on this system.*",
+		{where: "code|stdout|stderr", key: `.*(--req\w*|REQUEUE)=expedite.*`, want: "1||.*not supported on this system.*",
 			reason: "Muster accepts `--requeue=expedite` by default; Slurm needs `enable_expedited_requeue`."},
+		{where: "record:Container", got: "DIR(/.*)?", reason: "Muster resolves a relative bundle path at submission; Slurm stores it as given."},
 		{where: "record:WCKey", reason: "Muster always stores and shows the WCKey; Slurm shows it only with `TrackWCKey`."},
 		{where: "record:Switches", reason: "Muster keeps the requested wait time; Slurm caps it at `max_switch_wait`."},
 	}

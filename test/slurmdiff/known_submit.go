@@ -26,6 +26,7 @@ func triagedDifferences() []knownDifference {
 		{`sbatch --signal=(-1|65|99|USR1@) .*`, "Muster rejects a signal that does not exist or lacks its lead time; in Slurm the job gets no warning before its time limit."},
 		{`sbatch --priority=(|1\.5|abc|x+….*)( .*)?`, "Muster rejects a priority that is not an integer; Slurm reads most such values as 0, which holds the job."},
 		{`sbatch --gpus-per-task=(abc|gpu|gpu:gpu:1|a100|a:b:c|1:|x+….*)( .*)?`, "Muster rejects a malformed GPU count; Slurm runs the job without GPUs."},
+		{`sbatch --container= .*`, "Muster rejects an empty bundle path, so that the job cannot run on the host by mistake."},
 		{`sbatch --nodes=(2m|99999999) .*`, outOfRangeReason},
 		{`sbatch --extra-node-info=(65535|99999) .*`, outOfRangeReason},
 		{`sbatch --mincpus=4 .*--mem-per-cpu=1G`, "Four CPUs with 1G each need more memory than any node has, so Muster rejects the job at submission."},

@@ -96,6 +96,7 @@ func containerSetter(name string) func(*Options, string) error {
 		earlier, isRepeated := c.inList[key]
 		switch {
 		case !isRepeated || c.given[key] == value:
+		case key == "container": // as with Slurm's other options, the last value wins
 		case isContainerList(key):
 			value = c.given[key] + "," + value
 		case earlier != name:
