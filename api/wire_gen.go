@@ -131,6 +131,36 @@ func (b *BreakerStatus) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *CacheEntry) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.UID)
+	coder.String(2, &c.Kind)
+	coder.String(3, &c.Label)
+	coder.Uint64(4, &c.Bytes)
+	wire.Int(coder, 5, &c.LastUse)
+	coder.Bool(6, &c.InUse)
+}
+
+// Code implements wire.Message.
+func (c *CacheFilter) Code(coder *wire.Coder) {
+	coder.Bool(1, &c.AllUsers)
+	wire.Uint(coder, 2, &c.UID)
+	wire.Texts(coder, 3, &c.Kinds)
+	wire.Texts(coder, 4, &c.Labels)
+	wire.Uint(coder, 5, &c.MinIdleSec)
+}
+
+// Code implements wire.Message.
+func (c *CacheReply) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &c.Nodes)
+}
+
+// Code implements wire.Message.
+func (c *CacheRequest) Code(coder *wire.Coder) {
+	wire.Texts(coder, 1, &c.Nodes)
+	wire.Struct(coder, 2, &c.Filter)
+}
+
+// Code implements wire.Message.
 func (c *Call) Code(coder *wire.Coder) {
 	coder.String(1, &c.Method)
 	coder.BytesNoCopy(2, &c.Body)
@@ -691,6 +721,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 105, &j.GPUDefaults)
 	wire.Pointer(coder, 113, &j.Recovery)
 	coder.Bool(140, &j.HasETTR)
+	wire.Slice(coder, 152, &j.ImagePins)
 }
 
 // Code implements wire.Message.
@@ -789,6 +820,14 @@ func (l *LogsRequest) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (n *NameQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &n.Names)
+}
+
+// Code implements wire.Message.
+func (n *NodeCache) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	wire.Slice(coder, 2, &n.Entries)
+	wire.Uint(coder, 3, &n.Omitted)
+	coder.String(4, &n.Error)
 }
 
 // Code implements wire.Message.
@@ -1027,6 +1066,17 @@ func (p *PartitionRecord) Code(coder *wire.Coder) {
 	coder.String(106, &p.CPUBind)
 	wire.Uint(coder, 116, &p.SpareNodes)
 	coder.String(117, &p.SparePool)
+}
+
+// Code implements wire.Message.
+func (p *PinImageReply) Code(coder *wire.Coder) {
+	coder.String(1, &p.Digest)
+}
+
+// Code implements wire.Message.
+func (p *PinImageRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &p.Job)
+	wire.Struct(coder, 2, &p.Pin)
 }
 
 // Code implements wire.Message.
@@ -1326,6 +1376,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 120, &s.AutoResume)
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
+	coder.String(152, &s.Container)
 }
 
 // Code implements wire.Message.
@@ -1384,6 +1435,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(85, &s.NoKill)
 	coder.Bool(86, &s.OOMKillStep)
 	wire.Ints(coder, 90, &s.X11Nodes)
+	wire.Pointer(coder, 150, &s.Container)
 }
 
 // Code implements wire.Message.

@@ -68,6 +68,8 @@ type Request struct {
 	HealthTest       *HealthTest `wire:"51"` // nil unless the job runs a site-defined test
 
 	Recovery RecoveryOptions `wire:"110"`
+
+	Container *Container `wire:"150"` // nil unless a container option was given
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)
@@ -75,10 +77,23 @@ type Request struct {
 type Staging struct {
 	In  []string   `wire:"1"` // --stage-in: copied to scratch before the job starts
 	Out []FileCopy `wire:"2"` // --stage-out: copied from scratch after the job ends
+	// Datasets (--stage-in-cached) are sources of which each node keeps a read-only copy for later jobs.
+	Datasets []Dataset `wire:"3"`
+}
+
+// Dataset is a stage-in source that nodes keep in their cache.
+type Dataset struct {
+	Source string `wire:"1"`
+	// Version identifies the content of Source. If it is "", the node derives it from the names, sizes
+	// and modification times of the source's files.
+	Version string `wire:"2"`
 }
 
 // HasFiles reports whether there is anything to stage in or out.
-func (s *Staging) HasFiles() bool { return len(s.In)+len(s.Out) > 0 }
+func (s *Staging) HasFiles() bool { return s.HasInput() || len(s.Out) > 0 }
+
+// HasInput reports whether there is anything to stage in.
+func (s *Staging) HasInput() bool { return len(s.In)+len(s.Datasets) > 0 }
 
 // FileCopy is a path in a job's scratch directory and the destination to copy it to.
 type FileCopy struct {

@@ -2481,6 +2481,7 @@ type NodeCommand struct {
 	Progress       *ProgressQuery         `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspect        *InspectionRequest     `protobuf:"bytes,126,opt,name=inspect" json:"inspect,omitempty"`
 	HangReport     *HangReport            `protobuf:"bytes,127,opt,name=hang_report,json=hangReport" json:"hang_report,omitempty"`
+	Cache          *CacheCommand          `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2606,6 +2607,66 @@ func (x *NodeCommand) GetHangReport() *HangReport {
 	return nil
 }
 
+func (x *NodeCommand) GetCache() *CacheCommand {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+// CacheCommand lists or prunes entries of the node's cache.
+type CacheCommand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Filter        []byte                 `protobuf:"bytes,1,opt,name=filter" json:"filter,omitempty"` // wire-encoded api.CacheFilter
+	Prune         bool                   `protobuf:"varint,2,opt,name=prune" json:"prune,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CacheCommand) Reset() {
+	*x = CacheCommand{}
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CacheCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CacheCommand) ProtoMessage() {}
+
+func (x *CacheCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
+func (*CacheCommand) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CacheCommand) GetFilter() []byte {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *CacheCommand) GetPrune() bool {
+	if x != nil {
+		return x.Prune
+	}
+	return false
+}
+
 // FailureCheck asks a node to respond once the leader has committed the findings that can explain
 // why tasks of an attempt have failed.
 type FailureCheck struct {
@@ -2618,7 +2679,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2691,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2704,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -2672,13 +2733,14 @@ type NodeCommandResult struct {
 	ResetError       string                 `protobuf:"bytes,44,opt,name=reset_error,json=resetError" json:"reset_error,omitempty"`                   // why the GPU could not be reset; empty on success
 	Progress         *ProgressStatus        `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`
 	Inspection       *Inspection            `protobuf:"bytes,126,opt,name=inspection" json:"inspection,omitempty"`
+	Cache            []byte                 `protobuf:"bytes,160,opt,name=cache" json:"cache,omitempty"` // wire-encoded api.NodeCache
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2752,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2765,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -2769,6 +2831,13 @@ func (x *NodeCommandResult) GetInspection() *Inspection {
 	return nil
 }
 
+func (x *NodeCommandResult) GetCache() []byte {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
 // ProgressQuery asks for an attempt's progress since its latest recovery.
 type ProgressQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2780,7 +2849,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2861,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2874,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -2834,7 +2903,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +2915,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +2928,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -2896,7 +2965,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2977,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +2990,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -2963,7 +3032,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3044,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3057,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -3018,7 +3087,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3099,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3112,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -3086,7 +3155,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3167,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3180,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -3146,7 +3215,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3227,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3240,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -3201,7 +3270,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3282,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3295,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -3270,7 +3339,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3351,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3364,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -3339,6 +3408,7 @@ type NodeConfig struct {
 	HealthCheckProgram     string                 `protobuf:"bytes,43,opt,name=health_check_program,json=healthCheckProgram" json:"health_check_program,omitempty"`
 	HealthCheckTimeoutS    uint32                 `protobuf:"varint,44,opt,name=health_check_timeout_s,json=healthCheckTimeoutS" json:"health_check_timeout_s,omitempty"`
 	OpenDevices            bool                   `protobuf:"varint,6,opt,name=open_devices,json=openDevices" json:"open_devices,omitempty"`   // jobs may open devices that are not allocated to them
+	SharedNics             bool                   `protobuf:"varint,165,opt,name=shared_nics,json=sharedNics" json:"shared_nics,omitempty"`    // jobs may open the fabric NICs of GPUs that they do not hold
 	Devices                []*Device              `protobuf:"bytes,7,rep,name=devices" json:"devices,omitempty"`                               // devices that cluster.toml declares for the node
 	NicVariables           []string               `protobuf:"bytes,8,rep,name=nic_variables,json=nicVariables" json:"nic_variables,omitempty"` // environment variables that list the NICs near a job's GPUs
 	Serial                 uint64                 `protobuf:"varint,9,opt,name=serial" json:"serial,omitempty"`                                // serial number of the configuration
@@ -3358,13 +3428,14 @@ type NodeConfig struct {
 	DeclaresGres        bool     `protobuf:"varint,32,opt,name=declares_gres,json=declaresGres" json:"declares_gres,omitempty"`         // cluster.toml declares GRES for the node
 	PrivateJobs         bool     `protobuf:"varint,31,opt,name=private_jobs,json=privateJobs" json:"private_jobs,omitempty"`            // private_data includes jobs
 	SendUserSignal      bool     `protobuf:"varint,71,opt,name=send_user_signal,json=sendUserSignal" json:"send_user_signal,omitempty"` // PreemptParameters=send_user_signal
+	Cache               *Cache   `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                           // absent if the site uses the defaults
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3447,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3460,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeConfig) GetHeartbeatMs() uint32 {
@@ -3451,6 +3522,13 @@ func (x *NodeConfig) GetHealthCheckTimeoutS() uint32 {
 func (x *NodeConfig) GetOpenDevices() bool {
 	if x != nil {
 		return x.OpenDevices
+	}
+	return false
+}
+
+func (x *NodeConfig) GetSharedNics() bool {
+	if x != nil {
+		return x.SharedNics
 	}
 	return false
 }
@@ -3560,6 +3638,13 @@ func (x *NodeConfig) GetSendUserSignal() bool {
 	return false
 }
 
+func (x *NodeConfig) GetCache() *Cache {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
 // DesiredState describes the attempts that should run on a node. If full is set it is
 // complete, and the node terminates any attempt it does not list, unless that attempt
 // was launched from a later index. Otherwise it is a change to the previous state.
@@ -3588,7 +3673,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3685,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3698,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -3733,7 +3818,7 @@ type DrainWarning struct {
 
 func (x *DrainWarning) Reset() {
 	*x = DrainWarning{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3830,7 @@ func (x *DrainWarning) String() string {
 func (*DrainWarning) ProtoMessage() {}
 
 func (x *DrainWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3843,7 @@ func (x *DrainWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWarning.ProtoReflect.Descriptor instead.
 func (*DrainWarning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DrainWarning) GetAttempt() *Attempt {
@@ -3794,7 +3879,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3891,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3904,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Lease) GetAttempt() *Attempt {
@@ -3851,7 +3936,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3948,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3961,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeList) GetAttempt() *Attempt {
@@ -3925,7 +4010,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3937,7 +4022,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3950,7 +4035,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EpilogEnv) GetAttempt() *Attempt {
@@ -3978,7 +4063,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4075,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4088,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -4032,7 +4117,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4129,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4142,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -4094,7 +4179,7 @@ type TimeLimit struct {
 
 func (x *TimeLimit) Reset() {
 	*x = TimeLimit{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4191,7 @@ func (x *TimeLimit) String() string {
 func (*TimeLimit) ProtoMessage() {}
 
 func (x *TimeLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4204,7 @@ func (x *TimeLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeLimit.ProtoReflect.Descriptor instead.
 func (*TimeLimit) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TimeLimit) GetAttempt() *Attempt {
@@ -4158,7 +4243,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4255,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4268,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Termination) GetAttempt() *Attempt {
@@ -4264,13 +4349,15 @@ type Launch struct {
 	Preflight        *Preflight     `protobuf:"bytes,43,opt,name=preflight" json:"preflight,omitempty"`                                        // if set, the node checks itself before it prepares anything
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
+	Containers       *Containers    `protobuf:"bytes,150,opt,name=containers" json:"containers,omitempty"`                                     // absent if the site uses the defaults
+	Cache            *Cache         `protobuf:"bytes,151,opt,name=cache" json:"cache,omitempty"`                                               // absent if the site uses the defaults
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4369,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4382,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -4480,6 +4567,235 @@ func (x *Launch) GetCheckpointSignal() *WarningSignal {
 	return nil
 }
 
+func (x *Launch) GetContainers() *Containers {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *Launch) GetCache() *Cache {
+	if x != nil {
+		return x.Cache
+	}
+	return nil
+}
+
+// Containers holds the site's settings for containers; see partition.Containers.
+type Containers struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	NoMountHome        bool                   `protobuf:"varint,1,opt,name=no_mount_home,json=noMountHome" json:"no_mount_home,omitempty"`
+	RemapRoot          bool                   `protobuf:"varint,2,opt,name=remap_root,json=remapRoot" json:"remap_root,omitempty"`
+	ReadOnly           bool                   `protobuf:"varint,3,opt,name=read_only,json=readOnly" json:"read_only,omitempty"`
+	Mounts             []*ContainerMount      `protobuf:"bytes,4,rep,name=mounts" json:"mounts,omitempty"`
+	CdiDirs            []string               `protobuf:"bytes,5,rep,name=cdi_dirs,json=cdiDirs" json:"cdi_dirs,omitempty"`
+	InsecureRegistries []string               `protobuf:"bytes,6,rep,name=insecure_registries,json=insecureRegistries" json:"insecure_registries,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *Containers) Reset() {
+	*x = Containers{}
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Containers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Containers) ProtoMessage() {}
+
+func (x *Containers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Containers.ProtoReflect.Descriptor instead.
+func (*Containers) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Containers) GetNoMountHome() bool {
+	if x != nil {
+		return x.NoMountHome
+	}
+	return false
+}
+
+func (x *Containers) GetRemapRoot() bool {
+	if x != nil {
+		return x.RemapRoot
+	}
+	return false
+}
+
+func (x *Containers) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *Containers) GetMounts() []*ContainerMount {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+func (x *Containers) GetCdiDirs() []string {
+	if x != nil {
+		return x.CdiDirs
+	}
+	return nil
+}
+
+func (x *Containers) GetInsecureRegistries() []string {
+	if x != nil {
+		return x.InsecureRegistries
+	}
+	return nil
+}
+
+// ContainerMount is a mount in every container; see job.ContainerMount.
+type ContainerMount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source" json:"source,omitempty"`
+	Target        string                 `protobuf:"bytes,2,opt,name=target" json:"target,omitempty"`
+	Flags         []string               `protobuf:"bytes,3,rep,name=flags" json:"flags,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainerMount) Reset() {
+	*x = ContainerMount{}
+	mi := &file_api_pb_muster_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainerMount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainerMount) ProtoMessage() {}
+
+func (x *ContainerMount) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainerMount.ProtoReflect.Descriptor instead.
+func (*ContainerMount) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *ContainerMount) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *ContainerMount) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ContainerMount) GetFlags() []string {
+	if x != nil {
+		return x.Flags
+	}
+	return nil
+}
+
+// Cache configures the node's cache of images and datasets; see partition.Cache.
+type Cache struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir" json:"dir,omitempty"`
+	SizeMb        uint64                 `protobuf:"varint,2,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`
+	SharedDir     string                 `protobuf:"bytes,3,opt,name=shared_dir,json=sharedDir" json:"shared_dir,omitempty"`
+	SharedSizeMb  uint64                 `protobuf:"varint,4,opt,name=shared_size_mb,json=sharedSizeMb" json:"shared_size_mb,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cache) Reset() {
+	*x = Cache{}
+	mi := &file_api_pb_muster_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cache) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cache) ProtoMessage() {}
+
+func (x *Cache) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cache.ProtoReflect.Descriptor instead.
+func (*Cache) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *Cache) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *Cache) GetSizeMb() uint64 {
+	if x != nil {
+		return x.SizeMb
+	}
+	return 0
+}
+
+func (x *Cache) GetSharedDir() string {
+	if x != nil {
+		return x.SharedDir
+	}
+	return ""
+}
+
+func (x *Cache) GetSharedSizeMb() uint64 {
+	if x != nil {
+		return x.SharedSizeMb
+	}
+	return 0
+}
+
 // ProgressWatch asks a node to observe a job's signs of progress.
 type ProgressWatch struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4497,7 +4813,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4825,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4838,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -4584,7 +4900,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4596,7 +4912,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4609,7 +4925,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -4631,7 +4947,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4959,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4656,7 +4972,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Scratch) GetBase() string {
@@ -4688,13 +5004,14 @@ type Staging struct {
 	In            []string               `protobuf:"bytes,3,rep,name=in" json:"in,omitempty"`
 	Out           []*Copy                `protobuf:"bytes,4,rep,name=out" json:"out,omitempty"`
 	OthersDone    bool                   `protobuf:"varint,5,opt,name=others_done,json=othersDone" json:"others_done,omitempty"` // no other node is still staging in, so start once this one has the data
+	Datasets      []*Dataset             `protobuf:"bytes,6,rep,name=datasets" json:"datasets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4706,7 +5023,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4719,7 +5036,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -4757,6 +5074,66 @@ func (x *Staging) GetOthersDone() bool {
 	return false
 }
 
+func (x *Staging) GetDatasets() []*Dataset {
+	if x != nil {
+		return x.Datasets
+	}
+	return nil
+}
+
+// Dataset is a stage-in source that the node keeps in its cache; see job.Dataset.
+type Dataset struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source" json:"source,omitempty"`
+	Version       string                 `protobuf:"bytes,2,opt,name=version" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Dataset) Reset() {
+	*x = Dataset{}
+	mi := &file_api_pb_muster_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Dataset) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Dataset) ProtoMessage() {}
+
+func (x *Dataset) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
+func (*Dataset) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *Dataset) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Dataset) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 // Copy is the source and destination of one stage-out.
 type Copy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4768,7 +5145,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +5157,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +5170,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Copy) GetFrom() string {
@@ -4824,7 +5201,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +5213,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +5226,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Programs) GetProlog() []string {
@@ -4920,7 +5297,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5309,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5322,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -5125,7 +5502,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5514,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5527,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -5216,7 +5593,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5228,7 +5605,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5241,7 +5618,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -5285,7 +5662,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5297,7 +5674,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5310,7 +5687,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -5355,7 +5732,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5744,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5757,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -5431,7 +5808,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5820,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5833,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -5499,7 +5876,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5888,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5901,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -5565,7 +5942,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5954,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5967,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -5665,7 +6042,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5677,7 +6054,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5690,7 +6067,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -5739,7 +6116,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5751,7 +6128,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5764,7 +6141,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -5792,7 +6169,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5804,7 +6181,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5817,7 +6194,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -6046,7 +6423,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xff\x03\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xac\x04\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -6062,10 +6439,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressQueryR\bprogress\x123\n" +
 	"\ainspect\x18~ \x01(\v2\x19.muster.InspectionRequestR\ainspect\x123\n" +
 	"\vhang_report\x18\x7f \x01(\v2\x12.muster.HangReportR\n" +
-	"hangReport\"P\n" +
+	"hangReport\x12+\n" +
+	"\x05cache\x18\xa0\x01 \x01(\v2\x14.muster.CacheCommandR\x05cache\"<\n" +
+	"\fCacheCommand\x12\x16\n" +
+	"\x06filter\x18\x01 \x01(\fR\x06filter\x12\x14\n" +
+	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xd2\x02\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xe9\x02\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12&\n" +
@@ -6078,7 +6459,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bprogress\x18} \x01(\v2\x16.muster.ProgressStatusR\bprogress\x122\n" +
 	"\n" +
 	"inspection\x18~ \x01(\v2\x12.muster.InspectionR\n" +
-	"inspection\"Z\n" +
+	"inspection\x12\x15\n" +
+	"\x05cache\x18\xa0\x01 \x01(\fR\x05cache\"Z\n" +
 	"\rProgressQuery\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x1e\n" +
 	"\n" +
@@ -6122,7 +6504,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x17\n" +
 	"\ais_task\x18\x02 \x01(\bR\x06isTask\x12\x12\n" +
 	"\x04rank\x18\x03 \x01(\rR\x04rank\x12\x19\n" +
-	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\xc2\a\n" +
+	"\blocal_id\x18\x04 \x01(\rR\alocalId\"\x8a\b\n" +
 	"\n" +
 	"NodeConfig\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\rR\vheartbeatMs\x12\x1e\n" +
@@ -6134,7 +6516,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x17unkillable_step_program\x18V \x01(\tR\x15unkillableStepProgram\x120\n" +
 	"\x14health_check_program\x18+ \x01(\tR\x12healthCheckProgram\x123\n" +
 	"\x16health_check_timeout_s\x18, \x01(\rR\x13healthCheckTimeoutS\x12!\n" +
-	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12(\n" +
+	"\fopen_devices\x18\x06 \x01(\bR\vopenDevices\x12 \n" +
+	"\vshared_nics\x18\xa5\x01 \x01(\bR\n" +
+	"sharedNics\x12(\n" +
 	"\adevices\x18\a \x03(\v2\x0e.muster.DeviceR\adevices\x12#\n" +
 	"\rnic_variables\x18\b \x03(\tR\fnicVariables\x12\x16\n" +
 	"\x06serial\x18\t \x01(\x04R\x06serial\x12\x1f\n" +
@@ -6152,7 +6536,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"gpuMonitor\x12#\n" +
 	"\rdeclares_gres\x18  \x01(\bR\fdeclaresGres\x12!\n" +
 	"\fprivate_jobs\x18\x1f \x01(\bR\vprivateJobs\x12(\n" +
-	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignalJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
+	"\x10send_user_signal\x18G \x01(\bR\x0esendUserSignal\x12$\n" +
+	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cacheJ\x04\b\x04\x10\x05\"\x8c\x05\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x121\n" +
@@ -6208,7 +6593,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
 	"\timmediate\x18\x04 \x01(\bR\timmediate\x12\x17\n" +
 	"\agrace_s\x18\x05 \x01(\rR\x06graceS\x12\x19\n" +
-	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\xa8\a\n" +
+	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\"\x83\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -6240,7 +6625,30 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tnode_list\x18x \x01(\v2\x10.muster.NodeListR\bnodeList\x12/\n" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12C\n" +
-	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\"\xd4\x01\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x123\n" +
+	"\n" +
+	"containers\x18\x96\x01 \x01(\v2\x12.muster.ContainersR\n" +
+	"containers\x12$\n" +
+	"\x05cache\x18\x97\x01 \x01(\v2\r.muster.CacheR\x05cache\"\xe8\x01\n" +
+	"\n" +
+	"Containers\x12\"\n" +
+	"\rno_mount_home\x18\x01 \x01(\bR\vnoMountHome\x12\x1d\n" +
+	"\n" +
+	"remap_root\x18\x02 \x01(\bR\tremapRoot\x12\x1b\n" +
+	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12.\n" +
+	"\x06mounts\x18\x04 \x03(\v2\x16.muster.ContainerMountR\x06mounts\x12\x19\n" +
+	"\bcdi_dirs\x18\x05 \x03(\tR\acdiDirs\x12/\n" +
+	"\x13insecure_registries\x18\x06 \x03(\tR\x12insecureRegistries\"V\n" +
+	"\x0eContainerMount\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
+	"\x05flags\x18\x03 \x03(\tR\x05flags\"w\n" +
+	"\x05Cache\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x17\n" +
+	"\asize_mb\x18\x02 \x01(\x04R\x06sizeMb\x12\x1d\n" +
+	"\n" +
+	"shared_dir\x18\x03 \x01(\tR\tsharedDir\x12$\n" +
+	"\x0eshared_size_mb\x18\x04 \x01(\x04R\fsharedSizeMb\"\xd4\x01\n" +
 	"\rProgressWatch\x12\x1b\n" +
 	"\ttimeout_s\x18\x01 \x01(\rR\btimeoutS\x12\x12\n" +
 	"\x04sign\x18\x02 \x01(\rR\x04sign\x12\x1d\n" +
@@ -6258,14 +6666,18 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
-	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\x91\x01\n" +
+	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\"\xbe\x01\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
 	"\x02in\x18\x03 \x03(\tR\x02in\x12\x1e\n" +
 	"\x03out\x18\x04 \x03(\v2\f.muster.CopyR\x03out\x12\x1f\n" +
 	"\vothers_done\x18\x05 \x01(\bR\n" +
-	"othersDone\"*\n" +
+	"othersDone\x12+\n" +
+	"\bdatasets\x18\x06 \x03(\v2\x0f.muster.DatasetR\bdatasets\";\n" +
+	"\aDataset\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
 	"\x04Copy\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\"\x99\x01\n" +
@@ -6397,7 +6809,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 	return file_api_pb_muster_proto_rawDescData
 }
 
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_api_pb_muster_proto_goTypes = []any{
 	(*RevocationsRequest)(nil), // 0: muster.RevocationsRequest
 	(*RevocationsReply)(nil),   // 1: muster.RevocationsReply
@@ -6434,160 +6846,171 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ToNode)(nil),             // 32: muster.ToNode
 	(*Revocation)(nil),         // 33: muster.Revocation
 	(*NodeCommand)(nil),        // 34: muster.NodeCommand
-	(*FailureCheck)(nil),       // 35: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 36: muster.NodeCommandResult
-	(*ProgressQuery)(nil),      // 37: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 38: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 39: muster.InspectionRequest
-	(*Inspection)(nil),         // 40: muster.Inspection
-	(*SuspectProcess)(nil),     // 41: muster.SuspectProcess
-	(*HangReport)(nil),         // 42: muster.HangReport
-	(*LogLine)(nil),            // 43: muster.LogLine
-	(*NodeStep)(nil),           // 44: muster.NodeStep
-	(*Process)(nil),            // 45: muster.Process
-	(*NodeConfig)(nil),         // 46: muster.NodeConfig
-	(*DesiredState)(nil),       // 47: muster.DesiredState
-	(*DrainWarning)(nil),       // 48: muster.DrainWarning
-	(*Lease)(nil),              // 49: muster.Lease
-	(*NodeList)(nil),           // 50: muster.NodeList
-	(*EpilogEnv)(nil),          // 51: muster.EpilogEnv
-	(*Reboot)(nil),             // 52: muster.Reboot
-	(*Notice)(nil),             // 53: muster.Notice
-	(*TimeLimit)(nil),          // 54: muster.TimeLimit
-	(*Termination)(nil),        // 55: muster.Termination
-	(*Launch)(nil),             // 56: muster.Launch
-	(*ProgressWatch)(nil),      // 57: muster.ProgressWatch
-	(*Preflight)(nil),          // 58: muster.Preflight
-	(*Scratch)(nil),            // 59: muster.Scratch
-	(*Staging)(nil),            // 60: muster.Staging
-	(*Copy)(nil),               // 61: muster.Copy
-	(*Programs)(nil),           // 62: muster.Programs
-	(*JobInfo)(nil),            // 63: muster.JobInfo
-	(*HetComponent)(nil),       // 64: muster.HetComponent
-	(*BatchScript)(nil),        // 65: muster.BatchScript
-	(*AllocatedNode)(nil),      // 66: muster.AllocatedNode
-	(*NodeResources)(nil),      // 67: muster.NodeResources
-	(*AllocatedGres)(nil),      // 68: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 69: muster.WarningSignal
-	(*Signal)(nil),             // 70: muster.Signal
-	(*RelayRequest)(nil),       // 71: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 72: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 73: muster.RelayReply
+	(*CacheCommand)(nil),       // 35: muster.CacheCommand
+	(*FailureCheck)(nil),       // 36: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 37: muster.NodeCommandResult
+	(*ProgressQuery)(nil),      // 38: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 39: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 40: muster.InspectionRequest
+	(*Inspection)(nil),         // 41: muster.Inspection
+	(*SuspectProcess)(nil),     // 42: muster.SuspectProcess
+	(*HangReport)(nil),         // 43: muster.HangReport
+	(*LogLine)(nil),            // 44: muster.LogLine
+	(*NodeStep)(nil),           // 45: muster.NodeStep
+	(*Process)(nil),            // 46: muster.Process
+	(*NodeConfig)(nil),         // 47: muster.NodeConfig
+	(*DesiredState)(nil),       // 48: muster.DesiredState
+	(*DrainWarning)(nil),       // 49: muster.DrainWarning
+	(*Lease)(nil),              // 50: muster.Lease
+	(*NodeList)(nil),           // 51: muster.NodeList
+	(*EpilogEnv)(nil),          // 52: muster.EpilogEnv
+	(*Reboot)(nil),             // 53: muster.Reboot
+	(*Notice)(nil),             // 54: muster.Notice
+	(*TimeLimit)(nil),          // 55: muster.TimeLimit
+	(*Termination)(nil),        // 56: muster.Termination
+	(*Launch)(nil),             // 57: muster.Launch
+	(*Containers)(nil),         // 58: muster.Containers
+	(*ContainerMount)(nil),     // 59: muster.ContainerMount
+	(*Cache)(nil),              // 60: muster.Cache
+	(*ProgressWatch)(nil),      // 61: muster.ProgressWatch
+	(*Preflight)(nil),          // 62: muster.Preflight
+	(*Scratch)(nil),            // 63: muster.Scratch
+	(*Staging)(nil),            // 64: muster.Staging
+	(*Dataset)(nil),            // 65: muster.Dataset
+	(*Copy)(nil),               // 66: muster.Copy
+	(*Programs)(nil),           // 67: muster.Programs
+	(*JobInfo)(nil),            // 68: muster.JobInfo
+	(*HetComponent)(nil),       // 69: muster.HetComponent
+	(*BatchScript)(nil),        // 70: muster.BatchScript
+	(*AllocatedNode)(nil),      // 71: muster.AllocatedNode
+	(*NodeResources)(nil),      // 72: muster.NodeResources
+	(*AllocatedGres)(nil),      // 73: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 74: muster.WarningSignal
+	(*Signal)(nil),             // 75: muster.Signal
+	(*RelayRequest)(nil),       // 76: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 77: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 78: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
-	33, // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	7,  // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
-	4,  // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
-	9,  // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
-	5,  // 4: muster.CallResult.replies:type_name -> muster.CallReply
-	20, // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
-	22, // 6: muster.FromNode.hello:type_name -> muster.Hello
-	27, // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	30, // 8: muster.FromNode.report:type_name -> muster.Report
-	31, // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	36, // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
-	23, // 11: muster.Hello.inventory:type_name -> muster.Inventory
-	26, // 12: muster.Hello.running:type_name -> muster.Attempt
-	25, // 13: muster.Inventory.devices:type_name -> muster.Device
-	24, // 14: muster.Inventory.nics:type_name -> muster.NIC
-	26, // 15: muster.Heartbeat.running:type_name -> muster.Attempt
-	28, // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	26, // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	29, // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
-	26, // 19: muster.Report.attempt:type_name -> muster.Attempt
-	29, // 20: muster.Report.usage:type_name -> muster.Usage
-	46, // 21: muster.ToNode.config:type_name -> muster.NodeConfig
-	47, // 22: muster.ToNode.desired:type_name -> muster.DesiredState
-	70, // 23: muster.ToNode.signal:type_name -> muster.Signal
-	34, // 24: muster.ToNode.command:type_name -> muster.NodeCommand
-	33, // 25: muster.ToNode.revoked:type_name -> muster.Revocation
-	35, // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	56, // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
-	37, // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	39, // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	42, // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	26, // 31: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	44, // 32: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
-	43, // 33: muster.NodeCommandResult.lines:type_name -> muster.LogLine
-	38, // 34: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	40, // 35: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	26, // 36: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	26, // 37: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	41, // 38: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	26, // 39: muster.HangReport.attempt:type_name -> muster.Attempt
-	26, // 40: muster.NodeStep.attempt:type_name -> muster.Attempt
-	45, // 41: muster.NodeStep.processes:type_name -> muster.Process
-	25, // 42: muster.NodeConfig.devices:type_name -> muster.Device
-	24, // 43: muster.NodeConfig.nic_roles:type_name -> muster.NIC
-	56, // 44: muster.DesiredState.launch:type_name -> muster.Launch
-	55, // 45: muster.DesiredState.terminate:type_name -> muster.Termination
-	26, // 46: muster.DesiredState.keep:type_name -> muster.Attempt
-	54, // 47: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
-	26, // 48: muster.DesiredState.suspend:type_name -> muster.Attempt
-	26, // 49: muster.DesiredState.resume:type_name -> muster.Attempt
-	53, // 50: muster.DesiredState.notices:type_name -> muster.Notice
-	26, // 51: muster.DesiredState.begin:type_name -> muster.Attempt
-	52, // 52: muster.DesiredState.reboot:type_name -> muster.Reboot
-	49, // 53: muster.DesiredState.leases:type_name -> muster.Lease
-	50, // 54: muster.DesiredState.node_lists:type_name -> muster.NodeList
-	51, // 55: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
-	48, // 56: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
-	26, // 57: muster.DrainWarning.attempt:type_name -> muster.Attempt
-	26, // 58: muster.Lease.attempt:type_name -> muster.Attempt
-	26, // 59: muster.NodeList.attempt:type_name -> muster.Attempt
-	26, // 60: muster.EpilogEnv.attempt:type_name -> muster.Attempt
-	26, // 61: muster.Notice.attempt:type_name -> muster.Attempt
-	26, // 62: muster.TimeLimit.attempt:type_name -> muster.Attempt
-	26, // 63: muster.Termination.attempt:type_name -> muster.Attempt
-	26, // 64: muster.Launch.attempt:type_name -> muster.Attempt
-	63, // 65: muster.Launch.info:type_name -> muster.JobInfo
-	65, // 66: muster.Launch.script:type_name -> muster.BatchScript
-	66, // 67: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	67, // 68: muster.Launch.resources:type_name -> muster.NodeResources
-	69, // 69: muster.Launch.signal:type_name -> muster.WarningSignal
-	62, // 70: muster.Launch.programs:type_name -> muster.Programs
-	59, // 71: muster.Launch.scratch:type_name -> muster.Scratch
-	50, // 72: muster.Launch.node_list:type_name -> muster.NodeList
-	58, // 73: muster.Launch.preflight:type_name -> muster.Preflight
-	57, // 74: muster.Launch.progress:type_name -> muster.ProgressWatch
-	69, // 75: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	60, // 76: muster.Scratch.staging:type_name -> muster.Staging
-	61, // 77: muster.Staging.out:type_name -> muster.Copy
-	64, // 78: muster.JobInfo.het:type_name -> muster.HetComponent
-	66, // 79: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	68, // 80: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	26, // 81: muster.Signal.attempt:type_name -> muster.Attempt
-	21, // 82: muster.RelayRequest.message:type_name -> muster.FromNode
-	72, // 83: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	27, // 84: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	32, // 85: muster.RelayReply.message:type_name -> muster.ToNode
-	4,  // 86: muster.Controller.Call:input_type -> muster.CallRequest
-	6,  // 87: muster.Controller.Calls:input_type -> muster.CallBatch
-	21, // 88: muster.Controller.Sync:input_type -> muster.FromNode
-	10, // 89: muster.Controller.Blob:input_type -> muster.BlobRequest
-	12, // 90: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	14, // 91: muster.Controller.Plans:input_type -> muster.PlansRequest
-	71, // 92: muster.Controller.Relay:input_type -> muster.RelayRequest
-	16, // 93: muster.Controller.Index:input_type -> muster.IndexRequest
-	18, // 94: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	0,  // 95: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	2,  // 96: muster.Node.Step:input_type -> muster.StepStreamRequest
-	5,  // 97: muster.Controller.Call:output_type -> muster.CallReply
-	8,  // 98: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	32, // 99: muster.Controller.Sync:output_type -> muster.ToNode
-	11, // 100: muster.Controller.Blob:output_type -> muster.BlobChunk
-	13, // 101: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	15, // 102: muster.Controller.Plans:output_type -> muster.PlansReply
-	73, // 103: muster.Controller.Relay:output_type -> muster.RelayReply
-	17, // 104: muster.Controller.Index:output_type -> muster.IndexReply
-	19, // 105: muster.Controller.Hashes:output_type -> muster.HashesReply
-	1,  // 106: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	3,  // 107: muster.Node.Step:output_type -> muster.StepStreamReply
-	97, // [97:108] is the sub-list for method output_type
-	86, // [86:97] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	33,  // 0: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	7,   // 1: muster.CallBatch.calls:type_name -> muster.BatchedCall
+	4,   // 2: muster.BatchedCall.request:type_name -> muster.CallRequest
+	9,   // 3: muster.CallResultBatch.results:type_name -> muster.CallResult
+	5,   // 4: muster.CallResult.replies:type_name -> muster.CallReply
+	20,  // 5: muster.HashesReply.hashes:type_name -> muster.StateHash
+	22,  // 6: muster.FromNode.hello:type_name -> muster.Hello
+	27,  // 7: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	30,  // 8: muster.FromNode.report:type_name -> muster.Report
+	31,  // 9: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	37,  // 10: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	23,  // 11: muster.Hello.inventory:type_name -> muster.Inventory
+	26,  // 12: muster.Hello.running:type_name -> muster.Attempt
+	25,  // 13: muster.Inventory.devices:type_name -> muster.Device
+	24,  // 14: muster.Inventory.nics:type_name -> muster.NIC
+	26,  // 15: muster.Heartbeat.running:type_name -> muster.Attempt
+	28,  // 16: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	26,  // 17: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	29,  // 18: muster.AttemptUsage.usage:type_name -> muster.Usage
+	26,  // 19: muster.Report.attempt:type_name -> muster.Attempt
+	29,  // 20: muster.Report.usage:type_name -> muster.Usage
+	47,  // 21: muster.ToNode.config:type_name -> muster.NodeConfig
+	48,  // 22: muster.ToNode.desired:type_name -> muster.DesiredState
+	75,  // 23: muster.ToNode.signal:type_name -> muster.Signal
+	34,  // 24: muster.ToNode.command:type_name -> muster.NodeCommand
+	33,  // 25: muster.ToNode.revoked:type_name -> muster.Revocation
+	36,  // 26: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	57,  // 27: muster.NodeCommand.preflight:type_name -> muster.Launch
+	38,  // 28: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	40,  // 29: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	43,  // 30: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	35,  // 31: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	26,  // 32: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	45,  // 33: muster.NodeCommandResult.steps:type_name -> muster.NodeStep
+	44,  // 34: muster.NodeCommandResult.lines:type_name -> muster.LogLine
+	39,  // 35: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	41,  // 36: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	26,  // 37: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	26,  // 38: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	42,  // 39: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	26,  // 40: muster.HangReport.attempt:type_name -> muster.Attempt
+	26,  // 41: muster.NodeStep.attempt:type_name -> muster.Attempt
+	46,  // 42: muster.NodeStep.processes:type_name -> muster.Process
+	25,  // 43: muster.NodeConfig.devices:type_name -> muster.Device
+	24,  // 44: muster.NodeConfig.nic_roles:type_name -> muster.NIC
+	60,  // 45: muster.NodeConfig.cache:type_name -> muster.Cache
+	57,  // 46: muster.DesiredState.launch:type_name -> muster.Launch
+	56,  // 47: muster.DesiredState.terminate:type_name -> muster.Termination
+	26,  // 48: muster.DesiredState.keep:type_name -> muster.Attempt
+	55,  // 49: muster.DesiredState.time_limits:type_name -> muster.TimeLimit
+	26,  // 50: muster.DesiredState.suspend:type_name -> muster.Attempt
+	26,  // 51: muster.DesiredState.resume:type_name -> muster.Attempt
+	54,  // 52: muster.DesiredState.notices:type_name -> muster.Notice
+	26,  // 53: muster.DesiredState.begin:type_name -> muster.Attempt
+	53,  // 54: muster.DesiredState.reboot:type_name -> muster.Reboot
+	50,  // 55: muster.DesiredState.leases:type_name -> muster.Lease
+	51,  // 56: muster.DesiredState.node_lists:type_name -> muster.NodeList
+	52,  // 57: muster.DesiredState.epilog_envs:type_name -> muster.EpilogEnv
+	49,  // 58: muster.DesiredState.drain_warnings:type_name -> muster.DrainWarning
+	26,  // 59: muster.DrainWarning.attempt:type_name -> muster.Attempt
+	26,  // 60: muster.Lease.attempt:type_name -> muster.Attempt
+	26,  // 61: muster.NodeList.attempt:type_name -> muster.Attempt
+	26,  // 62: muster.EpilogEnv.attempt:type_name -> muster.Attempt
+	26,  // 63: muster.Notice.attempt:type_name -> muster.Attempt
+	26,  // 64: muster.TimeLimit.attempt:type_name -> muster.Attempt
+	26,  // 65: muster.Termination.attempt:type_name -> muster.Attempt
+	26,  // 66: muster.Launch.attempt:type_name -> muster.Attempt
+	68,  // 67: muster.Launch.info:type_name -> muster.JobInfo
+	70,  // 68: muster.Launch.script:type_name -> muster.BatchScript
+	71,  // 69: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	72,  // 70: muster.Launch.resources:type_name -> muster.NodeResources
+	74,  // 71: muster.Launch.signal:type_name -> muster.WarningSignal
+	67,  // 72: muster.Launch.programs:type_name -> muster.Programs
+	63,  // 73: muster.Launch.scratch:type_name -> muster.Scratch
+	51,  // 74: muster.Launch.node_list:type_name -> muster.NodeList
+	62,  // 75: muster.Launch.preflight:type_name -> muster.Preflight
+	61,  // 76: muster.Launch.progress:type_name -> muster.ProgressWatch
+	74,  // 77: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	58,  // 78: muster.Launch.containers:type_name -> muster.Containers
+	60,  // 79: muster.Launch.cache:type_name -> muster.Cache
+	59,  // 80: muster.Containers.mounts:type_name -> muster.ContainerMount
+	64,  // 81: muster.Scratch.staging:type_name -> muster.Staging
+	66,  // 82: muster.Staging.out:type_name -> muster.Copy
+	65,  // 83: muster.Staging.datasets:type_name -> muster.Dataset
+	69,  // 84: muster.JobInfo.het:type_name -> muster.HetComponent
+	71,  // 85: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	73,  // 86: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	26,  // 87: muster.Signal.attempt:type_name -> muster.Attempt
+	21,  // 88: muster.RelayRequest.message:type_name -> muster.FromNode
+	77,  // 89: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	27,  // 90: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	32,  // 91: muster.RelayReply.message:type_name -> muster.ToNode
+	4,   // 92: muster.Controller.Call:input_type -> muster.CallRequest
+	6,   // 93: muster.Controller.Calls:input_type -> muster.CallBatch
+	21,  // 94: muster.Controller.Sync:input_type -> muster.FromNode
+	10,  // 95: muster.Controller.Blob:input_type -> muster.BlobRequest
+	12,  // 96: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	14,  // 97: muster.Controller.Plans:input_type -> muster.PlansRequest
+	76,  // 98: muster.Controller.Relay:input_type -> muster.RelayRequest
+	16,  // 99: muster.Controller.Index:input_type -> muster.IndexRequest
+	18,  // 100: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	0,   // 101: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	2,   // 102: muster.Node.Step:input_type -> muster.StepStreamRequest
+	5,   // 103: muster.Controller.Call:output_type -> muster.CallReply
+	8,   // 104: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	32,  // 105: muster.Controller.Sync:output_type -> muster.ToNode
+	11,  // 106: muster.Controller.Blob:output_type -> muster.BlobChunk
+	13,  // 107: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	15,  // 108: muster.Controller.Plans:output_type -> muster.PlansReply
+	78,  // 109: muster.Controller.Relay:output_type -> muster.RelayReply
+	17,  // 110: muster.Controller.Index:output_type -> muster.IndexReply
+	19,  // 111: muster.Controller.Hashes:output_type -> muster.HashesReply
+	1,   // 112: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	3,   // 113: muster.Node.Step:output_type -> muster.StepStreamReply
+	103, // [103:114] is the sub-list for method output_type
+	92,  // [92:103] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -6601,7 +7024,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   74,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

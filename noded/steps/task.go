@@ -180,7 +180,8 @@ func (t *task) startRelays(ctx context.Context) {
 // handleFailure reports a task that never ran, after relaying any error message that the shepherd
 // wrote to its pipe.
 func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
-	if t.pid == 0 {
+	reachedShepherd := t.step.hookErr == nil // otherwise the pipes have no writer and never reach EOF
+	if t.pid == 0 && reachedShepherd {
 		t.startRelays(ctx)
 	}
 	t.expire() // muster-pmix may hold the task's stderr open
@@ -198,8 +199,7 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 		exit.Status = 1
 		exit.Failure = f.Text
 	}
-	t.step.completeExit(exit)
-	t.step.sendLazily(&api.StepEvent{Exit: exit})
+	t.step.reportExit(ctx, exit)
 }
 
 func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
@@ -218,8 +218,7 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.ReadKB = e.ReadKB
 	exit.Usage.WrittenKB = e.WrittenKB
 	exit.Usage.MaxRSSKB = max(exit.Usage.MaxRSSKB, e.MaxRSSKB)
-	t.step.completeExit(exit)
-	t.step.sendLazily(&api.StepEvent{Exit: exit})
+	t.step.reportExit(ctx, exit)
 }
 
 // expire limits the wait for output pipes that leftover processes hold open.

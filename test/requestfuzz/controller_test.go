@@ -24,6 +24,7 @@ import (
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
 	"muster/ctld/handler/jobs"
+	"muster/ctld/handler/nodecache"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/reliability"
@@ -47,7 +48,7 @@ import (
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods())
 }
 
 // controller is a leader without Raft or a network. It must be used inside a synctest bubble.
@@ -143,7 +144,7 @@ func (c *controller) commit(purpose string, entry *state.Entry) (results []state
 func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []byte, err error) {
 	at := slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == call.Method })
 	method := c.Methods[at]
-	r := &service.Request{Call: call, Caller: u.caller()}
+	r := &service.Request{Call: call, Caller: u.caller(), NewID: c.NewRequestID}
 	r.Send = func(chunk []byte) error {
 		c.meter.measure(unmetered, func() {
 			c.checker.checkResponse(u, call.Method, chunk)
@@ -201,6 +202,9 @@ func (*controller) Blob(context.Context, job.Hash) ([]byte, error) {
 }
 func (*controller) GPUReadings(_ context.Context, nodes []string) ([]api.GPUReading, []string) {
 	return nil, nodes
+}
+func (*controller) NodeCaches(context.Context, []string, api.CacheFilter, bool) []api.NodeCache {
+	return nil
 }
 func (*controller) CheckNode(context.Context, string, service.TaskFailure) (time.Duration, error) {
 	return 0, nil

@@ -45,6 +45,10 @@ var grammar = []production{
 	{api.MethodComplete, 5, func(g *generator) wire.Message {
 		return &api.CompleteRequest{Job: g.runningJob().ID, ExitCode: g.Uint32N(2)}
 	}},
+	{api.MethodPinImage, 2, func(g *generator) wire.Message {
+		digest := oneOf(g, "", "sha256:"+strings.Repeat("a", 64), "sha256:"+strings.Repeat("b", 64))
+		return &api.PinImageRequest{Job: g.runningJob().ID, Pin: job.ImagePin{Reference: g.privateText(), Digest: digest}}
+	}},
 	{api.MethodWaitJob, 3, func(g *generator) wire.Message {
 		return &api.WaitRequest{Job: g.visibleJob().ID, Notices: g.IntN(2) == 0}
 	}},
@@ -68,6 +72,8 @@ var grammar = []production{
 		return &api.NodeQuery{Names: g.nodeNames(), WithUsage: true, WithFrag: true}
 	}},
 	{api.MethodNodeSteps, 1, func(g *generator) wire.Message { return &api.NodeStepsRequest{Node: g.nodeNames()[0]} }},
+	{api.MethodCacheList, 1, func(g *generator) wire.Message { return &api.CacheRequest{Nodes: g.nodeNames()} }},
+	{api.MethodCachePrune, 1, empty[api.CacheRequest]},
 	{api.MethodTop, 1, func(g *generator) wire.Message {
 		return &api.TopQuery{Nodes: g.nodeNames(), MaxReadingNodes: uint32(g.IntN(3))}
 	}},
@@ -201,6 +207,9 @@ func (g *generator) job() api.SubmitJob {
 	if g.chance("site features", 4) {
 		r.Options = []job.Option{{Name: "image", Value: g.privateText()}}
 		r.Staging = job.Staging{In: []string{"/" + g.privateText()}, Out: []job.FileCopy{{From: "out", To: "/tmp"}}}
+	}
+	if g.chance("container", 5) {
+		r.Container = &job.Container{Image: g.privateText(), Name: oneOf(g, "", "name", "../name")}
 	}
 	return j
 }

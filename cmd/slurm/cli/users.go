@@ -13,8 +13,12 @@ import (
 	"muster/api/slurm/opt"
 )
 
-// UserExists reports whether the host knows a user by that name or numeric ID.
-func UserExists(name string) bool { return entryExists("passwd", name) }
+// UserExists reports whether the host knows a user by that name or numeric ID. Inside a job, the job's
+// user counts as known, because a container may lack the passwd entry.
+func UserExists(name string) bool {
+	isJobUser := name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")
+	return name != "" && isJobUser || entryExists("passwd", name)
+}
 
 // GroupExists reports whether the host knows a group by that name or numeric ID.
 func GroupExists(name string) bool { return entryExists("group", name) }
@@ -39,6 +43,28 @@ func LookupName(database, number string) string {
 		return name
 	}
 	return number
+}
+
+// HostUID returns the ID by which the cluster knows the user of this process. That differs from the
+// process's ID in a job's container with --container-remap-root.
+func HostUID() uint32 {
+	uid := uint32(os.Getuid())
+	jobUID := os.Getenv("SLURM_JOB_UID")
+	if uid != 0 || jobUID == "" {
+		return uid
+	}
+	uidMap, _ := os.ReadFile("/proc/self/uid_map") // without it, the process counts as root
+	return remappedUID(string(uidMap), jobUID)
+}
+
+// remappedUID returns jobUID if uidMap, in the format of user_namespaces(7), maps root to that user, and
+// otherwise 0. Other mappings are ignored, because the whole cluster may run in a user namespace.
+func remappedUID(uidMap, jobUID string) uint32 {
+	uid, err := strconv.ParseUint(jobUID, 10, 32)
+	if err != nil || !slices.Equal(strings.Fields(uidMap), []string{"0", jobUID, "1"}) {
+		return 0
+	}
+	return uint32(uid)
 }
 
 // User is a user's passwd entry on this host.

@@ -1,0 +1,47 @@
+package containers
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// gpuSpec describes two GPUs, for which /dev/zero stands in, and a driver library. DIR is the site's
+// directory.
+const gpuSpec = `
+cdiVersion: 0.6.0
+kind: vendor.example/gpu
+devices:
+  - name: "0"
+    containerEdits: {deviceNodes: [{path: /dev/accel0, hostPath: /dev/zero}]}
+  - name: "1"
+    containerEdits: {deviceNodes: [{path: /dev/accel1, hostPath: /dev/zero}]}
+containerEdits:
+  env: [DRIVER=loaded]
+  mounts: [{hostPath: DIR/libdriver.so, containerPath: /usr/lib/libdriver.so, options: [ro, bind]}]
+`
+
+func TestDevices(t *testing.T) {
+	s := newSite(t, "")
+	writeFile(t, filepath.Join(s.dir, "libdriver.so"), "driver\n")
+	writeFile(t, filepath.Join(s.dir, "cdi", "gpu.yaml"), strings.ReplaceAll(gpuSpec, "DIR", s.dir))
+	forEachUser(t, func(t *testing.T, uid int) {
+		sh := s.newShell(t, uid)
+		sh.expect(`srun -Q --gres=gpu:1 --container-image=$IMAGE sh -ec '
+			test "$(ls /dev/accel*)" = /dev/accel$SLURM_STEP_GPUS
+			head -c1 /dev/accel$SLURM_STEP_GPUS > /dev/null
+			cat /usr/lib/libdriver.so; echo $DRIVER'`, "driver\nloaded")
+		sh.expect(`srun -Q --container-image=$IMAGE sh -c 'test ! -e /dev/accel0 && test ! -e /usr/lib/libdriver.so && echo "[$DRIVER]"'`, "[]")
+
+		if os.Getuid() != 0 {
+			return // only root can create device files and cgroups
+		}
+		// Mounting another job's device does not help. The fake devices have no driver, so an open that
+		// the cgroup allows fails with ENXIO.
+		sh.export("DEVICES", filepath.Join(s.Dir, "dev", "n1"))
+		sh.expect(`srun -Q -w n1 --gres=gpu:1 --container-image=$IMAGE --container-remap-root --container-mounts=$DEVICES:/gpus sh -c '
+			cat /gpus/gpu$SLURM_STEP_GPUS /gpus/gpu$((1 - SLURM_STEP_GPUS)) 2>&1' | cut -d: -f3-`,
+			"No such device or address\n Operation not permitted")
+	})
+}
