@@ -11,6 +11,7 @@
 # make bench-live      benchmark scheduling on 10,000 simulated nodes with 100,000 pending jobs
 # make bench-packages  run the Go benchmarks
 # make chaos-selftest  check that test/chaos detects deliberately injected bugs
+# make ui              rebuild the web UI's bundle and check its types (needs Node.js and npm)
 # make generate        regenerate the codecs, protobuf code and reference pages
 
 BIN     ?= bin
@@ -48,7 +49,7 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
             sdiag seff sinfo sprio squeue sreport sshare srun sstat strigger swait
 
 .PHONY: build install demo test test-full test-packages fuzz lint cover conformance bench bench-live bench-packages \
-        chaos-selftest generate clean
+        chaos-selftest ui generate clean
 
 build:
 	@mkdir -p $(BIN)
@@ -124,6 +125,18 @@ bench-packages:
 
 chaos-selftest: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
+
+UI := ctld/web/ui
+
+# make test fails if the committed bundle is out of date.
+ui: $(UI)/node_modules
+	cd $(UI) && $(GO) run ./build
+	$(GO) run ./ctld/rest/openapi > $(UI)/openapi.json
+	cd $(UI) && npm run --silent check
+
+$(UI)/node_modules: $(UI)/package-lock.json
+	cd $(UI) && npm ci --ignore-scripts --no-audit --no-fund
+	@touch $@
 
 # make test fails if a codec or a reference page is out of date. The protobuf code needs protoc 27
 # or later, protoc-gen-go and protoc-gen-go-grpc.

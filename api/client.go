@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -331,8 +332,15 @@ func (c *Client) timeoutFor(method string) time.Duration {
 	return writeTimeout
 }
 
+// ViewPrefix begins the names of view RPCs. They are read-only, and their requests and replies are the
+// JSON documents of package api/v1. A reply may be split into several chunks.
+const ViewPrefix = "view."
+
 // IsReadOnly reports whether method leaves the cluster's state unchanged.
 func IsReadOnly(method string) bool {
+	if strings.HasPrefix(method, ViewPrefix) {
+		return true
+	}
 	switch method {
 	case MethodEvents, MethodReliability, MethodIncidents:
 		return true

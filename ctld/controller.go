@@ -33,6 +33,7 @@ import (
 	"muster/ctld/handler/reliability"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/steps"
+	"muster/ctld/handler/views"
 	"muster/ctld/history"
 	"muster/ctld/join"
 	"muster/ctld/metrics"
@@ -246,7 +247,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 func allMethods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods(), views.Methods())
 }
 
 // run starts the background tasks and blocks until ctx is canceled, a task fails or

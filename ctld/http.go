@@ -7,9 +7,13 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/pb"
 	"muster/ctld/handler/query"
+	"muster/ctld/httpauth"
 	"muster/ctld/metrics"
+	"muster/ctld/service"
 	"muster/ctld/web"
+	"muster/internal/wire"
 )
 
 // liveMetricsTimeout bounds how long an unresponsive leader delays the scrape of a follower.
@@ -34,9 +38,46 @@ func (c *Controller) webHandler() http.Handler {
 		Metrics: c.exporter().Endpoints(),
 		Clock:   c.clock,
 		Guard:   c.guard,
+		Auth:    &httpauth.Authenticator{Identity: c.authorizer.Identity, Clock: c.clock, Transport: c.callForHTTP},
 		IsStale: func() bool { return !c.isLeader() && !c.isCaughtUp() },
 	})
 }
+
+// callForHTTP implements gateway.Transport.
+func (c *Controller) callForHTTP(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+	m, ok := c.methods[call.Method]
+	if !ok {
+		return nil, api.Errorf(api.ErrUnknownCall, "this controller does not support the RPC %q", call.Method)
+	}
+	start := c.clock.Now()
+	defer c.metrics.TrackCall(m.Name)()
+	defer func() { c.metrics.ObserveCall(m.Name, &caller, c.clock.Now().Sub(start)) }()
+	in := &pb.CallRequest{Call: wire.Encode(nil, call)}
+	stream := &callbackStream{ctx: ctx, onChunk: onChunk}
+	err := c.route(ctx, in, &service.Request{Call: *call, Caller: caller}, m, stream)
+	return &stream.end, err
+}
+
+// callbackStream is a replyStream that passes the response to a function.
+type callbackStream struct {
+	ctx     context.Context
+	onChunk func([]byte) error
+	end     api.End
+}
+
+// Send implements replyStream.
+func (s *callbackStream) Send(m *pb.CallReply) error {
+	if len(m.End) > 0 {
+		return wire.Decode(m.End, &s.end)
+	}
+	if len(m.Chunk) == 0 {
+		return nil // a keepalive
+	}
+	return s.onChunk(m.Chunk)
+}
+
+// Context implements replyStream.
+func (s *callbackStream) Context() context.Context { return s.ctx }
 
 func (c *Controller) exporter() *metrics.Exporter {
 	return &metrics.Exporter{

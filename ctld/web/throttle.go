@@ -55,3 +55,6 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 	w.written += n
 	return n, err
 }
+
+// Unwrap lets http.ResponseController flush a stream.
+func (w *countingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

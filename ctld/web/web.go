@@ -14,9 +14,13 @@ import (
 	"slices"
 
 	"muster/ctld/history"
+	"muster/ctld/httpauth"
 	"muster/ctld/metrics"
+	"muster/ctld/rest"
+	"muster/ctld/rest/slurmrest"
 	"muster/ctld/service"
 	"muster/ctld/store"
+	"muster/ctld/web/ui"
 	"muster/internal/clock"
 	"muster/internal/httpserver"
 	"muster/internal/panics"
@@ -34,6 +38,7 @@ type Config struct {
 	Metrics []metrics.Endpoint
 	Clock   clock.Clock
 	Guard   *panics.Guard
+	Auth    *httpauth.Authenticator
 	// IsStale reports whether the controller is a follower that has not recently
 	// caught up with a leader.
 	IsStale func() bool
@@ -60,7 +65,13 @@ func NewHandler(cfg Config) http.Handler {
 		}
 		fmt.Fprintln(w, "ok")
 	})
-	mux.Handle("GET /{$}", newStatusPage(cfg))
+	mux.Handle("GET /status", newStatusPage(cfg))
+	ui.Register(mux)
+	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
+	mux.Handle(rest.Prefix+"/", cfg.Auth.Require(v1, rest.WriteError))
+	slurm := cfg.Auth.Require(slurmrest.NewHandler(), slurmrest.WriteError)
+	mux.Handle("/slurm/", slurm)
+	mux.Handle("/slurmdb/", slurm)
 	handleMetrics(mux, cfg)
 	return throttle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {

@@ -1,0 +1,127 @@
+// Package gateway lets HTTP handlers make RPCs as the authenticated user of a request. The RPCs take the
+// same path as the RPCs of the commands, so they are admitted, authorized, limited and forwarded to the
+// leader in the same way.
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"muster/api"
+	"muster/internal/wire"
+)
+
+// Transport makes one try of an RPC and passes each chunk of the response to onChunk.
+type Transport func(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error)
+
+// Client makes RPCs for one user. It is safe for concurrent use.
+type Client struct {
+	Caller    api.Caller
+	Transport Transport
+}
+
+type clientKey struct{}
+
+// NewContext returns a context that carries c.
+func NewContext(ctx context.Context, c *Client) context.Context {
+	return context.WithValue(ctx, clientKey{}, c)
+}
+
+// FromContext returns the client of an authenticated request. It panics for any other context, so that a
+// handler can never run without a user.
+func FromContext(ctx context.Context) *Client { return ctx.Value(clientKey{}).(*Client) }
+
+// Retries outlast an election, but not an HTTP client's patience.
+const (
+	retryTimeout = 10 * time.Second
+	retryDelay   = 200 * time.Millisecond
+)
+
+// Do sends a call and passes each chunk of the response to onChunk, which must not retain it. It retries
+// while the cluster has no leader, unless a chunk has arrived. A write is applied at most once. If the
+// cluster rejects the call, the error is an *api.Error.
+func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+	start := time.Now()
+	call.Version = api.Version
+	call.RequestID = api.NewRequestID()
+	call.FirstTry = start.UnixMilli()
+	for {
+		isDelivered := false
+		call.AgeMS = uint64(time.Since(start).Milliseconds())
+		end, err := c.Transport(ctx, c.Caller, call, func(chunk []byte) error {
+			isDelivered = true
+			return onChunk(chunk)
+		})
+		if err != nil || end.Err == nil {
+			return end, err
+		}
+		if end.Err.Kind != api.ErrUnavailable || isDelivered || time.Since(start) > retryTimeout {
+			return end, end.Err
+		}
+		select {
+		case <-time.After(retryDelay/2 + rand.N(retryDelay)):
+		case <-ctx.Done():
+			return end, end.Err
+		}
+	}
+}
+
+// Invoke makes an RPC and decodes all chunks of the response into reply, like api.Client.Invoke.
+func (c *Client) Invoke(ctx context.Context, method string, request, reply wire.Message) (*api.End, error) {
+	call := &api.Call{Method: method}
+	if api.IsReadOnly(method) {
+		call.Read = api.DefaultReadLevel(method)
+	}
+	if request != nil {
+		call.Body = wire.Encode(nil, request)
+	}
+	return c.Do(ctx, call, func(chunk []byte) error {
+		if err := wire.Decode(bytes.Clone(chunk), reply); err != nil {
+			return fmt.Errorf("decode response to %s: %w", method, err)
+		}
+		return nil
+	})
+}
+
+// View makes a view RPC and returns its JSON reply.
+func (c *Client) View(ctx context.Context, method string, level api.ReadLevel, query any) ([]byte, error) {
+	body, err := json.Marshal(query)
+	if err != nil {
+		return nil, err
+	}
+	var reply []byte
+	_, err = c.Do(ctx, &api.Call{Method: method, Read: level, Body: body}, func(chunk []byte) error {
+		reply = append(reply, chunk...)
+		return nil
+	})
+	return reply, err
+}
+
+// HTTPStatus returns the status code for the error of an RPC.
+func HTTPStatus(err error) int {
+	rejection, ok := errors.AsType[*api.Error](err)
+	if !ok {
+		return http.StatusInternalServerError
+	}
+	switch rejection.Kind {
+	case api.ErrInvalid:
+		return http.StatusBadRequest
+	case api.ErrDenied:
+		return http.StatusForbidden
+	case api.ErrNotFound:
+		return http.StatusNotFound
+	case api.ErrState:
+		return http.StatusConflict
+	case api.ErrBusy:
+		return http.StatusTooManyRequests
+	case api.ErrUnavailable, api.ErrTooOld:
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusInternalServerError
+}

@@ -1,0 +1,5 @@
+package views
+
+import "muster/ctld/service"
+
+func jobMethods() []service.Method { return nil }

@@ -1,0 +1,5 @@
+package views
+
+import "muster/ctld/service"
+
+func jobListMethods() []service.Method { return nil }

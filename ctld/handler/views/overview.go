@@ -1,0 +1,5 @@
+package views
+
+import "muster/ctld/service"
+
+func overviewMethods() []service.Method { return nil }

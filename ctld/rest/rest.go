@@ -1,0 +1,141 @@
+// Package rest serves Muster's own REST API, /api/v1, and its OpenAPI description. It only translates
+// between HTTP and RPCs; see package gateway. The documents are defined in package api/v1.
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"reflect"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/gateway"
+)
+
+// Prefix begins the path of every operation.
+const Prefix = "/api/v1"
+
+// API is the handler for Prefix. Its requests must carry a gateway.Client.
+type API struct {
+	mux     *http.ServeMux
+	spec    huma.API
+	changes *changeFeed
+}
+
+func init() { huma.DefaultArrayNullable = false }
+
+// New returns the API. index returns the Raft index of the controller's state, and whether the controller
+// is in contact with a leader.
+func New(index func() (applied uint64, isCurrent bool)) *API {
+	config := huma.DefaultConfig("Muster", "1")
+	config.OpenAPIPath = ""
+	config.DocsPath = ""
+	config.SchemasPath = ""
+	config.CreateHooks = nil // they add a $schema link to every document
+	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer"}}
+	config.Security = []map[string][]string{{"token": {}}}
+
+	a := &API{mux: http.NewServeMux(), changes: newChangeFeed(index)}
+	a.spec = humago.New(a.mux, config)
+	registerView[struct{}, v1.Session](a.spec, v1.MethodSession, api.ReadLocal, huma.Operation{
+		OperationID: "getSession", Path: "/session", Summary: "Describe the authenticated user",
+	})
+	a.changes.register(a.spec)
+	registerJobList(a.spec)
+	registerJob(a.spec)
+	registerNodes(a.spec)
+	registerOverview(a.spec)
+	registerSchedule(a.spec)
+	registerTeams(a.spec)
+	registerIncidents(a.spec)
+	a.mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
+		WriteError(w, r, http.StatusNotFound, &api.Error{Text: "no such operation", Hint: "see " + Prefix + "/openapi.json"})
+	})
+	return a
+}
+
+// ServeHTTP implements http.Handler.
+func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	start := time.Now()
+	a.mux.ServeHTTP(w, r)
+	if r.Method == http.MethodGet && w.Header().Get("Content-Type") != eventStreamType {
+		a.changes.charge(time.Since(start))
+	}
+}
+
+// OpenAPI returns the API's description as OpenAPI 3.0 in JSON.
+func (a *API) OpenAPI() ([]byte, error) { return a.spec.OpenAPI().Downgrade() }
+
+// register adds an operation whose path is relative to Prefix. handle may return the error of an RPC.
+func register[In, Out any](spec huma.API, op huma.Operation, handle func(context.Context, *In) (*Out, error)) {
+	op.Path = Prefix + op.Path
+	huma.Register(spec, op, func(ctx context.Context, in *In) (*Out, error) {
+		out, err := handle(ctx, in)
+		if err != nil {
+			return nil, toProblem(err)
+		}
+		return out, nil
+	})
+}
+
+// viewResponse passes on the JSON of a view RPC without decoding it.
+type viewResponse struct {
+	ContentType string `header:"Content-Type" hidden:"true"`
+	Body        []byte
+}
+
+// registerView adds a GET operation that answers with a view RPC. The fields of Query need path or query
+// tags. level is api.ReadLive for data that only the leader has.
+func registerView[Query, Reply any](spec huma.API, method string, level api.ReadLevel, op huma.Operation) {
+	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Reply](), true, "")
+	op.Method = http.MethodGet
+	op.Responses = map[string]*huma.Response{
+		"200":     {Description: "OK", Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
+		"default": problemResponse(spec),
+	}
+	register(spec, op, func(ctx context.Context, query *Query) (*viewResponse, error) {
+		body, err := gateway.FromContext(ctx).View(ctx, method, level, query)
+		return &viewResponse{ContentType: "application/json", Body: body}, err
+	})
+}
+
+const problemType = "application/problem+json"
+
+func problemResponse(spec huma.API) *huma.Response {
+	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")
+	return &huma.Response{Description: "Error", Content: map[string]*huma.MediaType{problemType: {Schema: schema}}}
+}
+
+// toProblem converts an error to the format of RFC 9457. The hint of an RPC's error becomes the only
+// entry of "errors".
+func toProblem(err error) error {
+	if _, ok := errors.AsType[huma.StatusError](err); ok {
+		return err
+	}
+	rejection, ok := errors.AsType[*api.Error](err)
+	if !ok {
+		rejection = &api.Error{Text: err.Error()}
+	}
+	return newProblem(gateway.HTTPStatus(err), rejection)
+}
+
+func newProblem(status int, err *api.Error) *huma.ErrorModel {
+	problem := &huma.ErrorModel{Status: status, Title: http.StatusText(status), Detail: err.Text}
+	if err.Hint != "" {
+		problem.Errors = []*huma.ErrorDetail{{Message: err.Hint}}
+	}
+	return problem
+}
+
+// WriteError writes an error response in the API's format.
+func WriteError(w http.ResponseWriter, _ *http.Request, status int, err *api.Error) {
+	w.Header().Set("Content-Type", problemType)
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(newProblem(status, err))
+}

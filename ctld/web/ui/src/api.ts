@@ -1,0 +1,127 @@
+// The client of /api/v1. Every view reads with useResource and writes with send.
+import { useEffect, useRef, useState } from "preact/hooks";
+import { onRefresh, refresh } from "./live";
+import type { components } from "./schema";
+
+/** The types of the API, generated from its OpenAPI description by `npm run check`. */
+export type Schemas = components["schemas"];
+
+/** A failed request. The status is 0 if no controller answered. */
+export class ApiError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+    readonly hint = "",
+  ) {
+    super(message);
+  }
+}
+
+type Params = Record<string, string | number | boolean | undefined>;
+
+/** Appends the parameters that have a value to a path. */
+export function withParams(path: string, params: Params): string {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(params)) {
+    if (value !== undefined && value !== "" && value !== false) {
+      query.set(name, String(value));
+    }
+  }
+  return query.size > 0 ? `${path}?${query}` : path;
+}
+
+/** The window event that reports an expired or missing session. */
+export const signedOutEvent = "muster:signed-out";
+
+/** Makes one request to a path below /api/v1. It throws an ApiError on failure. */
+export async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
+  // Other sites cannot send a custom header, so the server accepts it as proof against CSRF.
+  const headers: Record<string, string> = { "X-Muster-Request": "1" };
+  if (body !== undefined) {
+    headers["Content-Type"] = "application/json";
+  }
+  let response: Response;
+  let text: string;
+  try {
+    response = await fetch("/api/v1" + path, { method, headers, body: JSON.stringify(body), signal });
+    text = await response.text();
+  } catch {
+    throw new ApiError(0, "The controller did not respond.", "Check your network connection.");
+  }
+  const isJSON = response.headers.get("Content-Type")?.includes("json");
+  const reply = isJSON && text !== "" ? JSON.parse(text) : undefined;
+  if (response.ok) {
+    return reply;
+  }
+  if (response.status === 401) {
+    dispatchEvent(new Event(signedOutEvent));
+  }
+  const details = (reply?.errors ?? []).map((e: { location?: string; message?: string }) => [e.location, e.message].filter(Boolean).join(": "));
+  throw new ApiError(response.status, reply?.detail ?? response.statusText, details.join("; "));
+}
+
+/** Makes a change and then refreshes the page's resources. */
+export async function send<T = void>(method: "POST" | "PATCH" | "DELETE", path: string, body?: unknown): Promise<T> {
+  const reply = await request<T>(method, path, body);
+  refresh();
+  return reply;
+}
+
+export interface Resource<T> {
+  /** The latest response. It is kept while the query changes and while the cluster is unavailable. */
+  data?: T;
+  error?: ApiError;
+  /** Whether data belongs to an earlier query. */
+  stale: boolean;
+  reload(): void;
+}
+
+/** Fetches a path below /api/v1 and keeps it up to date. A null path fetches nothing. */
+export function useResource<T>(path: string | null, options: { live?: boolean } = {}): Resource<T> {
+  const [state, setState] = useState<{ path?: string; data?: T; error?: ApiError }>({});
+  const reload = useRef(() => {});
+  useEffect(() => {
+    if (path === null) {
+      return;
+    }
+    const abort = new AbortController();
+    let isLoading = false;
+    let isOutdated = false;
+    const load = async () => {
+      if (isLoading) {
+        isOutdated = true;
+        return;
+      }
+      isLoading = true;
+      isOutdated = false;
+      try {
+        setState({ path, data: await request<T>("GET", path, undefined, abort.signal) });
+      } catch (thrown) {
+        const error = thrown as ApiError;
+        const isTransient = error.status === 0 || error.status === 429 || error.status >= 500;
+        if (!abort.signal.aborted) {
+          setState((old) => ({ path, error, data: isTransient && old.path === path ? old.data : undefined }));
+        }
+      }
+      isLoading = false;
+      if (isOutdated && !abort.signal.aborted) {
+        load();
+      }
+    };
+    reload.current = load;
+    load();
+    const unsubscribe = options.live === false ? undefined : onRefresh(load);
+    return () => {
+      abort.abort();
+      unsubscribe?.();
+    };
+  }, [path]);
+
+  const isSameObject = path !== null && state.path?.split("?")[0] === path.split("?")[0];
+  return {
+    data: isSameObject ? state.data : undefined,
+    error: state.path === path ? state.error : undefined,
+    stale: state.path !== path,
+    reload: () => reload.current(),
+  };
+}

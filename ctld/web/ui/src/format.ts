@@ -1,0 +1,73 @@
+// Formatting of values. Times in the API are Unix milliseconds, and are shown in the browser's time zone.
+
+/** Stands in for a value that is absent or was not measured. */
+export const missing = "–";
+
+export function formatCount(n: number): string {
+  return n.toLocaleString("en-US");
+}
+
+/** Formats a count with its noun, as in "1 node" and "3 nodes". */
+export function pluralize(n: number, noun: string): string {
+  return `${formatCount(n)} ${noun}${n === 1 ? "" : "s"}`;
+}
+
+/** Formats a number from 0 to 100. */
+export function formatPercent(percent: number | null | undefined): string {
+  return percent == null || Number.isNaN(percent) ? missing : `${Math.round(percent)}%`;
+}
+
+/** Formats a duration with its two largest units, as in "2h 5m". */
+export function formatDuration(ms: number): string {
+  if (ms < 1000) {
+    return ms > 0 ? `${Math.round(ms)}ms` : "0s";
+  }
+  const seconds = Math.floor(ms / 1000);
+  const parts: [number, string][] = [
+    [Math.floor(seconds / 86400), "d"],
+    [Math.floor(seconds / 3600) % 24, "h"],
+    [Math.floor(seconds / 60) % 60, "m"],
+    [seconds % 60, "s"],
+  ];
+  const first = parts.findIndex(([n]) => n > 0);
+  return parts
+    .slice(first, first + 2)
+    .filter(([n]) => n > 0)
+    .map(([n, unit]) => n + unit)
+    .join(" ");
+}
+
+export function formatMegabytes(mb: number): string {
+  const units = ["MiB", "GiB", "TiB", "PiB"];
+  const exponent = Math.min(Math.floor(Math.log2(Math.max(mb, 1)) / 10), units.length - 1);
+  const value = mb / 1024 ** exponent;
+  return `${Number(value.toFixed(value < 10 ? 1 : 0))} ${units[exponent]}`;
+}
+
+const clockFormat = new Intl.DateTimeFormat("en-US", { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
+const dateFormat = new Intl.DateTimeFormat("en-US", { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+
+/** Formats a time of today as "14:05:09", and any other as "Mar 3, 14:05". */
+export function formatTime(ms: number | undefined): string {
+  if (!ms) {
+    return missing;
+  }
+  const isToday = new Date(ms).toDateString() === new Date().toDateString();
+  return (isToday ? clockFormat : dateFormat).format(ms);
+}
+
+/** Formats a time as "5m ago" or "in 2h". */
+export function formatRelative(ms: number, now = Date.now()): string {
+  const distance = Math.abs(ms - now);
+  if (distance < 5000) {
+    return "now";
+  }
+  const text = formatDuration(distance).split(" ")[0];
+  return ms < now ? `${text} ago` : `in ${text}`;
+}
+
+/** Turns an identifier such as NODE_FAIL into "Node fail". */
+export function humanize(identifier: string): string {
+  const words = identifier.toLowerCase().replaceAll(/[_-]/g, " ");
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}

@@ -1,0 +1,79 @@
+// The live connection: one stream of server-sent events that says when to fetch again. The server
+// paces the events, so that many browsers cannot slow down the scheduler.
+import { useEffect, useState } from "preact/hooks";
+
+export type Connection = "connecting" | "live" | "reconnecting";
+
+const listeners = new Set<() => void>();
+
+/** Calls a function whenever the page's data may have changed. It returns a function that unsubscribes. */
+export function onRefresh(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+export function refresh(): void {
+  listeners.forEach((listener) => listener());
+}
+
+/** The server sends at least a ping every five seconds. A longer silence means that its host is gone. */
+const silenceMs = 12_000;
+const firstRetryMs = 500;
+const maxRetryMs = 8_000;
+
+/** Keeps the stream open while the tab is visible, and returns its state. */
+export function useLiveConnection(): Connection {
+  const [connection, setConnection] = useState<Connection>("connecting");
+  useEffect(() => {
+    let source: EventSource | undefined;
+    let timer: number | undefined;
+    let retryMs = firstRetryMs;
+    let missedChanges = false;
+
+    const close = () => {
+      source?.close();
+      clearTimeout(timer);
+    };
+    const retry = () => {
+      close();
+      missedChanges = true;
+      setConnection("reconnecting");
+      refresh(); // an EventSource does not say why it failed, but a request reveals an expired session
+      timer = setTimeout(open, retryMs * (0.5 + Math.random()));
+      retryMs = Math.min(2 * retryMs, maxRetryMs);
+    };
+    const markAlive = () => {
+      clearTimeout(timer);
+      timer = setTimeout(retry, silenceMs);
+      retryMs = firstRetryMs;
+      setConnection("live");
+      if (missedChanges) {
+        missedChanges = false;
+        refresh();
+      }
+    };
+    const open = () => {
+      close();
+      if (document.hidden) {
+        missedChanges = true;
+        return;
+      }
+      source = new EventSource("/api/v1/changes");
+      timer = setTimeout(retry, silenceMs);
+      source.onerror = retry;
+      source.addEventListener("ping", markAlive);
+      source.addEventListener("renew", open);
+      source.addEventListener("change", () => {
+        missedChanges = true;
+        markAlive();
+      });
+    };
+    open();
+    document.addEventListener("visibilitychange", open);
+    return () => {
+      document.removeEventListener("visibilitychange", open);
+      close();
+    };
+  }, []);
+  return connection;
+}

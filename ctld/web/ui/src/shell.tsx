@@ -1,0 +1,90 @@
+// The frame around every view: navigation, connection state and account.
+import { ChartGantt, LayoutDashboard, ListTodo, LogOut, Moon, Server, Siren, Sun, Users } from "lucide-preact";
+import type { ComponentChildren } from "preact";
+import { useLocation } from "preact-iso/router";
+import { useEffect, useRef } from "preact/hooks";
+import { request, signedOutEvent } from "./api";
+import { Toasts } from "./components/actions";
+import { Badge } from "./components/status";
+import { useLiveConnection } from "./live";
+import { useSession } from "./session";
+import "./shell.css";
+import { setTheme, useTheme } from "./theme";
+
+const sections = [
+  { href: "/", label: "Overview", Icon: LayoutDashboard },
+  { href: "/jobs", label: "Jobs", Icon: ListTodo },
+  { href: "/schedule", label: "Schedule", Icon: ChartGantt },
+  { href: "/nodes", label: "Nodes", Icon: Server },
+  { href: "/teams", label: "Teams", Icon: Users },
+  { href: "/incidents", label: "Incidents", Icon: Siren },
+];
+
+const connectionBadges = {
+  connecting: <Badge tone="neutral">Connecting</Badge>,
+  live: <Badge tone="ok">Live</Badge>,
+  reconnecting: <Badge tone="warn">Reconnecting</Badge>,
+};
+
+async function signOut() {
+  await request("DELETE", "/session");
+  dispatchEvent(new Event(signedOutEvent));
+}
+
+export function Shell({ children }: { children: ComponentChildren }) {
+  const session = useSession();
+  const connection = useLiveConnection();
+  const theme = useTheme();
+  const otherTheme = theme === "dark" ? "light" : "dark";
+  const { path } = useLocation();
+  const section = "/" + path.split("/")[1];
+
+  // After navigation, keyboards and screen readers continue in the new view.
+  const main = useRef<HTMLElement>(null);
+  const previousPath = useRef(path);
+  useEffect(() => {
+    if (path !== previousPath.current) {
+      previousPath.current = path;
+      main.current?.focus({ preventScroll: true });
+    }
+  }, [path]);
+
+  return (
+    <div class="shell">
+      <header class="sidebar">
+        <button class="skip-link" onClick={() => main.current?.focus()}>
+          Skip to content
+        </button>
+        <a class="brand" href="/">
+          <img src="/assets/logo.svg" alt="" width={32} height={32} />
+          <span>
+            <strong>Muster</strong>
+            <span class="small muted">{session.cluster}</span>
+          </span>
+        </a>
+        <nav aria-label="Sections">
+          {sections.map(({ href, label, Icon }) => (
+            <a href={href} aria-current={href === section ? "page" : undefined}>
+              <Icon size={17} />
+              {label}
+            </a>
+          ))}
+        </nav>
+        <div class="account">
+          <div role="status">{connectionBadges[connection]}</div>
+          <span class="account-name">{session.user}</span>
+          <button class="quiet" aria-label={`Use the ${otherTheme} theme`} title={`Use the ${otherTheme} theme`} onClick={() => setTheme(otherTheme)}>
+            {theme === "dark" ? <Sun size={16} /> : <Moon size={16} />}
+          </button>
+          <button class="quiet" aria-label="Sign out" title="Sign out" onClick={signOut}>
+            <LogOut size={16} />
+          </button>
+        </div>
+      </header>
+      <main ref={main} tabIndex={-1}>
+        {children}
+      </main>
+      <Toasts />
+    </div>
+  );
+}

@@ -1,0 +1,5 @@
+import { Page } from "../../components/layout";
+
+export function NodesView() {
+  return <Page title="Nodes" />;
+}

@@ -1,0 +1,5 @@
+import { Page } from "../../components/layout";
+
+export function OverviewView() {
+  return <Page title="Overview" />;
+}
