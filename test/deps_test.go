@@ -30,6 +30,7 @@ func importRules() []importRule {
 		{"accounting/rollup", "accounting job", "rollups are computed in memory"},
 		{"api", "job gres", "the protocol must not depend on its handlers"},
 		{"api/eventformat", "api/slurm job", "events are rendered without I/O"},
+		{"api/v1", "api api/... job gres event accounting", "documents are built without I/O"},
 		{"api/identity", "", "certificates and roles depend on nothing else"},
 		{"api/pb", "", "it is generated code"},
 		{"api/rpc", "api api/pb api/identity", "it only dials and serves gRPC"},
