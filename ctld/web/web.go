@@ -69,7 +69,8 @@ func NewHandler(cfg Config) http.Handler {
 	ui.Register(mux)
 	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
 	mux.Handle(rest.Prefix+"/", cfg.Auth.Require(v1, rest.WriteError))
-	slurm := cfg.Auth.Require(slurmrest.NewHandler(), slurmrest.WriteError)
+	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
+	slurm := cfg.Auth.Require(slurmrest.NewHandler(clusterName), slurmrest.WriteError)
 	mux.Handle("/slurm/", slurm)
 	mux.Handle("/slurmdb/", slurm)
 	handleMetrics(mux, cfg)

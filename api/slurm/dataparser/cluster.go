@@ -14,54 +14,6 @@ func decimal[N ~uint8 | ~uint16 | ~uint32 | ~uint64](n N) string {
 	return strconv.FormatUint(uint64(n), 10)
 }
 
-// WriteMeta writes the trailer of every document: the metadata about the client and its command,
-// and the lists of errors and warnings.
-func WriteMeta(w *Writer, cluster, user, group string, command, errors, warnings []string) {
-	major, rest, _ := strings.Cut(api.SlurmVersion, ".")
-	minor, micro, _ := strings.Cut(rest, ".")
-	w.Map("meta", func() {
-		w.Map("plugin", func() {
-			w.String("type", "")
-			w.String("name", "")
-			w.String("data_parser", "data_parser/v0.0.45")
-			w.String("accounting_storage", "accounting_storage/slurmdbd")
-		})
-		w.Map("client", func() {
-			w.String("source", "")
-			w.String("user", user)
-			w.String("group", group)
-		})
-		w.Strings("command", command)
-		w.Map("slurm", func() {
-			w.Map("version", func() {
-				w.String("major", major)
-				w.String("micro", micro)
-				w.String("minor", minor)
-			})
-			w.String("release", api.SlurmVersion)
-			w.String("cluster", cluster)
-		})
-	})
-	w.List("errors", func() {
-		for _, e := range errors {
-			w.Map("", func() {
-				w.String("description", e)
-				w.Int("error_number", 1)
-				w.String("error", e)
-				w.String("source", "")
-			})
-		}
-	})
-	w.List("warnings", func() {
-		for _, text := range warnings {
-			w.Map("", func() {
-				w.String("description", text)
-				w.String("source", "data_parser")
-			})
-		}
-	})
-}
-
 // WriteNodes writes nodes in the format of scontrol show node --json.
 func WriteNodes(w *Writer, list *api.NodeList) {
 	w.List("nodes", func() {

@@ -34,7 +34,7 @@ func document(t *testing.T, yaml bool, fill func(*Writer)) string {
 	var text strings.Builder
 	w := NewWriter(&text, yaml)
 	fill(w)
-	WriteMeta(w, "test", "root", "0", []string{"squeue", "--json"}, nil, nil)
+	WriteMeta(w, &Meta{Cluster: "test"})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}

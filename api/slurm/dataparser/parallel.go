@@ -14,7 +14,7 @@ func (w *Writer) writeParallel(parts int, write func(w *Writer, i int) error) er
 	workers := runtime.GOMAXPROCS(0)
 	idle := make(chan *Writer, workers+1) // reused, since allocating a buffer costs more than filling it
 	for range workers + 1 {
-		idle <- &Writer{yaml: w.yaml, compact: w.compact, depth: w.depth}
+		idle <- &Writer{Version: w.Version, yaml: w.yaml, compact: w.compact, depth: w.depth}
 	}
 	order := make(chan chan partResult, workers)
 	go func() { // exits after starting the last part

@@ -1,7 +1,7 @@
-// Package dataparser produces the --json and --yaml output of Slurm's commands, with the keys, key
-// order and layout of Slurm's data_parser/v0.0.45 plugin.
+// Package dataparser produces the --json and --yaml output of Slurm's commands and the responses of
+// its REST API, with the keys, key order and layout of Slurm's data_parser plugins v0.0.44 and v0.0.45.
 //
-// A command creates a Writer, calls one of the Write functions, such as WriteJobs or WriteNodes,
+// A caller creates a Writer, calls one of the Write functions, such as WriteJobs or WriteNodes,
 // and finishes with WriteMeta and Close. The Writer is hand-written because the output must match
 // Slurm's byte for byte.
 package dataparser
@@ -17,6 +17,8 @@ import (
 type Writer struct {
 	// UserName returns the name for a UID. If it is nil, the UID is printed instead.
 	UserName func(uid uint32) string
+	// Version selects the shape of the documents. NewWriter sets it to Latest.
+	Version Version
 
 	out     io.Writer // nil if the output is only buffered
 	err     error
@@ -32,7 +34,7 @@ const flushThreshold = 64 << 10
 
 // NewWriter returns a Writer that writes JSON, or YAML if yaml is set, to out.
 func NewWriter(out io.Writer, yaml bool) *Writer {
-	w := &Writer{out: out, yaml: yaml}
+	w := &Writer{Version: Latest, out: out, yaml: yaml}
 	if yaml {
 		w.buf = append(w.buf, "%YAML 1.1\n--- !!map\n"...)
 	} else {

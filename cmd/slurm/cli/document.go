@@ -21,7 +21,14 @@ func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, 
 	if userName == "" {
 		userName = strconv.Itoa(int(in.UID))
 	}
-	dataparser.WriteMeta(w, cluster, userName, currentGroupName(), append([]string{in.Name}, in.Args...), errors, in.warnings)
+	meta := dataparser.Meta{Cluster: cluster, User: userName, Group: currentGroupName(), Command: append([]string{in.Name}, in.Args...)}
+	for _, text := range errors {
+		meta.Errors = append(meta.Errors, dataparser.Error{Description: text, Number: 1, Text: text})
+	}
+	for _, text := range in.warnings {
+		meta.Warnings = append(meta.Warnings, dataparser.Warning{Description: text, Source: "data_parser"})
+	}
+	dataparser.WriteMeta(w, &meta)
 	if err := w.Close(); err != nil {
 		in.Errorf("write output: %v", err)
 		return 1

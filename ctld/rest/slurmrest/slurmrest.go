@@ -1,16 +1,84 @@
 // Package slurmrest serves Slurm's REST API, /slurm and /slurmdb, for the versions v0.0.44 and v0.0.45.
+//
+// Each operation is a row in a table, from which both the routes and the OpenAPI description are built.
+// Its handler reaches the cluster through the RPCs of the commands, and writes the response with package
+// dataparser, as the commands do for --json.
 package slurmrest
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 
-	"muster/api"
+	"muster/api/slurm/dataparser"
 )
 
-// NewHandler returns the handler for /slurm/ and /slurmdb/. Its requests must carry a gateway.Client.
-func NewHandler() http.Handler { return http.NotFoundHandler() }
+// operation is one method on one path, in every version.
+type operation struct {
+	method  string
+	path    string // without the version and the trailing slash, such as "/slurm/job/{job_id}"
+	summary string
+	query   []string // the query parameters that handle reads; any other gets a warning
+	body    string   // description of the JSON request body; empty if there is none
+	// result maps each key of a successful response, apart from meta, errors and warnings, to its JSON
+	// type: "array", "object", "string" or "integer".
+	result map[string]string
+	// handle either calls reply and returns nil, or returns an error for the response.
+	handle func(*call) error
+}
 
-// WriteError writes an error response in Slurm's format.
-func WriteError(w http.ResponseWriter, _ *http.Request, status int, err *api.Error) {
-	http.Error(w, err.Text, status)
+func operations() []operation {
+	return slices.Concat(readOperations(), writeOperations())
+}
+
+// pathFor returns the operation's path in a version, such as "/slurm/v0.0.45/job/{job_id}".
+func (op *operation) pathFor(version dataparser.Version) string {
+	plugin, rest, _ := strings.Cut(op.path[1:], "/")
+	return "/" + plugin + "/" + version.String() + "/" + rest
+}
+
+// NewHandler returns the handler for /slurm/ and /slurmdb/. Its requests must carry a gateway.Client.
+func NewHandler(clusterName func() string) http.Handler {
+	routes := map[string]*route{}
+	mux := http.NewServeMux()
+	for _, version := range dataparser.Versions() {
+		for _, op := range operations() {
+			path := op.pathFor(version)
+			if routes[path] == nil {
+				routes[path] = &route{version: version, clusterName: clusterName}
+				mux.Handle(path, routes[path])
+				mux.Handle(path+"/{$}", routes[path])
+			}
+			routes[path].operations = append(routes[path].operations, op)
+		}
+	}
+	// Clients find the newest version by sending pings until one is not answered with 404.
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		newCall(w, r, dataparser.Latest, clusterName()).fail(errorf(errnoUnknownURL, "",
+			"%s does not exist; the versions are v0.0.44 and v0.0.45, and /openapi/v3 lists their paths", r.URL.Path))
+	})
+	return mux
+}
+
+// route serves all methods of one path in one version.
+type route struct {
+	version     dataparser.Version
+	clusterName func() string
+	operations  []operation
+}
+
+// ServeHTTP implements http.Handler.
+func (rt *route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := newCall(w, r, rt.version, rt.clusterName())
+	var methods []string
+	for _, op := range rt.operations {
+		if op.method == r.Method {
+			c.run(&op)
+			return
+		}
+		methods = append(methods, op.method)
+	}
+	allowed := strings.Join(methods, ", ")
+	w.Header().Set("Allow", allowed)
+	c.fail(errorf(errnoUnknownMethod, "", "%s does not support %s; use %s", r.URL.Path, r.Method, allowed))
 }

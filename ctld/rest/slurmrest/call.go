@@ -1,0 +1,115 @@
+package slurmrest
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"muster/api/slurm/dataparser"
+	"muster/ctld/gateway"
+	"muster/internal/wire"
+)
+
+// call is one HTTP request and its response.
+type call struct {
+	response http.ResponseWriter
+	request  *http.Request
+	version  dataparser.Version
+	client   *gateway.Client
+	query    url.Values
+	meta     dataparser.Meta
+}
+
+func newCall(w http.ResponseWriter, r *http.Request, version dataparser.Version, cluster string) *call {
+	plugin := "slurmctld"
+	if strings.HasPrefix(r.URL.Path, "/slurmdb/") {
+		plugin = "slurmdbd"
+	}
+	meta := dataparser.Meta{PluginType: "openapi/" + plugin, PluginName: "Slurm OpenAPI " + plugin, Source: r.RemoteAddr, Cluster: cluster}
+	return &call{response: w, request: r, version: version, meta: meta}
+}
+
+// run serves an authenticated request.
+func (c *call) run(op *operation) {
+	c.client = gateway.FromContext(c.request.Context())
+	c.meta.User = c.client.Caller.User
+	c.meta.Group = c.client.Caller.Group
+	query, err := url.ParseQuery(c.request.URL.RawQuery)
+	if err != nil {
+		c.fail(errorf(errnoInvalidQuery, "", "parse the query string: %v", err))
+		return
+	}
+	c.query = query
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains(op.query, name) {
+			c.warnf(name, "Ignoring unknown query parameter %q", name)
+		}
+	}
+	if err := op.handle(c); err != nil {
+		c.fail(err)
+	}
+}
+
+// invoke makes an RPC as the user of the request.
+func (c *call) invoke(method string, request, reply wire.Message) error {
+	_, err := c.client.Invoke(c.request.Context(), method, request, reply)
+	return err
+}
+
+// warnf adds a warning about a field or parameter to the response.
+func (c *call) warnf(source, format string, args ...any) {
+	c.meta.Warnings = append(c.meta.Warnings, dataparser.Warning{Description: fmt.Sprintf(format, args...), Source: source})
+}
+
+// addError adds an error to the response. As in slurmrestd, the first error determines the status.
+func (c *call) addError(err error) {
+	c.meta.Errors = append(c.meta.Errors, toFailure(err).document)
+}
+
+// fail sends a response that holds only an error.
+func (c *call) fail(err error) {
+	c.addError(err)
+	c.reply(nil)
+}
+
+// reply sends the response: the keys that fill writes, if it is not nil, and the trailer.
+func (c *call) reply(fill func(*dataparser.Writer)) {
+	status := http.StatusOK
+	if len(c.meta.Errors) > 0 {
+		status = httpStatus(c.meta.Errors[0].Number)
+	}
+	c.replyWithStatus(status, fill)
+}
+
+func (c *call) replyWithStatus(status int, fill func(*dataparser.Writer)) {
+	w := c.begin(status)
+	if fill != nil {
+		fill(w)
+	}
+	c.end(w)
+}
+
+// begin sends the header of the response and returns a Writer for its body.
+func (c *call) begin(status int) *dataparser.Writer {
+	accept := c.request.Header.Get("Accept")
+	isYAML := strings.Contains(accept, "yaml") && !strings.Contains(accept, "json")
+	contentType := "application/json"
+	if isYAML {
+		contentType = "application/yaml"
+	}
+	c.response.Header().Set("Content-Type", contentType)
+	c.response.WriteHeader(status)
+	w := dataparser.NewWriter(c.response, isYAML)
+	w.Version = c.version
+	w.Compact()
+	return w
+}
+
+// end completes a response that begin has started.
+func (c *call) end(w *dataparser.Writer) {
+	dataparser.WriteMeta(w, &c.meta)
+	_ = w.Close() // fails only if the client has disconnected
+}

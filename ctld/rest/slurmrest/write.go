@@ -1,0 +1,4 @@
+package slurmrest
+
+// writeOperations returns the operations that change the cluster.
+func writeOperations() []operation { return nil }
