@@ -140,18 +140,24 @@ func (c *Cluster) Env() []string {
 }
 
 // Socket returns the path of the login agent's socket.
-func (c *Cluster) Socket() string {
+func (c *Cluster) Socket() string { return c.variable("MUSTER_SOCKET") }
+
+// URL returns the HTTP address of the first controller that is running.
+func (c *Cluster) URL() string { return c.variable("MUSTER_URL") }
+
+// variable returns a variable that `muster dev env` sets.
+func (c *Cluster) variable(name string) string {
 	c.t.Helper()
 	out, err := c.Muster("dev", "env", "--dir", c.Dir)
 	if err != nil {
 		c.t.Fatalf("muster dev env: %v\n%s", err, out)
 	}
 	for _, word := range strings.Fields(strings.NewReplacer(";", " ", "\n", " ").Replace(out)) {
-		if v, ok := strings.CutPrefix(word, "MUSTER_SOCKET="); ok {
+		if v, ok := strings.CutPrefix(word, name+"="); ok {
 			return strings.Trim(v, `"'`)
 		}
 	}
-	c.t.Fatalf("muster dev env did not set MUSTER_SOCKET:\n%s", out)
+	c.t.Fatalf("muster dev env did not set %s:\n%s", name, out)
 	return ""
 }
 
