@@ -1,12 +1,11 @@
 package cli
 
 import (
-	"errors"
-	"strings"
 	"time"
 
 	"muster/api"
 	"muster/api/slurm/opt"
+	"muster/api/slurm/sbatch"
 )
 
 // siteOptionsTimeout bounds the RPC that fetches site-defined options. Every mistyped option
@@ -18,8 +17,7 @@ const siteOptionsTimeout = 3 * time.Second
 // with only standard options therefore cost no extra RPC.
 func (in *Invocation) WithSiteOptions(input *opt.Input, parse func() error) error {
 	err := parse()
-	var usage *opt.UsageError
-	if len(input.Site) > 0 || !errors.As(err, &usage) || !strings.HasPrefix(usage.Text, "unrecognized option '--") {
+	if len(input.Site) > 0 || !sbatch.IsUnknownOption(err) {
 		return err
 	}
 	for _, o := range in.fetchSiteOptions() {

@@ -14,8 +14,8 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/opt"
+	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
-	"muster/cmd/slurm/submit"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -107,7 +107,7 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
-	cmd.Env = append(a.Environment(in.Environ), submit.OptionVariables(c.opts, in.Getenv)...)
+	cmd.Env = append(a.Environment(in.Environ), sbatch.OptionVariables(c.opts, in.Getenv)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr

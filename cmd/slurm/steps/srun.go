@@ -15,6 +15,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/opt"
+	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
@@ -372,7 +373,7 @@ func (c *StepCommand) allocateAndRun() int {
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Placement.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), submit.OptionVariables(c.opts, c.In.Getenv)...)
+	env := append(a.Environment(c.In.Environ), sbatch.OptionVariables(c.opts, c.In.Getenv)...)
 	env = slices.DeleteFunc(env, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		isCount := name == "SLURM_NNODES" || name == "SLURM_NTASKS" || name == "SLURM_NPROCS"

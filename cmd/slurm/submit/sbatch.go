@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm/opt"
+	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -201,72 +202,21 @@ func isReadableFile(path string) bool {
 	return err == nil && st.Mode().IsRegular() && syscall.Access(path, 4) == nil
 }
 
-// resolveComponents computes the options of every heterogeneous job component from #SBATCH
-// directives, the environment and the command line, in increasing precedence. Options that are not
-// per-component carry over to later components.
+// resolveComponents computes the options of every heterogeneous job component.
 func (s *Submission) resolveComponents() error {
-	directives := &opt.Directives{Components: [][]opt.ParsedFlag{nil}}
-	if !s.early.Client.Wrapped {
-		d, err := opt.ReadDirectives(s.script, s.scriptName, s.early.Client.IgnorePBS, s.input.Site...)
-		if err != nil {
-			return err
-		}
-		directives = d
+	sources := sbatch.Sources{
+		Input:            s.input,
+		Script:           s.script,
+		ScriptName:       s.scriptName,
+		IgnoreDirectives: s.early.Client.Wrapped,
+		IgnorePBS:        s.early.Client.IgnorePBS,
+		Getenv:           s.In.Getenv,
+		CommandLine:      s.cmdline,
 	}
-	s.Warnings = append(s.Warnings, directives.Warnings...)
-	for i := range max(len(directives.Components), len(s.cmdline)) {
-		o := opt.NewOptions(s.input)
-		err := s.resolveComponent(o, directives.Components, i)
-		s.Warnings = append(s.Warnings, o.Warnings...)
-		if err != nil {
-			return err
-		}
-		s.jobs = append(s.jobs, o)
-	}
-	return nil
-}
-
-// resolveComponent applies and validates the options of component n.
-func (s *Submission) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int) error {
-	// Slurm parses the command line twice, so an option that is not per-component starts out with
-	// its last value.
-	if len(s.cmdline) > 1 {
-		if err := s.applyWithInherited(o, s.cmdline, len(s.cmdline), opt.FromCommandLine); err != nil {
-			return err
-		}
-	}
-	if err := s.applyWithInherited(o, directives, n, opt.FromDirective); err != nil {
-		return err
-	}
-	if err := o.ApplyEnvironment(s.In.Getenv); err != nil {
-		return err
-	}
-	// If the script has more components than the command line, the options of the command line's
-	// last component apply to the rest.
-	n = min(n, len(s.cmdline)-1)
-	if n >= 0 {
-		if err := o.Apply(s.cmdline[n], opt.FromCommandLine); err != nil {
-			return err
-		}
-	}
-	return o.Finish()
-}
-
-// applyWithInherited applies the options of component n, preceded by those it inherits from
-// earlier components.
-func (s *Submission) applyWithInherited(o *opt.Options, components [][]opt.ParsedFlag, n int, from opt.Source) error {
-	for i, given := range components {
-		if i > n {
-			break
-		}
-		if i < n {
-			given = opt.Inherited(given)
-		}
-		if err := o.Apply(given, from); err != nil {
-			return err
-		}
-	}
-	return nil
+	jobs, warnings, err := sources.Resolve()
+	s.jobs = jobs
+	s.Warnings = warnings
+	return err
 }
 
 // FlushWarnings prints and clears the collected warnings. With quiet it prints only those that

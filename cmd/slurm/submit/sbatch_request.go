@@ -5,138 +5,48 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 
 	"muster/api"
 	"muster/api/slurm"
-	"muster/api/slurm/env"
 	"muster/api/slurm/opt"
+	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/internal/startlimit"
-	"muster/job"
 )
 
 // buildRequest builds the submit request from the resolved options.
 func (s *Submission) buildRequest() (*api.SubmitRequest, error) {
-	leader := s.jobs[0]
-	env, userEnv, err := s.jobEnvironment(leader)
-	if err != nil {
-		return nil, err
-	}
-	r := &api.SubmitRequest{Script: s.script, Environment: env, TestOnly: leader.Client.TestOnly}
 	host, err := os.Hostname()
 	if err != nil {
 		return nil, fmt.Errorf("get host name: %w", err)
 	}
-	for i, o := range s.jobs {
-		o.Job.Batch.GetUserEnv = o.Job.Batch.GetUserEnv || userEnv
-		if err := s.fillFromInvocation(o, host, i == 0); err != nil {
-			return nil, err
-		}
-		j := api.SubmitJob{Request: o.Job, Array: o.Array, Dependency: o.Dependency, Hold: o.Hold, Requeue: o.RequeueChoice()}
-		if o.Priority != nil {
-			j.HasPriority = true
-			j.Priority = *o.Priority
-		}
-		r.Jobs = append(r.Jobs, j)
+	origin := sbatch.Origin{
+		DefaultName:    s.defaultName(),
+		Dir:            s.In.Dir,
+		Host:           host,
+		Umask:          Umask(s.In),
+		SubmitLine:     SubmitLine(s.In.Name, s.In.Args),
+		Argv:           s.args,
+		Environ:        s.In.Environ,
+		Getenv:         s.In.Getenv,
+		SoftLimit:      SoftLimit,
+		ReadExportFile: readExportFile,
 	}
-	return r, nil
+	return origin.NewRequest(s.script, s.jobs)
 }
 
-// fillFromInvocation completes a component's request with values taken from this invocation, such
-// as the default name, directories, umask and resource limits.
-func (s *Submission) fillFromInvocation(o *opt.Options, host string, leader bool) error {
-	r := &o.Job
-	b := &r.Batch
-	if r.Name == "" {
-		switch {
-		case s.early.Client.Wrapped:
-			r.Name = "wrap"
-		case len(s.args) > 0:
-			r.Name = filepath.Base(s.args[0])
-		default:
-			r.Name = "sbatch"
-		}
+// defaultName returns the name of a job without --job-name.
+func (s *Submission) defaultName() string {
+	switch {
+	case s.early.Client.Wrapped:
+		return "wrap"
+	case len(s.args) > 0:
+		return filepath.Base(s.args[0])
 	}
-	if b.WorkDir == "" {
-		b.WorkDir = s.In.Dir
-	}
-	opt.ResolveStaging(r)
-	b.SubmitDir = s.In.Dir
-	b.SubmitHost = host
-	b.Umask = Umask(s.In)
-	r.SubmitLine = SubmitLine(s.In.Name, s.In.Args)
-	if leader && len(s.args) > 0 {
-		b.Command = s.args[0]
-		b.Args = s.args[1:]
-	}
-	names, err := slurm.PropagatedLimits(o.Client.Propagate)
-	if err != nil {
-		return err
-	}
-	b.Rlimits, err = slurm.ReadLimits(names, SoftLimit)
-	return err
-}
-
-// jobEnvironment returns the job's environment according to --export and --export-file. userEnv
-// reports whether the user's login environment must be loaded as well.
-func (s *Submission) jobEnvironment(o *opt.Options) (env []byte, userEnv bool, err error) {
-	export, err := slurm.ParseExport(o.Job.Batch.Export)
-	if err != nil {
-		return nil, false, err
-	}
-	if o.SetFrom("export-file") == opt.Unset {
-		env = export.Environment(s.In.Environ)
-	} else if env, err = readExportFile(o.Client.ExportFile); err != nil {
-		return nil, false, err
-	}
-	if o.Dependency != "" {
-		env = slurm.JoinEnvironment(env, "SLURM_JOB_DEPENDENCY="+o.Dependency)
-	}
-	env = slurm.JoinEnvironment(env, OptionVariables(o, s.In.Getenv)...)
-	if all, more, _ := strings.Cut(o.Job.Batch.Export, ","); strings.EqualFold(all, "ALL") && more != "" {
-		env = slurm.JoinEnvironment(env, "SLURM_GET_USER_ENV=1") // Slurm sets this even though everything is exported
-	}
-	if len(s.jobs) > 1 {
-		env = s.appendComponentVariables(env)
-	}
-	return env, export.UserEnv, nil
-}
-
-// OptionVariables returns the job's environment variables that follow from options and cannot be
-// derived from the job record.
-func OptionVariables(o *opt.Options, getenv func(string) (string, bool)) []string {
-	out := slices.Concat(o.ExtraEnv, env.LauncherVars(getenv))
-	if o.SetFrom("gpus-per-node") != opt.Unset { // the node cannot distinguish it from --gres
-		out = append(out, "SLURM_GPUS_PER_NODE="+env.FormatGPUs(o.Job.GRES.PerNode))
-	}
-	switch o.Job.OOMKillStep {
-	case job.Yes:
-		out = append(out, "SLURM_OOM_KILL_STEP=1")
-	case job.No:
-		out = append(out, "SLURM_OOM_KILL_STEP=0")
-	}
-	if b := o.Step.MemBind; b != nil {
-		out = append(out, b.Variables()...)
-	}
-	return out
-}
-
-// appendComponentVariables appends the variables that describe each component of a heterogeneous
-// job.
-func (s *Submission) appendComponentVariables(vars []byte) []byte {
-	for i, o := range s.jobs {
-		vars = slurm.JoinEnvironment(vars, env.HetComponentVars(i, &o.Job)...)
-		if n := o.Job.Size.Tasks; n > 0 && o.SetFrom("ntasks") != opt.Unset {
-			for _, name := range []string{"SLURM_NTASKS_HET_GROUP", "SLURM_NPROCS_HET_GROUP", "SLURM_NTASKS_PACK_GROUP", "SLURM_NPROCS_PACK_GROUP"} {
-				vars = slurm.JoinEnvironment(vars, fmt.Sprintf("%s_%d=%d", name, i, n))
-			}
-		}
-	}
-	return vars
+	return "sbatch"
 }
 
 // readExportFile reads NUL-separated variables from a file, or from an open file descriptor if

@@ -1,0 +1,199 @@
+package sbatch
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm/opt"
+)
+
+// Bounds on the work that a remote submission can cause in a server.
+const (
+	// MaxComponents is the most components of a heterogeneous job, as in Slurm.
+	MaxComponents = 128
+	maxDirectives = 1000
+)
+
+// defaultUmask is the umask of a remote submission without SLURM_UMASK.
+const defaultUmask = 0o022
+
+// errNoFiles is the error for an option that would read a file of the server.
+var errNoFiles = errors.New("only the sbatch command can read a file; give the contents in the request instead")
+
+// Remote is a submission by a user who has no process on this host. Building its request never reads
+// the files, environment, umask or resource limits of the calling process.
+type Remote struct {
+	Script []byte
+	// Options holds sbatch's arguments, such as "--time=10", for each heterogeneous job component.
+	// They override the script's directives.
+	Options          [][]string
+	IgnoreDirectives bool     // do not read #SBATCH, #PBS and #BSUB lines
+	Argv             []string // name of the script and its arguments; may be empty
+	// Environment holds the job's NAME=value entries. SLURM_UMASK sets the umask (default 022). Input
+	// variables, such as SBATCH_ACCOUNT, do not set options.
+	Environment []string
+	Dir         string // absolute path of the submit directory
+	DefaultName string // job name if no option sets it; "" means "sbatch"
+	SubmitLine  string
+	UID         uint32
+	Now         time.Time // base of relative times, in the time zone of absolute times
+	// SiteOptions returns the site-defined options. It is called only for an unknown option, and may
+	// be nil.
+	SiteOptions func() []api.SiteOption
+}
+
+// Request validates the submission as sbatch does and returns its request, with warnings for the
+// user. Every error describes a mistake in the submission.
+func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
+	if err := r.check(); err != nil {
+		return nil, nil, err
+	}
+	input := &opt.Input{Program: opt.Sbatch, Now: r.Now, Dir: r.Dir, UID: r.UID, ReadFile: refuseFile}
+	jobs, warnings, err := r.resolve(input)
+	if IsUnknownOption(err) && r.SiteOptions != nil {
+		for _, o := range r.SiteOptions() {
+			input.Site = append(input.Site, opt.SiteFlag(o.Name, o.TakesValue))
+		}
+		jobs, warnings, err = r.resolve(input)
+	}
+	if err != nil {
+		return nil, nil, withHint(err)
+	}
+	for _, o := range jobs {
+		more, err := checkClientOptions(o)
+		if err != nil {
+			return nil, nil, err
+		}
+		warnings = append(warnings, more...)
+	}
+	umask, err := r.umask()
+	if err != nil {
+		return nil, nil, err
+	}
+	origin := Origin{
+		DefaultName:    cmp.Or(r.DefaultName, "sbatch"),
+		Dir:            r.Dir,
+		Umask:          umask,
+		SubmitLine:     r.SubmitLine,
+		Argv:           r.Argv,
+		Environ:        r.Environment,
+		Getenv:         r.getenv,
+		ReadExportFile: refuseFile,
+	}
+	request, err := origin.NewRequest(r.Script, jobs)
+	for i, w := range warnings {
+		warnings[i] = strings.TrimPrefix(w, "warning: ")
+	}
+	return request, warnings, err
+}
+
+// check validates the values that sbatch gets from the operating system, and bounds the input.
+func (r *Remote) check() error {
+	if err := opt.CheckScript(r.Script); err != nil {
+		return err
+	}
+	if !path.IsAbs(r.Dir) {
+		return fmt.Errorf("the working directory must be an absolute path, not %.80q", r.Dir)
+	}
+	if len(r.Options) > MaxComponents {
+		return fmt.Errorf("a heterogeneous job can have at most %d components", MaxComponents)
+	}
+	if !r.IgnoreDirectives && countDirectives(r.Script) > maxDirectives {
+		return fmt.Errorf("the script has more than %d directives", maxDirectives)
+	}
+	for _, entry := range r.Environment {
+		name, _, hasValue := strings.Cut(entry, "=")
+		if !hasValue || name == "" || strings.ContainsRune(entry, 0) {
+			return fmt.Errorf("invalid environment variable %.80q: use NAME=value", entry)
+		}
+	}
+	return nil
+}
+
+func countDirectives(script []byte) int {
+	n := 0
+	for _, prefix := range []string{"\n#SBATCH", "\n#SLURM", "\n#PBS", "\n#BSUB"} {
+		n += bytes.Count(script, []byte(prefix))
+	}
+	return n
+}
+
+func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
+	sources := Sources{
+		Input:            input,
+		Script:           r.Script,
+		ScriptName:       "script",
+		IgnoreDirectives: r.IgnoreDirectives,
+		Getenv:           func(string) (string, bool) { return "", false },
+	}
+	flags := input.Flags()
+	for _, args := range r.Options {
+		given, rest, err := opt.Getopt(args, flags, true)
+		if err != nil {
+			return nil, nil, err
+		}
+		if len(rest) > 0 {
+			return nil, nil, fmt.Errorf("%.80q is not an option; options start with a dash", rest[0])
+		}
+		for _, g := range given {
+			sources.IgnorePBS = sources.IgnorePBS || g.Flag.Name == "ignore-pbs"
+		}
+		sources.CommandLine = append(sources.CommandLine, given)
+	}
+	return sources.Resolve()
+}
+
+// checkClientOptions handles the options that need the sbatch process. It rejects an option if the job
+// would differ without it, and otherwise returns a warning.
+func checkClientOptions(o *opt.Options) (warnings []string, err error) {
+	for _, name := range []string{"uid", "gid", "export-file", "wrap", "help", "usage", "version"} {
+		if o.SetFrom(name) != opt.Unset {
+			return nil, fmt.Errorf("--%s works only with the sbatch command; remove it", name)
+		}
+	}
+	for _, name := range []string{"wait", "propagate"} {
+		if o.SetFrom(name) != opt.Unset {
+			warnings = append(warnings, "--"+name+" has no effect: it works only with the sbatch command")
+		}
+	}
+	return warnings, nil
+}
+
+func (r *Remote) getenv(name string) (string, bool) {
+	for _, entry := range slices.Backward(r.Environment) {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+func (r *Remote) umask() (uint32, error) {
+	text, ok := r.getenv("SLURM_UMASK")
+	if !ok {
+		return defaultUmask, nil
+	}
+	mask, err := strconv.ParseUint(text, 8, 9)
+	if err != nil {
+		return 0, fmt.Errorf("invalid SLURM_UMASK %.20q: use an octal number, such as 0022", text)
+	}
+	return uint32(mask), nil
+}
+
+func refuseFile(string) ([]byte, error) { return nil, errNoFiles }
+
+// withHint appends the advice that sbatch prints after an option error.
+func withHint(err error) error {
+	if e, ok := errors.AsType[*opt.Error](err); ok && e.Hint != "" {
+		return fmt.Errorf("%w: %s", err, e.Hint)
+	}
+	return err
+}

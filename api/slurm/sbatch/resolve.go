@@ -1,0 +1,95 @@
+// Package sbatch turns a batch script and sbatch's options into a submit request. The sbatch command
+// uses Sources and Origin with the values of its own process. Servers use Remote, which takes every
+// value from the user.
+package sbatch
+
+import (
+	"errors"
+	"strings"
+
+	"muster/api/slurm/opt"
+)
+
+// Sources holds the sources of a job's options. Their precedence increases from #SBATCH directives over
+// input variables to the command line.
+type Sources struct {
+	Input            *opt.Input
+	Script           []byte
+	ScriptName       string // for error messages
+	IgnoreDirectives bool
+	IgnorePBS        bool
+	Getenv           func(name string) (string, bool) // looks up input variables, such as SBATCH_ACCOUNT
+	CommandLine      [][]opt.ParsedFlag               // by heterogeneous job component
+}
+
+// Resolve returns the validated options of every heterogeneous job component. Options that are not
+// per-component carry over to later components. The warnings are valid even if there is an error.
+func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) {
+	directives := &opt.Directives{Components: [][]opt.ParsedFlag{nil}}
+	if !s.IgnoreDirectives {
+		directives, err = opt.ReadDirectives(s.Script, s.ScriptName, s.IgnorePBS, s.Input.Site...)
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	warnings = directives.Warnings
+	for i := range max(len(directives.Components), len(s.CommandLine)) {
+		o := opt.NewOptions(s.Input)
+		err := s.resolveComponent(o, directives.Components, i)
+		warnings = append(warnings, o.Warnings...)
+		if err != nil {
+			return nil, warnings, err
+		}
+		jobs = append(jobs, o)
+	}
+	return jobs, warnings, nil
+}
+
+// resolveComponent applies and validates the options of component n.
+func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int) error {
+	// Slurm parses the command line twice, so an option that is not per-component starts out with
+	// its last value.
+	if len(s.CommandLine) > 1 {
+		if err := applyWithInherited(o, s.CommandLine, len(s.CommandLine), opt.FromCommandLine); err != nil {
+			return err
+		}
+	}
+	if err := applyWithInherited(o, directives, n, opt.FromDirective); err != nil {
+		return err
+	}
+	if err := o.ApplyEnvironment(s.Getenv); err != nil {
+		return err
+	}
+	// If the script has more components than the command line, the options of the command line's
+	// last component apply to the rest.
+	n = min(n, len(s.CommandLine)-1)
+	if n >= 0 {
+		if err := o.Apply(s.CommandLine[n], opt.FromCommandLine); err != nil {
+			return err
+		}
+	}
+	return o.Finish()
+}
+
+// applyWithInherited applies the options of component n, preceded by the options that it inherits
+// from earlier components.
+func applyWithInherited(o *opt.Options, components [][]opt.ParsedFlag, n int, from opt.Source) error {
+	for i, given := range components {
+		if i > n {
+			break
+		}
+		if i < n {
+			given = opt.Inherited(given)
+		}
+		if err := o.Apply(given, from); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsUnknownOption reports whether err is about an unrecognized long option, which the site may define.
+func IsUnknownOption(err error) bool {
+	usage, ok := errors.AsType[*opt.UsageError](err)
+	return ok && strings.HasPrefix(usage.Text, "unrecognized option '--")
+}
