@@ -21,6 +21,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unkn
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # Packages that make test runs at once: one more than the cores, because cluster tests mostly wait.
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
+UI := ctld/web/ui
 COVER_DIR ?= cover
 FUZZ_TIME ?= 30m
 FUZZ_SEED ?= 1
@@ -90,6 +91,7 @@ test: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) run ./test/summary -vet=off -p $(TEST_JOBS) -tags '$(TAGS),$(PMIX)' -timeout 10m ./...
 
 test-full: test-packages
+	@if command -v npm >/dev/null; then $(MAKE) $(UI)/node_modules; else echo "npm is not installed: tests that need the web UI's packages are skipped"; fi
 	$(MAKE) build
 	$(GO) vet -tags '$(TAGS),full,record' ./...
 	$(VET_PMIX)
@@ -125,8 +127,6 @@ bench-packages:
 
 chaos-selftest: build
 	MUSTER_BIN="$(abspath $(BIN))" $(GO) test -tags $(TAGS),full -v -count=1 -timeout 60m -run 'Planted|NormalBuilds' ./test/chaos
-
-UI := ctld/web/ui
 
 # make test fails if the committed bundle is out of date.
 ui: $(UI)/node_modules

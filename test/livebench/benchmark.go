@@ -73,6 +73,7 @@ func newBenchmark(ctx context.Context, c *cluster, s settings) (*benchmark, erro
 		return nil, err
 	}
 	b.nodes = nodes
+	nodes.ReportLoad = s.web
 	if err := connectNodes(ctx, nodes, len(specs)); err != nil {
 		return nil, err
 	}

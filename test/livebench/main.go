@@ -4,6 +4,7 @@
 // queue. It reports the time from a job's end to the next start, and the run time of muster why.
 // With -faults, it measures the cost of health monitoring and the response to a storm of faults.
 // With -recovery, it measures how quickly a job on all nodes restarts after a GPU fault.
+// With -web, it measures the web UI and its effect on scheduling.
 //
 // docs/internals/benchmarks.md defines the measurements. Run it with make bench-live.
 package main
@@ -34,6 +35,8 @@ type settings struct {
 	scrape      bool
 	faults      int
 	recovery    bool
+	web         bool
+	screenshots string
 }
 
 func main() {
@@ -49,6 +52,8 @@ func main() {
 	flag.BoolVar(&s.scrape, "scrape", false, "measure scrapes of the metrics endpoints instead of starts")
 	flag.IntVar(&s.faults, "faults", 0, "instead of starts, measure the health monitoring, with a fault on this many nodes at once")
 	flag.BoolVar(&s.recovery, "recovery", false, "instead of starts, measure the restart of a job on all nodes after a GPU fault")
+	flag.BoolVar(&s.web, "web", false, "measure the web UI's views in Chromium, and starts with and without 100 browsers")
+	flag.StringVar(&s.screenshots, "screenshots", "", "with -web, save each view in both themes in this directory")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -89,6 +94,10 @@ func run(ctx context.Context, s settings) (err error) {
 	}
 	if err := b.fillQueue(ctx); err != nil {
 		return err
+	}
+	if s.web {
+		defer printLoad("after")
+		return b.measureWeb(ctx)
 	}
 	if s.scrape {
 		defer printLoad("after")

@@ -100,3 +100,12 @@ func (r *recorder) waits(now time.Time) (probes, others []time.Duration) {
 	}
 	return probes, others
 }
+
+// resetWaits forgets the waits that have been recorded or have begun.
+func (r *recorder) resetWaits() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.probeWaits = nil
+	clear(r.otherWaits)
+	clear(r.lastEnd)
+}

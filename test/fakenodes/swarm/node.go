@@ -22,11 +22,11 @@ type node struct {
 	id       *identity.Identity
 	started  int64 // Unix milliseconds
 
-	running    map[uint32]uint32     // attempt number by job ID
-	reports    map[uint64]*pb.Report // unacknowledged reports by number
-	lastReport uint64                // number of the most recent report
-	finished   chan *pb.Attempt      // receives the attempts passed to Swarm.Finish
-	faults     chan health.Finding   // receives the findings passed to Swarm.Fail
+	running    map[uint32]runningAttempt // by job ID
+	reports    map[uint64]*pb.Report     // unacknowledged reports by number
+	lastReport uint64                    // number of the most recent report
+	finished   chan *pb.Attempt          // receives the attempts passed to Swarm.Finish
+	faults     chan health.Finding       // receives the findings passed to Swarm.Fail
 	health     health.Report
 	healthAck  uint64 // Seq of the last health report that the leader acknowledged
 	config     uint64 // configuration version in use
@@ -36,7 +36,7 @@ type node struct {
 // run keeps a stream to a controller open until ctx is canceled. It starts with the controller at
 // index first and moves to the next one after each failure.
 func (n *node) run(ctx context.Context, first int) {
-	n.running = map[uint32]uint32{}
+	n.running = map[uint32]runningAttempt{}
 	n.reports = map[uint64]*pb.Report{}
 	for next := first; ctx.Err() == nil; next++ {
 		if err := n.stream(ctx, n.swarm.controllers[next%len(n.swarm.controllers)]); err != nil && ctx.Err() == nil {
@@ -62,7 +62,7 @@ func (n *node) hello() *pb.Hello {
 
 func (n *node) attempts() (list []*pb.Attempt) {
 	for id, attempt := range n.running {
-		list = append(list, &pb.Attempt{Job: id, Attempt: attempt})
+		list = append(list, &pb.Attempt{Job: id, Attempt: attempt.number})
 	}
 	return list
 }
@@ -156,6 +156,9 @@ func (n *node) stream(ctx context.Context, controller string) error {
 				h.Running = n.attempts()
 				n.changed = false
 			}
+			if n.swarm.ReportLoad {
+				h.Load = wire.Encode(nil, n.load())
+			}
 			n.swarm.heartbeats.Add(1)
 			err = s.Send(&pb.FromNode{Heartbeat: h})
 		case f := <-n.faults:
@@ -163,7 +166,7 @@ func (n *node) stream(ctx context.Context, controller string) error {
 			n.health.Active = append(n.health.Active, f)
 			err = s.Send(&pb.FromNode{Health: wire.Encode(nil, &n.health)})
 		case a := <-n.finished:
-			if attempt, ok := n.running[a.Job]; ok && attempt == a.Attempt {
+			if attempt, ok := n.running[a.Job]; ok && attempt.number == a.Attempt {
 				n.swarm.ended.Add(1)
 				err = n.endAttempt(a, true, s.Send)
 			}
@@ -199,7 +202,7 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 		if n.hasAttempt(a) {
 			continue
 		}
-		n.running[a.Job] = a.Attempt
+		n.running[a.Job] = runningAttempt{number: a.Attempt, gpus: countGPUs(l)}
 		n.changed = true
 		n.swarm.onLaunch(Launch{Node: n.name, Job: a.Job, Attempt: a.Attempt, Batch: l.Batch})
 	}
@@ -214,7 +217,7 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 // hasAttempt reports whether the attempt is running or has an unacknowledged end report. It
 // detects duplicate launch messages.
 func (n *node) hasAttempt(a *pb.Attempt) bool {
-	if attempt, ok := n.running[a.Job]; ok && attempt == a.Attempt {
+	if attempt, ok := n.running[a.Job]; ok && attempt.number == a.Attempt {
 		return true
 	}
 	for _, r := range n.reports {

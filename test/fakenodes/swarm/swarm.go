@@ -41,6 +41,9 @@ type Stats struct {
 
 // Swarm is a set of simulated nodes. It is safe for concurrent use.
 type Swarm struct {
+	// ReportLoad adds GPU readings to the heartbeats. It must be set before Run.
+	ReportLoad bool
+
 	controllers []string // host:port
 	nodes       map[string]*node
 	onLaunch    func(Launch)

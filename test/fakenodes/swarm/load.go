@@ -1,0 +1,72 @@
+package swarm
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+
+	"muster/api"
+	"muster/api/pb"
+	"muster/job"
+)
+
+// runningAttempt is an attempt on a simulated node.
+type runningAttempt struct {
+	number uint32
+	gpus   uint32
+}
+
+func countGPUs(l *pb.Launch) (count uint32) {
+	for _, d := range l.GetResources().GetDevices() {
+		if d.Name == "gpu" {
+			count += uint32(len(d.Index))
+		}
+	}
+	return count
+}
+
+// load returns invented GPU readings. Each job has a typical utilization, and one in eight leaves its
+// GPUs idle.
+func (n *node) load() *api.NodeLoad {
+	load := new(api.NodeLoad)
+	for id, attempt := range n.running {
+		var percent uint64
+		if id%8 != 0 {
+			percent = 45 + uint64(id*37%45) + rand.N[uint64](10)
+		}
+		gpus := gpuLoad(attempt.gpus, percent)
+		load.Jobs = append(load.Jobs, api.JobLoad{Job: job.ID(id), Attempt: attempt.number, GPUs: gpus})
+		load.GPUs.Add(&gpus)
+	}
+	slices.SortFunc(load.Jobs, func(a, b api.JobLoad) int { return cmp.Compare(a.Job, b.Job) })
+	var installed uint32
+	for _, d := range n.hardware.Devices {
+		if d.Name == "gpu" {
+			installed++
+		}
+	}
+	free := gpuLoad(installed-min(installed, load.GPUs.Measured), 0)
+	load.GPUs.Add(&free)
+	return load
+}
+
+// gpuLoad returns the readings of GPUs that all have the same utilization.
+func gpuLoad(gpus uint32, percent uint64) api.GPULoad {
+	if gpus == 0 {
+		return api.GPULoad{}
+	}
+	const memoryMB = 80 << 10
+	count := uint64(gpus)
+	load := api.GPULoad{
+		Measured:       gpus,
+		UtilizationSum: count * percent,
+		MemoryUsedMB:   count * memoryMB * percent / 100,
+		MemoryTotalMB:  count * memoryMB,
+		Watts:          count * (70 + 6*percent),
+		MaxCelsius:     uint32(32 + percent/2),
+	}
+	if percent > 0 {
+		load.Busy = gpus
+	}
+	return load
+}
