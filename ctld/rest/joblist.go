@@ -2,4 +2,6 @@ package rest
 
 import "github.com/danielgtaylor/huma/v2"
 
-func registerJobList(huma.API) {}
+func registerJobList(spec huma.API) {
+	registerJobActions(spec)
+}

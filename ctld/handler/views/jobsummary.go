@@ -1,0 +1,212 @@
+package views
+
+import (
+	"strings"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm/format"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/query"
+	"muster/ctld/service"
+	"muster/gres"
+	"muster/job"
+	"muster/state"
+)
+
+// jobSummarizer builds job summaries for one request. Reasons, planned starts and GPU utilization are
+// complete only on the leader.
+type jobSummarizer struct {
+	request *service.Request
+	snap    *state.Snapshot
+	lister  *query.JobLister
+	usage   service.Visibility
+	now     job.Time
+}
+
+func newJobSummarizer(core service.Core, r *service.Request, snap *state.Snapshot) *jobSummarizer {
+	return &jobSummarizer{request: r, snap: snap, lister: query.NewJobLister(core, snap), usage: r.Visibility(snap, "usage"), now: core.Now()}
+}
+
+// summarize describes a job of the snapshot or the ledger. The caller must check that the job is visible.
+func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
+	record := s.lister.Record(j)
+	hasStarted := j.State != job.Pending && j.Alloc != nil
+	resources := record.Requested
+	if hasStarted {
+		resources = record.Used
+	}
+	summary := v1.JobSummary{
+		JobID:      uint32(j.ID),
+		Name:       record.Name,
+		User:       record.Owner.User,
+		Account:    record.Account,
+		Partition:  record.Partition,
+		State:      job.StateName(record.State, record.Flags, false),
+		Held:       record.Held.IsHeld() && !j.IsTerminal(),
+		Priority:   record.Priority,
+		Restarts:   record.Attempt,
+		Nodes:      record.Nodes,
+		NodeCount:  record.Count.Nodes,
+		CPUs:       record.Count.CPUs,
+		MemoryMB:   resources.MemoryMB,
+		SubmitTime: int64(record.Times.Submit),
+		CanModify:  s.request.CanModify(s.snap, []*job.Job{j}),
+	}
+	setSummaryID(&summary, j, record)
+	if record.Reason != job.ReasonNone {
+		summary.Reason = record.Reason.String()
+		summary.ReasonText = describeReason(record.Reason)
+	}
+	if limit := record.Times.Limit; limit != job.Unlimited {
+		summary.TimeLimitMS = int64(limit) * time.Minute.Milliseconds()
+	}
+	if j.State == job.Pending {
+		summary.PlannedStart = int64(record.Times.Planned)
+	}
+	if j.State.HasEnded() {
+		summary.EndTime = int64(j.Times.End)
+	}
+	if !hasStarted {
+		summary.GPUs = countRequestedGPUs(&resources)
+		return summary
+	}
+	summary.GPUs = j.Alloc.GPUs()
+	summary.StartTime = int64(j.Times.Start)
+	summary.ElapsedMS = int64(elapsedTime(j, s.now))
+	summary.GPUUtilizationPercent = s.gpuUtilization(j)
+	summary.CanRequeue = j.Request.Requeue && !j.Request.Interactive && !j.Imported && s.snap.Job(j.ID) != nil
+	if j.State.HasEnded() {
+		summary.ExitCode = new(j.Result.ExitCode)
+		summary.Signal = j.Result.Signal
+	}
+	return summary
+}
+
+func setSummaryID(summary *v1.JobSummary, j *job.Job, record *api.JobRecord) {
+	if record.Array.Pending == "" {
+		summary.ID = string(format.AppendJobID(nil, record))
+		return
+	}
+	summary.ID = j.Array.JobID.String()
+	summary.PendingTasks = format.PendingTasks(record, false)
+	summary.PendingTaskCount = j.Array.Pending.Len()
+}
+
+func countRequestedGPUs(resources *api.Resources) uint64 {
+	var count uint64
+	for _, item := range resources.GRES {
+		if gres.IsAccelerator(item.Name) {
+			count += item.Count
+		}
+	}
+	return count
+}
+
+// elapsedTime returns the run time of a job that has started, without suspensions.
+func elapsedTime(j *job.Job, now job.Time) job.Time {
+	if j.State == job.Suspended {
+		return j.Times.PreSuspend
+	}
+	end := now
+	if j.State.HasEnded() {
+		end = j.Times.End
+	}
+	return max(0, end-j.Times.Start-j.Times.TotalSuspended())
+}
+
+// gpuUtilization returns the mean utilization of a started job's GPUs in percent, or nil if it is unknown
+// or private.
+func (s *jobSummarizer) gpuUtilization(j *job.Job) *float64 {
+	if !s.usage.CanSeeJob(j) {
+		return nil
+	}
+	if j.State.IsActive() {
+		load := s.lister.Load(j).GPUs
+		if load.Measured == 0 {
+			return nil
+		}
+		return new(float64(load.UtilizationSum) / float64(load.Measured))
+	}
+	usage := j.Alloc.GPUUsage
+	if usage == nil || usage.MeasuredMS == 0 {
+		return nil
+	}
+	return new(100 * float64(usage.UsedMS) / float64(usage.MeasuredMS))
+}
+
+var reasonTexts = map[job.Reason]string{
+	job.ReasonNone:                     "Not yet considered by the scheduler",
+	job.ReasonPriority:                 "Behind jobs with higher priority",
+	job.ReasonResources:                "Waiting for free resources",
+	job.ReasonDependency:               "Waiting for another job",
+	job.ReasonDependencyNeverSatisfied: "Its dependency can never be satisfied",
+	job.ReasonJobHeldUser:              "Held by its user",
+	job.ReasonJobHeldAdmin:             "Held by an administrator",
+	job.ReasonJobHoldMaxRequeue:        "Held after too many requeues",
+	job.ReasonBeginTime:                "Waiting for its begin time",
+	job.ReasonLicenses:                 "Waiting for licenses",
+	job.ReasonReservation:              "Waiting for its reservation",
+	job.ReasonReservationDeleted:       "Its reservation was deleted",
+	job.ReasonReservationInvalid:       "Its reservation is invalid",
+	job.ReasonReqNodeNotAvail:          "Required nodes are unavailable",
+	job.ReasonNodeDown:                 "A node is down",
+	job.ReasonBadConstraints:           "No nodes match its constraints",
+	job.ReasonConstraints:              "Waiting for nodes that match its constraints",
+	job.ReasonPartitionDown:            "The partition is down",
+	job.ReasonPartitionInactive:        "The partition is inactive",
+	job.ReasonPartitionNodeLimit:       "Outside the partition's node limits",
+	job.ReasonPartitionTimeLimit:       "Exceeds the partition's time limit",
+	job.ReasonPartitionConfig:          "The partition cannot run it",
+	job.ReasonMaxMemPerLimit:           "Exceeds the memory limit",
+	job.ReasonJobArrayTaskLimit:        "At the array's limit on running tasks",
+	job.ReasonProlog:                   "The prolog is running",
+	job.ReasonCleaning:                 "The previous attempt is cleaning up",
+	job.ReasonSchedDefer:               "Scheduling is deferred",
+	job.ReasonMpiPortsBusy:             "Waiting for MPI ports",
+	job.ReasonInvalidAccount:           "Its account is invalid",
+	job.ReasonInvalidQOS:               "Its QOS is invalid",
+	job.ReasonAccountNotAllowed:        "The partition does not allow its account",
+	job.ReasonQOSNotAllowed:            "The partition does not allow its QOS",
+	job.ReasonAccountingPolicy:         "Blocked by an accounting policy",
+	job.ReasonAssocGuaranteeLimit:      "Exceeds the account's guarantee",
+	job.ReasonJobLaunchFailure:         "Failed to launch",
+	job.ReasonSystemFailure:            "System failure",
+	job.ReasonNonZeroExitCode:          "Exited with an error",
+	job.ReasonRaisedSignal:             "Killed by a signal",
+	job.ReasonTimeLimit:                "Reached its time limit",
+	job.ReasonInactiveLimit:            "Inactive for too long",
+	job.ReasonDeadLine:                 "Cannot finish by its deadline",
+	job.ReasonOutOfMemory:              "Ran out of memory",
+}
+
+// limitSubjects maps a part of the name of a limit's reason to the limited quantity. The first match
+// applies.
+var limitSubjects = [][2]string{
+	{"gres", "GPU or GRES "}, {"cpu", "CPU "}, {"mem", "memory "}, {"node", "node "}, {"license", "license "},
+	{"billing", "billing "}, {"wall", "time "}, {"time", "time "}, {"jobs", "job "},
+}
+
+// describeReason returns a short phrase for why a job is pending or why it ended.
+func describeReason(reason job.Reason) string {
+	if text, ok := reasonTexts[reason]; ok {
+		return text
+	}
+	name := strings.ToLower(reason.String())
+	var owner string
+	switch {
+	case strings.HasPrefix(name, "assoc"):
+		owner = "the account"
+	case strings.HasPrefix(name, "qos"), strings.HasSuffix(name, "peraccount"), strings.HasSuffix(name, "peruser"):
+		owner = "the QOS"
+	default:
+		return reason.String()
+	}
+	limited, _, _ := strings.Cut(name, "per") // as in AssocMaxCpuPerNode
+	for _, subject := range limitSubjects {
+		if strings.Contains(limited, subject[0]) {
+			return "Blocked by a " + subject[1] + "limit of " + owner
+		}
+	}
+	return "Blocked by a limit of " + owner
+}
