@@ -26,28 +26,25 @@ func listIncidents(ctx context.Context, core service.Core, r *service.Request) e
 	if err := r.Decode(&q); err != nil {
 		return err
 	}
-	nodes, err := hostlist.Expand(q.Nodes)
-	if err != nil {
-		return api.Invalid(fmt.Sprintf("invalid node list %q: %v", q.Nodes, err))
-	}
 	snap := core.Snapshot()
+	matches, err := NewIncidentFilter(r, snap, &q)
+	if err != nil {
+		return err
+	}
 	r.Index = snap.Index()
 	visibility := incidentVisibility(r, snap)
 	list := api.IncidentList{Now: max(core.Now(), snap.Now()), Zone: snap.Cluster().TimeZone}
 	var incidents []job.Incident
 	var uptimes []api.Uptime
 	if q.Job.ID == 0 {
-		incidents, err = loadIncidents(ctx, core.Ledger(), snap, q.Since, func(i *job.Incident) bool {
-			return visibility.CanSeeJobOf(i.UID, i.Account)
-		})
+		incidents, err = loadIncidents(ctx, core.Ledger(), snap, q.Since, matches)
 	} else {
 		incidents, uptimes, err = describeJob(ctx, core.Ledger(), snap, &q.Job, visibility, list.Now)
 	}
 	if err != nil {
 		return err
 	}
-	selected := setof.List(nodes)
-	incidents = slices.DeleteFunc(incidents, func(i job.Incident) bool { return !matchesFilters(&i, &q, selected) })
+	incidents = slices.DeleteFunc(incidents, func(i job.Incident) bool { return !matches(&i) })
 	chunks := []api.IncidentList{list}
 	for part := range slices.Chunk(incidents, incidentChunk) {
 		chunks = append(chunks, api.IncidentList{Incidents: part})
@@ -72,10 +69,34 @@ func incidentVisibility(r *service.Request, snap *state.Snapshot) service.Visibi
 	return service.Visibility{}
 }
 
-func matchesFilters(i *job.Incident, q *api.IncidentQuery, nodes map[string]bool) bool {
-	isByUser := q.User == "" || q.User == i.User || q.User == strconv.FormatUint(uint64(i.UID), 10)
-	isOnNode := q.Nodes == "" || nodes[i.Node] || slices.ContainsFunc(i.OtherNodes, func(name string) bool { return nodes[name] })
-	return isByUser && isOnNode && i.DetectedAt >= q.Since
+// NewIncidentFilter returns a function that reports whether an incident matches q and is visible to the
+// caller.
+func NewIncidentFilter(r *service.Request, snap *state.Snapshot, q *api.IncidentQuery) (func(*job.Incident) bool, error) {
+	names, err := hostlist.Expand(q.Nodes)
+	if err != nil {
+		return nil, api.Invalid(fmt.Sprintf("invalid node list %q: %v", q.Nodes, err))
+	}
+	nodes := setof.List(names)
+	visibility := incidentVisibility(r, snap)
+	return func(i *job.Incident) bool {
+		isOfJob := q.Job.ID == 0 || refersTo(&q.Job, i.Job, i.ArrayID, i.Task)
+		isByUser := q.User == "" || q.User == i.User || q.User == strconv.FormatUint(uint64(i.UID), 10)
+		isOnNode := q.Nodes == "" || nodes[i.Node] || slices.ContainsFunc(i.OtherNodes, func(name string) bool { return nodes[name] })
+		return isOfJob && isByUser && isOnNode && i.DetectedAt >= q.Since && visibility.CanSeeJobOf(i.UID, i.Account)
+	}, nil
+}
+
+// refersTo reports whether ref names the given job, or the array that contains it.
+func refersTo(ref *api.JobRef, id, array job.ID, task uint32) bool {
+	if ref.HasTask {
+		return array == ref.ID && task == ref.Task
+	}
+	return id == ref.ID || array == ref.ID
+}
+
+// AllIncidents returns the incidents of all users in the order of detection.
+func AllIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapshot) ([]job.Incident, error) {
+	return loadIncidents(ctx, ledger, snap, 0, func(*job.Incident) bool { return true })
 }
 
 // loadIncidents returns the latest revision of each incident that is open or has changed since the
@@ -111,20 +132,14 @@ func loadIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 
 // describeJob returns the incidents and uptimes of the job or array tasks that ref names.
 func describeJob(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, ref *api.JobRef, visibility service.Visibility, now job.Time) ([]job.Incident, []api.Uptime, error) {
-	matches := func(id, array job.ID, task uint32) bool {
-		if ref.HasTask {
-			return array == ref.ID && task == ref.Task
-		}
-		return id == ref.ID || array == ref.ID
-	}
 	timelines, err := loadTimelines(ctx, ledger, snap, []job.ID{ref.ID}, now, func(j *job.Job) bool {
-		return matches(j.ID, j.Array.JobID, j.Array.Task) && visibility.CanSeeJob(j)
+		return refersTo(ref, j.ID, j.Array.JobID, j.Array.Task) && visibility.CanSeeJob(j)
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	incidents, err := loadIncidents(ctx, ledger, snap, 0, func(i *job.Incident) bool {
-		return matches(i.Job, i.ArrayID, i.Task) && visibility.CanSeeJobOf(i.UID, i.Account)
+		return refersTo(ref, i.Job, i.ArrayID, i.Task) && visibility.CanSeeJobOf(i.UID, i.Account)
 	})
 	if err != nil {
 		return nil, nil, err

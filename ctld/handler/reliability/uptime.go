@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/setof"
 	"muster/job"
 	"muster/state"
 )
@@ -41,8 +42,13 @@ func loadTimelines(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 	if err := ledger.Jobs(ctx, ids, add); err != nil {
 		return nil, err
 	}
-	for j := range snap.Jobs() {
-		add(j)
+	for _, id := range ids {
+		if j := snap.Job(id); j != nil {
+			add(j)
+		}
+		for j := range snap.ArrayJobs(id) {
+			add(j)
+		}
 	}
 	return all, nil
 }
@@ -96,7 +102,7 @@ func (all timelines) measure(incidents []job.Incident, now job.Time) []api.Uptim
 // addIncidents adds the incidents that were detected in the period to the report, and the uptime of
 // the jobs that they interrupted.
 func addIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, period interval, reply *api.ReliabilityReply) error {
-	incidents, err := loadIncidents(ctx, ledger, snap, 0, func(*job.Incident) bool { return true })
+	incidents, err := AllIncidents(ctx, ledger, snap)
 	if err != nil {
 		return err
 	}
@@ -119,15 +125,26 @@ func addIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snapsh
 	for _, cause := range slices.Sorted(maps.Keys(causes)) {
 		reply.Causes = append(reply.Causes, *causes[cause])
 	}
-	all, err := loadTimelines(ctx, ledger, snap, slices.Sorted(maps.Keys(interrupted)), reply.Now, func(j *job.Job) bool { return interrupted[j.ID] })
+	total, err := TotalUptime(ctx, ledger, snap, slices.Sorted(maps.Keys(interrupted)), incidents, reply.Now)
+	reply.Uptime.Elapsed = total.Elapsed
+	reply.Uptime.Productive = total.Productive
+	return err
+}
+
+// TotalUptime returns the elapsed and productive time, summed over the given jobs. incidents must include
+// all incidents of these jobs.
+func TotalUptime(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, ids []job.ID, incidents []job.Incident, now job.Time) (api.Uptime, error) {
+	selected := setof.List(ids)
+	all, err := loadTimelines(ctx, ledger, snap, ids, now, func(j *job.Job) bool { return selected[j.ID] })
 	if err != nil {
-		return err
+		return api.Uptime{}, err
 	}
-	for _, u := range all.measure(incidents, reply.Now) {
-		reply.Uptime.Elapsed += u.Elapsed
-		reply.Uptime.Productive += u.Productive
+	var total api.Uptime
+	for _, u := range all.measure(incidents, now) {
+		total.Elapsed += u.Elapsed
+		total.Productive += u.Productive
 	}
-	return nil
+	return total, nil
 }
 
 func countIncident(totals *api.IncidentTotals, i *job.Incident) {

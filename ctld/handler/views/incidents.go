@@ -1,5 +1,242 @@
 package views
 
-import "muster/ctld/service"
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 
-func incidentMethods() []service.Method { return nil }
+	"muster/api"
+	"muster/api/slurm"
+	v1 "muster/api/v1"
+	"muster/ctld/handler/reliability"
+	"muster/ctld/service"
+	"muster/health"
+	"muster/job"
+	"muster/state"
+)
+
+const (
+	defaultIncidentLimit = 50
+	maxIncidentLimit     = 500
+	// maxETTRJobs bounds the jobs whose records are read from the ledger for a summary.
+	maxETTRJobs = 100
+	// maxIncidentChanges bounds IncidentCondition.Changes.
+	maxIncidentChanges = 20
+	// conditionLookback is how long before an incident its condition may have been raised.
+	conditionLookback = 24 * time.Hour
+)
+
+// incidentViews serves the incident views from cached reads of the ledger. The caches hold the data of
+// all users; the handlers apply private_data.
+type incidentViews struct {
+	incidents  pacedCache[struct{}, []job.Incident]
+	uptimes    pacedCache[string, api.Uptime]            // by list of jobs
+	conditions pacedCache[string, *v1.IncidentCondition] // by incident ID
+}
+
+func incidentMethods() []service.Method {
+	v := &incidentViews{}
+	return []service.Method{service.View(v1.MethodIncidents, v.list), service.View(v1.MethodIncident, v.describe)}
+}
+
+func (v *incidentViews) list(ctx context.Context, core service.Core, r *service.Request, filter *v1.IncidentFilter) (*v1.IncidentPage, error) {
+	limit := cmp.Or(filter.Limit, defaultIncidentLimit)
+	if filter.Offset < 0 || limit < 0 || limit > maxIncidentLimit {
+		return nil, api.Errorf(api.ErrInvalid, "the offset must not be negative, and the limit must be from 1 to %d", maxIncidentLimit)
+	}
+	q := &api.IncidentQuery{Since: job.Time(filter.Since), Nodes: filter.Node, User: filter.User}
+	if filter.Job != "" {
+		refs, err := slurm.ParseJobRefs(filter.Job)
+		if err != nil || len(refs) != 1 || refs[0].ID == 0 || refs[0].HasStep || refs[0].HasHet {
+			return nil, api.Errorf(api.ErrInvalid, "job %q: want a job ID such as 12, or an array task such as 12_3", filter.Job)
+		}
+		q.Job = refs[0]
+	}
+	snap := core.Snapshot()
+	matches, err := v.find(ctx, core, r, snap, q)
+	if err != nil {
+		return nil, err
+	}
+	now := max(core.Now(), snap.Now())
+	page := &v1.IncidentPage{Incidents: []v1.Incident{}, Total: len(matches), Summary: summarizeIncidents(matches, now)}
+	rest := matches[min(filter.Offset, len(matches)):]
+	for _, i := range rest[:min(limit, len(rest))] {
+		page.Incidents = append(page.Incidents, newIncident(i, now))
+	}
+	jobs := latestInterruptedJobs(matches)
+	page.Summary.ETTRJobs = len(jobs)
+	page.Summary.ETTRPercent, err = v.ettrPercent(ctx, core, snap, jobs)
+	return page, err
+}
+
+func (v *incidentViews) describe(ctx context.Context, core service.Core, r *service.Request, ref *v1.IncidentRef) (*v1.IncidentDetail, error) {
+	notFound := &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("incident %q was not found", ref.ID), Hint: "An incident is kept as long as the record of its job."}
+	jobPart, _, _ := strings.Cut(ref.ID, "-")
+	id, err := strconv.ParseUint(jobPart, 10, 32)
+	if err != nil || id == 0 {
+		return nil, notFound
+	}
+	snap := core.Snapshot()
+	ofJob, err := v.find(ctx, core, r, snap, &api.IncidentQuery{Job: api.JobRef{ID: job.ID(id)}})
+	if err != nil {
+		return nil, err
+	}
+	// The query also matches the other tasks of an array with this ID.
+	ofJob = slices.DeleteFunc(ofJob, func(i *job.Incident) bool { return i.Job != job.ID(id) })
+	at := slices.IndexFunc(ofJob, func(i *job.Incident) bool { return incidentID(i) == ref.ID })
+	if at < 0 {
+		return nil, notFound
+	}
+	i := ofJob[at]
+	detail := &v1.IncidentDetail{Incident: newIncident(i, max(core.Now(), snap.Now())), JobIncidents: len(ofJob)}
+	if j := r.VisibleJob(snap, i.Job); j != nil {
+		detail.JobName = j.Request.Name
+	}
+	detail.ETTRPercent, err = v.ettrPercent(ctx, core, snap, []job.ID{i.Job})
+	if err != nil {
+		return nil, err
+	}
+	if i.Cause == job.CauseHealthCheck && !r.HidesNodeHistory(snap) {
+		detail.Condition, err = v.conditions.get(snap, ref.ID, func() (*v1.IncidentCondition, error) {
+			return loadIncidentCondition(ctx, core.Ledger(), i)
+		})
+	}
+	if detail.Condition != nil && r.IsPrivate(snap, "jobs") {
+		// As in muster health: a kernel message can name the process of another user.
+		redacted := *detail.Condition
+		redacted.Evidence = ""
+		detail.Condition = &redacted
+	}
+	return detail, err
+}
+
+func (v *incidentViews) all(ctx context.Context, core service.Core, snap *state.Snapshot) ([]job.Incident, error) {
+	return v.incidents.get(snap, struct{}{}, func() ([]job.Incident, error) {
+		return reliability.AllIncidents(ctx, core.Ledger(), snap)
+	})
+}
+
+// find returns the incidents that match q and are visible to the caller, newest first.
+func (v *incidentViews) find(ctx context.Context, core service.Core, r *service.Request, snap *state.Snapshot, q *api.IncidentQuery) ([]*job.Incident, error) {
+	matches, err := reliability.NewIncidentFilter(r, snap, q)
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.all(ctx, core, snap)
+	if err != nil {
+		return nil, err
+	}
+	var found []*job.Incident
+	for k := len(all) - 1; k >= 0; k-- {
+		if matches(&all[k]) {
+			found = append(found, &all[k])
+		}
+	}
+	return found, nil
+}
+
+// ettrPercent returns the combined ETTR of the jobs, or nil if it is unknown.
+func (v *incidentViews) ettrPercent(ctx context.Context, core service.Core, snap *state.Snapshot, jobs []job.ID) (*float64, error) {
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	all, err := v.all(ctx, core, snap)
+	if err != nil {
+		return nil, err
+	}
+	uptime, err := v.uptimes.get(snap, fmt.Sprint(jobs), func() (api.Uptime, error) {
+		return reliability.TotalUptime(ctx, core.Ledger(), snap, jobs, all, max(core.Now(), snap.Now()))
+	})
+	if ratio, ok := uptime.ETTR(); ok {
+		return new(100 * ratio), nil
+	}
+	return nil, err
+}
+
+// latestInterruptedJobs returns the IDs of the first maxETTRJobs jobs in incidents, ascending.
+func latestInterruptedJobs(incidents []*job.Incident) []job.ID {
+	var jobs []job.ID
+	for _, i := range incidents {
+		if len(jobs) == maxETTRJobs {
+			break
+		}
+		if !slices.Contains(jobs, i.Job) {
+			jobs = append(jobs, i.Job)
+		}
+	}
+	slices.Sort(jobs)
+	return jobs
+}
+
+// summarizeIncidents returns the totals of incidents, which are ordered newest first.
+func summarizeIncidents(incidents []*job.Incident, now job.Time) v1.IncidentSummary {
+	var summary v1.IncidentSummary
+	var recoveries []job.Time
+	// Nodes that fail together have overlapping incidents, and the job loses that time only once.
+	countedUntil := map[job.ID]job.Time{}
+	for _, i := range slices.Backward(incidents) {
+		if i.IsOpen() {
+			summary.Open++
+		}
+		if i.ResumedAt != 0 {
+			recoveries = append(recoveries, i.ResumedAt-i.FaultAt)
+		}
+		from := max(i.FaultAt, countedUntil[i.Job])
+		until := max(from, i.LostUntil(now))
+		summary.LostMS += int64(until - from)
+		countedUntil[i.Job] = until
+	}
+	summary.Jobs = len(countedUntil)
+	summary.Resumed = len(recoveries)
+	if n := len(recoveries); n > 0 {
+		slices.Sort(recoveries)
+		summary.MedianRecoveryMS = new(int64(recoveries[(n-1)/2]+recoveries[n/2]) / 2)
+	}
+	return summary
+}
+
+func incidentID(i *job.Incident) string { return fmt.Sprintf("%d-%d", i.Job, i.Number) }
+
+func newIncident(i *job.Incident, now job.Time) v1.Incident {
+	name := fmt.Sprintf("%d", i.Job)
+	if i.ArrayID != 0 {
+		name = fmt.Sprintf("%d_%d", i.ArrayID, i.Task)
+	}
+	lost := max(0, i.LostUntil(now)-i.FaultAt)
+	return v1.Incident{ID: incidentID(i), Job: name, LostMS: int64(lost), IncidentRecord: v1.NewIncidentRecord(i, time.UTC)}
+}
+
+// loadIncidentCondition returns the health condition that caused an incident, or nil if the ledger does
+// not have it.
+func loadIncidentCondition(ctx context.Context, ledger service.Ledger, i *job.Incident) (*v1.IncidentCondition, error) {
+	var found *v1.IncidentCondition
+	var key health.Key
+	err := ledger.HealthHistory(ctx, i.FaultAt.Add(-conditionLookback), 0, func(_ uint64, t *health.Transition) bool {
+		if t.Node != i.Node {
+			return true
+		}
+		change := v1.IncidentChange{At: t.At, Kind: t.Kind.String(), Detail: t.Detail}
+		isReport := t.Kind == health.Raised || t.Kind == health.Updated
+		if isReport && t.At <= i.DetectedAt && t.Condition != nil && t.Condition.Finding.String() == i.Evidence {
+			finding := &t.Condition.Finding
+			key = finding.Key()
+			found = &v1.IncidentCondition{
+				Check: string(finding.Check), Device: finding.Device, Severity: finding.Severity.String(),
+				Action: t.Condition.Action.String(), Evidence: finding.Evidence, Changes: []v1.IncidentChange{change},
+			}
+			return true
+		}
+		isOfCondition := t.Condition != nil && t.Condition.Finding.Key() == key
+		isOfOtherCondition := !isOfCondition && t.Kind == health.Cleared
+		if found == nil || isReport || isOfOtherCondition || t.At < i.DetectedAt {
+			return true
+		}
+		found.Changes = append(found.Changes, change)
+		return t.Kind != health.Cleared && len(found.Changes) < maxIncidentChanges
+	})
+	return found, err
+}

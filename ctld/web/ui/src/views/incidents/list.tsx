@@ -1,5 +1,104 @@
-import { Page } from "../../components/layout";
+import { ShieldCheck } from "lucide-preact";
+import { useMemo } from "preact/hooks";
+import { useResource, withParams, type Schemas } from "../../api";
+import { Card, Page, Segmented, Stat } from "../../components/layout";
+import { Empty, Load } from "../../components/states";
+import { formatCount, formatDuration, missing, pluralize } from "../../format";
+import { useQuery } from "../../query";
+import { IncidentTable } from "./table";
+
+type IncidentPage = Schemas["IncidentPage"];
+
+const pageSize = 50;
+const dayMs = 86_400_000;
+const periods: [days: string, text: string][] = [
+  ["1", "24 hours"],
+  ["7", "7 days"],
+  ["30", "30 days"],
+  ["", "All"],
+];
+const filters = [
+  ["job", "Job ID"],
+  ["node", "Node"],
+  ["user", "User"],
+] as const;
 
 export function IncidentsView() {
-  return <Page title="Incidents" />;
+  const [query, setQuery] = useQuery();
+  const { job, node, user, days = "" } = query;
+  const offset = Number(query.offset) || 0;
+  const since = useMemo(() => (Number(days) > 0 ? Math.round(Date.now() - Number(days) * dayMs) : undefined), [days]);
+  const resource = useResource<IncidentPage>(withParams("/incidents", { job, node, user, since, offset, limit: pageSize }));
+  const isFiltered = Boolean(job || node || user || days);
+  return (
+    <Page
+      title="Incidents"
+      subtitle="Faults that interrupted a job, and how the job recovered"
+      actions={<Segmented label="Period" options={periods} value={days} onChange={(value) => setQuery({ days: value, offset: undefined })} />}
+    >
+      {resource.data && resource.data.total > 0 && <Headlines page={resource.data} />}
+      <div class="row incident-filters" role="search">
+        {filters.map(([name, label]) => (
+          <input
+            type="search"
+            aria-label={label}
+            placeholder={label}
+            key={name + (query[name] ?? "")}
+            defaultValue={query[name]}
+            onChange={(event) => setQuery({ [name]: event.currentTarget.value.trim(), offset: undefined })}
+          />
+        ))}
+        {isFiltered && <a href="/incidents">Clear filters</a>}
+      </div>
+      <Card flush>
+        <Load resource={resource}>
+          {(page) =>
+            page.total === 0 ? (
+              <Empty icon={ShieldCheck} tone="ok" title={isFiltered ? "No matching incidents" : "No job has been interrupted"}>
+                When a GPU or node fails under a job, its evidence and the recovery appear here.
+              </Empty>
+            ) : (
+              <>
+                <IncidentTable incidents={page.incidents} />
+                {(page.total > pageSize || offset > 0) && <Pager offset={offset} total={page.total} onChange={(next) => setQuery({ offset: next || undefined })} />}
+              </>
+            )
+          }
+        </Load>
+      </Card>
+      <p class="small muted">
+        A fault that interrupts no job is not an incident. It appears as a health condition on the <a href="/nodes">page of its node</a>.
+      </p>
+    </Page>
+  );
+}
+
+function Headlines({ page: { total, summary } }: { page: IncidentPage }) {
+  const { median_recovery_ms: median, ettr_percent: ettr } = summary;
+  const ettrScope = summary.ettr_jobs < summary.jobs ? `the last ${summary.ettr_jobs} interrupted jobs` : "the interrupted jobs";
+  return (
+    <div class="stats">
+      <Stat label="Interruptions" value={formatCount(total)} detail={summary.open > 0 ? `${formatCount(summary.open)} in progress` : "None in progress"} tone={summary.open > 0 ? "warn" : undefined} />
+      <Stat label="Median time to recover" value={median === undefined ? missing : formatDuration(median)} detail={`${formatCount(summary.resumed)} of ${formatCount(total)} resumed`} />
+      <Stat label="Job time lost" value={formatDuration(summary.lost_ms)} detail={`across ${pluralize(summary.jobs, "job")}`} />
+      <Stat label="Productive time (ETTR)" value={ettr === undefined ? missing : `${ettr.toFixed(1)}%`} detail={`of ${ettrScope}`} />
+    </div>
+  );
+}
+
+function Pager({ offset, total, onChange }: { offset: number; total: number; onChange(offset: number): void }) {
+  return (
+    <nav class="row incident-pager" aria-label="Pages">
+      <span class="muted">
+        {formatCount(Math.min(offset + 1, total))}–{formatCount(Math.min(offset + pageSize, total))} of {formatCount(total)}
+      </span>
+      <span class="spacer" />
+      <button disabled={offset === 0} onClick={() => onChange(Math.max(0, offset - pageSize))}>
+        Newer
+      </button>
+      <button disabled={offset + pageSize >= total} onClick={() => onChange(offset + pageSize)}>
+        Older
+      </button>
+    </nav>
+  );
 }

@@ -1,0 +1,138 @@
+// The events of an incident, from the evidence to the restart.
+import type { ComponentChildren } from "preact";
+import type { Schemas } from "../../api";
+import { NodeLink, type Tone } from "../../components/status";
+import { formatDuration, formatTime, humanize } from "../../format";
+import { describeCause, parseTime, type Incident } from "./wording";
+
+type Condition = Schemas["IncidentCondition"];
+
+interface StoryEvent {
+  /** Absent if the event is still awaited. */
+  at?: number;
+  tone: Tone;
+  title: string;
+  body?: ComponentChildren;
+}
+
+const actions: Record<string, string> = {
+  record: "record the fault",
+  drain: "keep new jobs away",
+  repair: "keep new jobs away and repair it once its jobs have ended",
+  fail: "stop its jobs at once and keep new jobs away",
+};
+
+const faults: Record<string, string> = {
+  not_responding: "Last heartbeat of the node",
+  hang: "Last sign of progress",
+};
+
+function faultEvent(incident: Incident, condition?: Condition): StoryEvent {
+  const evidence = condition?.evidence || incident.evidence;
+  return { at: parseTime(incident.fault_at), tone: "bad", title: faults[incident.cause] ?? describeCause(incident), body: evidence && <pre>{evidence}</pre> };
+}
+
+function detectionEvent(incident: Incident, condition?: Condition): StoryEvent {
+  const at = parseTime(incident.detected_at);
+  if (!condition) {
+    return { at, tone: "warn", title: "Detected", body: `${describeCause(incident)}, which interrupted the job.` };
+  }
+  const body = (
+    <>
+      The <code>{condition.check}</code> check marked {condition.device && `${condition.device} of `}
+      <NodeLink name={incident.node} /> as {condition.severity}. The policy is to {actions[condition.action] ?? condition.action}.
+    </>
+  );
+  return { at, tone: "warn", title: "Health condition raised", body };
+}
+
+function fenceEvent(incident: Incident): StoryEvent {
+  const at = parseTime(incident.fenced_at);
+  if (!at) {
+    return { tone: "warn", title: "Stopping the job", body: "Waiting until its processes have exited, or until the lease of an unreachable node has expired." };
+  }
+  const requeued = incident.outcome === "requeued" ? " The job returned to the queue." : "";
+  return { at, tone: "accent", title: "Fenced", body: `The interrupted processes have stopped and can no longer write.${requeued}` };
+}
+
+const resumptions: Record<string, string> = {
+  restarted_job: "Job restarted in its allocation",
+  restarted_step: "Step ready to launch again",
+  continued: "Job continued",
+  shrunk: "Job continued without the node",
+  requeued: "Job started again",
+};
+
+function outcomeEvent(incident: Incident): StoryEvent {
+  const { outcome, replacement, node } = incident;
+  if (incident.open) {
+    const body = (
+      <>
+        See <a href={`/jobs/${incident.job}`}>the job's page</a> for the reason.
+      </>
+    );
+    return { tone: "warn", title: outcome === "requeued" ? "Waiting in the queue" : "Waiting to resume", body };
+  }
+  if (!incident.resumed_at) {
+    const at = parseTime(incident.fault_at)! + incident.lost_ms;
+    const titles: Record<string, string> = { failed: "Job failed", cancelled: "Job was cancelled or timed out before it resumed" };
+    return { at, tone: outcome === "failed" ? "bad" : "neutral", title: titles[outcome] ?? "Job completed" };
+  }
+  const body = replacement && (
+    <>
+      {incident.replacement_source === "own_spare" && "The job's spare node "}
+      <NodeLink name={replacement} /> replaced <NodeLink name={node} />.
+    </>
+  );
+  return { at: parseTime(incident.resumed_at), tone: "ok", title: resumptions[outcome] ?? "Job resumed", body };
+}
+
+const nodeChanges: Record<string, string> = {
+  cleared: "Condition cleared",
+  "repair-exhausted": "No repair step is left",
+};
+
+/** Returns the events in order, with the awaited events last. */
+function listEvents(incident: Incident, condition?: Condition): StoryEvent[] {
+  const events = [faultEvent(incident, condition), detectionEvent(incident, condition)];
+  if (incident.fenced_at || incident.open) {
+    events.push(fenceEvent(incident));
+  }
+  events.push(outcomeEvent(incident));
+  if (incident.first_step_at) {
+    events.push({ at: parseTime(incident.first_step_at), tone: "ok", title: "First step started" });
+  }
+  if (incident.first_progress_at) {
+    events.push({ at: parseTime(incident.first_progress_at), tone: "ok", title: "First progress", body: "The job is productive again." });
+  }
+  // The first change raised the condition, which detectionEvent covers.
+  for (const { at, kind, detail } of condition?.changes.slice(1) ?? []) {
+    events.push({ at, tone: "neutral", title: `${nodeChanges[kind] ?? humanize(kind)} on ${incident.node}`, body: detail });
+  }
+  return events.sort((a, b) => (a.at ?? Number.MAX_VALUE) - (b.at ?? Number.MAX_VALUE));
+}
+
+/** Formats a duration, with tenths of a second if it is short. */
+export function formatPhase(ms: number): string {
+  return ms >= 1000 && ms < 60_000 ? `${(ms / 1000).toFixed(1)}s` : formatDuration(ms);
+}
+
+export function Story({ incident, condition }: { incident: Incident; condition?: Condition }) {
+  const faultAt = parseTime(incident.fault_at) ?? 0;
+  return (
+    <ol class="incident-story">
+      {listEvents(incident, condition).map(({ at, tone, title, body }) => (
+        <li class={at ? `tone-${tone}` : `tone-${tone} awaited`}>
+          <div class="incident-when">
+            {at ? <time dateTime={new Date(at).toISOString()}>{formatTime(at)}</time> : "Next"}
+            {at !== undefined && at > faultAt && <span class="small muted">+{formatPhase(at - faultAt)}</span>}
+          </div>
+          <div class="incident-event">
+            <h3>{title}</h3>
+            {body && <div class="muted">{body}</div>}
+          </div>
+        </li>
+      ))}
+    </ol>
+  );
+}
