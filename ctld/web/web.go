@@ -73,6 +73,9 @@ func NewHandler(cfg Config) http.Handler {
 	slurm := cfg.Auth.Require(slurmrest.NewHandler(clusterName), slurmrest.WriteError)
 	mux.Handle("/slurm/", slurm)
 	mux.Handle("/slurmdb/", slurm)
+	for _, path := range slurmrest.DescriptionPaths() {
+		mux.HandleFunc("GET "+path, slurmrest.ServeDescription)
+	}
 	handleMetrics(mux, cfg)
 	return throttle(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {

@@ -49,7 +49,13 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 		w.Int("previous_consumed_energy", 0)
 		w.Int("last_collected", 0)
 	})
+	if w.Version == V44 {
+		w.Map("external_sensors", func() {})
+	}
 	w.String("extra", n.Extra)
+	if w.Version == V44 {
+		w.Map("power", func() {})
+	}
 	w.Strings("features", n.Features)
 	w.Strings("active_features", format.ActiveFeatures(n))
 	w.String("gpu_spec", "")
@@ -78,13 +84,18 @@ func writeNode(w *Writer, n *api.NodeRecord) {
 	w.String("reason_set_by_user", n.ReasonBy)
 	w.SetNumber("resume_after", 0)
 	w.String("reservation", n.Reservation)
-	w.Number("suspend_time", false, true, 0)
+	if w.Version >= V45 {
+		w.Number("suspend_time", false, true, 0)
+	}
 	w.Int("alloc_memory", int64(n.Used.MemoryMB))
 	w.Int("alloc_cpus", int64(n.Used.CPUs))
 	w.Int("alloc_idle_cpus", int64(s.CPUs)-int64(n.Used.CPUs))
 	used := n.Used
 	used.Billing = 0
 	w.String("tres_used", string(slurm.AppendTRES(nil, &used, slurm.AutoExact)))
+	if w.Version == V44 {
+		w.Float("tres_weighted", 0)
+	}
 	w.SetNumber("slurmd_start_time", n.Started.Unix())
 	w.Int("sockets", int64(s.Sockets))
 	w.Int("threads", int64(s.ThreadsPerCore))
@@ -129,9 +140,17 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		w.String("configured", string(slurm.AppendTRES(nil, &p.Total, slurm.AutoExact)))
 	})
 	w.String("cluster", "")
-	w.Strings("select_type", []string{"NONE"})
+	if w.Version == V44 {
+		w.List("select_type", func() {})
+	} else {
+		w.Strings("select_type", []string{"NONE"})
+	}
 	w.Map("cpus", func() {
-		w.List("task_binding", func() {})
+		if w.Version == V44 {
+			w.Int("task_binding", 0)
+		} else {
+			w.List("task_binding", func() {})
+		}
 		w.Int("total", int64(p.Total.CPUs))
 	})
 	w.Map("defaults", func() {
@@ -139,7 +158,9 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		writeTimeLimit(w, "time", p.DefaultTime)
 		w.String("job", p.GPUDefaults.String())
 	})
-	w.Strings("flags", partitionFlags(p))
+	if w.Version >= V45 {
+		w.Strings("flags", partitionFlags(p))
+	}
 	w.Map("partition", func() {
 		exclusive := "NO"
 		switch p.OverSubscribe {
@@ -148,8 +169,10 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		case "USER":
 			exclusive = "USER"
 		}
-		w.String("exclusive", exclusive)
-		w.String("oversubscribe", orDefault(p.OverSubscribe, "NO"))
+		if w.Version >= V45 {
+			w.String("exclusive", exclusive)
+			w.String("oversubscribe", orDefault(p.OverSubscribe, "NO"))
+		}
 		w.Strings("state", []string{p.State})
 	})
 	w.Int("grace_time", int64(p.GraceTime))
@@ -160,7 +183,9 @@ func writePartition(w *Writer, p *api.PartitionRecord) {
 		sets = "ALL"
 	}
 	w.String("node_sets", sets)
-	w.Strings("preempt_mode", []string{"CLUSTER_GLOBAL"})
+	if w.Version >= V45 {
+		w.Strings("preempt_mode", []string{"CLUSTER_GLOBAL"})
+	}
 	w.Map("priority", func() {
 		w.Int("job_factor", int64(p.JobFactor))
 		w.Int("tier", int64(p.PriorityTier))
@@ -239,6 +264,9 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				w.String("partition", r.Partition)
 				w.Map("purge_completed", func() { w.Number("time", purge != 0, false, purge) })
 				w.SetNumber("start_time", r.Start.Unix())
+				if w.Version == V44 {
+					w.Number("watts", false, false, 0)
+				}
 				w.String("tres", string(slurm.AppendTRES(nil, &api.Resources{CPUs: r.CPUs, GRES: r.GRES}, slurm.NoUnit)))
 				w.String("users", strings.Join(r.Users, ","))
 			})
@@ -271,16 +299,49 @@ func WriteLicenses(w *Writer, list *api.LicenseList) {
 // round-trip time in microseconds.
 func WritePing(w *Writer, p *api.PingReply, micros int64) {
 	w.List("pings", func() {
+		backups := 0
 		for _, c := range p.Controllers {
-			w.Map("", func() {
-				w.String("hostname", orDefault(c.Name, c.Address))
-				w.Bool("responding", c.Up)
-				w.Int("latency", micros)
-				w.Bool("primary", c.Leader)
-				w.String("status", "No error")
-			})
+			mode := "primary"
+			if !c.Leader {
+				backups++
+				mode = "backup" + strconv.Itoa(backups)
+			}
+			w.Map("", func() { writePing(w, &c, micros, mode) })
 		}
 	})
+}
+
+// WriteAccountingPing is like WritePing in the format of slurmdbd, whose work the controllers do.
+func WriteAccountingPing(w *Writer, p *api.PingReply, micros int64) {
+	w.List("pings", func() {
+		for _, c := range p.Controllers {
+			w.Map("", func() { writePing(w, &c, micros, "") })
+		}
+	})
+}
+
+// writePing writes the status of a controller. mode is empty in the format of slurmdbd.
+func writePing(w *Writer, c *api.ControllerRecord, micros int64, mode string) {
+	hasDeprecatedKeys := w.Version == V44 && mode != ""
+	pinged := "UP"
+	status := "No error"
+	if !c.Up {
+		pinged = "DOWN"
+		status = "Unable to contact slurm controller (connect failure)"
+	}
+	w.String("hostname", orDefault(c.Name, c.Address))
+	if hasDeprecatedKeys {
+		w.String("pinged", pinged)
+	}
+	w.Bool("responding", c.Up)
+	w.Int("latency", micros)
+	if hasDeprecatedKeys {
+		w.String("mode", mode)
+	}
+	w.Bool("primary", c.Leader)
+	if w.Version >= V45 {
+		w.String("status", status)
+	}
 }
 
 // reservationFlags returns the flag names without values, and the duration of PURGE_COMP in

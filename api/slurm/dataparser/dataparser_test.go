@@ -34,7 +34,7 @@ func document(t *testing.T, yaml bool, fill func(*Writer)) string {
 	var text strings.Builder
 	w := NewWriter(&text, yaml)
 	fill(w)
-	WriteMeta(w, &Meta{Cluster: "test"})
+	WriteMeta(w, &Meta{Cluster: "test", User: "root", Group: "0", Command: []string{"squeue", "--json"}})
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"muster/api"
 	"muster/api/slurm"
 	"muster/api/slurm/format"
+	"muster/internal/bitset"
 	"muster/job"
 )
 
@@ -24,16 +25,72 @@ func WriteJobs(w *Writer, parts int, part func(int) (*api.JobList, error)) error
 			if i == 0 {
 				now = list.Now
 			}
-			x := &format.Context{Now: list.Now, Unit: slurm.AutoExact, Cluster: list.Cluster}
-			for i := range list.Jobs {
-				w.Map("", func() { writeJob(w, x, &list.Jobs[i]) })
-			}
+			WriteJobElements(w, list)
 			return nil
 		})
 	})
-	w.SetNumber("last_backfill", now.Unix())
-	w.SetNumber("last_update", now.Unix())
+	WriteJobsTrailer(w, now)
 	return err
+}
+
+// WriteJobElements adds jobs to the open list "jobs" of a document that is written chunk by chunk.
+func WriteJobElements(w *Writer, list *api.JobList) {
+	x := &format.Context{Now: list.Now, Unit: slurm.AutoExact, Cluster: list.Cluster}
+	for i := range list.Jobs {
+		w.Map("", func() { writeJob(w, x, &list.Jobs[i]) })
+	}
+}
+
+// WriteJobsTrailer writes the keys that follow the list "jobs".
+func WriteJobsTrailer(w *Writer, lastUpdate job.Time) {
+	w.SetNumber("last_backfill", lastUpdate.Unix())
+	w.SetNumber("last_update", lastUpdate.Unix())
+}
+
+// WriteJobStateElements is like WriteJobElements, and writes only IDs and states.
+func WriteJobStateElements(w *Writer, list *api.JobList) {
+	for i := range list.Jobs {
+		r := &list.Jobs[i]
+		w.Map("", func() {
+			w.String("job_id", string(format.AppendJobID(nil, r)))
+			w.Strings("state", jobStateNames(r))
+		})
+	}
+}
+
+// WriteResourceLayout writes the cores, memory and GRES that a job holds on each node. shapes maps
+// the names of the nodes to their hardware.
+func WriteResourceLayout(w *Writer, shares []job.Share, shapes map[string]api.NodeShape) {
+	w.List("nodes", func() {
+		for i := range shares {
+			share := &shares[i]
+			w.Map("", func() {
+				w.String("node", share.Name)
+				w.Int("sockets_per_node", int64(shapes[share.Name].Sockets))
+				w.Int("cores_per_socket", int64(shapes[share.Name].CoresPerSocket))
+				w.Int("mem_alloc", int64(share.MemoryMB))
+				w.String("core_bitmap", formatIndices(share.Cores))
+				w.Number("channel", false, false, 0)
+				w.List("gres", func() {
+					for _, d := range share.GRES {
+						w.Map("", func() {
+							w.String("name", d.Name)
+							w.String("type", d.Type)
+							w.Int("count", int64(d.Count))
+							w.String("index", formatIndices(d.Index))
+						})
+					}
+				})
+			})
+		}
+	})
+}
+
+func formatIndices(set *bitset.Set) string {
+	if set == nil {
+		return ""
+	}
+	return slurm.FormatIndices(set)
 }
 
 // WriteJobList is like WriteJobs for a response that is already decoded.
@@ -70,7 +127,9 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.String("comment", q.Comment)
 	w.String("container", q.Container.Source())
 	w.String("container_id", "")
-	w.String("container_type", "")
+	if w.Version >= V45 {
+		w.String("container_type", "")
+	}
 	w.Bool("contiguous", q.Placement.Contiguous)
 	w.Int("core_spec", int64(s.CoreSpec))
 	w.Int("thread_spec", int64(s.ThreadSpec))
@@ -142,8 +201,10 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.SetNumber("max_nodes", int64(q.Size.MaxNodes))
 	w.String("mcs_label", "")
 	w.String("memory_per_tres", format.MemoryPerTRES(r))
-	w.Int("memory_update_delay", 0)
-	w.Int("memory_update_margin", 0)
+	if w.Version >= V45 {
+		w.Int("memory_update_delay", 0)
+		w.Int("memory_update_margin", 0)
+	}
 	w.String("name", r.Name)
 	w.String("network", "")
 	w.String("nodes", r.Nodes)
@@ -163,6 +224,9 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 	w.Number("memory_per_node", !perCPU, false, valueIf(!perCPU && r.Memory.Per != job.MemoryPerGPU, r.Memory.MB))
 	w.SetNumber("minimum_cpus_per_node", int64(format.MinCPUs(q)))
 	w.SetNumber("minimum_tmp_disk_per_node", int64(q.Placement.TmpDiskMB))
+	if w.Version == V44 {
+		w.Map("power", func() { w.List("flags", func() {}) })
+	}
 	w.SetNumber("preempt_time", r.Preempted.Unix())
 	w.SetNumber("preemptable_time", r.Preemptable.Unix())
 	w.SetNumber("pre_sus_time", int64(r.Times.PreSuspend)/1000)
@@ -325,7 +389,11 @@ func formatDeviceShare(d *job.GRESShare) string {
 // writeJobResources writes a job's allocation, node by node.
 func writeJobResources(w *Writer, r *api.JobRecord) {
 	a := r.Alloc
-	w.Strings("select_type", []string{"CR_CORE_MEMORY"})
+	if w.Version == V44 {
+		w.Strings("select_type", []string{"CORE", "MEMORY"})
+	} else {
+		w.Strings("select_type", []string{"CR_CORE_MEMORY"})
+	}
 	w.Map("nodes", func() {
 		w.Int("count", int64(len(a.Nodes)))
 		w.Strings("select_type", []string{"ONE_ROW"})

@@ -12,13 +12,18 @@ import (
 func WriteAccounting(w *Writer, list *api.JobList) {
 	w.List("jobs", func() {
 		for i := range list.Jobs {
-			w.Map("", func() { writeAcctJob(w, list, &list.Jobs[i]) })
+			WriteAccountingElement(w, list, &list.Jobs[i], format.Steps(&list.Jobs[i]))
 		}
 	})
 }
 
+// WriteAccountingElement adds a job of list, with the given steps, to the open list "jobs".
+func WriteAccountingElement(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step) {
+	w.Map("", func() { writeAcctJob(w, list, r, steps) })
+}
+
 // writeAcctJob writes one job, with the keys in Slurm's order.
-func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
+func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord, steps []job.Step) {
 	q := r.Request
 	if q == nil {
 		q = new(job.Request)
@@ -30,7 +35,9 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	writeAcctIdentity(w, list, r, q)
 	writeExitCode(w, "derived_exit_code", end.DerivedExitCode, end.DerivedSignal)
 	writeAcctTimes(w, list, r)
-	w.String("exclusive", format.Exclusive(q))
+	if w.Version >= V45 {
+		w.String("exclusive", format.Exclusive(q))
+	}
 	code, signal := format.AcctExit(r)
 	writeExitCode(w, "exit_code", code, signal)
 	w.String("extra", q.Extra)
@@ -50,7 +57,9 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	w.String("licenses", q.Licenses)
 	w.Map("mcs", func() { w.String("label", "") })
 	w.String("nodes", orDefault(r.Nodes, "None assigned"))
-	w.String("oversubscribe", format.OverSubscribe(q))
+	if w.Version >= V45 {
+		w.String("oversubscribe", format.OverSubscribe(q))
+	}
 	w.String("partition", r.Partition)
 	w.Bool("hold", r.Held != job.NotHeld)
 	w.SetNumber("priority", int64(r.Priority))
@@ -66,14 +75,16 @@ func writeAcctJob(w *Writer, list *api.JobList, r *api.JobRecord) {
 	})
 	w.String("script", "")
 	w.Int("segment_size", int64(q.Placement.Segment))
-	w.String("original_sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	if w.Version >= V45 {
+		w.String("original_sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	}
 	writeAcctFiles(w, r)
 	w.Map("state", func() {
 		w.Strings("current", job.StateNames(r.State, r.Flags))
 		w.String("reason", format.AcctReason(r))
 	})
 	w.List("steps", func() {
-		for _, s := range format.Steps(r) {
+		for _, s := range steps {
 			w.Map("", func() { writeAcctStep(w, list, r, &s) })
 		}
 	})
@@ -135,7 +146,9 @@ func writeAcctIdentity(w *Writer, list *api.JobList, r *api.JobRecord, q *job.Re
 	w.String("cluster", list.Cluster)
 	w.String("constraints", q.Placement.Constraint)
 	w.String("container", q.Container.Source())
-	w.String("sluid", string(format.AppendSLUID(nil, r.RecordSLUID())))
+	if w.Version >= V45 {
+		w.String("sluid", string(format.AppendSLUID(nil, r.RecordSLUID())))
+	}
 }
 
 // writeCPUTime writes us microseconds of CPU time as seconds and microseconds.
@@ -243,6 +256,9 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 		w.Strings("list", names)
 	})
 	w.Map("tasks", func() { w.Int("count", int64(s.Tasks)) })
+	if w.Version == V44 {
+		w.String("pid", "")
+	}
 	w.Map("CPU", func() {
 		w.Map("requested_frequency", func() {
 			w.SetNumber("min", 0)
@@ -261,7 +277,9 @@ func writeAcctStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) 
 		w.String("name", s.Name)
 		writeStepFiles(w, r, s)
 	})
-	w.String("submit_line", s.CommandLine)
+	if w.Version >= V45 {
+		w.String("submit_line", s.CommandLine)
+	}
 	w.Map("task", func() { w.String("distribution", "Unknown") })
 	allocated := stepAllocation(s)
 	w.Map("tres", func() {

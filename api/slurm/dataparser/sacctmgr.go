@@ -28,9 +28,12 @@ func (b *AccountingTables) Write(w *Writer, kind string) bool {
 	}
 	switch kind {
 	case "account":
-		return list("accounts", b.Accounts, b.writeAccount)
+		associations := groupRecords(b.Assocs, "account")
+		return list("accounts", b.Accounts, func(w *Writer, r record) { b.writeAccount(w, r, associations[r["account"]]) })
 	case "user":
-		return list("users", b.Users, b.writeUser)
+		associations := groupRecords(b.Assocs, "user")
+		wckeys := groupRecords(b.WCKeys, "user")
+		return list("users", b.Users, func(w *Writer, r record) { b.writeUser(w, r, associations[r["user"]], wckeys[r["user"]]) })
 	case "association":
 		return list("associations", b.Assocs, b.writeAssociation)
 	case "cluster":
@@ -38,18 +41,21 @@ func (b *AccountingTables) Write(w *Writer, kind string) bool {
 	case "qos":
 		return list("qos", b.QOS, b.writeQOS)
 	case "tre":
-		return list("TRES", b.TRES, func(w *Writer, r record) { writeTRES(w, r["type"], r["name"], r["id"], "0") })
+		b.WriteTRES(w, "TRES")
+		return true
 	case "wckey":
-		return list("wckeys", b.WCKeys, func(w *Writer, r record) {
-			w.List("accounting", func() {})
-			w.String("cluster", r["cluster"])
-			w.Int("id", slurm.RecordID("wckey", r["wckey"], r["user"]))
-			w.String("name", r["wckey"])
-			w.String("user", r["user"])
-			w.List("flags", func() {})
-		})
+		return list("wckeys", b.WCKeys, writeWCKey)
 	}
 	return false
+}
+
+// WriteTRES writes the list of TRES under a key.
+func (b *AccountingTables) WriteTRES(w *Writer, key string) {
+	w.List(key, func() {
+		for r := range records(b.TRES) {
+			w.Map("", func() { writeTRES(w, r["type"], r["name"], r["id"], "0") })
+		}
+	})
 }
 
 // record is one table row, keyed by column name.
@@ -76,18 +82,18 @@ func splitList(list string) []string {
 	return strings.Split(list, ",")
 }
 
-func (b *AccountingTables) writeAccount(w *Writer, r record) {
-	b.writeAssociations(w, "account", r["account"])
+func (b *AccountingTables) writeAccount(w *Writer, r record, associations []record) {
+	b.writeAssociationRefs(w, associations)
 	writeCoordinators(w, r["coord"])
 	w.String("description", r["descr"])
 	w.String("name", r["account"])
 	w.String("organization", r["org"])
-	w.List("flags", func() {})
+	w.Strings("flags", splitList(r["flags"]))
 }
 
-func (b *AccountingTables) writeUser(w *Writer, r record) {
+func (b *AccountingTables) writeUser(w *Writer, r record, associations, wckeys []record) {
 	w.Strings("administrator_level", []string{r["adminlevel"]})
-	b.writeAssociations(w, "user", r["user"])
+	b.writeAssociationRefs(w, associations)
 	writeCoordinators(w, r["coord"])
 	w.Map("default", func() {
 		w.Int("qos", 0)
@@ -97,7 +103,11 @@ func (b *AccountingTables) writeUser(w *Writer, r record) {
 	w.Strings("flags", []string{"NONE"})
 	w.String("name", r["user"])
 	w.String("old_name", "")
-	w.List("wckeys", func() {})
+	w.List("wckeys", func() {
+		for _, key := range wckeys {
+			w.Map("", func() { writeWCKey(w, key) })
+		}
+	})
 }
 
 func writeCoordinators(w *Writer, list string) {
@@ -111,19 +121,34 @@ func writeCoordinators(w *Writer, list string) {
 	})
 }
 
-// writeAssociations writes the associations whose field ("user" or "account") equals name. The
-// list is empty if b.Assocs was not requested.
-func (b *AccountingTables) writeAssociations(w *Writer, field, name string) {
+// writeAssociationRefs writes the list of associations of an account or user.
+func (b *AccountingTables) writeAssociationRefs(w *Writer, associations []record) {
 	w.List("associations", func() {
-		if b.Assocs == nil {
-			return
-		}
-		for r := range records(b.Assocs) {
-			if r[field] == name {
-				w.Map("", func() { b.writeAssociationRef(w, r) })
-			}
+		for _, r := range associations {
+			w.Map("", func() { b.writeAssociationRef(w, r) })
 		}
 	})
+}
+
+// groupRecords groups the rows of t, which may be nil, by their value in a column.
+func groupRecords(t *api.Table, column string) map[string][]record {
+	groups := map[string][]record{}
+	if t == nil {
+		return groups
+	}
+	for r := range records(t) {
+		groups[r[column]] = append(groups[r[column]], r)
+	}
+	return groups
+}
+
+func writeWCKey(w *Writer, r record) {
+	w.List("accounting", func() {})
+	w.String("cluster", r["cluster"])
+	w.Int("id", slurm.RecordID("wckey", r["wckey"], r["user"]))
+	w.String("name", r["wckey"])
+	w.String("user", r["user"])
+	w.List("flags", func() {})
 }
 
 // writeAssociationRef writes the keys that identify an association.
@@ -143,6 +168,9 @@ func (b *AccountingTables) writeCluster(w *Writer, r record) {
 	w.Strings("flags", nil)
 	w.String("name", r["cluster"])
 	w.String("nodes", r["nodes"])
+	if w.Version == V44 {
+		w.String("select_plugin", "")
+	}
 	w.Map("associations", func() {
 		w.Map("root", func() { b.writeAssociationRef(w, record{"account": "root", "cluster": r["cluster"]}) })
 	})
@@ -209,6 +237,9 @@ func (b *AccountingTables) tresValue(s string) func(*Writer, string) {
 			for _, item := range splitList(s) {
 				full, n, _ := strings.Cut(item, "=")
 				kind, name, _ := strings.Cut(full, "/")
+				if megabytes, err := slurm.ParseMegabytes(n); kind == "mem" && err == nil {
+					n = decimal(megabytes)
+				}
 				id := ""
 				for r := range records(b.TRES) {
 					if r["type"] == kind && r["name"] == name {

@@ -55,10 +55,6 @@ func (b *AccountingTables) writeAssociation(w *Writer, r record) {
 }
 
 func (b *AccountingTables) writeQOS(w *Writer, r record) {
-	mode := strings.ToUpper(r["preemptmode"])
-	if mode == "CLUSTER" || mode == "OFF" {
-		mode = "DISABLED"
-	}
 	writeLeaves(w, []leaf{
 		{"description", stringValue(r["description"])},
 		{"flags", listValue(qosFlagNames(r["flags"]))},
@@ -90,12 +86,21 @@ func (b *AccountingTables) writeQOS(w *Writer, r record) {
 		{"limits/min/priority_threshold", countValue(r["minprio"])},
 		{"limits/min/tres/per/job", b.tresValue(r["mintres"])},
 		{"preempt/list", listValue(splitList(r["preempt"]))},
-		{"preempt/mode", listValue([]string{mode})},
+		{"preempt/mode", listValue(PreemptModes(r["preemptmode"]))},
 		{"preempt/exempt_time", durationValue(r["preemptexempttime"], 1)},
 		{"priority", countValue(r["priority"])},
 		{"usage_factor", floatValue(r["usagefactor"])},
 		{"usage_threshold", floatValue(r["usagethreshold"])},
 	})
+}
+
+// PreemptModes converts the PreemptMode of a QOS, as sacctmgr shows it, to its names in Slurm's JSON.
+func PreemptModes(shown string) []string {
+	mode := strings.ToUpper(shown)
+	if mode == "" || mode == "CLUSTER" || mode == "OFF" {
+		mode = "DISABLED"
+	}
+	return splitList(mode)
 }
 
 // qosFlagNames converts a comma-separated list of QOS flags to their names in Slurm's JSON.

@@ -18,6 +18,9 @@ func WriteStats(w *Writer, s *api.StatsReply) {
 		return int64(sum / c.Count)
 	}
 	w.Map("statistics", func() {
+		if w.Version == V44 {
+			w.Int("parts_packed", 1)
+		}
 		w.SetNumber("req_time", s.Now.Unix())
 		w.SetNumber("req_time_start", s.Started.Unix())
 		w.Int("server_thread_count", int64(s.Threads))
@@ -74,6 +77,31 @@ func WriteStats(w *Writer, s *api.StatsReply) {
 		})
 		w.List("pending_rpcs", func() {})
 		w.List("pending_rpcs_by_hostlist", func() {})
+	})
+}
+
+// WriteAccountingStats writes the counters of the accounting queries in the format of slurmdbd's
+// statistics. Muster has no rollups, and does not count these RPCs for each user.
+func WriteAccountingStats(w *Writer, s *api.StatsReply) {
+	w.Map("statistics", func() {
+		w.Int("time_start", s.Started.Unix())
+		w.Map("rollups", func() {})
+		w.List("RPCs", func() {
+			for _, call := range s.Calls {
+				if call.Method != api.MethodAccounting && call.Method != api.MethodAccountingList {
+					continue
+				}
+				w.Map("", func() {
+					w.String("rpc", call.Method)
+					w.Int("count", int64(call.Count))
+					w.Map("time", func() {
+						w.Int("average", int64(call.Sum/max(1, call.Count)))
+						w.Int("total", int64(call.Sum))
+					})
+				})
+			}
+		})
+		w.List("users", func() {})
 	})
 }
 

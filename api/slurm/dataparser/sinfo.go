@@ -72,9 +72,14 @@ func writeNodeGroup(w *Writer, g *format.NodeGroup) {
 	w.Map("reason", func() {
 		w.String("description", first.Reason)
 		w.Int("time", first.ReasonAt.Unix())
+		if w.Version == V44 {
+			w.String("user", first.ReasonBy)
+		}
 	})
 	w.String("reservation", first.Reservation)
-	w.String("reason_set_by_user", first.ReasonBy)
+	if w.Version >= V45 {
+		w.String("reason_set_by_user", first.ReasonBy)
+	}
 	w.Map("resource_spec", func() {
 		w.String("cpus", "")
 		w.Int("memory", int64(first.Shape.MemSpecMB))

@@ -40,7 +40,9 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.String("cluster", list.Cluster)
 	w.String("container", (&format.AcctRow{Job: r, Step: s}).Container())
 	w.String("container_id", "")
-	w.String("container_type", "")
+	if w.Version >= V45 {
+		w.String("container_type", "")
+	}
 	w.Map("cpu", func() {
 		w.Map("frequency", func() {
 			for _, k := range []string{"min", "max", "governor"} {
@@ -71,7 +73,9 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 		w.Int("pid", int64(s.PID))
 	})
 	w.Strings("state", job.StateNames(s.State, 0))
-	w.String("sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	if w.Version >= V45 {
+		w.String("sluid", string(format.AppendSLUID(nil, r.SLUID)))
+	}
 	w.String("id", string(format.AppendJobID(nil, r))+"."+slurm.StepName(s.ID))
 	writeStepFiles(w, r, s)
 	w.String("submit_line", s.CommandLine)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"os"
 	"os/user"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 // empty or writing fails.
 func (in *Invocation) PrintDocument(yaml bool, cluster string, errors []string, fill func(*dataparser.Writer)) int {
 	w := dataparser.NewWriter(in.Stdout, yaml)
+	w.Version = cmp.Or(in.dataParser, w.Version)
 	if in.Env("SLURM_JSON") == "compact" {
 		w.Compact()
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/slurm/dataparser"
 )
 
 // Invocation is one run of a command, with its arguments and its access to the outside world.
@@ -30,7 +31,8 @@ type Invocation struct {
 	Now     func() time.Time // current time in the user's time zone
 	Connect func() (*api.Client, error)
 
-	warnings []string // included in JSON and YAML output
+	warnings   []string           // included in JSON and YAML output
+	dataParser dataparser.Version // selected by --json or --yaml; 0 for the default
 }
 
 // Env returns the value of an environment variable, or "" if it is not set.

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/job"
@@ -34,7 +35,7 @@ func (in *Invocation) ParseOptions(flags []opt.Flag, code int) (given []opt.Pars
 			return nil, nil, false, 1
 		}
 		if name := given[i].Flag.Name; name == "json" || name == "yaml" {
-			if code, stop := in.checkDataParser(given[i].Value); stop {
+			if code, stop := in.selectDataParser(given[i].Value); stop {
 				return nil, nil, false, code
 			}
 		}
@@ -42,28 +43,28 @@ func (in *Invocation) ParseOptions(flags []opt.Flag, code int) (given []opt.Pars
 	return given, rest, true, 0
 }
 
-// checkDataParser validates the value of --json or --yaml, which selects a data_parser version and
-// flags, as in "v0.0.45+fast". Output always uses the newest version, whose keys include those of
-// the older versions that Slurm 26.05 still offers; asking for an older one adds a warning to the
-// document. If stop is true, the command must exit with code.
-func (in *Invocation) checkDataParser(value string) (code int, stop bool) {
-	older := []string{"v0.0.42", "v0.0.43", "v0.0.44"}
-	const newest = "v0.0.45"
+// selectDataParser applies the value of --json or --yaml, which selects a data_parser version and
+// flags, as in "v0.0.45+fast". The older versions that Slurm 26.05 still offers get the closest
+// supported version and a warning in the document. If stop is true, the command must exit with code.
+func (in *Invocation) selectDataParser(value string) (code int, stop bool) {
 	name, flags, _ := strings.Cut(strings.TrimPrefix(value, "data_parser/"), "+")
 	switch name {
 	case "list":
 		fmt.Fprintln(in.Stderr, "Possible data_parser plugins:")
-		for _, version := range append(older, newest) {
-			fmt.Fprintln(in.Stdout, "data_parser/"+version)
+		for _, version := range dataparser.Versions() {
+			fmt.Fprintln(in.Stdout, "data_parser/"+version.String())
 		}
 		return 0, true
-	case "", newest, "latest":
+	case "", "latest", dataparser.V45.String():
+		in.dataParser = dataparser.V45
+	case dataparser.V44.String():
+		in.dataParser = dataparser.V44
+	case "v0.0.42", "v0.0.43":
+		in.dataParser = dataparser.V44
+		in.warnings = append(in.warnings, "output uses data_parser/v0.0.44, the closest supported version to "+name)
 	default:
-		if !slices.Contains(older, name) {
-			in.Errorf("Unknown data_parser plugin %q: omit it or use %s", value, newest)
-			return 1, true
-		}
-		in.warnings = append(in.warnings, "output uses data_parser/"+newest+", which includes all keys of "+name)
+		in.Errorf("Unknown data_parser plugin %q: omit it, or use v0.0.44 or v0.0.45", value)
+		return 1, true
 	}
 	for flag := range strings.SplitSeq(flags, "+") {
 		switch strings.ToLower(flag) {

@@ -11,6 +11,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/acctfilter"
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
@@ -33,7 +34,8 @@ const (
 // sacctOptions is the parsed command line of sacct.
 type sacctOptions struct {
 	clusters          cli.ClusterSelection
-	filter            sacctFilter
+	filter            acctfilter.Filter
+	expandPaths       bool // --expand-patterns
 	query             api.AcctQuery
 	fields            string
 	table             format.AcctTable
@@ -158,7 +160,7 @@ func fatalf(in *cli.Invocation, format string, args ...any) (int, bool) {
 
 // applyOption applies one option. If stop is true, the command must exit with code.
 func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code int, stop bool) {
-	if handled, code, stop := o.filter.applyOption(in, g); handled {
+	if handled, code, stop := applyFilterOption(in, &o.filter, g); handled {
 		return code, stop
 	}
 	q := &o.query
@@ -188,6 +190,8 @@ func (o *sacctOptions) applyOption(in *cli.Invocation, g *opt.ParsedFlag) (code 
 		o.fields += "," + v
 	case "delimiter":
 		o.table.Delimiter = v
+	case "expand-patterns":
+		o.expandPaths = true
 	case "duplicates":
 		q.Duplicates = true
 	case "endtime":
@@ -356,12 +360,10 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 	if code, stop := o.checkConflicts(in); stop {
 		return code, stop
 	}
-	if o.filter.hasMaxLimit && !o.filter.hasMinLimit {
+	if o.filter.HasMaxLimit && !o.filter.HasMinLimit {
 		fmt.Fprintf(in.Stderr, "%s: warning: --timelimit-max has no effect without --timelimit-min\n", in.Name)
 	}
 	now := in.Now()
-	midnight := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
-	q.From = job.NewTime(midnight)
 	for _, t := range []struct {
 		text string
 		to   *job.Time
@@ -376,27 +378,9 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 		}
 		*t.to = job.NewTime(at.Truncate(time.Second))
 	}
-	o.filter.setJobs(q.Filter.Jobs)
+	o.filter.SetJobs(q.Filter.Jobs)
 	hasJobs := len(q.Filter.Jobs) > 0
-	switch {
-	case o.start == "" && hasJobs:
-		q.From = 0 // job IDs without a start time select the jobs' whole history
-	case o.start == "" && q.ByState:
-		q.From = job.NewTime(now.Truncate(time.Second)) // states without a start time select the current state
-	}
-	if o.end == "" && q.ByState && q.From != 0 {
-		q.To = q.From // states without an end time select the state at the start time
-	}
-	o.filter.windowStart = q.From
-	o.filter.windowEnd = q.To
-	second := job.NewTime(now.Truncate(time.Second))
-	end := cmp.Or(q.To, second)
-	if end == q.From || end == second { // the end is exclusive, except in these two cases
-		end = end.Add(time.Second)
-	}
-	if q.To != 0 {
-		q.To = end
-	}
+	end := o.filter.SetWindow(q, o.start != "", o.end != "", now)
 	if end < q.From {
 		return failf(in, "Start time (%s) requested is after end time (%s).", cli.FormatISOTime(q.From, now), cli.FormatISOTime(end, now))
 	}
@@ -441,9 +425,9 @@ func (o *sacctOptions) list(in *cli.Invocation) int {
 	in.ApplyBitstrLen(list.Jobs)
 	x := in.FormatContext(list.Now, list.Cluster, false)
 	x.Unit = o.unit
-	x.Expand = o.filter.expandPaths
-	if o.filter.truncate {
-		x.Now = min(list.Now, cmp.Or(o.filter.windowEnd, list.Now))
+	x.Expand = o.expandPaths
+	if o.filter.Truncate {
+		x.Now = min(list.Now, cmp.Or(o.filter.WindowEnd, list.Now))
 		x.Until = x.Now
 	}
 	var buf []byte
@@ -499,7 +483,7 @@ func (o *sacctOptions) fetchJobs(in *cli.Invocation) (*api.JobList, int) {
 	if !o.clusters.Check(in, list.Cluster) {
 		return nil, 1
 	}
-	o.filter.apply(list)
+	o.filter.Apply(list)
 	return list, 0
 }
 
@@ -534,7 +518,7 @@ func (o *sacctOptions) ranOnSelectedNodes(r *api.JobRecord, s *job.Step) bool {
 // selectsWholeJob reports whether --jobs names the job without a step.
 func (o *sacctOptions) selectsWholeJob(r *api.JobRecord) bool {
 	for i := range o.query.Filter.Jobs {
-		if ref := &o.query.Filter.Jobs[i]; !ref.HasStep && matchesJob(ref, r) {
+		if ref := &o.query.Filter.Jobs[i]; !ref.HasStep && acctfilter.MatchesJob(ref, r) {
 			return true
 		}
 	}
@@ -543,22 +527,9 @@ func (o *sacctOptions) selectsWholeJob(r *api.JobRecord) bool {
 
 func (o *sacctOptions) selectsStep(r *api.JobRecord, step job.StepID) bool {
 	for i := range o.steps {
-		if ref := &o.steps[i]; ref.Step == step && matchesJob(ref, r) {
+		if ref := &o.steps[i]; ref.Step == step && acctfilter.MatchesJob(ref, r) {
 			return true
 		}
 	}
 	return false
-}
-
-// matchesJob reports whether a job reference from the command line refers to r.
-func matchesJob(ref *api.JobRef, r *api.JobRecord) bool {
-	switch {
-	case ref.SLUID != 0:
-		return r.SLUID == ref.SLUID || r.ResizedSLUID == ref.SLUID
-	case ref.HasTask:
-		return r.Array.JobID == ref.ID && r.Array.Task == ref.Task && r.Array.Pending == ""
-	case ref.HasHet:
-		return r.Het.Leader == ref.ID && r.Het.Offset == ref.Offset
-	}
-	return r.ID == ref.ID || r.Array.JobID == ref.ID || r.Het.Leader == ref.ID
 }

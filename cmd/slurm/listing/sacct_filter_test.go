@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/slurm/acctfilter"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
@@ -16,11 +17,11 @@ func TestSacctFilter_Flags(t *testing.T) {
 	for list, want := range map[string][2]bool{
 		"SchedMain": {true, false}, "schedbackfill": {}, "SchedBackfill,StartReceived": {true, false}, "None": {false, true},
 	} {
-		var a sacctFilter
-		if handled, code, stop := a.applyOption(&cli.Invocation{}, &opt.ParsedFlag{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
+		var a acctfilter.Filter
+		if handled, code, stop := applyFilterOption(&cli.Invocation{}, &a, &opt.ParsedFlag{Flag: &opt.Flag{Name: "flags"}, Value: list}); !handled || stop {
 			t.Errorf("%s: handled %v, exit code %d", list, handled, code)
 		}
-		if got := [2]bool{a.matches(started), a.matches(pending)}; got != want {
+		if got := [2]bool{a.Matches(started), a.Matches(pending)}; got != want {
 			t.Errorf("--flags=%s matches [started, pending] = %v, want %v", list, got, want)
 		}
 	}

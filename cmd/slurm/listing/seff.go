@@ -5,6 +5,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/acctfilter"
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
@@ -53,7 +54,7 @@ func Seff(in *cli.Invocation) int {
 		return in.ReportRPCError("slurmdb_jobs_get", err)
 	}
 	for i := len(list.Jobs) - 1; i >= 0; i-- { // the latest attempt is last in the list
-		if r := &list.Jobs[i]; matchesJob(&refs[0], r) {
+		if r := &list.Jobs[i]; acctfilter.MatchesJob(&refs[0], r) {
 			in.Stdout.Write(format.AppendEfficiency(nil, r, list.Cluster, list.Now))
 			return printETTR(in, c, r)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/api/slurm/acctfilter"
 	"muster/api/slurm/dataparser"
 	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
@@ -153,7 +154,7 @@ func (o *squeueOptions) selectsStep(r *api.JobRecord, id job.StepID) bool {
 		named = named || ref.HasStep
 		sameJob := ref.ID == r.ID || ref.ID == r.Array.JobID || ref.ID == r.Het.Leader
 		if ref.SLUID != 0 {
-			sameJob = matchesJob(ref, r)
+			sameJob = acctfilter.MatchesJob(ref, r)
 		}
 		if ref.HasStep && ref.Step == id && sameJob {
 			return true

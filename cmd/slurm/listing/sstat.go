@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/slurm"
+	"muster/api/slurm/acctfilter"
 	"muster/api/slurm/format"
 	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
@@ -134,7 +135,7 @@ func printStepUsage(in *cli.Invocation, table *format.AcctTable, o *sstatOptions
 			}
 			buf = table.AppendRow(buf, x, &format.AcctRow{Job: r, Step: &s, Tasks: fetchStepUsage(in, r, &s)})
 			for n := range q.Jobs {
-				if ref := &q.Jobs[n]; matchesJob(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
+				if ref := &q.Jobs[n]; acctfilter.MatchesJob(ref, r) && (!ref.HasStep || ref.Step == s.ID) {
 					shown[n] = true
 				}
 			}
@@ -159,7 +160,7 @@ func noStepMessage(ref *api.JobRef, jobs []api.JobRecord) string {
 		label = "SLUID"
 	}
 	switch {
-	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return matchesJob(ref, &r) }):
+	case !slices.ContainsFunc(jobs, func(r api.JobRecord) bool { return acctfilter.MatchesJob(ref, &r) }):
 		return fmt.Sprintf("couldn't get steps for %s=%s", label, id)
 	case ref.HasStep:
 		return fmt.Sprintf("StepId=%s.%s not found running.", id, slurm.StepName(ref.Step))
@@ -206,7 +207,7 @@ func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.
 // steps, and with all also special steps such as batch.
 func isStepSelected(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool) bool {
 	for i := range refs {
-		if !matchesJob(&refs[i], r) {
+		if !acctfilter.MatchesJob(&refs[i], r) {
 			continue
 		}
 		switch {
@@ -222,7 +223,7 @@ func isStepSelected(refs []api.JobRef, r *api.JobRecord, id job.StepID, all bool
 // hasStepRef reports whether refs name a specific step of the job.
 func hasStepRef(refs []api.JobRef, r *api.JobRecord) bool {
 	for i := range refs {
-		if refs[i].HasStep && matchesJob(&refs[i], r) {
+		if refs[i].HasStep && acctfilter.MatchesJob(&refs[i], r) {
 			return true
 		}
 	}

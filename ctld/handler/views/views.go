@@ -21,6 +21,7 @@ func Methods() []service.Method {
 		scheduleMethods(),
 		teamMethods(),
 		incidentMethods(),
+		lastChangeMethods(),
 	)
 }
 

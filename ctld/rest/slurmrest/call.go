@@ -2,6 +2,7 @@ package slurmrest
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -85,15 +86,16 @@ func (c *call) reply(fill func(*dataparser.Writer)) {
 }
 
 func (c *call) replyWithStatus(status int, fill func(*dataparser.Writer)) {
-	w := c.begin(status)
+	w := c.newWriter(&streamBody{response: c.response})
+	c.response.WriteHeader(status)
 	if fill != nil {
 		fill(w)
 	}
 	c.end(w)
 }
 
-// begin sends the header of the response and returns a Writer for its body.
-func (c *call) begin(status int) *dataparser.Writer {
+// newWriter sets the content type of the response and returns a Writer for its body.
+func (c *call) newWriter(body io.Writer) *dataparser.Writer {
 	accept := c.request.Header.Get("Accept")
 	isYAML := strings.Contains(accept, "yaml") && !strings.Contains(accept, "json")
 	contentType := "application/json"
@@ -101,14 +103,13 @@ func (c *call) begin(status int) *dataparser.Writer {
 		contentType = "application/yaml"
 	}
 	c.response.Header().Set("Content-Type", contentType)
-	c.response.WriteHeader(status)
-	w := dataparser.NewWriter(c.response, isYAML)
+	w := dataparser.NewWriter(body, isYAML)
 	w.Version = c.version
 	w.Compact()
 	return w
 }
 
-// end completes a response that begin has started.
+// end writes the trailer and flushes the response.
 func (c *call) end(w *dataparser.Writer) {
 	dataparser.WriteMeta(w, &c.meta)
 	_ = w.Close() // fails only if the client has disconnected

@@ -28,6 +28,7 @@ const (
 	errnoUnknownMethod    = 9007
 	errnoAuthentication   = 9008
 	errnoBadRequest       = 9009
+	errnoAmbiguousQuery   = 9211
 	errnoBadInput         = 9216
 	errnoTooLarge         = 12016
 )
@@ -45,6 +46,7 @@ var errorNumbers = map[string]int{
 	"Authentication failure":                                            errnoAuthentication,
 	"Query requirements not met":                                        errnoBadRequest,
 	"Request to parse invalid data":                                     errnoBadInput,
+	"Request matched more than one object to query":                     errnoAmbiguousQuery,
 	"HTTP Content-Length header too large to process":                   errnoTooLarge,
 
 	"Invalid partition name specified":                                                      2000,

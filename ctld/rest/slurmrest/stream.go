@@ -1,0 +1,77 @@
+package slurmrest
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"muster/api"
+	"muster/api/slurm/dataparser"
+	"muster/internal/wire"
+)
+
+// stallTimeout is how long a client may take to accept the next part of a streamed response.
+const stallTimeout = 30 * time.Second
+
+// stream sends a successful response while fill writes it. If fill fails before anything was sent, stream
+// returns the error. After a later failure the document stays unterminated, so that no client mistakes a
+// part of a list for the whole.
+func (c *call) stream(fill func(*dataparser.Writer) error) error {
+	body := &streamBody{response: c.response}
+	w := c.newWriter(body)
+	err := fill(w)
+	switch {
+	case err == nil:
+		c.end(w)
+	case !body.hasStarted:
+		return err
+	default:
+		_, _ = io.WriteString(body, "\n{ the response is incomplete\n") // invalid in both JSON and YAML
+	}
+	return nil
+}
+
+// streamBody is the body of a response that may take longer than the server's write timeout.
+type streamBody struct {
+	response   http.ResponseWriter
+	hasStarted bool
+}
+
+// Write implements io.Writer.
+func (b *streamBody) Write(data []byte) (int, error) {
+	b.hasStarted = true
+	_ = http.NewResponseController(b.response).SetWriteDeadline(time.Now().Add(stallTimeout)) // without support, the server's timeout applies
+	return b.response.Write(data)
+}
+
+// writeJobs writes the list "jobs" from the response to an RPC. It calls write with a few complete jobs at
+// a time, and does not retain them.
+func (c *call) writeJobs(w *dataparser.Writer, method string, query wire.Message, write func(*dataparser.Writer, *api.JobList)) error {
+	var err error
+	w.List("jobs", func() {
+		var list api.JobList
+		rpc := &api.Call{Method: method, Read: api.DefaultReadLevel(method), Body: wire.Encode(nil, query)}
+		_, err = c.client.Do(c.request.Context(), rpc, func(chunk []byte) error {
+			if err := wire.Decode(bytes.Clone(chunk), &list); err != nil {
+				return fmt.Errorf("decode response to %s: %w", method, err)
+			}
+			if len(list.Jobs) == 0 {
+				return nil
+			}
+			// The next chunk may hold further steps of the last job.
+			last := list.Jobs[len(list.Jobs)-1]
+			complete := list
+			complete.Jobs = list.Jobs[:len(list.Jobs)-1]
+			write(w, &complete)
+			clear(list.Jobs)
+			list.Jobs = append(list.Jobs[:0], last)
+			return c.request.Context().Err()
+		})
+		if err == nil {
+			write(w, &list)
+		}
+	})
+	return err
+}
