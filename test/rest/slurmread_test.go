@@ -62,7 +62,7 @@ func newPopulatedSite(t *testing.T) *site {
 	s := newSite(t, "[[license]]\nname = \"matlab\"\ntotal = 4\n")
 	admin := s.admin
 	for _, line := range []string{
-		"add qos high priority=10 maxtresperuser=gres/gpu=4,mem=16G maxwall=1-00:00:00 flags=DenyOnLimit preemptmode=requeue",
+		"add qos high priority=10 maxtresperuser=gres/gpu=4,mem=16G maxwall=1-00:00:00 flags=DenyOnLimit preemptmode=within,requeue",
 		"add account physics description=matter grptres=cpu=64",
 		"add account optics parent=physics",
 		"add user " + admin.user + " account=physics qos=normal,high",
@@ -71,7 +71,7 @@ func newPopulatedSite(t *testing.T) *site {
 	} {
 		admin.run("sacctmgr", append([]string{"-i"}, strings.Fields(line)...)...)
 	}
-	admin.run("scontrol", "create", "reservation", "reservationname=repair", "start=now", "duration=60", "nodes=n4", "flags=maint", "users="+admin.user)
+	admin.run("scontrol", "create", "reservation", "reservationname=repair", "start=now", "duration=60", "nodes=n4", "flags=maint,daily,ignore_jobs,purge_comp=50,no_hold_jobs_after_end", "users="+admin.user)
 	admin.run("scontrol", "update", "nodename=n3", "state=drain", "reason=fan")
 	admin.awaitState(admin.sbatch("-J", "failed", "-A", "optics", "--wckey=paper", "--wrap", "srun true; exit 3"), "FAILED")
 	admin.awaitState(admin.sbatch("-J", "train", "-w", "n1", "-t", "10", "--gpus=2", "-L", "matlab:1", "--qos=high", "--wrap", "srun sleep 600"), "RUNNING")

@@ -255,7 +255,7 @@ func WriteReservations(w *Writer, list *api.ReservationList) {
 				w.String("features", r.Features)
 				flags, purge := reservationFlags(r.Flags)
 				w.Strings("flags", flags)
-				w.String("groups", "")
+				w.String("groups", strings.Join(r.Groups, ","))
 				w.String("licenses", format.Licenses(r.Licenses))
 				w.Int("max_start_delay", int64(r.MaxStartDelay))
 				w.String("name", r.Name)

@@ -94,13 +94,16 @@ func (b *AccountingTables) writeQOS(w *Writer, r record) {
 	})
 }
 
-// PreemptModes converts the PreemptMode of a QOS, as sacctmgr shows it, to its names in Slurm's JSON.
+// PreemptModes converts the PreemptMode of a QOS, as sacctmgr shows it, to its names in Slurm's JSON, which
+// has none for the modifiers "within" and "priority".
 func PreemptModes(shown string) []string {
-	mode := strings.ToUpper(shown)
-	if mode == "" || mode == "CLUSTER" || mode == "OFF" {
-		mode = "DISABLED"
+	for _, mode := range splitList(strings.ToUpper(shown)) {
+		switch mode {
+		case "SUSPEND", "REQUEUE", "CANCEL":
+			return []string{mode}
+		}
 	}
-	return splitList(mode)
+	return []string{"DISABLED"}
 }
 
 // qosFlagNames converts a comma-separated list of QOS flags to their names in Slurm's JSON.
